@@ -83,8 +83,8 @@ func TestSuperseded(t *testing.T) {
 	})
 }
 
-// TestPlansAreMadeOnce checks that partitions share the plan for the same pair of rule sets.
-func TestPlansAreMadeOnce(t *testing.T) {
+// TestPlansAreCached checks that partitions share the plan for the same pair of rule sets.
+func TestPlansAreCached(t *testing.T) {
 	var p planCache
 	none, first := compiled(t, 0, ""), compiled(t, 1, seen)
 	plan := p.plan(none, first)

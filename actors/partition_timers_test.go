@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func TestAlarmClockIsDue(t *testing.T) {
+func TestDeadlineTimerIsDue(t *testing.T) {
 	c := partitionTimers{at: 5000, reported: 3000}
 	for now, want := range map[int64]bool{3000: false, 4999: false, 5000: true, 9000: true, 2999: true} {
 		if got := c.due(now); got != want {

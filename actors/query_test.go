@@ -93,7 +93,7 @@ type noCheckpointBus struct{ *testBus }
 
 func (noCheckpointBus) ReadCheckpoint(int, func(partition.CheckpointRead)) {}
 
-func TestQuestionsAreRefusedAtOnce(t *testing.T) {
+func TestQueriesFailFast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, err := Start(t.Context(), config(noCheckpointBus{newTestBus(t, 1, toggle)}, 1))
 		if err != nil {
@@ -113,7 +113,7 @@ func TestQuestionsAreRefusedAtOnce(t *testing.T) {
 	})
 }
 
-func TestNobodysKey(t *testing.T) {
+func TestInvalidKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := begin(t, config(newTestBus(t, 1, ""), 1))
 		if in, err := n.Inspect(t.Context(), ""); !errors.Is(err, subject.ErrNoKey) {
@@ -123,8 +123,8 @@ func TestNobodysKey(t *testing.T) {
 	})
 }
 
-// TestQuestionDuringARestart fails the queried partition. It responds as unavailable until it has restarted.
-func TestQuestionDuringARestart(t *testing.T) {
+// TestQueryDuringARestart fails the queried partition. It responds as unavailable until it has restarted.
+func TestQueryDuringARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
 		n := startWrapped(t, config(b, 1), func(life int, m stepper, in partition.Input) []partition.Effect {
@@ -188,8 +188,8 @@ func (b *slowEraser) Erase(p int, e partition.Erase, done func(partition.Erased)
 	time.AfterFunc(20*time.Second, func() { b.testBus.Erase(p, e, done) })
 }
 
-// TestForgetTakesLong checks that the caller waits for a slow erasure, and that it runs once.
-func TestForgetTakesLong(t *testing.T) {
+// TestSlowErasure checks that the caller waits for a slow erasure, and that it runs once.
+func TestSlowErasure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &slowEraser{testBus: newTestBus(t, 1, toggle)}
 		n := begin(t, config(b, 1))

@@ -28,8 +28,8 @@ func (c *changes) count(told map[int]int, p int, took time.Duration) {
 	c.least = min(c.least, took)
 }
 
-// TestChangesAreObserved takes two partitions over and hands them over again.
-func TestChangesAreObserved(t *testing.T) {
+// TestRebalancesAreObserved takes two partitions over and hands them over again.
+func TestRebalancesAreObserved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seen := &changes{took: map[int]int{}, gave: map[int]int{}}
 		c := config(newTestBus(t, 2, toggle), 2)

@@ -52,9 +52,9 @@ func TestFailedPartitionIsRestarted(t *testing.T) {
 	})
 }
 
-// TestLateAnswersStayWithTheirLife acknowledges publishes after their machine has failed. The next machine
+// TestLateResponsesMissTheRestartedActor acknowledges publishes after their machine has failed. The next machine
 // numbers its attempts from 1 again, so it would mistake such a response for its own.
-func TestLateAnswersStayWithTheirLife(t *testing.T) {
+func TestLateResponsesMissTheRestartedActor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
 		var late []func()
@@ -145,8 +145,8 @@ func TestPanicInStep(t *testing.T) {
 	})
 }
 
-// TestSessionActorBreaks panics outside a step, after which no state can be trusted.
-func TestSessionActorBreaks(t *testing.T) {
+// TestUserActorPanic panics outside a step, after which no state can be trusted.
+func TestUserActorPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
 		n := startWrapped(t, config(b, 1), func(life int, m stepper, in partition.Input) []partition.Effect {
@@ -171,10 +171,10 @@ func TestSessionActorBreaks(t *testing.T) {
 	})
 }
 
-// TestNoSessionOutlivesItsPartition reactivates a user as soon as their passivation is reported. If that were
+// TestNoUserActorOutlivesItsPartition reactivates a user as soon as their passivation is reported. If that were
 // reported before the parent had handled the termination, the parent would mistake the new actor for the old
 // one and leak it.
-func TestNoSessionOutlivesItsPartition(t *testing.T) {
+func TestNoUserActorOutlivesItsPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, "")
 		c := config(b, 1)
@@ -236,9 +236,9 @@ func TestStateThatCannotBeDecoded(t *testing.T) {
 	})
 }
 
-// TestAlarmsAreFewInTheLog raises an alarm for each of many memberships, as a lost stream does. All are
+// TestAlarmLogsAreRateLimited raises an alarm for each of many memberships, as a lost stream does. All are
 // counted, and few are logged.
-func TestAlarmsAreFewInTheLog(t *testing.T) {
+func TestAlarmLogsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		n := newNode(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})

@@ -135,8 +135,8 @@ func TestHandOverSavesFirst(t *testing.T) {
 	})
 }
 
-// TestComesBack reassigns a partition while its previous actor is still stopping.
-func TestComesBack(t *testing.T) {
+// TestReassignedWhileStopping reassigns a partition while its previous actor is still stopping.
+func TestReassignedWhileStopping(t *testing.T) {
 	for name, goes := range map[string]func(h placement.Holder, l *releaseCounter){
 		"handed over":             func(h placement.Holder, l *releaseCounter) { h.HandOver(0, l.released) },
 		"handed over twice":       func(h placement.Holder, l *releaseCounter) { h.HandOver(0, func() {}); h.HandOver(0, l.released) },
@@ -171,8 +171,8 @@ func TestComesBack(t *testing.T) {
 	}
 }
 
-// TestGoesWhileBroken unassigns a partition between a failure and its restart.
-func TestGoesWhileBroken(t *testing.T) {
+// TestUnassignedBeforeRestart unassigns a partition between a failure and its restart.
+func TestUnassignedBeforeRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
 		c := config(b, 1)
@@ -206,8 +206,8 @@ func TestGoesWhileBroken(t *testing.T) {
 	})
 }
 
-// TestBreaksWhileHandedOver checks that a partition that fails during its drain is released, not restarted.
-func TestBreaksWhileHandedOver(t *testing.T) {
+// TestFailureDuringHandOver checks that a partition that fails during its drain is released, not restarted.
+func TestFailureDuringHandOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
 		c := config(b, 1)
@@ -269,8 +269,8 @@ func TestFenced(t *testing.T) {
 	})
 }
 
-// TestSessionsAreDivided checks that SessionsMax is split among the node's current partitions.
-func TestSessionsAreDivided(t *testing.T) {
+// TestCacheIsDivided checks that SessionsMax is split among the node's current partitions.
+func TestCacheIsDivided(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 2, toggle)
 		n, c := startManual(t, b, func(c *Config) { c.SessionsMax = 20 })
@@ -312,7 +312,7 @@ func (elsewhereCluster) Locate(_, _ string) (*actor.PID, error) {
 	return actor.NewPID("127.0.0.1:1", supervisorName), nil
 }
 
-func TestAnswersOnlyWhatItOwns(t *testing.T) {
+func TestQueriesNeedOwnership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
 		c := config(b, 1)
@@ -338,9 +338,9 @@ func TestAnswersOnlyWhatItOwns(t *testing.T) {
 	})
 }
 
-// TestOrders assigns partitions to three nodes at random, as a cluster never would: a partition may have
+// TestRandomAssignments assigns partitions to three nodes at random, as a cluster never would: a partition may have
 // several owners or none, and handovers are cancelled. The published transitions must be unaffected.
-func TestOrders(t *testing.T) {
+func TestRandomAssignments(t *testing.T) {
 	for seed := range uint64(30) {
 		synctest.Test(t, func(t *testing.T) {
 			const partitions, rounds = 3, 40

@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// TestSessionKeepsNoMessage checks that a user's state does not keep an event's body alive.
-func TestSessionKeepsNoMessage(t *testing.T) {
+// TestUserStateRetainsNoMessage checks that a user's state does not keep an event's body alive.
+func TestUserStateRetainsNoMessage(t *testing.T) {
 	const users, size = 1000, 30_000
 	h := &manualBus{testBus: newTestBus(t, 1, benchAudiences)}
 	n, err := Start(t.Context(), config(h, 1))

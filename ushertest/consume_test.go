@@ -128,9 +128,9 @@ func TestConsume(t *testing.T) {
 	}
 }
 
-// TestConsumeParks checks that a permanent failure is dead-lettered, blocks no other transition, and can be
+// TestConsumeDeadLetters checks that a permanent failure is dead-lettered, blocks no other transition, and can be
 // redriven.
-func TestConsumeParks(t *testing.T) {
+func TestConsumeDeadLetters(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(inAndOut)

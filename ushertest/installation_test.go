@@ -32,8 +32,8 @@ func TestExample(t *testing.T) {
 	}
 }
 
-// TestApart checks that two installations are isolated, and that the session timeout can be configured.
-func TestApart(t *testing.T) {
+// TestIsolation checks that two installations are isolated, and that the session timeout can be configured.
+func TestIsolation(t *testing.T) {
 	t.Parallel()
 	const visitors = "audience: visitors\nwhen: {event: \"*\", within: session}\n"
 	short := ushertest.Start(t, func(c *node.Config) { c.Installation.Idle = 100 })

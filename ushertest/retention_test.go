@@ -128,7 +128,7 @@ func (c *churn) wave(n int) churnLevel {
 	return peak
 }
 
-func TestPassersByLeaveNothingBehind(t *testing.T) {
+func TestExpiredVisitorsLeaveNoData(t *testing.T) {
 	t.Parallel()
 	const visitors, waves = 100, 3
 	c := startChurn(t)
@@ -180,7 +180,7 @@ func TestForgetAnonymousIsARevision(t *testing.T) {
 	}
 }
 
-func TestWatchersHearOfExpiry(t *testing.T) {
+func TestWatchersReceiveExpiry(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t, func(c *node.Config) { c.Installation.Idle = 100 })
 	i.Apply(churnAudiences)

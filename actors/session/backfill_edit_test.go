@@ -64,9 +64,9 @@ func entries(out session.Output) (names []string) {
 	return names
 }
 
-// TestEditOvertakesAPast merges during a definition change. The new conditions inherit the anonymous key's
+// TestEditOvertakesHistory merges during a definition change. The new conditions inherit the anonymous key's
 // state as if it had arrived earlier.
-func TestEditOvertakesAPast(t *testing.T) {
+func TestEditOvertakesHistory(t *testing.T) {
 	const hour = 3_600_000
 	for name, c := range map[string]struct {
 		before, after string
@@ -103,9 +103,9 @@ func TestEditOvertakesAPast(t *testing.T) {
 	}
 }
 
-// TestHoldForOvertakesAPast adds `hold_for` while a history is in transit whose session had ended before it
+// TestHoldForOvertakesHistory adds `hold_for` while a history is in transit whose session had ended before it
 // qualified. The wait starts at its arrival.
-func TestHoldForOvertakesAPast(t *testing.T) {
+func TestHoldForOvertakesHistory(t *testing.T) {
 	const hour = 3_600_000
 	const buyer = "audience: buyer\nwhen: {event: Bought, within: lifetime}\n"
 	e := &edit{t: t, ev: rules.NewEvaluator(), config: session.Config{NoActivity: []string{"Bought", "Seen"}}}

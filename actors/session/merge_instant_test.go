@@ -11,9 +11,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestSignInsOfOneInstant renames several keys at one instant, and delivers the links in any order. The same
+// TestMergesOfOneInstant renames several keys at one instant, and delivers the links in any order. The same
 // key always ends with all events, including late ones.
-func TestSignInsOfOneInstant(t *testing.T) {
+func TestMergesOfOneInstant(t *testing.T) {
 	for name, c := range map[string]struct {
 		links map[membership.UserKey]membership.UserKey
 		has   membership.UserKey
@@ -26,7 +26,7 @@ func TestSignInsOfOneInstant(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(200) {
-				w := &instant{people: newPeople(t, compileYAML(t, 1, marks)), source: rand.New(rand.NewPCG(seed, 0)), given: make(map[membership.UserKey][]*rules.Transfer)}
+				w := &instant{userSet: newUserSet(t, compileYAML(t, 1, marks)), source: rand.New(rand.NewPCG(seed, 0)), given: make(map[membership.UserKey][]*rules.Transfer)}
 				keys := []membership.UserKey{c.has}
 				for key, user := range c.links {
 					keys = append(keys, key, user)
@@ -56,7 +56,7 @@ var marks = func() string {
 
 // instant is a set of users whose transfers arrive in any order, except that each sender's stay in order.
 type instant struct {
-	*people
+	*userSet
 	source *rand.Rand
 	given  map[membership.UserKey][]*rules.Transfer
 }

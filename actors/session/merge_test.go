@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// people is a set of user states under one rule set, stepped at one message a second.
-type people struct {
+// userSet is a set of user states under one rule set, stepped at one message a second.
+type userSet struct {
 	t    *testing.T
 	rs   *rules.RuleSet
 	ev   *rules.Evaluator
@@ -23,11 +23,11 @@ type people struct {
 	late int64 // extra milliseconds that have passed
 }
 
-func newPeople(t *testing.T, rs *rules.RuleSet) *people {
-	return &people{t: t, rs: rs, ev: rules.NewEvaluator(), keys: make(map[membership.UserKey]*session.Session)}
+func newUserSet(t *testing.T, rs *rules.RuleSet) *userSet {
+	return &userSet{t: t, rs: rs, ev: rules.NewEvaluator(), keys: make(map[membership.UserKey]*session.Session)}
 }
 
-func (p *people) step(key membership.UserKey, in rules.Input) session.Output {
+func (p *userSet) step(key membership.UserKey, in rules.Input) session.Output {
 	p.t.Helper()
 	if p.keys[key] == nil {
 		p.keys[key] = session.New(key, p.rs, session.Config{})
@@ -41,7 +41,7 @@ func (p *people) step(key membership.UserKey, in rules.Input) session.Output {
 	return out
 }
 
-func (p *people) event(key membership.UserKey, body string) session.Output {
+func (p *userSet) event(key membership.UserKey, body string) session.Output {
 	p.t.Helper()
 	e, err := p.rs.DecodeEvent([]byte(body), membership.JSON)
 	if err != nil {
@@ -51,7 +51,7 @@ func (p *people) event(key membership.UserKey, body string) session.Output {
 }
 
 // give delivers a step's only transfer.
-func (p *people) give(out session.Output) session.Output {
+func (p *userSet) give(out session.Output) session.Output {
 	p.t.Helper()
 	if len(out.Transfers) != 1 {
 		p.t.Fatalf("got %d transfers, want 1", len(out.Transfers))
@@ -64,17 +64,17 @@ func (p *people) give(out session.Output) session.Output {
 }
 
 // signsIn gives a key a link to a user, up to an instant.
-func (p *people) signsIn(key, user membership.UserKey, at int64) session.Output {
+func (p *userSet) signsIn(key, user membership.UserKey, at int64) session.Output {
 	p.t.Helper()
 	return p.step(key, rules.Input{Kind: rules.TransferInput, Transfer: &rules.Transfer{
 		Kind: rules.LinkTransfer, To: key, From: user, Link: rules.Link{User: user, At: at},
 	}})
 }
 
-// TestSigningIn merges an anonymous key's cart into a user. The key exits, the user enters, and each
+// TestMerge merges an anonymous key's cart into a user. The key exits, the user enters, and each
 // transition names the other.
-func TestSigningIn(t *testing.T) {
-	p := newPeople(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added, since: {event: Order Completed}}\n"))
+func TestMerge(t *testing.T) {
+	p := newUserSet(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added, since: {event: Order Completed}}\n"))
 	p.event("a", `{"type":"track","event":"Product Added","anonymousId":"a"}`)
 	link := p.event("u", `{"type":"identify","userId":"u","anonymousId":"a"}`)
 	past := p.give(link)
@@ -97,11 +97,11 @@ func TestSigningIn(t *testing.T) {
 	}
 }
 
-// TestSigningInJoinsVisits uses a second device in each pause of the first. After the merge, all activity is
+// TestMergeJoinsSessions uses a second device in each pause of the first. After the merge, all activity is
 // one session.
-func TestSigningInJoinsVisits(t *testing.T) {
+func TestMergeJoinsSessions(t *testing.T) {
 	const minute = 60 * 1000
-	p := newPeople(t, compileYAML(t, 1, `
+	p := newUserSet(t, compileYAML(t, 1, `
 audience: count
 when: {event: A, count: {eq: 8}}
 ---
@@ -142,10 +142,10 @@ when: {session: number, eq: 1}
 	}
 }
 
-// TestNoActivityAfterSigningIn delivers a link late. The id's passive events since then are not the user's,
+// TestNoActivityAfterMerge delivers a link late. The id's passive events since then are not the user's,
 // and count in its own next session.
-func TestNoActivityAfterSigningIn(t *testing.T) {
-	p := newPeople(t, compileYAML(t, 1, "audience: two\nwhen: {session: events, eq: 2}\n"))
+func TestNoActivityAfterMerge(t *testing.T) {
+	p := newUserSet(t, compileYAML(t, 1, "audience: two\nwhen: {session: events, eq: 2}\n"))
 	p.keys["a"] = session.New("a", p.rs, session.Config{NoActivity: []string{"Heartbeat"}})
 	p.event("a", `{"type":"track","event":"A","anonymousId":"a"}`)
 	link := p.event("u", `{"type":"identify","userId":"u","anonymousId":"a"}`)
@@ -159,9 +159,9 @@ func TestNoActivityAfterSigningIn(t *testing.T) {
 	}
 }
 
-// TestPastReadUnderOtherRules merges a history that was decoded under another rule set than the user's,
+// TestHistoryDecodedUnderOtherRules merges a history that was decoded under another rule set than the user's,
 // because a partition reads ahead of its users.
-func TestPastReadUnderOtherRules(t *testing.T) {
+func TestHistoryDecodedUnderOtherRules(t *testing.T) {
 	const cart = "audience: cart\nwhen: {event: Product Added, since: {event: Order Completed}}\n"
 	more := compileYAML(t, 1, "audience: a\nwhen: {event: Aa}\n---\naudience: b\nwhen: {event: Bb}\n---\n"+cart)
 	few := compileYAML(t, 2, cart)
@@ -197,10 +197,10 @@ func TestPastReadUnderOtherRules(t *testing.T) {
 	}
 }
 
-// TestLeavingTurnsWhatRefers checks that an exit by a merge re-evaluates the audiences that refer to that
+// TestMergeExitUpdatesReferences checks that an exit by a merge re-evaluates the audiences that refer to that
 // audience.
-func TestLeavingTurnsWhatRefers(t *testing.T) {
-	p := newPeople(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added}\n---\naudience: none\nwhen: {audience: cart, is: not_member}\n"))
+func TestMergeExitUpdatesReferences(t *testing.T) {
+	p := newUserSet(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added}\n---\naudience: none\nwhen: {audience: cart, is: not_member}\n"))
 	p.event("a", `{"type":"track","event":"Product Added","anonymousId":"a"}`)
 	p.event("a", `{"type":"track","event":"Product Viewed","anonymousId":"a"}`)
 	var got []string
@@ -212,10 +212,10 @@ func TestLeavingTurnsWhatRefers(t *testing.T) {
 	}
 }
 
-// TestRetryAfterPassingOn retries a visitor's event under the user whom its history reached through a guest
+// TestRetryAfterForwarding retries a visitor's event under the user whom its history reached through a guest
 // id that was merged earlier.
-func TestRetryAfterPassingOn(t *testing.T) {
-	p := newPeople(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added}\n"))
+func TestRetryAfterForwarding(t *testing.T) {
+	p := newUserSet(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added}\n"))
 	p.event("browser", `{"type":"track","event":"Product Added","messageId":"m","anonymousId":"browser"}`)
 	p.signsIn("guest", "u", start+10_000)
 	p.give(p.give(p.signsIn("browser", "guest", start+5_000)))
@@ -226,7 +226,7 @@ func TestRetryAfterPassingOn(t *testing.T) {
 
 // TestRetryOfLateEvent retries a visitor's late, forwarded event under the user's id.
 func TestRetryOfLateEvent(t *testing.T) {
-	p := newPeople(t, compileYAML(t, 1, "audience: twice\nwhen: {event: Product Added, count: 2}\n"))
+	p := newUserSet(t, compileYAML(t, 1, "audience: twice\nwhen: {event: Product Added, count: 2}\n"))
 	p.signsIn("browser", "u", start+10_000)
 	p.give(p.event("browser", `{"type":"track","event":"Product Added","messageId":"m","anonymousId":"browser"}`))
 	if out := p.event("u", `{"type":"track","event":"Product Added","messageId":"m","userId":"u"}`); !out.Duplicate || len(out.Transitions) > 0 {
@@ -237,7 +237,7 @@ func TestRetryOfLateEvent(t *testing.T) {
 // TestTooManyTraits merges traits that do not fit beside the user's. The latest are kept, and the rejection
 // names the others.
 func TestTooManyTraits(t *testing.T) {
-	p := newPeople(t, compileYAML(t, 1, "audience: new\nwhen: {trait: new, exists: true}\n"))
+	p := newUserSet(t, compileYAML(t, 1, "audience: new\nwhen: {trait: new, exists: true}\n"))
 	set := func(key, name string, size int) {
 		p.event(membership.UserKey(key), fmt.Sprintf(`{"type":"identify","userId":%q,"traits":{%q:%q}}`, key, name, strings.Repeat("x", size)))
 	}
@@ -253,10 +253,10 @@ func TestTooManyTraits(t *testing.T) {
 	}
 }
 
-// TestPastTooLarge merges a history that does not fit into one message. The newest part is sent, and the
+// TestHistoryTooLarge merges a history that does not fit into one message. The newest part is sent, and the
 // reasons are marked inexact.
-func TestPastTooLarge(t *testing.T) {
-	p := newPeople(t, compileYAML(t, 1, `audience: again
+func TestHistoryTooLarge(t *testing.T) {
+	p := newUserSet(t, compileYAML(t, 1, `audience: again
 when: {sequence: [{as: v, event: Viewed}, {event: Added, where: {id: {ref: v.id}}}]}
 `))
 	id := func(n int) string { return strings.Repeat(strconv.Itoa(n%10), 30_000) + strconv.Itoa(n) }
@@ -277,7 +277,7 @@ when: {sequence: [{as: v, event: Viewed}, {event: Added, where: {id: {ref: v.id}
 // TestLateTraitsTooLarge sends oversized late traits after a merge. The receiving key rejects them.
 func TestLateTraitsTooLarge(t *testing.T) {
 	rs := compileYAML(t, 1, "audience: new\nwhen: {trait: new, exists: true}\n")
-	p := newPeople(t, rs)
+	p := newUserSet(t, rs)
 	p.signsIn("a", "u", start+10_000)
 	numbers := strings.Repeat("1,", 5_000) + "1" // 8 bytes each
 	e, err := rs.DecodeEvent([]byte(`{"type":"identify","userId":"a","traits":{"new":[`+numbers+`]}}`), membership.JSON)
@@ -291,10 +291,10 @@ func TestLateTraitsTooLarge(t *testing.T) {
 	}
 }
 
-// TestMemberOfWhomNothingIsRemembered merges a member who has completed a wait, but whose conditions hold no
+// TestMergedMemberWithoutEvents merges a member who has completed a wait, but whose conditions hold no
 // event. The user enters at once.
-func TestMemberOfWhomNothingIsRemembered(t *testing.T) {
-	p := newPeople(t, compileYAML(t, 1, "audience: quiet\nwhen: {event: Order Completed, count: 0, within: lifetime}\nhold_for: 3s\neveryone: true\n"))
+func TestMergedMemberWithoutEvents(t *testing.T) {
+	p := newUserSet(t, compileYAML(t, 1, "audience: quiet\nwhen: {event: Order Completed, count: 0, within: lifetime}\nhold_for: 3s\neveryone: true\n"))
 	p.event("a", `{"type":"page","anonymousId":"a","timestamp":"2025-12-31T20:00:00Z"}`)
 	for range 4 {
 		p.event("a", `{"type":"page","anonymousId":"a"}`)
@@ -327,9 +327,9 @@ func TestLinkFromBeforeItsTime(t *testing.T) {
 	}
 }
 
-// TestPastDivided merges x's history into u, which forwards a part to w. x's progress in an audience stays
+// TestHistoryIsSplit merges x's history into u, which forwards a part to w. x's progress in an audience stays
 // with u's part, so u need not wait again, and w must.
-func TestPastDivided(t *testing.T) {
+func TestHistoryIsSplit(t *testing.T) {
 	const hour = 3_600_000
 	rs := compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added, within: lifetime}\nhold_for: 1h\n")
 	ev, keys, seq := rules.NewEvaluator(), make(map[membership.UserKey]*session.Session), uint64(0)
@@ -386,10 +386,10 @@ func TestPastDivided(t *testing.T) {
 	}
 }
 
-// TestPageSignsInUsers merges a user into another with a public key, before and after the user is known. The
+// TestPublicKeyCannotMergeUsers merges a user into another with a public key, before and after the user is known. The
 // user and their late events stay separate. The same call merges a visitor, and a server key may merge any
 // id.
-func TestPageSignsInUsers(t *testing.T) {
+func TestPublicKeyCannotMergeUsers(t *testing.T) {
 	const takes = `{"type":"alias","userId":"thief","anonymousId":"%s","origin":"%s"}`
 	for name, c := range map[string]struct {
 		id, key, origin string
@@ -399,7 +399,7 @@ func TestPageSignsInUsers(t *testing.T) {
 		"visitor, by a page": {"anonymousId", "a", "public", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPeople(t, compileYAML(t, 1, "audience: pro\nwhen: {trait: plan, eq: pro}\n"))
+			p := newUserSet(t, compileYAML(t, 1, "audience: pro\nwhen: {trait: plan, eq: pro}\n"))
 			key, call := membership.UserKey(c.key), fmt.Sprintf(takes, c.key, c.origin)
 			p.give(p.event("thief", call))
 			late := p.event(key, fmt.Sprintf(`{"type":"identify",%q:%q,"traits":{"plan":"pro"},"timestamp":"2025-12-31T20:00:00Z"}`, c.id, c.key))
@@ -423,10 +423,10 @@ func TestPageSignsInUsers(t *testing.T) {
 	}
 }
 
-// TestNobodySignsIn names an invalid id beside a valid one. The valid one is merged, the other is rejected,
+// TestInvalidIDIsNotMerged names an invalid id beside a valid one. The valid one is merged, the other is rejected,
 // and the call counts.
-func TestNobodySignsIn(t *testing.T) {
-	p := newPeople(t, compileYAML(t, 1, "audience: pro\nwhen: {trait: plan, eq: pro}\n"))
+func TestInvalidIDIsNotMerged(t *testing.T) {
+	p := newUserSet(t, compileYAML(t, 1, "audience: pro\nwhen: {trait: plan, eq: pro}\n"))
 	for i, wrong := range []string{`{"id":"a"}`, `["a"]`, `true`, `"` + strings.Repeat("a", 257) + `"`} {
 		user := strconv.Itoa(i)
 		out := p.event(membership.UserKey(user), `{"type":"identify","userId":`+user+`,"anonymousId":"a","previousId":`+wrong+`,"traits":{"plan":"pro"}}`)

@@ -171,7 +171,7 @@ func TestServerTraitsWinAcrossIdentityMerge(t *testing.T) {
 	} {
 		server, public := `"traits":`+tt.server, `"origin":"public","traits":`+tt.public
 		for _, of := range [][2]string{{server, public}, {public, server}} {
-			p := newPeople(t, compileYAML(t, 1, "audience: gold\nwhen: {trait: account.tier, eq: gold}\n"))
+			p := newUserSet(t, compileYAML(t, 1, "audience: gold\nwhen: {trait: account.tier, eq: gold}\n"))
 			p.event("u", `{"type":"identify","userId":"u",`+of[0]+`}`)
 			p.event("a", `{"type":"identify","anonymousId":"a",`+of[1]+`}`)
 			p.give(p.give(p.event("u", `{"type":"identify","userId":"u","anonymousId":"a"}`)))

@@ -37,7 +37,7 @@ func pasts(t *testing.T, out session.Output) (n int) {
 
 // settle delivers the transfers of some steps and all that follow from them, first in first
 // out, and lists every transition. Each recipient is restored from its snapshot first.
-func (p *people) settle(outs ...session.Output) (transitions []string) {
+func (p *userSet) settle(outs ...session.Output) (transitions []string) {
 	p.t.Helper()
 	for ; len(outs) > 0; outs = outs[1:] {
 		for _, t := range outs[0].Transitions {
@@ -52,7 +52,7 @@ func (p *people) settle(outs ...session.Output) (transitions []string) {
 	return transitions
 }
 
-func (p *people) restore(key membership.UserKey) {
+func (p *userSet) restore(key membership.UserKey) {
 	p.t.Helper()
 	s := p.keys[key]
 	if s == nil {
@@ -83,7 +83,7 @@ func TestEveryLinkIsAnswered(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newPeople(t, compileYAML(t, 1, couponYAML))
+			p := newUserSet(t, compileYAML(t, 1, couponYAML))
 			p.event("u", `{"event":"Viewed","userId":"u"}`)
 			if key, err := rules.KeyOf([]byte(c.before), membership.JSON); err == nil {
 				p.settle(p.event(key, c.before))
@@ -101,18 +101,18 @@ func TestEveryLinkIsAnswered(t *testing.T) {
 // the order arrives, the user does not enter.
 func TestEvaluatedOnceOnTheJoinedHistory(t *testing.T) {
 	t.Parallel()
-	for name, meanwhile := range map[string]func(p *people) []session.Output{
-		"nothing": func(*people) []session.Output { return nil },
-		"an event": func(p *people) []session.Output {
+	for name, meanwhile := range map[string]func(p *userSet) []session.Output{
+		"nothing": func(*userSet) []session.Output { return nil },
+		"an event": func(p *userSet) []session.Output {
 			return []session.Output{p.event("u", `{"event":"Viewed","userId":"u"}`)}
 		},
-		"another device is answered first": func(p *people) []session.Output {
+		"another device is answered first": func(p *userSet) []session.Output {
 			return []session.Output{p.give(p.give(p.event("u", `{"type":"identify","userId":"u","anonymousId":"b"}`)))}
 		},
-		"a rename": func(p *people) []session.Output {
+		"a rename": func(p *userSet) []session.Output {
 			return []session.Output{p.give(p.event("v", `{"type":"alias","userId":"v","previousId":"u"}`))}
 		},
-		"a change of rules": func(p *people) []session.Output {
+		"a change of rules": func(p *userSet) []session.Output {
 			p.rs = compileYAML(p.t, 2, couponYAML+"linger: 1m\n")
 			return []session.Output{
 				p.step("u", rules.Input{Kind: rules.RulesInput, Rules: p.rs}), p.step("a", rules.Input{Kind: rules.RulesInput, Rules: p.rs}),
@@ -121,7 +121,7 @@ func TestEvaluatedOnceOnTheJoinedHistory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newPeople(t, compileYAML(t, 1, couponYAML+"name: Coupon\n"))
+			p := newUserSet(t, compileYAML(t, 1, couponYAML+"name: Coupon\n"))
 			p.event("a", guestOrder)
 			call := p.event("u", signUp)
 			demandTransitions(t, p.settle(append(meanwhile(p), call)...))
@@ -138,7 +138,7 @@ func TestEvaluatedOnceOnTheJoinedHistory(t *testing.T) {
 // not move, and the late response does not end the next wait.
 func TestMergeTimeout(t *testing.T) {
 	t.Parallel()
-	p := newPeople(t, compileYAML(t, 1, couponYAML))
+	p := newUserSet(t, compileYAML(t, 1, couponYAML))
 	first := p.event("u", signUp)
 	deadline := start + 1000 + mergeTimeoutMillis
 	if again := p.event("u", `{"type":"identify","userId":"u","anonymousId":"b"}`); again.Next != deadline {
@@ -159,7 +159,7 @@ func TestMergeTimeout(t *testing.T) {
 // enters without hold_for when that is answered, and is no member until then.
 func TestGrantOutlastsTheWait(t *testing.T) {
 	t.Parallel()
-	p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\nhold_for: 1m\n"))
+	p := newUserSet(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\nhold_for: 1m\n"))
 	p.event("a", guestOrder)
 	p.late += 60_000
 	first, second := p.event("u", signUp), p.event("u", `{"type":"identify","userId":"u","anonymousId":"b"}`)
@@ -173,7 +173,7 @@ func TestGrantOutlastsTheWait(t *testing.T) {
 // TestRenameTakesWhatOvertookTheLink has an order under the old id arrive before the link.
 func TestRenameTakesWhatOvertookTheLink(t *testing.T) {
 	t.Parallel()
-	p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
+	p := newUserSet(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
 	call := p.event("new", `{"type":"alias","userId":"new","previousId":"old"}`)
 	p.event("old", `{"event":"Order","userId":"old"}`)
 	demandTransitions(t, p.settle(call), "old exited buyer by merge", "new entered buyer by merge")
@@ -187,7 +187,7 @@ func TestRenameNeedsAServerAlias(t *testing.T) {
 		`{"type":"alias","userId":"new","anonymousId":"old"}`,
 		`{"type":"identify","userId":"new","previousId":"old"}`,
 	} {
-		p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
+		p := newUserSet(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
 		p.settle(p.event("new", call))
 		demandTransitions(t, p.settle(p.event("old", `{"event":"Order","userId":"old"}`)), "old entered buyer by session_start")
 	}
@@ -196,7 +196,7 @@ func TestRenameNeedsAServerAlias(t *testing.T) {
 // TestRenamesOfOneInstantInACycle checks that an event comes to rest with one of the ids.
 func TestRenamesOfOneInstantInACycle(t *testing.T) {
 	t.Parallel()
-	p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
+	p := newUserSet(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
 	const call = `{"type":"alias","userId":%q,"previousId":%q,"timestamp":%d}`
 	p.settle(p.event("a", fmt.Sprintf(call, "a", "b", start)), p.event("b", fmt.Sprintf(call, "b", "a", start)))
 	p.late += 60_000
@@ -207,7 +207,7 @@ func TestRenamesOfOneInstantInACycle(t *testing.T) {
 // An order under the old id is recalled for the new one.
 func TestBackfillFollowsAnOlderRename(t *testing.T) {
 	t.Parallel()
-	p := newPeople(t, compileYAML(t, 1, ""))
+	p := newUserSet(t, compileYAML(t, 1, ""))
 	p.settle(p.event("new", `{"type":"alias","userId":"new","previousId":"old"}`))
 	p.late += 60_000
 	const order = `{"event":"Order","userId":"old"}`
@@ -239,7 +239,7 @@ func TestBackfillFollowsAnOlderRename(t *testing.T) {
 // to the user who has it live.
 func TestBackfillAgreesOnAForwardedEvent(t *testing.T) {
 	t.Parallel()
-	p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
+	p := newUserSet(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
 	p.settle(p.event("new", `{"type":"alias","userId":"new","previousId":"old"}`))
 	p.late += 60_000
 	set := compileYAML(t, 2, "audience: buyer\nwhen: {event: Order, within: 1d}\n")
@@ -280,14 +280,14 @@ const (
 
 // waitBeginning makes customer true for the user u.
 type waitBeginning struct {
-	begin func(p *people)
+	begin func(p *userSet)
 	want  string // the cause, or * for that of the last evaluation, and whether the entry is imported
 }
 
 func waitBeginnings() map[string]waitBeginning {
 	const signIn = `{"type":"identify","userId":"u","anonymousId":"a"}`
 	order := fmt.Sprintf(`"event":"Order","timestamp":%q`, membership.FormatTime(start-2*dayMillis))
-	imports := func(p *people) {
+	imports := func(p *userSet) {
 		cutoff := rules.ImportCutoff{Before: start, Live: start}
 		for _, l := range p.rs.Lookbacks() {
 			cutoff.Conditions = append(cutoff.Conditions, l.ID)
@@ -296,7 +296,7 @@ func waitBeginnings() map[string]waitBeginning {
 		p.event("u", fmt.Sprintf(`{"type":"import","userId":"u","import":{"revision":2,"cutoffs":[%s],"events":[{%s}]}}`, encoded, order))
 	}
 	// define has a key meet the condition before the audience exists.
-	define := func(p *people, key membership.UserKey, body string) (out session.Output) {
+	define := func(p *userSet, key membership.UserKey, body string) (out session.Output) {
 		rs := p.rs
 		p.rs = compileYAML(p.t, 1, "audience: other\nwhen: "+customer+"\nstatus: paused")
 		out, p.rs = p.event(key, body), rs
@@ -304,31 +304,31 @@ func waitBeginnings() map[string]waitBeginning {
 		return out
 	}
 	return map[string]waitBeginning{
-		"an own event": {func(p *people) { p.event("u", `{"userId":"u","event":"Order"}`) }, "* false"},
-		"an old event": {func(p *people) { p.event("u", `{"userId":"u",`+order+`}`) }, "* true"},
+		"an own event": {func(p *userSet) { p.event("u", `{"userId":"u","event":"Order"}`) }, "* false"},
+		"an old event": {func(p *userSet) { p.event("u", `{"userId":"u",`+order+`}`) }, "* true"},
 		"an import":    {imports, "import true"},
-		"imported traits": {func(p *people) {
+		"imported traits": {func(p *userSet) {
 			update, _ := rules.DecodeTraits([]byte(`{"userId":"u","imported":true,"traits":{"plan":"pro"}}`), membership.JSON)
 			p.step("u", rules.Input{Kind: rules.TraitsInput, Traits: update})
 		}, "import true"},
-		"an import during an own wait": {func(p *people) {
+		"an import during an own wait": {func(p *userSet) {
 			p.event("u", `{"userId":"u","event":"Order"}`)
 			imports(p)
 		}, "* false"},
-		"an import, then a merge": {func(p *people) {
+		"an import, then a merge": {func(p *userSet) {
 			imports(p)
 			p.event("a", `{"anonymousId":"a","event":"Viewed"}`)
 			p.settle(p.event("u", signIn))
 		}, "import true"},
-		"a merged id's own event": {func(p *people) {
+		"a merged id's own event": {func(p *userSet) {
 			p.event("a", `{"anonymousId":"a","event":"Order"}`)
 			p.settle(p.event("u", signIn))
 		}, "* false"},
-		"a change for a merged id": {func(p *people) {
+		"a change for a merged id": {func(p *userSet) {
 			define(p, "a", `{"anonymousId":"a","event":"Order"}`)
 			p.settle(p.event("u", signIn))
 		}, "rule_changed false"},
-		"a change during a merge": {func(p *people) {
+		"a change during a merge": {func(p *userSet) {
 			p.settle(define(p, "u", `{"type":"identify","userId":"u","anonymousId":"a","traits":{"plan":"pro"}}`))
 		}, "rule_changed false"},
 	}
@@ -343,9 +343,9 @@ func TestWaitKeepsItsCause(t *testing.T) {
 		reorder = "when: {all: [{event: Order, within: lifetime}, {none: [{event: Order, within: 3d}]}]}\nhold_for: 1h"
 	)
 	ways := waitBeginnings()
-	check := func(t *testing.T, definition string, begin func(*people), want string) {
+	check := func(t *testing.T, definition string, begin func(*userSet), want string) {
 		t.Helper()
-		p := newPeople(t, compileYAML(t, 2, "audience: late\n"+definition))
+		p := newUserSet(t, compileYAML(t, 2, "audience: late\n"+definition))
 		begin(p)
 		p.restore("u")
 		p.late += 2 * dayMillis

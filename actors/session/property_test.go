@@ -164,9 +164,9 @@ func drawEvent(t *rapid.T, at int64) string {
 		call, id, membership.FormatTime(at-late), context, rapid.IntRange(0, 3).Draw(t, "n"))
 }
 
-// TestAnySessionRestoredGoesOnTheSame compares an undisturbed state with one that is reloaded at random and
+// TestRestoredStateBehavesTheSame compares an undisturbed state with one that is reloaded at random and
 // given duplicate and failing inputs. Their outputs and final states must be equal.
-func TestAnySessionRestoredGoesOnTheSame(t *testing.T) {
+func TestRestoredStateBehavesTheSame(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := session.Config{Idle: audience.Millis(rapid.SampledFrom([]int{10_000, 20_000, 60_000, 1_800_000}).Draw(t, "idle"))}
 		rs := drawRules(t, 1)

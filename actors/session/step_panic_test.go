@@ -104,9 +104,9 @@ func poison(t *testing.T, rs *rules.RuleSet, name string, gap int64) {
 	}
 }
 
-// TestLateEventOfOneWhoSignedInPanics panics while a late event is counted separately from the key's own
+// TestPanicInForwardedEvent panics while a late event is counted separately from the key's own
 // state, after a deadline has fired there.
-func TestLateEventOfOneWhoSignedInPanics(t *testing.T) {
+func TestPanicInForwardedEvent(t *testing.T) {
 	rs := compileYAML(t, 1, "audience: a\nwhen: {event: A, within: 1m}\n")
 	ev := rules.NewEvaluator()
 	s := session.New("a", rs, session.Config{})

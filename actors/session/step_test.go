@@ -81,8 +81,8 @@ func TestImportedEntries(t *testing.T) {
 	)
 	for age, want := range map[time.Duration]bool{0: false, 23 * time.Hour: false, 25 * time.Hour: true} {
 		at := membership.FormatTime(start - age.Milliseconds())
-		fresh := func() *people {
-			return newPeople(t, compileYAML(t, 1, "audience: any\nwhen: {any: [{event: Order, within: 30d}, {trait: plan, eq: free}]}\n"))
+		fresh := func() *userSet {
+			return newUserSet(t, compileYAML(t, 1, "audience: any\nwhen: {any: [{event: Order, within: 30d}, {trait: plan, eq: free}]}\n"))
 		}
 		check := func(name string, out session.Output) {
 			t.Helper()
@@ -181,7 +181,7 @@ func TestPlaceholderKeyIsRejectedUnderItsRevision(t *testing.T) {
 
 func TestPlaceholderIsNotMerged(t *testing.T) {
 	t.Parallel()
-	p := newPeople(t, compileYAML(t, 1, anyEvent))
+	p := newUserSet(t, compileYAML(t, 1, anyEvent))
 	out := p.event("u", `{"type":"alias","userId":"u","anonymousId":"null","previousId":"undefined"}`)
 	if len(out.Transfers) != 0 || out.Left != nil || p.keys["u"].View().AnonymousID != "" {
 		t.Errorf("got %+v and %+v, want no transfer and no anonymous id", out, p.keys["u"].View())

@@ -56,7 +56,7 @@ func isCode(err error, code int) bool {
 }
 
 // isAPIError reports whether err is an error response from the server.
-func isRefusal(err error) bool {
+func isAPIError(err error) bool {
 	var e *apiError
 	return errors.As(err, &e)
 }
@@ -92,16 +92,16 @@ type getQuery struct {
 
 // getMessage reads one message from the stream's leader. It passes nil to done if there is none.
 func (c *Conn) getMessage(stream string, q getQuery, done func(*storedMessage, error)) {
-	c.getThrough(&c.gates.api, stream, q, done)
+	c.getLimited(&c.limiters.api, stream, q, done)
 }
 
-func (c *Conn) getThrough(g *gate, stream string, q getQuery, done func(*storedMessage, error)) {
+func (c *Conn) getLimited(l *limiter, stream string, q getQuery, done func(*storedMessage, error)) {
 	body, err := json.Marshal(q)
 	if err != nil {
 		done(nil, err)
 		return
 	}
-	c.ask(g, &nats.Msg{Subject: apiMessageGet + stream, Data: body}, func(m *nats.Msg, err error) {
+	c.request(l, &nats.Msg{Subject: apiMessageGet + stream, Data: body}, func(m *nats.Msg, err error) {
 		if err != nil {
 			done(nil, err)
 			return
@@ -124,16 +124,16 @@ func (c *Conn) getThrough(g *gate, stream string, q getQuery, done func(*storedM
 
 // getMessageWait is the blocking form of getMessage.
 func (c *Conn) getMessageWait(ctx context.Context, stream string, q getQuery) (*storedMessage, error) {
-	return c.getWait(ctx, &c.gates.api, stream, q)
+	return c.getLimitedWait(ctx, &c.limiters.api, stream, q)
 }
 
-func (c *Conn) getWait(ctx context.Context, g *gate, stream string, q getQuery) (*storedMessage, error) {
+func (c *Conn) getLimitedWait(ctx context.Context, l *limiter, stream string, q getQuery) (*storedMessage, error) {
 	type answer struct {
 		m   *storedMessage
 		err error
 	}
 	ch := make(chan answer, 1)
-	c.getThrough(g, stream, q, func(m *storedMessage, err error) { ch <- answer{m, err} })
+	c.getLimited(l, stream, q, func(m *storedMessage, err error) { ch <- answer{m, err} })
 	select {
 	case a := <-ch:
 		return a.m, a.err
@@ -144,7 +144,7 @@ func (c *Conn) getWait(ctx context.Context, g *gate, stream string, q getQuery) 
 
 // call sends a JetStream API request and decodes the response into reply, unless that is nil. It returns an
 // error response as an [apiError].
-func (c *Conn) call(ctx context.Context, g *gate, subj string, body, reply any) error {
+func (c *Conn) call(ctx context.Context, l *limiter, subj string, body, reply any) error {
 	data := []byte(nil)
 	if body != nil {
 		var err error
@@ -152,7 +152,7 @@ func (c *Conn) call(ctx context.Context, g *gate, subj string, body, reply any) 
 			return fmt.Errorf("%s: %w", subj, err)
 		}
 	}
-	m, err := c.askWait(ctx, g, &nats.Msg{Subject: subj, Data: data})
+	m, err := c.requestWait(ctx, l, &nats.Msg{Subject: subj, Data: data})
 	if err != nil {
 		return fmt.Errorf("%s: %w", subj, err)
 	}
@@ -183,21 +183,21 @@ type streamState struct {
 }
 
 func (c *Conn) streamState(ctx context.Context, stream string) (streamState, error) {
-	return c.stateThrough(ctx, &c.gates.api, stream)
+	return c.streamStateLimited(ctx, &c.limiters.api, stream)
 }
 
-func (c *Conn) stateThrough(ctx context.Context, g *gate, stream string) (streamState, error) {
+func (c *Conn) streamStateLimited(ctx context.Context, l *limiter, stream string) (streamState, error) {
 	var r struct {
 		State streamState `json:"state"`
 	}
-	err := c.call(ctx, g, apiStreamInfo+stream, nil, &r)
+	err := c.call(ctx, l, apiStreamInfo+stream, nil, &r)
 	return r.State, err
 }
 
 // lastSequence asynchronously reads the last sequence that a stream has assigned, even if that message has
 // been deleted.
 func (c *Conn) lastSequence(stream string, done func(uint64, error)) {
-	c.ask(&c.gates.api, &nats.Msg{Subject: apiStreamInfo + stream}, func(m *nats.Msg, err error) {
+	c.request(&c.limiters.api, &nats.Msg{Subject: apiStreamInfo + stream}, func(m *nats.Msg, err error) {
 		var r struct {
 			Error *apiError   `json:"error"`
 			State streamState `json:"state"`
@@ -225,7 +225,7 @@ func (c *Conn) purge(ctx context.Context, stream, subj string, seq uint64) (uint
 	var r struct {
 		Purged uint64 `json:"purged"`
 	}
-	err := c.call(ctx, &c.gates.api, apiStreamPurge+stream, body, &r)
+	err := c.call(ctx, &c.limiters.api, apiStreamPurge+stream, body, &r)
 	return r.Purged, err
 }
 
@@ -240,7 +240,7 @@ func (c *Conn) deleteMessage(ctx context.Context, stream string, seq uint64, ove
 		Seq     uint64 `json:"seq"`
 		NoErase bool   `json:"no_erase,omitempty"`
 	}{seq, !overwrite}
-	err := c.call(ctx, &c.gates.api, apiMessageDelete+stream, body, nil)
+	err := c.call(ctx, &c.limiters.api, apiMessageDelete+stream, body, nil)
 	if isCode(err, codeNoSequence) || isCode(err, codeDeleteFailed) && isGone(err) {
 		return nil
 	}

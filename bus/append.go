@@ -25,7 +25,7 @@ const (
 // AppendTick appends a tick to p's log.
 func (b *Bus) AppendTick(p int, t partition.AppendTick, done func(partition.TickAppended)) {
 	m := &nats.Msg{Subject: subject.Log(p, subject.KindTick), Data: partition.EncodeTick(t)}
-	b.store(&b.gates.appends, m, func(outcome partition.Outcome, _ uint64) {
+	b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
 		done(partition.TickAppended{Place: t.Place, Outcome: outcome})
 	})
 }
@@ -40,14 +40,14 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 	b.start(func() {
 		manifest, err := b.sets.manifest(b.ctx, r.Revision)
 		if err != nil {
-			if b.again(1, err, "append a revision", "partition", p, "revision", r.Revision) {
+			if b.awaitRetry(1, err, "append a revision", "partition", p, "revision", r.Revision) {
 				done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Doubt})
 			}
 			return
 		}
-		r.Defined = manifest.defined
+		r.Defined = manifest.storedAt
 		m := &nats.Msg{Subject: subject.Log(p, subject.KindRules), Data: partition.EncodeAppendRules(r, manifest.Digest)}
-		b.store(&b.gates.appends, m, func(outcome partition.Outcome, _ uint64) {
+		b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
 			done(partition.RulesAppended{Revision: r.Revision, Outcome: outcome})
 		})
 	})
@@ -66,8 +66,8 @@ func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored
 		msg.Encoding = membership.MessagePack
 	}
 	var erased bool
-	b.retrying("read the erasure list", p, func(ctx context.Context) (err error) {
-		erased, err = b.ofErased(ctx, &msg, b.inst.Partitions)
+	b.retryInBackground("read the erasure list", p, func(ctx context.Context) (err error) {
+		erased, err = b.isErased(ctx, &msg, b.inst.Partitions)
 		return err
 	}, func() {
 		if erased {
@@ -79,9 +79,9 @@ func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored
 }
 
 func (b *Bus) storeRejected(p int, r partition.Reject, done func(partition.RejectStored)) {
-	b.persist("store a rejected message", func(end func(error)) {
-		m := rejected(p, &r, int(b.nc.MaxPayload()))
-		b.store(&b.gates.appends, m, func(outcome partition.Outcome, _ uint64) {
+	b.retryAsync("store a rejected message", func(end func(error)) {
+		m := rejectedMessage(p, &r, int(b.nc.MaxPayload()))
+		b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
 			if outcome != partition.Stored {
 				end(fmt.Errorf("%s: not acknowledged", m.Subject))
 				return
@@ -92,7 +92,7 @@ func (b *Bus) storeRejected(p int, r partition.Reject, done func(partition.Rejec
 	})
 }
 
-func rejected(p int, r *partition.Reject, payloadMax int) *nats.Msg {
+func rejectedMessage(p int, r *partition.Reject, payloadMax int) *nats.Msg {
 	m := nats.NewMsg(subject.Rejected(p))
 	m.Header.Set(subject.HeaderReason, r.Reason)
 	m.Header.Set(subject.HeaderDetail, r.Detail[:min(len(r.Detail), rejectedHeadersMax/2)])
@@ -109,13 +109,13 @@ func rejected(p int, r *partition.Reject, payloadMax int) *nats.Msg {
 
 // storeWait publishes m and waits for the acknowledgement or refusal.
 func (c *Conn) storeWait(ctx context.Context, m *nats.Msg) (pubReply, error) {
-	return c.storeThrough(ctx, &c.gates.appends, m)
+	return c.storeLimited(ctx, &c.limiters.appends, m)
 }
 
-func (c *Conn) storeThrough(ctx context.Context, g *gate, m *nats.Msg) (pubReply, error) {
-	answer, err := c.askWait(ctx, g, m)
+func (c *Conn) storeLimited(ctx context.Context, l *limiter, m *nats.Msg) (pubReply, error) {
+	response, err := c.requestWait(ctx, l, m)
 	if err != nil {
 		return pubReply{}, err
 	}
-	return readPubReply(answer.Data)
+	return readPubReply(response.Data)
 }

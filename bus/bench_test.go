@@ -18,7 +18,7 @@ import (
 func fill(b *testing.B, s *site, n int) {
 	b.Helper()
 	payload := fmt.Appendf(nil, `{"type":"track","event":"Product Viewed","userId":"u_42","properties":{"text":%q}}`, make([]byte, 80))
-	js := patient(b, s)
+	js := asyncPublisher(b, s)
 	for range n {
 		if _, err := js.PublishMsgAsync(&nats.Msg{Subject: subject.Log(0, subject.KindEvents), Data: payload}, jetstream.WithStallWait(time.Minute)); err != nil {
 			b.Fatal(err)
@@ -28,7 +28,7 @@ func fill(b *testing.B, s *site, n int) {
 }
 
 // asyncPublisher returns a client that publishes asynchronously, and blocks when many messages are in flight.
-func patient(b *testing.B, s *site) jetstream.JetStream {
+func asyncPublisher(b *testing.B, s *site) jetstream.JetStream {
 	b.Helper()
 	js, err := jetstream.New(s.conn.NATS(), jetstream.WithPublishAsyncMaxPending(4096))
 	if err != nil {
@@ -126,7 +126,7 @@ func BenchmarkPublish(b *testing.B) {
 func BenchmarkPublishLibrary(b *testing.B) {
 	s := newSite(b, 1)
 	body := make([]byte, 400)
-	js := patient(b, s)
+	js := asyncPublisher(b, s)
 	n := 0
 	b.ReportAllocs()
 	for b.Loop() {

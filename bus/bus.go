@@ -22,17 +22,17 @@ import (
 type Bus struct {
 	*Conn
 	inst Installation
-	sets *ruleSets
+	sets *ruleSetCache
 
 	ctx   context.Context //nolint:containedctx // the methods take none, so this bounds their work
 	stop  context.CancelFunc
 	tasks sync.WaitGroup
 
 	revisions   sync.Map // by partition, the newest revision that its log is known to have
-	complaints  complaints
-	comparisons comparisons
-	together    together
-	tail        tail
+	logThrottle logThrottle
+	comparisons comparisonQueue
+	barrier     revisionBarrier
+	tail        tailCache
 	scanning    chan struct{} // semaphore of the snapshot scans
 	inParts     sync.Map      // the subjects of snapshots that had parts when last seen
 	erasers     sync.Map      // *eraser, by partition
@@ -45,7 +45,7 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)
 	}
-	b := &Bus{Conn: c, inst: inst, sets: newRuleSets(c.Definitions()), scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	b := &Bus{Conn: c, inst: inst, sets: newRuleSetCache(c.Definitions()), scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	b.ctx, b.stop = context.WithCancel(ctx)
 	return b, nil
 }
@@ -64,19 +64,19 @@ func (b *Bus) start(f func()) {
 }
 
 // logInterval is the minimum time between log lines about one kind of failure.
-const complainEvery = 5 * time.Second
+const logInterval = 5 * time.Second
 
 // logThrottle records when each kind of failure was last logged.
-type complaints struct {
+type logThrottle struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
 // allow reports whether a kind of failure may be logged now, and records it if so.
-func (c *complaints) due(what string, now time.Time) bool {
+func (c *logThrottle) allow(what string, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if last, ok := c.last[what]; ok && now.Sub(last) < complainEvery {
+	if last, ok := c.last[what]; ok && now.Sub(last) < logInterval {
 		return false
 	}
 	if c.last == nil {
@@ -97,11 +97,11 @@ func backoff(attempts int) time.Duration {
 }
 
 // awaitRetry logs a failure and sleeps for the backoff. It returns false if the bus has stopped.
-func (b *Bus) again(attempts int, err error, what string, attrs ...any) bool {
+func (b *Bus) awaitRetry(attempts int, err error, what string, attrs ...any) bool {
 	if b.ctx.Err() != nil {
 		return false
 	}
-	b.complain(attempts, err, what, attrs...)
+	b.logRetry(attempts, err, what, attrs...)
 	t := time.NewTimer(backoff(attempts))
 	defer t.Stop()
 	select {
@@ -114,8 +114,8 @@ func (b *Bus) again(attempts int, err error, what string, attrs ...any) bool {
 
 // logRetry logs a request's failures number 1, 2, 4, 8 and so on. When many requests of one kind fail
 // together, as on a slow server, it logs one per logInterval.
-func (b *Bus) complain(attempts int, err error, what string, attrs ...any) {
-	if bits.OnesCount(uint(attempts)) != 1 || !b.complaints.due(what, time.Now()) {
+func (b *Bus) logRetry(attempts int, err error, what string, attrs ...any) {
+	if bits.OnesCount(uint(attempts)) != 1 || !b.logThrottle.allow(what, time.Now()) {
 		return
 	}
 	b.log.Warn("retrying", append([]any{slog.String("what", what), slog.Int("attempts", attempts), slog.Any("err", err)}, attrs...)...)
@@ -123,9 +123,9 @@ func (b *Bus) complain(attempts int, err error, what string, attrs ...any) {
 
 // retryAsync calls try with backoff until it succeeds or the bus stops. try must not block, and must call end
 // once with its result.
-func (b *Bus) persist(what string, try func(end func(error))) { b.attempt(1, what, try) }
+func (b *Bus) retryAsync(what string, try func(end func(error))) { b.attemptAsync(1, what, try) }
 
-func (b *Bus) attempt(n int, what string, try func(end func(error))) {
+func (b *Bus) attemptAsync(n int, what string, try func(end func(error))) {
 	if b.ctx.Err() != nil {
 		return
 	}
@@ -133,39 +133,39 @@ func (b *Bus) attempt(n int, what string, try func(end func(error))) {
 		if err == nil || b.ctx.Err() != nil {
 			return
 		}
-		b.complain(n, err, what)
-		time.AfterFunc(backoff(n), func() { b.attempt(n+1, what, try) })
+		b.logRetry(n, err, what)
+		time.AfterFunc(backoff(n), func() { b.attemptAsync(n+1, what, try) })
 	})
 }
 
 // store publishes m once and reports the outcome.
-func (b *Bus) store(g *gate, m *nats.Msg, done func(outcome partition.Outcome, seq uint64)) {
-	b.ask(g, m, b.outcomeOf(m, done))
+func (b *Bus) store(l *limiter, m *nats.Msg, done func(outcome partition.Outcome, seq uint64)) {
+	b.request(l, m, b.outcomeOf(m, done))
 }
 
 // storePooled is store for a write that must not be used afterwards.
-func (b *Bus) storePooled(g *gate, w *pooledWrite, done func(outcome partition.Outcome, seq uint64)) {
-	b.submit(g, waiting{m: &w.msg, pooled: w, done: b.outcomeOf(&w.msg, done)})
+func (b *Bus) storePooled(l *limiter, w *pooledWrite, done func(outcome partition.Outcome, seq uint64)) {
+	b.submit(l, queuedRequest{m: &w.msg, pooled: w, done: b.outcomeOf(&w.msg, done)})
 }
 
 // outcomeOf returns the handler of the response to a write. It does not retain m.
 func (b *Bus) outcomeOf(m *nats.Msg, done func(outcome partition.Outcome, seq uint64)) func(*nats.Msg, error) {
 	subj, size := m.Subject, len(m.Data)
-	return func(answer *nats.Msg, err error) {
+	return func(response *nats.Msg, err error) {
 		if b.ctx.Err() != nil {
 			return
 		}
 		var r pubReply
 		if err == nil {
-			r, err = readPubReply(answer.Data)
+			r, err = readPubReply(response.Data)
 		}
 		if err == nil && r.Error != nil && !r.refused() {
 			err = r.Error
 		}
 		switch {
 		case err != nil:
-			b.complainOfDoubt(subj, size, err)
-			b.doubt(func() { done(partition.Doubt, 0) })
+			b.logDoubt(subj, size, err)
+			b.reportDoubt(func() { done(partition.Doubt, 0) })
 		case r.refused():
 			done(partition.Refused, 0)
 		default:
@@ -176,25 +176,25 @@ func (b *Bus) outcomeOf(m *nats.Msg, done func(outcome partition.Outcome, seq ui
 
 // reportDoubt calls report after a short delay. A server without storage or a leader fails at once and the
 // partition retries at once, so they would otherwise spin.
-func (b *Bus) doubt(tell func()) {
+func (b *Bus) reportDoubt(report func()) {
 	time.AfterFunc(backoffMin, func() {
 		if b.ctx.Err() == nil {
-			tell()
+			report()
 		}
 	})
 }
 
 // logDoubt logs why a write is in doubt. Transient causes go to the debug level; the others are logged once
 // per logInterval each.
-func (b *Bus) complainOfDoubt(subj string, size int, err error) {
+func (b *Bus) logDoubt(subj string, size int, err error) {
 	switch {
 	case errors.Is(err, nats.ErrMaxPayload):
-		if b.complaints.due("too large", time.Now()) {
+		if b.logThrottle.allow("too large", time.Now()) {
 			b.log.Error("write exceeds the server's max_payload: raise it in the NATS configuration",
 				"subject", subj, "bytes", size, "max_payload", b.nc.MaxPayload())
 		}
-	case isRefusal(err) && !isCode(err, codeConflict):
-		if b.complaints.due("refused: "+err.Error(), time.Now()) {
+	case isAPIError(err) && !isCode(err, codeConflict):
+		if b.logThrottle.allow("refused: "+err.Error(), time.Now()) {
 			b.log.Warn("write not acknowledged; its outcome is unknown", "subject", subj, "err", err)
 		}
 	default:

@@ -114,7 +114,7 @@ func decodeCheckpoint(data []byte) (*partition.Checkpoint, error) {
 
 // ReadCheckpoint reads p's checkpoint from the stream's leader.
 func (b *Bus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
-	b.persist("read a checkpoint", func(end func(error)) {
+	b.retryAsync("read a checkpoint", func(end func(error)) {
 		b.loadCheckpoint(p, func(c *partition.Checkpoint, _ uint64, err error) {
 			if end(err); err != nil || b.ctx.Err() != nil {
 				return
@@ -151,12 +151,12 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 		switch {
 		case b.ctx.Err() != nil:
 		case err != nil:
-			b.complain(1, err, "save a checkpoint", "partition", p)
-			b.doubt(func() { done(partition.CheckpointSaved{Outcome: partition.Doubt}) })
+			b.logRetry(1, err, "save a checkpoint", "partition", p)
+			b.reportDoubt(func() { done(partition.CheckpointSaved{Outcome: partition.Doubt}) })
 		case stored != nil && stored.Later(s.Checkpoint):
 			done(partition.CheckpointSaved{Outcome: partition.Refused})
 		default:
-			b.store(&b.gates.appends, expecting(checkpointSubject(p), data, revision), func(outcome partition.Outcome, _ uint64) {
+			b.store(&b.limiters.appends, expecting(checkpointSubject(p), data, revision), func(outcome partition.Outcome, _ uint64) {
 				if outcome == partition.Refused { // another owner saved first: compare again
 					b.SaveCheckpoint(p, s, done)
 					return

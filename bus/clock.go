@@ -18,7 +18,7 @@ const (
 func (c *Conn) Now() time.Time { return time.Now().Add(c.Ahead()) }
 
 // Ahead returns the clock offset: how far the servers' clock is ahead of this machine's.
-func (c *Conn) Ahead() time.Duration { return time.Duration(c.ahead.Load()) }
+func (c *Conn) Ahead() time.Duration { return time.Duration(c.offset.Load()) }
 
 // KeepTime updates the clock offset every few seconds, until ctx ends.
 func (c *Conn) KeepTime(ctx context.Context) {
@@ -39,19 +39,19 @@ func (c *Conn) KeepTime(ctx context.Context) {
 func (c *Conn) ReadClock(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, clockMax)
 	defer cancel()
-	var answer struct {
+	var response struct {
 		At time.Time `json:"ts"`
 	}
 	sent := time.Now()
-	err := c.call(ctx, &c.gates.api, apiStreamInfo+subject.StreamTransitions, nil, &answer)
-	if err != nil || answer.At.IsZero() {
+	err := c.call(ctx, &c.limiters.api, apiStreamInfo+subject.StreamTransitions, nil, &response)
+	if err != nil || response.At.IsZero() {
 		return
 	}
-	c.ahead.Store(int64(ahead(c.Ahead(), answer.At, sent, time.Now())))
+	c.offset.Store(int64(clockOffset(c.Ahead(), response.At, sent, time.Now())))
 }
 
 // clockOffset returns the offset nearest to known that is consistent with a response which the server stamped
 // at some time between sent and received.
-func ahead(known time.Duration, at, sent, heard time.Time) time.Duration {
-	return min(max(known, at.Sub(heard)), at.Sub(sent))
+func clockOffset(known time.Duration, at, sent, received time.Time) time.Duration {
+	return min(max(known, at.Sub(received)), at.Sub(sent))
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // TestClockOffset checks that a slow response corrects the offset only as far as it proves.
-func TestAhead(t *testing.T) {
+func TestClockOffset(t *testing.T) {
 	t.Parallel()
 	sent := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
@@ -21,7 +21,7 @@ func TestAhead(t *testing.T) {
 		{"behind", 0, -time.Minute, 5 * time.Millisecond, -time.Minute},
 		{"nothing is proven", 0, 2 * time.Second, 4 * time.Second, 0},
 	} {
-		if got := ahead(c.known, sent.Add(c.at), sent, sent.Add(c.took)); got != c.want {
+		if got := clockOffset(c.known, sent.Add(c.at), sent, sent.Add(c.took)); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}

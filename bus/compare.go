@@ -15,7 +15,7 @@ import (
 
 // comparisonQueue holds the comparisons that wait for a read of the membership records. No filter selects one
 // partition's records, so all waiting comparisons share one read.
-type comparisons struct {
+type comparisonQueue struct {
 	mu      sync.Mutex
 	waiting []*comparison
 	reading bool
@@ -58,7 +58,7 @@ func (b *Bus) compareWaiting() {
 			if err == nil {
 				break
 			}
-			if !b.again(attempts, err, "compare memberships with snapshots") {
+			if !b.awaitRetry(attempts, err, "compare memberships with snapshots") {
 				return
 			}
 		}
@@ -78,7 +78,7 @@ func (b *Bus) compareAll(batch []*comparison) error {
 	}
 	cfg := consumerConfig{Deliver: deliverLast, Filters: []string{subject.TransitionsAll, subject.ShadowAll}, Long: true}
 	err = b.sweep(b.ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, _ metadata) error {
-		key, token, ok := registerKey(m.Subject)
+		key, token, ok := parseRegisterSubject(m.Subject)
 		if !ok {
 			return nil
 		}
@@ -126,7 +126,7 @@ func (b *Bus) compareSnapshots(c *comparison) error {
 }
 
 // parseRegisterSubject parses the subject of a membership record.
-func registerKey(s string) (partition.RegisterKey, subject.Token, bool) {
+func parseRegisterSubject(s string) (partition.RegisterKey, subject.Token, bool) {
 	audience, token, ok := subject.ParseTransition(s)
 	if !ok {
 		return partition.RegisterKey{}, "", false

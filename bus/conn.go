@@ -88,14 +88,14 @@ type Conn struct {
 	req *requests
 	// clustered is set once the server has been seen in a cluster, where a stream's replicas may lag.
 	clustered atomic.Bool
-	ahead     atomic.Int64 // the servers' clock minus this machine's, in nanoseconds
+	offset    atomic.Int64 // the servers' clock minus this machine's, in nanoseconds
 
 	ingest *ingest.Sender
 
-	known known
-	gates gates
-	mu    sync.Mutex
-	pulls map[*pull]struct{} // reset after a reconnect
+	definitions definitionCache
+	limiters    limiters
+	mu          sync.Mutex
+	pulls       map[*pull]struct{} // reset after a reconnect
 }
 
 // Connect connects to NATS. Its errors include a remedy, except [nats.ErrAuthorization]: only the caller
@@ -104,8 +104,8 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	c := &Conn{cfg: cfg, log: cfg.Logger, gates: newGates(), pulls: make(map[*pull]struct{})}
-	err := c.persevere(ctx, cfg.ConnectPatience, "connect to NATS", func() (err error) {
+	c := &Conn{cfg: cfg, log: cfg.Logger, limiters: newLimiters(), pulls: make(map[*pull]struct{})}
+	err := c.retry(ctx, cfg.ConnectPatience, "connect to NATS", func() (err error) {
 		c.nc, err = nats.Connect(cfg.URL, c.options()...)
 		return err
 	})
@@ -114,7 +114,7 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	}
 	nc := c.nc
 	c.noteCluster()
-	c.ingest = ingest.NewSender(nc, ingest.Config{Timeout: &ingestTimeout{patience{most: cfg.RequestTimeout}}, Plain: cfg.Name == NodeName})
+	c.ingest = ingest.NewSender(nc, ingest.Config{Timeout: &ingestTimeout{adaptiveTimeout{limit: cfg.RequestTimeout}}, Plain: cfg.Name == NodeName})
 	if c.js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(cfg.RequestTimeout)); err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("connect to %s: %w", cfg.URL, err)
@@ -123,7 +123,7 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 		nc.Close()
 		return nil, fmt.Errorf("connect to %s: %w", cfg.URL, err)
 	}
-	err = c.persevere(ctx, cfg.ConnectPatience, "get JetStream account info", func() error {
+	err = c.retry(ctx, cfg.ConnectPatience, "get JetStream account info", func() error {
 		_, err := c.js.AccountInfo(ctx)
 		return err
 	})

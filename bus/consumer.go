@@ -24,7 +24,7 @@ const ownerKey = "usher_owner"
 
 // allowedSettings lists the consumer settings that other accounts may choose. None of them sets a delivery
 // subject.
-func offeredSettings() []string {
+func allowedSettings() []string {
 	return []string{
 		"name", "durable_name", "description", "metadata",
 		"deliver_policy", "opt_start_seq", "opt_start_time", "filter_subject", "filter_subjects", "replay_policy", "headers_only",
@@ -48,20 +48,20 @@ const (
 )
 
 // codeBadSetting is JetStream's code for invalid consumer settings.
-const refusedSetting = 10012
+const codeBadSetting = 10012
 
 // consumerProxy serves the consumer requests of other accounts.
-type offering struct{ conn *Conn }
+type consumerProxy struct{ conn *Conn }
 
 // proxyWorkers is how many consumer requests are served concurrently.
-const offersMax = 8
+const proxyWorkers = 8
 
 // OfferConsumers creates and deletes consumers on behalf of other accounts, until the connection is closed.
 // Any number of nodes may do so at once.
 func (c *Conn) OfferConsumers() error {
-	o := &offering{conn: c}
-	for range offersMax { // each subscription has its own goroutine
-		if _, err := c.nc.QueueSubscribe(subject.ConsumersAll, subject.Queue, o.answer); err != nil {
+	o := &consumerProxy{conn: c}
+	for range proxyWorkers { // each subscription has its own goroutine
+		if _, err := c.nc.QueueSubscribe(subject.ConsumersAll, subject.Queue, o.serve); err != nil {
 			return fmt.Errorf("offer consumers: %w", err)
 		}
 	}
@@ -69,18 +69,18 @@ func (c *Conn) OfferConsumers() error {
 }
 
 // proxyTimeout bounds the wait for JetStream.
-const offerMax = 5 * time.Second
+const proxyTimeout = 5 * time.Second
 
-func (o *offering) answer(m *nats.Msg) {
-	ctx, cancel := context.WithTimeout(context.Background(), offerMax)
+func (o *consumerProxy) serve(m *nats.Msg) {
+	ctx, cancel := context.WithTimeout(context.Background(), proxyTimeout)
 	defer cancel()
-	answer, err := o.do(ctx, m)
+	response, err := o.do(ctx, m)
 	var refused *apiError
 	if errors.As(err, &refused) {
-		answer, err = json.Marshal(map[string]any{"error": refused})
+		response, err = json.Marshal(map[string]any{"error": refused})
 	}
 	if err == nil {
-		err = Answer(m, &nats.Msg{Data: answer})
+		err = Answer(m, &nats.Msg{Data: response})
 	}
 	if err != nil { // the client will retry
 		o.conn.log.Warn("consumer request failed", "subject", m.Subject, "err", err)
@@ -88,28 +88,28 @@ func (o *offering) answer(m *nats.Msg) {
 }
 
 // do returns JetStream's response, or a refusal.
-func (o *offering) do(ctx context.Context, m *nats.Msg) (json.RawMessage, error) {
+func (o *consumerProxy) do(ctx context.Context, m *nats.Msg) (json.RawMessage, error) {
 	verb, stream, name, ok := subject.ParseConsumer(m.Subject)
 	owner, err := requester(m)
 	switch {
 	case err != nil:
 		return nil, err
 	case !ok:
-		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "the consumer needs a name"}
+		return nil, &apiError{Code: 400, ErrCode: codeBadSetting, Description: "the consumer needs a name"}
 	case verb == subject.ConsumerCreate:
 		return o.create(ctx, m, stream, name, owner)
 	case verb == subject.ConsumerDelete:
-		if err := o.belongs(ctx, stream, name, owner); err != nil {
+		if err := o.checkOwner(ctx, stream, name, owner); err != nil {
 			return nil, err
 		}
 		return o.call(ctx, apiConsumerDelete+stream+"."+name, nil)
 	default:
-		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "this subject only creates and deletes consumers"}
+		return nil, &apiError{Code: 400, ErrCode: codeBadSetting, Description: "this subject only creates and deletes consumers"}
 	}
 }
 
 // create creates a consumer, or updates one that the requester owns.
-func (o *offering) create(ctx context.Context, m *nats.Msg, stream, name, owner string) (json.RawMessage, error) {
+func (o *consumerProxy) create(ctx context.Context, m *nats.Msg, stream, name, owner string) (json.RawMessage, error) {
 	request, err := readConsumerRequest(m.Data, owner)
 	if err != nil {
 		return nil, err
@@ -117,12 +117,12 @@ func (o *offering) create(ctx context.Context, m *nats.Msg, stream, name, owner 
 	api := apiConsumerCreate + strings.TrimPrefix(m.Subject, subject.ConsumerCreatePrefix) // with the filter, if there is one
 	if wanted := request.Action; wanted != actionUpdate {
 		request.Action = actionCreate
-		answer, err := o.call(ctx, api, request)
+		response, err := o.call(ctx, api, request)
 		if wanted == actionCreate || !isCode(err, codeConsumerExists) {
-			return answer, err
+			return response, err
 		}
 	}
-	if err := o.belongs(ctx, stream, name, owner); err != nil {
+	if err := o.checkOwner(ctx, stream, name, owner); err != nil {
 		return nil, err
 	}
 	request.Action = actionUpdate
@@ -133,16 +133,16 @@ func (o *offering) create(ctx context.Context, m *nats.Msg, stream, name, owner 
 func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 	var r consumerRequest
 	if err := json.Unmarshal(data, &r); err != nil {
-		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "invalid request: " + err.Error()}
+		return nil, &apiError{Code: 400, ErrCode: codeBadSetting, Description: "invalid request: " + err.Error()}
 	}
 	for setting, value := range r.Config {
 		switch {
-		case slices.Contains(offeredSettings(), setting):
+		case slices.Contains(allowedSettings(), setting):
 		case isUnset(value):
 			delete(r.Config, setting)
 		default:
 			return nil, &apiError{
-				Code: 400, ErrCode: refusedSetting,
+				Code: 400, ErrCode: codeBadSetting,
 				Description: fmt.Sprintf("%s is not allowed for other accounts: use a pull consumer without it", setting),
 			}
 		}
@@ -150,7 +150,7 @@ func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 	metadata := make(map[string]string)
 	if given, ok := r.Config["metadata"]; ok && !isUnset(given) {
 		if err := json.Unmarshal(given, &metadata); err != nil {
-			return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "metadata: " + err.Error()}
+			return nil, &apiError{Code: 400, ErrCode: codeBadSetting, Description: "metadata: " + err.Error()}
 		}
 	}
 	metadata[ownerKey] = owner
@@ -170,13 +170,13 @@ func isUnset(value json.RawMessage) bool {
 
 // checkOwner refuses a user who does not own the consumer. A consumer without a recorded owner is open to any
 // user who knows its name.
-func (o *offering) belongs(ctx context.Context, stream, name, owner string) error {
+func (o *consumerProxy) checkOwner(ctx context.Context, stream, name, owner string) error {
 	var info struct {
 		Config struct {
 			Metadata map[string]string `json:"metadata"`
 		} `json:"config"`
 	}
-	if err := o.conn.call(ctx, &o.conn.gates.api, apiConsumerInfo+stream+"."+name, nil, &info); err != nil {
+	if err := o.conn.call(ctx, &o.conn.limiters.api, apiConsumerInfo+stream+"."+name, nil, &info); err != nil {
 		return err
 	}
 	if of := info.Config.Metadata[ownerKey]; of != "" && of != owner {
@@ -185,10 +185,10 @@ func (o *offering) belongs(ctx context.Context, stream, name, owner string) erro
 	return nil
 }
 
-func (o *offering) call(ctx context.Context, subj string, body any) (json.RawMessage, error) {
-	var answer json.RawMessage
-	err := o.conn.call(ctx, &o.conn.gates.api, subj, body, &answer)
-	return answer, err
+func (o *consumerProxy) call(ctx context.Context, subj string, body any) (json.RawMessage, error) {
+	var response json.RawMessage
+	err := o.conn.call(ctx, &o.conn.limiters.api, subj, body, &response)
+	return response, err
 }
 
 // requester returns the account and user that the server attached to a request. It is empty for a request

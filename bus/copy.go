@@ -43,15 +43,15 @@ func (c *Conn) StreamState(ctx context.Context, stream string) (StreamState, err
 			Bytes uint64 `json:"bytes"`
 		} `json:"state"`
 	}
-	err := c.persevere(ctx, c.cfg.Patience, "get the state of "+stream, func() error {
-		return c.call(ctx, &c.gates.api, apiStreamInfo+stream, nil, &r)
+	err := c.retry(ctx, c.cfg.Patience, "get the state of "+stream, func() error {
+		return c.call(ctx, &c.limiters.api, apiStreamInfo+stream, nil, &r)
 	})
 	return StreamState{Config: r.Config, Messages: r.State.Messages, Bytes: r.State.Bytes, First: r.State.First, Last: r.State.Last}, err
 }
 
 // copyRounds is how often Copy catches up with the stream's end before it fetches the missing subjects one by
 // one.
-const roundsMax = 3
+const copyRounds = 3
 
 // Copy passes a stream's messages to each, in order, while the stream is being written. For every subject it
 // includes a message that was the latest at some time after the call began.
@@ -62,7 +62,7 @@ const roundsMax = 3
 // since. A consumer's pending count is also wrong during writes.
 func (c *Conn) Copy(ctx context.Context, stream string, each func(Stored) error) error {
 	seed, seen, last := maphash.MakeSeed(), make(map[uint64]struct{}), uint64(0)
-	for range roundsMax {
+	for range copyRounds {
 		state, err := c.StreamState(ctx, stream)
 		if err != nil {
 			return err
@@ -76,7 +76,7 @@ func (c *Conn) Copy(ctx context.Context, stream string, each func(Stored) error)
 		}
 		last = state.Last
 	}
-	missing, err := c.missing(ctx, stream, last, func(subj string) bool {
+	missing, err := c.unseenMessages(ctx, stream, last, func(subj string) bool {
 		_, ok := seen[maphash.String(seed, subj)]
 		return ok
 	})
@@ -90,7 +90,7 @@ func (c *Conn) Copy(ctx context.Context, stream string, each func(Stored) error)
 
 // unseenMessages returns the last message of each unseen subject, in stream order. All of them follow the
 // sequence read.
-func (c *Conn) missing(ctx context.Context, stream string, read uint64, seen func(subj string) bool) ([]Stored, error) {
+func (c *Conn) unseenMessages(ctx context.Context, stream string, read uint64, seen func(subj string) bool) ([]Stored, error) {
 	subjects, err := c.subjects(ctx, stream)
 	if err != nil {
 		return nil, fmt.Errorf("subjects of %s: %w", stream, err)
@@ -101,7 +101,7 @@ func (c *Conn) missing(ctx context.Context, stream string, read uint64, seen fun
 			continue
 		}
 		var m *storedMessage
-		err := c.persevere(ctx, c.cfg.Patience, "read the last message of a subject", func() (err error) {
+		err := c.retry(ctx, c.cfg.Patience, "read the last message of a subject", func() (err error) {
 			m, err = c.getMessageWait(ctx, stream, getQuery{Last: subj})
 			return err
 		})
@@ -119,14 +119,14 @@ func (c *Conn) missing(ctx context.Context, stream string, read uint64, seen fun
 // subjects returns a stream's subjects with their message counts. Listing many can outlast the client's
 // default timeout of five seconds.
 func (c *Conn) subjects(ctx context.Context, stream string) (subjects map[string]uint64, err error) {
-	err = c.persevere(ctx, c.cfg.Patience, "list the subjects of "+stream, func() error {
-		patient, cancel := context.WithTimeout(ctx, longLimit)
+	err = c.retry(ctx, c.cfg.Patience, "list the subjects of "+stream, func() error {
+		listing, cancel := context.WithTimeout(ctx, longLimit)
 		defer cancel()
-		s, err := c.js.Stream(patient, stream)
+		s, err := c.js.Stream(listing, stream)
 		if err != nil {
 			return err
 		}
-		info, err := s.Info(patient, jetstream.WithSubjectFilter(">"))
+		info, err := s.Info(listing, jetstream.WithSubjectFilter(">"))
 		if err == nil {
 			subjects = info.State.Subjects
 		}
@@ -179,7 +179,7 @@ func (c *Conn) copy(ctx context.Context, stream string, last, end uint64, each f
 	}
 	for {
 		before := last
-		if err := c.persevere(ctx, c.cfg.Patience, "copy "+stream, part); err != nil || last == before || last >= end {
+		if err := c.retry(ctx, c.cfg.Patience, "copy "+stream, part); err != nil || last == before || last >= end {
 			return err
 		}
 	}
@@ -199,7 +199,7 @@ func wireHeader(h nats.Header) []byte {
 
 // Durables returns the durable consumers of a stream.
 func (c *Conn) Durables(ctx context.Context, stream string) (found []*jetstream.ConsumerInfo, err error) {
-	err = c.persevere(ctx, c.cfg.Patience, "list the consumers of "+stream, func() error {
+	err = c.retry(ctx, c.cfg.Patience, "list the consumers of "+stream, func() error {
 		found, err = c.durables(ctx, stream)
 		return err
 	})

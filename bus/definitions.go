@@ -92,28 +92,28 @@ func (d *Definitions) Apply(ctx context.Context, docs []*audience.Definition, op
 
 // Make stores the change that a dry run returned. If the active revision has changed since, nothing is stored
 // and the error wraps [ErrConflict].
-func (d *Definitions) Make(ctx context.Context, told Change) (Change, error) {
-	head, err := d.newest(ctx, &told.Revision)
+func (d *Definitions) Make(ctx context.Context, change Change) (Change, error) {
+	head, err := d.headForChange(ctx, &change.Revision)
 	if err != nil {
 		return Change{}, err
 	}
-	if told.planned == nil { // an empty change
-		return told, nil
+	if change.planned == nil { // an empty change
+		return change, nil
 	}
-	stored, err := d.publish(ctx, head, told.planned)
+	stored, err := d.publish(ctx, head, change.planned)
 	if err != nil {
 		return Change{}, err
 	}
 	if !stored {
-		return Change{}, fmt.Errorf("revision %d has different content: %w", told.planned.next.Revision, ErrConflict)
+		return Change{}, fmt.Errorf("revision %d has different content: %w", change.planned.next.Revision, ErrConflict)
 	}
-	told.Revision, told.planned = told.planned.next.Revision, nil
-	return told, nil
+	change.Revision, change.planned = change.planned.next.Revision, nil
+	return change, nil
 }
 
 // headForChange is head with the checks for a change: the active revision must be *on, unless on is nil, and
 // the evaluation version must be this build's.
-func (d *Definitions) newest(ctx context.Context, on *uint64) (headState, error) {
+func (d *Definitions) headForChange(ctx context.Context, on *uint64) (headState, error) {
 	head, err := d.head(ctx)
 	switch {
 	case err != nil:
@@ -211,7 +211,7 @@ func (d *Definitions) Revision(ctx context.Context, revision uint64) (Manifest, 
 // concurrent change.
 func (d *Definitions) change(ctx context.Context, opts ApplyOptions, edit func(*definitionSet) error) (Change, error) {
 	for range applyAttemptsMax {
-		head, err := d.newest(ctx, opts.On)
+		head, err := d.headForChange(ctx, opts.On)
 		if err != nil {
 			return Change{}, err
 		}
@@ -380,7 +380,7 @@ func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRe
 				done(partition.RuleSetRead{Rules: rs, Defined: defined})
 				return
 			}
-			if !b.again(attempts, err, "read a rule set", "revision", r.Revision) {
+			if !b.awaitRetry(attempts, err, "read a rule set", "revision", r.Revision) {
 				return
 			}
 		}

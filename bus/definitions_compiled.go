@@ -17,7 +17,7 @@ func (d *Definitions) Compiled(ctx context.Context, revision uint64) (*rules.Rul
 		return nil, time.Time{}, err
 	}
 	set, err := compileManifest(&m, defs)
-	return set, time.UnixMilli(m.defined), err
+	return set, time.UnixMilli(m.storedAt), err
 }
 
 // Planned returns the rule set that a dry run would store, or nil if it changes nothing.

@@ -55,7 +55,7 @@ const (
 const examineMax = 5 * time.Second
 
 // denialPoll is how often the connection is polled for a permission violation.
-const refusalPause = 20 * time.Millisecond
+const denialPoll = 20 * time.Millisecond
 
 // Examine checks the servers that cfg names, and the installation on them, with the credentials of cfg. It
 // returns both good and bad findings, and changes nothing.
@@ -79,7 +79,7 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 	}
 	e.mapping(ctx)
 	e.streams(ctx)
-	e.members(ctx)
+	e.nodes(ctx)
 	e.identities(ctx)
 	e.authMode(ctx)
 	return e.findings
@@ -171,10 +171,10 @@ func (e *examination) unreachable(url string, err error, named int) {
 }
 
 // request sends m and waits for the response. It returns a permission violation at once.
-func (e *examination) ask(m *nats.Msg) (*nats.Msg, error) {
+func (e *examination) request(m *nats.Msg) (*nats.Msg, error) {
 	m.Reply = e.nc.NewInbox()
 	var sub *nats.Subscription
-	err := e.permitted(func() (err error) {
+	err := e.checkPermitted(func() (err error) {
 		if sub, err = e.nc.SubscribeSync(m.Reply); err == nil {
 			err = e.nc.PublishMsg(m)
 		}
@@ -186,20 +186,20 @@ func (e *examination) ask(m *nats.Msg) (*nats.Msg, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := sub.NextMsg(examineMax)
+	response, err := sub.NextMsg(examineMax)
 	switch {
 	case err != nil:
 		return nil, err
-	case len(answer.Data) == 0 && answer.Header.Get("Status") == "503":
+	case len(response.Data) == 0 && response.Header.Get("Status") == "503":
 		return nil, nats.ErrNoResponders
 	default:
-		return answer, nil
+		return response, nil
 	}
 }
 
 // checkPermitted calls do and returns any permission violation that it caused. The server reports a violation
 // before it answers the following ping.
-func (e *examination) permitted(do func() error) error {
+func (e *examination) checkPermitted(do func() error) error {
 	before := e.nc.LastError()
 	if err := do(); err != nil {
 		return err
@@ -215,7 +215,7 @@ func (e *examination) permitted(do func() error) error {
 
 // withTimeout calls do with a timeout of examineMax. A permission violation cancels it at once, and becomes
 // the error.
-func (e *examination) limited(ctx context.Context, do func(context.Context) error) error {
+func (e *examination) withTimeout(ctx context.Context, do func(context.Context) error) error {
 	ctx, refuse := context.WithCancelCause(ctx)
 	defer refuse(nil)
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
@@ -223,7 +223,7 @@ func (e *examination) limited(ctx context.Context, do func(context.Context) erro
 	before := e.nc.LastError()
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		tick := time.NewTicker(refusalPause)
+		tick := time.NewTicker(denialPoll)
 		defer tick.Stop()
 		for {
 			select {
@@ -249,7 +249,7 @@ func (e *examination) limited(ctx context.Context, do func(context.Context) erro
 // jetStream checks the account's JetStream limits.
 func (e *examination) jetStream(ctx context.Context) bool {
 	var info *jetstream.AccountInfo
-	err := e.limited(ctx, func(ctx context.Context) (err error) {
+	err := e.withTimeout(ctx, func(ctx context.Context) (err error) {
 		info, err = e.js.AccountInfo(ctx)
 		return err
 	})
@@ -269,10 +269,10 @@ func (e *examination) jetStream(ctx context.Context) bool {
 	e.account = info
 	l := info.Limits
 	e.add(Fine, checkJetStream, "account", fmt.Sprintf("%d streams, %s stored; limits: storage %s, streams %s, consumers %s",
-		info.Streams, bytesWords(info.Store), limitWords(l.MaxStore, bytesWords[int64]), limitWords(int64(l.MaxStreams), plain), limitWords(int64(l.MaxConsumers), plain)), "")
-	e.full("account", info.Store, l.MaxStore, "raise the account's storage limit, or lower --retention")
+		info.Streams, formatBytes(info.Store), formatLimit(l.MaxStore, formatBytes[int64]), formatLimit(int64(l.MaxStreams), formatCount), formatLimit(int64(l.MaxConsumers), formatCount)), "")
+	e.storageUsage("account", info.Store, l.MaxStore, "raise the account's storage limit, or lower --retention")
 	if m := e.nc.MaxPayload(); m < payloadNeeded {
-		e.add(Warning, checkJetStream, "max_payload", fmt.Sprintf("max_payload is %s, but a busy user's snapshot can reach %s", bytesWords(m), bytesWords(int64(payloadNeeded))),
+		e.add(Warning, checkJetStream, "max_payload", fmt.Sprintf("max_payload is %s, but a busy user's snapshot can reach %s", formatBytes(m), formatBytes(int64(payloadNeeded))),
 			"set max_payload: 1MB in every server's configuration")
 	}
 	return true
@@ -297,14 +297,14 @@ func (e *examination) readInstallation(ctx context.Context) error {
 
 // installation reports the installation's settings.
 func (e *examination) installation(ctx context.Context) bool {
-	err := e.limited(ctx, func(ctx context.Context) error {
+	err := e.withTimeout(ctx, func(ctx context.Context) error {
 		for {
 			err := e.readInstallation(ctx)
 			if !errors.Is(err, nats.ErrNoResponders) {
 				return err
 			}
 			select { // the bucket may have no leader for a moment
-			case <-time.After(refusalPause):
+			case <-time.After(denialPoll):
 			case <-ctx.Done():
 				return err
 			}
@@ -325,7 +325,7 @@ func (e *examination) installation(ctx context.Context) bool {
 }
 
 // storageUsage reports how full a store is. A limit of 0 or less means no limit.
-func (e *examination) full(about string, used uint64, limit int64, remedy string) {
+func (e *examination) storageUsage(about string, used uint64, limit int64, remedy string) {
 	if limit <= 0 {
 		return
 	}
@@ -338,10 +338,10 @@ func (e *examination) full(about string, used uint64, limit int64, remedy string
 	case percent >= warnPercent:
 		severity = Warning
 	}
-	e.add(severity, checkStorage, about, fmt.Sprintf("%s of %s used or reserved, %.0f %%", bytesWords(used), bytesWords(limit), percent), remedy)
+	e.add(severity, checkStorage, about, fmt.Sprintf("%s of %s used or reserved, %.0f %%", formatBytes(used), formatBytes(limit), percent), remedy)
 }
 
-func bytesWords[N int64 | uint64](n N) string {
+func formatBytes[N int64 | uint64](n N) string {
 	const step = 1024
 	value, unit := float64(n), "B"
 	for _, larger := range []string{"KB", "MB", "GB", "TB", "PB"} {
@@ -356,9 +356,9 @@ func bytesWords[N int64 | uint64](n N) string {
 	return fmt.Sprintf("%.1f %s", value, unit)
 }
 
-func plain(n int64) string { return fmt.Sprint(n) }
+func formatCount(n int64) string { return fmt.Sprint(n) }
 
-func limitWords(n int64, words func(int64) string) string {
+func formatLimit(n int64, words func(int64) string) string {
 	if n <= 0 {
 		return "none"
 	}

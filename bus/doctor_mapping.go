@@ -24,25 +24,25 @@ func (e *examination) mapping(ctx context.Context) {
 	}
 	for _, token := range tokens {
 		for _, from := range []string{subject.Events(token), subject.Traits(token)} {
-			stream, err := e.follow(from)
+			stream, err := e.probe(from)
 			if err != nil {
-				e.unfollowed(from, err)
+				e.probeFailed(from, err)
 				return
 			}
 			want := subject.LogStream(subject.Partition(token, e.inst.Partitions))
-			there, led := true, true
+			exists, hasLeader := true, true
 			if stream == "" {
-				there, led = e.isLed(ctx, want)
+				exists, hasLeader = e.hasLeader(ctx, want)
 			}
-			if !there {
+			if !exists {
 				continue // the streams check reports it
 			}
-			if !led {
+			if !hasLeader {
 				e.add(Warning, checkMapping, want, "the log has no leader, so its mapping cannot be checked", "see the streams check, then retry")
 				return
 			}
 			if before, ok := reached[token]; ok && before != stream {
-				e.add(Failure, checkMapping, from, fmt.Sprintf("it maps to %s, but %s to %s", streamWords(stream), subject.Events(token), streamWords(before)),
+				e.add(Failure, checkMapping, from, fmt.Sprintf("it maps to %s, but %s to %s", formatStream(stream), subject.Events(token), formatStream(before)),
 					"both mappings must exist and use the same number of partitions:\n"+MappingLines(e.inst.Partitions))
 				return
 			}
@@ -50,7 +50,7 @@ func (e *examination) mapping(ctx context.Context) {
 		}
 	}
 	if len(reached) > 0 {
-		e.judgeMapping(reached)
+		e.reportMapping(reached)
 	}
 }
 
@@ -67,9 +67,9 @@ func probeTokens(partitions int) []subject.Token {
 }
 
 // hasLeader reports whether a stream exists, and whether it has a leader now.
-func (e *examination) isLed(ctx context.Context, name string) (there, led bool) {
+func (e *examination) hasLeader(ctx context.Context, name string) (exists, hasLeader bool) {
 	var info *jetstream.StreamInfo
-	err := e.limited(ctx, func(ctx context.Context) error {
+	err := e.withTimeout(ctx, func(ctx context.Context) error {
 		stream, err := e.js.Stream(ctx, name)
 		if err == nil {
 			info = stream.CachedInfo()
@@ -79,7 +79,7 @@ func (e *examination) isLed(ctx context.Context, name string) (there, led bool) 
 	return !isMissing(err), err == nil && (info.Cluster == nil || info.Cluster.Leader != "")
 }
 
-func (e *examination) judgeMapping(reached map[subject.Token]string) {
+func (e *examination) reportMapping(reached map[subject.Token]string) {
 	remedy := "add these lines to every server's configuration (with accounts: to the account's block) and reload it:\n" + MappingLines(e.inst.Partitions)
 	none := true
 	for _, stream := range reached {
@@ -123,24 +123,24 @@ func mappedPartitions(reached map[subject.Token]string, installed int) int {
 }
 
 // probe returns the stream that stores messages published on subj, or "" if none does.
-func (e *examination) follow(subj string) (string, error) {
+func (e *examination) probe(subj string) (string, error) {
 	m := nats.NewMsg(subj)
 	m.Header.Set(nats.ExpectedStreamHdr, probeStream)
-	answer, err := e.ask(m)
+	response, err := e.request(m)
 	if errors.Is(err, nats.ErrNoResponders) {
 		return "", nil
 	}
 	if err != nil {
 		return "", err
 	}
-	r, err := readPubReply(answer.Data)
+	r, err := readPubReply(response.Data)
 	if err != nil {
 		return "", err
 	}
 	return r.Stream, nil
 }
 
-func (e *examination) unfollowed(subj string, err error) {
+func (e *examination) probeFailed(subj string, err error) {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		e.add(Failure, checkPermissions, subj, "these credentials cannot publish events: "+err.Error(),
 			"producers and operators must import and be allowed to publish on events.* and traits.*, as in deploy/nats/users.conf")
@@ -149,7 +149,7 @@ func (e *examination) unfollowed(subj string, err error) {
 	e.add(Failure, checkMapping, subj, "a publish on this subject got no response: "+err.Error(), "see the streams check, and make sure that these credentials can subscribe to "+subject.InboxPrefix+".>?")
 }
 
-func streamWords(name string) string {
+func formatStream(name string) string {
 	if name == "" {
 		return "no stream"
 	}

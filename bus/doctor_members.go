@@ -17,9 +17,9 @@ import (
 )
 
 // nodes checks the recorded nodes and partition owners.
-func (e *examination) members(ctx context.Context) {
+func (e *examination) nodes(ctx context.Context) {
 	members, err := e.records(ctx, subject.BucketMembers)
-	var owners []memberRecord
+	var owners []nodeRecord
 	if err == nil {
 		owners, err = e.records(ctx, subject.BucketPartitions)
 	}
@@ -29,10 +29,10 @@ func (e *examination) members(ctx context.Context) {
 	}
 	if len(members) == 0 {
 		// A node with an embedded server runs alone and writes no record.
-		if told, err := e.askStatus(); err == nil {
+		if status, err := e.queryStatus(); err == nil {
 			e.add(Fine, checkMembers, "", "a node responds", "")
-			e.alarms(told.Alarms)
-			e.rejected(ctx, told.RejectedBy)
+			e.alarms(status.Alarms)
+			e.rejected(ctx, status.RejectedBy)
 			return
 		}
 		e.add(Warning, checkMembers, "", "no node is running: events are stored but not evaluated", "start one: `usher serve --nats ...`")
@@ -58,11 +58,11 @@ func (e *examination) members(ctx context.Context) {
 		return
 	}
 	e.add(Fine, checkMembers, "", fmt.Sprintf("all %d partitions are owned, by %s", e.inst.Partitions, strings.Join(names, ", ")), "")
-	e.served(ctx)
+	e.nodeStatus(ctx)
 }
 
 // evaluations checks that the nodes and this command have one evaluation version.
-func (e *examination) evaluations(members []memberRecord) {
+func (e *examination) evaluations(members []nodeRecord) {
 	names := make(map[int][]string)
 	for _, m := range members {
 		names[m.Evaluation] = append(names[m.Evaluation], m.Name)
@@ -83,7 +83,7 @@ func (e *examination) evaluations(members []memberRecord) {
 }
 
 // statusResponse holds the fields of the response on usher.status that the checks use.
-type servedAnswer struct {
+type statusResponse struct {
 	Members []struct {
 		Name    string `json:"name"`
 		Answers bool   `json:"answers"`
@@ -98,21 +98,21 @@ type servedAnswer struct {
 	Alarms     map[string]uint64 `json:"alarms"`
 }
 
-func (e *examination) askStatus() (*servedAnswer, error) {
-	answer, err := e.ask(nats.NewMsg(subject.RequestStatus))
+func (e *examination) queryStatus() (*statusResponse, error) {
+	response, err := e.request(nats.NewMsg(subject.RequestStatus))
 	if err != nil {
 		return nil, err
 	}
-	told := new(servedAnswer)
-	return told, json.Unmarshal(answer.Data, told)
+	status := new(statusResponse)
+	return status, json.Unmarshal(response.Data, status)
 }
 
 // nodeStatus checks that the nodes respond and serve their partitions.
-func (e *examination) served(ctx context.Context) {
+func (e *examination) nodeStatus(ctx context.Context) {
 	const remedy = "this clears within seconds after a node starts or stops; otherwise check `usher status` and that node's log"
-	told, err := e.askStatus()
+	status, err := e.queryStatus()
 	if errors.Is(err, nats.ErrTimeout) { // the request may have reached a frozen node
-		told, err = e.askStatus()
+		status, err = e.queryStatus()
 	}
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		e.add(Note, checkMembers, subject.RequestStatus, "these credentials cannot query the nodes' status", "grant this permission to operators, as in deploy/nats/users.conf")
@@ -123,37 +123,37 @@ func (e *examination) served(ctx context.Context) {
 		return
 	}
 	var wrong []string
-	for _, m := range told.Members {
+	for _, m := range status.Members {
 		if !m.Answers {
 			wrong = append(wrong, m.Name+" does not respond")
 		}
 	}
-	states, not, anew := make(map[string]int), 0, 0
-	for _, p := range told.Partitions {
+	states, unserved, upgrading := make(map[string]int), 0, 0
+	for _, p := range status.Partitions {
 		if p.Upgrade != nil {
-			anew += max(1, p.Upgrade.Left)
+			upgrading += max(1, p.Upgrade.Left)
 		}
 		if p.State != "serving" {
 			states[strings.TrimSpace(p.State+" "+p.Owner)]++
-			not++
+			unserved++
 		}
 	}
-	if not > 0 {
+	if unserved > 0 {
 		var words []string
 		for _, state := range slices.Sorted(maps.Keys(states)) {
 			words = append(words, fmt.Sprintf("%d %s", states[state], state))
 		}
-		wrong = append(wrong, fmt.Sprintf("%d of %d partitions are not served: %s", not, len(told.Partitions), strings.Join(words, ", ")))
+		wrong = append(wrong, fmt.Sprintf("%d of %d partitions are not served: %s", unserved, len(status.Partitions), strings.Join(words, ", ")))
 	}
 	if len(wrong) > 0 {
 		e.add(Warning, checkMembers, "", strings.Join(wrong, "; "), remedy)
 	}
-	if anew > 0 {
-		e.add(Note, checkMembers, "evaluation", fmt.Sprintf("an upgrade is in progress: %d users are still to be re-evaluated; active users go first", anew),
+	if upgrading > 0 {
+		e.add(Note, checkMembers, "evaluation", fmt.Sprintf("an upgrade is in progress: %d users are still to be re-evaluated; active users go first", upgrading),
 			"it continues automatically, even after a restart; `usher status` shows the progress")
 	}
-	e.alarms(told.Alarms)
-	e.rejected(ctx, told.RejectedBy)
+	e.alarms(status.Alarms)
+	e.rejected(ctx, status.RejectedBy)
 }
 
 // alarms reports the faults that the nodes have detected and survived.
@@ -167,16 +167,16 @@ func (e *examination) alarms(by map[string]uint64) {
 }
 
 // nodeRecord holds the fields shared by the records of nodes and of partition owners.
-type memberRecord struct {
+type nodeRecord struct {
 	ID         string `json:"id"`
 	Name       string `json:"name"`
 	Evaluation int    `json:"evaluation"` // only in a node's record
 }
 
 // records reads a bucket's current records.
-func (e *examination) records(ctx context.Context, bucket string) ([]memberRecord, error) {
-	var all []memberRecord
-	err := e.limited(ctx, func(ctx context.Context) error {
+func (e *examination) records(ctx context.Context, bucket string) ([]nodeRecord, error) {
+	var all []nodeRecord
+	err := e.withTimeout(ctx, func(ctx context.Context) error {
 		stream, err := e.js.Stream(ctx, bucketStream(bucket))
 		if err != nil {
 			return err
@@ -190,7 +190,7 @@ func (e *examination) records(ctx context.Context, bucket string) ([]memberRecor
 			if errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && len(m.Data) == 0 {
 				continue // deleted, or a deletion marker
 			}
-			var r memberRecord
+			var r nodeRecord
 			if err == nil {
 				err = json.Unmarshal(m.Data, &r)
 			}

@@ -34,7 +34,7 @@ func (e *examination) rejected(ctx context.Context, by map[string]uint64) {
 // lastRejected describes the time and reason of the latest rejection, if it can be read.
 func (e *examination) lastRejected(ctx context.Context) string {
 	var text string
-	err := e.limited(ctx, func(ctx context.Context) error {
+	err := e.withTimeout(ctx, func(ctx context.Context) error {
 		stream, err := e.js.Stream(ctx, subject.StreamRejected)
 		if err != nil {
 			return err
@@ -57,9 +57,9 @@ func (e *examination) strays() {
 		subj := root + ".usher.probe"
 		m := nats.NewMsg(subj)
 		m.Header.Set(nats.ExpectedStreamHdr, probeStream)
-		answer, err := e.ask(m)
+		response, err := e.request(m)
 		if err == nil {
-			err = json.Unmarshal(answer.Data, &pubReply{})
+			err = json.Unmarshal(response.Data, &pubReply{})
 		}
 		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrPermissionViolation) {
 			e.add(Warning, checkRejected, root+".*.>", "messages published with an unencoded key, such as "+root+".ann@example.com, are silently lost: "+err.Error(),

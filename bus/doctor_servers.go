@@ -48,12 +48,12 @@ type serverStatistics struct {
 			} `json:"stats"`
 		} `json:"jetstream"`
 	} `json:"statsz"`
-	sent, heard time.Time
+	sent, received time.Time
 }
 
 // servers checks each server of the cluster or, without permission for that, only the connected one.
 func (e *examination) servers(ctx context.Context) {
-	e.statistics = e.askServers()
+	e.statistics = e.queryServers()
 	if len(e.statistics) == 0 {
 		e.version(e.nc.ConnectedServerName(), e.nc.ConnectedServerVersion())
 		e.add(Note, checkVersion, subject.Servers, "no server responds on this subject, so only the connected server is checked, without clocks and disks",
@@ -72,9 +72,9 @@ func (e *examination) servers(ctx context.Context) {
 			e.add(Warning, checkJetStream, s.Server.Name, "JetStream is disabled on this server", "add `jetstream {}` to its configuration")
 		case js.Config.MaxStore > 0 && js.Config.MaxStore < rejectedBytesMax:
 			e.add(Failure, checkStorage, s.Server.Name, fmt.Sprintf("its storage limit is %s, but the stream %s alone reserves %s",
-				bytesWords(js.Config.MaxStore), subject.StreamRejected, bytesWords(int64(rejectedBytesMax))), "raise max_file_store")
+				formatBytes(js.Config.MaxStore), subject.StreamRejected, formatBytes(int64(rejectedBytesMax))), "raise max_file_store")
 		default:
-			e.full(strings.TrimSpace(s.Server.Name+" "+js.Config.StoreDir), max(js.Stats.Store, js.Stats.Reserved), js.Config.MaxStore,
+			e.storageUsage(strings.TrimSpace(s.Server.Name+" "+js.Config.StoreDir), max(js.Stats.Store, js.Stats.Reserved), js.Config.MaxStore,
 				"raise max_file_store, add disk space or lower --retention: a full server refuses producers")
 		}
 	}
@@ -85,11 +85,11 @@ func (e *examination) servers(ctx context.Context) {
 }
 
 // queryServers returns the statistics of every responding server, sorted by name.
-func (e *examination) askServers() []serverStatistics {
+func (e *examination) queryServers() []serverStatistics {
 	sent := time.Now()
 	var all []serverStatistics
-	for _, m := range e.askAll(subject.Servers, nil) {
-		s := serverStatistics{sent: sent, heard: m.heard}
+	for _, m := range e.requestAll(subject.Servers, nil) {
+		s := serverStatistics{sent: sent, received: m.received}
 		if json.Unmarshal(m.Data, &s) == nil && s.Server.Name != "" {
 			all = append(all, s)
 		}
@@ -99,13 +99,13 @@ func (e *examination) askServers() []serverStatistics {
 }
 
 // timedResponse is a response with its arrival time.
-type heard struct {
+type timedResponse struct {
 	*nats.Msg
-	heard time.Time
+	received time.Time
 }
 
 // requestAll collects the responses of all servers. It returns none if the request is not permitted.
-func (e *examination) askAll(subj string, data []byte) []heard {
+func (e *examination) requestAll(subj string, data []byte) []timedResponse {
 	const quiet = 300 * time.Millisecond // after the last response
 	inbox := e.nc.NewInbox()
 	sub, err := e.nc.SubscribeSync(inbox)
@@ -113,16 +113,16 @@ func (e *examination) askAll(subj string, data []byte) []heard {
 		return nil
 	}
 	defer func() { _ = sub.Unsubscribe() }() // it fails only if the connection is closed
-	if e.permitted(func() error { return e.nc.PublishRequest(subj, inbox, data) }) != nil {
+	if e.checkPermitted(func() error { return e.nc.PublishRequest(subj, inbox, data) }) != nil {
 		return nil
 	}
-	var all []heard
+	var all []timedResponse
 	for wait := time.Second; ; wait = quiet {
 		m, err := sub.NextMsg(wait)
 		if err != nil || len(m.Data) == 0 {
 			return all
 		}
-		all = append(all, heard{m, time.Now()})
+		all = append(all, timedResponse{m, time.Now()})
 	}
 }
 
@@ -150,7 +150,7 @@ func (e *examination) clocks() {
 	var least, most time.Duration
 	for i := range e.statistics {
 		s := &e.statistics[i]
-		skew := e.clock(s.Server.Name, s.Server.Time, s.sent, s.heard)
+		skew := e.clock(s.Server.Name, s.Server.Time, s.sent, s.received)
 		if i == 0 {
 			least, most = skew, skew
 		}
@@ -176,8 +176,8 @@ func (e *examination) clockOfStream(ctx context.Context) {
 }
 
 // clock reports and returns an estimate of how far a server's clock is ahead of this machine's.
-func (e *examination) clock(about string, at, sent, heard time.Time) time.Duration {
-	took := heard.Sub(sent)
+func (e *examination) clock(about string, at, sent, received time.Time) time.Duration {
+	took := received.Sub(sent)
 	skew := at.Sub(sent.Add(took / 2))
 	sure := max(skew.Abs()-took/2, 0)
 	direction := "ahead of"
@@ -208,7 +208,7 @@ func (e *examination) access() {
 	}
 	e.sharing()
 	var sub *nats.Subscription
-	err := e.permitted(func() (err error) {
+	err := e.checkPermitted(func() (err error) {
 		sub, err = e.nc.SubscribeSync(subject.TransitionsAll)
 		return err
 	})

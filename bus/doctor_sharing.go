@@ -13,17 +13,17 @@ import (
 )
 
 // separateAccounts is the remedy for clients that share the nodes' account.
-const separate = "only nodes may use Usher's NATS account: give other clients their own accounts, as in deploy/nats/users.conf (docs/security.md)"
+const separateAccounts = "only nodes may use Usher's NATS account: give other clients their own accounts, as in deploy/nats/users.conf (docs/security.md)"
 
 // sharing finds clients in the nodes' account, which could write to every stream.
 func (e *examination) sharing() {
-	if e.makesConsumers() {
-		e.add(Warning, checkPermissions, "consumers", "these credentials can create a push consumer to any subject, and so write to every stream", separate)
+	if e.canCreateConsumers() {
+		e.add(Warning, checkPermissions, "consumers", "these credentials can create a push consumer to any subject, and so write to every stream", separateAccounts)
 		return
 	}
-	users := e.strangers()
+	users := e.otherClients()
 	if len(users) > 0 {
-		e.add(Warning, checkPermissions, "accounts", "other clients are connected to the nodes' account: "+strings.Join(users, ", ")+"; each of them can write to every stream", separate)
+		e.add(Warning, checkPermissions, "accounts", "other clients are connected to the nodes' account: "+strings.Join(users, ", ")+"; each of them can write to every stream", separateAccounts)
 		return
 	}
 	e.add(Fine, checkPermissions, "accounts", "these credentials are isolated from the nodes' account", "")
@@ -35,8 +35,8 @@ const codeStreamMismatch = 10056
 
 // canCreateConsumers reports whether JetStream itself answers a consumer request. The probe is invalid, so it
 // creates nothing. A node's proxy for other accounts refuses it with another code.
-func (e *examination) makesConsumers() bool {
-	answer, err := e.ask(&nats.Msg{
+func (e *examination) canCreateConsumers() bool {
+	response, err := e.request(&nats.Msg{
 		Subject: apiConsumerCreate + subject.StreamTransitions + "." + probeStream,
 		Data:    []byte(`{"stream_name": "` + probeStream + `", "config": {"deliver_subject": "` + probeStream + `"}}`),
 	})
@@ -46,15 +46,15 @@ func (e *examination) makesConsumers() bool {
 	var r struct {
 		Error *apiError `json:"error"`
 	}
-	return json.Unmarshal(answer.Data, &r) == nil && r.Error != nil && r.Error.ErrCode == codeStreamMismatch
+	return json.Unmarshal(response.Data, &r) == nil && r.Error != nil && r.Error.ErrCode == codeStreamMismatch
 }
 
 // otherClients returns the user and connection names of the clients, other than nodes, in the nodes' account.
 // It returns none without permission to list connections.
-func (e *examination) strangers() []string {
+func (e *examination) otherClients() []string {
 	found := make(map[string]bool)
-	for _, answer := range e.askAll(subject.Connections, []byte(`{"auth": true, "limit": 10000}`)) {
-		var told struct {
+	for _, response := range e.requestAll(subject.Connections, []byte(`{"auth": true, "limit": 10000}`)) {
+		var report struct {
 			Data struct {
 				Connections []struct {
 					Name string `json:"name"`
@@ -62,10 +62,10 @@ func (e *examination) strangers() []string {
 				} `json:"connections"`
 			} `json:"data"`
 		}
-		if json.Unmarshal(answer.Data, &told) != nil {
+		if json.Unmarshal(response.Data, &report) != nil {
 			continue
 		}
-		for _, c := range told.Data.Connections {
+		for _, c := range report.Data.Connections {
 			if c.Name != NodeName {
 				found[fmt.Sprintf("%s (%q)", c.User, c.Name)] = true
 			}

@@ -32,7 +32,7 @@ func (e *examination) streams(ctx context.Context) {
 	var infos []*jetstream.StreamInfo
 	for _, want := range streamConfigs(&e.inst) {
 		var stream jetstream.Stream
-		err := e.limited(ctx, func(ctx context.Context) (err error) {
+		err := e.withTimeout(ctx, func(ctx context.Context) (err error) {
 			stream, err = e.js.Stream(ctx, want.Name)
 			return err
 		})
@@ -71,7 +71,7 @@ func (e *examination) noStream(name string, err error) {
 			return
 		}
 		remedy := "restart a node to recreate it"
-		if slices.Contains(keptStreams(&e.inst), name) {
+		if slices.Contains(essentialStreams(&e.inst), name) {
 			remedy = "its contents are lost and nodes will not start: restore a backup, or start a node with --recreate to recreate it empty"
 		}
 		e.add(Failure, checkStreams, name, "the stream is missing", remedy)
@@ -86,11 +86,11 @@ func (e *examination) noStream(name string, err error) {
 
 // settings reports the settings that differ from the expected ones.
 func (e *examination) settings(have, want *jetstream.StreamConfig) {
-	if err := compatible(have, want); err != nil {
+	if err := checkCompatible(have, want); err != nil {
 		e.add(Failure, checkStreams, have.Name, err.Error(), "if it is not Usher's, use another account; otherwise back it up and remove it with `nats stream rm "+have.Name+"`")
 		return
 	}
-	next := adjusted(*have, want)
+	next := withManagedSettings(*have, want)
 	next.Replicas = have.Replicas // checked separately
 	a, b := reflect.ValueOf(*have), reflect.ValueOf(next)
 	var differ []string
@@ -139,7 +139,7 @@ func (e *examination) replicas(info *jetstream.StreamInfo, want int) {
 func (e *examination) fullLog(info *jetstream.StreamInfo) {
 	const percent = 80
 	if used := info.State.Bytes; used >= uint64(info.Config.MaxBytes)/100*percent {
-		e.full(info.Config.Name, used, info.Config.MaxBytes, "lower --retention, or raise the stream's max_bytes: a full log refuses producers")
+		e.storageUsage(info.Config.Name, used, info.Config.MaxBytes, "lower --retention, or raise the stream's max_bytes: a full log refuses producers")
 	}
 }
 
@@ -176,7 +176,7 @@ func (e *examination) consumers(ctx context.Context, stream jetstream.Stream) {
 	if stream.CachedInfo().State.Consumers == 0 {
 		return
 	}
-	err := e.limited(ctx, func(ctx context.Context) error {
+	err := e.withTimeout(ctx, func(ctx context.Context) error {
 		list := stream.ListConsumers(ctx)
 		for c := range list.Info() {
 			e.consumer(c)

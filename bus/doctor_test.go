@@ -59,7 +59,7 @@ func TestClockFindings(t *testing.T) {
 	}
 	e := &examination{statistics: make([]serverStatistics, 2)}
 	for i := range e.statistics {
-		e.statistics[i].sent, e.statistics[i].heard = sent, heard
+		e.statistics[i].sent, e.statistics[i].received = sent, heard
 		e.statistics[i].Server.Time = sent.Add(time.Duration(i)*180*time.Millisecond - 80*time.Millisecond)
 	}
 	e.clocks()

@@ -18,7 +18,7 @@ import (
 )
 
 // pendingErasure is the erasure of one key while it is in progress.
-type erasing struct {
+type pendingErasure struct {
 	partition.Erase
 	found bool // some of the key's data was stored
 	done  func(partition.Erased)
@@ -27,7 +27,7 @@ type erasing struct {
 // eraser batches the erasures of one partition, since each batch reads the whole log.
 type eraser struct {
 	mu      sync.Mutex
-	waiting []*erasing
+	waiting []*pendingErasure
 	busy    bool
 
 	deleted atomic.Uint64 // messages, since the bus was opened
@@ -52,10 +52,10 @@ func (b *Bus) ErasureProgress(p int) (deleted, left uint64) {
 // Log messages, rejected messages and transitions are overwritten on disk. The snapshot and its earlier
 // versions leave the disk a little later: see [Bus.Retain].
 func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
-	b.tail.forget()
+	b.tail.invalidate()
 	x := b.eraser(p)
 	x.mu.Lock()
-	x.waiting = append(x.waiting, &erasing{Erase: e, done: done})
+	x.waiting = append(x.waiting, &pendingErasure{Erase: e, done: done})
 	idle := !x.busy
 	x.busy = true
 	x.mu.Unlock()
@@ -72,8 +72,8 @@ func (b *Bus) eraseWaiting(p int, x *eraser) {
 	if len(batch) == 0 {
 		return
 	}
-	b.retrying("erase a key", p, func(ctx context.Context) error { return b.erase(ctx, p, batch) }, func() {
-		b.tail.forget()
+	b.retryInBackground("erase a key", p, func(ctx context.Context) error { return b.erase(ctx, p, batch) }, func() {
+		b.tail.invalidate()
 		for _, e := range batch {
 			e.done(partition.Erased{Key: e.Key, Found: e.found})
 		}
@@ -82,32 +82,32 @@ func (b *Bus) eraseWaiting(p int, x *eraser) {
 }
 
 // erasureBatch holds the erasures of one batch, by key.
-type erasures map[membership.UserKey][]*erasing
+type erasureBatch map[membership.UserKey][]*pendingErasure
 
 // covers reports whether an erasure of the key applies to a message, and marks that erasure as having found
 // data.
-func (es erasures) take(key membership.UserKey, before func(membership.Position) bool) (taken bool) {
+func (es erasureBatch) covers(key membership.UserKey, before func(membership.Position) bool) (covered bool) {
 	for _, e := range es[key] {
 		if before(e.Before) {
-			e.found, taken = true, true
+			e.found, covered = true, true
 		}
 	}
-	return taken
+	return covered
 }
 
-func (b *Bus) erase(ctx context.Context, p int, batch []*erasing) error {
-	byKey, latest := make(erasures, len(batch)), uint64(0)
+func (b *Bus) erase(ctx context.Context, p int, batch []*pendingErasure) error {
+	byKey, latest := make(erasureBatch, len(batch)), uint64(0)
 	for _, e := range batch {
 		byKey[e.Key], latest = append(byKey[e.Key], e), max(latest, e.Before.Seq)
 	}
 	err := b.eraseFrom(ctx, p, subject.LogStream(p), nil, func(m *nats.Msg, meta metadata) bool { // filters would cost more than they save
 		key, readable := ownerOf(m)
-		return !readable && meta.seq < latest || byKey.take(key, func(at membership.Position) bool { return meta.seq < at.Seq })
+		return !readable && meta.seq < latest || byKey.covers(key, func(at membership.Position) bool { return meta.seq < at.Seq })
 	})
 	if err != nil {
 		return err
 	}
-	err = b.eraseFrom(ctx, p, subject.StreamRejected, nil, func(m *nats.Msg, meta metadata) bool { return byKey.takeRejected(p, latest, m, meta) })
+	err = b.eraseFrom(ctx, p, subject.StreamRejected, nil, func(m *nats.Msg, meta metadata) bool { return byKey.coversRejected(p, latest, m, meta) })
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (b *Bus) erase(ctx context.Context, p int, batch []*erasing) error {
 		token := mustToken(e.Key)
 		filters := []string{subject.UserTransitions(token), subject.UserShadow(token)}
 		err := b.eraseFrom(ctx, p, subject.StreamTransitions, filters, func(m *nats.Msg, _ metadata) bool {
-			return byKey.take(e.Key, func(at membership.Position) bool { return positionedBefore(m, at) })
+			return byKey.covers(e.Key, func(at membership.Position) bool { return positionedBefore(m, at) })
 		})
 		if err != nil {
 			return err
@@ -134,29 +134,29 @@ func (b *Bus) erase(ctx context.Context, p int, batch []*erasing) error {
 	if err := b.eraseSynced(ctx, batch); err != nil {
 		return err
 	}
-	return b.noteErased(ctx, p)
+	return b.markErased(ctx, p)
 }
 
 // coversRejected reports whether the batch erases a rejected message. One that arrived on another user's
 // subject is stored under that user's partition.
-func (es erasures) takeRejected(p int, latest uint64, m *nats.Msg, meta metadata) (taken bool) {
+func (es erasureBatch) coversRejected(p int, latest uint64, m *nats.Msg, meta metadata) (covered bool) {
 	if m.Subject == subject.Rejected(p) {
 		key, readable := ownerOf(m)
 		if !readable {
 			return rejectedSeq(m) < latest
 		}
 		if es[key] != nil {
-			return es.take(key, func(at membership.Position) bool { return rejectedSeq(m) < at.Seq })
+			return es.covers(key, func(at membership.Position) bool { return rejectedSeq(m) < at.Seq })
 		}
 	}
-	for _, key := range named(m) {
-		taken = es.take(key, func(at membership.Position) bool { return meta.time/int64(time.Millisecond) <= at.At }) || taken
+	for _, key := range mentionedKeys(m) {
+		covered = es.covers(key, func(at membership.Position) bool { return meta.time/int64(time.Millisecond) <= at.At }) || covered
 	}
-	return taken
+	return covered
 }
 
-func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, filters []string, goes func(*nats.Msg, metadata) bool) error {
-	found, err := b.findAll(ctx, stream, filters, goes)
+func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, filters []string, match func(*nats.Msg, metadata) bool) error {
+	found, err := b.findAll(ctx, stream, filters, match)
 	x := b.eraser(p)
 	defer x.left.Store(0)
 	for i := 0; err == nil && i < len(found); i++ {
@@ -200,7 +200,7 @@ func (c *Conn) find(ctx context.Context, stream string, cfg consumerConfig, end 
 
 // eraseSnapshot purges the key's snapshot while the erasure covers it. It leaves a later snapshot, unless
 // that is a rewritten copy of the same one.
-func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *erasing) error {
+func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *pendingErasure) error {
 	stream, subj := b.inst.Snapshots().Stream(p), b.snapshotSubject(p, e.Key)
 	for {
 		data, seq, err := b.recordWait(ctx, stream, subj)
@@ -243,7 +243,7 @@ func rejectedSeq(m *nats.Msg) uint64 {
 
 // mentionedKeys returns the keys that a rejected message mentions: its sender, and those quoted in its
 // detail, such as the key on whose subject it arrived.
-func named(m *nats.Msg) []membership.UserKey {
+func mentionedKeys(m *nats.Msg) []membership.UserKey {
 	var keys []membership.UserKey
 	if owner, _ := rules.SenderOf(m.Data); owner != "" {
 		keys = append(keys, owner)

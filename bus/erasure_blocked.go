@@ -25,7 +25,7 @@ func (c *Conn) BlockedKeys() *BlockedKeys { return &BlockedKeys{conn: c} }
 // Refresh reads the erasure list if it has changed.
 func (b *BlockedKeys) Refresh(ctx context.Context) error {
 	c := b.conn
-	return c.persevere(ctx, c.cfg.Patience, "read the erasure list", func() error {
+	return c.retry(ctx, c.cfg.Patience, "read the erasure list", func() error {
 		last, err := c.getMessageWait(ctx, erasuresStream(), getQuery{Last: bucketSubject(subject.BucketInstallation, "erasures.*.*.*")})
 		if err != nil || last == nil || last.Seq == b.revision {
 			return err

@@ -193,7 +193,7 @@ func (b *Bus) keysOutsideLogs(ctx context.Context, list *partition.ErasureList) 
 	found := &keySet{list, make(map[membership.UserKey]partition.Tombstone)}
 	lastToken := func(m *nats.Msg) string { return m.Subject[strings.LastIndexByte(m.Subject, '.')+1:] }
 	sources := map[string]func(*nats.Msg) []membership.UserKey{
-		subject.StreamRejected: named,
+		subject.StreamRejected: mentionedKeys,
 		subject.StreamTransitions: func(m *nats.Msg) []membership.UserKey {
 			key, _ := subject.Decode(subject.Token(lastToken(m))) // empty if it is no key
 			return []membership.UserKey{membership.UserKey(key)}
@@ -255,7 +255,7 @@ func (b *Bus) importInto(ctx context.Context, p int, from *Erasures, outside *ke
 }
 
 // listedIn returns the erasures that an import calls for in p, whose log ends at last.
-func (b *Bus) listedIn(ctx context.Context, p int, last uint64, outside *keySet, own *partition.ErasureList) ([]*erasing, error) {
+func (b *Bus) listedIn(ctx context.Context, p int, last uint64, outside *keySet, own *partition.ErasureList) ([]*pendingErasure, error) {
 	found := &keySet{outside.list, maps.Clone(outside.keys)}
 	_, err := b.find(ctx, subject.LogStream(p), consumerConfig{Deliver: deliverAll}, last, func(m *nats.Msg, _ metadata) bool {
 		if key, readable := ownerOf(m); readable && key != "" {
@@ -263,12 +263,12 @@ func (b *Bus) listedIn(ctx context.Context, p int, last uint64, outside *keySet,
 		}
 		return false
 	})
-	var batch []*erasing
+	var batch []*pendingErasure
 	for key, t := range found.keys { // the order does not matter
 		have, known := own.Find(key, math.MaxUint64)
 		returned := known && have.Open && have.Time >= t.Time
 		if !returned && partition.Routed(key, p, b.inst.Partitions) == nil {
-			batch = append(batch, &erasing{Erase: partition.Erase{Key: key, Before: membership.Position{At: membership.Never, Seq: last + 1}}})
+			batch = append(batch, &pendingErasure{Erase: partition.Erase{Key: key, Before: membership.Position{At: membership.Never, Seq: last + 1}}})
 		}
 	}
 	return batch, err
@@ -276,19 +276,19 @@ func (b *Bus) listedIn(ctx context.Context, p int, last uint64, outside *keySet,
 
 // eraseStopped erases keys while no node runs. Their messages may be at or after the checkpoint, so it first
 // records for the next owner that the gap is not data loss.
-func (b *Bus) eraseStopped(ctx context.Context, p int, last uint64, batch []*erasing) error {
-	if err := b.storeSurely(ctx, &nats.Msg{Subject: erasuresSubject(p, "edited"), Data: strconv.AppendUint(nil, last, 10)}); err != nil {
+func (b *Bus) eraseStopped(ctx context.Context, p int, last uint64, batch []*pendingErasure) error {
+	if err := b.storeWithRetry(ctx, &nats.Msg{Subject: erasuresSubject(p, "edited"), Data: strconv.AppendUint(nil, last, 10)}); err != nil {
 		return err
 	}
 	c, err := b.Checkpoint(ctx, p)
 	if err != nil {
 		return err
 	}
-	if c != nil && slices.ContainsFunc(batch, func(e *erasing) bool { return e.Key == c.Transition.Register.Key }) {
+	if c != nil && slices.ContainsFunc(batch, func(e *pendingErasure) bool { return e.Key == c.Transition.Register.Key }) {
 		c.Transition = partition.StoredTransition{}
 		data, err := encodeCheckpoint(c)
 		if err == nil {
-			err = b.storeSurely(ctx, &nats.Msg{Subject: checkpointSubject(p), Data: data})
+			err = b.storeWithRetry(ctx, &nats.Msg{Subject: checkpointSubject(p), Data: data})
 		}
 		if err != nil {
 			return err

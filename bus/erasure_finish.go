@@ -65,11 +65,11 @@ func (b *Bus) finishErasures(ctx context.Context) (users int, err error) {
 	if err := b.findErasedSnapshots(ctx, erased, found); err != nil {
 		return 0, fmt.Errorf("look for the snapshots of erased users: %w", err)
 	}
-	batches := make([][]*erasing, len(checkpoints))
+	batches := make([][]*pendingErasure, len(checkpoints))
 	for key, e := range found { // the order does not matter
 		p := subject.Partition(mustToken(key), len(batches))
 		if c := checkpoints[p]; c != nil && c.Passed(e) {
-			batches[p] = append(batches[p], &erasing{Erase: e})
+			batches[p] = append(batches[p], &pendingErasure{Erase: e})
 		}
 	}
 	for p, batch := range batches {
@@ -77,7 +77,7 @@ func (b *Bus) finishErasures(ctx context.Context) (users int, err error) {
 			continue
 		}
 		err := b.erase(ctx, p, batch)
-		if b.tail.forget(); err != nil {
+		if b.tail.invalidate(); err != nil {
 			return users, err
 		}
 		users += len(batch)

@@ -125,7 +125,7 @@ func TestErasuresAreFinished(t *testing.T) {
 
 // retainUntil runs the retention until it logs a text.
 func (s *site) retainUntil(text string) {
-	said := make(saying, 100)
+	said := make(logLines, 100)
 	conn, err := bus.Connect(s.t.Context(), bus.Config{InProcess: s, Logger: slog.New(slog.NewTextHandler(said, nil))})
 	if err != nil {
 		s.t.Fatal(err)

@@ -38,7 +38,7 @@ func erasuresSubject(p int, rest string) string {
 }
 
 // retryInBackground runs try on a goroutine until it succeeds, and then calls done.
-func (b *Bus) retrying(what string, p int, try func(context.Context) error, done func()) {
+func (b *Bus) retryInBackground(what string, p int, try func(context.Context) error, done func()) {
 	b.start(func() {
 		for attempts := 1; ; attempts++ {
 			err := try(b.ctx)
@@ -49,7 +49,7 @@ func (b *Bus) retrying(what string, p int, try func(context.Context) error, done
 				done()
 				return
 			}
-			if !b.again(attempts, err, what, "partition", p) {
+			if !b.awaitRetry(attempts, err, what, "partition", p) {
 				return
 			}
 		}
@@ -59,7 +59,7 @@ func (b *Bus) retrying(what string, p int, try func(context.Context) error, done
 // ReadErasures reads p's erasure list. It creates the installation's secret if there is none.
 func (b *Bus) ReadErasures(p int, done func(partition.ErasuresRead)) {
 	var in partition.ErasuresRead
-	b.retrying("read the erasure list", p, func(ctx context.Context) (err error) {
+	b.retryInBackground("read the erasure list", p, func(ctx context.Context) (err error) {
 		for in, err = b.readErasures(ctx, p); err == nil && len(in.Secrets) == 0; in, err = b.readErasures(ctx, p) {
 			secret := make([]byte, secretSize)
 			_, _ = rand.Read(secret) // does not fail
@@ -73,7 +73,7 @@ func (b *Bus) ReadErasures(p int, done func(partition.ErasuresRead)) {
 
 // StoreTombstones adds to p's erasure list.
 func (b *Bus) StoreTombstones(p int, s partition.StoreTombstones, done func(partition.TombstonesStored)) {
-	b.retrying("store an erasure", p,
+	b.retryInBackground("store an erasure", p,
 		func(ctx context.Context) error { return b.storeTombstones(ctx, p, s.Tombstones) },
 		func() { done(partition.TombstonesStored{Seq: s.Seq}) })
 }
@@ -81,7 +81,7 @@ func (b *Bus) StoreTombstones(p int, s partition.StoreTombstones, done func(part
 // DeleteDropped deletes the messages of p's log that its erasure list drops. The server
 // rewrites a file for each, so it pauses for as long as each deletion took.
 func (b *Bus) DeleteDropped(p int, d partition.DeleteDropped, done func(partition.DroppedDeleted)) {
-	b.retrying("delete the messages of erased users", p, func(ctx context.Context) error {
+	b.retryInBackground("delete the messages of erased users", p, func(ctx context.Context) error {
 		list, err := b.ErasureList(ctx, p)
 		if err != nil {
 			return err
@@ -147,14 +147,14 @@ func (c *Conn) readSecrets(ctx context.Context) (secrets [][]byte, revision uint
 // storeSecrets does nothing if the record has another revision by now.
 func (c *Conn) storeSecrets(ctx context.Context, secrets [][]byte, revision uint64) error {
 	data, _ := json.Marshal(secrets) // cannot fail: bytes
-	return c.storeSurely(ctx, expecting(secretsSubject(), data, revision))
+	return c.storeWithRetry(ctx, expecting(secretsSubject(), data, revision))
 }
 
 func (c *Conn) storeTombstones(ctx context.Context, p int, all []partition.Tombstone) error {
 	for _, t := range all {
 		data, _ := json.Marshal(t) // cannot fail: numbers and a string
 		m := &nats.Msg{Subject: erasuresSubject(p, t.Hash+"."+strconv.FormatUint(t.Seq, 10)), Data: data}
-		if err := c.storeSurely(ctx, m); err != nil {
+		if err := c.storeWithRetry(ctx, m); err != nil {
 			return err
 		}
 	}
@@ -195,7 +195,7 @@ func (c *Conn) erasuresOf(ctx context.Context, key membership.UserKey, partition
 
 // isErased reports whether the erasure list drops a message that did not reach its key's log, so that no
 // owner has checked it.
-func (c *Conn) ofErased(ctx context.Context, msg *partition.Message, partitions int) (bool, error) {
+func (c *Conn) isErased(ctx context.Context, msg *partition.Message, partitions int) (bool, error) {
 	key, _ := rules.SenderOf(msg.Payload)
 	if _, invalid := subject.Encode(string(key)); invalid != nil {
 		return false, nil //nolint:nilerr // it names no user
@@ -219,7 +219,7 @@ func (b *Bus) LiftErasure(ctx context.Context, key membership.UserKey) (lifted b
 		}
 		if !lifted {
 			tick := partition.AppendTick{Erasures: &partition.ErasureRecord{Lift: []string{t.Hash}}}
-			if err := b.storeSurely(ctx, &nats.Msg{Subject: subject.Log(p, subject.KindTick), Data: partition.EncodeTick(tick)}); err != nil {
+			if err := b.storeWithRetry(ctx, &nats.Msg{Subject: subject.Log(p, subject.KindTick), Data: partition.EncodeTick(tick)}); err != nil {
 				return false, err
 			}
 			lifted = true

@@ -77,7 +77,7 @@ func (b *Bus) storeRemovals(ctx context.Context, e partition.Erase, consumers []
 				t.Type, t.N, t.Cause = membership.Exited.String(), t.N+1, membership.CauseErased
 				t.Position, t.At = at.String(), membership.FormatTime(at.At)
 				data, _ := json.Marshal(t) // cannot fail: it was decoded
-				if err := b.storeSurely(ctx, expecting(subject.Removal(c.Name, t.seq), data, 0)); err != nil {
+				if err := b.storeWithRetry(ctx, expecting(subject.Removal(c.Name, t.seq), data, 0)); err != nil {
 					return err
 				}
 			}

@@ -50,7 +50,7 @@ func (r *Restoration) KeepErasures(ctx context.Context, list *Erasures) error {
 		data, err := json.Marshal(part)
 		if err == nil {
 			digest := sha256.Sum256(data)
-			err = r.conn.storeSurely(ctx, &nats.Msg{Subject: keptErasures + hex.EncodeToString(digest[:]), Data: data})
+			err = r.conn.storeWithRetry(ctx, &nats.Msg{Subject: keptErasures + hex.EncodeToString(digest[:]), Data: data})
 		}
 		if err != nil {
 			return fmt.Errorf("keep the erasure list: %w", err)

@@ -26,93 +26,93 @@ const longLimit = time.Minute
 
 // resendingLimiter returns a limiter for work that must finish however slow the server is. It resends each
 // request until the timeout. A caller that made no progress retries with twice the timeout.
-func patient(limit time.Duration) *gate {
-	return &gate{free: apiMax, terms: terms{limit: limit, repeat: true}}
+func resendingLimiter(limit time.Duration) *limiter {
+	return &limiter{free: apiMax, policy: requestPolicy{limit: limit, resend: true}}
 }
 
 // compactMin is how many dequeued slots a queue keeps before it is compacted.
 const compactMin = 1024
 
 // limiters holds a connection's concurrency limits, by kind of request.
-type gates struct {
-	api, direct, records, transitions, snapshots, appends, long, parts gate
+type limiters struct {
+	api, direct, records, transitions, snapshots, appends, long, parts limiter
 }
 
-func newGates() gates {
-	large := terms{limit: longLimit, repeat: true}
-	return gates{
-		api: gate{free: apiMax}, transitions: gate{free: transitionsMax},
-		snapshots: gate{free: snapshotsMax}, appends: gate{free: appendsMax},
-		long:   gate{free: longMax, terms: terms{limit: longLimit}},
-		direct: gate{free: directMax, terms: large}, records: gate{free: recordsMax, terms: large}, parts: gate{free: partsMax, terms: large},
+func newLimiters() limiters {
+	large := requestPolicy{limit: longLimit, resend: true}
+	return limiters{
+		api: limiter{free: apiMax}, transitions: limiter{free: transitionsMax},
+		snapshots: limiter{free: snapshotsMax}, appends: limiter{free: appendsMax},
+		long:   limiter{free: longMax, policy: requestPolicy{limit: longLimit}},
+		direct: limiter{free: directMax, policy: large}, records: limiter{free: recordsMax, policy: large}, parts: limiter{free: partsMax, policy: large},
 	}
 }
 
 // limiter bounds the requests in flight, and queues the rest in order. Callers must bound the queue.
-type gate struct {
-	terms   terms
+type limiter struct {
+	policy  requestPolicy
 	mu      sync.Mutex
 	free    int
-	waiting []waiting // the entries before head have been dequeued
+	waiting []queuedRequest // the entries before head have been dequeued
 	head    int
 }
 
-type waiting struct {
+type queuedRequest struct {
 	m      *nats.Msg
 	pooled *pooledWrite // holds m, or is nil
 	done   func(*nats.Msg, error)
 }
 
 // acquire reports whether the request may be sent now, and queues it otherwise.
-func (g *gate) enter(w waiting) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.free > 0 {
-		g.free--
+func (l *limiter) acquire(w queuedRequest) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.free > 0 {
+		l.free--
 		return true
 	}
-	g.waiting = append(g.waiting, w)
+	l.waiting = append(l.waiting, w)
 	return false
 }
 
 // release frees a slot, and returns the queued request that takes it, if any.
-func (g *gate) leave() (waiting, bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.head == len(g.waiting) {
-		g.free++
-		g.waiting, g.head = g.waiting[:0], 0
-		return waiting{}, false
+func (l *limiter) release() (queuedRequest, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.head == len(l.waiting) {
+		l.free++
+		l.waiting, l.head = l.waiting[:0], 0
+		return queuedRequest{}, false
 	}
-	w := g.waiting[g.head]
-	g.waiting[g.head] = waiting{}
-	if g.head++; g.head > compactMin && g.head > len(g.waiting)/2 {
-		n := copy(g.waiting, g.waiting[g.head:])
-		clear(g.waiting[n:])
-		g.waiting, g.head = g.waiting[:n], 0
+	w := l.waiting[l.head]
+	l.waiting[l.head] = queuedRequest{}
+	if l.head++; l.head > compactMin && l.head > len(l.waiting)/2 {
+		n := copy(l.waiting, l.waiting[l.head:])
+		clear(l.waiting[n:])
+		l.waiting, l.head = l.waiting[:n], 0
 	}
 	return w, true
 }
 
 // request sends m under the limiter and calls done once with the response.
-func (c *Conn) ask(g *gate, m *nats.Msg, done func(*nats.Msg, error)) {
-	c.submit(g, waiting{m: m, done: done})
+func (c *Conn) request(l *limiter, m *nats.Msg, done func(*nats.Msg, error)) {
+	c.submit(l, queuedRequest{m: m, done: done})
 }
 
-func (c *Conn) submit(g *gate, w waiting) {
-	if g.enter(w) {
-		c.pass(g, w)
+func (c *Conn) submit(l *limiter, w queuedRequest) {
+	if l.acquire(w) {
+		c.send(l, w)
 	}
 }
 
 // requestWait is the blocking form of request.
-func (c *Conn) askWait(ctx context.Context, g *gate, m *nats.Msg) (*nats.Msg, error) {
-	type answer struct {
+func (c *Conn) requestWait(ctx context.Context, l *limiter, m *nats.Msg) (*nats.Msg, error) {
+	type response struct {
 		m   *nats.Msg
 		err error
 	}
-	ch := make(chan answer, 1)
-	c.ask(g, m, func(m *nats.Msg, err error) { ch <- answer{m, err} })
+	ch := make(chan response, 1)
+	c.request(l, m, func(m *nats.Msg, err error) { ch <- response{m, err} })
 	select {
 	case a := <-ch:
 		return a.m, a.err
@@ -121,15 +121,15 @@ func (c *Conn) askWait(ctx context.Context, g *gate, m *nats.Msg) (*nats.Msg, er
 	}
 }
 
-func (c *Conn) pass(g *gate, w waiting) {
+func (c *Conn) send(l *limiter, w queuedRequest) {
 	done := w.done
-	c.req.send(w.m, g.terms, func(answer *nats.Msg, err error) {
-		if next, ok := g.leave(); ok {
-			c.pass(g, next)
+	c.req.send(w.m, l.policy, func(response *nats.Msg, err error) {
+		if next, ok := l.release(); ok {
+			c.send(l, next)
 		}
-		done(answer, err)
+		done(response, err)
 	})
-	if w.pooled != nil && !g.terms.repeat {
+	if w.pooled != nil && !l.policy.resend {
 		w.pooled.release()
 	}
 }

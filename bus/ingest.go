@@ -10,7 +10,7 @@ import (
 )
 
 // ingestHeadersMax is the space reserved in a message for the server's headers.
-const ingestRoom = 4096
+const ingestHeadersMax = 4096
 
 // Event is a producer's event: its user's key and its JSON.
 type Event struct {
@@ -26,7 +26,7 @@ type Event struct {
 //
 // An event above the server's size limit is truncated, and a node then rejects it as too large.
 func (c *Conn) Ingest(ctx context.Context, events []Event) error {
-	largest := max(int(c.nc.MaxPayload())-ingestRoom, 0)
+	largest := max(int(c.nc.MaxPayload())-ingestHeadersMax, 0)
 	messages := make([]ingest.Message, len(events))
 	for i, e := range events {
 		messages[i] = ingest.Message{Kind: subject.KindEvents, Key: e.Key, Payload: e.Payload[:min(len(e.Payload), largest)]}
@@ -38,8 +38,8 @@ func (c *Conn) Ingest(ctx context.Context, events []Event) error {
 }
 
 // ingestTimeout adapts the timeout of events to the measured round trips.
-type ingestTimeout struct{ patience }
+type ingestTimeout struct{ adaptiveTimeout }
 
-func (t *ingestTimeout) Current() time.Duration      { return t.now() }
-func (t *ingestTimeout) Answered(took time.Duration) { t.answered(took) }
+func (t *ingestTimeout) Current() time.Duration      { return t.current() }
+func (t *ingestTimeout) Answered(took time.Duration) { t.observe(took) }
 func (t *ingestTimeout) Missed(sent time.Time)       { t.missed(sent) }

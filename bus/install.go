@@ -105,7 +105,7 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 	have, err := c.Installation(ctx)
 	switch {
 	case errors.Is(err, ErrNotInstalled):
-		if want, err = c.checkNone(ctx, want); err != nil {
+		if want, err = c.checkRemains(ctx, want); err != nil {
 			return Installation{}, err
 		}
 		if want.Replicas == 0 && c.nc.ConnectedClusterName() != "" {
@@ -116,14 +116,14 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 			err = c.markStrictAuth(ctx)
 		}
 	case err == nil:
-		err = c.checkParts(ctx, &have, want.Recreate)
+		err = c.checkLostStreams(ctx, &have, want.Recreate)
 	}
 	if err != nil {
 		return Installation{}, err
 	}
 	var inst Installation
-	err = c.persevere(ctx, c.cfg.Patience, "store the installation", func() (err error) {
-		inst, err = c.updateInstallation(ctx, func(have Installation) (Installation, error) { return merge(have, want) })
+	err = c.retry(ctx, c.cfg.Patience, "store the installation", func() (err error) {
+		inst, err = c.updateInstallation(ctx, func(have Installation) (Installation, error) { return mergeSettings(have, want) })
 		return err
 	})
 	if err != nil {
@@ -139,13 +139,13 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 	if have.Partitions == 0 && !want.Recreate {
 		c.log.Info("creating a new installation", "partitions", inst.Partitions)
 	}
-	return inst, c.noteComplete(ctx)
+	return inst, c.markComplete(ctx)
 }
 
 // Installation returns the stored settings. The error wraps [ErrNotInstalled] if there is no installation.
 func (c *Conn) Installation(ctx context.Context) (Installation, error) {
 	var inst Installation
-	err := c.persevere(ctx, c.cfg.Patience, "read the installation", func() (err error) {
+	err := c.retry(ctx, c.cfg.Patience, "read the installation", func() (err error) {
 		inst, _, err = c.readInstallation(ctx)
 		return err
 	})
@@ -182,7 +182,7 @@ func (c *Conn) updateInstallation(ctx context.Context, change func(have Installa
 }
 
 // mergeSettings applies the requested settings to the stored ones. A zero have means a new installation.
-func merge(have, want Installation) (Installation, error) {
+func mergeSettings(have, want Installation) (Installation, error) {
 	if have.Partitions == 0 {
 		have = Installation{Partitions: partitionsDefault, Idle: idleDefault, Replicas: 1}
 		have.Partitions, have.Idle = or(want.Partitions, have.Partitions), or(want.Idle, have.Idle)

@@ -19,30 +19,30 @@ const completeKey = "complete"
 // checkLostStreams refuses an installation that has lost a stream with irreplaceable data. With recreate it
 // accepts any loss except the definitions: checkpoints and logs refer to their revisions, so nothing can be
 // evaluated without them. It logs the streams that will be recreated.
-func (c *Conn) checkParts(ctx context.Context, have *Installation, recreate bool) error {
+func (c *Conn) checkLostStreams(ctx context.Context, have *Installation, recreate bool) error {
 	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: bucketSubject(subject.BucketInstallation, completeKey)})
 	if err != nil || m == nil {
 		return err
 	}
-	there, err := c.streamNames(ctx)
+	existing, err := c.streamNames(ctx)
 	if err != nil {
 		return err
 	}
-	if have.SnapshotShards == 0 && !slices.Contains(there, subject.Unsharded.Stream(0)) {
+	if have.SnapshotShards == 0 && !slices.Contains(existing, subject.Unsharded.Stream(0)) {
 		// Another node may have finished the migration, which records the layout and then deletes the bucket.
 		now, err := c.Installation(ctx)
 		if err != nil {
 			return err
 		}
 		if now.SnapshotShards > 0 {
-			return c.checkParts(ctx, &now, recreate)
+			return c.checkLostStreams(ctx, &now, recreate)
 		}
 	}
-	kept := keptStreams(have)
+	kept := essentialStreams(have)
 	var missing []string
 	for _, want := range streamConfigs(have) {
 		switch {
-		case slices.Contains(there, want.Name):
+		case slices.Contains(existing, want.Name):
 		case want.Name == bucketStream(subject.BucketDefinitions):
 			return fmt.Errorf("the stream %s: %w", want.Name, ErrNoDefinitions)
 		case slices.Contains(kept, want.Name) && !recreate:
@@ -60,12 +60,12 @@ func (c *Conn) checkParts(ctx context.Context, have *Installation, recreate bool
 // CheckWhole checks that every stream of an installation exists. The error wraps [ErrIncomplete] if one is
 // missing.
 func (c *Conn) CheckWhole(ctx context.Context, inst Installation) error {
-	there, err := c.streamNames(ctx)
+	existing, err := c.streamNames(ctx)
 	if err != nil {
 		return err
 	}
 	for _, want := range streamConfigs(&inst) {
-		if slices.Contains(there, want.Name) {
+		if slices.Contains(existing, want.Name) {
 			continue
 		}
 		if _, err := c.js.Stream(ctx, want.Name); isMissing(err) {
@@ -98,25 +98,25 @@ func (c *Conn) Transitions(ctx context.Context) (*Extent, error) {
 
 // checkRemains refuses to create an installation over the remains of another, unless want asks to recreate
 // that one. It then returns want with the settings that the streams reveal.
-func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, error) {
-	there, err := c.streamNames(ctx)
+func (c *Conn) checkRemains(ctx context.Context, want Installation) (Installation, error) {
+	existing, err := c.streamNames(ctx)
 	if err != nil {
 		return want, err
 	}
-	left, err := c.anyOf(ctx, there)
+	left, err := c.anyEssentialStream(ctx, existing)
 	if left == nil || err != nil {
 		return want, err
 	}
 	if _, err := c.Installation(ctx); !errors.Is(err, ErrNotInstalled) {
 		return want, err // nil: another node has created one meanwhile
 	}
-	if err := compatible(left, left); err != nil {
+	if err := checkCompatible(left, left); err != nil {
 		return want, err // not Usher's stream
 	}
-	if !slices.Contains(there, bucketStream(subject.BucketDefinitions)) {
+	if !slices.Contains(existing, bucketStream(subject.BucketDefinitions)) {
 		return want, fmt.Errorf("the stream %s is missing, although %s exists: %w", bucketStream(subject.BucketDefinitions), left.Name, ErrNoDefinitions)
 	}
-	partitions, err := c.partitionsLeft(ctx, there)
+	partitions, err := c.inferPartitions(ctx, existing)
 	if err != nil {
 		return want, err
 	}
@@ -124,7 +124,7 @@ func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, 
 		return want, fmt.Errorf("the number of partitions is %d and cannot become %d: it was %w", partitions, want.Partitions, ErrFixed)
 	}
 	want.Partitions, want.Replicas = or(partitions, want.Partitions), or(want.Replicas, left.Replicas)
-	if slices.Contains(there, subject.Unsharded.Stream(0)) {
+	if slices.Contains(existing, subject.Unsharded.Stream(0)) {
 		want.SnapshotShards = 0
 	}
 	if !want.Recreate || want.Partitions == 0 || want.Idle == 0 || want.ForgetKeys == 0 {
@@ -134,9 +134,9 @@ func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, 
 }
 
 // anyEssentialStream returns the configuration of any existing stream with irreplaceable data, or nil.
-func (c *Conn) anyOf(ctx context.Context, there []string) (*jetstream.StreamConfig, error) {
-	for _, name := range append(keptStreams(largestInstallation()), subject.Unsharded.Stream(0)) {
-		if !slices.Contains(there, name) {
+func (c *Conn) anyEssentialStream(ctx context.Context, existing []string) (*jetstream.StreamConfig, error) {
+	for _, name := range append(essentialStreams(largestInstallation()), subject.Unsharded.Stream(0)) {
+		if !slices.Contains(existing, name) {
 			continue
 		}
 		if config, err := c.listedConfig(ctx, name); config != nil || err != nil {
@@ -149,7 +149,7 @@ func (c *Conn) anyOf(ctx context.Context, there []string) (*jetstream.StreamConf
 // listedConfig returns the settings of a listed stream, or nil if it is gone. A cluster may still
 // list a stream that is being deleted, and drop a request for it, so the request is retried.
 func (c *Conn) listedConfig(ctx context.Context, name string) (config *jetstream.StreamConfig, err error) {
-	err = c.persevere(ctx, c.cfg.Patience, "look up stream "+name, func() error {
+	err = c.retry(ctx, c.cfg.Patience, "look up stream "+name, func() error {
 		s, err := c.js.Stream(ctx, name)
 		if err == nil {
 			config = &s.CachedInfo().Config
@@ -169,25 +169,25 @@ func (c *Conn) Partitions(ctx context.Context) (int, error) {
 	if !errors.Is(err, ErrNotInstalled) {
 		return inst.Partitions, err
 	}
-	there, err := c.streamNames(ctx)
+	existing, err := c.streamNames(ctx)
 	if err != nil {
 		return 0, err
 	}
-	return c.partitionsLeft(ctx, there)
+	return c.inferPartitions(ctx, existing)
 }
 
 // inferPartitions derives the partition count from the logs and the owner records, since the last log may be
 // lost too.
-func (c *Conn) partitionsLeft(ctx context.Context, there []string) (int, error) {
+func (c *Conn) inferPartitions(ctx context.Context, existing []string) (int, error) {
 	var owned map[string]uint64
-	if bucket := bucketStream(subject.BucketPartitions); slices.Contains(there, bucket) {
+	if bucket := bucketStream(subject.BucketPartitions); slices.Contains(existing, bucket) {
 		var err error
 		if owned, err = c.subjects(ctx, bucket); err != nil && !isMissing(err) {
 			return 0, err
 		}
 	}
 	for p := subject.PartitionsMax - 1; p >= 0; p-- {
-		if owned[bucketSubject(subject.BucketPartitions, strconv.Itoa(p))] > 0 || slices.Contains(there, subject.LogStream(p)) {
+		if owned[bucketSubject(subject.BucketPartitions, strconv.Itoa(p))] > 0 || slices.Contains(existing, subject.LogStream(p)) {
 			return p + 1, nil
 		}
 	}
@@ -196,19 +196,19 @@ func (c *Conn) partitionsLeft(ctx context.Context, there []string) (int, error) 
 
 func (c *Conn) streamNames(ctx context.Context) ([]string, error) {
 	lister := c.js.StreamNames(ctx)
-	var there []string
+	var existing []string
 	for name := range lister.Name() {
-		there = append(there, name)
+		existing = append(existing, name)
 	}
 	if err := lister.Err(); err != nil {
 		return nil, fmt.Errorf("look for the installation's streams: %w", err)
 	}
-	return there, nil
+	return existing, nil
 }
 
 // essentialStreams returns the streams with irreplaceable data, definitions first. The others hold rejected
 // messages, dead letters, the settings and the cluster's current state.
-func keptStreams(i *Installation) []string {
+func essentialStreams(i *Installation) []string {
 	var names []string
 	for _, bucket := range []string{subject.BucketDefinitions, subject.BucketCheckpoints, subject.BucketKeys} {
 		names = append(names, bucketStream(bucket))
@@ -243,14 +243,14 @@ func (c *Conn) Recover(ctx context.Context, names []string) (created int, err er
 // Parts returns an installation's streams, or those that remain without its record, as after an interrupted
 // restore. The record's stream comes last.
 func (c *Conn) Parts(ctx context.Context) ([]string, error) {
-	there, err := c.streamNames(ctx)
+	existing, err := c.streamNames(ctx)
 	if err != nil {
 		return nil, err
 	}
 	record := bucketStream(subject.BucketInstallation)
 	var parts []string
 	for _, want := range possibleStreamConfigs() {
-		if want.Name == record || !slices.Contains(there, want.Name) {
+		if want.Name == record || !slices.Contains(existing, want.Name) {
 			continue
 		}
 		config, err := c.listedConfig(ctx, want.Name)
@@ -265,7 +265,7 @@ func (c *Conn) Parts(ctx context.Context) ([]string, error) {
 			parts = append(parts, want.Name)
 		}
 	}
-	if slices.Contains(there, record) {
+	if slices.Contains(existing, record) {
 		parts = append(parts, record)
 	}
 	return parts, nil
@@ -287,7 +287,7 @@ func (c *Conn) Uninstall(ctx context.Context) error {
 }
 
 // markComplete records that all streams exist.
-func (c *Conn) noteComplete(ctx context.Context) error {
+func (c *Conn) markComplete(ctx context.Context) error {
 	kv, err := c.js.KeyValue(ctx, subject.BucketInstallation)
 	if err == nil {
 		_, err = kv.Get(ctx, completeKey)

@@ -33,11 +33,11 @@ type Manifest struct {
 	// ForgetAnonymous is the retention of anonymous visitors. With 0 they expire like other users.
 	ForgetAnonymous audience.Millis `json:"forgetAnonymous,omitempty"`
 
-	defined int64 // when it was stored, Unix milliseconds
+	storedAt int64 // when it was stored, Unix milliseconds
 }
 
 // StoredAt returns when the revision was stored, by the servers' clock.
-func (m *Manifest) StoredAt() time.Time { return time.UnixMilli(m.defined) }
+func (m *Manifest) StoredAt() time.Time { return time.UnixMilli(m.storedAt) }
 
 // ManifestEntry is one audience of a revision. Version grows by one whenever
 // Digest, that of the definition's canonical form, changes.
@@ -139,7 +139,7 @@ func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) e
 	if err != nil {
 		return fmt.Errorf("encode the definitions' head: %w", err)
 	}
-	err = d.persevere(ctx, "move the definitions' head", func() error {
+	err = d.retry(ctx, "move the definitions' head", func() error {
 		r, err := d.conn.storeWait(ctx, expecting(definitionSubject(headKey), data, from.seq))
 		if err == nil && r.Error != nil && !r.refused() {
 			err = r.Error
@@ -194,13 +194,13 @@ func (d *Definitions) publish(ctx context.Context, from headState, planned *plan
 }
 
 // retry is [Conn.retry] with the default timeout. try must be idempotent.
-func (d *Definitions) persevere(ctx context.Context, what string, try func() error) error {
-	return d.conn.persevere(ctx, d.conn.cfg.Patience, what, try)
+func (d *Definitions) retry(ctx context.Context, what string, try func() error) error {
+	return d.conn.retry(ctx, d.conn.cfg.Patience, what, try)
 }
 
 // putContent stores content-addressed records.
 func (d *Definitions) putContent(ctx context.Context, content map[string][]byte) error {
-	return d.persevere(ctx, "store the definitions", func() error { return d.putOnce(ctx, content) })
+	return d.retry(ctx, "store the definitions", func() error { return d.putOnce(ctx, content) })
 }
 
 // putOnce tries to store each record once, and removes the stored ones from content. It returns the first
@@ -212,7 +212,7 @@ func (d *Definitions) putOnce(ctx context.Context, content map[string][]byte) er
 	}
 	ends := make(chan result, len(content))
 	for key, data := range content {
-		d.conn.ask(&d.conn.gates.appends, expecting(definitionSubject(key), data, 0), func(m *nats.Msg, err error) {
+		d.conn.request(&d.conn.limiters.appends, expecting(definitionSubject(key), data, 0), func(m *nats.Msg, err error) {
 			var r pubReply
 			if err == nil {
 				r, err = readPubReply(m.Data)
@@ -243,7 +243,7 @@ func (d *Definitions) putOnce(ctx context.Context, content map[string][]byte) er
 // reads the record to find out.
 func (d *Definitions) create(ctx context.Context, key string, data []byte) (bool, error) {
 	stored, doubt := false, false
-	err := d.persevere(ctx, "store "+key, func() error {
+	err := d.retry(ctx, "store "+key, func() error {
 		r, err := d.conn.storeWait(ctx, expecting(definitionSubject(key), data, 0))
 		if err == nil && r.Error != nil && !r.refused() {
 			err = r.Error
@@ -299,22 +299,22 @@ func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, 
 	if _, err := placeholdersOf(r.PlaceholderIDs); err != nil {
 		return Manifest{}, fmt.Errorf("revision %d: %w", revision, err)
 	}
-	r.defined = m.Time.UnixMilli()
+	r.storedAt = m.Time.UnixMilli()
 	return r.Manifest, nil
 }
 
 // definitionCache holds the definitions of the revision read last, by digest. They are immutable, so loading
 // the next revision reads only the new ones.
-type known struct {
-	mu sync.Mutex
-	by map[string]*audience.Definition
+type definitionCache struct {
+	mu       sync.Mutex
+	byDigest map[string]*audience.Definition
 }
 
 // load returns the entries' definitions, in order. They are shared and must not be modified.
 func (d *Definitions) load(ctx context.Context, entries []ManifestEntry) ([]*audience.Definition, error) {
-	d.conn.known.mu.Lock()
-	before := d.conn.known.by
-	d.conn.known.mu.Unlock()
+	d.conn.definitions.mu.Lock()
+	before := d.conn.definitions.byDigest
+	d.conn.definitions.mu.Unlock()
 	var missing []ManifestEntry
 	now := make(map[string]*audience.Definition, len(entries))
 	for _, e := range entries {
@@ -325,9 +325,9 @@ func (d *Definitions) load(ctx context.Context, entries []ManifestEntry) ([]*aud
 	if err := d.readInto(ctx, now, missing); err != nil {
 		return nil, err
 	}
-	d.conn.known.mu.Lock()
-	d.conn.known.by = now
-	d.conn.known.mu.Unlock()
+	d.conn.definitions.mu.Lock()
+	d.conn.definitions.byDigest = now
+	d.conn.definitions.mu.Unlock()
 	defs := make([]*audience.Definition, len(entries))
 	for i, e := range entries {
 		defs[i] = now[e.Digest]
@@ -360,7 +360,7 @@ func (d *Definitions) readInto(ctx context.Context, into map[string]*audience.De
 
 // getContent reads records by their digests, in that order.
 func (d *Definitions) getContent(ctx context.Context, prefix string, digests []string) (content [][]byte, err error) {
-	err = d.persevere(ctx, "read definitions", func() (err error) {
+	err = d.retry(ctx, "read definitions", func() (err error) {
 		content, err = d.getOnce(ctx, prefix, digests)
 		return err
 	})
@@ -398,7 +398,7 @@ func (d *Definitions) getOnce(ctx context.Context, prefix string, digests []stri
 
 func (d *Definitions) get(ctx context.Context, key string) (*storedMessage, error) {
 	var m *storedMessage
-	err := d.persevere(ctx, "read "+key, func() (err error) {
+	err := d.retry(ctx, "read "+key, func() (err error) {
 		m, err = d.conn.getMessageWait(ctx, bucketStream(subject.BucketDefinitions), getQuery{Last: definitionSubject(key)})
 		return err
 	})

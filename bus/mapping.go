@@ -24,21 +24,21 @@ const headerProbe = "Usher-Probe"
 // many partitions. The logs need not exist yet. It needs a node's credentials. The error wraps [ErrMapping]
 // and includes the required configuration lines.
 func (c *Conn) CheckMapping(ctx context.Context, partitions int) error {
-	var led map[string]string
-	err := c.persevere(ctx, c.cfg.Patience, "check the mapping", func() (err error) {
-		led, err = c.followProbes(ctx)
+	var routes map[string]string
+	err := c.retry(ctx, c.cfg.Patience, "check the mapping", func() (err error) {
+		routes, err = c.followProbes(ctx)
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("check the mapping of %s: %w", subject.EventsAll, err)
 	}
 	var wrong string
-	switch found := partitionsOf(led); {
+	switch found := partitionsOf(routes); {
 	case found == partitions:
 		return nil
 	case found > 0:
 		wrong = fmt.Sprintf("they are mapped to %d partitions, but the installation has %d; change the mappings in the server's configuration to these lines", found, partitions)
-	case len(led) > 0:
+	case len(routes) > 0:
 		wrong = "the mapping does not match Usher's partitioning; change the mappings in the server's configuration to these lines"
 	default:
 		wrong = "there is no mapping; add these lines to the server's configuration (with accounts: to the account's block)"
@@ -58,11 +58,11 @@ func probes() []subject.Token {
 // followProbes publishes on producers' subjects, and returns the log subject that the server maps each one
 // to. Unmapped subjects are omitted.
 func (c *Conn) followProbes(ctx context.Context) (map[string]string, error) {
-	heard, err := c.nc.SubscribeSync(subject.LogsAll)
+	sub, err := c.nc.SubscribeSync(subject.LogsAll)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = heard.Unsubscribe() }() // it fails only with the connection
+	defer func() { _ = sub.Unsubscribe() }() // it fails only with the connection
 	id := nuid.Next()
 	publish := func(to string) error {
 		m := nats.NewMsg(to)
@@ -81,9 +81,9 @@ func (c *Conn) followProbes(ctx context.Context) (map[string]string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.RequestTimeout)
 	defer cancel()
-	led := make(map[string]string)
+	routes := make(map[string]string)
 	for {
-		m, err := heard.NextMsgWithContext(ctx)
+		m, err := sub.NextMsgWithContext(ctx)
 		if err != nil {
 			// The server does not answer a denied publish; it reports the violation separately.
 			if refused := c.nc.LastError(); errors.Is(refused, nats.ErrPermissionViolation) {
@@ -94,27 +94,27 @@ func (c *Conn) followProbes(ctx context.Context) (map[string]string, error) {
 		switch from := string(m.Data); {
 		case m.Header.Get(headerProbe) != id: // a real event, or another check's probe
 		case from == last:
-			return led, nil
+			return routes, nil
 		default:
-			led[from] = m.Subject
+			routes[from] = m.Subject
 		}
 	}
 }
 
 // partitionsOf returns the partition count that explains the probes' routes, or 0 if none does.
-func partitionsOf(led map[string]string) int {
+func partitionsOf(routes map[string]string) int {
 	for partitions := 1; partitions <= subject.PartitionsMax; partitions++ {
-		if leads(led, partitions) {
+		if matchesPartitions(routes, partitions) {
 			return partitions
 		}
 	}
 	return 0
 }
 
-func leads(led map[string]string, partitions int) bool {
+func matchesPartitions(routes map[string]string, partitions int) bool {
 	for _, token := range probes() {
 		p := subject.Partition(token, partitions)
-		if led[subject.Events(token)] != subject.Log(p, subject.KindEvents) || led[subject.Traits(token)] != subject.Log(p, subject.KindTraits) {
+		if routes[subject.Events(token)] != subject.Log(p, subject.KindEvents) || routes[subject.Traits(token)] != subject.Log(p, subject.KindTraits) {
 			return false
 		}
 	}

@@ -35,7 +35,7 @@ func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, siz
 	var next func(i int)
 	next = func(i int) {
 		if i == len(parts) {
-			b.store(&b.gates.parts, m, func(outcome partition.Outcome, seq uint64) {
+			b.store(&b.limiters.parts, m, func(outcome partition.Outcome, seq uint64) {
 				if outcome == partition.Stored {
 					b.purgeParts(p, subj, first)
 				}
@@ -44,7 +44,7 @@ func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, siz
 			return
 		}
 		part := &nats.Msg{Subject: partSubject(subj, id, i), Data: parts[i]}
-		b.store(&b.gates.parts, part, func(outcome partition.Outcome, seq uint64) {
+		b.store(&b.limiters.parts, part, func(outcome partition.Outcome, seq uint64) {
 			if outcome != partition.Stored {
 				done(partition.Doubt, 0)
 				return
@@ -64,7 +64,7 @@ func partSubject(subj, id string, i int) string { return subj + "." + id + "." +
 func (b *Bus) saveWhole(p int, subj string, s *partition.SaveSnapshot, done func(partition.Outcome, uint64)) {
 	w := newWrite(subj, s.Revision)
 	w.msg.Data = s.Data
-	b.storePooled(&b.gates.snapshots, w, func(outcome partition.Outcome, seq uint64) {
+	b.storePooled(&b.limiters.snapshots, w, func(outcome partition.Outcome, seq uint64) {
 		if outcome == partition.Stored {
 			if _, had := b.inParts.LoadAndDelete(subj); had {
 				b.purgeParts(p, subj, seq)
@@ -86,7 +86,7 @@ func (b *Bus) purgeParts(p int, subj string, below uint64) {
 
 // appendParts appends a record's parts, if any, to its data. If a part is missing although the record is
 // current, the data stays truncated and will not decode.
-func (b *Bus) gather(stream, subj string, h nats.Header, data []byte, seq uint64, done func([]byte, error)) {
+func (b *Bus) appendParts(stream, subj string, h nats.Header, data []byte, seq uint64, done func([]byte, error)) {
 	id, count, _ := strings.Cut(h.Get(headerParts), " ")
 	parts, _ := strconv.Atoi(count) // 0 if there are none
 	if parts > 0 {
@@ -122,7 +122,7 @@ func (b *Bus) gather(stream, subj string, h nats.Header, data []byte, seq uint64
 // readPart reads a part, or nil if it is gone. Parts are immutable, so any replica that has it will do; a
 // read from the leader costs many times as much.
 func (b *Bus) readPart(stream, subj string, done func([]byte, error)) {
-	b.getDirect(&b.gates.parts, stream, subj, func(m *nats.Msg, err error) {
+	b.getDirect(&b.limiters.parts, stream, subj, func(m *nats.Msg, err error) {
 		switch {
 		case m != nil:
 			done(m.Data, nil)
@@ -131,7 +131,7 @@ func (b *Bus) readPart(stream, subj string, done func([]byte, error)) {
 			done(nil, err)
 			return
 		}
-		b.getThrough(&b.gates.parts, stream, getQuery{Last: subj}, func(m *storedMessage, err error) {
+		b.getLimited(&b.limiters.parts, stream, getQuery{Last: subj}, func(m *storedMessage, err error) {
 			if m == nil {
 				done(nil, err)
 				return

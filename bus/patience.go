@@ -7,8 +7,8 @@ import "time"
 //
 // A stream that changes its leader silently drops the requests in flight. A fixed timeout would have to suit
 // a busy server, and so would detect that far too late.
-type patience struct {
-	most      time.Duration
+type adaptiveTimeout struct {
+	limit     time.Duration
 	mean      time.Duration // 0 until the first response
 	deviation time.Duration
 	doublings int
@@ -16,19 +16,19 @@ type patience struct {
 }
 
 // timeoutMin is far above the response time of an idle server.
-const patienceMin = time.Second
+const timeoutMin = time.Second
 
 // current returns the timeout for a request that is sent now.
-func (p *patience) now() time.Duration {
+func (p *adaptiveTimeout) current() time.Duration {
 	if p.mean == 0 {
-		return p.most
+		return p.limit
 	}
-	wait := max(p.mean+4*p.deviation, patienceMin) << p.doublings
-	return min(wait, p.most)
+	wait := max(p.mean+4*p.deviation, timeoutMin) << p.doublings
+	return min(wait, p.limit)
 }
 
 // observe records a round trip.
-func (p *patience) answered(took time.Duration) {
+func (p *adaptiveTimeout) observe(took time.Duration) {
 	p.doublings = 0
 	if p.mean == 0 {
 		p.mean, p.deviation = max(took, 1), took/2
@@ -40,7 +40,7 @@ func (p *patience) answered(took time.Duration) {
 
 // missed records the timeout of a request that was sent at the given time. Of requests that were in flight
 // together, only the first doubles the timeout.
-func (p *patience) missed(sent time.Time) {
+func (p *adaptiveTimeout) missed(sent time.Time) {
 	const doublingsMax = 8
 	if sent.After(p.doubled) && p.doublings < doublingsMax {
 		p.doublings++

@@ -8,39 +8,39 @@ import (
 func TestPatience(t *testing.T) {
 	t.Parallel()
 	start := time.Now()
-	p := patience{most: 5 * time.Second}
-	if got := p.now(); got != 5*time.Second {
+	p := adaptiveTimeout{limit: 5 * time.Second}
+	if got := p.current(); got != 5*time.Second {
 		t.Errorf("before any answer %v, want the most", got)
 	}
 	for range 100 {
-		p.answered(time.Millisecond)
+		p.observe(time.Millisecond)
 	}
-	if got := p.now(); got != patienceMin {
-		t.Errorf("after quick answers %v, want %v", got, patienceMin)
+	if got := p.current(); got != timeoutMin {
+		t.Errorf("after quick answers %v, want %v", got, timeoutMin)
 	}
 	sent := start.Add(-time.Second)
 	p.missed(start)
 	p.missed(sent) // sent before the first timed out
-	if got := p.now(); got != 2*patienceMin {
-		t.Errorf("after one miss %v, want %v", got, 2*patienceMin)
+	if got := p.current(); got != 2*timeoutMin {
+		t.Errorf("after one miss %v, want %v", got, 2*timeoutMin)
 	}
 	p.missed(time.Now().Add(time.Second))
 	p.missed(time.Now().Add(2 * time.Second))
-	if got := p.now(); got != 5*time.Second {
+	if got := p.current(); got != 5*time.Second {
 		t.Errorf("after three misses %v, want the most", got)
 	}
-	p.answered(time.Millisecond)
-	if got := p.now(); got != patienceMin {
-		t.Errorf("answered again %v, want %v", got, patienceMin)
+	p.observe(time.Millisecond)
+	if got := p.current(); got != timeoutMin {
+		t.Errorf("answered again %v, want %v", got, timeoutMin)
 	}
 	for range 100 {
-		p.answered(800 * time.Millisecond)
+		p.observe(800 * time.Millisecond)
 	}
-	if got := p.now(); got < 800*time.Millisecond || got > 2*time.Second {
+	if got := p.current(); got < 800*time.Millisecond || got > 2*time.Second {
 		t.Errorf("after answers that take 800 ms %v, want a little more", got)
 	}
-	p.answered(4 * time.Second)
-	if got := p.now(); got < 3*time.Second {
+	p.observe(4 * time.Second)
+	if got := p.current(); got < 3*time.Second {
 		t.Errorf("after one that took 4 s %v, want the deviation to count", got)
 	}
 }

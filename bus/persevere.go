@@ -29,25 +29,25 @@ const (
 
 // placementTimeout is how long to retry while no server has storage for a stream. A server that has just
 // started counts as full until it reports its usage, which it does every ten seconds.
-const roomPatience = 15 * time.Second
+const placementTimeout = 15 * time.Second
 
 // retry calls try with backoff until it succeeds or fails permanently. Transient failures include a missing
 // leader, a starting server and a timeout. It returns the last error after the timeout, or after
 // [placementTimeout] without storage. try must be idempotent, because a response may be lost.
-func (c *Conn) persevere(ctx context.Context, patience time.Duration, what string, try func() error) error {
-	deadline := time.Now().Add(patience)
-	roomless := deadline // when to give up for lack of storage
+func (c *Conn) retry(ctx context.Context, timeout time.Duration, what string, try func() error) error {
+	deadline := time.Now().Add(timeout)
+	storageDeadline := deadline // when to give up for lack of storage
 	for attempts := 1; ; attempts++ {
 		err := try()
 		if err == nil || ctx.Err() != nil || !Passes(err) || !time.Now().Before(deadline) {
 			return err
 		}
 		switch now := time.Now(); {
-		case !lacksRoom(err):
-			roomless = deadline
-		case roomless.Equal(deadline):
-			roomless = now.Add(roomPatience)
-		case !now.Before(roomless):
+		case !allPeersFull(err):
+			storageDeadline = deadline
+		case storageDeadline.Equal(deadline):
+			storageDeadline = now.Add(placementTimeout)
+		case !now.Before(storageDeadline):
 			return err
 		}
 		if bits.OnesCount(uint(attempts)) == 1 {
@@ -66,7 +66,7 @@ func (c *Conn) persevere(ctx context.Context, patience time.Duration, what strin
 // Passes reports whether an error is transient: a retry may succeed with no other intervention than starting
 // servers.
 func Passes(err error) bool {
-	if code, status, ok := refusal(err); ok {
+	if code, status, ok := errorCodes(err); ok {
 		switch code {
 		case codeNotEnabledServer, codeNotEnabled, codeNoReplicas, codeNoStorage, codeNoMemory, codeStreamsMax:
 			return false
@@ -76,13 +76,13 @@ func Passes(err error) bool {
 			return status >= 500
 		}
 	}
-	for _, passing := range []error{
+	for _, transient := range []error{
 		errTimeout, errEmptyReply, context.DeadlineExceeded, io.EOF,
 		nats.ErrTimeout, nats.ErrNoResponders, jetstream.ErrNoStreamResponse, nats.ErrNoServers, nats.ErrDisconnected, nats.ErrStaleConnection,
 		nats.ErrConnectionReconnecting, nats.ErrReconnectBufExceeded,
 		errConsumerGone, errSilence, errOutOfOrder,
 	} {
-		if errors.Is(err, passing) {
+		if errors.Is(err, transient) {
 			return true
 		}
 	}
@@ -92,13 +92,13 @@ func Passes(err error) bool {
 
 // allPeersFull reports whether placement failed because every server is online but appears too full for the
 // stream.
-func lacksRoom(err error) bool {
-	code, _, _ := refusal(err)
+func allPeersFull(err error) bool {
+	code, _, _ := errorCodes(err)
 	return code == codeNoPeers && strings.Contains(err.Error(), "insufficient storage") && !strings.Contains(err.Error(), "peer offline")
 }
 
 // errorCodes extracts JetStream's error code and status from this package's or the client library's errors.
-func refusal(err error) (code, status int, ok bool) {
+func errorCodes(err error) (code, status int, ok bool) {
 	var ours *apiError
 	if errors.As(err, &ours) {
 		return ours.ErrCode, ours.Code, true
@@ -117,15 +117,15 @@ func refusal(err error) (code, status int, ok bool) {
 
 // placementError adds a remedy to a failure to place a stream with that many replicas.
 func (c *Conn) placementError(err error, replicas int) error {
-	switch code, _, _ := refusal(err); {
+	switch code, _, _ := errorCodes(err); {
 	case code == codeNoReplicas:
 		return fmt.Errorf("%w; the server is not in a cluster: use --replicas 1", err)
 	case code == codeNoStorage && c.cfg.InProcess != nil: // an embedded server's limit follows the free disk space
 		return fmt.Errorf("%w: not enough free disk space for the data directory; NATS uses up to three quarters of it, and stream %s alone reserves %s: free some space or use another disk",
-			err, subject.StreamRejected, bytesWords(int64(rejectedBytesMax)))
-	case code == codeNoStorage, code == codeNoMemory, lacksRoom(err):
+			err, subject.StreamRejected, formatBytes(int64(rejectedBytesMax)))
+	case code == codeNoStorage, code == codeNoMemory, allPeersFull(err):
 		return fmt.Errorf("%w; raise max_file_store of the servers or the account's limit: stream %s alone reserves %s",
-			err, subject.StreamRejected, bytesWords(int64(rejectedBytesMax)))
+			err, subject.StreamRejected, formatBytes(int64(rejectedBytesMax)))
 	case code == codeStreamsMax:
 		return fmt.Errorf("%w; raise the account's max_streams: Usher needs one stream per partition, plus about 20", err)
 	case code == codeNoPeers:

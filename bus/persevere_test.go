@@ -19,7 +19,7 @@ func placement(code jetstream.ErrorCode, status int, text string) error {
 
 // TestRetry checks that a permanent failure is returned at once, a transient one is retried, and a lack of
 // storage is retried only until starting servers have reported theirs.
-func TestPerseverance(t *testing.T) {
+func TestRetry(t *testing.T) {
 	const patience = time.Hour
 	for _, c := range []struct {
 		err    error
@@ -31,7 +31,7 @@ func TestPerseverance(t *testing.T) {
 		{placement(10028, 500, "insufficient memory resources available"), 0, 0, "max_file_store"},
 		{placement(10027, 400, "maximum number of streams reached"), 0, 0, "max_streams"},
 		{placement(10074, 500, "replicas > 1 not supported in non-clustered mode"), 0, 0, "--replicas 1"},
-		{placement(10005, 400, "no suitable peers for placement, insufficient storage"), roomPatience, roomPatience + backoffMax, "max_file_store"},
+		{placement(10005, 400, "no suitable peers for placement, insufficient storage"), placementTimeout, placementTimeout + backoffMax, "max_file_store"},
 		{placement(10005, 400, "no suitable peers for placement, peer offline"), patience, patience + backoffMax, "3 replicas need as many JetStream servers"},
 		{placement(10005, 400, "no suitable peers for placement, peer offline, insufficient storage"), patience, patience + backoffMax, "3 replicas need as many JetStream servers"},
 		{placement(10008, 503, "JetStream system temporarily unavailable"), patience, patience + backoffMax, ""},
@@ -40,7 +40,7 @@ func TestPerseverance(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			conn := &Conn{log: slog.New(slog.DiscardHandler)}
 			begun := time.Now()
-			err := conn.persevere(t.Context(), patience, "try", func() error { return c.err })
+			err := conn.retry(t.Context(), patience, "try", func() error { return c.err })
 			if took := time.Since(begun); !errors.Is(err, c.err) || took < c.least || took > c.most {
 				t.Errorf("%v: ended after %v with %v, want %v to %v", c.err, took, err, c.least, c.most)
 			}
@@ -68,11 +68,11 @@ func TestRoomIsAwaitedAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conn := &Conn{log: slog.New(slog.DiscardHandler)}
 		begun := time.Now()
-		err := conn.persevere(t.Context(), time.Hour, "try", func() error {
+		err := conn.retry(t.Context(), time.Hour, "try", func() error {
 			switch since := time.Since(begun); {
-			case since < roomPatience/2, since > roomPatience && since < roomPatience*3/2:
+			case since < placementTimeout/2, since > placementTimeout && since < placementTimeout*3/2:
 				return scarce
-			case since > 2*roomPatience:
+			case since > 2*placementTimeout:
 				return nil
 			}
 			return offline

@@ -91,7 +91,7 @@ func (d *Definitions) copyPlaceholders(ctx context.Context, m *Manifest, changed
 	if err != nil {
 		return err
 	}
-	return d.persevere(ctx, "store the placeholder ids for gateways", func() error {
+	return d.retry(ctx, "store the placeholder ids for gateways", func() error {
 		for {
 			have, seq, err := d.conn.readPlaceholders(ctx)
 			if err != nil || have.Revision >= m.Revision || !changed && sameIDs(have.IDs, m.PlaceholderIDs) {

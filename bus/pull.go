@@ -49,7 +49,7 @@ type consumerConfig struct {
 	Long bool `json:"-"` // the server must examine many subjects to create the consumer
 	Want int  `json:"-"` // if set, the batch size; the next batch is requested only when one is complete
 
-	through *gate // for the consumer's API requests; nil for the shared one
+	limiter *limiter // for the consumer's API requests; nil for the shared one
 }
 
 // The deliver policies used.
@@ -88,14 +88,14 @@ type pull struct {
 	dead     bool       // under delivery: nothing is delivered any more
 	last     uint64     // under delivery: delivery number of the last message
 
-	most   int           // messages per request
-	least  int           // more are requested when at most this many are outstanding
-	quiet  time.Duration // replaces [silenceMax] if it is longer
-	asking sync.Mutex
-	open   int          // under requesting: messages requested but not received
-	large  bool         // under requesting: the next message exceeds the requested bytes
-	paused *atomic.Bool // set by the owner to stop further requests
-	heard  atomic.Int64 // Unix nanoseconds
+	batch      int           // messages per request
+	refillAt   int           // more are requested when at most this many are outstanding
+	quiet      time.Duration // replaces [silenceMax] if it is longer
+	requesting sync.Mutex
+	open       int          // under requesting: messages requested but not received
+	large      bool         // under requesting: the next message exceeds the requested bytes
+	paused     *atomic.Bool // set by the owner to stop further requests
+	lastHeard  atomic.Int64 // Unix nanoseconds
 }
 
 // newPull creates the consumer. Once fill is called, its messages are delivered on the subscription's
@@ -103,10 +103,10 @@ type pull struct {
 func (c *Conn) newPull(ctx context.Context, stream string, cfg consumerConfig, paused *atomic.Bool, each func(*nats.Msg, metadata)) (*pull, error) {
 	p := &pull{
 		conn: c, stream: stream, name: "usher-" + nuid.Next(), inbox: c.nc.NewInbox(),
-		lost: make(chan struct{}), paused: paused, each: each, most: pullMax, least: pullMax / 2,
+		lost: make(chan struct{}), paused: paused, each: each, batch: pullMax, refillAt: pullMax / 2,
 	}
 	if cfg.Want > 0 {
-		p.most, p.least = cfg.Want, 0
+		p.batch, p.refillAt = cfg.Want, 0
 	}
 	body := map[string]any{"stream_name": stream, "action": "create", "config": struct {
 		consumerConfig
@@ -128,12 +128,12 @@ func (c *Conn) newPull(ctx context.Context, stream string, cfg consumerConfig, p
 		return nil, fmt.Errorf("consumer of %s: %w", stream, err)
 	}
 	err = p.sub.SetPendingLimits(-1, -1) // the pull requests bound the backlog
-	gate := &c.gates.api
+	gate := &c.limiters.api
 	switch {
 	case cfg.Long:
-		gate = &c.gates.long
-	case cfg.through != nil:
-		gate, p.quiet = cfg.through, cfg.through.terms.limit
+		gate = &c.limiters.long
+	case cfg.limiter != nil:
+		gate, p.quiet = cfg.limiter, cfg.limiter.policy.limit
 	}
 	if err == nil {
 		err = c.call(ctx, gate, apiConsumerCreate+stream+"."+p.name, body, &r)
@@ -168,15 +168,15 @@ func (p *pull) fail(reason error) {
 
 // checkSilence fails the pull if its consumer has missed its heartbeats. It is called periodically. It does
 // nothing during a delivery, such as one blocked on a full mailbox, because heartbeats are not read then.
-func (p *pull) watch(now time.Time) {
+func (p *pull) checkSilence(now time.Time) {
 	if !p.delivery.TryLock() {
 		return
 	}
 	p.delivery.Unlock()
-	p.asking.Lock()
+	p.requesting.Lock()
 	open := p.open
-	p.asking.Unlock()
-	if open > 0 && now.UnixNano()-p.heard.Load() > int64(max(silenceMax, p.quiet)) {
+	p.requesting.Unlock()
+	if open > 0 && now.UnixNano()-p.lastHeard.Load() > int64(max(silenceMax, p.quiet)) {
 		p.fail(errSilence)
 	}
 }
@@ -192,24 +192,24 @@ func (p *pull) wait(ctx context.Context) error {
 		case <-p.lost:
 			return p.reason
 		case now := <-t.C:
-			p.watch(now)
+			p.checkSilence(now)
 		}
 	}
 }
 
 // fill requests more messages once few enough are outstanding.
 func (p *pull) fill() {
-	p.asking.Lock()
-	defer p.asking.Unlock()
-	if p.paused.Load() || p.open > p.least {
+	p.requesting.Lock()
+	defer p.requesting.Unlock()
+	if p.paused.Load() || p.open > p.refillAt {
 		return
 	}
-	n, size := p.most-p.open, p.conn.pullShare()
+	n, size := p.batch-p.open, p.conn.pullShare()
 	if p.large {
 		n, size, p.large = 1, 2*p.conn.nc.MaxPayload(), false
 	}
 	if p.open == 0 {
-		p.heard.Store(time.Now().UnixNano()) // silence counts from here
+		p.lastHeard.Store(time.Now().UnixNano()) // silence counts from here
 	}
 	body, err := json.Marshal(struct {
 		Batch     int           `json:"batch"`
@@ -229,7 +229,7 @@ func (p *pull) fill() {
 
 func (p *pull) received(m *nats.Msg) {
 	if m.Subject == p.inbox {
-		p.heard.Store(time.Now().UnixNano())
+		p.lastHeard.Store(time.Now().UnixNano())
 		p.status(m)
 		return
 	}
@@ -247,7 +247,7 @@ func (p *pull) received(m *nats.Msg) {
 	default:
 		p.last = meta.delivery
 		p.each(m, meta)
-		p.heard.Store(time.Now().UnixNano()) // the delivery may have been slow: see checkSilence
+		p.lastHeard.Store(time.Now().UnixNano()) // the delivery may have been slow: see checkSilence
 	}
 	p.delivery.Unlock()
 	p.arrived(1)
@@ -255,10 +255,10 @@ func (p *pull) received(m *nats.Msg) {
 
 // arrived counts messages as no longer outstanding, and requests more.
 func (p *pull) arrived(n int) {
-	p.asking.Lock()
+	p.requesting.Lock()
 	p.open = max(p.open-n, 0)
-	more := p.open <= p.least
-	p.asking.Unlock()
+	more := p.open <= p.refillAt
+	p.requesting.Unlock()
 	if more {
 		p.fill()
 	}
@@ -272,12 +272,12 @@ func (p *pull) status(m *nats.Msg) {
 	case code == "404", code == "408", code == "409" && endsRequest(what):
 		n, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
 		if err != nil {
-			n = p.most // unknown: assume that nothing is outstanding
+			n = p.batch // unknown: assume that nothing is outstanding
 		}
 		if strings.EqualFold(what, tooLarge) {
-			p.asking.Lock()
+			p.requesting.Lock()
 			p.large = true
-			p.asking.Unlock()
+			p.requesting.Unlock()
 		}
 		p.arrived(n)
 	default:

@@ -55,13 +55,13 @@ func TestGoneError(t *testing.T) {
 }
 
 // TestLimiter checks the concurrency limit, the queue's order, and that dequeued entries are dropped.
-func TestGate(t *testing.T) {
+func TestLimiter(t *testing.T) {
 	t.Parallel()
-	g := gate{free: 2}
+	g := limiter{free: 2}
 	const n = 5 * compactMin
 	through := 0
 	for i := range n {
-		if g.enter(waiting{m: &nats.Msg{Subject: fmt.Sprint(i)}}) {
+		if g.acquire(queuedRequest{m: &nats.Msg{Subject: fmt.Sprint(i)}}) {
 			through++
 		}
 	}
@@ -69,7 +69,7 @@ func TestGate(t *testing.T) {
 		t.Fatalf("%d went through, want 2", through)
 	}
 	for i := 2; i < n; i++ {
-		w, ok := g.leave()
+		w, ok := g.release()
 		if want := fmt.Sprint(i); !ok || w.m.Subject != want {
 			t.Fatalf("next is %v, %t; want %s", w.m, ok, want)
 		}
@@ -78,7 +78,7 @@ func TestGate(t *testing.T) {
 		}
 	}
 	for range 2 {
-		if w, ok := g.leave(); ok {
+		if w, ok := g.release(); ok {
 			t.Fatalf("next is %v, want none", w.m)
 		}
 	}
@@ -105,11 +105,11 @@ func TestSilence(t *testing.T) {
 		{"its reader is slow", 1, time.Hour, true, true},
 	} {
 		p := &pull{open: tt.open, lost: make(chan struct{})}
-		p.heard.Store(now.Add(-tt.heard).UnixNano())
+		p.lastHeard.Store(now.Add(-tt.heard).UnixNano())
 		if tt.taking {
 			p.delivery.Lock()
 		}
-		p.watch(now)
+		p.checkSilence(now)
 		if isThere := p.reason == nil; isThere != tt.isThere {
 			t.Errorf("%s: taken to be there: %v, want %v", tt.name, isThere, tt.isThere)
 		}

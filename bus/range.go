@@ -34,7 +34,7 @@ func (b *Bus) ReadRange(p int, r partition.ReadRange, done func(partition.RangeR
 				done(in)
 				return
 			}
-			if !b.again(attempts, err, "reread a log", "partition", p) {
+			if !b.awaitRetry(attempts, err, "reread a log", "partition", p) {
 				return
 			}
 		}

@@ -74,13 +74,13 @@ func (r *reader) run() {
 			r.bus.log.Warn("falling back to reading membership records one at a time", "partition", r.number, "err", err)
 		}
 	}
-	told := false
+	announced := false
 	for attempts := 1; r.ctx.Err() == nil; attempts++ {
 		p, opened, err := r.open()
 		if err == nil {
-			if !told || !opened.Intact {
+			if !announced || !opened.Intact {
 				r.deliver(opened)
-				told = true
+				announced = true
 			}
 			before := r.cursor
 			err = r.follow(p)
@@ -89,7 +89,7 @@ func (r *reader) run() {
 				attempts = 1
 			}
 		}
-		if r.ctx.Err() != nil || !r.bus.again(attempts, err, "read a log", "stream", r.stream) {
+		if r.ctx.Err() != nil || !r.bus.awaitRetry(attempts, err, "read a log", "stream", r.stream) {
 			return
 		}
 	}
@@ -110,7 +110,7 @@ func (r *reader) open() (*pull, partition.LogOpened, error) {
 	if err != nil {
 		return nil, opened, err
 	}
-	found, err := r.compare()
+	found, err := r.checkCursor()
 	if err != nil {
 		return nil, opened, err
 	}
@@ -118,7 +118,7 @@ func (r *reader) open() (*pull, partition.LogOpened, error) {
 	if err != nil {
 		return nil, opened, err
 	}
-	opened.Intact = found == same
+	opened.Intact = found == cursorIntact
 	r.intact = opened.Intact
 	opened.First = state.First
 	if opened.Last, err = r.lastStored(p, state); err != nil {
@@ -155,36 +155,36 @@ func (r *reader) lastStored(p *pull, state streamState) (uint64, error) {
 }
 
 // cursorCheck is the result of verifying the message at a cursor.
-type finding uint8
+type cursorCheck uint8
 
 const (
-	same finding = iota
-	different
-	missing
+	cursorIntact cursorCheck = iota
+	cursorReplaced
+	cursorMissing
 )
 
-func (r *reader) compare() (finding, error) {
+func (r *reader) checkCursor() (cursorCheck, error) {
 	if r.cursor.Seq == 0 {
-		return same, nil
+		return cursorIntact, nil
 	}
 	m, err := r.bus.getMessageWait(r.ctx, r.stream, getQuery{Seq: r.cursor.Seq})
 	switch {
 	case err != nil:
-		return missing, err
+		return cursorMissing, err
 	case m == nil:
-		return missing, nil
+		return cursorMissing, nil
 	case m.Time.UnixNano() != r.cursor.Time:
-		return different, nil
+		return cursorReplaced, nil
 	default:
-		return same, nil
+		return cursorIntact, nil
 	}
 }
 
-func (r *reader) startAt(found finding) consumerConfig {
+func (r *reader) startAt(found cursorCheck) consumerConfig {
 	switch {
 	case r.cursor.Seq == 0:
 		return consumerConfig{Deliver: deliverAll}
-	case found == same:
+	case found == cursorIntact:
 		return consumerConfig{Deliver: deliverFrom, StartSeq: r.cursor.Seq + 1}
 	default:
 		after := time.Unix(0, r.cursor.Time+1).UTC()

@@ -43,7 +43,7 @@ func (r *Records) Get(ctx context.Context, key string) (Record, error) {
 func (r *Records) Swap(ctx context.Context, key string, data []byte, revision uint64) (uint64, error) {
 	var reply pubReply
 	attempts := 0
-	err := r.defs.persevere(ctx, "store "+r.prefix+key, func() (err error) {
+	err := r.defs.retry(ctx, "store "+r.prefix+key, func() (err error) {
 		attempts++
 		reply, err = r.defs.conn.storeWait(ctx, expecting(definitionSubject(r.prefix+key), data, revision))
 		if err == nil && reply.Error != nil && !reply.refused() {

@@ -39,9 +39,9 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 	}
 	w, published := newWrite(subj, p.Expected), membership.Published{Transition: *p.Transition, N: p.N}
 	w.body = appendTransition(w.body[:0], &published)
-	if most := int(b.nc.MaxPayload()) - transitionHeadersMax; len(w.body) > most {
+	if limit := int(b.nc.MaxPayload()) - transitionHeadersMax; len(w.body) > limit {
 		var err error
-		if w.body, err = encodeTransition(&published, most); err != nil {
+		if w.body, err = encodeTransition(&published, limit); err != nil {
 			b.log.Error("a transition cannot be encoded", "audience", p.Register.Audience, "key", p.Register.Key, "err", err)
 			done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Doubt})
 			return
@@ -49,12 +49,12 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 	}
 	w.msg.Data = w.body
 	w.setHeader(subject.HeaderPosition, p.Transition.Position.String())
-	told := b.publishTrace(p, &w.msg, done)
-	b.storePooled(&b.gates.transitions, w, func(outcome partition.Outcome, seq uint64) {
+	report := b.publishTrace(p, &w.msg, done)
+	b.storePooled(&b.limiters.transitions, w, func(outcome partition.Outcome, seq uint64) {
 		if outcome == partition.Stored && b.cfg.Acknowledged != nil {
 			b.cfg.Acknowledged(p.Transition, p.Stored)
 		}
-		told(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
+		report(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
 	})
 }
 
@@ -80,7 +80,7 @@ const (
 
 // encodeTransition encodes observed values as text if JSON cannot represent one, such as an infinite sum. A
 // transition must not be refused for its size, so above limit bytes its reasons are truncated or omitted.
-func encodeTransition(t *membership.Published, most int) ([]byte, error) {
+func encodeTransition(t *membership.Published, limit int) ([]byte, error) {
 	body, err := t.MarshalJSON()
 	if err != nil {
 		t.Because = slices.Clone(t.Because)
@@ -89,7 +89,7 @@ func encodeTransition(t *membership.Published, most int) ([]byte, error) {
 		}
 		body, err = t.MarshalJSON()
 	}
-	if err != nil || len(body) <= most {
+	if err != nil || len(body) <= limit {
 		return body, err
 	}
 	t.Because = slices.Clone(t.Because)
@@ -98,11 +98,11 @@ func encodeTransition(t *membership.Published, most int) ([]byte, error) {
 			t.Because[i].Observed = strings.ToValidUTF8(text[:observedMax], "") + "..."
 		}
 	}
-	if body, err = t.MarshalJSON(); err != nil || len(body) <= most {
+	if body, err = t.MarshalJSON(); err != nil || len(body) <= limit {
 		return body, err
 	}
 	t.Because = nil
-	if body, err = t.MarshalJSON(); err != nil || len(body) <= most {
+	if body, err = t.MarshalJSON(); err != nil || len(body) <= limit {
 		return body, err
 	}
 	// The server's max_payload is below the default. The membership must be stored nevertheless.
@@ -119,19 +119,19 @@ func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.Registe
 		done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: last})
 		return
 	}
-	b.persist("read a membership record", func(end func(error)) {
+	b.retryAsync("read a membership record", func(end func(error)) {
 		b.getMessage(subject.StreamTransitions, q, func(m *storedMessage, err error) {
 			if end(err); err != nil || b.ctx.Err() != nil {
 				return
 			}
-			done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: b.register(&r.Register, m)})
+			done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: b.decodeRegister(&r.Register, m)})
 		})
 	})
 }
 
 // decodeRegister decodes a membership record's last message. For one that Usher did not write it returns only
 // the sequence, so that the next transition replaces it.
-func (b *Bus) register(key *partition.RegisterKey, m *storedMessage) partition.Register {
+func (b *Bus) decodeRegister(key *partition.RegisterKey, m *storedMessage) partition.Register {
 	out := partition.Register{Audience: key.Audience, Shadow: key.Shadow}
 	if m == nil {
 		return out
@@ -154,7 +154,7 @@ func (b *Bus) CheckTransition(c partition.CheckTransition, done func(partition.T
 		done(partition.TransitionChecked{Intact: true})
 		return
 	}
-	b.persist("check the last transition", func(end func(error)) {
+	b.retryAsync("check the last transition", func(end func(error)) {
 		b.getMessage(subject.StreamTransitions, getQuery{Seq: want.Sequence}, func(m *storedMessage, err error) {
 			if err != nil || b.ctx.Err() != nil || m != nil {
 				if end(err); err == nil && b.ctx.Err() == nil {

@@ -31,17 +31,17 @@ const (
 	fileMax = 8 << 20
 	fillMax = 1 << 20
 	// compactEvery is how often a node checks for new erasures.
-	renewEvery = 2 * time.Second
+	compactEvery = 2 * time.Second
 	// compactRest is the pause after a compaction, as a multiple of its duration, so that many erasures do
 	// not keep the servers busy.
-	renewRest = 20
+	compactRest = 20
 	// checkpointWaitMax bounds the wait for checkpoints to drop finished erasures.
-	namedMax = 10 * time.Second
+	checkpointWaitMax = 10 * time.Second
 )
 
 // markErased requests a compaction of a partition's shard.
-func (b *Bus) noteErased(ctx context.Context, p int) error {
-	return b.storeSurely(ctx, &nats.Msg{Subject: b.erasedSubject(p), Data: []byte("true")})
+func (b *Bus) markErased(ctx context.Context, p int) error {
+	return b.storeWithRetry(ctx, &nats.Msg{Subject: b.erasedSubject(p), Data: []byte("true")})
 }
 
 func (b *Bus) erasedSubject(p int) string {
@@ -54,8 +54,8 @@ func (b *Bus) erasedSubject(p int) string {
 
 // storeWithRetry stores a message that is safe to store twice. A failed compare-and-set counts as success,
 // because the write is then obsolete.
-func (c *Conn) storeSurely(ctx context.Context, m *nats.Msg) error {
-	return c.persevere(ctx, c.cfg.Patience, "store "+m.Subject, func() error {
+func (c *Conn) storeWithRetry(ctx context.Context, m *nats.Msg) error {
+	return c.retry(ctx, c.cfg.Patience, "store "+m.Subject, func() error {
 		r, err := c.storeWait(ctx, m)
 		if err == nil && r.Error != nil && !r.refused() {
 			return r.Error
@@ -66,90 +66,90 @@ func (c *Conn) storeSurely(ctx context.Context, m *nats.Msg) error {
 
 // runCompactions compacts the streams after erasures whenever responsible reports true, until ctx or the bus
 // ends.
-func (b *Bus) keepRenewing(ctx context.Context, mine func() bool) {
-	look := time.NewTimer(renewEvery)
-	defer look.Stop()
+func (b *Bus) runCompactions(ctx context.Context, responsible func() bool) {
+	poll := time.NewTimer(compactEvery)
+	defer poll.Stop()
 	var finished finishedErasures
 	for {
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return
 		case <-b.ctx.Done():
 			return
 		}
-		if !mine() {
+		if !responsible() {
 			finished = finishedErasures{}
 		} else if err := b.finishErasuresIfDue(ctx, &finished); err != nil && ctx.Err() == nil && b.ctx.Err() == nil {
-			b.complain(1, err, "finish erasures")
+			b.logRetry(1, err, "finish erasures")
 		}
 		begun := time.Now()
-		if mine() {
-			if err := b.renewAfterErasure(ctx); err != nil && ctx.Err() == nil && b.ctx.Err() == nil {
-				b.complain(1, err, "remove old copies of erased data")
+		if responsible() {
+			if err := b.compactAfterErasure(ctx); err != nil && ctx.Err() == nil && b.ctx.Err() == nil {
+				b.logRetry(1, err, "remove old copies of erased data")
 			}
 		}
-		look.Reset(max(renewEvery, renewRest*time.Since(begun)))
+		poll.Reset(max(compactEvery, compactRest*time.Since(begun)))
 	}
 }
 
 // erasureMarks returns the marks of erasures whose old copies may still be on disk. One from before the
 // migration names no shard, and needs none: only current records were copied.
-func (b *Bus) erasureNotes(ctx context.Context) (notes []*storedMessage, err error) {
+func (b *Bus) erasureMarks(ctx context.Context) (marks []*storedMessage, err error) {
 	for _, filter := range []string{erasedKey, erasedKey + ".*"} {
 		err := b.eachRecord(ctx, subject.BucketInstallation, filter, func(m *storedMessage) error {
-			notes = append(notes, m)
+			marks = append(marks, m)
 			return nil
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	return notes, nil
+	return marks, nil
 }
 
-func (b *Bus) renewAfterErasure(ctx context.Context) error {
-	notes, err := b.erasureNotes(ctx)
-	if err != nil || len(notes) == 0 {
+func (b *Bus) compactAfterErasure(ctx context.Context) error {
+	marks, err := b.erasureMarks(ctx)
+	if err != nil || len(marks) == 0 {
 		return err
 	}
 	begun, layout := time.Now(), b.inst.Snapshots()
 	indexed := []string{subject.StreamTransitions, subject.StreamStrays}
 	for shard, stream := range layout.Streams() {
-		if !slices.ContainsFunc(notes, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) }) {
+		if !slices.ContainsFunc(marks, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) }) {
 			continue
 		}
-		if err := b.renew(ctx, stream, layout.ShardPrefix(shard), "*.*"); err != nil {
+		if err := b.rewriteRecords(ctx, stream, layout.ShardPrefix(shard), "*.*"); err != nil {
 			return err
 		}
 		indexed = append(indexed, stream)
 	}
 	if layout != subject.Unsharded {
-		if err := b.renew(ctx, subject.StreamSyncState, subject.SyncStatePrefix, "*.*"); err != nil {
+		if err := b.rewriteRecords(ctx, subject.StreamSyncState, subject.SyncStatePrefix, "*.*"); err != nil {
 			return err
 		}
 	}
-	if err := b.awaitUnnamed(ctx); err != nil {
+	if err := b.awaitCleanCheckpoints(ctx); err != nil {
 		return err
 	}
-	if err := b.renew(ctx, bucketStream(subject.BucketCheckpoints), bucketSubject(subject.BucketCheckpoints, ""), "*"); err != nil {
+	if err := b.rewriteRecords(ctx, bucketStream(subject.BucketCheckpoints), bucketSubject(subject.BucketCheckpoints, ""), "*"); err != nil {
 		return err
 	}
-	beside := b.inst.Replicas > 1 // copies may remain in the servers' Raft logs
+	remains := b.inst.Replicas > 1 // copies may remain in the servers' Raft logs
 	for _, keyed := range indexed {
 		dropped, err := b.dropIndex(ctx, keyed)
 		if err != nil {
 			return err
 		}
-		beside = beside || !dropped
+		remains = remains || !dropped
 	}
-	for _, note := range notes { // a later mark stays
-		if _, err := b.purge(ctx, bucketStream(subject.BucketInstallation), note.Subject, note.Seq+1); err != nil {
+	for _, mark := range marks { // a later mark stays
+		if _, err := b.purge(ctx, bucketStream(subject.BucketInstallation), mark.Subject, mark.Seq+1); err != nil {
 			return err
 		}
 	}
 	took := time.Since(begun).Round(time.Millisecond).String()
-	if beside {
+	if remains {
 		b.log.Info("old copies of erased data were removed from the streams; the servers' replication logs follow at their next compaction, usually within minutes", "took", took)
 	} else {
 		b.log.Info("old copies of erased data were removed from disk", "took", took)
@@ -178,7 +178,7 @@ func (b *Bus) dropIndex(ctx context.Context, stream string) (dropped bool, err e
 
 // rewriteRecords rewrites a stream's records whose subjects match prefix and filter, except those that are
 // replaced meanwhile.
-func (b *Bus) renew(ctx context.Context, stream, prefix, filter string) error {
+func (b *Bus) rewriteRecords(ctx context.Context, stream, prefix, filter string) error {
 	state, err := b.streamState(ctx, stream)
 	if err != nil || state.Last == 0 { // it never had a record
 		return err
@@ -203,14 +203,14 @@ func (b *Bus) renew(ctx context.Context, stream, prefix, filter string) error {
 			continue
 		}
 		if header.Get(headerParts) != "" {
-			if err := b.renewWithParts(ctx, stream, m, state.Last); err != nil {
+			if err := b.rewriteWithParts(ctx, stream, m, state.Last); err != nil {
 				return err
 			}
 			continue
 		}
 		header.Del(nats.ExpectedLastSeqHdr) // set by the migration
 		header.Set(nats.ExpectedLastSubjSeqHdr, strconv.FormatUint(m.Seq, 10))
-		if err := b.storeSurely(ctx, &nats.Msg{Subject: m.Subject, Header: header, Data: m.Data}); err != nil {
+		if err := b.storeWithRetry(ctx, &nats.Msg{Subject: m.Subject, Header: header, Data: m.Data}); err != nil {
 			return err
 		}
 	}
@@ -218,7 +218,7 @@ func (b *Bus) renew(ctx context.Context, stream, prefix, filter string) error {
 
 // rewriteWithParts saves a large snapshot again and removes its old parts, which are at or before last. One
 // part can keep the server from ever compacting its file, especially a compressed one.
-func (b *Bus) renewWithParts(ctx context.Context, stream string, m *storedMessage, last uint64) error {
+func (b *Bus) rewriteWithParts(ctx context.Context, stream string, m *storedMessage, last uint64) error {
 	data, seq, err := b.recordWait(ctx, stream, m.Subject)
 	if err != nil || seq != m.Seq { // the writer that replaced it removes its parts
 		return err
@@ -264,32 +264,32 @@ func (b *Bus) purgeUnusedParts(ctx context.Context, stream, subj, id string, las
 
 // beginFile makes the server start a new file for the stream.
 func (b *Bus) beginFile(ctx context.Context, stream, prefix string) error {
-	nothing := &nats.Msg{
+	padding := &nats.Msg{
 		Subject: prefix + fillKey,
 		Data:    make([]byte, max(1, min(fillMax, int(b.nc.MaxPayload())-snapshotHeadersMax))),
 	}
-	for range fileMax/len(nothing.Data) + 1 {
-		if err := b.storeSurely(ctx, nothing); err != nil {
+	for range fileMax/len(padding.Data) + 1 {
+		if err := b.storeWithRetry(ctx, padding); err != nil {
 			return err
 		}
 	}
-	_, err := b.purge(ctx, stream, nothing.Subject, 0)
+	_, err := b.purge(ctx, stream, padding.Subject, 0)
 	return err
 }
 
 // awaitCleanCheckpoints waits until no checkpoint lists an erasure, which includes its key. Owners remove the
 // finished ones. It gives up after checkpointWaitMax, because new erasures may keep arriving.
-func (b *Bus) awaitUnnamed(ctx context.Context) error {
-	for end := time.Now().Add(namedMax); time.Now().Before(end); {
-		named := false
+func (b *Bus) awaitCleanCheckpoints(ctx context.Context) error {
+	for end := time.Now().Add(checkpointWaitMax); time.Now().Before(end); {
+		listed := false
 		for p := range b.inst.Partitions {
 			c, err := b.Checkpoint(ctx, p)
 			if err != nil {
 				return err
 			}
-			named = named || c != nil && len(c.Erasing) > 0
+			listed = listed || c != nil && len(c.Erasing) > 0
 		}
-		if !named {
+		if !listed {
 			return nil
 		}
 		select {

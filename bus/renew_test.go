@@ -15,9 +15,9 @@ import (
 )
 
 // logLines forwards log output to a channel.
-type saying chan string
+type logLines chan string
 
-func (s saying) Write(line []byte) (int, error) {
+func (s logLines) Write(line []byte) (int, error) {
 	s <- string(line)
 	return len(line), nil
 }
@@ -41,7 +41,7 @@ func TestSaysWhereErasedMayBe(t *testing.T) {
 	}
 	s.publish(&nats.Msg{Subject: "transitions.vip.bob"})
 
-	said := make(saying, 100)
+	said := make(logLines, 100)
 	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: s, Logger: slog.New(slog.NewTextHandler(said, nil))})
 	if err != nil {
 		t.Fatal(err)

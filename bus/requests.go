@@ -24,27 +24,27 @@ type requests struct {
 	stopped chan struct{}
 	swept   chan struct{}
 
-	mu       sync.Mutex
-	next     uint64
-	calls    map[uint64]*call
-	patience patience
-	oldest   uint64 // lowest id answered since the last sweep; 0 if none
+	mu      sync.Mutex
+	next    uint64
+	calls   map[uint64]*call
+	timeout adaptiveTimeout
+	oldest  uint64 // lowest id answered since the last sweep; 0 if none
 }
 
 // requestPolicy says how to wait for a response. The zero value uses the adaptive timeout, and contributes
 // its round trip to it.
-type terms struct {
+type requestPolicy struct {
 	limit time.Duration // the timeout; 0 for the adaptive one
 	// resend sends the request again while there is no response, which may be lost or merely large: first
 	// after the adaptive timeout, then with exponential backoff. A response to any attempt counts, so a busy
 	// server gets its time and a lost request is replaced early.
-	repeat bool
+	resend bool
 }
 
 // call is a request in flight.
 type call struct {
 	m        *nats.Msg // valid only if the policy resends it
-	terms    terms
+	policy   requestPolicy
 	sent     time.Time
 	since    time.Time     // when it was sent, or an earlier request was last answered
 	pause    time.Duration // from since until the next resend
@@ -54,7 +54,7 @@ type call struct {
 }
 
 // resendMax bounds the pause between resends, so that a request recovers soon after a long outage.
-const repeatMax = 15 * time.Second
+const resendMax = 15 * time.Second
 
 // sweepEvery is the resolution of the timeouts.
 const sweepEvery = 100 * time.Millisecond
@@ -62,9 +62,9 @@ const sweepEvery = 100 * time.Millisecond
 func newRequests(nc *nats.Conn, timeout time.Duration) (*requests, error) {
 	r := &requests{
 		nc: nc, prefix: nc.NewInbox() + ".", calls: make(map[uint64]*call),
-		stopped: make(chan struct{}), swept: make(chan struct{}), patience: patience{most: timeout},
+		stopped: make(chan struct{}), swept: make(chan struct{}), timeout: adaptiveTimeout{limit: timeout},
 	}
-	sub, err := nc.Subscribe(r.prefix+"*", r.answered)
+	sub, err := nc.Subscribe(r.prefix+"*", r.received)
 	if err != nil {
 		return nil, err
 	}
@@ -84,12 +84,12 @@ func (r *requests) close() {
 }
 
 // send sends m and calls done once, with the response or an error. It sets m.Reply.
-func (r *requests) send(m *nats.Msg, t terms, done func(*nats.Msg, error)) {
+func (r *requests) send(m *nats.Msg, t requestPolicy, done func(*nats.Msg, error)) {
 	r.mu.Lock()
 	r.next++
 	id := r.next
-	now, wait := time.Now(), r.patience.now()
-	r.calls[id] = &call{m: m, terms: t, sent: now, since: now, pause: wait, deadline: now.Add(cmp.Or(t.limit, wait)), failure: errTimeout, done: done}
+	now, wait := time.Now(), r.timeout.current()
+	r.calls[id] = &call{m: m, policy: t, sent: now, since: now, pause: wait, deadline: now.Add(cmp.Or(t.limit, wait)), failure: errTimeout, done: done}
 	m.Reply = r.prefix + strconv.FormatUint(id, 36)
 	r.mu.Unlock()
 	if err := r.nc.PublishMsg(m); err != nil {
@@ -117,7 +117,7 @@ func (r *requests) failAll(err error) {
 	}
 }
 
-func (r *requests) answered(m *nats.Msg) {
+func (r *requests) received(m *nats.Msg) {
 	id, err := strconv.ParseUint(strings.TrimPrefix(m.Subject, r.prefix), 36, 64)
 	if err != nil {
 		return
@@ -138,8 +138,8 @@ func (r *requests) take(id uint64) *call {
 	defer r.mu.Unlock()
 	c := r.calls[id]
 	if c != nil {
-		if c.terms.limit == 0 {
-			r.patience.answered(time.Since(c.sent))
+		if c.policy.limit == 0 {
+			r.timeout.observe(time.Since(c.sent))
 		}
 		delete(r.calls, id)
 	}
@@ -158,11 +158,11 @@ func (r *requests) sweep() {
 		case <-r.stopped:
 			return
 		case now := <-t.C:
-			late, again := r.expired(now)
+			late, resend := r.expired(now)
 			for _, c := range late {
 				c.done(nil, c.failure)
 			}
-			for _, m := range again {
+			for _, m := range resend {
 				_ = r.nc.PublishMsg(m) // fails only without a connection, which also fails the call
 			}
 		}
@@ -170,7 +170,7 @@ func (r *requests) sweep() {
 }
 
 // expired returns the calls that have timed out, and the requests to resend.
-func (r *requests) expired(now time.Time) (late []*call, again []*nats.Msg) {
+func (r *requests) expired(now time.Time) (late []*call, resend []*nats.Msg) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, c := range r.calls {
@@ -181,16 +181,16 @@ func (r *requests) expired(now time.Time) (late []*call, again []*nats.Msg) {
 		case now.After(c.deadline):
 			late = append(late, c)
 			delete(r.calls, id)
-			if c.terms.limit == 0 && errors.Is(c.failure, errTimeout) {
-				r.patience.missed(c.sent)
+			if c.policy.limit == 0 && errors.Is(c.failure, errTimeout) {
+				r.timeout.missed(c.sent)
 			}
-		case c.terms.repeat && now.After(c.since.Add(c.pause)):
-			again = append(again, c.m)
-			c.pause += min(c.pause, repeatMax)
+		case c.policy.resend && now.After(c.since.Add(c.pause)):
+			resend = append(resend, c.m)
+			c.pause += min(c.pause, resendMax)
 		}
 	}
 	r.oldest = 0
-	return late, again
+	return late, resend
 }
 
 // postpone restarts the call's timer, because the server is still answering earlier requests:
@@ -198,7 +198,7 @@ func (r *requests) expired(now time.Time) (late []*call, again []*nats.Msg) {
 // queue of a server that is already overloaded. An explicit limit stays.
 func (c *call) postpone(now time.Time) {
 	c.since = now
-	if c.terms.limit == 0 && errors.Is(c.failure, errTimeout) {
+	if c.policy.limit == 0 && errors.Is(c.failure, errTimeout) {
 		c.deadline = now.Add(c.pause)
 	}
 }

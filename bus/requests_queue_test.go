@@ -12,12 +12,12 @@ import (
 func TestQueuedRequestsDoNotTimeOut(t *testing.T) {
 	t.Parallel()
 	const queued, lost, timeout = 20, 10, time.Second
-	for name, terms := range map[string]terms{"write": {}, "repeated read": {limit: time.Hour, repeat: true}} {
+	for name, terms := range map[string]requestPolicy{"write": {}, "repeated read": {limit: time.Hour, resend: true}} {
 		now := time.Now()
-		r := &requests{calls: map[uint64]*call{}, patience: patience{most: timeout}}
+		r := &requests{calls: map[uint64]*call{}, timeout: adaptiveTimeout{limit: timeout}}
 		for id := uint64(1); id <= queued; id++ {
 			deadline := now.Add(max(terms.limit, timeout))
-			r.calls[id] = &call{m: new(nats.Msg), terms: terms, sent: now, since: now, pause: timeout, deadline: deadline, failure: errTimeout}
+			r.calls[id] = &call{m: new(nats.Msg), policy: terms, sent: now, since: now, pause: timeout, deadline: deadline, failure: errTimeout}
 		}
 		missing, noticed := r.calls[lost].m, false
 		for id := uint64(1); id <= queued; id++ {

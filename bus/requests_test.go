@@ -11,7 +11,7 @@ import (
 )
 
 // newServerConn starts a server and connects to it.
-func served(t *testing.T) (*embedded.Server, *Conn) {
+func newServerConn(t *testing.T) (*embedded.Server, *Conn) {
 	server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -31,15 +31,15 @@ func served(t *testing.T) (*embedded.Server, *Conn) {
 
 // withResponder returns a connection with a responder. It answers "question" at once, requests that begin
 // with "slow" after the adaptive timeout, and those that begin with "twice" on their second attempt.
-func questioned(t *testing.T) *Conn {
-	_, c := served(t)
+func withResponder(t *testing.T) *Conn {
+	_, c := newServerConn(t)
 	sent := make(map[string]bool)
 	answer := func(m *nats.Msg) {
 		takes := time.Duration(0)
 		how := string(m.Data)
 		switch {
 		case strings.HasPrefix(how, "slow"):
-			takes = patienceMin + 5*sweepEvery
+			takes = timeoutMin + 5*sweepEvery
 		case strings.HasPrefix(how, "twice") && !sent[how]:
 			sent[how] = true
 			return
@@ -50,29 +50,29 @@ func questioned(t *testing.T) *Conn {
 		t.Fatal(err)
 	}
 	for range 20 {
-		if err := question(t, c, &c.gates.api, "quick"); err != nil {
+		if err := question(t, c, &c.limiters.api, "quick"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	return c
 }
 
-func question(t *testing.T, c *Conn, g *gate, how string) error {
-	_, err := c.askWait(t.Context(), g, &nats.Msg{Subject: "question", Data: []byte(how)})
+func question(t *testing.T, c *Conn, g *limiter, how string) error {
+	_, err := c.requestWait(t.Context(), g, &nats.Msg{Subject: "question", Data: []byte(how)})
 	return err
 }
 
 // TestLongRequest checks that a long request outlasts the adaptive timeout, and does not raise it.
 func TestLongRequest(t *testing.T) {
 	t.Parallel()
-	c := questioned(t)
+	c := withResponder(t)
 	patience := func() time.Duration {
 		c.req.mu.Lock()
 		defer c.req.mu.Unlock()
-		return c.req.patience.now()
+		return c.req.timeout.current()
 	}
 	before := patience()
-	if err := question(t, c, &c.gates.long, "slow"); err != nil {
+	if err := question(t, c, &c.limiters.long, "slow"); err != nil {
 		t.Errorf("a long request: %v", err)
 	}
 	if after := patience(); after != before {
@@ -84,8 +84,8 @@ func TestLongRequest(t *testing.T) {
 // lost, as in a leader change.
 func TestLargeRecord(t *testing.T) {
 	t.Parallel()
-	c := questioned(t)
-	for name, g := range map[string]*gate{"direct": &c.gates.direct, "records": &c.gates.records, "parts": &c.gates.parts} {
+	c := withResponder(t)
+	for name, g := range map[string]*limiter{"direct": &c.limiters.direct, "records": &c.limiters.records, "parts": &c.limiters.parts} {
 		for _, how := range []string{"slow", "twice"} {
 			t.Run(how+" "+name, func(t *testing.T) {
 				t.Parallel()

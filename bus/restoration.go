@@ -70,12 +70,12 @@ func (r *Restoration) End(ctx context.Context) error { return r.DeleteStream(ctx
 // Clear deletes the installation's streams. That includes streams whose restore failed
 // in a cluster: they cannot be looked up, but their names stay taken until deleted.
 func (r *Restoration) Clear(ctx context.Context) error {
-	there, err := r.StreamNames(ctx) // waits for a server that is restarting
+	existing, err := r.StreamNames(ctx) // waits for a server that is restarting
 	if err != nil {
 		return err
 	}
 	for _, name := range PossibleStreams() {
-		if !slices.Contains(there, name) {
+		if !slices.Contains(existing, name) {
 			continue
 		}
 		err := r.retry(ctx, "look up stream "+name, func() error {
@@ -134,13 +134,13 @@ func (r *Restoration) ResumeLogs(ctx context.Context) error {
 }
 
 func (r *Restoration) moveLogs(ctx context.Context, direction func(live, paused []string) (from, to []string)) error {
-	there, err := r.StreamNames(ctx)
+	existing, err := r.StreamNames(ctx)
 	if err != nil {
 		return err
 	}
 	for p := range subject.PartitionsMax {
 		name := subject.LogStream(p)
-		if !slices.Contains(there, name) {
+		if !slices.Contains(existing, name) {
 			continue
 		}
 		from, to := direction([]string{subject.LogAll(p)}, r.PausedSubjects(name))
@@ -168,7 +168,7 @@ func (r *Restoration) CreateClusterBuckets(ctx context.Context, replicas int) er
 }
 
 func (r *Restoration) retry(ctx context.Context, what string, try func() error) error {
-	if err := r.conn.persevere(ctx, r.conn.cfg.Patience, what, try); err != nil {
+	if err := r.conn.retry(ctx, r.conn.cfg.Patience, what, try); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil

@@ -42,7 +42,7 @@ const (
 	// ownerPauseMax is the longest pause after which a partition's owner may continue with its state.
 	ownerPauseMax = 24 * time.Hour
 	// expiryBatchMax is how many of a partition's expired users are purged in one pass.
-	forgetMax = 250_000
+	expiryBatchMax = 250_000
 )
 
 func (r *Retention) validate(inst *Installation) error {
@@ -88,9 +88,9 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	if err := r.validate(&b.inst); err != nil {
 		return fmt.Errorf("retention: %w", err)
 	}
-	var renewing sync.WaitGroup
-	renewing.Go(func() { b.keepRenewing(ctx, func() bool { return r.Owns(0) }) })
-	defer renewing.Wait()
+	var compacting sync.WaitGroup
+	compacting.Go(func() { b.runCompactions(ctx, func() bool { return r.Owns(0) }) })
+	defer compacting.Wait()
 	t := time.NewTicker(r.Every)
 	defer t.Stop()
 	swept := make([]time.Time, b.inst.Partitions)
@@ -106,14 +106,14 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 		for p := range swept { // not at startup, when a node has more urgent reads
 			if r.Owns(p) && time.Since(swept[p]) >= r.OwnerPause {
 				swept[p] = time.Now()
-				b.forget(ctx, r, p)
+				b.purgeExpired(ctx, r, p)
 			}
 		}
 	}
 }
 
 // purgeExpired purges p's expired users and, for partition 0, the expired exits.
-func (b *Bus) forget(ctx context.Context, r Retention, p int) {
+func (b *Bus) purgeExpired(ctx context.Context, r Retention, p int) {
 	if p == 0 {
 		if n, err := b.forgetExpiredExits(ctx, &r); err != nil && ctx.Err() == nil {
 			b.log.Error("could not purge expired exits; retrying tomorrow", "forgotten", n, "err", err)
@@ -211,16 +211,16 @@ func (c *Conn) firstSince(ctx context.Context, stream string, since time.Time) (
 }
 
 // messageRef identifies a message in a stream.
-type place struct {
+type messageRef struct {
 	subject string
 	seq     uint64
 }
 
 // purgeUpTo removes each message and the older ones on its subject, but no later one. It returns how many
 // subjects it purged.
-func (b *Bus) purgeUpTo(ctx context.Context, stream string, places []place) (int, error) {
+func (b *Bus) purgeUpTo(ctx context.Context, stream string, places []messageRef) (int, error) {
 	var purged atomic.Int64
-	err := removeEach(ctx, places, func(ctx context.Context, at place) error {
+	err := removeEach(ctx, places, func(ctx context.Context, at messageRef) error {
 		if _, err := b.purge(ctx, stream, at.subject, at.seq+1); err != nil {
 			return fmt.Errorf("purge %s at %d: %w", at.subject, at.seq, err)
 		}
@@ -232,10 +232,10 @@ func (b *Bus) purgeUpTo(ctx context.Context, stream string, places []place) (int
 
 // ForgetKeys deletes the snapshots of p's expired users, who had been inactive for the given time at the
 // checkpoint ([partition.Forgettable]). It returns their number.
-func (b *Bus) ForgetKeys(ctx context.Context, p int, silent audience.Millis) (forgotten int, err error) {
-	for n := forgetMax; n == forgetMax && err == nil; {
-		err = b.persevere(ctx, b.cfg.Patience, "purge expired users", func() (err error) {
-			n, err = b.forgetKeys(ctx, p, silent)
+func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (forgotten int, err error) {
+	for n := expiryBatchMax; n == expiryBatchMax && err == nil; {
+		err = b.retry(ctx, b.cfg.Patience, "purge expired users", func() (err error) {
+			n, err = b.forgetKeys(ctx, p, inactive)
 			forgotten += n
 			return err
 		})
@@ -243,7 +243,7 @@ func (b *Bus) ForgetKeys(ctx context.Context, p int, silent audience.Millis) (fo
 	return forgotten, err
 }
 
-func (b *Bus) forgetKeys(ctx context.Context, p int, silent audience.Millis) (int, error) {
+func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (int, error) {
 	c, err := b.storedCheckpoint(ctx, p)
 	if err != nil || c == nil {
 		return 0, err
@@ -253,18 +253,18 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, silent audience.Millis) (in
 	if err != nil {
 		return 0, fmt.Errorf("look for expired users: %w", err)
 	}
-	var found, inParts []place
+	var found, inParts []messageRef
 	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{b.inst.Snapshots().Prefix(p) + "*"}}
-	cfg.through = &b.gates.records // a snapshot may be megabytes, too large for the timeout of small requests
+	cfg.limiter = &b.limiters.records // a snapshot may be megabytes, too large for the timeout of small requests
 	err = b.sweep(ctx, stream, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
-		if partition.Forgettable(m.Data, c, silent) {
-			at := place{strings.Clone(m.Subject), meta.seq}
+		if partition.Forgettable(m.Data, c, inactive) {
+			at := messageRef{strings.Clone(m.Subject), meta.seq}
 			found = append(found, at)
 			if m.Header.Get(headerParts) != "" {
 				inParts = append(inParts, at)
 			}
 		}
-		if len(found) == forgetMax {
+		if len(found) == expiryBatchMax {
 			return errEnough
 		}
 		return nil

@@ -122,7 +122,7 @@ func (b *Bus) deleteRecords(ctx context.Context, exits map[recordID]uint64) erro
 	}
 	for _, seqs := range [][]uint64{earlier, last} {
 		err := removeEach(ctx, seqs, func(ctx context.Context, seq uint64) error {
-			return b.persevere(ctx, b.cfg.Patience, "delete an expired transition", func() error {
+			return b.retry(ctx, b.cfg.Patience, "delete an expired transition", func() error {
 				return b.deleteMessage(ctx, subject.StreamTransitions, seq, false)
 			})
 		})

@@ -20,16 +20,16 @@ import (
 const ruleSetsMax = 4
 
 // ruleSetCache is an LRU cache of compiled revisions, shared by all partitions.
-type ruleSets struct {
+type ruleSetCache struct {
 	defs *Definitions
 
 	mu    sync.Mutex
-	slots map[setName]*ruleSetSlot
+	slots map[ruleSetKey]*ruleSetSlot
 	uses  uint64
 }
 
 // ruleSetKey identifies a revision compiled for an evaluation version.
-type setName struct {
+type ruleSetKey struct {
 	revision   uint64
 	evaluation int
 }
@@ -41,12 +41,12 @@ type ruleSetSlot struct {
 	used     uint64 // under ruleSetCache.mu
 }
 
-func newRuleSets(d *Definitions) *ruleSets {
-	return &ruleSets{defs: d, slots: make(map[setName]*ruleSetSlot)}
+func newRuleSetCache(d *Definitions) *ruleSetCache {
+	return &ruleSetCache{defs: d, slots: make(map[ruleSetKey]*ruleSetSlot)}
 }
 
 // slot returns a revision's slot, and evicts the least recently used one.
-func (s *ruleSets) slot(name setName) *ruleSetSlot {
+func (s *ruleSetCache) slot(name ruleSetKey) *ruleSetSlot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.uses++
@@ -69,12 +69,12 @@ func (s *ruleSets) slot(name setName) *ruleSetSlot {
 }
 
 // read returns a revision, compiled once for all callers, and when it was stored.
-func (s *ruleSets) read(ctx context.Context, revision uint64, evaluation int) (set *rules.RuleSet, defined int64, err error) {
-	slot := s.slot(setName{revision, evaluation})
+func (s *ruleSetCache) read(ctx context.Context, revision uint64, evaluation int) (set *rules.RuleSet, defined int64, err error) {
+	slot := s.slot(ruleSetKey{revision, evaluation})
 	slot.loading.Lock()
 	defer slot.loading.Unlock()
 	if slot.compiled != nil {
-		return slot.compiled, slot.manifest.defined, nil
+		return slot.compiled, slot.manifest.storedAt, nil
 	}
 	m, err := s.defs.manifest(ctx, revision)
 	if err != nil {
@@ -93,12 +93,12 @@ func (s *ruleSets) read(ctx context.Context, revision uint64, evaluation int) (s
 		return nil, 0, fmt.Errorf("compile revision %d: %w", revision, err)
 	}
 	slot.compiled, slot.manifest = m.Configure(slot.compiled), &m
-	return slot.compiled, m.defined, nil
+	return slot.compiled, m.storedAt, nil
 }
 
 // manifest returns a revision's manifest.
-func (s *ruleSets) manifest(ctx context.Context, revision uint64) (Manifest, error) {
-	slot := s.slot(setName{revision, rules.EvaluationVersion})
+func (s *ruleSetCache) manifest(ctx context.Context, revision uint64) (Manifest, error) {
+	slot := s.slot(ruleSetKey{revision, rules.EvaluationVersion})
 	slot.loading.Lock()
 	defer slot.loading.Unlock()
 	if slot.manifest != nil {
@@ -114,12 +114,12 @@ func (s *ruleSets) manifest(ctx context.Context, revision uint64) (Manifest, err
 // Watch reports the newest revision, now (unless there is none) and after every change, until stop is called.
 func (b *Bus) Watch(each func(partition.RevisionAvailable)) (stop func()) {
 	ctx, cancel := context.WithCancel(b.ctx)
-	w := &watch{bus: b, each: each}
+	w := &revisionWatch{bus: b, each: each}
 	b.start(func() {
 		defer cancel()
 		for attempts := 1; ctx.Err() == nil; attempts++ {
 			err := w.run(ctx)
-			if ctx.Err() != nil || !b.again(attempts, err, "watch the definitions") {
+			if ctx.Err() != nil || !b.awaitRetry(attempts, err, "watch the definitions") {
 				return
 			}
 		}
@@ -127,18 +127,18 @@ func (b *Bus) Watch(each func(partition.RevisionAvailable)) (stop func()) {
 	return cancel
 }
 
-type watch struct {
-	bus  *Bus
-	each func(partition.RevisionAvailable)
-	told uint64
+type revisionWatch struct {
+	bus      *Bus
+	each     func(partition.RevisionAvailable)
+	reported uint64
 }
 
-func (w *watch) run(ctx context.Context) error {
+func (w *revisionWatch) run(ctx context.Context) error {
 	head, err := w.bus.sets.defs.head(ctx)
 	if err != nil {
 		return err
 	}
-	w.tell(ctx, head.revision)
+	w.report(ctx, head.revision)
 	// Watch the manifests rather than the head: a revision is active even if its writer died before advancing
 	// the head.
 	prefix := definitionSubject(revisionKey)
@@ -150,7 +150,7 @@ func (w *watch) run(ctx context.Context) error {
 			w.bus.log.Error("a manifest has no revision", "subject", m.Subject, "err", err)
 			return
 		}
-		w.tell(ctx, revision)
+		w.report(ctx, revision)
 	})
 	if err != nil {
 		return err
@@ -160,9 +160,9 @@ func (w *watch) run(ctx context.Context) error {
 	return p.wait(ctx)
 }
 
-func (w *watch) tell(ctx context.Context, revision uint64) {
-	if revision > w.told && ctx.Err() == nil {
-		w.told = revision
+func (w *revisionWatch) report(ctx context.Context, revision uint64) {
+	if revision > w.reported && ctx.Err() == nil {
+		w.reported = revision
 		w.each(partition.RevisionAvailable{Revision: revision})
 		w.bus.repairPlaceholders(revision)
 		w.bus.start(func() { w.bus.sets.defs.syncVisibility(w.bus.ctx) })

@@ -47,9 +47,9 @@ func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partitio
 		wait := b.cfg.RequestTimeout
 		for attempts := 1; ; attempts++ {
 			before := sc.last
-			sc.through = patient(wait)
+			sc.limiter = resendingLimiter(wait)
 			err := sc.run(p)
-			if err == nil || !b.again(attempts, err, "scan the snapshots", "partition", p, "after", sc.last) {
+			if err == nil || !b.awaitRetry(attempts, err, "scan the snapshots", "partition", p, "after", sc.last) {
 				return
 			}
 			if sc.last == before && (errors.Is(err, errTimeout) || errors.Is(err, errSilence)) {
@@ -63,7 +63,7 @@ type snapshotScan struct {
 	bus     *Bus
 	scan    int
 	each    func(partition.SnapshotsScanned)
-	through *gate
+	limiter *limiter
 	heads   []partition.SnapshotHead
 	marker  uint64 // its sequence; 0 until it is stored
 	last    uint64 // sequence of the last record seen
@@ -72,7 +72,7 @@ type snapshotScan struct {
 func (s *snapshotScan) run(p int) error {
 	stream, prefix := s.bus.inst.Snapshots().Stream(p), s.bus.inst.Snapshots().Prefix(p)
 	if s.marker == 0 {
-		r, err := s.bus.storeThrough(s.bus.ctx, s.through, &nats.Msg{Subject: prefix + scanMarker})
+		r, err := s.bus.storeLimited(s.bus.ctx, s.limiter, &nats.Msg{Subject: prefix + scanMarker})
 		if err == nil && r.Error != nil {
 			err = r.Error
 		}
@@ -83,12 +83,12 @@ func (s *snapshotScan) run(p int) error {
 	}
 	cfg := consumerConfig{
 		Deliver: deliverFrom, StartSeq: s.last + 1,
-		Filters: []string{prefix + "*"}, through: s.through,
+		Filters: []string{prefix + "*"}, limiter: s.limiter,
 	}
 	if err := s.bus.sweep(s.bus.ctx, stream, cfg, s.marker, s.record); err != nil {
 		return err
 	}
-	all, err := s.readOn(stream, cfg)
+	all, err := s.catchUp(stream, cfg)
 	if err != nil {
 		return err
 	}
@@ -99,13 +99,13 @@ func (s *snapshotScan) run(p int) error {
 // catchUp reports whether every key has been seen. A record that is replaced during the scan moves to the
 // end, perhaps beyond the marker. If at some instant no record follows the last one seen, every key's record
 // preceded it and was seen.
-func (s *snapshotScan) readOn(stream string, cfg consumerConfig) (all bool, err error) {
+func (s *snapshotScan) catchUp(stream string, cfg consumerConfig) (all bool, err error) {
 	for range scanRoundsMax {
-		next, err := s.bus.getWait(s.bus.ctx, s.through, stream, getQuery{Seq: s.last + 1, Next: cfg.Filters[0]})
+		next, err := s.bus.getLimitedWait(s.bus.ctx, s.limiter, stream, getQuery{Seq: s.last + 1, Next: cfg.Filters[0]})
 		if err != nil || next == nil {
 			return err == nil, err
 		}
-		state, err := s.bus.stateThrough(s.bus.ctx, s.through, stream)
+		state, err := s.bus.streamStateLimited(s.bus.ctx, s.limiter, stream)
 		if err != nil {
 			return false, err
 		}

@@ -15,7 +15,7 @@ import (
 // outlasts the initial timeout.
 func TestScanOutlastsSlowServer(t *testing.T) {
 	t.Parallel()
-	s, c := served(t)
+	s, c := newServerConn(t)
 	if _, err := c.Install(t.Context(), Installation{Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -66,6 +66,6 @@ func slowDown(t *testing.T, account *server.Account, c *Conn, times, askedMax in
 	c.cfg.RequestTimeout = sweepEvery
 	c.req.mu.Lock()
 	defer c.req.mu.Unlock()
-	c.req.patience.most = sweepEvery
+	c.req.timeout.limit = sweepEvery
 	return consumers
 }

@@ -140,7 +140,7 @@ func (c *Conn) balanceShards(ctx context.Context, inst *Installation) error {
 			return nil
 		}
 		c.log.Info("moving a snapshot shard to spread the replicas evenly", "stream", move.stream, "from", move.from)
-		err = c.call(ctx, &c.gates.api, apiPeerEvacuate+move.stream, map[string]string{"peer": move.from}, nil)
+		err = c.call(ctx, &c.limiters.api, apiPeerEvacuate+move.stream, map[string]string{"peer": move.from}, nil)
 		if err != nil && !Passes(err) && !isCode(err, codeNotAPeer) { // else another node was faster
 			return err
 		}

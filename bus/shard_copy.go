@@ -114,7 +114,7 @@ func (c *shardCopy) copy(ctx context.Context) error {
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	w := &copyWriter{conn: c.Conn, fail: fail, window: semaphore.NewWeighted(copyBytesMax), gate: gate{free: math.MaxInt, terms: terms{limit: copyTimeout}}}
+	w := &copyWriter{conn: c.Conn, fail: fail, window: semaphore.NewWeighted(copyBytesMax), limiter: limiter{free: math.MaxInt, policy: requestPolicy{limit: copyTimeout}}}
 	var read atomic.Uint64
 	c.lease.report("copied", &read, source.Messages)
 	err = c.readThrough(ctx, old, source.Last, func(m *nats.Msg) error {
@@ -189,11 +189,11 @@ func (c *Conn) readThrough(ctx context.Context, stream string, end uint64, visit
 
 // copyWriter publishes in order without waiting for each acknowledgement.
 type copyWriter struct {
-	conn   *Conn
-	gate   gate // never full, because its queue could reorder
-	window *semaphore.Weighted
-	fail   context.CancelCauseFunc
-	stored atomic.Uint64
+	conn    *Conn
+	limiter limiter // never full, because its queue could reorder
+	window  *semaphore.Weighted
+	fail    context.CancelCauseFunc
+	stored  atomic.Uint64
 }
 
 func (w *copyWriter) write(ctx context.Context, m *nats.Msg) error {
@@ -201,7 +201,7 @@ func (w *copyWriter) write(ctx context.Context, m *nats.Msg) error {
 	if err := w.window.Acquire(ctx, size); err != nil {
 		return err
 	}
-	w.conn.ask(&w.gate, m, func(response *nats.Msg, err error) {
+	w.conn.request(&w.limiter, m, func(response *nats.Msg, err error) {
 		defer w.window.Release(size)
 		var r pubReply
 		if err == nil {

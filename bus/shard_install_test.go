@@ -15,14 +15,14 @@ func TestStartWhileMigrationEnds(t *testing.T) {
 	stale, err := s.conn.Installation(t.Context())
 	check(t, err)
 	check(t, s.migrate(nil))
-	check(t, s.conn.checkParts(t.Context(), &stale, false))
+	check(t, s.conn.checkLostStreams(t.Context(), &stale, false))
 
 	check(t, s.conn.js.DeleteStream(t.Context(), subject.SnapshotLayout(2).Stream(1)))
-	if err := s.conn.checkParts(t.Context(), &stale, false); !errors.Is(err, ErrIncomplete) {
+	if err := s.conn.checkLostStreams(t.Context(), &stale, false); !errors.Is(err, ErrIncomplete) {
 		t.Errorf("without a shard: got %v, want %v", err, ErrIncomplete)
 	}
 	s.dropLayout()
-	if err := s.conn.checkParts(t.Context(), &stale, false); !errors.Is(err, ErrIncomplete) {
+	if err := s.conn.checkLostStreams(t.Context(), &stale, false); !errors.Is(err, ErrIncomplete) {
 		t.Errorf("unsharded and without the bucket: got %v, want %v", err, ErrIncomplete)
 	}
 }

@@ -129,8 +129,8 @@ func retriesMigration(err error) bool {
 }
 
 func lacksStorage(err error) bool {
-	code, _, _ := refusal(err)
-	return lacksRoom(err) || slices.Contains([]int{codeAccountFull, codeServerFull, codeStoreFailed, codeNoStorage}, code)
+	code, _, _ := errorCodes(err)
+	return allPeersFull(err) || slices.Contains([]int{codeAccountFull, codeServerFull, codeStoreFailed, codeNoStorage}, code)
 }
 
 // explain adds the remedy. A server whose disk is full may just stop responding, so every
@@ -144,7 +144,7 @@ func (m *shardMigration) explain(err error) error {
 	}
 	space := "free storage"
 	if m.size > 0 {
-		space = "up to " + bytesWords(m.size) + " of free storage"
+		space = "up to " + formatBytes(m.size) + " of free storage"
 	}
 	return fmt.Errorf("%w; no snapshot is lost. The migration needs %s on each server for a copy of %s: check the disk, max_file_store and the account's limit, then start the node again to resume",
 		err, space, subject.Unsharded.Stream(0))
@@ -214,11 +214,11 @@ func (m *shardMigration) record(ctx context.Context) error {
 // cleanUp deletes the bucket, with its files, and the lease.
 func (m *shardMigration) cleanUp(ctx context.Context) error {
 	old := subject.Unsharded.Stream(0)
-	there, err := m.Restoration().StreamNames(ctx)
+	existing, err := m.Restoration().StreamNames(ctx)
 	if err != nil {
 		return err
 	}
-	if slices.Contains(there, old) {
+	if slices.Contains(existing, old) {
 		if err := m.Restoration().DeleteStream(ctx, old); err != nil {
 			return err
 		}
@@ -226,7 +226,7 @@ func (m *shardMigration) cleanUp(ctx context.Context) error {
 			return err
 		}
 	}
-	if m.joined || slices.Contains(there, old) {
+	if m.joined || slices.Contains(existing, old) {
 		m.lease.remove(ctx)
 	}
 	return nil
@@ -235,9 +235,9 @@ func (m *shardMigration) cleanUp(ctx context.Context) error {
 // discardMigrationCopy deletes the second copy of the snapshots that an interrupted migration
 // left, so that an erasure has one place to look. No node may run.
 func (c *Conn) discardMigrationCopy(ctx context.Context, inst *Installation) error {
-	there, err := c.Restoration().StreamNames(ctx)
+	existing, err := c.Restoration().StreamNames(ctx)
 	old := subject.Unsharded.Stream(0)
-	if err != nil || !slices.Contains(there, old) {
+	if err != nil || !slices.Contains(existing, old) {
 		return err
 	}
 	if inst.SnapshotShards > 0 {
@@ -247,7 +247,7 @@ func (c *Conn) discardMigrationCopy(ctx context.Context, inst *Installation) err
 		return err
 	}
 	for _, name := range stateStreams(inst.sharded()) {
-		if slices.Contains(there, name) {
+		if slices.Contains(existing, name) {
 			err = errors.Join(err, c.Restoration().DeleteStream(ctx, name))
 		}
 	}

@@ -70,7 +70,7 @@ func newOldSite(tb testing.TB, partitions, users int) *oldSite {
 	}
 	saving.Wait()
 	for key, data := range map[string]string{"0." + scanMarker: "", fillKey: "x", "sync.heads.crm": "head"} {
-		check(tb, s.conn.storeSurely(tb.Context(), &nats.Msg{Subject: bucketSubject(subject.BucketSnapshots, key), Data: []byte(data)}))
+		check(tb, s.conn.storeWithRetry(tb.Context(), &nats.Msg{Subject: bucketSubject(subject.BucketSnapshots, key), Data: []byte(data)}))
 	}
 	return s
 }
@@ -243,7 +243,7 @@ func TestMigrationByFrozenNode(t *testing.T) {
 				for key := range s.users {
 					p := s.partition(key)
 					if s.users[key] = []byte("newer"); key < "user2" {
-						check(t, s.conn.storeSurely(t.Context(), &nats.Msg{Subject: b.snapshotSubject(p, key), Data: s.users[key]}))
+						check(t, s.conn.storeWithRetry(t.Context(), &nats.Msg{Subject: b.snapshotSubject(p, key), Data: s.users[key]}))
 						continue
 					}
 					_, err := s.conn.purge(t.Context(), b.inst.Snapshots().Stream(p), b.snapshotSubject(p, key), 0)
@@ -288,7 +288,7 @@ func TestMigrationVerifies(t *testing.T) {
 			return nil
 		}
 		subj := subject.SnapshotLayout(2).Prefix(s.partition("bot")) + "Ym90"
-		return s.conn.storeSurely(t.Context(), &nats.Msg{Subject: subj, Data: []byte("damaged")})
+		return s.conn.storeWithRetry(t.Context(), &nats.Msg{Subject: subj, Data: []byte("damaged")})
 	}
 	if err := s.migrate(damage); !errors.Is(err, errShardsDiffer) {
 		t.Fatalf("got %v, want %v", err, errShardsDiffer)
@@ -328,7 +328,7 @@ func TestMigrationWithFullStorage(t *testing.T) {
 	m := newShardMigration(s.conn)
 	m.lease.expiry = 120 * time.Millisecond
 	_, err := m.run(t.Context())
-	if !errors.Is(err, errShardsFull) || !strings.Contains(err.Error(), bytesWords(m.size)) {
+	if !errors.Is(err, errShardsFull) || !strings.Contains(err.Error(), formatBytes(m.size)) {
 		t.Fatalf("got %v, want %v and the size", err, errShardsFull)
 	}
 	s.wantUsers()
@@ -386,8 +386,8 @@ func TestErasureRewritesOneShard(t *testing.T) {
 	_, before, err := s.conn.CountSnapshots(t.Context())
 	check(t, err)
 	b, p := s.open(), s.partition("user7")
-	check(t, b.erase(t.Context(), p, []*erasing{{Erase: partition.Erase{Key: "user7", Before: membership.Position{At: membership.Never, Seq: 1}}}}))
-	check(t, b.renewAfterErasure(t.Context()))
+	check(t, b.erase(t.Context(), p, []*pendingErasure{{Erase: partition.Erase{Key: "user7", Before: membership.Position{At: membership.Never, Seq: 1}}}}))
+	check(t, b.compactAfterErasure(t.Context()))
 	_, after, err := s.conn.CountSnapshots(t.Context())
 	check(t, err)
 	for shard := range after.last {
@@ -395,7 +395,7 @@ func TestErasureRewritesOneShard(t *testing.T) {
 			t.Errorf("shard %d: rewritten %v, after an erasure in shard %d", shard, rewritten, p)
 		}
 	}
-	if notes, err := b.erasureNotes(t.Context()); err != nil || len(notes) > 0 {
+	if notes, err := b.erasureMarks(t.Context()); err != nil || len(notes) > 0 {
 		t.Errorf("%d erasures are still noted, %v", len(notes), err)
 	}
 	delete(s.users, "user7")

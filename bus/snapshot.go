@@ -27,7 +27,7 @@ func (b *Bus) snapshotSubject(p int, key membership.UserKey) string {
 // ReadSnapshot reads a key's stored snapshot.
 func (b *Bus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.SnapshotRead)) {
 	subj := b.snapshotSubject(p, r.Key)
-	b.persist("read a snapshot", func(end func(error)) {
+	b.retryAsync("read a snapshot", func(end func(error)) {
 		b.readRecord(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
 			if end(err); err != nil || b.ctx.Err() != nil {
 				return
@@ -45,7 +45,7 @@ func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64,
 		b.readLeader(stream, subj, done)
 		return
 	}
-	b.getDirect(&b.gates.direct, stream, subj, func(m *nats.Msg, err error) {
+	b.getDirect(&b.limiters.direct, stream, subj, func(m *nats.Msg, err error) {
 		if err != nil || m == nil {
 			done(nil, 0, err)
 			return
@@ -55,14 +55,14 @@ func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64,
 			done(nil, 0, fmt.Errorf("%s: response without a sequence: %w", subj, err))
 			return
 		}
-		b.gather(stream, subj, m.Header, record(m.Data, m.Header), seq, func(data []byte, err error) { done(data, seq, err) })
+		b.appendParts(stream, subj, m.Header, recordValue(m.Data, m.Header), seq, func(data []byte, err error) { done(data, seq, err) })
 	})
 }
 
 // getDirect reads the last message on subj from any replica, which may lag. It passes nil to done if there is
 // none.
-func (c *Conn) getDirect(g *gate, stream, subj string, done func(*nats.Msg, error)) {
-	c.ask(g, &nats.Msg{Subject: apiDirectGet + stream + "." + subj}, func(m *nats.Msg, err error) {
+func (c *Conn) getDirect(l *limiter, stream, subj string, done func(*nats.Msg, error)) {
+	c.request(l, &nats.Msg{Subject: apiDirectGet + stream + "." + subj}, func(m *nats.Msg, err error) {
 		if err != nil {
 			done(nil, err)
 			return
@@ -80,7 +80,7 @@ func (c *Conn) getDirect(g *gate, stream, subj string, done func(*nats.Msg, erro
 
 // readLeader reads the last record of subj from the stream's leader.
 func (b *Bus) readLeader(stream, subj string, done func(data []byte, seq uint64, err error)) {
-	b.getThrough(&b.gates.records, stream, getQuery{Last: subj}, func(m *storedMessage, err error) {
+	b.getLimited(&b.limiters.records, stream, getQuery{Last: subj}, func(m *storedMessage, err error) {
 		if err != nil || m == nil {
 			done(nil, 0, err)
 			return
@@ -90,12 +90,12 @@ func (b *Bus) readLeader(stream, subj string, done func(data []byte, seq uint64,
 			done(nil, m.Seq, err)
 			return
 		}
-		b.gather(stream, subj, h, record(m.Data, h), m.Seq, func(data []byte, err error) { done(data, m.Seq, err) })
+		b.appendParts(stream, subj, h, recordValue(m.Data, h), m.Seq, func(data []byte, err error) { done(data, m.Seq, err) })
 	})
 }
 
 // recordValue returns a bucket record's data, or nil for a deletion marker.
-func record(data []byte, h nats.Header) []byte {
+func recordValue(data []byte, h nats.Header) []byte {
 	if h.Get(headerOperation) != "" {
 		return nil
 	}

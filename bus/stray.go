@@ -46,12 +46,12 @@ func (c *Conn) refuseStray(m *nats.Msg) {
 	}
 	refusal := &apiError{Code: 400, ErrCode: codeNotMatching, Description: "no stream is expected to store it"}
 	if m.Header.Get(nats.ExpectedStreamHdr) == "" { // else it is a mapping probe
-		_, detail := strayed(m.Subject)
+		_, detail := explainStray(m.Subject)
 		refusal = &apiError{Code: 400, Description: detail}
 	}
-	answer, err := json.Marshal(map[string]any{"error": refusal})
+	response, err := json.Marshal(map[string]any{"error": refusal})
 	if err == nil {
-		err = Answer(m, &nats.Msg{Data: answer})
+		err = Answer(m, &nats.Msg{Data: response})
 	}
 	if err != nil {
 		c.log.Warn("could not notify a producer of an invalid subject", "subject", m.Subject, "err", err)
@@ -59,18 +59,18 @@ func (c *Conn) refuseStray(m *nats.Msg) {
 }
 
 // strayRejecter moves strays to the rejected messages.
-type strays struct {
-	conn       *Conn
-	partitions int
-	rejected   func()
-	complaints complaints
+type strayRejecter struct {
+	conn        *Conn
+	partitions  int
+	rejected    func()
+	logThrottle logThrottle
 }
 
 // RejectStrays stores the messages published below events. or traits. with an unencoded key as rejected,
 // including those from while no node ran, until ctx ends. Any number of nodes may do so at once. It calls
 // rejected for each message that it stores.
 func (c *Conn) RejectStrays(ctx context.Context, partitions int, rejected func()) {
-	s := &strays{conn: c, partitions: partitions, rejected: rejected}
+	s := &strayRejecter{conn: c, partitions: partitions, rejected: rejected}
 	for attempts := 1; ; attempts++ {
 		err := s.read(ctx)
 		if ctx.Err() != nil {
@@ -88,7 +88,7 @@ func (c *Conn) RejectStrays(ctx context.Context, partitions int, rejected func()
 }
 
 // read processes the stream's messages until an error occurs.
-func (s *strays) read(ctx context.Context) error {
+func (s *strayRejecter) read(ctx context.Context) error {
 	consumer, err := s.conn.js.CreateOrUpdateConsumer(ctx, subject.StreamStrays, jetstream.ConsumerConfig{
 		Durable: straysReader, AckPolicy: jetstream.AckExplicitPolicy,
 	})
@@ -105,7 +105,7 @@ func (s *strays) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := s.take(ctx, m); err != nil {
+		if err := s.move(ctx, m); err != nil {
 			_ = m.Nak() // if this fails, the message is redelivered a little later
 			return err
 		}
@@ -113,13 +113,13 @@ func (s *strays) read(ctx context.Context) error {
 }
 
 // move stores a message as rejected, and removes it from STRAYS.
-func (s *strays) take(ctx context.Context, m jetstream.Msg) error {
+func (s *strayRejecter) move(ctx context.Context, m jetstream.Msg) error {
 	meta, err := m.Metadata()
 	if err != nil {
 		return err
 	}
 	id := fmt.Sprintf("stray%d.%d", meta.Sequence.Stream, meta.Timestamp.UnixNano())
-	if err := s.keep(ctx, id, &nats.Msg{Subject: m.Subject(), Header: m.Headers(), Data: m.Data()}); err != nil {
+	if err := s.store(ctx, id, &nats.Msg{Subject: m.Subject(), Header: m.Headers(), Data: m.Data()}); err != nil {
 		return err
 	}
 	if err := s.conn.eraseMessage(ctx, subject.StreamStrays, meta.Sequence.Stream); err != nil {
@@ -128,21 +128,21 @@ func (s *strays) take(ctx context.Context, m jetstream.Msg) error {
 	return m.Ack()
 }
 
-// keep stores a message as rejected, unless the erasure list drops it.
-func (s *strays) keep(ctx context.Context, id string, m *nats.Msg) error {
+// store stores a message as rejected, unless the erasure list drops it.
+func (s *strayRejecter) store(ctx context.Context, id string, m *nats.Msg) error {
 	root, _ := subject.SplitStray(m.Subject)
-	erased, err := s.conn.ofErased(ctx, &partition.Message{Kind: subject.Kind(root), Encoding: encodingOf(m), Payload: m.Data}, s.partitions)
+	erased, err := s.conn.isErased(ctx, &partition.Message{Kind: subject.Kind(root), Encoding: encodingOf(m), Payload: m.Data}, s.partitions)
 	if err != nil || erased {
 		return err
 	}
-	detail, again, err := s.reject(ctx, id, m)
+	detail, duplicate, err := s.reject(ctx, id, m)
 	if err != nil {
 		return err
 	}
-	if !again {
+	if !duplicate {
 		s.rejected()
 	}
-	if s.complaints.due("stray", time.Now()) {
+	if s.logThrottle.allow("stray", time.Now()) {
 		s.conn.log.Warn("rejected a message with an invalid subject", "detail", detail)
 	}
 	return nil
@@ -150,8 +150,8 @@ func (s *strays) keep(ctx context.Context, id string, m *nats.Msg) error {
 
 // reject stores a message as rejected, and returns its detail. A message may be delivered twice, so duplicate
 // reports whether its id was already stored.
-func (s *strays) reject(ctx context.Context, id string, m *nats.Msg) (detail string, again bool, err error) {
-	key, detail := strayed(m.Subject)
+func (s *strayRejecter) reject(ctx context.Context, id string, m *nats.Msg) (detail string, duplicate bool, err error) {
+	key, detail := explainStray(m.Subject)
 	if owner, _ := rules.SenderOf(m.Data); owner != "" {
 		key = owner // so that this key's erasure finds it
 	}
@@ -160,21 +160,21 @@ func (s *strays) reject(ctx context.Context, id string, m *nats.Msg) (detail str
 		p = subject.Partition(token, s.partitions)
 	}
 	r := partition.Reject{Reason: membership.ReasonBadSubject, Detail: detail, Payload: m.Data}
-	stored := rejected(p, &r, int(s.conn.nc.MaxPayload()))
+	stored := rejectedMessage(p, &r, int(s.conn.nc.MaxPayload()))
 	stored.Header.Set(nats.MsgIdHdr, id)
-	err = s.conn.persevere(ctx, s.conn.cfg.Patience, "store a message with an invalid subject", func() error {
+	err = s.conn.retry(ctx, s.conn.cfg.Patience, "store a message with an invalid subject", func() error {
 		reply, err := s.conn.storeWait(ctx, stored)
 		if err == nil && reply.Error != nil {
 			return reply.Error
 		}
-		again = reply.Duplicate
+		duplicate = reply.Duplicate
 		return err
 	})
-	return detail, again, err
+	return detail, duplicate, err
 }
 
 // explainStray returns the key that a stray's subject probably meant, and a message with the correct subject.
-func strayed(subj string) (key membership.UserKey, detail string) {
+func explainStray(subj string) (key membership.UserKey, detail string) {
 	root, meant := subject.SplitStray(subj)
 	token, err := subject.Encode(meant)
 	if errors.Is(err, subject.ErrKeyTooLong) {

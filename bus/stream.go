@@ -29,7 +29,7 @@ const (
 	// duplicateWindow is how long a stream acknowledges, but drops, a message with a repeated Nats-Msg-Id. It
 	// is the server's minimum: user state deduplicates events by messageId, and a starting server rereads
 	// every message within the window.
-	sameIDWithin = 100 * time.Millisecond
+	duplicateWindow = 100 * time.Millisecond
 	// transitionsFirst is the first sequence of the transitions: see dropIndex.
 	transitionsFirst = 2
 	// expiryKept is how long a node's expiry marker stays readable. A watcher that was disconnected for
@@ -60,7 +60,7 @@ func logConfig(p int, i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.LogStream(p), Subjects: []string{subject.LogAll(p)},
 		Discard: jetstream.DiscardNew, MaxBytes: or(i.LogBytesMax, -1), Replicas: i.Replicas,
-		MaxMsgsPerSubject: -1, AllowDirect: true, Duplicates: sameIDWithin,
+		MaxMsgsPerSubject: -1, AllowDirect: true, Duplicates: duplicateWindow,
 	}
 }
 
@@ -70,7 +70,7 @@ func transitionsConfig(i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.StreamTransitions, Subjects: []string{subject.TransitionsAll, subject.ShadowAll, subject.RemovalsAll},
 		Discard: jetstream.DiscardOld, MaxBytes: -1, Replicas: i.Replicas,
-		MaxMsgsPerSubject: registerMessagesMax, AllowDirect: true, Duplicates: sameIDWithin, FirstSeq: transitionsFirst,
+		MaxMsgsPerSubject: registerMessagesMax, AllowDirect: true, Duplicates: duplicateWindow, FirstSeq: transitionsFirst,
 		Compression: jetstream.S2Compression,
 		RePublish:   &jetstream.RePublish{Source: subject.TransitionsAll, Destination: subject.AudiencesAll},
 	}
@@ -90,7 +90,7 @@ func straysConfig(i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.StreamStrays, Subjects: subject.Strays(), NoAck: true,
 		Discard: jetstream.DiscardOld, MaxBytes: straysBytesMax, MaxAge: rejectedAgeMax, Replicas: i.Replicas,
-		MaxMsgsPerSubject: -1, AllowDirect: true, Duplicates: sameIDWithin,
+		MaxMsgsPerSubject: -1, AllowDirect: true, Duplicates: duplicateWindow,
 	}
 }
 
@@ -110,7 +110,7 @@ func bucketConfig(bucket string, replicas int) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: bucketStream(bucket), Subjects: []string{bucketSubject(bucket, ">")},
 		Discard: jetstream.DiscardNew, MaxBytes: -1, Replicas: replicas,
-		MaxMsgsPerSubject: 1, AllowDirect: true, AllowRollup: true, DenyDelete: true, Duplicates: sameIDWithin,
+		MaxMsgsPerSubject: 1, AllowDirect: true, AllowRollup: true, DenyDelete: true, Duplicates: duplicateWindow,
 	}
 }
 
@@ -165,11 +165,11 @@ func (c *Conn) ensureStreams(ctx context.Context, want []jetstream.StreamConfig)
 // ensureStream creates or updates a stream, with retries. It leaves the settings that Usher does not manage
 // unchanged.
 func (c *Conn) ensureStream(ctx context.Context, want jetstream.StreamConfig) error {
-	err := c.persevere(ctx, c.cfg.Patience, "set up stream "+want.Name, func() error { return c.bringUp(ctx, want) })
+	err := c.retry(ctx, c.cfg.Patience, "set up stream "+want.Name, func() error { return c.createOrUpdateStream(ctx, want) })
 	return c.placementError(err, want.Replicas)
 }
 
-func (c *Conn) bringUp(ctx context.Context, want jetstream.StreamConfig) error {
+func (c *Conn) createOrUpdateStream(ctx context.Context, want jetstream.StreamConfig) error {
 	s, err := c.js.Stream(ctx, want.Name)
 	if isMissing(err) {
 		_, err = c.js.CreateStream(ctx, want)
@@ -185,10 +185,10 @@ func (c *Conn) bringUp(ctx context.Context, want jetstream.StreamConfig) error {
 		return fmt.Errorf("look up stream %s: %w", want.Name, err)
 	}
 	have := s.CachedInfo().Config
-	if err := compatible(&have, &want); err != nil {
+	if err := checkCompatible(&have, &want); err != nil {
 		return err
 	}
-	next := adjusted(have, &want)
+	next := withManagedSettings(have, &want)
 	if reflect.DeepEqual(have, next) {
 		return nil
 	}
@@ -200,7 +200,7 @@ func (c *Conn) bringUp(ctx context.Context, want jetstream.StreamConfig) error {
 }
 
 // checkCompatible checks the settings that the server cannot change.
-func compatible(have, want *jetstream.StreamConfig) error {
+func checkCompatible(have, want *jetstream.StreamConfig) error {
 	var what string
 	switch {
 	case have.Storage != jetstream.FileStorage:
@@ -223,7 +223,7 @@ func compatible(have, want *jetstream.StreamConfig) error {
 }
 
 // withManagedSettings returns have with the settings that Usher manages taken from want.
-func adjusted(have jetstream.StreamConfig, want *jetstream.StreamConfig) jetstream.StreamConfig {
+func withManagedSettings(have jetstream.StreamConfig, want *jetstream.StreamConfig) jetstream.StreamConfig {
 	have.Subjects = want.Subjects
 	have.Discard, have.DiscardNewPerSubject = want.Discard, false
 	have.MaxAge, have.MaxMsgsPerSubject, have.MaxMsgs = want.MaxAge, want.MaxMsgsPerSubject, or(want.MaxMsgs, -1)

@@ -14,7 +14,7 @@ import (
 var errEnough = errors.New("enough")
 
 // lagPause is how long a sweep waits for a lagging replica before it asks the leader again.
-const behindPause = 50 * time.Millisecond
+const lagPause = 50 * time.Millisecond
 
 // sweep passes the messages that cfg selects to each, up to the sequence end and possibly beyond it, until
 // each returns an error. [errEnough] ends it successfully. The caller gets end from the stream's leader.
@@ -79,7 +79,7 @@ func (c *Conn) sweep(ctx context.Context, stream string, cfg consumerConfig, end
 		if reading.Err() == nil && (err != nil || !more) {
 			return err
 		}
-		time.AfterFunc(behindPause, func() { notify(drained) })
+		time.AfterFunc(lagPause, func() { notify(drained) })
 	}
 }
 
@@ -101,7 +101,7 @@ func (c *Conn) anyBetween(ctx context.Context, cfg *consumerConfig, stream strin
 		filters = []string{">"}
 	}
 	for _, filter := range filters {
-		m, err := c.getWait(ctx, cmp.Or(cfg.through, &c.gates.api), stream, getQuery{Seq: after + 1, Next: filter})
+		m, err := c.getLimitedWait(ctx, cmp.Or(cfg.limiter, &c.limiters.api), stream, getQuery{Seq: after + 1, Next: filter})
 		if err != nil || m != nil && m.Seq <= end {
 			return true, err
 		}

@@ -66,9 +66,9 @@ func (c *Conn) syncKeysBelow(ctx context.Context, prefix string) ([]string, erro
 			Subjects map[string]uint64 `json:"subjects"`
 		} `json:"state"`
 	}
-	err := c.persevere(ctx, c.cfg.Patience, "list the state of syncs", func() error {
+	err := c.retry(ctx, c.cfg.Patience, "list the state of syncs", func() error {
 		request := map[string]string{"subjects_filter": prefix + "*"} // a response holds up to 100,000
-		return c.call(ctx, &c.gates.long, apiStreamInfo+subject.StreamSyncState, request, &info)
+		return c.call(ctx, &c.limiters.long, apiStreamInfo+subject.StreamSyncState, request, &info)
 	})
 	if isCode(err, codeNoStream) { // an unsharded installation has none
 		return nil, nil
@@ -83,7 +83,7 @@ func (c *Conn) syncKeysBelow(ctx context.Context, prefix string) ([]string, erro
 func (s *SyncState) pageKey(n uint16) string { return syncPrefix + s.id + "." + strconv.Itoa(int(n)) }
 
 func (s *SyncState) get(ctx context.Context, key string) (r Record, err error) {
-	err = s.conn.persevere(ctx, s.conn.cfg.Patience, "read the state of a sync", func() (err error) {
+	err = s.conn.retry(ctx, s.conn.cfg.Patience, "read the state of a sync", func() (err error) {
 		r, err = s.getOnce(ctx, key)
 		return err
 	})
@@ -94,7 +94,7 @@ func (s *SyncState) get(ctx context.Context, key string) (r Record, err error) {
 func (s *SyncState) getOnce(ctx context.Context, subj string) (Record, error) {
 	c, stream := s.conn, subject.StreamSyncState
 	if c.clustered.Load() {
-		m, err := c.getWait(ctx, &c.gates.parts, stream, getQuery{Last: subj})
+		m, err := c.getLimitedWait(ctx, &c.limiters.parts, stream, getQuery{Last: subj})
 		if m == nil {
 			return Record{}, err
 		}
@@ -105,7 +105,7 @@ func (s *SyncState) getOnce(ctx context.Context, subj string) (Record, error) {
 		err error
 	}
 	found := make(chan answer, 1)
-	c.getDirect(&c.gates.parts, stream, subj, func(m *nats.Msg, err error) {
+	c.getDirect(&c.limiters.parts, stream, subj, func(m *nats.Msg, err error) {
 		a := answer{err: err}
 		if m != nil {
 			a.Data = m.Data
@@ -126,8 +126,8 @@ func (s *SyncState) swap(ctx context.Context, key string, data []byte, revision 
 		return 0, fmt.Errorf("a record of the sync's state has %d bytes, at most %d: sync fewer rows or columns", len(data), limit)
 	}
 	var reply pubReply
-	err := s.conn.persevere(ctx, s.conn.cfg.Patience, "store the state of a sync", func() (err error) {
-		reply, err = s.conn.storeThrough(ctx, &s.conn.gates.parts, expecting(key, data, revision))
+	err := s.conn.retry(ctx, s.conn.cfg.Patience, "store the state of a sync", func() (err error) {
+		reply, err = s.conn.storeLimited(ctx, &s.conn.limiters.parts, expecting(key, data, revision))
 		if err == nil && reply.Error != nil && !reply.refused() {
 			return reply.Error
 		}
@@ -228,7 +228,7 @@ func (s *SyncState) Purge(ctx context.Context) error {
 
 // eraseSynced removes the entries of a batch of users from every sync's state. Their
 // tombstones are stored by now, so a run that adds one later finds them: see [BlockedKeys].
-func (b *Bus) eraseSynced(ctx context.Context, batch []*erasing) error {
+func (b *Bus) eraseSynced(ctx context.Context, batch []*pendingErasure) error {
 	ids, err := b.SyncStates(ctx)
 	if err != nil {
 		return err
@@ -243,7 +243,7 @@ func (b *Bus) eraseSynced(ctx context.Context, batch []*erasing) error {
 	return nil
 }
 
-func (s *SyncState) erase(ctx context.Context, e *erasing) error {
+func (s *SyncState) erase(ctx context.Context, e *pendingErasure) error {
 	for {
 		n := SyncPageOf([]byte(e.Key))
 		page, err := s.Page(ctx, n)

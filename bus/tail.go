@@ -19,17 +19,17 @@ import (
 //
 // The cache only saves requests. If it is stale, the server refuses the transition and the record is read
 // from there.
-type tail struct {
+type tailCache struct {
 	reading sync.Mutex // held while the stream is read
 	from    uint64     // the range of sequences that has been read
 	to      uint64
 
 	mu        sync.Mutex
-	registers map[string]*tailed // by subject
+	registers map[string]*tailEntry // by subject
 	used      time.Time
 }
 
-type tailed struct {
+type tailEntry struct {
 	partition.Register
 	refused bool // this entry has refused a transition
 }
@@ -85,11 +85,11 @@ func (b *Bus) readTail(ctx context.Context, p int) error {
 }
 
 // begin allocates the cache unless it exists.
-func (t *tail) begin(after uint64, drop func()) {
+func (t *tailCache) begin(after uint64, drop func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.registers == nil {
-		t.registers, t.from, t.to = make(map[string]*tailed), after, after
+		t.registers, t.from, t.to = make(map[string]*tailEntry), after, after
 		t.used = time.Now()
 		time.AfterFunc(tailKept, drop)
 	}
@@ -104,7 +104,7 @@ func (b *Bus) readTailBetween(ctx context.Context, after, last uint64) error {
 		if meta.seq > last {
 			return errEnough
 		}
-		b.tail.add(strings.Clone(m.Subject), b.register(&partition.RegisterKey{}, &storedMessage{Subject: m.Subject, Seq: meta.seq, Data: m.Data}))
+		b.tail.add(strings.Clone(m.Subject), b.decodeRegister(&partition.RegisterKey{}, &storedMessage{Subject: m.Subject, Seq: meta.seq, Data: m.Data}))
 		if meta.seq == last {
 			return errEnough
 		}
@@ -112,16 +112,16 @@ func (b *Bus) readTailBetween(ctx context.Context, after, last uint64) error {
 	})
 }
 
-func (t *tail) add(subj string, r partition.Register) {
+func (t *tailCache) add(subj string, r partition.Register) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if before := t.registers[subj]; t.registers != nil && (before == nil || before.Sequence < r.Sequence) {
-		t.registers[subj] = &tailed{Register: r}
+		t.registers[subj] = &tailEntry{Register: r}
 	}
 }
 
 // refuses reports whether a membership record is known to have a later sequence than expected.
-func (t *tail) refuses(subj string, expected uint64) bool {
+func (t *tailCache) refuses(subj string, expected uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.registers[subj]
@@ -137,7 +137,7 @@ func (t *tail) refuses(subj string, expected uint64) bool {
 }
 
 // take returns and removes the entry that refused a transition.
-func (t *tail) take(subj string, key *partition.RegisterKey) (partition.Register, bool) {
+func (t *tailCache) take(subj string, key *partition.RegisterKey) (partition.Register, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.registers[subj]
@@ -150,7 +150,7 @@ func (t *tail) take(subj string, key *partition.RegisterKey) (partition.Register
 }
 
 // invalidate empties the cache, which may hold data that is being erased.
-func (t *tail) forget() {
+func (t *tailCache) invalidate() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.registers = nil

@@ -17,33 +17,33 @@ const preparedKey = "prepared."
 
 const (
 	// barrierPoll is how often a waiting partition checks the others.
-	togetherEvery = 50 * time.Millisecond
+	barrierPoll = 50 * time.Millisecond
 	// barrierTimeout is how long a partition without an owner can delay a change. The log data that was read
 	// for the change stays valid for longer.
-	togetherMax = 10 * time.Minute
+	barrierTimeout = 10 * time.Minute
 )
 
 // revisionBarrier caches the newest revision that all partitions are ready for.
-type together struct {
+type revisionBarrier struct {
 	mu    sync.Mutex
 	at    time.Time
 	least uint64
 }
 
 // awaitBarrier records that p is ready for a revision, and waits until all partitions are.
-func (b *Bus) awaitAll(p int, revision uint64) error {
+func (b *Bus) awaitBarrier(p int, revision uint64) error {
 	if err := b.sets.defs.overwrite(b.ctx, preparedKey+strconv.Itoa(p), []byte(strconv.FormatUint(revision, 10))); err != nil {
 		return err
 	}
-	look := time.NewTicker(togetherEvery)
-	defer look.Stop()
-	for began := time.Now(); time.Since(began) < togetherMax; {
-		all, err := b.together.asked(b, revision)
+	poll := time.NewTicker(barrierPoll)
+	defer poll.Stop()
+	for began := time.Now(); time.Since(began) < barrierTimeout; {
+		all, err := b.barrier.allReady(b, revision)
 		if all || err != nil {
 			return err
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-b.ctx.Done():
 			return b.ctx.Err()
 		}
@@ -53,11 +53,11 @@ func (b *Bus) awaitAll(p int, revision uint64) error {
 }
 
 // allReady reports whether all partitions are ready for a revision. Waiting partitions share one read.
-func (t *together) asked(b *Bus, revision uint64) (bool, error) {
+func (t *revisionBarrier) allReady(b *Bus, revision uint64) (bool, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.least < revision && time.Since(t.at) >= togetherEvery/2 {
-		least, err := b.leastAsked(b.ctx)
+	if t.least < revision && time.Since(t.at) >= barrierPoll/2 {
+		least, err := b.lowestPrepared(b.ctx)
 		if err != nil {
 			return false, err
 		}
@@ -66,7 +66,7 @@ func (t *together) asked(b *Bus, revision uint64) (bool, error) {
 	return t.least >= revision, nil
 }
 
-func (b *Bus) leastAsked(ctx context.Context) (least uint64, err error) {
+func (b *Bus) lowestPrepared(ctx context.Context) (least uint64, err error) {
 	n := 0
 	err = b.eachRecord(ctx, subject.BucketDefinitions, preparedKey+"*", func(m *storedMessage) error {
 		revision, err := strconv.ParseUint(string(m.Data), 10, 64)
@@ -88,8 +88,8 @@ func (b *Bus) leastAsked(ctx context.Context) (least uint64, err error) {
 // appendTogether appends a revision once the owners of all partitions have requested it.
 func (b *Bus) appendTogether(p int, r partition.AppendRules, done func(partition.RulesAppended)) {
 	b.start(func() {
-		if err := b.awaitAll(p, r.Revision); err != nil {
-			if b.again(1, err, "wait for the other partitions", "partition", p, "revision", r.Revision) {
+		if err := b.awaitBarrier(p, r.Revision); err != nil {
+			if b.awaitRetry(1, err, "wait for the other partitions", "partition", p, "revision", r.Revision) {
 				done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Doubt})
 			}
 			return

@@ -13,7 +13,7 @@ import (
 // AppendTransfer appends a transfer to another partition's log, or to the sender's own, and retries until it
 // is stored. It may be stored twice; the receiver deduplicates it.
 func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.TransferStored)) {
-	b.persist("send a transfer to another partition", func(end func(error)) {
+	b.retryAsync("send a transfer to another partition", func(end func(error)) {
 		b.rulesFirst(t, func(err error) {
 			if err != nil {
 				end(fmt.Errorf("%s: %w", subject.LogStream(t.To), err))
@@ -21,7 +21,7 @@ func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.Tra
 			}
 			m := nats.NewMsg(subject.Log(t.To, subject.KindTransfers))
 			m.Data = partition.EncodeTransfer(&t.Transfer)
-			b.store(&b.gates.appends, m, func(outcome partition.Outcome, _ uint64) {
+			b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
 				if outcome != partition.Stored {
 					end(fmt.Errorf("%s: not acknowledged", m.Subject))
 					return

@@ -62,7 +62,7 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 			return 0, fmt.Errorf("encode the definitions' head: %w", err)
 		}
 		var r pubReply
-		err = d.persevere(ctx, "upgrade the definitions", func() error {
+		err = d.retry(ctx, "upgrade the definitions", func() error {
 			r, err = d.conn.storeWait(ctx, expecting(definitionSubject(headKey), data, head.seq))
 			if err == nil && r.Error != nil && !r.refused() {
 				err = r.Error

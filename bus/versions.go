@@ -33,8 +33,8 @@ type Versions struct {
 const (
 	// manifestsAtOnce is how many revisions are read concurrently to find versions, and versionSearchMax
 	// bounds the search for one page.
-	manifestsAtOnce = 16
-	lookingMax      = 2 * time.Second
+	manifestsAtOnce  = 16
+	versionSearchMax = 2 * time.Second
 )
 
 // Versions returns an audience's latest versions before a revision; 0 starts at the newest. A page may have
@@ -53,7 +53,7 @@ func (d *Definitions) Versions(ctx context.Context, key membership.AudienceKey, 
 		return nil, err
 	}
 	out := &Versions{Audience: key, Versions: []Version{}}
-	for began := time.Now(); later.Revision > 0 && len(out.Versions) < limit && time.Since(began) < lookingMax; {
+	for began := time.Now(); later.Revision > 0 && len(out.Versions) < limit && time.Since(began) < versionSearchMax; {
 		earlier, err := d.manifestsBelow(ctx, later.Revision)
 		if err != nil {
 			return nil, err
@@ -104,7 +104,7 @@ func (m *Manifest) entry(key membership.AudienceKey) (ManifestEntry, bool) {
 func versionOf(key membership.AudienceKey, before, after *Manifest) (Version, bool) {
 	was, there := before.entry(key)
 	is, still := after.entry(key)
-	v := Version{Revision: after.Revision, Version: is.Version, At: time.UnixMilli(after.defined).UTC()}
+	v := Version{Revision: after.Revision, Version: is.Version, At: time.UnixMilli(after.storedAt).UTC()}
 	switch {
 	case there && !still:
 		v.Version, v.Change = was.Version, "removed"

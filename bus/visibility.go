@@ -66,7 +66,7 @@ func (d *Definitions) syncVisibility(ctx context.Context) {
 // editVisibility changes the record by compare-and-set. Edit runs again after a conflict.
 func (d *Definitions) editVisibility(ctx context.Context, edit func(*visibility.Record) error) error {
 	recordSubject := bucketSubject(subject.BucketKeys, visibility.Key)
-	return d.persevere(ctx, "store the visibility of audiences for gateways", func() error {
+	return d.retry(ctx, "store the visibility of audiences for gateways", func() error {
 		for {
 			before, seq, err := d.readVisibility(ctx, recordSubject)
 			if err != nil {

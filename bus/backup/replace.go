@@ -28,9 +28,9 @@ type ReplaceOptions struct {
 
 // Replace is [File.ReplaceWith] with a temporary safety copy, which it keeps only if the
 // error wraps [ErrUnfinished]. The caller must have stopped all nodes.
-func (f *File) Replace(ctx context.Context, conn *bus.Conn, tell func(Progress)) error {
+func (f *File) Replace(ctx context.Context, conn *bus.Conn, progress func(Progress)) error {
 	path := filepath.Join(os.TempDir(), "usher-before-restore-"+rand.Text()+".zip")
-	err := f.ReplaceWith(ctx, conn, ReplaceOptions{SavePath: path, Progress: tell})
+	err := f.ReplaceWith(ctx, conn, ReplaceOptions{SavePath: path, Progress: progress})
 	if !errors.Is(err, ErrUnfinished) {
 		_ = os.Remove(path) // absent if nothing was deleted
 	}
@@ -139,7 +139,7 @@ func (r *replacer) save(ctx context.Context, out *os.File, parts []string) (*Fil
 	}
 	err = write(ctx, r.conn, out, m, names, func(p Progress) {
 		p.Phase = Saving
-		r.tell(p)
+		r.progress(p)
 	})
 	if err == nil {
 		err = out.Sync()

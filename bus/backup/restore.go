@@ -17,8 +17,8 @@ import (
 //
 // The error wraps [ErrUnchanged] with a cause such as [ErrNotEmpty], [bus.ErrMapping],
 // [bus.ErrServerVersion] or nats.ErrPermissionViolation, or else [ErrUnfinished].
-func (f *File) Restore(ctx context.Context, conn *bus.Conn, tell func(Progress)) error {
-	return f.RestoreWith(ctx, conn, tell, ErasureOptions{})
+func (f *File) Restore(ctx context.Context, conn *bus.Conn, progress func(Progress)) error {
+	return f.RestoreWith(ctx, conn, progress, ErasureOptions{})
 }
 
 // ErasureOptions configures how a restore erases users again, before nodes can start. A
@@ -31,8 +31,8 @@ type ErasureOptions struct {
 }
 
 // RestoreWith is [File.Restore] with an erasure list.
-func (f *File) RestoreWith(ctx context.Context, conn *bus.Conn, tell func(Progress), erasures ErasureOptions) error {
-	r := newRestorer(f, conn, tell)
+func (f *File) RestoreWith(ctx context.Context, conn *bus.Conn, progress func(Progress), erasures ErasureOptions) error {
+	r := newRestorer(f, conn, progress)
 	r.erasures = erasures
 	parts, err := r.inspect(ctx)
 	if err == nil && len(parts) > 0 {
@@ -48,16 +48,16 @@ func (f *File) RestoreWith(ctx context.Context, conn *bus.Conn, tell func(Progre
 type restorer struct {
 	file      *File
 	conn      *bus.Conn
-	tell      func(Progress)
+	progress  func(Progress)
 	clustered bool
 	erasures  ErasureOptions
 }
 
-func newRestorer(f *File, conn *bus.Conn, tell func(Progress)) *restorer {
-	if tell == nil {
-		tell = func(Progress) {}
+func newRestorer(f *File, conn *bus.Conn, progress func(Progress)) *restorer {
+	if progress == nil {
+		progress = func(Progress) {}
 	}
-	return &restorer{file: f, conn: conn, tell: tell, clustered: conn.NATS().ConnectedClusterName() != ""}
+	return &restorer{file: f, conn: conn, progress: progress, clustered: conn.NATS().ConnectedClusterName() != ""}
 }
 
 // inspect makes the checks that write nothing and returns the installation's streams.
@@ -190,7 +190,7 @@ func (r *restorer) read(f *File, s *Stream, phase Phase, to io.Writer, transfer 
 	if err != nil {
 		return err
 	}
-	from := &progressReader{from: entry, tell: r.tell, at: Progress{Stream: s.Name, Of: uint64(s.Bytes), Phase: phase}}
+	from := &progressReader{from: entry, progress: r.progress, at: Progress{Stream: s.Name, Of: uint64(s.Bytes), Phase: phase}}
 	return errors.Join(transfer(to, from), entry.Close())
 }
 

@@ -114,7 +114,7 @@ func (r *restorer) deleteTrials(ctx context.Context) error {
 // otherwise deliver from the trial stream to their live subscribers.
 func copyMuted(to io.Writer, from io.Reader) error {
 	in, packed := archive.NewReader(s2.NewReader(from)), s2.NewWriter(to, s2.WriterConcurrency(1))
-	out := &entries{archive: archive.NewWriter(packed)}
+	out := &archiveWriter{archive: archive.NewWriter(packed)}
 	for {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {

@@ -139,16 +139,16 @@ func request(ctx context.Context, nc *nats.Conn, to string, body []byte, timeout
 
 // progressReader reports how much has been read.
 type progressReader struct {
-	from io.Reader
-	at   Progress
-	tell func(Progress)
+	from     io.Reader
+	at       Progress
+	progress func(Progress)
 }
 
 func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.from.Read(p)
 	if n > 0 {
 		r.at.Done += uint64(n)
-		r.tell(r.at)
+		r.progress(r.at)
 	}
 	return n, err
 }

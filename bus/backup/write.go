@@ -21,13 +21,13 @@ import (
 
 // Write writes a backup of a running installation and reports its progress. It only
 // reads streams, so an operator's credentials are enough.
-func Write(ctx context.Context, conn *bus.Conn, to io.Writer, tell func(Progress)) (*Manifest, error) {
+func Write(ctx context.Context, conn *bus.Conn, to io.Writer, progress func(Progress)) (*Manifest, error) {
 	inst, err := conn.Installation(ctx)
 	if err != nil {
 		return nil, err
 	}
 	m := &Manifest{Partitions: inst.Partitions}
-	if err := write(ctx, conn, to, m, inst.Streams(), tell); err != nil {
+	if err := write(ctx, conn, to, m, inst.Streams(), progress); err != nil {
 		return nil, err
 	}
 	after, err := conn.Installation(ctx)
@@ -41,15 +41,15 @@ func Write(ctx context.Context, conn *bus.Conn, to io.Writer, tell func(Progress
 }
 
 // write writes the named streams in order and completes the manifest.
-func write(ctx context.Context, conn *bus.Conn, to io.Writer, m *Manifest, names []string, tell func(Progress)) error {
-	w := &writer{conn: conn, zip: zip.NewWriter(to), tell: tell, ends: make(map[string]bus.StreamState)}
+func write(ctx context.Context, conn *bus.Conn, to io.Writer, m *Manifest, names []string, progress func(Progress)) error {
+	w := &writer{conn: conn, zip: zip.NewWriter(to), progress: progress, ends: make(map[string]bus.StreamState)}
 	m.Format, m.Begun = format, time.Now().UTC()
 	if slices.Contains(names, subject.StreamSyncState) {
 		m.Format = formatSharded
 	}
 	for _, name := range names {
 		if isLog(name) && len(w.ends) == 0 {
-			if err := w.noteEnds(ctx, names); err != nil {
+			if err := w.recordEnds(ctx, names); err != nil {
 				return err
 			}
 		}
@@ -71,16 +71,16 @@ func write(ctx context.Context, conn *bus.Conn, to io.Writer, m *Manifest, names
 }
 
 type writer struct {
-	conn *bus.Conn
-	zip  *zip.Writer
-	tell func(Progress)
-	ends map[string]bus.StreamState // of the logs
+	conn     *bus.Conn
+	zip      *zip.Writer
+	progress func(Progress)
+	ends     map[string]bus.StreamState // of the logs
 }
 
-// noteEnds records where all logs end at one moment. An identity merge moves history
+// recordEnds records where all logs end at one moment. An identity merge moves history
 // from one log to another, so a log that was copied further than the others would
 // refer to messages that they lack.
-func (w *writer) noteEnds(ctx context.Context, names []string) error {
+func (w *writer) recordEnds(ctx context.Context, names []string) error {
 	for _, name := range names {
 		if !isLog(name) {
 			continue
@@ -114,13 +114,13 @@ func (w *writer) stream(ctx context.Context, name string) (Stream, error) {
 	}
 	counted := &counter{to: file}
 	packed := s2.NewWriter(counted)
-	a := &entries{archive: archive.NewWriter(packed)}
+	a := &archiveWriter{archive: archive.NewWriter(packed)}
 	if err := w.head(ctx, a, name, state); err != nil {
 		return out, err
 	}
 	each := func(m bus.Stored) error {
 		out.Messages++
-		w.tell(Progress{Stream: name, Done: out.Messages, Of: max(state.Messages, out.Messages)})
+		w.progress(Progress{Stream: name, Done: out.Messages, Of: max(state.Messages, out.Messages)})
 		return a.message(m)
 	}
 	if noted || name == subject.StreamTransitions { // a membership record keeps its last 64 transitions
@@ -156,7 +156,7 @@ type consumerState struct {
 }
 
 // head writes the stream's state and its durable consumers, which resume at their ack floor.
-func (w *writer) head(ctx context.Context, a *entries, name string, state bus.StreamState) error {
+func (w *writer) head(ctx context.Context, a *archiveWriter, name string, state bus.StreamState) error {
 	var consumers []*jetstream.ConsumerInfo
 	if name == subject.StreamTransitions || name == subject.StreamParked {
 		var err error
@@ -179,9 +179,9 @@ func (w *writer) head(ctx context.Context, a *entries, name string, state bus.St
 }
 
 // archiveWriter writes a stream in the server's archive format.
-type entries struct{ archive *archive.Writer }
+type archiveWriter struct{ archive *archive.Writer }
 
-func (e *entries) json(name string, v any) error {
+func (e *archiveWriter) json(name string, v any) error {
 	data, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -189,13 +189,13 @@ func (e *entries) json(name string, v any) error {
 	return e.write(&archive.Header{Name: name, Timestamp: time.Now().UnixNano(), PayloadSize: int64(len(data))}, data)
 }
 
-func (e *entries) message(m bus.Stored) error {
+func (e *archiveWriter) message(m bus.Stored) error {
 	return e.write(&archive.Header{
 		Name: m.Subject, Timestamp: m.Time, Sequence: m.Seq, HeaderSize: int64(len(m.Header)), PayloadSize: int64(len(m.Data)),
 	}, m.Header, m.Data)
 }
 
-func (e *entries) write(h *archive.Header, parts ...[]byte) error {
+func (e *archiveWriter) write(h *archive.Header, parts ...[]byte) error {
 	if err := e.archive.WriteHeader(h); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (e *entries) write(h *archive.Header, parts ...[]byte) error {
 }
 
 // end writes the trailer that distinguishes a complete archive from a truncated one.
-func (e *entries) end() error {
+func (e *archiveWriter) end() error {
 	if err := e.archive.WriteHeader(&archive.Header{}); err != nil {
 		return err
 	}

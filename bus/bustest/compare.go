@@ -29,12 +29,12 @@ func registersAreCompared(t *tester) {
 	}
 	entered := partition.Register{Audience: "vip", Sequence: 1, N: 1, Kind: membership.Entered}
 	agreed, unstored, unheld, unknown := keys[0], keys[1], keys[2], keys[3]
-	t.stored(of(agreed), 0, 1, 100)
+	t.mustPublish(of(agreed), 0, 1, 100)
 	member(agreed, entered)
 	member(unstored, entered)
-	t.stored(of(unheld), 0, 1, 100)
+	t.mustPublish(of(unheld), 0, 1, 100)
 	member(unheld)
-	t.stored(of(unknown), 0, 1, 100)
+	t.mustPublish(of(unknown), 0, 1, 100)
 
 	want := map[membership.UserKey][]partition.RegisterKey{
 		unstored: nil, unheld: {of(unheld)}, unknown: {of(unknown)},

@@ -21,7 +21,7 @@ func definition(key membership.AudienceKey) *audience.Definition {
 
 func (t *tester) ruleSet(revision uint64) *rules.RuleSet {
 	t.Helper()
-	got := answer(t, "the rule set", func(done func(partition.RuleSetRead)) {
+	got := await(t, "the rule set", func(done func(partition.RuleSetRead)) {
 		t.Bus.ReadRuleSet(partition.ReadRuleSet{Revision: revision}, done)
 	}).Rules
 	if got.Revision() != revision {
@@ -49,7 +49,7 @@ func ruleSetsByRevision(t *tester) {
 	}
 }
 
-func watchTellsRevisions(t *tester) {
+func watchReportsRevisions(t *tester) {
 	t.Define(definition("vip"))
 	var mu sync.Mutex
 	var told []uint64

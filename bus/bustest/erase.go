@@ -18,7 +18,7 @@ func everything() membership.Position {
 func (t *tester) erase(p int, key membership.UserKey, before membership.Position) {
 	t.Helper()
 	e := partition.Erase{Key: key, Before: before}
-	got := answer(t, "the erasure", func(done func(partition.Erased)) { t.Bus.Erase(p, e, done) })
+	got := await(t, "the erasure", func(done func(partition.Erased)) { t.Bus.Erase(p, e, done) })
 	if got.Key != key {
 		t.Errorf("the answer is for key %q, want %q", got.Key, key)
 	}
@@ -39,16 +39,16 @@ func erasesKey(t *tester) {
 	ada := partition.RegisterKey{Audience: "vip", Key: "ada"}
 	shadow := partition.RegisterKey{Audience: "vip", Key: "ada", Shadow: true}
 	bob := partition.RegisterKey{Audience: "vip", Key: "bob"}
-	first := t.stored(ada, 0, 1, 100)
-	t.stored(ada, first, 2, 200)
-	t.stored(shadow, 0, 1, 100)
-	t.stored(bob, 0, 1, 100)
+	first := t.mustPublish(ada, 0, 1, 100)
+	t.mustPublish(ada, first, 2, 200)
+	t.mustPublish(shadow, 0, 1, 100)
+	t.mustPublish(bob, 0, 1, 100)
 	t.save(0, "ada", snapshotData(1, 1), 0)
 	t.save(0, "bob", snapshotData(1, 1), 0)
 
 	for range 2 { // it is idempotent
 		t.erase(0, "ada", everything())
-		t.payloads(t.read(0, partition.Read{Reading: 1}).wait(2), `{"userId":"bob","anonymousId":"ada"}`, `{"userId":"adam"}`)
+		t.wantPayloads(t.read(0, partition.Read{Reading: 1}).wait(2), `{"userId":"bob","anonymousId":"ada"}`, `{"userId":"adam"}`)
 		for _, r := range []partition.RegisterKey{ada, shadow} {
 			if got := t.register(r); got.Sequence != 0 {
 				t.Errorf("the erased register %+v holds %+v", r, got)
@@ -64,7 +64,7 @@ func erasesKey(t *tester) {
 			t.Errorf("a scan tells %v, want bob's alone", heads)
 		}
 	}
-	t.stored(ada, 0, 1, 300)
+	t.mustPublish(ada, 0, 1, 300)
 	if got := t.save(0, "ada", snapshotData(1, 1), 0); got.Outcome != partition.Stored {
 		t.Errorf("saving the erased key again ended with outcome %d", got.Outcome)
 	}
@@ -81,7 +81,7 @@ func erasesNumber(t *tester) {
 	t.Produce(0, partition.EventMessage, membership.MessagePack, packed)
 	t.event(0, `{"userId":42,"n":4200}`)
 	t.erase(0, "4200", everything())
-	t.payloads(t.read(0, partition.Read{Reading: 1}).wait(1), `{"userId":42,"n":4200}`)
+	t.wantPayloads(t.read(0, partition.Read{Reading: 1}).wait(1), `{"userId":42,"n":4200}`)
 }
 
 // erasesBefore checks that data at or after the position stays.
@@ -92,8 +92,8 @@ func erasesBefore(t *tester) {
 	all := t.read(0, partition.Read{Reading: 1}).wait(3)
 	ada := partition.RegisterKey{Audience: "vip", Key: "ada"}
 	bot := partition.RegisterKey{Audience: "bot", Key: "ada"}
-	last := t.stored(ada, t.stored(ada, 0, 1, 100), 2, 200)
-	t.stored(bot, 0, 1, 100)
+	last := t.mustPublish(ada, t.mustPublish(ada, 0, 1, 100), 2, 200)
+	t.mustPublish(bot, 0, 1, 100)
 	t.save(0, "ada", snapshotData(1, 1), 0) // at 1-2
 	for _, step := range []struct {
 		before    membership.Position
@@ -114,12 +114,12 @@ func erasesBefore(t *tester) {
 			t.Errorf("before %s: the snapshot has %d bytes, want any %t", step.before, len(got.Data), step.snap)
 		}
 	}
-	t.payloads(t.read(0, partition.Read{Reading: 2}).wait(2), `{"userId":"ada","n":1}`, `{"userId":"ada","n":2}`)
+	t.wantPayloads(t.read(0, partition.Read{Reading: 2}).wait(2), `{"userId":"ada","n":1}`, `{"userId":"ada","n":2}`)
 }
 
 // missingCursorIsReported checks that an erased cursor message is reported as not intact. The partition
 // decides whether that is data loss.
-func missingCursorIsTold(t *tester) {
+func missingCursorIsReported(t *tester) {
 	t.event(0, `{"userId":"bob"}`)
 	t.event(0, `{"userId":"ada"}`)
 	t.event(0, `{"userId":"bob","n":2}`)
@@ -129,5 +129,5 @@ func missingCursorIsTold(t *tester) {
 	if got := rec.first(); got.Intact || got.Last != all[2].Seq {
 		t.Errorf("opened at an erased message with %+v, want not intact, last %d", got, all[2].Seq)
 	}
-	t.payloads(rec.wait(1), `{"userId":"bob","n":2}`)
+	t.wantPayloads(rec.wait(1), `{"userId":"bob","n":2}`)
 }

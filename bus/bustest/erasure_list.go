@@ -15,7 +15,7 @@ func erasureListIsStored(t *tester) {
 		return
 	}
 	read := func(p int) partition.ErasuresRead {
-		return answer(t, "the erasure list", func(done func(partition.ErasuresRead)) { bus.ReadErasures(p, done) })
+		return await(t, "the erasure list", func(done func(partition.ErasuresRead)) { bus.ReadErasures(p, done) })
 	}
 	const old, recent = `{"userId":"ada","event":"E","timestamp":"2020-01-01T00:00:00Z"}`, `{"userId":"ada","event":"E"}`
 	const other = `{"userId":"bob","event":"E","timestamp":"2020-01-01T00:00:00Z"}`
@@ -28,14 +28,14 @@ func erasureListIsStored(t *tester) {
 
 	hash := partition.NewErasureList(read(0).Secrets, nil).Hashes("ada")[0]
 	stored := []partition.Tombstone{{Hash: hash, Seq: all[1].Seq, Time: 1_700_000_000_000, LogTime: 1_700_000_000_000}}
-	answer(t, "the tombstones", func(done func(partition.TombstonesStored)) {
+	await(t, "the tombstones", func(done func(partition.TombstonesStored)) {
 		bus.StoreTombstones(0, partition.StoreTombstones{Tombstones: stored}, done)
 	})
 	if got, apart := read(0).Tombstones, read(1).Tombstones; !slices.Equal(got, stored) || len(apart) > 0 {
 		t.Errorf("got %v and %v in another partition, want %v and none", got, apart, stored)
 	}
-	answer(t, "the deletion", func(done func(partition.DroppedDeleted)) {
+	await(t, "the deletion", func(done func(partition.DroppedDeleted)) {
 		bus.DeleteDropped(0, partition.DeleteDropped{From: all[0].Seq, Below: all[5].Seq}, done)
 	})
-	t.payloads(t.read(0, partition.Read{Reading: 2}).wait(4), old, other, recent, old)
+	t.wantPayloads(t.read(0, partition.Read{Reading: 2}).wait(4), old, other, recent, old)
 }

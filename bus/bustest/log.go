@@ -17,7 +17,7 @@ func logReadsFromBeginning(t *tester) {
 		t.Errorf("opened with %+v, want %+v", got, want)
 	}
 	got := rec.wait(3)
-	t.payloads(got, `{"n":1}`, "\x80", `{"n":3}`)
+	t.wantPayloads(got, `{"n":1}`, "\x80", `{"n":3}`)
 	for i, want := range []struct {
 		kind partition.MessageKind
 		enc  membership.Encoding
@@ -50,7 +50,7 @@ func logReadsNewMessages(t *tester) {
 		want = append(want, fmt.Sprintf(`{"n":%d}`, n))
 		t.event(0, want[n])
 	}
-	t.payloads(rec.wait(len(want)), want...)
+	t.wantPayloads(rec.wait(len(want)), want...)
 }
 
 func logReadsAfterCursor(t *tester) {
@@ -63,21 +63,21 @@ func logReadsAfterCursor(t *tester) {
 	if got := rec.first(); !got.Intact || got.Last != all[3].Seq {
 		t.Errorf("opened with %+v, want intact and last %d", got, all[3].Seq)
 	}
-	t.payloads(rec.wait(2), "2", "3")
+	t.wantPayloads(rec.wait(2), "2", "3")
 
 	end := t.read(2, partition.Read{Reading: 3, After: cursorAt(&all[3])})
 	if got := end.first(); !got.Intact || got.Last != all[3].Seq {
 		t.Errorf("opened at the end with %+v, want intact and last %d", got, all[3].Seq)
 	}
 	t.event(2, "4")
-	t.payloads(end.wait(1), "4")
+	t.wantPayloads(end.wait(1), "4")
 }
 
 func logOfPartitionsIsApart(t *tester) {
 	t.event(0, "zero")
 	t.event(1, "one")
-	t.payloads(t.read(0, partition.Read{Reading: 1}).wait(1), "zero")
-	t.payloads(t.read(1, partition.Read{Reading: 1}).wait(1), "one")
+	t.wantPayloads(t.read(0, partition.Read{Reading: 1}).wait(1), "zero")
+	t.wantPayloads(t.read(1, partition.Read{Reading: 1}).wait(1), "one")
 }
 
 // pausedMax is more than any bus may deliver after a pause.
@@ -130,7 +130,7 @@ func logPurgedBeyondCursor(t *tester) {
 	if got := rec.first(); got.Intact || got.First != all[3].Seq || got.Last != all[4].Seq {
 		t.Errorf("opened with %+v, want not intact, first %d, last %d", got, all[3].Seq, all[4].Seq)
 	}
-	t.payloads(rec.wait(2), "3", "4")
+	t.wantPayloads(rec.wait(2), "3", "4")
 }
 
 func logPurgedToCursor(t *tester) {
@@ -143,7 +143,7 @@ func logPurgedToCursor(t *tester) {
 	if got := rec.first(); !got.Intact || got.First != all[1].Seq {
 		t.Errorf("opened with %+v, want intact, first %d", got, all[1].Seq)
 	}
-	t.payloads(rec.wait(1), "2")
+	t.wantPayloads(rec.wait(1), "2")
 }
 
 // logLostItsTail loses the cursor's message in a rollback, so that its sequence holds another message or
@@ -169,7 +169,7 @@ func logLostItsTail(t *tester) {
 	if got := t.event(0, "again 3"); got != all[3].Seq {
 		t.Fatalf("the next message got sequence %d, want %d again", got, all[3].Seq)
 	}
-	t.payloads(gone.wait(1), "again 3")
+	t.wantPayloads(gone.wait(1), "again 3")
 
 	for n := 3; n < 7; n++ {
 		t.event(1, fmt.Sprintf("again %d", n))
@@ -178,13 +178,13 @@ func logLostItsTail(t *tester) {
 	if got := changed.first(); got.Intact {
 		t.Errorf("opened at a replaced message with %+v, want not intact", got)
 	}
-	t.payloads(changed.wait(4), "again 3", "again 4", "again 5", "again 6")
+	t.wantPayloads(changed.wait(4), "again 3", "again 4", "again 5", "again 6")
 
 	kept := t.read(1, partition.Read{Reading: 3, After: cursorAt(&other[2])})
 	if got := kept.first(); !got.Intact {
 		t.Errorf("opened at a kept message with %+v, want intact", got)
 	}
-	t.payloads(kept.wait(4), "again 3", "again 4", "again 5", "again 6")
+	t.wantPayloads(kept.wait(4), "again 3", "again 4", "again 5", "again 6")
 }
 
 // logLostItsTailWhileRead checks that an active reader gets another LogOpened after a rollback.
@@ -206,8 +206,8 @@ func logLostItsTailWhileRead(t *tester) {
 	}
 	t.event(0, "again 1")
 	t.event(1, "1")
-	t.payloads(behind.wait(4), "0", "1", "2", "again 1")
-	t.payloads(safe.wait(2), "0", "1")
+	t.wantPayloads(behind.wait(4), "0", "1", "2", "again 1")
+	t.wantPayloads(safe.wait(2), "0", "1")
 	for _, got := range safe.openings()[1:] {
 		if !got.Intact {
 			t.Errorf("a reader that lost nothing was told %+v", got)
@@ -217,13 +217,13 @@ func logLostItsTailWhileRead(t *tester) {
 
 func logCarriesTicksAndRules(t *tester) {
 	revision := t.Define(definition("vip"))
-	tick := answer(t, "the tick", func(done func(partition.TickAppended)) {
+	tick := await(t, "the tick", func(done func(partition.TickAppended)) {
 		t.Bus.AppendTick(0, partition.AppendTick{At: 1234}, done)
 	})
 	if tick.Outcome != partition.Stored {
 		t.Fatalf("the tick ended with outcome %d, want stored", tick.Outcome)
 	}
-	appended := answer(t, "the revision", func(done func(partition.RulesAppended)) {
+	appended := await(t, "the revision", func(done func(partition.RulesAppended)) {
 		t.Bus.AppendRules(0, partition.AppendRules{Revision: revision}, done)
 	})
 	if want := (partition.RulesAppended{Revision: revision, Outcome: partition.Stored}); appended != want {
@@ -244,7 +244,7 @@ func logCarriesTicksAndRules(t *tester) {
 func rejectsOnce(t *tester) {
 	reject := func(p int, seq uint64) {
 		r := partition.Reject{Seq: seq, Kind: partition.EventMessage, Reason: membership.ReasonNotJSON, Detail: "line\nbreak", Payload: []byte("{")}
-		got := answer(t, "the rejection", func(done func(partition.RejectStored)) { t.Bus.Reject(p, r, done) })
+		got := await(t, "the rejection", func(done func(partition.RejectStored)) { t.Bus.Reject(p, r, done) })
 		if got.Seq != seq {
 			t.Errorf("the answer is for sequence %d, want %d", got.Seq, seq)
 		}

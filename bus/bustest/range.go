@@ -12,11 +12,11 @@ import (
 
 // readRange reads a range to its end in batches. It also returns the log's first sequence and the number of
 // batches.
-func (t *tester) ranged(p int, r partition.ReadRange) (got []partition.Message, first uint64, batches int) {
+func (t *tester) readRange(p int, r partition.ReadRange) (got []partition.Message, first uint64, batches int) {
 	t.Helper()
 	for {
 		r.Range++
-		in := answer(t, "the range", func(done func(partition.RangeRead)) { t.Bus.ReadRange(p, r, done) })
+		in := await(t, "the range", func(done func(partition.RangeRead)) { t.Bus.ReadRange(p, r, done) })
 		batches++
 		if in.Range != r.Range {
 			t.Fatalf("the answer is to range %d, want %d", in.Range, r.Range)
@@ -45,8 +45,8 @@ func rangeIsRead(t *tester) {
 	t.event(1, "elsewhere")
 	all := t.read(0, partition.Read{Reading: 1}).wait(5004)
 
-	got, first, batches := t.ranged(0, partition.ReadRange{After: 2, Below: last})
-	t.payloads(got, want...)
+	got, first, batches := t.readRange(0, partition.ReadRange{After: 2, Below: last})
+	t.wantPayloads(got, want...)
 	if first != 1 || batches < 2 {
 		t.Errorf("the log begins at %d, in %d batches; want 1, in several", first, batches)
 	}
@@ -55,12 +55,12 @@ func rangeIsRead(t *tester) {
 			t.Fatalf("message %d is %s %d at %d, want %s %d at %d", i, m.Kind, m.Seq, m.Time, all[i+2].Kind, all[i+2].Seq, all[i+2].Time)
 		}
 	}
-	got, _, _ = t.ranged(0, partition.ReadRange{Below: 3})
-	t.payloads(got, "0", "\x80")
+	got, _, _ = t.readRange(0, partition.ReadRange{Below: 3})
+	t.wantPayloads(got, "0", "\x80")
 	if got[1].Kind != partition.TraitsMessage || got[1].Encoding != membership.MessagePack {
 		t.Errorf("the second message is a %s in encoding %d", got[1].Kind, got[1].Encoding)
 	}
-	if got, _, _ = t.ranged(0, partition.ReadRange{After: last - 1, Below: last}); len(got) != 0 {
+	if got, _, _ = t.readRange(0, partition.ReadRange{After: last - 1, Below: last}); len(got) != 0 {
 		t.Errorf("an empty range has %d messages", len(got))
 	}
 }
@@ -72,7 +72,7 @@ func rangeOfLargeMessages(t *tester) {
 		t.event(0, large)
 	}
 	last := t.event(0, "the end")
-	got, _, batches := t.ranged(0, partition.ReadRange{Below: last})
+	got, _, batches := t.readRange(0, partition.ReadRange{Below: last})
 	if len(got) != 600 || batches < 2 {
 		t.Errorf("got %d messages in %d batches, want 600 in several", len(got), batches)
 	}
@@ -83,8 +83,8 @@ func rangeOfPurgedLog(t *tester) {
 		t.event(0, fmt.Sprint(n))
 	}
 	t.Purge(0, 3)
-	got, first, _ := t.ranged(0, partition.ReadRange{Below: 5})
-	t.payloads(got, "2", "3")
+	got, first, _ := t.readRange(0, partition.ReadRange{Below: 5})
+	t.wantPayloads(got, "2", "3")
 	if first != 3 {
 		t.Errorf("the log begins at %d, want 3", first)
 	}
@@ -99,7 +99,7 @@ func rangeBeginsByTime(t *tester) {
 	last := t.event(0, "the end")
 	for _, i := range []int{0, 1, 1500, 2999} {
 		since := all[i].Time/1_000_000 - 1
-		got, _, _ := t.ranged(0, partition.ReadRange{Since: since, Below: last})
+		got, _, _ := t.readRange(0, partition.ReadRange{Since: since, Below: last})
 		later := slices.IndexFunc(all, func(m partition.Message) bool { return m.Time/1_000_000 > since })
 		if begins := 3000 - len(got); begins > later {
 			t.Errorf("since %d the range begins with message %d, and message %d is later", since, begins, later)
@@ -115,13 +115,13 @@ func pendingRulesKeepTheLog(t *tester) {
 	t.event(0, "1")
 	revision := t.Define(definition("vip"))
 	appended := func(keep audience.Millis) uint64 {
-		got := answer(t, "the revision", func(done func(partition.RulesAppended)) {
+		got := await(t, "the revision", func(done func(partition.RulesAppended)) {
 			t.Bus.AppendRules(0, partition.AppendRules{Revision: revision, Keep: keep}, done)
 		})
 		if got.Outcome != partition.Stored {
 			t.Fatalf("the revision was appended with %+v", got)
 		}
-		all, _, _ := t.ranged(0, partition.ReadRange{Below: t.event(0, "after it")})
+		all, _, _ := t.readRange(0, partition.ReadRange{Below: t.event(0, "after it")})
 		change := all[len(all)-1]
 		if got := partition.DecodeReach(change.Payload, change.Time/1_000_000).Keep; change.Kind != partition.RulesMessage || got != keep {
 			t.Fatalf("the last message is a %s that keeps %s, want the revision, %s", change.Kind, got, keep)
@@ -133,7 +133,7 @@ func pendingRulesKeepTheLog(t *tester) {
 	all := t.read(0, partition.Read{Reading: 1}).wait(int(within) + 1)
 	checkpoint := func(m *partition.Message) {
 		c := partition.Checkpoint{Seq: m.Seq, Time: m.Time, LogTime: m.Time / 1_000_000, Revision: 0}
-		got := answer(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
+		got := await(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
 			t.Bus.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: c}, done)
 		})
 		if got.Outcome != partition.Stored {
@@ -143,7 +143,7 @@ func pendingRulesKeepTheLog(t *tester) {
 	tomorrow := all[within-1].Time + 24*hour*1_000_000
 	begins := func() uint64 {
 		t.Retain(0, tomorrow)
-		_, first, _ := t.ranged(0, partition.ReadRange{Below: within})
+		_, first, _ := t.readRange(0, partition.ReadRange{Below: within})
 		return first
 	}
 	checkpoint(&all[1])

@@ -25,7 +25,7 @@ func (t *tester) publish(r partition.RegisterKey, expected, n uint64, at int64) 
 		kind = membership.Exited
 	}
 	p := partition.Publish{Register: r, Attempt: n, Expected: expected, N: n, Transition: transition(r, kind, at)}
-	got := answer(t, "the transition", func(done func(partition.Published)) { t.Bus.Publish(p, done) })
+	got := await(t, "the transition", func(done func(partition.Published)) { t.Bus.Publish(p, done) })
 	if got.Register != r || got.Attempt != n {
 		t.Fatalf("the answer is for %+v, attempt %d; want %+v, %d", got.Register, got.Attempt, r, n)
 	}
@@ -33,7 +33,7 @@ func (t *tester) publish(r partition.RegisterKey, expected, n uint64, at int64) 
 }
 
 // mustPublish is publish for a transition that must be stored.
-func (t *tester) stored(r partition.RegisterKey, expected, n uint64, at int64) uint64 {
+func (t *tester) mustPublish(r partition.RegisterKey, expected, n uint64, at int64) uint64 {
 	t.Helper()
 	got := t.publish(r, expected, n, at)
 	if got.Outcome != partition.Stored || got.Seq <= expected {
@@ -44,7 +44,7 @@ func (t *tester) stored(r partition.RegisterKey, expected, n uint64, at int64) u
 
 func (t *tester) register(r partition.RegisterKey) partition.Register {
 	t.Helper()
-	got := answer(t, "the register", func(done func(partition.RegisterRead)) {
+	got := await(t, "the register", func(done func(partition.RegisterRead)) {
 		t.Bus.ReadRegister(partition.ReadRegister{Register: r, Attempt: 3}, done)
 	})
 	if got.Register != r || got.Attempt != 3 {
@@ -55,11 +55,11 @@ func (t *tester) register(r partition.RegisterKey) partition.Register {
 
 func registerIsCompareAndSet(t *tester) {
 	keys := register()
-	first := t.stored(keys, 0, 1, 100)
+	first := t.mustPublish(keys, 0, 1, 100)
 	if got := t.publish(keys, 0, 1, 101); got.Outcome != partition.Refused {
 		t.Errorf("a second first transition ended with outcome %d, want refused", got.Outcome)
 	}
-	second := t.stored(keys, first, 2, 200)
+	second := t.mustPublish(keys, first, 2, 200)
 	if got := t.publish(keys, first, 2, 201); got.Outcome != partition.Refused {
 		t.Errorf("a transition after the one before the last ended with outcome %d, want refused", got.Outcome)
 	}
@@ -78,7 +78,7 @@ func registersAreApart(t *tester) {
 	audience.Audience = "vip-2"
 	key.Key = "ada@example.org."
 	for i, r := range []partition.RegisterKey{keys, shadow, audience, key} {
-		t.stored(r, 0, 1, int64(100+i))
+		t.mustPublish(r, 0, 1, int64(100+i))
 	}
 	for i, r := range []partition.RegisterKey{keys, shadow, audience, key} {
 		if got := t.register(r); got.Position.At != int64(100+i) || got.Audience != r.Audience || got.Shadow != r.Shadow {
@@ -87,12 +87,12 @@ func registersAreApart(t *tester) {
 	}
 }
 
-func registerTellsItsLast(t *tester) {
+func registerReturnsLast(t *tester) {
 	keys := register()
 	if got, want := t.register(keys), (partition.Register{Audience: keys.Audience}); got != want {
 		t.Errorf("a new register holds %+v, want %+v", got, want)
 	}
-	seq := t.stored(keys, 0, 1, 100)
+	seq := t.mustPublish(keys, 0, 1, 100)
 	want := partition.Register{
 		Audience: keys.Audience, Sequence: seq, N: 1, Kind: membership.Entered, Cause: membership.CauseEvent,
 		Position: membership.Position{At: 100, Seq: 9, Order: 1},
@@ -110,15 +110,15 @@ func (t *tester) check(seq uint64, r partition.RegisterKey, at int64) partition.
 	c := partition.CheckTransition{Transition: partition.StoredTransition{
 		Sequence: seq, Register: r, Position: membership.Position{At: at, Seq: 9, Order: 1},
 	}}
-	return answer(t, "the check", func(done func(partition.TransitionChecked)) { t.Bus.CheckTransition(c, done) })
+	return await(t, "the check", func(done func(partition.TransitionChecked)) { t.Bus.CheckTransition(c, done) })
 }
 
 func transitionIsChecked(t *tester) {
 	keys := register()
 	other := keys
 	other.Key = "bob"
-	seq := t.stored(keys, 0, 1, 100)
-	t.stored(other, 0, 1, 100)
+	seq := t.mustPublish(keys, 0, 1, 100)
+	t.mustPublish(other, 0, 1, 100)
 	if !t.intact(seq, keys, 100) {
 		t.Error("a stored transition is not intact")
 	}
@@ -139,8 +139,8 @@ func removedIsNotLost(t *tester) {
 	keys := register()
 	bob := keys
 	bob.Key = "bob"
-	first := t.stored(bob, 0, 1, 100)
-	last := t.stored(keys, 0, 1, 100)
+	first := t.mustPublish(bob, 0, 1, 100)
+	last := t.mustPublish(keys, 0, 1, 100)
 	t.erase(0, keys.Key, everything())
 	for name, c := range map[string]struct {
 		got, want partition.TransitionChecked
@@ -158,9 +158,9 @@ func removedIsNotLost(t *tester) {
 
 func transitionsLostTheirTail(t *tester) {
 	keys := register()
-	first := t.stored(keys, 0, 1, 100)
+	first := t.mustPublish(keys, 0, 1, 100)
 	restore := t.Mark()
-	second := t.stored(keys, first, 2, 200)
+	second := t.mustPublish(keys, first, 2, 200)
 	restore()
 	if t.intact(second, keys, 200) {
 		t.Error("a lost transition is intact")
@@ -170,7 +170,7 @@ func transitionsLostTheirTail(t *tester) {
 	}
 	other := keys
 	other.Key = "bob"
-	if got := t.stored(other, 0, 1, 200); got != second {
+	if got := t.mustPublish(other, 0, 1, 200); got != second {
 		t.Fatalf("the next transition got sequence %d, want %d again", got, second)
 	}
 	if t.intact(second, keys, 200) {

@@ -9,24 +9,24 @@ import (
 )
 
 // inactiveSince returns a snapshot, taken at 5000, of a user last active at the given time.
-func silentSince(at int64) []byte {
+func inactiveSince(at int64) []byte {
 	return partition.EncodeSnapshot(&partition.Snapshot{AppliedAt: 5000, AppliedSeq: 9, Next: membership.Never, Silent: at, State: []byte("state")})
 }
 
-func silentKeysAreForgotten(t *tester) {
+func inactiveUsersExpire(t *tester) {
 	const many = 10
 	for i := range many {
-		t.save(0, membership.UserKey(fmt.Sprintf("key %d", i)), silentSince(int64(i+1)), 0)
+		t.save(0, membership.UserKey(fmt.Sprintf("key %d", i)), inactiveSince(int64(i+1)), 0)
 	}
-	held, younger := t.save(0, "held", silentSince(membership.Never), 0), t.save(0, "younger", silentSince(3001), 0)
-	t.save(1, "another", silentSince(1), 0)
+	held, younger := t.save(0, "held", inactiveSince(membership.Never), 0), t.save(0, "younger", inactiveSince(3001), 0)
+	t.save(1, "another", inactiveSince(1), 0)
 	t.Damage(0, "damaged")
 	t.scan(0) // leaves a marker among the snapshots
 	if n := t.ForgetKeys(0, 1000); n != 0 {
 		t.Errorf("forgot %d keys of a partition without a checkpoint", n)
 	}
 	c := partition.Checkpoint{Seq: 10, LogTime: 4000}
-	answer(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
+	await(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
 		t.Bus.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: c}, done)
 	})
 	for _, step := range []struct {
@@ -49,7 +49,7 @@ func silentKeysAreForgotten(t *tester) {
 	if t.snapshot(1, "another").Data == nil {
 		t.Error("another partition's key was forgotten")
 	}
-	if got := t.save(0, "key 7", silentSince(1), 0); got.Outcome != partition.Stored {
+	if got := t.save(0, "key 7", inactiveSince(1), 0); got.Outcome != partition.Stored {
 		t.Errorf("saving a forgotten key again ended with outcome %d", got.Outcome)
 	}
 }

@@ -20,7 +20,7 @@ func snapshotData(next int64, revision uint64) []byte {
 func (t *tester) save(p int, key membership.UserKey, data []byte, revision uint64) partition.SnapshotSaved {
 	t.Helper()
 	s := partition.SaveSnapshot{Key: key, Data: data, Revision: revision}
-	got := answer(t, "the snapshot", func(done func(partition.SnapshotSaved)) { t.Bus.SaveSnapshot(p, s, done) })
+	got := await(t, "the snapshot", func(done func(partition.SnapshotSaved)) { t.Bus.SaveSnapshot(p, s, done) })
 	if got.Key != key {
 		t.Fatalf("the answer is for key %q, want %q", got.Key, key)
 	}
@@ -29,7 +29,7 @@ func (t *tester) save(p int, key membership.UserKey, data []byte, revision uint6
 
 func (t *tester) snapshot(p int, key membership.UserKey) partition.SnapshotRead {
 	t.Helper()
-	got := answer(t, "the snapshot", func(done func(partition.SnapshotRead)) {
+	got := await(t, "the snapshot", func(done func(partition.SnapshotRead)) {
 		t.Bus.ReadSnapshot(p, partition.ReadSnapshot{Key: key}, done)
 	})
 	if got.Key != key {
@@ -137,7 +137,7 @@ func snapshotsAreScanned(t *tester) {
 	}
 }
 
-func scanTellsDamaged(t *tester) {
+func scanReportsDamaged(t *tester) {
 	t.save(0, "ada", snapshotData(1, 1), 0)
 	t.Damage(0, "bob")
 	heads, n := t.scan(0)
@@ -151,10 +151,10 @@ func scanTellsDamaged(t *tester) {
 
 func checkpointGoesForwardOnly(t *tester) {
 	read := func(p int) *partition.Checkpoint {
-		return answer(t, "the checkpoint", func(done func(partition.CheckpointRead)) { t.Bus.ReadCheckpoint(p, done) }).Checkpoint
+		return await(t, "the checkpoint", func(done func(partition.CheckpointRead)) { t.Bus.ReadCheckpoint(p, done) }).Checkpoint
 	}
 	save := func(c partition.Checkpoint) partition.Outcome {
-		return answer(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
+		return await(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
 			t.Bus.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: c}, done)
 		}).Outcome
 	}

@@ -39,7 +39,7 @@ func pause() {
 }
 
 // await waits for the response to the request that start sends, and checks that there is only one.
-func answer[A any](t *tester, what string, start func(done func(A))) A {
+func await[A any](t *tester, what string, start func(done func(A))) A {
 	t.Helper()
 	var mu sync.Mutex
 	var got []A
@@ -140,7 +140,7 @@ func (r *recording) wait(n int) []partition.Message {
 }
 
 // wantPayloads checks the messages' payloads.
-func (t *tester) payloads(got []partition.Message, want ...string) {
+func (t *tester) wantPayloads(got []partition.Message, want ...string) {
 	t.Helper()
 	if len(got) != len(want) {
 		t.Fatalf("got %d messages, want %d", len(got), len(want))

@@ -9,10 +9,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func (t *tester) give(to int, order int, revision uint64) partition.Transfer {
+func (t *tester) transfer(to int, order int, revision uint64) partition.Transfer {
 	t.Helper()
 	given := partition.Transfer{Sender: 0, Position: membership.Position{At: 1000, Seq: 7, Order: order}, Payload: []byte("past")}
-	got := answer(t, "the transfer", func(done func(partition.TransferStored)) {
+	got := await(t, "the transfer", func(done func(partition.TransferStored)) {
 		t.Bus.AppendTransfer(partition.AppendTransfer{To: to, Transfer: given, Revision: revision}, done)
 	})
 	if want := (partition.TransferStored{To: to, Position: given.Position}); got != want {
@@ -22,7 +22,7 @@ func (t *tester) give(to int, order int, revision uint64) partition.Transfer {
 }
 
 // wantTransfers checks that the messages are the given transfers.
-func (t *tester) transferred(got []partition.Message, want ...partition.Transfer) {
+func (t *tester) wantTransfers(got []partition.Message, want ...partition.Transfer) {
 	t.Helper()
 	for i, m := range got {
 		read, err := partition.DecodeTransfer(m.Payload)
@@ -42,7 +42,7 @@ func erasesTransfers(t *tester) {
 		given := partition.Transfer{Position: membership.Position{At: 1000, Seq: 7, Order: order}, Payload: set.AppendTransfer(nil, &rules.Transfer{
 			Kind: rules.LinkTransfer, To: to, From: "eve", Link: rules.Link{User: "ada"},
 		})}
-		answer(t, "the transfer", func(done func(partition.TransferStored)) {
+		await(t, "the transfer", func(done func(partition.TransferStored)) {
 			t.Bus.AppendTransfer(partition.AppendTransfer{Transfer: given}, done)
 		})
 	}
@@ -57,7 +57,7 @@ func erasesTransfers(t *tester) {
 func transferComesAfterRules(t *tester) {
 	t.Define(definition("vip"))
 	newest := t.Define(definition("vip"), definition("bot"))
-	first, second := t.give(1, 0, newest), t.give(1, 1, newest)
+	first, second := t.transfer(1, 0, newest), t.transfer(1, 1, newest)
 
 	got := t.read(1, partition.Read{Reading: 1}).wait(int(newest) + 2)
 	for i := range newest {
@@ -65,24 +65,24 @@ func transferComesAfterRules(t *tester) {
 			t.Errorf("message %d is a %s message of revision %d, %v; want %d", i, got[i].Kind, revision, err, i+1)
 		}
 	}
-	t.transferred(got[newest:], first, second)
-	own := t.give(0, 0, 0) // into the sender's own log
-	t.transferred(t.read(0, partition.Read{Reading: 1}).wait(1), own)
+	t.wantTransfers(got[newest:], first, second)
+	own := t.transfer(0, 0, 0) // into the sender's own log
+	t.wantTransfers(t.read(0, partition.Read{Reading: 1}).wait(1), own)
 }
 
 // transferComesAfterPurgedRules checks that a purged revision is not appended again.
 func transferComesAfterPurgedRules(t *tester) {
 	newest := t.Define(definition("vip"))
-	answer(t, "the revision", func(done func(partition.RulesAppended)) {
+	await(t, "the revision", func(done func(partition.RulesAppended)) {
 		t.Bus.AppendRules(2, partition.AppendRules{Revision: newest}, done)
 	})
 	last := t.event(2, "{}")
 	at := t.read(2, partition.Read{Reading: 1}).wait(2)[1]
-	answer(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
+	await(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
 		c := partition.Checkpoint{Seq: last, Time: at.Time, LogTime: at.Time / 1e6, Revision: newest}
 		t.Bus.SaveCheckpoint(2, partition.SaveCheckpoint{Checkpoint: c}, done)
 	})
 	t.Purge(2, last)
-	given := t.give(2, 0, newest)
-	t.transferred(t.read(2, partition.Read{Reading: 2}).wait(2)[1:], given)
+	given := t.transfer(2, 0, newest)
+	t.wantTransfers(t.read(2, partition.Read{Reading: 2}).wait(2)[1:], given)
 }

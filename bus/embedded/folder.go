@@ -17,7 +17,7 @@ var ErrStrange = errors.New("the directory is not empty and holds no installatio
 const lockFile = "usher.lock"
 
 // checkDataDir refuses a directory with unrelated files, which is probably the wrong one.
-func checkFolder(dir string) error {
+func checkDataDir(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -18,9 +18,9 @@ type logger struct {
 	slow   rate.Sometimes
 }
 
-func (l *logger) Warnf(format string, v ...any)  { l.log.Warn(said, text(format, v)) }
-func (l *logger) Debugf(format string, v ...any) { l.log.Debug(said, text(format, v)) }
-func (l *logger) Tracef(format string, v ...any) { l.log.Debug(said, text(format, v)) }
+func (l *logger) Warnf(format string, v ...any)  { l.log.Warn(logMessage, text(format, v)) }
+func (l *logger) Debugf(format string, v ...any) { l.log.Debug(logMessage, text(format, v)) }
+func (l *logger) Tracef(format string, v ...any) { l.log.Debug(logMessage, text(format, v)) }
 
 // Noticef also receives the reports of disconnected slow consumers. It raises those to warnings, with a rate
 // limit, since there may be very many.
@@ -29,7 +29,7 @@ func (l *logger) Noticef(format string, v ...any) {
 	if strings.Contains(t.Value.String(), "Slow Consumer Detected") {
 		l.slow.Do(func() { level = slog.LevelWarn })
 	}
-	l.log.Log(context.Background(), level, said, t)
+	l.log.Log(context.Background(), level, logMessage, t)
 }
 
 // Errorf also receives the only sign that a stream accepts no more writes or that JetStream is disabled, as
@@ -37,14 +37,14 @@ func (l *logger) Noticef(format string, v ...any) {
 // restarted. [TestBrokenStorage] pins the wording.
 func (l *logger) Errorf(format string, v ...any) {
 	t := text(format, v)
-	l.log.Error(said, t)
+	l.log.Error(logMessage, t)
 	words := strings.ToLower(t.Value.String())
 	if strings.Contains(words, "critical write error") || strings.Contains(words, "will be disabled") {
-		tell(l.broken, t.Value.String())
+		trySend(l.broken, t.Value.String())
 	}
 }
 
-func tell(of chan<- string, what string) {
+func trySend(of chan<- string, what string) {
 	select {
 	case of <- what:
 	default:
@@ -55,11 +55,11 @@ func tell(of chan<- string, what string) {
 // goroutine that waits for it.
 func (l *logger) Fatalf(format string, v ...any) {
 	t := text(format, v)
-	l.log.Error(said, t)
-	tell(l.fatal, t.Value.String())
+	l.log.Error(logMessage, t)
+	trySend(l.fatal, t.Value.String())
 }
 
-const said = "nats-server"
+const logMessage = "nats-server"
 
 func text(format string, v []any) slog.Attr {
 	return slog.String("text", fmt.Sprintf(format, v...))

@@ -31,11 +31,11 @@ type roles struct {
 
 // Check authenticates a client.
 func (r *roles) Check(c server.ClientAuthentication) bool {
-	shown := c.GetOpts()
-	user := r.users[shown.Username]
-	if r.token != "" && equal(shown.Token, r.token) {
+	presented := c.GetOpts()
+	user := r.users[presented.Username]
+	if r.token != "" && equal(presented.Token, r.token) {
 		user = r.operator
-	} else if user == nil || !equal(shown.Password, user.Password) {
+	} else if user == nil || !equal(presented.Password, user.Password) {
 		return false
 	}
 	c.RegisterUser(user)
@@ -46,7 +46,7 @@ func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []by
 
 // addAccounts gives the server the accounts and users of deploy/nats. The nodes use the global account, so
 // that the streams are in the same account with and without roles.
-func (c *Config) separate(opts *server.Options) error {
+func (c *Config) addAccounts(opts *server.Options) error {
 	var text strings.Builder
 	for _, role := range []string{"NODE", "SYSTEM", "OPERATOR", "PRODUCER", "SUBSCRIBER", "GATEWAY"} {
 		fmt.Fprintf(&text, "USHER_%s_PASSWORD: %q\n", role, rand.Text()) // unusable unless admit replaces it

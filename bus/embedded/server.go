@@ -38,10 +38,10 @@ const (
 	writeDeadline = 2 * time.Second
 	// filesPerLog and filesReserved are the file descriptors withheld from clients: a server that cannot open
 	// its own files stops storing messages.
-	filesPerLog = 4
-	filesBeside = 132
+	filesPerLog   = 4
+	filesReserved = 132
 	// connectionsMin is the number of connections allowed however low the file limit is.
-	connectionsLeast = 16
+	connectionsMin = 16
 	// readyMax is how long recovering the streams may take.
 	readyMax  = 5 * time.Minute
 	readyStep = 200 * time.Millisecond
@@ -163,7 +163,7 @@ func Start(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("embedded server: %w", err)
 	}
-	if err := checkFolder(cfg.Data); err != nil {
+	if err := checkDataDir(cfg.Data); err != nil {
 		return nil, fmt.Errorf("embedded server in %s: %w", cfg.Data, err)
 	}
 	if err := os.MkdirAll(cfg.Data, 0o750); err != nil {
@@ -174,7 +174,7 @@ func Start(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("embedded server in %s: %w", cfg.Data, err)
 	}
 	broken := make(chan string, 1)
-	unread, err := forgetSettings(cfg.Data)
+	unread, err := removeBrokenSettings(cfg.Data)
 	var s *server.Server
 	if err == nil {
 		s, err = start(&cfg, opts, broken)
@@ -257,7 +257,7 @@ func (c *Config) options() (*server.Options, error) {
 		Username: c.User, Password: c.Password, Authorization: c.Token,
 	}
 	if c.hasRoles() {
-		if err := c.separate(opts); err != nil {
+		if err := c.addAccounts(opts); err != nil {
 			return nil, err
 		}
 	}
@@ -288,11 +288,11 @@ func connectionsMax(files, partitions int, elsewhere float64) int {
 	if files == 0 {
 		return 0
 	}
-	left := files - filesPerLog*partitions - filesBeside
+	left := files - filesPerLog*partitions - filesReserved
 	if elsewhere > 0 {
 		left -= int(elsewhere * float64(connectionsMax(files, partitions, 0)))
 	}
-	return min(max(left, connectionsLeast), server.DEFAULT_MAX_CONNECTIONS)
+	return min(max(left, connectionsMin), server.DEFAULT_MAX_CONNECTIONS)
 }
 
 func (c *Config) listen(opts *server.Options) error {

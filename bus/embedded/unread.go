@@ -13,7 +13,7 @@ import (
 // removeBrokenSettings removes the unreadable settings of streams that have messages, and returns their
 // names. A power loss empties recently written files, and the server then ignores the stream although its
 // messages are intact.
-func forgetSettings(data string) (unread []string, err error) {
+func removeBrokenSettings(data string) (unread []string, err error) {
 	dir := filepath.Join(data, server.JetStreamStoreDir, server.DEFAULT_GLOBAL_ACCOUNT, "streams")
 	streams, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -23,7 +23,7 @@ func forgetSettings(data string) (unread []string, err error) {
 		settings := filepath.Join(dir, stream.Name(), server.JetStreamMetaFile)
 		checksum := filepath.Join(dir, stream.Name(), server.JetStreamMetaFileSum)
 		blocks, _ := filepath.Glob(filepath.Join(dir, stream.Name(), "msgs", "*.blk")) // the pattern is valid
-		if hasText(settings) && hasText(checksum) || !slices.ContainsFunc(blocks, hasText) {
+		if isNonEmpty(settings) && isNonEmpty(checksum) || !slices.ContainsFunc(blocks, isNonEmpty) {
 			continue
 		}
 		for _, name := range []string{settings, checksum} { // otherwise the server would keep the broken files
@@ -37,7 +37,7 @@ func forgetSettings(data string) (unread []string, err error) {
 }
 
 // isNonEmpty reports whether a file exists and is not empty.
-func hasText(name string) bool {
+func isNonEmpty(name string) bool {
 	info, err := os.Stat(name)
 	return err == nil && info.Size() > 0
 }

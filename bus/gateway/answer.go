@@ -21,13 +21,13 @@ const (
 // status.
 func Refuse(w http.ResponseWriter, status int, code, message string) {
 	reportOf(w).Reason = code
-	answer(w, status, struct {
+	writeJSON(w, status, struct {
 		Code    string `json:"code"`
 		Message string `json:"message"`
 	}{code, message})
 }
 
-func answer(w http.ResponseWriter, status int, body any) {
+func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	data, _ := json.Marshal(body) // cannot fail: strings and numbers

@@ -35,10 +35,10 @@ var (
 )
 
 // bodyBudget accounts for the memory of request bodies.
-type room struct{ used atomic.Int64 }
+type bodyBudget struct{ used atomic.Int64 }
 
 // reserve reserves n bytes, and reports whether they fit.
-func (m *room) take(n int64) bool {
+func (m *bodyBudget) reserve(n int64) bool {
 	if m.used.Add(n) > memoryMax {
 		m.used.Add(-n)
 		return false
@@ -48,10 +48,10 @@ func (m *room) take(n int64) bool {
 
 // read reads a request's whole body, and decompresses it if it is gzip, regardless of the headers. The caller
 // must always call free, which returns the memory. The error is one of those above.
-func (m *room) read(r *http.Request) (body []byte, free func(), err error) {
+func (m *bodyBudget) read(r *http.Request) (body []byte, free func(), err error) {
 	var taken int64
 	free = func() { m.used.Add(-taken) }
-	source, done, err := unzipped(r.Body)
+	source, done, err := decompressed(r.Body)
 	defer done()
 	for err == nil {
 		if len(body) == cap(body) {
@@ -59,7 +59,7 @@ func (m *room) read(r *http.Request) (body []byte, free func(), err error) {
 			if taken == 0 && r.ContentLength > 0 {
 				more = min(r.ContentLength+1, declaredMax) // one byte more, to find the end
 			}
-			if !m.take(more) {
+			if !m.reserve(more) {
 				return nil, free, errBusy
 			}
 			taken += more
@@ -83,7 +83,7 @@ func (m *room) read(r *http.Request) (body []byte, free func(), err error) {
 }
 
 // decompressed decompresses a body that starts with the gzip magic number. Call done after reading.
-func unzipped(body io.Reader) (source io.Reader, done func(), err error) {
+func decompressed(body io.Reader) (source io.Reader, done func(), err error) {
 	buffered := bufio.NewReaderSize(body, 2) // only to peek; longer reads bypass it
 	first, err := buffered.Peek(2)
 	if errors.Is(err, io.EOF) {
@@ -92,11 +92,11 @@ func unzipped(body io.Reader) (source io.Reader, done func(), err error) {
 	if err != nil || !bytes.Equal(first, []byte{0x1f, 0x8b}) {
 		return buffered, func() {}, err
 	}
-	z, _ := unzippers.Get().(*gzip.Reader)
+	z, _ := gzipReaders.Get().(*gzip.Reader)
 	if z == nil {
 		z = new(gzip.Reader)
 	}
-	done = func() { unzippers.Put(z) }
+	done = func() { gzipReaders.Put(z) }
 	if err := z.Reset(bufio.NewReaderSize(buffered, chunk)); err != nil {
 		return nil, done, err
 	}
@@ -105,4 +105,4 @@ func unzipped(body io.Reader) (source io.Reader, done func(), err error) {
 }
 
 // gzipReaders pools the decompressors, which take 40 KB each.
-var unzippers sync.Pool
+var gzipReaders sync.Pool

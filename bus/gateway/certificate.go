@@ -17,14 +17,14 @@ type certificate struct {
 	certFile, keyFile string
 	log               *slog.Logger
 
-	mu     sync.Mutex
-	pair   *tls.Certificate
-	marks  [2]mark // of the files as last read
-	looked time.Time
+	mu      sync.Mutex
+	pair    *tls.Certificate
+	stamps  [2]fileStamp // of the files as last read
+	checked time.Time
 }
 
 // fileStamp identifies a file's version by its size and modification time.
-type mark struct {
+type fileStamp struct {
 	size    int64
 	written time.Time
 }
@@ -33,7 +33,7 @@ type mark struct {
 // connections get the new certificate. While the two do not match, they get the previous one.
 func Certificate(certFile, keyFile string, log *slog.Logger) (*tls.Config, error) {
 	c := &certificate{certFile: certFile, keyFile: keyFile, log: log}
-	if _, err := c.renew(time.Now()); err != nil {
+	if _, err := c.reload(time.Now()); err != nil {
 		return nil, err
 	}
 	return &tls.Config{
@@ -46,10 +46,10 @@ func Certificate(certFile, keyFile string, log *slog.Logger) (*tls.Config, error
 func (c *certificate) current(now time.Time) *tls.Certificate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now.Sub(c.looked) < certificateEvery {
+	if now.Sub(c.checked) < certificateEvery {
 		return c.pair
 	}
-	switch renewed, err := c.renew(now); {
+	switch renewed, err := c.reload(now); {
 	case err != nil:
 		c.log.Error("cannot reload the TLS certificate; the previous one stays in use", "err", err)
 	case renewed:
@@ -59,22 +59,22 @@ func (c *certificate) current(now time.Time) *tls.Certificate {
 }
 
 // reload reads the files if they have changed. It returns an error only once per change.
-func (c *certificate) renew(now time.Time) (bool, error) {
-	c.looked = now
-	var marks [2]mark
+func (c *certificate) reload(now time.Time) (bool, error) {
+	c.checked = now
+	var stamps [2]fileStamp
 	for i, name := range []string{c.certFile, c.keyFile} {
 		info, err := os.Stat(name)
 		if err != nil && c.pair == nil {
 			return false, err
 		}
 		if err == nil { // else it is being replaced
-			marks[i] = mark{info.Size(), info.ModTime()}
+			stamps[i] = fileStamp{info.Size(), info.ModTime()}
 		}
 	}
-	if marks == c.marks {
+	if stamps == c.stamps {
 		return false, nil
 	}
-	c.marks = marks
+	c.stamps = stamps
 	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
 	if err != nil {
 		return false, fmt.Errorf("%s and %s: %w", c.certFile, c.keyFile, err)

@@ -43,9 +43,9 @@ func certify(t *testing.T, serial int64, certFile, keyFile string) {
 }
 
 // logSignal signals each log line.
-type heard chan struct{}
+type logSignal chan struct{}
 
-func (h heard) Write(p []byte) (int, error) {
+func (h logSignal) Write(p []byte) (int, error) {
 	select {
 	case h <- struct{}{}:
 	default:
@@ -61,7 +61,7 @@ func TestCertificate(t *testing.T) {
 		t.Error("a certificate that is not there is taken")
 	}
 	certify(t, 1, cert, key)
-	complaint := make(heard, 1)
+	complaint := make(logSignal, 1)
 	secure, err := gateway.Certificate(cert, key, slog.New(slog.NewTextHandler(complaint, nil)))
 	if err != nil {
 		t.Fatal(err)

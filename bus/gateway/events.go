@@ -24,7 +24,7 @@ func (g *Gateway) addEvents() {
 	}
 	// A browser SDK's own metrics, which carry no event and no key.
 	g.routes.HandleFunc("POST /v1/m", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, http.StatusOK, accepted{Success: true})
+		writeJSON(w, http.StatusOK, accepted{Success: true})
 	})
 }
 
@@ -32,12 +32,12 @@ func (g *Gateway) addEvents() {
 func (g *Gateway) events(kind string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		received := time.Now()
-		ctx, cancel := context.WithDeadline(r.Context(), received.Add(answerMax))
+		ctx, cancel := context.WithDeadline(r.Context(), received.Add(requestTimeout))
 		defer cancel()
 		r = r.WithContext(ctx)
 		// This fails only without a connection, and then the body is already available.
-		_ = http.NewResponseController(w).SetReadDeadline(received.Add(answerMax - time.Second))
-		body, free, err := g.room.read(r)
+		_ = http.NewResponseController(w).SetReadDeadline(received.Add(requestTimeout - time.Second))
+		body, free, err := g.bodies.read(r)
 		defer free()
 		var batch *sdkevent.Batch
 		if err == nil {
@@ -70,7 +70,7 @@ func (g *Gateway) events(kind string) http.HandlerFunc {
 			return
 		}
 		reportOf(w).Events = in.outcomes
-		answer(w, http.StatusOK, in.response)
+		writeJSON(w, http.StatusOK, in.response)
 	}
 }
 

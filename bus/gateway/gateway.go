@@ -46,13 +46,13 @@ type Placeholders interface {
 
 // Gateway serves the event SDKs' HTTP APIs. It is safe for concurrent use.
 type Gateway struct {
-	cfg    Config
-	log    *slog.Logger
-	routes *http.ServeMux
-	room   room
-	judge  *rules.RuleSet
-	rates  allowances
-	agents userAgents
+	cfg     Config
+	log     *slog.Logger
+	routes  *http.ServeMux
+	bodies  bodyBudget
+	decoder *rules.RuleSet
+	rates   rateLimiter
+	agents  userAgents
 }
 
 // New returns a gateway.
@@ -63,11 +63,11 @@ func New(cfg Config) (*Gateway, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	judge, err := rules.Compile(0, nil)
+	decoder, err := rules.Compile(0, nil)
 	if err != nil {
 		return nil, err
 	}
-	g := &Gateway{cfg: cfg, log: cfg.Logger, routes: http.NewServeMux(), judge: judge, rates: allowances{byName: make(map[string]*allowance)}}
+	g := &Gateway{cfg: cfg, log: cfg.Logger, routes: http.NewServeMux(), decoder: decoder, rates: rateLimiter{byName: make(map[string]*tokenBucket)}}
 	g.addEvents()
 	g.addSettings()
 	g.routes.HandleFunc("GET /v1/plugin.js", servePlugin)
@@ -79,10 +79,10 @@ type HandlerFunc func(w http.ResponseWriter, r *http.Request, key Key)
 
 // Handle adds a route; see the package documentation. Call it before the gateway serves. The write key must
 // be in the headers or the URL, not in the body.
-func (g *Gateway) Handle(pattern string, answers HandlerFunc) {
+func (g *Gateway) Handle(pattern string, handler HandlerFunc) {
 	g.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		if key, ok := g.admit(w, r, sentKey(r)); ok {
-			answers(w, r, key)
+			handler(w, r, key)
 		}
 	})
 }
@@ -97,13 +97,13 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}()
 		w = rec
 	}
-	defer g.recovered(w)
+	defer g.recoverPanic(w)
 	if allowOrigin(w, r) {
 		return
 	}
 	r = withoutPrefix(r)
 	if _, pattern := g.routes.Handler(r); pattern == "" {
-		g.missing(w, r)
+		g.notFound(w, r)
 		return
 	}
 	g.routes.ServeHTTP(w, r)
@@ -111,7 +111,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // recoverPanic responds with 500 after a panic, so that the SDK retries. The recovery of net/http would log
 // the visitor's address.
-func (g *Gateway) recovered(w http.ResponseWriter) {
+func (g *Gateway) recoverPanic(w http.ResponseWriter) {
 	switch cause := recover(); cause {
 	case nil:
 	case http.ErrAbortHandler:
@@ -124,7 +124,7 @@ func (g *Gateway) recovered(w http.ResponseWriter) {
 
 // notFound responds to a request without a route. Events sent there are lost, so the message says what is
 // wrong.
-func (g *Gateway) missing(w http.ResponseWriter, r *http.Request) {
+func (g *Gateway) notFound(w http.ResponseWriter, r *http.Request) {
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		other := r.Clone(r.Context())
 		other.Method = method
@@ -160,7 +160,7 @@ func (g *Gateway) admit(w http.ResponseWriter, r *http.Request, sent string) (Ke
 		// Never 401, which makes an SDK drop its events.
 		g.log.Warn("cannot verify a write key", "err", err)
 		Refuse(w, http.StatusServiceUnavailable, codeUnavailable, "the write key could not be verified: retry later")
-	case !isFrom(&key, r.Header.Get("Origin")):
+	case !allowsOrigin(&key, r.Header.Get("Origin")):
 		Refuse(w, http.StatusForbidden, codeOrigin, "this write key does not allow requests from this origin")
 	default:
 		return key, true
@@ -193,4 +193,4 @@ func withoutPrefix(r *http.Request) *http.Request {
 
 // requestTimeout bounds a request, including reading its body. Most SDKs time out after 10 s, and some never
 // do.
-const answerMax = 9 * time.Second
+const requestTimeout = 9 * time.Second

@@ -44,7 +44,7 @@ type rejection struct {
 const rejectionsMax = 10
 
 // noUserToken routes events without a key, so that a node rejects them like any other invalid event.
-const nobody = subject.Token("nobody")
+const noUserToken = subject.Token("nobody")
 
 // intake turns the events of one request into messages for the log.
 type intake struct {
@@ -62,7 +62,7 @@ type intake struct {
 }
 
 func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
-	decoder := g.judge
+	decoder := g.decoder
 	if g.cfg.Placeholders != nil {
 		decoder = decoder.WithPlaceholders(g.cfg.Placeholders.Placeholders())
 	}
@@ -193,7 +193,7 @@ func (in *intake) decode(payload []byte) (bus.Event, *membership.Rejection) {
 	}
 	token, err := subject.Encode(string(key))
 	if err != nil {
-		token = nobody
+		token = noUserToken
 	}
 	return bus.Event{Key: token, Payload: payload}, why
 }

@@ -56,7 +56,7 @@ func sentKey(r *http.Request) string {
 
 // allowsOrigin reports whether a key may be used from an origin. This restricts only browsers: other clients
 // can send any origin, or none.
-func isFrom(key *Key, origin string) bool {
+func allowsOrigin(key *Key, origin string) bool {
 	if origin == "" || len(key.Origins) == 0 {
 		return true
 	}
@@ -67,35 +67,35 @@ func isFrom(key *Key, origin string) bool {
 }
 
 // rateLimiter enforces each key's rate.
-type allowances struct {
+type rateLimiter struct {
 	mu     sync.Mutex
-	byName map[string]*allowance
+	byName map[string]*tokenBucket
 }
 
 // tokenBucket is a key's remaining allowance of events. A batch may overdraw it, and later requests then wait
 // longer.
-type allowance struct {
+type tokenBucket struct {
 	left float64
 	at   time.Time
 }
 
 // take returns 0 if that many events are allowed now, and otherwise how long to wait.
-func (a *allowances) take(key *Key, events int, now time.Time) time.Duration {
+func (a *rateLimiter) take(key *Key, events int, now time.Time) time.Duration {
 	if key.Rate == 0 {
 		return 0
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	rate := float64(key.Rate)
-	one := a.byName[key.Name]
-	if one == nil {
-		one = &allowance{left: rate, at: now}
-		a.byName[key.Name] = one
+	bucket := a.byName[key.Name]
+	if bucket == nil {
+		bucket = &tokenBucket{left: rate, at: now}
+		a.byName[key.Name] = bucket
 	}
-	one.left = min(rate, one.left+rate*now.Sub(one.at).Seconds())
-	if one.at = now; one.left <= 0 {
-		return time.Duration(math.Ceil((1 - one.left) / rate * float64(time.Second)))
+	bucket.left = min(rate, bucket.left+rate*now.Sub(bucket.at).Seconds())
+	if bucket.at = now; bucket.left <= 0 {
+		return time.Duration(math.Ceil((1 - bucket.left) / rate * float64(time.Second)))
 	}
-	one.left -= float64(events)
+	bucket.left -= float64(events)
 	return 0
 }

@@ -17,7 +17,7 @@ const (
 	// headerMax is the timeout for reading a request's headers.
 	headerMax = 5 * time.Second
 	// writeMax is the timeout for reading a request and writing its response.
-	writeMax = answerMax + 5*time.Second
+	writeMax = requestTimeout + 5*time.Second
 	// idleMax exceeds the SDKs' interval between batches, because an SDK that finds its connection closed has
 	// to retry.
 	idleMax = 2 * time.Minute
@@ -36,10 +36,10 @@ type Server struct {
 // Serve starts serving on a listener, which it takes over. Health checks at /healthz fail while healthy
 // returns an error. That endpoint is public, so healthy must be cheap and its error is visible to anyone.
 // With a TLS configuration the server speaks HTTPS, including HTTP/2.
-func Serve(l net.Listener, answers http.Handler, healthy func() error, secure *tls.Config) *Server {
+func Serve(l net.Listener, handler http.Handler, healthy func() error, secure *tls.Config) *Server {
 	s := &Server{healthy: healthy}
 	s.server = http.Server{
-		Handler:           s.closing(answers),
+		Handler:           s.withHealth(handler),
 		TLSConfig:         secure,
 		ReadHeaderTimeout: headerMax, WriteTimeout: writeMax, IdleTimeout: idleMax,
 		MaxHeaderBytes: 64 << 10,
@@ -58,14 +58,14 @@ func Serve(l net.Listener, answers http.Handler, healthy func() error, secure *t
 }
 
 // withHealth serves /healthz, and adds "Connection: close" to every response while the server drains.
-func (s *Server) closing(answers http.Handler) http.Handler {
+func (s *Server) withHealth(handler http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		draining := s.draining.Load()
 		if draining {
 			w.Header().Set("Connection", "close")
 		}
 		if r.URL.Path != "/healthz" {
-			answers.ServeHTTP(w, r)
+			handler.ServeHTTP(w, r)
 			return
 		}
 		err := s.healthy()

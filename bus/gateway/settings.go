@@ -8,12 +8,12 @@ func (g *Gateway) addSettings() {
 	g.routes.HandleFunc("GET /v1/projects/{key}/settings", func(w http.ResponseWriter, r *http.Request) {
 		if _, ok := g.admit(w, r, r.PathValue("key")); ok {
 			w.Header().Set("Cache-Control", "no-store")
-			answer(w, http.StatusOK, g.segmentSettings(r))
+			writeJSON(w, http.StatusOK, g.segmentSettings(r))
 		}
 	})
 	g.Handle("GET /sourceConfig", func(w http.ResponseWriter, _ *http.Request, _ Key) {
 		w.Header().Set("Cache-Control", "no-store")
-		answer(w, http.StatusOK, rudderConfig())
+		writeJSON(w, http.StatusOK, rudderConfig())
 	})
 }
 

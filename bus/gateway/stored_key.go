@@ -12,9 +12,9 @@ import (
 const (
 	// keyCacheTTL is how long a key is cached. The server notifies of changes, but not while the connection
 	// is down.
-	knownMax = 10 * time.Second
+	keyCacheTTL = 10 * time.Second
 	// keyCacheMax bounds the cached keys, including invalid ones.
-	knownKeysMax = 10_000
+	keyCacheMax = 10_000
 	// sentKeyMax is longer than any key, in bytes.
 	sentKeyMax = 128
 )
@@ -25,21 +25,21 @@ type StoredKeys struct {
 	stop func()
 
 	mu      sync.Mutex
-	known   map[string]knownKey // by the key as it was sent
-	changes uint64              // number of invalidations
+	cache   map[string]cachedKey // by the key as it was sent
+	changes uint64               // number of invalidations
 }
 
 // cachedKey is the cached result of a lookup.
-type knownKey struct {
+type cachedKey struct {
 	key   *Key // nil if the key does not exist
 	until time.Time
 }
 
 // NewStoredKeys returns the installation's keys, until Close.
 func NewStoredKeys(conn *bus.Conn) (*StoredKeys, error) {
-	s := &StoredKeys{keys: conn.WriteKeys(), known: make(map[string]knownKey)}
+	s := &StoredKeys{keys: conn.WriteKeys(), cache: make(map[string]cachedKey)}
 	var err error
-	s.stop, err = s.keys.Watch(func(string) { s.forget() })
+	s.stop, err = s.keys.Watch(func(string) { s.invalidate() })
 	return s, err
 }
 
@@ -47,10 +47,10 @@ func NewStoredKeys(conn *bus.Conn) (*StoredKeys, error) {
 func (s *StoredKeys) Close() { s.stop() }
 
 // invalidate clears the whole cache, since keys rarely change.
-func (s *StoredKeys) forget() {
+func (s *StoredKeys) invalidate() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	clear(s.known)
+	clear(s.cache)
 	s.changes++
 }
 
@@ -61,7 +61,7 @@ func (s *StoredKeys) Check(ctx context.Context, sent string) (Key, error) {
 	}
 	now := time.Now()
 	s.mu.Lock()
-	k, ok := s.known[sent]
+	k, ok := s.cache[sent]
 	changes := s.changes
 	s.mu.Unlock()
 	if !ok || now.After(k.until) {
@@ -69,7 +69,7 @@ func (s *StoredKeys) Check(ctx context.Context, sent string) (Key, error) {
 		if err != nil && !errors.Is(err, bus.ErrNoKey) {
 			return Key{}, err
 		}
-		k = knownKey{found, now.Add(knownMax)}
+		k = cachedKey{found, now.Add(keyCacheTTL)}
 		s.remember(sent, k, changes)
 	}
 	if k.key == nil {
@@ -79,14 +79,14 @@ func (s *StoredKeys) Check(ctx context.Context, sent string) (Key, error) {
 }
 
 // remember caches a lookup's result, unless the cache was invalidated since the lookup began.
-func (s *StoredKeys) remember(sent string, k knownKey, changes uint64) {
+func (s *StoredKeys) remember(sent string, k cachedKey, changes uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.changes != changes {
 		return
 	}
-	if len(s.known) >= knownKeysMax {
-		clear(s.known)
+	if len(s.cache) >= keyCacheMax {
+		clear(s.cache)
 	}
-	s.known[sent] = k
+	s.cache[sent] = k
 }

@@ -50,7 +50,7 @@ type Named struct {
 // place locates a counted event.
 type place struct {
 	*span
-	*sighting
+	*countedEvent
 }
 
 // Property summarizes the values of a property or trait.
@@ -198,7 +198,7 @@ func (j *Journal) describe(ctx context.Context, names []*Named) error {
 			delete(j.census.blocks, places[i].blockID)
 			continue
 		}
-		owners[i].take(ev)
+		owners[i].add(ev)
 	}
 	return nil
 }
@@ -211,7 +211,7 @@ func (j *Journal) eventsAt(ctx context.Context, places []place) ([]*Event, error
 	}
 	events := make([]*Event, len(places))
 	errs := make([]error, len(places))
-	_ = together(len(places), singlesAtOnce, func(i int) error { // it would repeat one error thousands of times
+	_ = forEach(len(places), singlesAtOnce, func(i int) error { // it would repeat one error thousands of times
 		stream, err := streams[places[i].partition]()
 		var m *jetstream.RawStreamMsg
 		if err == nil {
@@ -251,8 +251,8 @@ func (c *Catalog) fit() {
 	}
 }
 
-// take adds a sampled event. The latest comes first.
-func (n *Named) take(ev *Event) {
+// add adds a sampled event. The latest comes first.
+func (n *Named) add(ev *Event) {
 	if n.Last == nil {
 		n.Last, n.people, n.by = ev, make(map[membership.UserKey]struct{}), make(map[string]*Property)
 	}
@@ -271,13 +271,13 @@ func (n *Named) take(ev *Event) {
 				n.by[name] = &Property{Name: name, values: make(map[string]int)}
 			}
 			if p := n.by[name]; p != nil {
-				p.take(value)
+				p.add(value)
 			}
 		}
 	}
 }
 
-func (p *Property) take(value json.RawMessage) {
+func (p *Property) add(value json.RawMessage) {
 	p.read++
 	kind := "number"
 	switch value[0] {

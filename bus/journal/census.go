@@ -33,7 +33,7 @@ func nameOf(ev *Event) unique.Handle[eventName] {
 }
 
 // countedEvent is one event in a log, without its user or body.
-type sighting struct {
+type countedEvent struct {
 	name unique.Handle[eventName]
 	seq  uint64
 	at   int64 // ingestion time, Unix milliseconds
@@ -55,7 +55,7 @@ func (id blockID) rank() uint64 {
 // block holds the events of one block as far as it has been read.
 type block struct {
 	next   uint64 // the first sequence that has not been read
-	events []sighting
+	events []countedEvent
 }
 
 // span is the part of a block that lies in the requested period.
@@ -90,7 +90,7 @@ func (c *census) lock(ctx context.Context) (unlock func(), err error) {
 // counted message stands for, which is 1 if none was left out. The caller holds the lock.
 func (j *Journal) count(ctx context.Context, from time.Time) (counted []*span, scale float64, err error) {
 	byLog := make([][]*span, j.partitions)
-	err = together(j.partitions, atOnce, func(p int) (err error) {
+	err = forEach(j.partitions, atOnce, func(p int) (err error) {
 		byLog[p], err = j.spans(ctx, p, from)
 		return err
 	})
@@ -130,8 +130,8 @@ func (j *Journal) spans(ctx context.Context, p int, from time.Time) ([]*span, er
 	last, err := j.last(ctx, p)
 	var spans []*span
 	for seq := first[0].Sequence; seq <= last; {
-		index := (seq - 1) / stretchMax
-		to := min(last, (index+1)*stretchMax)
+		index := (seq - 1) / batchMax
+		to := min(last, (index+1)*batchMax)
 		spans = append(spans, &span{blockID: blockID{p, index}, from: seq, to: to})
 		seq = to + 1
 	}
@@ -147,7 +147,7 @@ func (c *census) choose(all []*span) []*span {
 			break
 		}
 		if s.block = c.blocks[s.blockID]; s.block == nil {
-			s.block = &block{next: s.index*stretchMax + 1}
+			s.block = &block{next: s.index*batchMax + 1}
 		}
 		kept[s.blockID] = s.block
 	}
@@ -169,7 +169,7 @@ func (j *Journal) fill(ctx context.Context, spans []*span) error {
 		}
 	}
 	deadline := time.Now().Add(censusReadTime)
-	return together(len(unread), atOnce, func(i int) error {
+	return forEach(len(unread), atOnce, func(i int) error {
 		if i >= required && time.Now().After(deadline) {
 			return nil
 		}
@@ -178,7 +178,7 @@ func (j *Journal) fill(ctx context.Context, spans []*span) error {
 		return j.read(ctx, subject.LogStream(s.partition), s.next, s.to, func(m *jetstream.RawStreamMsg) {
 			s.next = m.Sequence + 1
 			if ev := j.event(s.partition, m); ev != nil {
-				s.events = append(s.events, sighting{nameOf(ev), m.Sequence, ev.At})
+				s.events = append(s.events, countedEvent{nameOf(ev), m.Sequence, ev.At})
 			}
 		})
 	})

@@ -9,7 +9,7 @@ func TestCensusCutsLongNames(t *testing.T) {
 	t.Parallel()
 	name := nameOf(&Event{Type: "track", Name: strings.Repeat("x", 30_000)})
 	var c Catalog
-	listed := c.group([]*span{{block: &block{events: []sighting{{name: name}}}}})
+	listed := c.group([]*span{{block: &block{events: []countedEvent{{name: name}}}}})
 	if size := len(name.Value().name); size != catalogNameBytesMax+1 || len(listed) != 0 || c.Omitted != 1 {
 		t.Errorf("cached %d bytes, listed %d names and omitted %d; want a short name that is omitted", size, len(listed), c.Omitted)
 	}
@@ -22,7 +22,7 @@ func TestCensusSampleIsEvenAndStable(t *testing.T) {
 	period := func(first uint64) (all []*span) {
 		for p := range partitions {
 			for i := first; i < first+blocks; i++ {
-				all = append(all, &span{blockID: blockID{p, i}, from: i*stretchMax + 1, to: (i + 1) * stretchMax})
+				all = append(all, &span{blockID: blockID{p, i}, from: i*batchMax + 1, to: (i + 1) * batchMax})
 			}
 		}
 		return all

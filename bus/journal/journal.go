@@ -21,9 +21,9 @@ import (
 
 const (
 	// batchMax bounds the messages that are read at once.
-	stretchMax = 500
+	batchMax = 500
 	// searchTimeout bounds the search for a user's events. The response has those found by then.
-	answerMax = 250 * time.Millisecond
+	searchTimeout = 250 * time.Millisecond
 	// bodiesMax bounds the bodies in a response, which is one NATS message.
 	bodiesMax = 384 << 10
 )
@@ -32,7 +32,7 @@ const (
 type Journal struct {
 	streams    jetstream.JetStream
 	partitions int
-	nothing    *rules.RuleSet // an empty rule set, which decodes an event's envelope but no properties
+	decoder    *rules.RuleSet // an empty rule set, which decodes an event's envelope but no properties
 	census     *census
 }
 
@@ -42,8 +42,8 @@ func New(nc *nats.Conn, partitions int) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	nothing, err := rules.Compile(0, nil)
-	return &Journal{streams, partitions, nothing, newCensus()}, err
+	decoder, err := rules.Compile(0, nil)
+	return &Journal{streams, partitions, decoder, newCensus()}, err
 }
 
 // Event is one event or trait update as it was recorded.
@@ -63,7 +63,7 @@ type Event struct {
 // read passes a stream's messages from one sequence up to another to each, at most [batchMax] of them. It
 // skips deleted ones.
 func (j *Journal) read(ctx context.Context, stream string, from, to uint64, each func(*jetstream.RawStreamMsg)) error {
-	most := min(stretchMax, to-from+1)
+	most := min(batchMax, to-from+1)
 	messages, err := jetstreamext.GetBatch(ctx, j.streams, stream, int(most), jetstreamext.GetBatchSeq(from))
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
 	var occurred int64 // Never without a timestamp
 	switch kind {
 	case subject.KindEvents:
-		ev, err := j.nothing.DecodeEvent(m.Data, encoding)
+		ev, err := j.decoder.DecodeEvent(m.Data, encoding)
 		if err != nil {
 			return nil
 		}
@@ -153,7 +153,7 @@ func collect(messages iter.Seq2[*jetstream.RawStreamMsg, error]) ([]*jetstream.R
 const atOnce, singlesAtOnce = 8, 128
 
 // forEach calls each with 0 to n-1, at most atOnce at a time, and joins the errors.
-func together(n, atOnce int, each func(i int) error) error {
+func forEach(n, atOnce int, each func(i int) error) error {
 	var reading sync.WaitGroup
 	errs := make([]error, n)
 	slots := make(chan struct{}, atOnce)

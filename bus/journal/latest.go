@@ -38,7 +38,7 @@ const (
 	limitDefault = 50
 	limitMax     = 500
 	// scanMax bounds the messages that are read for one response.
-	lookedAtMax = 2000
+	scanMax = 2000
 )
 
 // Latest returns the latest events after the cursor. If there are too many to read, it reads the latest of
@@ -49,7 +49,7 @@ func (j *Journal) Latest(ctx context.Context, w Wanted) (*Latest, error) {
 	}
 	w.Limit, w.Text = min(w.Limit, limitMax), strings.ToLower(w.Text)
 	logs := make([]*unread, j.partitions)
-	err := together(j.partitions, atOnce, func(p int) (err error) {
+	err := forEach(j.partitions, atOnce, func(p int) (err error) {
 		logs[p], err = j.unread(ctx, p, w)
 		return err
 	})
@@ -62,10 +62,10 @@ func (j *Journal) Latest(ctx context.Context, w Wanted) (*Latest, error) {
 	}
 	out := &Latest{Events: []*Event{}}
 	var mu sync.Mutex
-	err = together(j.partitions, atOnce, func(p int) error {
+	err = forEach(j.partitions, atOnce, func(p int) error {
 		l := logs[p]
-		if n := l.to - l.after; all > lookedAtMax {
-			share := max(1, n*lookedAtMax/all)
+		if n := l.to - l.after; all > scanMax {
+			share := max(1, n*scanMax/all)
 			l.passed = n - min(n, share)
 		}
 		found, err := j.since(ctx, p, l, w)
@@ -118,7 +118,7 @@ func (j *Journal) unread(ctx context.Context, p int, w Wanted) (*unread, error) 
 	case p < len(w.After):
 		l.after, l.to = w.After[p], max(last, w.After[p]) // a lagging replica may have responded
 	default:
-		l.after = last - min(last, uint64(max(1, lookedAtMax/j.partitions)))
+		l.after = last - min(last, uint64(max(1, scanMax/j.partitions)))
 	}
 	return l, nil
 }
@@ -132,7 +132,7 @@ func (j *Journal) has(p int, key membership.UserKey) bool {
 func (j *Journal) since(ctx context.Context, p int, l *unread, w Wanted) ([]*Event, error) {
 	var found []*Event
 	for from := l.after + l.passed + 1; from <= l.to; {
-		to := min(l.to, from+stretchMax-1)
+		to := min(l.to, from+batchMax-1)
 		err := j.read(ctx, subject.LogStream(p), from, to, func(m *jetstream.RawStreamMsg) {
 			if ev := j.event(p, m); ev != nil && w.wants(ev) {
 				found = append(found, ev)

@@ -42,9 +42,9 @@ type Own struct {
 	After     uint64 // messages up to this sequence are not wanted
 	Size      int    // of the bodies, in bytes
 
-	read  uint64 // sequence
-	now   int64  // ingestion time at read
-	taken map[int]membership.Position
+	read         uint64 // sequence
+	now          int64  // ingestion time at read
+	lastTransfer map[int]membership.Position
 }
 
 // NewOwn returns an empty history of a user. It will hold the messages after the sequence after, whose
@@ -56,7 +56,7 @@ func (j *Journal) NewOwn(key membership.UserKey, after uint64, at int64) (*Own, 
 	}
 	return &Own{
 		Key: key, Partition: subject.Partition(token, j.partitions), After: after, Whole: after > 0,
-		read: after, now: at, taken: make(map[int]membership.Position),
+		read: after, now: at, lastTransfer: make(map[int]membership.Position),
 	}, nil
 }
 
@@ -82,7 +82,7 @@ func (j *Journal) Follow(ctx context.Context, o *Own, t Trail) error {
 	if t.Since > from || t.Read < from {
 		return nil
 	}
-	found, err := j.changesOfRules(ctx, o.Partition, from, t.Read)
+	found, err := j.ruleChanges(ctx, o.Partition, from, t.Read)
 	if err != nil {
 		return err
 	}
@@ -97,17 +97,17 @@ func (j *Journal) Follow(ctx context.Context, o *Own, t Trail) error {
 	found = append(found, own...)
 	slices.SortFunc(found, func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(a.Sequence, b.Sequence) })
 	for _, m := range found {
-		o.take(j, m, func([]byte) bool { return true })
+		o.add(j, m, func([]byte) bool { return true })
 	}
 	o.read = max(o.read, t.Read)
 	return nil
 }
 
 // ruleChanges reads a log's rule changes within a range.
-func (j *Journal) changesOfRules(ctx context.Context, p int, from, to uint64) ([]*jetstream.RawStreamMsg, error) {
+func (j *Journal) ruleChanges(ctx context.Context, p int, from, to uint64) ([]*jetstream.RawStreamMsg, error) {
 	var all []*jetstream.RawStreamMsg
 	for from <= to {
-		messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(p), stretchMax,
+		messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(p), batchMax,
 			jetstreamext.GetBatchSubject(subject.Log(p, subject.KindRules)), jetstreamext.GetBatchSeq(from))
 		if err != nil {
 			return nil, err
@@ -125,7 +125,7 @@ func (j *Journal) changesOfRules(ctx context.Context, p int, from, to uint64) ([
 // messages reads single messages of a log, and omits deleted ones.
 func (j *Journal) messages(ctx context.Context, stream jetstream.Stream, at []uint64) ([]*jetstream.RawStreamMsg, error) {
 	found := make([]*jetstream.RawStreamMsg, len(at))
-	err := together(len(at), singlesAtOnce, func(i int) (err error) {
+	err := forEach(len(at), singlesAtOnce, func(i int) (err error) {
 		found[i], err = stream.GetMsg(ctx, at[i])
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return nil
@@ -145,10 +145,10 @@ func (j *Journal) Read(ctx context.Context, o *Own) error {
 	if o.read == 0 {
 		o.Whole, o.read = state.FirstSeq <= 1, max(state.FirstSeq, 1)-1
 	}
-	may := mention(o.Key)
+	may := mayMention(o.Key)
 	for o.read < state.LastSeq {
-		to := min(state.LastSeq, o.read+stretchMax)
-		err := j.read(ctx, subject.LogStream(o.Partition), o.read+1, to, func(m *jetstream.RawStreamMsg) { o.take(j, m, may) })
+		to := min(state.LastSeq, o.read+batchMax)
+		err := j.read(ctx, subject.LogStream(o.Partition), o.read+1, to, func(m *jetstream.RawStreamMsg) { o.add(j, m, may) })
 		if err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func (j *Journal) Read(ctx context.Context, o *Own) error {
 	return nil
 }
 
-func (o *Own) take(j *Journal, m *jetstream.RawStreamMsg, may func([]byte) bool) {
+func (o *Own) add(j *Journal, m *jetstream.RawStreamMsg, may func([]byte) bool) {
 	if m.Sequence <= o.read {
 		return
 	}
@@ -205,7 +205,7 @@ func (o *Own) owns(j *Journal, m *Message) bool {
 	case subject.KindRules:
 		return true
 	case subject.KindEvents:
-		ev, err := j.nothing.DecodeEvent(m.Body, m.Encoding)
+		ev, err := j.decoder.DecodeEvent(m.Body, m.Encoding)
 		if err != nil || ev.Key != o.Key {
 			return false
 		}
@@ -216,13 +216,13 @@ func (o *Own) owns(j *Journal, m *Message) bool {
 		return err == nil && u.Key == o.Key
 	case subject.KindTransfers:
 		t, err := partition.DecodeTransfer(m.Body)
-		if err != nil || t.Recalled() == 0 && t.Position.Compare(o.taken[t.Sender]) <= 0 {
+		if err != nil || t.Recalled() == 0 && t.Position.Compare(o.lastTransfer[t.Sender]) <= 0 {
 			return false // a transfer may be stored twice
 		}
 		if m.Recalled = t.Recalled(); m.Recalled > 0 {
 			m.Span = t.Position.Order
 		} else {
-			o.taken[t.Sender] = t.Position
+			o.lastTransfer[t.Sender] = t.Position
 		}
 		given, err := rules.DecodeHead(t.Payload)
 		m.Body = t.Payload
@@ -241,7 +241,7 @@ func (j *Journal) Name(ctx context.Context, o *Own, x *membership.Explanation) e
 		return nil
 	})
 	// Concurrently: an explanation of the present has one second, however many events it lists.
-	err := together(len(events), singlesAtOnce, func(n int) error {
+	err := forEach(len(events), singlesAtOnce, func(n int) error {
 		ev := events[n]
 		if ev.Partition < 0 { // imported
 			return nil

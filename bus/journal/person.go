@@ -51,10 +51,10 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 		return nil, err
 	}
 	first := max(1, stream.CachedInfo().State.FirstSeq) // FirstSeq is 0 in a new log
-	may := mention(key)
+	may := mayMention(key)
 	size, last, full := 0, uint64(0), false
-	for began := time.Now(); before > first && !full && len(t.Events) < limit && time.Since(began) < answerMax; {
-		from := max(first, before-min(before, stretchMax))
+	for began := time.Now(); before > first && !full && len(t.Events) < limit && time.Since(began) < searchTimeout; {
+		from := max(first, before-min(before, batchMax))
 		var found []*Event
 		err := j.read(ctx, subject.LogStream(t.Partition), from, before-1, func(m *jetstream.RawStreamMsg) {
 			if t.Since == 0 || m.Time.UnixMilli() < t.Since {
@@ -135,7 +135,7 @@ func (j *Journal) Among(ctx context.Context, key membership.UserKey, trail Trail
 		return nil, err
 	}
 	var out []*Event
-	for at, began := trail.At, time.Now(); len(at) > 0 && len(out) < limit && time.Since(began) < answerMax; {
+	for at, began := trail.At, time.Now(); len(at) > 0 && len(out) < limit && time.Since(began) < searchTimeout; {
 		from := max(0, len(at)-limit)
 		found, err := j.messages(ctx, stream, at[from:])
 		if err != nil {
@@ -167,7 +167,7 @@ func (t *Timeline) Link(events []*Event, limit int) {
 
 // mayMention returns a fast filter that rules out most messages which are not about a key. If JSON can spell
 // the key in several ways, the filter passes everything.
-func mention(key membership.UserKey) func([]byte) bool {
+func mayMention(key membership.UserKey) func([]byte) bool {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r == '-' || r == '_' || r == '.' || r == '@' || r == ':' || r >= '0' && r <= '9'
 	}
@@ -196,7 +196,7 @@ func (j *Journal) Changes(ctx context.Context, t *Timeline) error {
 		if err != nil {
 			return err
 		}
-		if *of.into, err = j.changes(ctx, registers); err != nil {
+		if *of.into, err = j.transitions(ctx, registers); err != nil {
 			return err
 		}
 	}
@@ -222,12 +222,12 @@ func (j *Journal) registers(ctx context.Context, pattern string) ([]string, erro
 }
 
 // transitions reads the transitions of membership records, latest first.
-func (j *Journal) changes(ctx context.Context, registers []string) ([]json.RawMessage, error) {
+func (j *Journal) transitions(ctx context.Context, registers []string) ([]json.RawMessage, error) {
 	var (
 		mu  sync.Mutex
 		all []*jetstream.RawStreamMsg
 	)
-	failed := together(len(registers), atOnce, func(i int) error {
+	failed := forEach(len(registers), atOnce, func(i int) error {
 		found, err := j.register(ctx, registers[i])
 		mu.Lock()
 		defer mu.Unlock()

@@ -24,7 +24,7 @@ type Bus struct {
 	sets    map[partition.ReadRuleSet]*rules.RuleSet
 	readers []*reader
 	watches []*watch
-	awaited []awaited
+	waiting []waitingRevision
 
 	tombstones [][]partition.Tombstone // by partition
 }

@@ -129,7 +129,7 @@ func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.Tra
 }
 
 // waitingRevision is a revision that waits for the owners of the other partitions.
-type awaited struct {
+type waitingRevision struct {
 	p     int
 	rules partition.AppendRules
 	done  func(partition.RulesAppended)
@@ -141,9 +141,9 @@ func (b *Bus) appendTogether() {
 	for p := range b.stored.logs {
 		least = min(least, max(b.stored.prepared[p], b.revisionOf(p)))
 	}
-	var left []awaited
-	waiting := b.awaited
-	b.awaited = nil
+	var left []waitingRevision
+	waiting := b.waiting
+	b.waiting = nil
 	for _, a := range waiting {
 		if a.rules.Revision > least {
 			left = append(left, a)
@@ -152,7 +152,7 @@ func (b *Bus) appendTogether() {
 		a.rules.Together = false
 		b.AppendRules(a.p, a.rules, a.done)
 	}
-	b.awaited = append(left, b.awaited...)
+	b.waiting = append(left, b.waiting...)
 }
 
 // revisionOf returns the newest revision in a partition's log or checkpoint.
@@ -173,7 +173,7 @@ func (b *Bus) revisionOf(p int) (last uint64) {
 func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.RulesAppended)) {
 	if r.Together {
 		b.stored.prepared[p] = max(b.stored.prepared[p], r.Revision)
-		b.awaited = append(b.awaited, awaited{p, r, done})
+		b.waiting = append(b.waiting, waitingRevision{p, r, done})
 		b.appendTogether()
 		return
 	}

@@ -37,7 +37,7 @@ func (b *Bus) index() {
 
 // Publish stores a transition by compare-and-set on its membership record's last sequence.
 func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
-	answer := partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Refused}
+	response := partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Refused}
 	var last uint64
 	if t := b.last(p.Register); t != nil {
 		last = t.Sequence
@@ -47,20 +47,20 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 		stored := Transition{Published: membership.Published{Transition: *p.Transition, N: p.N}, Sequence: b.stored.sequence, Time: b.now()}
 		b.stored.registers[p.Register] = len(b.stored.transitions)
 		b.stored.transitions = append(b.stored.transitions, stored)
-		answer.Outcome, answer.Seq = partition.Stored, stored.Sequence
+		response.Outcome, response.Seq = partition.Stored, stored.Sequence
 	}
-	done(answer)
+	done(response)
 }
 
 // ReadRegister returns a membership record's last transition.
 func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
-	answer := partition.RegisterRead{Register: r.Register, Attempt: r.Attempt}
-	answer.Last = partition.Register{Audience: r.Register.Audience, Shadow: r.Register.Shadow}
+	response := partition.RegisterRead{Register: r.Register, Attempt: r.Attempt}
+	response.Last = partition.Register{Audience: r.Register.Audience, Shadow: r.Register.Shadow}
 	if t := b.last(r.Register); t != nil {
-		answer.Last.Sequence, answer.Last.N, answer.Last.Kind = t.Sequence, t.N, t.Kind
-		answer.Last.Position, answer.Last.Cause = t.Position, t.Cause
+		response.Last.Sequence, response.Last.N, response.Last.Kind = t.Sequence, t.N, t.Kind
+		response.Last.Position, response.Last.Cause = t.Position, t.Cause
 	}
-	done(answer)
+	done(response)
 }
 
 // CheckTransition reports whether the transition is still at its sequence.

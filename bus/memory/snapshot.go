@@ -21,12 +21,12 @@ func (b *Bus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.
 // SaveSnapshot replaces the stored snapshot if its revision is the expected
 // one.
 func (b *Bus) SaveSnapshot(p int, s partition.SaveSnapshot, done func(partition.SnapshotSaved)) {
-	answer := partition.SnapshotSaved{Key: s.Key, Outcome: partition.Refused}
+	response := partition.SnapshotSaved{Key: s.Key, Outcome: partition.Refused}
 	if b.stored.snapshots[p][s.Key].revision == s.Revision {
 		b.put(p, s.Key, s.Data)
-		answer.Outcome, answer.Revision = partition.Stored, b.stored.revisions
+		response.Outcome, response.Revision = partition.Stored, b.stored.revisions
 	}
-	done(answer)
+	done(response)
 }
 
 func (b *Bus) put(p int, key membership.UserKey, data []byte) {

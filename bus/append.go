@@ -66,7 +66,7 @@ func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored
 		msg.Encoding = membership.MessagePack
 	}
 	var erased bool
-	b.retryInBackground("read the erasure list", p, func(ctx context.Context) (err error) {
+	b.retryInBackground("read the erasure list", func(ctx context.Context) (err error) {
 		erased, err = b.isErased(ctx, &msg, b.inst.Partitions)
 		return err
 	}, func() {
@@ -75,7 +75,7 @@ func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored
 			return
 		}
 		b.storeRejected(p, r, done)
-	})
+	}, "partition", p)
 }
 
 func (b *Bus) storeRejected(p int, r partition.Reject, done func(partition.RejectStored)) {

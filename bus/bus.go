@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // Bus is a [partition.Bus] on NATS. It stops calling back once the context passed to [Conn.Open] ends.
@@ -93,7 +94,7 @@ const (
 
 // backoff returns the delay after a number of failed attempts.
 func backoff(attempts int) time.Duration {
-	return min(backoffMin<<min(attempts, 10), backoffMax)
+	return retry.Backoff(attempts, backoffMin, backoffMax)
 }
 
 // awaitRetry logs a failure and sleeps for the backoff. It returns false if the bus has stopped.
@@ -102,14 +103,27 @@ func (b *Bus) awaitRetry(attempts int, err error, what string, attrs ...any) boo
 		return false
 	}
 	b.logRetry(attempts, err, what, attrs...)
-	t := time.NewTimer(backoff(attempts))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-b.ctx.Done():
-		return false
-	}
+	return retry.Sleep(b.ctx, backoff(attempts)) == nil
+}
+
+// retryInBackground runs try on a goroutine until it succeeds, and then calls done. Failures
+// are logged with attrs.
+func (b *Bus) retryInBackground(what string, try func(context.Context) error, done func(), attrs ...any) {
+	b.start(func() {
+		for attempts := 1; ; attempts++ {
+			err := try(b.ctx)
+			if b.ctx.Err() != nil {
+				return
+			}
+			if err == nil {
+				done()
+				return
+			}
+			if !b.awaitRetry(attempts, err, what, attrs...) {
+				return
+			}
+		}
+	})
 }
 
 // logRetry logs a request's failures number 1, 2, 4, 8 and so on. When many requests of one kind fail

@@ -370,19 +370,9 @@ func difference(before, after Manifest) Change {
 
 // ReadRuleSet reads and compiles a revision. All partitions share the result.
 func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRead)) {
-	b.start(func() {
-		for attempts := 1; ; attempts++ {
-			rs, defined, err := b.sets.read(b.ctx, r.Revision, cmp.Or(r.Evaluation, rules.EvaluationVersion))
-			if b.ctx.Err() != nil {
-				return
-			}
-			if err == nil {
-				done(partition.RuleSetRead{Rules: rs, Defined: defined})
-				return
-			}
-			if !b.awaitRetry(attempts, err, "read a rule set", "revision", r.Revision) {
-				return
-			}
-		}
-	})
+	var in partition.RuleSetRead
+	b.retryInBackground("read a rule set", func(ctx context.Context) (err error) {
+		in.Rules, in.Defined, err = b.sets.read(ctx, r.Revision, cmp.Or(r.Evaluation, rules.EvaluationVersion))
+		return err
+	}, func() { done(in) }, "revision", r.Revision)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // Severity is how bad a finding is.
@@ -300,12 +301,8 @@ func (e *examination) installation(ctx context.Context) bool {
 	err := e.withTimeout(ctx, func(ctx context.Context) error {
 		for {
 			err := e.readInstallation(ctx)
-			if !errors.Is(err, nats.ErrNoResponders) {
-				return err
-			}
-			select { // the bucket may have no leader for a moment
-			case <-time.After(denialPoll):
-			case <-ctx.Done():
+			// The bucket may have no leader for a moment.
+			if !errors.Is(err, nats.ErrNoResponders) || retry.Sleep(ctx, denialPoll) != nil {
 				return err
 			}
 		}

@@ -72,13 +72,13 @@ func (b *Bus) eraseWaiting(p int, x *eraser) {
 	if len(batch) == 0 {
 		return
 	}
-	b.retryInBackground("erase a key", p, func(ctx context.Context) error { return b.erase(ctx, p, batch) }, func() {
+	b.retryInBackground("erase a key", func(ctx context.Context) error { return b.erase(ctx, p, batch) }, func() {
 		b.tail.invalidate()
 		for _, e := range batch {
 			e.done(partition.Erased{Key: e.Key, Found: e.found})
 		}
 		b.eraseWaiting(p, x)
-	})
+	}, "partition", p)
 }
 
 // erasureBatch holds the erasures of one batch, by key.

@@ -37,29 +37,10 @@ func erasuresSubject(p int, rest string) string {
 	return bucketSubject(subject.BucketInstallation, "erasures."+strconv.Itoa(p)+"."+rest)
 }
 
-// retryInBackground runs try on a goroutine until it succeeds, and then calls done.
-func (b *Bus) retryInBackground(what string, p int, try func(context.Context) error, done func()) {
-	b.start(func() {
-		for attempts := 1; ; attempts++ {
-			err := try(b.ctx)
-			if b.ctx.Err() != nil {
-				return
-			}
-			if err == nil {
-				done()
-				return
-			}
-			if !b.awaitRetry(attempts, err, what, "partition", p) {
-				return
-			}
-		}
-	})
-}
-
 // ReadErasures reads p's erasure list. It creates the installation's secret if there is none.
 func (b *Bus) ReadErasures(p int, done func(partition.ErasuresRead)) {
 	var in partition.ErasuresRead
-	b.retryInBackground("read the erasure list", p, func(ctx context.Context) (err error) {
+	b.retryInBackground("read the erasure list", func(ctx context.Context) (err error) {
 		for in, err = b.readErasures(ctx, p); err == nil && len(in.Secrets) == 0; in, err = b.readErasures(ctx, p) {
 			secret := make([]byte, secretSize)
 			_, _ = rand.Read(secret) // does not fail
@@ -68,20 +49,20 @@ func (b *Bus) ReadErasures(p int, done func(partition.ErasuresRead)) {
 			}
 		}
 		return err
-	}, func() { done(in) })
+	}, func() { done(in) }, "partition", p)
 }
 
 // StoreTombstones adds to p's erasure list.
 func (b *Bus) StoreTombstones(p int, s partition.StoreTombstones, done func(partition.TombstonesStored)) {
-	b.retryInBackground("store an erasure", p,
+	b.retryInBackground("store an erasure",
 		func(ctx context.Context) error { return b.storeTombstones(ctx, p, s.Tombstones) },
-		func() { done(partition.TombstonesStored{Seq: s.Seq}) })
+		func() { done(partition.TombstonesStored{Seq: s.Seq}) }, "partition", p)
 }
 
 // DeleteDropped deletes the messages of p's log that its erasure list drops. The server
 // rewrites a file for each, so it pauses for as long as each deletion took.
 func (b *Bus) DeleteDropped(p int, d partition.DeleteDropped, done func(partition.DroppedDeleted)) {
-	b.retryInBackground("delete the messages of erased users", p, func(ctx context.Context) error {
+	b.retryInBackground("delete the messages of erased users", func(ctx context.Context) error {
 		list, err := b.ErasureList(ctx, p)
 		if err != nil {
 			return err
@@ -98,7 +79,7 @@ func (b *Bus) DeleteDropped(p int, d partition.DeleteDropped, done func(partitio
 			}
 		}
 		return err
-	}, func() { done(partition.DroppedDeleted{Below: d.Below}) })
+	}, func() { done(partition.DroppedDeleted{Below: d.Below}) }, "partition", p)
 }
 
 // ErasureList reads a partition's erasure list.

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // JetStream's error codes that distinguish permanent from transient failures.
@@ -53,12 +54,8 @@ func (c *Conn) retry(ctx context.Context, timeout time.Duration, what string, tr
 		if bits.OnesCount(uint(attempts)) == 1 {
 			c.log.Warn("retrying", "what", what, "attempts", attempts, "err", err)
 		}
-		t := time.NewTimer(backoff(attempts))
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-			return context.Cause(ctx)
+		if err := retry.Sleep(ctx, backoff(attempts)); err != nil {
+			return err
 		}
 	}
 }

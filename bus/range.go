@@ -24,21 +24,11 @@ const (
 
 // ReadRange reads a batch of p's log: see [partition.ReadRange].
 func (b *Bus) ReadRange(p int, r partition.ReadRange, done func(partition.RangeRead)) {
-	b.start(func() {
-		for attempts := 1; ; attempts++ {
-			in, err := b.readRange(b.ctx, subject.LogStream(p), r)
-			if b.ctx.Err() != nil {
-				return
-			}
-			if err == nil {
-				done(in)
-				return
-			}
-			if !b.awaitRetry(attempts, err, "reread a log", "partition", p) {
-				return
-			}
-		}
-	})
+	var in partition.RangeRead
+	b.retryInBackground("reread a log", func(ctx context.Context) (err error) {
+		in, err = b.readRange(ctx, subject.LogStream(p), r)
+		return err
+	}, func() { done(in) }, "partition", p)
 }
 
 func (b *Bus) readRange(ctx context.Context, stream string, r partition.ReadRange) (partition.RangeRead, error) {

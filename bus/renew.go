@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -292,10 +293,8 @@ func (b *Bus) awaitCleanCheckpoints(ctx context.Context) error {
 		if !listed {
 			return nil
 		}
-		select {
-		case <-time.After(backoffMin):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Sleep(ctx, backoffMin); err != nil {
+			return err
 		}
 	}
 	return nil

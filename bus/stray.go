@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/wire/ingest"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -79,9 +80,7 @@ func (c *Conn) RejectStrays(ctx context.Context, partitions int, rejected func()
 		if bits.OnesCount(uint(attempts)) == 1 {
 			c.log.Warn("retrying", "what", "read messages with invalid subjects", "attempts", attempts, "err", err)
 		}
-		select {
-		case <-time.After(backoff(attempts)):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, backoff(attempts)) != nil {
 			return
 		}
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -112,7 +114,7 @@ func request(ctx context.Context, nc *nats.Conn, to string, body []byte, timeout
 	}()
 	m, err := nc.RequestWithContext(ctx, to, body)
 	for attempts := 0; errors.Is(err, nats.ErrNoResponders) && attempts < respondersAttemptsMax; attempts++ {
-		time.Sleep(respondersPause)
+		_ = retry.Sleep(ctx, respondersPause) // if ctx has ended, the request fails
 		m, err = nc.RequestWithContext(ctx, to, body)
 	}
 	cancel()

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -86,12 +88,7 @@ func (s *Server) withHealth(handler http.Handler) http.Handler {
 // stop handlers that never finish by themselves, and waits for the requests in flight until ctx ends.
 func (s *Server) Stop(ctx context.Context, notice time.Duration, end func() error) error {
 	s.draining.Store(true)
-	t := time.NewTimer(notice)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
+	_ = retry.Sleep(ctx, notice) // the shutdown follows either way
 	ended := end()
 	err := s.server.Shutdown(ctx)
 	if err != nil && ctx.Err() != nil {

@@ -128,18 +128,7 @@ func (c *Conn) getMessageWait(ctx context.Context, stream string, q getQuery) (*
 }
 
 func (c *Conn) getLimitedWait(ctx context.Context, l *limiter, stream string, q getQuery) (*storedMessage, error) {
-	type answer struct {
-		m   *storedMessage
-		err error
-	}
-	ch := make(chan answer, 1)
-	c.getLimited(l, stream, q, func(m *storedMessage, err error) { ch <- answer{m, err} })
-	select {
-	case a := <-ch:
-		return a.m, a.err
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
+	return await(ctx, func(done func(*storedMessage, error)) { c.getLimited(l, stream, q, done) })
 }
 
 // call sends a JetStream API request and decodes the response into reply, unless that is nil. It returns an

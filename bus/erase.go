@@ -219,19 +219,10 @@ func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *pendingErasure) error
 
 // recordWait is the blocking form of readRecord.
 func (b *Bus) recordWait(ctx context.Context, stream, subj string) ([]byte, uint64, error) {
-	type answer struct {
-		data []byte
-		seq  uint64
-		err  error
-	}
-	found := make(chan answer, 1)
-	b.readRecord(stream, subj, func(data []byte, seq uint64, err error) { found <- answer{data, seq, err} })
-	select {
-	case a := <-found:
-		return a.data, a.seq, a.err
-	case <-ctx.Done():
-		return nil, 0, context.Cause(ctx)
-	}
+	r, err := await(ctx, func(done func(Record, error)) {
+		b.readRecord(stream, subj, func(data []byte, seq uint64, err error) { done(Record{Data: data, Revision: seq}, err) })
+	})
+	return r.Data, r.Revision, err
 }
 
 // rejectedSeq returns a rejected message's sequence in its log, or 0 if it never reached a log.

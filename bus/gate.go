@@ -107,18 +107,7 @@ func (c *Conn) submit(l *limiter, w queuedRequest) {
 
 // requestWait is the blocking form of request.
 func (c *Conn) requestWait(ctx context.Context, l *limiter, m *nats.Msg) (*nats.Msg, error) {
-	type response struct {
-		m   *nats.Msg
-		err error
-	}
-	ch := make(chan response, 1)
-	c.request(l, m, func(m *nats.Msg, err error) { ch <- response{m, err} })
-	select {
-	case a := <-ch:
-		return a.m, a.err
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
+	return await(ctx, func(done func(*nats.Msg, error)) { c.request(l, m, done) })
 }
 
 func (c *Conn) send(l *limiter, w queuedRequest) {
@@ -131,5 +120,21 @@ func (c *Conn) send(l *limiter, w queuedRequest) {
 	})
 	if w.pooled != nil && !l.policy.resend {
 		w.pooled.release()
+	}
+}
+
+// await starts an asynchronous operation, and waits until it calls done or ctx ends.
+func await[T any](ctx context.Context, start func(done func(T, error))) (value T, err error) {
+	type result struct {
+		value T
+		err   error
+	}
+	results := make(chan result, 1)
+	start(func(value T, err error) { results <- result{value, err} })
+	select {
+	case r := <-results:
+		return r.value, r.err
+	case <-ctx.Done():
+		return value, context.Cause(ctx)
 	}
 }

@@ -173,18 +173,9 @@ func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, er
 
 // storedCheckpoint reads p's checkpoint, nil if there is none.
 func (b *Bus) storedCheckpoint(ctx context.Context, p int) (*partition.Checkpoint, error) {
-	type answer struct {
-		c   *partition.Checkpoint
-		err error
-	}
-	ch := make(chan answer, 1)
-	b.loadCheckpoint(p, func(c *partition.Checkpoint, _ uint64, err error) { ch <- answer{c, err} })
-	select {
-	case a := <-ch:
-		return a.c, a.err
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
+	return await(ctx, func(done func(*partition.Checkpoint, error)) {
+		b.loadCheckpoint(p, func(c *partition.Checkpoint, _ uint64, err error) { done(c, err) })
+	})
 }
 
 // rulesAfter reads the rule changes in p's log after seq and up to last.

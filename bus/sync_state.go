@@ -100,25 +100,12 @@ func (s *SyncState) getOnce(ctx context.Context, subj string) (Record, error) {
 		}
 		return Record{Data: m.Data, Revision: m.Seq}, err
 	}
-	type answer struct {
-		Record
-		err error
+	m, err := await(ctx, func(done func(*nats.Msg, error)) { c.getDirect(&c.limiters.parts, stream, subj, done) })
+	if m == nil {
+		return Record{}, err
 	}
-	found := make(chan answer, 1)
-	c.getDirect(&c.limiters.parts, stream, subj, func(m *nats.Msg, err error) {
-		a := answer{err: err}
-		if m != nil {
-			a.Data = m.Data
-			a.Revision, a.err = strconv.ParseUint(m.Header.Get("Nats-Sequence"), 10, 64)
-		}
-		found <- a
-	})
-	select {
-	case a := <-found:
-		return a.Record, a.err
-	case <-ctx.Done():
-		return Record{}, context.Cause(ctx)
-	}
+	revision, err := strconv.ParseUint(m.Header.Get("Nats-Sequence"), 10, 64)
+	return Record{Data: m.Data, Revision: revision}, err
 }
 
 func (s *SyncState) swap(ctx context.Context, key string, data []byte, revision uint64) (uint64, error) {

@@ -157,7 +157,7 @@ func (c *Conn) eachRecord(ctx context.Context, bucket, filter string, each func(
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.Subject, err)
 		}
-		if header.Get("KV-Operation") != "" { // deleted
+		if header.Get(headerOperation) != "" { // deleted
 			continue
 		}
 		if err := each(m); err != nil {

@@ -127,6 +127,11 @@ func (c *Conn) getMessageWait(ctx context.Context, stream string, q getQuery) (*
 	return c.getLimitedWait(ctx, &c.limiters.api, stream, q)
 }
 
+// getLast reads the last message of a bucket's key from the leader, or nil. It may be a deletion marker.
+func (c *Conn) getLast(ctx context.Context, bucket, key string) (*storedMessage, error) {
+	return c.getMessageWait(ctx, bucketStream(bucket), getQuery{Last: bucketSubject(bucket, key)})
+}
+
 func (c *Conn) getLimitedWait(ctx context.Context, l *limiter, stream string, q getQuery) (*storedMessage, error) {
 	return await(ctx, func(done func(*storedMessage, error)) { c.getLimited(l, stream, q, done) })
 }

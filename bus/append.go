@@ -119,3 +119,21 @@ func (c *Conn) storeLimited(ctx context.Context, l *limiter, m *nats.Msg) (pubRe
 	}
 	return readPubReply(response.Data)
 }
+
+// compareAndSet stores a message from [expecting]. A refusal is not an error: the reply reports it.
+func (c *Conn) compareAndSet(ctx context.Context, m *nats.Msg) (pubReply, error) {
+	return readSwapReply(c.requestWait(ctx, &c.limiters.appends, m))
+}
+
+// readSwapReply interprets the result of a compare-and-set request. Without an error, the message was either
+// stored or refused.
+func readSwapReply(response *nats.Msg, err error) (pubReply, error) {
+	if err != nil {
+		return pubReply{}, err
+	}
+	r, err := readPubReply(response.Data)
+	if err == nil && r.Error != nil && !r.refused() {
+		err = r.Error
+	}
+	return r, err
+}

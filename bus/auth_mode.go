@@ -28,7 +28,7 @@ func (c *Conn) StrictAuth(ctx context.Context) (bool, error) {
 	if mode != nil {
 		return string(mode) != authLegacy, nil
 	}
-	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: bucketSubject(subject.BucketInstallation, strictAuthKey)})
+	m, err := c.getLast(ctx, subject.BucketInstallation, strictAuthKey)
 	if err != nil {
 		return false, fmt.Errorf("read the authentication mode: %w", notInstalled(err))
 	}

@@ -169,13 +169,7 @@ func (b *Bus) outcomeOf(m *nats.Msg, done func(outcome partition.Outcome, seq ui
 		if b.ctx.Err() != nil {
 			return
 		}
-		var r pubReply
-		if err == nil {
-			r, err = readPubReply(response.Data)
-		}
-		if err == nil && r.Error != nil && !r.refused() {
-			err = r.Error
-		}
+		r, err := readSwapReply(response, err)
 		switch {
 		case err != nil:
 			b.logDoubt(subj, size, err)

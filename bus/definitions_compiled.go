@@ -58,7 +58,7 @@ func compileManifest(m *Manifest, defs []*audience.Definition) (*rules.RuleSet, 
 // Installed returns the earliest time at which the installation is known to have existed:
 // when its settings or its first revision were stored.
 func (c *Conn) Installed(ctx context.Context) (time.Time, error) {
-	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: bucketSubject(subject.BucketInstallation, installationKey)})
+	m, err := c.getLast(ctx, subject.BucketInstallation, installationKey)
 	if err != nil {
 		return time.Time{}, notInstalled(err)
 	}

@@ -227,7 +227,7 @@ func or[T comparable](want, have T) T {
 }
 
 func (c *Conn) readInstallation(ctx context.Context) (Installation, uint64, error) {
-	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: bucketSubject(subject.BucketInstallation, installationKey)})
+	m, err := c.getLast(ctx, subject.BucketInstallation, installationKey)
 	if isCode(err, codeNoStream) || err == nil && m == nil {
 		return Installation{}, 0, fmt.Errorf("%w; `usher serve` creates one", ErrNotInstalled)
 	}

@@ -20,7 +20,7 @@ const completeKey = "complete"
 // accepts any loss except the definitions: checkpoints and logs refer to their revisions, so nothing can be
 // evaluated without them. It logs the streams that will be recreated.
 func (c *Conn) checkLostStreams(ctx context.Context, have *Installation, recreate bool) error {
-	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: bucketSubject(subject.BucketInstallation, completeKey)})
+	m, err := c.getLast(ctx, subject.BucketInstallation, completeKey)
 	if err != nil || m == nil {
 		return err
 	}

@@ -140,10 +140,7 @@ func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) e
 		return fmt.Errorf("encode the definitions' head: %w", err)
 	}
 	err = d.retry(ctx, "move the definitions' head", func() error {
-		r, err := d.conn.storeWait(ctx, expecting(definitionSubject(headKey), data, from.seq))
-		if err == nil && r.Error != nil && !r.refused() {
-			err = r.Error
-		}
+		_, err := d.conn.compareAndSet(ctx, expecting(definitionSubject(headKey), data, from.seq))
 		return err
 	})
 	if err != nil {
@@ -213,13 +210,7 @@ func (d *Definitions) putOnce(ctx context.Context, content map[string][]byte) er
 	ends := make(chan result, len(content))
 	for key, data := range content {
 		d.conn.request(&d.conn.limiters.appends, expecting(definitionSubject(key), data, 0), func(m *nats.Msg, err error) {
-			var r pubReply
-			if err == nil {
-				r, err = readPubReply(m.Data)
-			}
-			if err == nil && r.Error != nil && !r.refused() { // a refusal means that it exists
-				err = r.Error
-			}
+			_, err = readSwapReply(m, err) // a refusal means that the record exists
 			ends <- result{key, err}
 		})
 	}
@@ -244,10 +235,7 @@ func (d *Definitions) putOnce(ctx context.Context, content map[string][]byte) er
 func (d *Definitions) create(ctx context.Context, key string, data []byte) (bool, error) {
 	stored, doubt := false, false
 	err := d.retry(ctx, "store "+key, func() error {
-		r, err := d.conn.storeWait(ctx, expecting(definitionSubject(key), data, 0))
-		if err == nil && r.Error != nil && !r.refused() {
-			err = r.Error
-		}
+		r, err := d.conn.compareAndSet(ctx, expecting(definitionSubject(key), data, 0))
 		if err != nil {
 			doubt = true
 			return err
@@ -399,7 +387,7 @@ func (d *Definitions) getOnce(ctx context.Context, prefix string, digests []stri
 func (d *Definitions) get(ctx context.Context, key string) (*storedMessage, error) {
 	var m *storedMessage
 	err := d.retry(ctx, "read "+key, func() (err error) {
-		m, err = d.conn.getMessageWait(ctx, bucketStream(subject.BucketDefinitions), getQuery{Last: definitionSubject(key)})
+		m, err = d.conn.getLast(ctx, subject.BucketDefinitions, key)
 		return err
 	})
 	if isCode(err, codeNoStream) {

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -87,24 +88,13 @@ func (d *Definitions) EditPlaceholders(ctx context.Context, edit func(membership
 // one. An equal list is rewritten only if the revision has just changed it, so that a
 // slower writer of an earlier revision cannot overwrite it.
 func (d *Definitions) copyPlaceholders(ctx context.Context, m *Manifest, changed bool) error {
-	data, err := json.Marshal(placeholdersRecord{m.Revision, m.PlaceholderIDs})
-	if err != nil {
-		return err
-	}
 	return d.retry(ctx, "store the placeholder ids for gateways", func() error {
-		for {
-			have, seq, err := d.conn.readPlaceholders(ctx)
-			if err != nil || have.Revision >= m.Revision || !changed && sameIDs(have.IDs, m.PlaceholderIDs) {
-				return err
+		return updateJSON(ctx, d.conn, subject.BucketKeys, placeholdersKey, func(have placeholdersRecord) (*placeholdersRecord, error) {
+			if have.Revision >= m.Revision || !changed && sameIDs(have.IDs, m.PlaceholderIDs) {
+				return nil, nil
 			}
-			r, err := d.conn.storeWait(ctx, expecting(bucketSubject(subject.BucketKeys, placeholdersKey), data, seq))
-			switch {
-			case err != nil || r.Error == nil:
-				return err
-			case !r.refused():
-				return r.Error
-			}
-		}
+			return &placeholdersRecord{m.Revision, m.PlaceholderIDs}, nil
+		})
 	})
 }
 
@@ -122,41 +112,16 @@ func (b *Bus) repairPlaceholders(revision uint64) {
 	})
 }
 
-func (c *Conn) readPlaceholders(ctx context.Context) (r placeholdersRecord, seq uint64, err error) {
-	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketKeys), getQuery{Last: bucketSubject(subject.BucketKeys, placeholdersKey)})
-	if err != nil || m == nil {
-		return r, 0, err
-	}
-	if len(m.Data) > 0 { // else it was deleted
-		err = json.Unmarshal(m.Data, &r)
-	}
-	return r, m.Seq, err
-}
-
 // ReadPlaceholders reads the installation's placeholder ids with one request, which needs
 // a gateway's or an operator's permissions. Without them, it waits until ctx ends.
 func ReadPlaceholders(ctx context.Context, nc *nats.Conn) (membership.Placeholders, error) {
-	var none membership.Placeholders
-	query, err := json.Marshal(getQuery{Last: bucketSubject(subject.BucketKeys, placeholdersKey)})
-	if err != nil {
-		return none, err
-	}
-	m, err := nc.RequestWithContext(ctx, apiMessageGet+bucketStream(subject.BucketKeys), query)
-	if err != nil {
-		return none, err
-	}
-	var reply getReply
-	if err := json.Unmarshal(m.Data, &reply); err != nil {
-		return none, err
-	}
-	if reply.Error != nil && reply.Error.ErrCode != codeNoMessage {
-		return none, reply.Error
-	}
 	var r placeholdersRecord
-	if reply.Message != nil && len(reply.Message.Data) > 0 {
-		if err := json.Unmarshal(reply.Message.Data, &r); err != nil {
-			return none, err
-		}
+	m, err := leader.Get(ctx, nc, bucketStream(subject.BucketKeys), leader.Query{Last: bucketSubject(subject.BucketKeys, placeholdersKey)})
+	if err == nil && m != nil && len(m.Data) > 0 {
+		err = json.Unmarshal(m.Data, &r)
+	}
+	if err != nil {
+		return membership.Placeholders{}, err
 	}
 	return placeholdersOf(r.IDs)
 }
@@ -210,7 +175,7 @@ func (c *Conn) FollowPlaceholders() (*PlaceholderFollower, error) {
 }
 
 func (f *PlaceholderFollower) read(ctx context.Context) {
-	r, _, err := f.conn.readPlaceholders(ctx)
+	r, _, err := readJSON[placeholdersRecord](ctx, f.conn, subject.BucketKeys, placeholdersKey)
 	var p membership.Placeholders
 	if err == nil {
 		p, err = placeholdersOf(r.IDs)

@@ -26,12 +26,12 @@ func (r *Records) Put(ctx context.Context, key string, data []byte) error {
 
 // Find returns a record, or nil if there is none.
 func (r *Records) Find(ctx context.Context, key string) ([]byte, error) {
-	m, err := r.defs.conn.getMessageWait(ctx, bucketStream(subject.BucketDefinitions), getQuery{Last: definitionSubject(r.prefix + key)})
+	m, err := r.defs.conn.getLast(ctx, subject.BucketDefinitions, r.prefix+key)
 	if err != nil || m == nil {
 		return nil, notInstalled(err)
 	}
 	header, err := m.header()
-	if err != nil || header.Get("KV-Operation") != "" {
+	if err != nil || header.Get(headerOperation) != "" {
 		return nil, err
 	}
 	return m.Data, nil

@@ -26,3 +26,39 @@ func (r *Records) SwapJSON(ctx context.Context, key string, v any, revision uint
 	}
 	return r.Swap(ctx, key, data, revision)
 }
+
+// readJSON reads a JSON record of any bucket from its leader. A missing or deleted record gives the zero value.
+func readJSON[T any](ctx context.Context, c *Conn, bucket, key string) (value T, revision uint64, err error) {
+	m, err := c.getLast(ctx, bucket, key)
+	if err != nil || m == nil {
+		return value, 0, err
+	}
+	if len(m.Data) > 0 {
+		if err := json.Unmarshal(m.Data, &value); err != nil {
+			return value, 0, fmt.Errorf("read %s: %w", key, err)
+		}
+	}
+	return value, m.Seq, nil
+}
+
+// updateJSON replaces a JSON record with the result of edit, unless that is nil. It uses compare-and-set, and
+// calls edit again after a conflict.
+func updateJSON[T any](ctx context.Context, c *Conn, bucket, key string, edit func(old T) (*T, error)) error {
+	for {
+		old, revision, err := readJSON[T](ctx, c, bucket, key)
+		if err != nil {
+			return err
+		}
+		next, err := edit(old)
+		if err != nil || next == nil {
+			return err
+		}
+		data, err := json.Marshal(next)
+		if err != nil {
+			return err
+		}
+		if r, err := c.compareAndSet(ctx, expecting(bucketSubject(bucket, key), data, revision)); err != nil || !r.refused() {
+			return err
+		}
+	}
+}

@@ -31,7 +31,7 @@ func (r *Records) Get(ctx context.Context, key string) (Record, error) {
 		return Record{}, err
 	}
 	header, err := m.header()
-	if err != nil || header.Get("KV-Operation") != "" {
+	if err != nil || header.Get(headerOperation) != "" {
 		return Record{Revision: m.Seq, Time: m.Time}, err
 	}
 	return Record{Data: m.Data, Revision: m.Seq, Time: m.Time}, nil
@@ -45,10 +45,7 @@ func (r *Records) Swap(ctx context.Context, key string, data []byte, revision ui
 	attempts := 0
 	err := r.defs.retry(ctx, "store "+r.prefix+key, func() (err error) {
 		attempts++
-		reply, err = r.defs.conn.storeWait(ctx, expecting(definitionSubject(r.prefix+key), data, revision))
-		if err == nil && reply.Error != nil && !reply.refused() {
-			return reply.Error
-		}
+		reply, err = r.defs.conn.compareAndSet(ctx, expecting(definitionSubject(r.prefix+key), data, revision))
 		return err
 	})
 	if err == nil && reply.refused() {
@@ -108,7 +105,7 @@ func (c *Conn) putChecked(ctx context.Context, stream, prefix, key string, check
 // Latest returns the highest revision of any record of the kind, or 0. It changes with
 // every write and deletion, so polling it detects changes with one request.
 func (r *Records) Latest(ctx context.Context) (uint64, error) {
-	m, err := r.defs.conn.getMessageWait(ctx, bucketStream(subject.BucketDefinitions), getQuery{Last: definitionSubject(r.prefix + "*")})
+	m, err := r.defs.conn.getLast(ctx, subject.BucketDefinitions, r.prefix+"*")
 	if err != nil || m == nil {
 		return 0, notInstalled(err)
 	}

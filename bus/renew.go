@@ -57,10 +57,7 @@ func (b *Bus) erasedSubject(p int) string {
 // because the write is then obsolete.
 func (c *Conn) storeWithRetry(ctx context.Context, m *nats.Msg) error {
 	return c.retry(ctx, c.cfg.Patience, "store "+m.Subject, func() error {
-		r, err := c.storeWait(ctx, m)
-		if err == nil && r.Error != nil && !r.refused() {
-			return r.Error
-		}
+		_, err := c.compareAndSet(ctx, m)
 		return err
 	})
 }

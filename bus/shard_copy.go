@@ -203,17 +203,11 @@ func (w *copyWriter) write(ctx context.Context, m *nats.Msg) error {
 	}
 	w.conn.request(&w.limiter, m, func(response *nats.Msg, err error) {
 		defer w.window.Release(size)
-		var r pubReply
-		if err == nil {
-			r, err = readPubReply(response.Data)
-		}
-		switch {
+		switch r, err := readSwapReply(response, err); {
 		case err != nil:
 			w.fail(fmt.Errorf("copy a record: %w", err))
 		case r.refused():
 			w.fail(fmt.Errorf("copy a record: %w", ErrRecordChanged))
-		case r.Error != nil:
-			w.fail(fmt.Errorf("copy a record: %w", r.Error))
 		default:
 			w.stored.Add(1)
 		}

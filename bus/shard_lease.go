@@ -50,10 +50,7 @@ func (l *migrationLease) try(ctx context.Context, do func() error) (ran bool, er
 			return false, nil
 		}
 	}
-	r, err := l.conn.storeWait(ctx, expecting(subj, []byte(l.describe()), revision))
-	if err == nil && r.Error != nil && !r.refused() {
-		err = r.Error
-	}
+	r, err := l.conn.compareAndSet(ctx, expecting(subj, []byte(l.describe()), revision))
 	if err != nil {
 		return false, fmt.Errorf("take the migration's lease: %w", err)
 	}

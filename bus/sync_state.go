@@ -114,10 +114,7 @@ func (s *SyncState) swap(ctx context.Context, key string, data []byte, revision 
 	}
 	var reply pubReply
 	err := s.conn.retry(ctx, s.conn.cfg.Patience, "store the state of a sync", func() (err error) {
-		reply, err = s.conn.storeLimited(ctx, &s.conn.limiters.parts, expecting(key, data, revision))
-		if err == nil && reply.Error != nil && !reply.refused() {
-			return reply.Error
-		}
+		reply, err = readSwapReply(s.conn.requestWait(ctx, &s.conn.limiters.parts, expecting(key, data, revision)))
 		return err
 	})
 	if err == nil && reply.refused() {

@@ -21,7 +21,7 @@ func (d *Definitions) Evaluation(ctx context.Context) (int, error) {
 func (d *Definitions) CheckAge(ctx context.Context) error {
 	// An installation that never had definitions shows its age only in its checkpoints.
 	for _, record := range [][2]string{{subject.BucketDefinitions, headKey}, {subject.BucketCheckpoints, "*"}} {
-		m, err := d.conn.getMessageWait(ctx, bucketStream(record[0]), getQuery{Last: bucketSubject(record[0], record[1])})
+		m, err := d.conn.getLast(ctx, record[0], record[1])
 		if err != nil {
 			return err
 		}
@@ -63,10 +63,7 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 		}
 		var r pubReply
 		err = d.retry(ctx, "upgrade the definitions", func() error {
-			r, err = d.conn.storeWait(ctx, expecting(definitionSubject(headKey), data, head.seq))
-			if err == nil && r.Error != nil && !r.refused() {
-				err = r.Error
-			}
+			r, err = d.conn.compareAndSet(ctx, expecting(definitionSubject(headKey), data, head.seq))
 			return err
 		})
 		if err != nil || r.Error == nil {

@@ -2,8 +2,6 @@ package bus
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"maps"
 
 	"github.com/usher-audiences/usher/bus/subject"
@@ -65,46 +63,18 @@ func (d *Definitions) syncVisibility(ctx context.Context) {
 
 // editVisibility changes the record by compare-and-set. Edit runs again after a conflict.
 func (d *Definitions) editVisibility(ctx context.Context, edit func(*visibility.Record) error) error {
-	recordSubject := bucketSubject(subject.BucketKeys, visibility.Key)
 	return d.retry(ctx, "store the visibility of audiences for gateways", func() error {
-		for {
-			before, seq, err := d.readVisibility(ctx, recordSubject)
-			if err != nil {
-				return err
-			}
+		return updateJSON(ctx, d.conn, subject.BucketKeys, visibility.Key, func(before visibility.Record) (*visibility.Record, error) {
 			after := before
 			after.Hidden = make(map[membership.AudienceKey]uint64)
 			maps.Copy(after.Hidden, before.Hidden)
 			if err := edit(&after); err != nil || after.Equal(&before) {
-				return err
+				return nil, err
 			}
 			if !maps.EqualFunc(before.Hidden, after.Hidden, func(_, _ uint64) bool { return true }) {
 				after.Epoch++
 			}
-			data, err := json.Marshal(after)
-			if err != nil {
-				return err
-			}
-			r, err := d.conn.storeWait(ctx, expecting(recordSubject, data, seq))
-			switch {
-			case err != nil || r.Error == nil:
-				return err
-			case !r.refused():
-				return r.Error
-			}
-		}
+			return &after, nil
+		})
 	})
-}
-
-func (d *Definitions) readVisibility(ctx context.Context, recordSubject string) (r visibility.Record, seq uint64, err error) {
-	m, err := d.conn.getMessageWait(ctx, bucketStream(subject.BucketKeys), getQuery{Last: recordSubject})
-	if err != nil || m == nil {
-		return r, 0, err
-	}
-	if len(m.Data) > 0 { // else it was deleted
-		if err := json.Unmarshal(m.Data, &r); err != nil {
-			return r, 0, fmt.Errorf("read %s: %w", visibility.Key, err)
-		}
-	}
-	return r, m.Seq, nil
 }

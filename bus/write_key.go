@@ -214,7 +214,7 @@ func (k *WriteKeys) Find(ctx context.Context, key string) (*WriteKey, error) {
 	if !isWriteKey(key) {
 		return nil, ErrNoKey
 	}
-	m, err := k.conn.getMessageWait(ctx, bucketStream(subject.BucketKeys), getQuery{Last: bucketSubject(subject.BucketKeys, hashWriteKey(key))})
+	m, err := k.conn.getLast(ctx, subject.BucketKeys, hashWriteKey(key))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("look up a write key: %w", notInstalled(err))
@@ -230,7 +230,7 @@ func readWriteKey(m *storedMessage) (*WriteKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("write key %s: %w", m.Subject, err)
 	}
-	if header.Get("KV-Operation") != "" { // deleted
+	if header.Get(headerOperation) != "" { // deleted
 		return nil, ErrNoKey
 	}
 	w := new(WriteKey)

@@ -16,7 +16,7 @@ func (d *Definitions) Compiled(ctx context.Context, revision uint64) (*rules.Rul
 	if err != nil {
 		return nil, time.Time{}, err
 	}
-	set, err := compileManifest(&m, defs)
+	set, err := compileManifest(&m, defs, rules.EvaluationVersion)
 	return set, time.UnixMilli(m.storedAt), err
 }
 
@@ -40,15 +40,15 @@ func (d *Definitions) Planned(ctx context.Context, change *Change) (*rules.RuleS
 			defs[i] = byKey[string(e.Key)]
 		}
 	}
-	return compileManifest(next, defs)
+	return compileManifest(next, defs, rules.EvaluationVersion)
 }
 
-func compileManifest(m *Manifest, defs []*audience.Definition) (*rules.RuleSet, error) {
+func compileManifest(m *Manifest, defs []*audience.Definition, evaluation int) (*rules.RuleSet, error) {
 	versioned := make([]audience.Versioned, len(defs))
 	for i, def := range defs {
 		versioned[i] = audience.Versioned{Definition: def, Version: m.Audiences[i].Version}
 	}
-	set, err := rules.Compile(m.Revision, versioned)
+	set, err := rules.CompileFor(evaluation, m.Revision, versioned)
 	if err != nil {
 		return nil, fmt.Errorf("compile revision %d: %w", m.Revision, err)
 	}

@@ -2,6 +2,7 @@ package bus
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -31,7 +32,7 @@ func (r *Restoration) KeepOwnErasures(ctx context.Context, partitions int) error
 	}
 	var list *Erasures
 	err = r.retry(ctx, "read the erasure list", func() (err error) {
-		list, err = r.conn.exportErasures(ctx, or(inst.Partitions, partitions))
+		list, err = r.conn.exportErasures(ctx, cmp.Or(inst.Partitions, partitions))
 		return err
 	})
 	if isCode(err, codeNoStream) {

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -185,13 +186,13 @@ func (c *Conn) updateInstallation(ctx context.Context, change func(have Installa
 func mergeSettings(have, want Installation) (Installation, error) {
 	if have.Partitions == 0 {
 		have = Installation{Partitions: partitionsDefault, Idle: idleDefault, Replicas: 1}
-		have.Partitions, have.Idle = or(want.Partitions, have.Partitions), or(want.Idle, have.Idle)
+		have.Partitions, have.Idle = cmp.Or(want.Partitions, have.Partitions), cmp.Or(want.Idle, have.Idle)
 		have.NoActivity, have.LinkCalls = want.NoActivity, want.LinkCalls
 		have.SnapshotShards = min(want.SnapshotShards, have.Partitions)
 		have.ForgetAnonymous = max(want.ForgetAnonymous, 0)
 	}
 	if have.ForgetKeys == 0 { // also in a record from a build without expiry
-		have.ForgetKeys = or(want.ForgetKeys, forgetKeysDefault)
+		have.ForgetKeys = cmp.Or(want.ForgetKeys, forgetKeysDefault)
 	}
 	if want.Partitions != 0 && want.Partitions != have.Partitions {
 		return Installation{}, fmt.Errorf("the number of partitions is %d and cannot become %d: it was %w; use %[1]d, or another server or data directory",
@@ -212,18 +213,9 @@ func mergeSettings(have, want Installation) (Installation, error) {
 	if want.LinkCalls && !have.LinkCalls {
 		return Installation{}, fmt.Errorf("only identify and alias calls merge identities, which was %w; use another server or data directory", ErrFixed)
 	}
-	have.Replicas = or(want.Replicas, have.Replicas)
-	have.LogBytesMax = or(want.LogBytesMax, have.LogBytesMax)
+	have.Replicas = cmp.Or(want.Replicas, have.Replicas)
+	have.LogBytesMax = cmp.Or(want.LogBytesMax, have.LogBytesMax)
 	return have, have.validate()
-}
-
-// or is want unless that is zero.
-func or[T comparable](want, have T) T {
-	var zero T
-	if want == zero {
-		return have
-	}
-	return want
 }
 
 func (c *Conn) readInstallation(ctx context.Context) (Installation, uint64, error) {

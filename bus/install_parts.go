@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,7 +124,7 @@ func (c *Conn) checkRemains(ctx context.Context, want Installation) (Installatio
 	if want.Partitions != 0 && partitions != 0 && want.Partitions != partitions {
 		return want, fmt.Errorf("the number of partitions is %d and cannot become %d: it was %w", partitions, want.Partitions, ErrFixed)
 	}
-	want.Partitions, want.Replicas = or(partitions, want.Partitions), or(want.Replicas, left.Replicas)
+	want.Partitions, want.Replicas = cmp.Or(partitions, want.Partitions), cmp.Or(want.Replicas, left.Replicas)
 	if slices.Contains(existing, subject.Unsharded.Stream(0)) {
 		want.SnapshotShards = 0
 	}

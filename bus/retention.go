@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,8 +47,8 @@ const (
 )
 
 func (r *Retention) validate(inst *Installation) error {
-	r.Keep, r.ForgetExits = or(r.Keep, KeepDefault), or(r.ForgetExits, 90*24*time.Hour)
-	r.Every, r.OwnerPause = or(r.Every, time.Hour), or(r.OwnerPause, ownerPauseMax)
+	r.Keep, r.ForgetExits = cmp.Or(r.Keep, KeepDefault), cmp.Or(r.ForgetExits, 90*24*time.Hour)
+	r.Every, r.OwnerPause = cmp.Or(r.Every, time.Hour), cmp.Or(r.OwnerPause, ownerPauseMax)
 	if r.Owns == nil {
 		r.Owns = func(int) bool { return true }
 	}
@@ -75,7 +76,7 @@ var ErrAnonymousRetention = errors.New("the retention of anonymous visitors is t
 
 // CheckAnonymous refuses a retention of anonymous visitors that rule 11 forbids. 0 is none.
 func (r Retention) CheckAnonymous(retention audience.Millis) error {
-	keep, pause := or(r.Keep, KeepDefault), or(r.OwnerPause, ownerPauseMax)
+	keep, pause := cmp.Or(r.Keep, KeepDefault), cmp.Or(r.OwnerPause, ownerPauseMax)
 	if d := time.Duration(retention) * time.Millisecond; d != 0 && d <= keep+pause {
 		return fmt.Errorf("%w: %v must exceed the log retention (%v) plus the longest owner pause (%v)", ErrAnonymousRetention, d, keep, pause)
 	}

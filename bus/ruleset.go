@@ -2,7 +2,6 @@ package bus
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"strings"
 	"sync"
@@ -13,7 +12,6 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // ruleSetsMax is how many compiled revisions are cached for partitions that have not requested them yet.
@@ -76,23 +74,14 @@ func (s *ruleSetCache) read(ctx context.Context, revision uint64, evaluation int
 	if slot.compiled != nil {
 		return slot.compiled, slot.manifest.storedAt, nil
 	}
-	m, err := s.defs.manifest(ctx, revision)
+	m, defs, err := s.defs.Revision(ctx, revision)
 	if err != nil {
 		return nil, 0, err
 	}
-	defs, err := s.defs.load(ctx, m.Audiences)
-	if err != nil {
+	if slot.compiled, err = compileManifest(&m, defs, evaluation); err != nil {
 		return nil, 0, err
 	}
-	versioned := make([]audience.Versioned, len(defs))
-	for i, def := range defs {
-		versioned[i] = audience.Versioned{Definition: def, Version: m.Audiences[i].Version}
-	}
-	slot.compiled, err = rules.CompileFor(evaluation, revision, versioned)
-	if err != nil {
-		return nil, 0, fmt.Errorf("compile revision %d: %w", revision, err)
-	}
-	slot.compiled, slot.manifest = m.Configure(slot.compiled), &m
+	slot.manifest = &m
 	return slot.compiled, m.storedAt, nil
 }
 

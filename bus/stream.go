@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,7 @@ func streamConfigs(i *Installation) []jetstream.StreamConfig {
 func logConfig(p int, i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.LogStream(p), Subjects: []string{subject.LogAll(p)},
-		Discard: jetstream.DiscardNew, MaxBytes: or(i.LogBytesMax, -1), Replicas: i.Replicas,
+		Discard: jetstream.DiscardNew, MaxBytes: cmp.Or(i.LogBytesMax, -1), Replicas: i.Replicas,
 		MaxMsgsPerSubject: -1, AllowDirect: true, Duplicates: duplicateWindow,
 	}
 }
@@ -226,7 +227,7 @@ func checkCompatible(have, want *jetstream.StreamConfig) error {
 func withManagedSettings(have jetstream.StreamConfig, want *jetstream.StreamConfig) jetstream.StreamConfig {
 	have.Subjects = want.Subjects
 	have.Discard, have.DiscardNewPerSubject = want.Discard, false
-	have.MaxAge, have.MaxMsgsPerSubject, have.MaxMsgs = want.MaxAge, want.MaxMsgsPerSubject, or(want.MaxMsgs, -1)
+	have.MaxAge, have.MaxMsgsPerSubject, have.MaxMsgs = want.MaxAge, want.MaxMsgsPerSubject, cmp.Or(want.MaxMsgs, -1)
 	have.Replicas, have.RePublish = want.Replicas, want.RePublish
 	have.AllowDirect, have.AllowRollup = want.AllowDirect, want.AllowRollup
 	have.NoAck = want.NoAck

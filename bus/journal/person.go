@@ -41,15 +41,11 @@ type Timeline struct {
 // Person returns up to limit of a user's latest events before a log sequence. It returns fewer, perhaps none,
 // if the search times out. Next says where to continue.
 func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uint64, limit int) (*Timeline, error) {
-	token, err := subject.Encode(string(key))
+	p, stream, err := j.logOf(ctx, key)
 	if err != nil {
 		return nil, err
 	}
-	t := &Timeline{Key: key, Partition: subject.Partition(token, j.partitions), Events: []*Event{}}
-	stream, err := j.streams.Stream(ctx, subject.LogStream(t.Partition))
-	if err != nil {
-		return nil, err
-	}
+	t := &Timeline{Key: key, Partition: p, Events: []*Event{}}
 	first := max(1, stream.CachedInfo().State.FirstSeq) // FirstSeq is 0 in a new log
 	may := mayMention(key)
 	size, last, full := 0, uint64(0), false
@@ -89,15 +85,11 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 // Recent returns a user's latest events from a trail. Next says where to continue if the trail does not reach
 // the log's start.
 func (j *Journal) Recent(ctx context.Context, key membership.UserKey, trail Trail, limit int) (*Timeline, error) {
-	token, err := subject.Encode(string(key))
+	p, stream, err := j.logOf(ctx, key)
 	if err != nil {
 		return nil, err
 	}
-	t := &Timeline{Key: key, Partition: subject.Partition(token, j.partitions), Events: []*Event{}}
-	stream, err := j.streams.Stream(ctx, subject.LogStream(t.Partition))
-	if err != nil {
-		return nil, err
-	}
+	t := &Timeline{Key: key, Partition: p, Events: []*Event{}}
 	if trail.Since > stream.CachedInfo().State.FirstSeq {
 		t.Next = trail.Since
 	}
@@ -125,12 +117,7 @@ func (j *Journal) Recent(ctx context.Context, key membership.UserKey, trail Trai
 // Among returns up to limit of a key's latest events from a trail that satisfy wanted. It returns fewer if
 // the search times out.
 func (j *Journal) Among(ctx context.Context, key membership.UserKey, trail Trail, limit int, wanted func(*Event) bool) ([]*Event, error) {
-	token, err := subject.Encode(string(key))
-	if err != nil {
-		return nil, err
-	}
-	p := subject.Partition(token, j.partitions)
-	stream, err := j.streams.Stream(ctx, subject.LogStream(p))
+	p, stream, err := j.logOf(ctx, key)
 	if err != nil {
 		return nil, err
 	}
@@ -149,6 +136,17 @@ func (j *Journal) Among(ctx context.Context, key membership.UserKey, trail Trail
 		at = at[:from]
 	}
 	return out[:min(len(out), limit)], nil
+}
+
+// logOf returns a key's partition and its log.
+func (j *Journal) logOf(ctx context.Context, key membership.UserKey) (p int, log jetstream.Stream, err error) {
+	token, err := subject.Encode(string(key))
+	if err != nil {
+		return 0, nil, err
+	}
+	p = subject.Partition(token, j.partitions)
+	log, err = j.streams.Stream(ctx, subject.LogStream(p))
+	return p, log, err
 }
 
 // Link adds events under other ids to a timeline, as many as fit in a response.

@@ -1,14 +1,13 @@
 package bus
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
-	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -368,11 +367,77 @@ func difference(before, after Manifest) Change {
 	return c
 }
 
-// ReadRuleSet reads and compiles a revision. All partitions share the result.
-func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRead)) {
-	var in partition.RuleSetRead
-	b.retryInBackground("read a rule set", func(ctx context.Context) (err error) {
-		in.Rules, in.Defined, err = b.sets.read(ctx, r.Revision, cmp.Or(r.Evaluation, rules.EvaluationVersion))
-		return err
-	}, func() { done(in) }, "revision", r.Revision)
+// PlanDelete is a dry run of [Definitions.Delete], whose result [Definitions.Make] stores.
+func (d *Definitions) PlanDelete(ctx context.Context, keys ...membership.AudienceKey) (Change, error) {
+	return d.remove(ctx, ApplyOptions{DryRun: true}, keys)
+}
+
+// usersListedMax is how many dependent definitions a refusal names.
+const usersListedMax = 10
+
+// usesOf returns a diagnostic for each removed definition that the set still refers to.
+func (s *definitionSet) usesOf(removed []ManifestEntry) audience.Diagnostics {
+	users := make(map[membership.AudienceKey][]string)
+	for _, user := range slices.Sorted(maps.Keys(s.defs)) {
+		for _, key := range rules.Dependencies(s.defs[user]) {
+			users[key] = append(users[key], string(user))
+		}
+	}
+	var uses audience.Diagnostics
+	for _, e := range removed {
+		names := slices.Compact(users[e.Key])
+		if len(names) == 0 {
+			continue
+		}
+		list := strings.Join(names[:min(len(names), usersListedMax)], ", ")
+		if more := len(names) - usersListedMax; more > 0 {
+			list += fmt.Sprintf(" and %d more", more)
+		}
+		uses = append(uses, audience.Diagnostic{
+			Message: fmt.Sprintf("cannot delete %s: it is used by %s", e.Key, list),
+			Remedy:  "remove those references first, or delete the definitions together",
+		})
+	}
+	return uses
+}
+
+// The retention of anonymous visitors is a part of each revision, so that partitions change
+// it at a position of their logs. Revision 0 has the installation's initial value.
+
+// Configure returns a rule set with the revision's settings: its placeholder ids and its
+// retention of anonymous visitors.
+func (m *Manifest) Configure(set *rules.RuleSet) *rules.RuleSet {
+	return set.WithPlaceholders(m.Placeholders()).WithForgetAnonymous(m.ForgetAnonymous)
+}
+
+// Manifest returns the manifest of the newest revision.
+func (d *Definitions) Manifest(ctx context.Context) (Manifest, error) {
+	head, err := d.head(ctx)
+	if err != nil {
+		return Manifest{}, err
+	}
+	return d.manifest(ctx, head.revision)
+}
+
+// SetForgetAnonymous stores a revision with another retention of anonymous visitors, unless
+// it is the current one. With 0 they expire like other users.
+func (d *Definitions) SetForgetAnonymous(ctx context.Context, retention audience.Millis) (Change, error) {
+	if retention < 0 {
+		return Change{}, fmt.Errorf("retention of anonymous visitors of %d ms: must not be negative", retention)
+	}
+	return d.change(ctx, ApplyOptions{}, func(set *definitionSet) error {
+		set.forgetAnonymous = retention
+		return nil
+	})
+}
+
+// initialManifest returns revision 0, which is not stored.
+func (d *Definitions) initialManifest(ctx context.Context) (Manifest, error) {
+	inst, err := d.conn.Installation(ctx)
+	if err != nil && !errors.Is(err, ErrNotInstalled) {
+		return Manifest{}, err
+	}
+	m := Manifest{Evaluation: rules.EvaluationVersion, ForgetAnonymous: inst.ForgetAnonymous}
+	m.Digest = digestOf(&m)
+	return m, nil
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -182,4 +184,87 @@ func (d *Definitions) Sizes(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	return m.Data, nil
+}
+
+// Edit is a version of an audience, and when it was stored.
+type Edit struct {
+	ManifestEntry
+	At time.Time
+}
+
+// Edits calls visit for each revision after the given one, in order, with the versions that
+// the revision added.
+func (d *Definitions) Edits(ctx context.Context, after uint64, visit func(revision uint64, edits []Edit)) error {
+	newest, err := d.Newest(ctx)
+	if err != nil || newest <= after {
+		return err
+	}
+	before, err := d.manifest(ctx, after)
+	for err == nil && before.Revision < newest {
+		var some []Manifest
+		some, err = d.manifestsBelow(ctx, min(before.Revision+manifestsAtOnce, newest)+1)
+		for _, m := range slices.Backward(some) {
+			if m.Revision <= before.Revision {
+				continue
+			}
+			var edits []Edit
+			change := difference(before, m)
+			for _, e := range slices.Concat(change.Added, change.Changed) {
+				edits = append(edits, Edit{e, m.StoredAt()})
+			}
+			visit(m.Revision, edits)
+			before = m
+		}
+	}
+	return err
+}
+
+// Carried returns the fields that a version carries. It returns none if this build cannot
+// parse the version.
+func (d *Definitions) Carried(ctx context.Context, e ManifestEntry) ([]audience.Carried, error) {
+	docs, err := d.getContent(ctx, docKey, []string{e.Digest})
+	if err != nil {
+		return nil, err
+	}
+	if parsed, _ := rules.Parse(string(e.Key), docs[0]); len(parsed) == 1 {
+		return parsed[0].Carry, nil
+	}
+	return nil, nil
+}
+
+// Written is a definition's source text, with its comments and layout. It does not affect evaluation.
+type Written struct {
+	Text string    `json:"text"`
+	By   string    `json:"by,omitempty"` // the author's account; empty without authentication
+	At   time.Time `json:"at"`
+}
+
+// writtenKey is the prefix of source texts. Each is stored under its definition's digest, so changing only a
+// comment needs no new version.
+const writtenKey = "text."
+
+// Keep stores a definition's source text, replacing that of an equivalent definition.
+func (d *Definitions) Keep(ctx context.Context, def *audience.Definition, w Written) error {
+	data, err := json.Marshal(w)
+	if err != nil {
+		return fmt.Errorf("the text of %s: %w", def.Audience, err)
+	}
+	return d.overwrite(ctx, writtenKey+def.Digest(), data)
+}
+
+// Written returns a definition's source text, or false if none is stored.
+func (d *Definitions) Written(ctx context.Context, def *audience.Definition) (w Written, kept bool, err error) {
+	if w, kept, err = d.written(ctx, def.Digest()); err != nil {
+		err = fmt.Errorf("the text of %s: %w", def.Audience, err)
+	}
+	return w, kept, err
+}
+
+func (d *Definitions) written(ctx context.Context, digest string) (w Written, kept bool, err error) {
+	m, err := d.get(ctx, writtenKey+digest)
+	if err != nil || m == nil {
+		return w, false, err
+	}
+	err = json.Unmarshal(m.Data, &w)
+	return w, err == nil, err
 }

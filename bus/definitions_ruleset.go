@@ -1,17 +1,21 @@
 package bus
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // ruleSetsMax is how many compiled revisions are cached for partitions that have not requested them yet.
@@ -156,4 +160,58 @@ func (w *revisionWatch) report(ctx context.Context, revision uint64) {
 		w.bus.repairPlaceholders(revision)
 		w.bus.start(func() { w.bus.sets.defs.syncVisibility(w.bus.ctx) })
 	}
+}
+
+// Compiled returns a revision's rule set, and when the revision was stored.
+func (d *Definitions) Compiled(ctx context.Context, revision uint64) (*rules.RuleSet, time.Time, error) {
+	m, defs, err := d.Revision(ctx, revision)
+	if err != nil {
+		return nil, time.Time{}, err
+	}
+	set, err := compileManifest(&m, defs, rules.EvaluationVersion)
+	return set, time.UnixMilli(m.storedAt), err
+}
+
+// Planned returns the rule set that a dry run would store, or nil if it changes nothing.
+func (d *Definitions) Planned(ctx context.Context, change *Change) (*rules.RuleSet, error) {
+	if change.planned == nil {
+		return nil, nil //nolint:nilnil // documented
+	}
+	_, stored, err := d.Revision(ctx, change.Revision)
+	if err != nil {
+		return nil, err
+	}
+	byKey := make(map[string]*audience.Definition, len(stored))
+	for _, def := range stored {
+		byKey[string(def.Audience)] = def
+	}
+	next := &change.planned.next
+	defs := make([]*audience.Definition, len(next.Audiences))
+	for i, e := range next.Audiences {
+		if defs[i] = change.planned.docs[e.Digest]; defs[i] == nil {
+			defs[i] = byKey[string(e.Key)]
+		}
+	}
+	return compileManifest(next, defs, rules.EvaluationVersion)
+}
+
+func compileManifest(m *Manifest, defs []*audience.Definition, evaluation int) (*rules.RuleSet, error) {
+	versioned := make([]audience.Versioned, len(defs))
+	for i, def := range defs {
+		versioned[i] = audience.Versioned{Definition: def, Version: m.Audiences[i].Version}
+	}
+	set, err := rules.CompileFor(evaluation, m.Revision, versioned)
+	if err != nil {
+		return nil, fmt.Errorf("compile revision %d: %w", m.Revision, err)
+	}
+	return m.Configure(set), nil
+}
+
+// ReadRuleSet reads and compiles a revision. All partitions share the result.
+func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRead)) {
+	var in partition.RuleSetRead
+	b.retryInBackground("read a rule set", func(ctx context.Context) (err error) {
+		in.Rules, in.Defined, err = b.sets.read(ctx, r.Revision, cmp.Or(r.Evaluation, rules.EvaluationVersion))
+		return err
+	}, func() { done(in) }, "revision", r.Revision)
 }

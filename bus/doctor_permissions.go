@@ -1,7 +1,9 @@
 package bus
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 // separateAccounts is the remedy for clients that share the nodes' account.
@@ -72,4 +75,64 @@ func (e *examination) otherClients() []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(found))
+}
+
+const checkAuth = "auth"
+
+// authMode advises installations in legacy mode to switch.
+func (e *examination) authMode(ctx context.Context) {
+	if slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Severity == Failure && f.Check == checkPermissions }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, examineMax)
+	defer cancel()
+	strict := false
+	conn, err := Connect(ctx, e.cfg)
+	if err == nil {
+		defer conn.Close()
+		strict, err = conn.StrictAuth(ctx)
+	}
+	switch {
+	case err != nil:
+		e.add(Note, checkAuth, "", "cannot read the authentication mode: "+err.Error(), "use operator credentials (deploy/nats/users.conf)")
+	case strict:
+		e.add(Fine, checkAuth, "", "strict mode: the first account or token closes the HTTP data routes to callers without a credential", "")
+	default:
+		e.add(Warning, checkAuth, "", "legacy mode: direct HTTP look-ups need no credential, except on nodes with --require-auth",
+			"give each service a token (`usher tokens create NAME`), then run `usher auth mode strict`")
+	}
+}
+
+// natsFiles reports a server that runs an older revision of deploy/nats.
+func (e *examination) natsFiles(ctx context.Context, nc *nats.Conn) {
+	switch err := natsconf.Check(ctx, nc); {
+	case errors.Is(err, natsconf.ErrOutdated):
+		e.add(Warning, checkPermissions, nc.ConnectedServerName(),
+			err.Error()+": features that use newer subjects, such as attributes and export, are refused", natsconf.Remedy())
+	case err != nil:
+		e.add(Note, checkPermissions, nc.ConnectedServerName(), err.Error(), "")
+	}
+}
+
+// access checks whether the credentials permit more than they should.
+func (e *examination) access() {
+	if !e.nc.AuthRequired() {
+		e.add(Note, checkPermissions, "", "the server does not require authentication", "configure accounts and users before exposing it to other machines; see deploy/nats")
+		return
+	}
+	e.sharing()
+	var sub *nats.Subscription
+	err := e.checkPermitted(func() (err error) {
+		sub, err = e.nc.SubscribeSync(subject.TransitionsAll)
+		return err
+	})
+	if sub != nil {
+		defer func() { _ = sub.Unsubscribe() }() // it fails only if the connection is closed
+	}
+	if errors.Is(err, nats.ErrPermissionViolation) {
+		e.add(Fine, checkPermissions, subject.TransitionsAll, "these credentials cannot subscribe to it, as intended", "")
+		return
+	}
+	e.add(Warning, checkPermissions, subject.TransitionsAll, "these credentials can subscribe to it, and would see transitions that the stream then refuses",
+		"allow subscribers "+subject.AudiencesAll+" instead, as in deploy/nats/users.conf")
 }

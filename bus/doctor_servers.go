@@ -3,7 +3,6 @@ package bus
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -198,27 +197,4 @@ func severityOfSkew(skew time.Duration) Severity {
 	default:
 		return Fine
 	}
-}
-
-// access checks whether the credentials permit more than they should.
-func (e *examination) access() {
-	if !e.nc.AuthRequired() {
-		e.add(Note, checkPermissions, "", "the server does not require authentication", "configure accounts and users before exposing it to other machines; see deploy/nats")
-		return
-	}
-	e.sharing()
-	var sub *nats.Subscription
-	err := e.checkPermitted(func() (err error) {
-		sub, err = e.nc.SubscribeSync(subject.TransitionsAll)
-		return err
-	})
-	if sub != nil {
-		defer func() { _ = sub.Unsubscribe() }() // it fails only if the connection is closed
-	}
-	if errors.Is(err, nats.ErrPermissionViolation) {
-		e.add(Fine, checkPermissions, subject.TransitionsAll, "these credentials cannot subscribe to it, as intended", "")
-		return
-	}
-	e.add(Warning, checkPermissions, subject.TransitionsAll, "these credentials can subscribe to it, and would see transitions that the stream then refuses",
-		"allow subscribers "+subject.AudiencesAll+" instead, as in deploy/nats/users.conf")
 }

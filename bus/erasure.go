@@ -171,33 +171,6 @@ func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, filters []str
 	return nil
 }
 
-// findAll returns the sequences of a stream's messages that match.
-func (c *Conn) findAll(ctx context.Context, stream string, filters []string, match func(*nats.Msg, metadata) bool) ([]uint64, error) {
-	state, err := c.streamState(ctx, stream)
-	if err != nil {
-		return nil, err
-	}
-	return c.find(ctx, stream, consumerConfig{Deliver: deliverAll, Filters: filters}, state.Last, match)
-}
-
-// find is findAll for the messages that cfg selects, up to the sequence end.
-func (c *Conn) find(ctx context.Context, stream string, cfg consumerConfig, end uint64, match func(*nats.Msg, metadata) bool) ([]uint64, error) {
-	var found []uint64
-	err := c.sweep(ctx, stream, cfg, end, func(m *nats.Msg, meta metadata) error {
-		if meta.seq > end {
-			return errEnough
-		}
-		if match(m, meta) {
-			found = append(found, meta.seq)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return found, nil
-}
-
 // eraseSnapshot purges the key's snapshot while the erasure covers it. It leaves a later snapshot, unless
 // that is a rewritten copy of the same one.
 func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *pendingErasure) error {
@@ -215,14 +188,6 @@ func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *pendingErasure) error
 			return err
 		}
 	}
-}
-
-// recordWait is the blocking form of readRecord.
-func (b *Bus) recordWait(ctx context.Context, stream, subj string) ([]byte, uint64, error) {
-	r, err := await(ctx, func(done func(Record, error)) {
-		b.readRecord(stream, subj, func(data []byte, seq uint64, err error) { done(Record{Data: data, Revision: seq}, err) })
-	})
-	return r.Data, r.Revision, err
 }
 
 // rejectedSeq returns a rejected message's sequence in its log, or 0 if it never reached a log.

@@ -53,15 +53,6 @@ func (b *Bus) erasedSubject(p int) string {
 	return bucketSubject(subject.BucketInstallation, key)
 }
 
-// storeWithRetry stores a message that is safe to store twice. A failed compare-and-set counts as success,
-// because the write is then obsolete.
-func (c *Conn) storeWithRetry(ctx context.Context, m *nats.Msg) error {
-	return c.retry(ctx, c.cfg.Patience, "store "+m.Subject, func() error {
-		_, err := c.compareAndSet(ctx, m)
-		return err
-	})
-}
-
 // runCompactions compacts the streams after erasures whenever responsible reports true, until ctx or the bus
 // ends.
 func (b *Bus) runCompactions(ctx context.Context, responsible func() bool) {

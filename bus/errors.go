@@ -3,6 +3,8 @@ package bus
 import (
 	"errors"
 	"fmt"
+
+	"github.com/nats-io/nats.go/jetstream"
 )
 
 var (
@@ -54,3 +56,11 @@ var (
 	// ErrPassword is returned for a password that is too short or too long.
 	ErrPassword = fmt.Errorf("a password must have %d to %d bytes", PasswordMin, PasswordMax)
 )
+
+// notInstalled wraps the error of a missing bucket in [ErrNotInstalled].
+func notInstalled(err error) error {
+	if errors.Is(err, jetstream.ErrBucketNotFound) || isCode(err, codeNoStream) {
+		return fmt.Errorf("%w, or an older version created it: %w", ErrNotInstalled, err)
+	}
+	return err
+}

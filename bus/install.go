@@ -240,3 +240,20 @@ func decodeInstallation(data []byte) (Installation, error) {
 	}
 	return inst, nil
 }
+
+// Installed returns the earliest time at which the installation is known to have existed:
+// when its settings or its first revision were stored.
+func (c *Conn) Installed(ctx context.Context) (time.Time, error) {
+	m, err := c.getLast(ctx, subject.BucketInstallation, installationKey)
+	if err != nil {
+		return time.Time{}, notInstalled(err)
+	}
+	if m == nil {
+		return time.Time{}, ErrNotInstalled
+	}
+	first, err := c.Definitions().get(ctx, revisionKey+"1")
+	if err == nil && first != nil && first.Time.Before(m.Time) {
+		return first.Time, nil
+	}
+	return m.Time, err
+}

@@ -146,27 +146,6 @@ func (c *Conn) CopyAfter(ctx context.Context, stream string, last, end uint64, e
 	return c.copy(ctx, stream, last, end, each)
 }
 
-// sweepPart passes the messages after *last and up to end to each, and advances *last. It stops after an
-// empty message, which ends a server's responses to another account, so call it until *last stays or reaches
-// end.
-func (c *Conn) sweepPart(ctx context.Context, stream string, last *uint64, end uint64, each func(*nats.Msg, metadata) error) error {
-	from := consumerConfig{Deliver: deliverFrom, StartSeq: *last + 1}
-	return c.sweep(ctx, stream, from, end, func(m *nats.Msg, meta metadata) error {
-		if meta.seq > end {
-			return errEnough
-		}
-		if meta.seq <= *last {
-			return nil
-		}
-		*last = meta.seq
-		err := each(m, meta)
-		if err == nil && (meta.seq == end || len(m.Data) == 0 && len(m.Header) == 0) {
-			return errEnough
-		}
-		return err
-	})
-}
-
 // copy passes the messages after last and up to end to each.
 func (c *Conn) copy(ctx context.Context, stream string, last, end uint64, each func(Stored) error) error {
 	if last >= end {
@@ -246,4 +225,19 @@ func (i *Installation) Streams() []string {
 		names = append(names, subject.LogStream(p))
 	}
 	return append(names, bucketStream(subject.BucketDefinitions), bucketStream(subject.BucketKeys), subject.StreamRejected, subject.StreamStrays, subject.StreamParked, bucketStream(subject.BucketInstallation))
+}
+
+// EachTransition visits the stored transitions after one sequence and up to another, in order and
+// without their headers, until visit returns false. It creates a temporary consumer.
+func (c *Conn) EachTransition(ctx context.Context, after, last uint64, visit func(Stored) bool) error {
+	from := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1}
+	return c.sweep(ctx, subject.StreamTransitions, from, last, func(m *nats.Msg, meta metadata) error {
+		if meta.seq <= after { // a lagging replica may start too early
+			return nil
+		}
+		if meta.seq > last || !visit(Stored{Subject: m.Subject, Data: m.Data, Seq: meta.seq, Time: meta.time}) || meta.seq == last {
+			return errEnough
+		}
+		return nil
+	})
 }

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/ingest"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -107,33 +109,37 @@ func rejectedMessage(p int, r *partition.Reject, payloadMax int) *nats.Msg {
 	return m
 }
 
-// storeWait publishes m and waits for the acknowledgement or refusal.
-func (c *Conn) storeWait(ctx context.Context, m *nats.Msg) (pubReply, error) {
-	return c.storeLimited(ctx, &c.limiters.appends, m)
+// ingestHeadersMax is the space reserved in a message for the server's headers.
+const ingestHeadersMax = 4096
+
+// Event is a producer's event: its user's key and its JSON.
+type Event struct {
+	Key     subject.Token
+	Payload []byte
 }
 
-func (c *Conn) storeLimited(ctx context.Context, l *limiter, m *nats.Msg) (pubReply, error) {
-	response, err := c.requestWait(ctx, l, m)
-	if err != nil {
-		return pubReply{}, err
+// Ingest stores events, and returns when the logs have acknowledged all of them. Each key's events keep their
+// order unless one is retried. Unacknowledged events are retried until ctx ends; the error then wraps
+// [ErrNotStored]. So an event may be stored twice, and is deduplicated by its messageId. For that to work,
+// all calls together send at most 256 events of a key while one is unacknowledged. Under load, the events of
+// all calls are sent in batches through a node.
+//
+// An event above the server's size limit is truncated, and a node then rejects it as too large.
+func (c *Conn) Ingest(ctx context.Context, events []Event) error {
+	largest := max(int(c.nc.MaxPayload())-ingestHeadersMax, 0)
+	messages := make([]ingest.Message, len(events))
+	for i, e := range events {
+		messages[i] = ingest.Message{Kind: subject.KindEvents, Key: e.Key, Payload: e.Payload[:min(len(e.Payload), largest)]}
 	}
-	return readPubReply(response.Data)
+	if failed, err := c.ingest.Store(ctx, messages...); failed > 0 {
+		return fmt.Errorf("%d of %d events: %w: %w", failed, len(events), ErrNotStored, err)
+	}
+	return nil
 }
 
-// compareAndSet stores a message from [expecting]. A refusal is not an error: the reply reports it.
-func (c *Conn) compareAndSet(ctx context.Context, m *nats.Msg) (pubReply, error) {
-	return readSwapReply(c.requestWait(ctx, &c.limiters.appends, m))
-}
+// ingestTimeout adapts the timeout of events to the measured round trips.
+type ingestTimeout struct{ adaptiveTimeout }
 
-// readSwapReply interprets the result of a compare-and-set request. Without an error, the message was either
-// stored or refused.
-func readSwapReply(response *nats.Msg, err error) (pubReply, error) {
-	if err != nil {
-		return pubReply{}, err
-	}
-	r, err := readPubReply(response.Data)
-	if err == nil && r.Error != nil && !r.refused() {
-		err = r.Error
-	}
-	return r, err
-}
+func (t *ingestTimeout) Current() time.Duration      { return t.current() }
+func (t *ingestTimeout) Answered(took time.Duration) { t.observe(took) }
+func (t *ingestTimeout) Missed(sent time.Time)       { t.missed(sent) }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -200,73 +199,4 @@ func (c *Conn) firstSince(ctx context.Context, stream string, since time.Time) (
 	}
 	p.stop()
 	return p.start, nil
-}
-
-// messageRef identifies a message in a stream.
-type messageRef struct {
-	subject string
-	seq     uint64
-}
-
-// purgeUpTo removes each message and the older ones on its subject, but no later one. It returns how many
-// subjects it purged.
-func (b *Bus) purgeUpTo(ctx context.Context, stream string, places []messageRef) (int, error) {
-	var purged atomic.Int64
-	err := removeEach(ctx, places, func(ctx context.Context, at messageRef) error {
-		if _, err := b.purge(ctx, stream, at.subject, at.seq+1); err != nil {
-			return fmt.Errorf("purge %s at %d: %w", at.subject, at.seq, err)
-		}
-		purged.Add(1)
-		return nil
-	})
-	return int(purged.Load()), err
-}
-
-// ForgetKeys deletes the snapshots of p's expired users, who had been inactive for the given time at the
-// checkpoint ([partition.Forgettable]). It returns their number.
-func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (forgotten int, err error) {
-	for n := expiryBatchMax; n == expiryBatchMax && err == nil; {
-		err = b.retry(ctx, b.cfg.Patience, "purge expired users", func() (err error) {
-			n, err = b.forgetKeys(ctx, p, inactive)
-			forgotten += n
-			return err
-		})
-	}
-	return forgotten, err
-}
-
-func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (int, error) {
-	c, err := b.storedCheckpoint(ctx, p)
-	if err != nil || c == nil {
-		return 0, err
-	}
-	stream := b.inst.Snapshots().Stream(p)
-	state, err := b.streamState(ctx, stream)
-	if err != nil {
-		return 0, fmt.Errorf("look for expired users: %w", err)
-	}
-	var found, inParts []messageRef
-	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{b.inst.Snapshots().Prefix(p) + "*"}}
-	cfg.limiter = &b.limiters.records // a snapshot may be megabytes, too large for the timeout of small requests
-	err = b.sweep(ctx, stream, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
-		if partition.Forgettable(m.Data, c, inactive) {
-			at := messageRef{strings.Clone(m.Subject), meta.seq}
-			found = append(found, at)
-			if m.Header.Get(headerParts) != "" {
-				inParts = append(inParts, at)
-			}
-		}
-		if len(found) == expiryBatchMax {
-			return errEnough
-		}
-		return nil
-	})
-	if err != nil {
-		return 0, fmt.Errorf("look for expired users: %w", err)
-	}
-	forgotten, err := b.purgeUpTo(ctx, stream, found)
-	for _, at := range inParts {
-		b.purgeParts(p, at.subject, at.seq)
-	}
-	return forgotten, err
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus/subject"
 )
 
 // The JetStream API subjects that this package calls directly, because the client library has only blocking
@@ -246,21 +248,36 @@ func isGone(err error) bool {
 	return strings.Contains(err.Error(), "no message found") || strings.Contains(err.Error(), "deleted message")
 }
 
-// pubReply is the acknowledgement of a stored message.
-type pubReply struct {
-	Error  *apiError `json:"error"`
-	Stream string    `json:"stream"`
-	Seq    uint64    `json:"seq"`
-	// Duplicate says that a message with this Nats-Msg-Id was stored before.
-	Duplicate bool `json:"duplicate"`
-}
-
-// refused reports whether the compare-and-set definitely failed. A clustered server also says "wrong last
-// sequence" with [codeConflict] while another write to the subject is in flight, which leaves the outcome
-// unknown.
-func (r *pubReply) refused() bool { return r.Error != nil && r.Error.ErrCode == codeWrongLast }
-
 // isMissing reports whether a bucket or stream does not exist.
 func isMissing(err error) bool {
 	return errors.Is(err, jetstream.ErrBucketNotFound) || errors.Is(err, jetstream.ErrStreamNotFound)
+}
+
+// Answer sends the response to a request. The error wraps [ErrNoInbox] if the reply subject is not an inbox:
+// the requester chooses that subject and a node may publish almost anywhere, so a response could otherwise be
+// directed into a stream. Nodes must send every response through Answer.
+func Answer(request, response *nats.Msg) error {
+	if !subject.IsInbox(request.Reply) {
+		return fmt.Errorf("%w: %q", ErrNoInbox, request.Reply)
+	}
+	return request.RespondMsg(response)
+}
+
+// getDirect reads the last message on subj from any replica, which may lag. It passes nil to done if there is
+// none.
+func (c *Conn) getDirect(l *limiter, stream, subj string, done func(*nats.Msg, error)) {
+	c.request(l, &nats.Msg{Subject: apiDirectGet + stream + "." + subj}, func(m *nats.Msg, err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		switch status := m.Header.Get("Status"); status {
+		case "":
+			done(m, nil)
+		case "404":
+			done(nil, nil)
+		default:
+			done(nil, fmt.Errorf("%s: %s %s", subj, status, m.Header.Get("Description")))
+		}
+	})
 }

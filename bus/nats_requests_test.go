@@ -96,3 +96,77 @@ func TestLargeRecord(t *testing.T) {
 		}
 	}
 }
+
+// TestQueuedRequestsDoNotTimeOut has a server answer one request per half timeout, in order,
+// and lose one. Only that one times out or is repeated, while later ones are still answered.
+func TestQueuedRequestsDoNotTimeOut(t *testing.T) {
+	t.Parallel()
+	const queued, lost, timeout = 20, 10, time.Second
+	for name, terms := range map[string]requestPolicy{"write": {}, "repeated read": {limit: time.Hour, resend: true}} {
+		now := time.Now()
+		r := &requests{calls: map[uint64]*call{}, timeout: adaptiveTimeout{limit: timeout}}
+		for id := uint64(1); id <= queued; id++ {
+			deadline := now.Add(max(terms.limit, timeout))
+			r.calls[id] = &call{m: new(nats.Msg), policy: terms, sent: now, since: now, pause: timeout, deadline: deadline, failure: errTimeout}
+		}
+		missing, noticed := r.calls[lost].m, false
+		for id := uint64(1); id <= queued; id++ {
+			if id != lost {
+				r.take(id)
+			}
+			now = now.Add(timeout / 2)
+			late, again := r.expired(now)
+			for _, c := range late {
+				again = append(again, c.m)
+			}
+			for _, m := range again {
+				if noticed = true; m != missing || id < lost {
+					t.Errorf("%s: a queued request timed out after %d answers", name, id)
+				}
+			}
+		}
+		if !noticed {
+			t.Errorf("%s: the lost request never timed out", name)
+		}
+	}
+}
+
+func TestPatience(t *testing.T) {
+	t.Parallel()
+	start := time.Now()
+	p := adaptiveTimeout{limit: 5 * time.Second}
+	if got := p.current(); got != 5*time.Second {
+		t.Errorf("before any answer %v, want the most", got)
+	}
+	for range 100 {
+		p.observe(time.Millisecond)
+	}
+	if got := p.current(); got != timeoutMin {
+		t.Errorf("after quick answers %v, want %v", got, timeoutMin)
+	}
+	sent := start.Add(-time.Second)
+	p.missed(start)
+	p.missed(sent) // sent before the first timed out
+	if got := p.current(); got != 2*timeoutMin {
+		t.Errorf("after one miss %v, want %v", got, 2*timeoutMin)
+	}
+	p.missed(time.Now().Add(time.Second))
+	p.missed(time.Now().Add(2 * time.Second))
+	if got := p.current(); got != 5*time.Second {
+		t.Errorf("after three misses %v, want the most", got)
+	}
+	p.observe(time.Millisecond)
+	if got := p.current(); got != timeoutMin {
+		t.Errorf("answered again %v, want %v", got, timeoutMin)
+	}
+	for range 100 {
+		p.observe(800 * time.Millisecond)
+	}
+	if got := p.current(); got < 800*time.Millisecond || got > 2*time.Second {
+		t.Errorf("after answers that take 800 ms %v, want a little more", got)
+	}
+	p.observe(4 * time.Second)
+	if got := p.current(); got < 3*time.Second {
+		t.Errorf("after one that took 4 s %v, want the deviation to count", got)
+	}
+}

@@ -108,3 +108,51 @@ func (c *Conn) anyBetween(ctx context.Context, cfg *consumerConfig, stream strin
 	}
 	return false, nil
 }
+
+// findAll returns the sequences of a stream's messages that match.
+func (c *Conn) findAll(ctx context.Context, stream string, filters []string, match func(*nats.Msg, metadata) bool) ([]uint64, error) {
+	state, err := c.streamState(ctx, stream)
+	if err != nil {
+		return nil, err
+	}
+	return c.find(ctx, stream, consumerConfig{Deliver: deliverAll, Filters: filters}, state.Last, match)
+}
+
+// find is findAll for the messages that cfg selects, up to the sequence end.
+func (c *Conn) find(ctx context.Context, stream string, cfg consumerConfig, end uint64, match func(*nats.Msg, metadata) bool) ([]uint64, error) {
+	var found []uint64
+	err := c.sweep(ctx, stream, cfg, end, func(m *nats.Msg, meta metadata) error {
+		if meta.seq > end {
+			return errEnough
+		}
+		if match(m, meta) {
+			found = append(found, meta.seq)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return found, nil
+}
+
+// sweepPart passes the messages after *last and up to end to each, and advances *last. It stops after an
+// empty message, which ends a server's responses to another account, so call it until *last stays or reaches
+// end.
+func (c *Conn) sweepPart(ctx context.Context, stream string, last *uint64, end uint64, each func(*nats.Msg, metadata) error) error {
+	from := consumerConfig{Deliver: deliverFrom, StartSeq: *last + 1}
+	return c.sweep(ctx, stream, from, end, func(m *nats.Msg, meta metadata) error {
+		if meta.seq > end {
+			return errEnough
+		}
+		if meta.seq <= *last {
+			return nil
+		}
+		*last = meta.seq
+		err := each(m, meta)
+		if err == nil && (meta.seq == end || len(m.Data) == 0 && len(m.Header) == 0) {
+			return errEnough
+		}
+		return err
+	})
+}

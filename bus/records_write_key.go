@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -99,14 +98,6 @@ func (k *WriteKeys) Create(ctx context.Context, w *WriteKey) (string, error) {
 		return "", err
 	}
 	return key, nil
-}
-
-// notInstalled wraps the error of a missing bucket in [ErrNotInstalled].
-func notInstalled(err error) error {
-	if errors.Is(err, jetstream.ErrBucketNotFound) || isCode(err, codeNoStream) {
-		return fmt.Errorf("%w, or an older version created it: %w", ErrNotInstalled, err)
-	}
-	return err
 }
 
 // List returns all keys, the oldest first.

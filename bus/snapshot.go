@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 
@@ -59,25 +60,6 @@ func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64,
 	})
 }
 
-// getDirect reads the last message on subj from any replica, which may lag. It passes nil to done if there is
-// none.
-func (c *Conn) getDirect(l *limiter, stream, subj string, done func(*nats.Msg, error)) {
-	c.request(l, &nats.Msg{Subject: apiDirectGet + stream + "." + subj}, func(m *nats.Msg, err error) {
-		if err != nil {
-			done(nil, err)
-			return
-		}
-		switch status := m.Header.Get("Status"); status {
-		case "":
-			done(m, nil)
-		case "404":
-			done(nil, nil)
-		default:
-			done(nil, fmt.Errorf("%s: %s %s", subj, status, m.Header.Get("Description")))
-		}
-	})
-}
-
 // readLeader reads the last record of subj from the stream's leader.
 func (b *Bus) readLeader(stream, subj string, done func(data []byte, seq uint64, err error)) {
 	b.getLimited(&b.limiters.records, stream, getQuery{Last: subj}, func(m *storedMessage, err error) {
@@ -118,10 +100,10 @@ func (b *Bus) SaveSnapshot(p int, s partition.SaveSnapshot, done func(partition.
 	b.saveWhole(p, subj, &s, saved)
 }
 
-// expecting returns a compare-and-set message, which is stored only if the last message on its subject has
-// the sequence last. With 0, there must be none.
-func expecting(subj string, data []byte, last uint64) *nats.Msg {
-	return &nats.Msg{Subject: subj, Data: data, Header: nats.Header{
-		nats.ExpectedLastSubjSeqHdr: {strconv.FormatUint(last, 10)},
-	}}
+// recordWait is the blocking form of readRecord.
+func (b *Bus) recordWait(ctx context.Context, stream, subj string) ([]byte, uint64, error) {
+	r, err := await(ctx, func(done func(Record, error)) {
+		b.readRecord(stream, subj, func(data []byte, seq uint64, err error) { done(Record{Data: data, Revision: seq}, err) })
+	})
+	return r.Data, r.Revision, err
 }

@@ -3,7 +3,6 @@ package bus
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -165,22 +164,6 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 			})
 		}
 	})
-}
-
-var errEmptyReply = errors.New("empty acknowledgement")
-
-func readPubReply(data []byte) (pubReply, error) {
-	if plain, ok := parsePlainAck(data); ok {
-		return plain, nil
-	}
-	var r pubReply
-	if len(data) == 0 {
-		return r, errEmptyReply
-	}
-	if err := json.Unmarshal(data, &r); err != nil {
-		return r, fmt.Errorf("response %q is not an acknowledgement: %w", data, err)
-	}
-	return r, nil
 }
 
 // Checkpoint reads a partition's stored checkpoint, nil if there is none.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 )
 
 // File is an open backup.
@@ -72,3 +73,83 @@ func (f *File) verify(name string) error {
 	}
 	return nil
 }
+
+const (
+	manifestName = "backup.json"
+	// A backup with snapshot shards has a format of its own, so that a build without shards
+	// refuses it before it deletes anything.
+	format        = 1
+	formatSharded = 2
+)
+
+// Manifest describes a backup's contents.
+type Manifest struct {
+	Format     int       `json:"format"`
+	Begun      time.Time `json:"begun"`
+	Ended      time.Time `json:"ended"`
+	Partitions int       `json:"partitions"`
+	Streams    []Stream  `json:"streams"` // in the order in which they were read
+	// Partial marks the safety copy of an installation that already lacked streams.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// Stream is one stream of a backup.
+type Stream struct {
+	Name     string          `json:"name"`
+	Config   json.RawMessage `json:"config"`
+	Messages uint64          `json:"messages"`
+	Bytes    int64           `json:"bytes"` // in the file
+}
+
+// Messages returns the number of messages in all streams.
+func (m *Manifest) Messages() (n uint64) {
+	for i := range m.Streams {
+		n += m.Streams[i].Messages
+	}
+	return n
+}
+
+// Progress reports how much of a stream has been copied.
+type Progress struct {
+	Stream   string
+	Done, Of uint64 // messages when a stream is saved, bytes otherwise
+	Phase    Phase  // empty while [Write] runs
+}
+
+// Phase is a step of a restore.
+type Phase string
+
+// The phases of a restore, in order. Only a replacement verifies and saves.
+const (
+	Verifying   Phase = "verifying"
+	Saving      Phase = "saving"
+	Restoring   Phase = "restoring"
+	RollingBack Phase = "rolling back"
+)
+
+// fileName returns the name of a stream's entry in the archive.
+func fileName(stream string) string { return "streams/" + stream + ".s2" }
+
+var (
+	// ErrNoBackup is returned when a file is not a backup, or is truncated.
+	ErrNoBackup = errors.New("not a complete Usher backup")
+	// ErrDamaged is returned when a part of a backup is missing or fails its checksum.
+	ErrDamaged = errors.New("the backup is damaged")
+	// ErrNotEmpty is returned when the target already has an installation, or part of one.
+	ErrNotEmpty = errors.New("the target already contains an installation")
+
+	// ErrUnchanged is returned, with the cause, when a restore stopped before it
+	// deleted or wrote anything.
+	ErrUnchanged = errors.New("nothing was changed")
+	// ErrTrial is returned, with [ErrUnchanged], when the servers did not accept a
+	// trial restore of the backup.
+	ErrTrial = errors.New("the trial restore failed")
+	// ErrSave is returned, with [ErrUnchanged], when the safety copy could not be written.
+	ErrSave = errors.New("cannot save the current installation")
+	// ErrRolledBack is returned, with the cause, when a restore failed and the previous
+	// installation is back in place.
+	ErrRolledBack = errors.New("the restore failed and was rolled back")
+	// ErrUnfinished is returned, with the cause, when a restore failed and left no
+	// usable installation. Nodes refuse to start until a restore succeeds.
+	ErrUnfinished = errors.New("the restore did not finish")
+)

@@ -5,9 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/usher-audiences/usher/internal/wire/filelock"
 )
 
 // ErrStrange is returned for a data directory that is not empty and holds no server data.
@@ -38,4 +42,56 @@ func checkDataDir(dir string) error {
 		}
 	}
 	return nil
+}
+
+// takeLock keeps a second process out of a data directory until the file is closed. The file holds the
+// process id, so that the second process can name the first.
+func takeLock(path string) (*os.File, error) {
+	f, err := filelock.Open(path, ErrInUse)
+	if errors.Is(err, ErrInUse) {
+		owner, _ := os.ReadFile(path)
+		return nil, fmt.Errorf("%w (pid %s): stop it, or pass another directory with --data", ErrInUse, owner)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err = f.Truncate(0); err == nil {
+		_, err = f.WriteString(strconv.Itoa(os.Getpid()))
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// removeBrokenSettings removes the unreadable settings of streams that have messages, and returns their
+// names. A power loss empties recently written files, and the server then ignores the stream although its
+// messages are intact.
+func removeBrokenSettings(data string) (unread []string, err error) {
+	dir := filepath.Join(data, server.JetStreamStoreDir, server.DEFAULT_GLOBAL_ACCOUNT, "streams")
+	streams, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, stream := range streams {
+		settings := filepath.Join(dir, stream.Name(), server.JetStreamMetaFile)
+		checksum := filepath.Join(dir, stream.Name(), server.JetStreamMetaFileSum)
+		blocks, _ := filepath.Glob(filepath.Join(dir, stream.Name(), "msgs", "*.blk")) // the pattern is valid
+		if isNonEmpty(settings) && isNonEmpty(checksum) || !slices.ContainsFunc(blocks, isNonEmpty) {
+			continue
+		}
+		for _, name := range []string{settings, checksum} { // otherwise the server would keep the broken files
+			if gone := os.Remove(name); !errors.Is(gone, fs.ErrNotExist) {
+				err = errors.Join(err, gone)
+			}
+		}
+		unread = append(unread, stream.Name())
+	}
+	return unread, err
+}
+
+// isNonEmpty reports whether a file exists and is not empty.
+func isNonEmpty(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.Size() > 0
 }

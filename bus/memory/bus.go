@@ -3,7 +3,6 @@ package memory
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules"
@@ -162,27 +161,4 @@ func without[T comparable](list []T, gone T) []T {
 		}
 	}
 	return out
-}
-
-// Erase removes a key's data before a position from the log, the membership records and the snapshots.
-func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
-	found := slices.ContainsFunc(b.stored.logs[p].messages, func(m partition.Message) bool {
-		key, err := rules.KeyOf(m.Payload, m.Encoding)
-		return m.Seq < e.Before.Seq && belongs(&m, e.Key) && (m.Kind == partition.TransferMessage || err == nil && key == e.Key)
-	})
-	b.stored.logs[p].erase(e.Key, e.Before.Seq)
-	kept := b.stored.transitions[:0:0]
-	for _, t := range b.stored.transitions {
-		if t.Key != e.Key || t.Position.Compare(e.Before) >= 0 {
-			kept = append(kept, t)
-		}
-	}
-	found = found || len(kept) < len(b.stored.transitions)
-	b.stored.transitions = kept
-	b.index()
-	if r, stored := b.stored.snapshots[p][e.Key]; stored && e.Takes(r.data) {
-		delete(b.stored.snapshots[p], e.Key)
-		found = true
-	}
-	done(partition.Erased{Key: e.Key, Found: found})
 }

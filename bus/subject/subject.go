@@ -56,24 +56,6 @@ const (
 // follows.
 const KeysChanged = "usher.keys."
 
-// Subjects of the nodes' queries.
-const (
-	RequestSession   = "usher.session"
-	RequestMembers   = "usher.members"
-	RequestExplain   = "usher.explain"
-	RequestStatus    = "usher.status"
-	RequestForget    = "usher.forget"
-	RequestReconcile = "usher.reconcile"
-	RequestEvents    = "usher.events"
-	RequestTimeline  = "usher.timeline"
-	RequestCatalog   = "usher.catalog"
-	RequestVersions  = "usher.versions"
-	RequestPreview   = "usher.preview"
-	RequestCost      = "usher.cost"
-	RequestSizes     = "usher.sizes"
-	RequestDoctor    = "usher.doctor"
-)
-
 // ParkedAll returns the subjects of the server's dead-letter advisories: a consumer terminated a transition,
 // or reached its delivery limit without an acknowledgement.
 func ParkedAll() []string { return ParkedBy(wildcard) }
@@ -86,9 +68,6 @@ func ParkedBy(consumer string) []string {
 		advisory + "MAX_DELIVERIES." + StreamTransitions + "." + consumer,
 	}
 }
-
-// Queue is the queue group of the nodes, so that one node gets each request.
-const Queue = "q"
 
 // Subjects on which nodes create and delete consumers for other accounts. After the prefix they have
 // JetStream's own tokens: stream, name and filter.
@@ -107,10 +86,6 @@ func ParseConsumer(s string) (verb, stream, name string, ok bool) {
 	}
 	return tokens[2], tokens[3], tokens[4], true
 }
-
-// NodeRequest returns the subject on which other nodes query the node with that id. The request is the last
-// token of one of the query subjects above.
-func NodeRequest(id, request string) string { return "usher.node." + id + "." + request }
 
 const (
 	logPrefix        = "usher.log."
@@ -247,3 +222,11 @@ func parsePartition(s string) (int, bool) {
 	}
 	return p, true
 }
+
+const heldOutPrefix = "usher.holdout."
+
+// HeldOutAll matches the transitions of all held-out users.
+const HeldOutAll = heldOutPrefix + ">"
+
+// HeldOut returns the subject of a held-out user's transitions in an audience, which are not stored.
+func HeldOut(audience string, t Token) string { return heldOutPrefix + audience + "." + string(t) }

@@ -168,6 +168,7 @@ when: {trait: theme, eq: light}
 	k.Await(usher.Entered, "dark", "ann")
 	identify(server, `{"theme": "light"}`)
 	k.Await(usher.Entered, "left", "ann")
+	k.Await(usher.Exited, "dark", "ann") // another membership record, so it may be stored later
 	memberships, err := k.Client.Memberships(t.Context(), "ann")
 	if err != nil || len(memberships) != 1 || memberships[0].Audience != "left" {
 		t.Errorf("ann is in %v, %v", memberships, err)

@@ -12,7 +12,7 @@ import (
 
 func isHidden(def *audience.Definition) bool { return def.Attribute() == "" && !def.Public() }
 
-// hideAhead tells gateways of a revision's hidden audiences. It must succeed before the
+// hideAhead notifies gateways of a revision's hidden audiences. It must succeed before the
 // revision is stored, so that no transition can precede it.
 func (d *Definitions) hideAhead(ctx context.Context, planned *plan) error {
 	var keys []membership.AudienceKey

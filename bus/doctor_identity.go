@@ -32,8 +32,8 @@ const (
 	idsNamedMax = 5
 )
 
-// identities looks for ids in recent traffic that merge strangers, and for logins that
-// merge nobody.
+// identities looks for ids in recent traffic that merge unrelated users, and for logins that
+// cause no identity merge.
 func (e *examination) identities(ctx context.Context) {
 	if slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Severity == Failure && f.Check == checkPermissions }) {
 		return

@@ -102,9 +102,9 @@ func (c *Conn) exportErasures(ctx context.Context, partitions int) (out *Erasure
 	return out, nil
 }
 
-// ImportErasures adds a list to the installation's own, erases the users on it who are
-// stored here, and returns how many those were. A user stays who came back after an erasure
-// that the installation already knows of.
+// ImportErasures adds a list to the installation's own, erases the listed users that are stored here, and
+// returns their number. It keeps a user who came back after an erasure that the installation already knows
+// of.
 //
 // No node may run meanwhile. Only a node's credentials permit it. It is idempotent: after a
 // failure, call it again.

@@ -26,7 +26,7 @@ func (f *File) Restore(ctx context.Context, conn *bus.Conn, progress func(Progre
 type ErasureOptions struct {
 	// List is applied besides the list of an installation that is replaced. It may be nil.
 	List *bus.Erasures
-	// Applied is told how many ids the lists have and how many users were erased. It may be nil.
+	// Applied receives how many ids the lists have and how many users were erased. It may be nil.
 	Applied func(listed, erased int)
 }
 

@@ -115,8 +115,8 @@ type Cluster interface {
 	Retire(ctx context.Context) error
 	// Leave leaves the cluster, and returns when all of the membership's goroutines have stopped.
 	Leave()
-	// Leased reports whether this node's lease is valid now. If so, no other node has taken over, and
-	// anything read from a partition before the call is current.
+	// Leased reports whether this node's lease is valid now. If so, anything read from a partition before the
+	// call is current, unless another node took over by force.
 	Leased() bool
 	// System returns the actor system. Its address is final once Join has returned.
 	System() *actor.ActorSystem

@@ -78,8 +78,8 @@ func (c *partitionTimers) checkLead(logTime int64) (lead time.Duration, report b
 	return lead, c.ahead == 2
 }
 
-// checkpointIn schedules the next checkpoint. It is called when the previous one starts, so that they never
-// pile up.
+// checkpointIn schedules the next check of whether a checkpoint is due. It is called when the previous one
+// starts, so that they never pile up.
 func (c *partitionTimers) checkpointIn(d time.Duration) { c.checkpoint.Reset(d) }
 
 func (c *partitionTimers) stop() {

@@ -46,8 +46,8 @@ type RegisterView struct {
 	Sequence uint64                 `json:"sequence"` // in the transitions stream
 }
 
-// Inspect returns a user's state after every message that their partition has read. The result is current,
-// because the node's lease is checked after the response.
+// Inspect returns a user's state after every message that their partition has read. The node's lease is
+// checked after the response, so the result is current unless another node took over by force.
 //
 // The error is [ErrUnavailable] while the partition is not being served, and [ErrElsewhere] if another node
 // owns it. Give ctx a deadline: a partition that is stopped meanwhile may never respond.

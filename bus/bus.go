@@ -29,14 +29,14 @@ type Bus struct {
 	stop  context.CancelFunc
 	tasks sync.WaitGroup
 
-	revisions   sync.Map // by partition, the newest revision that its log is known to have
-	logThrottle logThrottle
-	comparisons comparisonQueue
-	barrier     revisionBarrier
-	tail        tailCache
-	scanning    chan struct{} // semaphore of the snapshot scans
-	inParts     sync.Map      // the subjects of snapshots that had parts when last seen
-	erasers     sync.Map      // *eraser, by partition
+	revisions       sync.Map // by partition, the newest revision that its log is known to have
+	logThrottle     logThrottle
+	comparisons     comparisonQueue
+	barrier         revisionBarrier
+	transitionCache transitionCache
+	scanning        chan struct{} // semaphore of the snapshot scans
+	inParts         sync.Map      // the subjects of snapshots that had parts when last seen
+	erasers         sync.Map      // *eraser, by partition
 }
 
 // Open returns the installation's bus, which runs until ctx ends or Close is called. The error wraps
@@ -85,16 +85,6 @@ func (c *logThrottle) allow(what string, now time.Time) bool {
 	}
 	c.last[what] = now
 	return true
-}
-
-const (
-	backoffMin = 50 * time.Millisecond
-	backoffMax = time.Second
-)
-
-// backoff returns the delay after a number of failed attempts.
-func backoff(attempts int) time.Duration {
-	return retry.Backoff(attempts, backoffMin, backoffMax)
 }
 
 // awaitRetry logs a failure and sleeps for the backoff. It returns false if the bus has stopped.

@@ -52,7 +52,7 @@ func (b *Bus) ErasureProgress(p int) (deleted, left uint64) {
 // Log messages, rejected messages and transitions are overwritten on disk. The snapshot and its earlier
 // versions leave the disk a little later: see [Bus.Retain].
 func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
-	b.tail.invalidate()
+	b.transitionCache.invalidate()
 	x := b.eraser(p)
 	x.mu.Lock()
 	x.waiting = append(x.waiting, &pendingErasure{Erase: e, done: done})
@@ -73,7 +73,7 @@ func (b *Bus) eraseWaiting(p int, x *eraser) {
 		return
 	}
 	b.retryInBackground("erase a key", func(ctx context.Context) error { return b.erase(ctx, p, batch) }, func() {
-		b.tail.invalidate()
+		b.transitionCache.invalidate()
 		for _, e := range batch {
 			e.done(partition.Erased{Key: e.Key, Found: e.found})
 		}

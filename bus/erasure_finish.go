@@ -77,7 +77,7 @@ func (b *Bus) finishErasures(ctx context.Context) (users int, err error) {
 			continue
 		}
 		err := b.erase(ctx, p, batch)
-		if b.tail.invalidate(); err != nil {
+		if b.transitionCache.invalidate(); err != nil {
 			return users, err
 		}
 		users += len(batch)

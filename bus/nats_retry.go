@@ -17,6 +17,16 @@ import (
 	"github.com/usher-audiences/usher/internal/retry"
 )
 
+const (
+	backoffMin = 50 * time.Millisecond
+	backoffMax = time.Second
+)
+
+// backoff returns the delay after a number of failed attempts.
+func backoff(attempts int) time.Duration {
+	return retry.Backoff(attempts, backoffMin, backoffMax)
+}
+
 // JetStream's error codes that distinguish permanent from transient failures.
 const (
 	codeNoPeers          = 10005 // too few servers fit, perhaps because one is down

@@ -12,24 +12,24 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// tailCache holds the transitions stored since the checkpoints of newly acquired partitions. A replay derives
+// transitionCache holds the transitions stored since the checkpoints of newly acquired partitions. A replay derives
 // those transitions again. The server would refuse each one, and the partition would then read its membership
 // record, one at a time. A start that replayed 500,000 transitions took 50 s that way, and 15 s with this
 // bulk read.
 //
 // The cache only saves requests. If it is stale, the server refuses the transition and the record is read
 // from there.
-type tailCache struct {
+type transitionCache struct {
 	reading sync.Mutex // held while the stream is read
 	from    uint64     // the range of sequences that has been read
 	to      uint64
 
 	mu        sync.Mutex
-	registers map[string]*tailEntry // by subject
+	registers map[string]*cachedTransition // by subject
 	used      time.Time
 }
 
-type tailEntry struct {
+type cachedTransition struct {
 	partition.Register
 	refused bool // this entry has refused a transition
 }
@@ -57,7 +57,7 @@ func (b *Bus) readTail(ctx context.Context, p int) error {
 	if log, err := b.streamState(ctx, subject.LogStream(p)); err != nil || log.Last-min(log.Last, c.Seq) < tailMin {
 		return err
 	}
-	t := &b.tail
+	t := &b.transitionCache
 	t.reading.Lock()
 	defer t.reading.Unlock()
 	state, err := b.streamState(ctx, subject.StreamTransitions)
@@ -85,11 +85,11 @@ func (b *Bus) readTail(ctx context.Context, p int) error {
 }
 
 // begin allocates the cache unless it exists.
-func (t *tailCache) begin(after uint64, drop func()) {
+func (t *transitionCache) begin(after uint64, drop func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.registers == nil {
-		t.registers, t.from, t.to = make(map[string]*tailEntry), after, after
+		t.registers, t.from, t.to = make(map[string]*cachedTransition), after, after
 		t.used = time.Now()
 		time.AfterFunc(tailKept, drop)
 	}
@@ -104,7 +104,7 @@ func (b *Bus) readTailBetween(ctx context.Context, after, last uint64) error {
 		if meta.seq > last {
 			return errEnough
 		}
-		b.tail.add(strings.Clone(m.Subject), b.decodeRegister(&partition.RegisterKey{}, &storedMessage{Subject: m.Subject, Seq: meta.seq, Data: m.Data}))
+		b.transitionCache.add(strings.Clone(m.Subject), b.decodeRegister(&partition.RegisterKey{}, &storedMessage{Subject: m.Subject, Seq: meta.seq, Data: m.Data}))
 		if meta.seq == last {
 			return errEnough
 		}
@@ -112,16 +112,16 @@ func (b *Bus) readTailBetween(ctx context.Context, after, last uint64) error {
 	})
 }
 
-func (t *tailCache) add(subj string, r partition.Register) {
+func (t *transitionCache) add(subj string, r partition.Register) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if before := t.registers[subj]; t.registers != nil && (before == nil || before.Sequence < r.Sequence) {
-		t.registers[subj] = &tailEntry{Register: r}
+		t.registers[subj] = &cachedTransition{Register: r}
 	}
 }
 
 // refuses reports whether a membership record is known to have a later sequence than expected.
-func (t *tailCache) refuses(subj string, expected uint64) bool {
+func (t *transitionCache) refuses(subj string, expected uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.registers[subj]
@@ -137,7 +137,7 @@ func (t *tailCache) refuses(subj string, expected uint64) bool {
 }
 
 // take returns and removes the entry that refused a transition.
-func (t *tailCache) take(subj string, key *partition.RegisterKey) (partition.Register, bool) {
+func (t *transitionCache) take(subj string, key *partition.RegisterKey) (partition.Register, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.registers[subj]
@@ -150,14 +150,14 @@ func (t *tailCache) take(subj string, key *partition.RegisterKey) (partition.Reg
 }
 
 // invalidate empties the cache, which may hold data that is being erased.
-func (t *tailCache) invalidate() {
+func (t *transitionCache) invalidate() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.registers = nil
 }
 
 func (b *Bus) dropTail() {
-	t := &b.tail
+	t := &b.transitionCache
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if left := tailKept - time.Since(t.used); left > 0 && len(t.registers) > 0 && b.ctx.Err() == nil {

@@ -33,7 +33,7 @@ func mustToken(key membership.UserKey) subject.Token {
 // Publish stores a transition by compare-and-set on its membership record's last sequence.
 func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 	subj := registerSubject(&p.Register)
-	if b.tail.refuses(subj, p.Expected) {
+	if b.transitionCache.refuses(subj, p.Expected) {
 		done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Refused})
 		return
 	}
@@ -115,7 +115,7 @@ func encodeTransition(t *membership.Published, limit int) ([]byte, error) {
 // ReadRegister reads a membership record's last transition from the stream's leader.
 func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
 	q := getQuery{Last: registerSubject(&r.Register)}
-	if last, ok := b.tail.take(q.Last, &r.Register); ok {
+	if last, ok := b.transitionCache.take(q.Last, &r.Register); ok {
 		done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: last})
 		return
 	}

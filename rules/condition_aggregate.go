@@ -139,7 +139,7 @@ func (l *aggregateLeaf) live(e *Evaluator, c condIndex) (live liveOccurrences) {
 		return live
 	}
 	refs := e.state.referencesOf(i)
-	from := max(sinces(refs), e.state.before(refs, l.from(e)))
+	from := max(sinceOffset(refs), e.state.before(refs, l.from(e)))
 	live.refs, live.bits = refs[from:], e.state.bitsOf(c)[from:]
 	if l.storesValue() {
 		live.values = e.state.valuesOf(c)[from:]
@@ -277,11 +277,11 @@ func (l *aggregateLeaf) settles(sum *roundedSum, n int) (holds, settled bool) {
 func (l *aggregateLeaf) runningSum(e *Evaluator, c condIndex) (partials []float64, ok bool) {
 	st := e.state
 	i, known := st.search(c)
-	if !known || int(st.records[i].n) <= e.few {
+	if !known || int(st.records[i].n) <= e.unindexedMax {
 		return nil, false
 	}
 	s := e.summaryOf(i, func() summary { return &runningSum{from: membership.Never} }).(*runningSum)
-	first := sinces(st.referencesOf(i))
+	first := sinceOffset(st.referencesOf(i))
 	refs, bits, from := st.referencesOf(i)[first:], st.bitsOf(c)[first:], l.from(e)
 	was, is := st.before(refs, s.from), st.before(refs, from)
 	for ; was < is; was++ {
@@ -327,7 +327,7 @@ func (l *aggregateLeaf) observed(e *Evaluator, c condIndex) observation {
 		// Dropped occurrences are older than all retained ones. Once a retained one has left the window, so
 		// have they.
 		refs := e.state.referencesOf(i)
-		o.inexact = e.state.records[i].truncated && n == len(refs)-sinces(refs)
+		o.inexact = e.state.records[i].truncated && n == len(refs)-sinceOffset(refs)
 	}
 	if l.kind == audience.Distinct && l.exact && n == l.keep {
 		o.value = atLeast(n)
@@ -406,7 +406,7 @@ func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, val
 			}
 		}
 		kept := at
-		for kept > sinces(refs) && l.better(x, math.Float64frombits(numbers[kept-1])) == x {
+		for kept > sinceOffset(refs) && l.better(x, math.Float64frombits(numbers[kept-1])) == x {
 			kept--
 		}
 		e.drop(i, kept, at)
@@ -420,7 +420,7 @@ func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, val
 func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
 	st := e.state
 	refs := st.referencesOf(i)
-	first := sinces(refs)
+	first := sinceOffset(refs)
 	if l.total && l.folds() && len(refs)-first > l.foldAbove {
 		from := st.before(refs, e.linksKnownFrom)
 		if l.kind == audience.First {
@@ -595,7 +595,7 @@ func (l *aggregateValue) trim(e *Evaluator, c condIndex, i int) {
 // limitBytes drops the oldest values beyond ValueBytesMax, but never the newest. The first of
 // a lifetime stays as well: later ones matter only if the history is divided.
 func (l *aggregateValue) limitBytes(e *Evaluator, c condIndex, i int) {
-	values, from := e.state.valuesOf(c), sinces(e.state.referencesOf(i))
+	values, from := e.state.valuesOf(c), sinceOffset(e.state.referencesOf(i))
 	size := 0
 	if e.state.summaries[c] != nil || e.large(values) {
 		size = e.keptValues(i).bytes
@@ -627,7 +627,7 @@ func (l *aggregateValue) yield(e *Evaluator, c condIndex) valueResult {
 	y := valueResult{next: l.slides(e, live.refs)}
 	if i, ok := e.state.search(c); ok && e.state.records[i].truncated {
 		refs := e.state.referencesOf(i)
-		y.inexact = n == len(refs)-sinces(refs) && (!l.recent || n < l.keep)
+		y.inexact = n == len(refs)-sinceOffset(refs) && (!l.recent || n < l.keep)
 	}
 	if !l.recent {
 		if v := l.of(e, c, &live); !math.IsInf(v.number, 0) && !math.IsNaN(v.number) {

@@ -123,7 +123,7 @@ func (l *countLeaf) counted(e *Evaluator, c condIndex) []reference {
 		return nil
 	}
 	refs := e.state.referencesOf(i)
-	refs = refs[sinces(refs):]
+	refs = refs[sinceOffset(refs):]
 	return refs[e.state.before(refs, l.from(e)):]
 }
 
@@ -159,7 +159,7 @@ func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 		return true // findSlot may have dropped occurrences
 	}
 	refs := e.state.referencesOf(i)
-	first := sinces(refs)
+	first := sinceOffset(refs)
 	if n := len(refs) - first; n < l.keep {
 		e.put(i, at, newOccurrence(&e.position, 0))
 		return l.mayFlip(e, i, first, n)
@@ -175,7 +175,8 @@ func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 		copy(refs[first:], refs[first+1:at])
 		refs[at-1] = r
 	}
-	// A full record's result cannot change if the window does not slide and has all its occurrences.
+	// A full record's result cannot change if the window does not slide and contains every retained
+	// occurrence.
 	return l.last > 0 || e.state.moments[refs[first].moment()].at < l.from(e)
 }
 
@@ -195,7 +196,7 @@ func (l *countLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values 
 
 func (l *countLeaf) trim(e *Evaluator, _ condIndex, i int) {
 	refs := e.state.referencesOf(i)
-	e.drop(i, sinces(refs), max(sinces(refs), len(refs)-l.keep))
+	e.drop(i, sinceOffset(refs), max(sinceOffset(refs), len(refs)-l.keep))
 }
 
 func (l *countLeaf) format() stateFormat { return stateFormat{} }

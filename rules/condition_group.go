@@ -128,7 +128,7 @@ func (l *groupLeaf) live(e *Evaluator, i int) (*groupIndex, []reference) {
 	ix, from := l.index(e, i), l.from(e)
 	ix.moveTo(e.state, i, from)
 	refs := e.state.referencesOf(i)
-	refs = refs[sinces(refs):]
+	refs = refs[sinceOffset(refs):]
 	return ix, refs[e.state.before(refs, from):]
 }
 
@@ -177,7 +177,7 @@ func (l *groupLeaf) observed(e *Evaluator, c condIndex) observation {
 // They are older than all retained ones, of which live are in the window.
 func (s *State) incomplete(i, live int) bool {
 	refs := s.referencesOf(i)
-	return s.records[i].truncated && live == len(refs)-sinces(refs)
+	return s.records[i].truncated && live == len(refs)-sinceOffset(refs)
 }
 
 func (l *groupLeaf) shortfall(_ *Evaluator, _ audience.Condition, observed any) string {
@@ -221,7 +221,7 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 func (s *State) clearTruncated(c condIndex, instant int64) {
 	if i, ok := s.search(c); ok && s.records[i].truncated {
 		refs := s.referencesOf(i)
-		s.records[i].truncated = s.before(refs[sinces(refs):], instant) == 0
+		s.records[i].truncated = s.before(refs[sinceOffset(refs):], instant) == 0
 	}
 }
 
@@ -267,7 +267,7 @@ func (l *groupLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values 
 	key := keyText(values)
 	at, found := e.state.upToKey(i, &o.moment, key)
 	switch {
-	case at < sinces(e.state.referencesOf(i)):
+	case at < sinceOffset(e.state.referencesOf(i)):
 	case o.since:
 		e.insertSorted(i, o, values)
 	case l.of != nil || !found:
@@ -287,7 +287,7 @@ func (l *groupLeaf) dropSurplus(e *Evaluator, i int, at int64, key string) bool 
 		return false
 	}
 	oldest, n := 0, 0
-	if len(refs) > e.few {
+	if len(refs) > e.unindexedMax {
 		ix := l.index(e, i)
 		moments := ix.groups[ix.bucketOf(at, key)].moments
 		oldest, _ = st.upToKey(i, &moments[0], key)
@@ -295,7 +295,7 @@ func (l *groupLeaf) dropSurplus(e *Evaluator, i int, at int64, key string) bool 
 	} else {
 		keys := l.keys(e)
 		bucket, values := keys.bucketOf(at, key), st.valuesOf(st.records[i].cond)
-		for j := len(refs) - 1; j >= sinces(refs); j-- {
+		for j := len(refs) - 1; j >= sinceOffset(refs); j-- {
 			if keys.bucketOf(st.moments[refs[j].moment()].at, keyAt(values, j)) == bucket {
 				oldest, n = j, n+1
 			}
@@ -311,8 +311,8 @@ func (l *groupLeaf) dropSurplus(e *Evaluator, i int, at int64, key string) bool 
 func (l *groupLeaf) trim(e *Evaluator, c condIndex, i int) {
 	st := e.state
 	refs, values := st.referencesOf(i), st.valuesOf(c)
-	first, size := sinces(refs), 0
-	if len(refs) > e.few {
+	first, size := sinceOffset(refs), 0
+	if len(refs) > e.unindexedMax {
 		size = l.index(e, i).keyBytes
 	} else {
 		for at := range values {

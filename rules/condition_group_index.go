@@ -92,7 +92,7 @@ func (l *groupLeaf) index(e *Evaluator, i int) *groupIndex {
 		delete(st.summaries, c)
 	}
 	refs := st.referencesOf(i)
-	if len(refs) > e.few || l.ranks && e.large(st.valuesOf(c)) {
+	if len(refs) > e.unindexedMax || l.ranks && e.large(st.valuesOf(c)) {
 		return e.summaryOf(i, func() summary {
 			return &groupIndex{groupKeys: keys, from: l.from(e), groups: make(map[groupKey]*group), used: -1}
 		}).(*groupIndex)
@@ -103,7 +103,7 @@ func (l *groupLeaf) index(e *Evaluator, i int) *groupIndex {
 	}
 	*ix = groupIndex{groupKeys: keys, from: l.from(e), groups: ix.groups, stale: ix.stale[:0], ranked: ix.ranked[:0], pool: ix.pool}
 	bits, values := st.bitsOf(c), st.valuesOf(c)
-	for at := sinces(refs); at < len(refs); at++ {
+	for at := sinceOffset(refs); at < len(refs); at++ {
 		ix.add(occurrence{moment: st.moments[refs[at].moment()], bits: bits[at]}, keyAt(values, at))
 	}
 	return ix
@@ -195,7 +195,7 @@ func (ix *groupIndex) moveTo(st *State, i int, from int64) {
 		begin, end, sign = end, begin, 1
 	}
 	bits, values := st.bitsOf(c), st.valuesOf(c)
-	for at := max(begin, sinces(refs)); at < end; at++ {
+	for at := max(begin, sinceOffset(refs)); at < end; at++ {
 		ix.touch(ix.groupOf(st.moments[refs[at].moment()].at, keyAt(values, at))).count(ix.leaf.of, bits[at], sign)
 	}
 	ix.from = from

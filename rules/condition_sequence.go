@@ -179,11 +179,11 @@ func (l *sequenceLeaf) completion(e *Evaluator, c condIndex, i int) (done chain,
 
 // findChains fills e.chains from the condition's occurrences.
 func (l *sequenceLeaf) findChains(e *Evaluator, c condIndex) {
-	var os []occurrence
+	var occs []occurrence
 	if i, ok := e.state.search(c); ok {
-		os = e.occurrencesOf(i)
+		occs = e.occurrencesOf(i)
 	}
-	e.chains.run(e, l, os, e.state.valuesOf(c))
+	e.chains.run(e, l, occs, e.state.valuesOf(c))
 }
 
 // stands reports whether a complete chain still satisfies the sequence.
@@ -454,11 +454,11 @@ func (l *sequenceLeaf) explain(e *Evaluator, i condIndex, source audience.Condit
 		x.Observed = best.steps
 	}
 	if r, ok := e.state.search(i); ok {
-		os := e.occurrencesOf(r)
+		occs := e.occurrencesOf(r)
 		for s := range best.steps {
 			x.Steps[s].Done = true
-			if at := int(best.took[s]); at < len(os) {
-				event := explainedEvent(&os[at])
+			if at := int(best.took[s]); at < len(occs) {
+				event := explainedEvent(&occs[at])
 				x.Steps[s].Event = &event
 			}
 		}

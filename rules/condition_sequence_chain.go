@@ -43,26 +43,26 @@ type chains struct {
 }
 
 // run finds the chains among occurrences, given their retained values.
-func (cs *chains) run(e *Evaluator, l *sequenceLeaf, os []occurrence, values []any) {
+func (cs *chains) run(e *Evaluator, l *sequenceLeaf, occs []occurrence, values []any) {
 	for j := range l.steps {
 		cs.lists[j], cs.heads[j] = cs.lists[j][:0], 0
 	}
 	cs.done = cs.done[:0]
-	for i := range os {
-		bits := os[i].bits
+	for i := range occs {
+		bits := occs[i].bits
 		if l.absence != nil && bits>>len(l.steps)&1 != 0 {
-			cs.done = slices.DeleteFunc(cs.done, func(ch chain) bool { return l.fits(l.absence, &ch, i, os[i].at, values) })
+			cs.done = slices.DeleteFunc(cs.done, func(ch chain) bool { return l.fits(l.absence, &ch, i, occs[i].at, values) })
 		}
 		for j := len(l.steps) - 1; j >= 0; j-- {
 			if bits>>(stepBits+j)&1 != 0 {
-				ch := chain{steps: j + 1, first: os[i].at, prev: os[i].at}
+				ch := chain{steps: j + 1, first: occs[i].at, prev: occs[i].at}
 				for s := range ch.took {
 					ch.took[s] = foldedStep
 				}
 				ch.took[j] = uint16(i)
 				cs.add(l, &ch, true)
 			} else if bits>>j&1 != 0 {
-				cs.extend(e, l, os[i].at, i, j, values)
+				cs.extend(e, l, occs[i].at, i, j, values)
 			}
 		}
 	}
@@ -152,8 +152,8 @@ func (cs *chains) completion(l *sequenceLeaf, now int64) (done *chain, pending i
 
 // ends returns, for each event, the bits that mark the prefixes which end at it and which no newer one
 // replaces.
-func (cs *chains) ends(l *sequenceLeaf, os []occurrence) []uint64 {
-	kept := make([]uint64, len(os))
+func (cs *chains) ends(l *sequenceLeaf, occs []occurrence) []uint64 {
+	kept := make([]uint64, len(occs))
 	mark := func(ch *chain) {
 		j := ch.steps - 1
 		kept[ch.took[j]] |= 1 << (stepBits + j)
@@ -247,12 +247,12 @@ type sequenceMatch struct {
 
 // shed brings the i-th record below its limit.
 func (l *sequenceLeaf) shed(e *Evaluator, c condIndex, i int) {
-	os := e.state.appendOccurrences(nil, i)
-	matches := l.matches(e, i, os, e.state.valuesOf(c))
-	gone := make([]bool, len(os))
-	priorities, over := l.priorities(e, matches, len(os)), len(os)-l.keep+l.keep/8
+	occs := e.state.appendOccurrences(nil, i)
+	matches := l.matches(e, i, occs, e.state.valuesOf(c))
+	gone := make([]bool, len(occs))
+	priorities, over := l.priorities(e, matches, len(occs)), len(occs)-l.keep+l.keep/8
 	for p := unmatched; p <= deciding; p++ {
-		for at := 0; at < len(os) && over > 0; at++ {
+		for at := 0; at < len(occs) && over > 0; at++ {
 			if priorities[at] == p {
 				gone[at] = true
 				over--
@@ -263,9 +263,9 @@ func (l *sequenceLeaf) shed(e *Evaluator, c condIndex, i int) {
 		if len(l.steps) > 1 { // an index does not notice a chain that is no longer broken
 			delete(e.state.summaries, c)
 		}
-		l.keepBroken(e, i, os, gone, matches)
+		l.keepBroken(e, i, occs, gone, matches)
 	}
-	for to := len(os); to > 0; {
+	for to := len(occs); to > 0; {
 		from := to
 		for from > 0 && gone[from-1] {
 			from--
@@ -278,13 +278,13 @@ func (l *sequenceLeaf) shed(e *Evaluator, c condIndex, i int) {
 
 // keepBroken clears the last step's bit of each unmatched event that outlives a later event of the absence.
 // Dropping that event could otherwise turn a broken chain into a match.
-func (l *sequenceLeaf) keepBroken(e *Evaluator, i int, os []occurrence, gone []bool, matches []sequenceMatch) {
-	ends := make([]bool, len(os))
+func (l *sequenceLeaf) keepBroken(e *Evaluator, i int, occs []occurrence, gone []bool, matches []sequenceMatch) {
+	ends := make([]bool, len(occs))
 	for _, m := range matches {
 		ends[m.events[0]] = true
 	}
 	last, width, outlives := uint64(1)<<(len(l.steps)-1), len(l.paths), false
-	for at, o := range slices.Backward(os) {
+	for at, o := range slices.Backward(occs) {
 		if gone[at] {
 			outlives = outlives || o.bits&(last<<1) != 0
 		} else if outlives && !ends[at] && o.bits&last != 0 {
@@ -324,23 +324,23 @@ func (l *sequenceLeaf) priorities(e *Evaluator, matches []sequenceMatch, n int) 
 
 // matches returns the matches that wait or last, in the order of their completion: one for each
 // event that ends any or, without an absence, only the newest.
-func (l *sequenceLeaf) matches(e *Evaluator, i int, os []occurrence, values []any) (found []sequenceMatch) {
+func (l *sequenceLeaf) matches(e *Evaluator, i int, occs []occurrence, values []any) (found []sequenceMatch) {
 	add := func(events []int) {
-		ch := chain{prev: os[events[0]].at}
+		ch := chain{prev: occs[events[0]].at}
 		if at := ch.completed(l); at > e.now || l.stands(e, &ch) {
 			found = append(found, sequenceMatch{at, events})
 		}
 	}
-	if ix := l.freshIndex(e, i, os, values); ix != nil {
+	if ix := l.freshIndex(e, i, occs, values); ix != nil {
 		for _, x := range slices.Backward(ix.live[ix.lastStep()].all.events) {
 			if ix.completes(e, x) {
-				if add(ix.pickedAmong(os)); l.absence == nil {
+				if add(ix.pickedAmong(occs)); l.absence == nil {
 					break
 				}
 			}
 		}
 	} else {
-		e.chains.run(e, l, os, values)
+		e.chains.run(e, l, occs, values)
 		previous := foldedStep
 		for _, ch := range slices.Backward(e.chains.done) {
 			if end := ch.took[ch.steps-1]; end != previous {
@@ -356,7 +356,7 @@ func (l *sequenceLeaf) matches(e *Evaluator, i int, os []occurrence, values []an
 // freshIndex builds a new index of the i-th record, or returns nil if [chains] is the cheaper way to its
 // matches. The state's own index would not be deterministic: which chain of several steps it finds depends on
 // its earlier searches, which no snapshot holds.
-func (l *sequenceLeaf) freshIndex(e *Evaluator, i int, os []occurrence, values []any) *sequenceIndex {
+func (l *sequenceLeaf) freshIndex(e *Evaluator, i int, occs []occurrence, values []any) *sequenceIndex {
 	if !l.refers() || l.plan.deep && !l.plan.keysOnly {
 		return nil
 	}
@@ -366,18 +366,18 @@ func (l *sequenceLeaf) freshIndex(e *Evaluator, i int, os []occurrence, values [
 	}
 	ix, width := newSequenceIndex(l), len(l.paths)
 	ix.original = own
-	for at := range os {
-		if ix.added(e, os[at], values[at*width:(at+1)*width]); ix.suspended() {
+	for at := range occs {
+		if ix.added(e, occs[at], values[at*width:(at+1)*width]); ix.suspended() {
 			return nil
 		}
 	}
 	return ix
 }
 
-// pickedAmong returns the indices in os of the chain that was just found, from its last step backwards.
-func (ix *sequenceIndex) pickedAmong(os []occurrence) (places []int) {
+// pickedAmong returns the indices in occs of the chain that was just found, from its last step backwards.
+func (ix *sequenceIndex) pickedAmong(occs []occurrence) (places []int) {
 	for _, x := range slices.Backward(ix.picked[:len(ix.steps)]) {
-		at, _ := slices.BinarySearchFunc(os, x, func(o occurrence, x *stepEvent) int { return compareMoments(&o.moment, &x.moment) })
+		at, _ := slices.BinarySearchFunc(occs, x, func(o occurrence, x *stepEvent) int { return compareMoments(&o.moment, &x.moment) })
 		if places = append(places, at); x.root {
 			break
 		}

@@ -68,7 +68,7 @@ func newSequenceIndex(l *sequenceLeaf) *sequenceIndex {
 // events are few and small, or a search over them has no acceptable bound.
 func (l *sequenceLeaf) indexOf(e *Evaluator, i int) *sequenceIndex {
 	rec := &e.state.records[i]
-	few := int(rec.n) <= e.few && (!l.refers() || !e.large(e.state.valuesOf(rec.cond)))
+	few := int(rec.n) <= e.unindexedMax && (!l.refers() || !e.large(e.state.valuesOf(rec.cond)))
 	if few || l.plan.deep && !l.plan.keysOnly {
 		return nil
 	}

@@ -22,9 +22,9 @@ func (e *Evaluator) summaryOf(i int, empty func() summary) summary {
 		return s
 	}
 	s, width, values := empty(), e.set.conds[c].width, st.valuesOf(c)
-	os := e.occurrencesOf(i)
-	for at := range os {
-		s.added(e, os[at], values[at*width:(at+1)*width])
+	occs := e.occurrencesOf(i)
+	for at := range occs {
+		s.added(e, occs[at], values[at*width:(at+1)*width])
 	}
 	if st.summaries == nil {
 		st.summaries = make(map[condIndex]summary)
@@ -41,7 +41,7 @@ func (e *Evaluator) unsummarize(i, from, to int) {
 	if s == nil {
 		return
 	}
-	if int(rec.n)-(to-from) < max(to-from, e.few/2) && !e.large(st.valuesOf(rec.cond)) { // cheaper to rebuild, if it is needed at all
+	if int(rec.n)-(to-from) < max(to-from, e.unindexedMax/2) && !e.large(st.valuesOf(rec.cond)) { // cheaper to rebuild, if it is needed at all
 		delete(st.summaries, rec.cond)
 		return
 	}
@@ -84,14 +84,14 @@ func (k *keptValues) removed(o occurrence, values []any) {
 func (e *Evaluator) findDistinct(i int, hash uint64) int {
 	refs, bits := e.state.referencesOf(i), e.state.bitsOf(e.state.records[i].cond)
 	end := len(refs)
-	if end > e.few {
+	if end > e.unindexedMax {
 		m, ok := e.keptValues(i).byHash[hash]
 		if !ok {
 			return -1
 		}
 		end, _ = e.state.upTo(refs, &m)
 	}
-	for at := end - 1; at >= sinces(refs); at-- {
+	for at := end - 1; at >= sinceOffset(refs); at-- {
 		if bits[at] == hash {
 			return at
 		}

@@ -153,7 +153,7 @@ type subject struct {
 
 func newSubject(set *RuleSet, few int) *subject {
 	s := &subject{set: set, ev: NewEvaluator(), st: &State{}}
-	s.ev.few = few
+	s.ev.unindexedMax = few
 	return s
 }
 

@@ -110,13 +110,13 @@ func (w *window) inside(e *Evaluator, c condIndex) []occurrence {
 }
 
 // explainEvents lists the events that count, the latest ExplainedEventsMax of them.
-func (w *window) explainEvents(x *membership.Explained, os []occurrence) {
-	x.EventsFound = len(os)
-	for _, o := range os[max(0, len(os)-membership.ExplainedEventsMax):] {
+func (w *window) explainEvents(x *membership.Explained, occs []occurrence) {
+	x.EventsFound = len(occs)
+	for _, o := range occs[max(0, len(occs)-membership.ExplainedEventsMax):] {
 		x.Events = append(x.Events, explainedEvent(&o))
 	}
-	if len(os) > 0 && w.last > 0 {
-		x.Fades = explainedAt(os[0].at + w.last)
+	if len(occs) > 0 && w.last > 0 {
+		x.Fades = explainedAt(occs[0].at + w.last)
 	}
 }
 
@@ -129,7 +129,7 @@ func (w *window) nextChange(e *Evaluator, refs []reference, holds bool, without 
 	moments := e.state.moments
 	for i := range refs {
 		at := moments[refs[i].moment()].at
-		if i >= e.few && e.scheduling {
+		if i >= e.unindexedMax && e.scheduling {
 			return min(at+w.last, later(e.now, e.idle))
 		}
 		together := i+1 < len(refs) && moments[refs[i+1].moment()].at == at

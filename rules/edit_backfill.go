@@ -192,9 +192,9 @@ func ingestionTimes(inherited []inheritedState, c condIndex) (times map[logEntry
 			continue
 		}
 		if times == nil {
-			times = make(map[logEntry]int64, len(l.os))
+			times = make(map[logEntry]int64, len(l.occs))
 		}
-		for _, o := range l.os {
+		for _, o := range l.occs {
 			times[logEntry{o.seq, o.part}] = o.at + int64(o.late)
 		}
 	}
@@ -212,15 +212,15 @@ func (r *Replay) Recall(span int, since int64, payload []byte) []byte {
 	all, history := State{}, &State{known: true}
 	r.take(&all, span, t.history)
 	for i, rec := range all.records {
-		os := all.appendOccurrences(nil, i)
-		gone := len(os) - len(after(os, later(since, 1)))
-		if gone == len(os) {
+		occs := all.appendOccurrences(nil, i)
+		gone := len(occs) - len(after(occs, later(since, 1)))
+		if gone == len(occs) {
 			continue
 		}
 		cond := &r.to.conds[rec.cond]
 		values := all.valuesOf(rec.cond)
 		values = values[min(gone*cond.width, len(values)):]
-		history.append(cond, conditionRecord{cond: rec.cond, truncated: rec.truncated}, os[gone:], slices.Clone(values))
+		history.append(cond, conditionRecord{cond: rec.cond, truncated: rec.truncated}, occs[gone:], slices.Clone(values))
 	}
 	_, sessions := all.archived().cut(since)
 	history.setArchive(sessions)
@@ -228,7 +228,7 @@ func (r *Replay) Recall(span int, since int64, payload []byte) []byte {
 	if len(history.records)+len(history.members)+len(sessions) == 0 {
 		return nil
 	}
-	slices.SortFunc(history.members, func(a, b memberRecord) int { return cmp.Compare(a.decision, b.decision) })
+	slices.SortFunc(history.members, func(a, b membershipState) int { return cmp.Compare(a.decision, b.decision) })
 	t.history, t.Counted = history, nil
 	return r.to.AppendTransfer(nil, t)
 }

@@ -22,7 +22,7 @@ type migration struct {
 // inheritedState is the state that one old condition passes to a new one.
 type inheritedState struct {
 	migration *migration
-	os        []occurrence
+	occs      []occurrence
 	values    []any
 	truncated bool
 	sum       *sumRecord
@@ -75,7 +75,7 @@ func (diff *ruleDiff) planMigrations() {
 }
 
 // collectInherited copies the state that new conditions inherit. It runs under the old rule set.
-func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held []memberRecord) {
+func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held []membershipState) {
 	for i := range diff.migrations {
 		h := &diff.migrations[i]
 		for _, from := range h.from {
@@ -83,12 +83,12 @@ func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held
 			if !ok {
 				continue
 			}
-			l := inheritedState{migration: h, os: e.occurrencesOf(at), truncated: e.state.records[at].truncated}
+			l := inheritedState{migration: h, occs: e.occurrencesOf(at), truncated: e.state.records[at].truncated}
 			if !h.total {
-				l.os = after(l.os, diff.from.conds[from].stateful.from(e))
+				l.occs = after(l.occs, diff.from.conds[from].stateful.from(e))
 			}
 			if values := e.state.valuesOf(from); values != nil {
-				l.values = slices.Clone(values[len(values)-len(l.os)*diff.from.conds[from].width:])
+				l.values = slices.Clone(values[len(values)-len(l.occs)*diff.from.conds[from].width:])
 				rearrange(l.values, diff.from.conds[from].valueNames, diff.to.conds[h.to].valueNames)
 			}
 			if i, ok := searchSum(e.state.sums, from); ok {
@@ -99,7 +99,7 @@ func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held
 		}
 	}
 	for _, h := range diff.held {
-		rec := memberRecord{decision: h.to, wake: membership.Never}
+		rec := membershipState{decision: h.to, wake: membership.Never}
 		for _, from := range h.from {
 			if i, ok := searchMember(e.state.members, from); ok && e.state.members[i].raw && (!rec.raw || e.state.members[i].since < rec.since) {
 				rec.raw, rec.since = true, e.state.members[i].since
@@ -114,12 +114,12 @@ func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held
 
 // inherit gives new conditions their inherited state. Events that the backfill also supplied are
 // deduplicated.
-func (e *Evaluator) inherit(from []inheritedState, held []memberRecord) {
+func (e *Evaluator) inherit(from []inheritedState, held []membershipState) {
 	for i := range from {
 		l := &from[i]
-		if len(l.os) > 0 {
-			e.dropCopies(l.migration.to, l.os)
-			e.joinRecord(l.migration.to, l.os, l.values, l.truncated)
+		if len(l.occs) > 0 {
+			e.dropCopies(l.migration.to, l.occs)
+			e.joinRecord(l.migration.to, l.occs, l.values, l.truncated)
 		}
 		if l.sum != nil && l.migration.total {
 			at, _ := searchSum(e.state.sums, l.migration.to)

@@ -33,7 +33,7 @@ type Evaluator struct {
 	linksKnownFrom int64         // see Owned
 	ledger         *ImportLedger // see Imported
 	liveCopy       *liveCopy     // see Recognize
-	few            int           // fewOccurrences; tests override it
+	unindexedMax   int           // fewOccurrences; tests override it
 
 	expiring   bool // a deadline, not a message, causes this evaluation
 	scheduling bool // a lower bound of the next change suffices: see nextChange
@@ -47,7 +47,7 @@ type Evaluator struct {
 
 	sessionEnded bool // a session ended since the last evaluation
 	// beforeCut holds the decisions as they were before [Evaluator.Cut] removed the key's history.
-	beforeCut []memberRecord
+	beforeCut []membershipState
 
 	period           cachedPeriod
 	zones            audience.Zones // cache of the zones that traits name
@@ -83,7 +83,7 @@ type fed struct {
 }
 
 // NewEvaluator returns an evaluator.
-func NewEvaluator() *Evaluator { return &Evaluator{few: fewOccurrences} }
+func NewEvaluator() *Evaluator { return &Evaluator{unindexedMax: fewOccurrences} }
 
 // Begin starts a step over one key's state.
 func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis) {

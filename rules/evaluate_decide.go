@@ -86,15 +86,15 @@ func (e *Evaluator) finish() []Change {
 }
 
 // record returns the decision's record, a new one if it has none.
-func (e *Evaluator) record(d decisionIndex) memberRecord {
+func (e *Evaluator) record(d decisionIndex) membershipState {
 	if i, ok := searchMember(e.state.members, d); ok {
 		return e.state.members[i]
 	}
-	return memberRecord{decision: d, since: e.now}
+	return membershipState{decision: d, since: e.now}
 }
 
 // storeRecord stores a record, or removes it if it equals the default.
-func (e *Evaluator) storeRecord(rec memberRecord) {
+func (e *Evaluator) storeRecord(rec membershipState) {
 	st := e.state
 	i, ok := searchMember(st.members, rec.decision)
 	idle := !rec.raw && !rec.member && rec.wake == membership.Never && rec.waitCause == OwnWait
@@ -183,7 +183,7 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 
 // published returns the record that subscribers and dependent decisions last saw. It differs from was if the
 // key's history was cut in this step.
-func (e *Evaluator) published(d decisionIndex, was memberRecord) memberRecord {
+func (e *Evaluator) published(d decisionIndex, was membershipState) membershipState {
 	if i, ok := searchMember(e.beforeCut, d); ok {
 		return e.beforeCut[i]
 	}
@@ -191,7 +191,7 @@ func (e *Evaluator) published(d decisionIndex, was memberRecord) memberRecord {
 }
 
 // stay decides whether a member remains one, and returns the next deadline.
-func (e *Evaluator) stay(dec *decision, rec memberRecord, life lifecycleRecord) (member bool, due int64) {
+func (e *Evaluator) stay(dec *decision, rec membershipState, life lifecycleRecord) (member bool, due int64) {
 	if dec.paused() || e.sessionEnded && dec.exitsWithSession() {
 		return false, membership.Never
 	}
@@ -267,7 +267,7 @@ func (e *Evaluator) lifecycle(d decisionIndex, turned bool) lifecycleRecord {
 }
 
 // storeLifecycle stores the parts of a lifecycle record that are still needed, or removes it.
-func (e *Evaluator) storeLifecycle(dec *decision, rec memberRecord, life lifecycleRecord) {
+func (e *Evaluator) storeLifecycle(dec *decision, rec membershipState, life lifecycleRecord) {
 	a := dec.audience.Definition
 	waits := rec.raw && a.HoldFor > 0 || rec.member && !rec.raw
 	cools := life.exited && later(life.exitAt, a.Cooldown) > e.now
@@ -295,7 +295,7 @@ func (e *Evaluator) storeLifecycle(dec *decision, rec memberRecord, life lifecyc
 // emitChange appends the changes of one membership. If the audience moved to or from shadow status, a member
 // exits the old membership record and enters the new one. The same applies to a member who changes holdout
 // groups.
-func (e *Evaluator) emitChange(d decisionIndex, was, rec memberRecord) {
+func (e *Evaluator) emitChange(d decisionIndex, was, rec membershipState) {
 	dec := &e.set.decisions[d]
 	shadow := dec.audience.Status == audience.Shadow
 	before := shadow

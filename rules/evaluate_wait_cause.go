@@ -75,7 +75,7 @@ func (w *waitTracker) remap(diff *ruleDiff) {
 func compareWaiting(a, b waiting) int { return int(a.decision) - int(b.decision) }
 
 // entryCause returns the cause of an entry that is decided from a record.
-func (w *waitTracker) entryCause(rec memberRecord) WaitCause {
+func (w *waitTracker) entryCause(rec membershipState) WaitCause {
 	if rec.waitCause != OwnWait {
 		return rec.waitCause
 	}

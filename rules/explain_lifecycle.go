@@ -8,7 +8,7 @@ import (
 )
 
 // gates lists the lifecycle rules that make the membership differ from the result of when, or block an entry.
-func (e *Evaluator) gates(dec *decision, d decisionIndex, rec memberRecord) []membership.Gate {
+func (e *Evaluator) gates(dec *decision, d decisionIndex, rec membershipState) []membership.Gate {
 	out := []membership.Gate{}
 	a := dec.audience.Definition
 	if dec.paused() {

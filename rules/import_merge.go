@@ -87,12 +87,12 @@ func (e *Evaluator) dropCopies(c condIndex, others []occurrence) {
 
 // copiesAmong returns the logged occurrences of a condition that are copies of imported ones
 // among others. One that the others have too was already found to be a different event.
-func (e *Evaluator) copiesAmong(c condIndex, os, others []occurrence) (copies []occurrence) {
+func (e *Evaluator) copiesAmong(c condIndex, occs, others []occurrence) (copies []occurrence) {
 	if !slices.ContainsFunc(others, occurrence.imported) {
 		return nil
 	}
 	sameEvent := func(a, b occurrence) bool { return a.moment == b.moment }
-	logged := slices.DeleteFunc(slices.CompactFunc(os, sameEvent), func(o occurrence) bool {
+	logged := slices.DeleteFunc(slices.CompactFunc(occs, sameEvent), func(o occurrence) bool {
 		_, both := slices.BinarySearchFunc(others, o, func(a, b occurrence) int { return compareMoments(&a.moment, &b.moment) })
 		return both || o.imported()
 	})
@@ -120,9 +120,9 @@ func (c *condition) sameRole(a, b occurrence) bool {
 }
 
 // dropEvents removes events from a condition.
-func (e *Evaluator) dropEvents(c condIndex, os []occurrence) {
+func (e *Evaluator) dropEvents(c condIndex, occs []occurrence) {
 	i, _ := e.state.search(c)
-	for _, o := range os {
+	for _, o := range occs {
 		for {
 			n, found := e.state.upTo(e.state.referencesOf(i), &o.moment)
 			if !found {

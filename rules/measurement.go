@@ -81,7 +81,7 @@ func (e *Evaluator) enroll(m *measurement) enrollment {
 func (e *Evaluator) Bulk(is bool) { e.waits.bulk = is }
 
 // isNewEntry reports whether a trigger sends the entry of a key that had a record.
-func (e *Evaluator) isNewEntry(was memberRecord) bool {
+func (e *Evaluator) isNewEntry(was membershipState) bool {
 	return !was.member && !was.grant && !e.waits.bulk && e.waits.entryCause(was) == OwnWait
 }
 

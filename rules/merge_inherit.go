@@ -84,7 +84,7 @@ func (r *SnapshotReader) successorsOf(rs *RuleSet, id uint64) (successors []cond
 type inFlightState struct {
 	successors []condIndex
 	truncated  bool
-	os         []occurrence
+	occs       []occurrence
 	values     []any
 }
 
@@ -96,7 +96,7 @@ func (s *State) inFlightStateOf(successors []condIndex, rec *conditionRecord, bi
 		if i < len(bits) {
 			occurred.bits = bits[i]
 		}
-		o.os = append(o.os, occurred)
+		o.occs = append(o.occs, occurred)
 	}
 	return o
 }
@@ -105,22 +105,22 @@ func (s *State) inFlightStateOf(successors []condIndex, rec *conditionRecord, bi
 func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
 	type record struct {
 		rec    conditionRecord
-		os     []occurrence
+		occs   []occurrence
 		values []any
 	}
 	var all []record
 	for i, rec := range s.records {
 		all = append(all, record{rec, s.appendOccurrences(nil, i), s.valuesOf(rec.cond)})
 	}
-	slices.SortStableFunc(from, func(a, b inFlightState) int { return cmp.Compare(len(b.os), len(a.os)) }) // prefer the one with the most occurrences
+	slices.SortStableFunc(from, func(a, b inFlightState) int { return cmp.Compare(len(b.occs), len(a.occs)) }) // prefer the one with the most occurrences
 	taken := make(map[condIndex]bool)
 	for i := range from {
 		for _, c := range from[i].successors {
-			if taken[c] || len(from[i].values) != rs.conds[c].width*len(from[i].os) {
+			if taken[c] || len(from[i].values) != rs.conds[c].width*len(from[i].occs) {
 				continue
 			}
 			taken[c] = true
-			all = append(all, record{conditionRecord{cond: c, truncated: from[i].truncated, next: membership.Never}, from[i].os, slices.Clone(from[i].values)})
+			all = append(all, record{conditionRecord{cond: c, truncated: from[i].truncated, next: membership.Never}, from[i].occs, slices.Clone(from[i].values)})
 		}
 	}
 	if len(taken) == 0 {
@@ -129,6 +129,6 @@ func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
 	slices.SortFunc(all, func(a, b record) int { return cmp.Compare(a.rec.cond, b.rec.cond) })
 	s.records, s.references, s.bits, s.values = nil, nil, nil, nil
 	for i := range all {
-		s.append(&rs.conds[all[i].rec.cond], all[i].rec, all[i].os, all[i].values)
+		s.append(&rs.conds[all[i].rec.cond], all[i].rec, all[i].occs, all[i].values)
 	}
 }

@@ -15,7 +15,7 @@ func (e *Evaluator) joinLifecycles(history *State) {
 		st := e.state
 		i, ok := searchMember(st.members, theirs.decision)
 		if !ok {
-			st.members = slices.Insert(st.members, i, memberRecord{decision: theirs.decision, since: e.now, wake: membership.Never})
+			st.members = slices.Insert(st.members, i, membershipState{decision: theirs.decision, since: e.now, wake: membership.Never})
 		}
 		own := &st.members[i]
 		if e.set.decisions[theirs.decision].audience.Definition == nil {
@@ -47,7 +47,7 @@ func (e *Evaluator) joinLimits(theirs *lifecycleRecord) {
 // joinMembership merges another id's state of one audience, whose result last changed at turned. It never
 // starts or extends a linger: a rule that was true of the id alone may never have been true of the user.
 // [Evaluator.joinLingers] takes over a running one.
-func (e *Evaluator) joinMembership(own, theirs *memberRecord, turned int64) {
+func (e *Evaluator) joinMembership(own, theirs *membershipState, turned int64) {
 	ended := e.set.decisions[own.decision].exitsWithSession() && e.openSession() == nil
 	if (theirs.member || theirs.grant) && !own.member && !own.grant && !ended {
 		own.grant, own.since = true, theirs.since

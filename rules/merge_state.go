@@ -86,8 +86,8 @@ func (t *Transfer) Nothing() bool { return t.empty }
 func (e *Evaluator) cutConditions(history *State, at int64) {
 	st := e.state
 	for i := range st.records {
-		rec, os := st.records[i], e.occurrencesOf(i)
-		gone := len(os) - len(after(os, at+1))
+		rec, occs := st.records[i], e.occurrencesOf(i)
+		gone := len(occs) - len(after(occs, at+1))
 		if gone == 0 {
 			continue
 		}
@@ -96,7 +96,7 @@ func (e *Evaluator) cutConditions(history *State, at int64) {
 		if cond.width > 0 {
 			values = slices.Clone(st.valuesOf(rec.cond)[:gone*cond.width])
 		}
-		history.append(cond, conditionRecord{cond: rec.cond, truncated: rec.truncated, next: membership.Never}, os[:gone], values)
+		history.append(cond, conditionRecord{cond: rec.cond, truncated: rec.truncated, next: membership.Never}, occs[:gone], values)
 		e.drop(i, 0, gone)
 		st.records[i].truncated = false
 	}
@@ -122,7 +122,7 @@ func (e *Evaluator) touchAfterMerge(before Traits) {
 			e.set.traits.changed(e, ts[i].name, before, st.Traits)
 		}
 	}
-	for _, rs := range [...][]memberRecord{st.members, e.beforeCut} {
+	for _, rs := range [...][]membershipState{st.members, e.beforeCut} {
 		for i := range rs {
 			e.mark(rs[i].decision)
 		}
@@ -186,20 +186,20 @@ func (e *Evaluator) joinConditions(t *Transfer) {
 }
 
 // joinRecord inserts occurrences into a condition, and skips those that it already has.
-func (e *Evaluator) joinRecord(c condIndex, os []occurrence, values []any, lost bool) {
+func (e *Evaluator) joinRecord(c condIndex, occs []occurrence, values []any, lost bool) {
 	cond := &e.set.conds[c]
 	i, ok := e.state.search(c)
 	if !ok {
 		e.state.insertRecord(i, c, cond.emptyResult)
 	}
-	for from := 0; from < len(os); {
+	for from := 0; from < len(occs); {
 		to := from + 1
-		for to < len(os) && compareMoments(&os[from].moment, &os[to].moment) == 0 {
+		for to < len(occs) && compareMoments(&occs[from].moment, &occs[to].moment) == 0 {
 			to++
 		}
-		if cond.partialEvents || !e.hasEvent(i, &os[from]) {
+		if cond.partialEvents || !e.hasEvent(i, &occs[from]) {
 			for at := from; at < to; at++ {
-				cond.stateful.join(e, c, i, os[at], values[at*cond.width:(at+1)*cond.width])
+				cond.stateful.join(e, c, i, occs[at], values[at*cond.width:(at+1)*cond.width])
 			}
 		}
 		from = to
@@ -212,7 +212,7 @@ func (e *Evaluator) joinRecord(c condIndex, os []occurrence, values []any, lost 
 func (e *Evaluator) hasEvent(i int, o *occurrence) bool {
 	refs := e.state.referencesOf(i)
 	at, found := e.state.upTo(refs, &o.moment)
-	return found || at < sinces(refs)
+	return found || at < sinceOffset(refs)
 }
 
 // insertSorted inserts an occurrence in order. A since drops all earlier occurrences.

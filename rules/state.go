@@ -51,7 +51,7 @@ type State struct {
 	summaries map[condIndex]summary // caches of conditions with many occurrences; not stored
 
 	// The decisions' state, sorted by decision.
-	members    []memberRecord
+	members    []membershipState
 	lifecycles []lifecycleRecord
 
 	measurements *[]measurementState // sorted by id; nil if there are none
@@ -61,9 +61,9 @@ type State struct {
 // Known reports whether the key has any history.
 func (s *State) Known() bool { return s.known }
 
-// memberRecord is the state of an audience or a held condition. One that is false and has no deadline needs
+// membershipState is the state of an audience or a held condition. One that is false and has no deadline needs
 // no record.
-type memberRecord struct {
+type membershipState struct {
 	decision decisionIndex
 	raw      bool // the result of when
 	member   bool
@@ -80,7 +80,7 @@ type memberRecord struct {
 }
 
 // visible reports whether the membership is visible outside the lifecycle.
-func (r memberRecord) visible() bool { return r.member && !r.heldOut }
+func (r membershipState) visible() bool { return r.member && !r.heldOut }
 
 // lifecycleRecord is the state for an audience's hold_for, linger, cooldown and max_entries.
 type lifecycleRecord struct {
@@ -91,7 +91,7 @@ type lifecycleRecord struct {
 	entries   []int64 // the newest of max_entries, ascending; never changed in place
 }
 
-func searchMember(rs []memberRecord, d decisionIndex) (int, bool) {
+func searchMember(rs []membershipState, d decisionIndex) (int, bool) {
 	at, end := 0, len(rs)
 	for at < end {
 		middle := int(uint(at+end) / 2)

@@ -61,7 +61,7 @@ const (
 	waitCauseUnit // the next two bits hold the WaitCause
 )
 
-func (r memberRecord) flags() (flags uint64) {
+func (r membershipState) flags() (flags uint64) {
 	if r.grant {
 		flags |= grantFlag
 	}
@@ -497,12 +497,12 @@ func readDecision(r *SnapshotReader, rs *RuleSet, last int) (d decisionIndex, ok
 
 func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 	n := r.List()
-	s.members = make([]memberRecord, 0, n)
+	s.members = make([]membershipState, 0, n)
 	last := -1
 	for range n {
 		fields := r.List()
 		d, known := readDecision(r, rs, last)
-		rec := memberRecord{decision: d, raw: r.Bool(), member: r.Bool(), since: r.Int(), wake: r.Int()}
+		rec := membershipState{decision: d, raw: r.Bool(), member: r.Bool(), since: r.Int(), wake: r.Int()}
 		if fields == 6 {
 			flags := r.Count(grantFlag | heldOutFlag | int64(OldEventWait)*waitCauseUnit)
 			rec.grant, rec.heldOut = flags&grantFlag != 0, flags&heldOutFlag != 0
@@ -519,7 +519,7 @@ func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 		}
 	}
 	if r.lenient {
-		slices.SortFunc(s.members, func(a, b memberRecord) int { return cmp.Compare(a.decision, b.decision) })
+		slices.SortFunc(s.members, func(a, b membershipState) int { return cmp.Compare(a.decision, b.decision) })
 	}
 }
 

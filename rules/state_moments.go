@@ -101,8 +101,8 @@ func (s *State) upTo(refs []reference, m *moment) (n int, found bool) {
 	return at, at > 0 && s.moments[refs[at-1].moment()] == *m
 }
 
-// sinces returns 1 if the references begin with a since, else 0.
-func sinces(refs []reference) int {
+// sinceOffset returns 1 if the references begin with a since, else 0.
+func sinceOffset(refs []reference) int {
 	if len(refs) > 0 && refs[0].since() {
 		return 1
 	}

@@ -256,14 +256,14 @@ func deleteRange[T any](s []T, from, to int) []T {
 
 // append adds a condition's record with its occurrences. The condition must sort after all that the state
 // has.
-func (s *State) append(cond *condition, rec conditionRecord, os []occurrence, values []any) {
-	rec.n, rec.from = uint32(len(os)), uint32(len(s.references))
+func (s *State) append(cond *condition, rec conditionRecord, occs []occurrence, values []any) {
+	rec.n, rec.from = uint32(len(occs)), uint32(len(s.references))
 	s.records = append(s.records, rec)
 	var bits []uint64
-	for i := range os {
-		r := newReference(s.moment(os[i].moment), os[i].since)
+	for i := range occs {
+		r := newReference(s.moment(occs[i].moment), occs[i].since)
 		s.references = append(s.references, r)
-		bits = append(bits, os[i].bits)
+		bits = append(bits, occs[i].bits)
 	}
 	if cond.hasBits && len(bits) > 0 {
 		s.bits = append(s.bits, bitsRecord{rec.cond, bits})
@@ -304,30 +304,30 @@ func searchSum(rs []sumRecord, c condIndex) (int, bool) {
 const firstInstant = math.MinInt64
 
 // after returns the occurrences at or after an instant.
-func after(os []occurrence, from int64) []occurrence {
-	if len(os) == 0 || os[0].at >= from {
-		return os
+func after(occs []occurrence, from int64) []occurrence {
+	if len(occs) == 0 || occs[0].at >= from {
+		return occs
 	}
-	if os[len(os)-1].at < from {
+	if occs[len(occs)-1].at < from {
 		return nil
 	}
-	at, end := 0, len(os)
+	at, end := 0, len(occs)
 	for at < end {
-		if middle := int(uint(at+end) / 2); os[middle].at < from {
+		if middle := int(uint(at+end) / 2); occs[middle].at < from {
 			at = middle + 1
 		} else {
 			end = middle
 		}
 	}
-	return os[at:]
+	return occs[at:]
 }
 
 // sinceLast returns the occurrences without a leading since.
-func sinceLast(os []occurrence) []occurrence {
-	if len(os) > 0 && os[0].since {
-		return os[1:]
+func sinceLast(occs []occurrence) []occurrence {
+	if len(occs) > 0 && occs[0].since {
+		return occs[1:]
 	}
-	return os
+	return occs
 }
 
 // findSlot drops a condition's occurrences before floor, and returns its record and the index at which the
@@ -350,7 +350,7 @@ func (e *Evaluator) findSlot(c condIndex, floor int64) (i, at int, ok bool) {
 	}
 	o := newOccurrence(&e.position, 0)
 	at, found := st.upTo(refs, &o.moment)
-	return i, at, !found && at >= sinces(refs)
+	return i, at, !found && at >= sinceOffset(refs)
 }
 
 // resetSince makes the current event the condition's since, and drops earlier occurrences. It reports whether

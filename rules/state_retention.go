@@ -29,7 +29,7 @@ func (rs *RuleSet) ForgetAnonymous() audience.Millis { return rs.forgetAnonymous
 func (s *State) NeededUntil(rs *RuleSet, quiet int64) int64 {
 	until := quiet
 	for i := range s.records {
-		if refs, span := s.referencesOf(i), rs.conds[s.records[i].cond].spans.retention; span > 0 && len(refs) > sinces(refs) {
+		if refs, span := s.referencesOf(i), rs.conds[s.records[i].cond].spans.retention; span > 0 && len(refs) > sinceOffset(refs) {
 			until = max(until, later(s.moments[refs[len(refs)-1].moment()].at, span))
 		}
 	}

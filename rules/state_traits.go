@@ -238,7 +238,7 @@ func (b *traitBuffers) begin() {
 // mergeTraits applies [Traits.mergeInto] to the current state.
 func (e *Evaluator) mergeTraits(update map[string]any, p position, by setBy) (evicted []string, rejection *membership.Rejection) {
 	st, b := e.state, &e.traitBuffers
-	n, long := len(st.Traits)+len(update), len(st.Traits)/8 > e.few
+	n, long := len(st.Traits)+len(update), len(st.Traits)/8 > e.unindexedMax
 	var out Traits
 	if !long {
 		out = make(Traits, 0, n)

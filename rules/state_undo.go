@@ -29,7 +29,7 @@ type edit struct {
 func (e *Evaluator) save() {
 	st, u := e.state, &e.undo
 	e.saved.copyRecords(st)
-	if u.state, u.edited = nil, false; len(st.references) <= 4*e.few {
+	if u.state, u.edited = nil, false; len(st.references) <= 4*e.unindexedMax {
 		e.saved.copyOccurrences(st)
 		return
 	}

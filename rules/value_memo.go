@@ -87,7 +87,7 @@ func (e *Evaluator) memoizedTruth(owner leaf, compare comparison, v *value) bool
 const bytesPerPart = 32
 
 // large reports whether a value has too many parts to be read for each event.
-func (e *Evaluator) large(x any) bool { return spend(x, e.few) < 0 }
+func (e *Evaluator) large(x any) bool { return spend(x, e.unindexedMax) < 0 }
 
 // spend subtracts the parts of a value from a budget, and stops once that is negative.
 func spend(x any, budget int) int {

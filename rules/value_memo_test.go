@@ -173,7 +173,7 @@ func TestLongTraitListsMatchAModel(t *testing.T) {
 	t.Parallel()
 	r := dice{rand.New(rand.NewPCG(1, 0))}
 	set, e := compileSmall(t, "{audience: a, when: {trait: n1, exists: true}}", r), NewEvaluator()
-	e.few = 0
+	e.unindexedMax = 0
 	var states [2]State
 	var models [2]Traits
 	evictions, rejections := 0, 0

@@ -190,7 +190,7 @@ func (e *Evaluator) timedTruth(c condIndex, compare comparison, event position, 
 	}
 	t := newTimeline(compare, e.now)
 	t.flips, t.input, t.traits, t.event = t.compare(compare, &v), v, st.Traits, event
-	if t.dates > e.few {
+	if t.dates > e.unindexedMax {
 		st.cache(c, t)
 	}
 	return t.resultAt(e.now)
@@ -254,7 +254,7 @@ func (e *Evaluator) timedRows(c condIndex, compare comparison, event position, r
 		for row := range v.rows {
 			t.rows, t.matches = append(t.rows, row), append(t.matches, t.row(zoned.rowTest(), row))
 		}
-		if t.dates > e.few {
+		if t.dates > e.unindexedMax {
 			e.state.cache(c, t)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // heldLeaf is true once its inner condition has been true for a duration without a break. It is a decision
-// like an audience, evaluated before those that use it. Its memberRecord holds the ingestion time at which
+// like an audience, evaluated before those that use it. Its membershipState holds the ingestion time at which
 // the inner condition became true.
 type heldLeaf struct {
 	decision decisionIndex

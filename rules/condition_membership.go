@@ -8,7 +8,7 @@ import (
 )
 
 // membershipLeaf is true for members of another audience, after that audience's lifecycle. It reads that
-// audience's memberRecord and has no state of its own.
+// audience's membershipState and has no state of its own.
 type membershipLeaf struct {
 	audience membership.AudienceKey
 	decision decisionIndex

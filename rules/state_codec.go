@@ -54,7 +54,7 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 	s.writeLifecycles(w, rs)
 }
 
-// The flags of a stored memberRecord.
+// The flags of a stored membershipState.
 const (
 	grantFlag = 1 << iota
 	heldOutFlag

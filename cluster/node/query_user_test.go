@@ -121,6 +121,24 @@ func awaitTimed(t *testing.T, nc *nats.Conn, audience membership.AudienceKey) {
 	}
 }
 
+// awaitObserved explains the present until the condition has observed a value, because an event is evaluated
+// a moment after it is stored. It also outlasts timeouts: a node has one second for such a query, which a
+// starved machine can miss on every attempt of one call.
+func awaitObserved(t *testing.T, nc *nats.Conn, q past.Question, want float64) *membership.Explanation {
+	t.Helper()
+	for deadline := time.Now().Add(waitMax); ; {
+		x, err := ExplainMore(t.Context(), nc, q)
+		if err == nil && x.When.Observed == want {
+			return x
+		}
+		var response *statusError
+		timedOut := errors.Is(err, ErrNoAnswer) || errors.As(err, &response) && response.status == statusUnavailable
+		if err != nil && !timedOut || time.Now().After(deadline) {
+			t.Fatalf("got %+v, %v; want %v observed", x, err, want)
+		}
+	}
+}
+
 // TestPastOfMany: for a user with many events, a recent time is explained from a saved state, even if the log
 // no longer has the earlier events.
 func TestPastOfMany(t *testing.T) {
@@ -138,13 +156,7 @@ func TestPastOfMany(t *testing.T) {
 		if i < 1200 || i%10 > 4 {
 			continue
 		}
-		var x *membership.Explanation
-		for x == nil || x.When.Observed != float64(i+1) { // it is read a moment after it is stored
-			var err error
-			if x, err = ExplainMore(t.Context(), nc, past.Question{Key: "ann", Audience: "faithful", Ahead: true}); err != nil {
-				t.Fatal(err)
-			}
-		}
+		x := awaitObserved(t, nc, past.Question{Key: "ann", Audience: "faithful", Ahead: true}, float64(i+1))
 		said = append(said, x)
 		for time.Now().UnixMilli() <= x.At {
 			runtime.Gosched()

@@ -8,7 +8,8 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o /out/usher ./cmd/usher \
- && mkdir /out/data /out/tmp
+ && mkdir /out/data /out/root \
+ && mkdir -m 1777 /out/root/tmp
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
@@ -16,8 +17,9 @@ COPY --from=build /out/usher /usr/local/bin/usher
 # A new volume takes over this folder's owner; without it a user who is not
 # root could not write there.
 COPY --from=build --chown=65532:65532 /out/data /data
-# `usher demo` keeps what it stores there.
-COPY --from=build --chown=65532:65532 /out/tmp /tmp
+# Syncs, imports and the demo write to /tmp. A tmpfs mounted there belongs to root and
+# takes this folder's mode, which COPY preserves only for a folder inside its source.
+COPY --from=build /out/root /
 # The default state folder of `usher sync`. Mount a volume there to keep it.
 COPY --from=build --chown=65532:65532 /out/data /usher-sync
 USER 65532:65532

@@ -32,7 +32,7 @@ x-usher: &usher
   stop_grace_period: 60s
   restart: unless-stopped
   read_only: true
-  tmpfs: [/tmp]
+  tmpfs: ["/tmp:mode=1777"]
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]
 

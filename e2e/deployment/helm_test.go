@@ -37,7 +37,10 @@ type manifest struct {
 	Data     map[string]string
 	Spec     struct {
 		Template struct {
-			Spec struct{ Containers []podContainer }
+			Spec struct {
+				Containers []podContainer
+				Account    string `yaml:"serviceAccountName"`
+			}
 		}
 	}
 }
@@ -223,7 +226,10 @@ func TestHelmOptions(t *testing.T) {
 	t.Parallel()
 	r := render(t, "gateway.replicas=0,passwords.create=false,serviceMonitor.enabled=true,serviceMonitor.labels.release=a,"+
 		"nats.tlsSecret=tls,nats.clientCertificate=true,node.args={--pprof},node.env[0].name=TZ,node.env[0].value=UTC,"+
-		"node.volumes[0].name=v,node.volumeMounts[0].name=v,node.startupSeconds=3600")
+		"node.volumes[0].name=v,node.volumeMounts[0].name=v,node.startupSeconds=3600,node.serviceAccountName=reader")
+	if got := r["StatefulSet/usher"].Spec.Template.Spec.Account; got != "reader" {
+		t.Errorf("the service account is %q, want reader", got)
+	}
 	if p := r["StatefulSet/usher"].Spec.Template.Spec.Containers[0].Startup; p.Period*p.Failures != 3600 {
 		t.Errorf("the startup probe is %+v, want 3600 s in all", p)
 	}

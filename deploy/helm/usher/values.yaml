@@ -39,6 +39,8 @@ node:
   drainSeconds: 30
   # Require an account or a token for all data on the HTTP port.
   requireAuth: true
+  # An existing ServiceAccount, for syncs that read S3 or BigQuery with a workload identity.
+  serviceAccountName: ""
   # More flags for `usher serve`.
   args: []
   # More variables, such as TZ or the secrets of destinations and syncs.

@@ -18,6 +18,9 @@ spec:
       {{- include "usher.podMetadata" $node | nindent 6 }}
     spec:
       {{- include "usher.pod" $node | nindent 6 }}
+      {{- with .Values.node.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       terminationGracePeriodSeconds: {{ add .Values.node.drainSeconds 30 }}
       containers:
         - {{- include "usher.container" $node | nindent 10 }}

@@ -95,6 +95,5 @@ func (c *check) finish(in *input) {
 }
 
 func (c *check) warn(in *input, text, what, remedy string) {
-	in.warn("column "+c.column, "column %s: %q is read as text as it stands; if it is %s, declare --column-type %s=%s (%s=%s keeps it)",
-		c.column, text, what, c.column, remedy, c.column, typeText)
+	in.warn("column "+c.column, "column %s: %q is read as text as it stands; if it is %s, %s", c.column, text, what, declaration(c.column, remedy))
 }

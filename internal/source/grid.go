@@ -64,7 +64,7 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 		return nil, err
 	}
 	if g.user = indexOf(g.header, cmp.Or(in.Key, in.UserColumn)); in.Key == "" && in.UserColumn == "" {
-		g.user = slices.IndexFunc(g.header, func(name string) bool { return strings.EqualFold(strings.ReplaceAll(name, "_", ""), "userid") })
+		g.user = slices.IndexFunc(g.header, func(name string) bool { return plainName(name) == "userid" })
 	}
 	g.checks = make([]check, len(g.header))
 	for i, name := range g.header {
@@ -77,7 +77,7 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 // returns their values.
 func (in *input) withConstants(columns []string) (all, values []string) {
 	for _, c := range in.constants {
-		if indexOf(columns, c.name) < 0 {
+		if !hasColumn(columns, c.name) {
 			columns, values = append(columns, c.name), append(values, c.value)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json"
@@ -123,22 +122,16 @@ func (o *objects) deliver(row Row, unit string, number int) error {
 	return o.each(row)
 }
 
-// memberName returns the name under which an object has a column: that name itself,
-// or the only one that differs from it in case.
+// memberName returns the name under which an object has a column; see indexOf.
 func memberName(members map[string]jsontext.Value, column string) string {
 	if _, ok := members[column]; ok {
 		return column
 	}
-	found, n := column, 0
-	for name := range members {
-		if strings.EqualFold(name, column) {
-			found, n = name, n+1
-		}
+	names := slices.Collect(maps.Keys(members))
+	if i := indexOf(names, column); i >= 0 {
+		return names[i]
 	}
-	if n > 1 {
-		return column
-	}
-	return found
+	return column
 }
 
 func (o *objects) row(line []byte) Row {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -84,8 +85,19 @@ func keyOf[T any](l *layout, values []T) (key T) {
 	return key
 }
 
-// indexOf finds a column by its exact name or, failing that, by the only name that
-// differs from it in case. It returns -1 if there is none.
+// plainName returns a column's name in lower case and without separators, so that user_id,
+// userId and "User ID" are the same.
+func plainName(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '_' || r == '-' || unicode.IsSpace(r) {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, name)
+}
+
+// indexOf finds a column by its exact name or, failing that, by the only name that differs
+// from it in case, or else in case and separators. It returns -1 if there is none.
 func indexOf(columns []string, name string) int {
 	if name == "" {
 		return -1
@@ -94,11 +106,19 @@ func indexOf(columns []string, name string) int {
 		return i
 	}
 	alike := func(column string) bool { return strings.EqualFold(column, name) }
+	if plain := plainName(name); plain != "" && !hasColumn(columns, name) {
+		alike = func(column string) bool { return plainName(column) == plain }
+	}
 	i := slices.IndexFunc(columns, alike)
 	if slices.ContainsFunc(columns[i+1:], alike) {
 		return -1
 	}
 	return i
+}
+
+// hasColumn reports whether a column has the name, in any case.
+func hasColumn(columns []string, name string) bool {
+	return slices.ContainsFunc(columns, func(column string) bool { return strings.EqualFold(column, name) })
 }
 
 // appendText appends a JSON string. Text that is not UTF-8 is written in hexadecimal, because such columns

@@ -6,13 +6,15 @@ import (
 	"fmt"
 	"maps"
 	"math/big"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/internal/source/formula"
 )
 
 // The types that Table.Types can declare.
@@ -20,6 +22,7 @@ const (
 	typeText         = "text"
 	typeTrimmed      = "trimmed"
 	typeNullable     = "nullable"
+	typeEscaped      = "escaped"
 	typeNumber       = "number"
 	typeDecimalComma = "decimal-comma"
 	typeBoolean      = "boolean"
@@ -29,7 +32,7 @@ const (
 )
 
 func (t Table) checkTypes() error {
-	known := []string{typeText, typeTrimmed, typeNullable, typeNumber, typeDecimalComma, typeBoolean, typeDateMDY, typeDateDMY, typeJSON}
+	known := []string{typeText, typeTrimmed, typeNullable, typeEscaped, typeNumber, typeDecimalComma, typeBoolean, typeDateMDY, typeDateDMY, typeJSON}
 	for _, column := range slices.Sorted(maps.Keys(t.Types)) {
 		if !slices.Contains(known, t.Types[column]) {
 			return fmt.Errorf("column %s: unknown type %q: expected one of %s", column, t.Types[column], strings.Join(known, ", "))
@@ -47,12 +50,36 @@ func (t Table) typeOf(column string) string {
 	return ""
 }
 
+// typeAmong is typeOf for one of a table's columns. A declaration that names another of them
+// exactly does not apply to a column that only resembles it, such as ab for a_b.
+func (t Table) typeAmong(columns []string, column string) string {
+	t.Types = maps.Clone(t.Types)
+	maps.DeleteFunc(t.Types, func(name, _ string) bool { return !strings.EqualFold(name, column) && hasColumn(columns, name) })
+	return t.typeOf(column)
+}
+
+func memberNames(object []byte) []string {
+	var all map[string]jsontext.Value
+	_ = json.Unmarshal(object, &all) // the caller reports an invalid object
+	return slices.Collect(maps.Keys(all))
+}
+
+// declaration tells the user how to declare a column's type.
+func declaration(column, kind string) string {
+	column = strings.ReplaceAll(column, " ", "_") // it matches too, and needs no quotes in a shell
+	return fmt.Sprintf("declare --column-type %s=%s (%[1]s=%[3]s keeps it)", column, kind, typeText)
+}
+
 // typed adds declared types and key checks to a reader of any kind.
 func typed(read reader) reader {
 	return func(ctx context.Context, t Table, each func(Row) error) ([]string, error) {
-		c := converter{table: t, keyType: t.typeOf(t.Key), types: make(map[string]string)}
+		c := converter{table: t, keyType: t.typeOf(t.Key), keys: t.KeyCheck(), types: make(map[string]string)}
+		selected := []string{t.Key}
 		for _, column := range t.Columns {
-			c.types[column.As] = t.typeOf(column.Name)
+			selected = append(selected, column.Name)
+		}
+		for _, column := range t.Columns {
+			c.types[column.As] = t.typeAmong(selected, column.Name)
 		}
 		names, err := read(ctx, t, func(row Row) error {
 			if row.Bad == nil && t.Key != "" {
@@ -66,12 +93,9 @@ func typed(read reader) reader {
 		if err != nil {
 			return nil, err
 		}
-		columns := append(slices.Clone(names), t.Key)
-		for _, column := range t.Columns {
-			columns = append(columns, column.Name)
-		}
+		columns := slices.Concat(names, selected)
 		for _, column := range slices.Sorted(maps.Keys(t.Types)) {
-			if len(names) > 0 && !slices.ContainsFunc(columns, func(name string) bool { return strings.EqualFold(name, column) }) {
+			if len(names) > 0 && !slices.ContainsFunc(columns, func(name string) bool { return plainName(name) == plainName(column) }) {
 				return nil, fmt.Errorf("a type is declared for a column that is not read: %w", missing(column, names))
 			}
 		}
@@ -83,59 +107,21 @@ type converter struct {
 	table   Table
 	keyType string
 	types   map[string]string // by the name in the object
-	warned  bool
+	keys    *KeyCheck
 	decoder jsontext.Decoder
 	buffer  []byte
 }
 
-var floatKey = regexp.MustCompile(`^-?\d+\.0+$`)
-
-// key applies the key's declared type. Without one the key stays as written, because
-// another spelling is another user.
+// key applies the key's declared type. Without one the key stays as written.
 func (c *converter) key(key []byte) ([]byte, error) {
-	if len(key) == 0 {
+	switch {
+	case len(key) == 0:
 		return nil, ErrNoKey
+	case c.keyType != "":
+		return typedKey(key, c.keyType)
 	}
-	if c.keyType == "" {
-		c.checkKey(key)
-		return key, nil
-	}
-	if (c.keyType == typeNumber || c.keyType == typeDecimalComma) && bytes.ContainsAny(key, "eE") {
-		return nil, fmt.Errorf("the key %q has an exponent and may have lost digits", key)
-	}
-	value, ok := convert(nil, string(key), c.keyType)
-	if !ok {
-		return nil, fmt.Errorf("the key %q is not of type %s", key, c.keyType)
-	}
-	if value[0] == '"' {
-		value, _ = jsontext.AppendUnquote(nil, value) // convert wrote it
-	} else if string(value) == "null" {
-		value = nil
-	}
-	if len(value) == 0 {
-		return nil, ErrNoKey
-	}
-	return value, nil
-}
-
-func (c *converter) checkKey(key []byte) {
-	if c.warned || c.table.Warn == nil {
-		return
-	}
-	var remedy string
-	switch point := bytes.IndexByte(key, '.') >= 0; {
-	case key[0] == ' ' || key[len(key)-1] == ' ' || key[len(key)-1] == '\t' || bytes.HasSuffix(key, []byte("\u00a0")):
-		remedy = typeTrimmed
-	case isNullMarker(string(key)):
-		remedy = typeNullable
-	case point && key[0] <= '9' && (floatKey.Match(key) || exponent.Match(key)):
-		remedy = typeNumber
-	default:
-		return
-	}
-	c.warned = true
-	c.table.Warn(fmt.Sprintf("%s: the key %q is used as it stands and may match no user; declare --column-type %s=%s (%[3]s=%[5]s keeps it)",
-		c.table, key, c.table.Key, remedy, typeText))
+	c.keys.Inspect(c.table.Key, string(key))
+	return key, nil
 }
 
 func (c *converter) object(object []byte) ([]byte, error) {
@@ -158,7 +144,7 @@ func (c *converter) object(object []byte) ([]byte, error) {
 		}
 		kind, known := c.types[name]
 		if !known {
-			kind = c.table.typeOf(name)
+			kind = c.table.typeAmong(memberNames(object), name)
 			c.types[name] = kind
 		}
 		if len(b) > 1 {
@@ -190,6 +176,9 @@ func convert(to []byte, text, kind string) ([]byte, bool) {
 	if kind == typeText {
 		return appendText(to, []byte(text)), true
 	}
+	if kind == typeEscaped {
+		text = unescape(text)
+	}
 	if text = strings.TrimSpace(text); text == "" || kind != typeTrimmed && isNullMarker(text) {
 		return appendNull(to), true
 	}
@@ -208,6 +197,20 @@ func convert(to []byte, text, kind string) ([]byte, bool) {
 		return appendText(to, []byte(text)), true
 	}
 }
+
+// unescape removes what keeps a spreadsheet from taking text for a formula or a number, as in
+// '+47, '007 and ="007".
+func unescape(text string) string {
+	switch {
+	case len(text) >= len(`=""`) && strings.HasPrefix(text, `="`) && strings.HasSuffix(text, `"`):
+		return strings.ReplaceAll(text[2:len(text)-1], `""`, `"`)
+	case len(text) > len("'90") && text[0] == '\'' && strings.Trim(text[1:], "0123456789") == "":
+		return text[1:]
+	}
+	return formula.Unescape(text)
+}
+
+func isEscaped(text string) bool { return len(unescape(text)) < len(text) }
 
 func parseBoolean(text string) (truth, ok bool) {
 	switch strings.ToLower(text) {

@@ -1,0 +1,90 @@
+package source
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+var (
+	floatKey   = regexp.MustCompile(`^-?\d+\.0+$`)
+	commaKey   = regexp.MustCompile(`^-?\d+,00?$`)
+	groupedKey = regexp.MustCompile(`^\d{1,3}(,\d{3})+(\.0+)?$`)
+	roundedKey = regexp.MustCompile(`^-?\d([.,]\d+[eE]\+?|[eE]\+)\d{1,2}$`)
+)
+
+// keyFault is a sign that a program has changed an id while saving it.
+type keyFault struct {
+	problem string
+	remedy  string // the column type that restores the id, if one does
+}
+
+// faultOf returns the zero value for an id that looks intact.
+func faultOf(key string) keyFault {
+	switch {
+	case key == "":
+	case len(strings.TrimSpace(key)) < len(key):
+		return keyFault{"has spaces around it", typeTrimmed}
+	case isNullMarker(key):
+		return keyFault{"looks like a missing value", typeNullable}
+	case isEscaped(key):
+		return keyFault{"looks escaped for a spreadsheet", typeEscaped}
+	case key[0] > '9' || !strings.ContainsAny(key, ".,+"):
+	case floatKey.MatchString(key) || groupedKey.MatchString(key):
+		return keyFault{"looks like an id that was formatted as a number", typeNumber}
+	case commaKey.MatchString(key):
+		return keyFault{"looks like an id that was formatted as a number", typeDecimalComma}
+	case roundedKey.MatchString(key):
+		return keyFault{"has an exponent and may have lost digits", ""}
+	}
+	return keyFault{}
+}
+
+// KeyCheck warns of user ids that a spreadsheet or a data frame has probably changed, such as
+// 1042.0 for 1042. It changes no id, because another spelling is another user. It is not safe
+// for concurrent use.
+type KeyCheck struct {
+	table Table
+	seen  map[keyFault]bool
+}
+
+// KeyCheck returns a check that reports to t.Warn, once for each kind of fault.
+func (t Table) KeyCheck() *KeyCheck { return &KeyCheck{t, make(map[keyFault]bool)} }
+
+// Inspect checks the text of an id, unless its column has a declared type. The column is ""
+// where types cannot be declared.
+func (c *KeyCheck) Inspect(column, key string) {
+	fault := faultOf(key)
+	if fault.problem == "" || c.seen[fault] || c.table.Warn == nil || c.table.typeOf(column) != "" {
+		return
+	}
+	c.seen[fault] = true
+	remedy := "export the ids as text"
+	if column != "" && fault.remedy != "" {
+		remedy = declaration(column, fault.remedy)
+	}
+	c.table.Warn(fmt.Sprintf("%s: the key %q %s; it is used as it stands and may match no user: %s", c.table, key, fault.problem, remedy))
+}
+
+// typedKey applies a declared type to a key.
+func typedKey(key []byte, kind string) ([]byte, error) {
+	if (kind == typeNumber || kind == typeDecimalComma) && bytes.ContainsAny(key, "eE") {
+		return nil, fmt.Errorf("the key %q has an exponent and may have lost digits", key)
+	}
+	value, ok := convert(nil, string(key), kind)
+	if !ok {
+		return nil, fmt.Errorf("the key %q is not of type %s", key, kind)
+	}
+	if value[0] == '"' {
+		value, _ = jsontext.AppendUnquote(nil, value) // convert wrote it
+	} else if string(value) == "null" {
+		value = nil
+	}
+	if len(value) == 0 {
+		return nil, ErrNoKey
+	}
+	return value, nil
+}

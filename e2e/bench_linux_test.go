@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -53,6 +54,77 @@ func TestBench(t *testing.T) {
 	err := json.Unmarshal([]byte(mustRun(t, "status", "--json", "--nats", other.url)), &status)
 	if n := status.Total.Messages; err != nil || n == nil || *n != 0 {
 		t.Errorf("the other installation received events, or has no status: %v", err)
+	}
+}
+
+// customerRow is a row of `usher bench --customers --json`.
+type customerRow struct {
+	Name                             string
+	Seconds, CPUSeconds, MemoryBytes float64
+	Live, First                      struct{ P99Ms float64 }
+	Processes                        []struct{ MemoryBytes, DiskBytes int }
+}
+
+func TestBenchCustomers(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		flags, rows string
+		processes   int
+	}{
+		"embedded":  {"", "idle load restart new-100 returning-10 returning-100 unmatched trait pause erase", 1},
+		"two nodes": {"--nodes 2 --rows rolling -- --sessions-max 1000", "idle load restart rolling", 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			p := start(t, append([]string{"bench", "--dir", dir}, strings.Fields("--json --customers 1001 --partitions 2 --duration 1s "+c.flags)...)...)
+			p.Timeout *= 5
+			if code := p.End(t); code != 0 {
+				t.Fatalf("exit code %d\n%s", code, p.Err)
+			}
+			var r struct{ Rows []customerRow }
+			if err := json.Unmarshal([]byte(p.Out.String()), &r); err != nil {
+				t.Fatal(err)
+			}
+			var names []string
+			for _, row := range r.Rows {
+				names = append(names, row.Name)
+				arrivals := strings.Contains(row.Name, "-")
+				if (row.Seconds > 0) == arrivals || (row.First.P99Ms > 0) != (arrivals || row.Name == "rolling") ||
+					row.CPUSeconds <= 0 || row.MemoryBytes <= 0 || row.Live.P99Ms <= 0 || len(row.Processes) != c.processes {
+					t.Fatalf("incomplete row: %+v", row)
+				}
+				if last := row.Processes[c.processes-1]; last.MemoryBytes <= 0 || last.DiskBytes <= 0 {
+					t.Errorf("%s: got %+v, want the server's memory and disk", row.Name, last)
+				}
+			}
+			if got := strings.Join(names, " "); got != c.rows {
+				t.Errorf("got the rows %s, want %s", got, c.rows)
+			}
+			if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+				t.Errorf("the run left %v (%v)", left, err)
+			}
+		})
+	}
+}
+
+// TestBenchCustomersRefusesAWrongRun measures a binary that inverts an audience. It also checks that the variables
+// of another installation do not reach the binary.
+func TestBenchCustomersRefusesAWrongRun(t *testing.T) {
+	t.Parallel()
+	dir, wrapper := t.TempDir(), filepath.Join(t.TempDir(), "usher")
+	usher := start(t, "version")
+	usher.End(t)
+	script := "#!/bin/sh\n[ -z \"$USHER_TOKEN\" ] || exit 9\n[ $1 != apply ] || sed -i 's/gte: 1/lt: 1/' audiences.yaml\nexec '" + usher.Cmd.Path + "' \"$@\"\n"
+	if err := os.WriteFile(wrapper, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	p := program.Start(t, exec.Command("env", "USHER_TOKEN=t", usher.Cmd.Path, "bench", "--customers", "2000", "--partitions", "1", "--dir", dir, "--binary", wrapper))
+	if code := p.End(t); code != 1 || p.Out.String() != "" || !strings.Contains(p.Err.String(), "unexpected transition") {
+		t.Errorf("got exit code %d, want 1 and no figures\n%s%s", code, p.Out, p.Err)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("the run left %v (%v)", left, err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/ops/bench"
 )
 
@@ -20,12 +21,17 @@ func newBench(term *terminal) *cobra.Command {
 	var s bench.Settings
 	var duration time.Duration
 	var asJSON bool
+	var customers bench.CustomerSettings
 	cmd := &cobra.Command{
-		Use:   "bench",
+		Use:   "bench [flags] [-- SERVE_FLAGS]",
 		Short: "Measure latency, throughput and CPU on this machine",
 		Long: `Measure latency, throughput and CPU per event on this machine, beside a
 baseline: a JetStream consumer that evaluates nothing. A run takes a minute or
 two.
+
+With --customers it measures an installation with that many stored customers
+instead, on Linux: loading them, a restart, their return, edits and an erasure,
+each beside 200 live events/s. Flags after -- go to each node.
 
 The command starts its own servers on free loopback ports, in a scratch
 directory that it deletes afterwards. It never connects to an installation.
@@ -33,26 +39,29 @@ With --replicas 3 it runs three NATS servers with the accounts of deploy/nats.
 Keep the machine otherwise idle. See docs/benchmarks.md.`,
 		Example: `  usher bench
   usher bench --replicas 3 --producer sdk --dir /mnt/nvme
-  usher bench --rate 5000 --json`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+  usher bench --rate 5000 --json
+  usher bench --customers 1000000
+  usher bench --customers 100000 --nodes 4 --rows rolling -- --sessions-max 5000`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() == 0 && cmd.Flags().Changed("customers") {
+				return nil
+			}
+			return cobra.NoArgs(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Seconds, s.Dir = duration.Seconds(), cmp.Or(s.Dir, os.TempDir())
+			if err := checkBenchMode(cmd, &s); err != nil {
+				return err
+			}
+			if cmd.Flags().Changed("customers") {
+				customers.Replicas, customers.Partitions, customers.Seconds = s.Replicas, s.Partitions, s.Seconds
+				customers.Dir, customers.ServeFlags = s.Dir, args
+				return benchCustomers(cmd, term, &customers, asJSON)
+			}
 			if !cmd.Flags().Changed("events") {
 				s.Events = map[int]int{1: 500_000, 3: 200_000}[s.Replicas]
 			}
-			if err := checkBench(&s, duration); err != nil {
-				return err
-			}
-			r, err := runBench(cmd.Context(), term, s)
-			if err != nil {
-				return err
-			}
-			warnOfBench(term, r)
-			if asJSON {
-				return term.object(r)
-			}
-			printBench(term, r)
-			return nil
+			return benchEvents(cmd.Context(), term, &s, duration, asJSON)
 		},
 	}
 	f := cmd.Flags()
@@ -65,7 +74,51 @@ Keep the machine otherwise idle. See docs/benchmarks.md.`,
 	f.IntVar(&s.Events, "events", 0, "events for measuring throughput and CPU (default 500000, or 200000 with three replicas)")
 	f.StringVar(&s.Dir, "dir", "", "existing `DIR` on the disk to measure (default: the temporary directory)")
 	f.BoolVar(&asJSON, "json", false, "print a JSON object")
+	addCustomerFlags(f, &customers)
 	return cmd
+}
+
+func benchEvents(ctx context.Context, term *terminal, s *bench.Settings, duration time.Duration, asJSON bool) error {
+	if err := checkBench(s, duration); err != nil {
+		return err
+	}
+	ctx, stop := untilHangUp(ctx)
+	defer stop()
+	r, err := bench.Run(ctx, *s, func(step string) { term.say("%s", step) })
+	if err != nil {
+		return err
+	}
+	warnOfBench(term, r)
+	if asJSON {
+		return term.object(r)
+	}
+	printBench(term, r)
+	return nil
+}
+
+// checkBenchMode checks the flags that both benchmarks have, and refuses those of the other one.
+func checkBenchMode(cmd *cobra.Command, s *bench.Settings) error {
+	others, problem := []string{"rows", "nodes", "binary"}, "requires"
+	if cmd.Flags().Changed("customers") {
+		others, problem = []string{"producer", "users", "rate", "events"}, "cannot be combined with"
+	}
+	for _, name := range others {
+		if cmd.Flags().Changed(name) {
+			return usagef("--%s %s --customers", name, problem)
+		}
+	}
+	switch {
+	case s.Replicas != 1 && s.Replicas != 3:
+		return usagef("--replicas %d: expected 1 or 3", s.Replicas)
+	case s.Partitions < 1 || s.Partitions > subject.PartitionsMax:
+		return usagef("--partitions %d: expected 1 to %d", s.Partitions, subject.PartitionsMax)
+	case s.Seconds < 1:
+		return usagef("--duration %gs: expected at least 1s", s.Seconds)
+	}
+	if info, err := os.Stat(s.Dir); err != nil || !info.IsDir() {
+		return usagef("--dir %s: expected an existing directory", s.Dir)
+	}
+	return nil
 }
 
 const (
@@ -78,18 +131,12 @@ const (
 func checkBench(s *bench.Settings, duration time.Duration) error {
 	paced := float64(s.Rate) * s.Seconds
 	switch {
-	case s.Replicas != 1 && s.Replicas != 3:
-		return usagef("--replicas %d: expected 1 or 3", s.Replicas)
-	case s.Partitions < 1 || s.Partitions > subject.PartitionsMax:
-		return usagef("--partitions %d: expected 1 to %d", s.Partitions, subject.PartitionsMax)
 	case s.Producer != bench.Plain && s.Producer != bench.SDK:
 		return usagef("--producer %q: expected plain or sdk", s.Producer)
 	case s.Users < 1:
 		return usagef("--users %d: expected at least 1", s.Users)
 	case s.Rate < 1:
 		return usagef("--rate %d: expected at least 1", s.Rate)
-	case duration < time.Second:
-		return usagef("--duration %v: expected at least 1s", duration)
 	case paced < benchPhaseMin:
 		return usagef("--rate %d for --duration %v is too few events to measure latency: expected at least %d", s.Rate, duration, benchPhaseMin)
 	case s.Events < benchPhaseMin:
@@ -97,28 +144,32 @@ func checkBench(s *bench.Settings, duration time.Duration) error {
 	case float64(s.Users)+paced+float64(s.Events) > benchEventsMax:
 		return usagef("--users, --events, and --rate times --duration must add up to at most %d events, which are held in memory", benchEventsMax)
 	}
-	if info, err := os.Stat(s.Dir); err != nil || !info.IsDir() {
-		return usagef("--dir %s: expected an existing directory", s.Dir)
-	}
 	return nil
 }
 
-// runBench also cleans up when the terminal is closed, or a reader of the progress exits.
-func runBench(ctx context.Context, term *terminal, s bench.Settings) (*bench.Report, error) {
+// untilHangUp lets a benchmark clean up also when the terminal is closed, or a reader of the progress exits.
+func untilHangUp(ctx context.Context) (_ context.Context, stop func()) {
 	signal.Ignore(syscall.SIGPIPE)
-	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
-		var stop func()
-		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
-		defer stop()
+	if signal.Ignored(syscall.SIGHUP) { // as under nohup
+		return ctx, func() {}
 	}
-	return bench.Run(ctx, s, func(step string) { term.say("%s", step) })
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
+}
+
+func warnOfRAMDisk(term *terminal, m *bench.Machine, dir string) {
+	if m.RAMDisk {
+		term.say("warning: %s is in memory, so no disk was measured; choose another with --dir", dir)
+	}
+}
+
+func printMachine(term *terminal, build node.Build, m *bench.Machine) {
+	term.print("Build     %s", versionLine(build))
+	term.print("Machine   %s, %s, %.1f GiB, %s/%s", cmp.Or(m.CPU, "unknown CPU"), count(m.Cores, "core"), float64(m.MemoryBytes)/(1<<30), m.OS, m.Arch)
 }
 
 // warnOfBench warns of conditions that make the figures misleading.
 func warnOfBench(term *terminal, r *bench.Report) {
-	if r.Machine.RAMDisk {
-		term.say("warning: %s is in memory, so no disk was measured; choose another with --dir", r.Settings.Dir)
-	}
+	warnOfRAMDisk(term, &r.Machine, r.Settings.Dir)
 	for i, l := range []bench.Latency{r.Usher.Latency, r.Baseline.Latency} {
 		if !l.Sustained {
 			term.say("warning: this machine did not sustain %d events/s: %s reached %.0f, so its latencies measure a backlog; lower --rate",
@@ -128,13 +179,12 @@ func warnOfBench(term *terminal, r *bench.Report) {
 }
 
 func printBench(term *terminal, r *bench.Report) {
-	s, m, u, b := &r.Settings, &r.Machine, &r.Usher, &r.Baseline
-	servers, node := "an embedded NATS server", "node with its server"
+	s, u, b := &r.Settings, &r.Usher, &r.Baseline
+	servers, consumer := "an embedded NATS server", "node with its server"
 	if s.Replicas > 1 {
-		servers, node = "three NATS servers, three replicas", "node"
+		servers, consumer = "three NATS servers, three replicas", "node"
 	}
-	term.print("Build     %s", versionLine(r.Build))
-	term.print("Machine   %s, %s, %.1f GiB, %s/%s", cmp.Or(m.CPU, "unknown CPU"), count(m.Cores, "core"), float64(m.MemoryBytes)/(1<<30), m.OS, m.Arch)
+	printMachine(term, r.Build, &r.Machine)
 	term.print("Set-up    one node, %s, %s, in %s", servers, count(s.Partitions, "partition"), s.Dir)
 	term.print("Workload  %d audiences, %s, %s producer; %d transitions verified", r.Audiences, count(s.Users, "user"), s.Producer, u.Transitions)
 	term.print("Baseline  a consumer that evaluates nothing and stores as many transitions")
@@ -162,6 +212,6 @@ func printBench(term *terminal, r *bench.Report) {
 	if s.Replicas > 1 {
 		row("  NATS servers", 1, u.CPU.Servers, b.CPU.Servers)
 	}
-	row("  "+node, 1, u.CPU.Node, b.CPU.Node)
+	row("  "+consumer, 1, u.CPU.Node, b.CPU.Node)
 	row("  producer and subscriber", 1, u.CPU.Producer, b.CPU.Producer)
 }

@@ -1,5 +1,6 @@
 // Package bench implements `usher bench`. It measures a node, and then a baseline consumer that
-// evaluates nothing, each on scratch servers of its own.
+// evaluates nothing, each on scratch servers of its own. [RunCustomers], in customers*.go, measures routine
+// operations on an installation with many stored customers instead.
 //
 // The calling process is the producer and the subscriber. Servers, node and baseline are child
 // processes of the same executable, which must call [Child] when its only argument is [ChildArgument].
@@ -102,14 +103,12 @@ func Run(ctx context.Context, s Settings, progress func(string)) (_ *Report, err
 	if err != nil {
 		return nil, err
 	}
-	if s.Dir, err = filepath.Abs(s.Dir); err != nil {
+	scratch, err := newScratch(s.Dir)
+	if err != nil {
 		return nil, err
 	}
-	scratch, err := os.MkdirTemp(s.Dir, "usher-bench-")
-	if err != nil {
-		return nil, fmt.Errorf("create the scratch directory: %w", err)
-	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
+	s.Dir = filepath.Dir(scratch)
 	progress("generating events; scratch directory " + scratch)
 	r := &run{Settings: s, scratch: scratch, progress: progress, pacedFrom: s.Users}
 	r.fullFrom = r.pacedFrom + int(float64(s.Rate)*s.Seconds)
@@ -128,6 +127,19 @@ func Run(ctx context.Context, s Settings, progress func(string)) (_ *Report, err
 		return nil, err
 	}
 	return report, nil
+}
+
+// newScratch creates the scratch directory in dir, and returns its absolute path.
+func newScratch(dir string) (string, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return "", err
+	}
+	scratch, err := os.MkdirTemp(dir, "usher-bench-")
+	if err != nil {
+		return "", fmt.Errorf("create the scratch directory: %w", err)
+	}
+	return scratch, nil
 }
 
 func audiences() ([]*audience.Definition, error) {

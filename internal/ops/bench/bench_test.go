@@ -79,9 +79,9 @@ func TestVerify(t *testing.T) {
 	for ids, want := range map[string]error{
 		"m-1,m-3,m-3":     nil,
 		"m-3,,m-1,m-3":    nil, // with one that a deadline caused
-		"m-1,m-3":         errTransitions,
-		"m-1,m-1,m-3,m-3": errTransitions,
-		"m-2,m-3,m-3":     errTransitions,
+		"m-1,m-3":         errInvalid,
+		"m-1,m-1,m-3,m-3": errInvalid,
+		"m-2,m-3,m-3":     errInvalid,
 	} {
 		var arrivals []workload.Arrival
 		for id := range strings.SplitSeq(ids, ",") {

@@ -26,7 +26,7 @@ const readersMax = 8
 func (r *run) measure(ctx context.Context, consumer role) (result Result, err error) {
 	say := func(format string, args ...any) { r.progress(string(consumer) + ": " + fmt.Sprintf(format, args...)) }
 	say("starting")
-	s, err := r.start(ctx, consumer)
+	s, err := startSystem(ctx, r.scratch, func(s *system) error { return s.start(r, consumer) })
 	if err == nil {
 		result, err = r.phases(s, say)
 		err = s.stop(err)
@@ -136,8 +136,8 @@ func reevaluatePartition(ctx context.Context, logs *recorded.Installation, p int
 	})
 }
 
-// errTransitions marks a run whose transitions were not the expected ones.
-var errTransitions = errors.New("the run is invalid")
+// errInvalid marks a run whose results were not the expected ones.
+var errInvalid = errors.New("the run is invalid")
 
 // verify checks that each event caused its expected number of transitions, and returns their sum.
 func verify(arrivals []workload.Arrival, expected []byte) (total int, err error) {
@@ -153,7 +153,7 @@ func verify(arrivals []workload.Arrival, expected []byte) (total int, err error)
 		missing, extra = missing+max(int(want)-received[i], 0), extra+max(received[i]-int(want), 0)
 	}
 	if missing > 0 || extra > 0 {
-		return 0, fmt.Errorf("%w: %d of %d expected transitions are missing, and %d unexpected ones arrived", errTransitions, missing, total, extra)
+		return 0, fmt.Errorf("%w: %d of %d expected transitions are missing, and %d unexpected ones arrived", errInvalid, missing, total, extra)
 	}
 	return total, nil
 }

@@ -23,6 +23,7 @@ const (
 // again after every further line.
 type spec struct {
 	Role        role
+	Config      string // for a server: its file in deploy/nats
 	URL         string // of a separate server; empty for an embedded one
 	Password    string
 	Partitions  int
@@ -42,6 +43,7 @@ type status struct {
 type process struct {
 	in  io.Writer
 	out *json.Decoder
+	pid int
 	url string
 	log *tail // complete once the child has ended
 }
@@ -71,7 +73,7 @@ func (s *system) spawn(c *spec, env []string) (*process, error) {
 		_ = cmd.Wait() // any exit before the system stops is a failure
 		s.cancel(fmt.Errorf("the %s process ended (%v)%s", c.Role, cmd.ProcessState, log.lines()))
 	})
-	p := &process{in: in, out: json.NewDecoder(out), log: log}
+	p := &process{in: in, out: json.NewDecoder(out), pid: cmd.Process.Pid, log: log}
 	ready, err := p.request(c)
 	p.url = ready.URL
 	return p, err

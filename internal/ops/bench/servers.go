@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -15,12 +16,17 @@ import (
 	"github.com/usher-audiences/usher/deploy"
 )
 
-// startServers starts a cluster with the files of deploy/nats, on loopback.
+// startServers starts one server or a cluster with the files of deploy/nats, on loopback.
 func (s *system) startServers(count, partitions int) error {
+	s.password = "p" + rand.Text() // the server would read a leading digit as a number
+	config, mappingFile := "cluster.conf", "mapping.conf"
+	if count == 1 {
+		config, mappingFile = "single.conf", "single.conf"
+	}
 	if err := os.CopyFS(s.dir, deploy.Files); err != nil {
 		return err
 	}
-	mappingFile := filepath.Join(s.dir, "nats", "mapping.conf")
+	mappingFile = filepath.Join(s.dir, "nats", mappingFile)
 	mapping, err := os.ReadFile(mappingFile)
 	if err != nil {
 		return err
@@ -45,7 +51,7 @@ func (s *system) startServers(count, partitions int) error {
 		reserved, routes = append(reserved, l), append(routes, fmt.Sprintf(`"nats://usher:%s@%s"`, s.password, l.Addr()))
 	}
 	for i, l := range reserved {
-		name, route := fmt.Sprintf("n%d", i+1), l.Addr().String()
+		name, route := serverName(i), l.Addr().String()
 		env := []string{
 			"USHER_NATS_NAME=" + name, "USHER_NATS_STORE=" + name, "USHER_NATS_LISTEN=127.0.0.1:-1", "USHER_NATS_HTTP=127.0.0.1:0",
 			"USHER_NATS_ROUTE_LISTEN=" + route, "USHER_NATS_ROUTE_ADVERTISE=" + route, "USHER_NATS_ROUTES=[" + strings.Join(routes, ", ") + "]",
@@ -54,7 +60,7 @@ func (s *system) startServers(count, partitions int) error {
 			env = append(env, "USHER_"+user+"_PASSWORD="+s.password)
 		}
 		_ = l.Close()
-		p, err := s.spawn(&spec{Role: roleServer}, env)
+		p, err := s.spawn(&spec{Role: roleServer, Config: config}, env)
 		if err != nil {
 			return err
 		}
@@ -63,13 +69,17 @@ func (s *system) startServers(count, partitions int) error {
 	return nil
 }
 
-// startServer runs one server of the cluster in a child.
-func (*child) startServer(context.Context) (func() status, error) {
-	options, err := server.ProcessConfigFile(filepath.Join("nats", "cluster.conf"))
+// serverName is also the name of the server's directory.
+func serverName(i int) string { return fmt.Sprintf("n%d", i+1) }
+
+// startServer runs one server in a child.
+func (c *child) startServer(context.Context) (func() status, error) {
+	options, err := server.ProcessConfigFile(filepath.Join("nats", c.Config))
 	if err != nil {
 		return nil, err
 	}
 	options.NoSigs = true
+	options.Port, options.HTTPPort = server.RANDOM_PORT, 0 // single.conf has the default ports
 	s, err := server.NewServer(options)
 	if err != nil {
 		return nil, err

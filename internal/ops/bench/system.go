@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -46,17 +45,17 @@ type system struct {
 	sent       int
 }
 
-// start starts a system, which the caller must stop.
-func (r *run) start(ctx context.Context, consumer role) (*system, error) {
+// startSystem sets up a system in a new directory in scratch. The caller must stop it.
+func startSystem(ctx context.Context, scratch string, start func(*system) error) (*system, error) {
 	for attempt := 1; ; attempt++ {
-		dir, err := os.MkdirTemp(r.scratch, "")
+		dir, err := os.MkdirTemp(scratch, "")
 		if err != nil {
 			return nil, err
 		}
 		s := &system{dir: dir}
 		s.ctx, s.cancel = context.WithCancelCause(ctx) //nolint:fatcontext // each attempt derives its own from ctx
 		timeout := time.AfterFunc(startMax, func() { s.cancel(fmt.Errorf("not ready after %v", startMax)) })
-		err = s.start(r, consumer)
+		err = start(s)
 		timeout.Stop()
 		if err == nil {
 			return s, nil
@@ -69,7 +68,6 @@ func (r *run) start(ctx context.Context, consumer role) (*system, error) {
 
 func (s *system) start(r *run, consumer role) (err error) {
 	if r.Replicas > 1 {
-		s.password = "p" + rand.Text() // the server would read a leading digit as a number
 		if err := s.startServers(r.Replicas, r.Partitions); err != nil {
 			return err
 		}
@@ -141,10 +139,16 @@ func (s *system) stop(err error) error {
 	if unexplained && s.consumer != nil {
 		err = fmt.Errorf("%w%s", err, s.consumer.log.lines())
 	}
+	s.disconnect()
+	return errors.Join(err, os.RemoveAll(s.dir))
+}
+
+// disconnect closes this process's clients.
+func (s *system) disconnect() {
 	for _, closeClient := range slices.Backward(s.closers) {
 		closeClient()
 	}
-	return errors.Join(err, os.RemoveAll(s.dir))
+	s.closers = nil
 }
 
 // publish sends events at full speed and awaits them.

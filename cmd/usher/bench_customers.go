@@ -1,0 +1,124 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/usher-audiences/usher/internal/ops/bench"
+)
+
+const (
+	benchCustomersMax = 1_000_000_000
+	// benchNodesMax bounds the nodes, which all run on this machine.
+	benchNodesMax = 16
+)
+
+func addCustomerFlags(f *pflag.FlagSet, s *bench.CustomerSettings) {
+	f.IntVar(&s.Customers, "customers", 0, "measure routine operations with `N` stored customers")
+	f.StringSliceVar(&s.Rows, "rows", nil,
+		"with --customers: `NAMES` of the rows to measure after loading and a restart: "+strings.Join(bench.OptionalRows(), ", ")+", or none (default: all; rolling only with --nodes)")
+	f.IntVar(&s.Nodes, "nodes", 0, "with --customers: run `N` nodes beside separate NATS servers")
+	f.StringVar(&s.Binary, "binary", "", "with --customers: `FILE` of another build of usher to measure")
+}
+
+// resolveCustomerSettings checks the settings, and fills in the defaults.
+func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err error) {
+	all, nodesGiven := bench.OptionalRows(), f.Changed("nodes")
+	for _, row := range s.Rows {
+		if !slices.Contains(all, row) && (row != "none" || len(s.Rows) > 1) {
+			return usagef("--rows %q: expected some of %s, or only none", row, strings.Join(all, ", "))
+		}
+	}
+	switch least, most := bench.CustomersMin(s.Seconds), min(benchNodesMax, s.Partitions); {
+	case s.Customers < least:
+		return usagef("--customers %d: expected at least %d, so that none returns twice; a shorter --duration needs fewer", s.Customers, least)
+	case s.Customers > benchCustomersMax:
+		return usagef("--customers %d: expected at most %d", s.Customers, benchCustomersMax)
+	case nodesGiven && (s.Nodes < 1 || s.Nodes > most):
+		return usagef("--nodes %d: expected 1 to %d", s.Nodes, most)
+	case !nodesGiven && slices.Contains(s.Rows, bench.RowRolling):
+		return usagef("--rows rolling requires --nodes")
+	}
+	if !f.Changed("rows") {
+		s.Rows = slices.DeleteFunc(all, func(row string) bool { return row == bench.RowRolling && !nodesGiven })
+	}
+	if s.Replicas > 1 {
+		s.Nodes = max(s.Nodes, 1)
+	}
+	s.Environment = os.Environ()
+	if s.Binary == "" {
+		s.Binary, err = os.Executable()
+		return err
+	}
+	if s.Binary, err = filepath.Abs(s.Binary); err != nil {
+		return err
+	}
+	if _, err := exec.LookPath(s.Binary); err != nil {
+		return usagef("--binary %s: expected an executable file", s.Binary)
+	}
+	return nil
+}
+
+func benchCustomers(cmd *cobra.Command, term *terminal, s *bench.CustomerSettings, asJSON bool) error {
+	if err := resolveCustomerSettings(cmd.Flags(), s); err != nil {
+		return err
+	}
+	ctx, stop := untilHangUp(cmd.Context())
+	defer stop()
+	r, err := bench.RunCustomers(ctx, *s, func(step string) { term.say("%s", step) })
+	if err != nil {
+		return err
+	}
+	warnOfRAMDisk(term, &r.Machine, r.Settings.Dir)
+	if asJSON {
+		return term.object(r)
+	}
+	printCustomerBench(term, r)
+	return nil
+}
+
+func printCustomerBench(term *terminal, r *bench.CustomerReport) {
+	s := &r.Settings
+	servers := "an embedded NATS server"
+	if s.Nodes > 0 {
+		servers = count(s.Replicas, "separate NATS server")
+	}
+	printMachine(term, r.Build, &r.Machine)
+	term.print("Set-up    %s, %s, %s, in %s", count(max(s.Nodes, 1), "node"), servers, count(s.Partitions, "partition"), s.Dir)
+	term.print("Workload  %s with ten traits, four audiences, 200 live events/s; transitions and members verified", count(s.Customers, "customer"))
+	term.print("")
+	const columns = "%-33s %8s %8s %10s %8s %9s %12s %24s"
+	line := func(cells ...any) { term.print("%s", strings.TrimRight(fmt.Sprintf(columns, cells...), " ")) }
+	line("", "took, s", "CPU, s", "memory, MB", "disk, MB", "cached", "live p99, ms", "first event p50, p99, ms")
+	decimal := func(v float64) string { return fmt.Sprintf("%.1f", v) }
+	megabytes := func(n int64) string { return fmt.Sprintf("%.0f", float64(n)/1e6) }
+	for i := range r.Rows {
+		row := &r.Rows[i]
+		var took, first string
+		var disk int64
+		if row.Seconds > 0 {
+			took = decimal(row.Seconds)
+		}
+		if row.First.Samples > 0 {
+			first = decimal(row.First.P50) + ", " + decimal(row.First.P99)
+		}
+		for _, p := range row.Processes {
+			disk += p.DiskBytes
+		}
+		line(row.Title, took, decimal(row.CPUSeconds), megabytes(row.MemoryBytes), megabytes(disk), fmt.Sprint(row.Cached), decimal(row.Live.P99), first)
+		for _, p := range row.Processes {
+			if len(row.Processes) > 1 {
+				line("  "+p.Name, "", decimal(p.CPUSeconds), megabytes(p.MemoryBytes), megabytes(p.DiskBytes), "", "", "")
+			}
+		}
+	}
+	term.print("")
+	term.print("Memory is the peak. CPU includes the live events, and the background work that an operation leaves behind.")
+}

@@ -1,0 +1,184 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/cluster/node"
+)
+
+// The rows that [CustomerSettings.Rows] selects from. Every run has the rows idle, load and restart.
+const (
+	RowReturning = "returning" // first events of new visitors, and of stored customers at two rates
+	RowUnmatched = "unmatched" // a new audience that no stored customer can match
+	RowTrait     = "trait"     // a new audience that 1% of the customers match
+	RowPause     = "pause"     // pausing an audience just after another edit
+	RowErase     = "erase"     // one erasure
+	RowRolling   = "rolling"   // returning customers while each node restarts; needs separate servers
+)
+
+// OptionalRows returns the rows that can be selected, in the order in which they run.
+func OptionalRows() []string {
+	return []string{RowReturning, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling}
+}
+
+// CustomerSettings describe a run of [RunCustomers]. The caller validates them.
+type CustomerSettings struct {
+	Customers  int      `json:"customers"` // at least [CustomersMin]
+	Rows       []string `json:"rows"`
+	Replicas   int      `json:"replicas"`
+	Nodes      int      `json:"nodes"` // beside separate servers; 0 is one node with an embedded server
+	Partitions int      `json:"partitions"`
+	Seconds    float64  `json:"seconds"`              // of each row of first events
+	Binary     string   `json:"binary"`               // absolute path of the usher to measure
+	ServeFlags []string `json:"serveFlags,omitempty"` // for each node
+	Dir        string   `json:"dir"`                  // in which the scratch directory is created
+	// Environment is that of Binary, less the variables that configure Usher or tracing.
+	Environment []string `json:"-"`
+}
+
+// CustomersMin returns the fewest customers with which none has to return twice, and 1% are somebody.
+func CustomersMin(seconds float64) int {
+	return segments + int(seconds*(slowArrivals+fastArrivals))
+}
+
+// CustomerReport is the outcome of [RunCustomers].
+type CustomerReport struct {
+	Build    node.Build       `json:"build"` // of the measured binary
+	Machine  Machine          `json:"machine"`
+	Settings CustomerSettings `json:"settings"`
+	Rows     []Row            `json:"rows"`
+}
+
+// Row holds the figures of one operation.
+type Row struct {
+	Name  string `json:"name"`
+	Title string `json:"title"`
+	// Seconds is the time until the operation had its effect, if it has one.
+	Seconds float64 `json:"seconds,omitempty"`
+	// CPUSeconds is the time of the nodes, servers and commands until the operation's background work had ended.
+	// It includes the events of the visitors on the site, whose cost the row idle shows.
+	CPUSeconds  float64 `json:"cpuSeconds"`
+	MemoryBytes int64   `json:"memoryBytes"` // the peak of the nodes' and servers' total resident memory
+	Cached      int     `json:"cached"`      // users in the nodes' memory afterwards
+	// Live is the latency of the visitors on the site, and First that of the first event of each arriving user.
+	Live      Percentiles `json:"live"`
+	First     Percentiles `json:"first,omitzero"`
+	Processes []Usage     `json:"processes"`
+}
+
+// Percentiles summarize the times from sending an event to receiving its transition.
+type Percentiles struct {
+	P50     float64 `json:"p50Ms"`
+	P99     float64 `json:"p99Ms"`
+	Max     float64 `json:"maxMs"`
+	Samples int     `json:"samples"`
+}
+
+// Usage is one node's or server's part in a row.
+type Usage struct {
+	Name        string  `json:"name"`
+	CPUSeconds  float64 `json:"cpuSeconds"`
+	MemoryBytes int64   `json:"memoryBytes"` // peak
+	DiskBytes   int64   `json:"diskBytes"`   // afterwards
+}
+
+// RunCustomers loads customers into a scratch installation, restarts it, and measures the selected operations
+// while visitors send events. It uses only the commands and the NATS API of the binary, so it can measure another
+// release. It returns an error unless every event caused its transition and every audience had its expected
+// members. It leaves no process or file behind.
+func RunCustomers(ctx context.Context, s CustomerSettings, progress func(string)) (_ *CustomerReport, err error) {
+	if _, _, err := usageOf(os.Getpid()); err != nil {
+		return nil, err
+	}
+	scratch, err := newScratch(s.Dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
+	s.Dir = filepath.Dir(scratch)
+	progress("starting; scratch directory " + scratch)
+	var in *installation
+	running, err := startSystem(ctx, scratch, func(running *system) error {
+		in = &installation{system: running, CustomerSettings: s}
+		return in.open()
+	})
+	if err != nil {
+		return nil, err
+	}
+	report := &CustomerReport{Build: in.build, Machine: thisMachine(scratch), Settings: s}
+	for _, op := range in.operations() {
+		if op.option != "" && !slices.Contains(s.Rows, op.option) {
+			continue
+		}
+		progress("measuring: " + op.title)
+		row := Row{Name: op.name, Title: op.title}
+		if err := in.measure(&row, op.run); err != nil {
+			return nil, fmt.Errorf("measure %s: %w%s", op.name, running.stop(err), in.nodeLogs())
+		}
+		report.Rows = append(report.Rows, row)
+	}
+	return report, running.stop(nil)
+}
+
+// measure runs an operation, and adds its use of CPU, memory and disk to the row.
+func (in *installation) measure(row *Row, run func(*Row) error) error {
+	before := make([]time.Duration, len(in.processes))
+	for i, p := range in.processes {
+		before[i], _ = p.usage()
+	}
+	in.commandCPU = 0
+	row.Processes = make([]Usage, len(in.processes))
+	stop := inBackground(in.ctx, func(ctx context.Context) { in.sampleMemory(ctx, row) })
+	err := run(row)
+	stop()
+	if err != nil {
+		return err
+	}
+	row.CPUSeconds = in.commandCPU.Seconds()
+	for i, p := range in.processes {
+		cpu, _ := p.usage()
+		u := &row.Processes[i]
+		u.Name, u.CPUSeconds, u.DiskBytes = p.name, (cpu - before[i]).Seconds(), diskUsage(p.dir)
+		row.CPUSeconds += u.CPUSeconds
+	}
+	if in.idleCores == 0 { // the first row, which has only the visitors
+		in.idleCores = row.CPUSeconds / row.Seconds
+	}
+	return nil
+}
+
+// sampleInterval is how often resident memory is read.
+const sampleInterval = 100 * time.Millisecond
+
+// sampleMemory records the row's peaks until ctx ends.
+func (in *installation) sampleMemory(ctx context.Context, row *Row) {
+	for tick := time.Tick(sampleInterval); ctx.Err() == nil; <-tick {
+		var total int64
+		for i, p := range in.processes {
+			_, resident := p.usage()
+			row.Processes[i].MemoryBytes = max(row.Processes[i].MemoryBytes, resident)
+			total += resident
+		}
+		row.MemoryBytes = max(row.MemoryBytes, total)
+	}
+}
+
+// inBackground runs work until stop is called, which waits for it.
+func inBackground(ctx context.Context, work func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		work(ctx)
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}

@@ -1,0 +1,197 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// installation is the scratch installation of [RunCustomers].
+type installation struct {
+	*system
+	CustomerSettings
+	nodes     []*measured
+	processes []*measured // the nodes, then the servers
+	build     node.Build
+
+	operator *nats.Conn
+	traffic  traffic
+	members  map[membership.AudienceKey]int // expected
+
+	commandCPU time.Duration // of the current row's commands
+	idleCores  float64       // used with only the visitors on the site; 0 until measured
+}
+
+// open starts the servers and nodes, applies the audiences, and brings the visitors onto the site.
+func (in *installation) open() error {
+	for i := range max(in.Nodes, 1) {
+		name := fmt.Sprintf("node-%d", i+1)
+		in.nodes = append(in.nodes, &measured{name: name, dir: filepath.Join(in.dir, name)})
+	}
+	in.processes = append(in.processes, in.nodes...)
+	if in.Nodes > 0 {
+		if err := in.startServers(in.Replicas, in.Partitions); err != nil {
+			return err
+		}
+	}
+	for i, p := range in.servers {
+		in.processes = append(in.processes, &measured{name: fmt.Sprintf("server-%d", i+1), dir: filepath.Join(in.dir, serverName(i)), pid: p.pid})
+	}
+	if err := in.startNodes(); err != nil {
+		return err
+	}
+	if err := in.operate("apply", "--count=false", in.definitions(shopAudiences)); err != nil {
+		return err
+	}
+	if err := in.await(in.balanced); err != nil {
+		return err
+	}
+	if err := in.traffic.showCoupon(); err != nil {
+		return err
+	}
+	in.members = map[membership.AudienceKey]int{promotion: visitors}
+	return inOrder(in.until(in.hasMembers), func() error { return in.idle(new(Row)) }) // a warm-up
+}
+
+// startNodes starts all nodes, and connects to them: an embedded server has a new port each time.
+func (in *installation) startNodes() (err error) {
+	if err := in.eachNode(in.startNode); err != nil {
+		return err
+	}
+	if in.operator, err = in.connect("operator", 0); err != nil {
+		return err
+	}
+	return in.traffic.connect(in.system)
+}
+
+// definitions writes a file for `usher apply` and returns its name. If it cannot, the run ends.
+func (in *installation) definitions(text string) string {
+	file := filepath.Join(in.dir, "audiences.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		in.cancel(err)
+	}
+	return file
+}
+
+// applying returns a step that stores a definition, and does not wait for its effect.
+func (in *installation) applying(text string) func() error {
+	return func() error {
+		return in.operate("apply", "--count=false", "--yes", "--wait", "0", in.definitions(text))
+	}
+}
+
+// balanced returns nil if every node serves its share of the partitions.
+func (in *installation) balanced() error {
+	s, err := node.Status(in.ctx, in.operator)
+	if err != nil {
+		return err
+	}
+	in.build = s.Build
+	if !s.Ready || len(s.Members) != len(in.nodes) {
+		return errors.New("not all nodes are ready")
+	}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Partitions < in.Partitions/len(in.nodes) {
+			return fmt.Errorf("%s has only %d partitions", m.Name, m.Partitions)
+		}
+	}
+	return nil
+}
+
+// hasMembers returns nil if the audiences have their expected sizes.
+func (in *installation) hasMembers() error {
+	counts, err := node.Counts(in.ctx, in.operator)
+	if err != nil {
+		return err
+	}
+	for audience, want := range in.members {
+		if got := counts.Audiences[audience].Members; got != want {
+			return fmt.Errorf("%s has %d members, expected %d", audience, got, want)
+		}
+	}
+	return nil
+}
+
+// applied returns nil if no partition is working on a change of the definitions.
+func (in *installation) applied() error {
+	s, err := node.Status(in.ctx, in.operator)
+	if err != nil {
+		return err
+	}
+	for i := range s.Partitions {
+		if p := &s.Partitions[i]; p.Replay != nil || p.Revision != s.Applied() {
+			return fmt.Errorf("partition %d is applying a change", p.Partition)
+		}
+	}
+	return nil
+}
+
+const (
+	// quietTime is how long the processes must be quiet for an operation's background work to count as finished.
+	quietTime = 2 * time.Second
+	// They are quiet below quietFactor times their idle use of the CPU, plus quietCores.
+	quietFactor, quietCores = 1.5, 0.05
+	// pollMax bounds the interval between the checks of a condition, which grows so that they cost little.
+	pollMax = 500 * time.Millisecond
+)
+
+// busyClock tracks when the nodes and servers were last busy.
+type busyClock struct {
+	in    *installation
+	since time.Time
+	cpu   time.Duration // at since
+}
+
+// quietFor returns for how long the processes have been quiet. It must be called regularly.
+func (c *busyClock) quietFor() time.Duration {
+	var cpu time.Duration
+	for _, p := range c.in.processes {
+		used, _ := p.usage()
+		cpu += used
+	}
+	// At least a second is allowed for, because the kernel counts in steps of 10 ms.
+	allowed := max(time.Since(c.since), time.Second).Seconds() * (quietFactor*c.in.idleCores + quietCores)
+	if c.since.IsZero() || (cpu-c.cpu).Seconds() > allowed {
+		c.since, c.cpu = time.Now(), cpu
+	}
+	return time.Since(c.since)
+}
+
+// await waits until a condition returns nil. Operations may take hours, so it gives up only when the processes
+// have been quiet for stallMax.
+func (in *installation) await(condition func() error) error {
+	busy := busyClock{in: in}
+	for began := time.Now(); ; {
+		err := condition()
+		if err == nil {
+			return nil
+		}
+		if busy.quietFor() > stallMax {
+			return fmt.Errorf("%w: %w", errInvalid, err)
+		}
+		if err := retry.Sleep(in.ctx, min(2*pollInterval+time.Since(began)/50, pollMax)); err != nil {
+			return err
+		}
+	}
+}
+
+// settle waits until an operation's background work has ended, and checks the members.
+func (in *installation) settle() error {
+	if err := inOrder(in.until(in.hasMembers), in.until(in.applied)); err != nil {
+		return err
+	}
+	for busy := (busyClock{in: in}); busy.quietFor() < quietTime; {
+		if err := retry.Sleep(in.ctx, sampleInterval); err != nil {
+			return err
+		}
+	}
+	return in.await(in.hasMembers)
+}

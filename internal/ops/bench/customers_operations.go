@@ -1,0 +1,289 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/retry"
+)
+
+// The audiences that exist before the customers are loaded.
+const (
+	proPlan, openCart, returning, promotion = "pro-plan", "open-cart", "returning", "promotion"
+
+	promotionRule = `when: {event: Coupon Viewed, within: 1d}`
+	shopAudiences = `
+- {audience: pro-plan, when: {trait: plan, eq: pro}}
+- {audience: open-cart, when: {last: items, of: Cart Updated, within: 1d, gte: 1}}
+- {audience: returning, when: {all: [{trait: plan, exists: true}, {event: Product Viewed, within: 1d}]}}
+- {audience: promotion, ` + promotionRule + `}`
+)
+
+// Customer i has the plan pro if i is a multiple of proEvery, and the segment i % segments.
+const proEvery, segments = 4, 100
+
+func customerID(i int) string { return fmt.Sprintf("customer-%09d", i) }
+
+// customerTraits returns a customer's trait update. Its values vary, so that snapshots compress as real ones do.
+func customerTraits(i int) []byte {
+	r := rand.New(rand.NewPCG(1, uint64(i)))
+	plan := "free"
+	if i%proEvery == 0 {
+		plan = "pro"
+	}
+	return fmt.Appendf(nil, `{"userId":%q,"traits":{"plan":%q,"segment":%d,"email":"%[1]s@example.com","name":"%[4]x %x","phone":"+1555%07d",`+
+		`"city":"city-%d","orders":%d,"spent":%.2f,"newsletter":%t,"created_at":%q}}`,
+		customerID(i), plan, i%segments, r.Uint32(), r.Uint32(), r.IntN(1e7), r.IntN(5000), r.IntN(50), r.Float64()*5000, r.IntN(2) == 0,
+		time.Unix(1.5e9+r.Int64N(2e8), 0).UTC().Format(time.RFC3339))
+}
+
+// customersWith returns how many of the customers have a remainder when their number is divided by every.
+func (in *installation) customersWith(remainder, every int) int {
+	return (in.Customers - remainder + every - 1) / every
+}
+
+// operation produces one row of the report.
+type operation struct {
+	name, title string
+	option      string // that selects it; empty if it always runs
+	run         func(*Row) error
+}
+
+func (in *installation) operations() []operation {
+	customers := func() (probe, bool) { return in.traffic.nextCustomer(in.Customers) }
+	return []operation{
+		{"idle", "Only the visitors on the site", "", in.idle},
+		{"load", "Loading the customers", "", in.load},
+		{"restart", "Restart", "", in.restart},
+		{"new-100", "New visitors, 100/s", RowReturning, in.arrivals(fastArrivals, in.traffic.nextNewVisitor)},
+		{"returning-10", "Returning customers, 10/s", RowReturning, in.arrivals(slowArrivals, customers)},
+		{"returning-100", "Returning customers, 100/s", RowReturning, in.arrivals(fastArrivals, customers)},
+		{RowUnmatched, "New audience that nobody matches", RowUnmatched, in.settled(in.addUnmatched)},
+		{RowTrait, "New trait audience that 1% match", RowTrait, in.settled(in.addTraitAudience)},
+		{RowPause, "Pausing just after another edit", RowPause, in.settled(in.pauseAfterEdit)},
+		{RowErase, "One erasure", RowErase, in.settled(in.erase)},
+		{RowRolling, "Rolling restart, 100 returning/s", RowRolling, in.settled(func(row *Row) error {
+			return in.sending(fastArrivals, customers, &row.First, func() error { return timed(row, in.restartEach) })
+		})},
+	}
+}
+
+// inOrder runs steps until one fails.
+func inOrder(steps ...func() error) error {
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// timed runs steps in order, and sets the row's duration to theirs.
+func timed(row *Row, steps ...func() error) error {
+	began := time.Now()
+	err := inOrder(steps...)
+	row.Seconds = time.Since(began).Seconds()
+	return err
+}
+
+// until returns a step that awaits a condition.
+func (in *installation) until(condition func() error) func() error {
+	return func() error { return in.await(condition) }
+}
+
+// sending sends probes while work runs, and awaits their transitions.
+func (in *installation) sending(rate int, next func() (probe, bool), latency *Percentiles, work func() error) error {
+	var took []time.Duration
+	stop := inBackground(in.ctx, func(ctx context.Context) { in.traffic.send(ctx, rate, next, &took) })
+	err := work()
+	stop()
+	if err == nil {
+		err = in.await(func() error { return in.traffic.complete(&took) })
+	}
+	if err == nil {
+		*latency = percentiles(took)
+	}
+	return err
+}
+
+// withVisitors runs work while the visitors on the site send events.
+func (in *installation) withVisitors(row *Row, work func() error) error {
+	if err := in.sending(visitorRate, in.traffic.nextVisitorEvent, &row.Live, work); err != nil {
+		return err
+	}
+	s, err := node.Status(in.ctx, in.operator)
+	if err == nil {
+		row.Cached = s.Total.Sessions
+	}
+	return err
+}
+
+// settled runs an operation beside the visitors, until its background work has ended.
+func (in *installation) settled(run func(*Row) error) func(*Row) error {
+	return func(row *Row) error {
+		return in.withVisitors(row, func() error {
+			if err := run(row); err != nil {
+				return err
+			}
+			return in.settle()
+		})
+	}
+}
+
+// idleTime is the length of the row from which the cost of the visitors is known.
+const idleTime = 3 * time.Second
+
+func (in *installation) idle(row *Row) error {
+	return timed(row, func() error {
+		return in.withVisitors(row, func() error { return retry.Sleep(in.ctx, idleTime) })
+	})
+}
+
+// load ends by stopping the nodes, which makes them save every customer within this row.
+func (in *installation) load(row *Row) error {
+	in.members[proPlan] = in.customersWith(0, proEvery)
+	if err := in.withVisitors(row, func() error { return timed(row, in.publishCustomers, in.until(in.hasMembers)) }); err != nil {
+		return err
+	}
+	in.disconnect()
+	return in.eachNode(in.stopNode)
+}
+
+func (in *installation) publishCustomers() error {
+	nc, err := in.connect("producer", 1)
+	if err != nil {
+		return err
+	}
+	client, err := usher.FromConn(nc)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	for i := range in.Customers {
+		if err := client.UpdateTraitsRawAsync(in.ctx, usher.UserKey(customerID(i)), customerTraits(i)); err != nil {
+			return err
+		}
+	}
+	return client.Flush(in.ctx)
+}
+
+// restart lasts until the members are counted again. The visitors begin when the nodes are ready.
+func (in *installation) restart(row *Row) error {
+	began := time.Now()
+	if err := in.startNodes(); err != nil {
+		return err
+	}
+	return in.settled(func(row *Row) error {
+		err := in.await(in.hasMembers)
+		row.Seconds = time.Since(began).Seconds()
+		if err != nil {
+			return err
+		}
+		return in.await(in.balanced)
+	})(row)
+}
+
+// arrivals measures the first events of users who are not on the site yet.
+func (in *installation) arrivals(rate int, next func() (probe, bool)) func(*Row) error {
+	return func(row *Row) error {
+		return in.withVisitors(row, func() error {
+			return in.sending(rate, next, &row.First, func() error {
+				return retry.Sleep(in.ctx, time.Duration(in.Seconds*float64(time.Second)))
+			})
+		})
+	}
+}
+
+// addUnmatched lasts until the audience is active on every partition.
+func (in *installation) addUnmatched(row *Row) error {
+	before, err := node.Status(in.ctx, in.operator)
+	if err != nil {
+		return err
+	}
+	in.members["wish-list"] = 0
+	return timed(row, in.applying(`{audience: wish-list, when: {event: Product Saved, within: 7d}}`), in.until(func() error {
+		s, err := node.Status(in.ctx, in.operator)
+		if err == nil && !s.InForce(before.Applied()+1) {
+			return errors.New("the new audience is not active")
+		}
+		return err
+	}))
+}
+
+// addTraitAudience lasts until the audience has all its members.
+func (in *installation) addTraitAudience(row *Row) error {
+	in.members["segment-7"] = in.customersWith(7, segments)
+	return timed(row, in.applying(`{audience: segment-7, when: {trait: segment, eq: 7}}`), in.until(in.hasMembers))
+}
+
+// pauseAfterEdit lasts from the pause until every member's exit has arrived. The earlier edit needs a backfill, and
+// affects stored customers.
+func (in *installation) pauseAfterEdit(row *Row) error {
+	var exits atomic.Int64
+	sub, err := in.operator.Subscribe(transitionsOf(promotion), func(*nats.Msg) { exits.Add(1) })
+	if err != nil {
+		return err
+	}
+	defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is closed
+	in.members["segment-9"], in.members[promotion] = in.customersWith(9, segments), 0
+	edit := in.applying(`{audience: segment-9, when: {any: [{trait: segment, eq: 9}, {event: Coupon Redeemed, within: 7d}]}}`)
+	if err := errors.Join(in.operator.Flush(), edit()); err != nil {
+		return err
+	}
+	return timed(row, in.applying(`{audience: promotion, status: paused, `+promotionRule+`}`), in.until(func() error {
+		if n := exits.Load(); n != visitors {
+			return fmt.Errorf("%d members left the paused audience, expected %d", n, visitors)
+		}
+		return nil
+	}))
+}
+
+// erase lasts until the old copies of the customer's state have left the disk.
+func (in *installation) erase(row *Row) error {
+	key := customerID(0)
+	if err := in.expectStored(key, true); err != nil {
+		return err
+	}
+	in.members[proPlan]--
+	err := timed(row, func() error { return in.operate("forget", key) }, in.until(func() error {
+		if !in.compacted() {
+			return errors.New("no node has removed the old copies of the erased customer")
+		}
+		return nil
+	}))
+	if err != nil {
+		return err
+	}
+	return in.expectStored(key, false)
+}
+
+// expectStored checks whether a customer's state has their email address.
+func (in *installation) expectStored(key string, want bool) error {
+	state, err := node.Ask[json.RawMessage](in.ctx, in.operator, subject.RequestSession, map[string]string{"key": key}, stallMax)
+	if err == nil && bytes.Contains(*state, []byte(key+"@example.com")) != want {
+		return fmt.Errorf("%w: %s has the unexpected state %s", errInvalid, key, *state)
+	}
+	return err
+}
+
+// restartEach restarts one node after the other, each when the one before has its partitions and members again.
+func (in *installation) restartEach() error {
+	for i := range in.nodes {
+		err := inOrder(func() error { return in.stopNode(i) }, func() error { return in.startNode(i) }, in.until(in.balanced), in.until(in.hasMembers))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

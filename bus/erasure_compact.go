@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -31,6 +32,10 @@ const (
 	// fileMax is the largest file that the server writes for a bucket, in bytes.
 	fileMax = 8 << 20
 	fillMax = 1 << 20
+	// rewriteBatchMax and rewriteBytesMax bound the writes of a rewrite that are in flight, so that saves do
+	// not queue behind them.
+	rewriteBatchMax = 128
+	rewriteBytesMax = 1 << 20
 	// compactEvery is how often a node checks for new erasures.
 	compactEvery = 2 * time.Second
 	// compactRest is the pause after a compaction, as a multiple of its duration, so that many erasures do
@@ -108,20 +113,20 @@ func (b *Bus) compactAfterErasure(ctx context.Context) error {
 		if !slices.ContainsFunc(marks, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) }) {
 			continue
 		}
-		if err := b.rewriteRecords(ctx, stream, layout.ShardPrefix(shard), "*.*"); err != nil {
+		if err := b.rewriteRecords(ctx, stream, layout.ShardPrefix(shard), 2); err != nil {
 			return err
 		}
 		indexed = append(indexed, stream)
 	}
 	if layout != subject.Unsharded {
-		if err := b.rewriteRecords(ctx, subject.StreamSyncState, subject.SyncStatePrefix, "*.*"); err != nil {
+		if err := b.rewriteRecords(ctx, subject.StreamSyncState, subject.SyncStatePrefix, 2); err != nil {
 			return err
 		}
 	}
 	if err := b.awaitCleanCheckpoints(ctx); err != nil {
 		return err
 	}
-	if err := b.rewriteRecords(ctx, bucketStream(subject.BucketCheckpoints), bucketSubject(subject.BucketCheckpoints, ""), "*"); err != nil {
+	if err := b.rewriteRecords(ctx, bucketStream(subject.BucketCheckpoints), bucketSubject(subject.BucketCheckpoints, ""), 1); err != nil {
 		return err
 	}
 	remains := b.inst.Replicas > 1 // copies may remain in the servers' Raft logs
@@ -165,9 +170,12 @@ func (b *Bus) dropIndex(ctx context.Context, stream string) (dropped bool, err e
 	}
 }
 
-// rewriteRecords rewrites a stream's records whose subjects match prefix and filter, except those that are
-// replaced meanwhile.
-func (b *Bus) rewriteRecords(ctx context.Context, stream, prefix, filter string) error {
+// rewriteRecords rewrites a stream's records, except those that are replaced meanwhile. A record's subject
+// has that many tokens after prefix; longer ones belong to parts.
+//
+// It reads with one unfiltered consumer, in the order of the files. For a request with a wildcard, the server
+// walks the stream's whole subject index.
+func (b *Bus) rewriteRecords(ctx context.Context, stream, prefix string, tokens int) error {
 	state, err := b.streamState(ctx, stream)
 	if err != nil || state.Last == 0 { // it never had a record
 		return err
@@ -178,59 +186,112 @@ func (b *Bus) rewriteRecords(ctx context.Context, stream, prefix, filter string)
 	if state, err = b.streamState(ctx, stream); err != nil {
 		return err
 	}
-	for seq := uint64(1); ; {
-		m, err := b.getMessageWait(ctx, stream, getQuery{Seq: seq, Next: prefix + filter})
-		if err != nil || m == nil || m.Seq > state.Last {
-			return err
+	r := rewriter{bus: b, stream: stream, dots: strings.Count(prefix, ".") + tokens - 1, end: state.Last}
+	for read := uint64(0); read < r.end; {
+		before := read
+		err := b.sweepPart(ctx, stream, &read, r.end, func(m *nats.Msg, meta metadata) error {
+			r.failed = r.add(ctx, m, meta.seq)
+			return r.failed
+		})
+		if r.failed != nil || err != nil && (read == before || !Passes(err)) { // otherwise another consumer resumes
+			return fmt.Errorf("rewrite %s: %w", stream, cmp.Or(r.failed, err))
 		}
-		seq = m.Seq + 1
-		header, err := m.header()
-		if err != nil {
-			return fmt.Errorf("%s: %w", m.Subject, err)
-		}
-		if header.Get(headerOperation) != "" {
-			continue
-		}
-		if header.Get(headerParts) != "" {
-			if err := b.rewriteWithParts(ctx, stream, m, state.Last); err != nil {
-				return err
-			}
-			continue
-		}
-		header.Del(nats.ExpectedLastSeqHdr) // set by the migration
-		header.Set(nats.ExpectedLastSubjSeqHdr, strconv.FormatUint(m.Seq, 10))
-		if err := b.storeWithRetry(ctx, &nats.Msg{Subject: m.Subject, Header: header, Data: m.Data}); err != nil {
-			return err
+		if read == before {
+			break
 		}
 	}
+	return r.flush(ctx)
+}
+
+// rewriter stores a stream's records again, in batches.
+type rewriter struct {
+	bus    *Bus
+	stream string
+	dots   int    // in the subject of a record
+	end    uint64 // the stream's last sequence when the rewrite began
+	batch  []*nats.Msg
+	bytes  int   // of the batch's data
+	failed error // of a write
+}
+
+// add rewrites a message that was read at seq, now or with its batch.
+func (r *rewriter) add(ctx context.Context, m *nats.Msg, seq uint64) error {
+	switch {
+	case strings.Count(m.Subject, ".") != r.dots || m.Header.Get(headerOperation) != "":
+		return nil
+	case m.Header.Get(headerParts) != "":
+		return r.bus.rewriteWithParts(ctx, r.stream, messageRef{m.Subject, seq}, r.end)
+	}
+	again := expecting(m.Subject, m.Data, seq)
+	for name, values := range m.Header {
+		if name != nats.ExpectedLastSubjSeqHdr && name != nats.ExpectedLastSeqHdr { // the migration sets the latter
+			again.Header[name] = values
+		}
+	}
+	r.batch, r.bytes = append(r.batch, again), r.bytes+len(m.Data)
+	if len(r.batch) < rewriteBatchMax && r.bytes < rewriteBytesMax {
+		return nil
+	}
+	return r.flush(ctx)
+}
+
+// flush sends the batch's writes together, and then retries those in doubt. A refusal counts as success: the
+// record was replaced or deleted.
+func (r *rewriter) flush(ctx context.Context) error {
+	batch := r.batch
+	r.batch, r.bytes = nil, 0
+	inDoubt := make(chan *nats.Msg, len(batch)) // nil for a write that is done
+	for _, m := range batch {
+		r.bus.request(&r.bus.limiters.snapshots, m, func(response *nats.Msg, err error) {
+			if _, err := readSwapReply(response, err); err != nil {
+				inDoubt <- m
+				return
+			}
+			inDoubt <- nil
+		})
+	}
+	for range batch {
+		select {
+		case m := <-inDoubt:
+			if m == nil {
+				continue
+			}
+			if err := r.bus.storeWithRetry(ctx, m); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
 }
 
 // rewriteWithParts saves a large snapshot again and removes its old parts, which are at or before last. One
 // part can keep the server from ever compacting its file, especially a compressed one.
-func (b *Bus) rewriteWithParts(ctx context.Context, stream string, m *storedMessage, last uint64) error {
-	data, seq, err := b.recordWait(ctx, stream, m.Subject)
-	if err != nil || seq != m.Seq { // the writer that replaced it removes its parts
+func (b *Bus) rewriteWithParts(ctx context.Context, stream string, at messageRef, last uint64) error {
+	data, seq, err := b.recordWait(ctx, stream, at.subject)
+	if err != nil || seq != at.seq { // the writer that replaced it removes its parts
 		return err
 	}
-	key, ok := b.inst.Snapshots().Key(m.Subject)
+	key, ok := b.inst.Snapshots().Key(at.subject)
 	if !ok {
-		return fmt.Errorf("%s has parts, but is not a snapshot", m.Subject)
+		return fmt.Errorf("%s has parts, but is not a snapshot", at.subject)
 	}
 	id, saved := nuid.Next(), make(chan partition.Outcome, 1)
 	size := min(len(data), int(b.nc.MaxPayload())-snapshotHeadersMax)
-	b.saveInParts(subject.Partition(mustToken(membership.UserKey(key)), b.inst.Partitions), m.Subject, id,
+	b.saveInParts(subject.Partition(mustToken(membership.UserKey(key)), b.inst.Partitions), at.subject, id,
 		&partition.SaveSnapshot{Data: data, Revision: seq}, size, func(outcome partition.Outcome, _ uint64) { saved <- outcome })
 	select {
 	case outcome := <-saved:
 		if outcome == partition.Doubt {
-			return fmt.Errorf("%s: the snapshot was not acknowledged", m.Subject)
+			return fmt.Errorf("%s: the snapshot was not acknowledged", at.subject)
 		}
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-b.ctx.Done():
 		return context.Cause(b.ctx)
 	}
-	return b.purgeUnusedParts(ctx, stream, m.Subject, id, last)
+	return b.purgeUnusedParts(ctx, stream, at.subject, id, last)
 }
 
 // purgeUnusedParts removes the parts at or before last if the record names those of id, and

@@ -8,7 +8,8 @@
 //   - A partition actor drives a [partition.Machine]. It executes the machine's effects through a
 //     [partition.Bus], and receives the results as messages.
 //   - A user actor (virtual actor kind [SessionKind]) is a child of its partition actor, and owns one
-//     user's state, a [session.Session]. The machine decides when it is activated and passivated.
+//     user's state, a [session.Session]. The machine decides when it is activated and passivated. A user who is
+//     only loaded for bulk work, such as a trait update, is stepped without an actor.
 //
 // Messages flow as follows:
 //

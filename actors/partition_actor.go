@@ -41,7 +41,7 @@ type partitionActor struct {
 	root *actor.RootContext
 	self *actor.PID
 
-	users       map[membership.UserKey]*actor.PID
+	users       map[membership.UserKey]activeUser
 	passivating map[string]membership.UserKey // by actor id: poisoned, not yet terminated
 	pending     map[uint64]pendingQuery       // queries that await the machine, by ID
 	lastQueryID uint64
@@ -85,7 +85,7 @@ func newPartitionActor(n *Node, number int, d *dispatcher) *partitionActor {
 			evaluator: rules.NewEvaluator(), stats: &n.stats[number], heldOut: n.config.PublishHeldOut,
 			updater: updater{publish: n.config.PublishAttributes, seed: maphash.MakeSeed()},
 		},
-		users:       make(map[membership.UserKey]*actor.PID),
+		users:       make(map[membership.UserKey]activeUser),
 		passivating: make(map[string]membership.UserKey),
 		pending:     make(map[uint64]pendingQuery),
 		inbox:       newInbox(n.config.MailboxMax),
@@ -185,10 +185,18 @@ func (a *partitionActor) feedBackground(ctx actor.Context, in partition.Input) {
 	a.batchCost = time.Since(began) + time.Duration(a.published-published)*publishCost
 }
 
-// activate starts a user's actor. If the snapshot cannot be decoded, it only reports that to the machine.
+// activeUser is a user's actor or, for a transient user, the state that an actor would hold. Starting and
+// stopping an actor costs as much as a step, and most transient users get only one.
+type activeUser struct {
+	pid       *actor.PID
+	transient *userActor // nil if pid is set
+}
+
+// activate decodes a user's state, and starts their actor unless they are transient. If the snapshot cannot be
+// decoded, it only reports that to the machine.
 func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
-	if pid, ok := a.users[e.Key]; ok {
-		panic(fmt.Sprintf("activate %q: it is active as %s", e.Key, pid.Id))
+	if _, ok := a.users[e.Key]; ok {
+		panic(fmt.Sprintf("activate %q, which is active", e.Key))
 	}
 	s, err := a.node.decode(e)
 	if e.State != nil {
@@ -197,39 +205,60 @@ func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 	if err != nil {
 		return
 	}
-	token, err := subject.Encode(string(e.Key))
+	a.stats.activations.Add(1)
+	u := &userActor{shared: &a.shared, state: s, trail: trailOf(e, s), minute: s.Heard() / presenceMinute}
+	if e.Transient {
+		a.users[e.Key] = activeUser{transient: u}
+		return
+	}
+	a.spawn(ctx, u)
+}
+
+// spawn starts an actor with a user's state.
+func (a *partitionActor) spawn(ctx actor.Context, u *userActor) *actor.PID {
+	key := u.state.Key()
+	token, err := subject.Encode(string(key))
 	if err != nil {
-		panic(fmt.Sprintf("activate %q: %v", e.Key, err))
+		panic(fmt.Sprintf("activate %q: %v", key, err))
 	}
 	pid, err := ctx.SpawnNamed(a.node.props, string(token))
 	if err != nil {
-		panic(fmt.Sprintf("activate %q: %v", e.Key, err))
+		panic(fmt.Sprintf("activate %q: %v", key, err))
 	}
-	a.users[e.Key] = pid
-	a.sendToUser(ctx, e.Key, &initUser{shared: &a.shared, state: s, trail: trailOf(e, s)})
-	a.stats.activations.Add(1)
+	a.users[key] = activeUser{pid: pid}
+	ctx.Send(pid, (*initUser)(u))
+	return pid
 }
 
-// sendToUser sends a message to an active user's actor, which has handled it on return.
+// sendToUser sends a message to an active user's actor, which has handled it on return. It starts the actor of
+// a user who was transient.
 func (a *partitionActor) sendToUser(ctx actor.Context, key membership.UserKey, message any) {
-	pid, ok := a.users[key]
+	u, ok := a.users[key]
 	if !ok {
 		panic(fmt.Sprintf("%T for %q, which has no actor", message, key))
 	}
-	ctx.Send(pid, message)
+	if u.pid == nil {
+		u.pid = a.spawn(ctx, u.transient)
+	}
+	ctx.Send(u.pid, message)
 }
 
 // passivate stops a user's actor. The machine is told only after this actor has handled the termination. If
 // an actor of the same name were spawned earlier, the library would remove it from the children together with
 // the old one.
 func (a *partitionActor) passivate(ctx actor.Context, key membership.UserKey) {
-	pid, ok := a.users[key]
+	u, ok := a.users[key]
 	if !ok {
 		panic(fmt.Sprintf("passivate %q, which has no actor", key))
 	}
 	delete(a.users, key)
-	a.passivating[pid.Id] = key
-	ctx.Poison(pid)
+	if u.pid == nil {
+		a.stats.passivations.Add(1)
+		a.shared.results = append(a.shared.results, partition.Passivated{Key: key})
+		return
+	}
+	a.passivating[u.pid.Id] = key
+	ctx.Poison(u.pid)
 }
 
 func (a *partitionActor) terminated(ctx actor.Context, id string) {

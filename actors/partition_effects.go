@@ -65,8 +65,7 @@ func (a *partitionActor) onUser(ctx actor.Context, e partition.Effect) bool {
 	case partition.Activate:
 		a.activate(ctx, e)
 	case partition.Capture:
-		a.capture.memberships = e.Memberships
-		a.sendToUser(ctx, e.Key, &a.capture)
+		a.captureOf(ctx, e)
 	case partition.Passivate:
 		a.passivate(ctx, e.Key)
 	case partition.Inspect:
@@ -83,7 +82,22 @@ func (a *partitionActor) deliverTo(ctx actor.Context, e *partition.Deliver) {
 		a.stepTraced(ctx, e.Key, trace)
 		return
 	}
+	if e.Transient {
+		if u := a.users[e.Key].transient; u != nil {
+			u.step(e.Input)
+			return
+		}
+	}
 	a.sendToUser(ctx, e.Key, &a.step)
+}
+
+func (a *partitionActor) captureOf(ctx actor.Context, e partition.Capture) {
+	if u := a.users[e.Key].transient; u != nil {
+		u.capture(e.Memberships)
+		return
+	}
+	a.capture.memberships = e.Memberships
+	a.sendToUser(ctx, e.Key, &a.capture)
 }
 
 func (a *partitionActor) onStorage(e partition.Effect) bool {

@@ -146,7 +146,7 @@ func (a *partitionActor) handleQuery(ctx actor.Context, q *userQuery) {
 		a.feed(ctx, partition.Forget{Key: q.key, ID: a.lastQueryID})
 		return
 	}
-	a.feed(ctx, partition.Query{Key: q.key, ID: a.lastQueryID})
+	a.feed(ctx, partition.Query{Key: q.key, ID: a.lastQueryID, Background: q.progress != nil})
 }
 
 // inspect passes a pending query to the user's actor, which responds to the caller directly.

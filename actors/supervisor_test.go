@@ -279,10 +279,8 @@ func TestCacheIsDivided(t *testing.T) {
 		synctest.Wait()
 		all := func(want int) {
 			t.Helper()
-			for i := range 2 {
-				for _, key := range keys {
-					b.setTrait(t, key, i%2 == 0)
-				}
+			for _, key := range keys {
+				b.event(t, key, "Seen")
 			}
 			synctest.Wait()
 			for _, p := range n.Status().Partitions {

@@ -64,11 +64,7 @@ type userActor struct {
 // The user actor's messages. Their values can be reused, because a send returns only after the actor has
 // handled it.
 type (
-	initUser struct {
-		shared *sharedState
-		state  *session.Session
-		trail  trail
-	}
+	initUser    userActor
 	stepUser    struct{ input rules.Input }
 	captureUser struct{ memberships bool }
 	inspectUser struct {
@@ -92,7 +88,7 @@ func (a *userActor) Receive(ctx actor.Context) {
 	case *stepUser:
 		a.step(m.input)
 	case *initUser:
-		a.shared, a.state, a.trail, a.minute = m.shared, m.state, m.trail, m.state.Heard()/presenceMinute
+		*a = userActor(*m)
 	case *captureUser:
 		a.capture(m.memberships)
 	case *progressQuery:

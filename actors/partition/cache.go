@@ -17,14 +17,18 @@ import (
 // snapshot. Every input goes through deliver, which creates the entry on demand and holds the input
 // while the actor cannot take it, so one slow user delays no other.
 //
-// Invariants: a key with an entry is in packed only while it is passivating. lru lists the active
+// Only visitors are cached. Any other user, loaded for a trait update, an import, a deadline or a rule change,
+// waits in the short list transient until it is saved and dropped. So bulk work evicts no visitor.
+//
+// Invariants: a key with an entry is in packed only while it is passivating. The two lists hold the active
 // entries that are being neither evicted nor erased.
 type userCache struct {
 	m *Machine
 
-	entries map[membership.UserKey]*entry
-	lru     entryList
-	packed  packedSnapshots
+	entries   map[membership.UserKey]*entry
+	visitors  entryList
+	transient entryList
+	packed    packedSnapshots
 
 	held     int // inputs and queries held by all entries
 	loading  int // entries that are not yet active
@@ -160,7 +164,7 @@ func (uc *userCache) activate(e *entry, s *Snapshot) {
 			return
 		}
 	}
-	uc.m.emit(Activate{Key: e.key, State: s.State, Trail: s.Trail, Rules: set})
+	uc.m.emit(Activate{Key: e.key, State: s.State, Trail: s.Trail, Rules: set, Transient: !e.visitor})
 	e.phase, e.loaded = activating, s
 	if s.State == nil { // Activate has no response then
 		uc.onActivated(Activated{Key: e.key})
@@ -200,7 +204,7 @@ func (uc *userCache) begin(e *entry, revision uint64, next int64) {
 	uc.loading--
 	e.phase = active
 	e.evicting, e.used = false, uc.m.now
-	uc.lru.push(e)
+	uc.listOf(e).push(e)
 	uc.m.upgrader.reevaluate(e)
 	uc.m.upgrader.onActive(e)
 	uc.m.editor.sendMissed(e, revision)
@@ -234,6 +238,9 @@ func (uc *userCache) deliver(key membership.UserKey, in rules.Input, f *flight) 
 		f.mayTransfer++
 	}
 	e := uc.entry(key)
+	if !e.visitor && in.Event != nil && in.Event.Import == nil && !in.Event.Inactive() {
+		uc.markVisitor(e)
+	}
 	if e.evicting && e.erasure == nil {
 		uc.cancelEviction(e)
 	}
@@ -250,11 +257,11 @@ func (uc *userCache) deliver(key membership.UserKey, in rules.Input, f *flight) 
 
 func (uc *userCache) send(e *entry, in rules.Input, f *flight) {
 	if e.inLRU {
-		uc.lru.touch(e)
+		uc.listOf(e).touch(e)
 		e.used = uc.m.now
 	}
 	e.delivered = append(e.delivered, delivery{f, in.Kind, in.Event})
-	uc.m.emitDeliver(e.key, in)
+	uc.m.emitDeliver(e, in)
 }
 
 // sendHeld sends the held inputs if the actor accepts input. For a user being erased, it stops at the
@@ -376,6 +383,9 @@ func (uc *userCache) onQuery(in Query) {
 		return
 	}
 	e := uc.entry(in.Key)
+	if !e.visitor && !in.Background {
+		uc.markVisitor(e)
+	}
 	if e.accepts() && e.erasure == nil {
 		uc.m.emit(uc.inspect(e, in.ID))
 		return

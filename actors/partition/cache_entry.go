@@ -26,6 +26,7 @@ type entry struct {
 
 	reconcile reconcilePhase
 
+	visitor   bool     // had a live event or a query; see userCache
 	evicting  bool     // passivate as soon as it is saved
 	dirty     bool     // stepped since the last capture
 	queued    bool     // in checkpointer.dirty
@@ -34,7 +35,7 @@ type entry struct {
 	inSweep   bool     // the sweep waits for it to be loaded
 	blocksLog bool     // reading is blocked until it is erased
 	inUpgrade bool     // the upgrade waits for it to be loaded
-	inLRU     bool     // in userCache.lru
+	inLRU     bool     // in one of the cache's lists
 	queuedAt  int32    // its index in checkpointer.dirty, while queued
 	erasure   *erasure // set once the erasure has a position; later inputs are held
 
@@ -49,6 +50,7 @@ type entry struct {
 	upgradeTo      *rules.RuleSet // rule set of this evaluation version, until it is sent to the actor
 	writing        *Snapshot      // captured, being written
 	encoded        []byte         // the stored snapshot, for packing; nil once the state differs
+	packedIn       int            // ID of the generation that it was unpacked from; 0 if none
 	used           int64          // wall clock at the last input
 
 	behind    []*change   // deferred rule changes, which precede all held inputs
@@ -58,7 +60,7 @@ type entry struct {
 	transfers int32       // transfers not stored
 	records   []memberRecord
 
-	prev, next *entry // in userCache.lru
+	prev, next *entry // in its list
 }
 
 type entryPhase uint8

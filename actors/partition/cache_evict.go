@@ -2,33 +2,82 @@ package partition
 
 import (
 	"encoding/binary"
+	"iter"
 
 	"github.com/klauspost/compress/s2"
 
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// evict keeps the cache within SessionsMax. It drops packed snapshots first, then the least recently used
-// actors.
-func (uc *userCache) evict() {
-	uc.packed.fit(uc.m.cfg.SessionsMax - uc.lru.len)
-	for uc.lru.len > uc.m.cfg.SessionsMax && uc.evicting < uc.m.cfg.SavesMax {
-		uc.startEviction(uc.lru.first)
+// listOf returns the list that holds e while it is active.
+func (uc *userCache) listOf(e *entry) *entryList {
+	if e.visitor {
+		return &uc.visitors
 	}
-	uc.evictIdle()
+	return &uc.transient
+}
+
+// listed returns the entries of both lists.
+func (uc *userCache) listed() iter.Seq[*entry] {
+	return func(yield func(*entry) bool) {
+		for _, first := range [...]*entry{uc.visitors.first, uc.transient.first} {
+			for e := first; e != nil; e = e.next {
+				if !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// markVisitor admits a transient user to the cache.
+func (uc *userCache) markVisitor(e *entry) {
+	if e.visitor = true; e.inLRU {
+		uc.transient.remove(e)
+		uc.visitors.push(e)
+	}
+}
+
+// transientMax bounds a partition's transient users. They stay for a while, so that consecutive messages of a
+// user cost one load and one save, and a new visitor's traits need neither before their first event.
+const transientMax = 1024
+
+// transientRoom returns the number of transient users allowed, which is in addition to SessionsMax.
+func (uc *userCache) transientRoom() int { return min(max(uc.m.cfg.SessionsMax/8, 1), transientMax) }
+
+// packedRoom returns the number of packed snapshots allowed.
+func (uc *userCache) packedRoom() int { return uc.m.cfg.SessionsMax - uc.visitors.len }
+
+// excess counts the users that wait for their turn to be evicted.
+func (uc *userCache) excess() int {
+	return max(0, -uc.packedRoom()) + max(0, uc.transient.len-uc.transientRoom())
+}
+
+// evict keeps the visitors within SessionsMax, and the transient users within their room. It drops packed
+// snapshots first, then the least recently used actors.
+func (uc *userCache) evict() {
+	uc.packed.fit(uc.packedRoom())
+	uc.evictBeyond(&uc.visitors, uc.m.cfg.SessionsMax)
+	uc.evictBeyond(&uc.transient, uc.transientRoom())
+	if uc.m.cfg.RestAfter > 0 && uc.m.phase == running && uc.m.drainer.roundsLeft == 0 {
+		uc.evictIdle(&uc.visitors, uc.m.cfg.RestMin)
+		uc.evictIdle(&uc.transient, 0)
+	}
+}
+
+func (uc *userCache) evictBeyond(l *entryList, keep int) {
+	for l.len > keep && uc.evicting < uc.m.cfg.SavesMax {
+		uc.startEviction(l.first)
+	}
 }
 
 // idleEvictionsMax bounds concurrent evictions of idle users, so that events do not wait for them.
 const idleEvictionsMax = 8
 
-// evictIdle passivates saved users that have had no input for RestAfter. Their snapshots stay in memory,
-// packed.
-func (uc *userCache) evictIdle() {
-	if uc.m.cfg.RestAfter == 0 || uc.m.phase != running || uc.m.drainer.roundsLeft > 0 {
-		return
-	}
-	for uc.lru.len > uc.m.cfg.RestMin && uc.evicting < idleEvictionsMax {
-		e := uc.lru.first
+// evictIdle passivates a list's saved users that have had no input for RestAfter, down to keep.
+func (uc *userCache) evictIdle(l *entryList, keep int) {
+	for l.len > keep && uc.evicting < idleEvictionsMax {
+		e := l.first
 		if e.dirty || e.save != notSaving || !e.idle() || len(e.behind) > 0 || uc.m.now-e.used < int64(uc.m.cfg.RestAfter) {
 			return
 		}
@@ -36,10 +85,10 @@ func (uc *userCache) evictIdle() {
 	}
 }
 
-// startEviction takes a user off the LRU list, to be saved and passivated.
+// startEviction takes a user off their list, to be saved and passivated.
 func (uc *userCache) startEviction(e *entry) {
 	uc.m.sweeper.catchUp(e)
-	uc.lru.remove(e)
+	uc.listOf(e).remove(e)
 	e.evicting = true
 	uc.evicting++
 	uc.passivate(e)
@@ -50,7 +99,7 @@ func (uc *userCache) cancelEviction(e *entry) {
 	if e.phase == active {
 		e.evicting = false
 		uc.evicting--
-		uc.lru.push(e)
+		uc.listOf(e).push(e)
 	}
 }
 
@@ -60,7 +109,7 @@ func (uc *userCache) pin(e *entry) {
 		e.evicting = false
 		uc.evicting--
 	}
-	uc.lru.remove(e)
+	uc.listOf(e).remove(e)
 }
 
 // passivate stops an evicted user's actor as soon as the user is saved and idle.
@@ -104,7 +153,7 @@ func (uc *userCache) onPassivated(in Passivated) {
 }
 
 func (uc *userCache) drop(e *entry) {
-	uc.lru.remove(e)
+	uc.listOf(e).remove(e)
 	uc.m.checkpoints.leaveRound(e)
 	e.phase = gone
 	delete(uc.entries, e.key)
@@ -112,10 +161,15 @@ func (uc *userCache) drop(e *entry) {
 	uc.m.checkpoints.onEntryDropped(e)
 }
 
-// pack keeps the snapshot of a key that is being passivated, if there is room.
+// pack keeps the snapshot of a visitor who is being passivated, if there is room. A transient user who was
+// packed before returns to the same generation, so bulk work does not change which users are cached.
 func (uc *userCache) pack(e *entry) {
-	if room := uc.m.cfg.SessionsMax - uc.lru.len; e.encoded != nil && room > 0 {
+	switch room := uc.packedRoom(); {
+	case e.encoded == nil || room <= 0:
+	case e.visitor:
 		uc.packed.add(e.key, e.encoded, e.storedRevision, room)
+	case e.packedIn != 0:
+		uc.packed.addTo(e.packedIn, e.key, e.encoded, e.storedRevision)
 	}
 	e.encoded = nil
 }
@@ -124,10 +178,11 @@ func (uc *userCache) pack(e *entry) {
 // finished sweep is discarded: the sweep skipped this user, so another owner has updated the stored snapshot,
 // or that has expired.
 func (uc *userCache) unpack(e *entry) bool {
-	data, revision := uc.packed.take(e.key)
+	data, revision, id := uc.packed.take(e.key)
 	if data == nil {
 		return false
 	}
+	e.packedIn = id
 	s, err := DecodeSnapshot(data)
 	if err != nil || s.Revision < uc.m.sweeper.revision {
 		return false
@@ -146,6 +201,7 @@ func (uc *userCache) unpack(e *entry) bool {
 // dropped. That approximates LRU without a list.
 type packedSnapshots struct {
 	generations [4]generation
+	aged        int // generations dropped so far
 	len         int
 	scratch     []byte
 }
@@ -167,7 +223,18 @@ func (p *packedSnapshots) add(key membership.UserKey, data []byte, revision uint
 	if len(p.generations[0].records) >= max(1, room/len(p.generations)) {
 		p.age()
 	}
-	g := &p.generations[0]
+	p.addTo(p.youngest(), key, data, revision)
+}
+
+// youngest returns the ID of the youngest generation. IDs count up from 1.
+func (p *packedSnapshots) youngest() int { return p.aged + len(p.generations) }
+
+// addTo packs a snapshot in the generation with an ID, unless that was dropped.
+func (p *packedSnapshots) addTo(id int, key membership.UserKey, data []byte, revision uint64) {
+	if id <= p.aged {
+		return
+	}
+	g := &p.generations[p.youngest()-id]
 	if g.records == nil {
 		g.records = make(map[membership.UserKey]string)
 	}
@@ -184,8 +251,8 @@ func (p *packedSnapshots) add(key membership.UserKey, data []byte, revision uint
 	p.len++
 }
 
-// take removes and returns a key's snapshot and storage revision, or nil.
-func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision uint64) {
+// take removes and returns a key's snapshot, its storage revision and its generation's ID, or nil.
+func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision uint64, id int) {
 	for i := range p.generations {
 		g := &p.generations[i]
 		record, ok := g.records[key]
@@ -200,9 +267,9 @@ func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision ui
 		if head&1 != 0 {
 			data, _ = g.dict.Decode(nil, data) // on failure, the snapshot is read from storage
 		}
-		return data, head >> 1
+		return data, head >> 1, p.youngest() - i
 	}
-	return nil, 0
+	return nil, 0, 0
 }
 
 // fit drops the oldest generations until at most room snapshots remain.
@@ -217,4 +284,5 @@ func (p *packedSnapshots) age() {
 	p.len -= len(p.generations[last].records)
 	copy(p.generations[1:], p.generations[:last])
 	p.generations[0] = generation{}
+	p.aged++
 }

@@ -62,7 +62,7 @@ func (sw *sweeper) start(c *change, keys hashRange) {
 	for _, e := range busy {
 		sw.m.cache.deliver(e.key, c.input(e.key), c.f)
 	}
-	for e := sw.m.cache.lru.first; e != nil; e = e.next {
+	for e := range sw.m.cache.listed() {
 		if keys.has(e.key) && e.canDefer() {
 			e.behind = append(e.behind, c)
 			s.behind = append(s.behind, e)

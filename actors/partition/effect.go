@@ -61,12 +61,15 @@ type Activate struct {
 	State []byte
 	Trail []byte // as in [Snapshot]
 	Rules *rules.RuleSet
+	// Transient says that the user is no visitor, and will be passivated soon unless they become one.
+	Transient bool
 }
 
 // Deliver steps a user's state: [Stepped]. It is emitted as a pointer.
 type Deliver struct {
-	Key   membership.UserKey
-	Input rules.Input
+	Key       membership.UserKey
+	Input     rules.Input
+	Transient bool // as in [Activate]
 }
 
 // Capture asks for a user's encoded state and, optionally, memberships: [Captured].

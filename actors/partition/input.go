@@ -245,6 +245,8 @@ type Replayed struct {
 type Query struct {
 	Key membership.UserKey
 	ID  uint64
+	// Background says that the query is no sign of a visit, so the user is not cached for it.
+	Background bool
 }
 
 // Forget erases a key. [Forgotten] follows when the erasure is complete.

@@ -141,7 +141,7 @@ func (lr *logReader) pendingMax() int {
 func (lr *logReader) pending() int {
 	n := lr.inFlight.len + lr.m.cache.held + len(lr.backlog.messages) + lr.m.unacknowledged()
 	if lr.m.merger.unstored < lr.m.cfg.SavesMax {
-		n += max(0, lr.m.cache.lru.len-lr.m.cfg.SessionsMax)
+		n += lr.m.cache.excess()
 	}
 	return n
 }

@@ -226,8 +226,8 @@ func (m *Machine) settle() {
 }
 
 // emitDeliver emits a [Deliver] without allocating one per message.
-func (m *Machine) emitDeliver(key membership.UserKey, in rules.Input) {
-	m.delivers = append(m.delivers, Deliver{Key: key, Input: in})
+func (m *Machine) emitDeliver(e *entry, in rules.Input) {
+	m.delivers = append(m.delivers, Deliver{Key: e.key, Input: in, Transient: !e.visitor})
 	m.emit(&m.delivers[len(m.delivers)-1])
 }
 

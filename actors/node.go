@@ -129,7 +129,8 @@ func (n *Node) partitionMachine(number int) stepper {
 		ErasureList: erasureList, NoActivity: c.Session.NoActivity,
 		Partition: number, Partitions: c.Partitions,
 		SessionsMax: int(n.cacheShare.Load()), RestAfter: passivateAfter, RescanAfter: audience.Millis(c.RescanAfter.Milliseconds()), Keep: audience.Millis(c.Keep.Milliseconds()),
-		Plan: n.plans.plan, Moved: n.stats[number].members.move, Reconcile: c.Reconcile,
+		Unaffected: session.NewProbe(c.Session).Unaffected,
+		Plan:       n.plans.plan, Moved: n.stats[number].members.move, Members: n.stats[number].members.keys, Reconcile: c.Reconcile,
 		RoundWorth: c.CheckpointWorth, RoundWait: audience.Millis(6 * c.CheckpointEvery.Milliseconds()),
 		RoundTime: audience.Millis(c.CheckpointEvery.Milliseconds() * 4 / 5),
 	})
@@ -138,7 +139,7 @@ func (n *Node) partitionMachine(number int) stepper {
 // decode returns the user state for an activation: the decoded snapshot, or an empty state.
 func (n *Node) decode(e partition.Activate) (*session.Session, error) {
 	if e.State != nil {
-		return session.Decode(e.Key, e.State, e.Rules, n.config.Session)
+		return session.DecodeUnaffected(e.Key, e.State, e.Rules, n.config.Session)
 	}
 	return session.New(e.Key, e.Rules, n.config.Session), nil
 }

@@ -101,3 +101,47 @@ func TestPlansAreCached(t *testing.T) {
 		t.Errorf("after another change the plan is %+v", again)
 	}
 }
+
+// TestEditLoadsOnlyAffectedUsers applies edits to stored users, with a restart after each.
+func TestEditLoadsOnlyAffectedUsers(t *testing.T) {
+	t.Parallel()
+	const stored, lit = 300, 30
+	const dormant = "---\naudience: lit-fans\nwhen: {all: [{trait: lamp, eq: true}, {event: Liked, within: 7d}]}\n"
+	synctest.Test(t, func(t *testing.T) {
+		b := newTestBus(t, 1, soon)
+		keys := userKeys(stored)
+		for i, key := range keys {
+			b.setTrait(t, key, i < lit)
+		}
+		drain(t, begin(t, config(b, 1)))
+		pass(3 * time.Hour) // the trait updates are older than any backfill
+		for _, c := range []struct {
+			name, documents string
+			audience        membership.AudienceKey
+			members, loads  int
+		}{
+			{"an event audience", soon + dormant + "backfill: {replay: 1m}\n", "lit-fans", 0, 0},
+			{"a trait audience", soon + "---" + toggle, "switched-on", lit, lit},
+			{"its deletion", soon, "switched-on", 0, lit},
+			{"its recreation", soon + "---" + toggle + dormant + "backfill: {replay: 1m}\n", "switched-on", lit, lit},
+		} {
+			n := begin(t, config(b, 1))
+			b.define(t, c.documents)
+			pass(time.Minute)
+			if members, loads := n.Attendance()[c.audience].Members, n.Status().Total.Loads; members != c.members || loads != uint64(c.loads) {
+				t.Errorf("%s: got %d members after %d loads, want %d after %d", c.name, members, loads, c.members, c.loads)
+			}
+			drain(t, n)
+		}
+
+		n := begin(t, config(b, 1))
+		skipped := keys[stored-1]
+		b.event(t, skipped, "Liked")
+		b.setTrait(t, skipped, true)
+		pass(time.Second)
+		if got := n.Attendance(); got["lit-fans"].Members != 1 || got["switched-on"].Members != lit+1 {
+			t.Errorf("after a skipped user's return: got %+v, want them in both audiences", got)
+		}
+		drain(t, n)
+	})
+}

@@ -145,6 +145,16 @@ func (r *memberIndex) snapshot(audience membership.AudienceKey, shadows bool) *m
 	return r.membersOf(audience, shadows).Snapshot()
 }
 
+// keys returns the members of an audience that is no shadow, sorted.
+func (r *memberIndex) keys(audience membership.AudienceKey) (keys []membership.UserKey) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for key := range r.membersOf(audience, false).From("") {
+		keys = append(keys, membership.UserKey(key))
+	}
+	return keys
+}
+
 // intersectionSize returns how many keys are in both sets.
 func intersectionSize(a, b *members) (n int) {
 	if a.Len() > b.Len() {

@@ -118,13 +118,13 @@ func (a *userActor) step(in rules.Input) {
 			a.shared.stats.present.move(a.minute, minute)
 			a.minute = minute
 		}
-		a.addToTrail(in.Seq)
+		a.addToTrail(in.At, in.Seq)
 	case rules.TraitsInput, rules.TransferInput:
-		a.addToTrail(in.Seq)
+		a.addToTrail(in.At, in.Seq)
 	}
 	out, err := a.state.Step(a.shared.evaluator, in)
 	if in.Kind == rules.RulesInput && !out.Skipped && err == nil && len(a.trail.known) > 0 {
-		a.saveToTrail(in.Seq + 1) // a backfill may have used messages from before the trail
+		a.saveToTrail(in.At, in.Seq+1) // a backfill may have used messages from before the trail
 	}
 	if !out.Skipped && err == nil {
 		a.publishUpdate(&in)
@@ -147,17 +147,21 @@ func (a *userActor) step(in rules.Input) {
 	a.shared.results = append(a.shared.results, result)
 }
 
-// addToTrail adds a message's position to the trail.
-func (a *userActor) addToTrail(seq uint64) {
-	if a.trail.due(seq) {
-		a.saveToTrail(seq)
+// addToTrail adds a message's position to the trail. If rule changes have skipped the user, their state is
+// known to be under the active rules only from this message on.
+func (a *userActor) addToTrail(at int64, seq uint64) {
+	switch applied, _ := a.state.Applied(); {
+	case a.state.Lags() && (a.trail.due(seq) || len(a.trail.known) > 0):
+		a.saveToTrail(at, seq)
+	case a.trail.due(seq):
+		a.saveToTrail(applied, seq)
 	}
 	a.trail.add(seq)
 }
 
 // saveToTrail stores the user's state before the message at seq in the trail.
-func (a *userActor) saveToTrail(seq uint64) {
-	a.shared.encoded = a.trail.saveState(a.state, seq, a.shared.encoded)
+func (a *userActor) saveToTrail(at int64, seq uint64) {
+	a.shared.encoded = a.trail.saveState(a.state, at, seq, a.shared.encoded)
 }
 
 func (a *userActor) capture(memberships bool) {

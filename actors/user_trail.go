@@ -61,13 +61,13 @@ func (t *trail) due(seq uint64) bool {
 	return seq > t.last && (t.count == trailMax-trailCut || t.count == trailMax)
 }
 
-// saveState saves a state that reflects all messages before seq. It returns scratch for reuse.
-func (t *trail) saveState(s *session.Session, seq uint64, scratch []byte) []byte {
+// saveState saves a state that reflects all messages before seq, and holds from the instant at. It returns
+// scratch for reuse.
+func (t *trail) saveState(s *session.Session, at int64, seq uint64, scratch []byte) []byte {
 	scratch = s.Encode(scratch[:0])
 	if len(scratch) > savedStateSizeMax {
 		return scratch
 	}
-	at, _ := s.Applied()
 	if len(t.known) == savedStatesMax {
 		t.known = slices.Delete(t.known, 0, 1)
 	}

@@ -22,7 +22,7 @@ func TestTrail(t *testing.T) {
 	someone := session.New("ann", nothing, session.Config{})
 	for seq := uint64(1); len(want) < 3*trailMax; seq += 1 + random.Uint64N(100_000) {
 		if got.due(seq) {
-			got.saveState(someone, seq, nil)
+			got.saveState(someone, 0, seq, nil)
 		}
 		got.add(seq)
 		got.add(seq - random.Uint64N(seq))

@@ -15,6 +15,9 @@ import (
 const (
 	// scanBatchMax is the number of heads reported per batch.
 	scanBatchMax = 1000
+	// scanBytesMax is the size of records from which a batch is reported. Live events wait while a batch's
+	// states are evaluated.
+	scanBytesMax = 64 << 10
 	// scanMarker is a record that a scan writes before it reads: base64url
 	// has no '=', so no key has this name.
 	scanMarker = "=scan"
@@ -43,7 +46,7 @@ func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partitio
 		case <-b.ctx.Done():
 			return
 		}
-		sc := &snapshotScan{bus: b, scan: s.Scan, each: each}
+		sc := &snapshotScan{bus: b, scan: s.Scan, records: s.Records, each: each}
 		wait := b.cfg.RequestTimeout
 		for attempts := 1; ; attempts++ {
 			before := sc.last
@@ -62,9 +65,11 @@ func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partitio
 type snapshotScan struct {
 	bus     *Bus
 	scan    int
+	records bool
 	each    func(partition.SnapshotsScanned)
 	limiter *limiter
 	heads   []partition.SnapshotHead
+	bytes   int    // of the records in heads
 	marker  uint64 // its sequence; 0 until it is stored
 	last    uint64 // sequence of the last record seen
 }
@@ -121,14 +126,14 @@ func (s *snapshotScan) catchUp(stream string, cfg consumerConfig) (all bool, err
 func (s *snapshotScan) record(m *nats.Msg, meta metadata) error {
 	s.last = meta.seq
 	if head, ok := s.head(m); ok {
-		s.heads = append(s.heads, head)
+		s.heads, s.bytes = append(s.heads, head), s.bytes+len(head.Record)
 	}
 	if meta.seq >= s.marker {
 		return errEnough
 	}
-	if len(s.heads) == scanBatchMax {
+	if len(s.heads) == scanBatchMax || s.bytes >= scanBytesMax {
 		s.each(partition.SnapshotsScanned{Scan: s.scan, Heads: s.heads})
-		s.heads = make([]partition.SnapshotHead, 0, scanBatchMax)
+		s.heads, s.bytes = make([]partition.SnapshotHead, 0, len(s.heads)), 0
 	}
 	return nil
 }
@@ -145,5 +150,8 @@ func (s *snapshotScan) head(m *nats.Msg) (partition.SnapshotHead, bool) {
 	}
 	h, err := partition.DecodeSnapshotHead(m.Data)
 	h.Key, h.Unusable = membership.UserKey(key), err != nil
+	if s.records && err == nil {
+		h.Record = m.Data
+	}
 	return h, true
 }

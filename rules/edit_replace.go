@@ -70,19 +70,19 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 }
 
 // pruneLifecycles drops lifecycle data that is no longer needed, so that the result does not depend on when
-// it was last evaluated: exits whose cooldown is over, and entries counted per another period.
+// it was last evaluated: exits whose edited cooldown is over, and entries counted per another period. The
+// data of other audiences stays, so that the change does not affect their users.
 func (e *Evaluator) pruneLifecycles(diff *ruleDiff) {
 	for i := range e.state.lifecycles {
 		life := &e.state.lifecycles[i]
-		old := e.set.decisions[life.decision].audience
-		if life.exited && later(life.exitAt, old.Cooldown) <= e.now {
-			life.exited, life.exitAt = false, 0
-		}
 		to := diff.decisions[life.decision]
 		if to < 0 {
 			continue
 		}
-		now := diff.to.decisions[to].audience
+		old, now := e.set.decisions[life.decision].audience, diff.to.decisions[to].audience
+		if life.exited && old.Cooldown != now.Cooldown && later(life.exitAt, old.Cooldown) <= e.now {
+			life.exited, life.exitAt = false, 0
+		}
 		if old.MaxEntries == nil || now.MaxEntries == nil || old.MaxEntries.Per != now.MaxEntries.Per {
 			life.entries = nil
 		}

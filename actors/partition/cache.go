@@ -75,7 +75,7 @@ func (uc *userCache) load(e *entry) {
 	e.phase = loading
 	uc.loading++
 	uc.m.upgrader.onLoading(e)
-	e.sweepsAtRead = uc.m.sweeper.finished
+	uc.m.sweeper.onRead(e)
 	if uc.unpack(e) || uc.m.scanner.saved.lacks(e.key) {
 		uc.fresh = append(uc.fresh, e)
 		return
@@ -109,7 +109,7 @@ func (uc *userCache) onSnapshotRead(in SnapshotRead) {
 	case e.save == comparing:
 		uc.compare(e, in)
 	case e.phase == loading && e.loaded == nil && e.sweepsAtRead < uc.m.sweeper.finished:
-		e.sweepsAtRead = uc.m.sweeper.finished
+		uc.m.sweeper.onRead(e)
 		uc.m.emit(ReadSnapshot{Key: e.key})
 	case e.phase == loading && e.loaded == nil:
 		e.storedRevision = in.Revision
@@ -151,18 +151,11 @@ const snapshotKind MessageKind = "snapshot"
 // activate starts the user's actor from s, or waits for the rule set of s.
 func (uc *userCache) activate(e *entry, s *Snapshot) {
 	s = uc.m.eraser.unlessErased(e, s)
-	uc.m.sweeper.onLoading(e, s.Revision)
-	set := uc.m.ruleSets.need(s.Revision)
+	uc.m.sweeper.onLoading(e, e.revisionOf(s))
+	set := uc.m.ruleSets.decoderOf(e, s)
 	if set == nil {
 		e.loaded = s
-		uc.m.ruleSets.await(e, s.Revision)
 		return
-	}
-	if s.State != nil && s.Evaluation != uc.m.cfg.Evaluation {
-		e.upgradeTo = set
-		if set = uc.m.ruleSets.needFormer(e, s); set == nil {
-			return
-		}
 	}
 	uc.m.emit(Activate{Key: e.key, State: s.State, Trail: s.Trail, Rules: set, Transient: !e.visitor})
 	e.phase, e.loaded = activating, s
@@ -187,6 +180,13 @@ func (uc *userCache) onActivated(in Activated) {
 		return
 	}
 	s := e.loaded
+	missed := e.missedChange
+	e.missedChange = in.Err != nil && !missed && s.Revision < e.sweptTo
+	if e.missedChange {
+		e.phase = loading
+		uc.activate(e, s)
+		return
+	}
 	if in.Err != nil {
 		uc.setAside(e.key, s.State, in.Err)
 		uc.m.rebuilder.enqueue(e)
@@ -195,7 +195,7 @@ func (uc *userCache) onActivated(in Activated) {
 	e.loaded = nil
 	uc.m.publisher.restoreRecords(e, s)
 	uc.m.scanner.onLoaded(e.key, s.Registers)
-	uc.begin(e, s.Revision, s.Next)
+	uc.begin(e, e.revisionOf(s), s.Next)
 }
 
 // begin makes the entry active. In log order, it sends a pending upgrade, the rule changes since the given

@@ -24,7 +24,8 @@ type entry struct {
 	phase entryPhase
 	save  savePhase
 
-	reconcile reconcilePhase
+	reconcile    reconcilePhase
+	missedChange bool // the loaded snapshot is not valid under sweptTo: its successor was lost
 
 	visitor   bool     // had a live event or a query; see userCache
 	evicting  bool     // passivate as soon as it is saved
@@ -46,8 +47,9 @@ type entry struct {
 	createdUnder   uint64         // active revision when the entry was created or last passivated
 	storedRevision uint64         // last known storage revision of the snapshot; 0 if there is none
 	sweepsAtRead   int            // sweeper.finished when the snapshot was requested
+	sweptTo        uint64         // the revision under which that snapshot is valid, if its own is earlier
 	loaded         *Snapshot      // read, and waiting for its rule set or activation
-	upgradeTo      *rules.RuleSet // rule set of this evaluation version, until it is sent to the actor
+	upgradeTo      *rules.RuleSet // replaces the rule set that decoded the snapshot; nil once it is sent to the actor
 	writing        *Snapshot      // captured, being written
 	encoded        []byte         // the stored snapshot, for packing; nil once the state differs
 	packedIn       int            // ID of the generation that it was unpacked from; 0 if none

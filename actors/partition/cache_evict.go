@@ -174,9 +174,8 @@ func (uc *userCache) pack(e *entry) {
 	e.encoded = nil
 }
 
-// unpack loads a user from a packed snapshot, and reports whether it did. One that is older than the last
-// finished sweep is discarded: the sweep skipped this user, so another owner has updated the stored snapshot,
-// or that has expired.
+// unpack loads a user from a packed snapshot, and reports whether it did. One that the last sweep did not
+// find stored is discarded: another owner has replaced it, or it has expired.
 func (uc *userCache) unpack(e *entry) bool {
 	data, revision, id := uc.packed.take(e.key)
 	if data == nil {
@@ -184,7 +183,7 @@ func (uc *userCache) unpack(e *entry) bool {
 	}
 	e.packedIn = id
 	s, err := DecodeSnapshot(data)
-	if err != nil || s.Revision < uc.m.sweeper.revision {
+	if err != nil || !uc.m.sweeper.swept.current(e.key, s) {
 		return false
 	}
 	e.loaded, e.encoded, e.storedRevision = s, data, revision
@@ -249,6 +248,15 @@ func (p *packedSnapshots) addTo(id int, key membership.UserKey, data []byte, rev
 	record := make([]byte, 0, binary.MaxVarintLen64+len(data))
 	g.records[key] = string(append(binary.AppendUvarint(record, head), data...))
 	p.len++
+}
+
+func (p *packedSnapshots) has(key membership.UserKey) bool {
+	for i := range p.generations {
+		if _, ok := p.generations[i].records[key]; ok {
+			return true
+		}
+	}
+	return false
 }
 
 // take removes and returns a key's snapshot, its storage revision and its generation's ID, or nil.

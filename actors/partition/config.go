@@ -5,6 +5,7 @@ import (
 
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Config names the partition that a [Machine] owns and bounds its resources. Zero values select the defaults.
@@ -42,8 +43,17 @@ type Config struct {
 	// cache its result across partitions.
 	Plan func(from, to *rules.RuleSet) *rules.Replay
 
+	// Unaffected reports whether a rule change leaves a user's stored state, which is valid under from, exactly
+	// as it is. Such a user keeps the snapshot of an earlier revision (rule 12). If it is nil, every change
+	// loads and saves every user.
+	Unaffected func(key membership.UserKey, state []byte, from *rules.RuleSet, change rules.Input) bool
+
 	// Moved, if not nil, is called during Step with each membership that is stored or found.
 	Moved func(Move)
+
+	// Members, if not nil, returns an audience's members as Moved has reported them, in a fixed order. When
+	// the audience is stopped, they get the change before any sweep finds them.
+	Members func(membership.AudienceKey) []membership.UserKey
 
 	// Reconcile runs a reconciliation once the log is caught up, like the input [Reconcile]. One always runs
 	// after a detected loss.

@@ -18,6 +18,11 @@ func describe(e partition.Effect) string {
 			return fmt.Sprintf("ReadRuleSet{Revision:%d Evaluation:%d}", e.Revision, e.Evaluation)
 		}
 		return fmt.Sprintf("ReadRuleSet{Revision:%d}", e.Revision)
+	case partition.ScanSnapshots:
+		if !e.Records {
+			return fmt.Sprintf("ScanSnapshots{Scan:%d}", e.Scan)
+		}
+		return fmt.Sprintf("scan-records scan=%d", e.Scan)
 	case partition.Activate:
 		return fmt.Sprintf("activate key=%s state=%q rules=%d", e.Key, e.State, e.Rules.Revision())
 	case *partition.Deliver:

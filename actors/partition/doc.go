@@ -24,6 +24,7 @@
 //	edit.go               editor        how a change of definitions reaches a stored user
 //	edit_ruleset.go       ruleSetCache  compiled revisions
 //	edit_sweep.go         sweeper       the pass over all users after a change
+//	edit_skip.go                        how a sweep skips unaffected users
 //	edit_backfill.go      backfiller    history for new conditions
 //	edit_upgrade.go       upgrader      a new evaluation version
 //	timer.go              timers        deadlines, ticks and ingestion time

@@ -15,12 +15,12 @@ import (
 //  2. The message comes back through the log. onRulesMessage blocks reading until the rule set is
 //     loaded and the backfill has reached the message.
 //  3. activate makes the rule set active, starts a sweep and resumes reading.
-//  4. The [sweeper] scans the snapshots and loads each user whose revision is older. A user who gets
+//  4. The [sweeper] scans the snapshots and loads each user whom the change affects. A user who gets
 //     a message first is loaded by that.
 //  5. However a user is loaded, sendMissed delivers the changes after the snapshot's revision, at their
 //     own log positions and before any held input. The user is stepped, saved and evicted as usual.
 //
-// The rules message stays in flight until every user has been stepped by it. So the checkpoint cannot
+// The rules message stays in flight until it has stepped every affected user. So the checkpoint cannot
 // pass it earlier, and after a crash the next owner repeats the change for the remaining users.
 type editor struct {
 	m *Machine

@@ -40,9 +40,30 @@ func (rs *ruleSetCache) request(revision uint64) {
 	}
 }
 
-// await queues a loading entry until the rule set of a revision is read.
-func (rs *ruleSetCache) await(e *entry, revision uint64) {
-	rs.waiting[revision] = append(rs.waiting[revision], e)
+// decoderOf returns the rule set that decodes a user's snapshot. If the user must then be re-evaluated under
+// another, it sets e.upgradeTo. While one is missing, it queues the entry and returns nil.
+func (rs *ruleSetCache) decoderOf(e *entry, s *Snapshot) *rules.RuleSet {
+	revision := e.revisionOf(s)
+	set := rs.needFor(e, revision)
+	if set == nil || s.State == nil || s.Evaluation == rs.m.cfg.Evaluation && !e.missedChange {
+		return set
+	}
+	if e.upgradeTo = set; e.missedChange {
+		revision = s.Revision
+	}
+	if s.Evaluation == rs.m.cfg.Evaluation {
+		return rs.needFor(e, revision)
+	}
+	return rs.needFormer(e, formerID{revision, s.Evaluation})
+}
+
+// needFor is need, and queues a loading entry until a missing rule set is read.
+func (rs *ruleSetCache) needFor(e *entry, revision uint64) *rules.RuleSet {
+	set := rs.need(revision)
+	if set == nil {
+		rs.waiting[revision] = append(rs.waiting[revision], e)
+	}
+	return set
 }
 
 // add stores a rule set and returns the entries that waited for it.
@@ -77,8 +98,7 @@ type formerRuleSet struct {
 
 // needFormer returns the rule set that decodes a snapshot of another evaluation version. If it is missing,
 // needFormer queues the entry and returns nil.
-func (rs *ruleSetCache) needFormer(e *entry, s *Snapshot) *rules.RuleSet {
-	id := formerID{s.Revision, s.Evaluation}
+func (rs *ruleSetCache) needFormer(e *entry, id formerID) *rules.RuleSet {
 	former := rs.former[id]
 	if former == nil {
 		former = &formerRuleSet{}
@@ -86,7 +106,6 @@ func (rs *ruleSetCache) needFormer(e *entry, s *Snapshot) *rules.RuleSet {
 		rs.m.emit(ReadRuleSet{Revision: id.revision, Evaluation: id.evaluation})
 	}
 	if former.set == nil {
-		e.loaded = s
 		former.waiting = append(former.waiting, e)
 	}
 	return former.set

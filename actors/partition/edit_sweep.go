@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/actors/internal/keyindex"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -13,22 +15,25 @@ import (
 //
 // Busy entries get the change at once, in order with their other inputs. Idle active users are marked
 // as behind, and catch up before their next input or a few at a time. Stored users are found by a scan
-// and loaded while the cache has spare capacity; see [editor.sendMissed].
+// and loaded while the cache has spare capacity; see [editor.sendMissed]. Those whom the change does not
+// affect are skipped; see edit_skip.go.
 //
 // Invariant: sweeps run one at a time in log order, and each holds its rules message in flight.
 type sweeper struct {
 	m *Machine
 
 	queue    []*sweep // the first is running
-	revision uint64   // of the last finished sweep
 	finished int      // number of finished sweeps
+	swept    sweptRevisions
+	leaving  keyindex.List // members of stopped audiences, who do not wait for their sweep
 }
 
 // sweep is the progress of one change through a range of keys.
 type sweep struct {
 	change   *change
 	keyRange hashRange
-	scan     int // ID of its scan; 0 until the sweep runs
+	begun    bool
+	scan     int // ID of its scan; 0 if it has none
 	scanned  bool
 	keys     keyindex.List // found by the scan and not yet loaded
 	loading  int           // entries that it waits for
@@ -37,6 +42,9 @@ type sweep struct {
 	// unseen holds the backfill's keys that the scan has not found yet. Those left at its end have no
 	// snapshot, but still need the change.
 	unseen map[membership.UserKey]struct{}
+
+	from   *rules.RuleSet                             // the rule set before the change, if stored states are probed
+	packed map[membership.UserKey]membership.Position // see [sweptRevisions]
 }
 
 // start delivers or defers a change for the users in memory, and queues a sweep for the others.
@@ -70,42 +78,85 @@ func (sw *sweeper) start(c *change, keys hashRange) {
 	}
 	c.f.hold()
 	sw.queue = append(sw.queue, s)
+	if keys.hi == hashCount {
+		sw.queueLeaving(c)
+	}
 }
 
-// onScanned queues the scanned users whose revision is older. For a user that another owner has already
+// queueLeaving queues the members of the audiences that a change deletes, pauses or turns into shadows.
+func (sw *sweeper) queueLeaving(c *change) {
+	from := sw.m.ruleSets.byRevision[c.before]
+	if from == nil || sw.m.cfg.Members == nil {
+		return
+	}
+	for _, name := range from.Audiences() {
+		if isActive(from, name) && !isActive(c.rules, name) {
+			for _, key := range sw.m.cfg.Members(name) {
+				sw.leaving.Push(string(key))
+			}
+		}
+	}
+}
+
+func isActive(set *rules.RuleSet, name membership.AudienceKey) bool {
+	d, ok := set.Definition(name)
+	return ok && d.Status == audience.Active
+}
+
+// pumpLeaving gives a few members of stopped audiences all the changes that they lack, in order. Their steps
+// cause the next call.
+func (sw *sweeper) pumpLeaving() {
+	for stepped := 0; stepped < sw.m.cfg.LoadsMax && sw.leaving.Len() > 0 && sw.m.cache.hasSpareCapacity(); {
+		key := membership.UserKey(sw.leaving.Pop())
+		if e := sw.m.cache.entries[key]; e != nil && len(e.behind) > 0 {
+			stepped++
+		}
+		sw.m.cache.entry(key)
+	}
+}
+
+// onScanned queues the scanned users whom the change may affect. For a user that another owner has already
 // updated, it takes the deadline, which the change may have moved.
 func (sw *sweeper) onScanned(in SnapshotsScanned) {
 	s := sw.queue[0]
-	for _, h := range in.Heads {
+	for i := range in.Heads {
+		h := &in.Heads[i]
 		sw.m.scanner.saved.add(h.Key)
 		switch {
 		case h.Unusable && sw.m.without(RuleRebuild):
 		case h.Revision < s.change.revision && s.keyRange.has(h.Key):
-			s.keys.Push(string(h.Key))
+			if !sw.skips(s, h) {
+				s.keys.Push(string(h.Key))
+			}
 		case !h.Unusable && sw.m.cache.entries[h.Key] == nil:
 			sw.m.timers.idleAtLatest(h.Key, h.Next)
 		}
 		delete(s.unseen, h.Key)
 	}
-	if s.scanned = in.Done; s.scanned {
-		for _, key := range slices.Sorted(maps.Keys(s.unseen)) {
-			if s.change.backfillOf(key) != nil {
-				s.keys.Push(string(key))
-			}
-		}
-		s.unseen = nil
+	if in.Done {
+		s.endScan()
 	}
+}
+
+// endScan queues the users with a backfill that no scan has reported.
+func (s *sweep) endScan() {
+	for _, key := range slices.Sorted(maps.Keys(s.unseen)) {
+		if s.change.backfillOf(key) != nil {
+			s.keys.Push(string(key))
+		}
+	}
+	s.scanned, s.unseen = true, nil
 }
 
 // pump loads the current sweep's next users, and ends the sweep when all have the change.
 func (sw *sweeper) pump() {
+	sw.pumpLeaving()
 	if len(sw.queue) == 0 {
 		return
 	}
 	s := sw.queue[0]
-	if s.scan == 0 {
-		s.scan = sw.m.newScanID()
-		sw.m.emit(ScanSnapshots{Scan: s.scan})
+	if !s.begun && sw.leaving.Len() == 0 { // otherwise the scan would have them loaded twice
+		sw.begin(s)
 	}
 	if len(s.behind) > 0 && !s.resting {
 		s.resting = true
@@ -122,9 +173,10 @@ func (sw *sweeper) pump() {
 	if s.scanned && s.keys.Len() == 0 && s.loading == 0 && len(s.behind) == 0 {
 		sw.queue = sw.queue[1:]
 		s.change.backfill = nil // every key in the range has received its backfill
-		sw.revision = s.change.revision
+		sw.swept.add(s)
 		sw.finished++
 		sw.m.log.release(s.change.f)
+		sw.pump()
 	}
 }
 
@@ -178,7 +230,7 @@ func (sw *sweeper) abandon() map[*flight]struct{} {
 			e.behind = nil
 		}
 	}
-	sw.queue = nil
+	sw.queue, sw.leaving = nil, keyindex.List{}
 	return flights
 }
 

@@ -85,7 +85,8 @@ func (up *upgrader) onActive(e *entry) {
 	}
 }
 
-// reevaluate sends this version's rule set to a user whose snapshot is of another evaluation version.
+// reevaluate sends this version's rule set to a user whose snapshot is of another evaluation version, or
+// has missed a change.
 func (up *upgrader) reevaluate(e *entry) {
 	if e.upgradeTo == nil {
 		return

@@ -27,8 +27,12 @@ type ReadRuleSet struct {
 }
 
 // ScanSnapshots asks for the head of every stored snapshot of the partition:
-// [SnapshotsScanned].
-type ScanSnapshots struct{ Scan int }
+// [SnapshotsScanned]. With Records, each head also has [SnapshotHead.Record]. A key's snapshot must be reported
+// no older than its last save before the scan began.
+type ScanSnapshots struct {
+	Scan    int
+	Records bool
+}
 
 // Read asks for the log's messages after the cursor: [LogOpened], then each [Message]. If the cursor's
 // message is missing or has another timestamp, reading starts after the cursor's time. A consumer that is
@@ -55,7 +59,7 @@ type Resume struct{}
 type ReadSnapshot struct{ Key membership.UserKey }
 
 // Activate starts a user's actor from State under Rules: [Activated]. If State is nil, the actor starts empty
-// and there is no response.
+// and there is no response. With [Config.Unaffected], State may be of an earlier revision than Rules.
 type Activate struct {
 	Key   membership.UserKey
 	State []byte

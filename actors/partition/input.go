@@ -70,6 +70,8 @@ type SnapshotHead struct {
 	Applied    membership.Position // of the last input
 	Members    []Membership
 	Unusable   bool // the snapshot is undecodable, and only Key is set
+	// Record is the stored snapshot, or the first part of a large one, if [ScanSnapshots] asked for it.
+	Record []byte
 }
 
 // LogOpened answers [Read], before the first message. Last is the log's last sequence, or 0 if it is empty.

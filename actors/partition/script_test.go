@@ -100,12 +100,21 @@ func (s *script) step(t *testing.T, words []string) []partition.Effect {
 		a[k] = v
 	}
 	if words[0] == "machine" {
-		s.machine = partition.New(partition.Config{
+		cfg := partition.Config{
 			Partitions: int(a.int("partitions", 1)), SessionsMax: int(a.int("sessions", 0)), UndoneMax: int(a.int("undone", 0)), SavesMax: int(a.int("saves", 0)), LeaveMax: int(a.int("leave", 0)),
 			RoundWorth: int(a.int("worth", 0)), RoundWait: audience.Millis(a.int("wait", 0)), RoundTime: audience.Millis(a.int("spread", 0)),
 			ReplaysMax: int(a.int("replays", 0)), Keep: audience.Millis(a.int("keep", 0)),
 			RestAfter: audience.Millis(a.int("rest", 0)), RestMin: 1, RescanAfter: audience.Millis(a.int("rescan", 0)),
-		})
+		}
+		if unaffected := a["unaffected"]; unaffected != "" {
+			cfg.Unaffected = func(key membership.UserKey, _ []byte, _ *rules.RuleSet, _ rules.Input) bool {
+				return string(key) == unaffected
+			}
+		}
+		if member := membership.UserKey(a["member"]); member != "" {
+			cfg.Members = func(membership.AudienceKey) []membership.UserKey { return []membership.UserKey{member} }
+		}
+		s.machine = partition.New(cfg)
 		s.attempts = map[string]uint64{}
 		return nil
 	}
@@ -276,6 +285,10 @@ func ruleSetRead(t *testing.T, a args) partition.Input {
 		}
 		defs = []audience.Versioned{{Definition: &audience.Definition{Audience: "vip", When: when, Backfill: span}, Version: 1}}
 	}
+	if path := a["trait"]; path != "" {
+		when := &audience.Trait{Comparison: audience.Comparison{Path: path, Operators: []audience.Operator{{Op: audience.OpEq, Operand: "yes"}}}}
+		defs = []audience.Versioned{{Definition: &audience.Definition{Audience: "vip", When: when}, Version: 1}}
+	}
 	set, err := rules.CompileFor(evaluation(a), a.uint("revision"), defs)
 	if err != nil {
 		t.Fatal(err)
@@ -311,6 +324,8 @@ func scanned(a args) partition.Input {
 	in := partition.SnapshotsScanned{Scan: int(a.int("scan", 1)), Done: true, All: a["all"] != ""}
 	if a["key"] != "" {
 		in.Heads = []partition.SnapshotHead{{Key: membership.UserKey(a["key"]), Next: a.int("next", membership.Never), Revision: a.uint("revision"), Evaluation: evaluation(a), Unusable: a["unusable"] == "true"}}
+		in.Heads[0].Applied = membership.Position{At: a.int("at", 0), Seq: a.uint("seq")}
+		in.Heads[0].Record = partition.EncodeSnapshot(&partition.Snapshot{State: []byte("state")})
 	}
 	return in
 }

@@ -75,6 +75,7 @@ func (m *Machine) readActiveRules() {
 // run ends the takeover: it starts the snapshot scan, an upgrade if one is needed, and reading.
 func (m *Machine) run(set *rules.RuleSet) {
 	m.editor.restore(set)
+	m.sweeper.restore(set.Revision())
 	m.scanner.start()
 	if m.log.read.evaluation != m.cfg.Evaluation {
 		m.upgrader.start()

@@ -80,6 +80,22 @@ func (x *timerIndex) idleIfUnknown(key membership.UserKey, at int64) {
 	}
 }
 
+// idleUntil returns the keys without an entry whose deadline is at or before an instant, and reports whether
+// there are no more than most.
+func (x *timerIndex) idleUntil(until int64, most int) (keys []membership.UserKey, all bool) {
+	var deadlines []int64
+	for x.earliestIdle() <= until && len(keys) < most {
+		key := x.idle.MinKey()
+		at, _ := x.idle.Delete(key)
+		keys, deadlines = append(keys, membership.UserKey(key)), append(deadlines, at)
+	}
+	all = x.earliestIdle() > until
+	for i, key := range keys {
+		x.idle.Set(string(key), deadlines[i])
+	}
+	return keys, all
+}
+
 // earliest returns the next deadline of any key, membership.Never if there is none.
 func (x *timerIndex) earliest() int64 { return min(x.earliestActive(), x.earliestIdle()) }
 

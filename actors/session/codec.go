@@ -12,7 +12,9 @@ import (
 const snapshotVersion = 5
 
 // Encode appends the user's snapshot to dst. It is MessagePack, and equal states give equal bytes.
-func (s *Session) Encode(dst []byte) []byte {
+func (s *Session) Encode(dst []byte) []byte { return s.encode(dst, s.set.Revision()) }
+
+func (s *Session) encode(dst []byte, revision uint64) []byte {
 	w := rules.NewSnapshotWriter(dst)
 	fields := 11
 	if s.imported != nil {
@@ -20,7 +22,7 @@ func (s *Session) Encode(dst []byte) []byte {
 	}
 	w.List(fields)
 	w.Uint(snapshotVersion)
-	w.Uint(s.set.Revision())
+	w.Uint(revision)
 	w.Int(s.at)
 	w.Uint(s.seq)
 	w.Int(s.lastMessageAt)
@@ -42,21 +44,54 @@ func (s *Session) Encode(dst []byte) []byte {
 // Decode restores a state from a snapshot. The rule set must be the revision under which it was encoded, and
 // hold the conditions that it names. Otherwise the error wraps [rules.ErrSnapshot].
 func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config) (*Session, error) {
+	s, revision, err := decode(key, state, rs, cfg)
+	if err == nil && s.lags {
+		return nil, fmt.Errorf("session %q: %w: revision %d of the rules, not %d", key, rules.ErrSnapshot, revision, rs.Revision())
+	}
+	return s, err
+}
+
+// DecodeUnaffected is like [Decode], but also accepts a snapshot of an earlier revision. The changes since
+// then must not have affected the user (see [Probe]).
+func DecodeUnaffected(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config) (*Session, error) {
+	s, _, err := decode(key, state, rs, cfg)
+	if err == nil && s.lags && !s.recordTraits(rules.NewEvaluator()) {
+		return nil, fmt.Errorf("session %q: %w: it has missed a change up to revision %d", key, rules.ErrSnapshot, rs.Revision())
+	}
+	return s, err
+}
+
+// recordTraits is [rules.Evaluator.RecordTraits].
+func (s *Session) recordTraits(ev *rules.Evaluator) bool {
+	ev.Begin(&s.state, s.key, s.set, s.idle)
+	ev.At(s.at)
+	return ev.RecordTraits()
+}
+
+// decode reads a snapshot of any revision up to that of rs, and also returns that revision.
+func decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config) (*Session, uint64, error) {
 	s := New(key, rs, cfg)
 	r := rules.NewSnapshotReader(state)
-	if revision := s.readHead(r); revision != rs.Revision() {
+	revision := s.readHead(r)
+	if revision > rs.Revision() {
 		r.Fail("revision %d of the rules, not %d", revision, rs.Revision())
 	}
 	s.state.Read(r, rs)
 	if err := r.End(); err != nil {
-		return nil, fmt.Errorf("session %q: %w", key, err)
+		return nil, 0, fmt.Errorf("session %q: %w", key, err)
 	}
-	s.next = s.state.Deadline(rs, s.idle, s.at)
+	s.lags = revision < rs.Revision()
+	s.restoreDeadline()
+	return s, revision, nil
+}
+
+// restoreDeadline derives the next deadline, which a snapshot's state does not hold.
+func (s *Session) restoreDeadline() {
+	s.next = s.state.Deadline(s.set, s.idle, s.at)
 	if s.wait != nil {
 		s.next = min(s.next, s.wait.until)
 	}
 	s.next = s.withAnonymousExpiry(s.withExpiry(s.next))
-	return s, nil
 }
 
 // DecodeTraits returns a snapshot's traits, in the form of [View]. It needs no rule set, and does not check

@@ -100,3 +100,30 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+// TestDecodeUnaffected: a snapshot is valid under later rules only if they would have changed no decision.
+func TestDecodeUnaffected(t *testing.T) {
+	const first = "audience: pro\nwhen: {trait: plan, eq: pro}\n"
+	from := compileYAML(t, 1, first)
+	s := session.New("u", from, session.Config{})
+	update := &rules.TraitUpdate{Key: "u", UserID: "u", Timestamp: start, Traits: map[string]any{"plan": "pro", "tier": "gold"}}
+	if _, err := s.Step(rules.NewEvaluator(), rules.Input{Kind: rules.TraitsInput, At: start, Seq: 1, Traits: update}); err != nil {
+		t.Fatal(err)
+	}
+	saved := s.Encode(nil)
+	for later, want := range map[string]bool{
+		first + "---\naudience: x\nwhen: {trait: tier, eq: silver}":                     true,
+		first + "---\naudience: x\nwhen: {all: [{trait: tier, eq: gold}, {event: Hi}]}": true,
+		first + "---\naudience: x\nwhen: {trait: tier, eq: gold}":                       false,
+		"audience: x\nwhen: {event: Hi}":                                                false,
+	} {
+		to := compileYAML(t, 2, later)
+		change := rules.Input{Kind: rules.RulesInput, At: start + 1, Seq: 2, Rules: to}
+		if got := session.NewProbe(session.Config{}).Unaffected("u", saved, from, change); got != want {
+			t.Errorf("%s: Unaffected is %t, want %t", later, got, want)
+		}
+		if _, err := session.DecodeUnaffected("u", saved, to, session.Config{}); (err == nil) != want {
+			t.Errorf("%s: got %v, want success: %t", later, err, want)
+		}
+	}
+}

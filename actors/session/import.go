@@ -20,7 +20,7 @@ func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 	st.beginImport()
 	if e.Import.More {
 		st.await(rest)
-		s.wait.until = st.in.At + mergeTimeout // await has just copied it
+		s.wait.until = st.in.At + rules.MergeTimeout // await has just copied it
 	} else {
 		st.stopAwaiting(rest)
 	}

@@ -9,10 +9,6 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// mergeTimeout is how long a key waits for the history of merged ids, in milliseconds of ingestion time. It
-// covers a failover and an election of the NATS servers.
-const mergeTimeout = 10_000
-
 // mergeWait is the state of a key between an identity merge and the arrival of the other id's history. Messages
 // count as usual, but nothing is decided: the key is evaluated once, after the last response or at the
 // deadline. A stored value is never modified, so that a step can roll back.
@@ -58,7 +54,7 @@ func (st *step) await(ref linkRef) {
 	if st.s.inBackfill {
 		return
 	}
-	w := mergeWait{until: st.in.At + mergeTimeout}
+	w := mergeWait{until: st.in.At + rules.MergeTimeout}
 	if st.s.wait != nil {
 		w = *st.s.wait
 	}

@@ -66,6 +66,7 @@ type Session struct {
 	linkCalls  bool
 	without    Rule
 	inBackfill bool // it belongs to a [Replay], in which links get no response
+	lags       bool // see Lags
 	header
 	state rules.State
 }

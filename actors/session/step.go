@@ -63,7 +63,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if rejection := st.applyWatching(); rejection != nil {
 		return Output{}, rejection
 	}
-	s.at, s.seq, s.imported = in.At, in.Seq, ev.Ledger()
+	s.at, s.seq, s.imported, s.lags = in.At, in.Seq, ev.Ledger(), false
 	s.next = s.withAnonymousExpiry(s.withExpiry(st.deadline()))
 	m.transitions, m.reasons = st.out, st.reasons
 	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.rejected, Order: st.order, Next: s.next, Duplicate: st.duplicate, Anew: st.wasReset, Expired: st.expired}, nil

@@ -80,9 +80,15 @@ func snapshotsOfPartitionsAreApart(t *tester) {
 // scan returns the heads by key, and how many were reported.
 func (t *tester) scan(p int) (map[membership.UserKey]partition.SnapshotHead, int) {
 	t.Helper()
+	return t.scanWith(p, false)
+}
+
+// scanWith is scan, optionally with the records.
+func (t *tester) scanWith(p int, records bool) (map[membership.UserKey]partition.SnapshotHead, int) {
+	t.Helper()
 	var mu sync.Mutex
 	heads, n, done := map[membership.UserKey]partition.SnapshotHead{}, 0, 0
-	t.Bus.ScanSnapshots(p, partition.ScanSnapshots{Scan: 4}, func(s partition.SnapshotsScanned) {
+	t.Bus.ScanSnapshots(p, partition.ScanSnapshots{Scan: 4, Records: records}, func(s partition.SnapshotsScanned) {
 		mu.Lock()
 		defer mu.Unlock()
 		if s.Scan != 4 || done > 0 {
@@ -135,6 +141,13 @@ func snapshotsAreScanned(t *tester) {
 	want["key 1"] = partition.SnapshotHead{Key: "key 1", Next: 99, Revision: 99, Applied: applied}
 	if heads, n := t.scan(0); n != len(want) || !reflect.DeepEqual(heads, want) {
 		t.Errorf("after a save a scan tells %d heads, %+v for the key saved; want %d", n, heads["key 1"], len(want))
+	}
+	for key, head := range want {
+		head.Record = snapshotData(head.Next, head.Revision)
+		want[key] = head
+	}
+	if heads, n := t.scanWith(0, true); n != len(want) || !reflect.DeepEqual(heads, want) {
+		t.Errorf("a scan with records reports %d heads, %+v for the key saved; want %d with their records", n, heads["key 1"], len(want))
 	}
 }
 

@@ -59,6 +59,9 @@ func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partitio
 	for _, key := range slices.Sorted(maps.Keys(b.stored.snapshots[p])) {
 		h, err := partition.DecodeSnapshotHead(b.stored.snapshots[p][key].data)
 		h.Key, h.Unusable = key, err != nil
+		if s.Records && err == nil {
+			h.Record = b.stored.snapshots[p][key].data
+		}
 		heads = append(heads, h)
 	}
 	for batch := range slices.Chunk(heads, scanBatch) {

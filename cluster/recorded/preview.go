@@ -300,13 +300,14 @@ func (v *Preview) joinParts(ctx context.Context, snapshots string, m jetstream.M
 	return data, err
 }
 
-// restoreOne loads one snapshot into a run, unless its state cannot be decoded.
+// restoreOne loads one snapshot into a run that is at the checkpoint, unless its state cannot be decoded. The
+// changes before the checkpoint have not affected a snapshot of an earlier revision.
 func (v *Preview) restoreOne(ctx context.Context, run *dryrun.Run, key membership.UserKey, stored *partition.Snapshot) error {
-	set, err := v.history.At(ctx, stored.Revision)
+	set, err := v.history.At(ctx, max(stored.Revision, run.Rules().Revision()))
 	if err != nil {
 		return err
 	}
-	if s, unusable := session.Decode(key, stored.State, set, SessionConfig(&v.installation.Settings)); unusable == nil {
+	if s, unusable := session.DecodeUnaffected(key, stored.State, set, SessionConfig(&v.installation.Settings)); unusable == nil {
 		run.Restore(s)
 	}
 	return nil

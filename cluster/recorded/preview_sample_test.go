@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher"
@@ -58,11 +59,48 @@ func TestSample(t *testing.T) {
 	}
 }
 
-func start(t *testing.T, data string) *node.Node {
+// TestPreviewOfSkippedUsers: users whom an edit has skipped count their later events under the edited rules.
+func TestPreviewOfSkippedUsers(t *testing.T) {
+	data := t.TempDir()
+	n := start(t, data)
+	view(t, n, 0, 30)
+	stop(t, n)
+	const fans = "---\naudience: fans\nwhen: {event: Liked, within: lifetime}\n"
+	n = start(t, data, fans)
+	if _, err := node.AwaitApplied(t.Context(), n.Conn().NATS(), 2); err != nil {
+		t.Fatal(err)
+	}
+	stop(t, n) // the checkpoint passes the edit
+	n = start(t, data, fans)
+	defer stop(t, n)
+	for person := range 7 {
+		key := fmt.Sprintf("u_%d", person)
+		if _, err := n.Conn().NATS().RequestWithContext(t.Context(), "events."+key, fmt.Appendf(nil, `{"userId":%q,"event":"Liked"}`, key)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r, err := recorded.Of(t.Context(), n.Conn())
+	if err != nil {
+		t.Fatal(err)
+	}
+	preview, err := r.Preview(t.Context(), parsed(t, "audience: fans\nwhen: {event: Liked, count: {gte: 2}, within: lifetime}\n"), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := preview.Count(t.Context(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if moves := got.Moves("fans"); moves != (recorded.Moves{Members: 7, Leave: 7}) {
+		t.Errorf("got %+v, want that all 7 members leave", moves)
+	}
+}
+
+func start(t *testing.T, data string, more ...string) *node.Node {
 	t.Helper()
 	n, err := node.Start(t.Context(), node.Config{
 		Server: embedded.Config{Data: data, Listen: "127.0.0.1:0"}, Installation: bus.Installation{Partitions: 1},
-		Audiences: parsed(t, "audience: viewers\nwhen: {event: Viewed, within: lifetime}\n"),
+		Audiences: parsed(t, "audience: viewers\nwhen: {event: Viewed, within: lifetime}\n"+strings.Join(more, "")),
 	})
 	if err == nil {
 		err = n.AwaitReady(t.Context())

@@ -107,7 +107,7 @@ func (a *lifecycle) leave(d *audience.Definition, now int64) {
 }
 
 // carry adapts the lifecycle to a definition that changes at now. A new limit counts from now, and an exit
-// whose cooldown is over is dropped.
+// whose edited cooldown is over is dropped.
 func (a *lifecycle) carry(before, after *audience.Definition, now int64) {
 	if before == nil {
 		return
@@ -115,7 +115,7 @@ func (a *lifecycle) carry(before, after *audience.Definition, now int64) {
 	if before.HoldFor == 0 {
 		a.trueSince = membership.Never // until the next evaluation
 	}
-	if now >= a.lastExit+int64(before.Cooldown) {
+	if before.Cooldown != after.Cooldown && now >= a.lastExit+int64(before.Cooldown) {
 		a.exited = false
 	}
 	if before.MaxEntries == nil || after.MaxEntries == nil || before.MaxEntries.Per != after.MaxEntries.Per {

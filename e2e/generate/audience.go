@@ -36,6 +36,22 @@ func (a *Audiences) Grow(n int) (revision uint64, defs []audience.Versioned) {
 	return a.publish()
 }
 
+// AddUnreachable adds an audience that also needs an event which no traffic has, and returns the next
+// revision. Such an edit affects few users.
+func (a *Audiences) AddUnreachable() (revision uint64, defs []audience.Versioned) {
+	a.current = slices.Clone(a.current)
+	a.drawn++
+	d := a.definition(membership.AudienceKey(fmt.Sprintf("a%02d", a.drawn*7%100)))
+	unsent := &audience.Count{
+		Match:  audience.Match{Call: audience.Track, Names: []string{fmt.Sprint("Unsent ", a.drawn)}},
+		Count:  []audience.Operator{{Op: audience.OpGte, Operand: 1.0}},
+		Within: audience.Window{Lifetime: true},
+	}
+	d.When, d.Backfill = &audience.Group{Kind: audience.All, Of: []audience.Condition{d.When, unsent}}, 1000
+	a.put(d)
+	return a.publish()
+}
+
 // Change changes, adds and deletes some and returns the next revision.
 func (a *Audiences) Change() (revision uint64, defs []audience.Versioned) {
 	a.current = slices.Clone(a.current)

@@ -46,7 +46,9 @@ type driver struct {
 	partition int
 	rules     []byte                  // the latest rules message; nil if backfills may read the whole log
 	pending   []rules.EncodedTransfer // transfers that are not delivered yet
-	order     int                     // of the current message's next transition
+	// skips, if not nil, may replace a key's state instead of the step of a rule change.
+	skips func(s *session.Session, change rules.Input) bool
+	order int // of the current message's next transition
 
 	transitions []membership.Published
 	heldOut     []audit.HeldOut
@@ -145,6 +147,9 @@ func (d *driver) change(in rules.Input, revision uint64) error {
 	for _, key := range d.keys {
 		if backfills != nil {
 			in.Backfill = backfills.Of(key)
+		}
+		if d.skips != nil && d.skips(d.sessions[key], in) {
+			continue
 		}
 		if err := d.step(key, in); err != nil {
 			return err

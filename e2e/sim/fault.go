@@ -2,6 +2,7 @@ package sim
 
 import (
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // injectFault injects one fault in the nodes, the clocks or the rules.
@@ -17,9 +18,7 @@ func (w *world) injectFault() {
 		w.addOwner()
 	case 5:
 		w.resendOld()
-		_, defs := w.audiences.Change()
-		w.faults["change of rules"]++
-		w.define(defs)
+		w.changeRules()
 	case 6:
 		if w.cfg.Loss == LoseLogTail {
 			return
@@ -115,5 +114,17 @@ func (w *world) drainOne() {
 	if o := w.owners[w.source.IntN(len(w.owners))]; !w.frozen(o.node) {
 		w.faults["drain"]++
 		o.step(partition.Drain{})
+	}
+}
+
+// changeRules stores a revision that edits many audiences, small ones that affect few users, or both.
+func (w *world) changeRules() {
+	w.faults["change of rules"]++
+	large, unreachable := w.audiences.Change, w.audiences.AddUnreachable
+	grow := func() (uint64, []audience.Versioned) { return w.audiences.Grow(1) }
+	plans := [][]func() (uint64, []audience.Versioned){{large}, {unreachable}, {large}, {large, unreachable}, {grow}, {unreachable, large}}
+	for _, edit := range plans[w.turn%len(plans)] {
+		_, defs := edit()
+		w.define(defs)
 	}
 }

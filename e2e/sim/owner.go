@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
@@ -54,6 +55,10 @@ func (w *world) startOwner(n *node, p int) *owner {
 		RoundWorth: w.turn / 2 % 2 * 5, RoundWait: 30_000,
 		RestAfter: audience.Millis(w.turn % 2 * 1000), RestMin: 1, RescanAfter: audience.Millis(w.turn % 3 * 1000),
 		ErasureList: true, NoActivity: w.userConfig().NoActivity,
+		Unaffected: w.unaffected(),
+	}
+	if w.turn%5 > 1 {
+		trackMembers(&cfg)
 	}
 	o := &owner{
 		w: w, node: n, p: p, number: len(w.owners), machine: partition.New(cfg), scratch: rules.NewEvaluator(),
@@ -68,6 +73,18 @@ func (w *world) startOwner(n *node, p int) *owner {
 	o.step(partition.Start{Now: w.clock(n)})
 	o.unwatch = w.bus.Watch(func(in partition.RevisionAvailable) { o.respond(in) })
 	return o
+}
+
+// trackMembers lets a machine list the members of each audience.
+func trackMembers(cfg *partition.Config) {
+	members := make(map[membership.AudienceKey][]membership.UserKey)
+	cfg.Members = func(audience membership.AudienceKey) []membership.UserKey { return members[audience] }
+	cfg.Moved = func(m partition.Move) {
+		members[m.Audience] = slices.DeleteFunc(members[m.Audience], func(key membership.UserKey) bool { return key == m.Key })
+		if m.Member {
+			members[m.Audience] = append(members[m.Audience], m.Key)
+		}
+	}
 }
 
 func (o *owner) String() string { return fmt.Sprintf("p%d/%d", o.p, o.number) }

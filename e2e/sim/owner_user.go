@@ -46,9 +46,12 @@ func (o *owner) activate(e partition.Activate) partition.Input {
 		o.sessions[e.Key] = session.New(e.Key, e.Rules, o.w.userConfig())
 		return nil
 	}
-	loaded, err := session.Decode(e.Key, e.State, e.Rules, o.w.userConfig())
+	loaded, err := session.DecodeUnaffected(e.Key, e.State, e.Rules, o.w.userConfig())
 	if err == nil {
 		o.sessions[e.Key] = loaded
+		if loaded.Lags() {
+			o.w.checkSkipped(o.p, e)
+		}
 	}
 	return partition.Activated{Key: e.Key, Err: err}
 }

@@ -103,6 +103,7 @@ const kindsMin = 150
 func faultKinds() []string {
 	return []string{
 		"crash", "crash during recovery", "pause", "two owners", "three owners", "drain", "change of rules",
+		"user skipped by a change", "snapshot of an earlier revision loaded",
 		"the server's clock steps", "a node's clock steps", "slow load", "session unpacked", "panic in a step", "producer retries", "repeated before a change of rules",
 		"write refused", "write delayed", "acknowledgement lost, stored", "acknowledgement lost, not stored",
 		"registers compared", "key queried", "key erased", "key erased for good", "snapshot of a silent key removed", "forgotten key came back", "snapshot damaged", "alarm: snapshot_unusable", "rebuilt from a whole log",

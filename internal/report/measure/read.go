@@ -175,7 +175,7 @@ func unsavedStart(ctx context.Context, conn *bus.Conn, d *audience.Definition) (
 	return 0, nil
 }
 
-// savedRevision returns the revision, at most newest, that all stored snapshots have reached.
+// savedRevision returns the revision, at most newest, that all stored snapshots reflect.
 func savedRevision(ctx context.Context, conn *bus.Conn, newest uint64) (uint64, error) {
 	partitions, err := conn.Partitions(ctx)
 	if err != nil {

@@ -1,0 +1,122 @@
+package rules
+
+import "slices"
+
+// MergeTimeout is how long a key waits for the history of merged ids, in milliseconds of ingestion time. It
+// covers a failover and an election of the NATS servers.
+const MergeTimeout = 10_000
+
+// EditScope describes which users a change of rule set can affect, without reading their states.
+type EditScope struct {
+	// Decisions is the number of decisions that the change makes again for each user.
+	Decisions int
+	// Dormant reports that the change only adds audiences that need an event which no state has retained.
+	// It then affects only the users who have a [Backfill], and those with a deadline up to [MergeTimeout]
+	// after it, whose decisions may be deferred.
+	Dormant bool
+}
+
+// ScopeOf returns the scope of a change of rule set.
+func ScopeOf(from, to *RuleSet) EditScope {
+	diff := newRuleDiff(from, to)
+	return EditScope{Decisions: len(diff.reevaluate), Dormant: diff.keepsRecords() && diff.addsDormantOnly()}
+}
+
+// keepsRecords reports whether every record of a stored state keeps its meaning and its order, and
+// [Evaluator.RecordTraits] supplies the new ones.
+func (diff *ruleDiff) keepsRecords() bool {
+	from, to := diff.from, diff.to
+	if from.evaluation != to.evaluation || from.forgetAnonymous != to.forgetAnonymous || len(diff.migrations)+len(diff.held) > 0 {
+		return false
+	}
+	for _, c := range diff.added {
+		if cond := &to.conds[c]; !cond.followsTraits() || len(cond.guarded) > guardedFew { // see markGuarded
+			return false
+		}
+	}
+	for _, indexes := range [][]int32{diff.conds, diff.decisions, diff.context} {
+		if slices.Contains(indexes, -1) || !slices.IsSorted(indexes) {
+			return false
+		}
+	}
+	for i, at := range diff.conds {
+		if !slices.Equal(from.conds[i].valueNames, to.conds[at].valueNames) {
+			return false
+		}
+	}
+	return true
+}
+
+// addsDormantOnly reports whether all decisions to make again are new, and false without a deadline for every
+// stored state.
+func (diff *ruleDiff) addsDormantOnly() bool {
+	for _, d := range diff.reevaluate {
+		dec := &diff.to.decisions[d]
+		if _, edited := diff.from.decisionByName[dec.name]; edited || dec.timed || !diff.dormant(&dec.root) {
+			return false
+		}
+	}
+	return true
+}
+
+// dormant reports whether a tree is false until a new condition retains an event.
+func (diff *ruleDiff) dormant(n *node) bool {
+	switch n.kind {
+	case leafNode:
+		c := &diff.to.conds[n.cond]
+		_, kept := diff.from.condition(c.id)
+		return !kept && c.stateful != nil && !c.onDemand && !c.emptyResult
+	case notNode:
+		return false
+	}
+	possible := 0
+	for i := range n.kids {
+		if !diff.dormant(&n.kids[i]) {
+			possible++
+		}
+	}
+	return possible < n.need
+}
+
+// followsTraits reports whether the condition's record follows from the user's traits alone.
+func (c *condition) followsTraits() bool {
+	_, trait := c.leaf.(*traitLeaf)
+	return trait && !c.onDemand && c.value == nil
+}
+
+// RecordTraits adds the records of the trait conditions that were defined after the state was stored. So a new
+// condition that changes no decision does not affect the user. It returns false if one would have: the state
+// has then missed a change.
+func (e *Evaluator) RecordTraits() (current bool) {
+	st := e.state
+	if !st.known {
+		return true
+	}
+	for i := range st.Traits {
+		e.set.traits.changed(e, st.Traits[i].name, nil, st.Traits)
+	}
+	for len(e.queue) > 0 {
+		e.next()
+	}
+	added := e.touched[:0]
+	for _, c := range e.touched {
+		e.isTouched[c] = false
+		if _, stored := st.search(c); !stored && e.set.conds[c].followsTraits() && e.decideCondition(c) {
+			added = append(added, c)
+		}
+	}
+	e.touched = e.touched[:0]
+	return !slices.ContainsFunc(added, func(c condIndex) bool {
+		cond := &e.set.conds[c]
+		return e.anyStale(cond.targets) || e.anyStale(cond.guards) || e.anyStale(cond.guarded)
+	})
+}
+
+// anyStale reports whether a decision's stored result contradicts its conditions. Timed decisions are not
+// judged, because they may have been made later than the state's last input.
+func (e *Evaluator) anyStale(ds []decisionIndex) bool {
+	return slices.ContainsFunc(ds, func(d decisionIndex) bool {
+		dec := &e.set.decisions[d]
+		return !dec.timed && !dec.paused() && dec.root.holds(e) != e.record(d).raw
+	})
+}

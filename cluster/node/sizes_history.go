@@ -45,7 +45,7 @@ func (s *services) sizeHistory(ctx context.Context, r *sizeHistoryRequest) (*siz
 
 // recordSizes keeps the size history while this node owns partition 0, until ctx ends.
 func (n *Node) recordSizes(ctx context.Context) {
-	recorder, err := sizes.NewRecorder(n.conn, sizes.Config{
+	recorder := sizes.NewRecorder(n.conn, sizes.Config{
 		Started: n.started, Logger: n.log,
 		Responsible: func() bool { return n.owns(0) },
 		Members: func(ctx context.Context) (map[membership.AudienceKey]int, error) {
@@ -60,10 +60,6 @@ func (n *Node) recordSizes(ctx context.Context) {
 			return members, nil
 		},
 	})
-	if err != nil {
-		n.log.Error("size history is not recorded", "err", err)
-		return
-	}
 	recorder.Run(ctx)
 }
 

@@ -7,13 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/synadia-io/orbit.go/jetstreamext"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -28,8 +30,15 @@ const (
 	// idleEvery is how often sizes are compared while there are no transitions. Erasures and
 	// deletions can change them without one.
 	idleEvery = 15 * time.Second
-	// batchMax bounds the transitions of one request, and countMax those between two writes.
-	batchMax = 200
+	// batchMax bounds the transitions of one direct read. The server stores no transition while it answers one,
+	// so reads are small, and batchPause apart.
+	batchMax   = 20
+	batchPause = 2 * time.Millisecond
+	// readMax bounds the wait for a direct read.
+	readMax = 5 * time.Second
+	// backlogMin is the number of waiting transitions from which a consumer is worth creating.
+	backlogMin = 1000
+	// countMax bounds the transitions between two writes.
 	countMax = 100_000
 )
 
@@ -48,16 +57,14 @@ type Config struct {
 type Recorder struct {
 	Config
 	conn     *bus.Conn
-	streams  jetstream.JetStream
 	now      func() time.Time
 	compared time.Time     // when sizes were last compared after an idle step
 	took     time.Duration // by the last comparison
 }
 
 // NewRecorder returns a recorder that uses a node's connection.
-func NewRecorder(conn *bus.Conn, cfg Config) (*Recorder, error) {
-	streams, err := jetstream.New(conn.NATS())
-	return &Recorder{Config: cfg, conn: conn, streams: streams, now: conn.Now}, err
+func NewRecorder(conn *bus.Conn, cfg Config) *Recorder {
+	return &Recorder{Config: cfg, conn: conn, now: conn.Now}
 }
 
 // Run records until ctx ends. A failed step loses nothing: the next one repeats it.
@@ -123,73 +130,93 @@ func (r *Recorder) step(ctx context.Context) (size int, more bool, err error) {
 // advance counts the transitions after the head's position and, having caught up, updates the sizes.
 func (r *Recorder) advance(ctx context.Context, h *head) (more bool, err error) {
 	now, room, from := r.now(), h.room(), h.Seq
-	for {
-		batch, err := r.read(ctx, h)
-		if err != nil {
-			return false, err
-		}
-		for _, m := range batch {
-			if !h.count(bus.Stored{Subject: m.Subject, Data: m.Data, Seq: m.Sequence, Time: m.Time.UnixNano()}, &room) {
-				return true, nil
-			}
-		}
-		if len(batch) == batchMax {
-			if more, err := r.countBacklog(ctx, h, &room); more || err != nil {
-				return more, err
-			}
-			if h.Seq-from >= countMax {
-				return true, nil
-			}
-			continue
-		}
-		if at := floor(now.UnixMilli(), hour); at > h.Hour {
-			h.Next = at
-			return true, nil
-		}
-		if h.Seq != from {
-			r.compared = time.Time{} // once more when idle: a node counts a member after storing its transition
-			return false, r.compare(ctx, h, &room)
-		}
-		if now.Sub(r.compared) < idleEvery {
-			return false, nil
-		}
-		r.compared = now
-		return false, errors.Join(r.rewind(ctx, h), r.compare(ctx, h, &room))
+	if more, err := r.catchUp(ctx, h, &room); more || err != nil {
+		return more, err
 	}
+	if at := floor(now.UnixMilli(), hour); at > h.Hour {
+		h.Next = at
+		return true, nil
+	}
+	if h.Seq != from {
+		r.compared = time.Time{} // once more when idle: a node counts a member after storing its transition
+		return false, r.compare(ctx, h, &room)
+	}
+	if now.Sub(r.compared) < idleEvery {
+		return false, nil
+	}
+	r.compared = now
+	return false, errors.Join(r.rewind(ctx, h), r.compare(ctx, h, &room))
 }
 
-// countBacklog counts a long run of transitions through a consumer, which costs the server far
-// less per message than direct reads. It reports whether the hour has ended.
-func (r *Recorder) countBacklog(ctx context.Context, h *head, room *int) (ended bool, err error) {
+// catchUp counts the transitions that are stored now. It reports whether it stopped early, at the end of the hour
+// or at countMax.
+func (r *Recorder) catchUp(ctx context.Context, h *head, room *int) (more bool, err error) {
+	count := func(m bus.Stored) bool { return h.count(m, room) }
+	if full, err := r.read(ctx, h, count); !full || err != nil {
+		return h.Next != 0, err
+	}
 	extent, err := r.conn.Transitions(ctx)
-	if err != nil || extent.Last < h.Seq+batchMax {
+	if err != nil {
 		return false, err
 	}
-	err = r.conn.EachTransition(ctx, h.Seq, min(extent.Last, h.Seq+countMax), func(m bus.Stored) bool { return h.count(m, room) })
+	if extent.Last >= h.Seq+backlogMin { // a consumer costs the server less per message than direct reads
+		err := r.conn.EachTransition(ctx, h.Seq, min(extent.Last, h.Seq+countMax), count)
+		return h.Next != 0 || h.Seq < extent.Last, err
+	}
+	for full := true; full && err == nil && h.Seq < extent.Last; {
+		if err = retry.Sleep(ctx, batchPause); err == nil {
+			full, err = r.read(ctx, h, count)
+		}
+	}
 	return h.Next != 0, err
 }
 
-// read returns the next transitions. A lagging replica returns fewer, and skips none.
-func (r *Recorder) read(ctx context.Context, h *head) ([]*jetstream.RawStreamMsg, error) {
-	start := jetstreamext.GetBatchSeq(h.Seq + 1)
+// read passes the next transitions to visit until it returns false, and reports whether it took a full batch. A
+// lagging replica returns fewer, and skips none. It does not use jetstreamext, which allocates 512 KB per request.
+func (r *Recorder) read(ctx context.Context, h *head, visit func(bus.Stored) bool) (full bool, err error) {
+	request := fmt.Appendf(nil, `{"batch":%d,"seq":%d}`, batchMax, h.Seq+1)
 	if h.Seq == 0 {
-		start = jetstreamext.GetBatchStartTime(time.UnixMilli(h.Time))
+		request = fmt.Appendf(nil, `{"batch":%d,"start_time":%q}`, batchMax, time.UnixMilli(h.Time).UTC().Format(time.RFC3339Nano))
 	}
-	messages, err := jetstreamext.GetBatch(ctx, r.streams, subject.StreamTransitions, batchMax, start)
+	nc, responses := r.conn.NATS(), make(chan *nats.Msg, batchMax+1) // the last one marks the end
+	inbox, err := nc.ChanSubscribe(nc.NewInbox(), responses)
 	if err != nil {
-		return nil, fmt.Errorf("read transitions: %w", err)
+		return false, fmt.Errorf("read transitions: %w", err)
 	}
-	var batch []*jetstream.RawStreamMsg
-	for m, err := range messages {
-		if errors.Is(err, jetstreamext.ErrNoMessages) {
-			break
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read transitions: %w", err)
-		}
-		batch = append(batch, m)
+	defer func() { _ = inbox.Unsubscribe() }() // fails only if the connection is closed
+	if err := nc.PublishRequest("$JS.API.DIRECT.GET."+subject.StreamTransitions, inbox.Subject, request); err != nil {
+		return false, fmt.Errorf("read transitions: %w", err)
 	}
-	return batch, nil
+	ctx, cancel := context.WithTimeout(ctx, readMax)
+	defer cancel()
+	for range batchMax {
+		select {
+		case m := <-responses:
+			if stored, ok, err := parseDirect(m); !ok || !visit(stored) {
+				return false, err
+			}
+		case <-ctx.Done():
+			return false, fmt.Errorf("read transitions: %w", ctx.Err())
+		}
+	}
+	return true, nil
+}
+
+// parseDirect returns the message in a response to a direct read, unless the response ends the batch.
+func parseDirect(m *nats.Msg) (_ bus.Stored, ok bool, err error) {
+	switch status := m.Header.Get("Status"); status {
+	case "":
+	case "204", "404": // the end of a batch; no messages
+		return bus.Stored{}, false, nil
+	default:
+		return bus.Stored{}, false, fmt.Errorf("read transitions: status %s %s", status, m.Header.Get("Description"))
+	}
+	seq, seqErr := strconv.ParseUint(m.Header.Get(jetstream.SequenceHeader), 10, 64)
+	at, timeErr := time.Parse(time.RFC3339Nano, m.Header.Get(jetstream.TimeStampHeaer))
+	if err := errors.Join(seqErr, timeErr); err != nil {
+		return bus.Stored{}, false, fmt.Errorf("read transitions: %w", err)
+	}
+	return bus.Stored{Subject: m.Header.Get(jetstream.SubjectHeader), Data: m.Data, Seq: seq, Time: at.UnixNano()}, true, nil
 }
 
 // rewind continues by time if the stream ends before the head's position, because it was recreated

@@ -79,11 +79,10 @@ func (f *fixture) publish(n int, kind membership.TransitionKind, cause membershi
 func (f *fixture) record() {
 	var running sync.WaitGroup
 	for range 3 {
-		r, err := NewRecorder(f.conn, Config{
+		r := NewRecorder(f.conn, Config{
 			Started: f.started, Logger: slog.New(slog.DiscardHandler),
 			Members: func(context.Context) (map[membership.AudienceKey]int, error) { return f.members, nil },
 		})
-		must(f.T, err)
 		r.now = f.now
 		running.Go(func() {
 			for more := true; more; {
@@ -127,7 +126,7 @@ func TestEachTransitionCountsOnce(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.want(90, 0, Moves{})
-	f.publish(3*batchMax, membership.Entered, membership.CauseEvent)
+	f.publish(600, membership.Entered, membership.CauseEvent)
 	f.members["a"] = 600
 	f.record()
 	f.want(1, 600, Moves{Entered: 600})
@@ -159,6 +158,17 @@ func TestEachTransitionCountsOnce(t *testing.T) {
 	delete(f.members, "a")
 	f.record()
 	f.want(90, 0, Moves{})
+}
+
+// The numbers are at the limits of one direct read, of several, and of a consumer.
+func TestBacklogsOfEverySize(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for _, n := range []int{batchMax, batchMax + 1, 2 * batchMax, batchMax + backlogMin - 1, batchMax + backlogMin} {
+		f.publish(n, membership.Entered, membership.CauseEvent)
+		f.record()
+		f.want(1, 0, Moves{Entered: uint64(f.users)})
+	}
 }
 
 // The recorder corrects only the current size from the member count. Earlier hours rely on this.

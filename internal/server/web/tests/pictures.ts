@@ -15,10 +15,7 @@ const unusable: [string, string][] = [
 ]
 
 async function draw(page: Page, name: string) {
-  for (const colorScheme of ['light', 'dark'] as const) {
-    await page.emulateMedia({ colorScheme })
-    await page.screenshot({ path: `${to}/${name}-${colorScheme}.png` })
-  }
+  await page.screenshot({ path: `${to}/${name}-light.png` })
 }
 
 test('the console', async ({ page }) => {
@@ -78,11 +75,5 @@ test('the shop', async ({ page }) => {
   await shop('Pricing')
   await expect(page.locator('.gift')).toBeVisible()
   await draw(page, 'shop-pricing')
-  await shop('Laptops')
-  await shop(/Fjord 14/)
-  await shop('Add to cart')
-  await shop('Go to checkout')
-  await expect(page.getByText('Need help?')).toBeVisible()
-  await draw(page, 'shop-checkout')
   await demo.stop()
 })

@@ -82,7 +82,7 @@ check: fmt-check $(GOLANGCI) ## lint and test the packages that differ from BASE
 test-all: test ## make test, then linter, race detector, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
 	@$(LANES) \
 		'e2e | idle: install lint' \
-		'web-check alerts | idle: properties' \
+		'web-check alerts site workflows | idle: properties' \
 		'browser | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: race-build' \
 		'race | bench-once'
 
@@ -141,6 +141,16 @@ compat: ## compatibility with the last release and with older NATS servers; need
 alerts: bin/promtool ## the tests of the Prometheus alert rules
 	bin/promtool check rules deploy/prometheus/rules.yml
 	bin/promtool test rules deploy/prometheus/rules_test.yml
+
+.PHONY: site
+site: bin/installed/mkdocs ## build the documentation site into bin/site; a broken link is an error
+	.ci/site-source
+	NO_MKDOCS_2_WARNING=1 bin/mkdocs/bin/mkdocs build
+
+.PHONY: workflows
+workflows: bin/actionlint ## lint the GitHub workflows and the scripts of .ci
+	bin/actionlint/bin/actionlint -shellcheck bin/actionlint/bin/shellcheck .github/workflows/*.yml
+	bin/actionlint/bin/shellcheck $(filter-out %.mk,$(wildcard .ci/*))
 
 .PHONY: oidc
 oidc: bin/installed/oidc ## single sign-on against npm's oidc-provider; needs Node

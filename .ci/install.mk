@@ -2,7 +2,7 @@
 # their program is missing, which needs root; everything else goes into bin.
 # A file in bin/installed records each completed step.
 
-INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow nginx java python node web oidc schemathesis)
+INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow nginx java python node web oidc schemathesis mkdocs)
 
 # $(call apt,CONDITION,PACKAGES) installs PACKAGES unless the shell CONDITION holds.
 # RUNLEVEL=1 keeps their services from starting.
@@ -12,12 +12,12 @@ apt = @if ! { $(1); } >/dev/null 2>&1; then \
 	fi
 
 .PHONY: install
-install: $(INSTALLED) bin/helm bin/promtool bin/weed bin/events/segment-go $(GOLANGCI) ## install everything that test-all needs
+install: $(INSTALLED) bin/actionlint bin/helm bin/promtool bin/weed bin/events/segment-go $(GOLANGCI) ## install everything that test-all needs
 
 .PHONY: tools
 tools: $(GOLANGCI) ## install the linter into bin
 
-$(INSTALLED) bin/helm bin/promtool bin/weed $(GOLANGCI): | bin/installed
+$(INSTALLED) bin/actionlint bin/helm bin/promtool bin/weed $(GOLANGCI): | bin/installed
 $(INSTALLED): .ci/install.mk
 
 bin/installed:
@@ -69,6 +69,15 @@ bin/installed/schemathesis:
 	python3 -m venv bin/schemathesis
 	bin/schemathesis/bin/pip install -q schemathesis==4.32.5
 	@touch $@
+
+bin/installed/mkdocs:
+	python3 -m venv bin/mkdocs
+	bin/mkdocs/bin/pip install -q --no-compile mkdocs==1.6.1 mkdocs-material==9.8.3 pymdown-extensions==14.0.1 markdown==3.11.4
+	@touch $@
+
+bin/actionlint:
+	@command -v micromamba >/dev/null || { echo "The workflows' linter is installed with micromamba: put that on the PATH." >&2; exit 1; }
+	micromamba create -q -y -p $(CURDIR)/$@ -c conda-forge actionlint=1.7.12 shellcheck=0.11.0
 
 bin/installed/web: $(WEB)/package-lock.json
 	cd $(WEB) && npm ci --no-audit --no-fund

@@ -287,7 +287,7 @@ func tree(t *testing.T) []source {
 		}
 		base := d.Name()
 		if d.IsDir() {
-			if name != "." && (base == "testdata" || base == "node_modules" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_")) {
+			if name != "." && (name == "bin" || base == "testdata" || base == "node_modules" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_")) {
 				return filepath.SkipDir
 			}
 			return nil

@@ -1,0 +1,84 @@
+# The documentation site. `make site` builds it into bin/site from the repository's Markdown.
+site_name: Usher
+site_description: Real-time, same-session audiences
+repo_url: https://github.com/usher-audiences/usher
+edit_uri: edit/main/
+docs_dir: bin/site-source
+site_dir: bin/site
+strict: true
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false
+  features: [navigation.sections, content.code.copy, search.highlight]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default, primary: black}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: black}
+
+markdown_extensions:
+  - tables
+  - pymdownx.highlight
+  - toc:
+      permalink: true
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # GitHub's anchors
+  - pymdownx.superfences:
+      custom_fences:
+        - {name: mermaid, class: mermaid, format: !!python/name:pymdownx.superfences.fence_code_format ""}
+
+nav:
+  - Start:
+      - Overview: README.md
+      - docs/install.md
+      - Tutorial: docs/tutorial.md
+      - docs/concepts.md
+      - docs/alternatives.md
+  - Guides:
+      - docs/campaigns.md
+      - docs/audiences.md
+      - docs/attributes.md
+      - docs/measurement.md
+      - docs/identity.md
+      - docs/console.md
+      - docs/ci.md
+  - Data in:
+      - docs/gateway.md
+      - docs/sync.md
+      - docs/stored-syncs.md
+      - docs/sources.md
+      - docs/import.md
+  - Data out:
+      - docs/destinations.md
+      - docs/webhooks.md
+      - Browser: docs/browser.md
+      - docs/openfeature.md
+      - docs/go-sdk.md
+      - docs/any-language.md
+  - Operate:
+      - deploy/README.md
+      - docs/operations.md
+      - docs/backup.md
+      - docs/upgrade.md
+      - docs/security.md
+      - docs/privacy.md
+      - docs/audit.md
+  - Reference:
+      - rules/SPEC.md
+      - docs/guarantees.md
+      - docs/cli.md
+      - docs/http-api.md
+      - docs/nats-api.md
+      - docs/limits.md
+      - Tested integrations: docs/integrations.md
+      - docs/benchmarks.md
+      - CHANGELOG.md
+  - Internals:
+      - docs/architecture.md
+      - docs/protocol.md
+      - docs/cluster.md
+      - CONTRIBUTING.md

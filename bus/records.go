@@ -66,8 +66,15 @@ func (r *Records) Delete(ctx context.Context, key string) error {
 
 // Purge removes a record without leaving a deletion marker, so that short-lived records
 // do not accumulate. It needs a node's permissions.
-func (r *Records) Purge(ctx context.Context, key string) error {
-	if _, err := r.defs.conn.purge(ctx, bucketStream(subject.BucketDefinitions), definitionSubject(r.prefix+key), 0); err != nil {
+func (r *Records) Purge(ctx context.Context, key string) error { return r.purgeBelow(ctx, key, 0) }
+
+// PurgeRevision is [Records.Purge], but leaves a record that was written after the given revision.
+func (r *Records) PurgeRevision(ctx context.Context, key string, revision uint64) error {
+	return r.purgeBelow(ctx, key, revision+1)
+}
+
+func (r *Records) purgeBelow(ctx context.Context, key string, below uint64) error {
+	if _, err := r.defs.conn.purge(ctx, bucketStream(subject.BucketDefinitions), definitionSubject(r.prefix+key), below); err != nil {
 		return fmt.Errorf("purge %s: %w", r.prefix+key, notInstalled(err))
 	}
 	return nil

@@ -109,7 +109,7 @@ func (s *Service) changedSince(ctx context.Context, plan *Plan) ([]Item, error) 
 		if err != nil {
 			return nil, err
 		}
-		if now.Revision != w.revision {
+		if !w.expects(now.Revision) {
 			items = append(items, Item{Kind: w.item.Kind, Name: w.item.Name, Change: Changed})
 		}
 	}
@@ -178,7 +178,11 @@ func (s *Service) store(ctx context.Context, actor Actor, plan *Plan) error {
 	plan.Definitions = made
 	begun := !made.Empty()
 	for _, w := range plan.writes {
-		_, err := s.conn.Records(resourceRecords(w.item.Kind)).SwapJSON(ctx, w.item.Name, w.next, w.revision)
+		records := s.conn.Records(resourceRecords(w.item.Kind))
+		_, err := records.SwapJSON(ctx, w.item.Name, w.next, w.revision)
+		if errors.Is(err, bus.ErrRecordChanged) && w.expects(0) {
+			_, err = records.SwapJSON(ctx, w.item.Name, w.next, 0)
+		}
 		if errors.Is(err, bus.ErrRecordChanged) && s.alreadyStored(ctx, w.next) {
 			plan.Resources[slices.Index(plan.Resources, w.item)].Change = Unchanged
 			continue
@@ -225,8 +229,7 @@ func (s *Service) dateResources(ctx context.Context, actor Actor, plan *Plan) (e
 // alreadyStored reports whether another writer has made the same change, as nodes do that
 // start together with the same files.
 func (s *Service) alreadyStored(ctx context.Context, want *storedResource) bool {
-	var have storedResource
-	_, err := s.conn.Records(resourceRecords(want.Kind)).GetJSON(ctx, want.Name, &have)
+	have, _, err := s.readResource(ctx, want.Kind, want.Name)
 	return err == nil && have.Deleted == want.Deleted && (want.Deleted || bytes.Equal(have.Spec, want.Spec))
 }
 

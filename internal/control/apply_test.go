@@ -217,6 +217,41 @@ func TestWatch(t *testing.T) {
 	}
 }
 
+// Listings do not grow with the number of deleted resources, whose versions still go on counting.
+func TestDeletedResourcesAreRetired(t *testing.T) {
+	t.Parallel()
+	f := install(t)
+	watch := func() {
+		t.Helper()
+		before, err := f.ResourcesRevision(t.Context(), "hook")
+		f.must(err)
+		f.must(f.report(t.Context(), "hook", func([]Resource) {}))
+		_, deleted, err := f.list(t.Context(), "hook")
+		f.must(err)
+		if after, err := f.ResourcesRevision(t.Context(), "hook"); err != nil || after != before || len(deleted) > 1 {
+			t.Errorf("revision %d became %d, and a listing reads the deleted %q; %v", before, after, deleted, err)
+		}
+	}
+	f.expect(f.request(buyers, hook("a", "x"), hook("b", "x"), hook("c", "x")), "buyers added 1", "hook/a added 1", "hook/b added 1", "hook/c added 1")
+	f.expect(&Request{Delete: []Ref{{"hook", "a"}, {"hook", "b"}, {"hook", "c"}}}, "hook/a removed 1", "hook/b removed 1", "hook/c removed 1")
+
+	recreate := f.request(hook("a", "y"))
+	recreate.Confirm = func(_ context.Context, plan *Plan) error {
+		if len(plan.Concurrent) > 0 {
+			t.Errorf("retiring counts as a concurrent change: %v", plan.Concurrent)
+		}
+		watch()
+		return nil
+	}
+	f.expect(recreate, "hook/a added 2")
+	f.must(f.retire(t.Context(), "hook", "a")) // by a node that listed it before
+	f.expect(f.request(hook("a", "y"), hook("b", "y")), "hook/a unchanged 2", "hook/b added 2")
+	f.expect(&Request{Delete: []Ref{{"hook", "a"}, {"hook", "b"}}}, "hook/a removed 2", "hook/b removed 2")
+	watch()
+	f.refused(&Request{Delete: []Ref{{"hook", "a"}}}, CodeNotFound)
+	f.expect(f.request(hook("a", "z"), hook("c", "z")), "hook/a added 3", "hook/c added 2")
+}
+
 func TestBackupHasResourcesAndAudit(t *testing.T) {
 	t.Parallel()
 	f := install(t)

@@ -17,6 +17,12 @@ type resourceWrite struct {
 	revision uint64
 }
 
+// expects reports whether a record with that revision is still the one that the plan read. A deleted
+// resource's record may have been retired since.
+func (w *resourceWrite) expects(revision uint64) bool {
+	return revision == w.revision || revision == 0 && w.item.Change == Added
+}
+
 // planResources adds the resources to a plan whose Definitions still list all unchanged ones.
 func (s *Service) planResources(ctx context.Context, r *Request, plan *Plan) error {
 	documents := r.Documents
@@ -136,11 +142,10 @@ func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref
 	var old storedResource
 	var revision, version uint64
 	if validName(ref.Name) {
-		record, err := s.conn.Records(resourceRecords(ref.Kind)).GetJSON(ctx, ref.Name, &old)
-		if err != nil {
+		var err error
+		if old, revision, err = s.readResource(ctx, ref.Kind, ref.Name); err != nil {
 			return err
 		}
-		revision = record.Revision
 	}
 	if old.exists() {
 		version = old.Version

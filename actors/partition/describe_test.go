@@ -51,21 +51,7 @@ func describe(e partition.Effect) string {
 	case partition.Reject:
 		return fmt.Sprintf("reject seq=%d reason=%s", e.Seq, e.Reason)
 	case partition.SaveCheckpoint:
-		c := e.Checkpoint
-		line := fmt.Sprintf("save-checkpoint seq=%d time=%d logTime=%d revision=%d transition=%d", c.Seq, c.Time, c.LogTime, c.Revision, c.Transition.Sequence)
-		if c.Evaluation != rules.EvaluationVersion {
-			line += fmt.Sprintf(" evaluation=%d", c.Evaluation)
-		}
-		for _, taken := range c.Taken {
-			line += fmt.Sprintf(" taken=%d<=%s", taken.Sender, taken.Position)
-		}
-		if len(c.Nobody) > 0 {
-			line += fmt.Sprintf(" nobody=%d", len(c.Nobody))
-		}
-		for _, x := range c.Erasing {
-			line += fmt.Sprintf(" erasing=%s<%s", x.Key, x.Before)
-		}
-		return line
+		return describeCheckpoint(e.Checkpoint)
 	case partition.Erase:
 		return fmt.Sprintf("erase key=%s before=%s", e.Key, e.Before)
 	case partition.AppendTick:
@@ -84,6 +70,23 @@ func describe(e partition.Effect) string {
 	default:
 		return fmt.Sprintf("%T%+v", e, e)[len("partition."):]
 	}
+}
+
+func describeCheckpoint(c partition.Checkpoint) string {
+	line := fmt.Sprintf("save-checkpoint seq=%d time=%d logTime=%d revision=%d transition=%d", c.Seq, c.Time, c.LogTime, c.Revision, c.Transition.Sequence)
+	if c.Evaluation != rules.EvaluationVersion {
+		line += fmt.Sprintf(" evaluation=%d", c.Evaluation)
+	}
+	for _, taken := range c.Taken {
+		line += fmt.Sprintf(" taken=%d<=%s", taken.Sender, taken.Position)
+	}
+	if len(c.Nobody) > 0 {
+		line += fmt.Sprintf(" nobody=%d", len(c.Nobody))
+	}
+	for _, x := range c.Erasing {
+		line += fmt.Sprintf(" erasing=%s<%s", x.Key, x.Before)
+	}
+	return line
 }
 
 func describeAlarm(e partition.Alarm) string {

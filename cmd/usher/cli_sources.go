@@ -45,14 +45,16 @@ type fileFlags struct {
 	Types    map[string]string
 	Format   string
 	Encoding string
+	Sheet    string
 }
 
 func (o *fileFlags) addFileFlags(f *pflag.FlagSet) {
 	f.StringToStringVar(&o.Types, "column-type", nil,
-		"read a column as a type, given as `COLUMN=TYPE`: text, trimmed, nullable, number, decimal-comma, boolean, date-mdy, date-dmy or json")
+		"read a column as a type, given as `COLUMN=TYPE`: text, trimmed, nullable, escaped, number, decimal-comma, boolean, date-mdy, date-dmy or json")
 	f.Lookup("column-type").DefValue = ""
 	f.StringVar(&o.Format, "format", "", "file `FORMAT`: csv, tsv, jsonl, json, parquet or xlsx (default: detected)")
 	f.StringVar(&o.Encoding, "encoding", "", "text `ENCODING`, such as windows-1250 or shift_jis (default: detected)")
+	f.StringVar(&o.Sheet, "sheet", "", "read the worksheet `NAME` of an .xlsx file (default: the first visible one)")
 }
 
 // addAcceptFlag adds --accept to a command that reads events.
@@ -70,6 +72,9 @@ func (o *fileFlags) applyTo(t *readers.Table, term *terminal) {
 	}
 	if o.Encoding != "" {
 		t.Encoding = o.Encoding
+	}
+	if o.Sheet != "" {
+		t.Sheet = o.Sheet
 	}
 	t.Stdin, t.Env = term.in, term.env
 }

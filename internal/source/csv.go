@@ -24,6 +24,9 @@ type csvScanner struct {
 	ended  bool
 	long   []byte
 	fields []string
+	// usual is the number of fields that the first rows have, if it differs from the header's
+	// only by delimiters at the end of each line.
+	usual int
 }
 
 // readLine returns the next line without its ending.
@@ -143,9 +146,6 @@ func (in *input) csvScanner(tabs bool) (*csvScanner, error) {
 		return nil, err
 	}
 	lines := strings.SplitN(string(start), "\n", titlesMax+1)
-	if len(lines) == 1 && strings.Contains(strings.TrimRight(lines[0], "\r"), "\r") {
-		return nil, errors.New("its lines end in a carriage return alone: save it as CSV with line feeds")
-	}
 	var fixed byte
 	skip := 0
 	if said, ok := strings.CutPrefix(strings.TrimSpace(lines[0]), "sep="); ok && len(said) == 1 && len(lines) > 1 {
@@ -169,12 +169,42 @@ func (in *input) csvScanner(tabs bool) (*csvScanner, error) {
 		header++
 	}
 	s := &csvScanner{text: bufio.NewReaderSize(in.bytes, sampleSize), comma: commas[header]}
+	s.usual = usualWidth(strings.Join(lines[skip+header:], "\n"), s.comma)
 	for range skip + header {
 		if _, err := s.readLine(); err != nil {
 			return nil, err
 		}
 	}
 	return s, nil
+}
+
+// usualWidth returns the number of fields of most of the first rows, if they differ from the header
+// only by empty fields at the end, or else 0. One such row proves nothing: it may have an unquoted
+// delimiter in its text, which shifts its values.
+func usualWidth(text string, comma byte) int {
+	s := csvScanner{text: bufio.NewReader(strings.NewReader(text)), comma: comma}
+	header, _ := s.next() // readCSV reports errors
+	width, named := len(header), extent(header)
+	rows, counts := 0, make(map[int]int)
+	for range titlesMax {
+		record, err := s.next()
+		if err != nil {
+			break
+		}
+		if len(record) > width && extent(record) > width {
+			return 0
+		}
+		if !blank(record) {
+			rows++
+			counts[len(record)]++
+		}
+	}
+	for n, count := range counts {
+		if 2*count > rows && n >= named {
+			return n
+		}
+	}
+	return 0
 }
 
 // readCSV reads delimited text with a header row. An empty field is null.
@@ -196,6 +226,9 @@ func (in *input) readCSV(ctx context.Context, tabs bool, each func(Row) error) (
 	}
 	for ctx.Err() == nil {
 		record, err := s.next()
+		if len(record) != g.width && len(record) == s.usual && extent(record) <= g.width {
+			record = append(record, make([]string, max(0, g.width-len(record)))...)[:g.width]
+		}
 		switch {
 		case errors.Is(err, io.EOF) && in.unverified && !s.ended:
 			return nil, errCut
@@ -203,6 +236,8 @@ func (in *input) readCSV(ctx context.Context, tabs bool, each func(Row) error) (
 			return g.finish(), nil
 		case err != nil && !errors.Is(err, csv.ErrQuote):
 			return nil, err
+		case err != nil && g.export: // a failed export ends with an unclosed quote
+			return nil, fmt.Errorf("%w: line %d is not a row; export the audience again", ErrIncomplete, s.start)
 		case err != nil:
 			err = each(Row{Bad: err})
 		case blank(record):

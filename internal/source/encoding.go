@@ -55,6 +55,40 @@ func decoded(text io.Reader, start []byte, name string) (io.Reader, error) {
 	return from.NewDecoder().Reader(text), nil
 }
 
+// endsInReturn reports whether the first line of a text ends in a carriage return that no line feed follows.
+func endsInReturn(start []byte) bool {
+	quoted, isJSON := false, bytes.HasPrefix(start, []byte("{")) // JSON has no line end inside quotes
+	for i, b := range start {
+		switch {
+		case b == '"' && !isJSON:
+			quoted = !quoted
+		case !quoted && (b == '\n' || b == '\r'):
+			return b == '\r' && i+1 < len(start) && start[i+1] != '\n'
+		}
+	}
+	return false
+}
+
+// lineFeeds turns each carriage return, with the line feed after it if there is one, into a line feed.
+type lineFeeds struct {
+	from        io.Reader
+	afterReturn bool
+}
+
+func (l *lineFeeds) Read(p []byte) (int, error) {
+	n, err := l.from.Read(p)
+	kept := p[:0]
+	for _, b := range p[:n] {
+		if b == '\r' {
+			kept = append(kept, '\n')
+		} else if b != '\n' || !l.afterReturn {
+			kept = append(kept, b)
+		}
+		l.afterReturn = b == '\r'
+	}
+	return len(kept), err
+}
+
 // legacyText reads a field that is not UTF-8 as Windows-1252, which spreadsheets write.
 // A field with control characters is binary and is returned as it is.
 func (in *input) legacyText(field string) string {

@@ -22,7 +22,11 @@ const rowMax = 1 << 20
 // sampleSize is how much of a file is inspected to detect its format and header.
 const sampleSize = 1 << 16
 
+const zipMark = "PK\x03\x04"
+
 var errLong = errors.New("a row is longer than 1 MB; in CSV, a quote may not be closed")
+
+var errSheet = errors.New("only an .xlsx workbook has sheets")
 
 var errIrregular = errors.New("not a regular file")
 
@@ -39,9 +43,18 @@ func formats() []string {
 	return []string{formatCSV, formatTSV, formatLines, formatJSON, formatParquet, formatXLSX}
 }
 
+func extensionOf(name string) string {
+	return strings.TrimPrefix(filepath.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz")), ".")
+}
+
+// isTableFile reports whether a file's name suggests a table. Unless it implies a format, the content decides.
+func isTableFile(name string) bool {
+	return formatOf(name) != "" || slices.Contains([]string{"txt", "tab", "psv", "xlsm"}, extensionOf(name))
+}
+
 // formatOf returns the format that a file's name implies, or "".
 func formatOf(name string) string {
-	extension := strings.TrimPrefix(filepath.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz")), ".")
+	extension := extensionOf(name)
 	if extension == "ndjson" {
 		return formatLines
 	}
@@ -76,7 +89,7 @@ func fileReader(t Table) (reader, error) {
 		if _, err := parseS3(t); err != nil {
 			return nil, err
 		}
-	case t.From == "" || t.From != "-" && t.Format == "" && formatOf(t.From) == "" && !t.isFolder() && !strings.HasSuffix(t.From, "/"):
+	case t.From == "" || t.From != "-" && t.Format == "" && !isTableFile(t.From) && !t.isFolder() && !strings.HasSuffix(t.From, "/"):
 		return nil, fmt.Errorf("%q: %w", t, ErrSource)
 	}
 	return readFiles, nil
@@ -236,10 +249,14 @@ func (in *input) detect() (string, error) {
 		return formatParquet, nil
 	case bytes.HasPrefix(start, []byte("\xd0\xcf\x11\xe0")):
 		return "", errors.New("this is an .xls file or an encrypted workbook: save it as .xlsx or CSV")
-	case format == formatXLSX || bytes.HasPrefix(start, []byte("PK\x03\x04")):
+	case format == formatXLSX || bytes.HasPrefix(start, []byte(zipMark)):
 		return formatXLSX, nil
 	}
 	if in.bytes, err = decoded(in.bytes, start, in.Encoding); err == nil {
+		start, err = in.sample()
+	}
+	if err == nil && endsInReturn(start) {
+		in.bytes = &lineFeeds{from: in.bytes}
 		start, err = in.sample()
 	}
 	start = bytes.TrimSpace(start)
@@ -256,6 +273,9 @@ func (in *input) detect() (string, error) {
 }
 
 func (in *input) rows(ctx context.Context, format string, each func(Row) error) ([]string, error) {
+	if in.Sheet != "" && format != formatXLSX {
+		return nil, errSheet
+	}
 	switch format {
 	case formatCSV, formatTSV:
 		return in.readCSV(ctx, format == formatTSV, each)

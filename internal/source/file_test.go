@@ -36,22 +36,27 @@ func gzipText(text string) string {
 	return b.String()
 }
 
-func workbookOf(rows string) string {
+func zipOf(files map[string]string) string {
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
-	for name, text := range map[string]string{
-		"xl/workbook.xml":            `<workbook xmlns:r="r"><sheets><sheet name="old" state="hidden" r:id="a"/><sheet name="new" r:id="b"/></sheets></workbook>`,
-		"xl/_rels/workbook.xml.rels": `<Relationships><Relationship Id="a" Target="none.xml"/><Relationship Id="b" Target="worksheets/2.xml"/></Relationships>`,
-		"xl/sharedStrings.xml":       `<sst><si><t>id</t></si><si><r><t>Mün</t></r><r><t>chen</t></r></si></sst>`,
-		"xl/styles.xml": `<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/><numFmt numFmtId="165" formatCode="0.0 &quot;days&quot;"/></numFmts>` +
-			`<cellXfs><xf/><xf numFmtId="14"/><xf numFmtId="22"/><xf numFmtId="164"/><xf numFmtId="165"/></cellXfs></styleSheet>`,
-		"xl/worksheets/2.xml": "<worksheet><sheetData>" + rows + "</sheetData></worksheet>",
-	} {
+	for name, text := range files {
 		part, _ := w.Create(name)
 		_, _ = io.WriteString(part, text)
 	}
 	_ = w.Close()
 	return b.String()
+}
+
+func workbookOf(rows string) string {
+	return zipOf(map[string]string{
+		"xl/workbook.xml":            `<workbook xmlns:r="r"><sheets><sheet name="old" state="hidden" r:id="a"/><sheet name="new" r:id="b"/></sheets></workbook>`,
+		"xl/_rels/workbook.xml.rels": `<Relationships><Relationship Id="a" Target="none.xml"/><Relationship Id="b" Target="worksheets/2.xml"/></Relationships>`,
+		"xl/sharedStrings.xml":       `<sst><si><t>id</t></si><si><r><t>Mün</t></r><r><t>chen</t></r></si></sst>`,
+		"xl/styles.xml": `<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/><numFmt numFmtId="165" formatCode="0.0 &quot;days&quot;"/>` +
+			`<numFmt numFmtId="166" formatCode="[h]:mm:ss"/></numFmts>` +
+			`<cellXfs><xf/><xf numFmtId="14"/><xf numFmtId="22"/><xf numFmtId="164"/><xf numFmtId="165"/><xf numFmtId="166"/><xf numFmtId="46"/><xf numFmtId="21"/></cellXfs></styleSheet>`,
+		"xl/worksheets/2.xml": "<worksheet><sheetData>" + rows + "</sheetData></worksheet>",
+	})
 }
 
 func inline(text string) string { return `<c t="inlineStr"><is><t>` + text + `</t></is></c>` }
@@ -73,6 +78,12 @@ func TestSameTableInEveryForm(t *testing.T) {
 		"le.jsonl":     {text: utf16(unicode.LittleEndian, unicode.UseBOM, `{"id":"u1","city":"München"}`)},
 		"title.csv":    {text: "Customers\n\nid;city\nu1;München\n;\n"},
 		"padded.csv":   {text: "Customers,\n,\n" + plain},
+		"wide.csv":     {text: "Report,2026-11-23,Ann\n" + plain},
+		"sorted.csv":   {text: "id\n" + plain},
+		"mac.csv":      {text: "id,city\ru1,München\r"},
+		"doubled.csv":  {text: "id,city\r\r\nu1,München\r\r\n"},
+		"mac.jsonl":    {text: `{"id":"u1","city":"München"}` + "\r\r"},
+		"unicode.txt":  {text: utf16(unicode.LittleEndian, unicode.UseBOM, "id\tcity\r\nu1\tMünchen\r\n")},
 		"total.csv":    {plain + "Total,1\n", "Total"},
 		"twice.csv":    {text: "id,city\n" + plain},
 		"case.csv":     {text: "ID,city\nu1,München"},
@@ -101,7 +112,7 @@ func TestSameTableInEveryForm(t *testing.T) {
 
 func TestTotalRowOfAnEventTable(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ title, column, named string }{{"", "User_ID", ""}, {"Orders,January\n", "Customer", "customer"}} {
+	for _, c := range []struct{ title, column, named string }{{"", "User_ID", ""}, {"Orders,January\n", "User ID", ""}, {"Orders,January\n", "Customer", "customer"}} {
 		text := c.title + "day,n," + c.column + "\n2027-01-30,1,\n2027-01-31,1,Total\n"
 		rows, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte(text)), UserColumn: c.named})
 		wantRows(t, rows, []string{` {"day":"2027-01-30","n":"1","` + c.column + `":null}`})
@@ -127,6 +138,10 @@ func TestWorksheetCells(t *testing.T) {
 		`<c s="3"><v>7</v></c>`:              `"00007"`,
 		`<c s="4"><v>2.5</v></c>`:            `2.5`,
 		`<c><v>0.30000000000000004</v></c>`:  `0.3`,
+		`<c s="5"><v>0.5</v></c>`:            `0.5`,
+		`<c s="5"><v>1.5</v></c>`:            `1.5`,
+		`<c s="6"><v>0.5</v></c>`:            `0.5`,
+		`<c s="7"><v>0.5</v></c>`:            `"12:00:00"`,
 		`<c t="b"><v>1</v></c>`:              `true`,
 		`<c r="C2"><v>1</v></c>`:             `null`,
 	} {
@@ -136,12 +151,90 @@ func TestWorksheetCells(t *testing.T) {
 	}
 }
 
+func TestWorksheetCellsWithoutValue(t *testing.T) {
+	t.Parallel()
+	for stored, want := range map[string]string{
+		`<c r="B2" t="e"><f>A9</f><v>#REF!</v></c>`: "column x, cell B2: the error #REF!",
+		`<c><f>A1*2</f><v></v></c>`:                 "column x: a formula without",
+		`<c t="str"><f>A1</f></c>`:                  "column x: a formula without",
+		`<c t="str"><f>""</f><v></v></c>`:           "",
+		`<c r="C2" t="e"><v>#N/A</v></c>`:           "",
+	} {
+		text := workbookOf("<row>" + inline("id") + inline("x") + "</row><row>" + inline("u") + stored + "</row>")
+		rows, warnings := readWarned(t, Table{From: file(t, "a.xlsx", []byte(text)), Key: "id"})
+		wantRows(t, rows, []string{`u {"x":null}`})
+		if !strings.Contains(warnings, want) || want == "" && warnings != "" {
+			t.Errorf("%s: warnings %q, want %q", stored, warnings, want)
+		}
+	}
+}
+
+func TestWorkbookParts(t *testing.T) {
+	t.Parallel()
+	table := Table{Key: "id", From: file(t, "a.xlsx", []byte(zipOf(map[string]string{
+		"_rels/.rels": `<Relationships><Relationship Id="a" Type="x/officeDocument" Target="/book/main.xml"/></Relationships>`,
+		"book/main.xml": `<workbook><sheets><sheet name="Chart" id="c"/><sheet name="About" id="a"/><sheet name="Customers" id="b"/></sheets>` +
+			`<calcPr fullCalcOnLoad="1"/></workbook>`,
+		"book/_rels/main.xml.rels": `<Relationships><Relationship Id="a" Target="1.xml"/><Relationship Id="b" Target="../my%20sheet.xml"/>` +
+			`<Relationship Id="c" Type="x/chartsheet" Target="3.xml"/><Relationship Id="d" Type="x/sharedStrings" Target="text.xml"/></Relationships>`,
+		`book\Text.xml`: `<sst><si><t>id</t></si></sst>`,
+		"book/1.xml":    "<sheetData><row>" + inline("Cover") + "</row></sheetData>",
+		"my sheet.xml":  `<sheetData><row><c t="s"><v>0</v></c>` + inline("x") + "</row><row>" + inline("u") + "<c><f>1+1</f><v>0</v></c></row></sheetData>",
+	})))}
+	for table.Sheet = range map[string]bool{"": true, "Orders": true} {
+		if err := readFailure(t, table); err == nil || !strings.Contains(err.Error(), `"Customers"`) {
+			t.Errorf("sheet %q: got %v, want the names of the sheets", table.Sheet, err)
+		}
+	}
+	table.Sheet = "customers"
+	rows, warnings := readWarned(t, table)
+	wantRows(t, rows, []string{`u {"x":0}`})
+	if !strings.Contains(warnings, "placeholder") || strings.Contains(warnings, "--sheet") {
+		t.Errorf("warnings %q", warnings)
+	}
+	if table.From = file(t, "a.csv", []byte("id\nu\n")); !errors.Is(readFailure(t, table), errSheet) {
+		t.Error("a sheet of a CSV file is accepted")
+	}
+}
+
+// TestWarningsWithoutType covers text that no type converts.
+func TestWarningsWithoutType(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"id;x\nu;1.5 kg": "without the unit", "id;x\nu;['a', 'b']": "as JSON", "id;x\nu;{a,b}": "as JSON", "ID;PLAN;SEAT COUNT\nu;pro;1": "--columns plan,seat_count ",
+	} {
+		if _, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte(text)), Key: "id"}); !strings.Contains(warnings, want) {
+			t.Errorf("%q: warnings %q, want %q", text, warnings, want)
+		}
+	}
+}
+
+func TestEscapedCells(t *testing.T) {
+	t.Parallel()
+	read := func(text string, types map[string]string) []string {
+		rows, _ := all(t, Table{From: file(t, "a.csv", []byte(text)), Key: "key", Types: types})
+		return rows
+	}
+	const other = "key,x\n'+47,'-1\n"
+	wantRows(t, read(other, nil), []string{`+47 {"x":"'-1"}`})
+	wantRows(t, read(other, map[string]string{"key": typeText}), []string{`'+47 {"x":"'-1"}`})
+	const export = "key,since,'@x\n''+47,t,'-1\ntotal,t,\n"
+	wantRows(t, read(export, nil), []string{`'+47 {"since":"t","@x":"-1"}`, `total {"since":"t","@x":null}`})
+	failed := file(t, "a.csv", []byte(export+"\"ERROR: the export is incomplete\n"))
+	if err := readFailure(t, Table{From: failed, Key: "key"}); !errors.Is(err, ErrIncomplete) {
+		t.Errorf("a failed export: got %v, want %v", err, ErrIncomplete)
+	}
+}
+
 func TestDeclaredTypes(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ text, kind, want string }{
 		{`\N`, typeNullable, "null"}, {"NULL", typeNullable, "null"}, {"pro  ", typeTrimmed, `"pro"`}, {"yes", typeBoolean, "true"},
 		{"1249,50", typeDecimalComma, "1249.5"}, {"1.249,50 €", typeDecimalComma, "1249.5"},
 		{"12,400.00", typeNumber, "12400"}, {"($1,200.10)", typeNumber, "-1200.1"}, {"1.5E+06", typeNumber, "1500000"},
+		{"1.5E7", typeNumber, "15000000"}, {"1e-05", typeNumber, "0.00001"}, {"15%", typeNumber, "0.15"}, {"12,5 %", typeDecimalComma, "0.125"},
+		{"-.5", typeNumber, "-0.5"}, {"\u22125", typeNumber, "-5"}, {"1200 USD", typeNumber, "1200"}, {"EUR 9,90", typeDecimalComma, "9.9"},
+		{`["vip", 1]`, typeJSON, `["vip",1]`}, {`{"a":1}`, typeJSON, `{"a":1}`}, {"'+47", typeEscaped, `"+47"`}, {`="007"`, typeEscaped, `"007"`}, {"#REF!", typeNullable, "null"},
 		{"1/31/2027", typeDateMDY, `"2027-01-31"`}, {"01.02.2027 9:30", typeDateDMY, `"2027-02-01T09:30:00Z"`}, {"Jan 31, 2027", typeDateMDY, `"2027-01-31"`},
 	} {
 		table := Table{From: file(t, "a.csv", []byte("id;x\nu;"+c.text+"\n")), Key: "id"}
@@ -154,12 +247,12 @@ func TestDeclaredTypes(t *testing.T) {
 		rows, warnings = readWarned(t, table)
 		wantRows(t, append(rows, warnings), []string{`u {"y":` + c.want + "}", ""})
 	}
-	for _, text := range []string{"007", "-1.5", "2027-01-31", "1.2.3", "NA", "None", "+49 170 123 456", "10.0.0.1", "TRUE"} {
+	for _, text := range []string{"007", "-1.5", "2027-01-31", "1.2.3", "NA", "None", "+49 170 123 456", "10.0.0.1", "TRUE", "12e45", "12 Main Street", "USD", "USD100", "[draft]", "{name}", "'t Hooft", "-", "."} {
 		if _, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte("id;x\nu;"+text)), Key: "id"}); warnings != "" {
 			t.Errorf("%q: %s", text, warnings)
 		}
 	}
-	for text, kind := range map[string]string{"1249,50": typeNumber, "1.5": typeDecimalComma, "31/1/2027": typeDateMDY, "1/2/27": typeDateMDY, "maybe": typeBoolean} {
+	for text, kind := range map[string]string{"1249,50": typeNumber, "5 kg": typeNumber, "%": typeNumber, "1.5": typeDecimalComma, "31/1/2027": typeDateMDY, "1/2/27": typeDateMDY, "maybe": typeBoolean} {
 		rows, _ := all(t, Table{From: file(t, "a.csv", []byte("id;x\nu;"+text)), Key: "id", Types: map[string]string{"x": kind}})
 		if !strings.HasPrefix(rows[0], "bad: column x") {
 			t.Errorf("%q as %s: %s", text, kind, rows)

@@ -3,8 +3,11 @@ package source
 import (
 	"bytes"
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/usher-audiences/usher/internal/source/formula"
 )
 
 // titlesMax is how many rows are searched for the header.
@@ -23,19 +26,42 @@ func blank(record []string) bool {
 	return !slices.ContainsFunc(record, func(field string) bool { return strings.TrimSpace(field) != "" })
 }
 
-// findHeader returns the index of the header among the first records: the first that
-// names the key and is wider than all before it. Without such a record it returns 0.
-func (in *input) findHeader(records [][]string) int {
-	widest, key := 0, cmp.Or(in.Key, in.UserColumn)
-	for i, record := range records {
-		n := filled(record)
-		named := slices.ContainsFunc(record, func(field string) bool { return strings.EqualFold(strings.TrimSpace(field), key) })
-		if n > widest && (key != "" && named || key == "" && n > 1) {
-			return i
-		}
-		widest = max(widest, n)
+// extent returns the length of a record without its blank fields at the end.
+func extent(record []string) int {
+	n := len(record)
+	for n > 0 && strings.TrimSpace(record[n-1]) == "" {
+		n--
 	}
-	return 0
+	return n
+}
+
+// findHeader returns the index of the header among the first records: the first that names the
+// key, unless a later one does and is wider than all in between, as below the title "Sorted by,id".
+// If none names it, a table without a key starts at the first record with several fields.
+func (in *input) findHeader(records [][]string) int {
+	names := []string{"userid", "anonymousid", "timestamp"}
+	if key := cmp.Or(in.Key, in.UserColumn); key != "" {
+		names = []string{plainName(key)}
+	}
+	header, widest := -1, 0
+	for i, record := range records {
+		named := slices.ContainsFunc(record, func(field string) bool { return slices.Contains(names, plainName(field)) })
+		if named && extent(record) > widest {
+			header = i
+		}
+		if header >= 0 {
+			widest = max(widest, extent(record))
+		}
+	}
+	if header < 0 && in.Key == "" {
+		header = slices.IndexFunc(records, func(record []string) bool { return filled(record) > 1 })
+	}
+	return max(header, 0)
+}
+
+// isExport reports whether a header is that of an audience's export.
+func isExport(header []string) bool {
+	return len(header) >= 2 && header[0] == "key" && header[1] == "since"
 }
 
 // grid turns the records of a CSV file or a worksheet into rows.
@@ -47,15 +73,23 @@ type grid struct {
 	width   int      // of the file's own records
 	extra   []string // the values of constant columns
 	checks  []check
+	escaped []int  // the columns whose cells lose an export's apostrophe
+	export  bool   // the file is an audience's export, which has no total
 	user    int    // the column of the key or the user id, or -1
 	total   *Row   // held back until it is known whether it is the last row
 	totalAs string // its label
 	scratch []byte
 }
 
+// holdsObject matches the columns of an event table whose JSON text is read without a declared type.
+var holdsObject = regexp.MustCompile(`(?i)(properties|context|traits|params)$`)
+
 func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
-	g := &grid{in: in, each: each, width: len(header)}
+	g := &grid{in: in, each: each, width: len(header), export: isExport(header)}
 	for _, name := range header {
+		if g.export {
+			name = formula.Unescape(name)
+		}
 		g.header = append(g.header, strings.TrimSpace(in.legacyText(name)))
 	}
 	g.header, g.extra = in.withConstants(g.header)
@@ -68,7 +102,15 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 	}
 	g.checks = make([]check, len(g.header))
 	for i, name := range g.header {
-		g.checks[i] = check{column: name, done: g.labels[i] == nil || in.Warn == nil || in.typeOf(name) != ""}
+		kind := in.typeAmong(g.header, name)
+		g.checks[i] = check{
+			column: name, done: g.labels[i] == nil || in.Warn == nil || kind != "" || i == g.user && in.Key == "",
+			parsed: in.Key == "" && holdsObject.MatchString(name), exact: g.export,
+		}
+		// Other programs escape ids in the same way, but elsewhere an apostrophe may be the user's text.
+		if (g.export || i == g.user) && kind != typeText && kind != typeEscaped {
+			g.escaped = append(g.escaped, i)
+		}
 	}
 	return g, nil
 }
@@ -86,10 +128,16 @@ func (in *input) withConstants(columns []string) (all, values []string) {
 
 // add delivers a record. A field whose literal is true is JSON already.
 func (g *grid) add(record []string, literal []bool) error {
-	if g.width > 1 && slices.EqualFunc(record, g.header[:g.width], func(a, b string) bool { return strings.TrimPrefix(a, byteOrderMark) == b }) {
+	isName := func(field, name string) bool {
+		return strings.TrimSpace(strings.TrimPrefix(field, byteOrderMark)) == name
+	}
+	if g.width > 1 && slices.EqualFunc(record, g.header[:g.width], isName) {
 		return nil // files that were concatenated repeat their header
 	}
 	record = append(record, g.extra...)
+	for _, i := range g.escaped {
+		record[i] = formula.Unescape(record[i])
+	}
 	key := g.in.legacyText(keyOf(&g.layout, record))
 	row := g.row([]byte(key), func(to []byte, i int) []byte {
 		switch {
@@ -109,7 +157,7 @@ func (g *grid) add(record []string, literal []bool) error {
 			return err
 		}
 	}
-	if row.Bad == nil && g.user >= 0 && isTotal(record[g.user]) {
+	if row.Bad == nil && g.user >= 0 && !g.export && isTotal(record[g.user]) {
 		g.total, g.totalAs = &Row{Key: row.Key, Object: bytes.Clone(row.Object)}, strings.Clone(record[g.user])
 		return nil
 	}

@@ -32,6 +32,8 @@ func faultOf(key string) keyFault {
 		return keyFault{"looks like a missing value", typeNullable}
 	case isEscaped(key):
 		return keyFault{"looks escaped for a spreadsheet", typeEscaped}
+	case strings.ContainsAny(key, "\u200b\u200e\u200f\u202a\u202c\u202d\u2060\ufeff"):
+		return keyFault{"has an invisible character", ""}
 	case key[0] > '9' || !strings.ContainsAny(key, ".,+"):
 	case floatKey.MatchString(key) || groupedKey.MatchString(key):
 		return keyFault{"looks like an id that was formatted as a number", typeNumber}

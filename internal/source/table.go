@@ -28,6 +28,8 @@ type Table struct {
 	Types map[string]string
 	// Format and Encoding override the detection for files.
 	Format, Encoding string
+	// Sheet names the worksheet of a workbook. The default is the first visible one.
+	Sheet string
 	// Warn receives each warning about values that may be misread. It may be nil.
 	Warn func(message string)
 	// Stdin is read when From is "-". If it is nil, that source is refused.
@@ -68,7 +70,7 @@ type Row struct {
 
 var (
 	// ErrSource is returned when From names nothing that can be read.
-	ErrSource = errors.New("expected a database URL, such as postgres://user@host/name or mysql://user@host/name, a folder, an s3:// URL, or a file that ends in .csv, .tsv, .jsonl, .ndjson, .json (.gz too), .parquet or .xlsx")
+	ErrSource = errors.New("expected a database URL, such as postgres://user@host/name or mysql://user@host/name, a folder, an s3:// URL, or a file that ends in .csv, .tsv, .txt, .jsonl, .ndjson, .json (.gz too), .parquet or .xlsx; --format names the format of another file")
 	// ErrColumn is returned when a table has no column of a wanted name.
 	ErrColumn = errors.New("no such column")
 	// ErrNoKey marks a row whose key is empty or null.
@@ -103,6 +105,8 @@ func Open(t Table) (Reader, error) {
 		return nil, errors.New("a database source needs either a table or a query")
 	case !t.Database() && t.Name+t.Query != "":
 		return nil, errors.New("a file source takes no table or query")
+	case t.Database() && t.Sheet != "":
+		return nil, errSheet
 	}
 	if err := errors.Join(t.checkTypes(), t.checkCursor()); err != nil {
 		return nil, err

@@ -68,13 +68,13 @@ func TestCSV(t *testing.T) {
 	for name, text := range map[string]string{
 		"semicolons.csv": "id;plan;mrr\nu;pro;1,5\n", "tabs.csv": "id\tplan\tmrr\nu\tpro\t1,5\n", "said.csv": "sep=;\r\nid;plan;mrr\r\nu;pro;1,5\r\n",
 		"BLANKS.CSV": "id , plan, mrr\nu, pro, \"1,5\"\n", "trailing.csv": "id,plan,mrr,\nu,pro,\"1,5\",\n",
+		"trailing rows.csv": "id,plan,mrr\nu,pro,\"1,5\",\n", "trailing header.csv": "id;plan;mrr;\nu;pro;1,5\n",
 	} {
 		rows, _ := all(t, Table{From: file(t, name, []byte(text)), Key: "id"})
 		wantRows(t, rows, []string{`u {"plan":"pro","mrr":"1,5"}`})
 	}
-	if _, err := (Table{From: file(t, "old.csv", []byte("id,plan\ru,pro\r")), Key: "id"}).Read(t.Context(), func(Row) error { return nil }); err == nil || !strings.Contains(err.Error(), "carriage return") {
-		t.Errorf("lines without line feeds: %v", err)
-	}
+	shifted, _ := all(t, Table{From: file(t, "a.csv", []byte("id,name,note\nu,Lee, Ann,\nv,Bo,\n")), Key: "id"})
+	wantRows(t, shifted, []string{"bad: record on line 2: wrong number of fields", `v {"name":"Bo","note":null}`})
 	rows, _ := all(t, Table{From: file(t, "a.csv", []byte("id,plan,x\nu,pro,1\n")), Key: "id", Columns: []Column{{"x", "seats"}, {"id", "id"}}})
 	wantRows(t, rows, []string{`u {"id":"u","seats":"1"}`})
 }

@@ -64,10 +64,12 @@ func memberNames(object []byte) []string {
 	return slices.Collect(maps.Keys(all))
 }
 
+// flagName returns a name that matches a column and needs no quotes in a shell.
+func flagName(column string) string { return strings.ReplaceAll(column, " ", "_") }
+
 // declaration tells the user how to declare a column's type.
 func declaration(column, kind string) string {
-	column = strings.ReplaceAll(column, " ", "_") // it matches too, and needs no quotes in a shell
-	return fmt.Sprintf("declare --column-type %s=%s (%[1]s=%[3]s keeps it)", column, kind, typeText)
+	return fmt.Sprintf("declare --column-type %s=%s (%[1]s=%[3]s keeps it)", flagName(column), kind, typeText)
 }
 
 // typed adds declared types and key checks to a reader of any kind.
@@ -93,6 +95,7 @@ func typed(read reader) reader {
 		if err != nil {
 			return nil, err
 		}
+		t.checkCase(names)
 		columns := slices.Concat(names, selected)
 		for _, column := range slices.Sorted(maps.Keys(t.Types)) {
 			if len(names) > 0 && !slices.ContainsFunc(columns, func(name string) bool { return plainName(name) == plainName(column) }) {
@@ -222,16 +225,67 @@ func parseBoolean(text string) (truth, ok bool) {
 	return false, false
 }
 
-// parseNumber returns a number that has grouping or a currency sign as exact JSON.
+func isCurrency(unit string) bool {
+	switch unit {
+	case "USD", "EUR", "GBP", "CHF", "JPY", "CNY", "INR", "CAD", "AUD", "BRL", "MXN", "SEK", "NOK", "DKK", "PLN", "CZK", "kr", "zł", "₹", "R$":
+		return true
+	}
+	return false
+}
+
+// isMeasure reports whether a unit may differ in scale from row to row, so that no type drops it.
+func isMeasure(unit string) bool {
+	switch unit {
+	case "k", "K", "M", "g", "kg", "lb", "lbs", "cm", "km", "mi", "ms", "sec", "min", "hours", "days", "months", "years", "kB", "KB", "MB", "GB", "TB":
+		return true
+	}
+	return false
+}
+
+// cutUnit removes a percent sign, a currency's code or a measure from a number.
+func cutUnit(text string) (number, unit string) {
+	first, last := strings.IndexAny(text, "0123456789"), strings.LastIndexAny(text, "0123456789")
+	if first < 0 {
+		return text, ""
+	}
+	if unit = strings.TrimSpace(text[last+1:]); unit == "%" || isCurrency(unit) || isMeasure(unit) {
+		return text[:last+1], unit
+	}
+	// Without the space, USD100 is more likely a code.
+	if unit, number, _ = strings.Cut(text, " "); isCurrency(unit) {
+		return number, unit
+	}
+	return text, ""
+}
+
+// parseNumber returns a number that has grouping, a currency or an exponent as exact JSON. 15% is 0.15,
+// as in a spreadsheet.
 func parseNumber(text string, decimalComma bool) (string, bool) {
+	text, unit := cutUnit(strings.Replace(text, "\u2212", "-", 1))
+	number, ok := parseDigits(text, decimalComma)
+	if ok && unit == "%" {
+		return decimalOf(number + "e-2"), true
+	}
+	return number, ok && !isMeasure(unit)
+}
+
+// decimalOf writes a valid number without its exponent.
+func decimalOf(text string) string {
+	number, _ := new(big.Rat).SetString(text)
+	digits, _ := number.FloatPrec()
+	return number.FloatString(digits)
+}
+
+func parseDigits(text string, decimalComma bool) (string, bool) {
 	pattern, point := pointNumber, '.'
 	if decimalComma {
 		pattern, point = commaNumber, ','
 	}
+	if unsigned := strings.TrimPrefix(text, "-"); strings.HasPrefix(unsigned, string(point)) {
+		text = text[:len(text)-len(unsigned)] + "0" + unsigned
+	}
 	if plain := strings.Replace(text, string(point), ".", 1); exponent.MatchString(plain) {
-		number, _ := new(big.Rat).SetString(plain) // the pattern admits only numbers
-		digits, _ := number.FloatPrec()
-		return number.FloatString(digits), true
+		return decimalOf(plain), true
 	}
 	if !pattern.MatchString(text) || strings.Contains(text, "(") != strings.Contains(text, ")") {
 		return "", false

@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"net/url"
 	"path"
 	"regexp"
 	"slices"
@@ -22,13 +23,25 @@ const (
 	columnsMax = 16384     // of a worksheet
 )
 
+var errEmptySheet = errors.New("the sheet is empty")
+
 // workbook holds the shared data to which a worksheet's cells refer.
 type workbook struct {
-	zip     *zip.Reader
-	sheet   string // the path of the worksheet
+	files   map[string]*zip.File // by partName
+	parts   map[string]string    // the paths of the shared strings and the styles, by relationship type
+	sheet   sheet                // the one to read
+	others  []string             // the quoted names of the other visible worksheets
+	stale   bool                 // the writer did not calculate its formulas
 	shared  []string
 	formats []string // the number format of each style
 	epoch   time.Time
+}
+
+type sheet struct {
+	Name  string `xml:"name,attr"`
+	State string `xml:"state,attr"`
+	ID    string `xml:"id,attr"`
+	path  string
 }
 
 type richText struct {
@@ -50,16 +63,29 @@ func (t richText) String() string {
 }
 
 type cell struct {
-	Ref    string   `xml:"r,attr"`
-	Type   string   `xml:"t,attr"`
-	Style  int      `xml:"s,attr"`
-	Value  string   `xml:"v"`
-	Inline richText `xml:"is"`
+	Ref     string    `xml:"r,attr"`
+	Type    string    `xml:"t,attr"`
+	Style   int       `xml:"s,attr"`
+	Formula *struct{} `xml:"f"`
+	Value   *string   `xml:"v"`
+	Inline  richText  `xml:"is"`
+}
+
+// partName returns the path of a workbook's file in the form in which paths are compared.
+func partName(name string) string {
+	if plain, err := url.PathUnescape(name); err == nil {
+		name = plain
+	}
+	return strings.ToLower(path.Join("/", strings.ReplaceAll(name, `\`, "/")))
 }
 
 // elements streams the elements of one name from a file of the workbook.
 func elements[T any](w *workbook, file, name string, each func(T) error) error {
-	text, err := w.zip.Open(file)
+	stored := w.files[partName(file)]
+	if stored == nil {
+		return fmt.Errorf("%s: %w", file, fs.ErrNotExist)
+	}
+	text, err := stored.Open()
 	if err != nil {
 		return err
 	}
@@ -90,52 +116,82 @@ func optional(err error) error {
 	return err
 }
 
-// findSheet selects the first visible worksheet.
-func (w *workbook) findSheet(in *input) error {
-	type book struct {
-		Properties struct {
-			Date1904 bool `xml:"date1904,attr"`
-		} `xml:"workbookPr"`
-		Sheets []struct {
-			Name  string `xml:"name,attr"`
-			State string `xml:"state,attr"`
-			ID    string `xml:"id,attr"`
-		} `xml:"sheets>sheet"`
-	}
-	type relationship struct {
-		ID     string `xml:"Id,attr"`
-		Target string `xml:"Target,attr"`
-	}
-	var id, name string
-	err := elements(w, "xl/workbook.xml", "workbook", func(b book) error {
-		if b.Properties.Date1904 {
-			w.epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
+type relationship struct {
+	ID     string `xml:"Id,attr"`
+	Type   string `xml:"Type,attr"`
+	Target string `xml:"Target,attr"`
+}
+
+// relationships returns those of a part by their ids, and records their targets by type.
+func (w *workbook) relationships(part string) (map[string]relationship, error) {
+	dir, name := path.Split(part)
+	found := make(map[string]relationship)
+	return found, elements(w, dir+"_rels/"+name+".rels", "Relationship", func(r relationship) error {
+		if r.Type = path.Base(r.Type); !strings.HasPrefix(r.Target, "/") {
+			r.Target = path.Join(dir, r.Target)
 		}
-		for _, s := range b.Sheets {
-			switch {
-			case s.State != "" && s.State != "visible":
-			case id == "":
-				id, name = s.ID, s.Name
-			default:
-				in.warn("sheets", "only the first sheet, %q, is read", name)
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return elements(w, "xl/_rels/workbook.xml.rels", "Relationship", func(r relationship) error {
-		if r.ID == id && strings.HasPrefix(r.Target, "/") {
-			w.sheet = r.Target[1:]
-		} else if r.ID == id {
-			w.sheet = path.Join("xl", r.Target)
-		}
+		found[r.ID], w.parts[r.Type] = r, r.Target
 		return nil
 	})
 }
 
-var formatLiteral = regexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].`)
+// worksheets reads the workbook's settings, and returns its worksheets in order.
+func (w *workbook) worksheets() (sheets []sheet, err error) {
+	type book struct {
+		Properties struct {
+			Date1904 bool `xml:"date1904,attr"`
+		} `xml:"workbookPr"`
+		Calculation struct {
+			OnLoad bool `xml:"fullCalcOnLoad,attr"`
+		} `xml:"calcPr"`
+		Sheets []sheet `xml:"sheets>sheet"`
+	}
+	if _, err := w.relationships(""); optional(err) != nil {
+		return nil, err
+	}
+	main := w.parts["officeDocument"]
+	targets, err := w.relationships(main)
+	if err != nil {
+		return nil, err
+	}
+	err = elements(w, main, "workbook", func(b book) error {
+		if w.stale = b.Calculation.OnLoad; b.Properties.Date1904 {
+			w.epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
+		}
+		for _, s := range b.Sheets {
+			if s.path = targets[s.ID].Target; targets[s.ID].Type != "chartsheet" {
+				sheets = append(sheets, s)
+			}
+		}
+		return nil
+	})
+	return sheets, err
+}
+
+// selectSheet selects the worksheet with a name, or else the first visible one.
+func (w *workbook) selectSheet(sheets []sheet, name string) error {
+	found := false
+	for _, s := range sheets {
+		visible := s.State == "" || s.State == "visible"
+		if !found && (name == "" && visible || strings.EqualFold(s.Name, name)) {
+			w.sheet, found = s, true
+		} else if visible {
+			w.others = append(w.others, strconv.Quote(s.Name))
+		}
+	}
+	switch {
+	case found:
+		return nil
+	case len(w.others) == 0:
+		return errors.New("the workbook has no visible sheet")
+	}
+	return fmt.Errorf("no sheet is named %q; available sheets: %s", name, strings.Join(w.others, ", "))
+}
+
+var (
+	formatLiteral = regexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].`)
+	elapsedTime   = regexp.MustCompile(`(?i)\[(h+|m+|s+)\]`)
+)
 
 func (w *workbook) readStyles() error {
 	type format struct {
@@ -145,7 +201,7 @@ func (w *workbook) readStyles() error {
 	codes := map[int]string{22: "d h"}
 	for id := 14; id <= 58; id++ { // the built-in dates and times
 		switch {
-		case id >= 18 && id <= 21 || id >= 45 && id <= 47 || id == 32 || id == 33:
+		case id >= 18 && id <= 21 || id == 45 || id == 47 || id == 32 || id == 33:
 			codes[id] = "h"
 		case id <= 17 || id >= 27 && id <= 36 || id >= 50:
 			codes[id] = "d"
@@ -154,16 +210,19 @@ func (w *workbook) readStyles() error {
 	type formats struct {
 		All []format `xml:",any"`
 	}
-	err := elements(w, "xl/styles.xml", "numFmts", func(custom formats) error {
+	err := elements(w, w.parts["styles"], "numFmts", func(custom formats) error {
 		for _, f := range custom.All {
 			codes[f.ID] = strings.ToLower(formatLiteral.ReplaceAllString(f.Code, ""))
+			if elapsedTime.MatchString(f.Code) { // a duration, like the built-in 46, is a number of days
+				codes[f.ID] = ""
+			}
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return elements(w, "xl/styles.xml", "cellXfs", func(styles formats) error {
+	return elements(w, w.parts["styles"], "cellXfs", func(styles formats) error {
 		for _, style := range styles.All {
 			w.formats = append(w.formats, codes[style.ID])
 		}
@@ -173,15 +232,25 @@ func (w *workbook) readStyles() error {
 
 func (in *input) openWorkbook() (*workbook, error) {
 	archive, err := zip.NewReader(in.random, in.random.Size())
-	w := &workbook{zip: archive, epoch: time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)}
-	if err == nil {
-		err = w.findSheet(in)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("not an .xlsx workbook: %w", err)
 	}
+	w := &workbook{
+		files: make(map[string]*zip.File), epoch: time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC),
+		parts: map[string]string{"officeDocument": "xl/workbook.xml", "sharedStrings": "xl/sharedStrings.xml", "styles": "xl/styles.xml"},
+	}
+	for _, file := range archive.File {
+		w.files[partName(file.Name)] = file
+	}
+	sheets, err := w.worksheets()
+	if err != nil {
+		return nil, fmt.Errorf("not an .xlsx workbook: %w", err)
+	}
+	if err := w.selectSheet(sheets, in.Sheet); err != nil {
+		return nil, err
+	}
 	size := 0
-	err = elements(w, "xl/sharedStrings.xml", "si", func(t richText) error {
+	err = elements(w, w.parts["sharedStrings"], "si", func(t richText) error {
 		text := t.String()
 		if size += len(text) + 16; size > sharedMax {
 			return errors.New("the workbook has more than 256 MB of distinct text: save it as CSV")
@@ -192,27 +261,42 @@ func (in *input) openWorkbook() (*workbook, error) {
 	return w, errors.Join(optional(err), optional(w.readStyles()))
 }
 
+// fault says why a cell has no value, or one that may be wrong. It returns "" for other cells.
+func (w *workbook) fault(c cell) string {
+	const remedy = "open the workbook in a spreadsheet program and save it"
+	switch {
+	case c.Type == "e" && c.Value != nil:
+		return "the error " + clip(*c.Value) + " is read as missing"
+	case c.Formula == nil || c.Type == "inlineStr":
+	case c.Value == nil || *c.Value == "" && c.Type != "str":
+		return "a formula without a stored result is read as missing; " + remedy
+	case w.stale && *c.Value == "0":
+		return "a formula is read as 0, which may be a placeholder for its result; " + remedy
+	}
+	return ""
+}
+
 // value returns the text of a cell, and whether that text is a JSON number or boolean.
 func (w *workbook) value(c cell) (text string, literal bool, err error) {
 	switch {
 	case c.Type == "inlineStr":
 		return c.Inline.String(), false, nil
-	case c.Value == "":
+	case c.Value == nil || *c.Value == "" || c.Type == "e":
 		return "", false, nil
 	case c.Type == "s":
-		i, err := strconv.Atoi(c.Value)
+		i, err := strconv.Atoi(*c.Value)
 		if err != nil || i < 0 || i >= len(w.shared) {
 			return "", false, fmt.Errorf("cell %s refers to missing text", c.Ref)
 		}
 		return w.shared[i], false, nil
 	case c.Type == "b":
-		return strconv.FormatBool(c.Value == "1"), true, nil
+		return strconv.FormatBool(*c.Value == "1"), true, nil
 	case c.Type != "" && c.Type != "n":
-		return c.Value, false, nil
+		return *c.Value, false, nil
 	}
-	n, err := strconv.ParseFloat(c.Value, 64)
+	n, err := strconv.ParseFloat(*c.Value, 64)
 	if err != nil || math.IsNaN(n) || math.IsInf(n, 0) {
-		return "", false, fmt.Errorf("cell %s: %q is not a number", c.Ref, c.Value)
+		return "", false, fmt.Errorf("cell %s: %q is not a number", c.Ref, *c.Value)
 	}
 	format := ""
 	if c.Style >= 0 && c.Style < len(w.formats) {
@@ -245,6 +329,12 @@ func (w *workbook) number(n float64, format string) (text string, literal bool) 
 type sheetRow struct {
 	text    []string
 	literal []bool
+	faults  []cellFault
+}
+
+type cellFault struct {
+	column       int
+	ref, problem string
 }
 
 func (w *workbook) row(cells []cell) (r sheetRow, err error) {
@@ -262,6 +352,9 @@ func (w *workbook) row(cells []cell) (r sheetRow, err error) {
 		if err != nil {
 			return r, err
 		}
+		if problem := w.fault(c); problem != "" {
+			r.faults = append(r.faults, cellFault{len(r.text), c.Ref, problem})
+		}
 		r.text, r.literal = append(r.text, text), append(r.literal, literal)
 	}
 	return r, nil
@@ -276,6 +369,9 @@ type sheetReader struct {
 }
 
 func (s *sheetReader) add(r sheetRow) error {
+	if blank(r.text) && (r.faults == nil || s.first == nil) {
+		return nil
+	}
 	if s.grid == nil {
 		if s.first = append(s.first, r); len(s.first) < titlesMax {
 			return nil
@@ -284,6 +380,15 @@ func (s *sheetReader) add(r sheetRow) error {
 	}
 	width := s.grid.width // cells to the right of the header have no column
 	record := slices.Concat(r.text, make([]string, max(0, width-len(r.text))))[:width]
+	for _, f := range r.faults {
+		if f.column < width && (s.grid.labels[f.column] != nil || f.column == s.grid.key) {
+			name := s.grid.header[f.column]
+			s.in.warn("cells of "+name+f.problem, "%s: %s", strings.TrimSuffix("column "+name+", cell "+f.ref, ", cell "), f.problem)
+		}
+	}
+	if blank(r.text) {
+		return nil
+	}
 	if key := s.grid.user; key >= 0 && key < len(r.literal) && r.literal[key] && len(record[key]) > 15 {
 		return s.each(Row{Bad: fmt.Errorf("the key %s is a number of more than 15 digits, which a spreadsheet rounds", record[key])})
 	}
@@ -292,7 +397,7 @@ func (s *sheetReader) add(r sheetRow) error {
 
 func (s *sheetReader) start() (err error) {
 	if len(s.first) == 0 {
-		return errors.New("the first sheet is empty")
+		return errEmptySheet
 	}
 	var records [][]string
 	for _, r := range s.first {
@@ -308,7 +413,7 @@ func (s *sheetReader) start() (err error) {
 	return err
 }
 
-// readXLSX streams the first visible worksheet. A formula gives its stored result.
+// readXLSX streams one worksheet. A formula gives its stored result.
 func (in *input) readXLSX(ctx context.Context, each func(Row) error) ([]string, error) {
 	w, err := in.openWorkbook()
 	if err != nil {
@@ -318,15 +423,22 @@ func (in *input) readXLSX(ctx context.Context, each func(Row) error) ([]string, 
 		Cells []cell `xml:"c"`
 	}
 	s := sheetReader{in: in, each: each}
-	err = elements(w, w.sheet, "row", func(stored row) error {
+	err = elements(w, w.sheet.path, "row", func(stored row) error {
 		r, err := w.row(stored.Cells)
-		if err == nil && !blank(r.text) {
+		if err == nil {
 			err = s.add(r)
 		}
 		return errors.Join(err, context.Cause(ctx))
 	})
 	if err == nil && s.grid == nil {
 		err = s.start()
+	}
+	if in.Sheet == "" && len(w.others) > 0 {
+		note := fmt.Sprintf("only the sheet %q is read; --sheet selects another: %s", w.sheet.Name, strings.Join(w.others, ", "))
+		if errors.Is(err, ErrColumn) || errors.Is(err, errEmptySheet) {
+			return nil, fmt.Errorf("%w; %s", err, note)
+		}
+		in.warn("sheets", "%s", note)
 	}
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/usher-audiences/usher/internal/source/formula"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -141,31 +142,13 @@ func (w *writer) jsonLine(line []byte, r *row) ([]byte, error) {
 	return append(append(line, data...), '\n'), err
 }
 
-// appendText appends a text cell. An apostrophe keeps a spreadsheet from running it as a formula.
-func appendText(line []byte, text string) []byte {
-	if isFormula(text) {
-		text = "'" + text
-	}
-	return appendCell(line, text)
-}
+// appendText appends a text cell that a spreadsheet does not run as a formula.
+func appendText(line []byte, text string) []byte { return appendCell(line, formula.Escape(text)) }
 
-// isFormula looks past invisible characters, which spreadsheets may strip, and includes the
-// full-width signs that East Asian versions accept.
-func isFormula(text string) bool {
-	for _, r := range text {
-		if strings.ContainsRune("=+-@\t\r\n＝＋－＠", r) {
-			return true
-		}
-		if !unicode.IsSpace(r) && unicode.IsGraphic(r) {
-			return false
-		}
-	}
-	return false
-}
-
-// appendCell also quotes the separators that spreadsheets use besides the comma.
+// appendCell also quotes the separators that spreadsheets use besides the comma, and leading
+// space, which readers trim.
 func appendCell(line []byte, text string) []byte {
-	if !strings.ContainsAny(text, ",;\t\"\r\n") {
+	if !strings.ContainsAny(text, ",;\t\"\r\n") && strings.TrimLeftFunc(text, unicode.IsSpace) == text {
 		return append(line, text...)
 	}
 	return append(append(append(line, '"'), strings.ReplaceAll(text, `"`, `""`)...), '"')

@@ -60,8 +60,8 @@
 
   const discover = () =>
     action.run(async () => {
-      const { format, encoding } = readFields(original)
-      found = await previewOf(withChanges('', {}, { sync: 'draft', ...originOf(form, files), format, encoding }))
+      const { format, encoding, sheet } = readFields(original)
+      found = await previewOf(withChanges('', {}, { sync: 'draft', ...originOf(form, files), format, encoding, sheet }))
       form.key ||= found.columns.find((c) => /^(user_?)?id$/i.test(c)) ?? ''
     })
 

@@ -1896,7 +1896,7 @@ components:
           description: "The display name. Default: unchanged."
           type: string
         text:
-          description: One user ID on each line, or CSV with a header row if column is given. At most 100,000 IDs.
+          description: One user ID on each line, an audience's CSV export, or CSV with a header row if column is given. At most 100,000 IDs.
           minLength: 1
           type: string
         version:
@@ -1923,12 +1923,24 @@ components:
           items:
             $ref: "#/components/schemas/ListsBadRow"
           type: array
+        checked:
+          description: "Usable IDs that were looked up: all, or 1,000 evenly spaced ones. 0 if the look-up failed."
+          format: int64
+          type: integer
         duplicates:
           description: Rows that repeat an ID.
           format: int64
           type: integer
+        erased:
+          description: Bad rows that name an erased user, who cannot be listed.
+          format: int64
+          type: integer
         ids:
           description: Distinct usable IDs.
+          format: int64
+          type: integer
+        known:
+          description: Checked IDs of existing users. Being on a list does not count.
           format: int64
           type: integer
         removed:
@@ -1948,6 +1960,11 @@ components:
           items:
             $ref: "#/components/schemas/ListsTrigger"
           type: array
+        unknown:
+          description: The first of the other checked IDs. They are listed all the same.
+          items:
+            type: string
+          type: array
         warnings:
           items:
             type: string
@@ -1958,6 +1975,9 @@ components:
         - duplicates
         - bad
         - badRows
+        - erased
+        - checked
+        - known
         - replaces
         - added
         - removed
@@ -6566,7 +6586,7 @@ paths:
       x-scope: admin
   /v1/lists/{audience}:
     put:
-      description: Bad rows are left out and reported. The response comes when every change is stored. Repeat the request after a 503. Added users fire triggers; a dry run counts them.
+      description: Bad rows and erased users are left out and reported, as is how many IDs are known users. The response comes when every change is stored. Repeat the request after a 503. Added users fire triggers; a dry run counts them.
       operationId: upload-list
       parameters:
         - in: path

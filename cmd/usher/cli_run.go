@@ -106,7 +106,7 @@ func commands(term *terminal) []*cobra.Command {
 			newApply(term), newGet(term), newVersions(term), newDelete(term), newValidate(term), newTest(term), newSimulate(term), newCost(term), newSchema(term),
 		},
 		groupData: {
-			newWatch(term), newEvents(term), newPublish(term), newSync(term), newImport(term), newReplay(term),
+			newWatch(term), newEvents(term), newPublish(term), newSync(term), newImport(term), newUpload(term), newReplay(term),
 			newMembers(term), newLift(term), newInspect(term), newTimeline(term), newExplain(term), newForget(term), newErasures(term),
 		},
 	}

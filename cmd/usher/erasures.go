@@ -149,7 +149,7 @@ func erasureOptions(term *terminal, path string, file *backup.File) (options bac
 
 func newErasuresLift(term *terminal) *cobra.Command {
 	var flags connFlags
-	var ids string
+	var ids idsFlags
 	cmd := &cobra.Command{
 		Use:   "lift [KEY...]",
 		Short: "Accept trait updates for erased users again",
@@ -159,7 +159,7 @@ dropped. Use ` + "`usher sync --full`" + ` to resend unchanged rows.`,
 		Example: "  usher erasures lift u_42",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := userKeys(term, args, ids)
+			keys, err := ids.userKeys(cmd.Context(), term, args)
 			if err != nil {
 				return err
 			}
@@ -175,7 +175,7 @@ dropped. Use ` + "`usher sync --full`" + ` to resend unchanged rows.`,
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().StringVar(&ids, "ids", "", "read ids from `FILE`, one per line; - is standard input")
+	ids.add(cmd)
 	return cmd
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 
 type forgetFlags struct {
 	connFlags
-	ids    string
+	ids    idsFlags
 	linked bool
 	asJSON bool
 }
@@ -49,7 +50,7 @@ docs/privacy.md has the whole procedure.`,
   usher forget --ids requests.txt --linked --json`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := userKeys(term, args, flags.ids)
+			keys, err := flags.ids.userKeys(cmd.Context(), term, args)
 			if err != nil {
 				return err
 			}
@@ -57,7 +58,7 @@ docs/privacy.md has the whole procedure.`,
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().StringVar(&flags.ids, "ids", "", "read ids from `FILE`, one per line; - is standard input")
+	flags.ids.add(cmd)
 	cmd.Flags().BoolVar(&flags.linked, "linked", false, "also erase the ids that were merged into these users")
 	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "write one JSON object per id: key, found, linked")
 	return cmd
@@ -128,18 +129,29 @@ func describeUnerased(ctx context.Context, nc *nats.Conn, key membership.UserKey
 	return remarks
 }
 
+// idsFlags name a file of user ids.
+type idsFlags struct{ path, column string }
+
+func (f *idsFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.path, "ids", "", "read ids from `FILE`: one per line, or an audience's CSV export; - is standard input")
+	cmd.Flags().StringVar(&f.column, "column", "", "read the file of --ids as CSV, with the ids in the column `NAME`")
+}
+
 // userKeys returns the ids of the arguments and of a file, if one is named, each once. It
 // checks all of them, so that a bad line stops the command before it changes anything.
-func userKeys(term *terminal, args []string, path string) ([]membership.UserKey, error) {
+func (f *idsFlags) userKeys(ctx context.Context, term *terminal, args []string) ([]membership.UserKey, error) {
+	if f.column != "" && f.path == "" {
+		return nil, usagef("--column needs --ids FILE")
+	}
 	for _, id := range args {
 		if _, err := subject.Encode(id); err != nil {
 			return nil, usagef("KEY: %w", err)
 		}
 	}
-	if path != "" {
-		more, err := readIDs(term, path)
+	if f.path != "" {
+		more, err := f.read(ctx, term)
 		if err != nil {
-			return nil, usagef("%s: %w", path, err)
+			return nil, usagef("%s: %w", f.path, err)
 		}
 		args = append(args, more...)
 	}
@@ -156,15 +168,23 @@ func userKeys(term *terminal, args []string, path string) ([]membership.UserKey,
 	return keys, nil
 }
 
-// readIDs reads the file of --ids; "-" is standard input.
-func readIDs(term *terminal, path string) ([]string, error) {
+func (f *idsFlags) read(ctx context.Context, term *terminal) ([]string, error) {
+	file, err := openInput(term, f.path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = file.Close() }() // it is only read
+	return erasure.ReadIDs(ctx, file, f.column, func(message string) { term.say("warning: %s: %s", f.path, message) })
+}
+
+// openInput opens a file, or standard input for "-". Its error lacks the path.
+func openInput(term *terminal, path string) (io.ReadCloser, error) {
 	if path == "-" {
-		return erasure.ReadIDs(term.in)
+		return io.NopCloser(term.in), nil
 	}
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, errors.Unwrap(err)
 	}
-	defer func() { _ = file.Close() }() // it is only read
-	return erasure.ReadIDs(file)
+	return file, nil
 }

@@ -25,8 +25,9 @@ func newMembers(term *terminal) *cobra.Command {
 --traits. Without --traits the rows are sorted by key.
 
 In CSV, text that a spreadsheet would run as a formula begins with an added
-apostrophe. JSON Lines has the exact values. An export that fails midway ends
-with an invalid line, and the command fails.`,
+apostrophe, which upload, forget and sync remove. JSON Lines has the exact
+values. An export that fails midway ends with an invalid line, and the command
+fails.`,
 		Example: `  usher members big-cart --traits email,plan > big-cart.csv
   usher members big-cart --traits address.city -o jsonl`,
 		Args: cobra.ExactArgs(1),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -14,6 +15,12 @@ var uploadTag = regexp.MustCompile(`^u[a-z2-7]{12}$`)
 
 // ListTrait returns the trait that holds the tag of an uploaded list's members.
 func ListTrait(key membership.AudienceKey) string { return "list_" + string(key) }
+
+// IsListTag reports whether a user's trait was set by the upload of a list.
+func IsListTag(trait string, value any) bool {
+	text, _ := value.(string)
+	return strings.HasPrefix(trait, ListTrait("")) && uploadTag.MatchString(text)
+}
 
 // listTags returns the tags that a list's condition accepts, or nil for any other definition.
 func listTags(d *audience.Definition) []any {

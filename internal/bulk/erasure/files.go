@@ -2,6 +2,7 @@ package erasure
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,56 +11,50 @@ import (
 	"path/filepath"
 	"strings"
 	"unicode"
-	"unicode/utf8"
-
-	"golang.org/x/text/encoding"
-	utf "golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/source"
 )
 
 // idsBytesMax bounds a file of ids.
 const idsBytesMax = 64 << 20
 
-// ReadIDs reads one id per line, in UTF-8 or in UTF-16 with a byte order mark. It skips empty
-// lines and the space around an id.
-func ReadIDs(in io.Reader) ([]string, error) {
-	data, err := io.ReadAll(io.LimitReader(transform.NewReader(in, utf.BOMOverride(encoding.Nop.NewDecoder())), idsBytesMax+1))
+// ReadIDs reads a file of ids; see [source.IDList]. It skips a header with a warning, and fails
+// at any other entry that is more likely misread than an id.
+func ReadIDs(ctx context.Context, in io.Reader, column string, warn func(string)) (ids []string, err error) {
+	data, err := io.ReadAll(io.LimitReader(in, idsBytesMax+1))
 	if err != nil {
 		return nil, err
 	}
 	if len(data) > idsBytesMax {
 		return nil, fmt.Errorf("larger than %d MB: split it", idsBytesMax>>20)
 	}
-	var ids []string
-	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data)), "\n") {
-		id := strings.TrimSpace(strings.TrimPrefix(line, "\ufeff")) // as where files were concatenated
-		if id == "" {
-			continue
+	list := source.IDList{Data: data, Column: column, Check: checkID, Warn: warn}
+	err = list.Read(ctx, func(id source.ID) error {
+		switch err := id.Bad; {
+		case errors.Is(err, source.ErrHeader):
+			warn(fmt.Sprintf("%q is skipped as a header; if it is an id, give it as an argument", id.Text))
+		case err != nil:
+			return fmt.Errorf("row %d: %w", id.Row, err)
+		default:
+			ids = append(ids, id.Text)
 		}
-		if err := checkID(id); err != nil {
-			return nil, fmt.Errorf("line %d: %w", i+1, err)
-		}
-		ids = append(ids, id)
-	}
-	if len(ids) == 0 {
+		return nil
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(ids) == 0:
 		return nil, errors.New("no id in it")
 	}
 	return ids, nil
 }
 
-// checkID refuses a line that is more likely a row of a table, or misread, than an id.
 func checkID(id string) error {
-	switch {
-	case strings.ContainsRune(id, utf8.RuneError) || strings.ContainsRune(id, 0):
-		return errors.New("not UTF-8 text: save the file as UTF-8")
-	case strings.ContainsAny(id, `,;"`) || strings.ContainsFunc(id, func(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp) }):
-		return errors.New("want one id per line, without commas, semicolons, quotes or invisible characters; give an id that has them as an argument")
+	if strings.ContainsFunc(id, func(r rune) bool { return unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp) }) {
+		return errors.New("the id has an invisible character; if that is right, give it as an argument")
 	}
-	_, err := subject.Encode(id)
-	return err
+	return nil
 }
 
 // WriteList replaces a file with the erasure list, atomically. Only its owner may read it.

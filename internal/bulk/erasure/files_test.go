@@ -30,22 +30,34 @@ func TestParseListRefuses(t *testing.T) {
 func TestReadIDs(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][]string{
-		"a\nb":                          {"a", "b"},
-		"a\rb\r":                        {"a", "b"},
-		"\xff\xfea\x00\n\x00\xfc\x00":   {"a", "ü"},
-		"\ufeffa\n\n\ufeffann smith \n": {"a", "ann smith"},
-		"":                              nil,
-		"a\nm\xfcller":                  nil,
-		"a\x00\n\x00":                   nil,
-		"id,email\nu1,a@example.com":    nil,
-		`"u1"`:                          nil,
-		"u1\tpro":                       nil,
-		"u\u200b1":                      nil,
-		strings.Repeat("u", 257):        nil,
+		"a\nb":                           {"a", "b"},
+		"a\rb\r":                         {"a", "b"},
+		"\xff\xfea\x00\n\x00\xfc\x00":    {"a", "ü"},
+		"\ufeffa\n\n\ufeffann smith \n":  {"a", "ann smith"},
+		"":                               nil,
+		"a\nm\xfcller":                   nil,
+		"ab\x00\n":                       nil,
+		"User ID\n'+47\nid":              {"+47", "id"},
+		"key,since\n'-Nq,t\n\"a,b\",t\n": {"-Nq", "a,b"},
+		"key,since\nu,t\n\"ERROR: cut\n": nil,
+		"id,email\nu1,a@example.com":     nil,
+		`"u1"`:                           nil,
+		"u1\tpro":                        nil,
+		"u\u200b1":                       nil,
+		strings.Repeat("u", 257):         nil,
 	} {
-		got, err := ReadIDs(strings.NewReader(text))
+		got, err := ReadIDs(t.Context(), strings.NewReader(text), "", func(string) {})
 		if !slices.Equal(got, want) || (err != nil) != (want == nil) {
 			t.Errorf("%q: got %q, %v, want %q", text, got, err, want)
 		}
+	}
+}
+
+func TestReadIDsOfColumn(t *testing.T) {
+	t.Parallel()
+	var warnings string
+	got, err := ReadIDs(t.Context(), strings.NewReader("Name;User ID\nM\xfcller;1042.0\n"), "user_id", func(message string) { warnings += message })
+	if err != nil || !slices.Equal(got, []string{"1042.0"}) || !strings.HasPrefix(warnings, `the key "1042.0"`) {
+		t.Errorf("got %q, %v, warnings %q", got, err, warnings)
 	}
 }

@@ -20,6 +20,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -31,7 +33,7 @@ const (
 
 // Request is an upload.
 type Request struct {
-	Text    string  `json:"text" minLength:"1" doc:"One user ID on each line, or CSV with a header row if column is given. At most 100,000 IDs."`
+	Text    string  `json:"text" minLength:"1" doc:"One user ID on each line, an audience's CSV export, or CSV with a header row if column is given. At most 100,000 IDs."`
 	Column  string  `json:"column,omitempty" doc:"The CSV column with the user IDs."`
 	Name    string  `json:"name,omitempty" doc:"The display name. Default: unchanged."`
 	Version *uint64 `json:"version,omitempty" doc:"Fail with conflict unless the audience has this version; 0 means that it must not exist."`
@@ -40,16 +42,20 @@ type Request struct {
 
 // Result describes an upload.
 type Result struct {
-	IDs        int       `json:"ids" doc:"Distinct usable IDs."`
-	Sample     []string  `json:"sample" nullable:"false" doc:"The first of them."`
-	Duplicates int       `json:"duplicates" doc:"Rows that repeat an ID."`
-	Bad        int       `json:"bad" doc:"Rows that were left out."`
-	BadRows    []BadRow  `json:"badRows" nullable:"false" doc:"The first 100 of them."`
-	Warnings   []string  `json:"warnings,omitempty"`
-	Replaces   bool      `json:"replaces" doc:"The list existed before."`
-	Added      int       `json:"added" doc:"IDs that were not members."`
-	Removed    int       `json:"removed" doc:"Members that the upload lacks."`
-	Triggers   []Trigger `json:"triggers,omitempty" doc:"The trigger destinations that the upload fires. Each also has a warning."`
+	IDs        int             `json:"ids" doc:"Distinct usable IDs."`
+	Sample     []string        `json:"sample" nullable:"false" doc:"The first of them."`
+	Duplicates int             `json:"duplicates" doc:"Rows that repeat an ID."`
+	Bad        int             `json:"bad" doc:"Rows that were left out."`
+	BadRows    []BadRow        `json:"badRows" nullable:"false" doc:"The first 100 of them."`
+	Erased     int             `json:"erased" doc:"Bad rows that name an erased user, who cannot be listed."`
+	Checked    int             `json:"checked" doc:"Usable IDs that were looked up: all, or 1,000 evenly spaced ones. 0 if the look-up failed."`
+	Known      int             `json:"known" doc:"Checked IDs of existing users. Being on a list does not count."`
+	Unknown    []usher.UserKey `json:"unknown,omitempty" doc:"The first of the other checked IDs. They are listed all the same."`
+	Warnings   []string        `json:"warnings,omitempty"`
+	Replaces   bool            `json:"replaces" doc:"The list existed before."`
+	Added      int             `json:"added" doc:"IDs that were not members."`
+	Removed    int             `json:"removed" doc:"Members that the upload lacks."`
+	Triggers   []Trigger       `json:"triggers,omitempty" doc:"The trigger destinations that the upload fires. Each also has a warning."`
 }
 
 // list is the definition of an uploaded list.
@@ -65,8 +71,8 @@ type list struct {
 func (l *list) trait() string { return control.ListTrait(l.key) }
 
 // Upload creates or replaces a list. After an error that is no refusal, the audience may
-// hold part of both lists: repeat the upload. The result lists which of the triggers it fires.
-func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key usher.AudienceKey, r *Request, triggers []Trigger) (*Result, error) {
+// hold part of both lists: repeat the upload. The result lists the triggers that it fires.
+func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key usher.AudienceKey, r *Request) (*Result, error) {
 	l, err := load(ctx, svc.Conn(), key, r)
 	if err != nil {
 		return nil, err
@@ -79,15 +85,24 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 	if err != nil {
 		return nil, err
 	}
-	f, err := read(ctx, r, placeholders)
+	triggers, err := storedTriggers(ctx, svc)
 	if err != nil {
 		return nil, err
 	}
+	erased := svc.Conn().BlockedKeys()
+	if err := erased.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	f, err := read(ctx, r, placeholders, erased.Has)
+	if err != nil {
+		return nil, err
+	}
+	f.countKnown(ctx, svc.Conn().NATS())
 	removed, err := u.compare(ctx, f)
 	if f.addTriggers(l, triggers); err != nil || r.DryRun {
 		return &f.Result, err
 	}
-	if f.IDs == 0 {
+	if f.IDs == 0 && f.Erased == 0 {
 		return nil, control.Refusef(control.CodeInvalid, "the text has no usable user ID; a dry run lists its bad rows")
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), uploadTimeout)
@@ -254,6 +269,17 @@ type Trigger struct {
 	Destination string            `json:"destination"`
 	Audience    usher.AudienceKey `json:"audience"`
 	Messages    int               `json:"messages" doc:"How many messages the upload causes at most."`
+}
+
+func storedTriggers(ctx context.Context, svc *control.Service) (triggers []Trigger, err error) {
+	destinations, err := svc.Resources(ctx, catalog.Kind)
+	for i := range destinations {
+		d := &destinations[i]
+		if cfg, err := catalog.Parse(d.Name, d.Spec); err == nil && cfg.Mode == preset.Trigger { // an invalid one sends nothing
+			triggers = append(triggers, Trigger{Destination: d.Name, Audience: cfg.Audience})
+		}
+	}
+	return triggers, err
 }
 
 // addTriggers lists the triggers that the upload fires. The list gains the added users; an

@@ -68,6 +68,36 @@ func TestUploadList(t *testing.T) {
 	m.expect("GET /v1/audit?action=lists", nil, http.StatusOK, "2 ids, 1 added, 2 removed", "!carl")
 }
 
+func TestUploadListCountsKnownUsers(t *testing.T) {
+	t.Parallel()
+	in := ushertest.Start(t)
+	in.Apply("audience: leads\nwhen: {any: [{trait: lead, eq: true}, {event: Called}]}")
+	m := &manager{t, in.Node, api.New(), auth.Admin}
+	addControl(m.api, in.Node)
+	for _, key := range []usher.UserKey{"ann", "gone"} {
+		if err := in.Client.UpdateTraits(t.Context(), key, map[string]any{"lead": true}); err != nil {
+			t.Fatal(err)
+		}
+		in.Await(usher.Entered, "leads", key)
+	}
+	if err := in.Client.Publish(t.Context(), usher.Event{Type: usher.Track, UserID: "bob", Event: "Called"}); err != nil {
+		t.Fatal(err)
+	}
+	in.Await(usher.Entered, "leads", "bob")
+	m.expect("POST /v1/erasures", fields{"keys": []string{"gone"}}, http.StatusOK)
+
+	const vip = "PUT /v1/lists/vip"
+	addresses := fields{"text": "ann@example.com\nbob@example.com"}
+	m.expect(vip, addresses, http.StatusOK, `"checked":2`, `"known":0`, "known users: 0 of 2")
+	in.Await(usher.Entered, "vip", "ann@example.com")
+	in.Await(usher.Entered, "vip", "bob@example.com")
+	m.expect(vip, addresses, http.StatusOK, `"known":0`) // the first upload has made no users
+	m.expect(vip, fields{"text": "ann\ngone\nbob\ncarl"}, http.StatusOK,
+		`"added":3`, `"checked":3`, `"known":2`, `"unknown":["carl"]`, `"erased":1`, `"row":2,"value":"gone"`, "!known users:")
+	in.Await(usher.Exited, "vip", "ann@example.com")
+	m.expect(vip, fields{"text": "ann@example.com", "dryRun": true}, http.StatusOK, `"known":0`)
+}
+
 func TestUploadListKeepsRenamedUser(t *testing.T) {
 	t.Parallel()
 	in := ushertest.Start(t)

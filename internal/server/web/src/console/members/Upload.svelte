@@ -18,6 +18,8 @@
   type Result = Schemas['ListsResult']
 
   const bytesMax = 12 << 20 // leaves room for JSON's escapes in the route's limit
+  const userColumn = /^user[ _-]?id$/i
+  const idColumn = /^(id|key|(customer|external)[ _-]?id)$/i
   const existing = route.of
 
   let name = $state('')
@@ -45,10 +47,17 @@
   const checked = $derived(!check.error && check.value?.of === request ? check.value.result : undefined)
   const shown = $derived(done ?? checked)
 
+  /** The names in the header: the first line, unless that is a title above a row that names the IDs. */
   function columnsOf(csv: string): string[] {
-    const header = /^\s*(?:sep=.\s*)?(.*)/.exec(csv.slice(0, 65536))?.[1] ?? ''
-    const names = header.match(/"[^"]*"|[^,;\t|]+/g) ?? []
-    return [...new Set(names.map((n) => n.trim().replace(/^"(.*)"$/, '$1')))].filter(Boolean)
+    const lines = csv
+      .slice(0, 65536)
+      .replace(/^\s*(sep=.\s*)?/, '')
+      .split(/[\r\n]+/, 30)
+    const rows = lines.map((line) => {
+      const names = line.match(/"[^"]*"|[^,;\t|]+/g) ?? []
+      return [...new Set(names.map((n) => n.trim().replace(/^"(.*)"$/, '$1')))].filter(Boolean)
+    })
+    return rows.find((r) => r.length > 1 && r.some((n) => userColumn.test(n) || idColumn.test(n))) ?? rows[0] ?? []
   }
 
   const put = ({ key, ...body }: typeof request, more: object, signal?: AbortSignal) =>
@@ -70,7 +79,7 @@
     if (!decoded.trim()) throw new Error('The file is empty.')
     const names = columnsOf(decoded)
     const named = (pattern: RegExp) => names.find((n) => pattern.test(n))
-    column = named(/^user[ _-]?id$/i) ?? named(/^(id|key|(customer|external)[ _-]?id)$/i) ?? (names[1] ? names[0]! : '')
+    column = named(userColumn) ?? named(idColumn) ?? (names[1] ? names[0]! : '')
     text = decoded
   }
 
@@ -165,6 +174,12 @@
         <p><b>{destination}</b>: up to {count(messages, 'message')}</p>
       {/each}
     </Dialog>
+  {/if}
+  {#if shown?.checked}
+    <p>
+      Known users: {number(shown.known)} of {shown.checked < shown.ids ? 'a sample of ' : ''}{count(shown.checked, 'ID')}.
+      {#if shown.unknown?.length}Unknown IDs include {shown.unknown.join(', ')}.{/if}
+    </p>
   {/if}
   {#each shown?.warnings ?? [] as warning, i (i)}<p class="warning">{warning}</p>{/each}
   {#if shown?.bad}

@@ -157,7 +157,7 @@ func (c *busyClock) quietFor() time.Duration {
 		used, _ := p.usage()
 		cpu += used
 	}
-	// At least a second is allowed for, because the kernel counts in steps of 10 ms.
+	// A second's allowance at least, so that a node's periodic tasks do not count as work.
 	allowed := max(time.Since(c.since), time.Second).Seconds() * (quietFactor*c.in.idleCores + quietCores)
 	if c.since.IsZero() || (cpu-c.cpu).Seconds() > allowed {
 		c.since, c.cpu = time.Now(), cpu

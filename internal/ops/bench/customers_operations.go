@@ -249,7 +249,7 @@ func (in *installation) pauseAfterEdit(row *Row) error {
 	}))
 }
 
-// erase lasts until the old copies of the customer's state have left the disk.
+// erase lasts until the old copies of the customer's state have been removed from the streams.
 func (in *installation) erase(row *Row) error {
 	key := customerID(0)
 	if err := in.expectStored(key, true); err != nil {

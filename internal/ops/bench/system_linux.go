@@ -1,10 +1,11 @@
 package bench
 
 import (
+	"fmt"
+	"os"
 	"syscall"
 	"time"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -15,12 +16,16 @@ func isRAMDisk(dir string) bool {
 
 // usageOf returns a process's user and system time, and its resident memory in bytes.
 func usageOf(pid int) (cpu time.Duration, resident int64, err error) {
-	p, err := procfs.NewProc(pid)
-	if err != nil {
-		return 0, 0, err
+	var used unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &used); err != nil { // the ID that clock_getcpuclockid returns
+		return 0, 0, fmt.Errorf("read the CPU time of process %d: %w", pid, err)
 	}
-	stat, err := p.Stat()
-	return time.Duration(stat.CPUTime() * float64(time.Second)), int64(stat.ResidentMemory()), err
+	var size, pages int64
+	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+	if err == nil {
+		_, err = fmt.Sscan(string(statm), &size, &pages)
+	}
+	return time.Duration(used.Nano()), pages * int64(os.Getpagesize()), err
 }
 
 // dependent makes a process end with this one, and keeps Ctrl-C from it.

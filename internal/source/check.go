@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // check watches the text of one column for values that audiences cannot compare as
@@ -24,8 +27,15 @@ var (
 	commaNumber = regexp.MustCompile(`^[-+(]?[$€£¥]?-?(\d{1,3}([. '\x{a0}\x{202f}]\d{3})+|\d+)(,\d+)?\)?[ \x{a0}]?[$€£¥]?$`)
 	exponent    = regexp.MustCompile(`^-?\d+(\.\d+)?[eE][-+]?\d{1,3}$`)
 	otherList   = regexp.MustCompile(`^(\['.*'\]|\{'.*':.*\}|\{[^{}:]+,[^{}:]+\})$`) // of Python and PostgreSQL
-	localDate   = regexp.MustCompile(`^(\d{1,2}[-/.]\d{1,2}[-/.]\d{4}|\d{1,2}/\d{1,2}/\d\d|\d\d\.\d\d\.\d\d|\d{4}/\d{1,2}/\d{1,2}|` +
-		`\d{1,2}[- ][A-Z][a-z]{2,8}[- ]\d{2,4}|[A-Z][a-z]{2,8} \d{1,2}, \d{4})(,? \d{1,2}:.*)?$`)
+	// dateLike matches the spellings of a day, with or without a weekday and a time.
+	dateLike = regexp.MustCompile(`^(?i)((mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?(\d{1,2}[-/.] ?\d{1,2}[-/.] ?\d{4}|\d{1,2}/\d{1,2}/\d\d|\d\d\.\d\d\.\d\d|` +
+		`\d{4}[-/年]\d{1,2}[-/月]\d{1,2}日?|\d{4}\.\d\d\.\d\d|\d{1,2}[- ]` + month + `[- ]\d{2,4}|` + month + ` \d{1,2},? (\d\d:.* )?\d{4})([T, ]+\d{1,2}:.*)?$`)
+)
+
+const (
+	month = `(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*`
+	// localMax is the length of the longest text that is taken for a number or a date.
+	localMax = 48
 )
 
 func isNullMarker(text string) bool {
@@ -55,7 +65,7 @@ func (c *check) doubt(text string) (what, remedy string) {
 	switch first := text[0]; {
 	case isNullMarker(text):
 		return "null", typeNullable
-	case first == ' ' || text[len(text)-1] == ' ':
+	case len(strings.Trim(text, " \t\u00a0")) < len(text):
 		return "padded", typeTrimmed
 	case first == '\'' || first == '=':
 		if !c.exact && isEscaped(text) {
@@ -68,7 +78,7 @@ func (c *check) doubt(text string) (what, remedy string) {
 		if otherList.MatchString(text) {
 			return "a list or an object, write it as JSON", ""
 		}
-	case len(text) <= 40:
+	case len(text) <= localMax:
 		return localForm(text)
 	}
 	return "", ""
@@ -76,19 +86,27 @@ func (c *check) doubt(text string) (what, remedy string) {
 
 // localForm is doubt for numbers and dates.
 func localForm(text string) (what, remedy string) {
+	if len(text) >= len(time.DateOnly) && text[4] == '-' {
+		if _, ok := membership.ParseDate(text); ok {
+			return "", ""
+		}
+	}
 	digits, unit := cutUnit(text)
 	switch {
-	case len(digits) == len(text) && !mayBeLocal(text):
+	case unit == "" && !mayBeLocal(text):
 	case isMeasure(unit):
-		if pointNumber.MatchString(digits) || commaNumber.MatchString(digits) {
+		if isNumber(digits, false) || isNumber(digits, true) {
 			return "a number, write it without the unit", ""
 		}
-	case isNumber(text, false) && (unit != "" || strings.Trim(text, "0123456789eE") != ""): // 12e45 is more likely a code
+	case isNumber(text, false) && strings.Trim(text, "0123456789eE") != "": // 12e45 is more likely a code
 		return "a number", typeNumber + " (1,234.5) or " + typeDecimalComma + " (1.234,5)"
 	case isNumber(text, true) && strings.ContainsAny(text, ",."):
 		return "a number", typeDecimalComma
-	case localDate.MatchString(text):
+	case !dateLike.MatchString(text):
+	case isDate(text, false) || isDate(text, true):
 		return "a date", typeDateMDY + " or " + typeDateDMY
+	default:
+		return "a date, write it like 2027-01-31 or 2027-01-31T09:30:00Z", ""
 	}
 	return "", ""
 }
@@ -98,7 +116,12 @@ func isNumber(text string, decimalComma bool) bool {
 	return ok
 }
 
-// mayBeLocal cheaply rules out plain numbers, ISO dates, phone numbers and most other text.
+func isDate(text string, dayFirst bool) bool {
+	_, ok := appendDate(nil, text, dayFirst)
+	return ok
+}
+
+// mayBeLocal cheaply rules out plain numbers, phone numbers and most other text.
 func mayBeLocal(text string) bool {
 	digits, points := 0, 0
 	for i := range len(text) {
@@ -108,8 +131,9 @@ func mayBeLocal(text string) bool {
 		case b == '.':
 			points++
 		case b >= 'A' && b <= 'Z' || b >= 'a' && b <= 'z':
-			return digits > 0 && (b == 'e' || b == 'E') && text[i-1] <= '9' && text[i-1] >= '0' || startsDateWord(text[i:])
-		case b == '_' || b == '@' || b == '-' && i == 4 && digits == 4 || b == '+' && i == 0:
+			afterDigit := i > 0 && text[i-1] <= '9' && text[i-1] >= '0'
+			return afterDigit && (b == 'e' || b == 'E' || b == 'T') || startsDateWord(text[i:]) || strings.Contains(text[:i], ":")
+		case b == '_' || b == '@' || b == '+' && i == 0 && !isSigned(text):
 			return false
 		}
 	}
@@ -117,10 +141,16 @@ func mayBeLocal(text string) bool {
 	return digits > 0 && (digits+min(points, 1) < len(unsigned) || unsigned[0] == '.')
 }
 
+// isSigned tells a number with a plus sign from a phone number, which is longer.
+func isSigned(text string) bool {
+	return len(text) <= len("+123.45") && strings.ContainsAny(text, ".,")
+}
+
 func startsDateWord(text string) bool {
 	switch text[:min(3, len(text))] {
-	case "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "AM", "PM", "UTC":
-		return true
+	case "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun",
+		"JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC":
+		return strings.ContainsAny(text, "0123456789")
 	}
 	return false
 }

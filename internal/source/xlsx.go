@@ -265,8 +265,8 @@ func (in *input) openWorkbook() (*workbook, error) {
 func (w *workbook) fault(c cell) string {
 	const remedy = "open the workbook in a spreadsheet program and save it"
 	switch {
-	case c.Type == "e" && c.Value != nil:
-		return "the error " + clip(*c.Value) + " is read as missing"
+	case c.Type == "e":
+		return "an error value is read as missing"
 	case c.Formula == nil || c.Type == "inlineStr":
 	case c.Value == nil || *c.Value == "" && c.Type != "str":
 		return "a formula without a stored result is read as missing; " + remedy

@@ -50,18 +50,25 @@ func (c *condition) lookback() Lookback {
 	l := Lookback{ID: c.id, Label: c.label, Span: c.spans.lookback, AddsUp: c.sumsLifetime}
 	audience.Walk(c.source, func(part audience.Condition) {
 		for _, m := range part.Events() {
-			names := m.Names
-			if len(names) == 0 {
-				names = []string{"*"}
-			}
-			for _, name := range names {
-				if s := (Selector{m.Call, name}); !slices.Contains(l.Events, s) {
+			for _, s := range selectorsOf(m) {
+				if !slices.Contains(l.Events, s) {
 					l.Events = append(l.Events, s)
 				}
 			}
 		}
 	})
 	return l
+}
+
+func selectorsOf(m *audience.Match) []Selector {
+	if len(m.Names) == 0 {
+		return []Selector{{m.Call, "*"}}
+	}
+	all := make([]Selector, len(m.Names))
+	for i, name := range m.Names {
+		all[i] = Selector{m.Call, name}
+	}
+	return all
 }
 
 // LookbacksOf returns the lookbacks that decide an audience or an attribute, also through

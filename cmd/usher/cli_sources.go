@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	readers "github.com/usher-audiences/usher/internal/source"
@@ -12,28 +13,49 @@ import (
 // logFlags say how an event log is read.
 type logFlags struct {
 	fileFlags
+	events       readers.EventFormat
 	sort, accept bool
 }
 
-func (l *logFlags) addLogFlags(f *pflag.FlagSet) {
+func (l *logFlags) addLogFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	addColumnFlags(cmd, &l.events.EventColumns)
 	l.addFileFlags(f)
 	addAcceptFlag(f, &l.accept)
 	f.BoolVar(&l.sort, "sort", false, "sort the events by time first, using temporary files")
 }
 
+// addColumnFlags adds the flags that name the columns of an event table.
+func addColumnFlags(cmd *cobra.Command, c *readers.EventColumns) {
+	f := cmd.Flags()
+	f.StringVar(&c.UserID, "key", "", "`COLUMN` that holds the user id, or a path such as user.id (default: user_id)")
+	f.StringVar(&c.AnonymousID, "anonymous-id", "", "`COLUMN` that holds the anonymous id (default: anonymous_id)")
+	f.StringVar(&c.Timestamp, "time", "", "`COLUMN` that holds the event time (default: timestamp)")
+	f.StringVar(&c.MessageID, "id", "", "`COLUMN` that holds the messageId (default: message_id or id)")
+	f.StringVar(&c.Event, "event-column", "", "`COLUMN` that holds the event name (default: event_text or event)")
+	f.StringVar(&c.Name, "event", "", "`NAME` of every row's event")
+	f.StringVar(&c.Properties, "properties", "", "`COLUMN` that holds an object of properties (default: properties and event_properties)")
+	f.StringVar(&c.Items, "items", "", "join the rows of one order into one event, and list them in the property `NAME`")
+	cmd.MarkFlagsMutuallyExclusive("event", "event-column")
+}
+
+func columnFlagNames() []string {
+	return []string{"key", "anonymous-id", "time", "id", "event-column", "event", "properties", "items"}
+}
+
 // recordingWanted is the remedy for an input that is not an event log.
 const recordingWanted = "pass a JSON Lines file, optionally gzipped, an event table, a folder of those, or - for standard input"
 
-// openSource opens an event log with the default options.
-func openSource(term *terminal, name string) (*eventlog.Reader, error) {
-	return openLog(context.Background(), term, name, &logFlags{})
+// openSource opens an event log with the default options. For paths, see [readers.EventFormat].
+func openSource(term *terminal, name string, paths func() []string) (*eventlog.Reader, error) {
+	return openLog(context.Background(), term, name, &logFlags{events: readers.EventFormat{Paths: paths}})
 }
 
 // openLog opens a file, a folder, an S3 prefix, or standard input for "-".
 func openLog(ctx context.Context, term *terminal, name string, flags *logFlags) (*eventlog.Reader, error) {
 	t := readers.Table{From: name, Accept: flags.accept}
 	flags.applyTo(&t, term)
-	log, err := eventlog.Open(ctx, t, flags.sort, func(warning string) { term.say("%s", warning) })
+	log, err := eventlog.Open(ctx, t, flags.events, flags.sort, func(warning string) { term.say("%s", warning) })
 	if err != nil {
 		return nil, &remedyError{err, recordingWanted}
 	}

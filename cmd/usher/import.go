@@ -3,14 +3,20 @@ package main
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/internal/bulk/importer"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
 	table "github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/rules"
 )
 
 type importFlags struct {
@@ -20,7 +26,7 @@ type importFlags struct {
 
 	only                  []string
 	liveSince, coversFrom string
-	asJSON                bool
+	asJSON, yes           bool
 }
 
 const importHelp = `Load past events into the conditions that count them, so that "no order in 30
@@ -36,7 +42,12 @@ command is run again.
 
 The whole source is read first, into temporary files in $TMPDIR, and compared
 with the event log and with earlier imports. If a row is invalid, or events
-would probably count twice, nothing is imported. --dry-run shows the warnings.
+would probably count twice, nothing is imported.
+
+An import cannot be undone, so it first shows the time range and, for a sample,
+how many keys are known users and how many events match each condition. If the
+source may be misread, as when no row has a property that a condition reads, it
+warns, and asks on a terminal. --dry-run stops after these checks.
 The command needs operator credentials and a running node.`
 
 func newImport(term *terminal) *cobra.Command {
@@ -53,6 +64,7 @@ func newImport(term *terminal) *cobra.Command {
 			if err := flags.complete(term, args[0]); err != nil {
 				return err
 			}
+			flags.Command = importCommand(cmd.Flags(), flags.Source)
 			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return importEvents(cmd.Context(), term, &flags, svc) })
 		},
 	}
@@ -62,12 +74,7 @@ func newImport(term *terminal) *cobra.Command {
 	f.StringVar(&flags.Source.Query, "query", "", "`SELECT` statement to read instead of a table")
 	flags.addFileFlags(f)
 	addAcceptFlag(f, &flags.Source.Accept)
-	f.StringVar(&flags.Columns.UserID, "key", "", "`COLUMN` that holds the user id (default: user_id)")
-	f.StringVar(&flags.Columns.AnonymousID, "anonymous-id", "", "`COLUMN` that holds the anonymous id (default: anonymous_id)")
-	f.StringVar(&flags.Columns.Timestamp, "time", "", "`COLUMN` that holds the event time (default: timestamp)")
-	f.StringVar(&flags.Columns.MessageID, "id", "", "`COLUMN` that holds the messageId (default: message_id or id)")
-	f.StringVar(&flags.Columns.Event, "event-column", "", "`COLUMN` that holds the event name (default: event_text or event)")
-	f.StringVar(&flags.Columns.Name, "event", "", "`NAME` of every row's event")
+	addColumnFlags(cmd, &flags.Columns)
 	f.StringSliceVar(&flags.only, "for", nil, "fill only the conditions of these comma-separated `AUDIENCES`")
 	f.StringVar(&flags.liveSince, "live-since", "", "`TIME` at which these events began to arrive live, if that was after the installation")
 	f.StringVar(&flags.coversFrom, "covers-from", "", "the source has every event from `TIME`, or lifetime, until now (default: from its oldest event)")
@@ -78,17 +85,16 @@ func newImport(term *terminal) *cobra.Command {
 	f.IntVar(&flags.Rate, "rate", 5000, "maximum `EVENTS` per second; 0 is unlimited")
 	f.BoolVar(&flags.SkipInvalid, "skip-invalid", false, "import the valid rows although others are invalid")
 	f.BoolVar(&flags.DryRun, "dry-run", false, "read and count the events, but import nothing")
+	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&flags.asJSON, "json", false, "print the result as a JSON object")
-	cmd.MarkFlagsMutuallyExclusive("event", "event-column")
 	cmd.MarkFlagsMutuallyExclusive("partial", "covers-from")
 	return cmd
 }
 
 // complete checks the flags and derives the source and the options.
 func (f *importFlags) complete(term *terminal, from string) (err error) {
-	f.Source.From, f.Source.UserColumn = from, f.Columns.UserID
+	f.Source.From = from
 	f.applyTo(&f.Source, term)
-	f.Source.Warn = func(message string) { term.say("warning: %s", message) }
 	if _, err := table.Open(f.Source); err != nil {
 		return usagef("SOURCE: %w", err)
 	}
@@ -114,10 +120,82 @@ func (f *importFlags) complete(term *terminal, from string) (err error) {
 	return err
 }
 
+// importCommand returns a command line that repeats an import, without credentials.
+func importCommand(f *pflag.FlagSet, source table.Table) string {
+	const lengthMax = 1000
+	from := source.From
+	if scheme, _, isURL := strings.Cut(from, "://"); isURL && source.Database() {
+		from = scheme + "://..."
+	} else if isURL {
+		from = source.String()
+	}
+	words := []string{"usher", "import", shellWord(from)}
+	for _, name := range append(columnFlagNames(), "table", "query", "column-type", "format", "encoding", "sheet", "accept", "live-since", "covers-from", "partial", "similar", "skip-invalid") {
+		flag := f.Lookup(name)
+		if flag == nil || flag.Value.String() == flag.DefValue || flag.Value.String() == "[]" {
+			continue
+		}
+		words = append(words, "--"+name)
+		if types, err := f.GetStringToString(name); err == nil {
+			var pairs []string
+			for _, column := range slices.Sorted(maps.Keys(types)) {
+				pairs = append(pairs, column+"="+types[column])
+			}
+			words = append(words, shellWord(strings.Join(pairs, ",")))
+		} else if flag.Value.Type() != "bool" {
+			words = append(words, shellWord(flag.Value.String()))
+		}
+	}
+	command := strings.Join(words, " ")
+	if len(command) > lengthMax {
+		command = strings.ToValidUTF8(command[:lengthMax], "") + " ..."
+	}
+	return command
+}
+
+// shellWord quotes text for a POSIX shell, if it needs that.
+func shellWord(text string) string {
+	if !strings.ContainsFunc(text, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-./:=,+@", r)
+	}) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// confirmImport shows the check of a source and, if it is doubtful, asks on a terminal.
+func confirmImport(ctx context.Context, term *terminal, flags *importFlags, r *importer.Report) error {
+	const conditionsShown = 20
+	c := &r.Check
+	term.say("the events are dated %s to %s", c.From.Format(time.RFC3339), c.Until.Format(time.RFC3339))
+	if c.SampledKeys > 0 {
+		term.say("known users: %d of %s (%d%%)", c.Known, count(c.SampledKeys, "sampled key"), 100*c.Known/c.SampledKeys)
+	} else if r.Usable > 0 {
+		term.say("known users: not counted, because no node responded")
+	}
+	fewestFirst := slices.SortedStableFunc(slices.Values(c.Conditions), func(a, b rules.SampledCondition) int { return a.Matched - b.Matched })
+	for _, condition := range fewestFirst[:min(len(fewestFirst), conditionsShown)] {
+		term.say("matching events: %d of %d sampled for %q", condition.Matched, condition.Sampled, condition.Condition)
+	}
+	if more := len(fewestFirst) - conditionsShown; more > 0 {
+		term.say("%s with at least as many: --json lists them", count(more, "more condition"))
+	}
+	if !r.Doubtful() || flags.DryRun || flags.yes || flags.asJSON || flags.Source.From == "-" || !term.interactive() {
+		return nil
+	}
+	term.say("the source may be misread, and an import cannot be undone. Continue? [y/N]")
+	yes, err := term.readYes(ctx)
+	if err == nil && !yes {
+		return usagef("nothing was imported; pass --yes to confirm")
+	}
+	return err
+}
+
 func importEvents(ctx context.Context, term *terminal, flags *importFlags, svc *control.Service) error {
 	cfg, last := &flags.Config, time.Now()
 	cfg.Actor = cliActor()
 	cfg.Warn = func(w importer.Warning) { term.say("warning: %s", w.Message) }
+	cfg.Confirm = func(r *importer.Report) error { return confirmImport(ctx, term, flags, r) }
 	cfg.Invalid = func(row, invalid int, why error) {
 		if invalid <= badLinesShown {
 			term.say("row %d: %v", row, why)

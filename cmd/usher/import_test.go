@@ -56,3 +56,49 @@ when:
 		}
 	}
 }
+
+// runAnswering runs a command on a terminal that gives one answer, and returns its messages.
+func runAnswering(t *testing.T, answer string, args ...string) (code int, said string) {
+	t.Helper()
+	messages := newTranscript()
+	code = run(t.Context(), args, &terminal{
+		in: strings.NewReader(answer + "\n"), out: newTranscript(), err: messages, outTerminal: true, errTerminal: true,
+		env: func(string) (string, bool) { return "", false },
+	})
+	return code, messages.String()
+}
+
+func TestImportChecksFirst(t *testing.T) {
+	t.Parallel()
+	in := serveForTest(t)
+	on := func(args ...string) []string { return append(args, "--nats", in.url) }
+	mustRun(t, on("apply", write(t, "a.yaml", `audience: shoes
+when: {event: Purchase, where: {category: shoes}, within: lifetime}
+---
+audience: big
+when: {event: Purchase, where: "double(properties.total) > 10.0", within: lifetime}
+`))...)
+	mustRun(t, on("replay", write(t, "live.csv", "USER_ID,EVENT,CATEGORY,TOTAL\nann,Purchase,shoes,1\n"))...)
+	mustRun(t, on("import", write(t, "first.csv", "user_id,event,timestamp,category,total\nbob,Purchase,2019-01-01,shoes,1\n"))...) // waits for the log
+	if out, _ := mustRun(t, on("members", "shoes")...); !strings.Contains(out, "ann") {
+		t.Errorf("the replay did not match CATEGORY: %s", out)
+	}
+	const rows = "ann,Purchase,2020-01-01,shoes,20\nbob,Purchase,2020-02-01,hats,30\ncy,Purchase,2020-03-01,hats,5\ndee,Purchase,2020-04-01,shoes,50\n"
+	misnamed := on("import", write(t, "misnamed.csv", "user_id,event,timestamp,dept,total\n"+rows))
+	code, said := runAnswering(t, "n", misnamed...)
+	for _, want := range []string{"has category", "[y/N]", "2020-01-01T00:00:00Z to 2020-04-01T00:00:00Z", "2 of 4 sampled keys", "0 of 4 sampled for", "3 of 4 sampled for"} {
+		if code != exitUsage || !strings.Contains(said, want) {
+			t.Errorf("exit code %d, want %q in:\n%s", code, want, said)
+		}
+	}
+	if out, _ := mustRun(t, on("members", "big")...); strings.Contains(out, "dee") {
+		t.Fatalf("imported without confirmation: %s", out)
+	}
+	if out, _ := mustRun(t, append(misnamed, "--json")...); !strings.Contains(out, `"code":"missing_property"`) {
+		t.Errorf("a script must proceed with the warning: %s", out)
+	}
+	upper := write(t, "upper.csv", "USER_ID,EVENT,TIMESTAMP,CATEGORY,TOTAL\n"+rows)
+	if code, said := runAnswering(t, "n", on("import", upper)...); code != exitOK || !strings.Contains(said, "2 of 4 sampled for") {
+		t.Errorf("upper-case columns: exit code %d\n%s", code, said)
+	}
+}

@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/internal/bulk/importer"
+	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/ops/tuning"
 	"github.com/usher-audiences/usher/internal/source/replay"
 )
@@ -56,7 +59,7 @@ fails if no line is valid. Events without a messageId are not deduplicated.`,
 	f.StringVar(&flags.speedText, "speed", "1", "speed as a `FACTOR` of the recorded pace, or max")
 	f.BoolVar(&flags.shiftToNow, "shift-to-now", false, "replace each timestamp with the time of publishing")
 	flags.placeholders.addFallbackTo(f)
-	flags.addLogFlags(f)
+	flags.addLogFlags(cmd)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
 	f.BoolVar(&flags.asJSON, "json", false, "print the result as a JSON object")
 	return cmd
@@ -75,6 +78,9 @@ func parseSpeed(text string) (float64, error) {
 
 func replayFile(ctx context.Context, term *terminal, flags replayFlags, file string) error {
 	defer tuning.ForProducer(os.Getenv)()
+	var unspelled atomic.Bool
+	flags.events.Untimed = true // such an event counts when it arrives
+	flags.events.Paths = func() []string { return installedPaths(ctx, &flags.connFlags, &unspelled) }
 	source, err := openLog(ctx, term, file, &flags.logFlags)
 	if err != nil {
 		return err
@@ -101,6 +107,9 @@ func replayFile(ctx context.Context, term *terminal, flags replayFlags, file str
 	})
 	progress.done()
 	source.FlushWarnings()
+	if unspelled.Load() {
+		term.say("note: the definitions could not be read, so properties are spelled as their columns are, which conditions must match exactly")
+	}
 	printReplay(term, result, flags.asJSON)
 	switch {
 	case err != nil:
@@ -112,6 +121,23 @@ func replayFile(ctx context.Context, term *terminal, flags replayFlags, file str
 	default:
 		return nil
 	}
+}
+
+// installedPaths returns the paths that the installation's conditions read. A producer may not
+// read the definitions: then it sets failed.
+func installedPaths(ctx context.Context, flags *connFlags, failed *atomic.Bool) []string {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // a denied request gets no reply
+	defer cancel()
+	conn, err := flags.bus(ctx)
+	if err == nil {
+		defer conn.Close()
+		var h *history.History
+		if h, err = history.Load(ctx, conn); err == nil {
+			return h.Rules().ReadPaths()
+		}
+	}
+	failed.Store(true)
+	return nil
 }
 
 func printReplay(term *terminal, r replay.Result, asJSON bool) {

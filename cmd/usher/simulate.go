@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,7 +54,8 @@ with TIME in RFC 3339. Time stops at the last line, unless --end extends it.
 Invalid lines are reported and skipped; --strict stops at the first.
 --sort orders a log that is newest first or grouped by user. FILE can also be an
 event table (CSV, Parquet, .xlsx, a JSON array), a folder or an s3:// prefix;
-tables and folders are always sorted.
+tables and folders are always sorted. --key, --time and the like name a table's
+columns.
 
 --from 2h replays a live installation's retained log instead, and prints the
 transitions of the last two hours. It uses the definitions that were active at
@@ -86,9 +88,10 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	f.StringVar(&flags.end, "end", "", "advance time to `TIME` after the last line")
 	flags.addSessionFlags(f, "")
 	flags.placeholders.addTo(f)
-	flags.addLogFlags(f)
+	flags.addLogFlags(cmd)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
 	markAlternatives(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
+	markAlternatives(f, []string{"from", "diff"}, columnFlagNames())
 	return cmd
 }
 
@@ -102,6 +105,8 @@ func (s *simulateFlags) check(cmd *cobra.Command) error {
 		return usagef("--log, --end, --session-timeout (--idle), --no-activity, --link-calls, --placeholders and --strict apply to a file and cannot be combined with --from")
 	case s.from > 0 && (s.sort || len(s.Types) > 0 || s.Format+s.Encoding != ""):
 		return usagef("--sort, --column-type, --format and --encoding apply to a file and cannot be combined with --from")
+	case s.from > 0 && slices.ContainsFunc(columnFlagNames(), changed):
+		return usagef("--%s apply to a file and cannot be combined with --from", strings.Join(columnFlagNames(), ", --"))
 	case s.from > 0 && changed("forget-anonymous"):
 		return usagef("--forget-anonymous applies to a file and cannot be combined with --from")
 	case s.from > 0:
@@ -138,6 +143,7 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 	if err != nil {
 		return err
 	}
+	flags.events.Paths = set.ReadPaths
 	source, err := openLog(ctx, term, flags.log, &flags.logFlags)
 	if err != nil {
 		return &usageError{err: err}

@@ -179,7 +179,7 @@ func (d *documents) trialOfFile(term *terminal, flags *validateFlags) (*backtest
 	if err != nil {
 		return nil, err
 	}
-	source, err := openSource(term, flags.log)
+	source, err := openSource(term, flags.log, set.ReadPaths)
 	if err != nil {
 		return nil, &usageError{err: err}
 	}

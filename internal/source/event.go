@@ -2,145 +2,333 @@ package source
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// eventFields lists, for each field of an event, the columns that supply it, best first.
-// Columns are matched without case and underscores.
-func eventFields() [][]string {
-	return [][]string{
-		{"type", "type"},
-		{"userId", "userid"},
-		{"anonymousId", "anonymousid"},
-		{"previousId", "previousid"},
-		{"groupId", "groupid"},
-		{"messageId", "messageid", "eventid", "id"},
-		{"event", "eventtext", "event", "eventname"},
-		{"timestamp", "timestamp", "eventtimestamp", "eventtime", "originaltimestamp", "sentat", "receivedat"},
-		{"properties", "properties"},
-		{"context", "context"},
-		{"traits", "traits"},
+// eventField says which columns supply a field of an event, by their [plainName].
+type eventField struct {
+	name    string
+	columns []string // best first
+	// guesses often mean something else, and so stay properties. One is used if the row has
+	// none of columns and no other guess.
+	guesses []string
+}
+
+func timeField() eventField {
+	return eventField{
+		"timestamp", []string{"timestamp", "eventtimestamp", "eventtime", "originaltimestamp", "sentat", "receivedat"},
+		[]string{"createdat", "occurredat", "datetime", "time", "ts", "eventdate", "date"},
 	}
 }
+
+func eventFields() [11]eventField {
+	return [...]eventField{
+		{"type", []string{"type"}, nil},
+		{"userId", []string{"userid"}, nil},
+		{"anonymousId", []string{"anonymousid"}, nil},
+		{"previousId", []string{"previousid"}, nil},
+		{"groupId", []string{"groupid"}, nil},
+		{"messageId", []string{"messageid", "eventid", "id"}, nil},
+		{"event", []string{"eventtext", "event", "eventname"}, []string{"eventtype"}},
+		timeField(),
+		{"properties", []string{"properties"}, nil},
+		{"context", []string{"context"}, nil},
+		{"traits", []string{"traits"}, nil},
+	}
+}
+
+// idFields are the fields of an event that hold a key.
+func idFields() [3]string { return [...]string{"userId", "anonymousId", "previousId"} }
 
 type members = map[string]jsontext.Value
 
-// EventColumns names the columns of an event table. An empty field takes the conventional ones.
+// EventColumns names the columns of an event table. An empty field takes the conventional
+// ones. A name with dots may be a path into a column that holds an object.
 type EventColumns struct {
-	UserID, AnonymousID, Timestamp, MessageID, Event string
+	UserID, AnonymousID, Timestamp, MessageID, Event, Properties string
 	// Name makes every row a track call of that name.
 	Name string
+	// Items joins the rows of one user, name and id into one event, and names the property
+	// that lists them.
+	Items string
 }
 
-// Event turns a row of an event table into a Segment-spec event. Columns such as user_id,
+// EventFormat says how the rows of a source become events.
+type EventFormat struct {
+	EventColumns
+	// Paths returns the paths of the properties and traits that conditions read. A column that
+	// differs from one only in case and separators takes its spelling. Paths is called at
+	// most once, when a row needs it, and may be nil.
+	Paths func() []string
+	// Untimed accepts rows without a time.
+	Untimed bool
+}
+
+// event is a line of an event log, with the details that checks across rows need.
+type event struct {
+	line []byte
+	ids  [3]eventID // by [idFields]
+	item lineItem
+	// untimed is set if it has no time, but columns that may hold one.
+	untimed bool
+}
+
+// eventID is a key, if the event has it, and the column that it came from.
+type eventID struct {
+	column string
+	value  jsontext.Value
+}
+
+// eventConverter turns rows into events. It is safe for concurrent use.
+type eventConverter struct {
+	EventFormat
+	fields    [11]eventField
+	spellings func() map[string][]string // the names that conditions read, by their plain names
+}
+
+func newEventConverter(f EventFormat) *eventConverter {
+	return &eventConverter{EventFormat: f, fields: eventFields(), spellings: sync.OnceValue(f.spellingsOfPaths)}
+}
+
+func (f EventFormat) spellingsOfPaths() map[string][]string {
+	if f.Paths == nil {
+		return nil
+	}
+	spellings := map[string][]string{}
+	for _, path := range f.Paths() {
+		if f.Items != "" {
+			path = strings.TrimPrefix(path, f.Items+".")
+		}
+		top, _, _ := strings.Cut(path, ".")
+		for _, name := range []string{top, path} {
+			// Exporters flatten properties.product.price to that name, or to product_price.
+			plain := plainName(name)
+			for _, column := range []string{plain, strings.ReplaceAll(plain, ".", ""), "properties." + plain} {
+				if !slices.Contains(spellings[column], name) {
+					spellings[column] = append(spellings[column], name)
+				}
+			}
+		}
+	}
+	return spellings
+}
+
+// eventRow is a row on its way to an event.
+type eventRow struct {
+	columns members           // those that are not taken yet, without nulls
+	names   map[string]string // of all columns, by their plain names; "" for a null
+	fields  members
+	from    [3]string // the columns of [idFields]
+}
+
+// row turns a row of an event table into a Segment-spec event. Columns such as user_id,
 // event_text, timestamp and id become its fields, context_* columns its context, and the
 // rest its properties, or its traits if it is an identify call. A row without a type
 // is a track call. Properties, context and traits may be JSON text.
-func Event(row []byte) ([]byte, error) {
-	var columns members
-	if err := json.Unmarshal(row, &columns); err != nil {
-		return nil, fmt.Errorf("not a JSON object: %w", err)
+func (c *eventConverter) row(object []byte) (event, error) {
+	r := eventRow{fields: members{}}
+	if err := json.Unmarshal(object, &r.columns); err != nil {
+		return event{}, fmt.Errorf("not a JSON object: %w", err)
 	}
-	return new(EventColumns).event(columns)
+	if err := c.takeNamed(&r); err != nil {
+		return event{}, err
+	}
+	c.takeFields(&r)
+	if err := c.checkFields(r.fields); err != nil {
+		return event{}, fmt.Errorf("%w; the row has %s", err, columnList(memberNames(object)))
+	}
+	var e event
+	for i, field := range idFields() {
+		e.ids[i] = eventID{r.from[i], r.fields[field]}
+	}
+	if at := r.fields["timestamp"]; at != nil {
+		r.fields["timestamp"] = eventTime(at)
+	} else {
+		e.untimed = true
+	}
+	var err error
+	if e.item, err = c.lineItem(&r); err != nil {
+		return event{}, err
+	}
+	if err := c.takeRest(&r); err != nil {
+		return event{}, err
+	}
+	e.line = encodeMembers(r.fields)
+	return e, nil
 }
 
-// Line is [Event] with named columns. If none is named, a row that already is a line of an
-// event log stays as it is.
-func (c *EventColumns) Line(row []byte) ([]byte, error) {
-	var columns members
-	if err := json.Unmarshal(row, &columns); err != nil {
-		return nil, fmt.Errorf("not a JSON object: %w", err)
+func columnList(names []string) string {
+	const shown = 20
+	if slices.Sort(names); len(names) > shown {
+		names = append(names[:shown], "...")
 	}
-	if *c == (EventColumns{}) && isLogLine(columns) {
-		return row, nil
-	}
-	return c.event(columns)
+	return strings.Join(names, ", ")
 }
 
-// isLogLine reports whether a row is a Segment-spec call, or the envelope of one.
-func isLogLine(columns members) bool {
-	if columns["kind"] != nil && columns["t"] != nil {
-		return true
+func (c *eventConverter) checkFields(fields members) error {
+	switch {
+	case fields["userId"] == nil && fields["anonymousId"] == nil:
+		return errors.New("it has neither userId nor anonymousId (--key and --anonymous-id name their columns)")
+	case fields["event"] == nil && string(fields["type"]) == `"track"`:
+		return errors.New("it has no event name (--event-column names its column, and --event names all events)")
+	case fields["timestamp"] == nil && !c.Untimed:
+		return errors.New("it has no timestamp (--time names its column)")
 	}
-	if columns["userId"] == nil && columns["anonymousId"] == nil {
-		return false
-	}
-	if properties := columns["properties"]; properties != nil {
-		return (properties.Kind() == '{' || properties.Kind() == 'n') && (columns["type"] != nil || !hasOwnColumns(columns))
-	}
-	calls := []string{`"page"`, `"screen"`, `"identify"`, `"group"`, `"alias"`}
-	return slices.Contains(calls, string(columns["type"])) && !hasOwnColumns(columns)
+	return nil
 }
 
-// hasOwnColumns reports whether a row has columns that are no members of a call.
-func hasOwnColumns(columns members) bool {
-	for name := range columns {
-		switch name {
-		case "type", "userId", "anonymousId", "previousId", "groupId", "event", "name", "properties", "context", "traits",
-			"messageId", "timestamp", "originalTimestamp", "sentAt", "receivedAt", "integrations":
-		default:
-			return true
-		}
-	}
-	return false
-}
-
-// takeNamed moves the named columns out of a row, by the fields that they supply. Names
-// match in any letter case.
-func (c *EventColumns) takeNamed(columns members) (members, error) {
-	named := members{}
+// takeNamed moves the named columns to the fields that they supply.
+func (c *eventConverter) takeNamed(r *eventRow) error {
 	if c.Name != "" {
-		named["type"], named["event"] = jsontext.Value(`"track"`), appendText(nil, []byte(c.Name))
+		r.fields["type"], r.fields["event"] = jsontext.Value(`"track"`), appendText(nil, []byte(c.Name))
 	}
 	var taken []string
-	for _, pair := range [...][2]string{{"userId", c.UserID}, {"anonymousId", c.AnonymousID}, {"timestamp", c.Timestamp}, {"messageId", c.MessageID}, {"event", c.Event}} {
-		field, name := pair[0], pair[1]
-		if name == "" {
+	for i, pair := range [...][2]string{
+		{"userId", c.UserID}, {"anonymousId", c.AnonymousID}, {"timestamp", c.Timestamp}, {"messageId", c.MessageID}, {"event", c.Event}, {"properties", c.Properties},
+	} {
+		field, path := pair[0], pair[1]
+		if path == "" {
 			continue
 		}
-		if columns[name] == nil {
-			all := slices.Sorted(maps.Keys(columns))
-			i := slices.IndexFunc(all, func(column string) bool { return strings.EqualFold(column, name) })
-			if i < 0 {
-				return nil, fmt.Errorf("no column %q; the row has %s", name, strings.Join(all, ", "))
-			}
-			name = all[i]
+		value, column := findMember(r.columns, path)
+		switch isID := i < 2; {
+		case value == nil && isID && c.UserID != "" && c.AnonymousID != "": // JSON rows leave out the id that they lack
+			value = jsontext.Value("null")
+		case value == nil:
+			return fmt.Errorf("no column %q; the row has %s", path, columnList(slices.Collect(maps.Keys(r.columns))))
+		case isID:
+			r.from[i] = column
 		}
-		if named[field] = columns[name]; field != "messageId" { // an order's id is a property too
-			taken = append(taken, name)
+		if r.fields[field] = value; column != "" && field != "messageId" { // an order's id is a property too
+			taken = append(taken, column)
 		}
 	}
-	for _, name := range taken {
-		delete(columns, name)
+	for _, column := range taken {
+		delete(r.columns, column)
 	}
-	return named, nil
+	return nil
+}
+
+// findMember returns the value of a column or at a path, or nil. The column is "" for a
+// nested value. A path may lead through JSON text.
+func findMember(object members, path string) (value jsontext.Value, column string) {
+	if name := memberName(object, path); object[name] != nil {
+		return object[name], name
+	}
+	first, rest, nested := strings.Cut(path, ".")
+	outer := object[memberName(object, first)]
+	if !nested || outer == nil {
+		return nil, ""
+	}
+	if isNull(outer) {
+		return outer, ""
+	}
+	value, _ = findMember(objectOf(outer), rest)
+	return value, ""
+}
+
+// objectOf returns the members of an object, which may be JSON text, or nil.
+func objectOf(value jsontext.Value) (object members) {
+	if json.Unmarshal(unquoted(value), &object) != nil {
+		return nil
+	}
+	return object
 }
 
 func isNull(value jsontext.Value) bool { return value.Kind() == 'n' || string(value) == `"\\N"` }
 
-func (c *EventColumns) event(columns members) ([]byte, error) {
-	named, err := c.takeNamed(columns)
-	if err != nil {
-		return nil, err
+// takeFields moves the conventional columns to the fields that are not named, and drops the nulls.
+func (c *eventConverter) takeFields(r *eventRow) {
+	r.index()
+	kind := strings.ToLower(string(unquoted(r.columns[r.names["type"]])))
+	if r.fields["type"] == nil && slices.Contains([]string{"track", "page", "screen", "identify", "group", "alias"}, kind) {
+		r.columns[r.names["type"]] = appendText(nil, []byte(kind))
+	} else {
+		r.fields["type"] = jsontext.Value(`"track"`) // a column of that name is a property
 	}
-	event := takeFields(columns, named)
-	if at := event["timestamp"]; at != nil {
-		event["timestamp"] = eventTime(at)
+	for i := range c.fields {
+		field := &c.fields[i]
+		if value := r.fields[field.name]; value != nil {
+			if isNull(value) {
+				delete(r.fields, field.name)
+			}
+			continue
+		}
+		r.take(field)
+		if guess := r.guess(field); guess != "" && (field.name != "event" || string(r.fields["type"]) == `"track"`) {
+			r.fields[field.name] = r.columns[guess]
+		}
 	}
+}
+
+func (r *eventRow) index() {
+	r.names = make(map[string]string, len(r.columns))
+	for name, value := range r.columns {
+		plain := plainName(name)
+		if isNull(value) {
+			delete(r.columns, name)
+			name = ""
+		}
+		r.names[plain] = max(r.names[plain], name)
+	}
+}
+
+func (r *eventRow) take(field *eventField) {
+	ids := idFields()
+	for _, plain := range slices.Backward(field.columns) {
+		name := r.names[plain]
+		if name == "" {
+			continue
+		}
+		value := r.columns[name]
+		if field.name == "context" && !bytes.HasPrefix(bytes.TrimSpace(unquoted(value)), []byte("{")) {
+			continue // a property of that name
+		}
+		if value.Kind() == '0' && strings.HasSuffix(field.name, "Id") && !bytes.ContainsAny(value, ".eE") {
+			value = appendText(nil, value)
+		}
+		if i := slices.Index(ids[:], field.name); i >= 0 {
+			r.from[i] = name
+		}
+		r.fields[field.name] = value
+		if plain != "id" { // an order's id is a property too
+			delete(r.columns, name)
+		}
+	}
+}
+
+// guess returns the column that stands in for a field, or "". Null columns count, so that all
+// rows of a table take the same one.
+func (r *eventRow) guess(field *eventField) (column string) {
+	has := func(plain string) bool { _, ok := r.names[plain]; return ok }
+	if len(field.guesses) == 0 || slices.ContainsFunc(field.columns, has) {
+		return ""
+	}
+	i := slices.IndexFunc(field.guesses, has)
+	if i < 0 || slices.ContainsFunc(field.guesses[i+1:], has) {
+		return ""
+	}
+	return r.names[field.guesses[i]]
+}
+
+// takeRest moves the remaining columns into the event's properties, context and traits.
+func (c *eventConverter) takeRest(r *eventRow) error {
 	nested := map[string]members{"properties": {}, "context": {}, "traits": {}}
 	for name := range nested {
-		if value := event[name]; value != nil {
+		if value := r.fields[name]; value != nil {
 			object := nested[name]
 			if err := json.Unmarshal(unquoted(value), &object); err != nil {
-				return nil, fmt.Errorf("%s is not a JSON object: %w", name, err)
+				return fmt.Errorf("%s is not a JSON object: %w", name, err)
 			}
 			if object != nil {
 				nested[name] = object
@@ -148,41 +336,93 @@ func (c *EventColumns) event(columns members) ([]byte, error) {
 		}
 	}
 	rest := nested["properties"]
-	switch string(event["type"]) {
+	switch string(r.fields["type"]) {
 	case `"identify"`, `"group"`:
 		rest = nested["traits"]
 	case `"page"`, `"screen"`:
-		if name := columns["name"]; name != nil {
-			event["name"] = name
+		if name := r.columns[r.names["name"]]; name != nil {
+			r.fields["name"] = name
 		}
 	}
-	for name, value := range columns {
-		if path, ok := strings.CutPrefix(strings.ToLower(name), "context_"); ok {
+	if column := r.names["eventproperties"]; column != "" {
+		if object := objectOf(r.columns[column]); object != nil {
+			maps.Copy(object, rest)
+			if maps.Copy(rest, object); c.spellings()["eventproperties"] == nil {
+				delete(r.columns, column)
+			}
+		}
+	}
+	for name, value := range r.columns {
+		if path, ok := contextPath(name); ok {
 			setContext(nested["context"], path, value)
 		} else if rest[name] == nil {
 			rest[name] = value
 		}
 	}
+	c.respell(r, rest)
 	for name, object := range nested {
-		if delete(event, name); len(object) > 0 {
-			event[name] = encodeMembers(object)
+		if delete(r.fields, name); len(object) > 0 {
+			r.fields[name] = encodeMembers(object)
 		}
 	}
-	return encodeMembers(event), nil
+	return nil
 }
 
-// eventTime converts the times that tables hold but live events may not: a date, which becomes
-// midnight UTC, and Unix microseconds. Other values are returned as they are.
-func eventTime(value jsontext.Value) jsontext.Value {
-	const microsecondDigits = 16 // the years 2001 to 2286; as milliseconds, after the year 9999
-	switch text := bytes.Trim(value, `"`); len(text) {
-	case len(time.DateOnly):
-		if at, err := time.Parse(time.DateOnly, string(text)); err == nil {
-			return appendText(nil, at.AppendFormat(nil, time.RFC3339))
+// contextPath returns the path of a column such as CONTEXT_PAGE_URL or "Context Page URL".
+func contextPath(column string) (string, bool) {
+	const prefix = "context"
+	if len(column) <= len(prefix) || !strings.EqualFold(column[:len(prefix)], prefix) {
+		return "", false
+	}
+	return strings.CutPrefix(strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(column), " ", "_"), ".", "_"), prefix+"_")
+}
+
+// respell renames the properties that came from columns as the conditions spell them. The
+// members of a JSON column keep their names, as they do in a live event.
+func (c *eventConverter) respell(r *eventRow, properties members) {
+	if len(r.columns) == 0 {
+		return
+	}
+	spellings := c.spellings()
+	for plain, column := range r.names {
+		wanted := spellings[plain]
+		if wanted == nil || r.columns[column] == nil || properties[column] == nil {
+			continue
 		}
-	case microsecondDigits:
-		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil && n >= 1e15 {
-			return appendText(nil, time.UnixMicro(n).UTC().AppendFormat(nil, time.RFC3339Nano))
+		renamed := false
+		for _, name := range wanted {
+			// Of two columns that fit a name, such as a.b and a_b, the more similar one is taken.
+			if own := plainName(name); properties[name] == nil && (own == plain || r.names[own] == "") {
+				properties[name], renamed = r.columns[column], true
+			}
+		}
+		if renamed && !slices.Contains(wanted, column) {
+			delete(properties, column)
+		}
+	}
+}
+
+// eventTime converts the unambiguous times that tables hold but live events may not: a date,
+// which becomes midnight UTC, other year-first forms, and Unix microseconds and nanoseconds.
+// Other values are returned as they are.
+func eventTime(value jsontext.Value) jsontext.Value {
+	text := string(bytes.Trim(value, `"`))
+	if len(text) > len(time.DateOnly) && text[4] == '-' {
+		return value
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		switch { // from the year 2001 on; as milliseconds, they are after the year 9999
+		case n >= 1e18:
+			return appendTime(nil, time.Unix(0, n))
+		case n >= 1e15 && n < 1e16:
+			return appendTime(nil, time.UnixMicro(n))
+		case len(text) != len("20060102") && len(text) != len("20060102150405"):
+			return value
+		}
+	}
+	for _, layout := range [...]string{time.DateOnly, "20060102", "20060102150405", "20060102T150405Z0700"} {
+		if at, err := time.Parse(layout, text); err == nil && at.Year() < 2200 {
+			return appendTime(nil, at)
 		}
 	}
 	return value
@@ -210,52 +450,6 @@ func encodeMembers(object members) []byte {
 	return append(out, '}')
 }
 
-// takeFields moves the fields of an event out of a row's columns, and drops the nulls.
-// The named fields are given already.
-func takeFields(columns, named members) members {
-	names := make(map[string]string, len(columns))
-	for name, value := range columns {
-		plain := strings.ReplaceAll(strings.ToLower(name), "_", "")
-		if isNull(value) {
-			delete(columns, name)
-		} else if other, taken := names[plain]; !taken || name > other {
-			names[plain] = name
-		}
-	}
-	if kind := strings.ToLower(string(unquoted(columns[names["type"]]))); named["type"] == nil && slices.Contains([]string{"track", "page", "screen", "identify", "group", "alias"}, kind) {
-		columns[names["type"]] = appendText(nil, []byte(kind))
-	} else {
-		delete(names, "type") // a property of that name
-	}
-	event := members{"type": jsontext.Value(`"track"`)}
-	for _, field := range eventFields() {
-		if value := named[field[0]]; value != nil {
-			if !isNull(value) {
-				event[field[0]] = value
-			}
-			continue
-		}
-		for _, plain := range slices.Backward(field[1:]) {
-			name, ok := names[plain]
-			if !ok {
-				continue
-			}
-			value := columns[name]
-			if field[0] == "context" && !bytes.HasPrefix(bytes.TrimSpace(unquoted(value)), []byte("{")) {
-				continue // a property of that name
-			}
-			if value.Kind() == '0' && strings.HasSuffix(field[0], "Id") && !bytes.ContainsAny(value, ".eE") {
-				value = appendText(nil, value)
-			}
-			event[field[0]] = value
-			if plain != "id" { // an order's id is a property too
-				delete(columns, name)
-			}
-		}
-	}
-	return event
-}
-
 // setContext undoes the flattening of a context path, such as page_url for page.url.
 func setContext(context members, path string, value jsontext.Value) {
 	parent, name, ok := strings.Cut(path, "_")
@@ -275,26 +469,4 @@ func setContext(context members, path string, value jsontext.Value) {
 	default:
 		context[path] = value
 	}
-}
-
-// repaired returns a line of a log as an event if it is a table's row, or has its
-// properties as text. Other lines are returned as they are.
-func repaired(line []byte) []byte {
-	has := func(text string) bool { return bytes.Contains(line, []byte(text)) }
-	if has(`"properties":"`) || has(`"properties": "`) {
-		var event members
-		if json.Unmarshal(line, &event) == nil && jsontext.Value(unquoted(event["properties"])).Kind() == '{' {
-			event["properties"] = unquoted(event["properties"])
-			if whole, err := appendSorted(nil, event); err == nil {
-				line = whole
-			}
-		}
-	}
-	if has(`"userId"`) || has(`"anonymousId"`) || has(`"kind"`) || !has(`_id"`) && !has(`_ID"`) {
-		return line
-	}
-	if event, err := Event(line); err == nil {
-		return event
-	}
-	return line
 }

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/usher-audiences/usher/internal/source/extsort"
@@ -35,7 +37,7 @@ type LogOrder struct {
 
 // OpenLog starts to read a file, folder, S3 prefix or standard input as an event log. An
 // unsorted JSON Lines file keeps its line numbers. The caller must close the log.
-func OpenLog(ctx context.Context, t Table, order LogOrder) (*Log, error) {
+func OpenLog(ctx context.Context, t Table, f EventFormat, order LogOrder) (*Log, error) {
 	l := &Log{}
 	if t.Database() {
 		return nil, errors.New("an event log is a file, a folder, an s3:// prefix or standard input")
@@ -59,7 +61,7 @@ func OpenLog(ctx context.Context, t Table, order LogOrder) (*Log, error) {
 	var out *io.PipeWriter
 	l.pipe, out = io.Pipe()
 	ctx, l.cancel = context.WithCancel(ctx)
-	go func() { _ = out.CloseWithError(l.write(ctx, t, order, out)) }()
+	go func() { _ = out.CloseWithError(l.write(ctx, f.table(t), f, order, out)) }()
 	return l, nil
 }
 
@@ -82,38 +84,35 @@ func (c countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (l *Log) write(ctx context.Context, t Table, order LogOrder, to io.Writer) error {
+func (l *Log) write(ctx context.Context, t Table, f EventFormat, order LogOrder, to io.Writer) error {
 	out := bufio.NewWriterSize(to, sampleSize)
 	sorted := &lineSorter{Sorter: extsort.New("", extsort.Memory), time: order.Time}
 	defer sorted.Close()
+	write := sorted.add
+	events := newEventStream(t, f, func(_ int, line []byte, bad error) error {
+		if bad != nil { // no decoder accepts this line, so it is counted as invalid
+			line = fmt.Appendf(nil, "%s%v", BadRowPrefix, strings.ReplaceAll(bad.Error(), "\n", " "))
+		}
+		return write(line)
+	})
+	defer events.close()
 	growable := false // JSON Lines may grow while it is read
 	err := t.eachFile(ctx, func(in *input) error {
 		in.bytes = countingReader{in.bytes, &l.Consumed}
 		format, err := in.logFormat()
-		growable = format == formatLines
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case format == formatLines && !order.Always && in.name == t.From:
-			return copyLines(ctx, in.bytes, func(line []byte) error { return writeLine(out, line) }, out.Flush)
-		case format == formatLines:
-			return copyLines(ctx, in.bytes, sorted.add, func() error { return nil })
 		}
-		read := typed(func(ctx context.Context, _ Table, each func(Row) error) ([]string, error) {
-			return in.rows(ctx, format, each)
-		})
-		rows := 0
-		_, err = read(ctx, t, func(row Row) error {
-			rows++
-			return sorted.add(eventLine(row, format))
-		})
-		if err == nil && rows == 0 && in.name == t.From {
-			return errors.New("it has no events: expected JSON Lines, or a table with a row for each event")
+		if growable = format == formatLines; growable && !order.Always && in.name == t.From && f.Items == "" {
+			write = func(line []byte) error { return writeLine(out, line) }
 		}
-		return err
+		return in.readLog(ctx, format, events, out.Flush)
 	})
 	if errors.Is(err, ErrChanged) && l.Size > 0 && growable {
 		err = nil
+	}
+	if err == nil {
+		err = events.finish()
 	}
 	if err == nil {
 		err = sorted.each(func(line []byte) error { return writeLine(out, line) })
@@ -121,7 +120,37 @@ func (l *Log) write(ctx context.Context, t Table, order LogOrder, to io.Writer) 
 	return errors.Join(err, out.Flush())
 }
 
-// logFormat is detect, except that unnamed text is JSON Lines unless it starts with the
+// readLog adds the rows of one file to events. It calls idle before it waits for JSON Lines.
+func (in *input) readLog(ctx context.Context, format string, events *eventStream, idle func() error) error {
+	convert := events.row
+	if format == formatLines || format == formatJSON {
+		convert = func(line []byte) (event, error) { return events.line(line, true) }
+	}
+	read := typed(func(ctx context.Context, _ Table, each func(Row) error) ([]string, error) {
+		if format != formatLines {
+			return in.rows(ctx, format, each)
+		}
+		return nil, copyLines(ctx, in.bytes, func(line []byte) error {
+			if len(bytes.TrimSpace(line)) == 0 {
+				return events.add(&event{line: line}, nil) // it has a line number
+			}
+			return each(Row{Object: bytes.TrimPrefix(line, []byte(byteOrderMark))})
+		}, idle)
+	})
+	_, err := read(ctx, in.Table, func(row Row) error {
+		var e event
+		if row.Bad == nil {
+			e, row.Bad = convert(row.Object)
+		}
+		return events.add(&e, row.Bad)
+	})
+	if err == nil && events.rows == 0 && format != formatLines && in.name == in.From {
+		return errors.New("it has no events: expected JSON Lines, or a table with a row for each event")
+	}
+	return err
+}
+
+// logFormat is detect, except that unnamed text is JSON Lines unless it has the
 // header of an event table. It waits for only the first bytes of standard input.
 func (in *input) logFormat() (string, error) {
 	if in.Format != "" {
@@ -139,27 +168,16 @@ func (in *input) logFormat() (string, error) {
 		return format, err
 	}
 	start, err := in.sample()
-	header, _, _ := bytes.Cut(bytes.ToLower(start), []byte("\n"))
-	if !bytes.Contains(header, []byte("timestamp")) || bytes.Contains(header, []byte("{")) {
+	header, _, _ := bytes.Cut(start, []byte("{")) // a table has its header before any JSON
+	lines := strings.SplitN(strings.NewReplacer("_", "", " ", "", "-", "").Replace(strings.ToLower(string(header))), "\n", titlesMax+1)
+	isHeader := func(line string) bool {
+		return strings.ContainsAny(line, ",;|\t") && slices.ContainsFunc([]string{"timestamp", "userid", "anonymousid", plainName(in.UserColumn)},
+			func(column string) bool { return column != "" && strings.Contains(line, column) })
+	}
+	if !slices.ContainsFunc(lines[:min(len(lines), titlesMax)], isHeader) {
 		format = formatLines
 	}
 	return format, err
-}
-
-// eventLine returns a row as an event. A bad row becomes a line that no decoder accepts,
-// so that it is counted as invalid.
-func eventLine(row Row, format string) []byte {
-	line, err := row.Object, row.Bad
-	if err == nil && format == formatJSON {
-		return repaired(line)
-	}
-	if err == nil {
-		line, err = Event(row.Object)
-	}
-	if err != nil {
-		return fmt.Appendf(nil, "%s%q", BadRowPrefix, err)
-	}
-	return line
 }
 
 // BadRowPrefix starts the line of a [Log] that stands for an unreadable row. The reason follows.
@@ -186,7 +204,7 @@ func copyLines(ctx context.Context, from io.Reader, each func([]byte) error, idl
 			return err
 		}
 		if !cut && len(line) > 0 {
-			if err := each(repaired(bytes.TrimSuffix(line, []byte("\n")))); err != nil {
+			if err := each(bytes.TrimSuffix(line, []byte("\n"))); err != nil {
 				return err
 			}
 		}

@@ -157,11 +157,11 @@ func TestEvent(t *testing.T) {
 	for row, want := range map[string]string{
 		`{"ID":"m","USER_ID":7,"event":"a_b","event_text":"A B","timestamp":"t","received_at":"r","price":"1","x":null,"type":"red","context_page_url":"u"}`: `{"context":{"page":{"url":"u"}},` +
 			`"event":"A B","messageId":"m","properties":{"ID":"m","price":"1","type":"red"},"timestamp":"t","type":"track","userId":"7"}`,
-		`{"user_id":"\\N","anonymous_id":"a","type":"identify","plan":"pro"}`:     `{"anonymousId":"a","traits":{"plan":"pro"},"type":"identify"}`,
-		`{"userId":"u","message_id":"m","id":5,"properties":"{\"price\": 1.50}"}`: `{"messageId":"m","properties":{"id":5,"price":1.50},"type":"track","userId":"u"}`,
+		`{"user_id":"\\N","anonymous_id":"a","type":"identify","plan":"pro"}`:                 `{"anonymousId":"a","traits":{"plan":"pro"},"type":"identify"}`,
+		`{"userId":"u","message_id":"m","id":5,"event":"A","properties":"{\"price\": 1.50}"}`: `{"event":"A","messageId":"m","properties":{"id":5,"price":1.50},"type":"track","userId":"u"}`,
 	} {
-		if got, err := Event([]byte(row)); err != nil || string(got) != want {
-			t.Errorf("%s:\n got %s, %v\nwant %s", row, got, err, want)
+		if got, err := newEventConverter(EventFormat{Untimed: true}).row([]byte(row)); err != nil || string(got.line) != want {
+			t.Errorf("%s:\n got %s, %v\nwant %s", row, got.line, err, want)
 		}
 	}
 }
@@ -184,8 +184,8 @@ func FuzzRead(f *testing.F) {
 			if row.Bad == nil && (len(row.Key) == 0 || !jsontext.Value(row.Object).IsValid(jsontext.AllowDuplicateNames(true))) {
 				t.Errorf("key %q, object %q", row.Key, row.Object)
 			}
-			if event, err := Event(row.Object); err == nil && !jsontext.Value(event).IsValid() {
-				t.Errorf("event %q", event)
+			if e, err := newEventConverter(EventFormat{EventColumns: EventColumns{UserID: "x", Name: "A"}, Untimed: true}).row(row.Object); err == nil && !jsontext.Value(e.line).IsValid() {
+				t.Errorf("event %q", e.line)
 			}
 			return nil
 		})

@@ -51,7 +51,7 @@ type History interface {
 	Live(id uint64) int64
 	Added(id uint64) int64
 	Existed(id, revision uint64) bool
-	RecordImport(ctx context.Context, conn *bus.Conn, added []history.Imported) error
+	RecordImport(ctx context.Context, conn *bus.Conn, done *history.Import) error
 }
 
 // Options configure an import. The zero value fills every condition.
@@ -124,6 +124,8 @@ type Batch struct {
 	targets    []*target
 	usages     map[eventName]*usage // of the names that a condition counts
 	earlier    []summary            // of earlier imports
+	command    string               // see [Config.Command]
+	oldest     int64
 	newest     int64
 	resolution int64 // of the timestamps, in milliseconds
 	decoder    *rules.RuleSet
@@ -148,6 +150,7 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 		return nil, err
 	}
 	b := &Batch{options: o, history: h, now: now.UnixMilli(), usages: map[eventName]*usage{}, decoder: decoder, resolution: day, logBegins: membership.Never}
+	b.oldest = membership.Never
 	b.users.dir, b.anonymous.dir, b.unlinked.dir, b.merged.dir = o.TempDir, o.TempDir, o.TempDir, o.TempDir
 	wanted := map[uint64]bool{}
 	for _, key := range o.For {
@@ -198,7 +201,7 @@ func (b *Batch) Add(line []byte) error {
 		}
 	}
 	b.Counts.Read++
-	b.newest = max(b.newest, r.at)
+	b.oldest, b.newest = min(b.oldest, r.at), max(b.newest, r.at)
 	if u != nil {
 		u.oldest, b.resolution = min(u.oldest, r.at), resolutionOf(r.at, b.resolution)
 		u.note(r.at, digests{Events: hash(r.at, r.key)})
@@ -360,6 +363,27 @@ func (b *Batch) filled() []*target {
 
 // Conditions returns how many conditions and values count some event of the source.
 func (b *Batch) Conditions() int { return len(b.filled()) }
+
+// received returns, for each condition, the period of the events that it takes.
+func (b *Batch) received() map[uint64]history.Period {
+	periods := map[uint64]history.Period{}
+	for _, u := range b.usages {
+		if u == nil {
+			continue
+		}
+		for _, t := range u.targets {
+			if u.summary.From >= t.before {
+				continue
+			}
+			p := history.Period{From: u.summary.From, Until: min(u.summary.Until, t.before)}
+			if other, ok := periods[t.ID]; ok {
+				p = history.Period{From: min(p.From, other.From), Until: max(p.Until, other.Until)}
+			}
+			periods[t.ID] = p
+		}
+	}
+	return periods
+}
 
 // staleAfter is how long before a cutoff a source may end and still count as reaching it.
 const staleAfter = day

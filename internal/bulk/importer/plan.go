@@ -37,6 +37,9 @@ type survey struct {
 	near     int       // events close to a cutoff that the log no longer covers
 	sums     int       // the most events of one user in a lifetime sum
 	copies   int       // the most events of one user from the oldest early one that arrived live
+
+	sample *rules.ImportSample
+	keys   []membership.UserKey // a sample of the users
 }
 
 // plan assigns the anonymous events and compares the source with the log. Nothing can be
@@ -62,7 +65,7 @@ func (b *Batch) plan() error {
 }
 
 func (b *Batch) compare() (*survey, error) {
-	s := &survey{}
+	s := &survey{sample: b.newSample()}
 	for part := range parts {
 		if err := b.eachKey(part, func(records []record) error { b.surveyKey(s, b.match(records)); return nil }); err != nil {
 			return nil, err
@@ -82,6 +85,7 @@ func (b *Batch) surveyKey(s *survey, m *matching) {
 		e := &m.events[i]
 		if e.usable() {
 			s.countUsable(e)
+			s.addToSample(e)
 		} else {
 			s.live++
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -29,6 +30,8 @@ type Config struct {
 	Options
 	Source  source.Table
 	Columns source.EventColumns
+	// Command repeats the import. It is stored, so it must hold no credentials.
+	Command string
 	// Actor is recorded in the audit log.
 	Actor control.Actor
 	// Rate limits the events per second. Zero is no limit.
@@ -46,6 +49,9 @@ type Config struct {
 	Invalid func(row, invalid int, why error)
 	// Warn is called for each of [Report.Warnings], before sending if it is known by then.
 	Warn func(Warning)
+	// Confirm is called once everything is checked and before anything is stored, also in a
+	// dry run. Its error ends the import.
+	Confirm func(*Report) error
 }
 
 // Report is the outcome of an import.
@@ -53,8 +59,14 @@ type Report struct {
 	Counts
 	Result
 	Conditions int       `json:"conditions"`
+	Check      Check     `json:"check"`
 	Warnings   []Warning `json:"warnings"`
 	Seconds    float64   `json:"seconds"`
+}
+
+// Doubtful reports whether a warning suggests that the source is misread.
+func (r *Report) Doubtful() bool {
+	return slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Code == codeSource || w.Code == codeMissingProperty })
 }
 
 // ErrIncomplete marks a failure while sending. The same import resumes where it stopped.
@@ -76,7 +88,9 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	if b.earlier, _, err = readSummaries(ctx, conn); err != nil {
 		return nil, err
 	}
-	if err := cfg.read(ctx, b); err != nil {
+	b.command = cfg.Command
+	report := &Report{Warnings: []Warning{}}
+	if err := cfg.read(ctx, b, report); err != nil {
 		return nil, err
 	}
 	if !cfg.SkipLog {
@@ -91,8 +105,15 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	if err != nil {
 		return nil, err
 	}
-	report := &Report{Counts: b.Counts, Conditions: b.Conditions(), Warnings: []Warning{}}
-	cfg.warn(report, warnings...)
+	report.Counts, report.Conditions, report.Check = b.Counts, b.Conditions(), b.summarize(ctx, conn.NATS())
+	cfg.warn(report, append(warnings, b.missingProperties()...)...)
+	if cfg.Confirm != nil {
+		asked := time.Now()
+		if err := cfg.Confirm(report); err != nil {
+			return nil, err
+		}
+		start = start.Add(time.Since(asked))
+	}
 	if !cfg.DryRun {
 		if err := cfg.send(ctx, svc, b, report); errors.Is(err, nats.ErrReconnectBufExceeded) {
 			return nil, fmt.Errorf("%w: the connection to NATS was lost", ErrIncomplete)
@@ -104,9 +125,12 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	return report, nil
 }
 
-func (c *Config) read(ctx context.Context, b *Batch) error {
-	counts := &b.Counts
-	err := c.eachLine(ctx, func(line []byte, err error) error {
+func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
+	counts, table := &b.Counts, c.Source
+	table.Warn = func(message string) { c.warn(report, Warning{codeSource, message}) }
+	format := source.EventFormat{EventColumns: c.Columns, Paths: b.history.Rules().ReadPaths}
+	parallel := c.Rate == 0 // a throttled import may share its cores with a node
+	err := table.ReadEvents(ctx, format, parallel, func(row int, line []byte, err error) error {
 		if err != nil {
 			err = b.Reject(err)
 		} else if err = b.Add(line); !errors.Is(err, ErrInvalid) {
@@ -114,7 +138,7 @@ func (c *Config) read(ctx context.Context, b *Batch) error {
 			return err
 		}
 		if c.Invalid != nil {
-			c.Invalid(counts.Read, counts.Invalid, err)
+			c.Invalid(row, counts.Invalid, err)
 		}
 		return ctx.Err()
 	})

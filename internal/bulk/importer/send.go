@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/retry"
 )
 
@@ -115,7 +116,7 @@ func (s *Sender) Send(ctx context.Context, b *Batch) (*Result, error) {
 	}
 	added, endsEarly := b.coverage()
 	result.EndsEarly = endsEarly
-	if err := b.history.RecordImport(ctx, s.Conn, added); err != nil {
+	if err := b.history.RecordImport(ctx, s.Conn, &history.Import{Command: b.command, Received: b.received(), Covers: added}); err != nil {
 		return nil, fmt.Errorf("the events are imported, but the history record is not updated: %w", err)
 	}
 	return result, s.Conn.Records(recordKind).Put(ctx, progressKey, []byte("{}"))

@@ -26,12 +26,9 @@ func orders(t testing.TB, in *ushertest.Installation, now time.Time, users, each
 	b, err := NewBatch(h, time.Now(), Options{CoversFrom: history.Always, TempDir: t.TempDir()})
 	must(t, err)
 	t.Cleanup(func() { _ = b.Close() })
-	var columns source.EventColumns
 	for i := range users * each {
 		at := now.Add(-time.Duration(1+i/users) * time.Hour).Format(time.RFC3339)
-		line, err := columns.Line(fmt.Appendf(nil, `{"id":%d,"user_id":"u%d","event":"Order","timestamp":%q,"total":1}`, i, i%users, at))
-		must(t, err)
-		must(t, b.Add(line))
+		must(t, b.Add(fmt.Appendf(nil, `{"messageId":"%d","userId":"u%d","event":"Order","timestamp":%q,"properties":{"total":1}}`, i, i%users, at)))
 	}
 	return b
 }

@@ -30,12 +30,16 @@ type coverage struct {
 	Live int64 `json:"l"`
 	// Imported is the start of imported history, which ends at Live, by [rules.Selector].
 	Imported map[string]int64 `json:"i,omitempty"`
+	// Holds is the period of the events that it has from each import, by [pastImport.ID]. It
+	// includes partial imports.
+	Holds map[int]Period `json:"o,omitempty"`
 }
 
 // conditionsRecord is the coverage of every lookback of a revision, by its id.
 type conditionsRecord struct {
 	Revision   uint64              `json:"revision"`
 	Conditions map[uint64]coverage `json:"conditions"`
+	Imports    []pastImport        `json:"imports,omitempty"` // oldest first
 }
 
 // History is the coverage of one revision's conditions.
@@ -59,6 +63,7 @@ func Load(ctx context.Context, conn *bus.Conn) (*History, error) {
 		return nil, err
 	}
 	h.stored = record.Revision
+	h.record.addUnnamedImports()
 	newest, err := conn.Definitions().Newest(ctx)
 	if err != nil {
 		return nil, err
@@ -112,10 +117,13 @@ func (h *History) After(set *rules.RuleSet, at int64) *History {
 			for selector, since := range old.Imported {
 				c.extend(selector, max(since, floor))
 			}
+			for id, p := range old.Holds {
+				c.hold(id, Period{max(p.From, floor), p.Until})
+			}
 		}
 		conditions[o.ID] = c
 	}
-	return &History{set: set, log: h.log, record: conditionsRecord{set.Revision(), conditions}, stored: h.stored, applied: h.applied + 1}
+	return &History{set: set, log: h.log, record: conditionsRecord{set.Revision(), conditions, h.record.Imports}, stored: h.stored, applied: h.applied + 1}
 }
 
 // extend records that some events are counted from an earlier instant.
@@ -150,30 +158,3 @@ func (h *History) Existed(id, revision uint64) bool {
 
 // LogBegins returns the ingestion time from which the retention guarantees a complete log.
 func (h *History) LogBegins(now int64) int64 { return h.log.begins(now) }
-
-// Imported is a claim that a condition has counted some events from an instant on.
-type Imported struct {
-	ID     uint64
-	Events rules.Selector
-	Since  int64
-}
-
-// RecordImport stores the coverage added by an import that was planned on h. It skips conditions that were
-// edited or recreated since.
-func (h *History) RecordImport(ctx context.Context, conn *bus.Conn, added []Imported) error {
-	for {
-		now, err := Load(ctx, conn)
-		if err != nil {
-			return err
-		}
-		for _, a := range added {
-			if c, ok := now.record.Conditions[a.ID]; ok && c.Revision <= h.record.Revision {
-				c.extend(a.Events.String(), a.Since)
-				now.record.Conditions[a.ID] = c
-			}
-		}
-		if err := swap(ctx, conn, conditionsKey, &now.record, now.stored); !errors.Is(err, bus.ErrRecordChanged) {
-			return err
-		}
-	}
-}

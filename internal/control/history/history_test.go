@@ -2,9 +2,11 @@ package history
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,6 +50,64 @@ func apply(t *testing.T, h *History, onDay int64, text string) *History {
 	set, err := rules.Compile(h.set.Revision()+1, versioned)
 	must(t, err)
 	return h.After(set, onDay*day)
+}
+
+func TestLosses(t *testing.T) {
+	t.Parallel()
+	const (
+		sum    = "audience: a\nwhen: {sum: total, of: A, within: lifetime, gte: 5}"
+		recent = "audience: a\nwhen: {event: A, within: 90d}"
+		other  = "audience: b\nwhen: {event: B, within: 90d}"
+	)
+	for _, c := range []struct {
+		before, after string
+		onDay         int64
+		lost          bool
+	}{
+		{sum, strings.Replace(sum, "total", "totl", 1), 101, true},
+		{sum, other, 101, true},
+		{sum, strings.Replace(sum, "5", "9", 1), 101, false},
+		{sum, strings.Replace(sum, ": a", ": renamed", 1), 101, false},
+		{recent, strings.Replace(recent, "90d", "9d", 1), 101, true},
+		{recent, strings.Replace(recent, "90d", "80d", 1), 101, false}, // the oldest imported event is newer
+		{recent, strings.Replace(recent, "90d", "180d", 1), 101, false},
+		{recent, other, 200, false}, // they have left the window
+	} {
+		h := apply(t, fresh(t), 100, c.before)
+		h.addImport(&Import{Command: "usher import a.csv", Received: map[uint64]Period{h.set.Lookbacks()[0].ID: {50 * day, 96 * day}}}, 1, 100*day)
+		next, now := apply(t, h, c.onDay, c.after), time.UnixMilli(c.onDay*day)
+		losses := h.Losses(next, now)
+		if (len(losses) == 1) != c.lost || c.lost && !strings.Contains(losses[0].Remedy, "usher import a.csv") {
+			t.Errorf("%q to %q: got %+v, want lost: %t", c.before, c.after, losses, c.lost)
+		}
+		if !c.lost && c.onDay == 101 && len(next.Losses(apply(t, next, 102, other), now)) != 1 {
+			t.Errorf("%q: the inherited events are not tracked", c.after)
+		}
+	}
+}
+
+func TestLossesOfUnnamedImports(t *testing.T) {
+	t.Parallel()
+	h := apply(t, fresh(t), 100, "audience: a\nwhen: {sum: total, of: A, within: lifetime, gte: 5}")
+	l := h.set.Lookbacks()[0]
+	remedy := func() string {
+		losses := h.Losses(apply(t, h, 101, "audience: b\nwhen: {event: B}"), time.UnixMilli(101*day))
+		if len(losses) != 1 {
+			t.Fatalf("got %+v", losses)
+		}
+		return losses[0].Remedy
+	}
+	h.addImport(&Import{Covers: []Imported{{l.ID, l.Events[0], Always}}}, 1, 0) // all that a release recorded
+	h.record.addUnnamedImports()
+	if got := remedy(); !strings.Contains(got, "each earlier") {
+		t.Errorf("got %s", got)
+	}
+	for i := range importsMax + 2 {
+		h.addImport(&Import{Command: fmt.Sprintf("import-%d.", i), Received: map[uint64]Period{l.ID: {day, day}}}, 1, 0)
+	}
+	if got := remedy(); !strings.Contains(got, "each earlier") || strings.Contains(got, "import-1.") || strings.Count(got, "import-") != importsMax {
+		t.Errorf("got %s", got)
+	}
 }
 
 func TestSinceAcrossEdits(t *testing.T) {
@@ -165,11 +225,11 @@ func TestDerivedStoredAndRestored(t *testing.T) {
 	h, _ := load(conn)
 	must(t, h.Save(ctx, conn))
 	l := h.Rules().Lookbacks()[0]
-	must(t, h.RecordImport(ctx, conn, []Imported{{l.ID, l.Events[0], Always}}))
+	must(t, h.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[0], Always}}}))
 	if _, got := load(conn); got[0].Complete {
 		t.Error("complete, although only one of two events was imported")
 	}
-	must(t, h.RecordImport(ctx, conn, []Imported{{l.ID, l.Events[1], 5 * day}}))
+	must(t, h.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[1], 5 * day}}}))
 	store("{not: {event: [A, B], count: 2, within: lifetime}}")
 
 	path := filepath.Join(t.TempDir(), "backup")
@@ -204,7 +264,7 @@ func TestImportClaimsNothingForARecreatedCondition(t *testing.T) {
 	store("B")
 	store("A")
 	l := planned.Rules().Lookbacks()[0]
-	must(t, planned.RecordImport(ctx, conn, []Imported{{l.ID, l.Events[0], Always}}))
+	must(t, planned.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[0], Always}}}))
 	if got := store("A").Conditions(time.Now(), "a"); len(got) != 1 || got[0].Complete {
 		t.Errorf("got %+v, want an incomplete history", got)
 	}

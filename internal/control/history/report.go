@@ -68,6 +68,9 @@ func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now ti
 	since := time.UnixMilli(from).UTC()
 	c.Since = &since
 	c.Remedy = "load the earlier events with `usher import`"
+	if earlier := h.unused(l); len(earlier) > 0 {
+		c.Remedy = h.repeat(earlier)
+	}
 	if l.Span != rules.Everything {
 		at := time.UnixMilli(from + int64(l.Span)).UTC()
 		if !at.After(now) {

@@ -64,14 +64,14 @@ const bufferSize = 1 << 14
 // Open opens a file, a folder, an S3 prefix, or standard input for "-". With sorted, it
 // sorts the events by time first. Warnings are held back, so that they do not disturb a
 // progress bar, and passed to warn by [Reader.FlushWarnings] and [Reader.Close].
-func Open(ctx context.Context, t source.Table, sorted bool, warn func(string)) (*Reader, error) {
+func Open(ctx context.Context, t source.Table, format source.EventFormat, sorted bool, warn func(string)) (*Reader, error) {
 	s := &Reader{warn: warn}
 	t.Warn = func(message string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.warnings = append(s.warnings, "warning: "+message)
 	}
-	log, err := source.OpenLog(ctx, t, source.LogOrder{Time: lineTime, Always: sorted})
+	log, err := source.OpenLog(ctx, t, format, source.LogOrder{Time: lineTime, Always: sorted})
 	if err != nil {
 		return nil, err
 	}

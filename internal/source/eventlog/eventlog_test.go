@@ -37,7 +37,7 @@ not an event
 {"type":"track","event":"Product Viewed","userId":"u1","messageId":"5"}`
 
 func openStdin(t *testing.T, in io.Reader) (*Reader, error) {
-	return Open(t.Context(), source.Table{From: "-", Stdin: in}, false, func(string) {})
+	return Open(t.Context(), source.Table{From: "-", Stdin: in}, source.EventFormat{}, false, func(string) {})
 }
 
 func write(t *testing.T, name, text string) string {
@@ -135,7 +135,7 @@ func TestLogForms(t *testing.T) {
 		{path: write(t, "a.csv", "user_id,event,timestamp\nb,A,2026-11-23 11:00:00 UTC\na,A,2026-11-23 10:00:00 UTC\nc,A\n"), want: "a bad:2 b"},
 	} {
 		var said strings.Builder
-		s, err := Open(t.Context(), source.Table{From: c.path}, c.sort, func(warning string) { said.WriteString(warning) })
+		s, err := Open(t.Context(), source.Table{From: c.path}, source.EventFormat{}, c.sort, func(warning string) { said.WriteString(warning) })
 		if err != nil {
 			t.Fatal(err)
 		}

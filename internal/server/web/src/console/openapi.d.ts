@@ -598,7 +598,7 @@ export interface paths {
         get?: never;
         /**
          * Create or replace an audience from a list of user IDs
-         * @description Bad rows are left out and reported. The response comes when every change is stored. Repeat the request after a 503. Added users fire triggers; a dry run counts them.
+         * @description Bad rows and erased users are left out and reported, as is how many IDs are known users. The response comes when every change is stored. Repeat the request after a 503. Added users fire triggers; a dry run counts them.
          */
         put: operations["upload-list"];
         post?: never;
@@ -1025,6 +1025,7 @@ export interface components {
             took: number;
         };
         ActorsInspection: {
+            active: boolean;
             anonymousId?: string;
             /** Format: int64 */
             at: number;
@@ -1044,6 +1045,7 @@ export interface components {
             memberships: components["schemas"]["SessionMembership"][];
             /** Format: int64 */
             next: number | null;
+            node?: string;
             /** Format: int64 */
             partition: number;
             profile?: components["schemas"]["MembershipAttributes"];
@@ -1914,7 +1916,7 @@ export interface components {
             dryRun?: boolean;
             /** @description The display name. Default: unchanged. */
             name?: string;
-            /** @description One user ID on each line, or CSV with a header row if column is given. At most 100,000 IDs. */
+            /** @description One user ID on each line, an audience's CSV export, or CSV with a header row if column is given. At most 100,000 IDs. */
             text: string;
             /**
              * Format: int64
@@ -1937,14 +1939,29 @@ export interface components {
             badRows: components["schemas"]["ListsBadRow"][];
             /**
              * Format: int64
+             * @description Usable IDs that were looked up: all, or 1,000 evenly spaced ones. 0 if the look-up failed.
+             */
+            checked: number;
+            /**
+             * Format: int64
              * @description Rows that repeat an ID.
              */
             duplicates: number;
             /**
              * Format: int64
+             * @description Bad rows that name an erased user, who cannot be listed.
+             */
+            erased: number;
+            /**
+             * Format: int64
              * @description Distinct usable IDs.
              */
             ids: number;
+            /**
+             * Format: int64
+             * @description Checked IDs of existing users. Being on a list does not count.
+             */
+            known: number;
             /**
              * Format: int64
              * @description Members that the upload lacks.
@@ -1956,6 +1973,8 @@ export interface components {
             sample: string[];
             /** @description The trigger destinations that the upload fires. Each also has a warning. */
             triggers?: components["schemas"]["ListsTrigger"][];
+            /** @description The first of the other checked IDs. They are listed all the same. */
+            unknown?: string[];
             warnings?: string[];
         };
         ListsTrigger: {

@@ -177,7 +177,10 @@
   {/if}
   {#if shown?.checked}
     <p>
-      Known users: {number(shown.known)} of {shown.checked < shown.ids ? 'a sample of ' : ''}{count(shown.checked, 'ID')}.
+      Known users: {number(shown.known)} of {shown.checked < shown.ids ? 'a sample of ' : ''}{count(
+        shown.checked,
+        'ID',
+      )}.
       {#if shown.unknown?.length}Unknown IDs include {shown.unknown.join(', ')}.{/if}
     </p>
   {/if}

@@ -3690,6 +3690,10 @@ components:
         source:
           description: The connection or directory, and the table or path.
           type: string
+        staleAt:
+          description: When the sync counts as stale unless a run has succeeded. Absent if it runs only on request.
+          format: date-time
+          type: string
         state:
           enum:
             - idle

@@ -270,7 +270,7 @@ func registryWithDestination() *prometheus.Registry {
 	r.MustRegister(newDestinationCollector(func(context.Context) []destination.Status {
 		return []destination.Status{{Name: "crm", Kind: destination.KindStored, State: destination.StateRunning}}
 	}), newSyncCollector(func(context.Context) []syncs.Status {
-		return []syncs.Status{{Name: "crm", LastSuccess: time.Unix(1, 0), LastRun: &syncs.Run{Code: syncs.CodeFailed}}}
+		return []syncs.Status{{Name: "crm", LastSuccess: time.Unix(1, 0), StaleAt: time.Unix(2, 0), LastRun: &syncs.Run{Code: syncs.CodeFailed}}}
 	}), batchedCounter(new(ingest.Receiver)))
 	return r
 }

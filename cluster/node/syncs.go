@@ -37,8 +37,8 @@ func syncPreviewCommand(s *syncs.Service) api.Query {
 
 // syncCollector exports every sync of the installation, so all nodes export the same values.
 type syncCollector struct {
-	statuses                                func(context.Context) []syncs.Status
-	state, failures, success, seconds, rows *prometheus.Desc
+	statuses                                       func(context.Context) []syncs.Status
+	state, failures, success, stale, seconds, rows *prometheus.Desc
 }
 
 func newSyncCollector(statuses func(context.Context) []syncs.Status) *syncCollector {
@@ -47,6 +47,7 @@ func newSyncCollector(statuses func(context.Context) []syncs.Status) *syncCollec
 		state:    describe("sync_state", "1 for the state that the sync is in, else 0.", "sync", "state"),
 		failures: describe("sync_consecutive_failures", "Failed runs since the last successful one; the code is the last run's.", "sync", "code"),
 		success:  describe("sync_last_success_timestamp_seconds", "When the last successful run ended.", "sync"),
+		stale:    describe("sync_stale_timestamp_seconds", "When the last success becomes too old for the sync's schedule.", "sync"),
 		seconds:  describe("sync_last_run_duration_seconds", "How long the last run took.", "sync"),
 		rows:     describe("sync_last_run_rows", "Rows that the last run read, and users that it updated, removed or found bad.", "sync", "result"),
 	}
@@ -54,7 +55,7 @@ func newSyncCollector(statuses func(context.Context) []syncs.Status) *syncCollec
 
 // Describe implements prometheus.Collector.
 func (c *syncCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{c.state, c.failures, c.success, c.seconds, c.rows} {
+	for _, desc := range []*prometheus.Desc{c.state, c.failures, c.success, c.stale, c.seconds, c.rows} {
 		to <- desc
 	}
 }
@@ -78,6 +79,9 @@ func (c *syncCollector) Collect(to chan<- prometheus.Metric) {
 		}
 		if !s.LastSuccess.IsZero() {
 			send(c.success, float64(s.LastSuccess.Unix()))
+		}
+		if !s.StaleAt.IsZero() {
+			send(c.stale, float64(s.StaleAt.Unix()))
 		}
 		if run := s.LastRun; run != nil {
 			send(c.failures, float64(s.Failures), string(run.Code))

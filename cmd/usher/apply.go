@@ -154,6 +154,9 @@ func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
 		concerns = append(concerns, listedItems(pruned)+" would be deleted")
 	}
+	if recreated := r.svc.Recreated(plan); len(recreated) > 0 && r.term.interactive() && !r.flags.asJSON {
+		concerns = append(concerns, listedItems(recreated)+" would overwrite newer values")
+	}
 	if ended := plan.EndsMeasurements; len(ended) > 0 {
 		sayEndedMeasurements(ctx, r.term, r.conn, ended)
 		concerns = append(concerns, "the lift result of "+listed(ended)+" would be discarded")

@@ -65,6 +65,11 @@ func deleteNamed(ctx context.Context, term *terminal, svc *control.Service, flag
 	if err != nil {
 		return err
 	}
+	for _, item := range plan.Resources {
+		if kind, err := svc.Kinds().Find(item.Kind); err == nil && kind.RecreationRisk != "" {
+			term.say("the state of %s is deleted too; if you apply it again, under any name, %s", item.Ref(), kind.RecreationRisk)
+		}
+	}
 	if err := printChange(term, plan, leaving, flags.asJSON); err != nil || plan.Definitions.Empty() {
 		return err
 	}

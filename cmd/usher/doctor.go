@@ -36,6 +36,7 @@ The command is read-only.
   rejected       rejected messages and their reasons
   identity       placeholder ids, heavily linked ids and missed merges
   destinations   lag, failures, skips and dead letters, also of webhooks
+  syncs          stored syncs that fail, are stale or skip rows
   history        conditions whose history does not cover their window
   auth           whether HTTP look-ups need a credential
 

@@ -33,7 +33,11 @@ func TestStoredSync(t *testing.T) {
 		{"status", `crm +idle .* full +1 +1 +0 +0 .*\nlost +failed .*\nlost: .*lost.csv`, exitOK},
 		{"get sync/crm", `^sync: crm\ndirectory: exports\n`, exitOK},
 		{"get -o yaml", `(?s)audience: pro.*---\nsync: crm.*---\nsync: lost`, exitOK},
-		{"delete sync/lost", ``, exitOK},
+		{"doctor", `syncs +lost.*failed runs in a row: 1.*lost.csv`, exitFailed},
+		{"delete sync/lost", `overwrites newer values`, exitOK},
+		{"doctor", `syncs +crm.*last success`, exitOK},
+		{"apply " + others, `warning: .*others.yaml:4:.*overwrites newer values`, exitOK},
+		{"apply --prune --dry-run " + write(t, "renamed.yaml", "audience: pro\nwhen: {trait: plan, eq: pro}\n---\nsync: new\ndirectory: exports\npath: people.csv\nkey: id\n"), `sync new lacks the state`, exitOK},
 	} {
 		code, out, said := usherRun(t, append(strings.Fields(step.command), "--nats", i.url)...)
 		if code != step.code || !regexp.MustCompile(step.want).MatchString(out+said) {

@@ -199,3 +199,11 @@ groups:
           summary: 'A stored sync is failing'
           description: 'Failed runs of sync {{ $labels.sync }} in a row: {{ $value }}. Its traits are going stale.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncFailing'
+      - alert: UsherSyncStale
+        expr: 'time() - max by (job, sync) (usher_sync_stale_timestamp_seconds) > 0'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A stored sync is stale'
+          description: 'The last success of sync {{ $labels.sync }} is {{ $value | humanizeDuration }} older than its schedule allows.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncStale'

@@ -189,3 +189,20 @@ tests:
               summary: A stored sync is failing
               description: 'Failed runs of sync crm in a row: 2. Its traits are going stale.'
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncFailing
+
+  - name: a sync without a recent success alerts, although no run has failed
+    interval: 1m
+    input_series:
+      - {series: 'usher_sync_stale_timestamp_seconds{job="usher", instance="a", sync="crm"}', values: '1800x40'}
+      - {series: 'usher_sync_stale_timestamp_seconds{job="usher", instance="b", sync="crm"}', values: '1800x40'}
+      - {series: 'usher_sync_stale_timestamp_seconds{job="usher", instance="a", sync="plans"}', values: '1800+60x40'}
+    alert_rule_test:
+      - {alertname: UsherSyncStale, eval_time: 30m, exp_alerts: []}
+      - alertname: UsherSyncStale
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: usher, sync: crm}
+            exp_annotations:
+              summary: A stored sync is stale
+              description: The last success of sync crm is 10m 0s older than its schedule allows.
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncStale

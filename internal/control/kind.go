@@ -27,6 +27,8 @@ type Kind struct {
 	Name string
 	// Admin says that changing a resource over HTTP needs the admin scope instead of edit.
 	Admin bool
+	// RecreationRisk, if set, says what harm a resource can do when it replaces a deleted one, whose state it lacks.
+	RecreationRisk string
 	// Parse validates one whole document, given as JSON, without I/O. The lines of an
 	// [audience.Diagnostics] error, and of warnings, refer to src; the service translates
 	// them to the user's file. Parse must refuse literal secrets: documents are stored,

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -39,11 +40,11 @@ type Review struct {
 
 // Review compares resources, and references to holdouts, with the definitions that would follow
 // a plan, whichever side the documents change. It leaves out the warnings that [Documents.Warnings] has. The result
-// is empty, not nil, after an error.
+// is incomplete, not nil, after an error.
 func (s *Service) Review(ctx context.Context, d *Documents, plan *Plan) (*Review, error) {
 	docs, err := s.storedReaders(ctx, d, plan)
 	docs = slices.DeleteFunc(append(docs, d.Resources...), func(doc *Document) bool { return doc.Spec.Fit == nil })
-	review := &Review{}
+	review := &Review{Fit: Fit{Warnings: s.recreationWarnings(d, plan)}}
 	if err != nil || len(docs) == 0 && !slices.ContainsFunc(d.Definitions, concernsHoldouts) {
 		return review, err
 	}
@@ -55,7 +56,7 @@ func (s *Service) Review(ctx context.Context, d *Documents, plan *Plan) (*Review
 	for _, e := range plan.Definitions.Removed {
 		delete(review.Definitions, e.Key)
 	}
-	review.Warnings = holdoutWarnings(d.Definitions, review.Definitions)
+	review.Warnings = append(review.Warnings, holdoutWarnings(d.Definitions, review.Definitions)...)
 	said := map[string]bool{}
 	for _, w := range d.fitWarnings() {
 		said[w.Message] = true
@@ -67,6 +68,30 @@ func (s *Service) Review(ctx context.Context, d *Documents, plan *Plan) (*Review
 	}
 	review.Warnings = d.Sorted(review.Warnings)
 	return review, nil
+}
+
+// Recreated returns the added resources that have a [Kind.RecreationRisk] and replace a deleted one: they
+// reuse its name, or the plan removes one of their kind, as in a rename.
+func (s *Service) Recreated(plan *Plan) []Item {
+	return slices.DeleteFunc(slices.Clone(plan.Resources), func(item Item) bool {
+		kind, err := s.kinds.Find(item.Kind)
+		if err != nil || kind.RecreationRisk == "" || item.Change != Added {
+			return true
+		}
+		return item.Version == 1 && !slices.ContainsFunc(plan.Resources, func(other Item) bool { return other.Kind == item.Kind && other.Change == Removed })
+	})
+}
+
+func (s *Service) recreationWarnings(d *Documents, plan *Plan) (found audience.Diagnostics) {
+	recreated := s.Recreated(plan)
+	for _, doc := range d.Resources {
+		kind, err := s.kinds.Find(doc.Kind)
+		if err == nil && slices.ContainsFunc(recreated, func(item Item) bool { return item.Ref() == Ref{doc.Kind, doc.Name} }) {
+			message := fmt.Sprintf("%s %s lacks the state of the deleted %[1]s: %[3]s", doc.Kind, doc.Name, kind.RecreationRisk)
+			found = append(found, audience.Diagnostic{Place: doc.Place, Message: message})
+		}
+	}
+	return found
 }
 
 func concernsHoldouts(d *audience.Definition) bool {

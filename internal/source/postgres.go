@@ -41,7 +41,9 @@ func readPostgres(ctx context.Context, t Table, each func(Row) error) (names []s
 	names, err = t.postgresRows(result, types, each)
 	if err != nil {
 		// Else closing would read the rest of the table.
-		_ = conn.CancelRequest(context.WithoutCancel(ctx)) // the connection ends in any case
+		canceling, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+		defer stop()
+		_ = conn.CancelRequest(canceling) // the connection ends in any case
 	}
 	_, closed := result.Close()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 )
 
 // Table says where rows are, and which part of them is wanted.
@@ -45,6 +46,8 @@ type Table struct {
 	OnParts func(count int, marked bool)
 	// Cursor selects the rows that changed recently. It may be nil.
 	Cursor *Cursor
+	// IdleTimeout ends a read with [ErrIdle] if no row arrives for that long. Zero means no limit.
+	IdleTimeout time.Duration
 	// ReadOnly has the database refuse a query that writes.
 	ReadOnly bool
 	// Confined restricts a database client to the settings in From: it uses no environment
@@ -111,7 +114,7 @@ func Open(t Table) (Reader, error) {
 	if err := errors.Join(t.checkTypes(), t.checkCursor()); err != nil {
 		return nil, err
 	}
-	return tableReader{t, withCursor(typed(read))}, nil
+	return tableReader{t, withCursor(typed(withIdleTimeout(read)))}, nil
 }
 
 // reader is the implementation of one kind of source.

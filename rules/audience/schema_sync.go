@@ -21,14 +21,15 @@ func schemaSync() schema {
 	}
 	list := schema{"type": "object", "required": []string{"key"}, "additionalProperties": false, "properties": table}
 	fields := schema{
-		"sync":        schema{"type": "string", "pattern": `^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`, "description": "The sync's name."},
-		"description": text("For people; it has no effect."),
-		"lists":       schema{"type": "object", "additionalProperties": list, "description": "Tables with several rows per user, by trait."},
-		"cursor":      text("A column that grows when its row changes."),
-		"overlap":     schema{"anyOf": []any{schemaRef("duration"), schema{"type": "integer", "minimum": 0}}},
-		"full_every":  text("With a cursor, how often all rows are read. Default: 1d."),
-		"removed":     schema{"enum": []string{"keep", "unset"}, "description": "What happens to the traits of a deleted row."},
-		"every":       text("A duration or a cron expression. Default: only on request."),
+		"sync":         schema{"type": "string", "pattern": `^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`, "description": "The sync's name."},
+		"description":  text("For people; it has no effect."),
+		"lists":        schema{"type": "object", "additionalProperties": list, "description": "Tables with several rows per user, by trait."},
+		"cursor":       text("A column that grows when its row changes."),
+		"overlap":      schema{"anyOf": []any{schemaRef("duration"), schema{"type": "integer", "minimum": 0}}},
+		"full_every":   text("With a cursor, how often all rows are read. Default: 1d."),
+		"removed":      schema{"enum": []string{"keep", "unset"}, "description": "What happens to the traits of a deleted row."},
+		"every":        text("A duration or a cron expression. Default: only on request."),
+		"idle_timeout": text("How long a source may send no row before the run fails. Default: 15m."),
 	}
 	maps.Copy(fields, table)
 	return schema{"type": "object", "required": []string{"sync", "key"}, "additionalProperties": false, "properties": fields}

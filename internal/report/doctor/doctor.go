@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
 // Examine returns all findings. It skips the product's checks if the engine's did not get
@@ -30,7 +31,7 @@ func Examine(ctx context.Context, cfg bus.Config) []bus.Finding {
 // ExamineProduct runs the checks that follow [bus.Examine], for the command and for a node.
 // Add a new check here.
 func ExamineProduct(ctx context.Context, conn *bus.Conn, destinations *destination.Service) []bus.Finding {
-	return slices.Concat(destinations.Examine(ctx), history.Examine(ctx, conn))
+	return slices.Concat(destinations.Examine(ctx), syncs.NewService(conn, syncs.Config{}).Examine(ctx), history.Examine(ctx, conn))
 }
 
 // CountSimilar returns how many consecutive findings, starting at i, differ only in the

@@ -32,6 +32,8 @@ type record struct {
 	LastRun     *Run      `json:"lastRun,omitempty"`
 	LastSuccess time.Time `json:"lastSuccess,omitzero"`
 	Failures    int       `json:"failures,omitempty"`
+	// FullRun is how long the last successful full run took.
+	FullRun time.Duration `json:"fullRun,omitempty"`
 }
 
 // lease is a node's claim to a run.

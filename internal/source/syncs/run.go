@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// runTimeout ends a run whose source hangs.
+	// runTimeout bounds a whole run. The engine ends one whose source is silent much sooner.
 	runTimeout = 12 * time.Hour
 	// releaseTimeout bounds the handover of a stopped run; after it the lease expires.
 	releaseTimeout = 2 * time.Second
@@ -106,6 +106,9 @@ func (l *leasedRun) finish(r *record, result *Run) {
 	r.Lease, r.Served, r.Version, r.Ended, r.LastRun = nil, l.lease.Serves, l.sync.Version, l.conn.Now().UTC(), result
 	if r.Failures++; result.Code == "" {
 		r.Failures, r.LastSuccess = 0, r.Ended
+		if result.Mode == ModeFull {
+			r.FullRun = time.Duration(result.Seconds * float64(time.Second))
+		}
 	}
 }
 

@@ -62,6 +62,7 @@ type Status struct {
 	Node        string    `json:"node,omitempty"       doc:"The node that is running it."`
 	NextRun     time.Time `json:"nextRun,omitzero"     required:"false"`
 	LastSuccess time.Time `json:"lastSuccess,omitzero" required:"false" doc:"When the last successful run ended."`
+	StaleAt     time.Time `json:"staleAt,omitzero" required:"false" doc:"When the sync counts as stale unless a run has succeeded. Absent if it runs only on request."`
 	LastRun     *Run      `json:"lastRun,omitempty"`
 	Failures    int       `json:"failures"             doc:"Failed runs since the last successful one."`
 }
@@ -135,10 +136,29 @@ func (s *stored) due(r *record) (time.Time, bool) {
 	return at, !at.IsZero()
 }
 
+// staleGrace is how late a run may be, apart from its own duration.
+const staleGrace = 30 * time.Minute
+
+// staleAt returns when the last success becomes too old, or zero if the sync has no schedule. The next run
+// may be a full one, and slower than the last.
+func (s *stored) staleAt(r *record) time.Time {
+	if s.next == nil {
+		return time.Time{}
+	}
+	due := s.Created
+	if !r.LastSuccess.IsZero() {
+		due = s.next(r.LastSuccess.UTC())
+	}
+	if due.IsZero() {
+		return due
+	}
+	return due.Add(staleGrace + 2*r.FullRun).UTC()
+}
+
 func (s *stored) status(r *record, now time.Time) Status {
 	out := Status{
 		Name: s.Name, Version: s.Version, Source: s.source, Every: s.every, Cursor: s.cursor,
-		State: StateIdle, LastSuccess: r.LastSuccess, LastRun: r.LastRun, Failures: r.Failures,
+		State: StateIdle, LastSuccess: r.LastSuccess, StaleAt: s.staleAt(r), LastRun: r.LastRun, Failures: r.Failures,
 	}
 	at, scheduled := s.due(r)
 	switch {

@@ -50,11 +50,16 @@ func newDiffer(r *reading, s *shape, out recorder) differ {
 	return differ{reading: r, shape: s, out: out, seed: s.seed(), whole: r.result.Bad == 0, names: slices.Concat(s.Names, s.Gone)}
 }
 
+// supersededCell is recorded among a user's cells while their newest row replaces one without a cursor value.
+// Every incremental run reads that older row, also once the newest is below the overlap.
+const supersededCell = "\x00superseded"
+
 // compareUser sends the cells that changed. Before is nil for a user who was never sent.
 func (d *differ) compareUser(ctx context.Context, p *userRows, before *ledgerEntry) error {
 	now := p.hash(d.seed)
 	same := before != nil && now == before.hash
-	if same && len(before.cells) > 0 && !d.options.Again {
+	superseded := d.partial && p.rank == unranked && before != nil && before.cells.of(supersededCell) != neverSet
+	if superseded || same && len(before.cells) > 0 && !d.options.Again {
 		d.result.Unchanged++
 		return d.out.keep(p.key, *before)
 	}
@@ -73,6 +78,9 @@ func (d *differ) compareUser(ctx context.Context, p *userRows, before *ledgerEnt
 	d.dirty = true
 	one := d.update(p.key, cells, before)
 	one.settled.hash = now
+	if p.supersedesUnranked() {
+		one.pending, one.settled.cells = one.pending.with(supersededCell, digestMin), one.settled.cells.with(supersededCell, digestMin)
+	}
 	if one.payload == nil || same && !d.options.Again {
 		d.result.Unchanged++
 		return d.out.keep(p.key, one.settled)
@@ -117,8 +125,12 @@ func (d *differ) imports(send []cell, before *ledgerEntry) bool {
 
 // usableCells returns a user's cells, or the reason why they cannot be sent.
 func (r *reading) usableCells(p *userRows, names []string) ([]cell, error) {
+	if c := r.People.Cursor; p.rows > 1 && c != nil {
+		return nil, fmt.Errorf("%d different rows of %s have this key and the same %s, so none is the newest: use a cursor that grows with every change", p.rows, r.People, c.Column)
+	}
 	if p.rows > 1 {
-		return nil, fmt.Errorf("%d rows of %s have this key: put a table with several rows per user under lists", p.rows, r.People)
+		return nil, fmt.Errorf("%d rows of %s have this key: put a table with several rows per user under lists; "+
+			"a stored sync with a cursor takes the newest row", p.rows, r.People)
 	}
 	cells, err := p.cells(r.listNames(), names)
 	if err == nil {

@@ -4,16 +4,21 @@ package traitsync
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/testutil/testdb"
 	"github.com/usher-audiences/usher/ushertest"
@@ -90,6 +95,28 @@ func TestStoredSyncOfPostgres(t *testing.T) {
 	s.exec("TRUNCATE customers")
 	if run := s.run(syncs.RunOptions{Full: true}); run.Code != syncs.CodeSourceChanged || run.Removed != 0 {
 		t.Errorf("an empty table: %+v", run)
+	}
+}
+
+func TestLockedTableEndsTheRun(t *testing.T) {
+	t.Parallel()
+	s := newPostgresShop(t, 10)
+	locker, err := pgconn.Connect(t.Context(), s.url)
+	s.must(err)
+	defer func() { _ = locker.Close(t.Context()) }()
+	_, err = locker.Exec(t.Context(), "BEGIN; LOCK TABLE customers").ReadAll()
+	s.must(err)
+	document, err := parseDocument("{sync: locked, connection: db, table: customers, key: id, idle_timeout: 1s}")
+	s.must(err)
+	job := &syncs.Job{Spec: document, State: "locked", Log: slog.New(slog.DiscardHandler)}
+	if err := s.catalog.Run(t.Context(), s.Node.Conn(), job, new(syncs.Run)); !errors.Is(err, source.ErrIdle) {
+		t.Fatalf("got %v, want %v", err, source.ErrIdle)
+	}
+	for tick := time.Tick(20 * time.Millisecond); ; <-tick { // abandoned queries would use up the database's connections
+		waiting, err := locker.Exec(t.Context(), "SELECT 1 FROM pg_locks WHERE NOT granted AND relation = 'customers'::regclass").ReadAll()
+		if s.must(err); len(waiting[0].Rows) == 0 {
+			return
+		}
 	}
 }
 

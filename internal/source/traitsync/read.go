@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"github.com/usher-audiences/usher/bus"
@@ -16,7 +17,7 @@ import (
 )
 
 // reading loads the rows of all tables into one sorter. The first byte of a value is the number of its table:
-// 0 is the main table, and the lists follow by name.
+// 0 is the main table, and the lists follow by name. With a cursor, the row's rank comes next.
 type reading struct {
 	Feed
 	options Options
@@ -28,9 +29,17 @@ type reading struct {
 	pages     *pageSet // collects the pages of the rows, which are then sorted by page first
 	seeCursor func(table.Position)
 	sortKey   []byte
+	rank      []byte
 }
 
-const pageBytes = 2
+const (
+	pageBytes = 2
+	rankBytes = 8
+	// rowMax leaves room in a sorter's record for the table's number and the rank.
+	rowMax = extsort.RecordMax - 1 - rankBytes
+	// unranked is the rank of a row without a cursor value, which counts as the oldest.
+	unranked = math.MinInt64
+)
 
 // add passes a usable row to the sorter.
 func (r *reading) add(mark []byte, row *table.Row) error {
@@ -41,7 +50,14 @@ func (r *reading) add(mark []byte, row *table.Row) error {
 	page := bus.SyncPageOf(row.Key)
 	r.pages[page] = true
 	r.sortKey = append(binary.BigEndian.AppendUint16(r.sortKey[:0], page), row.Key...)
-	return r.rows.Add(r.sortKey, mark, row.Object)
+	if r.People.Cursor != nil { // such a sync has no lists
+		rank := row.Cursor.Value
+		if row.Cursor.Kind == 0 {
+			rank = unranked
+		}
+		r.rank = binary.BigEndian.AppendUint64(r.rank[:0], uint64(rank))
+	}
+	return r.rows.Add(r.sortKey, mark, r.rank, row.Object)
 }
 
 // tally counts the rows of one table.
@@ -120,8 +136,8 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 		r.result.Rows++
 		r.options.Progress.Rows.Store(r.result.Rows)
 		err := row.Bad
-		if err == nil && len(row.Object) > extsort.RecordMax {
-			err = fmt.Errorf("the row has %d bytes, at most %d", len(row.Object), extsort.RecordMax)
+		if err == nil && len(row.Object) > rowMax {
+			err = fmt.Errorf("the row has %d bytes, at most %d", len(row.Object), rowMax)
 		}
 		if err != nil && !errors.Is(err, table.ErrNoKey) {
 			n.unreadable++

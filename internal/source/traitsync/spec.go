@@ -2,6 +2,7 @@ package traitsync
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,8 +23,9 @@ import (
 )
 
 const (
-	everyMin         = time.Second
-	fullEveryDefault = "1d"
+	everyMin           = time.Second
+	fullEveryDefault   = "1d"
+	idleTimeoutDefault = "15m"
 )
 
 var sourceName = regexp.MustCompile(control.NamePattern)
@@ -33,12 +35,13 @@ type spec struct {
 	Name        string `json:"sync"`
 	Description string `json:"description,omitempty"`
 	storedTable
-	Lists     map[string]*storedTable `json:"lists,omitempty"`
-	Cursor    string                  `json:"cursor,omitempty"`
-	Overlap   jsontext.Value          `json:"overlap,omitzero"`
-	FullEvery string                  `json:"full_every,omitempty"`
-	Removed   string                  `json:"removed,omitempty"`
-	Every     string                  `json:"every,omitempty"`
+	Lists       map[string]*storedTable `json:"lists,omitempty"`
+	Cursor      string                  `json:"cursor,omitempty"`
+	Overlap     jsontext.Value          `json:"overlap,omitzero"`
+	FullEvery   string                  `json:"full_every,omitempty"`
+	Removed     string                  `json:"removed,omitempty"`
+	Every       string                  `json:"every,omitempty"`
+	IdleTimeout string                  `json:"idle_timeout,omitempty"`
 }
 
 type storedTable struct {
@@ -75,8 +78,11 @@ func (c *column) MarshalJSON() ([]byte, error) {
 // Resource returns the kind of stored resource that describes a sync.
 func Resource() control.Kind { return resourceKind(true) }
 
+// recreationRisk explains what a sync does without the state of its predecessor.
+const recreationRisk = "its first run sends every row, which overwrites newer values from other sources, such as an opt-out sent by identify"
+
 func resourceKind(needsKey bool) control.Kind {
-	return control.Kind{Name: syncs.Kind, Admin: true, Parse: func(file string, src []byte) (control.Spec, error) {
+	return control.Kind{Name: syncs.Kind, Admin: true, RecreationRisk: recreationRisk, Parse: func(file string, src []byte) (control.Spec, error) {
 		s, err := decodeSpec(src)
 		if err == nil {
 			err = s.check(needsKey)
@@ -175,7 +181,19 @@ func (s *spec) check(needsKey bool) error {
 			return wrongField(field[0], "the shortest interval is %v", everyMin)
 		}
 	}
+	if s.idleTimeout() < time.Second {
+		return wrongField("idle_timeout", "expected a duration of at least 1s, such as 1h")
+	}
 	return s.checkCursor()
+}
+
+// idleTimeout returns how long a source may send no row, or 0 if the field is invalid.
+func (s *spec) idleTimeout() time.Duration {
+	millis, err := audience.ParseDuration(cmp.Or(s.IdleTimeout, idleTimeoutDefault))
+	if err != nil {
+		return 0
+	}
+	return time.Duration(millis) * time.Millisecond
 }
 
 func (s *spec) checkCursor() error {

@@ -44,6 +44,8 @@ func classify(err error) error {
 		return with(syncs.CodeSourceChanged, "nothing was sent; if the change is intended, run the sync once with accept")
 	case errors.Is(err, ErrBadRows):
 		return with(syncs.CodeBadRows, "nothing was sent; the node's log lists the first ones")
+	case errors.Is(err, source.ErrIdle):
+		return with(syncs.CodeFailed, "nothing was sent; look for a lock on the table, or raise idle_timeout for a slow query")
 	case errors.Is(err, ErrNotSent):
 		return with(syncs.CodeNotSent, "the next run sends the rest")
 	}
@@ -73,6 +75,7 @@ func (c *Catalog) runTo(ctx context.Context, conn *bus.Conn, to Publisher, job *
 		return err
 	}
 	EditTables(&r.feed, func(t *source.Table) {
+		t.IdleTimeout = r.spec.idleTimeout()
 		t.Warn = func(message string) { job.Log.Warn("a sync may misread values", "detail", message) }
 	})
 	if r.store, err = takePageStore(ctx, conn, job.State); err != nil {

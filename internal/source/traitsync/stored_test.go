@@ -166,6 +166,37 @@ func TestIncrementalRuns(t *testing.T) {
 	}
 }
 
+func TestNewestRowWins(t *testing.T) {
+	t.Parallel()
+	s, l := newStoredShop(t, "cursor: v\noverlap: 10\ncolumns: [mail]"), newLog()
+	rows := "id,mail,v\n"
+	for _, step := range []struct {
+		name, appended string
+		full           bool
+		updated, bad   int64
+		want           string // the values of a, b and c
+	}{
+		{"a history in any order", "a,in,2\na,out,-1\nb,in,1\nc,in,\n", true, 3, 0, "in in in"},
+		{"an opt-out within the overlap", "a,out,3\n", false, 1, 0, "out in in"},
+		{"a late, older row", "a,in,1\n", false, 0, 0, "out in in"},
+		{"a repeated row", "b,out,4\nb,out,4\n", false, 1, 0, "out out in"},
+		{"a change of a row without a cursor value", "c,out,5\n", false, 1, 0, "out out out"},
+		{"a tie", "b,in,4\n", false, 0, 1, "out out out"},
+		{"a row after the tie", "b,in,100\n", false, 1, 0, "out in out"},
+		{"the newest row is below the overlap", "", false, 0, 0, "out in out"},
+		{"a full run", "", true, 0, 0, "out in out"},
+		{"the run after it", "", false, 0, 0, "out in out"},
+	} {
+		rows += step.appended
+		run, err := s.try(rows, l, syncs.RunOptions{Full: step.full})
+		s.must(err)
+		got := fmt.Sprintf("%v %v %v", l.traits["a"]["mail"], l.traits["b"]["mail"], l.traits["c"]["mail"])
+		if got != step.want || run.Updated != step.updated || run.Bad != step.bad || (run.Mode == syncs.ModeFull) != step.full {
+			t.Errorf("%s: got %s after %+v, want %s, %d updated and %d bad", step.name, got, run, step.want, step.updated, step.bad)
+		}
+	}
+}
+
 func TestRunWritesOnlyChangedPages(t *testing.T) {
 	t.Parallel()
 	s, l, rows := newStoredShop(t, "cursor: v\noverlap: 0\nfull_every: 1h"), newLog(), "id,plan,v\n"

@@ -18,20 +18,25 @@ import (
 type userRows struct {
 	key    []byte
 	row    []byte   // a JSON object; nil if only lists have the key
-	rows   int      // in the main table
+	rows   int      // in the main table; with a cursor, those that differ and tie for the newest
 	lists  [][]byte // each list's objects, separated by commas
 	hashes []uint64 // of row and lists; the order of a list does not matter
 	large  bool     // too large for a message; further rows are dropped
+
+	// The rest is for a sync with a cursor.
+	rank        int64 // of row
+	hasUnranked bool  // a row has no cursor value
 }
 
 // userIterator groups sorted rows by key.
 type userIterator struct {
-	rows  *extsort.Iterator
-	skip  int // length of the page number that precedes each key
-	p     userRows
-	key   []byte // of the next user
-	value []byte
-	err   error
+	rows   *extsort.Iterator
+	skip   int  // length of the page number that precedes each key
+	ranked bool // each row has a rank
+	p      userRows
+	key    []byte // of the next user
+	value  []byte
+	err    error
 }
 
 // sortedUsers returns an iterator at the first user.
@@ -42,7 +47,7 @@ func (r *reading) sortedUsers() (*userIterator, error) {
 	}
 	p := &userIterator{rows: rows, p: userRows{lists: make([][]byte, len(r.Lists)), hashes: make([]uint64, len(r.Lists)+1)}}
 	if r.pages != nil {
-		p.skip = pageBytes
+		p.skip, p.ranked = pageBytes, r.People.Cursor != nil
 	}
 	p.key, p.value, p.err = rows.Next()
 	return p, nil
@@ -55,13 +60,17 @@ func (ps *userIterator) next() (*userRows, error) {
 	}
 	p := &ps.p
 	p.key = append(p.key[:0], ps.key[ps.skip:]...)
-	p.row, p.rows, p.large = nil, 0, false
+	p.row, p.rows, p.large, p.hasUnranked = nil, 0, false, false
 	clear(p.hashes)
 	for i := range p.lists {
 		p.lists[i] = p.lists[i][:0]
 	}
 	for ps.err == nil && bytes.Equal(ps.key[ps.skip:], p.key) {
-		p.add(ps.value)
+		if ps.ranked {
+			p.addVersion(int64(binary.BigEndian.Uint64(ps.value[1:])), ps.value[1+rankBytes:])
+		} else {
+			p.add(ps.value)
+		}
 		ps.key, ps.value, ps.err = ps.rows.Next()
 	}
 	if ps.err != nil && !errors.Is(ps.err, io.EOF) {
@@ -90,11 +99,29 @@ func (p *userRows) add(value []byte) {
 	p.lists[number-1] = append(list, object...)
 }
 
+// addVersion takes a row of a table with a cursor, which may hold a row per change. The newest row wins.
+func (p *userRows) addVersion(rank int64, object []byte) {
+	p.hasUnranked = p.hasUnranked || rank == unranked
+	switch {
+	case p.rows == 0 || rank > p.rank:
+		p.row, p.rows, p.rank, p.hashes[0] = append(p.row[:0], object...), 1, rank, xxhash.Sum64(object)
+	case rank == p.rank && !bytes.Equal(object, p.row):
+		p.rows++
+		p.hashes[0] += xxhash.Sum64(object)
+	}
+}
+
+// supersedesUnranked reports whether the newest row replaces one without a cursor value.
+func (p *userRows) supersedesUnranked() bool { return p.hasUnranked && p.rank != unranked }
+
 // hash summarizes the user's trait values. The seed covers their names.
 func (p *userRows) hash(seed uint64) hash {
 	words := binary.BigEndian.AppendUint64(make([]byte, 0, 64), seed)
 	for _, h := range p.hashes {
 		words = binary.BigEndian.AppendUint64(words, h)
+	}
+	if p.supersedesUnranked() { // the ledger records it
+		words = append(words, 1)
 	}
 	return max(hash(xxhash.Sum64(words)), hashUnset+1)
 }

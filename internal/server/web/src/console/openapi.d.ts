@@ -2799,6 +2799,11 @@ export interface components {
             node?: string;
             /** @description The connection or directory, and the table or path. */
             source: string;
+            /**
+             * Format: date-time
+             * @description When the sync counts as stale unless a run has succeeded. Absent if it runs only on request.
+             */
+            staleAt?: string;
             /** @enum {string} */
             state: "idle" | "queued" | "running" | "failed";
             /** Format: int64 */

@@ -48,7 +48,8 @@
       </button>
       <a class="button" href="{source(name)}?edit">Edit</a>
       <DeleteResource kind="sync" {name} back="#/sources">
-        It no longer runs. Users keep the traits that it has set.
+        It no longer runs. Users keep the traits that it has set. If you create it again, its first run overwrites newer
+        values, such as opt-outs.
       </DeleteResource>
     </div>
   {/if}

@@ -191,6 +191,9 @@
       {/each}
     </Table>
   {/if}
+  {#if !stored}
+    <p class="quiet">The first run sends every row. It overwrites newer values of these traits, such as opt-outs.</p>
+  {/if}
   {#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
   <div class="actions">
     <button class="button main" disabled={action.busy || !form.key}>{stored ? 'Save' : 'Create source'}</button>

@@ -7,17 +7,20 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/google/uuid"
+
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // bigQuery is a parsed bigquery://PROJECT/DATASET?OPTIONS. It reads through the REST API.
 type bigQuery struct {
 	project, dataset, location string
 	endpoint                   string
-	token, keyFile             string
+	token, keyFile, metadata   string
 	bytesBilledMax             string
 }
 
@@ -40,6 +43,7 @@ type bigQueryPage struct {
 	Rows     *int64        `json:"totalRows,string"`
 	Next     string        `json:"pageToken"`
 	Errors   []struct {
+		Reason  string `json:"reason"`
 		Message string `json:"message"`
 	} `json:"errors"`
 }
@@ -50,7 +54,7 @@ func bigQueryReader(t Table, u *url.URL) (reader, error) {
 	if !bigQueryAddress.MatchString(u.Host+u.Path) || u.User != nil {
 		return nil, errors.New("expected bigquery://PROJECT/DATASET?credentials_file=FILE")
 	}
-	options, err := warehouseOptions(u, "credentials_file", "location", "maximum_bytes_billed", "endpoint")
+	options, err := warehouseOptions(u, "credentials_file", "metadata_server", "location", "maximum_bytes_billed", "endpoint")
 	if err != nil {
 		return nil, err
 	}
@@ -61,11 +65,15 @@ func bigQueryReader(t Table, u *url.URL) (reader, error) {
 	if n, err := strconv.ParseInt(b.bytesBilledMax, 10, 64); options.Has("maximum_bytes_billed") && (err != nil || n <= 0) {
 		return nil, errors.New("maximum_bytes_billed: expected a positive number of bytes")
 	}
-	if b.keyFile == "" {
+	if options.Has("metadata_server") {
+		if b.metadata, err = parseEndpoint(options.Get("metadata_server")); err != nil || b.keyFile != "" {
+			return nil, errors.New("metadata_server: expected a URL such as http://metadata.google.internal, in place of credentials_file")
+		}
+	} else if b.keyFile == "" {
 		b.token, b.keyFile = strings.TrimSpace(t.env("GOOGLE_OAUTH_ACCESS_TOKEN")), t.env("GOOGLE_APPLICATION_CREDENTIALS")
 	}
-	if b.token+b.keyFile == "" {
-		return nil, errors.New("no BigQuery credentials: add ?credentials_file=FILE with a service account's JSON key")
+	if b.token+b.keyFile+b.metadata == "" {
+		return nil, errors.New("no BigQuery credentials: add ?credentials_file=FILE with a service account's JSON key, or ?metadata_server=URL for a workload identity")
 	}
 	b.endpoint, err = parseEndpoint(cmp.Or(options.Get("endpoint"), "https://bigquery.googleapis.com"))
 	return b.read, err
@@ -108,8 +116,8 @@ func (b *bigQuery) read(ctx context.Context, t Table, each func(Row) error) (nam
 			return nil, err
 		}
 	}
-	job := bigQueryJob{client: c}
-	if err := job.run(ctx, query, b.location); err != nil {
+	job, err := runBigQueryJob(ctx, c, query, b.location)
+	if err != nil {
 		return nil, err
 	}
 	total := job.page.Rows
@@ -146,7 +154,7 @@ func (b *bigQuery) requireSelect(ctx context.Context, c *apiClient, query bigQue
 			} `json:"query"`
 		} `json:"statistics"`
 	}
-	if _, err := c.call(ctx, "/jobs", request, &job); err != nil {
+	if _, err := c.call(ctx, "/jobs", request, &job, nil); err != nil {
 		return err
 	}
 	if kind := job.Statistics.Query.Type; kind != "SELECT" {
@@ -161,6 +169,50 @@ type bigQueryJob struct {
 	id, location string
 	page         bigQueryPage
 	response     *response
+	failed       bool // for a reason that a new job may overcome
+}
+
+// bigQueryJobsMax bounds the jobs for one query, each of which may be billed.
+const bigQueryJobsMax = 3
+
+// transientJobError reports whether a new job may succeed after one has failed for a reason.
+func transientJobError(reason string) bool {
+	return slices.Contains([]string{"backendError", "internalError", "rateLimitExceeded", "jobBackendError", "jobInternalError", "jobRateLimitExceeded"}, reason)
+}
+
+// runBigQueryJob returns a job with its first page. A failed job cannot be resumed, so it starts a new one.
+func runBigQueryJob(ctx context.Context, c *apiClient, query bigQueryQuery, location string) (*bigQueryJob, error) {
+	for attempt := 1; ; attempt++ {
+		j := &bigQueryJob{client: c}
+		err := j.run(ctx, query, location)
+		if err == nil && j.page.Rows == nil && len(j.page.Errors) > 0 {
+			j.failed = transientJobError(j.page.Errors[0].Reason)
+		}
+		if !j.failed || attempt == bigQueryJobsMax {
+			return j, err
+		}
+		if err := retry.Sleep(ctx, retry.Backoff(2*attempt, backoffMin, backoffMax)); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// checkFailed ends the retries of a refused poll if the job itself has failed. BigQuery reports a failed job
+// and a failed request with the same reasons, apart from those that start with "job".
+func (j *bigQueryJob) checkFailed(ctx context.Context, refusal *apiError) {
+	if !transientJobError(refusal.code) {
+		return
+	}
+	if j.failed = strings.HasPrefix(refusal.code, "job"); !j.failed {
+		var job struct {
+			Status struct {
+				Error *struct{} `json:"errorResult"`
+			} `json:"status"`
+		}
+		r, err := j.client.send(ctx, "/jobs/"+j.id+"?location="+j.location, nil)
+		j.failed = err == nil && r.decode(&job) == nil && job.Status.Error != nil
+	}
+	refusal.temporary = !j.failed
 }
 
 // run starts the query and waits for its first page.
@@ -172,7 +224,12 @@ func (j *bigQueryJob) run(ctx context.Context, query bigQueryQuery, location str
 		TimeoutMs     int             `json:"timeoutMs"` // short, because only a job whose ID is known can be canceled
 		FormatOptions map[string]bool `json:"formatOptions"`
 	}{query, uuid.NewString(), location, 1000, map[string]bool{"useInt64Timestamp": true}}
-	if j.response, err = j.client.call(ctx, "/queries", request, &j.page); err != nil {
+	renew := func(_ context.Context, refusal *apiError) {
+		if transientJobError(refusal.code) { // the same ID could return the failed job again
+			request.RequestID, refusal.temporary = uuid.NewString(), true
+		}
+	}
+	if j.response, err = j.client.call(ctx, "/queries", &request, &j.page, renew); err != nil {
 		return err
 	}
 	j.id, j.location = url.PathEscape(j.page.Job.ID), url.QueryEscape(j.page.Job.Location)
@@ -192,6 +249,6 @@ func (j *bigQueryJob) fetch(ctx context.Context) (err error) {
 		path += "&pageToken=" + url.QueryEscape(j.page.Next)
 	}
 	j.page = bigQueryPage{}
-	j.response, err = j.client.call(ctx, path, nil, &j.page)
+	j.response, err = j.client.call(ctx, path, nil, &j.page, j.checkFailed)
 	return err
 }

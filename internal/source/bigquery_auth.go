@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"net/url"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -14,7 +17,13 @@ import (
 	"golang.org/x/oauth2/jwt"
 )
 
-const tokenTimeout = 30 * time.Second
+const (
+	tokenTimeout = 30 * time.Second
+	// googleScopes includes Drive for the tables that are backed by Google Sheets.
+	googleScopes = "https://www.googleapis.com/auth/bigquery,https://www.googleapis.com/auth/drive.readonly"
+	// tokenResponseMax bounds the response of a metadata server.
+	tokenResponseMax = 64 << 10
+)
 
 // googleKey is a service account's key, or the file that gcloud writes for a user. Other
 // kinds of Google credentials can name programs to run and metadata addresses to fetch.
@@ -34,6 +43,9 @@ func (b *bigQuery) tokens(transport http.RoundTripper) (func(context.Context) (s
 	if b.token != "" {
 		return func(context.Context) (string, error) { return b.token, nil }, nil
 	}
+	if b.metadata != "" {
+		return cachedToken(b.workloadToken), nil
+	}
 	text, err := readKeyFile(b.keyFile)
 	if err != nil {
 		return nil, err
@@ -45,15 +57,45 @@ func (b *bigQuery) tokens(transport http.RoundTripper) (func(context.Context) (s
 	if _, err := gojwt.ParseRSAPrivateKeyFromPEM([]byte(key.PrivateKey)); err != nil && key.Type == "service_account" {
 		return nil, errors.New("the key file's private_key is not an RSA key in PEM format")
 	}
+	return cachedToken(func(ctx context.Context) (*oauth2.Token, error) { return key.exchange(ctx, transport) }), nil
+}
+
+func cachedToken(fetch func(context.Context) (*oauth2.Token, error)) func(context.Context) (string, error) {
 	var token *oauth2.Token
 	return func(ctx context.Context) (access string, err error) {
 		if !token.Valid() {
-			if token, err = key.exchange(ctx, transport); err != nil {
+			if token, err = fetch(ctx); err != nil {
 				return "", fmt.Errorf("get an access token: %w", err)
 			}
 		}
 		return token.AccessToken, nil
-	}, nil
+	}
+}
+
+// workloadToken asks the metadata server that the URL names for the token of the workload's service account.
+func (b *bigQuery) workloadToken(ctx context.Context) (*oauth2.Token, error) {
+	address := b.metadata + "/computeMetadata/v1/instance/service-accounts/default/token?scopes=" + url.QueryEscape(googleScopes)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Metadata-Flavor", "Google")
+	// The server identifies its caller by the connection, so the request bypasses any proxy.
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: tokenTimeout}
+	received, err := client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = received.Body.Close() }() // it was only read
+	if status := received.StatusCode; status != http.StatusOK {
+		return nil, &apiError{status: status, temporary: temporaryStatus(status), message: "the metadata server refused: check the workload's service account"}
+	}
+	token := new(oauth2.Token)
+	if json.UnmarshalRead(io.LimitReader(received.Body, tokenResponseMax), token) != nil || token.AccessToken == "" {
+		return nil, fmt.Errorf("%w: the metadata server sent no token", errResponse)
+	}
+	token.Expiry = time.Now().Add(time.Duration(token.ExpiresIn) * time.Second)
+	return token, nil
 }
 
 // exchange does not quote a refusal's body, which may repeat the credentials.
@@ -67,7 +109,7 @@ func (k *googleKey) exchange(ctx context.Context, transport http.RoundTripper) (
 	if k.Type == "service_account" {
 		account := jwt.Config{
 			Email: k.ClientEmail, PrivateKey: []byte(k.PrivateKey), PrivateKeyID: k.PrivateKeyID,
-			Scopes: []string{"https://www.googleapis.com/auth/bigquery"}, TokenURL: endpoint.TokenURL,
+			Scopes: strings.Split(googleScopes, ","), TokenURL: endpoint.TokenURL,
 		}
 		source = account.TokenSource(ctx)
 	}

@@ -42,8 +42,8 @@ func envOf(variables map[string]string) func(string) (string, bool) {
 	return func(name string) (string, bool) { return variables[name], variables[name] != "" }
 }
 
-// bigQueryServer follows the REST reference of jobs.query, jobs.getQueryResults, jobs.insert
-// and jobs.cancel. Each page has one row.
+// bigQueryServer follows the REST reference of jobs.query, jobs.getQueryResults, jobs.insert,
+// jobs.get and jobs.cancel. Each page has one row.
 type bigQueryServer struct {
 	sync.Mutex
 	url           string
@@ -54,8 +54,11 @@ type bigQueryServer struct {
 	statementType string // of a dry run
 	fault         func(call int) (status int, reason string)
 	calls, tokens int
+	scopes        string                    // of the last token
 	queries       map[string]map[string]any // by request ID
 	canceled      bool
+	failedJobs    int // the first jobs fail with jobError, once they are polled
+	jobError      string
 }
 
 func serveBigQuery(t *testing.T, s *bigQueryServer) Table {
@@ -82,8 +85,13 @@ func (s *bigQueryServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, r.Form.Encode(), http.StatusBadRequest)
 			return
 		}
-		s.tokens++
+		s.tokens, s.scopes = s.tokens+1, fmt.Sprint(claims["scope"])
 		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"access_token":"hunter2","token_type":"Bearer","expires_in":3600}`)
+		return
+	}
+	if r.URL.Path == "/computeMetadata/v1/instance/service-accounts/default/token" && r.Header.Get("Metadata-Flavor") == "Google" {
+		s.tokens, s.scopes = s.tokens+1, r.FormValue("scopes")
 		fmt.Fprint(w, `{"access_token":"hunter2","token_type":"Bearer","expires_in":3600}`)
 		return
 	}
@@ -103,9 +111,18 @@ func (s *bigQueryServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"statistics":{"query":{"statementType":%q}}}`, s.statementType)
 	case route == "POST /queries" && body["useLegacySql"] == false && fmt.Sprint(body["formatOptions"]) == "map[useInt64Timestamp:true]":
 		s.queries[body["requestId"].(string)] = body
+		if len(s.queries) <= s.failedJobs {
+			s.unfinished = 1
+		}
 		s.page(w, 0)
 	case options.Get("location") != "europe-west3":
 		refuse(http.StatusNotFound, "notFound")
+	case route == "GET /queries/job_1" && len(s.queries) <= s.failedJobs:
+		refuse(map[string]int{"jobBackendError": http.StatusBadRequest, "backendError": http.StatusServiceUnavailable}[s.jobError], s.jobError)
+	case route == "GET /jobs/job_1" && len(s.queries) <= s.failedJobs:
+		fmt.Fprintf(w, `{"status":{"state":"DONE","errorResult":{"reason":%q}}}`, s.jobError)
+	case route == "GET /jobs/job_1":
+		fmt.Fprint(w, `{"status":{"state":"RUNNING"}}`)
 	case route == "GET /queries/job_1" && options.Get("formatOptions.useInt64Timestamp") == "true":
 		n, _ := strconv.Atoi(strings.TrimPrefix(options.Get("pageToken"), "a+b="))
 		s.page(w, n)
@@ -235,6 +252,48 @@ func TestBigQueryFailures(t *testing.T) {
 	defer s.Unlock()
 	if err == nil || s.calls != 1 || len(s.queries) != 0 {
 		t.Errorf("a script: got %v after %d calls, want a refusal after the dry run", err, s.calls)
+	}
+}
+
+func TestBigQueryReplacesAFailedJob(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		server *bigQueryServer
+		jobs   int
+		fails  bool
+	}{
+		"a job's error":       {&bigQueryServer{failedJobs: 1, jobError: "jobBackendError"}, 2, false},
+		"an ambiguous reason": {&bigQueryServer{failedJobs: 1, jobError: "backendError"}, 2, false},
+		"a lasting error":     {&bigQueryServer{failedJobs: 100, jobError: "jobBackendError"}, bigQueryJobsMax, true},
+		"an immediate error": {&bigQueryServer{fault: func(call int) (int, string) {
+			return map[int]int{1: http.StatusBadRequest}[call], "jobInternalError"
+		}}, 1, false},
+	} {
+		s := c.server
+		s.fields, s.rows = bigQueryID, []string{`{"v":"1"}`}
+		err := readFailure(t, serveBigQuery(t, s))
+		s.Lock()
+		if (err != nil) != c.fails || len(s.queries) != c.jobs || s.calls >= attemptsMax {
+			t.Errorf("%s: got %v after %d jobs and %d calls, want %d jobs", name, err, len(s.queries), s.calls, c.jobs)
+		}
+		s.Unlock()
+	}
+}
+
+func TestBigQueryTokensCoverSheets(t *testing.T) {
+	t.Parallel()
+	s := &bigQueryServer{fields: bigQueryID, rows: []string{`{"v":"1"}`, `{"v":"2"}`}}
+	key := serveBigQuery(t, s)
+	workload := key
+	workload.From = "bigquery://shop?endpoint=" + s.url + "&metadata_server=" + s.url
+	for i, table := range []Table{key, workload} {
+		rows, _ := all(t, table)
+		s.Lock()
+		if len(rows) != 2 || s.tokens != i+1 || !strings.Contains(s.scopes, "auth/bigquery") || !strings.Contains(s.scopes, "auth/drive.readonly") {
+			t.Errorf("%s: got %q with %d tokens for %q", table.From, rows, s.tokens, s.scopes)
+		}
+		s.scopes = ""
+		s.Unlock()
 	}
 }
 

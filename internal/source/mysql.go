@@ -102,9 +102,11 @@ func (t Table) restrictMySQL(config *mysql.Config) error {
 }
 
 // mysqlTLS applies the TLS options of MySQL's own clients, and has certificates verified
-// against the URL's host.
+// against the URL's host. VERIFY_CA skips the host only with ssl-ca, because anyone can get a certificate
+// from the system's authorities.
 func mysqlTLS(config *mysql.Config, host, mode, authority string) error {
-	switch strings.ReplaceAll(strings.ToLower(mode), "-", "_") {
+	level := strings.ReplaceAll(strings.ToLower(mode), "-", "_")
+	switch level {
 	case "":
 	case "disabled", "disable":
 		return nil
@@ -126,11 +128,26 @@ func mysqlTLS(config *mysql.Config, host, mode, authority string) error {
 		if !config.TLS.RootCAs.AppendCertsFromPEM(pem) {
 			return fmt.Errorf("ssl-ca: %s holds no PEM certificate", authority)
 		}
+		if level == "verify_ca" {
+			config.TLS.InsecureSkipVerify, config.TLS.VerifyConnection = true, verifyChain(config.TLS.RootCAs)
+		}
 	}
 	if config.TLS != nil {
 		config.TLS.ServerName = host
 	}
 	return nil
+}
+
+// verifyChain accepts a server's certificate for any host, if one of the roots has issued it.
+func verifyChain(roots *x509.CertPool) func(tls.ConnectionState) error {
+	return func(state tls.ConnectionState) error {
+		options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+		for _, certificate := range state.PeerCertificates[1:] { // a client's handshake fails without a first one
+			options.Intermediates.AddCert(certificate)
+		}
+		_, err := state.PeerCertificates[0].Verify(options)
+		return err
+	}
 }
 
 func (t Table) mysqlRows(rows *sql.Rows, each func(Row) error) ([]string, error) {

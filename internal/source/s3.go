@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -20,6 +22,8 @@ type s3Location struct {
 	bucket, prefix, region string
 	endpoint               *url.URL
 	key, secret, token     string
+	// A workload identity exchanges the token in tokenFile for temporary keys of a role.
+	role, tokenFile, stsEndpoint string
 }
 
 // parseS3 takes credentials from the URL or from Table.Env, and from nowhere else.
@@ -31,27 +35,50 @@ func parseS3(t Table) (s3Location, error) {
 	}
 	options := u.Query()
 	for name := range options {
-		if name != "endpoint" && name != "region" {
-			return s3Location{}, fmt.Errorf("unknown S3 option %q: expected endpoint or region", name)
+		if known := []string{"endpoint", "region", "role_arn", "web_identity_token_file", "sts_endpoint"}; !slices.Contains(known, name) {
+			return s3Location{}, fmt.Errorf("unknown S3 option %q: expected %s", name, strings.Join(known, ", "))
 		}
 	}
 	l := s3Location{bucket: u.Host, prefix: strings.TrimPrefix(u.Path, "/"), key: u.User.Username()}
-	if l.secret, _ = u.User.Password(); u.User == nil {
+	l.role, l.tokenFile = options.Get("role_arn"), options.Get("web_identity_token_file")
+	if l.secret, _ = u.User.Password(); u.User == nil && l.role+l.tokenFile == "" {
 		l.key, l.secret, l.token = t.env("AWS_ACCESS_KEY_ID"), t.env("AWS_SECRET_ACCESS_KEY"), t.env("AWS_SESSION_TOKEN")
+		if l.key == "" {
+			l.role, l.tokenFile = t.env("AWS_ROLE_ARN"), t.env("AWS_WEB_IDENTITY_TOKEN_FILE")
+		}
 	}
-	if l.key == "" || l.secret == "" {
-		return l, errors.New("no S3 credentials: use s3://KEY:SECRET@bucket/prefix, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	if hasKeys, hasRole := l.key != "" && l.secret != "", l.role != "" && l.tokenFile != ""; hasKeys == hasRole {
+		return l, errors.New("expected one kind of S3 credentials: s3://KEY:SECRET@bucket/prefix, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
+			"or the options role_arn and web_identity_token_file")
 	}
 	l.region = cmp.Or(options.Get("region"), t.env("AWS_REGION"), t.env("AWS_DEFAULT_REGION"))
 	endpoint := cmp.Or(options.Get("endpoint"), t.env("AWS_ENDPOINT_URL_S3"), t.env("AWS_ENDPOINT_URL"))
+	l.stsEndpoint = cmp.Or(options.Get("sts_endpoint"), t.env("AWS_ENDPOINT_URL_STS"))
 	if endpoint == "" && l.region != "" {
-		endpoint = "https://s3." + l.region + ".amazonaws.com"
+		endpoint, l.stsEndpoint = "https://s3."+l.region+".amazonaws.com", cmp.Or(l.stsEndpoint, "https://sts."+l.region+".amazonaws.com")
 	}
 	l.endpoint, err = url.Parse(endpoint)
 	if err != nil || l.endpoint.Host == "" || l.endpoint.Scheme != "http" && l.endpoint.Scheme != "https" || strings.Trim(l.endpoint.Path, "/") != "" {
 		return l, errors.New("no S3 endpoint: add ?region=NAME for Amazon S3, or ?endpoint=https://HOST for another service")
 	}
+	if _, err := parseEndpoint(l.stsEndpoint); err != nil && l.key == "" {
+		return l, errors.New("no STS endpoint for the role: add sts_endpoint=https://HOST")
+	}
 	return l, nil
+}
+
+// credentials returns the keys, or temporary ones that are renewed before they expire.
+func (l *s3Location) credentials() *credentials.Credentials {
+	if l.key != "" {
+		return credentials.NewStaticV4(l.key, l.secret, l.token)
+	}
+	return credentials.New(&credentials.STSWebIdentity{
+		Client: &http.Client{Timeout: tokenTimeout}, STSEndpoint: l.stsEndpoint, RoleARN: l.role,
+		GetWebIDTokenExpiry: func() (*credentials.WebIdentityToken, error) {
+			token, err := readKeyFile(l.tokenFile) // Kubernetes rotates it
+			return &credentials.WebIdentityToken{Token: strings.TrimSpace(string(token))}, err
+		},
+	})
 }
 
 // bucket is one object, or the objects under a prefix.
@@ -67,7 +94,7 @@ func openS3(t Table) (*bucket, error) {
 		return nil, err
 	}
 	client, err := minio.New(l.endpoint.Host, &minio.Options{
-		Creds: credentials.NewStaticV4(l.key, l.secret, l.token), Secure: l.endpoint.Scheme == "https",
+		Creds: l.credentials(), Secure: l.endpoint.Scheme == "https",
 		Region: cmp.Or(l.region, "us-east-1"), MaxRetries: 5,
 	})
 	b := &bucket{s3Location: l, client: client, base: l.prefix}
@@ -98,6 +125,12 @@ func (b *bucket) read(ctx context.Context, in *input, read func(*input) error) e
 		return readParts(ctx, b, in, read)
 	}
 	info, err := b.client.StatObject(ctx, b.bucket, b.prefix, minio.StatObjectOptions{})
+	if status := minio.ToErrorResponse(err).StatusCode; status != 0 && status != http.StatusNotFound {
+		// A role that may read only the parts is refused too, so the error counts only if there are none.
+		if parts, unlisted := b.list(ctx); unlisted == nil && len(parts) == 0 {
+			return fmt.Errorf("cannot read the object (HTTP %d): %w", status, err)
+		}
+	}
 	if err != nil || info.Size == 0 { // the listing reports any lasting error
 		return readParts(ctx, b, in, read)
 	}

@@ -103,14 +103,18 @@ func newAPIClient(base string, explain func(*response, *apiError)) *apiClient {
 }
 
 // call sends a POST, or a GET if body is nil, and decodes the response unless into is nil.
-// Network errors and temporary refusals are retried with exponential backoff.
-func (c *apiClient) call(ctx context.Context, path string, body, into any) (*response, error) {
+// Network errors and temporary refusals are retried with exponential backoff. review, if set,
+// sees each refusal first, and may change whether it is temporary.
+func (c *apiClient) call(ctx context.Context, path string, body, into any, review func(context.Context, *apiError)) (*response, error) {
 	for attempt := 1; ; attempt++ {
 		r, err := c.send(ctx, path, body)
 		if err == nil && into != nil {
 			return r, r.decode(into)
 		}
 		refusal, refused := errors.AsType[*apiError](err)
+		if refused && review != nil {
+			review(ctx, refusal)
+		}
 		_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 		if err == nil || refused && !refusal.temporary || untrusted || errors.Is(err, errResponse) {
 			return r, err

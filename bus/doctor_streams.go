@@ -20,6 +20,8 @@ import (
 const (
 	// lagMax is how many operations a replica may lag before it gets a warning.
 	lagMax = 10_000
+	// fullPercent is the part of its size limit from which a stream counts as nearly full.
+	fullPercent = 80
 	// silentMax is how long a replica may be silent. A healthy one reports every second.
 	silentMax = 5 * time.Second
 	// idleConsumerAge is how long a durable consumer may go unused before it counts as abandoned.
@@ -48,7 +50,7 @@ func (e *examination) streams(ctx context.Context) {
 		e.settings(&info.Config, &want)
 		e.replicas(info, want.Replicas)
 		if info.Config.MaxBytes > 0 && want.Discard == jetstream.DiscardNew {
-			e.fullLog(info)
+			e.fullStream(info)
 		}
 		e.consumers(ctx, stream)
 		if info.Cluster != nil && info.Cluster.Leader != "" {
@@ -137,10 +139,13 @@ func (e *examination) replicas(info *jetstream.StreamInfo, want int) {
 	}
 }
 
-func (e *examination) fullLog(info *jetstream.StreamInfo) {
-	const percent = 80
-	if used := info.State.Bytes; used >= uint64(info.Config.MaxBytes)/100*percent {
-		e.storageUsage(info.Config.Name, used, info.Config.MaxBytes, "lower --retention, or raise the stream's max_bytes: a full log refuses producers")
+func (e *examination) fullStream(info *jetstream.StreamInfo) {
+	remedy := "lower --retention, or raise the stream's max_bytes: a full log refuses producers"
+	if e.inst.StorageBytesMax > 0 {
+		remedy = "raise --max-storage or this stream's max_bytes, or for a log lower --retention: a full stream refuses writes"
+	}
+	if used := info.State.Bytes; used >= uint64(info.Config.MaxBytes)/100*fullPercent {
+		e.storageUsage(info.Config.Name, used, info.Config.MaxBytes, remedy)
 	}
 }
 

@@ -43,6 +43,9 @@ type Installation struct {
 	// LogBytesMax bounds one partition's log, which refuses producers when it is full. With 0, only the
 	// server's limit applies.
 	LogBytesMax int64 `json:"logBytesMax,omitempty"`
+	// StorageBytesMax is divided among the streams as their size limits, which some accounts require. It
+	// counts one replica, and is at least 256 MiB. With 0, only the server's limit applies.
+	StorageBytesMax int64 `json:"storageBytesMax,omitempty"`
 	// SnapshotShards is the number of streams that hold the snapshots. [Conn.Install] sets it, and ignores
 	// the requested value. It is 0 in an older installation until [Bus.ShardSnapshots].
 	SnapshotShards int `json:"snapshotShards,omitempty"`
@@ -87,6 +90,9 @@ func (i *Installation) validate() error {
 	if i.LogBytesMax < 0 {
 		return fmt.Errorf("log of %d bytes: must not be negative", i.LogBytesMax)
 	}
+	if i.StorageBytesMax != 0 && i.StorageBytesMax < storageMin {
+		return fmt.Errorf("storage of %s: expected at least %s", formatBytes(i.StorageBytesMax), formatBytes(int64(storageMin)))
+	}
 	return nil
 }
 
@@ -112,12 +118,19 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 		if want.Replicas == 0 && c.nc.ConnectedClusterName() != "" {
 			want.Replicas = replicasInCluster
 		}
-		err = c.ensureStream(ctx, bucketConfig(subject.BucketInstallation, max(want.Replicas, 1)))
+		record := bucketConfig(subject.BucketInstallation, max(want.Replicas, 1))
+		if want.StorageBytesMax != 0 {
+			record.MaxBytes = smallBucketBytes
+		}
+		err = c.ensureStream(ctx, record)
 		if err == nil {
 			err = c.markStrictAuth(ctx)
 		}
 	case err == nil:
 		err = c.checkLostStreams(ctx, &have, want.Recreate)
+	}
+	if err == nil && want.StorageBytesMax != 0 && want.StorageBytesMax != have.StorageBytesMax {
+		err = c.resizeStreams(ctx, have, want)
 	}
 	if err != nil {
 		return Installation{}, err
@@ -215,6 +228,7 @@ func mergeSettings(have, want Installation) (Installation, error) {
 	}
 	have.Replicas = cmp.Or(want.Replicas, have.Replicas)
 	have.LogBytesMax = cmp.Or(want.LogBytesMax, have.LogBytesMax)
+	have.StorageBytesMax = cmp.Or(want.StorageBytesMax, have.StorageBytesMax)
 	return have, have.validate()
 }
 

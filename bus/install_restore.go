@@ -26,6 +26,9 @@ var (
 // is stored on the servers so that it outlives the restoring process.
 const restoreMarker = "USHER_RESTORE"
 
+// markerBytes is the room for the erasure lists in the marker, on an account that requires a limit.
+const markerBytes = 64 << 20
+
 // CheckServerVersion checks the server that the connection uses. The error wraps
 // [ErrServerVersion].
 func (c *Conn) CheckServerVersion() error {
@@ -62,9 +65,10 @@ func (r *Restoration) Check(ctx context.Context) error {
 // Begin makes nodes refuse to start until End, with note in their error. If an
 // earlier restore did not end, its note stays.
 func (r *Restoration) Begin(ctx context.Context, note string, replicas int) error {
-	return r.conn.ensureStream(ctx, jetstream.StreamConfig{
+	return r.conn.ensureStreamWithin(ctx, jetstream.StreamConfig{
 		Name: restoreMarker, Description: note, Subjects: []string{keptErasures + "*"}, Replicas: replicas, MaxMsgsPerSubject: 1,
-	})
+		Discard: jetstream.DiscardNew,
+	}, markerBytes)
 }
 
 // End lets nodes start again.
@@ -167,7 +171,10 @@ func (r *Restoration) moveLogs(ctx context.Context, direction func(live, paused 
 // CreateClusterBuckets creates the buckets of nodes and partition owners, which no
 // backup contains.
 func (r *Restoration) CreateClusterBuckets(ctx context.Context, replicas int) error {
-	return r.conn.ensureStreams(ctx, []jetstream.StreamConfig{membersConfig(replicas), partitionsConfig(replicas)})
+	if err := r.conn.ensureStreamWithin(ctx, membersConfig(replicas), smallBucketBytes); err != nil {
+		return err
+	}
+	return r.conn.ensureStreamWithin(ctx, partitionsConfig(replicas), smallBucketBytes)
 }
 
 func (r *Restoration) retry(ctx context.Context, what string, try func() error) error {

@@ -52,7 +52,7 @@ func streamConfigs(i *Installation) []jetstream.StreamConfig {
 	for _, b := range []string{subject.BucketInstallation, subject.BucketDefinitions, subject.BucketCheckpoints} {
 		out = append(out, bucketConfig(b, i.Replicas))
 	}
-	return append(out, keysConfig(i.Replicas), membersConfig(i.Replicas), partitionsConfig(i.Replicas))
+	return i.limited(append(out, keysConfig(i.Replicas), membersConfig(i.Replicas), partitionsConfig(i.Replicas))...)
 }
 
 // logConfig configures a log to refuse producers when it is full, rather than drop messages. Only its owner
@@ -167,7 +167,7 @@ func (c *Conn) ensureStreams(ctx context.Context, want []jetstream.StreamConfig)
 // unchanged.
 func (c *Conn) ensureStream(ctx context.Context, want jetstream.StreamConfig) error {
 	err := c.retry(ctx, c.cfg.Patience, "set up stream "+want.Name, func() error { return c.createOrUpdateStream(ctx, want) })
-	return c.placementError(err, want.Replicas)
+	return c.placementError(err, &want, want.Metadata[shareKey] != "")
 }
 
 func (c *Conn) createOrUpdateStream(ctx context.Context, want jetstream.StreamConfig) error {
@@ -237,7 +237,7 @@ func withManagedSettings(have jetstream.StreamConfig, want *jetstream.StreamConf
 	if want.AllowMsgTTL { // once allowed, it cannot be disabled
 		have.AllowMsgTTL, have.SubjectDeleteMarkerTTL = true, want.SubjectDeleteMarkerTTL
 	}
-	if want.MaxBytes > 0 && want.Name != subject.StreamRejected {
+	if want.MaxBytes > 0 && want.Name != subject.StreamRejected && want.Metadata[shareKey] == "" {
 		have.MaxBytes = want.MaxBytes
 	}
 	return have

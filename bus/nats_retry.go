@@ -36,6 +36,8 @@ const (
 	codeNoStorage        = 10047 // a stream would reserve more than server or account may store
 	codeNoMemory         = 10028
 	codeStreamsMax       = 10027 // of this account
+	codeMaxBytesRequired = 10113 // by this account, of every stream
+	codeStreamTooLarge   = 10122 // for this account's limit per stream
 )
 
 // placementTimeout is how long to retry while no server has storage for a stream. A server that has just
@@ -122,9 +124,15 @@ func errorCodes(err error) (code, status int, ok bool) {
 	return 0, 0, false
 }
 
-// placementError adds a remedy to a failure to place a stream with that many replicas.
-func (c *Conn) placementError(err error, replicas int) error {
+// placementError adds a remedy to a failure to place a stream. share says that its size follows from
+// [Installation.StorageBytesMax].
+func (c *Conn) placementError(err error, stream *jetstream.StreamConfig, share bool) error {
 	switch code, _, _ := errorCodes(err); {
+	case code == codeMaxBytesRequired, code == codeStreamTooLarge && !share:
+		return fmt.Errorf("%w; pass usher serve the storage that Usher may reserve, such as --max-storage 10GB (docs/operations.md)", err)
+	case share && (code == codeStreamTooLarge || code == codeNoStorage || allPeersFull(err)):
+		return fmt.Errorf("%w; the stream needs %s for each replica: lower --max-storage, or raise the storage limits of the account and the servers",
+			err, formatBytes(stream.MaxBytes))
 	case code == codeNoReplicas:
 		return fmt.Errorf("%w; the server is not in a cluster: use --replicas 1", err)
 	case code == codeNoStorage && c.cfg.InProcess != nil: // an embedded server's limit follows the free disk space
@@ -136,7 +144,7 @@ func (c *Conn) placementError(err error, replicas int) error {
 	case code == codeStreamsMax:
 		return fmt.Errorf("%w; raise the account's max_streams: Usher needs one stream per partition, plus about 20", err)
 	case code == codeNoPeers:
-		return fmt.Errorf("%w; %d replicas need as many JetStream servers: start them, or use fewer replicas", err, replicas)
+		return fmt.Errorf("%w; %d replicas need as many JetStream servers: start them, or use fewer replicas", err, stream.Replicas)
 	default:
 		return err
 	}

@@ -44,7 +44,7 @@ func TestRetry(t *testing.T) {
 			if took := time.Since(begun); !errors.Is(err, c.err) || took < c.least || took > c.most {
 				t.Errorf("%v: ended after %v with %v, want %v to %v", c.err, took, err, c.least, c.most)
 			}
-			if got := conn.placementError(err, 3); !strings.Contains(got.Error(), c.remedy) || c.remedy == "" && got.Error() != c.err.Error() {
+			if got := conn.placementError(err, &jetstream.StreamConfig{Replicas: 3}, false); !strings.Contains(got.Error(), c.remedy) || c.remedy == "" && got.Error() != c.err.Error() {
 				t.Errorf("got %v, want %q in it", got, c.remedy)
 			}
 		})
@@ -55,7 +55,7 @@ func TestRetry(t *testing.T) {
 func TestRoomWithin(t *testing.T) {
 	t.Parallel()
 	conn := &Conn{cfg: Config{InProcess: new(server.Server)}}
-	got := conn.placementError(placement(10047, 500, "insufficient storage resources available"), 1).Error()
+	got := conn.placementError(placement(10047, 500, "insufficient storage resources available"), &jetstream.StreamConfig{Replicas: 1}, false).Error()
 	if !strings.Contains(got, "not enough free disk space") || strings.Contains(got, "max_file_store") {
 		t.Errorf("got %s", got)
 	}

@@ -194,7 +194,7 @@ func (m *shardMigration) fence(ctx context.Context) error {
 }
 
 func (m *shardMigration) createShards(ctx context.Context, target *Installation) error {
-	if err := m.ensureStreams(ctx, stateConfigs(target)); err != nil {
+	if err := m.ensureStreams(ctx, target.limited(stateConfigs(target)...)); err != nil {
 		return err
 	}
 	m.balanceNewShards(ctx, target)

@@ -62,12 +62,16 @@ func (r *restorer) trialStream(ctx context.Context, s *Stream, credit *footprint
 	name := trialPrefix + s.Name
 	config["subjects"], config["max_bytes"] = r.conn.Restoration().PausedSubjects(name), -1
 	delete(config, "republish")
-	err = upload(ctx, r.conn.NATS(), name, config, func(to io.Writer) error {
+	produce := func(to io.Writer) error {
 		if s.Name == subject.StreamTransitions || s.Name == subject.StreamParked {
 			return r.read(r.file, s, Verifying, to, copyMuted)
 		}
 		return r.read(r.file, s, Verifying, to, copyRaw)
-	})
+	}
+	if err = upload(ctx, r.conn.NATS(), name, config, produce); errors.Is(err, errUnlimited) && s.settings().MaxBytes > 0 {
+		config["max_bytes"] = s.settings().MaxBytes
+		err = upload(ctx, r.conn.NATS(), name, config, produce)
+	}
 	if err != nil {
 		return err
 	}
@@ -76,10 +80,12 @@ func (r *restorer) trialStream(ctx context.Context, s *Stream, credit *footprint
 		return err
 	}
 	credit.reserved -= max(s.settings().MaxBytes, 0) * int64(r.replicas(r.file))
-	if used.stored > credit.stored {
-		return nil
+	if used.reserved == 0 { // else the reservation covers its messages
+		if used.stored > credit.stored {
+			return nil
+		}
+		credit.stored -= used.stored
 	}
-	credit.stored -= used.stored
 	return r.conn.Restoration().DeleteStream(ctx, name)
 }
 

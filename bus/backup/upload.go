@@ -29,6 +29,12 @@ const (
 	respondersPause       = 50 * time.Millisecond
 )
 
+// codeMaxBytesRequired is JetStream's refusal of a stream without a size limit.
+const codeMaxBytesRequired = 10113
+
+var errUnlimited = errors.New("this NATS account requires a size limit, and the backup's stream has none: " +
+	"start a node of the backed-up installation with --max-storage, and take a new backup")
+
 // streamConfig is a stream's configuration as JSON fields, so that fields unknown to
 // the client library survive.
 type streamConfig map[string]any
@@ -62,6 +68,9 @@ func upload(ctx context.Context, nc *nats.Conn, name string, config streamConfig
 	}
 	uncancelled := context.WithoutCancel(ctx)
 	to, err := request(uncancelled, nc, apiRestore+name, body, requestTimeout)
+	if refusal, ok := errors.AsType[*jetstream.APIError](err); ok && refusal.ErrorCode == codeMaxBytesRequired {
+		return errUnlimited
+	}
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,10 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -104,4 +108,26 @@ func (v *sessionFlags) sessionConfig() session.Config {
 // configure returns the rule set with the settings that a revision has in a live installation.
 func (v *sessionFlags) configure(set *rules.RuleSet) *rules.RuleSet {
 	return set.WithForgetAnonymous(audience.Millis(max(v.forgetAnonymous.duration.Milliseconds(), 0)))
+}
+
+// sizeValue is a number of bytes. Its units are powers of 1,024, as in a NATS server's configuration.
+type sizeValue int64
+
+func (v *sizeValue) Type() string { return "size" }
+
+func (v *sizeValue) String() string {
+	if *v == 0 {
+		return "0" // for which the help shows no default
+	}
+	return fmt.Sprintf("%dMB", *v>>20)
+}
+
+func (v *sizeValue) Set(text string) error {
+	m := regexp.MustCompile(`^(\d{1,6}) ?([MGT])I?B$`).FindStringSubmatch(strings.ToUpper(text))
+	if m == nil || strings.Trim(m[1], "0") == "" {
+		return errors.New("expected a whole number of MB, GB or TB, such as 10GB")
+	}
+	n, err := strconv.ParseInt(m[1], 10, 64)
+	*v = sizeValue(n << (20 + 10*strings.Index("MGT", m[2])))
+	return err
 }

@@ -42,6 +42,7 @@ type serveFlags struct {
 	name            string
 	lease           time.Duration
 	replicas        int
+	maxStorage      sizeValue
 	recreate        bool
 	wait            time.Duration
 	drain           time.Duration
@@ -76,6 +77,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.DurationVar(&s.lease, "lease", time.Second, "time without a heartbeat after which a node is considered failed")
 	f.DurationVar(&s.drain, "drain-timeout", drainMax, "time limit for a graceful shutdown; the next owner finishes the rest")
 	f.IntVar(&s.replicas, "replicas", 0, "NATS replicas: 1, 3 or 5 (default: unchanged; for a new installation, 3 in a cluster and otherwise 1)")
+	f.Var(&s.maxStorage, "max-storage", "storage per replica, such as 10GB, to divide among the streams, for a NATS account that requires max_bytes (default: unchanged; for a new installation, no limit)")
 	f.BoolVar(&s.recreate, "recreate", false, "recreate missing streams instead of refusing to start")
 	f.IntVar(&s.sessionsMax, "sessions-max", 500_000, "maximum users cached in memory; idle ones are compressed, the least recently used are evicted")
 	f.StringVar(&s.audiences, "audiences", "", "apply the definitions in `DIR` at start")
@@ -225,7 +227,7 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 	cfg := node.Config{
 		Name: cmp.Or(s.name, node.InventName()), Lease: s.lease, SessionsMax: s.sessionsMax, Logger: log,
 		Retention:    bus.Retention{Keep: s.keep, ForgetExits: s.forgetExits},
-		Installation: bus.Installation{Replicas: s.replicas},
+		Installation: bus.Installation{Replicas: s.replicas, StorageBytesMax: int64(s.maxStorage)},
 
 		ForgetAnonymous: s.forgetAnonymous.duration,
 	}

@@ -23,6 +23,8 @@ config:
       maxSize: 256Mi
     merge:
       sync_interval: 1s
+      # As in the embedded server. Every destination and member reader is a consumer of one stream.
+      limits: {default_max_consumers: 10000}
   merge:
     max_payload: << 1MB >>
     write_deadline: 2s

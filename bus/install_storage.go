@@ -1,0 +1,129 @@
+package bus
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus/subject"
+)
+
+const (
+	// storageMin is the lowest [Installation.StorageBytesMax] whose unshared part holds the small buckets.
+	storageMin = 256 << 20
+	// smallBucketBytes limits the buckets whose size does not depend on the number of users.
+	smallBucketBytes = 4 << 20
+	// shareKey, in a wanted configuration's metadata, marks MaxBytes as a share of the storage. A share applies
+	// when the stream is created and when the total changes, so that an operator can resize single streams.
+	shareKey = "usher_share"
+)
+
+// storageShare returns a stream's part of StorageBytesMax.
+func (i *Installation) storageShare(stream string) int64 {
+	percent := i.StorageBytesMax / 100
+	switch stream {
+	case subject.StreamTransitions:
+		return 15 * percent
+	case bucketStream(subject.BucketDefinitions):
+		return 8 * percent
+	case subject.StreamSyncState:
+		return 5 * percent
+	case subject.StreamRejected:
+		return min(percent, rejectedBytesMax)
+	case subject.StreamStrays:
+		return min(percent, straysBytesMax)
+	case subject.StreamParked, bucketStream(subject.BucketCheckpoints), bucketStream(subject.BucketKeys):
+		return percent
+	}
+	if snapshots := i.Snapshots().Streams(); slices.Contains(snapshots, stream) {
+		return 30 * percent / int64(len(snapshots))
+	}
+	if strings.HasPrefix(stream, bucketStream("")) {
+		return smallBucketBytes
+	}
+	return 32 * percent / int64(i.Partitions) // a log
+}
+
+// limited returns the configurations with their shares of StorageBytesMax, if that is set.
+func (i *Installation) limited(configs ...jetstream.StreamConfig) []jetstream.StreamConfig {
+	if i.StorageBytesMax == 0 {
+		return configs
+	}
+	for n := range configs {
+		cfg := &configs[n]
+		if i.LogBytesMax > 0 && strings.HasPrefix(cfg.Name, strings.TrimSuffix(subject.LogStream(0), "0")) {
+			continue
+		}
+		cfg.MaxBytes, cfg.Metadata = i.storageShare(cfg.Name), map[string]string{shareKey: "true"}
+		if cfg.Name == subject.StreamTransitions { // discarding old messages would delete memberships
+			cfg.Discard = jetstream.DiscardNew
+		}
+	}
+	return configs
+}
+
+// resizeStreams gives the existing streams their shares of a new StorageBytesMax. The server deletes the
+// oldest messages of a stream that exceeds a lowered limit, so nothing changes unless all of them fit, with
+// room for the writes of running nodes.
+func (c *Conn) resizeStreams(ctx context.Context, before, wanted Installation) error {
+	i, err := mergeSettings(before, wanted)
+	if err != nil {
+		return err
+	}
+	type resize struct {
+		config jetstream.StreamConfig
+		growth int64
+	}
+	var all []resize
+	for _, want := range streamConfigs(&i) {
+		var s jetstream.Stream
+		err := c.retry(ctx, c.cfg.Patience, "look up stream "+want.Name, func() (err error) {
+			s, err = c.js.Stream(ctx, want.Name)
+			return err
+		})
+		if isMissing(err) {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("look up stream %s: %w", want.Name, err)
+		}
+		have, used := s.CachedInfo().Config, s.CachedInfo().State.Bytes
+		if err := checkCompatible(&have, &want); err != nil {
+			return err
+		}
+		lowered := have.MaxBytes <= 0 || want.MaxBytes < have.MaxBytes
+		expendable := want.Name == subject.StreamRejected || want.Name == subject.StreamStrays
+		if lowered && !expendable && used > uint64(want.MaxBytes)/100*fullPercent {
+			return fmt.Errorf("stream %s holds %s, and its share of %s would be only %s: raise --max-storage; nothing was changed",
+				want.Name, formatBytes(used), formatBytes(i.StorageBytesMax), formatBytes(want.MaxBytes))
+		}
+		growth := want.MaxBytes - have.MaxBytes
+		have.MaxBytes, have.Discard = want.MaxBytes, want.Discard
+		all = append(all, resize{have, growth})
+	}
+	slices.SortStableFunc(all, func(a, b resize) int { return cmp.Compare(a.growth, b.growth) }) // free storage first
+	for _, r := range all {
+		err := c.retry(ctx, c.cfg.Patience, "resize stream "+r.config.Name, func() error {
+			_, err := c.js.UpdateStream(ctx, r.config)
+			return err
+		})
+		if err != nil {
+			return c.placementError(fmt.Errorf("resize stream %s: %w", r.config.Name, err), &r.config, true)
+		}
+	}
+	return nil
+}
+
+// ensureStreamWithin is ensureStream for a stream that has a size limit only if the account requires one.
+func (c *Conn) ensureStreamWithin(ctx context.Context, want jetstream.StreamConfig, limit int64) error {
+	err := c.ensureStream(ctx, want)
+	if code, _, _ := errorCodes(err); code == codeMaxBytesRequired {
+		want.MaxBytes = limit
+		return c.ensureStream(ctx, want)
+	}
+	return err
+}

@@ -18,6 +18,7 @@ func schemaSync() schema {
 		"types":      schema{"type": "object", "description": "Declared types, by column."},
 		"format":     text("The files' format. Default: detected."),
 		"encoding":   text("The files' text encoding. Default: detected."),
+		"sheet":      text("The worksheet of an .xlsx file. Default: the first visible one."),
 	}
 	list := schema{"type": "object", "required": []string{"key"}, "additionalProperties": false, "properties": table}
 	fields := schema{

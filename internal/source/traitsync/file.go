@@ -45,10 +45,11 @@ type tableSpec struct {
 	Types    map[string]string `json:"types,omitempty"    yaml:"types"`
 	Format   string            `json:"format,omitempty"   yaml:"format"`
 	Encoding string            `json:"encoding,omitempty" yaml:"encoding"`
+	Sheet    string            `json:"sheet,omitempty"    yaml:"sheet"`
 }
 
 func (t *tableSpec) at(from string) source.Table {
-	table := source.Table{From: from, Name: t.Table, Query: t.Query, Key: t.Key, Types: t.Types, Format: t.Format, Encoding: t.Encoding}
+	table := source.Table{From: from, Name: t.Table, Query: t.Query, Key: t.Key, Types: t.Types, Format: t.Format, Encoding: t.Encoding, Sheet: t.Sheet}
 	for _, c := range t.Columns {
 		table.Columns = append(table.Columns, source.Column(c))
 	}

@@ -25,6 +25,8 @@ type Bus struct {
 	inst Installation
 	sets *ruleSetCache
 
+	local *localCopy // nil without KeepLocalCopy
+
 	ctx   context.Context //nolint:containedctx // the methods take none, so this bounds their work
 	stop  context.CancelFunc
 	tasks sync.WaitGroup

@@ -75,6 +75,7 @@ func (b *Bus) eraseWaiting(p int, x *eraser) {
 	b.retryInBackground("erase a key", func(ctx context.Context) error { return b.erase(ctx, p, batch) }, func() {
 		b.transitionCache.invalidate()
 		for _, e := range batch {
+			b.local.erased(p, e.Key)
 			e.done(partition.Erased{Key: e.Key, Found: e.found})
 		}
 		b.eraseWaiting(p, x)

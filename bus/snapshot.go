@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -25,15 +26,33 @@ func (b *Bus) snapshotSubject(p int, key membership.UserKey) string {
 	return b.inst.Snapshots().Prefix(p) + name
 }
 
-// ReadSnapshot reads a key's stored snapshot.
+// ReadSnapshot reads a key's stored snapshot, from the local copy if that has it.
 func (b *Bus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.SnapshotRead)) {
+	file := b.local.fileFor(p, r.Key)
+	if file == nil {
+		b.readStored(p, r, done)
+		return
+	}
+	b.start(func() {
+		if copied, ok := file.Get(string(r.Key)); ok && copied.Kind == recordfile.Whole {
+			done(partition.SnapshotRead{Key: r.Key, Data: copied.Data, Revision: copied.Seq})
+		} else {
+			b.readStored(p, r, done)
+		}
+	})
+}
+
+// readStored reads a key's snapshot from NATS.
+func (b *Bus) readStored(p int, r partition.ReadSnapshot, done func(partition.SnapshotRead)) {
 	subj := b.snapshotSubject(p, r.Key)
 	b.retryAsync("read a snapshot", func(end func(error)) {
 		b.readRecord(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
 			if end(err); err != nil || b.ctx.Err() != nil {
 				return
 			}
-			done(partition.SnapshotRead{Key: r.Key, Data: data, Revision: seq})
+			in := partition.SnapshotRead{Key: r.Key, Data: data, Revision: seq}
+			b.local.read(p, subj, in)
+			done(in)
 		})
 	})
 }
@@ -94,10 +113,10 @@ func (b *Bus) SaveSnapshot(p int, s partition.SaveSnapshot, done func(partition.
 		done(partition.SnapshotSaved{Key: s.Key, Outcome: outcome, Revision: seq})
 	}
 	if size := int(b.nc.MaxPayload()) - snapshotHeadersMax; size > 0 && len(s.Data) > size {
-		b.saveInParts(p, subj, nuid.Next(), &s, size, saved)
+		b.saveInParts(p, subj, nuid.Next(), &s, size, b.local.saving(p, s.Key, nil, saved))
 		return
 	}
-	b.saveWhole(p, subj, &s, saved)
+	b.saveWhole(p, subj, &s, b.local.saving(p, s.Key, s.Data, saved))
 }
 
 // recordWait is the blocking form of readRecord.

@@ -2,6 +2,7 @@ package bus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -21,6 +22,9 @@ func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (
 			forgotten += n
 			return err
 		})
+	}
+	if forgotten > 0 {
+		err = errors.Join(err, b.discardCopies(ctx, b.inst.Snapshots(), p))
 	}
 	return forgotten, err
 }

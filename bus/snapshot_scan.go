@@ -2,6 +2,7 @@ package bus
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,8 +31,8 @@ const (
 
 // ScanSnapshots reports the head of every stored snapshot of p.
 //
-// The scan first stores a marker among the records, and reads until it reaches it. So it sees everything that
-// a previous owner saved, even on a lagging replica.
+// It reads the local copy if there is one. Otherwise it stores a marker among the records, and reads until it
+// reaches it. So it sees everything that a previous owner saved, even on a lagging replica.
 //
 // It finishes however slow the server is: it resumes after the last record received, and raises its timeout
 // after an attempt without progress.
@@ -39,7 +40,9 @@ const (
 // At most GOMAXPROCS scans run at once. More would be no faster, and would delay the reading of the logs,
 // which users wait for.
 func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
+	b.local.beginScan(p)
 	b.start(func() {
+		copied := b.local.caughtUp(b.ctx, p)
 		select {
 		case b.scanning <- struct{}{}:
 			defer func() { <-b.scanning }()
@@ -48,6 +51,10 @@ func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partitio
 		}
 		sc := &snapshotScan{bus: b, scan: s.Scan, records: s.Records, each: each}
 		wait := b.cfg.RequestTimeout
+		if copied != nil && b.eachCopied(p, copied, sc.add) == nil {
+			each(partition.SnapshotsScanned{Scan: s.Scan, Heads: sc.heads, Done: true, All: true})
+			return
+		}
 		for attempts := 1; ; attempts++ {
 			before := sc.last
 			sc.limiter = resendingLimiter(wait)
@@ -125,33 +132,38 @@ func (s *snapshotScan) catchUp(stream string, cfg consumerConfig) (all bool, err
 // record handles one record, and ends the sweep at or beyond the marker.
 func (s *snapshotScan) record(m *nats.Msg, meta metadata) error {
 	s.last = meta.seq
-	if head, ok := s.head(m); ok {
-		s.heads, s.bytes = append(s.heads, head), s.bytes+len(head.Record)
+	if key, ok := s.keyOf(m); ok {
+		s.add(key, m.Data)
 	}
 	if meta.seq >= s.marker {
 		return errEnough
 	}
-	if len(s.heads) == scanBatchMax || s.bytes >= scanBytesMax {
-		s.each(partition.SnapshotsScanned{Scan: s.scan, Heads: s.heads})
-		s.heads, s.bytes = make([]partition.SnapshotHead, 0, len(s.heads)), 0
-	}
 	return nil
 }
 
-func (s *snapshotScan) head(m *nats.Msg) (partition.SnapshotHead, bool) {
+// keyOf returns the key of a message that is a snapshot.
+func (s *snapshotScan) keyOf(m *nats.Msg) (membership.UserKey, bool) {
 	name := m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]
 	if name == scanMarker || m.Header.Get(headerOperation) != "" {
-		return partition.SnapshotHead{}, false
+		return "", false
 	}
 	key, err := subject.FromBucketKey(name)
 	if err != nil {
 		s.bus.log.Error("skipping a snapshot with an invalid key", "subject", m.Subject, "err", err)
-		return partition.SnapshotHead{}, false
 	}
-	h, err := partition.DecodeSnapshotHead(m.Data)
-	h.Key, h.Unusable = membership.UserKey(key), err != nil
+	return membership.UserKey(key), err == nil
+}
+
+// add adds a snapshot to the batch, and reports the batch once it is full. It does not retain data.
+func (s *snapshotScan) add(key membership.UserKey, data []byte) {
+	h, err := partition.DecodeSnapshotHead(data)
+	h.Key, h.Unusable = key, err != nil
 	if s.records && err == nil {
-		h.Record = m.Data
+		h.Record = slices.Clone(data)
 	}
-	return h, true
+	s.heads, s.bytes = append(s.heads, h), s.bytes+len(h.Record)
+	if len(s.heads) == scanBatchMax || s.bytes >= scanBytesMax {
+		s.each(partition.SnapshotsScanned{Scan: s.scan, Heads: s.heads})
+		s.heads, s.bytes = make([]partition.SnapshotHead, 0, len(s.heads)), 0
+	}
 }

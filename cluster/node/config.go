@@ -31,6 +31,10 @@ type Config struct {
 	// NATS selects an external server or cluster. If it is set, Server is not used.
 	NATS *bus.Config
 
+	// LocalCopy is the directory of the node's disposable copy of the snapshots, or [LocalCopyOff]. Default:
+	// local-copy in the embedded server's data directory, and off with an external server.
+	LocalCopy string
+
 	// Installation has the settings of a new installation. An existing one must match its non-zero fields.
 	Installation bus.Installation
 	// Audiences are applied before the node becomes ready. Without Prune, the installation's other audiences

@@ -73,11 +73,20 @@ func (n *Node) startTerm(ctx context.Context, m *memberTerm) error {
 		Bus: m.bus, Cluster: m.member, Partitions: n.installation.Partitions,
 		SessionsMax: n.config.SessionsMax, Keep: cmp.Or(n.config.Retention.Keep, bus.KeepDefault),
 		Session:   recorded.SessionConfig(&n.installation),
-		Reconcile: n.server != nil, Now: n.conn.Now, Joined: func(ctx context.Context) error { return n.upgrade(ctx, m.bus) }, Lost: n.noteDataLoss,
+		Reconcile: n.server != nil, Now: n.conn.Now, Joined: func(ctx context.Context) error { return n.prepare(ctx, m) }, Lost: n.noteDataLoss,
 		Logger: n.log, Tracer: n.instruments.tracer, Observer: n.instruments, PublishAttributes: n.publishAttributes, PublishHeldOut: n.publishHeldOut,
 		CheckpointEvery: n.config.CheckpointEvery, RescanAfter: n.config.Retention.OwnerPause,
 	})
 	return err
+}
+
+// prepare runs after the node has joined, and before it takes any partition.
+func (n *Node) prepare(ctx context.Context, m *memberTerm) error {
+	if err := n.upgrade(ctx, m.bus); err != nil {
+		return err
+	}
+	n.keepLocalCopy(ctx, m)
+	return nil
 }
 
 // upgrade takes the installation over and shards its snapshots, before any partition runs.

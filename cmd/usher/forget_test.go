@@ -151,3 +151,25 @@ func onDisk(t *testing.T, dir, text string) int {
 	}
 	return n
 }
+
+// TestDisabledLocalCopyIsDeleted: no erasure would reach the files that an earlier run left.
+func TestDisabledLocalCopyIsDeleted(t *testing.T) {
+	t.Parallel()
+	const key = "ann@example.com"
+	data := t.TempDir()
+	dir := filepath.Join(data, "local-copy")
+	i := serveOn(t, data)
+	mustRun(t, "publish", key, `{"event": "Order Completed"}`, "--nats", i.url)
+	for end := time.Now().Add(waitMax); onDisk(t, dir, key) == 0 && time.Now().Before(end); {
+		mustRun(t, "reconcile", "--nats", i.url) // saves the user, and commits the copy
+	}
+	i.cancel(&interruption{syscall.SIGTERM})
+	i.end(t)
+	if onDisk(t, dir, key) == 0 {
+		t.Fatal("the user was not copied")
+	}
+	serveOn(t, data, "--local-copy", "off")
+	if n := onDisk(t, dir, key); n > 0 {
+		t.Errorf("the id still stands %d times in the copy", n)
+	}
+}

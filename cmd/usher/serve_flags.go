@@ -26,6 +26,7 @@ type serveFlags struct {
 	listen          string
 	http            string
 	data            string
+	localCopy       string
 	partitions      int
 	sessionsMax     int
 	audiences       string
@@ -72,6 +73,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.StringVar(&s.http, "http", "127.0.0.1:8081", "`ADDRESS` of the console, HTTP API, /healthz, /readyz and /metrics; empty disables it")
 	f.BoolVar(&s.requireAuth, "require-auth", false, "require a token or console account for all data on --http, even from this machine; use it behind a reverse proxy")
 	f.StringVar(&s.data, "data", "./usher-data", "data `DIR` of the embedded server")
+	f.StringVar(&s.localCopy, "local-copy", "", "`DIR` for this node's disposable copy of the snapshots, or off (default: local-copy in --data; off with --nats)")
 	f.IntVar(&s.partitions, "partitions", 16, "number of partitions; fixed at installation")
 	f.StringVar(&s.name, "name", "", "unique, stable name of this node (default: generated)")
 	f.DurationVar(&s.lease, "lease", time.Second, "time without a heartbeat after which a node is considered failed")
@@ -225,7 +227,7 @@ func isLoopback(host string) bool {
 
 func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 	cfg := node.Config{
-		Name: cmp.Or(s.name, node.InventName()), Lease: s.lease, SessionsMax: s.sessionsMax, Logger: log,
+		Name: cmp.Or(s.name, node.InventName()), Lease: s.lease, SessionsMax: s.sessionsMax, LocalCopy: s.localCopy, Logger: log,
 		Retention:    bus.Retention{Keep: s.keep, ForgetExits: s.forgetExits},
 		Installation: bus.Installation{Replicas: s.replicas, StorageBytesMax: int64(s.maxStorage)},
 

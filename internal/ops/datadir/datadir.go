@@ -25,7 +25,9 @@ func Use(ctx context.Context, dir string, log *slog.Logger, do func(*bus.Conn) e
 	if err != nil {
 		return err
 	}
-	err = connect(ctx, server, log, do)
+	if err = bus.RemoveLocalCopy(filepath.Join(dir, bus.LocalCopyDir)); err == nil { // do may erase users
+		err = connect(ctx, server, log, do)
+	}
 	return errors.Join(err, server.Shutdown())
 }
 

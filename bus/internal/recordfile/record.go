@@ -1,0 +1,95 @@
+package recordfile
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"slices"
+)
+
+// Kind says what a record holds.
+type Kind uint8
+
+// The kinds of record.
+const (
+	Whole    Kind = iota + 1 // the key's value
+	Partial                  // the beginning of the key's value
+	Withheld                 // only a sequence: the key and its value must not be stored
+	commit                   // a [Commit]
+)
+
+// Record is one version of a key's value.
+type Record struct {
+	Kind Kind
+	Seq  uint64 // a higher one replaces a lower one
+	Key  string
+	Data []byte
+}
+
+// A stored record is a header, the key and the data. The header has, in little-endian order, the CRC-32 of
+// all that follows it (4 bytes), the record's size (4), the sequence (8), the key's length (2) and the kind (1).
+const headerSize = 19
+
+var errDamaged = errors.New("damaged record")
+
+// IsDamage reports whether an error comes from a file that was changed or deleted, rather than from its disk.
+func IsDamage(err error) bool {
+	return errors.Is(err, errDamaged) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, fs.ErrNotExist)
+}
+
+func (r *Record) size() int { return headerSize + len(r.Key) + len(r.Data) }
+
+func (r *Record) appendTo(b []byte) []byte {
+	start := len(b)
+	b = append(b, 0, 0, 0, 0)
+	b = binary.LittleEndian.AppendUint32(b, uint32(r.size()))
+	b = binary.LittleEndian.AppendUint64(b, r.Seq)
+	b = binary.LittleEndian.AppendUint16(b, uint16(len(r.Key)))
+	b = append(append(append(b, byte(r.Kind)), r.Key...), r.Data...)
+	binary.LittleEndian.PutUint32(b[start:], crc32.ChecksumIEEE(b[start+4:]))
+	return b
+}
+
+// reader reads records in the order in which they are stored.
+type reader struct {
+	in  *bufio.Reader
+	at  int64 // offset of the next record
+	end int64
+	buf []byte
+}
+
+func newReader(f io.ReaderAt, from, to, buffer int64) *reader {
+	return &reader{in: bufio.NewReaderSize(io.NewSectionReader(f, from, to-from), int(min(to-from, buffer))), at: from, end: to}
+}
+
+// skipTo moves forward to an offset.
+func (r *reader) skipTo(at int64) error {
+	_, err := r.in.Discard(int(at - r.at))
+	r.at = at
+	return err
+}
+
+// next reads a record, whose data is valid until the next call.
+func (r *reader) next() (Record, error) {
+	header, err := r.in.Peek(headerSize)
+	if err != nil {
+		return Record{}, err
+	}
+	size, keyEnd := int(binary.LittleEndian.Uint32(header[4:])), headerSize+int(binary.LittleEndian.Uint16(header[16:]))
+	if size < keyEnd || int64(size) > r.end-r.at {
+		return Record{}, errDamaged
+	}
+	b := slices.Grow(r.buf[:0], size)[:size]
+	r.buf = b
+	if _, err := io.ReadFull(r.in, b); err != nil {
+		return Record{}, err
+	}
+	if crc32.ChecksumIEEE(b[4:]) != binary.LittleEndian.Uint32(b) {
+		return Record{}, errDamaged
+	}
+	r.at += int64(size)
+	return Record{Kind: Kind(b[18]), Seq: binary.LittleEndian.Uint64(b[8:]), Key: string(b[headerSize:keyEnd]), Data: b[keyEnd:]}, nil
+}

@@ -122,12 +122,14 @@ services:
 
   node1:
     <<: *node
-    command: [serve, --name=node1]
+    command: [serve, --name=node1, --local-copy=/data/local-copy]
+    volumes: ["node1:/data"]
     ports: ["127.0.0.1:8091:8081"]
 
   node2:
     <<: *node
-    command: [serve, --name=node2]
+    command: [serve, --name=node2, --local-copy=/data/local-copy]
+    volumes: ["node2:/data"]
     ports: ["127.0.0.1:8092:8081"]
 
   gateway:
@@ -171,4 +173,6 @@ volumes:
   n1:
   n2:
   n3:
+  node1:
+  node2:
   prometheus:

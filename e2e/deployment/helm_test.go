@@ -114,7 +114,8 @@ func (r release) startPod(t *testing.T, n network, workload, pod string) contain
 		env[v.Name] = v.Value + r.secret(v.From.Secret.Name)[v.From.Secret.Key]
 	}
 	env["POD_NAME"] = pod
-	c := n.start(t, pod, must(build()), strings.Fields(expand(strings.Join(spec.Args, " "), env)), env)
+	args := strings.ReplaceAll(strings.Join(spec.Args, " "), "=/local-copy/", "="+t.TempDir()+"/") // the pod's volume
+	c := n.start(t, pod, must(build()), strings.Fields(expand(args, env)), env)
 	ports := make(map[string]string)
 	for _, port := range spec.Ports {
 		ports[port.Name] = n[fmt.Sprintf("%s:%d", pod, port.Number)]

@@ -41,6 +41,9 @@ node:
   requireAuth: true
   # An existing ServiceAccount, for syncs that read S3 or BigQuery with a workload identity.
   serviceAccountName: ""
+  # The volume source for the local copy of the snapshots, such as {emptyDir: {sizeLimit: 20Gi}} or an
+  # ephemeral claim. Default: an emptyDir.
+  localCopy: {}
   # More flags for `usher serve`.
   args: []
   # More variables, such as TZ or the secrets of destinations and syncs.

@@ -44,6 +44,10 @@ topologySpreadConstraints:
 volumes:
   - name: tmp
     emptyDir: {}
+  {{- if eq .component "node" }}
+  - name: local-copy
+    {{- toYaml ($values.localCopy | default (dict "emptyDir" dict)) | nindent 4 }}
+  {{- end }}
   {{- with .root.Values.nats.tlsSecret }}
   - name: nats-tls
     secret: {secretName: {{ quote . }}}
@@ -90,6 +94,9 @@ env:
   {{- end }}
 volumeMounts:
   - {name: tmp, mountPath: /tmp}
+  {{- if eq .component "node" }}
+  - {name: local-copy, mountPath: /local-copy}
+  {{- end }}
   {{- if $all.nats.tlsSecret }}
   - {name: nats-tls, mountPath: /etc/usher/nats, readOnly: true}
   {{- end }}

@@ -1,5 +1,5 @@
 {{- $node := dict "root" . "component" "node" "user" "usher" }}
-# Nodes store nothing locally. The StatefulSet gives them stable names.
+# Nodes store only a disposable copy of the snapshots. The StatefulSet gives them stable names.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -32,6 +32,7 @@ spec:
             - --http=0.0.0.0:8081
             - --require-auth={{ .Values.node.requireAuth }}
             - --drain-timeout={{ .Values.node.drainSeconds }}s
+            - --local-copy=/local-copy/snapshots
             - --log-format=json
             {{- range .Values.node.args }}
             - {{ quote . }}

@@ -66,6 +66,7 @@ func (k *killing) eraseAndKill() {
 	k.kill()
 	k.start()
 	k.awaitReady()
+	k.checkLocalCopy()
 	c = connect(t, k.url())
 	defer c.Close()
 	for _, key := range keys {

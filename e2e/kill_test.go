@@ -58,7 +58,7 @@ func newKillPlan(events int, seed uint64) killPlan {
 
 // TestKill kills a node at random moments under full load, also during recovery. The stored transitions must
 // then equal the auditor's for the stored logs: none lost, duplicated or wrong. Some kills directly follow an
-// erasure, and no erased user may return.
+// erasure, and no erased user may return. The others also harm the local copy.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	plan := newKillPlan(*killEvents, *killSeed)
@@ -66,7 +66,7 @@ func TestKill(t *testing.T) {
 	load := newKillLoad(t, plan, *killShop)
 	k := &killing{
 		t: t, plan: plan, load: load, random: rand.New(rand.NewPCG(plan.seed, 1)),
-		address: testnet.FreeAddress(t), data: t.TempDir(), recovery: time.Second,
+		address: testnet.FreeAddress(t), data: t.TempDir(), recovery: time.Second, firstCopy: make(map[string][]byte),
 	}
 	k.start()
 	k.awaitReady()
@@ -89,9 +89,10 @@ func TestKill(t *testing.T) {
 	}
 	t.Logf("%d kills under load, %d during recovery; %d users erased; %d keys, %d sessions at most, %d passivations seen",
 		k.kills, k.inRecovery, k.erased, load.keys, k.sessionsMax(), k.passivations+k.passivated)
-	if k.kills < plan.kills || k.inRecovery < plan.inRecovery || k.passivations == 0 || k.passivated == 0 {
-		t.Errorf("too tame: want %d kills, %d during recovery, and passivations", plan.kills, plan.inRecovery)
+	if k.kills < plan.kills || k.inRecovery < plan.inRecovery || k.passivations == 0 || k.passivated == 0 || len(k.firstCopy) == 0 {
+		t.Errorf("too tame: want %d kills, %d during recovery, passivations and a local copy", plan.kills, plan.inRecovery)
 	}
+	k.checkLocalCopy()
 	auditKill(t, plan, k.data)
 	t.Logf("%v in all", time.Since(began).Round(time.Second))
 }
@@ -105,7 +106,8 @@ type killing struct {
 	address      string
 	data         string
 	node         *program.Program
-	recovery     time.Duration // how long the last recovery took
+	recovery     time.Duration     // how long the last recovery took
+	firstCopy    map[string][]byte // files of the local copy, by path
 	kills        int
 	inRecovery   int
 	erased       int
@@ -171,6 +173,7 @@ func (k *killing) killAlong(publishing chan error) {
 		k.look()
 		k.kill()
 		k.kills++
+		k.harmLocalCopy()
 		k.passivations, k.passivated = k.passivations+k.passivated, 0
 		k.start()
 		k.killInRecovery()

@@ -116,12 +116,13 @@ func (s *Simulation) take(b *batch) error {
 		if !errors.As(x.err, &unusable) {
 			return fmt.Errorf("%s:%d: %w", s.source.Name, b.lines[x.line].number, x.err)
 		}
-		if why, ok := strings.CutPrefix(b.line(x.line), source.BadRowPrefix); ok {
-			unusable = &membership.Rejection{Reason: unusable.Reason, Detail: why}
+		why, isRow := strings.CutPrefix(b.line(x.line), source.BadRowPrefix)
+		if !isRow {
+			why = unusable.Error()
 		}
 		s.Bad++
 		place := fmt.Sprintf("%s:%d", s.source.Name, b.lines[x.line].number)
-		if err := s.cfg.Invalid(&eventlog.BadLine{Place: place, Why: unusable.Error()}); err != nil {
+		if err := s.cfg.Invalid(&eventlog.BadLine{Place: place, Why: why}); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"time"
 
@@ -225,13 +224,10 @@ func lineTime(line []byte) (int64, bool) {
 	if m.At != dryrun.FromTimestamp {
 		return m.At, true
 	}
-	var head struct {
-		Timestamp json.RawMessage `json:"timestamp"`
-	}
-	if err != nil || json.Unmarshal(m.Body, &head) != nil {
+	if err != nil {
 		return 0, false
 	}
-	at, err := membership.ParseTime(strings.Trim(string(head.Timestamp), `"`))
+	at, err := membership.ParseTime(sdkevent.Timestamp(m.Body))
 	return at, err == nil
 }
 

@@ -54,7 +54,6 @@ nav:
       - docs/import.md
   - Data out:
       - docs/destinations.md
-      - docs/webhooks.md
       - Browser: docs/browser.md
       - docs/openfeature.md
       - docs/go-sdk.md

@@ -25,9 +25,10 @@ func runPage(t *testing.T, name string, examplesMin int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	heading, examples := "", 0
+	heading, before, examples := "", "", 0
 	for i, part := range strings.Split(string(text), "```") {
 		if i%2 == 0 {
+			before = part
 			if at := strings.LastIndex(part, "\n#"); at >= 0 {
 				heading, _, _ = strings.Cut(strings.TrimLeft(part[at:], "\n# "), "\n")
 			}
@@ -38,11 +39,27 @@ func runPage(t *testing.T, name string, examplesMin int) {
 			continue
 		}
 		examples++
+		if strings.Contains(before, "(audiences.md#abandoned-checkout)") {
+			source = abandonedCheckout(t) + source
+		}
 		t.Run(heading, func(t *testing.T) { runExample(t, source) })
 	}
 	if examples < examplesMin {
 		t.Errorf("got %d examples: the page is not read well", examples)
 	}
+}
+
+// abandonedCheckout returns the recipe that other pages extend, without its tests.
+func abandonedCheckout(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/audiences.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const first = "audience: abandoned-checkout\n"
+	_, recipe, _ := strings.Cut(string(text), first)
+	recipe, _, _ = strings.Cut(recipe, "tests:")
+	return first + recipe
 }
 
 func runExample(t *testing.T, source string) {

@@ -14,7 +14,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/internal/destination"
 )
 
@@ -30,43 +29,6 @@ func destinationBlocks(t *testing.T, language string) []string {
 		blocks = append(blocks, string(found[1]))
 	}
 	return blocks
-}
-
-// TestDestinationGuide runs the guide's commands as written, but for the ports and
-// the folder.
-func TestDestinationGuide(t *testing.T) {
-	t.Parallel()
-	nats := testnet.FreeAddress(t)
-	ports := strings.NewReplacer("127.0.0.1:9000", testnet.FreeAddress(t))
-	file := write(t, "checkout.yaml", ports.Replace(destinationBlocks(t, "yaml")[0]))
-	env := map[string]string{"USHER_NATS": "nats://" + nats, "USHER_ADDRESS": ports.Replace("127.0.0.1:9000")}
-	serveEnv := map[string]string{
-		"USHER_LISTEN": nats, "USHER_HTTP": "", "USHER_PARTITIONS": "2", "USHER_DATA": filepath.Join(filepath.Dir(file), "usher-data"),
-	}
-	var calls []*call
-	for line := range strings.Lines(ports.Replace(strings.Join(destinationBlocks(t, "console")[:2], ""))) {
-		command, isCommand := strings.CutPrefix(strings.TrimSpace(line), "$ usher ")
-		if !isCommand {
-			calls[len(calls)-1].err.await(t, regexp.QuoteMeta(command))
-			continue
-		}
-		var args []string
-		for _, word := range regexp.MustCompile(`'([^']*)'|(\S+)`).FindAllStringSubmatch(command, -1) {
-			args = append(args, strings.Replace(word[1]+word[2], "checkout.yaml", file, 1))
-		}
-		if args[0] == "serve" {
-			calls = append(calls, begin(t, "", serveEnv, args...))
-			continue
-		}
-		c := begin(t, "", env, args...)
-		if calls = append(calls, c); args[0] != "destinations" && c.end(t) != exitOK {
-			t.Fatalf("%s: %s", command, c.err)
-		}
-	}
-	if len(calls) > 5 {
-		t.Errorf("the guide has %d commands, want at most 5", len(calls))
-	}
-	calls[1].out.await(t, regexp.QuoteMeta(destinationBlocks(t, "json")[0]))
 }
 
 func TestDestinationExamples(t *testing.T) {

@@ -47,6 +47,21 @@ func TestStoredSync(t *testing.T) {
 	watching.out.await(t, `entered pro +u1 `)
 }
 
+func TestStartUpWarnsOfARecreatedSync(t *testing.T) {
+	t.Parallel()
+	data, definitions := t.TempDir(), filepath.Dir(write(t, "crm.yaml", "sync: crm\ndirectory: exports\npath: people.csv\nkey: id\n"))
+	first := serveOn(t, data, "--audiences", definitions)
+	mustRun(t, "delete", "sync/crm", "--nats", first.url)
+	first.cancel(&interruption{syscall.SIGTERM})
+	first.end(t)
+	second := serveOn(t, data, "--audiences", definitions)
+	for node, want := range map[*installation]bool{first: false, second: true} {
+		if got := strings.Contains(node.err.String(), "overwrites newer values"); got != want {
+			t.Errorf("warned: %v, want %v\n%s", got, want, node.err)
+		}
+	}
+}
+
 func TestSourceErrorGetsNoRemedyForNATS(t *testing.T) {
 	t.Parallel()
 	refused := errors.New("tls error: server refused TLS connection")

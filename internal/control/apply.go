@@ -84,6 +84,7 @@ func (s *Service) Apply(ctx context.Context, actor Actor, r *Request) (*Plan, er
 		storing := context.WithoutCancel(ctx)
 		_, err = r.run(storing, "storing the definitions", func() (*Plan, error) { return plan, s.commit(storing, actor, r, plan) })
 		if err == nil {
+			s.logRecreations(actor, r, plan)
 			return plan, nil
 		}
 		if CodeOf(err) != CodeConflict || attempt == attemptsMax {

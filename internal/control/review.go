@@ -94,6 +94,16 @@ func (s *Service) recreationWarnings(d *Documents, plan *Plan) (found audience.D
 	return found
 }
 
+// logRecreations puts the warnings in the log of a node that has applied its start-up documents, which nobody reviews.
+func (s *Service) logRecreations(actor Actor, r *Request, plan *Plan) {
+	if actor.Via != ViaServe || r.Documents == nil {
+		return
+	}
+	for _, w := range s.recreationWarnings(r.Documents, plan) {
+		s.log.Warn("the start-up definitions replace a deleted resource", "detail", w.Message)
+	}
+}
+
 func concernsHoldouts(d *audience.Definition) bool {
 	return d.Holdout != nil || len(audience.References(d.When)) > 0
 }

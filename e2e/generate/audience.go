@@ -48,6 +48,9 @@ func (a *Audiences) AddUnreachable() (revision uint64, defs []audience.Versioned
 		Within: audience.Window{Lifetime: true},
 	}
 	d.When, d.Backfill = &audience.Group{Kind: audience.All, Of: []audience.Condition{d.When, unsent}}, 1000
+	if a.chance(40) {
+		d.When = unsent
+	}
 	a.put(d)
 	return a.publish()
 }

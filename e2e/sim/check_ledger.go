@@ -78,9 +78,9 @@ func markerName(n int) string { return fmt.Sprintf("mark-%d", n) }
 // knownFrom returns the revision that adds the audiences of the n-th marker.
 func knownFrom(n int) uint64 { return uint64(1 + n%2) }
 
-// ledgerAudiences returns two audiences per marker: the users with it, and those with it twice. Half of the
-// windows are edited in each revision, and still cover the whole run.
-func ledgerAudiences(revision uint64) []audience.Versioned {
+// ledgerAudiences returns two audiences per marker: the users with it, and those with it twice. With edited,
+// half of the windows change in each revision, and still cover the whole run.
+func ledgerAudiences(revision uint64, edited bool) []audience.Versioned {
 	var out []audience.Versioned
 	for n := range markersMax {
 		if revision < knownFrom(n) {
@@ -88,7 +88,7 @@ func ledgerAudiences(revision uint64) []audience.Versioned {
 		}
 		name := markerName(n + 1)
 		within := audience.Window{Lifetime: true}
-		if n%4 < 2 {
+		if edited && n%4 < 2 {
 			within = audience.Window{Last: audience.DurationMax - audience.Millis(revision)}
 		}
 		for times, key := range []string{name, "twice-" + name} {

@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
@@ -20,6 +21,17 @@ func (w *world) unaffected() func(membership.UserKey, []byte, *rules.RuleSet, ru
 			w.faults["user skipped by a change"]++
 		}
 		return skipped
+	}
+}
+
+// countUnscanned counts a step that activates a rule set and needs no scan for its sweep.
+func (w *world) countUnscanned(from, to *rules.RuleSet, effects []partition.Effect) {
+	scans := func(e partition.Effect) bool {
+		_, ok := e.(partition.ScanSnapshots)
+		return ok
+	}
+	if from != nil && from != to && !slices.ContainsFunc(effects, scans) && rules.ScopeOf(from, to).Dormant {
+		w.faults["sweep without a scan"]++
 	}
 }
 

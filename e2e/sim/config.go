@@ -20,6 +20,8 @@ type Config struct {
 	SignIns bool
 	// Imports adds import messages. The auditor cannot check them together with SignIns.
 	Imports bool
+	// SmallEdits adds many rule changes that affect few users.
+	SmallEdits bool
 	// Loss makes a stream lose its tail, which weakens the checks.
 	Loss    Loss
 	Upgrade Upgrade

@@ -9,6 +9,10 @@ import (
 func (w *world) injectFault() {
 	w.losePurges()
 	w.afterErasure()
+	if w.cfg.SmallEdits && w.chance(40) {
+		_, defs := w.audiences.AddUnreachable()
+		w.define(defs)
+	}
 	switch w.source.IntN(17) {
 	case 0, 1:
 		w.crash()

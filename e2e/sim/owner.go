@@ -115,9 +115,12 @@ func (o *owner) respond(ins ...partition.Input) {
 // step gives the machine one input and executes its effects.
 func (o *owner) step(in partition.Input) {
 	o.w.trace.input(o, in)
-	packed := o.machine.Status().Packed
+	before, set := o.machine.Status(), o.machine.Rules()
 	// Effects are valid only until the next Step, which may come before all are executed.
 	effects := append([]partition.Effect(nil), o.machine.Step(in)...)
+	if before.Sweeps == 0 {
+		o.w.countUnscanned(set, o.machine.Rules(), effects)
+	}
 	for i, e := range effects {
 		if d, ok := e.(*partition.Deliver); ok {
 			kept := *d
@@ -128,7 +131,7 @@ func (o *owner) step(in partition.Input) {
 		if t, gives := e.(partition.AppendTransfer); gives && t.Transfer.Recalled() == 0 && o.machine.Status().Replay.Revision > 0 {
 			o.w.faults["signed in amid a change of rules"]++
 		}
-		if a, ok := e.(partition.Activate); ok && a.State != nil && o.machine.Status().Packed < packed {
+		if a, ok := e.(partition.Activate); ok && a.State != nil && o.machine.Status().Packed < before.Packed {
 			o.w.faults["session unpacked"]++
 		}
 		o.w.trace.effect(o, e)

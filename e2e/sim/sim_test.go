@@ -227,6 +227,26 @@ func TestSignIns(t *testing.T) {
 	}
 }
 
+// TestSmallEdits runs seeds with many rule changes that skip most users, with and without identity merges.
+func TestSmallEdits(t *testing.T) {
+	first, n := *firstFlag, uint64(1+*seedsFlag/20)
+	if *seedFlag >= 0 {
+		first, n = uint64(*seedFlag), 1
+	}
+	faults := make(map[string]int)
+	for _, cfg := range []Config{{SmallEdits: true, Language: drawn()}, {SmallEdits: true, SignIns: true}} {
+		for _, r := range runSeeds(first, n, cfg) {
+			if add(faults, r.report.Faults); r.report.Red() {
+				t.Errorf("seed %d, merges %t: %v\n%s", r.seed, cfg.SignIns, r.report.Err, lines(r.report.Differences))
+			}
+		}
+	}
+	t.Log("\n" + table(faults))
+	if *seedFlag < 0 {
+		checkCovered(t, "fault", faults, []string{"user skipped by a change", "sweep without a scan", "snapshot of an earlier revision loaded"})
+	}
+}
+
 // TestLosses runs seeds that lose the tail of a stream.
 func TestLosses(t *testing.T) {
 	first, n := *firstFlag, uint64(*lossesFlag)

@@ -131,7 +131,7 @@ func (w *world) define(defs []audience.Versioned) {
 		defs = w.measurements.Extend(defs)
 	}
 	if w.cfg.SignIns {
-		defs = slices.Concat(defs, ledgerAudiences(uint64(len(w.bus.Definitions())+1)))
+		defs = slices.Concat(defs, ledgerAudiences(uint64(len(w.bus.Definitions())+1), !w.cfg.SmallEdits))
 	}
 	revision := w.bus.Define(defs)
 	w.trace.line(w.turn, "define revision %d of %d audiences", revision, len(defs))

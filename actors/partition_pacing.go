@@ -19,11 +19,13 @@ type pacer struct {
 
 const (
 	// paceShare limits background work to 1/paceShare of the processors.
-	paceShare = 4
+	paceShare = 1.5
 	// lateShare replaces paceShare when batches start late by delayMax or more. In between, the share is
 	// interpolated.
 	lateShare = 32
 	delayMax  = 4 * time.Millisecond
+	// timerSlack is not counted as a delay: an idle Go program's timers have a resolution of a millisecond.
+	timerSlack = 1200 * time.Microsecond
 )
 
 // publishCost estimates the CPU time to store one transition, mostly the server's.
@@ -46,7 +48,7 @@ func (p *pacer) charge(took time.Duration) time.Duration {
 func (p *pacer) recordDelay(late time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.late += (min(late, delayMax) - p.late) / 8
+	p.late += (min(max(late-timerSlack, 0), delayMax) - p.late) / 8
 }
 
 // postPaced sends the machine an input after the pause that background work requires.

@@ -17,7 +17,7 @@ func TestPace(t *testing.T) {
 			p.next = time.Time{}
 			return (wait * time.Duration(runtime.GOMAXPROCS(0))).Round(time.Microsecond)
 		}
-		if got := pause(); got != paceShare*time.Millisecond {
+		if got := pause(); got != time.Duration(paceShare*float64(time.Millisecond)) {
 			t.Errorf("on time: %v", got)
 		}
 		for range 100 {
@@ -27,9 +27,9 @@ func TestPace(t *testing.T) {
 			t.Errorf("late: %v", got)
 		}
 		for range 100 {
-			p.recordDelay(0)
+			p.recordDelay(time.Millisecond) // an idle timer's resolution
 		}
-		if got := pause(); got > (paceShare+1)*time.Millisecond {
+		if got := pause(); got > 2*time.Millisecond {
 			t.Errorf("on time again: %v", got)
 		}
 	})

@@ -146,17 +146,31 @@ func (ev *Event) under(rs *RuleSet) *Event {
 // traits is missing or not an object, because values sent beside it would be dropped silently. Empty traits
 // are valid and change nothing.
 func DecodeTraits(payload []byte, enc membership.Encoding) (*TraitUpdate, error) {
+	return decodeTraits(payload, enc, &Event{}, true)
+}
+
+// SkimTraits is [DecodeTraits] without the cost of building the values: it validates them, and leaves Traits
+// nil. It overwrites scratch.
+func SkimTraits(payload []byte, enc membership.Encoding, scratch *Event) (*TraitUpdate, error) {
+	*scratch = Event{}
+	return decodeTraits(payload, enc, scratch, false)
+}
+
+func decodeTraits(payload []byte, enc membership.Encoding, scratch *Event, values bool) (*TraitUpdate, error) {
 	body, rejection := bodyText(payload, enc)
 	if rejection != nil {
 		return nil, rejection
 	}
-	x := extractor{sc: scanner{s: body}, ev: &Event{}}
+	x := extractor{sc: scanner{s: body}, ev: scratch}
 	if !x.topLevel() || !x.finishKey() || !x.finishTimestamp() {
 		return nil, x.sc.err
 	}
 	u := &TraitUpdate{Key: x.ev.Key, UserID: x.ev.UserID, AnonymousID: x.ev.AnonymousID, Timestamp: x.ev.Timestamp, Public: x.ev.Public, Imported: x.imported}
 	var traits any
 	if x.traitsAt > 0 {
+		if !values && body[x.traitsAt] == '{' {
+			return u, nil
+		}
 		sc := scanner{s: body, i: x.traitsAt}
 		traits = sc.plain()
 	}

@@ -76,6 +76,15 @@ func (r *Replay) NewBackfill(states []*State, links [][]Link, rank int64) *Backf
 	return b
 }
 
+// Needs reports whether new conditions need any part of a key's replayed state for a span.
+func (r *Replay) Needs(span int, st *State) bool {
+	return r.sessions.span == span && len(st.sessions) > 0 ||
+		slices.ContainsFunc(st.records, func(rec conditionRecord) bool { return r.conds[rec.cond].span == span && rec.n > 0 }) ||
+		slices.ContainsFunc(st.sums, func(rec sumRecord) bool { return r.conds[rec.cond].span == span }) ||
+		slices.ContainsFunc(st.members, func(rec membershipState) bool { return r.decisions[rec.decision].span == span }) ||
+		slices.ContainsFunc(st.context, func(rec contextRecord) bool { return r.context[rec.path].span == span })
+}
+
 // take copies the parts of st that new conditions need, renumbered for the new rule set.
 func (r *Replay) take(to *State, span int, st *State) {
 	to.latest, to.dedup = st.latest, st.dedup

@@ -23,6 +23,9 @@ type Replay struct {
 	context   []replayTarget
 	decisions []replayTarget // held conditions, by decision
 	sessions  replayTarget   // the span whose sessions a new sequence needs
+	// readsTraits is set if a trait update can affect a new condition.
+	readsTraits     bool
+	forgetAnonymous audience.Millis // of the new rule set
 }
 
 // replayTarget maps a part of the replayed state to the new rule set.
@@ -42,7 +45,7 @@ func NewReplay(from, to *RuleSet) *Replay {
 	if len(w.conds) == 0 {
 		return nil
 	}
-	r := &Replay{Set: w.set(), to: to}
+	r := &Replay{Set: w.set(), to: to, forgetAnonymous: to.forgetAnonymous}
 	for _, span := range w.conds { // sorted below
 		r.Spans = append(r.Spans, span)
 	}
@@ -152,6 +155,7 @@ func (r *Replay) assignTargets(w *replayPlanner) {
 	for to, length := range w.conds { // the assignments are independent, so order does not matter
 		span := slices.Index(r.Spans, length)
 		at, _ := r.Set.condition(r.to.conds[to].id)
+		r.readsTraits = r.readsTraits || r.Set.conds[at].dependsOnTraits()
 		if r.Set.conds[at].spans.session > 0 {
 			r.sessions.widen(span, 0)
 		}
@@ -161,6 +165,24 @@ func (r *Replay) assignTargets(w *replayPlanner) {
 			r.conds[at] = replayTarget{span, int(to)}
 		}
 	}
+}
+
+// dependsOnTraits reports whether a user's traits can affect a backfilled condition. A held condition can read
+// anything, a time zone can come from a trait, and an identify call is rejected if its traits do not fit.
+func (c *condition) dependsOnTraits() bool {
+	if _, held := c.leaf.(*heldLeaf); held || len(zoneTraits(c.leaf)) > 0 {
+		return true
+	}
+	return c.source != nil && slices.ContainsFunc(c.lookback().Events, func(s Selector) bool { return s.Call == audience.Identify })
+}
+
+// Sparse reports whether the backfill may ignore the values in trait updates, and omit the keys for which it
+// finds nothing. forget is the retention of inactive users, 0 if unlimited. If a key can expire within the
+// span, it may not: any message would then revive the key.
+func (r *Replay) Sparse(reach Reach, forget audience.Millis) bool {
+	oldest := reach.Until - reach.Before(r.Spans[0]) + int64(Margin(reach.Keep)) // the change may be a margin late
+	outlasts := func(retention audience.Millis) bool { return retention == 0 || int64(retention) > oldest }
+	return !r.readsTraits && outlasts(forget) && outlasts(r.forgetAnonymous)
 }
 
 // widen assigns the longest span to a target that several conditions need.

@@ -35,6 +35,9 @@ type Config struct {
 	// never depends on later purges.
 	Keep audience.Millis
 
+	// Forget is the retention of inactive users, which must equal the user states' own; 0 is unlimited.
+	Forget audience.Millis
+
 	// Evaluation is this owner's evaluation version. Default: [rules.EvaluationVersion]. Tests set it to
 	// simulate two builds.
 	Evaluation int

@@ -2,7 +2,6 @@ package session
 
 import (
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 
@@ -19,6 +18,9 @@ type Replay struct {
 	ev          *rules.Evaluator
 	shortSpanEv *rules.Evaluator // for the shorter spans, whose messages the first span has already seen
 	keys        map[membership.UserKey]*backfillKey
+	// standIn replaces the values of every trait update if the backfill is sparse, and is nil otherwise. It
+	// keeps a key known after an identity merge has taken its earlier history, as the real values would.
+	standIn map[string]any
 
 	revision       uint64           // the highest revision that the log has activated so far
 	pendingRecalls []*pendingRecall // recalls for changes that come later in the log
@@ -45,7 +47,11 @@ type pendingRecall struct {
 
 // NewReplay returns a replay that has seen no message.
 func NewReplay(plan *rules.Replay, reach rules.Reach, cfg Config) *Replay {
-	return &Replay{plan: plan, reach: reach, cfg: cfg, ev: rules.NewEvaluator(), shortSpanEv: rules.NewEvaluator(), keys: make(map[membership.UserKey]*backfillKey)}
+	r := &Replay{plan: plan, reach: reach, cfg: cfg, ev: rules.NewEvaluator(), shortSpanEv: rules.NewEvaluator(), keys: make(map[membership.UserKey]*backfillKey)}
+	if plan.Sparse(reach, cfg.Forget) {
+		r.standIn = map[string]any{"": true}
+	}
+	return r
 }
 
 // Revision returns the revision that is being backfilled.
@@ -74,6 +80,10 @@ func (r *Replay) Step(key membership.UserKey, in rules.Input) (recalls []Recalle
 	if in.Kind == rules.TransferInput && in.Transfer.Change > r.revision {
 		r.pendingRecalls = append(r.pendingRecalls, &pendingRecall{key, in.Transfer})
 		return nil
+	}
+	if in.Kind == rules.TraitsInput && r.standIn != nil {
+		update := *in.Traits
+		update.Traits, in.Traits = r.standIn, &update
 	}
 	for i, span := range r.plan.Spans {
 		if isHistory {
@@ -172,14 +182,35 @@ func (r *Replay) End(at int64, seq uint64) rules.Backfills {
 // Tell passes the replay's record of incomparable values on to an evaluator, for explanations.
 func (r *Replay) Tell(ev *rules.Evaluator) { ev.TakeUnread(r.ev) }
 
-// Keys returns the keys that had a message.
-func (r *Replay) Keys() iter.Seq[membership.UserKey] { return maps.Keys(r.keys) }
+// Keys returns the keys that had a message. A sparse backfill omits those for which it found nothing.
+func (r *Replay) Keys() iter.Seq[membership.UserKey] {
+	return func(yield func(membership.UserKey) bool) {
+		for key, k := range r.keys { // callers do not depend on the order
+			if !r.omits(k) && !yield(key) {
+				return
+			}
+		}
+	}
+}
+
+// omits reports whether the backfill is sparse and has nothing for a key, so that the key need not be loaded.
+func (r *Replay) omits(k *backfillKey) bool {
+	if r.standIn == nil || k.rank != 0 || k.sessions == nil {
+		return false
+	}
+	for span, s := range k.sessions {
+		if s != nil && r.plan.Needs(span, &s.state) {
+			return false
+		}
+	}
+	return true
+}
 
 // Of advances a key to the position of the change, and returns the initial state of its new conditions. It
 // works lazily, because doing so for all keys at once would block the partition for seconds.
 func (r *Replay) Of(key membership.UserKey) *rules.Backfill {
 	k := r.keys[key]
-	if k == nil || k.sessions == nil {
+	if k == nil || k.sessions == nil || r.omits(k) {
 		return r.ended[key]
 	}
 	sessions := k.sessions

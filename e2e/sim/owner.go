@@ -54,7 +54,7 @@ func (w *world) startOwner(n *node, p int) *owner {
 		RoundTime:  audience.Millis(w.source.IntN(2) * w.source.IntN(5000)),
 		RoundWorth: w.turn / 2 % 2 * 5, RoundWait: 30_000,
 		RestAfter: audience.Millis(w.turn % 2 * 1000), RestMin: 1, RescanAfter: audience.Millis(w.turn % 3 * 1000),
-		ErasureList: true, NoActivity: w.userConfig().NoActivity,
+		ErasureList: true, NoActivity: w.userConfig().NoActivity, Forget: w.userConfig().Forget,
 		Unaffected: w.unaffected(),
 	}
 	if w.turn%5 > 1 {

@@ -1,0 +1,81 @@
+package partition
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// ruleSetOf compiles one audience with the given condition, or none.
+func ruleSetOf(t *testing.T, revision uint64, when string) *rules.RuleSet {
+	t.Helper()
+	var defs []audience.Versioned
+	if when != "" {
+		docs, err := rules.Parse("a.yaml", []byte("audience: a\nwhen: "+when))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defs = []audience.Versioned{{Definition: docs[0], Version: 1}}
+	}
+	set, err := rules.Compile(revision, defs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return set
+}
+
+// TestSparseBackfill reads customers' trait updates and a few events. Customers get a temporary state only if a
+// new condition can depend on traits, or if the backfill can revive them.
+func TestSparseBackfill(t *testing.T) {
+	t.Parallel()
+	const hour = 3_600_000
+	everyone := []membership.UserKey{"browser", "buyer", "idle"}
+	for _, c := range []struct {
+		when          string
+		forget        audience.Millis
+		stepped, keys []membership.UserKey
+	}{
+		{"{event: Bought, within: 7d}", 0, everyone[:2], everyone[1:2]},
+		{"{all: [{trait: plan, eq: pro}, {event: Bought, within: 7d}]}", 100 * hour, everyone[:2], everyone[1:2]},
+		{"{event: Bought, within: 7d}", 24 * hour, everyone, everyone},
+		{"{held: {trait: plan, eq: pro}, for: 1h}", 0, everyone, everyone},
+	} {
+		set := ruleSetOf(t, 1, c.when)
+		plan, reach := rules.NewReplay(ruleSetOf(t, 0, ""), set), rules.Reach{Until: 100 * hour, Keep: 72 * hour}
+		m := New(Config{Partitions: 1, Forget: c.forget})
+		m.backfiller.current = m.backfiller.newBackfill(plan, set, reach)
+		log := []Message{{Kind: TraitsMessage, Payload: []byte(`{"userId":"invalid","traits":[]}`)}}
+		for _, key := range everyone {
+			log = append(log, Message{Kind: TraitsMessage, Payload: fmt.Appendf(nil, `{"userId":%q,"traits":{"plan":"pro"}}`, key)})
+		}
+		log = append(log,
+			Message{Kind: EventMessage, Payload: []byte(`{"event":"Looked","anonymousId":"browser"}`)},
+			Message{Kind: EventMessage, Payload: []byte(`{"event":"Bought","anonymousId":"buyer"}`)})
+		for i := range log {
+			log[i].Seq, log[i].Time = uint64(i+1), 99*hour*1e6
+			m.backfiller.replayMessage(&log[i], 1)
+		}
+		replay := session.NewReplay(plan, reach, session.Config{Forget: c.forget})
+		var updated []membership.UserKey
+		for _, e := range m.out {
+			step := e.(ReplayStep)
+			if replay.Step(step.Key, step.Input); step.Input.Kind == rules.TraitsInput && step.Input.Traits.UserID == string(step.Key) {
+				updated = append(updated, step.Key)
+			}
+		}
+		found := replay.End(100*hour, 99)
+		if keys := slices.Sorted(found.Keys()); !slices.Equal(updated, c.stepped) || !slices.Equal(keys, c.keys) {
+			t.Errorf("%s, forget %v: trait updates of %v, backfills for %v; want %v, %v", c.when, c.forget, updated, keys, c.stepped, c.keys)
+		}
+		for _, key := range everyone {
+			if has := found.Of(key) != nil; has != slices.Contains(c.keys, key) {
+				t.Errorf("%s, forget %v: %s has a backfill: %t", c.when, c.forget, key, has)
+			}
+		}
+	}
+}

@@ -174,6 +174,9 @@ func (a *partitionActor) advance(ctx actor.Context, in partition.Input) {
 // publishStatus publishes the machine's status for readers on other goroutines.
 func (a *partitionActor) publishStatus() {
 	s := a.machine.Status()
+	if s.Replay.Revision == 0 {
+		a.backfill = nil // it may have been cancelled
+	}
 	a.stats.setMachineStatus(s, len(a.users))
 	a.stats.members.setRules(s.Counted, a.machine.Rules())
 }

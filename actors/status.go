@@ -59,6 +59,8 @@ type PartitionStatus struct {
 	LogTime       int64  `json:"logTime"`            // Unix milliseconds
 	Revision      uint64 `json:"revision"`           // of the active rule set
 	Applying      uint64 `json:"applying,omitempty"` // the oldest active revision whose transitions are not all stored
+	Stopped       uint64 `json:"stopped,omitempty"`  // a later revision whose pauses and deletions are active, ahead of a backfill
+	Stopping      bool   `json:"stopping,omitempty"` // their transitions are not all stored
 	CheckpointSeq uint64 `json:"checkpoint"`         // everything up to here is done and saved
 	CheckpointAge int64  `json:"checkpointAge"`      // ms since this node saved it; -1 if it has not
 	TakeoverTook  int64  `json:"takeoverTook"`       // ms until it had caught up; -1 if it has not
@@ -246,7 +248,7 @@ func (g *partitionStats) status(number int, owner string) PartitionStatus {
 	g.mu.Unlock()
 	s := PartitionStatus{
 		Partition: number, Owner: owner, State: State(g.state.Load()).String(),
-		Seq: m.Seq, End: max(m.Goal, m.Seq), LogTime: m.LogTime, Revision: m.Revision, Applying: m.Applying, Timers: m.Deadlines, SavedKeys: m.Saved,
+		Seq: m.Seq, End: max(m.Goal, m.Seq), LogTime: m.LogTime, Revision: m.Revision, Timers: m.Deadlines, SavedKeys: m.Saved,
 		CheckpointSeq: m.Checkpoint.Seq, CheckpointAge: -1, TakeoverTook: -1, Stuck: m.Stuck, Stalled: g.stall.active(time.Now()),
 		PartitionCounts: PartitionCounts{
 			Sessions: sessions + m.Packed, Present: g.present.count(time.Now().UnixMilli()), Held: m.Held, Unacknowledged: m.Unacknowledged, Giving: m.Giving,
@@ -256,6 +258,12 @@ func (g *partitionStats) status(number int, owner string) PartitionStatus {
 			Loads: g.loads.Load(), Activations: g.activations.Load(), Passivations: g.passivations.Load(), Restarts: g.restarts.Load(),
 			Takeovers: g.takeovers.Load(), HandOvers: g.handOvers.Load(),
 		},
+	}
+	if m.Pending > 0 { // an interim revision must not end the wait for the edits that it lacks
+		s.Revision, s.Stopped, s.Stopping = m.Pending-1, m.Revision+1, m.Applying > 0
+	}
+	if m.Applying > 0 && m.Applied < s.Revision {
+		s.Applying = m.Applied + 1
 	}
 	if u := m.Upgrade; u.UnderWay {
 		s.Upgrade = &UpgradeStatus{Keys: u.Keys, Left: u.Left}

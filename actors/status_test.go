@@ -95,3 +95,26 @@ func TestStall(t *testing.T) {
 		}
 	}
 }
+
+// TestStatusOfInterimRevision follows a stop, revisions 3 and 4, that passes the edit of revision 2. That edit
+// must not appear active, or applied, before revision 4 is.
+func TestStatusOfInterimRevision(t *testing.T) {
+	t.Parallel()
+	type revisions struct {
+		active, applying, stopped uint64
+		stopping                  bool
+	}
+	for want, machine := range map[revisions]partition.Status{
+		{1, 0, 4, true}:  {Revision: 3, Pending: 2, Applying: 2, Applied: 1},
+		{1, 0, 4, false}: {Revision: 3, Pending: 2, Applied: 1},
+		{4, 2, 0, false}: {Revision: 4, Applying: 4, Applied: 1},
+		{4, 0, 0, false}: {Revision: 4, Applied: 4},
+	} {
+		var g partitionStats
+		g.setMachineStatus(machine, 0)
+		s := g.status(0, "a")
+		if got := (revisions{s.Revision, s.Applying, s.Stopped, s.Stopping}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}

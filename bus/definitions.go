@@ -43,6 +43,9 @@ type Change struct {
 	Placeholders bool
 	// ForgetAnonymous says that the retention of anonymous visitors changed.
 	ForgetAnonymous bool
+	// Ahead says that the change only pauses or deletes audiences, and takes effect before the backfill of an
+	// earlier revision ends. Revision itself becomes active only after that.
+	Ahead bool
 
 	planned *plan // set by a dry run
 }
@@ -51,6 +54,10 @@ type Change struct {
 type plan struct {
 	next Manifest
 	docs map[string]*audience.Definition // the new definitions, by digest
+
+	stops    []membership.AudienceKey // the audiences that it pauses or deletes, if it does nothing else
+	referred bool                     // other definitions refer to them
+	interim  *plan                    // the revision before next that activates the stop at once, or nil
 }
 
 // Empty reports whether nothing changed.
@@ -106,8 +113,17 @@ func (d *Definitions) Make(ctx context.Context, change Change) (Change, error) {
 	if !stored {
 		return Change{}, fmt.Errorf("revision %d has different content: %w", change.planned.next.Revision, ErrConflict)
 	}
+	return d.stored(ctx, change), nil
+}
+
+// stored returns a dry run's change as it is once its plan is stored.
+func (d *Definitions) stored(ctx context.Context, change Change) Change {
+	if interim := change.planned.interim; interim != nil {
+		next, _, err := d.recordedSuccessor(ctx, interim.next.Interim.Follows)
+		change.Ahead = err == nil && next == interim.next.Revision // after an error, callers merely wait longer
+	}
 	change.Revision, change.planned = change.planned.next.Revision, nil
-	return change, nil
+	return change
 }
 
 // headForChange is head with the checks for a change: the active revision must be *on, unless on is nil, and
@@ -235,18 +251,19 @@ func (d *Definitions) change(ctx context.Context, opts ApplyOptions, edit func(*
 		if err := set.check(next); err != nil {
 			return change, err
 		}
-		planned := &plan{next, set.changed()}
+		change.planned = &plan{next: next, docs: set.changed()}
+		if err := d.planStop(ctx, &change, &now, newDefinitionSet(now, defs), set); err != nil {
+			return Change{}, err
+		}
 		if opts.DryRun {
-			change.planned = planned
 			return change, nil
 		}
-		stored, err := d.publish(ctx, head, planned)
+		stored, err := d.publish(ctx, head, change.planned)
 		if err != nil {
 			return Change{}, err
 		}
 		if stored {
-			change.Revision = next.Revision
-			return change, nil
+			return d.stored(ctx, change), nil
 		}
 	}
 	return Change{}, fmt.Errorf("%w, %d times: retry", ErrConflict, applyAttemptsMax)

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -51,6 +52,9 @@ func (d *Definitions) Versions(ctx context.Context, key membership.AudienceKey, 
 		before = head.revision + 1
 	}
 	later, err := d.manifest(ctx, before-1)
+	if err == nil && later.Interim != nil {
+		later, err = d.manifest(ctx, before-2)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +82,8 @@ func (d *Definitions) Versions(ctx context.Context, key membership.AudienceKey, 
 	return out, nil
 }
 
-// manifestsBelow reads a batch of the revisions before one, latest first. The last may be revision 0.
+// manifestsBelow reads a batch of the revisions before one, latest first, without interim ones. The last may
+// be revision 0.
 func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Manifest, error) {
 	all, failed := make([]Manifest, min(manifestsAtOnce, revision)), make([]error, min(manifestsAtOnce, revision))
 	var reading sync.WaitGroup
@@ -91,12 +96,12 @@ func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Ma
 			return nil, err
 		}
 	}
-	return all, nil
+	return slices.DeleteFunc(all, func(m Manifest) bool { return m.Interim != nil }), nil
 }
 
 func (m *Manifest) entry(key membership.AudienceKey) (ManifestEntry, bool) {
-	i := slices.IndexFunc(m.Audiences, func(e ManifestEntry) bool { return e.Key == key })
-	if i < 0 {
+	i, found := slices.BinarySearchFunc(m.Audiences, key, func(e ManifestEntry, key membership.AudienceKey) int { return cmp.Compare(e.Key, key) })
+	if !found {
 		return ManifestEntry{}, false
 	}
 	return m.Audiences[i], true

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -32,6 +33,8 @@ type Manifest struct {
 	PlaceholderIDs []string `json:"placeholders,omitzero"`
 	// ForgetAnonymous is the retention of anonymous visitors. With 0 they expire like other users.
 	ForgetAnonymous audience.Millis `json:"forgetAnonymous,omitempty"`
+	// Interim is set if the revision only activates a pause or deletion ahead of pending edits.
+	Interim *Interim `json:"interim,omitempty"`
 
 	storedAt int64 // when it was stored, Unix milliseconds
 }
@@ -52,6 +55,8 @@ type ManifestEntry struct {
 type manifestRecord struct {
 	Manifest
 	Parts []string `json:"parts,omitempty"`
+	// Then is the record of the next revision, if this is an interim one.
+	Then json.RawMessage `json:"then,omitempty"`
 }
 
 // partMax is how many audiences one record lists.
@@ -127,10 +132,21 @@ func (d *Definitions) head(ctx context.Context) (headState, error) {
 		if err := json.Unmarshal(later.Data, &r); err != nil {
 			return headState{}, fmt.Errorf("revision %d: %w", h.revision+1, err)
 		}
-		if err := d.advance(ctx, h, r.Manifest); err != nil {
+		if err := d.advancePast(ctx, h, &r); err != nil {
 			return headState{}, err
 		}
 	}
+}
+
+// advancePast moves the head record to a stored revision, or to the one after it if that is an interim one.
+func (d *Definitions) advancePast(ctx context.Context, from headState, r *manifestRecord) (err error) {
+	m := r.Manifest
+	if m.Interim != nil {
+		if m, err = d.completeInterim(ctx, r); err != nil {
+			return err
+		}
+	}
+	return d.advance(ctx, from, m)
 }
 
 // advance moves the head record to m. A conflict is harmless: the other writer moved it at least as far.
@@ -152,18 +168,41 @@ func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) e
 // publish stores the documents, and then the manifest if its revision number is free. It reports whether it
 // was, in which case the plan's revision is active.
 func (d *Definitions) publish(ctx context.Context, from headState, planned *plan) (bool, error) {
-	m := planned.next
-	record := manifestRecord{Manifest: m}
 	content := make(map[string][]byte, len(planned.docs))
-	for digest, doc := range planned.docs {
+	record, data, err := planned.encode(content, nil)
+	if err == nil && planned.interim != nil {
+		record, data, err = planned.interim.encode(content, data)
+	}
+	if err != nil {
+		return false, fmt.Errorf("encode revision %d: %w", planned.next.Revision, err)
+	}
+	if err := d.putContent(ctx, content); err != nil {
+		return false, err
+	}
+	if err := d.hideAhead(ctx, planned); err != nil {
+		return false, err
+	}
+	defer d.syncVisibility(ctx)
+	stored, err := d.create(ctx, revisionKey+strconv.FormatUint(record.Revision, 10), data)
+	if err != nil || !stored {
+		return false, err
+	}
+	// The revision is active even if advancing the head fails: the next reader advances it.
+	return true, d.advancePast(ctx, from, record)
+}
+
+// encode returns the plan's record and its JSON, and adds the records that it refers to to content.
+func (p *plan) encode(content map[string][]byte, then []byte) (*manifestRecord, []byte, error) {
+	record := &manifestRecord{Manifest: p.next, Then: then}
+	for digest, doc := range p.docs {
 		content[docKey+digest] = doc.Canonical()
 	}
-	if len(m.Audiences) > partMax {
+	if len(p.next.Audiences) > partMax {
 		record.Audiences = nil
-		for rest := m.Audiences; len(rest) > 0; rest = rest[min(partMax, len(rest)):] {
-			part, err := json.Marshal(rest[:min(partMax, len(rest))])
+		for entries := range slices.Chunk(p.next.Audiences, partMax) {
+			part, err := json.Marshal(entries)
 			if err != nil {
-				return false, fmt.Errorf("encode revision %d: %w", m.Revision, err)
+				return nil, nil, err
 			}
 			sum := sha256.Sum256(part)
 			digest := hex.EncodeToString(sum[:])
@@ -171,23 +210,8 @@ func (d *Definitions) publish(ctx context.Context, from headState, planned *plan
 			record.Parts = append(record.Parts, digest)
 		}
 	}
-	if err := d.putContent(ctx, content); err != nil {
-		return false, err
-	}
 	data, err := json.Marshal(record)
-	if err != nil {
-		return false, fmt.Errorf("encode revision %d: %w", m.Revision, err)
-	}
-	if err := d.hideAhead(ctx, planned); err != nil {
-		return false, err
-	}
-	defer d.syncVisibility(ctx)
-	stored, err := d.create(ctx, revisionKey+strconv.FormatUint(m.Revision, 10), data)
-	if err != nil || !stored {
-		return false, err
-	}
-	// The revision is active even if advancing the head fails: the next reader advances it.
-	return true, d.advance(ctx, from, m)
+	return record, data, err
 }
 
 // retry is [Conn.retry] with the default timeout. try must be idempotent.

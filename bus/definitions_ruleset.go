@@ -70,23 +70,23 @@ func (s *ruleSetCache) slot(name ruleSetKey) *ruleSetSlot {
 	return slot
 }
 
-// read returns a revision, compiled once for all callers, and when it was stored.
-func (s *ruleSetCache) read(ctx context.Context, revision uint64, evaluation int) (set *rules.RuleSet, defined int64, err error) {
+// read returns a revision, compiled once for all callers, and its manifest.
+func (s *ruleSetCache) read(ctx context.Context, revision uint64, evaluation int) (*rules.RuleSet, *Manifest, error) {
 	slot := s.slot(ruleSetKey{revision, evaluation})
 	slot.loading.Lock()
 	defer slot.loading.Unlock()
 	if slot.compiled != nil {
-		return slot.compiled, slot.manifest.storedAt, nil
+		return slot.compiled, slot.manifest, nil
 	}
 	m, defs, err := s.defs.Revision(ctx, revision)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	if slot.compiled, err = compileManifest(&m, defs, evaluation); err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	slot.manifest = &m
-	return slot.compiled, m.storedAt, nil
+	return slot.compiled, &m, nil
 }
 
 // manifest returns a revision's manifest.
@@ -137,20 +137,40 @@ func (w *revisionWatch) run(ctx context.Context) error {
 	prefix := definitionSubject(revisionKey)
 	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: max(head.seq, 1), Filters: []string{prefix + "*"}, Headers: true}
 	var never atomic.Bool
+	stored := make(chan struct{}, 1)
 	p, err := w.bus.newPull(ctx, bucketStream(subject.BucketDefinitions), cfg, &never, func(m *nats.Msg, _ metadata) {
 		revision, err := strconv.ParseUint(strings.TrimPrefix(m.Subject, prefix), 10, 64)
 		if err != nil {
 			w.bus.log.Error("a manifest has no revision", "subject", m.Subject, "err", err)
 			return
 		}
-		w.report(ctx, revision)
+		if revision > head.revision {
+			notify(stored)
+		}
 	})
 	if err != nil {
 		return err
 	}
 	defer p.stop()
 	p.fill()
-	return p.wait(ctx)
+	ended := make(chan error, 1)
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	w.bus.start(func() { ended <- p.wait(waiting) })
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-stored:
+		}
+		newest, err := w.bus.sets.defs.Newest(ctx) // never an interim revision
+		if err != nil {
+			return err
+		}
+		w.report(ctx, newest)
+	}
 }
 
 func (w *revisionWatch) report(ctx context.Context, revision uint64) {
@@ -164,12 +184,21 @@ func (w *revisionWatch) report(ctx context.Context, revision uint64) {
 
 // Compiled returns a revision's rule set, and when the revision was stored.
 func (d *Definitions) Compiled(ctx context.Context, revision uint64) (*rules.RuleSet, time.Time, error) {
-	m, defs, err := d.Revision(ctx, revision)
+	m, set, err := d.RuleSet(ctx, revision)
 	if err != nil {
 		return nil, time.Time{}, err
 	}
+	return set, m.StoredAt(), nil
+}
+
+// RuleSet returns a revision's manifest and rule set.
+func (d *Definitions) RuleSet(ctx context.Context, revision uint64) (Manifest, *rules.RuleSet, error) {
+	m, defs, err := d.Revision(ctx, revision)
+	if err != nil {
+		return Manifest{}, nil, err
+	}
 	set, err := compileManifest(&m, defs, rules.EvaluationVersion)
-	return set, time.UnixMilli(m.storedAt), err
+	return m, set, err
 }
 
 // Planned returns the rule set that a dry run would store, or nil if it changes nothing.
@@ -211,7 +240,17 @@ func compileManifest(m *Manifest, defs []*audience.Definition, evaluation int) (
 func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRead)) {
 	var in partition.RuleSetRead
 	b.retryInBackground("read a rule set", func(ctx context.Context) (err error) {
-		in.Rules, in.Defined, err = b.sets.read(ctx, r.Revision, cmp.Or(r.Evaluation, rules.EvaluationVersion))
-		return err
+		if r.Successor {
+			in.Successor, err = b.sets.defs.Next(ctx, r.Revision-1)
+			return err
+		}
+		set, m, err := b.sets.read(ctx, r.Revision, cmp.Or(r.Evaluation, rules.EvaluationVersion))
+		if err != nil {
+			return err
+		}
+		if in.Rules, in.Defined = set, m.storedAt; m.Interim != nil {
+			in.Pending = m.Interim.Pending
+		}
+		return nil
 	}, func() { done(in) }, "revision", r.Revision)
 }

@@ -32,8 +32,8 @@ func (b *Bus) AppendTick(p int, t partition.AppendTick, done func(partition.Tick
 	})
 }
 
-// AppendRules appends a revision, with the digest of its manifest, to p's
-// log.
+// AppendRules appends a revision, with the digest of its manifest, to p's log. It refuses one that the logs
+// skip.
 func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.RulesAppended)) {
 	if r.Together && b.inst.Partitions > 1 {
 		b.appendTogether(p, r, done)
@@ -41,10 +41,18 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 	}
 	b.start(func() {
 		manifest, err := b.sets.manifest(b.ctx, r.Revision)
+		next := r.Revision
+		if err == nil && next > 0 {
+			next, err = b.sets.defs.finalSuccessor(b.ctx, r.Revision-r.Skips-1)
+		}
 		if err != nil {
 			if b.awaitRetry(1, err, "append a revision", "partition", p, "revision", r.Revision) {
 				done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Doubt})
 			}
+			return
+		}
+		if next != r.Revision {
+			done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Refused, Successor: next})
 			return
 		}
 		r.Defined = manifest.storedAt

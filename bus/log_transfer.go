@@ -59,24 +59,27 @@ func (b *Bus) rulesFirst(t partition.AppendTransfer, then func(error)) {
 			if c != nil {
 				last = max(last, c.Revision)
 			}
-			b.appendUpTo(t, last, then)
+			b.appendUpTo(t, last, last+1, then)
 		})
 	})
 }
 
-func (b *Bus) appendUpTo(t partition.AppendTransfer, last uint64, then func(error)) {
+// appendUpTo appends the revisions after last, of which next is presumably the first.
+func (b *Bus) appendUpTo(t partition.AppendTransfer, last, next uint64, then func(error)) {
 	if last >= t.Revision {
 		b.revisions.Store(t.To, last)
 		then(nil)
 		return
 	}
-	next := partition.AppendRules{Revision: last + 1, Keep: t.Keep}
-	b.AppendRules(t.To, next, func(in partition.RulesAppended) {
-		if in.Outcome != partition.Stored {
-			then(fmt.Errorf("revision %d: not acknowledged", next.Revision))
-			return
+	b.AppendRules(t.To, partition.AppendRules{Revision: next, Skips: next - last - 1, Keep: t.Keep}, func(in partition.RulesAppended) {
+		switch {
+		case in.Successor > next:
+			b.appendUpTo(t, last, in.Successor, then)
+		case in.Outcome == partition.Stored:
+			b.appendUpTo(t, next, next+1, then)
+		default:
+			then(fmt.Errorf("revision %d: not acknowledged", next))
 		}
-		b.appendUpTo(t, next.Revision, then)
 	})
 }
 

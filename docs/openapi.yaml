@@ -2787,6 +2787,12 @@ components:
           type: boolean
         state:
           type: string
+        stopped:
+          format: int64
+          minimum: 0
+          type: integer
+        stopping:
+          type: boolean
         stuck:
           items:
             format: int64

@@ -160,9 +160,9 @@ func (rb *rebuilder) activate(r *rebuild) bool {
 	return true
 }
 
-// firstRevision returns the revision that was active before the first retained message. A purged log does not
-// record it, but revisions are appended one by one, so it precedes the first retained change. If the retained
-// changes do not reach the entry's revision, that revision is used throughout.
+// firstRevision returns the revision that was active before the first retained message. In a purged log, the
+// first retained change names it. If the retained changes do not reach the entry's revision, that revision is
+// used throughout.
 func (rb *rebuilder) firstRevision(r *rebuild) uint64 {
 	if r.first <= 1 {
 		return 0
@@ -173,7 +173,8 @@ func (rb *rebuilder) firstRevision(r *rebuild) uint64 {
 		if revision, err := DecodeRules(f.message.Payload); f.message.Kind == RulesMessage && err == nil && revision > 0 {
 			changes = append(changes, f)
 			if len(changes) == 1 {
-				from, last = revision-1, revision
+				from, _ = RevisionBefore(f.message.Payload)
+				last = revision
 			}
 			last = max(last, revision)
 		}

@@ -14,6 +14,9 @@ var inputKinds = [...]string{"event", "traits", "tick", "rules", "transfer"}
 func describe(e partition.Effect) string {
 	switch e := e.(type) {
 	case partition.ReadRuleSet:
+		if e.Successor {
+			return fmt.Sprintf("read-successor of=%d", e.Revision-1)
+		}
 		if e.Evaluation != rules.EvaluationVersion {
 			return fmt.Sprintf("ReadRuleSet{Revision:%d Evaluation:%d}", e.Revision, e.Evaluation)
 		}

@@ -22,6 +22,7 @@
 //	publish_reconcile.go  reconciler    repair of membership records after data loss
 //	merge.go              merger        how an identity merge crosses partitions
 //	edit.go               editor        how a change of definitions reaches a stored user
+//	edit_append.go        appender      which revision the log gets next
 //	edit_ruleset.go       ruleSetCache  compiled revisions
 //	edit_sweep.go         sweeper       the pass over all users after a change
 //	edit_skip.go                        how a sweep skips unaffected users

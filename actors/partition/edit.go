@@ -11,7 +11,7 @@ import (
 // An edit reaches a stored user like this:
 //
 //  1. [RevisionAvailable] announces a revision. If it has conditions that need history, the
-//     [backfiller] reads the log for them first. appendNext then appends a rules message.
+//     [backfiller] reads the log for them first. The [appender] then appends a rules message.
 //  2. The message comes back through the log. onRulesMessage blocks reading until the rule set is
 //     loaded and the backfill has reached the message.
 //  3. activate makes the rule set active, starts a sweep and resumes reading.
@@ -28,11 +28,6 @@ type editor struct {
 	active  *rules.RuleSet
 	changes []*change // that a snapshot may still lack, in revision order
 	blocked *flight   // the rules message that waits for its rule set or backfill; nil if none
-
-	newest    uint64 // latest revision in the definitions bucket
-	appended  uint64 // last revision that this machine appended
-	appendAt  int64  // when it did, by the wall clock
-	appending bool   // an AppendRules is unanswered
 }
 
 // change is a revision that the log has activated since the checkpoint.
@@ -62,35 +57,6 @@ func (c *change) input(key membership.UserKey) rules.Input {
 
 // restore sets the rule set that is active at the checkpoint.
 func (ed *editor) restore(set *rules.RuleSet) { ed.active = set }
-
-func (ed *editor) onRevisionAvailable(in RevisionAvailable) { ed.newest = max(ed.newest, in.Revision) }
-
-// appendTimeout is the time, in milliseconds, after which a revision that has not come back through the log
-// is appended again. Duplicates are ignored.
-const appendTimeout = 10_000
-
-// appendNext appends the next revision that the log lacks (rule 12). It waits until the previous one is
-// active, because the backfill cannot be read ahead before then.
-func (ed *editor) appendNext() {
-	next := ed.active.Revision() + 1
-	if !ed.m.steady() || ed.appending || ed.blocked != nil || next > ed.newest {
-		return
-	}
-	if next <= ed.appended && ed.m.now < ed.appendAt+appendTimeout {
-		return
-	}
-	if ed.m.backfiller.prepare(next) {
-		ed.appending = true
-		ed.m.emit(AppendRules{Revision: next, Keep: ed.m.cfg.Keep, Together: !ed.m.without(RuleTogether)})
-	}
-}
-
-func (ed *editor) onAppended(in RulesAppended) {
-	ed.appending = false
-	if in.Outcome == Stored {
-		ed.appended, ed.appendAt = in.Revision, ed.m.now
-	}
-}
 
 // onRulesMessage blocks reading until the message's rule set is active. A revision that is not newer is
 // ignored (rule 12).
@@ -205,11 +171,6 @@ func (ed *editor) dropCheckpointed() {
 	ed.changes = ed.changes[n:]
 	ed.m.ruleSets.dropBefore(ed.m.checkpoints.stored.Revision)
 }
-
-// onTailLost allows the next append at once: the last one may have been lost with the log's tail.
-func (ed *editor) onTailLost() { ed.appended = 0 }
-
-func (ed *editor) rewindClock(back int64) { rewind(back, &ed.appendAt) }
 
 // abandon leaves all unfinished changes to the next owner. It returns the number of their rules
 // messages, which stay in flight.

@@ -26,10 +26,18 @@ import (
 type backfiller struct {
 	m *Machine
 
-	current *backfill // nil if none is running
+	current *backfill     // nil if none is running
+	planned plannedChange // while it waits for earlier sweeps
 
 	recalls  map[uint64]*recallWait // not yet stored, by revision
 	outgoing []pendingRecall        // those of them that are not yet appended
+}
+
+// plannedChange is the plan for a change of rule set, which is slow to compute. plan is nil if the change needs no
+// backfill.
+type plannedChange struct {
+	from, to *rules.RuleSet
+	plan     *rules.Replay
 }
 
 // backfill is the progress of one revision's backfill.
@@ -453,22 +461,28 @@ func (bf *backfiller) statesInUse() bool {
 // prepare reads a revision's backfill ahead of its rules message, so that live messages need not wait for it.
 // It reports whether the revision can be appended.
 func (bf *backfiller) prepare(revision uint64) (ready bool) {
-	if r := bf.current; r != nil {
+	if r := bf.current; r != nil && r.set.Revision() == revision {
 		return r.phase == readAhead && !r.resting && bf.recalls[revision] == nil
+	}
+	if bf.dropSkipped(revision) {
+		return false
 	}
 	overdue := bf.m.now-bf.m.ruleSets.defined[revision] > int64(rules.Margin(bf.m.cfg.Keep))/2
 	if bf.m.log.read.seq == 0 || overdue && bf.m.ruleSets.byRevision[revision] != nil {
 		return true
 	}
-	if len(bf.m.sweeper.queue) > 0 || bf.m.rebuilder.current != nil {
-		return false
-	}
 	set := bf.m.ruleSets.need(revision)
 	if set == nil {
 		return false
 	}
-	plan := bf.m.cfg.Plan(bf.m.editor.active, set)
-	if plan == nil {
+	if bf.planned.from != bf.m.editor.active || bf.planned.to != set {
+		bf.planned = plannedChange{bf.m.editor.active, set, bf.m.cfg.Plan(bf.m.editor.active, set)}
+	}
+	plan := bf.planned.plan
+	if plan != nil && (len(bf.m.sweeper.queue) > 0 || bf.m.rebuilder.current != nil) {
+		return false
+	}
+	if bf.planned = (plannedChange{}); plan == nil {
 		return true
 	}
 	r := bf.newBackfill(plan, set, rules.Reach{Until: bf.m.ruleSets.defined[revision], Keep: bf.m.cfg.Keep})

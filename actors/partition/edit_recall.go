@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"slices"
+
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -83,6 +85,25 @@ func (bf *backfiller) pumpRecalls() {
 		bf.m.emit(bf.outgoing[0].append)
 		bf.outgoing = bf.outgoing[1:]
 	}
+}
+
+// dropSkipped cancels the backfill of a revision that the logs skip in favour of next (rule 27), with its unsent
+// recalls. It reports whether any is still being appended: it must precede next, so that no user receives it.
+func (bf *backfiller) dropSkipped(next uint64) (appending bool) {
+	bf.cancel()
+	active := bf.m.editor.active.Revision()
+	skipped := func(revision uint64) bool { return active < revision && revision < next }
+	bf.outgoing = slices.DeleteFunc(bf.outgoing, func(x pendingRecall) bool {
+		revision := x.append.Transfer.Recalled()
+		if skipped(revision) {
+			bf.onRecallStored(revision)
+		}
+		return skipped(revision)
+	})
+	for revision := range bf.recalls { // a disjunction; the order does not matter
+		appending = appending || skipped(revision)
+	}
+	return appending
 }
 
 // overtakes reports whether a message up to the recall's own has an unstored transfer to the same log, or may

@@ -9,6 +9,7 @@ type ruleSetCache struct {
 
 	byRevision map[uint64]*rules.RuleSet
 	defined    map[uint64]int64            // when each revision was stored, Unix milliseconds
+	pending    map[uint64]uint64           // of the interim revisions: see [RuleSetRead]
 	waiting    map[uint64][]*entry         // has a key for each revision being read
 	former     map[formerID]*formerRuleSet // compiled for other evaluation versions
 }
@@ -18,6 +19,7 @@ func newRuleSetCache(m *Machine) ruleSetCache {
 		m:          m,
 		byRevision: make(map[uint64]*rules.RuleSet),
 		defined:    make(map[uint64]int64),
+		pending:    make(map[uint64]uint64),
 		waiting:    make(map[uint64][]*entry),
 		former:     make(map[formerID]*formerRuleSet),
 	}
@@ -70,6 +72,9 @@ func (rs *ruleSetCache) needFor(e *entry, revision uint64) *rules.RuleSet {
 func (rs *ruleSetCache) add(in RuleSetRead) []*entry {
 	rev := in.Rules.Revision()
 	rs.byRevision[rev], rs.defined[rev] = in.Rules, in.Defined
+	if in.Pending > 0 {
+		rs.pending[rev] = in.Pending
+	}
 	entries := rs.waiting[rev]
 	delete(rs.waiting, rev)
 	return entries
@@ -80,6 +85,7 @@ func (rs *ruleSetCache) dropBefore(revision uint64) {
 		if rev < revision {
 			delete(rs.byRevision, rev)
 			delete(rs.defined, rev)
+			delete(rs.pending, rev)
 		}
 	}
 }

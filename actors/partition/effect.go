@@ -24,6 +24,9 @@ type CheckTransition struct{ Transition StoredTransition }
 type ReadRuleSet struct {
 	Revision   uint64
 	Evaluation int
+	// Successor asks only for the number of the revision that the logs activate after Revision - 1 (rule 27).
+	// A driver whose logs skip no revision may ignore it.
+	Successor bool
 }
 
 // ScanSnapshots asks for the head of every stored snapshot of the partition:
@@ -153,6 +156,7 @@ type AppendRules struct {
 	Revision uint64
 	Keep     audience.Millis // 0: forever
 	Defined  int64           // when the definitions were stored, Unix milliseconds; set by the driver
+	Skips    uint64          // how many revisions directly before it the logs skip (rule 27)
 }
 
 // ReadRange asks for one batch of the log's messages between After and Below, both exclusive, in order:

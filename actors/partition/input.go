@@ -49,6 +49,10 @@ type TransitionChecked struct {
 type RuleSetRead struct {
 	Rules   *rules.RuleSet
 	Defined int64 // when the definitions were stored, Unix milliseconds
+	// Pending is set for an interim revision (rule 27): the oldest revision whose edits it lacks.
+	Pending uint64
+	// Successor is the only field of the response to a request for it.
+	Successor uint64
 }
 
 // SnapshotsScanned answers [ScanSnapshots] in any number of batches; the last has Done set. All then reports
@@ -220,6 +224,8 @@ type TickAppended struct {
 type RulesAppended struct {
 	Revision uint64
 	Outcome  Outcome
+	// Successor is set if the revision was refused because the logs skip it: the one to append instead.
+	Successor uint64
 }
 
 // RangeRead answers [ReadRange]. First is the log's first sequence, or its next one if the log is empty. Done

@@ -33,6 +33,7 @@ type rulesBody struct {
 	Digest   string          `json:"digest,omitempty"`
 	Keep     audience.Millis `json:"keep,omitempty"`
 	Defined  int64           `json:"defined,omitempty"`
+	Skips    uint64          `json:"skips,omitempty"`
 }
 
 // EncodeRules writes the payload of a rules message: the revision, and the
@@ -43,7 +44,7 @@ func EncodeRules(revision uint64, digest string) []byte {
 
 // EncodeAppendRules is [EncodeRules] with the log's retention and the time when the definitions were stored.
 func EncodeAppendRules(r AppendRules, digest string) []byte {
-	b, _ := json.Marshal(rulesBody{r.Revision, digest, r.Keep, r.Defined}) // cannot fail: numbers and a string
+	b, _ := json.Marshal(rulesBody{r.Revision, digest, r.Keep, r.Defined, r.Skips}) // cannot fail: numbers and a string
 	return b
 }
 
@@ -54,6 +55,16 @@ func DecodeRules(payload []byte) (revision uint64, err error) {
 		return 0, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: "rules message: " + err.Error()}
 	}
 	return b.Revision, nil
+}
+
+// RevisionBefore returns the revision that precedes a rules message's own in the logs. It returns false if the
+// message is invalid.
+func RevisionBefore(payload []byte) (revision uint64, ok bool) {
+	var b rulesBody
+	if json.Unmarshal(payload, &b) != nil || b.Revision <= b.Skips {
+		return 0, false
+	}
+	return b.Revision - b.Skips - 1, true
 }
 
 // DecodeReach returns the bounds of a rules message's backfill. at is the message's ingestion time.

@@ -46,7 +46,7 @@ func (lr *logReader) confirmLoss(stored *Checkpoint) {
 		lr.opened = true
 		lr.read.seq = 0
 		lr.goal = 0
-		lr.m.editor.onTailLost()
+		lr.m.appender.onTailLost()
 		lr.m.backfiller.cancel()
 		lr.rewound = true
 	}

@@ -38,6 +38,7 @@ type Machine struct {
 	reconciler  reconciler
 	merger      merger
 	ruleSets    ruleSetCache
+	appender    appender
 	editor      editor
 	sweeper     sweeper
 	backfiller  backfiller
@@ -73,6 +74,7 @@ func New(cfg Config) *Machine {
 	m.reconciler = reconciler{m: m}
 	m.merger = merger{m: m, outboxes: make(map[int]*outbox)}
 	m.ruleSets = newRuleSetCache(m)
+	m.appender = appender{m: m}
 	m.editor = editor{m: m}
 	m.sweeper = sweeper{m: m}
 	m.backfiller = backfiller{m: m, recalls: make(map[uint64]*recallWait)}
@@ -172,9 +174,9 @@ func (m *Machine) applyRare(in Input) {
 		m.backfiller.onRested()
 		m.sweeper.onRested()
 	case RevisionAvailable:
-		m.editor.onRevisionAvailable(in)
+		m.appender.onRevisionAvailable(in)
 	case RulesAppended:
-		m.editor.onAppended(in)
+		m.appender.onAppended(in)
 	case Query:
 		m.cache.onQuery(in)
 	case Forget:
@@ -222,7 +224,7 @@ func (m *Machine) settle() {
 	m.drainer.saveAhead()
 	m.log.noteCaughtUp()
 	m.drainer.finish()
-	m.editor.appendNext()
+	m.appender.pump()
 }
 
 // emitDeliver emits a [Deliver] without allocating one per message.
@@ -262,7 +264,7 @@ func (m *Machine) onClock(now int64) {
 	if back := m.now - now; back > 0 {
 		m.timers.rewindClock(back)
 		m.eraser.rewindClock(back)
-		m.editor.rewindClock(back)
+		m.appender.rewindClock(back)
 		m.checkpoints.rewindClock(back)
 	}
 	m.now = now
@@ -295,6 +297,10 @@ func (m *Machine) routed(key membership.UserKey) error {
 }
 
 func (m *Machine) onRuleSetRead(in RuleSetRead) {
+	if in.Successor > 0 {
+		m.appender.onSuccessor(in.Successor)
+		return
+	}
 	if in.Rules.Evaluation() != m.cfg.Evaluation {
 		m.ruleSets.onFormerRead(in.Rules)
 		return

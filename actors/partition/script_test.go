@@ -158,6 +158,8 @@ func (s *script) input(t *testing.T, word string, a args) partition.Input {
 		return checkpointRead(a)
 	case "transition-checked":
 		return partition.TransitionChecked{Intact: a["intact"] == "true", Removed: a["removed"] == "true"}
+	case "successor":
+		return partition.RuleSetRead{Successor: a.uint("revision")}
 	case "rules":
 		return ruleSetRead(t, a)
 	case "range":
@@ -197,7 +199,7 @@ func (s *script) input(t *testing.T, word string, a args) partition.Input {
 	case "tick-appended":
 		return partition.TickAppended{Place: partition.Place{Number: a.uint("place")}, Outcome: outcome(a)}
 	case "rules-appended":
-		return partition.RulesAppended{Revision: a.uint("revision"), Outcome: outcome(a)}
+		return partition.RulesAppended{Revision: a.uint("revision"), Outcome: outcome(a), Successor: a.uint("successor")}
 	case "compared":
 		return compared(register, a)
 	case "erased":

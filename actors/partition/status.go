@@ -21,6 +21,9 @@ type Status struct {
 	Revision   uint64 // of the active rule set
 	Applying   uint64 // the oldest active revision whose transitions are not all stored; 0 if none
 	Checkpoint Checkpoint
+	// Pending is the oldest revision whose edits the active one lacks, if that is an interim one (rule 27), and
+	// otherwise 0. Applied is the newest revision whose transitions, with those of all earlier ones, are stored.
+	Pending, Applied uint64
 
 	Undone         int   // messages read and not done
 	Held           int   // inputs waiting for their user's actor
@@ -77,9 +80,13 @@ func (m *Machine) Status() Status {
 	}
 	if m.editor.active != nil {
 		s.Revision = m.editor.active.Revision()
+		s.Pending = m.ruleSets.pending[s.Revision]
 	}
-	if done := m.log.floor().revision; done < s.Revision {
-		s.Applying = done + 1
+	if s.Applied = m.log.floor().revision; s.Applied < s.Revision {
+		s.Applying = s.Applied + 1
+	}
+	if pending := m.ruleSets.pending[s.Applied]; pending > 0 {
+		s.Applied = pending - 1
 	}
 	for to := range m.cfg.Partitions {
 		if m.merger.unstored > 0 && m.merger.outboxes[to].stuck() {

@@ -40,6 +40,8 @@ type store struct {
 	prepared    []uint64               // by partition: the revision that its owner is ready to append
 	definitions [][]audience.Versioned // revision 1 first
 	defined     []int64                // when, Unix milliseconds
+	successors  map[uint64]uint64      // the revision that follows each in the logs, once that is final
+	interim     map[uint64]uint64      // for each interim revision, the oldest one whose edits it lacks
 	revisions   uint64                 // of the snapshots
 }
 
@@ -59,6 +61,7 @@ type watch struct {
 func New(partitions int, now func() int64) *Bus {
 	b := &Bus{now: now, sets: make(map[partition.ReadRuleSet]*rules.RuleSet)}
 	b.stored.registers = make(map[partition.RegisterKey]int)
+	b.stored.successors, b.stored.interim = make(map[uint64]uint64), make(map[uint64]uint64)
 	b.stored.logs = make([]logStream, partitions)
 	b.stored.checkpoints = make([]*partition.Checkpoint, partitions)
 	b.tombstones = make([][]partition.Tombstone, partitions)
@@ -96,6 +99,10 @@ func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRe
 	if r.Revision > uint64(len(b.stored.definitions)) {
 		return
 	}
+	if r.Successor {
+		done(partition.RuleSetRead{Successor: b.successor(r.Revision - 1)})
+		return
+	}
 	r.Evaluation = cmp.Or(r.Evaluation, rules.EvaluationVersion)
 	set := b.sets[r]
 	if set == nil {
@@ -115,7 +122,7 @@ func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRe
 		}
 		b.sets[r] = set
 	}
-	done(partition.RuleSetRead{Rules: set, Defined: b.definedAt(r.Revision)})
+	done(partition.RuleSetRead{Rules: set, Defined: b.definedAt(r.Revision), Pending: b.stored.interim[r.Revision]})
 }
 
 // definedAt is when a revision was defined, Unix milliseconds; 0 if it was not.
@@ -134,6 +141,38 @@ func (b *Bus) Define(defs []audience.Versioned) (revision uint64) {
 		w.each(partition.RevisionAvailable{Revision: revision})
 	}
 	return revision
+}
+
+// DefineStop stores a pause or deletion as two revisions (rule 27), and returns the second. The first, interim,
+// follows base in the logs unless that already has a successor.
+func (b *Bus) DefineStop(base uint64, interim, then []audience.Versioned) (revision uint64) {
+	b.stored.definitions, b.stored.defined = append(b.stored.definitions, interim), append(b.stored.defined, b.now()/1_000_000)
+	revision = uint64(len(b.stored.definitions))
+	b.stored.interim[revision] = cmp.Or(b.stored.interim[base], base+1)
+	b.stored.successors[base] = cmp.Or(b.stored.successors[base], revision)
+	return b.Define(then)
+}
+
+// IsInterim reports whether a revision is the first of a [Bus.DefineStop].
+func (b *Bus) IsInterim(revision uint64) bool { return b.stored.interim[revision] > 0 }
+
+// Released returns the newest revision that every log is certain to get.
+func (b *Bus) Released() (revision uint64) {
+	for _, next := range b.stored.successors { // a maximum; the order does not matter
+		revision = max(revision, next)
+	}
+	return revision
+}
+
+// successor returns the revision that follows another in the logs.
+func (b *Bus) successor(after uint64) uint64 {
+	if next := b.stored.successors[after]; next > 0 {
+		return next
+	}
+	if b.IsInterim(after + 1) {
+		return after + 2
+	}
+	return after + 1
 }
 
 // Definitions returns every revision.

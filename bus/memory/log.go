@@ -121,8 +121,9 @@ func (b *Bus) AppendTick(p int, t partition.AppendTick, done func(partition.Tick
 
 // AppendTransfer appends a transfer, after the revisions that its sender has.
 func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.TransferStored)) {
-	for revision := b.revisionOf(t.To) + 1; revision <= t.Revision; revision++ {
-		b.AppendRules(t.To, partition.AppendRules{Revision: revision, Keep: t.Keep}, func(partition.RulesAppended) {})
+	for last := b.revisionOf(t.To); last < t.Revision; last = b.successor(last) {
+		next := b.successor(last)
+		b.AppendRules(t.To, partition.AppendRules{Revision: next, Skips: next - last - 1, Keep: t.Keep}, func(partition.RulesAppended) {})
 	}
 	b.Append(t.To, partition.TransferMessage, membership.MessagePack, partition.EncodeTransfer(&t.Transfer))
 	done(partition.TransferStored{To: t.To, Position: t.Transfer.Position})
@@ -169,12 +170,17 @@ func (b *Bus) revisionOf(p int) (last uint64) {
 	return last
 }
 
-// AppendRules appends a revision.
+// AppendRules appends a revision, unless the logs skip it.
 func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.RulesAppended)) {
 	if r.Together {
 		b.stored.prepared[p] = max(b.stored.prepared[p], r.Revision)
 		b.waiting = append(b.waiting, waitingRevision{p, r, done})
 		b.appendTogether()
+		return
+	}
+	after := r.Revision - r.Skips - 1
+	if b.stored.successors[after] = b.successor(after); b.successor(after) != r.Revision {
+		done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Refused, Successor: b.successor(after)})
 		return
 	}
 	r.Defined = b.definedAt(r.Revision)

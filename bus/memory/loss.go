@@ -30,6 +30,7 @@ func (s *store) copy() store {
 	out.registers = maps.Clone(s.registers)
 	out.checkpoints, out.prepared = slices.Clone(s.checkpoints), slices.Clone(s.prepared)
 	out.definitions, out.defined = slices.Clone(s.definitions), slices.Clone(s.defined)
+	out.successors, out.interim = maps.Clone(s.successors), maps.Clone(s.interim)
 	out.rejected, out.snapshots = slices.Clone(s.rejected), slices.Clone(s.snapshots)
 	for p := range out.rejected {
 		out.rejected[p] = maps.Clone(s.rejected[p])

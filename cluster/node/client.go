@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/micro"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/internal/retry"
@@ -125,6 +126,14 @@ func AwaitRevision(ctx context.Context, nc *nats.Conn, revision uint64) (*Cluste
 // AwaitApplied is [AwaitRevision], but also waits until the revision's transitions are stored.
 func AwaitApplied(ctx context.Context, nc *nats.Conn, revision uint64) (*ClusterStatus, error) {
 	return awaitStatus(ctx, nc, func(s *ClusterStatus) bool { return s.Applied() >= revision })
+}
+
+// AwaitChange is [AwaitApplied] for a stored change. A pause or deletion does not wait for earlier backfills.
+func AwaitChange(ctx context.Context, nc *nats.Conn, change *bus.Change) (*ClusterStatus, error) {
+	return awaitStatus(ctx, nc, func(s *ClusterStatus) bool {
+		_, applied := s.Reached(change)
+		return applied
+	})
 }
 
 func awaitStatus(ctx context.Context, nc *nats.Conn, reached func(*ClusterStatus) bool) (*ClusterStatus, error) {

@@ -27,12 +27,19 @@ func (n *Node) Control() *control.Service {
 // Activated waits up to 10 s for every partition to store a revision's transitions, and
 // reports whether all have at least activated it.
 func (n *Node) Activated(ctx context.Context, revision uint64) bool {
+	return n.ChangeActivated(ctx, &bus.Change{Revision: revision})
+}
+
+// ChangeActivated is [Node.Activated] for a stored change. A pause or deletion does not wait for earlier
+// backfills.
+func (n *Node) ChangeActivated(ctx context.Context, change *bus.Change) bool {
 	ctx, cancel := context.WithTimeout(ctx, activationTimeout)
 	defer cancel()
 	active := false
 	_, _ = awaitStatus(ctx, n.conn.NATS(), func(s *ClusterStatus) bool { // a failure leaves the last result
-		active = active || s.InForce(revision)
-		return s.Applied() >= revision
+		now, applied := s.Reached(change)
+		active = active || now
+		return applied
 	})
 	return active
 }

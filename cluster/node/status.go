@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/destination"
@@ -124,6 +125,19 @@ func (s *ClusterStatus) Applied() (revision uint64) {
 		}
 	}
 	return revision
+}
+
+// Reached reports whether every partition has activated a stored change, and whether all have also stored its
+// transitions. A pause or deletion can get there before its revision does: see [bus.Change.Ahead].
+func (s *ClusterStatus) Reached(change *bus.Change) (active, applied bool) {
+	active, applied = len(s.Partitions) > 0, len(s.Partitions) > 0
+	for i := range s.Partitions {
+		p := &s.Partitions[i]
+		whole, ahead := p.Revision >= change.Revision, change.Ahead && p.Stopped >= change.Revision
+		active = active && (whole || ahead)
+		applied = applied && (whole && (p.Applying == 0 || p.Applying > change.Revision) || ahead && !p.Stopping)
+	}
+	return active, applied
 }
 
 // gatherTimeout bounds the wait for other nodes' reports.

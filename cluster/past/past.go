@@ -263,16 +263,14 @@ func (r *Reader) ruleSet(ctx context.Context, revision uint64) (*rules.RuleSet, 
 	return set, nil
 }
 
-// firstRuleSet returns the rule set that was active at the start of the log. Owners append every revision, so
-// it precedes the first one in the log.
+// firstRuleSet returns the rule set that was active at the start of the log. The first change in the log
+// names it.
 func (r *Reader) firstRuleSet(ctx context.Context, own *journal.Own) (*rules.RuleSet, error) {
 	for i := range own.Messages {
 		if own.Messages[i].Kind == subject.KindRules {
-			revision, err := partition.DecodeRules(own.Messages[i].Body)
-			if err != nil || revision == 0 {
-				continue
+			if revision, ok := partition.RevisionBefore(own.Messages[i].Body); ok {
+				return r.ruleSet(ctx, revision)
 			}
-			return r.ruleSet(ctx, revision-1)
 		}
 	}
 	manifest, _, err := r.definitions.Current(ctx)

@@ -160,7 +160,7 @@ func (v *Preview) applyDrafts(ctx context.Context, r *ruleChanger) (err error) {
 	}
 	for r.run.Rules().Revision() < v.history.Newest {
 		v.forecast.Pending = v.history.Newest
-		set, err := v.history.At(ctx, r.run.Rules().Revision()+1)
+		set, err := v.history.successor(ctx, r.run.Rules().Revision())
 		if err == nil && r.recalled {
 			err = v.loadAnonymousHistory(ctx, r.run.Rules(), set)
 		}

@@ -110,15 +110,23 @@ type Gift struct {
 	At     membership.Position
 }
 
-// first returns the rule set that was active at the start of a partition's log. Owners append every revision,
-// so it precedes the first one in the log.
+// successor returns the rule set that the logs activate after a revision.
+func (h *History) successor(ctx context.Context, revision uint64) (*rules.RuleSet, error) {
+	next, err := h.installation.conn.Definitions().Next(ctx, revision)
+	if err != nil {
+		return nil, err
+	}
+	return h.At(ctx, min(next, h.Newest))
+}
+
+// first returns the rule set that was active at the start of a partition's log. The first change in the log
+// names it.
 func (h *History) first(ctx context.Context, p int) (*rules.RuleSet, error) {
 	revision := h.Newest
 	err := h.installation.read(ctx, subject.LogStream(p), streamRange{filters: []string{subject.Log(p, subject.KindRules)}},
 		func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
-			first, err := partition.DecodeRules(m.Data())
-			if err == nil && first > 0 {
-				revision = first - 1
+			if before, ok := partition.RevisionBefore(m.Data()); ok {
+				revision = before
 			}
 			return ErrEnough
 		})

@@ -119,7 +119,7 @@ func apply(ctx context.Context, term *terminal, flags applyFlags, paths []string
 			term.say("dry run: nothing was changed")
 			return nil
 		}
-		return awaitRevision(ctx, term, svc.Conn(), plan.Definitions.Revision, flags.wait)
+		return awaitRevision(ctx, term, svc.Conn(), &plan.Definitions, flags.wait)
 	})
 }
 
@@ -201,7 +201,7 @@ func (r *applyReview) preview(ctx context.Context, change *bus.Change) ([]member
 	if change.Empty() || change.Revision == 0 { // before the first revision there are no members
 		return nil, nil
 	}
-	forecast, err := previewImpact(ctx, r.term, r.conn, r.documents, r.flags.prune)
+	forecast, err := r.impact(ctx, change)
 	if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, context.DeadlineExceeded) {
 		r.term.say("cannot preview entries and exits: %v", err)
 		return nil, nil
@@ -265,7 +265,8 @@ func printChange(term *terminal, plan *control.Plan, counted *recorded.Forecast,
 
 // awaitRevision waits until every partition has stored the revision's transitions.
 // If no node is running, it says so and returns.
-func awaitRevision(ctx context.Context, term *terminal, conn *bus.Conn, revision uint64, limit time.Duration) error {
+func awaitRevision(ctx context.Context, term *terminal, conn *bus.Conn, change *bus.Change, limit time.Duration) error {
+	revision := change.Revision
 	if limit <= 0 {
 		term.say("revision %d is stored", revision)
 		return nil
@@ -273,8 +274,12 @@ func awaitRevision(ctx context.Context, term *terminal, conn *bus.Conn, revision
 	start := time.Now()
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	status, err := awaitApplied(waiting, term, conn, revision)
+	status, err := awaitApplied(waiting, term, conn, change)
 	switch {
+	case err == nil && !status.InForce(revision):
+		term.say("stopped on %s after %s; earlier edits are still being backfilled, and become active with revision %d",
+			count(len(status.Partitions), "partition"), shortDuration(time.Since(start)), revision)
+		return nil
 	case err == nil:
 		term.say("revision %d active on %s after %s", revision,
 			count(len(status.Partitions), "partition"), shortDuration(time.Since(start)))

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,11 +15,11 @@ import (
 // progressEvery is the interval of progress messages while a change is applied.
 const progressEvery = 5 * time.Second
 
-// awaitApplied is [node.AwaitApplied] with periodic messages about the backfill's progress.
-func awaitApplied(ctx context.Context, term *terminal, conn *bus.Conn, revision uint64) (*node.ClusterStatus, error) {
+// awaitApplied is [node.AwaitChange] with periodic messages about what it waits for.
+func awaitApplied(ctx context.Context, term *terminal, conn *bus.Conn, change *bus.Change) (*node.ClusterStatus, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, progressEvery)
-		status, err := node.AwaitApplied(attempt, conn.NATS(), revision)
+		status, err := node.AwaitChange(attempt, conn.NATS(), change)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return status, err
@@ -26,15 +28,44 @@ func awaitApplied(ctx context.Context, term *terminal, conn *bus.Conn, revision 
 		status, err = node.Status(attempt, conn.NATS())
 		cancel()
 		switch {
-		case err == nil && status.InForce(revision):
-			term.say("revision %d is active; storing its transitions%s", revision, formatSilentNodes(status))
 		case err == nil:
-			done, read := backfillProgress(status, revision)
-			term.say("backfilling, %d %%; active on %d of %s%s", read, done, count(len(status.Partitions), "partition"), formatSilentNodes(status))
+			term.say("%s%s", formatWait(status, change), formatSilentNodes(status))
 		case errors.Is(err, node.ErrNoAnswer):
-			term.say("revision %d is stored, but no node responds; run `usher doctor`", revision)
+			term.say("revision %d is stored, but no node responds; run `usher doctor`", change.Revision)
 		}
 	}
+}
+
+// formatWait says what a stored change is waiting for.
+func formatWait(s *node.ClusterStatus, change *bus.Change) string {
+	revision := change.Revision
+	switch active, _ := s.Reached(change); {
+	case active && !s.InForce(revision):
+		return "the audiences are stopped; storing their exits"
+	case active && s.Applied()+1 < revision:
+		return fmt.Sprintf("revision %d is active; storing its transitions and those of earlier revisions", revision)
+	case active:
+		return fmt.Sprintf("revision %d is active; storing its transitions", revision)
+	}
+	done, read := backfillProgress(s, revision)
+	where := fmt.Sprintf("active on %d of %s", done, count(len(s.Partitions), "partition"))
+	if i := slices.IndexFunc(s.Partitions, func(p node.OwnedPartition) bool { return p.Replay != nil }); i >= 0 {
+		if other := s.Partitions[i].Replay.Revision; other < revision {
+			_, read = backfillProgress(s, other)
+			return fmt.Sprintf("waiting for the backfill of revision %d, %d %%; %s", other, read, where)
+		}
+		return fmt.Sprintf("backfilling, %d %%; %s", read, where)
+	}
+	for i := range s.Partitions {
+		switch p := &s.Partitions[i]; {
+		case p.Revision >= revision:
+		case p.State != "serving":
+			return fmt.Sprintf("waiting for partition %d, which is %s; %s", p.Partition, p.State, where)
+		case p.Applying > 0:
+			return fmt.Sprintf("waiting for the transitions of revision %d; %s", p.Applying, where)
+		}
+	}
+	return "waiting for the partitions to read their logs; " + where
 }
 
 // formatSilentNodes names the nodes that do not respond. Their partitions will soon fail over.

@@ -53,6 +53,35 @@ func previewImpact(ctx context.Context, term *terminal, conn *bus.Conn, d *docum
 	return all, nil
 }
 
+// impact previews a change. A pause or deletion is urgent, so it uses the member counts where those suffice, or
+// where a preview would repeat the backfill that the change is to pass.
+func (r *applyReview) impact(ctx context.Context, change *bus.Change) (*recorded.Forecast, error) {
+	if stops, referred := change.Stops(); len(stops) > 0 && !r.flags.dryRun && (change.Ahead || !referred) {
+		if leaving, err := countMembers(ctx, r.conn, stops); err == nil {
+			if referred {
+				r.term.say("audiences that refer to %s are not previewed, because a backfill is running", listed(stops))
+			}
+			return leaving, nil
+		}
+	}
+	return previewImpact(ctx, r.term, r.conn, r.documents, r.flags.prune)
+}
+
+// countMembers returns the forecast that all members of some audiences exit. It reads no user state, and so
+// omits the audiences that refer to them.
+func countMembers(ctx context.Context, conn *bus.Conn, keys []membership.AudienceKey) (*recorded.Forecast, error) {
+	counts, err := node.Counts(ctx, conn.NATS())
+	if err != nil {
+		return nil, err
+	}
+	leaving := &recorded.Forecast{Audiences: make(map[membership.AudienceKey]*recorded.Moves)}
+	for _, key := range keys {
+		n := counts.Audiences[key].Members
+		leaving.Audiences[key] = &recorded.Moves{Members: n, Leave: n}
+	}
+	return leaving, nil
+}
+
 // text returns the definitions as a YAML stream.
 func (d *documents) text() string {
 	var text strings.Builder
@@ -87,7 +116,9 @@ func sayForecast(term *terminal, f *recorded.Forecast, changed []membership.Audi
 	if f.Pending > 0 {
 		term.say("the preview includes revision %d, which is not active everywhere yet", f.Pending)
 	}
-	term.say("as of %s, %s", membership.FormatTime(f.At), formatPosition(f))
+	if f.At != 0 { // otherwise it is from countMembers
+		term.say("as of %s, %s", membership.FormatTime(f.At), formatPosition(f))
+	}
 	return emptying
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -73,25 +72,22 @@ func deleteNamed(ctx context.Context, term *terminal, svc *control.Service, flag
 	if err := printChange(term, plan, leaving, flags.asJSON); err != nil || plan.Definitions.Empty() {
 		return err
 	}
-	return awaitRevision(ctx, term, svc.Conn(), plan.Definitions.Revision, flags.wait)
+	return awaitRevision(ctx, term, svc.Conn(), &plan.Definitions, flags.wait)
 }
 
 // confirmDelete reports how many members would exit, and asks for confirmation unless there are none and no
 // lift result is lost. If no node can count the members, it also asks, and the forecast is nil.
 func confirmDelete(ctx context.Context, term *terminal, conn *bus.Conn, keys []membership.AudienceKey, yes, measured bool) (*recorded.Forecast, error) {
-	counts, err := node.Counts(ctx, conn.NATS())
+	leaving, err := countMembers(ctx, conn, keys)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	var leaving *recorded.Forecast
 	all := 0
 	if err != nil {
 		term.say("member counts are unavailable: %v", err)
 	} else {
-		leaving = &recorded.Forecast{Audiences: make(map[membership.AudienceKey]*recorded.Moves)}
 		for _, key := range keys {
-			n := counts.Audiences[key].Members
-			leaving.Audiences[key] = &recorded.Moves{Members: n, Leave: n}
+			n := leaving.Audiences[key].Members
 			if all += n; n > 0 {
 				sayMoves(term, key, *leaving.Audiences[key])
 			}

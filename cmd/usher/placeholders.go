@@ -63,7 +63,7 @@ func placeholders(ctx context.Context, term *terminal, svc *control.Service, fla
 		}
 		if change.Empty() {
 			term.say("the list is unchanged")
-		} else if err := awaitRevision(ctx, term, conn, change.Revision, flags.wait); err != nil {
+		} else if err := awaitRevision(ctx, term, conn, &change, flags.wait); err != nil {
 			return err
 		}
 	}

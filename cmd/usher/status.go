@@ -107,6 +107,9 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 		} else if u != nil {
 			term.print("%9s re-evaluating users after the upgrade: %d of %s left", "", u.Left, count(u.Keys, "user"))
 		}
+		if p.Stopped > 0 {
+			term.print("%9s the pauses and deletions of revision %d are active", "", p.Stopped)
+		}
 		if r := p.Replay; r != nil {
 			what := "backfilling"
 			if r.Ahead {

@@ -23,6 +23,7 @@ func (w *world) injectFault() {
 	case 5:
 		w.resendOld()
 		w.changeRules()
+		w.scheduleStop()
 	case 6:
 		if w.cfg.Loss == LoseLogTail {
 			return

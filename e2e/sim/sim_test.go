@@ -103,6 +103,7 @@ const kindsMin = 150
 func faultKinds() []string {
 	return []string{
 		"crash", "crash during recovery", "pause", "two owners", "three owners", "drain", "change of rules",
+		"stop ahead of a change", "stop too late to pass a change",
 		"user skipped by a change", "snapshot of an earlier revision loaded",
 		"the server's clock steps", "a node's clock steps", "slow load", "session unpacked", "panic in a step", "producer retries", "repeated before a change of rules",
 		"write refused", "write delayed", "acknowledgement lost, stored", "acknowledgement lost, not stored",
@@ -222,7 +223,7 @@ func TestSignIns(t *testing.T) {
 	if *seedFlag < 0 {
 		checkCovered(t, "fault", faults, []string{
 			"transfer", "transfer within a partition", "transfer delayed", "transfer stored again", "mark in the ledger", "mark handed on to the right one", "key erased for good",
-			"signed in amid a change of rules", "recalled ahead of a change", "enrollment judged by the auditor",
+			"signed in amid a change of rules", "recalled ahead of a change", "stop ahead of a change", "enrollment judged by the auditor",
 		})
 	}
 }

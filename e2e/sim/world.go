@@ -16,6 +16,8 @@ import (
 type world struct {
 	cfg          Config
 	source       *generate.Source // draws the schedule and the faults
+	stops        *generate.Source // draws the stops
+	stopAt       int              // the turn of the next one
 	traffic      *generate.Traffic
 	audiences    *generate.Audiences
 	values       *generate.Values       // nil in most runs
@@ -81,7 +83,7 @@ type node struct {
 
 func newWorld(cfg Config) *world {
 	w := &world{
-		cfg: cfg, source: generate.New(cfg.Seed, 1),
+		cfg: cfg, source: generate.New(cfg.Seed, 1), stops: generate.New(cfg.Seed, 53),
 		now:    start * millisecond,
 		faults: make(map[string]int), kinds: make(map[string]int),
 		keyAt:     make(map[logPlace]membership.UserKey),

@@ -22,6 +22,9 @@ func (w *world) run() {
 				return
 			}
 		}
+		if w.turn == w.stopAt {
+			w.stop()
+		}
 		switch n := w.source.IntN(1000); {
 		case n < 25:
 			w.produce()

@@ -84,6 +84,9 @@ func brief(v any) string {
 	case partition.Reject:
 		return fmt.Sprintf("%s %d %s %s", name, v.Seq, v.Reason, v.Detail)
 	case partition.RuleSetRead:
+		if v.Rules == nil {
+			return fmt.Sprintf("%s successor %d", name, v.Successor)
+		}
 		return fmt.Sprintf("%s %d", name, v.Rules.Revision())
 	case partition.CheckpointRead:
 		if v.Checkpoint != nil {

@@ -63,7 +63,7 @@ func (p *Plan) entry(r *Request) *Entry {
 		entry.Action = "definitions.delete"
 	}
 	if !p.Definitions.Empty() {
-		entry.Revision = p.Definitions.Revision + 1
+		entry.Revision = p.Definitions.NextRevision()
 	}
 	return entry
 }

@@ -72,11 +72,34 @@ func Load(ctx context.Context, conn *bus.Conn) (*History, error) {
 		return nil, err
 	}
 	for h.record.Revision < newest {
-		set, at, err := conn.Definitions().Compiled(ctx, h.record.Revision+1)
-		if err != nil {
+		if h, err = h.next(ctx, conn.Definitions()); err != nil {
 			return nil, err
 		}
-		h = h.After(set, at.UnixMilli())
+	}
+	return h, nil
+}
+
+// next returns the history after the next stored change.
+func (h *History) next(ctx context.Context, d *bus.Definitions) (*History, error) {
+	m, set, err := d.RuleSet(ctx, h.record.Revision+1)
+	if err != nil {
+		return nil, err
+	}
+	if m.Interim == nil {
+		return h.After(set, m.StoredAt().UnixMilli()), nil
+	}
+	interim := set
+	if m, set, err = d.RuleSet(ctx, m.Revision+1); err != nil {
+		return nil, err
+	}
+	// A pause or deletion has passed some edits, whose backfill is now measured from this revision.
+	at := m.StoredAt().UnixMilli()
+	h = h.After(set, at)
+	for _, o := range rules.Origins(interim, set) {
+		if c := h.record.Conditions[o.ID]; !c.Inherits {
+			c.Added, c.Live = at, max(h.log.begins(at), at-int64(o.Backfill))
+			h.record.Conditions[o.ID] = c
+		}
 	}
 	return h, nil
 }

@@ -269,3 +269,28 @@ func TestImportClaimsNothingForARecreatedCondition(t *testing.T) {
 		t.Errorf("got %+v, want an incomplete history", got)
 	}
 }
+
+// TestInterimRevision deletes one audience while an edit of another is pending. The edited condition keeps what
+// it inherits, although the interim revision lacks it.
+func TestInterimRevision(t *testing.T) {
+	t.Parallel()
+	ctx, conn := t.Context(), connect(t)
+	_, err := conn.Install(ctx, bus.Installation{Partitions: 1})
+	must(t, err)
+	d := conn.Definitions()
+	_, err = d.Apply(ctx, parse(t, "audience: a\nwhen: {event: A, within: 7d}\n---\naudience: b\nwhen: {event: B}"), bus.ApplyOptions{})
+	must(t, err)
+	_, err = conn.Records("after").Swap(ctx, "0", []byte("1"), 0) // as a node does before it appends the revision
+	must(t, err)
+	_, err = d.Apply(ctx, parse(t, "audience: a\nwhen: {event: A, within: 9d}"), bus.ApplyOptions{})
+	must(t, err)
+	before, err := Load(ctx, conn)
+	must(t, err)
+	stop, err := d.Delete(ctx, "b")
+	must(t, err)
+	after, err := Load(ctx, conn)
+	must(t, err)
+	if !stop.Ahead || after.Rules().Revision() != 4 || !reflect.DeepEqual(after.record.Conditions, before.record.Conditions) {
+		t.Errorf("ahead %t, revision %d: the coverage is %+v, want %+v", stop.Ahead, after.Rules().Revision(), after.record.Conditions, before.record.Conditions)
+	}
+}

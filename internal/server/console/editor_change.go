@@ -76,7 +76,7 @@ func (con *Console) change(w http.ResponseWriter, r *http.Request, key membershi
 		writeChangeError(w, err)
 		return
 	}
-	done := changeResponse{Audience: key, Revision: plan.Definitions.Revision, InForce: con.node.Activated(r.Context(), plan.Definitions.Revision)}
+	done := changeResponse{Audience: key, Revision: plan.Definitions.Revision, InForce: con.node.ChangeActivated(r.Context(), &plan.Definitions)}
 	if item := plan.Items()[0]; item.Change != control.Removed {
 		done.Version = item.Version
 	}

@@ -189,7 +189,7 @@ func (mon *monitor) poll(ctx context.Context) (took time.Duration) {
 func newestRevision(s *node.ClusterStatus) uint64 {
 	revision := uint64(0)
 	for i := range s.Partitions {
-		revision = max(revision, s.Partitions[i].Revision)
+		revision = max(revision, s.Partitions[i].Revision, s.Partitions[i].Stopped)
 	}
 	return revision
 }

@@ -207,7 +207,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	for _, key := range plan.EndsMeasurements {
 		result.Findings = append(result.Findings, finding{Severity: "warning", Message: "this change ends the measurement of " + string(key) + " and discards its lift result"})
 	}
-	result.Active = wait && !request.DryRun && c.node.Activated(ctx, result.Revision)
+	result.Active = wait && !request.DryRun && c.node.ChangeActivated(ctx, &plan.Definitions)
 	return result, nil
 }
 

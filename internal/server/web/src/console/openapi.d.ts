@@ -2381,6 +2381,9 @@ export interface components {
             since: string;
             stalled?: boolean;
             state: string;
+            /** Format: int64 */
+            stopped?: number;
+            stopping?: boolean;
             stuck?: number[];
             /** Format: int64 */
             takeoverTook: number;

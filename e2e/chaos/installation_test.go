@@ -57,6 +57,7 @@ type installation struct {
 type node struct {
 	in   *installation
 	name string
+	dir  string // of its local copy
 	link *servers.Link
 	down bool // it was killed and is not to run
 	*program.Program
@@ -75,7 +76,7 @@ func install(t *testing.T, random *rand.Rand, needs needs) *installation {
 	}
 	in.nc = in.servers.Connect(t, "operator")
 	for i := range nodes {
-		n := &node{in: in, name: "node" + strconv.Itoa(i+1), link: in.servers.NewLink(t)}
+		n := &node{in: in, name: "node" + strconv.Itoa(i+1), dir: t.TempDir(), link: in.servers.NewLink(t)}
 		in.nodes = append(in.nodes, n)
 		n.start()
 		if i == 0 {
@@ -112,7 +113,7 @@ func (n *node) start() {
 	n.Program = program.Start(n.in.t, exec.Command(path, "serve", "--nats", n.link.URL(), "--name", n.name,
 		"--user", "usher", "--password", "usher", "--partitions", strconv.Itoa(*partition), "--replicas", "3",
 		"--idle", idle.String(), "--http", "", "--drain-timeout", drainMax.String(),
-		"--sessions-max", strconv.Itoa(max(100, *users/20))))
+		"--local-copy", n.dir, "--sessions-max", strconv.Itoa(max(100, *users/20))))
 	n.Timeout = 2 * drainMax
 }
 

@@ -38,11 +38,12 @@ type site struct {
 	servers *servers.Cluster
 	nc      *nats.Conn
 	folder  string
+	copies  string // has the local copy of each node
 }
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	s := &site{t: t, servers: servers.Start(t, servers.Config{Servers: 1, Partitions: *partitions}), folder: t.TempDir()}
+	s := &site{t: t, servers: servers.Start(t, servers.Config{Servers: 1, Partitions: *partitions}), folder: t.TempDir(), copies: t.TempDir()}
 	s.nc = s.servers.Connect(t, "operator")
 	if err := os.WriteFile(filepath.Join(s.folder, "lamp.yaml"), []byte(lamp), 0o600); err != nil {
 		t.Fatal(err)
@@ -58,6 +59,7 @@ func (s *site) start(name string) *program.Program {
 		s.t.Fatal(err)
 	}
 	p := program.Start(s.t, exec.Command(path, "serve", "--nats", s.servers.URL(), "--user", "usher", "--password", "usher",
+		"--local-copy", filepath.Join(s.copies, name),
 		"--name", name, "--http", "", "--partitions", strconv.Itoa(*partitions), "--audiences", s.folder, "--sessions-max", strconv.Itoa(2**users)))
 	p.Await(s.t, p.Err, "usher is ready")
 	return p

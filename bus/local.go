@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/internal/retry"
@@ -64,8 +66,9 @@ type localCopy struct {
 
 // localPartition is the copy of one partition. Its shard's mutex guards it.
 type localPartition struct {
-	p     int
-	shard *localShard
+	p       int
+	shard   *localShard
+	listing sync.Mutex // held while the revision of the erasure list is read and noted
 
 	path     string // of the file; empty if there is none
 	erasures uint64 // the revision of the erasure list when the file was created
@@ -195,10 +198,16 @@ func (c *localCopy) discardErased(ctx context.Context) error {
 	if err != nil || state.Last == c.checked {
 		return err
 	}
+	var checks errgroup.Group // a starting node's partitions wait for them
 	for _, pc := range c.partitions {
-		if err := pc.checkErasures(ctx); err != nil {
-			return err
+		pc.shard.mu.Lock()
+		if pc.path != "" { // a new file reads the list after it has its path
+			checks.Go(func() error { return pc.checkErasures(ctx) })
 		}
+		pc.shard.mu.Unlock()
+	}
+	if err := checks.Wait(); err != nil {
+		return err
 	}
 	c.checked = state.Last
 	return nil
@@ -206,8 +215,8 @@ func (c *localCopy) discardErased(ctx context.Context) error {
 
 // checkErasures notes the revision of the partition's erasure list, and deletes a file of another.
 func (pc *localPartition) checkErasures(ctx context.Context) error {
-	pc.shard.listing.Lock()
-	defer pc.shard.listing.Unlock()
+	pc.listing.Lock()
+	defer pc.listing.Unlock()
 	last, err := pc.shard.bus.getMessageWait(ctx, erasuresStream(), getQuery{Last: erasuresSubject(pc.p, ">")})
 	if err != nil {
 		return err

@@ -52,7 +52,6 @@ type localShard struct {
 	members        []*localPartition
 
 	round   sync.Mutex    // held while it catches up
-	listing sync.Mutex    // held while the revision of an erasure list is read and noted
 	highest atomic.Uint64 // the highest sequence that was acknowledged; written under mu
 
 	comparedAt time.Time // only due uses it

@@ -142,8 +142,14 @@ func parseRegisterSubject(s string) (partition.RegisterKey, subject.Token, bool)
 	}, token, err == nil
 }
 
-// kindOf returns the kind of a stored transition.
+// kindOf returns the kind of a stored transition. Every start of an embedded server calls it for each
+// membership record, so it decodes only those that do not begin as Usher's do.
 func kindOf(data []byte) membership.TransitionKind {
+	for _, kind := range [...]membership.TransitionKind{membership.Entered, membership.Exited} {
+		if name, _, ok := cutPlainString(data, `{"type":"`); ok && string(name) == kind.String() && json.Valid(data) {
+			return kind
+		}
+	}
 	var t membership.Published
 	if json.Unmarshal(data, &t) != nil {
 		return membership.NoTransition

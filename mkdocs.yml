@@ -49,7 +49,6 @@ nav:
   - Data in:
       - docs/gateway.md
       - docs/sync.md
-      - docs/stored-syncs.md
       - docs/sources.md
       - docs/import.md
   - Data out:

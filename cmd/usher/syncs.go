@@ -21,7 +21,7 @@ func newSyncs(term *terminal) *cobra.Command {
 		Short: "List, run and preview stored syncs",
 		Long: `Manage the stored syncs, which the nodes run on a schedule. Create or change one
 with usher apply, and remove it with usher delete sync/NAME.
-See docs/stored-syncs.md.`,
+See docs/sync.md.`,
 		Example: `  usher syncs list
   usher syncs preview crm.yaml
   usher syncs run crm`,

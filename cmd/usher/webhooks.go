@@ -44,7 +44,7 @@ func newWebhooks(term *terminal) *cobra.Command {
 Delivery is at-least-once, and resumes after a restart. Run several copies with
 the same file for failover. A failed delivery is retried with exponential
 backoff and then becomes a dead letter, which --parked redrives. After a
-restore, triggers wait for --skip or --resume. See docs/webhooks.md.`,
+restore, triggers wait for --skip or --resume. See docs/destinations.md.`,
 		Example: `  usher webhooks webhooks.yaml
   usher webhooks webhooks.yaml --parked`,
 		Args: cobra.ExactArgs(1),

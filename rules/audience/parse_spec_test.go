@@ -48,8 +48,8 @@ func TestSpecNamesTheLimits(t *testing.T) {
 		specNumber(PathMax) + " bytes | `PathMax`",
 		specNumber(KeyMax) + " bytes | `KeyMax`",
 		specNumber(int(DurationMax/day)) + " d | `DurationMax`",
-		"may have " + specNumber(aliasNodesMax) + " values",
-		"Of one file " + specNumber(diagnosticsMax) + " errors",
+		"aliases of one document | " + specNumber(aliasNodesMax) + " |",
+		"Errors listed per file | " + specNumber(diagnosticsMax) + " |",
 	} {
 		if !strings.Contains(string(spec), row) {
 			t.Errorf("docs/limits.md does not say %q", row)

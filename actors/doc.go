@@ -29,5 +29,14 @@
 //     its checkpoint, under a new actor name so that late results cannot reach it. Repeated restarts
 //     fail the node ([Node.Failed]).
 //
-// Only this package and package cluster import protoactor-go.
+// Only this package and package cluster import protoactor-go, and its outdated dependencies are raised in go.mod.
+// Its pitfalls are these:
+//
+//   - Stop drops queued messages, so a drain poisons each child and waits.
+//   - Respawning a name before its Terminated is handled corrupts the parent.
+//   - A member that drops out is blocked forever, so a fenced node builds a new actor system.
+//   - Reading the member list in a topology handler deadlocks.
+//   - A panic loses the actor's state, so each step recovers by itself.
+//   - ReceiveTimeout races and costs memory, so the partition actor passivates users.
+//   - An unknown message type on its gRPC transport ends the process.
 package actors

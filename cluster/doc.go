@@ -16,5 +16,7 @@
 // its gRPC listener, on a free loopback port, refuses every call.
 //
 // The decisions are in two pure state machines, membership (membership.go) and coordinator (ownership.go).
-// One goroutine (loop.go) drives them, and the nats files carry out their effects.
+// One goroutine (loop.go) drives them, and the nats files carry out their effects. A bucket watch
+// restarts with a full listing after a gap, a reconnect or missed heartbeats. A listing counts only if it
+// contains the node's own last heartbeat, because replicas can lag.
 package cluster

@@ -9,5 +9,12 @@
 // All state is in NATS and none of it is personal data. The position is the
 // consumer's, counters are in its metadata, and a dead letter is the server's
 // advisory that names a stream sequence. A stored destination's outcomes are also
-// kept by sequence.
+// kept by sequence. A subscriber's permissions therefore suffice. The exception is
+// a removal, which an erasure stores in TRANSITIONS on a subject that only its
+// destination reads.
+//
+// A newly pinned engine briefly shortens the consumer's ack wait, to collect
+// everything that is unacknowledged. An engine that is idle for 5 seconds releases
+// the pin and leaves one long pull request, so the next transition pins a node. It
+// polls again only when the cluster's nodes change.
 package destination

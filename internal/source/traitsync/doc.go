@@ -10,5 +10,7 @@
 // resends those in doubt. An update may be stored twice, which is harmless, and none is lost.
 //
 // [Feed.Run] keeps the ledger in a directory, for "usher sync". [Catalog.Run] runs a stored
-// sync on a node, keeps the ledger in JetStream, and can read by a cursor column.
+// sync on a node, keeps the ledger in JetStream, and can read by a cursor column. That ledger has
+// 65,536 pages by the hash of the key, so an incremental run reads and writes only the pages of its rows. A
+// token in its head fences a run that has lost its lease.
 package traitsync

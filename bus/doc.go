@@ -11,4 +11,21 @@
 // consumer has reached the end.
 //
 // Package partition interprets the messages; this package only stores and reads them.
+//
+// # Storage
+//
+// A large snapshot is stored in parts, <p>.<key>.<id>.<n>, and its main record last.
+//
+// The migration to snapshot shards copies records in order, each with its expected sequence, so a shard's
+// length is the resume point and a late writer is refused. Its lease only avoids duplicate work.
+//
+// The local copy needs no general key-value store: a takeover reads every record anyway, and deleting one
+// file provably removes an erased user. Nodes follow each shard with an unfiltered consumer; on a single
+// server they skip their own saves.
+//
+// A request's timeout restarts while the server still answers earlier ones, so that a long queue does not
+// cause retries.
+//
+// A daily sweep deletes expired exits, entries first. A TTL would expose the older entry below the expired
+// exit.
 package bus

@@ -19,4 +19,25 @@
 // One goroutine (loop.go) drives them, and the nats files carry out their effects. A bucket watch
 // restarts with a full listing after a gap, a reconnect or missed heartbeats. A listing counts only if it
 // contains the node's own last heartbeat, because replicas can lag.
+//
+// # Leases and placement
+//
+// Each node has a record, keyed by its name, with an id that changes on every join. Heartbeats are
+// compare-and-set writes, every quarter of --lease (1 s). The lease ends one period after the last stored
+// heartbeat was sent, and is valid only while connected.
+//
+// Eviction deletes the record by compare-and-set, so a stale view cannot evict a live node. It follows 1.25
+// leases of silence, during which the evictor must have seen four of its own heartbeats. With the shipped
+// NATS configuration it also follows 100 ms after a server reports the client's disconnect, unless that
+// server is shutting down.
+//
+// Records expire after 10 leases (at least 5 minutes, to outlast elections). An embedded server clears them
+// at start.
+//
+// A node with a valid lease claims a free or orphaned partition at once. It waits 1.25 leases for an owner
+// that it has never seen, and overrules a live owner that does not hand over within 10 s.
+//
+// In a rebalance, the owner saves dirty users while still serving, stops reading, saves the last 32 or fewer
+// and the checkpoint, then names the new owner. Two partitions move at a time, four when leaving. A new
+// partition stays for half a lease, so that it is not passed back.
 package cluster

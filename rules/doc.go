@@ -16,6 +16,33 @@
 //   - An instant is a time in Unix milliseconds.
 //   - Exported names say Visit for a session, and Past for the history that an identity merge transfers.
 //
+// # Design
+//
+// An index finds conditions by event name, property value and numeric bound. Each matching condition records
+// the event, recomputes its result and sets its next deadline. Audiences whose conditions changed are then
+// decided in dependency order. For a widely shared condition ("has not ordered"), only audiences whose
+// guard, a necessary and rarely true condition, holds are visited.
+//
+// A session is the bound at its start; only the newest two can still move or merge. The state keeps a day of
+// sessions, and the newest eight. While a sequence with lasts can still need older sessions, their bounds
+// stay in an archive, which merges and backfills include. Beyond 32 occurrences, a condition also keeps an
+// in-memory summary (a running sum or an index), which is never stored.
+//
+// Results derived from a large value (selected rows, parts of formulas, its JSON) are cached in memory.
+// Values are immutable, so a cached result is valid while its inputs are the same objects, and an event does
+// not pay for values that it leaves unchanged.
+//
+// An input that is not the user's own (a change of definitions, an import, a first sync) leaves its cause in
+// the record of each audience that it brings closer to an entry. The delayed entry reports that cause, so
+// triggers need no state to skip it.
+//
+// Enrollments and goal events travel with snapshots and merge transfers. An enrolled user's snapshot is not
+// purged: a deadline at expiry reduces it to the enrollments.
+//
+// Anonymous visitors expire at an instant that follows from their state. It becomes a timer only for a
+// member, an enrolled visitor or one with a later deadline. The others are found expired by their next
+// message, and the daily sweep purges their snapshots.
+//
 // # Files
 //
 //   - compile, cel, index: from definitions to a RuleSet

@@ -5,6 +5,10 @@ package partition
 // It works in rounds. A round notes the log's floor, saves every user that is dirty at that moment, and
 // then stores the noted floor. Saves are spread over time, so that events do not queue behind them.
 //
+// Rounds run every 5 to 30 s, early once a replay would load 1,536 users (16 messages count as one). With
+// two or more messages per dirty user the threshold doubles, because early checkpoints would rewrite the
+// same snapshots. At most 64 saves are in flight.
+//
 // Invariants: at most one round runs. Every dirty entry is in dirty or in the running round.
 type checkpointer struct {
 	m *Machine

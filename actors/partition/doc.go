@@ -38,6 +38,16 @@
 // A job's onX methods handle an input, or a notice from another job. Its pump method runs after
 // every input and starts whatever work has become possible.
 //
+// # Memory
+//
+// Under backpressure, due deadlines fire only as far as there is capacity, so a backlog waits in the log. A
+// snapshot scan waits for its partition's actor.
+//
+// The timer heap orders blocks by their earliest deadline; an active user's timer is outside the blocks. The
+// key index has a hash of each key with a snapshot, so a new user costs no read, and a deadline of an
+// evicted user costs one. Once it has grown by a quarter, and at most daily, a scan rebuilds it without
+// expired keys.
+//
 // # Terms in exported names
 //
 //	Session       a user's state, or the actor that holds it

@@ -4,6 +4,11 @@
 // audit log.
 //
 // The service does not authorize: its caller has checked the actor's credential.
+//
+// Resources (resource-KIND.NAME) and the audit log (a ring, audit.SLOT) are records in the definitions
+// bucket, which operators may write and backups include. A node moves the last version of a deleted resource
+// to retired-KIND.NAME, so that listings do not grow with age. A new mirror starts before any revision of
+// its audience whose transitions are not all stored, so it gets all of them or none.
 package control
 
 import (

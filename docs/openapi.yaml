@@ -562,6 +562,11 @@ components:
         changed:
           description: Something was changed. False after a dry run.
           type: boolean
+        discardsImports:
+          description: The conditions whose imported events the change discards.
+          items:
+            $ref: "#/components/schemas/HistoryLoss"
+          type: array
         endsMeasurements:
           description: The audiences whose holdout or goal is edited or deleted, which discards their lift results.
           items:
@@ -1498,6 +1503,22 @@ components:
         - condition
         - complete
         - admits
+      type: object
+    HistoryLoss:
+      additionalProperties: false
+      properties:
+        key:
+          description: An audience, or attribute:NAME, that has the condition before the change.
+          type: string
+        problem:
+          type: string
+        remedy:
+          description: The imports to repeat.
+          type: string
+      required:
+        - key
+        - problem
+        - remedy
       type: object
     HistoryResponse:
       additionalProperties: false

@@ -52,7 +52,8 @@ when the revision is active on every partition and its transitions are stored.
 
 A new condition knows only the retained log. apply reports those whose window
 reaches further back; see usher import. If the missing events would put users
-into an audience, it asks on a terminal, and otherwise only warns.
+into an audience, it asks on a terminal, and otherwise only warns. So it does if
+an edit discards imported events, and names the import to repeat.
 
 With --json, each line has the counts members (before the change), enter and
 leave. They are null with --count=false, for an unchanged audience, and for an
@@ -147,10 +148,7 @@ type applyReview struct {
 }
 
 func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
-	var concerns []string
-	if admitting := reviewHistory(ctx, r.term, r.svc, plan); len(admitting) > 0 && r.term.interactive() && !r.flags.asJSON {
-		concerns = append(concerns, listed(admitting)+" would include users whose earlier events are unknown")
-	}
+	concerns := reviewHistory(ctx, r.term, r.svc, plan, r.flags.asJSON)
 	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
 		concerns = append(concerns, listedItems(pruned)+" would be deleted")
 	}

@@ -43,19 +43,36 @@ func sayGaps(term *terminal, gaps []history.Condition) {
 	}
 }
 
-// reviewHistory reports a plan's incomplete history, and returns the audiences that would
-// wrongly include users.
-func reviewHistory(ctx context.Context, term *terminal, svc *control.Service, plan *control.Plan) []membership.AudienceKey {
-	gaps, err := svc.Gaps(ctx, plan)
+// reviewHistory reports the imported events that a plan discards and its incomplete history, and
+// returns the reasons to ask for confirmation. There are none in a script.
+func reviewHistory(ctx context.Context, term *terminal, svc *control.Service, plan *control.Plan, asJSON bool) (concerns []string) {
+	gaps, losses, err := svc.ReviewHistory(ctx, plan)
 	if err != nil && ctx.Err() == nil {
 		term.say("note: the completeness of history is unknown: %v", err)
 	}
+	var losing, admitting []membership.AudienceKey
+	for i, l := range losses {
+		if losing = append(losing, l.Key); i < gapsShown {
+			term.say("warning: %s: %s\n  to load them again, %s", l.Key, l.Problem, l.Remedy)
+		}
+	}
+	if len(losses) > gapsShown {
+		term.say("warning: it also discards imported events of %s", count(len(losses)-gapsShown, "more condition"))
+	}
 	sayGaps(term, gaps)
-	var admitting []membership.AudienceKey
 	for i := range gaps {
 		if gaps[i].Admits {
 			admitting = append(admitting, gaps[i].Key)
 		}
 	}
-	return slices.Compact(admitting)
+	if !term.interactive() || asJSON {
+		return nil
+	}
+	if len(losing) > 0 {
+		concerns = append(concerns, listed(slices.Compact(losing))+" would lose imported history")
+	}
+	if len(admitting) > 0 {
+		concerns = append(concerns, listed(slices.Compact(admitting))+" would include users whose earlier events are unknown")
+	}
+	return concerns
 }

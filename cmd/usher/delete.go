@@ -19,7 +19,7 @@ func newDelete(term *terminal) *cobra.Command {
 		Short: "Delete audiences",
 		Long: `Delete audiences in one atomic revision. If one does not exist, none is deleted.
 Each member exits with cause rule_changed. The command asks for confirmation if
-there are members.
+there are members, and on a terminal also if imported events would be lost.
 
 Give an attribute as attribute:NAME, and a resource as KIND/NAME.`,
 		Example: `  usher delete high-intent
@@ -48,13 +48,18 @@ func deleteNamed(ctx context.Context, term *terminal, svc *control.Service, flag
 		}
 	}
 	var leaving *recorded.Forecast
-	asked := len(audiences) == 0
+	asked := false
 	request.Confirm = func(ctx context.Context, plan *control.Plan) (err error) {
-		if !asked {
-			asked = true
-			sayEndedMeasurements(ctx, term, svc.Conn(), plan.EndsMeasurements)
-			leaving, err = confirmDelete(ctx, term, svc.Conn(), audiences, flags.yes, len(plan.EndsMeasurements) > 0)
+		if asked {
+			return nil
 		}
+		asked = true
+		concerns := reviewHistory(ctx, term, svc, plan, flags.asJSON)
+		if len(audiences) == 0 {
+			return (&applyReview{term: term, flags: flags}).ask(ctx, concerns)
+		}
+		sayEndedMeasurements(ctx, term, svc.Conn(), plan.EndsMeasurements)
+		leaving, err = confirmDelete(ctx, term, svc.Conn(), audiences, flags.yes, len(concerns)+len(plan.EndsMeasurements) > 0)
 		return err
 	}
 	plan, err := svc.Apply(ctx, cliActor(), request)
@@ -76,8 +81,8 @@ func deleteNamed(ctx context.Context, term *terminal, svc *control.Service, flag
 }
 
 // confirmDelete reports how many members would exit, and asks for confirmation unless there are none and no
-// lift result is lost. If no node can count the members, it also asks, and the forecast is nil.
-func confirmDelete(ctx context.Context, term *terminal, conn *bus.Conn, keys []membership.AudienceKey, yes, measured bool) (*recorded.Forecast, error) {
+// results are lost. If no node can count the members, it also asks, and the forecast is nil.
+func confirmDelete(ctx context.Context, term *terminal, conn *bus.Conn, keys []membership.AudienceKey, yes, loses bool) (*recorded.Forecast, error) {
 	leaving, err := countMembers(ctx, conn, keys)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -93,7 +98,7 @@ func confirmDelete(ctx context.Context, term *terminal, conn *bus.Conn, keys []m
 			}
 		}
 	}
-	if yes || err == nil && all == 0 && !measured {
+	if yes || err == nil && all == 0 && !loses {
 		return leaving, nil
 	}
 	term.say("delete %s? [y/N]", listed(keys))

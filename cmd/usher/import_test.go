@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -100,5 +101,38 @@ when: {event: Purchase, where: "double(properties.total) > 10.0", within: lifeti
 	upper := write(t, "upper.csv", "USER_ID,EVENT,TIMESTAMP,CATEGORY,TOTAL\n"+rows)
 	if code, said := runAnswering(t, "n", on("import", upper)...); code != exitOK || !strings.Contains(said, "2 of 4 sampled for") {
 		t.Errorf("upper-case columns: exit code %d\n%s", code, said)
+	}
+}
+
+func TestEditNamesTheImportToRepeat(t *testing.T) {
+	t.Parallel()
+	in := serveForTest(t)
+	on := func(args ...string) []string { return append(args, "--nats", in.url) }
+	const text = "attribute: spent\nvalue: {sum: total, of: Order Completed, within: lifetime}\n"
+	typo := strings.Replace(text, "total", "totl", 1)
+	right, wrong := write(t, "right.yaml", text), write(t, "typo.yaml", typo)
+	mustRun(t, on("apply", right)...)
+	orders := write(t, "orders.csv", "user_id,timestamp,total\nann,2020-01-01,500\n")
+	mustRun(t, on("import", orders, "--event", "Order Completed", "--partial")...)
+	command := "usher import " + orders + " --event 'Order Completed' --partial"
+
+	for _, args := range [][]string{{"apply", wrong}, {"delete", "attribute:spent"}} {
+		if code, said := runAnswering(t, "n", on(args...)...); code != exitUsage || !strings.Contains(said, command) || !strings.Contains(said, "[y/N]") {
+			t.Errorf("%s on a terminal: exit code %d\n%s", args, code, said)
+		}
+	}
+	var page struct{ Token string }
+	if err := json.Unmarshal([]byte(sendJSON(t, in.http, "GET /console/session", "Accept", "*/*", nil)), &page); err != nil {
+		t.Fatal(err)
+	}
+	if got := sendJSON(t, in.http, "POST /console/check", "Usher-Token", page.Token, map[string]any{
+		"attribute": "spent", "value": map[string]string{"sum": "totl", "of": "Order Completed", "within": "lifetime"},
+	}); !strings.Contains(got, `"discards":true`) || !strings.Contains(got, orders) {
+		t.Errorf("the console's check says %s", got)
+	}
+	for _, file := range []string{wrong, right} {
+		if _, said := mustRun(t, on("apply", file)...); !strings.Contains(said, command) {
+			t.Errorf("in a script, %s does not name the import:\n%s", file, said)
+		}
 	}
 }

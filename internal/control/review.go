@@ -191,27 +191,28 @@ func byKey(definitions []*audience.Definition) Definitions {
 	return all
 }
 
-// Gaps returns the conditions with incomplete history in the definitions that a plan adds or
-// changes. Call it from [Request.Confirm], before the plan is stored.
-func (s *Service) Gaps(ctx context.Context, plan *Plan) ([]history.Condition, error) {
+// ReviewHistory returns the conditions with incomplete history in the definitions that a plan adds or
+// changes, and those whose imported events it discards. Call it from [Request.Confirm], before the plan is stored.
+func (s *Service) ReviewHistory(ctx context.Context, plan *Plan) ([]history.Condition, []history.Loss, error) {
 	var keys []membership.AudienceKey
 	for _, e := range slices.Concat(plan.Definitions.Added, plan.Definitions.Changed) {
 		keys = append(keys, e.Key)
 	}
-	if len(keys) == 0 {
-		return nil, nil
+	if len(keys)+len(plan.Definitions.Removed) == 0 {
+		return nil, nil, nil
 	}
-	next, err := s.conn.Definitions().Planned(ctx, &plan.Definitions)
-	if err != nil || next == nil || len(next.Lookbacks()) == 0 {
-		return nil, err
+	set, err := s.conn.Definitions().Planned(ctx, &plan.Definitions)
+	if err != nil || set == nil {
+		return nil, nil, err
 	}
 	h, err := history.Load(ctx, s.conn)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := h.Save(ctx, s.conn); err != nil {
 		s.log.Warn("the history record was not updated", "err", err)
 	}
 	now := s.conn.Now()
-	return h.After(next, now.UnixMilli()).Gaps(now, keys...), nil
+	next := h.After(set, now.UnixMilli())
+	return next.Gaps(now, keys...), h.Losses(next, now), nil
 }

@@ -67,6 +67,8 @@ type finding struct {
 	Remedy   string `json:"remedy,omitempty"`
 	Nearest  string `json:"nearest,omitempty"` // the known word that an unknown one resembles
 	Admits   bool   `json:"admits,omitempty"`  // missing history would include users: ask before applying
+	// Discards is set if applying would lose imported events: ask first.
+	Discards bool `json:"discards,omitempty"`
 }
 
 // checkResponse is the result of checking a draft. Changes is the effect of applying it: added, changed or
@@ -125,7 +127,10 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 	if err != nil {
 		return "", nil, err
 	}
-	gaps, _ := svc.Gaps(ctx, plan) // advice must not prevent a change
+	gaps, losses, _ := svc.ReviewHistory(ctx, plan) // advice must not prevent a change
+	for _, l := range losses {
+		out.Findings = append(out.Findings, finding{Severity: "warning", Message: l.Problem, Remedy: l.Remedy, Discards: true})
+	}
 	if review, err := svc.Review(ctx, documents, plan); err == nil {
 		out.add("warning", review.Warnings)
 	}
@@ -149,7 +154,7 @@ func (c *checkResponse) add(severity string, found audience.Diagnostics) {
 		if f.Note {
 			word = "note"
 		}
-		c.Findings = append(c.Findings, finding{word, f.Line, f.Column, f.Message, f.Remedy, f.Nearest, false})
+		c.Findings = append(c.Findings, finding{Severity: word, Line: f.Line, Column: f.Column, Message: f.Message, Remedy: f.Remedy, Nearest: f.Nearest})
 	}
 }
 

@@ -135,6 +135,8 @@ type changeResult struct {
 
 	Incomplete []history.Condition `json:"incomplete,omitempty" doc:"The conditions of added and changed definitions whose history does not cover their window."`
 
+	DiscardsImports []history.Loss `json:"discardsImports,omitempty" doc:"The conditions whose imported events the change discards."`
+
 	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose holdout or goal is edited or deleted, which discards their lift results."`
 }
 
@@ -181,6 +183,7 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 // change makes a request, unless it names a resource that the caller may not change.
 func (c *call) change(ctx context.Context, request *control.Request, wait bool) (*changeResult, error) {
 	var gaps []history.Condition
+	var losses []history.Loss
 	review := &control.Review{}
 	request.Confirm = func(ctx context.Context, plan *control.Plan) error {
 		for _, item := range plan.Resources {
@@ -188,7 +191,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 				return api.Errorf(http.StatusForbidden, api.CodeForbidden, "changing a %s requires the scope %s", item.Kind, auth.Admin)
 			}
 		}
-		gaps, _ = c.Gaps(ctx, plan) // advice must not prevent a change
+		gaps, losses, _ = c.ReviewHistory(ctx, plan) // advice must not prevent a change
 		if request.Documents != nil {
 			review, _ = c.Review(ctx, request.Documents, plan)
 		}
@@ -206,6 +209,10 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	result.EndsMeasurements = plan.EndsMeasurements
 	for _, key := range plan.EndsMeasurements {
 		result.Findings = append(result.Findings, finding{Severity: "warning", Message: "this change ends the measurement of " + string(key) + " and discards its lift result"})
+	}
+	result.DiscardsImports = losses
+	for _, l := range losses {
+		result.Findings = append(result.Findings, finding{Severity: "warning", Message: string(l.Key) + ": " + l.Problem, Remedy: l.Remedy})
 	}
 	result.Active = wait && !request.DryRun && c.node.ChangeActivated(ctx, &plan.Definitions)
 	return result, nil

@@ -1247,6 +1247,8 @@ export interface components {
             active: boolean;
             /** @description Something was changed. False after a dry run. */
             changed: boolean;
+            /** @description The conditions whose imported events the change discards. */
+            discardsImports?: components["schemas"]["HistoryLoss"][];
             /** @description The audiences whose holdout or goal is edited or deleted, which discards their lift results. */
             endsMeasurements?: string[];
             /** @description Likely mistakes. */
@@ -1739,6 +1741,13 @@ export interface components {
              * @description It has counted every event from then on. Absent if it has counted all.
              */
             since?: string;
+        };
+        HistoryLoss: {
+            /** @description An audience, or attribute:NAME, that has the condition before the change. */
+            key: string;
+            problem: string;
+            /** @description The imports to repeat. */
+            remedy: string;
         };
         HistoryResponse: {
             conditions: components["schemas"]["HistoryCondition"][];

@@ -8,6 +8,7 @@
   import Ask from '../rule/Ask.svelte'
   import { catalog } from '../rule/catalog.svelte'
   import Definition from '../rule/Definition.svelte'
+  import Discards from '../rule/Discards.svelte'
   import { Draft } from '../rule/draft.svelte'
   import { set } from '../rule/text'
   import Versions from '../rule/Versions.svelte'
@@ -134,10 +135,14 @@
 {#if asks === 'delete'}
   <Ask title="Delete {name}?" yes="Delete" act={remove} cancel={() => (asks = undefined)}>
     <p>Its values disappear from profiles and pages. An attribute that a definition uses cannot be deleted.</p>
+    <Discards {key} />
   </Ask>
 {:else if asks === 'apply'}
   <Ask title="Change {name}?" yes="Apply the change" act={apply} cancel={() => (asks = undefined)}>
     <p>Audiences that use this attribute are evaluated again, so users may enter or exit them.</p>
+    {#each draft.discarding as f, i (i)}
+      <p>Warning: {f.message}. To load them again, {f.remedy}.</p>
+    {/each}
   </Ask>
 {/if}
 

@@ -12,6 +12,7 @@
   import { catalog } from './catalog.svelte'
   import Compared from './Compared.svelte'
   import Definition from './Definition.svelte'
+  import Discards from './Discards.svelte'
   import { Draft } from './draft.svelte'
   import Outcome from './Outcome.svelte'
   import Past from './Past.svelte'
@@ -127,7 +128,7 @@
   // Somebody who applies while it is still counted is asked when it is known.
   $effect(() => {
     if (asks === 'apply' && !ready) asks = undefined // the last edit turned out to be invalid
-    else if (asks === 'apply' && draft.counted && !restarts && emptied.length + admitting.length === 0) untrack(() => void apply())
+    else if (asks === 'apply' && draft.counted && !restarts && emptied.length + admitting.length + draft.discarding.length === 0) untrack(() => void apply())
   })
 
   function begun() {
@@ -258,10 +259,12 @@
   <Ask title="Delete {draft.name || key}?" yes="Delete" act={takeAway} cancel={() => (asks = undefined)}>
     <p>{row?.size ? `${people(row.size)} will exit immediately, and subscribers will receive the exits.` : 'This audience has no members.'}</p>
     {#if endsMeasurement(read(draft.stored.yaml), read(''))}<p>Its lift results are discarded.</p>{/if}
+    <Discards {key} />
   </Ask>
-{:else if asks === 'apply' && (restarts || admitting.length)}
-  <Ask title={restarts ? 'This ends the current measurement' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
+{:else if asks === 'apply' && (restarts || admitting.length || draft.discarding.length)}
+  <Ask title={restarts ? 'This ends the current measurement' : draft.discarding.length ? 'This discards imported history' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
     {#if restarts}<p>Changing the holdout or the goal discards the results so far. Read the <a class="link" href="#/lift/{key}">lift report</a> first; your draft is kept.</p>{/if}
+    {#each draft.discarding as f, i (i)}<p>Warning: {f.message}. To load them again, {f.remedy}.</p>{/each}
     {#each admitting as f, i (i)}<p>{f.message}. To correct this, {f.remedy}.</p>{/each}
     {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members)} would exit <code>{of}</code>.</p>{/each}
     {#if !draft.counted}<p role="status">The impact is still being calculated.</p>{/if}

@@ -14,6 +14,8 @@ export interface Finding {
   nearest?: string
   /** Missing history would put users into the audience. */
   admits?: boolean
+  /** Applying would discard imported events. */
+  discards?: boolean
 }
 
 export interface Checked {
@@ -53,6 +55,7 @@ export class Draft {
   /** The impact preview. It exists only while the draft and the stored version are those that it was computed for. */
   readonly forecast = $derived(this.changed && this.#preview?.text === this.text && this.#preview.version === this.stored.version ? this.#preview.forecast : undefined)
   readonly counted = $derived(this.forecast !== undefined && this.forecast.done === this.forecast.of)
+  readonly discarding = $derived(this.checked?.findings.filter((f) => f.discards) ?? [])
   #before: string[] = []
 
   async load(key: string): Promise<void> {

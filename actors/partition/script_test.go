@@ -213,7 +213,7 @@ func request(t *testing.T, word string, key membership.UserKey, a args) partitio
 	t.Helper()
 	switch word {
 	case "query":
-		return partition.Query{Key: key, ID: a.uint("id")}
+		return partition.Query{Key: key, ID: a.uint("id"), Background: a["background"] != ""}
 	case "forget":
 		return partition.Forget{Key: key, ID: a.uint("id")}
 	case "reconcile":
@@ -341,6 +341,9 @@ func (s *script) message(word string, a args) *partition.Message {
 	case "event":
 		m.Kind = partition.EventMessage
 		m.Payload = fmt.Appendf(nil, `{"type":"track","event":"E","userId":%q}`, a["key"])
+		if a["active"] != "" {
+			m.Payload = fmt.Appendf(nil, `{"type":"track","event":"E","userId":%q,"context":{"active":%s}}`, a["key"], a["active"])
+		}
 	case "traits":
 		m.Kind = partition.TraitsMessage
 		m.Payload = fmt.Appendf(nil, `{"userId":%q,"traits":{"plan":"pro"}}`, a["key"])

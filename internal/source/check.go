@@ -18,6 +18,9 @@ type check struct {
 	done   bool
 	parsed bool   // JSON text in the column is read anyway
 	exact  bool   // the cells are unescaped already
+	dated  bool   // the column is named like a date, and all its values so far may be dates
+	timed  bool   // the column is the time of events, which may be written like 20270131
+	bare   string // the first of those that is only digits
 	yesNo  string // a value, while all are yes or no
 	other  bool
 }
@@ -30,10 +33,19 @@ var (
 	// dateLike matches the spellings of a day, with or without a weekday and a time.
 	dateLike = regexp.MustCompile(`^(?i)((mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?(\d{1,2}[-/.] ?\d{1,2}[-/.] ?\d{4}|\d{1,2}/\d{1,2}/\d\d|\d\d\.\d\d\.\d\d|` +
 		`\d{4}[-/年]\d{1,2}[-/月]\d{1,2}日?|\d{4}\.\d\d\.\d\d|\d{1,2}[- ]` + month + `[- ]\d{2,4}|` + month + ` \d{1,2},? (\d\d:.* )?\d{4})([T, ]+\d{1,2}:.*)?$`)
+	compactDate = regexp.MustCompile(`^` + compact + `$`)
+	// bareDate adds a spreadsheet's serial days, from 1927 to 2091, and the spellings like 31-01-27.
+	bareDate  = regexp.MustCompile(`^(` + compact + `|[1-6]\d{4}(\.\d+)?|\d\d?[-.]\d\d?[-.]\d\d([T ]\d\d?:.*)?)$`)
+	wordBreak = regexp.MustCompile(`([a-z])([A-Z])|[-_.]`)
+	dateName  = regexp.MustCompile(`\b(date|dob|birthday|birthdate|datetime|timestamp)\b|datum$|\b(at|on|since|until|created|updated|expires|expiry|seen|event time)$`)
+	countName = regexp.MustCompile(`\b(to date|id|count|seconds|minutes|hours|days)\b`)
 )
 
 const (
 	month = `(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*`
+	// compact matches 20270131, with or without a time.
+	compact   = `(19|20)\d\d(0[1-9]|1[0-2])(0[1-9]|[12]\d|3[01])(\d{6})?`
+	asISODate = "a date, write it like 2027-01-31 or 2027-01-31T09:30:00Z"
 	// localMax is the length of the longest text that is taken for a number or a date.
 	localMax = 48
 )
@@ -50,6 +62,7 @@ func (c *check) inspect(in *input, text string) {
 	if c.done {
 		return
 	}
+	c.inspectDigits(text)
 	if !c.other {
 		_, isBoolean := parseBoolean(text)
 		c.yesNo, c.other = text, !isBoolean || !strings.ContainsAny(text[:1], "yYnN")
@@ -57,6 +70,26 @@ func (c *check) inspect(in *input, text string) {
 	if what, remedy := c.doubt(text); what != "" {
 		c.done = true
 		c.warn(in, text, what, remedy)
+	}
+}
+
+// namesDate reports whether a column is named like signup_date, createdAt or "Member Since".
+func namesDate(column string) bool {
+	words := strings.ToLower(wordBreak.ReplaceAllString(column, "$1 $2"))
+	return dateName.MatchString(words) && !countName.MatchString(words)
+}
+
+// inspectDigits watches a column that is named like a date for dates that are only digits. They
+// are valid numbers or codes too, so one number that is no date clears the column.
+func (c *check) inspectDigits(text string) {
+	switch {
+	case !c.dated || len(text) >= len(time.DateOnly) && text[4] == '-':
+	case bareDate.MatchString(text):
+		if c.bare == "" && (!c.timed || !compactDate.MatchString(text)) {
+			c.bare = strings.Clone(text)
+		}
+	case text != "0" && strings.Trim(text, "0123456789.") == "":
+		c.dated = false
 	}
 }
 
@@ -106,7 +139,7 @@ func localForm(text string) (what, remedy string) {
 	case isDate(text, false) || isDate(text, true):
 		return "a date", typeDateMDY + " or " + typeDateDMY
 	default:
-		return "a date, write it like 2027-01-31 or 2027-01-31T09:30:00Z", ""
+		return asISODate, ""
 	}
 	return "", ""
 }
@@ -158,6 +191,14 @@ func startsDateWord(text string) bool {
 func (c *check) finish(in *input) {
 	if !c.done && !c.other && c.yesNo != "" {
 		c.warn(in, c.yesNo, "a boolean", typeBoolean)
+	}
+	if !c.done && c.dated && c.bare != "" {
+		keep := typeText
+		if isNumber(c.bare, false) {
+			keep = typeNumber
+		}
+		in.warn("column "+c.column, "column %s: %s is not read as a date; if it is %s; to keep it, declare --column-type %s=%s",
+			c.column, c.bare, asISODate, flagName(c.column), keep)
 	}
 }
 

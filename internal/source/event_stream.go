@@ -13,7 +13,7 @@ import (
 
 // table returns t with the settings that the named columns imply.
 func (f EventFormat) table(t Table) Table {
-	t.UserColumn = f.UserID
+	t.UserColumn, t.timeName = f.UserID, f.Timestamp
 	if f.Properties != "" && !strings.Contains(f.Properties, ".") && t.typeOf(f.Properties) == "" {
 		types := map[string]string{f.Properties: typeJSON}
 		maps.Copy(types, t.Types)

@@ -210,6 +210,27 @@ func TestWarningsWithoutType(t *testing.T) {
 	}
 }
 
+func TestDatesOfOnlyDigits(t *testing.T) {
+	t.Parallel()
+	for text, warns := range map[string]bool{
+		"id;signup_date\nu;46418": true, "id;createdAt\nu;46418.5": true, "id;Member Since\nu;20270131\nv;0": true, "id;dob\nu;31-01-27": true,
+		"id;mrr\nu;46418": false, "id;spend_to_date\nu;46418": false, "id;format\nu;20270131": false, "id;created_at\nu;1801353600": false,
+		"id;added_on\nu;46418\nv;12": false, "id;date\nu;2027-01-31": false,
+	} {
+		if _, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte(text)), Key: "id"}); strings.Contains(warnings, "not read as a date") != warns {
+			t.Errorf("%q: warnings %q", text, warnings)
+		}
+	}
+	book := workbookOf("<row>" + inline("id") + inline("renewal_date") + "</row><row>" + inline("u") + "<c><v>46418</v></c></row>")
+	if _, warnings := readWarned(t, Table{From: file(t, "a.xlsx", []byte(book)), Key: "id"}); !strings.Contains(warnings, "renewal_date=number") {
+		t.Errorf("a cell without a date format: warnings %q", warnings)
+	}
+	_, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte("user_id,timestamp,ship_date\nu,20270131,20270202"))})
+	if strings.Contains(warnings, "column timestamp") || !strings.Contains(warnings, "column ship_date") {
+		t.Errorf("an event table: warnings %q", warnings)
+	}
+}
+
 func TestEscapedCells(t *testing.T) {
 	t.Parallel()
 	read := func(text string, types map[string]string) []string {

@@ -100,12 +100,14 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 	if g.user = indexOf(g.header, cmp.Or(in.Key, in.UserColumn)); in.Key == "" && in.UserColumn == "" {
 		g.user = slices.IndexFunc(g.header, func(name string) bool { return plainName(name) == "userid" })
 	}
+	timed := in.timeColumn(g.header)
 	g.checks = make([]check, len(g.header))
 	for i, name := range g.header {
 		kind := in.typeAmong(g.header, name)
 		g.checks[i] = check{
 			column: name, done: g.labels[i] == nil || in.Warn == nil || kind != "" || i == g.user && in.Key == "",
 			parsed: in.Key == "" && holdsObject.MatchString(name), exact: g.export,
+			dated: namesDate(name), timed: i == timed,
 		}
 		// Other programs escape ids in the same way, but elsewhere an apostrophe may be the user's text.
 		if (g.export || i == g.user) && kind != typeText && kind != typeEscaped {
@@ -113,6 +115,20 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 		}
 	}
 	return g, nil
+}
+
+// timeColumn returns the column that dates the rows of an event table, or -1.
+func (in *input) timeColumn(header []string) int {
+	if in.Key != "" || in.timeName != "" {
+		return indexOf(header, in.timeName)
+	}
+	field := timeField()
+	for _, name := range slices.Concat(field.columns, field.guesses) {
+		if i := indexOf(header, name); i >= 0 {
+			return i
+		}
+	}
+	return -1
 }
 
 // withConstants appends the constant columns that a file does not have itself, and
@@ -144,6 +160,7 @@ func (g *grid) add(record []string, literal []bool) error {
 		case record[i] == "":
 			return appendNull(to)
 		case i < len(literal) && literal[i]:
+			g.checks[i].inspectDigits(record[i])
 			return append(to, record[i]...)
 		}
 		g.checks[i].inspect(g.in, record[i])

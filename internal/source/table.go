@@ -53,6 +53,8 @@ type Table struct {
 	// Confined restricts a database client to the settings in From: it uses no environment
 	// variable, no file that From does not name, and no default credentials.
 	Confined bool
+
+	timeName string // the column that is named as the time of an event table
 }
 
 // Column is one column of a table, and its name in the result.

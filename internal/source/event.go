@@ -318,7 +318,19 @@ func (r *eventRow) guess(field *eventField) (column string) {
 	if i < 0 || slices.ContainsFunc(field.guesses[i+1:], has) {
 		return ""
 	}
-	return r.names[field.guesses[i]]
+	if column = r.names[field.guesses[i]]; field.name == "timestamp" && isDuration(unquoted(r.columns[column])) {
+		return ""
+	}
+	return column
+}
+
+// isDuration reports whether a value is a small number or a clock reading, which dates no event.
+func isDuration(value []byte) bool {
+	if len(bytes.Trim(value, "0123456789:.")) > 0 {
+		return false
+	}
+	whole, _, _ := bytes.Cut(value, []byte("."))
+	return len(whole) < len("20060102") || bytes.ContainsRune(whole, ':')
 }
 
 // takeRest moves the remaining columns into the event's properties, context and traits.

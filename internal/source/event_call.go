@@ -17,6 +17,7 @@ type shape struct {
 	timed            bool
 	text             bool // its properties, context or traits are text
 	own              bool // it has a member that no call or envelope has
+	custom           bool // one of those is not metadata that Segment adds to a call
 	stored           bool // it has a member that only a gateway writes
 	exported         bool // it has event_properties
 }
@@ -43,10 +44,14 @@ func shapeOf(line []byte) (s shape) {
 			s.envelope++
 			hasT, hasKind = hasT || name[0] == 't', hasKind || name[0] == 'k'
 		case "origin", "verified", "dedupId":
-			s.own, s.stored = true, s.stored || name[0] == 'd' || string(value) == `"public"`
+			s.own, s.custom = true, true
+			s.stored = s.stored || name[0] == 'd' || string(value) == `"public"`
 		case "groupId", "event", "name", "messageId", "sentAt", "receivedAt", "integrations":
+		case "channel", "version", "projectId", "writeKey", "_metadata":
+			s.own = true
 		default:
-			s.own, s.exported = true, s.exported || string(name) == "event_properties" || string(name) == "eventProperties"
+			s.own, s.custom = true, true
+			s.exported = s.exported || string(name) == "event_properties" || string(name) == "eventProperties"
 		}
 	})
 	s.enveloped = hasT && hasKind
@@ -98,7 +103,7 @@ func (s *shape) isCall(recorded bool) bool {
 	case s.exported && s.properties == nil:
 		return false
 	case recorded:
-		return !own || s.stored || s.kind != nil && (s.properties != nil || string(s.kind) != `"track"`)
+		return !own || s.stored || s.kind != nil && (s.properties != nil || !s.custom || string(s.kind) != `"track"`)
 	case s.properties != nil:
 		return (s.properties[0] == '{' || s.properties[0] == 'n') && (s.kind != nil || !own)
 	}
@@ -132,7 +137,7 @@ func (c *eventConverter) line(line []byte, recorded bool) (event, error) {
 	if s.text || !s.timed && (s.own || bytes.Contains(line, []byte(`At"`))) {
 		e.line, s.timed = repairCall(line, s.timed)
 	}
-	e.untimed = !s.timed && s.own && !s.stored
+	e.untimed = !s.timed && s.custom && !s.stored
 	return e, nil
 }
 

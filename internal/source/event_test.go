@@ -116,6 +116,31 @@ func TestEventExports(t *testing.T) {
 	}
 }
 
+// A recorded call is judged as it would be live, whatever a library or a pipeline has added to it.
+func TestRecordedCallsStayCalls(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{
+		`{"type":"track","userId":"u","event":"A","channel":"server"}`,
+		`{"type":"track","userId":"u","event":"A","originalTimestamp":"o","receivedAt":"t","version":2,"writeKey":"k","_metadata":{}}`,
+		`{"type":"track","userId":"u","event":"A","properties":{},"time":93}`,
+	} {
+		if e, err := newEventConverter(EventFormat{}).line([]byte(line), true); err != nil || string(e.line) != line {
+			t.Errorf("%s\n got %s, %v", line, e.line, err)
+		}
+	}
+}
+
+func TestDurationIsNoEventTime(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{"93", "1.5", "00:01:33"} {
+		lines, warnings := readEvents(t, "a.csv", "user_id,event,time\nu,A,"+value+"\n", EventFormat{Untimed: true})
+		want := `{"event":"A","properties":{"time":"` + value + `"},"type":"track","userId":"u"}`
+		if !slices.Equal(lines, []string{want}) || !strings.Contains(warnings, "--time") {
+			t.Errorf("%s: got %s %s", value, lines, warnings)
+		}
+	}
+}
+
 func TestLineItems(t *testing.T) {
 	t.Parallel()
 	for rows, warns := range map[string]bool{

@@ -19,6 +19,7 @@ type owner struct {
 	number  int
 	machine *partition.Machine
 	scratch *rules.Evaluator
+	local   localCopy
 
 	inbox      []partition.Input   // of the log, in order
 	responses  [][]partition.Input // one ordered queue per request

@@ -46,22 +46,23 @@ func (w *world) send(r request) {
 		o.respond(r.response)
 		return
 	}
+	o.local.onSending(r.effect)
 	doubt := inDoubt(r.effect)
 	if doubt == nil {
-		w.execute(r.p, r.effect, o.collect())
+		o.viaCopy(r.effect, o.collect())
 		w.duplicateTransfer(r)
 		return
 	}
 	switch fate := w.fate(); fate {
 	case carriedOut:
-		w.execute(r.p, r.effect, o.collect())
+		o.viaCopy(r.effect, o.collect())
 	case refused:
 		if no := refusal(r.effect); no != nil {
 			w.fault("write refused")
 			o.respond(no)
 			return
 		}
-		w.execute(r.p, r.effect, o.collect())
+		o.viaCopy(r.effect, o.collect())
 	case storedInDoubt:
 		w.fault("acknowledgement lost, stored")
 		w.execute(r.p, r.effect, func(partition.Input) {})

@@ -223,7 +223,7 @@ func (o *owner) sendOne() bool {
 			o.w.fault("slow load")
 			r.notYet = o.w.turn + o.w.source.IntN(1500)
 			if r.notYet%2 == 0 { // the response is delayed, so it misses saves in the meantime
-				o.w.execute(r.p, r.effect, func(in partition.Input) { r.response = in })
+				o.viaCopy(r.effect, func(in partition.Input) { r.response = in })
 			}
 			return true
 		}

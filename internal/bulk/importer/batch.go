@@ -51,6 +51,7 @@ type History interface {
 	Live(id uint64) int64
 	Added(id uint64) int64
 	Existed(id, revision uint64) bool
+	AddedAfter(id, revision uint64) bool
 	RecordImport(ctx context.Context, conn *bus.Conn, done *history.Import) error
 }
 

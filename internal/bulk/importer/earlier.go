@@ -52,6 +52,8 @@ type comparison struct {
 	earlier summary
 	found   digests
 	addsUp  bool // it went into a lifetime sum that is filled again
+	// stale is set if a condition was recreated since, as by a rollback, and may have lost its events.
+	stale bool
 }
 
 func readSummaries(ctx context.Context, conn *bus.Conn) (all []summary, revision uint64, err error) {
@@ -100,7 +102,10 @@ func (b *Batch) startSummary(u *usage, ev *rules.Event) {
 		}
 		holders := slices.DeleteFunc(slices.Clone(u.targets), func(t *target) bool { return !b.history.Existed(t.ID, s.Revision) })
 		if len(holders) > 0 {
-			u.earlier = append(u.earlier, comparison{earlier: s, addsUp: slices.ContainsFunc(holders, func(t *target) bool { return t.AddsUp })})
+			u.earlier = append(u.earlier, comparison{
+				earlier: s, addsUp: slices.ContainsFunc(holders, func(t *target) bool { return t.AddsUp }),
+				stale: slices.ContainsFunc(u.targets, func(t *target) bool { return b.history.AddedAfter(t.ID, s.Revision) }),
+			})
 		}
 	}
 }
@@ -126,7 +131,7 @@ func (u *usage) imported(at int64) (surely, perhaps bool) {
 		if at < c.earlier.From || at > c.earlier.Until {
 			continue
 		}
-		if c.earlier.Finished && c.found == c.earlier.digests && c.earlier.Targets == u.summary.Targets {
+		if c.earlier.Finished && !c.stale && c.found == c.earlier.digests && c.earlier.Targets == u.summary.Targets {
 			return true, false
 		}
 		perhaps = true

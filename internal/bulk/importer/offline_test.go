@@ -38,7 +38,8 @@ type offline struct {
 	log         []dryrun.Message
 	transitions []membership.Published
 
-	added     int64 // when the conditions were added
+	added     int64  // when the conditions were added
+	recreated uint64 // the revision that last added them, if it matters
 	options   Options
 	purged    int // how many messages of the log an import no longer finds
 	summaries []summary
@@ -48,6 +49,8 @@ func (o *offline) Rules() *rules.RuleSet  { return o.run.Rules() }
 func (*offline) Live(uint64) int64        { return cutoff }
 func (o *offline) Added(uint64) int64     { return o.added }
 func (*offline) Existed(_, _ uint64) bool { return true }
+
+func (o *offline) AddedAfter(_, revision uint64) bool { return o.recreated > revision }
 
 func compile(t *testing.T, revision uint64, text string) *rules.RuleSet {
 	t.Helper()

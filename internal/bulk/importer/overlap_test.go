@@ -160,6 +160,9 @@ func TestRepeatedEventsAreCounted(t *testing.T) {
 	o.summaries[0].Finished = false
 	expect("after an interruption", first, 0, 3)
 	o.load(cutoff, first)
+	o.recreated = 2
+	expect("after an edit and its rollback", first, 0, 3)
+	o.recreated = 0
 	o.edit(cutoff+1, spent+recent)
 	expect("a new condition", first, 0, 3)
 }

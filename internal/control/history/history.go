@@ -179,5 +179,10 @@ func (h *History) Existed(id, revision uint64) bool {
 	return c.Revision <= revision || c.Inherits
 }
 
+// AddedAfter reports whether a condition was added, or recreated, after a revision.
+func (h *History) AddedAfter(id, revision uint64) bool {
+	return h.record.Conditions[id].Revision > revision
+}
+
 // LogBegins returns the ingestion time from which the retention guarantees a complete log.
 func (h *History) LogBegins(now int64) int64 { return h.log.begins(now) }

@@ -77,7 +77,7 @@ func (n *Node) applyDefinitions(ctx context.Context) error {
 func (n *Node) applyAtStart(ctx context.Context, documents *control.Documents) (*control.Plan, error) {
 	svc, actor := n.Control(), control.Actor{Name: n.config.Name, Kind: "node", Via: control.ViaServe}
 	for attempt := 1; ; attempt++ {
-		r := &control.Request{Documents: documents, Prune: n.config.Prune, Confirm: n.saveEndedMeasurements}
+		r := &control.Request{Documents: documents, Prune: n.config.Prune, Confirm: n.reviewAtStart}
 		if err := svc.SpareLists(ctx, r); err != nil {
 			return nil, err
 		}
@@ -86,6 +86,14 @@ func (n *Node) applyAtStart(ctx context.Context, documents *control.Documents) (
 			return plan, err
 		}
 	}
+}
+
+func (n *Node) reviewAtStart(ctx context.Context, plan *control.Plan) error {
+	_, losses, _ := n.Control().ReviewHistory(ctx, plan) // advice must not prevent a start
+	for _, l := range losses {
+		n.log.Warn("the start-up definitions discard imported events", "definition", l.Key, "problem", l.Problem, "remedy", l.Remedy)
+	}
+	return n.saveEndedMeasurements(ctx, plan)
 }
 
 func (n *Node) saveEndedMeasurements(ctx context.Context, plan *control.Plan) error {

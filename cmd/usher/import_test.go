@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -134,5 +135,19 @@ func TestEditNamesTheImportToRepeat(t *testing.T) {
 		if _, said := mustRun(t, on("apply", file)...); !strings.Contains(said, command) {
 			t.Errorf("in a script, %s does not name the import:\n%s", file, said)
 		}
+	}
+}
+
+func TestStartUpNamesTheImportToRepeat(t *testing.T) {
+	t.Parallel()
+	const text = "audience: vip\nwhen: {sum: total, of: Order, within: lifetime, gte: 5}\n"
+	data, orders := t.TempDir(), write(t, "orders.csv", "user_id,event,timestamp,total\nann,Order,2020-01-01,500\n")
+	first := serveOn(t, data, "--audiences", write(t, "right.yaml", text))
+	mustRun(t, "import", orders, "--nats", first.url)
+	first.cancel(&interruption{syscall.SIGTERM})
+	first.end(t)
+	second := serveOn(t, data, "--audiences", write(t, "typo.yaml", strings.Replace(text, "total", "totl", 1)))
+	if said := second.err.String(); !strings.Contains(said, "usher import "+orders) {
+		t.Errorf("the log does not name the import:\n%s", said)
 	}
 }

@@ -27,7 +27,7 @@ when:
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := set.ReadPaths(), []string{"coupon.code", "plan", "products.price", "reason", "tier", "unseen"}; !slices.Equal(got, want) {
+	if got, want := set.ReadPaths(), []string{"coupon.code", "path", "plan", "products.price", "reason", "referrer", "tier", "unseen", "url"}; !slices.Equal(got, want) { // sessions read three
 		t.Errorf("paths: got %v, want %v", got, want)
 	}
 	var ids []uint64

@@ -116,9 +116,9 @@ func newAccountsRemove(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove an account",
-		Long: `Remove an account. Its console sessions end within seconds. After the last
-account is removed, the console asks for no password and is available only on
-each node's own machine; with --require-auth it is closed.`,
+		Long: `Remove an account. Its console sessions end within seconds. Removing the last
+account reopens the console to local requests only in the legacy mode of
+"usher auth mode", and never with --require-auth or single sign-on.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {

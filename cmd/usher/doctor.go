@@ -31,6 +31,7 @@ The command is read-only.
   mapping        subject mapping from events.* and traits.* to the logs
   streams        presence and settings of all streams
   replicas       replica count, lag and leader distribution
+  shards         size and leader balance of the snapshot shards
   consumers      abandoned durable consumers
   members        node health, partition ownership, versions and alarms
   rejected       rejected messages and their reasons

@@ -30,8 +30,9 @@ func newForget(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "forget [KEY...]",
 		Short: "Erase users",
-		Long: `Erase the events, traits, state and memberships of each KEY, permanently. No
-transition is published, and pending webhook deliveries are cancelled.
+		Long: `Erase the events, traits, state and memberships of each KEY, permanently.
+Pending deliveries are cancelled. No exit is sent, except to a mirror with
+on_erasure: remove.
 
 Each KEY goes on the erasure list as a keyed hash, also one that is unknown.
 Messages dated before the erasure are then dropped. Trait updates are dropped

@@ -120,3 +120,21 @@ func (e *Evaluator) anyStale(ds []decisionIndex) bool {
 		return !dec.timed && !dec.paused() && dec.root.holds(e) != e.record(d).raw
 	})
 }
+
+// HasStaleDecision reports whether a decision that is or should be true contradicts its definition: the state
+// has then missed a change. The caller must not have deferred any decision.
+func (e *Evaluator) HasStaleDecision() bool {
+	st := e.state
+	if !st.known {
+		return false
+	}
+	for i := range st.records {
+		if cond := &e.set.conds[st.records[i].cond]; st.records[i].holds != cond.emptyResult && (e.anyStale(cond.targets) || e.anyStale(cond.guards)) {
+			return true
+		}
+	}
+	return e.anyStale(e.set.first) || slices.ContainsFunc(st.members, func(rec membershipState) bool {
+		dec := &e.set.decisions[rec.decision]
+		return dec.paused() && rec.member || e.anyStale([]decisionIndex{rec.decision}) || e.anyStale(dec.targets)
+	})
+}

@@ -55,10 +55,13 @@ func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config)
 // then must not have affected the user (see [Probe]).
 func DecodeUnaffected(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config) (*Session, error) {
 	s, _, err := decode(key, state, rs, cfg)
-	if err == nil && s.lags && !s.recordTraits(rules.NewEvaluator()) {
+	if err != nil || !s.lags {
+		return s, err
+	}
+	if ev := rules.NewEvaluator(); !s.recordTraits(ev) || s.wait == nil && ev.HasStaleDecision() {
 		return nil, fmt.Errorf("session %q: %w: it has missed a change up to revision %d", key, rules.ErrSnapshot, rs.Revision())
 	}
-	return s, err
+	return s, nil
 }
 
 // recordTraits is [rules.Evaluator.RecordTraits].

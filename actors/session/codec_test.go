@@ -115,7 +115,14 @@ func TestDecodeUnaffected(t *testing.T) {
 		first + "---\naudience: x\nwhen: {trait: tier, eq: silver}":                     true,
 		first + "---\naudience: x\nwhen: {all: [{trait: tier, eq: gold}, {event: Hi}]}": true,
 		first + "---\naudience: x\nwhen: {trait: tier, eq: gold}":                       false,
-		"audience: x\nwhen: {event: Hi}":                                                false,
+		first + "---\naudience: x\nwhen: {not: {trait: plan, eq: pro}}":                 true,
+		first + "---\naudience: x\nwhen: {not: {trait: tier, eq: silver}}":              false,
+		first + "---\naudience: x\nwhen: {event: Hi, count: 0, within: 7d}":             false,
+		first + "---\naudience: x\nwhen: {trait: plan, eq: pro}":                        false,
+		first + "---\naudience: x\nwhen: {audience: pro}":                               false,
+		first + "status: paused": false,
+		"audience: pro\nwhen: {all: [{trait: plan, eq: pro}, {event: Hi}]}": false,
+		"audience: x\nwhen: {event: Hi}":                                    false,
 	} {
 		to := compileYAML(t, 2, later)
 		change := rules.Input{Kind: rules.RulesInput, At: start + 1, Seq: 2, Rules: to}

@@ -2,9 +2,13 @@ package bus_test
 
 import (
 	"fmt"
+	"maps"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
@@ -136,7 +140,12 @@ func TestForgetKeysLeavesTheSaved(t *testing.T) {
 	if err != nil || streamErr != nil {
 		t.Fatal(err, streamErr)
 	}
-	if got := stream.CachedInfo().State.Msgs; got != uint64(want) {
+	info, err := stream.Info(t.Context(), jetstream.WithSubjectFilter(">"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	maps.DeleteFunc(info.State.Subjects, func(name string, _ uint64) bool { return strings.HasSuffix(name, ".=scan") }) // a marker
+	if got := len(info.State.Subjects); got != want {
 		t.Errorf("%d snapshots are left, want the %d that were saved meanwhile", got, want)
 	}
 }

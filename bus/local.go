@@ -106,7 +106,7 @@ func (b *Bus) KeepLocalCopy(ctx context.Context, cfg LocalCopy) error {
 	}
 	b.local = c
 	b.tasks.Go(func() {
-		defer lock.Close()
+		defer func() { _ = lock.Close() }()
 		var jobs sync.WaitGroup
 		jobs.Go(c.keepErased)
 		c.keepFollowing()

@@ -124,7 +124,7 @@ func (v *sizeValue) String() string {
 
 func (v *sizeValue) Set(text string) error {
 	m := regexp.MustCompile(`^(\d{1,6}) ?([MGT])I?B$`).FindStringSubmatch(strings.ToUpper(text))
-	if m == nil || strings.Trim(m[1], "0") == "" {
+	if len(m) == 0 || strings.Trim(m[1], "0") == "" {
 		return errors.New("expected a whole number of MB, GB or TB, such as 10GB")
 	}
 	n, err := strconv.ParseInt(m[1], 10, 64)

@@ -146,7 +146,7 @@ func (w *workbook) worksheets() (sheets []sheet, err error) {
 		} `xml:"calcPr"`
 		Sheets []sheet `xml:"sheets>sheet"`
 	}
-	if _, err := w.relationships(""); optional(err) != nil {
+	if _, err := w.relationships(""); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	main := w.parts["officeDocument"]

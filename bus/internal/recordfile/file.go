@@ -213,7 +213,7 @@ func (f *File) Get(key string) (Record, bool) {
 		err = errDamaged
 	}
 	if err != nil && !errors.Is(err, os.ErrClosed) {
-		f.abort(err)
+		_ = f.abort(err) // it returns err
 	}
 	return r, err == nil
 }
@@ -231,7 +231,7 @@ func (f *File) each(visit func(Record) error) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }() // it was only read
 	slices.Sort(offsets)
 	in := newReader(file, 0, end, readAhead)
 	for _, at := range offsets {

@@ -136,7 +136,7 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 		return Installation{}, err
 	}
 	var inst Installation
-	err = c.retry(ctx, c.cfg.Patience, "store the installation", func() (err error) {
+	err = c.retryCreated(ctx, "store the installation", func() (err error) {
 		inst, err = c.updateInstallation(ctx, func(have Installation) (Installation, error) { return mergeSettings(have, want) })
 		return err
 	})
@@ -153,7 +153,7 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 	if have.Partitions == 0 && !want.Recreate {
 		c.log.Info("creating a new installation", "partitions", inst.Partitions)
 	}
-	return inst, c.markComplete(ctx)
+	return inst, c.retryCreated(ctx, "complete the installation", func() error { return c.markComplete(ctx) })
 }
 
 // Installation returns the stored settings. The error wraps [ErrNotInstalled] if there is no installation.

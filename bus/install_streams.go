@@ -181,6 +181,7 @@ func (c *Conn) createOrUpdateStream(ctx context.Context, want jetstream.StreamCo
 			return fmt.Errorf("create stream %s: %w", want.Name, err)
 		}
 		s, err = c.js.Stream(ctx, want.Name) // another node was faster
+		err = justCreated(err)
 	}
 	if err != nil {
 		return fmt.Errorf("look up stream %s: %w", want.Name, err)

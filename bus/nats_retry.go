@@ -72,6 +72,22 @@ func (c *Conn) retry(ctx context.Context, timeout time.Duration, what string, tr
 	}
 }
 
+// errNotYetKnown marks a missing stream as transient.
+var errNotYetKnown = errors.New("a server does not know the new stream yet")
+
+// retryCreated is retry for a request to a stream that is known to exist. In a cluster, a server can still
+// report it as missing shortly after its creation.
+func (c *Conn) retryCreated(ctx context.Context, what string, try func() error) error {
+	return c.retry(ctx, c.cfg.Patience, what, func() error { return justCreated(try()) })
+}
+
+func justCreated(err error) error {
+	if isMissing(err) {
+		return fmt.Errorf("%w: %v", errNotYetKnown, err) //nolint:errorlint // its status would make it permanent
+	}
+	return err
+}
+
 // Passes reports whether an error is transient: a retry may succeed with no other intervention than starting
 // servers.
 func Passes(err error) bool {
@@ -89,7 +105,7 @@ func Passes(err error) bool {
 		errTimeout, errEmptyReply, context.DeadlineExceeded, io.EOF,
 		nats.ErrTimeout, nats.ErrNoResponders, jetstream.ErrNoStreamResponse, nats.ErrNoServers, nats.ErrDisconnected, nats.ErrStaleConnection,
 		nats.ErrConnectionReconnecting, nats.ErrReconnectBufExceeded,
-		errConsumerGone, errSilence, errOutOfOrder,
+		errConsumerGone, errSilence, errOutOfOrder, errNotYetKnown,
 	} {
 		if errors.Is(err, transient) {
 			return true

@@ -51,6 +51,21 @@ func TestRetry(t *testing.T) {
 	}
 }
 
+// TestRetryCreated checks that a stream that a lagging server does not know yet is awaited.
+func TestRetryCreated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn := &Conn{cfg: Config{Patience: time.Minute}, log: slog.New(slog.DiscardHandler)}
+		responses := []error{jetstream.ErrBucketNotFound, fmt.Errorf("look up: %w", jetstream.ErrStreamNotFound), nil}
+		err := conn.retryCreated(t.Context(), "try", func() (err error) {
+			err, responses = responses[0], responses[1:]
+			return err
+		})
+		if err != nil || len(responses) > 0 {
+			t.Errorf("got %v with %d responses left, want success at the last", err, len(responses))
+		}
+	})
+}
+
 // TestRoomWithin checks the remedy for an embedded server, which has no configuration to change.
 func TestRoomWithin(t *testing.T) {
 	t.Parallel()

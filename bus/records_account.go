@@ -181,7 +181,7 @@ func (c *Conn) SetStrictAuth(ctx context.Context, strict bool) error {
 // markStrictAuth must precede the installation's record, so that an interrupted first
 // start cannot leave a new installation in legacy mode.
 func (c *Conn) markStrictAuth(ctx context.Context) error {
-	return c.retry(ctx, c.cfg.Patience, "store the authentication mode", func() error {
+	return c.retryCreated(ctx, "store the authentication mode", func() error {
 		kv, err := c.js.KeyValue(ctx, subject.BucketInstallation)
 		if err == nil {
 			_, err = kv.PutString(ctx, strictAuthKey, "true")

@@ -200,9 +200,32 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
 	if overruled(left, gone) {
 		k.markInexact(map[string]bool{inexactTraits: true})
 	}
-	k.reset(left)
+	k.reset(left.withoutOverridden(says))
 	k.restart(l.to)
 	return append(out, transfer{from: k.key, to: l.to, at: l.at, history: p})
+}
+
+// withoutOverridden returns the part of a history that stays after a merge, without the values of trait updates
+// that a transferred entry overrides. They do not return (protocol rule 17), and an update that has no other
+// value is no history. A trusted value stays until a trusted one overrides it.
+func (l list) withoutOverridden(whole list) (out list) {
+	setters := whole.setters()
+	trusted := slices.DeleteFunc(slices.Clone(whole), func(e *entry) bool { return !e.trusted() }).setters()
+	for _, e := range l {
+		if !e.update {
+			out = append(out, e)
+			continue
+		}
+		rest, b := *e, *e.body
+		rest.body, b.traits = &b, maps.Clone(e.traits)
+		maps.DeleteFunc(b.traits, func(name string, _ any) bool {
+			return trusted[name] != e && !slices.Contains(l, setters[name])
+		})
+		if len(b.traits) > 0 {
+			out = append(out, &rest)
+		}
+	}
+	return out
 }
 
 // addLink stores a link and returns its rank. Beyond linksMax, two consecutive links to one user collapse

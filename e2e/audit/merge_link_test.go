@@ -359,3 +359,30 @@ func TestLogThatIsBehind(t *testing.T) {
 		}
 	}
 }
+
+// TestOverriddenUpdateAfterLink merges an id whose only later message is a public trait update. The id stays
+// a member only if a value of that update outlasts the transferred server trait.
+func TestOverriddenUpdateAfterLink(t *testing.T) {
+	everyone := &audience.Definition{Audience: "all", When: &audience.Bucket{Percent: 100}}
+	plan, both := map[string]any{"plan": "pro"}, map[string]any{"plan": "pro", "age": 1.0}
+	for name, c := range map[string]struct {
+		traits           map[string]any
+		verified, byPage bool // byPage: a public key's merge brought the server trait
+		remainingUpdates int
+	}{
+		"overridden":                 {plan, false, false, 0},
+		"partly overridden":          {both, false, false, 1},
+		"verified":                   {plan, true, false, 0},
+		"verified, behind untrusted": {plan, true, true, 1},
+	} {
+		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: everyone}}))
+		k.reset(list{
+			{body: &body{update: true, traits: plan}, o: 1, at: 1, untrustedMerge: c.byPage},
+			{body: &body{update: true, traits: c.traits, public: true, verified: c.verified}, o: 3, at: 3},
+		})
+		k.applyLink(link{to: "ada", at: 2}, false)
+		if member := k.audiences["all"].member; len(k.list) != c.remainingUpdates || member != (c.remainingUpdates > 0) {
+			t.Errorf("%s: %d updates remain, want %d; member: %t", name, len(k.list), c.remainingUpdates, member)
+		}
+	}
+}

@@ -53,8 +53,7 @@ func (w *world) afterErasure() {
 	old := slices.DeleteFunc(w.allMessages(p), func(m partition.Message) bool { return w.keyAt[logPlace{p, m.Seq}] != key })
 	if len(old) > 0 {
 		m := old[w.source.IntN(len(old))]
-		seq := w.bus.Append(p, m.Kind, m.Encoding, m.Payload)
-		w.keyAt[logPlace{p, seq}] = key
+		seq := w.resend(p, key, &m)
 		w.trace.line(w.turn, "p%d %d resends %d", p, seq, m.Seq)
 	}
 }

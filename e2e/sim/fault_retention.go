@@ -4,6 +4,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/e2e/generate"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // clockStepMax exceeds any step of the server's clock, in milliseconds. The logs keep messages that much
@@ -74,10 +75,16 @@ func (w *world) resendOld() {
 				continue
 			}
 			w.faults["repeated before a change of rules"]++
-			seq := w.bus.Append(p, m.Kind, m.Encoding, m.Payload)
-			w.keyAt[logPlace{p, seq}] = key
-			w.noteMarker(p, &generate.Message{Key: string(key), Payload: m.Payload})
+			seq := w.resend(p, key, &m)
 			w.trace.line(w.turn, "p%d %d repeats %d", p, seq, m.Seq)
 		}
 	}
+}
+
+// resend appends a duplicate of a key's logged message, records it for the checks, and returns its sequence.
+func (w *world) resend(p int, key membership.UserKey, m *partition.Message) uint64 {
+	seq := w.bus.Append(p, m.Kind, m.Encoding, m.Payload)
+	w.keyAt[logPlace{p, seq}] = key
+	w.noteMarker(p, &generate.Message{Key: string(key), Payload: m.Payload})
+	return seq
 }

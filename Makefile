@@ -123,7 +123,7 @@ e2e: ## the other tests with real binaries and servers: faults, failover, upgrad
 
 .PHONY: race
 race: ## the tests of concurrent packages with the race detector; needs a C compiler
-	@$(TEST) $(CONCURRENT) -- -race -p 2 -parallel 4
+	@$(TEST) $(CONCURRENT) -- -race -p 2 -parallel 4 -timeout 20m
 
 .PHONY: race-build
 race-build:

@@ -37,7 +37,7 @@ func (s *snowflake) connect(ctx context.Context, transport http.RoundTripper) (c
 			return nil, err
 		}
 	}
-	config.Transporter, config.LoginTimeout = transport, snowflakeLoginTimeout //nolint:staticcheck // the deprecated field has no successor
+	config.Transporter, config.LoginTimeout = transport, snowflakeLoginTimeout //nolint:staticcheck,nolintlint // the deprecated field has no successor
 	// The driver holds the current chunk of a result and those that it has fetched ahead.
 	config.Params = map[string]*string{"client_prefetch_threads": new("2"), "client_result_chunk_size": new("48")}
 

@@ -63,8 +63,10 @@ type Transition struct {
 	// Version is the version of the audience's definition.
 	Version uint64
 	Key     UserKey
-	// UserID and AnonymousID are the ids last seen for Key, and SessionID identifies the user's session. Each
-	// is empty if there is none.
+	// Scope is empty for a user. Otherwise it names an entity, such as "order", and Key is as in "order:17".
+	Scope string
+	// UserID and AnonymousID are the ids last seen for Key, or those of an entity's owner. SessionID
+	// identifies the session. Each is empty if there is none.
 	UserID      string
 	AnonymousID string
 	SessionID   string
@@ -132,7 +134,7 @@ func (t *Transition) UnmarshalJSON(data []byte) error {
 		return err
 	}
 	*t = Transition{
-		Type: TransitionType(p.Kind.String()), Audience: p.Audience, Version: p.Version, Key: p.Key,
+		Type: TransitionType(p.Kind.String()), Audience: p.Audience, Version: p.Version, Key: p.Key, Scope: p.Scope,
 		UserID: p.UserID, AnonymousID: p.AnonymousID, SessionID: p.SessionID,
 		N: p.N, Position: p.Position, At: time.UnixMilli(p.Position.At).UTC(), Cause: p.Cause, MergedWith: p.MergedWith,
 		Imported: p.Imported, MessageID: p.MessageID, Event: p.EventName, Because: p.Because,

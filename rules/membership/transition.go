@@ -71,6 +71,7 @@ type Transition struct {
 	Shadow      bool   // published under shadow.> only
 	Imported    bool   // an entry caused by an import or a first sync, or by an event or identity merge more than a day old
 	Key         UserKey
+	Scope       string // the entity that Key belongs to; empty for a user
 	UserID      string
 	AnonymousID string
 	SessionID   string

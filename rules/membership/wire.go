@@ -89,6 +89,7 @@ type wireTransition struct {
 	Audience    AudienceKey `json:"audience"`
 	Version     uint64      `json:"version"`
 	Key         UserKey     `json:"key"`
+	Scope       string      `json:"scope,omitempty"`
 	UserID      string      `json:"userId,omitempty"`
 	AnonymousID string      `json:"anonymousId,omitempty"`
 	SessionID   string      `json:"sessionId,omitempty"`
@@ -126,7 +127,7 @@ func (p *Published) UnmarshalJSON(data []byte) error {
 		return err
 	}
 	*p = Published{N: w.N, Transition: Transition{
-		Audience: w.Audience, Version: w.Version, Key: w.Key, UserID: w.UserID,
+		Audience: w.Audience, Version: w.Version, Key: w.Key, Scope: w.Scope, UserID: w.UserID,
 		AnonymousID: w.AnonymousID, SessionID: w.SessionID, Cause: w.Cause, MergedWith: w.MergedWith,
 		Because: w.Because, Shadow: w.Shadow, Imported: w.Imported, ExpiresAt: Never,
 		Data: w.Data, Inexact: w.Inexact, Omitted: w.Omitted,

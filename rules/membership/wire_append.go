@@ -49,6 +49,7 @@ func (e *Encoder) AppendKeyFirst(dst []byte, p *Published) []byte {
 }
 
 func (p *Published) appendIDs(dst []byte) []byte {
+	dst = appendMember(dst, `,"scope":`, p.Scope)
 	dst = appendMember(dst, `,"userId":`, p.UserID)
 	dst = appendMember(dst, `,"anonymousId":`, p.AnonymousID)
 	return appendMember(dst, `,"sessionId":`, p.SessionID)

@@ -20,7 +20,7 @@ func TestAppendJSONEqualsLibrary(t *testing.T) {
 	for range 5000 {
 		p := Published{N: r.Uint64(), Transition: Transition{
 			Kind: Entered + TransitionKind(r.IntN(2)), Audience: AudienceKey(text()), Version: r.Uint64(), Shadow: r.IntN(2) == 0,
-			Key: UserKey(text()), UserID: text(), AnonymousID: text(), SessionID: text(), Cause: CauseEvent,
+			Key: UserKey(text()), Scope: text(), UserID: text(), AnonymousID: text(), SessionID: text(), Cause: CauseEvent,
 			Position: Position{At: r.Int64N(TimeMax), Seq: r.Uint64(), Order: r.IntN(9)}, MessageID: text(), EventName: text(), ExpiresAt: Never,
 		}}
 		if r.IntN(2) == 0 {
@@ -68,7 +68,7 @@ const dayMillis = 24 * 60 * 60 * 1000
 func libraryJSON(p *Published) ([]byte, error) {
 	w := wireTransition{
 		Type: p.Kind.String(), Audience: p.Audience, Version: p.Version, Key: p.Key,
-		UserID: p.UserID, AnonymousID: p.AnonymousID, SessionID: p.SessionID,
+		Scope: p.Scope, UserID: p.UserID, AnonymousID: p.AnonymousID, SessionID: p.SessionID,
 		N: p.N, Position: p.Position.String(), At: FormatTime(p.Position.At),
 		Cause: p.Cause, Because: p.Because, Shadow: p.Shadow,
 	}

@@ -42,7 +42,17 @@ type Manifest struct {
 // StoredAt returns when the revision was stored, by the servers' clock.
 func (m *Manifest) StoredAt() time.Time { return time.UnixMilli(m.storedAt) }
 
-// ManifestEntry is one audience of a revision. Version grows by one whenever
+// Scopes returns the names of the revision's entities.
+func (m *Manifest) Scopes() (names membership.Scopes) {
+	for _, e := range m.Audiences {
+		if kind, name := audience.SplitKey(e.Key); kind == audience.KindEntity {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// ManifestEntry is one definition of a revision. Version grows by one whenever
 // Digest, that of the definition's canonical form, changes.
 type ManifestEntry struct {
 	Key     membership.AudienceKey `json:"key"`

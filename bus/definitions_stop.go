@@ -222,7 +222,7 @@ func (d *Definitions) needsBackfill(ctx context.Context, from, to uint64) (bool,
 // entry if both are equal. Otherwise the stop is a deletion or includes an edit, and the version stays.
 func (s *definitionSet) pause(stopped ManifestEntry) {
 	def := s.defs[stopped.Key]
-	if def == nil || def.Attribute() != "" {
+	if def == nil || !def.IsAudience() {
 		return
 	}
 	paused := *def

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func isHidden(def *audience.Definition) bool { return def.Attribute() == "" && !def.Public() }
+func isHidden(def *audience.Definition) bool { return def.IsAudience() && !def.Public() }
 
 // hideAhead notifies gateways of a revision's hidden audiences. It must succeed before the
 // revision is stored, so that no transition can precede it.

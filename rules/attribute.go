@@ -106,7 +106,7 @@ func (e *Evaluator) Carry(t *membership.Transition, c *Change) {
 func (e *Evaluator) Attributes(publicOnly bool) membership.Attributes {
 	out := collected{values: membership.Values{}, next: membership.Never}
 	for _, a := range e.set.attributes() {
-		if a.public || !publicOnly {
+		if a.scope == e.scope && (a.public || !publicOnly) {
 			out.add(a.name, e.compute(a.value, false))
 		}
 	}
@@ -124,7 +124,7 @@ func (e *Evaluator) Attributes(publicOnly bool) membership.Attributes {
 func (e *Evaluator) AppendPublic(dst []byte) ([]byte, membership.Attributes) {
 	out, fields, from := collected{next: membership.Never}, e.valueScratch.fields[:0], len(dst)
 	for _, a := range e.set.attributes() {
-		if !a.public {
+		if !a.public || a.scope != e.scope {
 			continue
 		}
 		y := e.compute(a.value, false)

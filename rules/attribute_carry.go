@@ -20,7 +20,7 @@ type Watched struct {
 // ChangesTraits reports whether an input can change the traits of its key. Only traits can
 // have on_change, so other inputs need no [Evaluator.Watch].
 func (in *Input) ChangesTraits() bool {
-	return in.Kind == TraitsInput || in.Kind == TransferInput || in.Kind == EventInput && (in.Event.Call == audience.Identify || in.Event.Import != nil)
+	return in.Kind == TraitsInput || in.Kind == TransferInput || in.Kind == EventInput && (in.Event.SetsTraits() || in.Event.Import != nil)
 }
 
 // Watch returns the key's memberships that have fields with on_change, in the order of evaluation.

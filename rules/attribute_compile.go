@@ -24,6 +24,7 @@ type valueSet struct {
 type attribute struct {
 	name   string
 	def    audience.Versioned
+	scope  scopeIndex
 	public bool
 	value  *expression // nil while it is being compiled
 
@@ -79,13 +80,15 @@ func (c *compiler) draftValues(defs []audience.Versioned) (audiences []audience.
 			audiences = append(audiences, d)
 			continue
 		}
-		vs, a := c.withValues(), &attribute{name: name, def: d, public: d.Public()}
+		vs, a := c.withValues(), &attribute{name: name, def: d, scope: c.rs.scopeNamed(d.Scope), public: d.Public()}
 		vs.attributes, vs.byName[name] = append(vs.attributes, a), a
 	}
 	for _, a := range c.rs.attributes() {
+		c.scope = a.scope
 		c.resolve(a, a.def.Place)
 	}
 	for _, d := range audiences {
+		c.scope = c.rs.scopeNamed(d.Scope)
 		for i := range d.Carry {
 			vs := c.withValues()
 			vs.carry[d.Audience] = append(vs.carry[d.Audience], carriedField{&d.Carry[i], c.carried(&d.Carry[i])})
@@ -94,8 +97,12 @@ func (c *compiler) draftValues(defs []audience.Versioned) (audiences []audience.
 	return audiences
 }
 
-// resolve compiles an attribute at its first use, and refuses a cycle.
+// resolve compiles an attribute at its first use, and refuses a cycle or a use in another scope.
 func (c *compiler) resolve(a *attribute, usedAt audience.Place) *expression {
+	if a.scope != c.scope {
+		c.refused = append(c.refused, a.def.OutOfScope(usedAt, c.rs.scopeName(c.scope)))
+		return &expression{result: cel.DynType}
+	}
 	if a.value != nil {
 		return a.value
 	}
@@ -246,10 +253,13 @@ func (rs *RuleSet) expressionsOf(d *audience.Definition) []*expression {
 	return all
 }
 
-// Dependencies returns the keys of the audiences and attributes that a definition refers to
+// Dependencies returns the keys of the audiences, attributes and entity that a definition refers to
 // directly. Every identifier of a formula counts, so some keys may name nothing.
 func Dependencies(d *audience.Definition) []membership.AudienceKey {
 	var keys []membership.AudienceKey
+	if d.Scope != "" {
+		keys = append(keys, audience.EntityKey(d.Scope))
+	}
 	audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
 		switch c := c.(type) {
 		case *audience.Membership:

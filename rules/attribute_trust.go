@@ -13,13 +13,13 @@ import (
 // trusted reports whether the event came from a server or from its user.
 func (ev *Event) trusted() bool { return !ev.Public || ev.Verified }
 
-// variant prefixes an identity while a field with trusted_only is compiled, so that it shares no state with
-// others.
+// variant prefixes an identity with its scope, and while a field with trusted_only is compiled, so that it
+// shares no state with others.
 func (c *compiler) variant(text string) string {
 	if c.trustedOnly {
-		return "trusted " + text
+		text = "trusted " + text
 	}
-	return text
+	return c.inScope(text)
 }
 
 // carried compiles the value of a carried field.
@@ -47,7 +47,7 @@ func (c *compiler) attribute(name string) *attribute {
 		return a
 	}
 	if a.trusted == nil {
-		a.trusted = &attribute{name: a.name, def: a.def}
+		a.trusted = &attribute{name: a.name, def: a.def, scope: a.scope}
 	}
 	return a.trusted
 }

@@ -26,7 +26,8 @@ type compiler struct {
 	formulaEnv *cel.Env // without variables
 	resolving  []string // the attributes being compiled, outermost first
 
-	trustedOnly bool // a field with trusted_only is being compiled
+	scope       scopeIndex // of the definition being compiled
+	trustedOnly bool       // a field with trusted_only is being compiled
 }
 
 // draft is a condition before conditions are numbered. Drafts are deduplicated by canonical text, and
@@ -61,6 +62,7 @@ type heldDraft struct {
 	tree  *tree
 	span  audience.Millis
 	inner string // canonical
+	scope scopeIndex
 }
 
 // tree is a node before conditions are numbered.
@@ -104,13 +106,14 @@ func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*Ru
 		conds:    make(map[string]*draft),
 		matchers: make(map[string]*matcher),
 	}
-	defs = c.draftValues(defs)
+	defs = c.draftValues(c.draftDeclarations(defs))
 	trees := make(map[membership.AudienceKey]*tree, len(defs))
 	for _, d := range defs {
 		c.rs.defs[d.Audience] = d
 		c.rs.keys = append(c.rs.keys, d.Audience)
 	}
 	for _, d := range defs {
+		c.scope = c.rs.scopeNamed(d.Scope)
 		trees[d.Audience] = c.tree(d.When)
 		if d.Measured() {
 			c.draftMeasurement(d.Definition)
@@ -210,7 +213,7 @@ func (c *compiler) leaf(cond audience.Condition) *tree {
 	text := c.variant(audience.CanonicalCondition(cond))
 	d := c.conds[text]
 	if d == nil {
-		d = &draft{condition: condition{id: textID(text), text: text, label: cond.Label(), needs: cond.Needs(), source: cond, trustedOnly: c.trustedOnly}}
+		d = &draft{condition: condition{id: textID(text), text: text, label: cond.Label(), needs: cond.Needs(), source: cond, scope: c.scope, trustedOnly: c.trustedOnly}}
 		c.conds[text] = d
 		c.order = append(c.order, d)
 		if c.draft(d, cond); d.eventKey != "" {
@@ -258,7 +261,7 @@ func (c *compiler) matcher(m *audience.Match) *matcher {
 	if known := c.matchers[text]; known != nil {
 		return known
 	}
-	out := &matcher{call: m.Call, trustedOnly: c.trustedOnly}
+	out := &matcher{call: m.Call, scope: c.scope, trustedOnly: c.trustedOnly}
 	for _, name := range m.Names {
 		if !slices.Contains(out.names, name) {
 			out.names = append(out.names, name)

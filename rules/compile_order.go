@@ -59,7 +59,7 @@ func references(t *tree, refs map[membership.AudienceKey]bool) {
 func (c *compiler) decideAudience(key membership.AudienceKey, maxKey membership.AudienceKey, t *tree) {
 	d := c.rs.defs[key]
 	measured := c.rs.measurements[MeasurementID(d.Definition)]
-	c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, maxKey: maxKey, measurement: measured}, t)
+	c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, scope: c.rs.scopeNamed(d.Scope), maxKey: maxKey, measurement: measured}, t)
 }
 
 // decision compiles a decision's tree, and gives it the next index.
@@ -148,7 +148,7 @@ func (c *compiler) heldDecision(h *heldDraft) decisionIndex {
 	if at, ok := c.rs.decisionByName[h.name]; ok {
 		return at
 	}
-	d := decision{name: h.name, fingerprint: h.name, held: h.span, inner: h.inner}
+	d := decision{name: h.name, fingerprint: h.name, held: h.span, inner: h.inner, scope: h.scope}
 	if n := len(c.rs.decisions); n > 0 {
 		d.maxKey = c.rs.decisions[n-1].maxKey
 	}

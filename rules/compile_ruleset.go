@@ -27,6 +27,10 @@ type RuleSet struct {
 	keys       []membership.AudienceKey
 	defs       map[membership.AudienceKey]audience.Versioned
 
+	declarations []audience.Versioned // by key
+	entities     []entity             // by name
+	scopes       membership.Scopes    // their names
+
 	placeholders    membership.Placeholders
 	forgetAnonymous audience.Millis
 

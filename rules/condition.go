@@ -23,6 +23,7 @@ type condition struct {
 
 	source audience.Condition // as it was first written
 
+	scope        scopeIndex
 	emptyResult  bool         // the result for a user without any data
 	onDemand     bool         // the result is computed when needed, and not recorded
 	scoped       bool         // the result depends on which session is open
@@ -287,9 +288,9 @@ func (e *Evaluator) turns(c condIndex) (holds bool, next int64) {
 	return holds, next
 }
 
-// touch queues a condition for the next settle.
+// touch queues a condition for the next settle, unless it belongs to another scope.
 func (e *Evaluator) touch(c condIndex) {
-	if !e.isTouched[c] {
+	if !e.isTouched[c] && (e.set.scopes == nil || e.set.conds[c].scope == e.scope) {
 		e.isTouched[c] = true
 		e.touched = append(e.touched, c)
 	}

@@ -24,15 +24,16 @@ func (c *compiler) draftContext(d *draft, cond *audience.ContextProperty) {
 		return
 	}
 	compare := c.comparison(&cond.Comparison)
-	d.leaf = &contextLeaf{path: cond.Path, compare: compare, dated: compare.timed()}
+	d.leaf = &contextLeaf{path: c.inScope(cond.Path), compare: compare, dated: compare.timed()}
 	c.readContext(cond.Path)
 }
 
 // readContext adds a path to the sorted RuleSet.context, unless it is there.
 func (c *compiler) readContext(path string) {
-	i, ok := slices.BinarySearchFunc(c.rs.context, path, func(p contextPath, path string) int { return cmp.Compare(p.path, path) })
+	name := c.inScope(path)
+	i, ok := slices.BinarySearchFunc(c.rs.context, name, func(p contextPath, path string) int { return cmp.Compare(p.path, path) })
 	if !ok {
-		c.rs.context = slices.Insert(c.rs.context, i, contextPath{path: path, node: c.rs.paths.add("context." + path)})
+		c.rs.context = slices.Insert(c.rs.context, i, contextPath{path: name, scope: c.scope, node: c.rs.paths.add("context." + path)})
 	}
 }
 
@@ -100,8 +101,9 @@ func (rs *RuleSet) indexContext() {
 
 // contextPath is one path of the context that conditions read.
 type contextPath struct {
-	path string
-	node *pathNode
+	path  string // with the prefix of its scope
+	scope scopeIndex
+	node  *pathNode
 	valuePath
 }
 
@@ -129,6 +131,9 @@ func (e *Evaluator) takeContext() {
 	e.state.latest = e.position
 	for i := range e.set.context {
 		p := &e.set.context[i]
+		if p.scope != e.scope {
+			continue
+		}
 		before, after := e.state.contextValue(i), *e.eventValue(p.node.slot)
 		if !first && before.equal(&after) {
 			continue

@@ -14,7 +14,7 @@ type heldLeaf struct {
 }
 
 func (c *compiler) draftHeld(d *draft, cond *audience.Held) {
-	d.held = &heldDraft{name: fmt.Sprintf("held %016x", d.id), tree: c.tree(cond.Of), span: cond.For, inner: audience.CanonicalCondition(cond.Of)}
+	d.held = &heldDraft{name: fmt.Sprintf("held %016x", d.id), tree: c.tree(cond.Of), span: cond.For, inner: c.inScope(audience.CanonicalCondition(cond.Of)), scope: c.scope}
 	d.leaf = &heldLeaf{}
 }
 

@@ -50,7 +50,7 @@ func (rs *RuleSet) decodeInto(ev *Event, body string) *membership.Rejection {
 	if !x.topLevel() || !x.finishKey() || !x.finishCall() || !x.finishTimestamp() {
 		return x.sc.err
 	}
-	if ev.Call == audience.Identify {
+	if ev.SetsTraits() {
 		x.finishTraits()
 	}
 	if len(x.flat) > 0 {

@@ -36,7 +36,7 @@ type Event struct {
 	DedupID     string // a user's events with the same DedupID are deduplicated
 	Timestamp   int64  // Unix milliseconds; Never if the event carries none
 	SessionID   string
-	Traits      map[string]any // identify only
+	Traits      map[string]any // see SetsTraits
 	Public      bool           // it was sent with a public write key
 	Verified    bool           // it is public, and a gateway has checked a visitor token for its userId
 	Import      *Import        // set for a message of type [ImportType], which is no event itself

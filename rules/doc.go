@@ -9,7 +9,8 @@
 //
 // # Terms
 //
-//   - A key is a user id or an anonymous id. Each key has its own State.
+//   - A key is a user id, an anonymous id, or an entity's "NAME:ID". Each key has its own State.
+//   - A scope is the users, or one entity. Each key, audience and attribute belongs to one.
 //   - A condition is one distinct leaf of the definitions, such as a count or a trait comparison.
 //   - A decision is an audience or a held condition: a tree of conditions with a stored result.
 //   - An occurrence is an event that a condition retains. Its moment is its position in event-time order.
@@ -53,6 +54,7 @@
 //   - state: user state and its snapshot format
 //   - edit: state migration and backfill after a change of definitions
 //   - merge: identity merges
+//   - entity: scopes, and the copies of events for entities
 //   - import: historical events
 //   - measurement: holdouts and goals
 //   - explain, lint: explanations and warnings

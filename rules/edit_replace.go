@@ -36,7 +36,11 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	diff := e.diff
 	e.pruneLifecycles(diff)
 	diff.deleted = diff.deleted[:0]
-	e.collectDeletedExits(diff)
+	scope := rs.ScopeOf(e.key)
+	rescoped := scope != e.set.ScopeOf(e.key)
+	if e.collectDeletedExits(diff, rescoped); rescoped {
+		e.rescope(scope)
+	}
 	inherited, held := e.collectInherited(diff)
 	if e.Heirless {
 		inherited, held = nil, nil
@@ -89,11 +93,11 @@ func (e *Evaluator) pruneLifecycles(diff *ruleDiff) {
 	}
 }
 
-// collectDeletedExits collects the key's exits from deleted audiences.
-func (e *Evaluator) collectDeletedExits(diff *ruleDiff) {
+// collectDeletedExits collects the key's exits from deleted audiences, or from all.
+func (e *Evaluator) collectDeletedExits(diff *ruleDiff, all bool) {
 	for _, rec := range e.state.members {
 		dec := &e.set.decisions[rec.decision]
-		if rec.member && diff.decisions[rec.decision] < 0 && dec.audience.Definition != nil {
+		if rec.member && (all || diff.decisions[rec.decision] < 0) && dec.audience.Definition != nil {
 			diff.deleted = append(diff.deleted, Change{
 				Audience: dec.audience, Kind: membership.Exited, Shadow: dec.audience.Status == audience.Shadow, HeldOut: rec.heldOut, gone: true,
 			})
@@ -195,7 +199,7 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 	for i := range from.decisions {
 		old := &from.decisions[i]
 		at, ok := to.decisionByName[old.name]
-		if !ok {
+		if !ok || from.scopeName(old.scope) != to.scopeName(to.decisions[at].scope) { // another scope makes it a new audience
 			diff.decisions[i] = -1
 			continue
 		}

@@ -129,9 +129,15 @@ func (w *replayPlanner) set() *RuleSet {
 	return set.WithPlaceholders(w.to.placeholders)
 }
 
-// definitions returns the definitions that need a backfill, and their dependencies.
+// definitions returns the definitions that need a backfill, their dependencies, and all entities, which decide
+// the scope of each key.
 func (w *replayPlanner) definitions() []audience.Versioned {
 	var defs []audience.Versioned
+	for _, d := range w.to.declarations {
+		if d.Entity != nil {
+			defs = append(defs, d)
+		}
+	}
 	known := make(map[membership.AudienceKey]bool)
 	for todo := w.audiences; len(todo) > 0; todo = todo[1:] {
 		if known[todo[0]] {
@@ -173,7 +179,9 @@ func (c *condition) dependsOnTraits() bool {
 	if _, held := c.leaf.(*heldLeaf); held || len(zoneTraits(c.leaf)) > 0 {
 		return true
 	}
-	return c.source != nil && slices.ContainsFunc(c.lookback().Events, func(s Selector) bool { return s.Call == audience.Identify })
+	return c.source != nil && slices.ContainsFunc(c.lookback().Events, func(s Selector) bool {
+		return s.Call == audience.Identify || s.Call == audience.GroupCall && c.scope != 0
+	})
 }
 
 // Sparse reports whether the backfill may ignore the values in trait updates, and omit the keys for which it

@@ -26,7 +26,8 @@ func ScopeOf(from, to *RuleSet) EditScope {
 // [Evaluator.RecordTraits] supplies the new ones.
 func (diff *ruleDiff) keepsRecords() bool {
 	from, to := diff.from, diff.to
-	if from.evaluation != to.evaluation || from.forgetAnonymous != to.forgetAnonymous || len(diff.migrations)+len(diff.held) > 0 {
+	if from.evaluation != to.evaluation || from.forgetAnonymous != to.forgetAnonymous || !slices.Equal(from.scopes, to.scopes) ||
+		len(diff.migrations)+len(diff.held) > 0 {
 		return false
 	}
 	for _, c := range diff.added {
@@ -117,7 +118,7 @@ func (e *Evaluator) RecordTraits() (current bool) {
 func (e *Evaluator) anyStale(ds []decisionIndex) bool {
 	return slices.ContainsFunc(ds, func(d decisionIndex) bool {
 		dec := &e.set.decisions[d]
-		return !dec.timed && !dec.paused() && dec.root.holds(e) != e.record(d).raw
+		return dec.scope == e.scope && !dec.timed && !dec.paused() && dec.root.holds(e) != e.record(d).raw
 	})
 }
 

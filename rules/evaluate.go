@@ -26,6 +26,7 @@ type Evaluator struct {
 	set            *RuleSet
 	state          *State
 	key            membership.UserKey
+	scope          scopeIndex // of key
 	idle           audience.Millis
 	now            int64
 	saved          State // the state as Begin found it
@@ -87,8 +88,8 @@ func NewEvaluator() *Evaluator { return &Evaluator{unindexedMax: fewOccurrences}
 
 // Begin starts a step over one key's state.
 func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis) {
-	e.use(rs)
 	e.state, e.key, e.idle, e.linksKnownFrom = st, key, idle, firstInstant
+	e.use(rs)
 	e.ledger, e.liveCopy = nil, nil
 	e.save()
 	e.traitBuffers.begin()
@@ -118,7 +119,7 @@ func (e *Evaluator) Restore() {
 }
 
 func (e *Evaluator) use(rs *RuleSet) {
-	e.set = rs
+	e.set, e.scope = rs, scopeIndex(rs.scopes.Index(e.key)+1)
 	e.uncomparable.use(rs)
 	e.queued = atLeastLong(e.queued, len(rs.decisions))
 	e.isTouched = atLeastLong(e.isTouched, len(rs.conds))
@@ -326,9 +327,9 @@ func (e *Evaluator) merge(update map[string]any, by setBy, at int64, seq uint64,
 	return nil
 }
 
-// mark puts a decision into the queue, once.
+// mark puts a decision into the queue, once, unless it belongs to another scope.
 func (e *Evaluator) mark(d decisionIndex) {
-	if e.queued[d] {
+	if e.queued[d] || e.set.scopes != nil && e.set.decisions[d].scope != e.scope {
 		return
 	}
 	e.queued[d] = true

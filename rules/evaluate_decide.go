@@ -15,6 +15,7 @@ type decision struct {
 	audience    audience.Versioned // Definition is nil for a held condition
 	held        audience.Millis    // of a held condition
 	inner       string             // of a held condition: its inner condition, canonical
+	scope       scopeIndex
 	root        node
 	leaves      []condIndex     // of root, without duplicates, in source order
 	guards      []condIndex     // one of them must be true; nil if there are none (see node.guards)

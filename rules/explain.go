@@ -9,10 +9,10 @@ import (
 
 // Explain explains a key's membership of an audience as of now, which must not precede the last applied
 // input, and must precede the state's next deadline. It does not change the state. It returns false if the
-// rule set does not have the audience.
+// rule set does not have the audience in the key's scope: see [RuleSet.CheckScope].
 func Explain(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis, now int64, name membership.AudienceKey, by *Evaluator) (membership.Explanation, bool) {
 	v, ok := rs.defs[name]
-	if !ok {
+	if !ok || v.Scope != rs.ScopeOf(key) {
 		return membership.Explanation{}, false
 	}
 	e := &explainer{Evaluator: NewEvaluator(), side: positive, shown: map[membership.AudienceKey]bool{name: true}}

@@ -18,6 +18,7 @@ type matcher struct {
 	reads []*typedRead
 	goals []*measurement // the measurements that have it as their goal
 
+	scope       scopeIndex
 	trustedOnly bool // it selects only trusted events
 }
 
@@ -30,7 +31,7 @@ type slotComparison struct {
 }
 
 func (m *matcher) matches(e *Evaluator, now int64) bool {
-	if m.trustedOnly && !e.cel.ev.trusted() {
+	if m.scope != e.scope || m.trustedOnly && !e.cel.ev.trusted() {
 		return false
 	}
 	for i := range m.where {

@@ -147,7 +147,7 @@ func (sg *matchCheck) wantKey(per *audience.Per) {
 func (s *Sightings) Event(ev *Event, now int64) {
 	s.events++
 	s.names[eventName{ev.Call, ev.Name}]++
-	if ev.Call == audience.Identify {
+	if ev.SetsTraits() {
 		s.set(ev.Traits, now)
 	}
 	s.vars.reset(ev)

@@ -203,7 +203,7 @@ func (s *State) Check(key membership.UserKey, rs *RuleSet, idle audience.Millis,
 	for i := range rs.decisions {
 		dec := &rs.decisions[i]
 		rec := e.record(decisionIndex(i))
-		if raw := !dec.paused() && dec.root.holds(e); raw != rec.raw {
+		if raw := dec.scope == e.scope && !dec.paused() && dec.root.holds(e); raw != rec.raw {
 			return fmt.Errorf("key %q: %s was decided %v at %d, and is %v", key, dec.name, rec.raw, now, raw)
 		}
 	}

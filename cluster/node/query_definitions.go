@@ -82,7 +82,7 @@ func (s *services) history(ctx context.Context, r *historyRequest) (*historyResp
 	return &historyResponse{h.Rules().Revision(), h.Conditions(conn.Now(), keys...)}, nil
 }
 
-// Definitions returns the audiences of a revision, without its attributes. Those of the
+// Definitions returns the audiences of a revision, without its other definitions. Those of the
 // node's active revision need not be read.
 func (n *Node) Definitions(ctx context.Context, revision uint64) ([]audience.Versioned, error) {
 	if set := n.activeRules(revision); set != nil {
@@ -91,7 +91,7 @@ func (n *Node) Definitions(ctx context.Context, revision uint64) ([]audience.Ver
 	manifest, definitions, err := n.conn.Definitions().Revision(ctx, revision)
 	all := make([]audience.Versioned, 0, len(definitions))
 	for i, d := range definitions {
-		if d.Attribute() == "" {
+		if d.IsAudience() {
 			all = append(all, audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version})
 		}
 	}

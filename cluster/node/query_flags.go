@@ -84,6 +84,9 @@ func (s *services) latestNames(ctx context.Context) (*flagNames, error) {
 	}
 	names := &flagNames{revision: revision}
 	for _, def := range defs {
+		if def.IsDeclaration() {
+			continue
+		}
 		addName(&names.all, def, defs)
 		if def.Public() && def.Status != audience.Shadow {
 			addName(&names.public, def, defs)

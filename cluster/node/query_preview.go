@@ -172,8 +172,8 @@ func singleAudience(drafts []*audience.Definition) (*audience.Definition, error)
 	if len(drafts) != 1 {
 		return nil, fmt.Errorf("%w: %d audiences are defined, expected one", errRequest, len(drafts))
 	}
-	if drafts[0].Attribute() != "" {
-		return nil, fmt.Errorf("%w: an attribute is defined, expected an audience", errRequest)
+	if !drafts[0].IsAudience() {
+		return nil, fmt.Errorf("%w: %s is defined, expected an audience", errRequest, drafts[0].Audience)
 	}
 	return drafts[0], nil
 }

@@ -56,7 +56,7 @@ func (r *Installation) preview(ctx context.Context, drafts []*audience.Definitio
 	}
 	v := &Preview{installation: r, history: h, recalled: make(map[uint64][][]dryrun.Message)}
 	v.carrying = carrying(drafts)
-	if len(drafts) == 1 && drafts[0].Attribute() == "" {
+	if len(drafts) == 1 && drafts[0].IsAudience() {
 		probes := probesOf(drafts[0])
 		v.named, v.probes = drafts[0].Audience, len(probes)
 		drafts = slices.Concat(probes, more, drafts)

@@ -208,7 +208,7 @@ func (r *applyReview) preview(ctx context.Context, change *bus.Change) ([]member
 		return nil, err
 	}
 	r.forecast = forecast
-	audiences := slices.DeleteFunc(changedAudiences(change), func(key membership.AudienceKey) bool { return audience.AttributeName(key) != "" })
+	audiences := slices.DeleteFunc(changedAudiences(change), func(key membership.AudienceKey) bool { return control.RefOf(key).Kind != control.KindAudience })
 	return sayForecast(r.term, forecast, audiences), nil
 }
 

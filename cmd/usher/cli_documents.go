@@ -109,21 +109,22 @@ func definitionKey(argument string) membership.AudienceKey {
 	return membership.AudienceKey(argument)
 }
 
-func countAttributes(definitions []*audience.Definition) (attributes int) {
+func countKind(definitions []*audience.Definition, kind string) (n int) {
 	for _, d := range definitions {
-		if d.Attribute() != "" {
-			attributes++
+		if d.Kind() == kind {
+			n++
 		}
 	}
-	return attributes
+	return n
 }
 
-// countDefinitions says how many audiences there are, and how many attributes if any.
+// countDefinitions says how many audiences there are, and how many of each other kind if any.
 func countDefinitions(definitions []*audience.Definition) string {
-	attributes := countAttributes(definitions)
-	text := count(len(definitions)-attributes, "audience")
-	if attributes > 0 {
-		text += ", " + count(attributes, "attribute")
+	text := count(countKind(definitions, audience.KindAudience), "audience")
+	for _, kind := range audience.DefinitionKinds()[1:] {
+		if n := countKind(definitions, kind); n > 0 {
+			text += ", " + count(n, kind)
+		}
 	}
 	return text
 }

@@ -117,6 +117,9 @@ func count[N int | uint64 | int64](n N, noun string) string {
 	if strings.HasSuffix(noun, "ch") {
 		noun += "e"
 	}
+	if stem, ok := strings.CutSuffix(noun, "ty"); ok {
+		noun = stem + "tie"
+	}
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 

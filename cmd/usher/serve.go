@@ -244,7 +244,7 @@ func (s *server) banner(ctx context.Context) {
 	var revision uint64
 	var forgetAnonymous audience.Millis
 	if manifest, definitions, err := s.node.Conn().Definitions().Current(ctx); err == nil {
-		audiences, revision = len(definitions)-countAttributes(definitions), manifest.Revision
+		audiences, revision = countKind(definitions, audience.KindAudience), manifest.Revision
 		forgetAnonymous = manifest.ForgetAnonymous
 	}
 	address := "none"

@@ -23,8 +23,9 @@ const (
 
 // The kinds of definition in a [Ref] or an [Item]. Any other kind is a resource's.
 const (
-	KindAudience  = "audience"
-	KindAttribute = "attribute"
+	KindAudience  = audience.KindAudience
+	KindAttribute = audience.KindAttribute
+	KindEntity    = audience.KindEntity
 )
 
 // Ref names a definition or a resource.

@@ -119,14 +119,17 @@ func (d *Documents) Files() []string { return slices.Sorted(maps.Keys(d.Sources)
 // HasAudience reports whether the documents define an audience. Pruning with documents
 // that do not would delete every audience.
 func (d *Documents) HasAudience() bool {
-	return slices.ContainsFunc(d.Definitions, func(def *audience.Definition) bool { return def.Attribute() == "" })
+	return slices.ContainsFunc(d.Definitions, (*audience.Definition).IsAudience)
 }
 
-// References returns the audiences and attributes that the documents name, but do not define.
+// References returns the audiences, attributes and entities that the documents name, but do not define.
 // It leaves out the variables of formulas.
 func (d *Documents) References() (keys []membership.AudienceKey) {
 	defined := byKey(d.Definitions)
 	for _, def := range d.Definitions {
+		if def.Scope != "" {
+			keys = append(keys, audience.EntityKey(def.Scope))
+		}
 		audience.Walk(&audience.Group{Of: def.Roots()}, func(c audience.Condition) {
 			switch c := c.(type) {
 			case *audience.Membership:

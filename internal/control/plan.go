@@ -70,10 +70,8 @@ func (p *Plan) entry(r *Request) *Entry {
 
 // RefOf returns the kind and name of a definition's key.
 func RefOf(key membership.AudienceKey) Ref {
-	if name := audience.AttributeName(key); name != "" {
-		return Ref{KindAttribute, name}
-	}
-	return Ref{KindAudience, string(key)}
+	kind, name := audience.SplitKey(key)
+	return Ref{kind, name}
 }
 
 // ParseRef reads KIND/NAME, or a definition's key.
@@ -94,10 +92,10 @@ func (r Ref) String() string {
 
 // Key returns the key of a definition, and false for a resource.
 func (r Ref) Key() (membership.AudienceKey, bool) {
-	if r.Kind == KindAttribute {
-		return audience.AttributeKey(r.Name), true
+	if slices.Contains(audience.DefinitionKinds(), r.Kind) {
+		return audience.JoinKey(r.Kind, r.Name), true
 	}
-	return membership.AudienceKey(r.Name), r.Kind == KindAudience
+	return membership.AudienceKey(r.Name), false
 }
 
 // Ref returns the item's kind and name.
@@ -232,7 +230,9 @@ func newerFeature(def *audience.Definition) string {
 	switch name := def.Attribute(); {
 	case name != "" && def.Public():
 		return fmt.Sprintf("public attribute %q", name)
-	case name == "" && !def.Public():
+	case def.IsAudience() && def.Scope != "":
+		return fmt.Sprintf("the scope of audience %q", def.Audience)
+	case def.IsAudience() && !def.Public():
 		return fmt.Sprintf("public: false of audience %q", def.Audience)
 	case def.Holdout != nil:
 		return fmt.Sprintf("the holdout of audience %q", def.Audience)

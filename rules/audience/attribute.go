@@ -20,37 +20,34 @@ const (
 	ValueBytesMax = 64 << 10
 )
 
-// attributePrefix keeps the keys of attributes apart from those of audiences, which have
-// no colon.
-const attributePrefix = "attribute:"
-
 // AttributeKey returns the key under which an attribute's definition is stored, listed and
 // deleted: "attribute:NAME".
 func AttributeKey(name string) membership.AudienceKey {
-	return membership.AudienceKey(attributePrefix + name)
+	return JoinKey(KindAttribute, name)
 }
 
-// AttributeName returns the name in an [AttributeKey], or "" for the key of an audience.
+// AttributeName returns the name in an [AttributeKey], or "" for any other key.
 func AttributeName(key membership.AudienceKey) string {
-	if name, ok := strings.CutPrefix(string(key), attributePrefix); ok {
+	if kind, name := SplitKey(key); kind == KindAttribute {
 		return name
 	}
 	return ""
 }
 
-// Attribute returns the name of the attribute that d defines, or "" if it defines an audience.
+// Attribute returns the name of the attribute that d defines, or "" if it defines none.
 func (d *Definition) Attribute() string { return AttributeName(d.Audience) }
 
-// Public reports whether browsers may see the attribute, or the audience's memberships.
+// Public reports whether browsers may see the attribute, or the audience's memberships. They never see an
+// entity's.
 func (d *Definition) Public() bool {
-	if d.Attribute() != "" {
-		return d.Exposed
-	}
-	return !d.Hidden
+	return d.Scope == "" && (d.Exposed || d.IsAudience() && !d.Hidden)
 }
 
 // Roots returns When, followed by the carried values and a condition over the goal's events.
 func (d *Definition) Roots() []Condition {
+	if d.IsDeclaration() {
+		return nil
+	}
 	roots := []Condition{d.When}
 	for i := range d.Carry {
 		roots = append(roots, d.Carry[i].Value)
@@ -62,7 +59,7 @@ func (d *Definition) Roots() []Condition {
 }
 
 func attributeKeys() []string {
-	return []string{"attribute", "name", "description", "value", "public", "backfill", "tests"}
+	return []string{"attribute", "name", "description", "scope", "value", "public", "backfill", "tests"}
 }
 
 // attributeDefinition reads an attribute's document.
@@ -78,7 +75,7 @@ func (p *parser) attributeDefinition(m parserMapping) *Definition {
 			d.When = p.attributeValue(f.value)
 		case "public":
 			d.Exposed = p.boolean(f.value, "public")
-		case "name", "description", "backfill", "tests":
+		case "name", "description", "scope", "backfill", "tests":
 			p.definitionField(d, f)
 		}
 	}
@@ -129,8 +126,11 @@ func isIdentifier(name string) bool {
 	return name != "" && strings.Contains(letters, name[:1]) && strings.TrimLeft(name, letters+"0123456789") == ""
 }
 
-// canonicalHead returns the canonical members that differ between audiences and attributes.
+// canonicalHead returns the canonical members that differ between the kinds of definition.
 func (d *Definition) canonicalHead() canonicalObject {
+	if d.IsDeclaration() {
+		return d.canonicalDeclaration()
+	}
 	when := d.When.canonical(canonicalForm{})
 	if name := d.Attribute(); name != "" {
 		out := canonicalObject{{"attribute", canonicalText(name)}, {"value", when}}

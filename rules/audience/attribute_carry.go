@@ -180,6 +180,7 @@ func schemaAttribute() schema {
 		"attribute":   schema{"type": "string", "pattern": "^[a-z][a-z0-9_]*$", "maxLength": KeyMax, "description": "The name: lower case, digits and underscores."},
 		"name":        schemaDescribed(schemaRef("text"), "A display name."),
 		"description": schemaDescribed(schemaRef("text"), "What the attribute is for."),
+		"scope":       schemaScope(),
 		"value":       schemaDescribed(value, "A condition without its comparison, or a formula."),
 		"public":      schema{"type": "boolean", "description": "true lets the user's own browser read the attribute."},
 		"backfill":    schemaMapping("", schema{"replay": schemaRef("duration")}, "replay"),

@@ -25,6 +25,7 @@ func (d *Definition) Canonical() []byte {
 	out := d.canonicalHead()
 	canonicalSet(&out, "name", d.Name)
 	canonicalSet(&out, "description", d.Description)
+	canonicalSet(&out, "scope", d.Scope)
 	canonicalSet(&out, "everyone", d.Everyone)
 	canonicalSet(&out, "status", [...]string{"", "paused", "shadow"}[d.Status])
 	canonicalSet(&out, "hold_for", d.HoldFor)
@@ -111,7 +112,7 @@ func canonicalTest(t Test) any {
 		"start":    time.UnixMilli(t.Start).UTC().Format("2006-01-02T15:04:05.000Z07:00"),
 		"timeline": canonicalList(t.Timeline, canonicalInput),
 		"expect": slices.Concat(canonicalList(t.Expect, canonicalExpectation), canonicalList(t.Attributes, func(a TestAttributes) any {
-			return map[string]any{"at": a.At, "attributes": a.Values}
+			return withKey(map[string]any{"at": a.At, "attributes": a.Values}, a.Key)
 		}), canonicalList(t.Conversions, canonicalConversion)),
 	}
 	if t.HeldOut {
@@ -135,7 +136,14 @@ func canonicalExpectation(e TestExpectation) any {
 	if e.Data != "" {
 		out["data"] = jsontext.Value(e.Data)
 	}
-	return out
+	return withKey(out, e.Key)
+}
+
+func withKey(line map[string]any, key membership.UserKey) map[string]any {
+	if key != "" {
+		line["key"] = string(key)
+	}
+	return line
 }
 
 func canonicalInput(in TestInput) any {

@@ -26,7 +26,7 @@ func tooMany(n int) Diagnostics {
 	return Diagnostics{{Message: fmt.Sprintf("%d audiences: the limit is %d", n, AudiencesMax)}}
 }
 
-// CheckSet validates the properties that span documents: keys are unique, references resolve and form no
+// CheckSet validates the properties that span documents: keys are unique, references resolve, stay in their scope and form no
 // cycle, and there are at most [AudiencesMax] audiences. The error is a [Diagnostics], sorted by file and
 // position.
 func CheckSet(defs []*Definition) error {
@@ -34,7 +34,8 @@ func CheckSet(defs []*Definition) error {
 	c.diags = tooMany(len(defs))
 	for _, d := range defs {
 		if first, ok := c.byKey[d.Audience]; ok {
-			c.report(d.Place, fmt.Sprintf("audience %q is defined twice", d.Audience), fmt.Sprintf("the other definition is at %s; remove one", first.Place))
+			kind, name := SplitKey(d.Audience)
+			c.report(d.Place, fmt.Sprintf("%s %q is defined twice", kind, name), fmt.Sprintf("the other definition is at %s; remove one", first.Place))
 			continue
 		}
 		c.byKey[d.Audience] = d
@@ -42,6 +43,7 @@ func CheckSet(defs []*Definition) error {
 	}
 	c.references()
 	c.attributes()
+	c.entities()
 	c.measurements()
 	c.cycles()
 	if len(c.diags) == 0 {

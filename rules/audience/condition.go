@@ -80,8 +80,11 @@ func withSince(m, since *Match) []*Match {
 	return []*Match{m, since}
 }
 
-// Walk calls visit for c and its descendants, depth-first in source order.
+// Walk calls visit for c and its descendants, depth-first in source order. c may be nil.
 func Walk(c Condition, visit func(Condition)) {
+	if c == nil {
+		return
+	}
 	visit(c)
 	for _, of := range c.Inner() {
 		Walk(of, visit)

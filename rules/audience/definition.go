@@ -10,11 +10,13 @@ import "github.com/usher-audiences/usher/rules/membership"
 // float64, string, []any and map[string]any.
 //
 // An attribute is a Definition too, so that it is stored and versioned like an audience.
-// Its Audience is an [AttributeKey] and its When a [*Value].
+// Its Audience is an [AttributeKey] and its When a [*Value]. So is a declaration, which has no When.
 type Definition struct {
 	Audience     membership.AudienceKey
 	Name         string
 	Description  string
+	Scope        string  // the name of an entity; empty for users
+	Entity       *Entity // set if the document declares an entity
 	When         Condition
 	Everyone     bool
 	Status       Status
@@ -110,6 +112,8 @@ type TestExpectation struct {
 	Place
 	At      Millis
 	Entered bool // else exited
+	// Key is the key that enters or exits; empty if it is not checked.
+	Key membership.UserKey
 	// Data is the transition's whole data as canonical JSON; empty if it is not checked.
 	Data string
 }
@@ -119,6 +123,7 @@ type TestExpectation struct {
 type TestAttributes struct {
 	Place
 	At     Millis
+	Key    membership.UserKey // whose attributes; empty for the test's user
 	Values map[string]any
 }
 

@@ -37,7 +37,9 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 		l.byKey[d.Audience] = d
 	}
 	for _, d := range defs {
-		l.definition(d)
+		if !d.IsDeclaration() {
+			l.definition(d)
+		}
 	}
 	l.carryReaders(defs)
 	return l.found.Sorted()

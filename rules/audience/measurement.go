@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // MeasurementsMax bounds the audiences of an installation that have a holdout or a goal.
@@ -42,6 +44,7 @@ func (d *Definition) Measurement() string {
 		return ""
 	}
 	out := canonicalObject{{"audience", canonicalText(string(d.Audience))}}
+	canonicalSet(&out, "scope", d.Scope)
 	d.canonicalMeasurement(&out, canonicalForm{identity: true})
 	return out.text()
 }
@@ -155,14 +158,15 @@ func (c *checkedSet) measurements() {
 type TestConversion struct {
 	Place
 	At        Millis
+	Key       membership.UserKey // whose result; empty for the test's user
 	Converted bool
 	Revenue   *float64 // nil if it is not checked
 }
 
 func (p *parser) expectedConversion(n *parserNode) TestConversion {
 	m, _ := p.mapping(n, "a line of expect")
-	p.only(m, "a line with converted", []string{"at", "converted", "revenue"})
-	c := TestConversion{Place: n.Place, Converted: p.boolean(m.get("converted"), "converted")}
+	p.only(m, "a line with converted", []string{"at", "key", "converted", "revenue"})
+	c := TestConversion{Place: n.Place, Key: p.expectedKey(m), Converted: p.boolean(m.get("converted"), "converted")}
 	if p.needs(m, "a line of expect", "at") {
 		c.At, _ = p.span(m.get("at"), "at")
 	}
@@ -192,7 +196,7 @@ func canonicalConversion(c TestConversion) any {
 	if c.Revenue != nil {
 		out["revenue"] = *c.Revenue
 	}
-	return out
+	return withKey(out, c.Key)
 }
 
 func schemaHoldout() schema {

@@ -10,7 +10,7 @@ import (
 // definitionKeys are the keys of a document.
 func definitionKeys() []string {
 	return []string{
-		"audience", "name", "description", "when", "everyone", "status", "hold_for", "linger",
+		"audience", "name", "description", "scope", "when", "everyone", "status", "hold_for", "linger",
 		"cooldown", "max_entries", "on_session_end", "backfill", "carry", "public", "holdout", "goal", "tests",
 	}
 }
@@ -22,29 +22,35 @@ func (p *parser) definition(n *parserNode) *Definition {
 	if !ok {
 		return d
 	}
-	if m.get("attribute") != nil && m.get("audience") == nil {
-		if d = p.attributeDefinition(m); len(p.diags) == 0 {
-			p.checkMeasuredTests(d)
-			p.checkSize(d)
-		}
-		return d
+	switch declared := p.declaration(m); {
+	case declared != nil:
+		d = declared
+	case m.get("attribute") != nil && m.get("audience") == nil:
+		d = p.attributeDefinition(m)
+	default:
+		p.audienceDefinition(d, m)
 	}
-	p.only(m, "a definition", definitionKeys())
-	if m.get("audience") == nil && !m.misspells("audience") {
-		p.report(n.Place, "the definition has no key \"audience\"", "start it with audience: KEY")
-	}
-	if m.get("when") == nil && !m.misspells("when") {
-		p.report(n.Place, "the definition has no key \"when\"", "add the audience's condition, for example when: {event: Order Completed}")
-	}
-	p.conditions = 0
-	for _, f := range m.fields {
-		p.definitionField(d, f)
-	}
+	p.checkScope(d, m)
 	if len(p.diags) == 0 {
 		p.checkMeasuredTests(d)
 		p.checkSize(d)
 	}
 	return d
+}
+
+// audienceDefinition reads an audience's document into d.
+func (p *parser) audienceDefinition(d *Definition, m parserMapping) {
+	p.only(m, "a definition", definitionKeys())
+	if m.get("audience") == nil && !m.misspells("audience") {
+		p.report(d.Place, "the definition has no key \"audience\"", "start it with audience: KEY")
+	}
+	if m.get("when") == nil && !m.misspells("when") {
+		p.report(d.Place, "the definition has no key \"when\"", "add the audience's condition, for example when: {event: Order Completed}")
+	}
+	p.conditions = 0
+	for _, f := range m.fields {
+		p.definitionField(d, f)
+	}
 }
 
 // definitionField reads one entry of a document into d.
@@ -56,6 +62,8 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 		d.Name, _ = p.str(v, "name")
 	case "description":
 		d.Description, _ = p.str(v, "description")
+	case "scope":
+		d.Scope = p.scope(v)
 	case "when":
 		d.When = p.condition(v)
 	case "everyone":

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // TestStart is the instant of 0s in a test block without start: the first
@@ -204,12 +206,21 @@ func (p *parser) expectations(t *Test, n *parserNode) {
 
 func (p *parser) expectedAttributes(n *parserNode) TestAttributes {
 	m, _ := p.mapping(n, "a line of expect")
-	p.only(m, "a line with attributes", []string{"at", "attributes"})
-	a := TestAttributes{Place: n.Place, Values: p.object(m.get("attributes"), "attributes")}
+	p.only(m, "a line with attributes", []string{"at", "key", "attributes"})
+	a := TestAttributes{Place: n.Place, Key: p.expectedKey(m), Values: p.object(m.get("attributes"), "attributes")}
 	if p.needs(m, "a line of expect", "at") {
 		a.At, _ = p.span(m.get("at"), "at")
 	}
 	return a
+}
+
+// expectedKey reads the optional key of a line of expect.
+func (p *parser) expectedKey(m parserMapping) membership.UserKey {
+	var key string
+	if n := m.get("key"); n != nil {
+		key, _ = p.str(n, "key")
+	}
+	return membership.UserKey(key)
 }
 
 func (p *parser) expectation(n *parserNode) TestExpectation {
@@ -218,7 +229,8 @@ func (p *parser) expectation(n *parserNode) TestExpectation {
 	if !ok {
 		return e
 	}
-	p.only(m, "a line of expect", []string{"at", "entered", "exited", "data", "attributes", "converted"})
+	p.only(m, "a line of expect", []string{"at", "key", "entered", "exited", "data", "attributes", "converted"})
+	e.Key = p.expectedKey(m)
 	if data := m.get("data"); data != nil {
 		e.Data = canonicalText(p.object(data, "data"))
 	}

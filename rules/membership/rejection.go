@@ -30,6 +30,9 @@ const (
 	// ReasonImportOverlap marks an event or a merge that may repeat imported events, when the user's state
 	// cannot tell. The event does not count; the merge is made.
 	ReasonImportOverlap = "import_overlap"
+	// ReasonEntityID marks an event that was not copied to an entity, because its id is invalid. The event still
+	// counts for its user.
+	ReasonEntityID = "bad_entity_id"
 )
 
 // Rejection is the error of a message that cannot be used. It is stored in

@@ -31,7 +31,7 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 		f.audiences = append(f.audiences, d)
 	} else if cfg.Audience == usher.AllAudiences {
 		for _, key := range slices.Sorted(maps.Keys(definitions)) {
-			if audience.AttributeName(key) == "" {
+			if definitions[key].IsAudience() {
 				f.audiences = append(f.audiences, definitions[key])
 			}
 		}

@@ -49,7 +49,7 @@ type Figures struct {
 func NewTally(definitions ...*audience.Definition) *Tally {
 	t := &Tally{audiences: map[usher.AudienceKey]*Row{}, sent: map[string]time.Time{}, start: time.Now()}
 	for _, d := range definitions {
-		if d.Attribute() == "" {
+		if d.IsAudience() {
 			t.audiences[d.Audience] = &Row{Key: d.Audience, Description: d.Description, Exits: map[usher.Cause]int{}}
 		}
 	}

@@ -31,7 +31,7 @@ func Find(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (*aud
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(definitions, func(d *audience.Definition) bool { return d.Audience == key && d.Attribute() == "" })
+	i := slices.IndexFunc(definitions, func(d *audience.Definition) bool { return d.Audience == key && d.IsAudience() })
 	switch {
 	case i < 0:
 		return nil, fmt.Errorf("%w: %q", bus.ErrUnknownAudience, audience.ClipWord(string(key)))

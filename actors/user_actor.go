@@ -114,7 +114,7 @@ func (a *userActor) Receive(ctx actor.Context) {
 func (a *userActor) step(in rules.Input) {
 	switch in.Kind {
 	case rules.EventInput:
-		if minute := in.At / presenceMinute; minute > a.minute && in.Event != nil && !in.Event.Inactive() {
+		if minute := in.At / presenceMinute; minute > a.minute && in.Event != nil && !in.Event.Inactive() && a.state.Entity() == nil {
 			a.shared.stats.present.move(a.minute, minute)
 			a.minute = minute
 		}
@@ -137,7 +137,7 @@ func (a *userActor) step(in rules.Input) {
 		a.shared.stats.duplicates.Add(1)
 	}
 	result := a.shared.stepped.next()
-	*result = partition.Stepped{Key: a.state.Key(), Skipped: out.Skipped, Transitions: out.Transitions, Transfers: out.Transfers, Left: out.Left, Next: out.Next}
+	*result = partition.Stepped{Key: a.state.Key(), Skipped: out.Skipped, Transitions: out.Transitions, Transfers: out.Transfers, Left: out.Left, Next: out.Next, Erase: out.Erase}
 	if err != nil {
 		if !errors.As(err, &result.Rejection) {
 			panic(fmt.Sprintf("step of %q: %v is not a rejection", a.state.Key(), err))

@@ -173,7 +173,7 @@ func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, filters []str
 }
 
 // eraseSnapshot purges the key's snapshot while the erasure covers it. It leaves a later snapshot, unless
-// that is a rewritten copy of the same one.
+// that is a rewritten copy of the same one. It first notifies the owned entities that the snapshot lists.
 func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *pendingErasure) error {
 	stream, subj := b.inst.Snapshots().Stream(p), b.snapshotSubject(p, e.Key)
 	for {
@@ -182,6 +182,10 @@ func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *pendingErasure) error
 			return err
 		}
 		e.found = true
+		owned, _ := ownershipOf(data)
+		if err := b.eraseOwned(ctx, owned, e.Before.At); err != nil {
+			return err
+		}
 		if _, err := b.purge(ctx, stream, subj+".>", seq+1); err != nil { // its parts
 			return err
 		}

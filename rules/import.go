@@ -49,6 +49,8 @@ type Import struct {
 	Ingested map[int]int64 `json:"ingested,omitempty"`
 	// Seconds says that the timestamps are truncated to seconds.
 	Seconds bool `json:"seconds,omitempty"`
+	// Owner claims the key, if that is an owned entity.
+	Owner *Owner `json:"owner,omitempty"`
 }
 
 // ImportCutoff lists the conditions that take the events before an instant. Others take none.

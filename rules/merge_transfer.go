@@ -23,6 +23,14 @@ const (
 	// AnswerTransfer tells a user that no further history will arrive for a link: the link was empty,
 	// repeated or refused, or the histories before it were partial.
 	AnswerTransfer
+	// CopyTransfer gives an entity the copy of a user's event. Link.At is its event time, and Link.Public
+	// says that its sender is not trusted.
+	CopyTransfer
+	// OwnedTransfer gives a user the owned keys of a merged id, or of an import.
+	OwnedTransfer
+	// ErasureTransfer tells an owned entity that a user who wrote to it was erased at Link.At. Counted holds
+	// the hashes of the keys under which the user wrote.
+	ErasureTransfer
 )
 
 // Link is an identity merge: a key's activity up to At belongs to User.
@@ -37,7 +45,7 @@ type Link struct {
 	Public bool `json:"public,omitempty"`
 }
 
-// Transfer is a message of an identity merge, from one key to another.
+// Transfer is a message from one key to another: part of an identity merge, or an entity's input.
 type Transfer struct {
 	Kind TransferKind
 	To   membership.UserKey // its partition's log receives the transfer
@@ -72,6 +80,14 @@ type Transfer struct {
 
 	// Counted holds the hashes of the messageIds that the sender has counted.
 	Counted []uint64
+
+	// Event is a decoded copy, which has no ids. Sender is set if its entity is owned.
+	Event  *Event
+	Sender Owner
+	// Owned are the keys of an OwnedTransfer.
+	Owned []OwnedKey
+
+	body, dedupID string // of a copy
 
 	// history belongs to the rule set from, under which it was cut or decoded. payload is kept to decode it
 	// again for another rule set.
@@ -131,11 +147,7 @@ func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 		w.Uint(id)
 	}
 	t.history.writeSignatures(w, rs)
-	if t.history == nil {
-		w.Plain(nil)
-	} else {
-		t.history.Write(w, rs)
-	}
+	t.writeBody(w, rs)
 	return w.Bytes()
 }
 
@@ -168,12 +180,15 @@ func (t *Transfer) Heirless(rs *RuleSet) *Transfer {
 }
 
 // DecodeRecorded decodes a transfer for a replay that backfills the change to rs. A backfill for that change
-// is decoded in full, and assigned to span. Of any other transfer only the head is decoded, which ranks the
-// key's links. recalled is the revision that the transfer backfills, or 0. The error is a
+// is decoded in full, and assigned to span. So is a copy. Of any other transfer only the head is decoded, which
+// ranks the key's links. recalled is the revision that the transfer backfills, or 0. The error is a
 // *[membership.Rejection].
 func (rs *RuleSet) DecodeRecorded(payload []byte, recalled uint64, span int) (*Transfer, error) {
 	if recalled == 0 || recalled != rs.Revision() {
 		t, err := DecodeHead(payload)
+		if err == nil && t.Kind == CopyTransfer {
+			return rs.DecodeTransfer(payload)
+		}
 		if err == nil {
 			t.Change = recalled
 		}
@@ -199,12 +214,7 @@ func (rs *RuleSet) decodeTransfer(payload []byte, successors bool) (*Transfer, e
 		r.signatures = nil
 	}
 	t.Imports = t.Imports.under(rs, func(sum uint64) []condIndex { return r.successorsOf(rs, sum) })
-	if t.Kind == PastTransfer {
-		t.history = &State{}
-		t.history.Read(r, rs)
-	} else {
-		r.Plain(1)
-	}
+	t.readBody(r, rs)
 	if err := r.End(); err != nil {
 		return nil, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: fmt.Sprintf("transfer: %v", err)}
 	}
@@ -234,7 +244,7 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 	if optional < 0 || optional > 2 || optional > 0 && t.version < 6 {
 		r.Fail("%d fields in version %d", fields, t.version)
 	}
-	t.Kind = TransferKind(r.Count(int64(AnswerTransfer)))
+	t.Kind = TransferKind(r.Count(int64(ErasureTransfer)))
 	t.To, t.From = membership.UserKey(r.Text()), membership.UserKey(r.Text())
 	t.Link = Link{User: membership.UserKey(r.Text()), At: r.Int(), Rank: r.Int()}
 	t.Late = r.Bool()

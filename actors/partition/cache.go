@@ -238,7 +238,7 @@ func (uc *userCache) deliver(key membership.UserKey, in rules.Input, f *flight) 
 		f.mayTransfer++
 	}
 	e := uc.entry(key)
-	if !e.visitor && in.Event != nil && in.Event.Import == nil && !in.Event.Inactive() {
+	if !e.visitor && isLiveEvent(&in) {
 		uc.markVisitor(e)
 	}
 	if e.evicting && e.erasure == nil {
@@ -253,6 +253,15 @@ func (uc *userCache) deliver(key membership.UserKey, in rules.Input, f *flight) 
 	if e.erasure != nil && mayTransfer(in.Kind) {
 		uc.m.eraser.blockLog(e)
 	}
+}
+
+// isLiveEvent reports whether an input is an event, or the copy of one, that makes its key a visitor.
+func isLiveEvent(in *rules.Input) bool {
+	ev := in.Event
+	if in.Transfer != nil {
+		ev = in.Transfer.Event
+	}
+	return ev != nil && ev.Import == nil && !ev.Inactive()
 }
 
 func (uc *userCache) send(e *entry, in rules.Input, f *flight) {
@@ -331,6 +340,9 @@ func (uc *userCache) onStepped(in *Stepped) {
 			uc.m.checkpoints.markDirty(e)
 		}
 		uc.m.timers.set(e, in.Next)
+		if in.Erase {
+			uc.m.eraser.onOwnerErased(e.key)
+		}
 	}
 	uc.m.log.release(d.f)
 	uc.proceed(e)

@@ -140,7 +140,7 @@ func (rb *rebuilder) decode(set *rules.RuleSet, msg *Message, in *rules.Input) (
 	if err != nil || rb.m.eraser.list.Drops(msg) {
 		return "", false
 	}
-	in.Kind = rules.TransferInput
+	in.Kind, in.Partition = rules.TransferInput, rb.m.cfg.Partition
 	if in.Transfer, err = t.decode(set); err != nil || rb.m.eraser.followsErasedLink(in.Transfer, in.At) {
 		return "", false
 	}

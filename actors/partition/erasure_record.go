@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // An erasure is recorded in the log: its marker carries the keyed hash of its key (rule 11). Every owner that
@@ -101,8 +102,7 @@ func (er *eraser) onRecord(r *ErasureRecord, f *flight) {
 	er.addTombstones(added, f)
 }
 
-// admits reports whether an event counts. The first activity after an erasure ends the
-// block on the key's trait updates.
+// admits reports whether an event counts.
 func (er *eraser) admits(ev *rules.Event, f *flight) bool {
 	t, erased := er.list.Find(ev.Key, f.at.seq)
 	if !erased {
@@ -111,11 +111,16 @@ func (er *eraser) admits(ev *rules.Event, f *flight) bool {
 	if t.drops(EventMessage, ev.Timestamp) {
 		return false
 	}
-	if !t.Open && !rules.Names(er.m.cfg.NoActivity).Has(ev.Name) {
+	er.unblock(ev.Key, ev.Name, f)
+	return true
+}
+
+// unblock ends the block on an erased key's trait updates at its first activity: an event, or the copy of one.
+func (er *eraser) unblock(key membership.UserKey, event string, f *flight) {
+	if t, erased := er.list.Find(key, f.at.seq); erased && !t.Open && !rules.Names(er.m.cfg.NoActivity).Has(event) {
 		t.Seq, t.Open = f.at.seq, true
 		er.addTombstones([]Tombstone{t}, f)
 	}
-	return true
 }
 
 // addTombstones applies tombstones at once; the flight waits until they are stored.

@@ -136,6 +136,7 @@ type Stepped struct {
 	Next        int64
 	Rejection   *membership.Rejection
 	Left        *membership.Rejection
+	Erase       bool // the key is an entity whose owner was erased
 }
 
 // Activated answers [Activate]. If Err is set, the state was undecodable and no actor was started.

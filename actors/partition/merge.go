@@ -141,7 +141,7 @@ func (mg *merger) receive(f *flight) {
 	switch {
 	case t.Recalled() > mg.m.editor.active.Revision():
 		return // that revision's backfill will read it
-	case t.Recalled() > 0:
+	case t.Position.At == recallMark: // a recall or an erasure, which may repeat
 	case mg.m.log.read.accepted.has(t) && !mg.m.without(RuleTakenOnce):
 		return
 	default:
@@ -158,7 +158,10 @@ func (mg *merger) receive(f *flight) {
 	if erased || mg.m.eraser.followsErasedLink(given, f.at.logTime) {
 		return
 	}
-	mg.m.cache.deliver(given.To, rules.Input{Kind: rules.TransferInput, At: f.at.logTime, Seq: f.at.seq, Transfer: given}, f)
+	if given.Kind == rules.CopyTransfer {
+		mg.m.eraser.unblock(given.To, given.Event.Name, f)
+	}
+	mg.m.cache.deliver(given.To, rules.Input{Kind: rules.TransferInput, At: f.at.logTime, Seq: f.at.seq, Partition: mg.m.cfg.Partition, Transfer: given}, f)
 }
 
 // mayTransfer reports whether stepping an input of this kind can cause a transfer.

@@ -8,20 +8,27 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// snapshotVersion is a snapshot's first field. It changes with the layout.
-const snapshotVersion = 5
+// A snapshot's first field is the version of its layout.
+const (
+	snapshotVersion = 5
+	// ownershipVersion adds a field, and is written only by the keys that need it.
+	ownershipVersion = 6
+)
 
 // Encode appends the user's snapshot to dst. It is MessagePack, and equal states give equal bytes.
 func (s *Session) Encode(dst []byte) []byte { return s.encode(dst, s.set.Revision()) }
 
 func (s *Session) encode(dst []byte, revision uint64) []byte {
 	w := rules.NewSnapshotWriter(dst)
-	fields := 11
+	fields, version := 11, uint64(snapshotVersion)
+	if s.ownership != nil {
+		fields, version = 12, ownershipVersion
+	}
 	if s.imported != nil {
 		fields++
 	}
 	w.List(fields)
-	w.Uint(snapshotVersion)
+	w.Uint(version)
 	w.Uint(revision)
 	w.Int(s.at)
 	w.Uint(s.seq)
@@ -34,6 +41,9 @@ func (s *Session) encode(dst []byte, revision uint64) []byte {
 	}
 	s.writeLinks(w)
 	s.writeWait(w)
+	if s.ownership != nil {
+		s.ownership.write(w)
+	}
 	if s.imported != nil {
 		s.imported.Write(w)
 	}
@@ -94,7 +104,7 @@ func (s *Session) restoreDeadline() {
 	if s.wait != nil {
 		s.next = min(s.next, s.wait.until)
 	}
-	s.next = s.withAnonymousExpiry(s.withExpiry(s.next))
+	s.next = s.withOwnDeadlines(s.next)
 }
 
 // DecodeTraits returns a snapshot's traits, in the form of [View]. It needs no rule set, and does not check
@@ -121,11 +131,12 @@ func DecodeEnrollment(state []byte, measurement uint64, within audience.Millis) 
 // readHead reads the fields before the rules' state, and returns the revision.
 func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 	fields, version := r.List(), r.Uint()
-	if version < 2 || version > snapshotVersion {
+	if version < 2 || version > ownershipVersion {
 		r.Fail("version %d, not %d", version, snapshotVersion)
 	}
-	hasLedger := version >= 5 && fields == 12
-	if fields != 10+int(version/5) && !hasLedger {
+	required := 10 + max(int(version)-4, 0)
+	hasLedger := version >= 5 && fields == required+1
+	if fields != required && !hasLedger {
 		r.Fail("%d fields in version %d", fields, version)
 	}
 	revision = r.Uint()
@@ -143,6 +154,9 @@ func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 	s.readLinks(r, version)
 	if version >= 5 { // since evaluation 16
 		s.readWait(r)
+	}
+	if version == ownershipVersion {
+		s.ownership = readOwnership(r)
 	}
 	if hasLedger {
 		s.imported = rules.ReadImportLedger(r)

@@ -27,7 +27,7 @@ func (s *Session) silentSince() int64 {
 	if s.next != membership.Never {
 		return membership.Never
 	}
-	return max(s.lastMessageAt, s.state.FreeSince(s.set))
+	return max(s.lastMessageAt, s.state.FreeSince(s.set), s.listedUntil()-int64(s.retention))
 }
 
 // expireIfSilent resets the state if its retention has ended (see [Session.Silent]).
@@ -48,6 +48,7 @@ func (st *step) reset() {
 	s := st.s
 	st.ev.Forget()
 	s.userID, s.anonymousID, s.messageIDs, s.linked = "", "", dedupRing{}, nil
+	s.forgetOwnership()
 	if s.state.Enrolled() {
 		s.lastMessageAt = 0 // nothing is left to expire
 	}
@@ -60,6 +61,11 @@ func (s *Session) expired(now int64) bool {
 	return silent != membership.Never && (s.retention > 0 && now-silent >= int64(s.retention) || s.anonymousExpiry(s.at, now) != membership.Never)
 }
 
+// withOwnDeadlines returns the next deadline, given that of the rules.
+func (s *Session) withOwnDeadlines(next int64) int64 {
+	return s.withErasureRetry(s.withAnonymousExpiry(s.withExpiry(next)))
+}
+
 // withExpiry returns the next deadline, given that of the rules. An enrolled user's snapshot is never purged,
 // so a deadline must expire everything but the enrollments.
 func (s *Session) withExpiry(next int64) int64 {
@@ -70,7 +76,7 @@ func (s *Session) withExpiry(next int64) int64 {
 	if free == membership.Never {
 		return next
 	}
-	return max(max(s.lastMessageAt, free)+int64(s.retention), s.at+1)
+	return max(max(s.lastMessageAt, free)+int64(s.retention), s.listedUntil(), s.at+1)
 }
 
 // An anonymous visitor expires at an instant that follows from their state and the rule set.
@@ -80,8 +86,9 @@ func (s *Session) withExpiry(next int64) int64 {
 
 // anonymous reports whether the key is subject to the retention of anonymous visitors. An id that
 // was merged into a user is not: its links and messageIds route and deduplicate late events.
+// An entity is, whoever owns it.
 func (s *Session) anonymous() bool {
-	if s.set.ForgetAnonymous() == 0 || s.userID != "" || s.lastMessageAt == 0 || s.wait != nil {
+	if s.set.ForgetAnonymous() == 0 || s.userID != "" && s.Entity() == nil || s.lastMessageAt == 0 || s.wait != nil {
 		return false
 	}
 	return len(s.links().known) == 0 && !s.state.HasServerTraits()
@@ -94,10 +101,23 @@ func (s *Session) anonymousExpiry(last, limit int64) int64 {
 	if at > limit || !s.anonymous() {
 		return membership.Never
 	}
-	if at = max(at, s.state.NeededUntil(s.set, s.lastMessageAt+int64(s.idle))); at > limit {
+	if at = max(at, s.state.NeededUntil(s.set, s.lastMessageAt+int64(s.idle)), s.listedUntil(), s.awaitedUntil()); at > limit {
 		return membership.Never
 	}
 	return at
+}
+
+// awaitedUntil returns the instant after an entity's last deadline, so that an appointment outlives its reminder
+// however early it was booked. It ignores deadlines beyond the retention of users, and is 0 for a user.
+func (s *Session) awaitedUntil() int64 {
+	if s.Entity() == nil {
+		return 0
+	}
+	limit := membership.Never
+	if s.retention > 0 {
+		limit = s.lastMessageAt + int64(s.retention)
+	}
+	return s.state.Awaited(s.set, limit) + 1
 }
 
 // withAnonymousExpiry returns the next deadline, given the one that ignores this expiry.

@@ -54,6 +54,8 @@ type Output struct {
 	Duplicate bool  // the event's messageId or dedupId was seen before, so only time passed
 	Anew      bool  // with a retention: the key was unknown, or expired before the input
 	Expired   int64 // when an anonymous visitor expired before the input; 0 if none did
+	Uncopied  int   // entities that got no copy of the event, because it lacks their id
+	Erase     bool  // the key is an entity whose owner was erased, and must be erased too
 }
 
 // Session is the state of one user, and its state machine. It is not safe for concurrent use.
@@ -85,6 +87,7 @@ type header struct {
 	linked        *links     // nil if the key was never part of an identity merge
 	wait          *mergeWait // nil unless decisions are deferred
 	imported      *rules.ImportLedger
+	ownership     *ownership // nil unless the key owns an entity, or is owned
 }
 
 // New returns the empty state of a key.

@@ -1,13 +1,13 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"slices"
 	"strings"
 
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -63,10 +63,14 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if rejection := st.applyWatching(); rejection != nil {
 		return Output{}, rejection
 	}
+	st.forwardOwned()
 	s.at, s.seq, s.imported, s.lags = in.At, in.Seq, ev.Ledger(), false
-	s.next = s.withAnonymousExpiry(s.withExpiry(st.deadline()))
+	s.next = s.withOwnDeadlines(st.deadline())
 	m.transitions, m.reasons = st.out, st.reasons
-	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.rejected, Order: st.order, Next: s.next, Duplicate: st.duplicate, Anew: st.wasReset, Expired: st.expired}, nil
+	return Output{
+		Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: cmp.Or(st.rejected, st.refused), Order: st.order, Next: s.next,
+		Duplicate: st.duplicate, Anew: st.wasReset, Expired: st.expired, Uncopied: st.uncopied, Erase: s.erasing(),
+	}, nil
 }
 
 // panicLocation returns the file and line that panicked. It must be called during recovery, when the panicking
@@ -99,6 +103,8 @@ type step struct {
 	order     int                 // of the next transition at the message's position
 	transfers []rules.EncodedTransfer
 	rejected  *membership.Rejection // see Output
+	refused   *membership.Rejection // the same for what concerns entities
+	uncopied  int                   // see Output
 	wasReset  bool                  // the state was reset before the input
 	expired   int64                 // see Output
 	duplicate bool                  // the event is a duplicate
@@ -164,10 +170,14 @@ func (st *step) applyWatching() *membership.Rejection {
 // apply applies the input at its ingestion time.
 func (st *step) apply() *membership.Rejection {
 	st.ev.At(st.in.At)
+	if rejection := st.admitScoped(); rejection != nil {
+		return rejection
+	}
 	switch st.in.Kind {
 	case rules.EventInput:
 		st.s.lastMessageAt = st.in.At
 		if st.in.Event.Import != nil {
+			st.claimImported(st.in.Event.Import.Owner)
 			return st.importEvents(st.in.Event)
 		}
 		return st.applyEvent(st.in.Event)
@@ -183,7 +193,7 @@ func (st *step) apply() *membership.Rejection {
 		if st.in.Transfer.Imported {
 			st.beginImport()
 		}
-		st.applyTransfer(st.in.Transfer)
+		return st.routeTransfer(st.in.Transfer)
 	}
 	return nil
 }
@@ -232,18 +242,30 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 	if !known && st.s.state.Known() && rs.ForgetAnonymous() > 0 {
 		st.s.lastMessageAt = st.in.At // the backfill revived the key, and its retention starts here
 	}
-	st.s.set = rs
+	rescoped := rs.ScopeOf(st.s.key) != st.s.set.ScopeOf(st.s.key)
+	if st.s.set = rs; rescoped {
+		st.changeScope()
+		return
+	}
 	st.evaluate(st.onMessage(membership.CauseRuleChanged))
 }
 
-// applyEvent applies an event, unless it is a duplicate.
+// applyEvent applies an event and copies it to its entities, unless it is a duplicate.
 func (st *step) applyEvent(e *rules.Event) *membership.Rejection {
-	s := st.s
-	if !s.addMessageID(e.MessageID) || st.ev.Deduplicate(e, st.in.Seq, st.in.Partition) {
+	if !st.s.addMessageID(e.MessageID) || st.ev.Deduplicate(e, st.in.Seq, st.in.Partition) {
 		st.duplicate = true
 		return nil
 	}
-	eventTime := min(e.Timestamp, st.in.At)
+	rejection := st.applyNewEvent(e)
+	if rejection == nil {
+		st.sendCopies(e)
+	}
+	return rejection
+}
+
+// applyNewEvent applies an event that is no duplicate.
+func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
+	s, eventTime := st.s, min(e.Timestamp, st.in.At)
 	others := st.awaitMerges(e, eventTime)
 	if e.UserID != "" {
 		s.dropPublicLinks()
@@ -284,7 +306,7 @@ func (st *step) applyEvent(e *rules.Event) *membership.Rejection {
 // countEvent counts an event and merges its traits. It reports whether the event started a session.
 func (st *step) countEvent(e *rules.Event, eventTime int64, active bool) (began bool, rejection *membership.Rejection) {
 	began = st.ev.Count(e, st.in.Seq, st.in.Partition, active)
-	if e.Call == audience.Identify {
+	if e.SetsTraits() {
 		rejection = st.ev.Identify(e, eventTime, st.in.Seq, st.in.Partition)
 	}
 	return began, rejection
@@ -363,6 +385,7 @@ func (st *step) transition(t *membership.Transition, e *evaluation, c *rules.Cha
 		Version:     c.Audience.Version,
 		Shadow:      c.Shadow,
 		Key:         st.s.key,
+		Scope:       c.Audience.Scope,
 		UserID:      st.s.userID,
 		AnonymousID: st.s.anonymousID,
 		Position:    membership.Position{At: e.at, Seq: e.seq},

@@ -33,6 +33,13 @@ type View struct {
 	Conditions  []ConditionCount     `json:"conditions"`
 	// Enrollments are the user's groups and results, by measured audience.
 	Enrollments map[membership.AudienceKey]rules.Enrollment `json:"enrollments,omitempty"`
+	// Entity is the name of the key's entity, if it is one. UserID and AnonymousID are then its owner's, who
+	// claimed it with an event at OwnedAt. Erasing says that its owner was erased, and it is about to be.
+	Entity  string `json:"entity,omitempty"`
+	OwnedAt int64  `json:"ownedAt,omitempty"`
+	Erasing bool   `json:"erasing,omitempty"`
+	// Owned are the owned entities to which a user has written.
+	Owned []membership.UserKey `json:"owned,omitempty"`
 }
 
 // OpenSession is the open session of a View.
@@ -84,6 +91,10 @@ func (s *Session) View() View {
 		Memberships: make([]Membership, 0, len(seen.Memberships)),
 		Conditions:  make([]ConditionCount, 0, len(seen.Conditions)),
 		Enrollments: s.Enrollments(),
+		Entity:      s.set.ScopeOf(s.key),
+		OwnedAt:     s.owning().since,
+		Erasing:     s.erasing(),
+		Owned:       s.ownedKeys(),
 	}
 	if visit, open := seen.Visit, seen.Open; open {
 		v.Session = &OpenSession{
@@ -125,7 +136,7 @@ func (s *Session) Memberships() []membership.Transition {
 	for _, m := range held {
 		out = append(out, membership.Transition{
 			Kind: membership.Entered, Audience: m.Audience, Version: m.Version, Shadow: m.Shadow,
-			Key: s.key, UserID: s.userID, AnonymousID: s.anonymousID, ExpiresAt: membership.Never,
+			Key: s.key, Scope: s.set.ScopeOf(s.key), UserID: s.userID, AnonymousID: s.anonymousID, ExpiresAt: membership.Never,
 		})
 	}
 	slices.SortFunc(out, func(a, b membership.Transition) int { return cmp.Compare(a.Audience, b.Audience) })

@@ -190,7 +190,8 @@ func rejectReasons() []string {
 	return []string{
 		membership.ReasonNotJSON, membership.ReasonNoKey, membership.ReasonMisrouted, membership.ReasonTooLarge, membership.ReasonTooDeep,
 		membership.ReasonBadTimestamp, membership.ReasonBadNumber, membership.ReasonUnknownType, membership.ReasonPanic, membership.ReasonBadSubject, membership.ReasonSignIn,
-		membership.ReasonPlaceholder, membership.ReasonImportOverlap, string(partition.SnapshotUnusable),
+		membership.ReasonPlaceholder, membership.ReasonImportOverlap, membership.ReasonEntityID, membership.ReasonReservedKey, membership.ReasonOwnedLimit,
+		string(partition.SnapshotUnusable),
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -33,6 +34,8 @@ const (
 	jobKept = time.Minute
 	// progressEvery is how long a request waits for its job.
 	progressEvery = time.Second
+	// ownedPoll is how often an erasure checks on an owned entity.
+	ownedPoll = 50 * time.Millisecond
 )
 
 // erasureRequest is a request on usher.forget. One with neither Erase nor Lift is a keyRequest.
@@ -82,7 +85,7 @@ func Lift(ctx context.Context, nc *nats.Conn, key membership.UserKey) (lifted bo
 
 // erasureRoute reads every form of request on usher.forget.
 func (s *services) erasureRoute() ownerRoute {
-	single := forgetRoute()
+	single := s.forgetRoute()
 	return ownerRoute{single.name, single.timeout, func(body []byte) (ownerQuery, error) {
 		var r erasureRequest
 		switch err := json.Unmarshal(body, &r); {
@@ -216,12 +219,7 @@ func (s *services) resume(n *actors.Node, r *erasureRequest, deleted uint64) (*e
 func (s *services) attemptJob(n *actors.Node, r *erasureRequest, job *erasureJob, keys []membership.UserKey) {
 	ctx, cancel := context.WithTimeout(s.ctx, jobMax)
 	defer cancel()
-	var all sync.WaitGroup
-	found, errs := make([]bool, len(keys)), make([]error, len(keys))
-	for i, key := range keys {
-		all.Go(func() { found[i], errs[i] = n.Erase(ctx, key) })
-	}
-	all.Wait()
+	found, errs := s.eraseUsers(ctx, n, keys)
 	err := cmp.Or(errs...)
 	if err == nil && !job.audited { // only the running attempt uses it
 		err = s.recordDirect(ctx, r, control.ErasureEntry(len(r.Erase)))
@@ -237,6 +235,52 @@ func (s *services) attemptJob(n *actors.Node, r *erasureRequest, job *erasureJob
 	job.running, job.ended, job.err = nil, time.Now(), err
 }
 
+// eraseUsers erases keys of this node, and waits until their owned entities are erased too. It returns for each
+// key whether any of its data was stored, and its error.
+func (s *services) eraseUsers(ctx context.Context, n *actors.Node, keys []membership.UserKey) (found []bool, errs []error) {
+	found = make([]bool, len(keys))
+	manifest, err := s.node.conn.Definitions().Manifest(ctx)
+	if err != nil {
+		return found, slices.Repeat([]error{fmt.Errorf("%w: %w", actors.ErrUnavailable, err)}, len(keys))
+	}
+	errs, entities := make([]error, len(keys)), len(manifest.Scopes()) > 0
+	var all sync.WaitGroup
+	for i, key := range keys {
+		all.Go(func() {
+			user := new(actors.Inspection)
+			if entities {
+				if user, errs[i] = n.Inspect(ctx, key); errs[i] != nil {
+					return
+				}
+			}
+			found[i], errs[i] = n.Erase(ctx, key)
+			for _, entity := range user.Owned {
+				if errs[i] == nil {
+					errs[i] = s.awaitOwnedErasure(ctx, entity)
+				}
+			}
+		})
+	}
+	all.Wait()
+	return found, errs
+}
+
+// awaitOwnedErasure waits until an entity has learned of a user's erasure, and is erased if the user owned it.
+// Its partition does that in any case, so an error only delays the result.
+func (s *services) awaitOwnedErasure(ctx context.Context, key membership.UserKey) error {
+	end, err := s.logEnd(ctx, s.partition(ownerQuery{key: key}))
+	for {
+		if err != nil {
+			end, err = s.logEnd(ctx, s.partition(ownerQuery{key: key}))
+		} else if entity, unavailable := s.inspect(ctx, key); unavailable == nil && entity.Read >= end && !entity.Erasing {
+			return nil
+		}
+		if err := retry.Sleep(ctx, ownedPoll); err != nil {
+			return fmt.Errorf("%w: erase %q: %w", actors.ErrUnavailable, key, err)
+		}
+	}
+}
+
 // recordDirect adds to the audit log an erasure request that a NATS client sent itself.
 // It runs after the change, so that attempts during a failover leave no records.
 func (s *services) recordDirect(ctx context.Context, r *erasureRequest, entry *control.Entry) error {
@@ -246,11 +290,12 @@ func (s *services) recordDirect(ctx context.Context, r *erasureRequest, entry *c
 	return s.node.Control().Record(ctx, control.Actor{Via: control.ViaNATS}, entry)
 }
 
-func forgetRoute() ownerRoute {
+func (s *services) forgetRoute() ownerRoute {
 	return ownerRoute{"forget", eraseTimeout, func(body []byte) (ownerQuery, error) {
 		request, err := readKey(body)
 		return ownerQuery{key: request.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) {
-			return struct{}{}, n.Forget(ctx, request.Key)
+			_, errs := s.eraseUsers(ctx, n, []membership.UserKey{request.Key})
+			return struct{}{}, errs[0]
 		}}, err
 	}}
 }

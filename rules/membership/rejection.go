@@ -33,6 +33,11 @@ const (
 	// ReasonEntityID marks an event that was not copied to an entity, because its id is invalid. The event still
 	// counts for its user.
 	ReasonEntityID = "bad_entity_id"
+	// ReasonReservedKey marks a message that was sent with a public write key under an entity's key.
+	ReasonReservedKey = "reserved_key"
+	// ReasonOwnedLimit marks an event that was not copied to an owned entity, because its user has too many. The
+	// event still counts for the user.
+	ReasonOwnedLimit = "owned_limit"
 )
 
 // Rejection is the error of a message that cannot be used. It is stored in

@@ -1,0 +1,364 @@
+package session_test
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const (
+	oneDay = 24 * 60 * 60 * 1000
+
+	entityRules = `# forget-anonymous 30d
+- {entity: account, id: context.groupId, events: [Task], groups: true}
+- {entity: order, id: order_id, events: ["Order *"], owned: true}
+- {audience: team, scope: account, when: {distinct: context.actor, of: Task, within: 7d, gte: 2}}
+- {audience: pro, scope: account, when: {trait: plan, eq: pro}}
+- {audience: placed, scope: order, when: {event: Order Placed, within: lifetime}}
+- {audience: twice, scope: order, when: {event: Order Paid, within: lifetime, count: {gte: 2}}}
+- {attribute: due, scope: order, value: {last: due, of: Order Booked, within: lifetime}}
+- {audience: remind, scope: order, when: {attribute: due, within_next: 3d}}
+`
+	task = `"event":"Task","context":{"groupId":"acme"}`
+)
+
+// entityRun steps all keys in one log, from their snapshots, and delivers each transfer as the next message.
+type entityRun struct {
+	*testing.T
+	rs       *rules.RuleSet
+	cfg      session.Config
+	ev       *rules.Evaluator
+	stored   map[membership.UserKey][]byte
+	at       int64
+	seq      uint64
+	outcomes []string // transitions and rejections since the last check
+	log      []logged
+}
+
+type logged struct {
+	key membership.UserKey
+	in  rules.Input
+}
+
+func newEntityRun(t *testing.T) *entityRun {
+	t.Helper()
+	return &entityRun{
+		T: t, rs: compileYAML(t, 1, entityRules), cfg: session.Config{Forget: 365 * oneDay}, ev: rules.NewEvaluator(),
+		stored: make(map[membership.UserKey][]byte), at: start,
+	}
+}
+
+func (r *entityRun) load(key membership.UserKey) *session.Session {
+	r.Helper()
+	if r.stored[key] == nil {
+		return session.New(key, r.rs, r.cfg)
+	}
+	s, err := session.Decode(key, r.stored[key], r.rs, r.cfg)
+	if err != nil {
+		r.Fatal(err)
+	}
+	return s
+}
+
+func (r *entityRun) step(key membership.UserKey, in rules.Input) session.Output {
+	r.Helper()
+	r.at, r.seq = r.at+1, r.seq+1
+	in.At, in.Seq = r.at, r.seq
+	s := r.load(key)
+	out, err := s.Step(r.ev, in)
+	r.stored[key], r.log = s.Encode(nil), append(r.log, logged{key, in})
+	if errors.As(err, &out.Left); out.Left != nil {
+		r.outcomes = append(r.outcomes, out.Left.Reason)
+	}
+	for _, t := range out.Transitions {
+		r.outcomes = append(r.outcomes, strings.TrimSuffix(fmt.Sprintf("%s %s %s %s/%s", t.Key, t.Kind, t.Audience, t.UserID, t.AnonymousID), " /"))
+	}
+	for _, t := range out.Transfers {
+		r.deliver(t.Payload)
+	}
+	return out
+}
+
+func (r *entityRun) deliver(payload []byte) session.Output {
+	r.Helper()
+	t, err := r.rs.DecodeTransfer(payload)
+	if err != nil {
+		r.Fatal(err)
+	}
+	return r.step(t.To, rules.Input{Kind: rules.TransferInput, Transfer: t})
+}
+
+func (r *entityRun) send(members ...string) session.Output {
+	r.Helper()
+	e, err := r.rs.DecodeEvent([]byte("{"+strings.Join(members, ",")+"}"), membership.JSON)
+	if err != nil {
+		r.Fatal(err)
+	}
+	return r.step(e.Key, rules.Input{Event: e})
+}
+
+// pass lets days pass for every key.
+func (r *entityRun) pass(days int64) {
+	r.Helper()
+	r.at += days * oneDay
+	for _, key := range slices.Sorted(maps.Keys(r.stored)) {
+		r.step(key, rules.Input{Kind: rules.TickInput})
+	}
+}
+
+func (r *entityRun) want(outcomes ...string) {
+	r.Helper()
+	if !slices.Equal(r.outcomes, outcomes) {
+		r.Errorf("got %q, want %q", r.outcomes, outcomes)
+	}
+	r.outcomes = nil
+}
+
+// wantErased checks which entities ask for their erasure after a user's. It changes nothing.
+func (r *entityRun) wantErased(user membership.UserKey, want ...membership.UserKey) {
+	r.Helper()
+	defer func(before map[membership.UserKey][]byte) { r.stored = before }(maps.Clone(r.stored))
+	owned, _, err := session.DecodeOwnership(r.stored[user])
+	var got []membership.UserKey
+	for _, o := range owned {
+		if r.deliver(rules.EncodeErasure(o.Key, []uint64{o.Writer}, r.at)).Erase {
+			got = append(got, o.Key)
+		}
+	}
+	if slices.Sort(got); err != nil || !slices.Equal(slices.Compact(got), want) {
+		r.Errorf("erasing %s erases %q, %v; want %q", user, got, err, want)
+	}
+}
+
+func ofOrder(event string, id any) string {
+	return fmt.Sprintf(`"event":"Order %s","properties":{"order_id":"%v"}`, event, id)
+}
+
+func TestCopiesFollowDeduplication(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.send(`"userId":"ann","messageId":"1"`, task)
+	if out := r.send(`"userId":"ann","messageId":"1"`, task); len(out.Transfers) > 0 {
+		t.Error("a duplicate was copied")
+	}
+	r.send(`"userId":"bob","messageId":"1"`, task) // another sender's id is no duplicate
+	r.want("account:acme entered team")
+	if bytes.Contains(r.stored["account:acme"], []byte("ann")) {
+		t.Error("a shared entity holds a sender's id")
+	}
+	if out := r.send(`"userId":"ann","event":"Task"`); out.Uncopied != 1 {
+		t.Errorf("got %d events without an id, want 1", out.Uncopied)
+	}
+	r.send(`"userId":"ann","event":"Task","context":{"groupId":["acme"]}`)
+	r.want(membership.ReasonEntityID)
+
+	r.send(`"anonymousId":"a","dedupId":"p"`, ofOrder("Paid", 1))
+	r.send(`"userId":"ann","dedupId":"p"`, ofOrder("Paid", 1)) // the same person, before the merge
+	r.want()
+}
+
+func TestEntityKeysAreReserved(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.send(`"userId":"account:acme","origin":"public"`, task)
+	r.send(`"anonymousId":"account:acme","origin":"public"`, task)
+	r.step("account:acme", rules.Input{Kind: rules.TraitsInput, Traits: &rules.TraitUpdate{Key: "account:acme", Public: true}})
+	r.want(membership.ReasonReservedKey, membership.ReasonReservedKey, membership.ReasonReservedKey)
+	for _, call := range []string{
+		`"type":"identify","userId":"ann","anonymousId":"account:acme"`,
+		`"type":"alias","userId":"ann","previousId":"account:acme"`,
+	} {
+		if out := r.send(call); len(out.Transfers) > 0 {
+			t.Errorf("%s merges an entity", call)
+		}
+		r.want(membership.ReasonSignIn)
+	}
+	if out := r.send(`"type":"identify","userId":"account:acme","anonymousId":"a","traits":{"plan":"pro"}`); len(out.Transfers) > 0 {
+		t.Error("an entity merges an id")
+	}
+	r.want("account:acme entered pro")
+}
+
+func TestGroupCallsSetEntityTraits(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.send(`"type":"group","userId":"ann","groupId":"acme","traits":{"plan":"pro"}`)
+	r.send(`"type":"group","userId":"eve","groupId":"acme","traits":{"plan":"free"},"origin":"public"`)
+	r.pass(400)
+	r.want("account:acme entered pro")
+	if traits := r.load("ann").View().Traits; len(traits) > 0 {
+		t.Errorf("the sender got the traits %v", traits)
+	}
+}
+
+func TestOwnerIsClaimed(t *testing.T) {
+	t.Parallel()
+	const public = `,"origin":"public"`
+	for _, tt := range []struct{ first, second, owner string }{
+		{`"userId":"ann"`, `"userId":"bob"`, "ann/"},
+		{`"userId":"ann"`, `"anonymousId":"a"`, "ann/"},
+		{`"anonymousId":"a"`, `"anonymousId":"b"`, "/a"},
+		{`"anonymousId":"a"`, `"userId":"ann"`, "ann/"},
+		{`"anonymousId":"a"` + public, `"userId":"ann"` + public, "ann/"},
+		{`"anonymousId":"a"`, `"userId":"eve"` + public, "/a"},
+		{`"anonymousId":"a"`, `"userId":"ann","anonymousId":"a"` + public, "ann/a"},
+		{`"userId":"eve","anonymousId":"e"` + public, `"userId":"ann"`, "ann/"},
+	} {
+		r := newEntityRun(t)
+		r.send(tt.first, ofOrder("Paid", 1))
+		r.send(tt.second, ofOrder("Paid", 1))
+		r.want("order:1 entered twice " + tt.owner)
+	}
+}
+
+func TestErasureReachesOwnedEntities(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.send(`"anonymousId":"kiosk"`, ofOrder("Seen", 1))
+	late := membership.FormatTime(r.at)
+	r.send(`"type":"identify","userId":"ann","anonymousId":"kiosk"`)
+	r.send(`"anonymousId":"kiosk"`, ofOrder("Seen", 2))
+	r.send(`"type":"identify","userId":"bob","anonymousId":"kiosk"`)
+	r.send(`"anonymousId":"kiosk","timestamp":"`+late+`"`, ofOrder("Seen", 3))
+	r.send(`"userId":"ann"`, ofOrder("Seen", 4))
+	r.send(`"userId":"agent"`, ofOrder("Refunded", 4))
+	r.wantErased("ann", "order:1", "order:3", "order:4")
+	r.wantErased("bob", "order:2")
+	r.wantErased("agent")
+
+	r.send(`"type":"alias","userId":"anne","previousId":"ann"`)
+	r.send(`"userId":"ann"`, ofOrder("Seen", 5))
+	r.wantErased("anne", "order:1", "order:3", "order:4", "order:5")
+	r.send(`"type":"alias","userId":"ann","previousId":"anne"`)
+	r.send(`"type":"alias","userId":"anna","previousId":"ann"`)
+	r.wantErased("anna", "order:1", "order:3", "order:4", "order:5")
+
+	r.send(`"type":"import","userId":"order:6","import":{"owner":{"userId":"bob","at":1},"events":[]}`)
+	r.pass(31) // the entities expire, but their transitions may remain
+	r.wantErased("bob", "order:2", "order:6")
+}
+
+// TestOwnedKeysRestInACycle merges two ids into each other at one instant.
+func TestOwnedKeysRestInACycle(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.send(`"userId":"x"`, ofOrder("Seen", 1))
+	at := `"type":"identify","timestamp":"` + membership.FormatTime(r.at) + `"`
+	r.send(at, `"userId":"x","anonymousId":"y"`)
+	r.send(at, `"userId":"y","anonymousId":"x"`)
+	r.wantErased("x", "order:1")
+}
+
+func TestErasureIsRequestedUntilItHappens(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.send(`"userId":"ann"`, ofOrder("Seen", 1))
+	r.deliver(rules.EncodeErasure("order:1", []uint64{session.WriterHash("ann")}, r.at))
+	for range 2 {
+		next := r.load("order:1").Next()
+		if next > r.at+60_000 {
+			t.Fatalf("the next request is %d ms away", next-r.at)
+		}
+		if r.at = next + 40*oneDay; !r.step("order:1", rules.Input{Kind: rules.TickInput}).Erase {
+			t.Error("the request was not repeated")
+		}
+	}
+}
+
+func TestOwnedKeysAreBounded(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	for id := range rules.OwnedMax {
+		r.send(`"userId":"ann"`, ofOrder("Seen", id))
+	}
+	r.send(`"userId":"ann"`, ofOrder("Placed", "more"))
+	r.send(`"userId":"ann"`, ofOrder("Placed", 0))
+	r.want(membership.ReasonOwnedLimit, "order:0 entered placed ann/")
+	r.at += 31 * oneDay
+	r.send(`"userId":"ann"`, ofOrder("Placed", "more"))
+	r.want("order:more entered placed ann/")
+}
+
+func TestEntitiesExpire(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.send(`"userId":"ann"`, ofOrder("Placed", 1))
+	r.send(`"userId":"ann","event":"Order Booked","properties":{"order_id":2,"due":"` + membership.FormatTime(r.at+60*oneDay) + `"}`)
+	r.pass(29)
+	r.want("order:1 entered placed ann/")
+	r.pass(2)
+	r.want("order:1 exited placed ann/")
+	r.pass(27)
+	r.want("order:2 entered remind ann/")
+	r.pass(3)
+	r.want("order:2 exited remind ann/")
+	if v := r.load("order:2").View(); v.UserID != "" {
+		t.Errorf("the entity did not expire after its last deadline: %+v", v)
+	}
+}
+
+func TestOwnerOutlivesItsEntities(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.rs = compileYAML(t, 1, entityRules+"- {audience: seen, scope: order, when: {event: Order Seen, within: 90d}}")
+	r.send(`"anonymousId":"a"`, ofOrder("Seen", 1))
+	r.pass(89)
+	r.wantErased("a", "order:1")
+	r.pass(2)
+	r.wantErased("a")
+}
+
+func TestEntitiesAreBackfilledFromCopies(t *testing.T) {
+	t.Parallel()
+	r := newEntityRun(t)
+	r.send(`"anonymousId":"a"`, task)
+	r.send(`"type":"identify","userId":"ann","anonymousId":"a"`)
+	r.send(`"userId":"ann"`, task)
+	r.want("account:acme entered team")
+	next := compileYAML(t, 2, entityRules+"- {audience: two, scope: account, when: {event: Task, within: 1d, count: {eq: 2}}}")
+	plan := rules.NewReplay(r.rs, next)
+	replay := session.NewReplay(plan, rules.Reach{Until: r.at}, r.cfg)
+	for _, m := range r.log {
+		if m.in.Transfer != nil {
+			var err error
+			if m.in.Transfer, err = plan.Set.DecodeRecorded(r.rs.AppendTransfer(nil, m.in.Transfer), 0, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if recalls := replay.Step(m.key, m.in); len(recalls) > 0 {
+			t.Errorf("the backfill of %s sends to %s", m.key, recalls[0].To)
+		}
+	}
+	r.step("account:acme", rules.Input{Kind: rules.RulesInput, Rules: next, Backfill: replay.End(r.at+1, r.seq+1).Of("account:acme")})
+	r.want("account:acme entered two")
+}
+
+func TestKeysChangeScope(t *testing.T) {
+	t.Parallel()
+	const users = "- {audience: free, everyone: true, when: {trait: plan, neq: gold}}\n"
+	r := newEntityRun(t)
+	change := func(key membership.UserKey, revision uint64, text string) {
+		next := compileYAML(t, revision, cmp.Or(text, users))
+		r.step(key, rules.Input{Kind: rules.RulesInput, Rules: next})
+		r.rs, r.stored = next, map[membership.UserKey][]byte{key: r.stored[key]}
+	}
+	inFlight := r.send(`"userId":"ann"`, ofOrder("Placed", 1)).Transfers[0].Payload
+	change("order:1", 2, "")
+	r.deliver(inFlight)
+	r.want("order:1 entered placed ann/", "order:1 exited placed ann/")
+	if bytes.Contains(r.stored["order:1"], []byte("ann")) {
+		t.Error("a deleted entity keeps its owner")
+	}
+	r.send(`"type":"identify","userId":"account:acme","traits":{"plan":"pro"}`)
+	change("account:acme", 3, entityRules+users)
+	r.want("account:acme entered free account:acme/", "account:acme exited free account:acme/", "account:acme entered pro")
+}

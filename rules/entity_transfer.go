@@ -1,0 +1,149 @@
+package rules
+
+import (
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Owner is the person to whom an owned entity belongs, or the sender of an event that may claim one.
+type Owner struct {
+	UserID      string `json:"userId,omitempty"`
+	AnonymousID string `json:"anonymousId,omitempty"`
+	At          int64  `json:"at"` // event time of the claim, Unix milliseconds
+}
+
+// Key returns the owner's key: the user id, or else the anonymous id. It is empty if there is no owner.
+func (o Owner) Key() membership.UserKey {
+	if o.UserID != "" {
+		return membership.UserKey(o.UserID)
+	}
+	return membership.UserKey(o.AnonymousID)
+}
+
+// OwnedKey is an owned entity to which a user has written. The user's erasure must reach it.
+type OwnedKey struct {
+	Key membership.UserKey
+	// Writer is the hash of the key that wrote. It differs from the user's own after an identity merge.
+	Writer uint64
+	At     int64 // event time of the first write, or the instant of the link that brought the entry
+	Until  int64 // when the entity expires, unless other messages keep it
+	// Forwarded says that the entry was also sent to the user into whom this key is merged.
+	Forwarded bool
+}
+
+// OwnedMax bounds a user's owned keys.
+const OwnedMax = 1024
+
+// ownedKeyFields is the number of encoded fields of an [OwnedKey].
+const ownedKeyFields = 5
+
+// WriteOwned writes a list of owned keys.
+func WriteOwned(w *SnapshotWriter, owned []OwnedKey) {
+	w.List(ownedKeyFields * len(owned))
+	for _, o := range owned {
+		w.Text(string(o.Key))
+		w.Uint(o.Writer)
+		w.Int(o.At)
+		w.Int(o.Until)
+		w.Bool(o.Forwarded)
+	}
+}
+
+// ReadOwned reads what [WriteOwned] wrote.
+func ReadOwned(r *SnapshotReader) (owned []OwnedKey) {
+	n := r.List()
+	if n%ownedKeyFields != 0 || n > ownedKeyFields*OwnedMax {
+		r.Fail("%d fields of owned keys", n)
+		return nil
+	}
+	for range n / ownedKeyFields {
+		owned = append(owned, OwnedKey{membership.UserKey(r.Text()), r.Uint(), r.Int(), r.Int(), r.Bool()})
+	}
+	return owned
+}
+
+// NewCopy returns the transfer of an event's copy to its entity. Only an owned entity learns the sender's ids.
+func NewCopy(c *Copy, ev *Event, eventTime int64) *Transfer {
+	t := &Transfer{Kind: CopyTransfer, To: c.Key, Link: Link{At: eventTime, Public: !ev.trusted()}, body: string(c.Body)}
+	if c.Entity.Owned {
+		t.Sender, t.dedupID = Owner{ev.UserID, ev.AnonymousID, eventTime}, ev.DedupID
+	}
+	return t
+}
+
+// EncodeErasure returns the payload of an [ErasureTransfer] to an entity, for a user who wrote to it under the
+// given key hashes and was erased at an instant.
+func EncodeErasure(entity membership.UserKey, writers []uint64, at int64) []byte {
+	return new(RuleSet).AppendTransfer(nil, &Transfer{Kind: ErasureTransfer, To: entity, Link: Link{At: at}, Counted: writers})
+}
+
+// writeBody writes a transfer's last field.
+func (t *Transfer) writeBody(w *SnapshotWriter, rs *RuleSet) {
+	switch {
+	case t.history != nil:
+		t.history.Write(w, rs)
+	case t.Kind == CopyTransfer:
+		w.List(4)
+		for _, text := range [...]string{t.body, t.Sender.UserID, t.Sender.AnonymousID, t.dedupID} {
+			w.Text(text)
+		}
+	case t.Kind == OwnedTransfer:
+		WriteOwned(w, t.Owned)
+	default:
+		w.Plain(nil)
+	}
+}
+
+// readBody reads what writeBody wrote.
+func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
+	switch t.Kind {
+	case PastTransfer:
+		t.history = &State{}
+		t.history.Read(r, rs)
+	case CopyTransfer:
+		r.Fields(4)
+		t.body, t.Sender, t.dedupID = r.Text(), Owner{r.Text(), r.Text(), t.Link.At}, r.Text()
+		t.Event = new(Event)
+		if rejection := rs.decodeInto(t.Event, t.body); rejection != nil {
+			r.Fail("the copied event: %v", rejection)
+		}
+		t.Event.UserID, t.Event.Timestamp, t.Event.DedupID = "", t.Link.At, t.dedupID
+	case OwnedTransfer:
+		t.Owned = ReadOwned(r)
+	default:
+		r.Plain(1)
+	}
+}
+
+// Body returns the JSON text of a decoded copy's event, and "" for any other transfer.
+func (t *Transfer) Body() string { return t.body }
+
+// LongestWindow returns how long a condition of the key's scope can retain an event, apart from lifetime ones.
+func (rs *RuleSet) LongestWindow(key membership.UserKey) (longest audience.Millis) {
+	scope := scopeIndex(rs.scopes.Index(key) + 1)
+	for i := range rs.conds {
+		if c := &rs.conds[i]; c.scope == scope {
+			longest = max(longest, c.spans.retention)
+		}
+	}
+	return longest
+}
+
+// Awaited returns the state's last deadline up to limit, or 0 if it has none. It ignores those of the time of
+// day, which recur for ever.
+func (s *State) Awaited(rs *RuleSet, limit int64) (last int64) {
+	note := func(at int64) {
+		if at <= limit && at != membership.Never {
+			last = max(last, at)
+		}
+	}
+	for i := range s.records {
+		note(s.records[i].next)
+	}
+	for i := range s.members {
+		if !rs.decisions[s.members[i].decision].timed {
+			note(s.members[i].wake)
+		}
+	}
+	return last
+}

@@ -61,7 +61,7 @@ func logConfig(p int, i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.LogStream(p), Subjects: []string{subject.LogAll(p)},
 		Discard: jetstream.DiscardNew, MaxBytes: cmp.Or(i.LogBytesMax, -1), Replicas: i.Replicas,
-		MaxMsgsPerSubject: -1, AllowDirect: true, Duplicates: duplicateWindow,
+		MaxMsgsPerSubject: -1, AllowDirect: true, AllowBatchPublish: true, Duplicates: duplicateWindow,
 	}
 }
 
@@ -231,7 +231,7 @@ func withManagedSettings(have jetstream.StreamConfig, want *jetstream.StreamConf
 	have.MaxAge, have.MaxMsgsPerSubject, have.MaxMsgs = want.MaxAge, want.MaxMsgsPerSubject, cmp.Or(want.MaxMsgs, -1)
 	have.Replicas, have.RePublish = want.Replicas, want.RePublish
 	have.AllowDirect, have.AllowRollup = want.AllowDirect, want.AllowRollup
-	have.NoAck = want.NoAck
+	have.NoAck, have.AllowBatchPublish = want.NoAck, have.AllowBatchPublish || want.AllowBatchPublish
 	if want.Duplicates > 0 {
 		have.Duplicates = want.Duplicates
 	}

@@ -10,25 +10,64 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// AppendTransfer appends a transfer to another partition's log, or to the sender's own, and retries until it
-// is stored. It may be stored twice; the receiver deduplicates it.
+// AppendTransfer appends a batch of transfers to another partition's log, or to the sender's own, and retries
+// until all are stored. They may be stored twice; the receiver deduplicates them.
 func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.TransferStored)) {
-	b.retryAsync("send a transfer to another partition", func(end func(error)) {
+	bodies := append(make([][]byte, 0, 1+len(t.Following)), partition.EncodeTransfer(&t.Transfer))
+	for i := range t.Following {
+		bodies = append(bodies, partition.EncodeTransfer(&t.Following[i]))
+	}
+	stored := func() {
+		done(partition.TransferStored{To: t.To, Position: t.Transfer.Position, Following: len(t.Following)})
+	}
+	b.retryAsync(sendTransfer, func(end func(error)) {
 		b.rulesFirst(t, func(err error) {
 			if err != nil {
 				end(fmt.Errorf("%s: %w", subject.LogStream(t.To), err))
 				return
 			}
-			m := nats.NewMsg(subject.Log(t.To, subject.KindTransfers))
-			m.Data = partition.EncodeTransfer(&t.Transfer)
-			b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
-				if outcome != partition.Stored {
-					end(fmt.Errorf("%s: not acknowledged", m.Subject))
-					return
-				}
-				end(nil)
-				done(partition.TransferStored{To: t.To, Position: t.Transfer.Position})
-			})
+			end(nil)
+			b.storeTransfers(subject.Log(t.To, subject.KindTransfers), bodies, stored)
+		})
+	})
+}
+
+// sendTransfer names the operation in log lines.
+const sendTransfer = "send a transfer to another partition"
+
+// storeTransfers stores transfers in order. After a failed batch it sends them singly, which also works with a
+// nearly full log, and with one that does not allow batches.
+func (b *Bus) storeTransfers(subj string, bodies [][]byte, done func()) {
+	if len(bodies) == 1 {
+		b.storeSingly(subj, bodies, done)
+		return
+	}
+	b.storeBatch(&b.limiters.appends, subj, bodies, func(err error) {
+		switch {
+		case b.ctx.Err() != nil:
+		case err != nil:
+			b.logDoubt(subj, len(bodies[0]), err)
+			b.storeSingly(subj, bodies, done)
+		default:
+			done()
+		}
+	})
+}
+
+// storeSingly stores each transfer after the previous one is acknowledged.
+func (b *Bus) storeSingly(subj string, bodies [][]byte, done func()) {
+	if len(bodies) == 0 {
+		done()
+		return
+	}
+	b.retryAsync(sendTransfer, func(end func(error)) {
+		b.store(&b.limiters.appends, &nats.Msg{Subject: subj, Data: bodies[0]}, func(outcome partition.Outcome, _ uint64) {
+			if outcome != partition.Stored {
+				end(fmt.Errorf("%s: not acknowledged", subj))
+				return
+			}
+			end(nil)
+			b.storeSingly(subj, bodies[1:], done)
 		})
 	})
 }

@@ -60,6 +60,7 @@ type limiter struct {
 type queuedRequest struct {
 	m      *nats.Msg
 	pooled *pooledWrite // holds m, or is nil
+	batch  [][]byte     // replaces m's body; see [Conn.storeBatch]
 	done   func(*nats.Msg, error)
 }
 
@@ -112,7 +113,7 @@ func (c *Conn) requestWait(ctx context.Context, l *limiter, m *nats.Msg) (*nats.
 
 func (c *Conn) send(l *limiter, w queuedRequest) {
 	done := w.done
-	c.req.send(w.m, l.policy, func(response *nats.Msg, err error) {
+	c.req.send(w.m, w.batch, l.policy, func(response *nats.Msg, err error) {
 		if next, ok := l.release(); ok {
 			c.send(l, next)
 		}

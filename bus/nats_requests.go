@@ -64,7 +64,7 @@ func newRequests(nc *nats.Conn, timeout time.Duration) (*requests, error) {
 		nc: nc, prefix: nc.NewInbox() + ".", calls: make(map[uint64]*call),
 		stopped: make(chan struct{}), swept: make(chan struct{}), timeout: adaptiveTimeout{limit: timeout},
 	}
-	sub, err := nc.Subscribe(r.prefix+"*", r.received)
+	sub, err := nc.Subscribe(r.prefix+">", r.received)
 	if err != nil {
 		return nil, err
 	}
@@ -83,8 +83,8 @@ func (r *requests) close() {
 	r.failAll(nats.ErrConnectionClosed)
 }
 
-// send sends m and calls done once, with the response or an error. It sets m.Reply.
-func (r *requests) send(m *nats.Msg, t requestPolicy, done func(*nats.Msg, error)) {
+// send sends m, or a batch on its subject, and calls done once, with the response or an error. It sets m.Reply.
+func (r *requests) send(m *nats.Msg, batch [][]byte, t requestPolicy, done func(*nats.Msg, error)) {
 	r.mu.Lock()
 	r.next++
 	id := r.next
@@ -92,7 +92,13 @@ func (r *requests) send(m *nats.Msg, t requestPolicy, done func(*nats.Msg, error
 	r.calls[id] = &call{m: m, policy: t, sent: now, since: now, pause: wait, deadline: now.Add(cmp.Or(t.limit, wait)), failure: errTimeout, done: done}
 	m.Reply = r.prefix + strconv.FormatUint(id, 36)
 	r.mu.Unlock()
-	if err := r.nc.PublishMsg(m); err != nil {
+	var err error
+	if batch != nil {
+		err = r.publishBatch(m, batch)
+	} else {
+		err = r.nc.PublishMsg(m)
+	}
+	if err != nil {
 		// The sweep reports the error, so that a caller that retries at once neither spins nor recurses.
 		r.expire(id, err)
 	}
@@ -118,8 +124,9 @@ func (r *requests) failAll(err error) {
 }
 
 func (r *requests) received(m *nats.Msg) {
-	id, err := strconv.ParseUint(strings.TrimPrefix(m.Subject, r.prefix), 36, 64)
-	if err != nil {
+	number, _, inBatch := strings.Cut(strings.TrimPrefix(m.Subject, r.prefix), ".")
+	id, err := strconv.ParseUint(number, 36, 64)
+	if err != nil || inBatch && isBatchProgress(m.Data) {
 		return
 	}
 	c := r.take(id)

@@ -371,7 +371,7 @@ func (uc *userCache) proceed(e *entry) {
 	switch {
 	case e.save == awaitingAcks:
 		uc.capture(e)
-	case e.save == awaitingTransfers && e.transfers == 0:
+	case e.save == awaitingTransfers && e.capturedTransfers == 0:
 		uc.writeCaptured(e)
 	}
 	if e.phase == stopping && e.save == notSaving {

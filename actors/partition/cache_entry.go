@@ -62,6 +62,9 @@ type entry struct {
 	transfers int32       // transfers not stored
 	records   []memberRecord
 
+	captures          uint32 // how often the state was captured
+	capturedTransfers int32  // the part of transfers that precedes the last capture
+
 	prev, next *entry // in its list
 }
 

@@ -27,7 +27,8 @@ func (uc *userCache) capture(e *entry) {
 	uc.m.emit(Capture{Key: e.key, Memberships: e.reconcile == awaitingState})
 }
 
-// onCaptured builds the snapshot and resumes the user's inputs. The write waits for the user's transfers.
+// onCaptured builds the snapshot and resumes the user's inputs. The write waits for the transfers of the
+// steps so far, and not for later ones, of which a busy user always has some.
 func (uc *userCache) onCaptured(in Captured) {
 	e := uc.entries[in.Key]
 	if e == nil || e.save != capturing {
@@ -50,13 +51,14 @@ func (uc *userCache) onCaptured(in Captured) {
 	}
 	e.dirty, e.writing = false, s
 	uc.m.reconciler.onCaptured(e, &in)
+	e.captures, e.capturedTransfers = e.captures+1, e.transfers
 	if e.save = awaitingTransfers; e.transfers == 0 {
 		uc.writeCaptured(e)
 	}
 	uc.sendHeld(e)
 }
 
-// writeCaptured writes the captured snapshot. The user's transfers must be stored (rule 16).
+// writeCaptured writes the captured snapshot. The transfers of its steps must be stored (rule 16).
 func (uc *userCache) writeCaptured(e *entry) {
 	if e.storedRevision == 0 { // the key is new, or was erased
 		uc.writeGuarded(e, 0)

@@ -63,7 +63,7 @@ func describe(e partition.Effect) string {
 		}
 		return fmt.Sprintf("append-place %d", e.Place.Number)
 	case partition.AppendTransfer:
-		return fmt.Sprintf("append-transfer to=%d from=%d position=%s revision=%d", e.To, e.Transfer.Sender, e.Transfer.Position, e.Revision)
+		return describeTransfers(e)
 	case partition.Alarm:
 		return describeAlarm(e)
 	case partition.Inspect:
@@ -122,4 +122,12 @@ func describeSave(e partition.SaveSnapshot) string {
 		line += fmt.Sprintf(" %s=%s/%d@%d", r.Audience, r.Kind, r.N, r.Sequence)
 	}
 	return line
+}
+
+func describeTransfers(e partition.AppendTransfer) string {
+	text := fmt.Appendf(nil, "append-transfer to=%d from=%d position=%s revision=%d", e.To, e.Transfer.Sender, e.Transfer.Position, e.Revision)
+	for _, t := range e.Following {
+		text = fmt.Appendf(text, " then=%s", t.Position)
+	}
+	return string(text)
 }

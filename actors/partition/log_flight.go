@@ -21,6 +21,7 @@ type flight struct {
 // flightList holds the flights in log order.
 type flightList struct {
 	first, last *flight
+	unstepped   *flight // no flight before it may still cause a transfer; nil if none may
 	len         int
 	bytes       int // total payload size
 }
@@ -32,12 +33,17 @@ func (l *flightList) push(f *flight) {
 	} else {
 		l.last.next = f
 	}
-	l.last = f
+	if l.last = f; l.unstepped == nil {
+		l.unstepped = f
+	}
 	l.len++
 	l.bytes += len(f.message.Payload)
 }
 
 func (l *flightList) remove(f *flight) {
+	if l.unstepped == f {
+		l.unstepped = f.next
+	}
 	if f.prev == nil {
 		l.first = f.next
 	} else {
@@ -103,11 +109,12 @@ func (lr *logReader) release(f *flight) {
 	}
 }
 
-// steppedUpTo returns the last sequence up to which no message can cause another transfer.
+// steppedUpTo returns the last sequence up to which no message can cause another transfer. It passes each
+// flight only once, since thousands may be waiting for their transfers.
 func (lr *logReader) steppedUpTo() uint64 {
-	for f := lr.inFlight.first; f != nil; f = f.next {
-		if f.mayTransfer > 0 {
-			return f.before.seq
+	for l := &lr.inFlight; l.unstepped != nil; l.unstepped = l.unstepped.next {
+		if l.unstepped.mayTransfer > 0 {
+			return l.unstepped.before.seq
 		}
 	}
 	return lr.read.seq

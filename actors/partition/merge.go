@@ -2,6 +2,7 @@ package partition
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/usher-audiences/usher/bus/subject"
@@ -18,7 +19,7 @@ import (
 //
 //  1. A step returns it, and enqueue puts it in the outbox of the recipient's partition. Its identity
 //     is this partition and the position of the message that caused it, so a replay sends the same.
-//  2. pump appends an outbox's transfers one at a time, in position order (rule 15), each after the
+//  2. pump appends an outbox's transfers in position order, one batch at a time (rule 15), after the
 //     revisions that the sender had (rule 22).
 //  3. Until onStored, the causing message stays in flight and the sender's snapshot is not written
 //     (rule 16). After a crash, the next owner therefore sends the transfer again.
@@ -28,7 +29,9 @@ type merger struct {
 	m *Machine
 
 	outboxes map[int]*outbox // by recipient partition
+	waiting  []int           // sorted: the partitions whose outbox has transfers, and no batch under way
 	unstored int             // transfers in all outboxes
+	stuck    int             // outboxes that are stuck
 }
 
 // outgoing is a transfer that is not yet stored, with the user and message that caused it.
@@ -36,15 +39,22 @@ type outgoing struct {
 	transfer Transfer
 	revision uint64
 	e        *entry
+	captures uint32 // e.captures at the time of the step
 	f        *flight
 }
 
 // outbox holds the transfers to one partition, in position order.
 type outbox struct {
 	queue     []outgoing
-	appending bool // the first is being appended
-	rounds    int  // checkpoint intervals since that append began
+	appending int // the length of the batch that is being appended
+	rounds    int // checkpoint intervals since that append began
 }
+
+// The bounds of a batch of transfers. It exceeds batchBytesMax only if it has a single transfer.
+const (
+	batchMax      = 128
+	batchBytesMax = 256 << 10
+)
 
 // enqueue queues the transfers of one step. A rebuild's transfers are skipped, because the original steps
 // sent them.
@@ -65,13 +75,15 @@ func (mg *merger) enqueue(e *entry, f *flight, ts []rules.EncodedTransfer) {
 		}
 		out := outgoing{
 			transfer: Transfer{Sender: mg.m.cfg.Partition, Position: membership.Position{At: f.at.logTime, Seq: f.at.seq, Order: i}, Payload: ts[i].Payload},
-			revision: f.at.revision, e: e, f: f,
+			revision: f.at.revision, e: e, captures: e.captures, f: f,
 		}
 		at := len(s.queue)
-		for at > 0 && out.transfer.Position.Compare(s.queue[at-1].transfer.Position) < 0 {
+		for at > s.appending && out.transfer.Position.Compare(s.queue[at-1].transfer.Position) < 0 {
 			at--
 		}
-		s.queue = slices.Insert(s.queue, at, out)
+		if s.queue = slices.Insert(s.queue, at, out); len(s.queue) == 1 {
+			mg.markWaiting(to)
+		}
 		f.hold()
 		f.transfers++
 		mg.unstored++
@@ -81,28 +93,52 @@ func (mg *merger) enqueue(e *entry, f *flight, ts []rules.EncodedTransfer) {
 	}
 }
 
-// pump appends each outbox's next transfer, once the previous one is stored and no earlier message can cause
-// another (rule 15).
+func (mg *merger) markWaiting(to int) {
+	at, _ := slices.BinarySearch(mg.waiting, to)
+	mg.waiting = slices.Insert(mg.waiting, at, to)
+}
+
+// pump appends each outbox's next batch, once the previous one is stored (rule 15). No transfer waits for a
+// batch to fill: batches form from the transfers that are queued during an append.
 func (mg *merger) pump() {
-	if mg.unstored == 0 {
+	if len(mg.waiting) == 0 {
 		return
 	}
 	stepped := mg.m.log.steppedUpTo()
-	for to := range mg.m.cfg.Partitions {
-		s := mg.outboxes[to]
-		if s == nil || s.appending || len(s.queue) == 0 {
-			continue
-		}
-		out := &s.queue[0]
-		if out.f.at.seq > stepped && !mg.m.without(RuleInOrder) {
-			continue
-		}
-		s.appending = true
-		if mg.m.without(RuleRulesFirst) {
-			out.revision = 0
-		}
-		mg.m.emit(AppendTransfer{To: to, Transfer: out.transfer, Revision: out.revision, Keep: mg.m.cfg.Keep})
+	if mg.m.without(RuleInOrder) {
+		stepped = math.MaxUint64
 	}
+	left := mg.waiting[:0]
+	for _, to := range mg.waiting {
+		s := mg.outboxes[to]
+		if s.appending = s.batchLen(stepped); s.appending == 0 {
+			left = append(left, to)
+			continue
+		}
+		batch := AppendTransfer{To: to, Transfer: s.queue[0].transfer, Revision: s.queue[0].revision, Keep: mg.m.cfg.Keep}
+		batch.Following = slices.Grow(batch.Following, s.appending-1)
+		for i := 1; i < s.appending; i++ {
+			batch.Following = append(batch.Following, s.queue[i].transfer)
+		}
+		if mg.m.without(RuleRulesFirst) {
+			batch.Revision = 0
+		}
+		mg.m.emit(batch)
+	}
+	mg.waiting = left
+}
+
+// batchLen returns the length of the next batch. Its transfers have one revision, and no message before theirs
+// can still cause another.
+func (s *outbox) batchLen(stepped uint64) (n int) {
+	for size := 0; n < min(len(s.queue), batchMax); n++ {
+		out := &s.queue[n]
+		size += len(out.transfer.Payload)
+		if out.f.at.seq > stepped || n > 0 && (size > batchBytesMax || out.revision != s.queue[0].revision) {
+			break
+		}
+	}
+	return n
 }
 
 func (mg *merger) onStored(in TransferStored) {
@@ -111,16 +147,32 @@ func (mg *merger) onStored(in TransferStored) {
 		return
 	}
 	s := mg.outboxes[in.To]
-	if s == nil || !s.appending || s.queue[0].transfer.Position != in.Position {
+	if s == nil || s.appending == 0 || s.queue[0].transfer.Position != in.Position {
 		return
 	}
-	out := s.queue[0]
-	s.queue[0] = outgoing{}
-	s.queue, s.appending, s.rounds = s.queue[1:], false, 0
+	if s.stuck() {
+		mg.stuck--
+	}
+	stored := s.queue[:min(1+in.Following, s.appending)]
+	s.queue, s.appending, s.rounds = s.queue[len(stored):], 0, 0
+	if len(s.queue) > 0 {
+		mg.markWaiting(in.To)
+	}
+	for i := range stored {
+		mg.finish(&stored[i])
+	}
+	clear(stored)
+}
+
+// finish ends the waits for a transfer that is stored.
+func (mg *merger) finish(out *outgoing) {
 	mg.unstored--
 	out.f.transfers--
 	if !mg.m.without(RuleStoredFirst) {
 		out.e.transfers--
+		if out.captures != out.e.captures {
+			out.e.capturedTransfers--
+		}
 	}
 	mg.m.log.release(out.f)
 	mg.m.cache.proceed(out.e)
@@ -172,17 +224,18 @@ func mayTransfer(kind rules.InputKind) bool {
 // stuckRounds is the number of checkpoint intervals that an append may take before it raises an alarm.
 const stuckRounds = 3
 
-func (s *outbox) stuck() bool { return s != nil && s.appending && s.rounds >= stuckRounds }
+func (s *outbox) stuck() bool { return s != nil && s.rounds >= stuckRounds }
 
 // noteStuck raises an alarm for each log that accepts no transfers. A waiting transfer blocks its user's save
 // and the checkpoint, and too many pause reading.
 func (mg *merger) noteStuck() {
 	for to := range mg.m.cfg.Partitions {
 		s := mg.outboxes[to]
-		if s == nil || !s.appending {
+		if s == nil || s.appending == 0 {
 			continue
 		}
 		if s.rounds++; s.rounds == stuckRounds {
+			mg.stuck++
 			mg.m.emit(Alarm{Kind: TransfersStuck, Seq: s.queue[0].f.at.seq,
 				Detail: fmt.Sprintf("the log of partition %d rejects transfers: %d are waiting and block this partition's checkpoint", to, len(s.queue))})
 		}

@@ -12,7 +12,7 @@ import (
 // another if it is blocked again later.
 func TestStuckTransfersRaiseAnAlarm(t *testing.T) {
 	m := New(Config{Partitions: 2})
-	m.merger.outboxes[1] = &outbox{appending: true, queue: []outgoing{{f: &flight{}, e: &entry{}}, {f: &flight{}, e: &entry{}}}}
+	m.merger.outboxes[1] = &outbox{appending: 1, queue: []outgoing{{f: &flight{}, e: &entry{}}, {f: &flight{}, e: &entry{}}}}
 	alarms := func(intervals int) (n int) {
 		for range intervals {
 			for _, e := range m.Step(CheckpointDue{}) {
@@ -30,7 +30,7 @@ func TestStuckTransfersRaiseAnAlarm(t *testing.T) {
 		t.Errorf("got %d alarms, want 1", got)
 	}
 	m.Step(TransferStored{To: 1})
-	m.merger.outboxes[1].appending = true // the next append has started
+	m.merger.outboxes[1].appending = 1 // the next append has started
 	if got := alarms(10); got != 1 {
 		t.Errorf("stuck again: got %d alarms, want 1", got)
 	}

@@ -29,12 +29,16 @@ type AppendTransfer struct {
 	Transfer Transfer
 	Revision uint64
 	Keep     audience.Millis
+	// Following are further transfers to the same log. The driver may store any number of them, but none
+	// unless all before it are stored.
+	Following []Transfer
 }
 
 // TransferStored answers [AppendTransfer].
 type TransferStored struct {
-	To       int
-	Position membership.Position
+	To        int
+	Position  membership.Position // of the first transfer
+	Following int                 // how many of the following ones are stored too
 }
 
 func (TransferStored) isInput()  {}

@@ -193,7 +193,7 @@ func (s *script) input(t *testing.T, word string, a args) partition.Input {
 	case "register":
 		return partition.RegisterRead{Register: register, Attempt: s.attempts[a["audience"]], Last: registerLast(a)}
 	case "transfer-stored":
-		return partition.TransferStored{To: int(a.int("to", 0)), Position: position(a)}
+		return partition.TransferStored{To: int(a.int("to", 0)), Position: position(a), Following: int(a.int("following", 0))}
 	case "reject-stored":
 		return partition.RejectStored{Seq: a.uint("seq")}
 	case "tick-appended":

@@ -88,8 +88,8 @@ func (m *Machine) Status() Status {
 	if pending := m.ruleSets.pending[s.Applied]; pending > 0 {
 		s.Applied = pending - 1
 	}
-	for to := range m.cfg.Partitions {
-		if m.merger.unstored > 0 && m.merger.outboxes[to].stuck() {
+	for to := 0; m.merger.stuck > 0 && to < m.cfg.Partitions; to++ {
+		if m.merger.outboxes[to].stuck() {
 			s.Stuck = append(s.Stuck, to)
 		}
 	}

@@ -32,6 +32,25 @@ func (t *tester) wantTransfers(got []partition.Message, want ...partition.Transf
 	}
 }
 
+// transfersInBatches checks that each transfer of a batch becomes one message, in order.
+func transfersInBatches(t *tester) {
+	var all []partition.Transfer
+	for _, size := range []int{2, 1, 100} {
+		batch := make([]partition.Transfer, size)
+		for i := range batch {
+			batch[i] = partition.Transfer{Position: membership.Position{At: 1000, Seq: uint64(len(all) + i)}, Payload: []byte("past")}
+		}
+		got := await(t, "the batch", func(done func(partition.TransferStored)) {
+			t.Bus.AppendTransfer(partition.AppendTransfer{To: 1, Transfer: batch[0], Following: batch[1:]}, done)
+		})
+		if want := (partition.TransferStored{To: 1, Position: batch[0].Position, Following: size - 1}); got != want {
+			t.Errorf("the batch was answered with %+v, want %+v", got, want)
+		}
+		all = append(all, batch...)
+	}
+	t.wantTransfers(t.read(1, partition.Read{Reading: 1}).wait(len(all)), all...)
+}
+
 // erasesTransfers checks that transfers addressed to the key are erased too.
 func erasesTransfers(t *tester) {
 	set, err := rules.Compile(0, nil)

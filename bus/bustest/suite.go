@@ -26,6 +26,7 @@ func Run(t *testing.T, open func(t *testing.T) *Fixture) {
 		{"LogLostItsTail", logLostItsTail},
 		{"LogLostItsTailWhileRead", logLostItsTailWhileRead},
 		{"LogCarriesTicksAndRules", logCarriesTicksAndRules},
+		{"TransfersInBatches", transfersInBatches},
 		{"TransferComesAfterRules", transferComesAfterRules},
 		{"TransferComesAfterPurgedRules", transferComesAfterPurgedRules},
 		{"RangeIsRead", rangeIsRead},

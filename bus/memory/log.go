@@ -119,14 +119,17 @@ func (b *Bus) AppendTick(p int, t partition.AppendTick, done func(partition.Tick
 	done(partition.TickAppended{Place: t.Place, Outcome: partition.Stored})
 }
 
-// AppendTransfer appends a transfer, after the revisions that its sender has.
+// AppendTransfer appends a batch of transfers, after the revisions that their sender has.
 func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.TransferStored)) {
 	for last := b.revisionOf(t.To); last < t.Revision; last = b.successor(last) {
 		next := b.successor(last)
 		b.AppendRules(t.To, partition.AppendRules{Revision: next, Skips: next - last - 1, Keep: t.Keep}, func(partition.RulesAppended) {})
 	}
 	b.Append(t.To, partition.TransferMessage, membership.MessagePack, partition.EncodeTransfer(&t.Transfer))
-	done(partition.TransferStored{To: t.To, Position: t.Transfer.Position})
+	for i := range t.Following {
+		b.Append(t.To, partition.TransferMessage, membership.MessagePack, partition.EncodeTransfer(&t.Following[i]))
+	}
+	done(partition.TransferStored{To: t.To, Position: t.Transfer.Position, Following: len(t.Following)})
 }
 
 // waitingRevision is a revision that waits for the owners of the other partitions.

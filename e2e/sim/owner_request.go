@@ -147,7 +147,10 @@ func (w *world) execute(p int, e partition.Effect, done func(partition.Input)) {
 	case partition.AppendTick:
 		b.AppendTick(p, e, func(in partition.TickAppended) { done(in) })
 	case partition.AppendTransfer:
-		w.transfers++
+		if w.turn%4 == 0 { // a bus may store only the start of a batch
+			e.Following = e.Following[:len(e.Following)/2]
+		}
+		w.transfers += 1 + len(e.Following)
 		b.AppendTransfer(e, func(in partition.TransferStored) { done(in) })
 	case partition.AppendRules:
 		w.changes++

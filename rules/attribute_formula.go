@@ -74,7 +74,7 @@ func (x *expression) compileFormula(compiler *celCompiler, formula string) audie
 	switch out := checked.OutputType(); out.Kind() {
 	case types.DoubleKind, types.IntKind, types.UintKind:
 		x.result = cel.NullableType(cel.DoubleType)
-	case types.DynKind, types.BoolKind, types.StringKind, types.ListKind:
+	case types.DynKind, types.BoolKind, types.StringKind, types.ListKind, types.MapKind:
 	default:
 		return audience.Diagnostics{{Message: "formula: the result must be a JSON value, but has type " + cel.FormatCELType(out)}}
 	}

@@ -3,11 +3,13 @@ package rules
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/cost"
+	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -182,12 +184,45 @@ func celPlaced(d audience.Diagnostic, m *audience.Match) audience.Diagnostic {
 // expressions that an event could supply.
 func celRefusals(root ast.Expr) audience.Diagnostics {
 	var out audience.Diagnostics
+	results := resultObjects(nil, root)
 	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
-		if message := celRefusal(e); message != "" {
+		if message := celRefusal(e); message != "" && !slices.Contains(results, e.ID()) {
 			out = append(out, audience.Diagnostic{Message: "where as a CEL expression: " + message})
 		}
 	}))
 	return out
+}
+
+// resultObjects appends the ids of the map literals with literal text keys that only become part of x's
+// result. No operation reads those, so the order of their keys cannot show.
+func resultObjects(ids []int64, x ast.Expr) []int64 {
+	var parts []ast.Expr
+	switch x.Kind() {
+	case ast.MapKind:
+		for _, entry := range x.AsMap().Entries() {
+			if key := entry.AsMapEntry().Key(); key.Kind() != ast.LiteralKind || key.AsLiteral().Type() != types.StringType {
+				return ids
+			}
+			parts = append(parts, entry.AsMapEntry().Value())
+		}
+		ids = append(ids, x.ID())
+	case ast.ListKind:
+		parts = x.AsList().Elements()
+	case ast.ComprehensionKind: // the step of map appends to the result
+		parts = append(parts, x.AsComprehension().LoopStep())
+	case ast.CallKind:
+		switch call := x.AsCall(); call.FunctionName() {
+		case operators.Add:
+			parts = call.Args()
+		case operators.Conditional:
+			parts = call.Args()[1:]
+		}
+	default:
+	}
+	for _, part := range parts {
+		ids = resultObjects(ids, part)
+	}
+	return ids
 }
 
 func celRefusal(e ast.Expr) string {
@@ -196,7 +231,7 @@ func celRefusal(e ast.Expr) string {
 		return "message literals such as " + audience.ClipWord(e.AsStruct().TypeName()) + " are not supported"
 	case ast.MapKind:
 		// Their keys would be iterated in random order.
-		return "map literals are not supported: use a list with in"
+		return "map literals are not supported, except with quoted names in a formula's result: use a list with in"
 	case ast.CallKind:
 	default:
 		return ""

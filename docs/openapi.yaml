@@ -51,9 +51,13 @@ components:
           additionalProperties:
             $ref: "#/components/schemas/RulesEnrollment"
           type: object
+        entity:
+          type: string
         erased:
           format: int64
           type: integer
+        erasing:
+          type: boolean
         idle:
           format: int64
           type: integer
@@ -81,6 +85,13 @@ components:
             - "null"
         node:
           type: string
+        owned:
+          items:
+            type: string
+          type: array
+        ownedAt:
+          format: int64
+          type: integer
         partition:
           format: int64
           type: integer
@@ -2562,6 +2573,8 @@ components:
     MembershipGate:
       additionalProperties: false
       properties:
+        cap:
+          type: string
         rule:
           type: string
         text:
@@ -3812,6 +3825,8 @@ components:
             type: string
           type: array
         position:
+          type: string
+        scope:
           type: string
         sessionId:
           type: string

@@ -260,6 +260,9 @@ func Dependencies(d *audience.Definition) []membership.AudienceKey {
 	if d.Scope != "" {
 		keys = append(keys, audience.EntityKey(d.Scope))
 	}
+	for _, listed := range d.Cap.Listed() {
+		keys = append(keys, listed.Audience)
+	}
 	audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
 		switch c := c.(type) {
 		case *audience.Membership:

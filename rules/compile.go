@@ -129,7 +129,9 @@ func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*Ru
 	c.linkValues()
 	c.finish()
 	c.orderDecisions(defs, trees)
+	c.decideCaps()
 	c.linkDecisions()
+	c.linkLimits()
 	return c.rs, nil
 }
 

@@ -10,13 +10,17 @@ import (
 )
 
 // orderDecisions puts audiences and held conditions into evaluation order. It repeatedly takes the audience
-// with the smallest key whose references are all placed, preceded by the held conditions that it is the first
-// to use.
+// with the smallest key whose references and predecessors in caps are all placed, preceded by the held
+// conditions that it is the first to use.
 func (c *compiler) orderDecisions(defs []audience.Versioned, trees map[membership.AudienceKey]*tree) {
 	waits := make(map[membership.AudienceKey]int)
 	waiting := make(map[membership.AudienceKey][]membership.AudienceKey)
+	predecessors := c.predecessors()
 	for _, d := range defs {
 		refs := make(map[membership.AudienceKey]bool)
+		for _, higher := range predecessors[d.Audience] {
+			refs[higher] = true
+		}
 		references(trees[d.Audience], refs)
 		waits[d.Audience] = len(refs)
 		for ref := range refs {
@@ -59,7 +63,7 @@ func references(t *tree, refs map[membership.AudienceKey]bool) {
 func (c *compiler) decideAudience(key membership.AudienceKey, maxKey membership.AudienceKey, t *tree) {
 	d := c.rs.defs[key]
 	measured := c.rs.measurements[MeasurementID(d.Definition)]
-	c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, scope: c.rs.scopeNamed(d.Scope), maxKey: maxKey, measurement: measured}, t)
+	c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, limit: d.MaxEntries, scope: c.rs.scopeNamed(d.Scope), maxKey: maxKey, measurement: measured}, t)
 }
 
 // decision compiles a decision's tree, and gives it the next index.
@@ -91,12 +95,6 @@ func (c *compiler) linkDecisions() {
 	for i := range c.rs.decisions {
 		at, d := decisionIndex(i), &c.rs.decisions[i]
 		d.guards = d.root.guards(c.rs.conds, uses)
-		if a := d.audience.Definition; a != nil && a.MaxEntries != nil && a.MaxEntries.Per == audience.PerDay {
-			if d.day = newZoneRule(a.MaxEntries.Zone); d.day.trait != nil {
-				p := c.rs.traits.pathOf(d.day.trait)
-				p.capped = append(p.capped, at)
-			}
-		}
 		for _, of := range d.leaves {
 			cond := &c.rs.conds[of]
 			switch l, refers := cond.leaf.(referenceLeaf); {
@@ -161,9 +159,7 @@ func fingerprint(d *audience.Definition) string {
 	var b strings.Builder
 	b.WriteString(audience.CanonicalCondition(d.When))
 	fmt.Fprintf(&b, " %d %d %d %d %d", d.Status, d.HoldFor, d.Linger, d.Cooldown, d.OnSessionEnd)
-	if d.MaxEntries != nil {
-		fmt.Fprintf(&b, " %d/%d %s", d.MaxEntries.Count, d.MaxEntries.Per, d.MaxEntries.Zone)
-	}
+	b.WriteString(limitFingerprint(d.MaxEntries))
 	b.WriteString(d.Measurement())
 	return b.String()
 }

@@ -337,11 +337,11 @@ func (e *Evaluator) updateSessions(ev *Event, active bool) (began bool) {
 	return began
 }
 
-// markBegun marks the audiences whose entry waits for the next session.
+// markBegun marks the audiences whose entry may wait for the next session.
 func (e *Evaluator) markBegun() {
 	for i := range e.state.members {
 		rec := &e.state.members[i]
-		if rec.raw && !rec.member && e.set.decisions[rec.decision].waitsForSession() {
+		if rec.awaitsSlot || rec.raw && !rec.member && e.set.decisions[rec.decision].waitsForSession() {
 			e.mark(rec.decision)
 		}
 	}

@@ -97,7 +97,7 @@ type traitIndex struct {
 type traitPath struct {
 	reader *traitLeaf // any of them, to look up the value
 	valuePath
-	capped []decisionIndex // audiences whose max_entries takes its zone from the path
+	capped []decisionIndex // audiences whose max_entries or cap takes its zone from the path
 }
 
 // pathOf returns the entry of a leaf's path, after adding it.

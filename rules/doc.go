@@ -48,7 +48,7 @@
 //
 //   - compile, cel, index: from definitions to a RuleSet
 //   - decode: from a message to an Event
-//   - evaluate: one step, and the audience lifecycle
+//   - evaluate: one step, the audience lifecycle, and caps
 //   - condition: one kind of condition each
 //   - value, attribute: comparisons; attributes and carried fields
 //   - state: user state and its snapshot format

@@ -80,7 +80,7 @@ func (e *Evaluator) pruneLifecycles(diff *ruleDiff) {
 	for i := range e.state.lifecycles {
 		life := &e.state.lifecycles[i]
 		to := diff.decisions[life.decision]
-		if to < 0 {
+		if to < 0 || diff.to.decisions[to].isCap() { // a cap keeps its entries through any edit
 			continue
 		}
 		old, now := e.set.decisions[life.decision].audience, diff.to.decisions[to].audience

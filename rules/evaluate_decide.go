@@ -7,12 +7,12 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// decision is an audience or a held condition. It is made at most once per evaluation and key. Decisions are
-// numbered so that each follows those that it refers to.
+// decision is an audience, a held condition or a cap. It is made at most once per evaluation and key. Decisions
+// are numbered so that each follows those that it refers to.
 type decision struct {
 	name        string             // unique: the audience key, or the held condition's id
 	fingerprint string             // equal fingerprints give the same result from the same state
-	audience    audience.Versioned // Definition is nil for a held condition
+	audience    audience.Versioned // Definition is nil unless it is an audience
 	held        audience.Millis    // of a held condition
 	inner       string             // of a held condition: its inner condition, canonical
 	scope       scopeIndex
@@ -25,7 +25,9 @@ type decision struct {
 	// key are emitted before it.
 	maxKey membership.AudienceKey
 
-	day *zoneRule // of max_entries per day
+	limit *audience.MaxEntries // of an audience or a cap; nil if there is none
+	day   *zoneRule            // of a limit per day
+	caps  []decisionIndex      // those that list the audience
 
 	measurement *measurement // nil without a holdout and a goal
 }
@@ -158,12 +160,13 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 	}
 	life := e.lifecycle(d, rec.raw != was.raw)
 	due := membership.Never
-	newEntry := dec.measurement != nil && e.isNewEntry(rec)
+	newEntry := e.isNewEntry(rec)
 	granted := rec.grant && (rec.raw || e.awaitsLinger(d))
+	rec.awaitsSlot = rec.awaitsSlot && rec.raw && !was.member && !granted
 	if rec.grant = false; was.member || granted {
 		rec.member, due = e.stay(dec, rec, life)
 	} else if rec.raw {
-		rec.member, due = e.admit(dec, &life)
+		rec.member, due = e.admit(dec, &rec, &life, newEntry)
 	}
 	rec.wake = min(rec.wake, due)
 	rec.heldOut = rec.member && e.holdsOut(dec, newEntry)
@@ -211,7 +214,7 @@ func liveDue(now, due int64) int64 {
 }
 
 // admit decides whether a user for whom when is true enters. If not, due is when the last blocking rule ends.
-func (e *Evaluator) admit(dec *decision, life *lifecycleRecord) (member bool, due int64) {
+func (e *Evaluator) admit(dec *decision, rec *membershipState, life *lifecycleRecord, newEntry bool) (member bool, due int64) {
 	a := dec.audience.Definition
 	due = later(life.flippedAt, a.HoldFor)
 	if life.exited {
@@ -220,38 +223,13 @@ func (e *Evaluator) admit(dec *decision, life *lifecycleRecord) (member bool, du
 	if a.OnSessionEnd == audience.ExitOnSessionEnd && e.openSession() == nil {
 		return false, membership.Never // until the next session begins
 	}
-	if a.MaxEntries != nil {
-		if n, next := e.entered(dec, life); n >= a.MaxEntries.Count {
-			due = max(due, next)
-		}
-	}
-	if due > e.now {
+	if due = max(due, e.limitEnd(dec, life.entries)); due > e.now {
 		return false, due
 	}
-	if a.MaxEntries != nil {
-		life.entries = append(slices.Clone(life.entries[max(0, len(life.entries)-a.MaxEntries.Count+1):]), e.now)
+	if member, due = e.takeSlots(dec, rec, newEntry); member && dec.limit != nil {
+		life.addEntry(dec.limit, e.now)
 	}
-	return true, membership.Never
-}
-
-const dayMillis = 24 * 60 * 60 * 1000
-
-// entered returns the number of entries in the current period of max_entries, and when the next period
-// starts, or Never if time alone starts none.
-func (e *Evaluator) entered(dec *decision, life *lifecycleRecord) (n int, next int64) {
-	from, next := int64(firstInstant), membership.Never
-	switch dec.audience.MaxEntries.Per {
-	case audience.PerSession:
-		from = e.state.latestBegin()
-	case audience.PerDay:
-		from, next = periodBounds(audience.PeriodDay, e.now, dec.day.location(e))
-	}
-	for _, at := range life.entries {
-		if at >= from {
-			n++
-		}
-	}
-	return n, next
+	return member, due
 }
 
 // lifecycle returns a decision's lifecycle record. turned says that the result of when has just changed.

@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// WaitCause is the input that began the wait for an entry that hold_for, held, cooldown, max_entries, a time
-// condition or another audience's lifecycle delays. Snapshots store its values.
+// WaitCause is the input that began the wait for an entry that hold_for, held, cooldown, max_entries, a cap, a
+// time condition or another audience's lifecycle delays. Snapshots store its values.
 type WaitCause uint8
 
 // The causes of a wait.

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -23,7 +24,7 @@ func (e *Evaluator) gates(dec *decision, d decisionIndex, rec membershipState) [
 			end := later(life.flippedAt, a.Linger)
 			out = append(out, membership.Gate{Rule: "linger", Text: fmt.Sprintf("stays a member for %s after the condition turned false", a.Linger), Until: explainedAt(end)})
 		}
-		return e.withUnknownZone(out, dec)
+		return e.appendLimitGates(out, d, false)
 	}
 	if rec.raw && a.OnSessionEnd == audience.ExitOnSessionEnd && e.openSession() == nil {
 		out = append(out, membership.Gate{Rule: "on_session_end", Text: "no entry while no session is open"})
@@ -34,32 +35,37 @@ func (e *Evaluator) gates(dec *decision, d decisionIndex, rec membershipState) [
 	if end := later(life.exitAt, a.Cooldown); life.exited && end > e.now {
 		out = append(out, membership.Gate{Rule: "cooldown", Text: fmt.Sprintf("no entry for %s after the last exit", a.Cooldown), Until: explainedAt(end)})
 	}
-	if a.MaxEntries == nil {
-		return out
-	}
-	if n, next := e.entered(dec, &life); n >= a.MaxEntries.Count {
-		per := [...]string{"session", "day", "lifetime"}[a.MaxEntries.Per]
-		if a.MaxEntries.Zone != (audience.TimeZone{}) {
-			per += " in " + dec.day.location(e).String()
-		}
-		out = append(out, membership.Gate{Rule: "max_entries", Text: fmt.Sprintf("entered %d of %d times per %s", n, a.MaxEntries.Count, per), Until: explainedAt(next)})
-	}
-	return e.withUnknownZone(out, dec)
+	return e.appendLimitGates(out, d, true)
 }
 
-// withUnknownZone reports a trait that names no zone for max_entries, whether or not the limit is
-// reached. A rule has at most one gate.
-func (e *Evaluator) withUnknownZone(gates []membership.Gate, dec *decision) []membership.Gate {
-	if dec.day == nil || dec.day.trait == nil {
-		return gates
+// appendLimitGates appends the gates of an audience's max_entries and caps: those that are reached, if they
+// block, and those whose trait names no zone.
+func (e *Evaluator) appendLimitGates(gates []membership.Gate, d decisionIndex, block bool) []membership.Gate {
+	for _, of := range append([]decisionIndex{d}, e.set.decisions[d].caps...) {
+		dec := &e.set.decisions[of]
+		if dec.limit == nil {
+			continue
+		}
+		gate, subject := membership.Gate{Rule: "max_entries"}, ""
+		if dec.isCap() {
+			gate.Rule, gate.Cap = audience.SplitKey(membership.AudienceKey(dec.name))
+			subject = fmt.Sprintf("across the audiences of %s, ", gate.Cap)
+		}
+		if n, next := e.entered(dec, e.lifecycle(of, false).entries); block && n >= dec.limit.Count {
+			gate.Text, gate.Until = fmt.Sprintf("entered %d of %d times %s", n, dec.limit.Count, dec.limit.Period()), explainedAt(next)
+			if dec.limit.Zone != (audience.TimeZone{}) {
+				gate.Text += " in " + dec.day.location(e).String()
+			}
+		}
+		if dec.day != nil && dec.day.trait != nil {
+			if unknown := e.unknownZoneIn(dec.day.trait); unknown != "" {
+				gate.Text = fmt.Sprintf("%s (%s)", cmp.Or(gate.Text, fmt.Sprintf("entries are counted per day in %s", dec.day.fallback)), unknown)
+			}
+		}
+		if gate.Text != "" {
+			gate.Text = subject + gate.Text
+			gates = append(gates, gate)
+		}
 	}
-	text := e.unknownZoneIn(dec.day.trait)
-	if text == "" {
-		return gates
-	}
-	if last := len(gates) - 1; last >= 0 && gates[last].Rule == "max_entries" {
-		gates[last].Text += " (" + text + ")"
-		return gates
-	}
-	return append(gates, membership.Gate{Rule: "max_entries", Text: fmt.Sprintf("entries are counted per day in %s (%s)", dec.day.fallback, text)})
+	return gates
 }

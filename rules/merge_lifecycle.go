@@ -32,15 +32,15 @@ func (e *Evaluator) joinLifecycles(history *State) {
 	}
 }
 
-// joinLimits adds another id's last exit and entries, for cooldown and max_entries.
+// joinLimits adds another id's last exit and entries, for cooldown, max_entries and caps.
 func (e *Evaluator) joinLimits(theirs *lifecycleRecord) {
 	own := e.state.lifecycleOf(theirs.decision)
 	if theirs.exited && (!own.exited || theirs.exitAt > own.exitAt) {
 		own.exited, own.exitAt = true, theirs.exitAt
 	}
 	own.entries = slices.Sorted(slices.Values(slices.Concat(own.entries, theirs.entries)))
-	if a := e.set.decisions[theirs.decision].audience.Definition; a != nil && a.MaxEntries != nil {
-		own.entries = own.entries[max(0, len(own.entries)-a.MaxEntries.Count):]
+	if limit := e.set.decisions[theirs.decision].limit; limit != nil {
+		own.entries = own.entries[max(0, len(own.entries)-limit.Count):]
 	}
 }
 
@@ -52,6 +52,7 @@ func (e *Evaluator) joinMembership(own, theirs *membershipState, turned int64) {
 	if (theirs.member || theirs.grant) && !own.member && !own.grant && !ended {
 		own.grant, own.since = true, theirs.since
 	}
+	own.awaitsSlot = own.awaitsSlot || theirs.awaitsSlot
 	if lingers := own.member && !own.raw; lingers || !theirs.raw {
 		return
 	}

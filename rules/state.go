@@ -73,6 +73,8 @@ type membershipState struct {
 	grant bool
 	// heldOut is set for a member in the control group: only the lifecycle sees the membership.
 	heldOut bool
+	// awaitsSlot is set once a cap has blocked the entry, until the key enters or the rule turns false.
+	awaitsSlot bool
 	// waitCause is the cause of the wait for an audience's next entry.
 	waitCause WaitCause
 	since     int64 // when member last changed; for a held condition, when raw did
@@ -82,7 +84,7 @@ type membershipState struct {
 // visible reports whether the membership is visible outside the lifecycle.
 func (r membershipState) visible() bool { return r.member && !r.heldOut }
 
-// lifecycleRecord is the state for an audience's hold_for, linger, cooldown and max_entries.
+// lifecycleRecord is the state for an audience's hold_for, linger, cooldown and max_entries, or for a cap.
 type lifecycleRecord struct {
 	decision  decisionIndex
 	exited    bool
@@ -124,23 +126,29 @@ func (s *State) Deadline(rs *RuleSet, idle audience.Millis, now int64) int64 {
 	return next
 }
 
-// FreeSince returns the time from which no audience needs the key: the end of its last cooldown, or 0 if it
-// has none. It returns Never while the key is a member of any audience, including a shadow one.
+// FreeSince returns the time from which no audience needs the key: the end of its last cooldown or window of
+// max_entries, or 0 if it has none. It returns Never while the key is a member of any audience, including a
+// shadow one.
 func (s *State) FreeSince(rs *RuleSet) int64 {
 	for i := range s.members {
 		if rec := &s.members[i]; rec.member && rs.decisions[rec.decision].audience.Definition != nil {
 			return membership.Never
 		}
 	}
-	return s.cooldownEnd(rs)
+	return s.limitsEnd(rs)
 }
 
-// cooldownEnd returns the end of the state's last cooldown, or 0 if there is none.
-func (s *State) cooldownEnd(rs *RuleSet) int64 {
+// limitsEnd returns the end of the state's last cooldown or window of max_entries, or 0 if there is none.
+func (s *State) limitsEnd(rs *RuleSet) int64 {
 	since := int64(0)
 	for i := range s.lifecycles {
-		if life := &s.lifecycles[i]; life.exited {
-			since = max(since, later(life.exitAt, rs.decisions[life.decision].audience.Cooldown))
+		life := &s.lifecycles[i]
+		dec := &rs.decisions[life.decision]
+		if life.exited {
+			since = max(since, later(life.exitAt, dec.audience.Cooldown))
+		}
+		if n := len(life.entries); n > 0 && dec.limit != nil && dec.limit.Per == audience.PerWindow {
+			since = max(since, later(life.entries[n-1], dec.limit.Within))
 		}
 	}
 	return since

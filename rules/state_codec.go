@@ -58,7 +58,8 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 const (
 	grantFlag = 1 << iota
 	heldOutFlag
-	waitCauseUnit // the next two bits hold the WaitCause
+	waitCauseUnit  // the next two bits hold the WaitCause
+	awaitsSlotFlag = 4 * waitCauseUnit
 )
 
 func (r membershipState) flags() (flags uint64) {
@@ -67,6 +68,9 @@ func (r membershipState) flags() (flags uint64) {
 	}
 	if r.heldOut {
 		flags |= heldOutFlag
+	}
+	if r.awaitsSlot {
+		flags |= awaitsSlotFlag
 	}
 	return flags | uint64(r.waitCause)*waitCauseUnit
 }
@@ -504,9 +508,9 @@ func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 		d, known := readDecision(r, rs, last)
 		rec := membershipState{decision: d, raw: r.Bool(), member: r.Bool(), since: r.Int(), wake: r.Int()}
 		if fields == 6 {
-			flags := r.Count(grantFlag | heldOutFlag | int64(OldEventWait)*waitCauseUnit)
+			flags := r.Count(2*awaitsSlotFlag - 1)
 			rec.grant, rec.heldOut = flags&grantFlag != 0, flags&heldOutFlag != 0
-			rec.waitCause = WaitCause(flags / waitCauseUnit)
+			rec.waitCause, rec.awaitsSlot = WaitCause(flags%awaitsSlotFlag/waitCauseUnit), flags&awaitsSlotFlag != 0
 		} else if fields != 5 {
 			r.Fail("a decision of %d fields", fields)
 		}
@@ -537,7 +541,7 @@ func (s *State) readLifecycles(r *SnapshotReader, rs *RuleSet) {
 		for range entries {
 			rec.entries = append(rec.entries, r.Int())
 		}
-		if known && rs.decisions[d].audience.Definition == nil {
+		if known && rs.decisions[d].audience.Definition == nil && (rec.exited || !rs.decisions[d].isCap()) {
 			r.Fail("lifecycle of an unknown audience")
 		}
 		if r.err != nil {

@@ -25,7 +25,8 @@ func (rs *RuleSet) WithForgetAnonymous(retention audience.Millis) *RuleSet {
 func (rs *RuleSet) ForgetAnonymous() audience.Millis { return rs.forgetAnonymous }
 
 // NeededUntil returns the instant before which an anonymous visitor must not expire: a window still
-// counts one of their events, or a linger or cooldown still runs. No session is open after quiet.
+// counts one of their events, or a linger, cooldown or window of max_entries still runs.
+// No session is open after quiet.
 func (s *State) NeededUntil(rs *RuleSet, quiet int64) int64 {
 	until := quiet
 	for i := range s.records {
@@ -39,7 +40,7 @@ func (s *State) NeededUntil(rs *RuleSet, quiet int64) int64 {
 			linger = max(linger, a.Linger)
 		}
 	}
-	return max(later(until, linger), s.cooldownEnd(rs))
+	return max(later(until, linger), s.limitsEnd(rs))
 }
 
 // HasServerTraits reports whether a trait has a value that did not come with a public key.

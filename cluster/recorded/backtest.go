@@ -92,10 +92,10 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 // Each side has its own run, because both may need the audience's real key.
 func (r *Installation) addRun(ctx context.Context, h *backtest, s *backtestSide, d *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, p int) error {
 	key := backtested // recorded merges then bring none of the live audience's memberships
-	if d.Holdout != nil {
-		key = d.Audience // the split depends on it
+	if d.Holdout != nil || len(capsOf(defs)[d.Audience]) > 0 {
+		key = d.Audience // the split depends on it, and caps list it
 	}
-	set, err := r.compile(ctx, 1, closure([]*audience.Definition{activeCopy(d, key)}, defs))
+	set, err := r.compile(ctx, 1, closure(activeCopy(d, key), defs, capsOf(defs)))
 	if err != nil {
 		return err
 	}
@@ -108,13 +108,13 @@ func (r *Installation) addRun(ctx context.Context, h *backtest, s *backtestSide,
 	return nil
 }
 
-// Alone compiles a draft with the audiences that it refers to, and nothing else.
+// Alone compiles a draft with the definitions that it depends on, and nothing else.
 func (r *Installation) Alone(ctx context.Context, draft *audience.Definition) (*rules.RuleSet, error) {
 	defs, err := r.defined(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return r.compile(ctx, 1, closure([]*audience.Definition{activeCopy(draft, draft.Audience)}, defs))
+	return r.compile(ctx, 1, closure(activeCopy(draft, draft.Audience), defs, capsOf(defs)))
 }
 
 // compile compiles definitions with the settings of the newest revision.
@@ -143,12 +143,25 @@ func activeCopy(d *audience.Definition, name membership.AudienceKey) *audience.D
 	return &clone
 }
 
-// closure returns the wanted definitions with their transitive dependencies.
-func closure(wanted []*audience.Definition, defs map[membership.AudienceKey]*audience.Definition) []audience.Versioned {
+// capsOf returns the keys of each audience's caps.
+func capsOf(defs map[membership.AudienceKey]*audience.Definition) map[membership.AudienceKey][]membership.AudienceKey {
+	caps := make(map[membership.AudienceKey][]membership.AudienceKey)
+	for key, d := range defs {
+		for _, listed := range d.Cap.Listed() {
+			caps[listed.Audience] = append(caps[listed.Audience], key)
+		}
+	}
+	return caps
+}
+
+// closure returns a definition, followed by its transitive dependencies. An audience also depends on the given
+// caps, and so on the audiences that compete for their slots.
+func closure(first *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, caps map[membership.AudienceKey][]membership.AudienceKey) []audience.Versioned {
+	wanted, has := []*audience.Definition{first}, map[membership.AudienceKey]bool{first.Audience: true}
 	for i := 0; i < len(wanted); i++ { // it grows
-		for _, key := range rules.Dependencies(wanted[i]) {
-			if d := defs[key]; d != nil && !slices.Contains(wanted, d) {
-				wanted = append(wanted, d)
+		for _, key := range append(rules.Dependencies(wanted[i]), caps[wanted[i].Audience]...) {
+			if d := defs[key]; d != nil && !has[key] {
+				wanted, has[key] = append(wanted, d), true
 			}
 		}
 	}

@@ -68,7 +68,7 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 
 // compilePair compiles an audience's dependencies with and without the audience.
 func compilePair(key membership.AudienceKey, defs map[membership.AudienceKey]*audience.Definition) (with, without *rules.RuleSet, err error) {
-	wanted := closure([]*audience.Definition{defs[key]}, defs)
+	wanted := closure(defs[key], defs, nil)
 	if with, err = rules.Compile(1, wanted); err == nil {
 		without, err = rules.Compile(1, wanted[1:])
 	}

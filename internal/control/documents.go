@@ -130,6 +130,9 @@ func (d *Documents) References() (keys []membership.AudienceKey) {
 		if def.Scope != "" {
 			keys = append(keys, audience.EntityKey(def.Scope))
 		}
+		for _, listed := range def.Cap.Listed() {
+			keys = append(keys, listed.Audience)
+		}
 		audience.Walk(&audience.Group{Of: def.Roots()}, func(c audience.Condition) {
 			switch c := c.(type) {
 			case *audience.Membership:

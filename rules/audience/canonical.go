@@ -33,10 +33,7 @@ func (d *Definition) Canonical() []byte {
 	canonicalSet(&out, "cooldown", d.Cooldown)
 	canonicalSet(&out, "on_session_end", [...]string{"", "exit"}[d.OnSessionEnd])
 	if d.MaxEntries != nil {
-		per := [...]string{"session", "day", "lifetime"}[d.MaxEntries.Per]
-		limit := canonicalObject{{"count", canonicalText(d.MaxEntries.Count)}, {"per", canonicalText(per)}}
-		canonicalForm{}.timeZone(&limit, d.MaxEntries.Zone)
-		out.set("max_entries", limit.text())
+		out.set("max_entries", d.MaxEntries.canonical())
 	}
 	if d.Backfill > 0 {
 		out.set("backfill", canonicalText(map[string]any{"replay": d.Backfill}))

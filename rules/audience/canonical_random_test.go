@@ -26,7 +26,10 @@ func randomDefinition(t *rapid.T) *Definition {
 		Backfill:     g.span(),
 	}
 	if rapid.Bool().Draw(t, "max") {
-		d.MaxEntries = &MaxEntries{Count: rapid.IntRange(1, CountMax).Draw(t, "n"), Per: EntryPeriod(rapid.IntRange(0, 2).Draw(t, "per"))}
+		d.MaxEntries = &MaxEntries{Count: rapid.IntRange(1, CountMax).Draw(t, "n"), Per: EntryPeriod(rapid.IntRange(0, 3).Draw(t, "per"))}
+		if d.MaxEntries.Per == PerWindow {
+			d.MaxEntries.Within = Millis(rapid.IntRange(1, 1e9).Draw(t, "within"))
+		}
 	}
 	if rapid.Bool().Draw(t, "tested") {
 		d.Tests = []Test{g.test()}

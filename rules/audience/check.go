@@ -45,7 +45,10 @@ func CheckSet(defs []*Definition) error {
 	c.attributes()
 	c.entities()
 	c.measurements()
-	c.cycles()
+	c.caps()
+	if c.cycles(); len(c.diags) == 0 {
+		c.priorities()
+	}
 	if len(c.diags) == 0 {
 		return nil
 	}
@@ -72,6 +75,10 @@ type checkedSet struct {
 	byKey map[membership.AudienceKey]*Definition
 	order []*Definition // without duplicate keys
 	diags Diagnostics
+
+	unknown int // the number of unknown audiences reported so far
+	// predecessors holds the audience before each in the lists of caps. It is nil until priorities are checked.
+	predecessors map[membership.AudienceKey][]*Membership
 }
 
 func (c *checkedSet) report(at Place, message, remedy string) {
@@ -84,32 +91,33 @@ const nearestMax = 20
 
 // references reports references to audiences that do not exist.
 func (c *checkedSet) references() {
-	var known []string
-	unknown := 0
 	for _, d := range c.order {
 		for _, m := range References(d.When) {
-			if c.byKey[m.Audience] != nil {
-				continue
+			if c.byKey[m.Audience] == nil {
+				c.reportUnknown(m.Place, m.Audience, "define it, or remove the reference")
 			}
-			if known == nil {
-				known = c.keys()
-			}
-			diag := Diagnostic{Place: m.Place, Message: fmt.Sprintf("there is no audience %q", m.Audience)}
-			if unknown++; unknown <= nearestMax {
-				diag.Nearest = NearestWord(string(m.Audience), known)
-			}
-			if diag.Nearest == "" {
-				diag.Remedy = "define it, or remove the reference"
-			}
-			c.diags = append(c.diags, diag)
 		}
 	}
+}
+
+// reportUnknown reports an audience that does not exist. The remedy is given unless a key is similar.
+func (c *checkedSet) reportUnknown(at Place, key membership.AudienceKey, remedy string) {
+	diag := Diagnostic{Place: at, Message: fmt.Sprintf("there is no audience %q", key)}
+	if c.unknown++; c.unknown <= nearestMax {
+		diag.Nearest = NearestWord(string(key), c.keys())
+	}
+	if diag.Nearest == "" {
+		diag.Remedy = remedy
+	}
+	c.diags = append(c.diags, diag)
 }
 
 func (c *checkedSet) keys() []string {
 	keys := make([]string, 0, len(c.order))
 	for _, d := range c.order {
-		keys = append(keys, string(d.Audience))
+		if d.IsAudience() {
+			keys = append(keys, string(d.Audience))
+		}
 	}
 	return keys
 }
@@ -160,7 +168,7 @@ func (c *checkedSet) cycles() {
 
 func (c *checkedSet) enter(key membership.AudienceKey, state map[membership.AudienceKey]visited) pathStep {
 	state[key] = onPath
-	return pathStep{key, References(c.byKey[key].When)}
+	return pathStep{key, append(References(c.byKey[key].When), c.predecessors[key]...)}
 }
 
 // cycleNamesMax bounds the audiences that the diagnostic of a cycle lists.
@@ -176,7 +184,10 @@ func (c *checkedSet) reportCycle(path []pathStep, m *Membership) {
 			break
 		}
 	}
-	names = append(names, string(m.Audience))
+	if names = append(names, string(m.Audience)); c.predecessors != nil {
+		c.reportPriorityCycle(path[start:], names)
+		return
+	}
 	c.report(m.Place, "circular audience references: "+strings.Join(names, " -> "),
 		"membership cannot depend on itself: remove one of these references")
 }

@@ -57,6 +57,8 @@ func (p *parser) declaration(m parserMapping) *Definition {
 		return nil
 	case m.get(KindEntity) != nil:
 		return p.entityDefinition(m)
+	case m.get(KindCap) != nil:
+		return p.capDefinition(m)
 	default:
 		return nil
 	}
@@ -64,5 +66,8 @@ func (p *parser) declaration(m parserMapping) *Definition {
 
 // canonicalDeclaration returns the canonical members that are specific to a kind of declaration.
 func (d *Definition) canonicalDeclaration() canonicalObject {
+	if _, name := SplitKey(d.Audience); d.Cap != nil {
+		return d.Cap.canonical(name)
+	}
 	return d.Entity.canonical()
 }

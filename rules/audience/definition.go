@@ -17,6 +17,7 @@ type Definition struct {
 	Description  string
 	Scope        string  // the name of an entity; empty for users
 	Entity       *Entity // set if the document declares an entity
+	Cap          *Cap    // set if the document declares a cap
 	When         Condition
 	Everyone     bool
 	Status       Status
@@ -64,21 +65,24 @@ const (
 	ExitOnSessionEnd
 )
 
-// MaxEntries bounds how often a key may enter an audience.
+// MaxEntries bounds how often a key may enter an audience, or the audiences of a [Cap] in total.
 type MaxEntries struct {
-	Count int
-	Per   EntryPeriod
-	Zone  TimeZone // of PerDay
+	Count  int
+	Per    EntryPeriod
+	Zone   TimeZone // of PerDay
+	Within Millis   // of PerWindow
 }
 
 // EntryPeriod is the period over which max_entries counts.
 type EntryPeriod uint8
 
-// The periods of max_entries. A day is a day of ingestion time in MaxEntries.Zone.
+// The periods of max_entries. A day is a day of ingestion time in MaxEntries.Zone, and a window
+// slides over ingestion time.
 const (
 	PerSession EntryPeriod = iota
 	PerDay
 	PerLifetime
+	PerWindow
 )
 
 // Test is one block under tests.

@@ -77,7 +77,7 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 	case "cooldown":
 		d.Cooldown, _ = p.span(v, "cooldown")
 	case "max_entries":
-		d.MaxEntries = p.maxEntries(v)
+		d.MaxEntries = p.maxEntries(v, CountMax)
 	case "on_session_end":
 		if word, _ := p.word(v, "on_session_end", "keep", "exit"); word == "exit" {
 			d.OnSessionEnd = ExitOnSessionEnd
@@ -105,31 +105,6 @@ func (p *parser) status(n *parserNode) Status {
 		return Shadow
 	}
 	return Active
-}
-
-func (p *parser) maxEntries(n *parserNode) *MaxEntries {
-	m, ok := p.mapping(n, "max_entries")
-	if !ok {
-		return nil
-	}
-	p.only(m, "max_entries", []string{"count", "per", "tz"})
-	if !p.needs(m, "max_entries", "count", "per") {
-		return nil
-	}
-	var e MaxEntries
-	e.Count, _ = p.whole(m.get("count"), "count of max_entries", 1, CountMax)
-	switch word, _ := p.word(m.get("per"), "value of per", "session", "day", "lifetime"); word {
-	case "day":
-		e.Per = PerDay
-	case "lifetime":
-		e.Per = PerLifetime
-	}
-	if tz := m.get("tz"); tz != nil {
-		if e.Zone = p.timeZone(tz); e.Per != PerDay {
-			p.report(tz.Place, "tz of max_entries needs per: day", "remove it")
-		}
-	}
-	return &e
 }
 
 func (p *parser) backfill(n *parserNode) Millis {
@@ -165,6 +140,7 @@ func parserExample(what string) string {
 		"at_least": "at_least: {n: 2, of: [...]}", "held": "{held: {event: A}, for: 5m}", "bucket": "bucket: {percent: 10, salt: s}",
 		"time": "time: {hour: {gte: 9, lt: 17}, tz: Europe/London}", "an absent step": "{absent: Order Completed, for: 30m}",
 		"max_entries": "max_entries: {count: 1, per: day}", "backfill": "backfill: {replay: 24h}", "where": "where: {plan: pro, price: {gte: 10}}",
+		"a cap":   "{cap: marketing, audiences: [checkout, cart], max_entries: {count: 2, within: 7d}}",
 		"holdout": "holdout: {percent: 10}", "goal": "goal: {event: Order Completed, within: 7d}",
 		"a test": "{timeline: [{at: 0s, track: A}], expect: [{at: 0s, entered: true}]}",
 	}[what]

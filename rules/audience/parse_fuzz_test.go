@@ -86,6 +86,9 @@ func checkReadBack(t *testing.T, d *Definition) {
 	if got := again[0].Canonical(); string(got) != string(text) {
 		t.Errorf("got %s\nwant %s", got, text)
 	}
+	if d.IsDeclaration() {
+		return
+	}
 	if got, want := CanonicalCondition(again[0].When), CanonicalCondition(d.When); got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}

@@ -28,7 +28,7 @@ func schemaRoot() schema {
 	return schema{
 		"$schema":     "http://json-schema.org/draft-07/schema#",
 		"title":       "Usher audience",
-		"description": "One audience, attribute, entity, destination or sync, or a list of them. SPEC.md, docs/destinations.md and docs/sync.md define each keyword.",
+		"description": "One audience, attribute, entity, cap, destination or sync, or a list of them. SPEC.md, docs/destinations.md and docs/sync.md define each keyword.",
 		"if":          schema{"type": "array"},
 		"then":        schema{"items": schemaRef("document")},
 		"else":        schemaRef("document"),
@@ -37,9 +37,10 @@ func schemaRoot() schema {
 }
 
 func schemaDefinitions() schema {
+	capOrAudience := schema{"if": schema{"required": []string{"cap"}}, "then": schemaCap(), "else": schemaDefinition()}
 	defs := schema{
 		"definition":  schema{"if": schema{"required": []string{"attribute"}}, "then": schemaAttribute(), "else": schemaRef("declaration")},
-		"declaration": schema{"if": schema{"required": []string{"entity"}}, "then": schemaEntity(), "else": schemaDefinition()},
+		"declaration": schema{"if": schema{"required": []string{"entity"}}, "then": schemaEntity(), "else": capOrAudience},
 		"condition":   schemaCondition(),
 		"conditions":  schema{"type": "array", "items": schemaRef("condition"), "minItems": 1},
 		"key":         schema{"type": "string", "pattern": "^[a-z0-9-]+$", "maxLength": KeyMax},
@@ -186,11 +187,7 @@ func schemaDefinition() schema {
 		"goal":           schemaGoal(),
 		"public":         schema{"type": "boolean"},
 		"tests":          schema{"type": "array", "items": schemaRef("test"), "minItems": 1},
-		"max_entries": schemaMapping("", schema{
-			"count": schema{"type": "integer", "minimum": 1, "maximum": CountMax},
-			"per":   schemaWord([]string{"session", "day", "lifetime"}),
-			"tz":    schemaDescribed(schemaRef("zone"), "The zone of per: day; the default is UTC."),
-		}, "count", "per"),
+		"max_entries":    schemaMaxEntries(CountMax),
 	}
 	kept := schema{}
 	for _, key := range definitionKeys() {
@@ -281,7 +278,7 @@ func definitionDescriptions() map[string]string {
 		"hold_for":       "The condition must be continuously true for this long before an entry.",
 		"linger":         "Stay a member this long after the condition turned false.",
 		"cooldown":       "No new entry this long after an exit.",
-		"max_entries":    "Frequency cap: how often a user may enter per session, day or lifetime.",
+		"max_entries":    "Frequency cap: how often a user may enter per session, day or lifetime, or within a duration.",
 		"on_session_end": "exit ends the membership with the session; keep (the default) leaves it to the condition.",
 		"backfill":       "Limits how far back new conditions are backfilled from the log.",
 		"carry":          "Values for the data of entries, by field name.",

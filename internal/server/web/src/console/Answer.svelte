@@ -43,7 +43,7 @@
   </div>
   <div>
     <ul><Condition of={why.when} {now} /></ul>
-    {#each why.gates ?? [] as gate (gate.rule)}
+    {#each why.gates ?? [] as gate (gate.text)}
       <p class="quiet">{gate.text}{#if gate.until}, until {when(gate.until, now)}{/if}</p>
     {/each}
   </div>

@@ -41,7 +41,7 @@
         {#each x.of ?? [] as inner, i (i)}<Condition of={inner} {now} />{/each}
       </ul>
     {/if}
-    {#each x.gates ?? [] as gate (gate.rule)}<p class="quiet">{gate.text}</p>{/each}
+    {#each x.gates ?? [] as gate (gate.text)}<p class="quiet">{gate.text}</p>{/each}
   </div>
 </li>
 

@@ -2268,6 +2268,7 @@ export interface components {
         };
         MembershipGate: {
             rule: string;
+            cap?: string;
             text: string;
             /** Format: int64 */
             until: number | null;

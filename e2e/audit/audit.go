@@ -85,6 +85,7 @@ type Verdict struct {
 	Judged        []membership.UserKey // every key that had a message or a transfer, in any order
 	Keys          int
 	Messages      int
+	Blocked       int   // how often a cap began to block an entry
 	LogTime       int64 // at the end of the log
 	uncertainties map[membership.UserKey]map[membership.AudienceKey][]uncertainty
 }

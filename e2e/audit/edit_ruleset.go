@@ -16,6 +16,7 @@ type ruleSet struct {
 	knew       func(membership.UserKey) bool // Upgrade.Knew
 	defs       map[membership.AudienceKey]audience.Versioned
 	order      []membership.AudienceKey // of evaluation
+	caps       []*audience.Definition   // also in defs: see lowerCaps
 
 	// from is the revision since which a condition counts events, in every log. identity is its canonical
 	// form.
@@ -48,8 +49,10 @@ func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audien
 		distinct: make(map[string]audience.Condition),
 		read:     make(map[string]uint64),
 	}
-	for _, d := range f.values.lower(defs) {
-		f.defs[d.Audience] = d
+	for _, d := range f.values.lower(lowerCaps(defs)) {
+		if f.defs[d.Audience] = d; d.Cap != nil {
+			f.caps = append(f.caps, d.Definition)
+		}
 		walk(d.When, func(c audience.Condition) { f.adopt(c, previous) })
 	}
 	f.order = evaluationOrder(f.defs)
@@ -119,17 +122,18 @@ func references(c audience.Condition) []membership.AudienceKey {
 	return out
 }
 
-// evaluationOrder sorts audiences topologically, always taking the smallest key whose references are
-// evaluated.
+// evaluationOrder sorts audiences topologically, always taking the smallest key whose references, and
+// predecessors in caps, are evaluated.
 func evaluationOrder(defs map[membership.AudienceKey]audience.Versioned) []membership.AudienceKey {
 	var waiting, order []membership.AudienceKey
 	for key := range defs {
 		waiting = append(waiting, key)
 	}
 	slices.Sort(waiting)
+	higher := outranking(defs)
 	for len(waiting) > 0 {
 		i := slices.IndexFunc(waiting, func(key membership.AudienceKey) bool {
-			return !slices.ContainsFunc(references(defs[key].When), func(other membership.AudienceKey) bool {
+			return !slices.ContainsFunc(append(references(defs[key].When), higher[key]...), func(other membership.AudienceKey) bool {
 				return slices.Contains(waiting, other)
 			})
 		})

@@ -68,7 +68,7 @@ func auditGroups(logs []*timeline, groups []*identityGroup, stray []Difference) 
 			v := &tl.verdict
 			v.Enrollments = append(v.Enrollments, k.enrollments(tl.ruleSets[k.current], manyGoals)...)
 			v.HeldOut, v.Judged = append(v.HeldOut, k.heldOut...), append(v.Judged, k.key)
-			v.Transitions = append(v.Transitions, k.out...)
+			v.Transitions, v.Blocked = append(v.Transitions, k.out...), v.Blocked+k.blocked
 			if len(k.uncertainties) > 0 {
 				v.uncertainties[k.key] = k.uncertainties
 			}

@@ -204,7 +204,7 @@ func (k *keyAudit) merge(from membership.UserKey, at int64, others map[membershi
 			a.offered = a.offered || other.member || other.offered
 		}
 		a.mergeHoldFor(other, k.now)
-		a.waitCause = cmp.Or(a.waitCause, other.waitCause)
+		a.waitCause, a.queued = cmp.Or(a.waitCause, other.waitCause), a.queued || other.queued
 	}
 	k.evaluate(cause{word: membership.CauseMerge, with: from, old: k.now-at > importedAfter})
 }
@@ -215,10 +215,7 @@ func (a *lifecycle) addLimits(b *lifecycle, d *audience.Definition) {
 		a.lastExit = max(b.lastExit, a.lastExit)
 		a.exited = true
 	}
-	if d.MaxEntries != nil {
-		a.entries = slices.Sorted(slices.Values(append(slices.Clone(a.entries), b.entries...)))
-		a.entries = a.entries[max(0, len(a.entries)-d.MaxEntries.Count):]
-	}
+	a.count(d.MaxEntries, b.entries...)
 }
 
 // mergeHoldFor joins the clocks of hold_for. The key's own linger runs on unchanged.

@@ -273,6 +273,7 @@ func (k *keyAudit) restart(user membership.UserKey) {
 	before := k.audiences
 	k.audiences, k.heldSince = make(map[membership.AudienceKey]*lifecycle), make(map[string]int64)
 	k.adopt(k.rules)
+	k.spreadThroughCaps()
 	why := cause{word: membership.CauseMerge, with: user}
 	if k.wait != nil {
 		k.wait.note(why)
@@ -284,7 +285,7 @@ func (k *keyAudit) restart(user membership.UserKey) {
 			continue
 		}
 		a.flip(truth, k.now)
-		is := a.decide(d.Definition, k, false)
+		is := a.decide(d.Definition, k, false) && k.passCaps(a, d.Definition, true)
 		old := cmp.Or(before[key], &lifecycle{})
 		a.shadow = d.Status == audience.Shadow
 		if is {

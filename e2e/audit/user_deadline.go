@@ -30,6 +30,11 @@ func (k *keyAudit) next() int64 {
 		if d.MaxEntries != nil && d.MaxEntries.Per == audience.PerDay {
 			consider(periodAfter(audience.PeriodDay, k.now, k.location(d.MaxEntries.Zone)))
 		}
+		if d.MaxEntries != nil && d.MaxEntries.Within > 0 {
+			for _, at := range a.entries {
+				consider(at + int64(d.MaxEntries.Within))
+			}
+		}
 		walk(d.When, func(c audience.Condition) { k.instants(c, consider) })
 	}
 	return least

@@ -29,6 +29,7 @@ func (k *keyAudit) expiryBounds(from int64) (earliest, latest int64) {
 		if a.exited {
 			floor = max(floor, a.lastExit+int64(d.Cooldown))
 		}
+		floor = max(floor, a.windowEnd(d.MaxEntries))
 		walk(d.When, func(c audience.Condition) {
 			sure, possible := k.windowsEnd(c)
 			earliest, latest = max(earliest, sure), max(latest, possible)
@@ -127,10 +128,11 @@ func (k *keyAudit) checkExpired(cfg *Config, at int64, seq uint64) bool {
 	return k.expired
 }
 
-// expirable reports whether no audience surely keeps the key's state alive, by a membership or a cooldown.
+// expirable reports whether no audience surely keeps the key's state alive, by a membership, a cooldown or the
+// window of max_entries.
 func (k *keyAudit) expirable(now int64) bool {
 	for key, a := range k.audiences {
-		if d, there := k.rules.defs[key]; !a.uncertain && (a.member || there && a.exited && now < a.lastExit+int64(d.Cooldown)) {
+		if d, there := k.rules.defs[key]; !a.uncertain && (a.member || there && (a.exited && now < a.lastExit+int64(d.Cooldown) || now < a.windowEnd(d.MaxEntries))) {
 			return false
 		}
 	}
@@ -141,7 +143,7 @@ func (k *keyAudit) expirable(now int64) bool {
 // and their uncertain ranges end.
 func (k *keyAudit) recreate(cfg *Config, rules *ruleSet, at int64, seq uint64) *keyAudit {
 	next := newKeyAudit(k.key, cfg, rules)
-	next.current, next.late, next.loggedLinks = k.current, k.late, k.loggedLinks
+	next.current, next.late, next.loggedLinks, next.blocked = k.current, k.late, k.loggedLinks, k.blocked
 	next.counts, next.lastSeen, next.applied, next.out, next.uncertainties = k.counts, k.lastSeen, k.applied, k.out, k.uncertainties
 	uncertain := k.keepMeasurements(next)
 	for key, ds := range next.uncertainties {

@@ -1,6 +1,8 @@
 package audit
 
 import (
+	"slices"
+
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -18,6 +20,7 @@ type lifecycle struct {
 	exited     bool    // lastExit is set
 	entries    []int64 // times of the latest entries, for max_entries
 	uncertain  bool    // it depends on inexact state
+	queued     bool    // a cap has blocked the next entry
 	offered    bool    // a merged id was a member; cleared by the next evaluation
 	lingers    bool    // while offered: that id's linger goes on from falseSince
 	// waitCause began the wait for the next entry; empty for the user or time.
@@ -37,7 +40,7 @@ func (a *lifecycle) flip(truth bool, now int64) (changed bool) {
 	if a.trueSince == membership.Never { // hold_for starts counting now
 		a.trueSince = now
 	}
-	if truth == a.truth {
+	if a.queued = a.queued && truth && !a.member; truth == a.truth {
 		return false
 	}
 	a.truth = truth
@@ -75,6 +78,8 @@ func (k *keyAudit) periodBegin(limit *audience.MaxEntries) int64 {
 		return k.sessions[len(k.sessions)-1].begin
 	case limit.Per == audience.PerDay:
 		return periodOf(audience.PeriodDay, k.now, k.location(limit.Zone))
+	case limit.Within > 0:
+		return k.now - int64(limit.Within) + 1
 	}
 	return 0
 }
@@ -92,9 +97,14 @@ func (a *lifecycle) entriesSince(begin int64) int {
 // enter begins a membership.
 func (a *lifecycle) enter(d *audience.Definition, now int64) {
 	a.member = true
-	if d.MaxEntries != nil {
-		a.entries = append(a.entries, now)
-		a.entries = a.entries[max(0, len(a.entries)-d.MaxEntries.Count):]
+	a.count(d.MaxEntries, now)
+}
+
+// count records entries for a limit, which may be nil.
+func (a *lifecycle) count(limit *audience.MaxEntries, entries ...int64) {
+	if limit != nil {
+		a.entries = slices.Sorted(slices.Values(slices.Concat(a.entries, entries)))
+		a.entries = a.entries[max(0, len(a.entries)-limit.Count):]
 	}
 }
 
@@ -109,7 +119,7 @@ func (a *lifecycle) leave(d *audience.Definition, now int64) {
 // carry adapts the lifecycle to a definition that changes at now. A new limit counts from now, and an exit
 // whose edited cooldown is over is dropped.
 func (a *lifecycle) carry(before, after *audience.Definition, now int64) {
-	if before == nil {
+	if before == nil || after.Cap != nil {
 		return
 	}
 	if before.HoldFor == 0 {

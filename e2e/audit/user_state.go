@@ -52,6 +52,7 @@ type keyAudit struct {
 	goals     goals
 	manyGoals bool // it has had more than goalsMax
 	heldOut   []HeldOut
+	blocked   int // see Verdict.Blocked
 
 	now           int64
 	lastMessageAt int64               // log time of the last message
@@ -299,6 +300,7 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 			}
 		}
 	}
+	k.spreadThroughCaps()
 	k.revise(before)
 	k.trackWaits()
 }
@@ -351,6 +353,7 @@ func (k *keyAudit) deactivate(key membership.AudienceKey, version uint64) {
 // evaluate computes every audience.
 func (k *keyAudit) evaluate(why cause) {
 	defer k.trackWaits()
+	k.spreadThroughCaps()
 	if k.wait != nil {
 		k.wait.note(why)
 		return
@@ -382,9 +385,14 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 		wait = ""
 	}
 	a.offered = false
+	sent := !carried && why.delayed(wait).triggers()
+	if is && !was && !carried {
+		is = k.passCaps(a, d.Definition, sent)
+	}
+	a.queued = a.queued && !carried
 	switch {
 	case is && !was:
-		a.shadow, a.withheld = d.Status == audience.Shadow, k.withholds(a, d.Definition, !carried && why.delayed(wait).triggers())
+		a.shadow, a.withheld = d.Status == audience.Shadow, k.withholds(a, d.Definition, sent)
 		if a.member = true; !carried {
 			a.enter(d.Definition, k.now)
 		}

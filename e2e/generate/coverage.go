@@ -28,7 +28,7 @@ func lifecycleKinds(d *audience.Definition) []string {
 		}
 	}
 	if d.MaxEntries != nil {
-		out = append(out, "max_entries "+[]string{"session", "day", "lifetime"}[d.MaxEntries.Per])
+		out = append(out, "max_entries "+[]string{"session", "day", "lifetime", "within"}[d.MaxEntries.Per])
 	}
 	return out
 }

@@ -30,7 +30,7 @@ func (w *world) stop() {
 		return
 	}
 	candidates := slices.DeleteFunc(slices.Clone(all[newest]), func(v audience.Versioned) bool {
-		return v.Attribute() != "" || strings.Contains(string(v.Audience), "mark-")
+		return !v.IsAudience() || strings.Contains(string(v.Audience), "mark-")
 	})
 	if len(candidates) == 0 {
 		return

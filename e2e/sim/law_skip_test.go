@@ -40,11 +40,13 @@ func drawManyEdits(seed uint64) *twinCase {
 	}
 	c.now += 5 * 60 * 60 * 1000
 	c.add(source, audit.Message{Kind: subject.KindTick, Payload: []byte("{}")})
-	switch seed % 3 {
+	switch seed % 4 {
 	case 1:
 		return c.withValues(seed)
 	case 2:
 		return c.withMeasurements(seed)
+	case 3:
+		return c.withCaps(seed)
 	}
 	return c
 }

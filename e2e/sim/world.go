@@ -22,6 +22,7 @@ type world struct {
 	audiences    *generate.Audiences
 	values       *generate.Values       // nil in most runs
 	measurements *generate.Measurements // likewise
+	caps         *generate.Caps         // likewise
 	bus          *memory.Bus
 
 	now     int64 // true time, Unix nanoseconds
@@ -111,6 +112,9 @@ func newWorld(cfg Config) *world {
 	if cfg.Seed%3 == 1 {
 		w.measurements = generate.New(cfg.Seed, 31).Measurements(start)
 	}
+	if cfg.Seed%4 == 2 {
+		w.caps = generate.New(cfg.Seed, 43).Caps(start)
+	}
 	_, defs := w.audiences.Grow(w.initialAudiences())
 	w.define(defs)
 	for id := range nodes {
@@ -131,6 +135,9 @@ func (w *world) define(defs []audience.Versioned) {
 	}
 	if w.measurements != nil {
 		defs = w.measurements.Extend(defs)
+	}
+	if w.caps != nil {
+		defs = w.caps.Extend(uint64(len(w.bus.Definitions())+1), defs)
 	}
 	if w.cfg.SignIns {
 		defs = slices.Concat(defs, ledgerAudiences(uint64(len(w.bus.Definitions())+1), !w.cfg.SmallEdits))

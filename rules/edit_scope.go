@@ -1,6 +1,11 @@
 package rules
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 // MergeTimeout is how long a key waits for the history of merged ids, in milliseconds of ingestion time. It
 // covers a failover and an election of the NATS servers.
@@ -113,17 +118,49 @@ func (e *Evaluator) RecordTraits() (current bool) {
 	})
 }
 
-// anyStale reports whether a decision's stored result contradicts its conditions. Timed decisions are not
-// judged, because they may have been made later than the state's last input.
-func (e *Evaluator) anyStale(ds []decisionIndex) bool {
-	return slices.ContainsFunc(ds, func(d decisionIndex) bool {
-		dec := &e.set.decisions[d]
-		return dec.scope == e.scope && !dec.timed && !dec.paused() && dec.root.holds(e) != e.record(d).raw
-	})
+func (e *Evaluator) anyStale(ds []decisionIndex) bool { return slices.ContainsFunc(ds, e.stale) }
+
+// stale reports whether making a decision again would change its result or its holdout, or set an earlier
+// deadline. A later deadline does no harm, because the decision is made again at the stored one.
+func (e *Evaluator) stale(d decisionIndex) bool {
+	dec, rec := &e.set.decisions[d], e.record(d)
+	if dec.scope != e.scope {
+		return false
+	}
+	if dec.paused() {
+		return rec.member
+	}
+	raw, wake := e.evaluateRoot(dec)
+	if _, stored := searchMember(e.state.members, d); !stored {
+		return raw || wake != membership.Never
+	}
+	if raw != rec.raw || wake < rec.wake {
+		return true
+	}
+	if dec.audience.Definition == nil {
+		return false // the duration of a held condition is part of its identity
+	}
+	life, member, due := e.lifecycle(d, false), false, membership.Never
+	if rec.member {
+		member, due = e.stay(dec, rec, life)
+	} else if raw {
+		member, due = e.admit(dec, &life)
+	}
+	return member != rec.member || due < rec.wake || member && e.staleHoldout(dec, rec.heldOut)
 }
 
-// HasStaleDecision reports whether a decision that is or should be true contradicts its definition: the state
-// has then missed a change. The caller must not have deferred any decision.
+// staleHoldout reports whether [Evaluator.holdsOut] would enroll a member, or give another result.
+func (e *Evaluator) staleHoldout(dec *decision, heldOut bool) bool {
+	m := dec.measurement
+	if m == nil {
+		return heldOut
+	}
+	t := e.state.measurement(m.id)
+	return t.heldOut != heldOut || dec.audience.Status == audience.Active && !t.enrolled() && !m.newEntriesOnly
+}
+
+// HasStaleDecision reports whether the rule set would make any decision differently at the evaluator's time. The
+// caller must not have deferred any decision.
 func (e *Evaluator) HasStaleDecision() bool {
 	st := e.state
 	if !st.known {
@@ -135,7 +172,6 @@ func (e *Evaluator) HasStaleDecision() bool {
 		}
 	}
 	return e.anyStale(e.set.first) || slices.ContainsFunc(st.members, func(rec membershipState) bool {
-		dec := &e.set.decisions[rec.decision]
-		return dec.paused() && rec.member || e.anyStale([]decisionIndex{rec.decision}) || e.anyStale(dec.targets)
+		return e.stale(rec.decision) || e.anyStale(e.set.decisions[rec.decision].targets)
 	})
 }

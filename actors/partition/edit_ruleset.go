@@ -47,6 +47,7 @@ func (rs *ruleSetCache) request(revision uint64) {
 func (rs *ruleSetCache) decoderOf(e *entry, s *Snapshot) *rules.RuleSet {
 	revision := e.revisionOf(s)
 	set := rs.needFor(e, revision)
+	e.missedChange = e.missedChange || set != nil && s.Revision < revision && s.missedStatus(set)
 	if set == nil || s.State == nil || s.Evaluation == rs.m.cfg.Evaluation && !e.missedChange {
 		return set
 	}

@@ -1,7 +1,10 @@
 package partition
 
 import (
+	"slices"
+
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -64,6 +67,18 @@ func (e *entry) revisionOf(s *Snapshot) uint64 {
 		return s.Revision
 	}
 	return max(s.Revision, e.sweptTo)
+}
+
+// missedStatus reports whether the user is a member of an audience that has since moved to or from shadow
+// status. The state does not show that.
+func (s *Snapshot) missedStatus(set *rules.RuleSet) bool {
+	return slices.ContainsFunc(s.Registers, func(r Register) bool {
+		if r.Kind != membership.Entered {
+			return false
+		}
+		d, ok := set.Definition(r.Audience)
+		return ok && r.Shadow != (d.Status == audience.Shadow)
+	})
 }
 
 // probedDecisionsMax is the largest change, in decisions, that is tried on stored states. With more, a batch of

@@ -68,10 +68,18 @@ func DecodeUnaffected(key membership.UserKey, state []byte, rs *rules.RuleSet, c
 	if err != nil || !s.lags {
 		return s, err
 	}
-	if ev := rules.NewEvaluator(); !s.recordTraits(ev) || s.wait == nil && ev.HasStaleDecision() {
+	if ev := rules.NewEvaluator(); !s.recordTraits(ev) || !s.stable(ev) {
 		return nil, fmt.Errorf("session %q: %w: it has missed a change up to revision %d", key, rules.ErrSnapshot, rs.Revision())
 	}
 	return s, nil
+}
+
+// stable reports whether the rule set leaves the state's decisions as they are, at the state's own time. Its
+// future is then the same as if it had been decided under that rule set. Deferred decisions cannot be judged.
+func (s *Session) stable(ev *rules.Evaluator) bool {
+	ev.Begin(&s.state, s.key, s.set, s.idle)
+	ev.At(s.at)
+	return s.wait == nil && !ev.HasStaleDecision()
 }
 
 // recordTraits is [rules.Evaluator.RecordTraits].

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/rules"
@@ -99,6 +100,41 @@ func FuzzDecode(f *testing.F) {
 			t.Fatal(err)
 		}
 	})
+}
+
+// TestMissedTimedEdits decodes a snapshot whose successor was lost, after edits of dates and lifecycles.
+func TestMissedTimedEdits(t *testing.T) {
+	const (
+		pro    = "audience: a\nwhen: {trait: plan, eq: pro}\n"
+		recent = "audience: a\nwhen: {trait: joined, within_last: %s}\n"
+	)
+	for _, c := range []struct {
+		from, to string
+		stable   bool
+	}{
+		{fmt.Sprintf(recent, "1d"), fmt.Sprintf(recent, "36h"), true},
+		{fmt.Sprintf(recent, "1d"), fmt.Sprintf(recent, "7d"), false},
+		{fmt.Sprintf(recent, "7d"), fmt.Sprintf(recent, "1d"), false},
+		{fmt.Sprintf(recent, "7d"), fmt.Sprintf(recent, "3d"), false},
+		{pro, pro + "---\naudience: b\nwhen: {trait: joined, more_than_ago: 30d}", false},
+		{pro, pro + "cooldown: 1h", true},
+		{pro + "hold_for: 2h", pro, false},
+		{pro + "hold_for: 2h", pro + "hold_for: 1h", false},
+		{pro, pro + "holdout: {percent: 10}", false},
+	} {
+		from, to := compileYAML(t, 1, c.from), compileYAML(t, 2, c.to)
+		s := session.New("u", from, session.Config{})
+		joined := time.UnixMilli(start).Add(-48 * time.Hour).UTC().Format(time.RFC3339)
+		update := &rules.TraitUpdate{Key: "u", UserID: "u", Timestamp: start, Traits: map[string]any{"plan": "pro", "joined": joined}}
+		if _, err := s.Step(rules.NewEvaluator(), rules.Input{Kind: rules.TraitsInput, At: start, Seq: 1, Traits: update}); err != nil {
+			t.Fatal(err)
+		}
+		saved, change := s.Encode(nil), rules.Input{Kind: rules.RulesInput, At: start + 1, Seq: 2, Rules: to}
+		_, err := session.DecodeUnaffected("u", saved, to, session.Config{})
+		if skipped := session.NewProbe(session.Config{}).Unaffected("u", saved, from, change); skipped != c.stable || (err == nil) != c.stable {
+			t.Errorf("%q to %q: skipped %t, decoding gives %v; want stable: %t", c.from, c.to, skipped, err, c.stable)
+		}
+	}
 }
 
 // TestDecodeUnaffected: a snapshot is valid under later rules only if they would have changed no decision.

@@ -34,7 +34,7 @@ func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.Rul
 	}
 	s.at, s.seq = at, seq // as a later load finds it
 	s.restoreDeadline()
-	if s.schedule() != before {
+	if s.schedule() != before || !s.stable(p.ev) {
 		return false
 	}
 	if p.stepped = s.encode(p.stepped[:0], revision); bytes.Equal(p.stepped, state) {

@@ -137,7 +137,7 @@ func TestFailedStepForgetsNothing(t *testing.T) {
 		}
 	}
 	if out, err := s.Step(ev, rules.Input{Kind: rules.TickInput, At: at, Seq: 9}); err != nil || !out.Anew {
-		t.Errorf("got %+v, %v, want a key that begins anew", out, err)
+		t.Errorf("got %+v, %v, want a key that restarts empty", out, err)
 	}
 }
 

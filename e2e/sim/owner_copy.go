@@ -12,6 +12,10 @@ import (
 // saves, purges and erasures. A key that it lacks is read from the bus.
 type localCopy struct {
 	records map[membership.UserKey]partition.SnapshotRead // nil until the first scan, and after a loss
+	saved   map[membership.UserKey]partition.SnapshotRead // records at an earlier turn
+	// outdated holds the keys whose records a rollback has replaced or removed. The index in memory still has
+	// their latest sequences, so reading one reveals the damage.
+	outdated map[membership.UserKey]bool
 }
 
 // viaCopy gives an owner's effect to the bus, through the local copy in two runs of three.
@@ -23,6 +27,10 @@ func (o *owner) viaCopy(e partition.Effect, done func(partition.Input)) {
 	}
 	c.damage(w)
 	if r, isRead := e.(partition.ReadSnapshot); isRead {
+		if c.outdated[r.Key] {
+			w.faults["rolled-back record noticed"]++
+			*c = localCopy{}
+		}
 		if in, copied := c.records[r.Key]; copied {
 			w.bus.ReadSnapshot(o.p, r, func(stored partition.SnapshotRead) {
 				if stored.Revision != in.Revision {
@@ -34,7 +42,7 @@ func (o *owner) viaCopy(e partition.Effect, done func(partition.Input)) {
 		}
 	}
 	if _, isScan := e.(partition.ScanSnapshots); isScan {
-		c.records = make(map[membership.UserKey]partition.SnapshotRead)
+		c.records, c.outdated = make(map[membership.UserKey]partition.SnapshotRead), nil
 	}
 	w.execute(o.p, e, func(in partition.Input) {
 		switch in := in.(type) {
@@ -58,6 +66,7 @@ func (o *owner) viaCopy(e partition.Effect, done func(partition.Input)) {
 func (c *localCopy) put(in partition.SnapshotRead) {
 	if c.records != nil && in.Data != nil {
 		c.records[in.Key] = in
+		delete(c.outdated, in.Key)
 	}
 }
 
@@ -68,8 +77,8 @@ func (c *localCopy) onSending(e partition.Effect) {
 	}
 }
 
-// damage sometimes loses the copy or its later records. A file that was rolled back counts as lost, because
-// the stream no longer has its token; the tests of package bus check that.
+// damage sometimes loses the copy or its later records, or rolls it back. The next scan refills a copy that was
+// rolled back, because the stream no longer has its token; the tests of package bus check that.
 func (c *localCopy) damage(w *world) {
 	switch {
 	case len(c.records) == 0:
@@ -83,5 +92,25 @@ func (c *localCopy) damage(w *world) {
 			last = max(last, in.Revision)
 		}
 		maps.DeleteFunc(c.records, func(_ membership.UserKey, in partition.SnapshotRead) bool { return in.Revision+10 > last })
+	case w.turn%53 == 2 && c.saved == nil:
+		c.saved = maps.Clone(c.records)
+	case w.turn%53 == 3 && c.saved != nil:
+		w.faults["local copy rolled back"]++
+		c.rollBack()
 	}
+}
+
+func (c *localCopy) rollBack() {
+	if c.outdated == nil {
+		c.outdated = make(map[membership.UserKey]bool)
+	}
+	for key, in := range c.records { // the order does not matter
+		if c.saved[key].Revision != in.Revision {
+			c.outdated[key] = true
+			if old, ok := c.saved[key]; ok {
+				c.records[key] = old
+			}
+		}
+	}
+	c.saved = nil
 }

@@ -118,7 +118,7 @@ func (d *Definitions) Make(ctx context.Context, change Change) (Change, error) {
 
 // stored returns a dry run's change as it is once its plan is stored.
 func (d *Definitions) stored(ctx context.Context, change Change) Change {
-	if interim := change.planned.interim; interim != nil {
+	if interim := change.planned.interim; interim != nil && change.Ahead {
 		next, _, err := d.recordedSuccessor(ctx, interim.next.Interim.Follows)
 		change.Ahead = err == nil && next == interim.next.Revision // after an error, callers merely wait longer
 	}
@@ -324,6 +324,11 @@ func (s *definitionSet) keep(wanted map[membership.AudienceKey]bool) {
 
 // check returns an error unless the whole revision compiles.
 func (s *definitionSet) check(m Manifest) error {
+	_, err := s.compile(m)
+	return err
+}
+
+func (s *definitionSet) compile(m Manifest) (*rules.RuleSet, error) {
 	versioned := make([]audience.Versioned, len(m.Audiences))
 	defs := make([]*audience.Definition, len(m.Audiences))
 	for i, e := range m.Audiences {
@@ -331,10 +336,9 @@ func (s *definitionSet) check(m Manifest) error {
 		versioned[i] = audience.Versioned{Definition: defs[i], Version: e.Version}
 	}
 	if err := audience.CheckSet(defs); err != nil {
-		return err
+		return nil, err
 	}
-	_, err := rules.Compile(m.Revision, versioned)
-	return err
+	return rules.Compile(m.Revision, versioned)
 }
 
 // changed returns the new definitions by digest.

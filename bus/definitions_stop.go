@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 
@@ -12,9 +13,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A stop is a change that only pauses or deletes audiences. It must not wait for an earlier edit's backfill
-// (rule 27), so it is then stored as two revisions. The first, an interim revision, is the active definitions
-// with those audiences paused. It deletes none, because a pending edit may share or inherit their conditions.
+// A stop is a change that pauses or deletes audiences. It must not wait for a backfill, its own or an earlier
+// edit's (rule 27), so it is then stored as two revisions. The first, an interim revision, is the active
+// definitions with those audiences paused, not deleted, because a pending edit may share or inherit their conditions.
 // The second is the usual one, with the pending edits too. The logs skip the pending revisions, activate the
 // interim one at once, and backfill the second.
 //
@@ -130,37 +131,50 @@ func (d *Definitions) pendingAt(ctx context.Context, newest *Manifest) ([]Manife
 	return nil, nil
 }
 
-// planStop completes the plan of a change from one set to another, if it only pauses or deletes audiences.
+// planStop completes the plan of a change from one set to another, if it pauses or deletes audiences.
 func (d *Definitions) planStop(ctx context.Context, c *Change, newest *Manifest, from, to *definitionSet) (err error) {
-	edits := func(e ManifestEntry) bool {
+	paused := slices.DeleteFunc(slices.Clone(c.Changed), func(e ManifestEntry) bool {
 		return from.defs[e.Key].Status == audience.Paused || to.defs[e.Key].Status != audience.Paused
-	}
-	if len(c.Added) > 0 || c.Placeholders || c.ForgetAnonymous || slices.ContainsFunc(c.Changed, edits) {
+	})
+	st := stop{paused: paused, removed: c.Removed, to: to, next: c.planned.next}
+	st.edits = len(c.Added) > 0 || c.Placeholders || c.ForgetAnonymous || len(paused) < len(c.Changed)
+	if len(paused)+len(c.Removed) == 0 {
 		return nil
 	}
 	p := c.planned
-	if p.interim, err = d.planInterim(ctx, newest, c); err != nil {
+	if p.interim, err = d.planInterim(ctx, newest, &st); err != nil {
 		return err
 	}
-	if c.Ahead = p.interim != nil; c.Ahead {
+	if p.interim != nil {
 		p.next.Revision++
 	}
-	for _, e := range slices.Concat(c.Changed, c.Removed) {
+	if st.edits { // the change as a whole is not ahead
+		return nil
+	}
+	for _, e := range slices.Concat(paused, c.Removed) {
 		p.stops = append(p.stops, e.Key)
 	}
-	p.referred = to.refersTo(c.Changed)
+	c.Ahead, p.referred = p.interim != nil, to.refersTo(paused)
 	return nil
 }
 
-// planInterim returns the interim revision for a stop of the newest revision. It returns nil if no backfill is
-// pending, or if the stop cannot be applied without the pending edits.
-func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, stop *Change) (*plan, error) {
+// stop describes a change that pauses or deletes audiences.
+type stop struct {
+	paused, removed []ManifestEntry
+	edits           bool           // it also does something else
+	to              *definitionSet // its result
+	next            Manifest       // of to
+}
+
+// planInterim returns the interim revision for a stop of the newest revision. It returns nil if there is no
+// backfill to pass, or if the stop cannot be applied without the edits.
+func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, st *stop) (*plan, error) {
 	all, err := d.pendingAt(ctx, newest)
-	if err != nil || len(all) < 2 || recreates(all) {
+	if err != nil || len(all) == 0 || len(all) == 1 && !st.edits {
 		return nil, err
 	}
 	base := all[0]
-	needed, err := d.needsBackfill(ctx, base.Revision, newest.Revision)
+	needed, err := d.needsBackfill(ctx, base.Revision, newest.Revision, st)
 	if err != nil || !needed {
 		return nil, err
 	}
@@ -169,11 +183,11 @@ func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, stop *C
 		return nil, err
 	}
 	set := newDefinitionSet(base, defs)
-	for _, e := range slices.Concat(stop.Changed, stop.Removed) {
-		set.pause(e)
+	if !set.pauseAll(st) {
+		return nil, nil //nolint:nilnil // the change takes effect in order
 	}
-	if set.refersTo(stop.Removed) {
-		return nil, nil //nolint:nilnil // a pending edit removes the reference, and the pause would move its members
+	if removed, err := d.removeRecreated(ctx, set, all, &st.next); err != nil || !removed {
+		return nil, err
 	}
 	m := set.manifest(newest.Revision + 1)
 	if m.Interim = (&Interim{Follows: base.Revision, Pending: base.Revision + 1}); base.Interim != nil {
@@ -182,39 +196,92 @@ func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, stop *C
 	return &plan{next: m, docs: set.changed()}, set.check(m)
 }
 
+// pauseAll pauses a stop's audiences, and reports whether the set is then a useful interim revision.
+//
+// If an edit removes a reference to a stopped audience, the pause alone would move the referrer's members. A
+// stop that is reported as done must not be partial, but one with edits may leave such audiences to them.
+func (s *definitionSet) pauseAll(st *stop) bool {
+	entries := slices.Concat(st.paused, st.removed)
+	for st.edits && s.refersTo(entries) {
+		referred := s.referredBesides(entries)
+		entries = slices.DeleteFunc(entries, func(e ManifestEntry) bool { return referred[e.Key] })
+	}
+	running := slices.ContainsFunc(entries, func(e ManifestEntry) bool {
+		def := s.defs[e.Key]
+		return def != nil && def.Attribute() == "" && def.Status != audience.Paused
+	})
+	for _, e := range entries {
+		s.pause(e)
+	}
+	if st.edits {
+		return running
+	}
+	return !s.refersTo(st.removed)
+}
+
 // refersTo reports whether a definition that is not paused refers to one of some others.
 func (s *definitionSet) refersTo(others []ManifestEntry) bool {
-	listed := make(map[membership.AudienceKey]bool, len(others))
+	referred := s.referredBesides(others)
+	return slices.ContainsFunc(others, func(e ManifestEntry) bool { return referred[e.Key] })
+}
+
+// referredBesides returns the keys that definitions refer to, except paused definitions and some others.
+func (s *definitionSet) referredBesides(others []ManifestEntry) map[membership.AudienceKey]bool {
+	listed, referred := make(map[membership.AudienceKey]bool, len(others)), make(map[membership.AudienceKey]bool)
 	for _, e := range others {
 		listed[e.Key] = true
 	}
 	for key, def := range s.defs {
-		if def.Status != audience.Paused && !listed[key] && slices.ContainsFunc(rules.Dependencies(def), func(k membership.AudienceKey) bool { return listed[k] }) {
-			return true
+		if def.Status != audience.Paused && !listed[key] {
+			for _, k := range rules.Dependencies(def) {
+				referred[k] = true
+			}
 		}
 	}
-	return false
+	return referred
 }
 
-// recreates reports whether a definition of the first revision is deleted and added again by the last. It
-// must start empty then, so the logs cannot skip those revisions.
-func recreates(all []Manifest) bool {
-	last := &all[len(all)-1]
-	return slices.ContainsFunc(all[1:len(all)-1], func(m Manifest) bool {
-		return m.Interim == nil && slices.ContainsFunc(difference(all[0], m).Removed, func(e ManifestEntry) bool {
-			_, back := last.entry(e.Key)
-			return back
+// removeRecreated removes from an interim set the definitions that a pending revision deletes and next has
+// again, because they must start empty. It reports false if that would change more: another definition refers
+// to one, or an edit up to the deletion takes over its state.
+func (d *Definitions) removeRecreated(ctx context.Context, set *definitionSet, all []Manifest, next *Manifest) (bool, error) {
+	for _, m := range all {
+		recreated := slices.DeleteFunc(difference(all[0], m).Removed, func(e ManifestEntry) bool {
+			_, back := next.entry(e.Key)
+			return !back || set.defs[e.Key] == nil
 		})
-	})
+		if m.Interim != nil || len(recreated) == 0 {
+			continue
+		}
+		with, err := set.compile(set.manifest(0))
+		if err != nil {
+			return false, err
+		}
+		for _, e := range recreated {
+			set.remove(e.Key)
+		}
+		without, referred := set.compile(set.manifest(0))
+		if referred != nil {
+			return false, nil //nolint:nilerr // the change takes effect in order
+		}
+		_, to, err := d.RuleSet(ctx, m.Revision)
+		if err != nil || !reflect.DeepEqual(rules.Origins(without, to), rules.Origins(with, to)) {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
-// needsBackfill reports whether a change from one revision to another reads the log.
-func (d *Definitions) needsBackfill(ctx context.Context, from, to uint64) (bool, error) {
-	_, before, err := d.RuleSet(ctx, from)
+// needsBackfill reports whether the pending edits, or the stop's own, read the log.
+func (d *Definitions) needsBackfill(ctx context.Context, base, newest uint64, st *stop) (bool, error) {
+	_, before, err := d.RuleSet(ctx, base)
 	if err != nil {
 		return false, err
 	}
-	_, after, err := d.RuleSet(ctx, to)
+	_, after, err := d.RuleSet(ctx, newest)
+	if err == nil && st.edits && rules.NewReplay(before, after) == nil {
+		after, err = st.to.compile(st.next)
+	}
 	return err == nil && rules.NewReplay(before, after) != nil, err
 }
 

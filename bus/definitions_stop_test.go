@@ -125,6 +125,43 @@ func TestStopOfDeadWriter(t *testing.T) {
 	}
 }
 
+// TestStopWithEdits pauses an audience in a change whose own edit needs a backfill. Only the pause is ahead.
+func TestStopWithEdits(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 2)
+	d := s.conn.Definitions()
+	s.appendRules(s.define(definition(t, "a", "X"), definition(t, "b", "Y")), 0)
+	c, err := d.Apply(t.Context(), append(paused(definition(t, "a", "X")), definition(t, "b", "Z")), bus.ApplyOptions{})
+	if err != nil || c.Ahead || c.Revision != 3 {
+		t.Fatalf("got %+v, %v; want revision 3, which callers wait for", c, err)
+	}
+	m, defs, err := d.Revision(t.Context(), 2)
+	if got := names(m.Audiences) + fmt.Sprint(m.Interim); err != nil || got != "a@2 b@1 &{1 2}" || defs[0].Status != audience.Paused {
+		t.Errorf("the interim revision: %q, %v", got, err)
+	}
+	for revision := uint64(2); revision <= 3; revision++ {
+		if got := s.appendRules(revision, 0); got.Outcome != partition.Stored {
+			t.Errorf("appending revision %d: %+v", revision, got)
+		}
+	}
+}
+
+// TestStopPassesRecreation checks that an audience which pending edits delete and add again still starts empty.
+func TestStopPassesRecreation(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 2)
+	d := s.conn.Definitions()
+	s.appendRules(s.define(definition(t, "a", "X"), definition(t, "b", "Y")), 0)
+	s.define(definition(t, "a", "X"))
+	s.define(definition(t, "a", "X"), definition(t, "b", "Z"))
+	if c, err := d.Delete(t.Context(), "a"); err != nil || !c.Ahead || c.Revision != 5 {
+		t.Fatalf("deleting: %+v, %v", c, err)
+	}
+	if m, _, err := d.Revision(t.Context(), 4); err != nil || names(m.Audiences) != "a@1 " {
+		t.Errorf("the interim revision: %+v, %v", m, err)
+	}
+}
+
 // TestStopInOrder lists the changes that pass nothing.
 func TestStopInOrder(t *testing.T) {
 	t.Parallel()
@@ -135,25 +172,42 @@ func TestStopInOrder(t *testing.T) {
 			t.Fatalf("%s: %+v, %v; want revision %d, in order", what, c, err, want)
 		}
 	}
-	c, err := d.Apply(t.Context(), append(paused(definition(t, "d", "Y")), definition(t, "b", "Z")), bus.ApplyOptions{PruneMissing: true})
-	inOrder("deleting and adding at once", 3, c, err)
-	c, err = d.Apply(t.Context(), paused(definition(t, "d", "Z")), bus.ApplyOptions{DryRun: true})
-	inOrder("editing a paused audience", 3, c, err)
-	s.define(definition(t, "a", "X"), definition(t, "d", "X"))
-	c, err = d.Delete(t.Context(), "d")
-	inOrder("deleting after an audience was recreated", 5, c, err)
+	s.define(definition(t, "a", "X"), definition(t, "b", "Z"), definition(t, "c", "X"), paused(definition(t, "d", "Y"))[0])
+	c, err := d.Apply(t.Context(), paused(definition(t, "d", "Z")), bus.ApplyOptions{})
+	inOrder("editing a paused audience", 4, c, err)
+	c, err = d.Apply(t.Context(), []*audience.Definition{definition(t, "a", "X"), definition(t, "b", "Y"), definition(t, "d", "X")}, bus.ApplyOptions{PruneMissing: true})
+	inOrder("editing, and deleting an audience that is not active yet", 5, c, err)
 	referring, err := rules.Parse("e.yaml", []byte("audience: e\nwhen: {audience: a}"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.define(definition(t, "a", "X"), referring[0])
+	s.define(definition(t, "a", "X"), definition(t, "b", "Y"), definition(t, "d", "X"), referring[0])
 	for revision := range uint64(5) {
 		s.appendRules(revision+2, 0)
 	}
-	s.define(definition(t, "a", "X"), definition(t, "e", "New"))
+	s.define(definition(t, "a", "X"), definition(t, "b", "Y"), definition(t, "d", "X"), definition(t, "e", "New"))
 	c, err = d.Delete(t.Context(), "a")
 	inOrder("deleting an audience that an active one refers to", 8, c, err)
 	s.appendRules(7, 0)
 	c, err = d.Delete(t.Context(), "e")
 	inOrder("deleting behind a change without a backfill", 9, c, err)
+}
+
+// TestStopKeepsSharedState does not delete a recreated audience early if a pending edit shares its condition.
+func TestStopKeepsSharedState(t *testing.T) {
+	t.Parallel()
+	const shared = "X\n  within: 7d"
+	for _, pending := range []bool{true, false} {
+		s := newSite(t, 2)
+		a, b, c := definition(t, "a", shared), definition(t, "b", "Y"), definition(t, "c", shared)
+		s.appendRules(s.define(a, b), 0)
+		if revision := s.define(a, b, c); !pending {
+			s.appendRules(revision, 0)
+		}
+		s.define(b, c)
+		s.define(definition(t, "a", "New"), b, c)
+		if change, err := s.conn.Definitions().Delete(t.Context(), "b"); err != nil || change.Ahead == pending {
+			t.Errorf("the sharing edit is pending: %t; ahead: %t, %v", pending, change.Ahead, err)
+		}
+	}
 }

@@ -296,6 +296,16 @@ func (c *localCopy) noteWanted() {
 
 func (pc *localPartition) wanted() bool { return time.Since(pc.wantedAt) < copyKept }
 
+// FillLocalCopy lets the wanted partitions of the local copy catch up without the usual rests, until ctx ends.
+func (b *Bus) FillLocalCopy(ctx context.Context) {
+	if b.local == nil {
+		return
+	}
+	for _, p := range b.local.Wanted() { // one at a time, because the other nodes are serving
+		b.local.caughtUp(ctx, p)
+	}
+}
+
 // followRest is the pause after catching up in the background, as a multiple of its duration.
 const followRest = 2
 

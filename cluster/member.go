@@ -31,6 +31,9 @@ type Config struct {
 	Version    string // the program's version, shown to other nodes
 	Machine    string // identifies the host to other nodes; empty if unknown
 
+	// Starting leaves the partitions with the other nodes, if there are any, until [Member.Serve].
+	Starting bool
+
 	// Recorded, if set, is called for each ownership change that this node stores. It must not block.
 	Recorded func(HandOver)
 
@@ -282,11 +285,16 @@ var ErrNoBuckets = errors.New("the buckets of members and partitions are missing
 // ErrLeft is returned after this node has left the cluster.
 var ErrLeft = errors.New("this node has left the cluster")
 
+// Serve ends [Config.Starting]. Call it after Join.
+func (m *Member) Serve() {
+	m.loop.Load().post(func(d *coordinator, _ time.Duration) { d.serve() })
+}
+
 // join registers this node with the source and starts the loop.
 func (m *Member) join(ctx context.Context) (Peer, error) {
 	self := Peer{
 		Name: m.name, ID: m.system.ID, Address: m.system.Address(), Started: time.Now().UTC(),
-		Evaluation: rules.EvaluationVersion, Version: m.config.Version, Machine: m.config.Machine,
+		Evaluation: rules.EvaluationVersion, Version: m.config.Version, Machine: m.config.Machine, Starting: m.config.Starting,
 	}
 	l, err := join(ctx, m.config.Source, self, m.config.Partitions, m.config.Logger, m.publishView)
 	if l != nil {

@@ -150,7 +150,7 @@ func (r *membership) put(now time.Duration, peers map[string]*peerState, e peerE
 		}
 		peers[e.name] = s
 	}
-	if r.pending == nil && (!ok || e.peer == nil || known.peer.ID != e.peer.ID || known.peer.Leaving != e.peer.Leaving) {
+	if r.pending == nil && (!ok || e.peer == nil || known.peer.ID != e.peer.ID || known.peer.Leaving != e.peer.Leaving || known.peer.Starting != e.peer.Starting) {
 		r.changed = true
 		if ok && (e.peer == nil || known.peer.ID != e.peer.ID) {
 			r.departed[known.peer.ID] = known.at
@@ -355,14 +355,24 @@ func (r *membership) live(id string) bool {
 // candidates returns the names of the nodes that may be assigned partitions. A node of another evaluation
 // version is excluded, because it could not continue them.
 func (r *membership) candidates() []string {
-	var names []string
-	if !r.self.Leaving {
-		names = append(names, r.self.Name)
-	}
-	for name, s := range r.peers {
-		if name != r.self.Name && !s.peer.Leaving && s.peer.Evaluation == r.self.Evaluation {
-			names = append(names, name)
+	var serving, starting []string
+	add := func(name string, p *Peer) {
+		switch {
+		case p.Leaving || p.Evaluation != r.self.Evaluation:
+		case p.Starting:
+			starting = append(starting, name)
+		default:
+			serving = append(serving, name)
 		}
 	}
-	return names
+	add(r.self.Name, &r.self)
+	for name, s := range r.peers {
+		if name != r.self.Name {
+			add(name, &s.peer)
+		}
+	}
+	if len(serving) == 0 {
+		return starting
+	}
+	return serving
 }

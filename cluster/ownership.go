@@ -76,6 +76,11 @@ func newCoordinator(self Peer, lease time.Duration, partitions int) *coordinator
 // attachHolder allows partitions to be taken.
 func (d *coordinator) attachHolder() { d.hasHolder = true }
 
+// serve asks for this node's share of the partitions.
+func (d *coordinator) serve() {
+	d.membership.self.Starting, d.membership.beatNow, d.membership.changed = false, true, true
+}
+
 // leave starts handing over all partitions.
 func (d *coordinator) leave(now time.Duration) {
 	if d.retiring {

@@ -178,6 +178,31 @@ func TestHandsOverToPreferred(t *testing.T) {
 	s.want(time.Hour)
 }
 
+// TestStartingNodeWaits: a node gets its partition when it serves, or when no other node can keep it.
+func TestStartingNodeWaits(t *testing.T) {
+	t.Parallel()
+	b := other(t)
+	for _, leaves := range []bool{false, true} {
+		s := newScript(t, nil, owned("c1"), owned("c1"))
+		s.want(0, "cluster.take {0}", "cluster.take {1}")
+		s.d.membership.onPeerChanged(s.now, peerEntry{b, &Peer{Name: b, ID: b + "1", Starting: true}, 5})
+		s.want(scriptLease / 2)
+		if leaves {
+			s.d.leave(s.now)
+			s.d.membership.leaveAnnounced = true
+			s.want(0, "cluster.handOver {0 1}", "cluster.handOver {1 1}")
+			s.d.onReleased(1, 1)
+		} else {
+			s.d.membership.onPeerChanged(s.now, peerEntry{b, &Peer{Name: b, ID: b + "1"}, 6})
+			s.want(0, "cluster.handOver {1 1}")
+			s.d.onReleased(1, 1)
+		}
+		if s.d.advance(s.now); s.d.preferred[1] != b {
+			t.Errorf("partition 1 goes to %q, want %q", s.d.preferred[1], b)
+		}
+	}
+}
+
 func TestDropsLostPartition(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil, owned("c1"), owned("c1"))

@@ -13,6 +13,8 @@ type Peer struct {
 	Started time.Time `json:"started"` // by the node's own clock
 	// Leaving is set while the node hands over its partitions. It is assigned no new ones.
 	Leaving bool `json:"leaving,omitempty"`
+	// Starting is set until [Member.Serve]. The node is assigned partitions only if no other can take them.
+	Starting bool `json:"starting,omitempty"`
 	// Evaluation is the node's evaluation version.
 	Evaluation int    `json:"evaluation"`
 	Version    string `json:"version,omitempty"` // the program's version

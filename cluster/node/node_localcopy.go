@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster"
@@ -32,6 +33,33 @@ func (n *Node) keepLocalCopy(ctx context.Context, m *memberTerm) {
 	if err != nil && ctx.Err() == nil {
 		n.log.Warn("cannot use the local copy of the snapshots; returning users and takeovers are slower", "dir", dir, "err", err)
 	}
+}
+
+// fillWaitMax bounds how long a new node leaves its partitions with the others while it fills its local copy.
+const fillWaitMax = time.Minute
+
+// fillsFirst reports whether the node was given a directory for its local copy, as those of a cluster are.
+func (n *Node) fillsFirst() bool {
+	return n.config.LocalCopy != "" && n.config.LocalCopy != LocalCopyOff
+}
+
+// fillAndServe asks for the node's partitions once its local copy has them. Their returning users would
+// otherwise wait for NATS, which is busy filling the copy. Without another serving node there is no choice.
+func (n *Node) fillAndServe(ctx context.Context, m *memberTerm) {
+	if slices.ContainsFunc(m.member.Peers(), func(p cluster.Peer) bool { return !p.Starting && !p.Leaving }) {
+		filled := make(chan struct{})
+		go func() {
+			defer close(filled)
+			m.bus.FillLocalCopy(ctx)
+		}()
+		select {
+		case <-filled:
+		case <-time.After(fillWaitMax):
+		}
+	}
+	now := time.Now()
+	m.serving.Store(&now)
+	m.member.Serve()
 }
 
 // mayOwn returns the partitions that a node owns, is about to receive, or would receive if one other node left.

@@ -32,8 +32,9 @@ type memberTerm struct {
 	cancel   context.CancelFunc // stops the bus
 	member   *cluster.Member
 	actors   *actors.Node
-	requests *nats.Subscription // for requests from other nodes
-	settled  atomic.Bool        // it has received its initial partitions: see settled
+	requests *nats.Subscription        // for requests from other nodes
+	serving  atomic.Pointer[time.Time] // when it asked for its partitions; nil while it fills its local copy
+	settled  atomic.Bool               // it has received its initial partitions: see settled
 }
 
 // join starts a new term. ctx bounds only the joining.
@@ -62,7 +63,7 @@ func (n *Node) startTerm(ctx context.Context, m *memberTerm) error {
 	}
 	m.member, err = cluster.New(cluster.Config{
 		Name: n.config.Name, Partitions: n.installation.Partitions, Version: ThisBuild().Version, Logger: n.log,
-		Machine:  MachineName(),
+		Machine: MachineName(), Starting: n.fillsFirst(),
 		Recorded: n.instruments.recorded,
 		Source:   &cluster.NATS{Conn: n.conn.NATS(), Lease: n.config.Lease, Fresh: n.server != nil && !n.joined},
 	})
@@ -77,6 +78,11 @@ func (n *Node) startTerm(ctx context.Context, m *memberTerm) error {
 		Logger: n.log, Tracer: n.instruments.tracer, Observer: n.instruments, PublishAttributes: n.publishAttributes, PublishHeldOut: n.publishHeldOut,
 		CheckpointEvery: n.config.CheckpointEvery, RescanAfter: n.config.Retention.OwnerPause,
 	})
+	if err == nil && n.fillsFirst() {
+		go n.fillAndServe(background, m)
+	} else {
+		m.serving.Store(&m.began)
+	}
 	return err
 }
 
@@ -170,9 +176,13 @@ func (n *Node) settled(m *memberTerm) bool {
 	if m.settled.Load() {
 		return true
 	}
+	serving := m.serving.Load()
+	if serving == nil {
+		return false
+	}
 	var names []string
 	for _, p := range m.member.Peers() {
-		if !p.Leaving {
+		if !p.Leaving && (!p.Starting || p.Name == m.member.Name()) {
 			names = append(names, p.Name)
 		}
 	}
@@ -180,7 +190,7 @@ func (n *Node) settled(m *memberTerm) bool {
 	for _, p := range m.actors.Status().Partitions {
 		taken[p.Partition] = true
 	}
-	self, owners, late := m.member.Name(), m.member.Owners(), time.Since(m.began) > settleMax
+	self, owners, late := m.member.Name(), m.member.Owners(), time.Since(*serving) > settleMax
 	for p, name := range placement.Assign(owners, names) {
 		others := owners[p] != self && slices.Contains(names, owners[p])
 		if name == self && !taken[p] && (!others || !late) {

@@ -88,7 +88,7 @@ func TestRates(t *testing.T) {
 	r.record(rateSample{start.Add(20 * time.Second), actors.PartitionCounts{Messages: 5}})
 	r.record(rateSample{start.Add(21 * time.Second), actors.PartitionCounts{Messages: 12}})
 	if got, want := r.perSecond(), (Rates{7, 0}); got != want {
-		t.Errorf("after the counters began anew: got %+v, want %+v", got, want)
+		t.Errorf("after the counters were reset: got %+v, want %+v", got, want)
 	}
 }
 

@@ -106,7 +106,7 @@ func (p *population) serve(b *testing.B, name string) *program.Program {
 	check(b, os.WriteFile(file, []byte(populationAudiences), 0o600))
 	// A saturated machine must not cost a node its lease. A killed node is noticed without one.
 	cmd := exec.Command(p.binary, "serve", "--nats", p.cluster.URL(), "--user", "usher", "--password", "usher", "--http", "",
-		"--name", name, "--lease", "10s", "--sessions-max", "100000", "--wait", awaitMax.String(), "--audiences", file)
+		"--name", name, "--lease", "10s", "--sessions-max", "100000", "--wait", awaitMax.String(), "--audiences", file, "--local-copy", b.TempDir())
 	cmd.Env = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", *populationMemory*150_000))
 	node := program.Start(b, cmd)
 	node.Timeout = awaitMax

@@ -79,7 +79,7 @@ func (b *Bus) runCompactions(ctx context.Context, responsible func() bool) {
 		}
 		begun := time.Now()
 		if responsible() {
-			if err := b.compactAfterErasure(ctx); err != nil && ctx.Err() == nil && b.ctx.Err() == nil {
+			if err := b.compactAfterErasure(ctx, finished); err != nil && ctx.Err() == nil && b.ctx.Err() == nil {
 				b.logRetry(1, err, "remove old copies of erased data")
 			}
 		}
@@ -102,7 +102,9 @@ func (b *Bus) erasureMarks(ctx context.Context) (marks []*storedMessage, err err
 	return marks, nil
 }
 
-func (b *Bus) compactAfterErasure(ctx context.Context) error {
+// compactAfterErasure rewrites the marked shards. The marks stay while a search for leftovers is due, because
+// they tell it where to look.
+func (b *Bus) compactAfterErasure(ctx context.Context, finished finishedErasures) error {
 	marks, err := b.erasureMarks(ctx)
 	if err != nil || len(marks) == 0 {
 		return err
@@ -136,6 +138,9 @@ func (b *Bus) compactAfterErasure(ctx context.Context) error {
 			return err
 		}
 		remains = remains || !dropped
+	}
+	if finished.searched.IsZero() || finished.reconnects != b.nc.Stats().Reconnects {
+		return nil
 	}
 	for _, mark := range marks { // a later mark stays
 		if _, err := b.purge(ctx, bucketStream(subject.BucketInstallation), mark.Subject, mark.Seq+1); err != nil {

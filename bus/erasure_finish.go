@@ -18,26 +18,48 @@ import (
 // A server does not record that a limit per subject removed a message. When it rebuilds a
 // stream after a crash, it applies the recorded deletions first and the limit second. So the
 // snapshots and transitions that an erased user's deleted ones had replaced are back.
+//
+// A compaction removes the replaced snapshots for good. So only the shards that await one are searched after
+// a start, and all shards once a day.
+
+// searchedKey is the installation's record of when all shards were last searched.
+const searchedKey = "searched"
 
 // leftovers are the erasures whose data was found, by key.
 type leftovers map[membership.UserKey]partition.Erase
 
 // finishedErasures says when finishErasures last succeeded.
 type finishedErasures struct {
-	at         time.Time
+	searched   time.Time // all shards
 	reconnects uint64
 }
 
 // finishErasuresIfDue finishes erasures at the start, after a reconnection, and daily: the
 // crash of another server of a cluster goes unnoticed.
 func (b *Bus) finishErasuresIfDue(ctx context.Context, last *finishedErasures) error {
-	now := finishedErasures{time.Now(), b.nc.Stats().Reconnects}
-	if now.reconnects == last.reconnects && now.at.Sub(last.at) < ownerPauseMax {
+	now := finishedErasures{reconnects: b.nc.Stats().Reconnects}
+	recent := func(t time.Time) bool { return b.Now().Sub(t).Abs() < ownerPauseMax }
+	if now.reconnects == last.reconnects && recent(last.searched) {
 		return nil
 	}
-	users, err := b.finishErasures(ctx)
-	if users > 0 {
-		b.log.Warn("deleted data of erased users that a crash had left or restored", "users", users)
+	record := bucketSubject(subject.BucketInstallation, searchedKey)
+	m, err := b.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: record})
+	if err != nil {
+		return err
+	}
+	all := m == nil || now.searched.UnmarshalText(m.Data) != nil || !recent(now.searched)
+	if all {
+		now.searched = b.Now().UTC()
+	}
+	erased := b.BlockedKeys()
+	if err = erased.Refresh(ctx); err == nil && len(erased.lists) > 0 {
+		var users int
+		if users, err = b.finishErasures(ctx, erased, all); users > 0 {
+			b.log.Warn("deleted data of erased users that a crash had left or restored", "users", users)
+		}
+		if err == nil && all {
+			err = b.storeWithRetry(ctx, &nats.Msg{Subject: record, Data: now.searched.AppendFormat(nil, time.RFC3339)})
+		}
 	}
 	if err == nil {
 		*last = now
@@ -47,11 +69,7 @@ func (b *Bus) finishErasuresIfDue(ctx context.Context, last *finishedErasures) e
 
 // finishErasures deletes the snapshots and transitions that are older than an erasure of their
 // user, and returns how many users had some. It leaves an erasure that is under way to its owner.
-func (b *Bus) finishErasures(ctx context.Context) (users int, err error) {
-	erased := b.BlockedKeys()
-	if err := erased.Refresh(ctx); err != nil || len(erased.lists) == 0 {
-		return 0, err
-	}
+func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards bool) (users int, err error) {
 	checkpoints := make([]*partition.Checkpoint, b.inst.Partitions)
 	for p := range checkpoints {
 		if checkpoints[p], err = b.Checkpoint(ctx, p); err != nil {
@@ -62,7 +80,7 @@ func (b *Bus) finishErasures(ctx context.Context) (users int, err error) {
 	if err := b.findErasedTransitions(ctx, erased, found); err != nil {
 		return 0, fmt.Errorf("look for the transitions of erased users: %w", err)
 	}
-	if err := b.findErasedSnapshots(ctx, erased, found); err != nil {
+	if err := b.findErasedSnapshots(ctx, erased, found, allShards); err != nil {
 		return 0, fmt.Errorf("look for the snapshots of erased users: %w", err)
 	}
 	batches := make([][]*pendingErasure, len(checkpoints))
@@ -108,25 +126,42 @@ func (b *Bus) findErasedTransitions(ctx context.Context, erased *BlockedKeys, fo
 // findErasedSnapshots also takes a key out of found if its later snapshot still refers to
 // transitions from before the erasure. An earlier release let that state live on, and its
 // owner would publish the missing transitions again.
-func (b *Bus) findErasedSnapshots(ctx context.Context, erased *BlockedKeys, found leftovers) error {
-	_, ends, err := b.CountSnapshots(ctx)
+func (b *Bus) findErasedSnapshots(ctx context.Context, erased *BlockedKeys, found leftovers, allShards bool) error {
+	layout := b.inst.Snapshots()
+	for key, e := range found { // the order does not matter
+		p := subject.Partition(mustToken(key), b.inst.Partitions)
+		data, _, err := b.recordWait(ctx, layout.Stream(p), b.snapshotSubject(p, key))
+		if err != nil {
+			return err
+		}
+		s, unusable := partition.DecodeSnapshot(data)
+		if _, covered := erased.listOf(key).Covers(key, data); !covered && unusable == nil && slices.ContainsFunc(s.Registers, func(r partition.Register) bool {
+			return r.Kind != membership.NoTransition && r.Position.Compare(e.Before) < 0
+		}) {
+			delete(found, key)
+		}
+	}
+	marks, err := b.erasureMarks(ctx)
 	if err != nil {
 		return err
 	}
-	ends.erased = nil
-	return b.FollowSnapshots(ctx, ends, func(key membership.UserKey, data []byte) error {
-		if e, ok := erased.listOf(key).Covers(key, data); ok {
-			found[key] = e
-			return nil
+	for shard, stream := range layout.Streams() {
+		if !allShards && !slices.ContainsFunc(marks, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) }) {
+			continue
 		}
-		if e, ok := found[key]; ok {
-			s, unusable := partition.DecodeSnapshot(data)
-			if unusable == nil && slices.ContainsFunc(s.Registers, func(r partition.Register) bool {
-				return r.Kind != membership.NoTransition && r.Position.Compare(e.Before) < 0
-			}) {
-				delete(found, key)
+		state, err := b.streamState(ctx, stream)
+		if err != nil {
+			return err
+		}
+		r := shardReader{conn: b.Conn, layout: layout, shard: shard, visit: func(key membership.UserKey, data []byte) error {
+			if e, ok := erased.listOf(key).Covers(key, data); ok {
+				found[key] = e
 			}
+			return nil
+		}}
+		if err := r.read(ctx, state.Last, math.MaxUint64); err != nil {
+			return err
 		}
-		return nil
-	})
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package bus_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -124,7 +125,8 @@ func TestErasuresAreFinished(t *testing.T) {
 }
 
 // retainUntil runs the retention until it logs a text.
-func (s *site) retainUntil(text string) {
+// It returns the number of messages that it received.
+func (s *site) retainUntil(text string) uint64 {
 	said := make(logLines, 100)
 	conn, err := bus.Connect(s.t.Context(), bus.Config{InProcess: s, Logger: slog.New(slog.NewTextHandler(said, nil))})
 	if err != nil {
@@ -145,5 +147,32 @@ func (s *site) retainUntil(text string) {
 	cancel()
 	if err := <-retained; err != nil {
 		s.t.Error(err)
+	}
+	return conn.NATS().Stats().InMsgs
+}
+
+// TestStartSparesRewrittenShards starts twice, each time after an erasure in a small shard. Only the first
+// start reads the other shard.
+func TestStartSparesRewrittenShards(t *testing.T) {
+	t.Parallel()
+	const users = 1000
+	s := newSite(t, 2)
+	for n := range users {
+		call(func(done func(partition.SnapshotSaved)) {
+			s.bus.SaveSnapshot(1, partition.SaveSnapshot{Key: membership.UserKey(fmt.Sprint("u", n)), Data: []byte("state")}, done)
+		})
+	}
+	list := partition.NewErasureList(call(func(done func(partition.ErasuresRead)) { s.bus.ReadErasures(0, done) }).Secrets, nil)
+	for i, key := range []membership.UserKey{"ann", "bob"} {
+		stone := partition.Tombstone{Hash: list.Hashes(key)[0], Seq: 100, Time: 100, LogTime: 100}
+		call(func(done func(partition.TombstonesStored)) {
+			s.bus.StoreTombstones(0, partition.StoreTombstones{Tombstones: []partition.Tombstone{stone}}, done)
+		})
+		call(func(done func(partition.Erased)) {
+			s.bus.Erase(0, partition.Erase{Key: key, Before: membership.Position{At: 100, Seq: 100}}, done)
+		})
+		if received := s.retainUntil("old copies of erased data were removed"); received > users != (i == 0) {
+			t.Errorf("start %d received %d messages, with %d stored users", i+1, received, users)
+		}
 	}
 }

@@ -160,7 +160,7 @@ func TestInstallRefusesParts(t *testing.T) {
 				t.Errorf("installed again: %v, want %v", err, bus.ErrIncomplete)
 			}
 			if _, err := s.conn.Install(t.Context(), bus.Installation{Partitions: 1, Recreate: true}); !errors.Is(err, tt.recreate) {
-				t.Errorf("made anew: %v, want %v", err, tt.recreate)
+				t.Errorf("recreated: %v, want %v", err, tt.recreate)
 			}
 		})
 	}
@@ -200,7 +200,7 @@ func TestInstallWithoutRecord(t *testing.T) {
 			t.Errorf("%+v: %v, want %v", tt.give, err, tt.want)
 		}
 		if tt.want == nil && (got.Partitions != 3 || got.Idle != idle) {
-			t.Errorf("made anew with %d partitions and %d ms, want 3 and %d", got.Partitions, got.Idle, idle)
+			t.Errorf("recreated with %d partitions and %d ms, want 3 and %d", got.Partitions, got.Idle, idle)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -24,6 +25,9 @@ import (
 // file is valid exactly while the marker lists its token: a stream that lost its tail, was restored or was
 // recreated lacks it, and so does the marker that a rolled-back or truncated file finds. Storing an empty
 // marker discards the shard's copies on all nodes, also on stopped ones.
+//
+// Consumers do not see purges, so the marker also lists each partition's last [expiry]. A file has applied
+// those that precede its token.
 
 const (
 	// tokensMax bounds a marker. The oldest tokens, usually of nodes that are gone, drop out.
@@ -42,6 +46,7 @@ const (
 var (
 	errCopyPaused = errors.New("the disk has failed")
 	errDiverged   = errors.New("the stream no longer has what was copied")
+	errNoCopies   = errors.New("no node has a copy")
 )
 
 // localShard follows one stream for the copies of its partitions. Its consumer has no filter, for which the
@@ -68,7 +73,8 @@ type localShard struct {
 type follower struct {
 	*localPartition
 	opened *recordfile.File
-	scan   int // localPartition.scans when the round began
+	scan   int    // localPartition.scans when the round began
+	expiry expiry // that the file has yet to apply, or zero
 }
 
 // copyMarker returns the subject of the marker in p's shard. It is the scan marker of the shard's first
@@ -77,9 +83,43 @@ func copyMarker(layout subject.SnapshotLayout, p int) string {
 	return layout.Prefix(layout.Shard(p)) + scanMarker
 }
 
-// discardCopies makes all nodes discard their copies of p's shard. Consumers do not see purges.
-func (c *Conn) discardCopies(ctx context.Context, layout subject.SnapshotLayout, p int) error {
-	return c.storeWithRetry(ctx, &nats.Msg{Subject: copyMarker(layout, p)})
+// expiry describes a finished purge of a partition's expired users.
+type expiry struct {
+	p      int
+	seq    uint64 // the stream was searched up to this sequence
+	silent int64  // for users who had been inactive since this ingestion time
+}
+
+const expiryToken = "expired:%d:%d:%d"
+
+// parseExpiry returns a token's expiry if it is one of partition p.
+func parseExpiry(token string, p int) (x expiry, ok bool) {
+	_, err := fmt.Sscanf(token, expiryToken, &x.p, &x.seq, &x.silent)
+	return x, err == nil && x.p == p
+}
+
+// covers reports whether the purge has removed a snapshot.
+func (x expiry) covers(r recordfile.Record) bool {
+	return r.Seq <= x.seq && partition.Forgettable(r.Data, &partition.Checkpoint{LogTime: x.silent}, 0)
+}
+
+// announceExpiry makes all nodes remove the purged users from their copies.
+func (b *Bus) announceExpiry(ctx context.Context, x expiry) error {
+	layout := b.inst.Snapshots()
+	_, err := b.changeMarker(ctx, layout.Stream(x.p), copyMarker(layout, x.p), func(tokens []string) ([]string, error) {
+		if len(tokens) == 0 {
+			return nil, errNoCopies
+		}
+		tokens = slices.DeleteFunc(tokens, func(token string) bool {
+			_, earlier := parseExpiry(token, x.p)
+			return earlier
+		})
+		return append(tokens, fmt.Sprintf(expiryToken, x.p, x.seq, x.silent)), nil
+	})
+	if errors.Is(err, errNoCopies) {
+		return nil
+	}
+	return err
 }
 
 // DiscardLocalCopies makes every node discard its local copy, because a restored stream reuses sequences.
@@ -91,7 +131,7 @@ func (r *Restoration) DiscardLocalCopies(ctx context.Context) error {
 			var m *storedMessage
 			m, err = r.conn.getMessageWait(ctx, layout.Stream(shard), getQuery{Last: copyMarker(layout, shard)})
 			if m != nil && len(m.Data) > 0 {
-				err = r.conn.discardCopies(ctx, layout, shard)
+				err = r.conn.storeWithRetry(ctx, &nats.Msg{Subject: copyMarker(layout, shard)})
 			}
 		}
 		return err
@@ -228,10 +268,13 @@ func (s *localShard) runRound(ctx context.Context) error {
 }
 
 // commit commits the files with a new token, which replaces others in the marker. The first of those must
-// still be there. It returns the marker's sequence.
+// still be there, and the new one takes its place, before any later expiry. It returns the marker's sequence.
 func (s *localShard) commit(ctx context.Context, all []follower, cursor uint64, replaced []string) (uint64, error) {
 	token := rand.Text()
 	for _, f := range all {
+		if f.expiry.seq > 0 {
+			f.opened.Delete(f.expiry.covers)
+		}
 		f.opened.Compact()
 		f.opened.Commit(recordfile.Commit{Seq: cursor, Token: token})
 	}
@@ -239,17 +282,37 @@ func (s *localShard) commit(ctx context.Context, all []follower, cursor uint64, 
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(commitWait, cancel) })()
 	return s.updateMarker(lasting, func(tokens []string) ([]string, error) {
-		if !slices.Contains(tokens, replaced[0]) && !slices.Contains(tokens, token) { // a refusal may answer a repeated request
+		if i := slices.Index(tokens, replaced[0]); i >= 0 {
+			tokens[i] = token
+		} else if !slices.Contains(tokens, token) { // a refusal may answer a repeated request
 			return nil, errDiverged
 		}
-		return append(slices.DeleteFunc(tokens, func(t string) bool { return slices.Contains(replaced, t) }), token), nil
+		return slices.DeleteFunc(tokens, func(t string) bool { return slices.Contains(replaced, t) }), nil
 	})
 }
 
-// updateMarker changes the marker's tokens by compare-and-set, and returns its new sequence.
+// updateMarker is changeMarker for the shard, which notes the write.
 func (s *localShard) updateMarker(ctx context.Context, change func(tokens []string) ([]string, error)) (uint64, error) {
+	var before uint64
+	seq, err := s.bus.changeMarker(ctx, s.stream, s.marker, func(tokens []string) ([]string, error) {
+		tokens, err := change(tokens)
+		before = s.highest.Load()
+		return tokens, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.acknowledged(seq, before)
+	s.noteOwn(seq)
+	return seq, nil
+}
+
+// changeMarker changes a marker's tokens by compare-and-set, and returns its new sequence.
+func (b *Bus) changeMarker(ctx context.Context, stream, marker string, change func(tokens []string) ([]string, error)) (uint64, error) {
 	for {
-		data, seq, err := s.bus.recordWait(ctx, s.stream, s.marker)
+		data, seq, err := b.recordWait(ctx, stream, marker)
 		if err != nil {
 			return 0, err
 		}
@@ -258,22 +321,17 @@ func (s *localShard) updateMarker(ctx context.Context, change func(tokens []stri
 			return 0, err
 		}
 		data = []byte(strings.Join(slices.Compact(tokens[max(0, len(tokens)-tokensMax):]), " "))
-		before := s.highest.Load()
-		r, err := s.bus.compareAndSet(ctx, expecting(s.marker, data, seq))
+		r, err := b.compareAndSet(ctx, expecting(marker, data, seq))
 		if err != nil && !isCode(err, codeConflict) {
 			return 0, err
 		}
 		if err == nil && !r.refused() {
-			s.mu.Lock()
-			s.acknowledged(r.Seq, before)
-			s.noteOwn(r.Seq)
-			s.mu.Unlock()
 			return r.Seq, nil
 		}
 	}
 }
 
-// openFiles opens the wanted copies, and starts anew those whose token is not among the marker's.
+// openFiles opens the wanted copies, and recreates those whose token is not among the marker's.
 func (s *localShard) openFiles(ctx context.Context, tokens []string) (all []follower, err error) {
 	s.mu.Lock()
 	if n := s.bus.nc.Stats().Reconnects; n != s.reconnects { // saves since the last commit may be lost
@@ -310,7 +368,15 @@ func (pc *localPartition) validate(tokens []string) (follower, bool) {
 			pc.discard()
 		}
 	}
-	return follower{pc, pc.file, pc.scans}, pc.wanted()
+	f := follower{localPartition: pc, opened: pc.file, scan: pc.scans}
+	if pc.file != nil {
+		for _, token := range tokens[slices.Index(tokens, pc.file.Last().Token)+1:] {
+			if x, ok := parseExpiry(token, pc.p); ok {
+				f.expiry = x
+			}
+		}
+	}
+	return f, pc.wanted()
 }
 
 // checkFile drops a file that has failed. A damaged one is filled again at once.

@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/bus/bustest"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/testutil/disksearch"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -277,4 +278,51 @@ func TestUnusableDirectory(t *testing.T) {
 	if !c.holds("her address") || readSnapshot(s.bus, "ann").Data == nil {
 		t.Error("a refusal has harmed the other node's copy, or the bus")
 	}
+}
+
+// TestExpiryReachesEveryCopy purges one user, and finds another already purged, as after an interruption. The
+// copies lose both without being read again.
+func TestExpiryReachesEveryCopy(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	owner, stopped, want := s.newCopier(), s.newCopier(), make(map[membership.UserKey]int64)
+	save := func(key membership.UserKey, silent int64) {
+		data := partition.EncodeSnapshot(&partition.Snapshot{Next: membership.Never, Silent: silent, State: []byte("state of " + key)})
+		call(func(done func(partition.SnapshotSaved)) {
+			owner.SaveSnapshot(0, partition.SaveSnapshot{Key: key, Data: data}, done)
+		})
+		want[key] = membership.Never
+	}
+	for n := range 200 {
+		save(membership.UserKey(fmt.Sprint("u", n)), 5000)
+	}
+	save("ann", 1000)
+	save("bob", 2000)
+	owner.takeOver(want)
+	stopped.takeOver(want)
+	stopped.Close()
+	call(func(done func(partition.CheckpointSaved)) {
+		owner.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: partition.Checkpoint{Seq: 1, LogTime: 5000}}, done)
+	})
+	stream, err := s.js.Stream(t.Context(), subject.SnapshotLayout(1).Stream(0))
+	owner.must(err)
+	owner.must(stream.Purge(t.Context(), jetstream.WithPurgeSubject(subject.SnapshotLayout(1).Prefix(0)+"YW5u")))
+	expire := func(c *copier, key membership.UserKey) {
+		delete(want, key)
+		before := s.conn.NATS().Stats().InMsgs
+		if got := scanDeadlines(c.Bus); !maps.Equal(got, want) || c.holds("state of "+string(key)) || !c.holds("state of u7") {
+			t.Errorf("%s is still in the copy, or others are not: %d users, want %d", key, len(got), len(want))
+		}
+		if received := s.conn.NATS().Stats().InMsgs - before; received >= uint64(len(want)/2) {
+			t.Errorf("received %d messages after the expiry of %s", received, key)
+		}
+	}
+	for purged, key := range []membership.UserKey{"ann", "bob"} {
+		if n, err := owner.ForgetKeys(t.Context(), 0, audience.Millis(4000-1000*purged)); n != purged || err != nil {
+			t.Fatalf("purged %d users, %v; want %d", n, err, purged)
+		}
+		expire(owner, key)
+	}
+	stopped.start()
+	expire(stopped, "ann")
 }

@@ -387,7 +387,7 @@ func TestErasureRewritesOneShard(t *testing.T) {
 	check(t, err)
 	b, p := s.open(), s.partition("user7")
 	check(t, b.erase(t.Context(), p, []*pendingErasure{{Erase: partition.Erase{Key: "user7", Before: membership.Position{At: membership.Never, Seq: 1}}}}))
-	check(t, b.compactAfterErasure(t.Context()))
+	check(t, b.compactAfterErasure(t.Context(), finishedErasures{time.Now(), b.nc.Stats().Reconnects}))
 	_, after, err := s.conn.CountSnapshots(t.Context())
 	check(t, err)
 	for shard := range after.last {

@@ -2,7 +2,6 @@ package bus
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -15,6 +14,9 @@ import (
 
 // ForgetKeys deletes the snapshots of p's expired users, who had been inactive for the given time at the
 // checkpoint ([partition.Forgettable]). It returns their number.
+//
+// It announces the purge to the local copies even if it finds nobody, because the previous one may have been
+// interrupted.
 func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (forgotten int, err error) {
 	for n := expiryBatchMax; n == expiryBatchMax && err == nil; {
 		err = b.retry(ctx, b.cfg.Patience, "purge expired users", func() (err error) {
@@ -23,12 +25,10 @@ func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (
 			return err
 		})
 	}
-	if forgotten > 0 {
-		err = errors.Join(err, b.discardCopies(ctx, b.inst.Snapshots(), p))
-	}
 	return forgotten, err
 }
 
+// forgetKeys purges one batch, and announces the purge after the last.
 func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (int, error) {
 	c, err := b.storedCheckpoint(ctx, p)
 	if err != nil || c == nil {
@@ -61,6 +61,9 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (
 	forgotten, err := b.purgeUpTo(ctx, stream, found)
 	for _, at := range inParts {
 		b.purgeParts(p, at.subject, at.seq)
+	}
+	if err == nil && forgotten < expiryBatchMax {
+		err = b.announceExpiry(ctx, expiry{p: p, seq: state.Last, silent: c.LogTime - int64(inactive)})
 	}
 	return forgotten, err
 }

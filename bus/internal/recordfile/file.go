@@ -270,12 +270,39 @@ func (f *File) view() (file *os.File, offsets []int64, end int64, err error) {
 // Compact rewrites the file if more than half of it is replaced records. The new file has no commit until the
 // caller adds one. Other methods may run meanwhile, but no second compaction.
 func (f *File) Compact() {
+	f.mu.Lock()
+	due := f.garbage >= max(garbageMin, f.written/2)
+	f.mu.Unlock()
+	if due {
+		f.rewrite(func(Record) bool { return false })
+	}
+}
+
+// Delete removes the keys whose current record is unwanted, with all their versions. If there are any, it is a
+// compaction.
+func (f *File) Delete(unwanted func(Record) bool) {
+	err := f.Each(func(r Record) error {
+		if unwanted(r) {
+			return errFound
+		}
+		return nil
+	})
+	if errors.Is(err, errFound) { // any other error has failed the file
+		f.rewrite(unwanted)
+	}
+}
+
+var errFound = errors.New("found")
+
+func (f *File) rewrite(unwanted func(Record) bool) {
 	next := f.beginCompaction()
 	if next == nil {
 		return
 	}
 	end, err := f.each(func(r Record) error {
-		next.Put(r)
+		if !unwanted(r) {
+			next.Put(r)
+		}
 		return nil
 	})
 	f.mu.Lock()
@@ -294,7 +321,7 @@ func (f *File) Compact() {
 func (f *File) beginCompaction() *File {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.err != nil || f.garbage < max(garbageMin, f.written/2) {
+	if f.err != nil {
 		return nil
 	}
 	next, err := open(f.path+compacting, f.seeds, os.O_TRUNC)

@@ -37,7 +37,7 @@ func TestForgetIsNoLoss(t *testing.T) {
 	}
 	out, _ = mustRun(t, "inspect", "u_1", "--nats", again.url)
 	if !strings.Contains(out, "1 event") || strings.Contains(out, "4 events") {
-		t.Errorf("the key did not begin anew:\n%s", out)
+		t.Errorf("the key did not restart empty:\n%s", out)
 	}
 }
 

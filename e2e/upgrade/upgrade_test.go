@@ -207,7 +207,7 @@ func TestRestart(t *testing.T) {
 	}
 	waited := time.Since(drained)
 	p.Await(t, p.Err, `(?s)NATS +(\S+)\n.*Ctrl-C`)
-	t.Logf("%d users: drained in %v; the first transition %v later, all decided anew after %v", *crowd,
+	t.Logf("%d users: drained in %v; the first transition %v later, all re-evaluated after %v", *crowd,
 		drained.Sub(began).Round(time.Millisecond), waited.Round(time.Millisecond), time.Since(drained).Round(time.Millisecond))
 	last(t, url, "one", `"type":"exited".*"cause":"rule_changed"`)
 	last(t, url, "two", `"type":"entered".*"n":1,`)

@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the recipes anew")
+var rewrite = flag.Bool("rewrite", false, "regenerate the recipes")
 
 // TestRecipes: the console's templates are the recipes of the documentation.
 func TestRecipes(t *testing.T) {

@@ -144,7 +144,7 @@ func (e *Evaluator) stale(d decisionIndex) bool {
 	if rec.member {
 		member, due = e.stay(dec, rec, life)
 	} else if raw {
-		member, due = e.admit(dec, &life)
+		member, due = e.admit(dec, &rec, &life, false) // not as a new entry, which would take a slot
 	}
 	return member != rec.member || due < rec.wake || member && e.staleHoldout(dec, rec.heldOut)
 }

@@ -32,6 +32,7 @@ type Option func(*clientConfig)
 type clientConfig struct {
 	nats       []nats.Option
 	propagator propagation.TextMapPropagator
+	paced      bool
 
 	placeholders    membership.Placeholders
 	placeholdersErr error
@@ -76,6 +77,13 @@ func WithPlaceholderIDs(ids ...string) Option {
 // [Transition.Context] restores it for the resulting transitions.
 func WithPropagator(p propagation.TextMapPropagator) Option {
 	return func(s *clientConfig) { s.propagator = p }
+}
+
+// WithPacing makes the asynchronous methods, such as [Client.UpdateTraitsRawAsync], send no faster than the nodes
+// evaluate. Use it for a bulk load, because live events wait behind the messages that were stored before them.
+// By default, and while no node is running, messages are sent as fast as the log stores them.
+func WithPacing() Option {
+	return func(s *clientConfig) { s.paced = true }
 }
 
 // Connect connects to the NATS servers at url, which may be a comma-separated list. It returns [ErrConnect]
@@ -123,7 +131,7 @@ func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 		return nil, fmt.Errorf("jetstream on %s: %w", nc.ConnectedUrl(), err)
 	}
 	c := &Client{nc: nc, js: js, propagator: s.propagator, placeholders: s.placeholders}
-	c.sender = ingest.NewSender(nc, ingest.Config{})
+	c.sender = ingest.NewSender(nc, ingest.Config{Paced: s.paced})
 	return c, nil
 }
 

@@ -79,8 +79,8 @@ func (c *Client) UpdateTraits(ctx context.Context, user UserKey, traits map[stri
 }
 
 // PublishAsync queues an event and returns without waiting for its acknowledgement. It blocks only while
-// 4,096 messages are pending; ctx limits that wait. A single event is sent at once; under load, events are
-// batched.
+// 4,096 messages are pending, or as [WithPacing] says; ctx limits that wait. A single event is sent at once;
+// under load, events are batched.
 //
 // Validation errors are returned as by [Client.Publish]. Unacknowledged events are retried in the background.
 // The caller must call [Client.Flush] to learn the outcome, at the latest before [Client.Close].

@@ -331,6 +331,30 @@ func (n *Node) Status() Status {
 	return s
 }
 
+// Backlog estimates the work that a new event would wait for: the unfinished messages and transitions of the
+// partitions that this node serves. It is much cheaper than [Node.Status].
+func (n *Node) Backlog() (backlog int) {
+	for p := range n.stats {
+		if n.stats[p].is(serving) {
+			backlog += n.stats[p].backlog()
+		}
+	}
+	return backlog
+}
+
+func (g *partitionStats) backlog() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	n := g.machine.Held + g.machine.Unacknowledged
+	if g.reader != nil {
+		n += int(max(g.reader.End(), g.machine.Seq) - g.machine.Seq)
+	}
+	if r, ok := g.reader.(interface{ Queued() int }); ok {
+		n += r.Queued()
+	}
+	return n
+}
+
 // partitionsIn lists the partitions that are in one of the states.
 func (n *Node) partitionsIn(states ...State) []int {
 	var found []int

@@ -118,3 +118,28 @@ func TestStatusOfInterimRevision(t *testing.T) {
 		}
 	}
 }
+
+// queueingReader is a log reader with undelivered messages.
+type queueingReader struct {
+	partition.Reader
+	end    uint64
+	queued int
+}
+
+func (r queueingReader) End() uint64 { return r.end }
+func (r queueingReader) Queued() int { return r.queued }
+
+// TestBacklog: the backlog has a serving partition's work at every stage, and none of a takeover's.
+func TestBacklog(t *testing.T) {
+	t.Parallel()
+	n := &Node{stats: make([]partitionStats, 3)}
+	for p, state := range []State{serving, serving, starting} {
+		n.stats[p].set(state)
+		n.stats[p].setMachineStatus(partition.Status{Seq: 50, Held: 1, Unacknowledged: 10}, 0)
+	}
+	n.stats[0].setReader(queueingReader{end: 150, queued: 1000})
+	n.stats[1].setReader(queueingReader{}) // it has delivered nothing yet
+	if got, want := n.Backlog(), 1111+11; got != want {
+		t.Errorf("backlog %d, want %d", got, want)
+	}
+}

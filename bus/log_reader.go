@@ -67,6 +67,16 @@ func (r *reader) Stop() { r.cancel() }
 // falls short by the number of later messages that were erased.
 func (r *reader) End() uint64 { return r.end.Load() }
 
+// Queued returns the number of messages that the connection has received and not yet delivered. End lacks them.
+func (r *reader) Queued() int {
+	p := r.pull.Load()
+	if p == nil {
+		return 0
+	}
+	n, _, _ := p.sub.Pending() // negative if the subscription has ended
+	return max(n, 0)
+}
+
 func (r *reader) run() {
 	defer r.cancel()
 	if r.reading == 1 { // a new owner

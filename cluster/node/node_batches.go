@@ -4,10 +4,15 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/wire/ingest"
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
@@ -27,6 +32,42 @@ func batchedCounter(r *ingest.Receiver) prometheus.Collector {
 	return prometheus.NewCounterFunc(
 		prometheus.CounterOpts{Name: "usher_batched_messages_total", Help: "Events and trait updates that this node stored from producers' batches."},
 		func() float64 { return float64(r.Stored()) })
+}
+
+// backlogLow is the backlog at which a node is ready for a bulk load's next burst. Live traffic keeps it above 0.
+const backlogLow = 64
+
+func (s *services) paceQuery() api.Query {
+	return api.NewLenientQuery[struct{}, struct{}](api.Spec{Subject: ingest.SubjectPace}, s.pace)
+}
+
+// pace responds once no node has a backlog, or after [ingest.PaceWaitMax]. The response is empty, because
+// producers may read nothing.
+func (s *services) pace(ctx context.Context, _ []byte) (any, error) {
+	m := s.node.term.Load()
+	if m == nil {
+		return nil, errNoMember
+	}
+	ctx, cancel := context.WithTimeout(ctx, ingest.PaceWaitMax)
+	defer cancel()
+	var others sync.WaitGroup
+	defer others.Wait()
+	for _, p := range m.member.Peers() {
+		if p.ID != m.member.ID() {
+			others.Go(func() { _, _ = s.nc.RequestWithContext(ctx, subject.NodeRequest(p.ID, "pace"), nil) }) // a silent node only uses up the time
+		}
+	}
+	return awaitBacklog(ctx, m.actors), nil
+}
+
+// awaitBacklog waits until a node's backlog is low, for at most [ingest.PaceWaitMax].
+func awaitBacklog(ctx context.Context, n *actors.Node) struct{} {
+	for began := time.Now(); n.Backlog() > backlogLow && time.Since(began) < ingest.PaceWaitMax; {
+		if retry.Sleep(ctx, time.Millisecond) != nil {
+			break
+		}
+	}
+	return struct{}{}
 }
 
 // natsFiles checks the server's configuration files. An older server logs each check, so

@@ -153,6 +153,7 @@ func (s *services) listen(m *memberTerm) error {
 	answers := map[string]handler{
 		"status": func(context.Context, []byte) (any, error) { return s.ownReport(), nil },
 		"count":  s.pollJob,
+		"pace":   func(ctx context.Context, _ []byte) (any, error) { return awaitBacklog(ctx, m.actors), nil },
 	}
 	maps.Copy(answers, memberHandlers(m.actors))
 	for _, route := range []ownerRoute{

@@ -165,7 +165,7 @@ func (in *installation) publishCustomers() error {
 	if err != nil {
 		return err
 	}
-	client, err := usher.FromConn(nc)
+	client, err := usher.FromConn(nc, usher.WithPacing()) // as a sync does
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func IsProbe(err error) bool {
 		return false
 	}
 	denied := deniedSubject(err)
-	return strings.HasPrefix(denied, "usher.batch.") || strings.HasSuffix(denied, discoverySuffix)
+	return strings.HasPrefix(denied, "usher.batch.") || strings.HasSuffix(denied, discoverySuffix) || denied == SubjectPace
 }
 
 // probe takes the next step toward sending batches of a kind, if one is due.

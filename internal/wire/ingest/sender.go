@@ -51,6 +51,8 @@ type Config struct {
 	Timeout Timeout // default: always 5 s
 	// Plain disables batches. They would only add a hop to a node's own connection.
 	Plain bool
+	// Paced makes Enqueue wait for the nodes, so that live events do not queue behind a bulk load.
+	Paced bool
 }
 
 // Sender publishes messages and retries them with backoff until a log acknowledges them, so
@@ -60,6 +62,7 @@ type Sender struct {
 	nc        *nats.Conn
 	timeout   Timeout
 	unbatched bool
+	pacer     *pacer // nil unless paced
 	closeWait time.Duration
 	inbox     string
 	closing   chan struct{}
@@ -121,6 +124,9 @@ func NewSender(nc *nats.Conn, config Config) *Sender {
 	if s.timeout == nil {
 		s.timeout = fixedTimeout(attemptTimeout)
 	}
+	if config.Paced {
+		s.pacer = newPacer()
+	}
 	return s
 }
 
@@ -176,8 +182,13 @@ func (s *Sender) abandon(c *call, items []item, cause error) (int, error) {
 }
 
 // Enqueue sends a message without waiting for the log. It waits only while [PendingMax]
-// are pending. It copies the payload.
+// are pending, or for the nodes if the sender is paced. It copies the payload.
 func (s *Sender) Enqueue(ctx context.Context, m Message) error {
+	if s.pacer != nil {
+		if err := s.pace(ctx); err != nil {
+			return err
+		}
+	}
 	m.Payload = bytes.Clone(m.Payload)
 	it := &item{Message: m, linked: linkedKeys(&m)}
 	s.mu.Lock()

@@ -1,0 +1,101 @@
+package ingest
+
+import (
+	"context"
+	"time"
+
+	"github.com/usher-audiences/usher/internal/retry"
+)
+
+// A log is read in order, so a live event waits for every message that a bulk load has stored before it. A
+// paced sender therefore works in bursts: it stores one, and waits until the nodes have evaluated it.
+
+const (
+	// SubjectPace is the request that a node answers once no node has a backlog, or after PaceWaitMax.
+	SubjectPace = "usher.import.pace"
+	// PaceWaitMax bounds a node's wait, so that another backlog slows a bulk load but never stops it.
+	PaceWaitMax = 250 * time.Millisecond
+
+	// burstTime is how long the nodes should work on one burst, and so how long it delays a live event.
+	burstTime = 25 * time.Millisecond
+	// burstMin is the size of the first burst, and the least: smaller ones cost more CPU per message. The largest
+	// is PendingMax.
+	burstMin = 256
+	// paceTimeout is how long a sender waits for the response.
+	paceTimeout = 4 * PaceWaitMax
+	// After a request without a response, a sender is unpaced for a time that grows between these bounds.
+	unpacedMin, unpacedMax = 100 * time.Millisecond, time.Minute
+)
+
+// pacer is the state of a paced sender.
+type pacer struct {
+	turn chan struct{} // full while a caller uses the other fields
+
+	size, sent int           // of the current burst
+	began      time.Time     // of the current burst
+	roundTrip  time.Duration // the fastest response
+	misses     int           // requests in a row without a response
+	resumeAt   time.Time     // no request is sent before
+}
+
+func newPacer() *pacer { return &pacer{turn: make(chan struct{}, 1), size: burstMin} }
+
+// pace counts a message. If the burst is full, it first waits until the nodes have evaluated that.
+func (s *Sender) pace(ctx context.Context) error {
+	p := s.pacer
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if p.sent >= p.size {
+		if err := s.endBurst(ctx); err != nil {
+			return err
+		}
+		p.sent = 0
+	}
+	if p.sent++; p.sent == 1 {
+		p.began = time.Now()
+	}
+	return nil
+}
+
+// endBurst waits until the enqueued messages are stored and evaluated. A load also proceeds without nodes, so
+// it fails only if ctx ends or the sender is closed.
+func (s *Sender) endBurst(ctx context.Context) error {
+	p := s.pacer
+	s.mu.Lock()
+	// Until a node has been discovered, the server may have the first release's files, which deny the request.
+	if s.closed || !s.events.discovered && !s.traits.discovered || time.Now().Before(p.resumeAt) {
+		s.mu.Unlock()
+		return nil
+	}
+	s.release(time.Now())
+	err := s.await(ctx, 0)
+	s.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	asked := time.Now()
+	bounded, cancel := context.WithTimeout(ctx, paceTimeout)
+	defer cancel()
+	if _, err := s.nc.RequestWithContext(bounded, SubjectPace, nil); err != nil {
+		p.misses++
+		p.resumeAt = time.Now().Add(retry.Backoff(p.misses, unpacedMin, unpacedMax))
+		return ctx.Err()
+	}
+	p.misses = 0
+	p.resize(time.Since(p.began), time.Since(asked))
+	return nil
+}
+
+// resize chooses the next burst's size from the duration of the last, and of its request. A burst needs two
+// round trips. The network's share of them delays no live event, so it does not count.
+func (p *pacer) resize(took, request time.Duration) {
+	if p.roundTrip == 0 || request < p.roundTrip {
+		p.roundTrip = request
+	}
+	ratio := float64(burstTime+2*p.roundTrip) / float64(max(took, 1))
+	p.size = min(max(int(float64(p.size)*min(max(ratio, 0.5), 1.25)), burstMin), PendingMax)
+}

@@ -38,6 +38,9 @@ const (
 	allocsDecay = 0.986
 	// The bounds of the heap's headroom, in percent of the live heap.
 	roomMin, roomMax = 10, 400
+	// roomBytesMax bounds the headroom, unless half of the live heap is more. Beyond it, a bulk load or a
+	// restart would fault in more new pages than it saves in collections.
+	roomBytesMax = 384 << 20
 	// idleHeapMax is how much free memory the heap may keep beyond its goal, as a fraction of the goal,
 	// before it is returned to the system at once.
 	idleHeapMax = 0.5
@@ -58,6 +61,7 @@ func roomPercent(live uint64, limit int64, allocs float64) int {
 	full := min(allocsFull, float64(limit)/(2*roomPart))
 	part := max(float64(limit)/roomPart, min(roomPartMin, float64(limit)/2))
 	room := math.Sqrt(part * float64(live) * min(allocs/full, 1))
+	room = min(room, max(roomBytesMax, float64(live)/2))
 	return min(max(int(100*room/float64(live)), roomMin), roomMax)
 }
 

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -94,6 +95,7 @@ func (w *SnapshotWriter) Plain(x any) {
 type SnapshotReader struct {
 	dec *msgpack.Decoder
 	src *bytes.Reader
+	all []byte // what src reads
 	err error
 	// lenient skips conditions and audiences that the rule set does not have.
 	lenient    bool
@@ -104,7 +106,7 @@ type SnapshotReader struct {
 // NewSnapshotReader returns a reader of src.
 func NewSnapshotReader(src []byte) *SnapshotReader {
 	r := bytes.NewReader(src)
-	return &SnapshotReader{dec: msgpack.NewDecoder(r), src: r}
+	return &SnapshotReader{dec: msgpack.NewDecoder(r), src: r, all: src}
 }
 
 // Err returns the first error, which wraps [ErrSnapshot].
@@ -139,6 +141,36 @@ func read[T any](r *SnapshotReader, decode func() (T, error)) T {
 	return x
 }
 
+// rest returns the unread bytes, or none after an error. The most frequent values are decoded from them, because
+// a sweep reads every stored snapshot, and the decoder takes several calls for each value.
+func (r *SnapshotReader) rest() []byte {
+	if r.err != nil {
+		return nil
+	}
+	return r.all[len(r.all)-r.src.Len():]
+}
+
+func (r *SnapshotReader) skip(n int) { _, _ = r.src.Seek(int64(n), io.SeekCurrent) } // n is not negative
+
+// unsigned reads an unsigned integer, if a complete one comes next.
+func (r *SnapshotReader) unsigned() (n uint64, ok bool) {
+	size := 0
+	switch b := r.rest(); {
+	case len(b) > 0 && b[0] <= msgpcode.PosFixedNumHigh:
+		n = uint64(b[0])
+	case len(b) > 2 && b[0] == msgpcode.Uint16:
+		n, size = uint64(binary.BigEndian.Uint16(b[1:])), 2
+	case len(b) > 4 && b[0] == msgpcode.Uint32:
+		n, size = uint64(binary.BigEndian.Uint32(b[1:])), 4
+	case len(b) > 8 && b[0] == msgpcode.Uint64:
+		n, size = binary.BigEndian.Uint64(b[1:]), 8
+	default:
+		return 0, false
+	}
+	r.skip(1 + size)
+	return n, true
+}
+
 // List reads the length of a list.
 func (r *SnapshotReader) List() int {
 	n := read(r, r.dec.DecodeArrayLen)
@@ -162,10 +194,20 @@ func (r *SnapshotReader) listFollows() bool {
 }
 
 // Int reads an integer.
-func (r *SnapshotReader) Int() int64 { return read(r, r.dec.DecodeInt64) }
+func (r *SnapshotReader) Int() int64 {
+	if n, ok := r.unsigned(); ok {
+		return int64(n)
+	}
+	return read(r, r.dec.DecodeInt64)
+}
 
 // Uint reads an unsigned integer.
-func (r *SnapshotReader) Uint() uint64 { return read(r, r.dec.DecodeUint64) }
+func (r *SnapshotReader) Uint() uint64 {
+	if n, ok := r.unsigned(); ok {
+		return n
+	}
+	return read(r, r.dec.DecodeUint64)
+}
 
 // Count reads an integer from 0 to limit.
 func (r *SnapshotReader) Count(limit int64) int64 {
@@ -190,11 +232,9 @@ func (r *SnapshotReader) Text() string {
 	if r.err != nil || n == 0 {
 		return ""
 	}
-	buf := make([]byte, n)
-	if _, err := io.ReadFull(r.src, buf); err != nil {
-		r.Fail("%v", err)
-	}
-	return string(buf)
+	text := string(r.rest()[:n])
+	r.skip(n)
+	return text
 }
 
 // Plain reads a value of one of encoding/json's types, with at most depth levels.

@@ -78,7 +78,9 @@ func (ts Traits) merge(update map[string]any, p position, by setBy) (Traits, *me
 
 // mergeInto is merge into an empty buffer. It also returns the names that were evicted.
 func (ts Traits) mergeInto(out Traits, update map[string]any, p position, by setBy) (Traits, []string, *membership.Rejection) {
-	for _, name := range slices.Sorted(maps.Keys(update)) {
+	names := slices.AppendSeq(make([]string, 0, len(update)), maps.Keys(update))
+	slices.Sort(names)
+	for _, name := range names {
 		i, known := ts.search(name)
 		out, ts = append(out, ts[:i]...), ts[i:]
 		t := trait{name: strings.Clone(name), value: clonePlain(update[name]), position: p, setBy: by}

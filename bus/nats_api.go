@@ -176,6 +176,7 @@ type streamState struct {
 	First    uint64 `json:"first_seq"`
 	Last     uint64 `json:"last_seq"`
 	Deleted  uint64 `json:"num_deleted"` // between first and last
+	Subjects uint64 `json:"num_subjects"`
 }
 
 func (c *Conn) streamState(ctx context.Context, stream string) (streamState, error) {

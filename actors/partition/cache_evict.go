@@ -42,6 +42,10 @@ func (uc *userCache) markVisitor(e *entry) {
 // user cost one load and one save, and a new visitor's traits need neither before their first event.
 const transientMax = 1024
 
+// transientBatches is the number of batches in which a full list of transient users is evicted. The saves of a
+// batch of new users share a read of the checkpoint (see writeGuarded).
+const transientBatches = 32
+
 // transientRoom returns the number of transient users allowed, which is in addition to SessionsMax.
 func (uc *userCache) transientRoom() int { return min(max(uc.m.cfg.SessionsMax/8, 1), transientMax) }
 
@@ -58,7 +62,9 @@ func (uc *userCache) excess() int {
 func (uc *userCache) evict() {
 	uc.packed.fit(uc.packedRoom())
 	uc.evictBeyond(&uc.visitors, uc.m.cfg.SessionsMax)
-	uc.evictBeyond(&uc.transient, uc.transientRoom())
+	if room := uc.transientRoom(); uc.transient.len > room {
+		uc.evictBeyond(&uc.transient, room-room/transientBatches)
+	}
 	if uc.m.cfg.RestAfter > 0 && uc.m.phase == running && uc.m.drainer.roundsLeft == 0 {
 		uc.evictIdle(&uc.visitors, uc.m.cfg.RestMin)
 		uc.evictIdle(&uc.transient, 0)

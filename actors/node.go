@@ -49,7 +49,8 @@ const stopMax = 10 * time.Second
 
 // Node runs the partitions that the cluster assigns to this process. It is safe for concurrent use.
 type Node struct {
-	pacer      pacer
+	pacer      pacer // of the batches of background work
+	scanStarts pacer // of the starts of background scans
 	config     Config
 	log        *slog.Logger
 	props      *actor.Props

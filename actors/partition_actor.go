@@ -105,8 +105,7 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 	case partition.Rested:
 		a.feedBackground(ctx, m)
 	case partition.SnapshotsScanned:
-		a.inbox.scanTaken()
-		a.feed(ctx, m)
+		a.feedScanned(ctx, m)
 	case partition.Input:
 		a.feed(ctx, m)
 	case *actor.Terminated:

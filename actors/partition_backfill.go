@@ -64,22 +64,40 @@ func (a *partitionActor) readRange(e partition.ReadRange) {
 // scanCost estimates the CPU time to read one snapshot's header, mostly the server's.
 const scanCost = 20 * time.Microsecond
 
-// scan reads the headers of all snapshots. It starts at once during a takeover, or if the backfill of a later
-// change waits for it. Otherwise it only brings a definition change to inactive users or rebuilds the key
-// index, and is paced so that partitions start one after another. With many users, simultaneous scans would
-// starve live events for seconds.
+// copiedScanCost estimates the CPU time to read one snapshot from the local copy.
+const copiedScanCost = 2 * time.Microsecond
+
+// scanIsUrgent reports whether a takeover, a drain or the backfill of a later change waits for the running scan.
+// Any other only brings a definition change to inactive users, or rebuilds the key index.
+func scanIsUrgent(s *partition.Status) bool {
+	return !s.Counted || s.Draining || s.Sweeps > 0 && s.Replay.Revision > 0 && !s.Replay.Ahead
+}
+
+// scan reads the headers of all snapshots. Unless that is urgent, partitions start one after another, so that an
+// urgent scan does not wait for all of them.
 func (a *partitionActor) scan(e partition.ScanSnapshots) {
 	s := a.machine.Status()
-	begin := func() { a.scanThrottled(e) }
-	if !s.Caught || s.Sweeps > 0 && s.Replay.Revision > 0 && !s.Replay.Ahead {
-		begin()
+	if scanIsUrgent(&s) {
+		a.scanThrottled(e)
 		return
 	}
-	a.afterPause(time.Duration(s.Saved)*scanCost, func() {
+	a.node.scanStarts.after(time.Duration(s.Saved)*scanCost, func() {
 		if !a.inbox.isClosed() {
-			begin()
+			a.scanThrottled(e)
 		}
 	})
+}
+
+// feedScanned feeds the machine a batch of a scan. Unless the scan is urgent, the next batch follows a pause: a
+// scan that keeps every processor busy delays each hop of a live event by a time slice.
+func (a *partitionActor) feedScanned(ctx actor.Context, in partition.SnapshotsScanned) {
+	if s := a.machine.Status(); scanIsUrgent(&s) {
+		a.inbox.scanTaken()
+		a.feed(ctx, in)
+		return
+	}
+	a.feedBackground(ctx, in)
+	a.afterPause(time.Duration(len(in.Heads))*copiedScanCost, a.inbox.scanTaken)
 }
 
 // backfillStepMax is the number of backfill messages per step. Live messages are handled between the steps.

@@ -77,7 +77,7 @@ func (b *inbox) scanSent(wait bool) {
 	b.scans++
 }
 
-// scanTaken counts a batch that has left the mailbox.
+// scanTaken makes room for the next batch.
 func (b *inbox) scanTaken() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -145,7 +145,7 @@ func (a *partitionActor) resumeReader() {
 }
 
 // scanBatchesMax is how many batches of snapshot scans may wait in a partition actor's mailbox.
-const scanBatchesMax = 8
+const scanBatchesMax = 2
 
 // scanThrottled starts a scan that proceeds no faster than the actor takes its batches.
 func (a *partitionActor) scanThrottled(e partition.ScanSnapshots) {

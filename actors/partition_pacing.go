@@ -57,15 +57,21 @@ func (a *partitionActor) postPaced(in partition.Input) { a.afterPause(0, func() 
 // afterPause calls begin after the pause for the previous batch. The cost estimates the CPU time that the
 // next batch will cause outside this actor.
 func (a *partitionActor) afterPause(cost time.Duration, begin func()) {
-	wait := a.node.pacer.charge(a.batchCost + cost)
+	cost += a.batchCost
 	a.batchCost = 0
+	a.node.pacer.after(cost, begin)
+}
+
+// after calls begin after the pause for a batch of the given cost.
+func (p *pacer) after(cost time.Duration, begin func()) {
+	wait := p.charge(cost)
 	if wait <= 0 {
 		begin()
 		return
 	}
 	due := time.Now().Add(wait)
 	time.AfterFunc(wait, func() {
-		a.node.pacer.recordDelay(time.Since(due))
+		p.recordDelay(time.Since(due))
 		begin()
 	})
 }

@@ -126,7 +126,7 @@ func (cp *checkpointer) wanted(at logPos) bool {
 // recordAt returns the checkpoint for a position, without Erasing.
 func (cp *checkpointer) recordAt(at logPos) Checkpoint {
 	return Checkpoint{
-		Seq: at.seq, Time: at.timestamp, LogTime: at.logTime, Revision: at.revision, Taken: at.accepted,
+		Seq: at.seq, Time: at.timestamp, LogTime: at.logTime, Revision: at.revision, Taken: at.accepted.set(),
 		Evaluation: at.evaluation, Uncompared: cp.m.reconciler.uncompared,
 		Transition: cp.m.publisher.last, Losses: cp.m.publisher.losses,
 		Nobody: cp.m.eraser.unlisted, Dropped: cp.m.eraser.dropped.from(at.seq),

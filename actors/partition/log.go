@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/rules"
@@ -53,14 +54,14 @@ type logPos struct {
 	timestamp int64 // the message's raw timestamp, Unix nanoseconds
 	logTime   int64 // ingestion time, Unix milliseconds
 	revision  uint64
-	accepted  acceptedSet // transfers accepted up to here
+	accepted  acceptedList // transfers accepted up to here
 	// evaluation is the version that has evaluated every key at this position.
 	evaluation int
 }
 
 // restore positions the reader at the checkpoint.
 func (lr *logReader) restore(c *Checkpoint) {
-	lr.read = logPos{seq: c.Seq, timestamp: c.Time, logTime: c.LogTime, revision: c.Revision, accepted: c.Taken, evaluation: c.Evaluation}
+	lr.read = logPos{seq: c.Seq, timestamp: c.Time, logTime: c.LogTime, revision: c.Revision, accepted: slices.Clip(c.Taken), evaluation: c.Evaluation}
 }
 
 func (lr *logReader) open() {

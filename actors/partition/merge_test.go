@@ -36,6 +36,29 @@ func TestStuckTransfersRaiseAnAlarm(t *testing.T) {
 	}
 }
 
+// TestAcceptedListKeepsEarlierPositions checks that later transfers and compactions leave the list of an
+// earlier log position as it was, since a checkpoint may still store it.
+func TestAcceptedListKeepsEarlierPositions(t *testing.T) {
+	const senders = 3
+	transfer := func(i int) *Transfer {
+		return &Transfer{Sender: i % senders, Position: membership.Position{Seq: uint64(i)}}
+	}
+	lists := []acceptedList{nil}
+	for i := range 4 * acceptedSpare {
+		lists = append(lists, lists[i].with(transfer(i)))
+	}
+	for n, l := range lists {
+		for i := range lists {
+			if got := l.has(transfer(i)); got != (i < n) {
+				t.Fatalf("after %d transfers, number %d is accepted: %t", n, i, got)
+			}
+		}
+		if got := len(l.set()); got != min(n, senders) || len(l) > 2*senders+acceptedSpare {
+			t.Fatalf("after %d transfers: %d senders in %d entries", n, got, len(l))
+		}
+	}
+}
+
 // TestRebuildTakesWhatWasTaken checks that a rebuild, like the live run, accepts a transfer that arrived
 // after the record of its recipient's erasure had expired.
 func TestRebuildTakesWhatWasTaken(t *testing.T) {

@@ -44,10 +44,15 @@ type TransferStored struct {
 func (TransferStored) isInput()  {}
 func (AppendTransfer) isEffect() {}
 
+// envelopeMax bounds the bytes that a transfer message has beside its payload.
+const envelopeMax = 42
+
 // EncodeTransfer writes the payload of a transfer message, as MessagePack.
 func EncodeTransfer(t *Transfer) []byte {
-	var b bytes.Buffer
-	e := msgpack.NewEncoder(&b)
+	b := bytes.NewBuffer(make([]byte, 0, envelopeMax+len(t.Payload)))
+	e := msgpack.GetEncoder()
+	defer msgpack.PutEncoder(e)
+	e.Reset(b)
 	e.UseCompactInts(true)
 	must(e.EncodeArrayLen(5))
 	must(e.EncodeInt(int64(t.Sender)))
@@ -102,33 +107,58 @@ type Taken struct {
 	Position membership.Position
 }
 
-// acceptedSet holds one [Taken] per sender, sorted. Log positions share it, so the reader's set is never
-// changed in place.
+// acceptedSet holds one [Taken] per sender, sorted.
 type acceptedSet []Taken
+
+// put sets the last position of a sender.
+func (ts *acceptedSet) put(t Taken) {
+	i, known := ts.search(t.Sender)
+	if !known {
+		*ts = slices.Insert(*ts, i, t)
+	}
+	(*ts)[i] = t
+}
 
 func (ts acceptedSet) search(sender int) (int, bool) {
 	return slices.BinarySearchFunc(ts, sender, func(t Taken, sender int) int { return t.Sender - sender })
 }
 
+// acceptedList holds the accepted positions up to a log position; a sender's last entry counts. Only the reader
+// appends to it, so the lists of successive positions share their memory.
+type acceptedList []Taken
+
+// acceptedSpare is the least room for further entries in a compacted list.
+const acceptedSpare = 64
+
 // has reports whether a transfer was already accepted.
-func (ts acceptedSet) has(t *Transfer) bool {
-	i, ok := ts.search(t.Sender)
-	return ok && t.Position.Compare(ts[i].Position) <= 0
+func (l acceptedList) has(t *Transfer) bool {
+	for _, last := range slices.Backward(l) {
+		if last.Sender == t.Sender {
+			return t.Position.Compare(last.Position) <= 0
+		}
+	}
+	return false
 }
 
-func (ts acceptedSet) with(t *Transfer) acceptedSet {
-	i, ok := ts.search(t.Sender)
-	out := make(acceptedSet, 0, len(ts)+1)
-	out = append(append(out, ts[:i]...), Taken{t.Sender, t.Position})
-	if ok {
-		i++
+// with returns the list with a transfer added. A full list is compacted into new memory.
+func (l acceptedList) with(t *Transfer) acceptedList {
+	if len(l) == cap(l) {
+		set := l.set()
+		l = append(make(acceptedList, 0, 2*len(set)+acceptedSpare), set...)
 	}
-	return append(out, ts[i:]...)
+	return append(l, Taken{t.Sender, t.Position})
+}
+
+func (l acceptedList) set() (set acceptedSet) {
+	for _, t := range l {
+		set.put(t)
+	}
+	return set
 }
 
 // duplicate reports whether a backfill or rebuild must skip a recorded transfer. Otherwise it adds the
-// transfer in place, so the caller needs a set of its own. A transfer caused at or before since, where
-// reading began, is a duplicate or irrelevant. Recalls may repeat and are never skipped.
+// transfer to the set. A transfer caused at or before since, where reading began, is a duplicate or
+// irrelevant. Recalls may repeat and are never skipped.
 func (ts *acceptedSet) duplicate(msg *Message, since int64) bool {
 	if msg.Kind != TransferMessage {
 		return false
@@ -137,13 +167,9 @@ func (ts *acceptedSet) duplicate(msg *Message, since int64) bool {
 	if err != nil || t.Recalled() > 0 {
 		return err != nil
 	}
-	if t.Position.At <= since || ts.has(t) {
+	if i, known := ts.search(t.Sender); t.Position.At <= since || known && t.Position.Compare((*ts)[i].Position) <= 0 {
 		return true
 	}
-	i, known := ts.search(t.Sender)
-	if !known {
-		*ts = slices.Insert(*ts, i, Taken{Sender: t.Sender})
-	}
-	(*ts)[i].Position = t.Position
+	ts.put(Taken{t.Sender, t.Position})
 	return false
 }

@@ -55,7 +55,8 @@ type Transfer struct {
 	// after it.
 	Late bool
 	// Partial marks a history whose sender still waits for another id's. An AnswerTransfer follows; a
-	// complete history is itself the response to its link.
+	// complete history is itself the response to its link. On a link, it says that the user withholds its
+	// repetitions. On a response, it tells that user to stop.
 	Partial bool
 	// Rename marks a link whose key was the previousId of a server's alias call.
 	Rename bool

@@ -178,7 +178,8 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 		w.List(0)
 		return
 	}
-	w.List(5 + 4*len(ls.known))
+	standing := min(1, len(ls.standing)+len(ls.withholder.key)) // an optional last field
+	w.List(5 + 4*len(ls.known) + standing)
 	w.Int(ls.rank)
 	w.Int(ls.droppedUntil)
 	w.Text(string(ls.rename.to))
@@ -192,6 +193,9 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 		w.Int(l.At)
 		w.Int(l.Rank)
 		w.Bool(l.Public)
+	}
+	if standing > 0 {
+		ls.writeStanding(w)
 	}
 }
 
@@ -219,6 +223,9 @@ func (s *Session) readLinks(r *rules.SnapshotReader, version uint64) {
 		l := rules.Link{User: membership.UserKey(r.Text()), At: r.Int(), Rank: r.Int()}
 		l.Public = width == 4 && r.Bool()
 		s.linked.known = append(s.linked.known, l)
+	}
+	if version >= 5 && (n-head)%width == 1 { // since evaluation 17
+		s.linked.readStanding(r)
 	}
 }
 

@@ -18,6 +18,7 @@ func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 		return nil
 	}
 	st.beginImport()
+	st.release()
 	if e.Import.More {
 		st.await(rest)
 		s.wait.until = st.in.At + rules.MergeTimeout // await has just copied it

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -45,6 +44,8 @@ type links struct {
 	// mergedKeys are the keys whose history was merged into this one, oldest first.
 	mergedKeys []membership.UserKey
 	rename     rename
+	standing   []standingLink // of this key as a user, oldest first
+	withholder linkRef        // the standing link to this key; zero if there is none
 }
 
 // SignedInAs returns the user into which the key was last merged, or "" if it never was.
@@ -200,15 +201,18 @@ func (s *Session) dropPublicLinks() {
 // SignsIn returns the other ids that an event merges into its key. The rejection explains why an id that the
 // event names is not merged, and is nil if all are.
 func (c Config) SignsIn(e *rules.Event) ([]membership.UserKey, *membership.Rejection) {
-	if e.Call != audience.Identify && e.Call != audience.Alias && !c.LinkCalls {
+	if repeatable(e) && !c.LinkCalls {
 		return nil, nil
 	}
 	return e.Others()
 }
 
-// awaitMerges returns the other ids that a call merges, and makes the key wait for their history.
+// awaitMerges returns the other ids to which a call must send links, and makes the key wait for their history.
 func (st *step) awaitMerges(e *rules.Event, eventTime int64) (others []membership.UserKey) {
 	others, st.rejected = Config{LinkCalls: st.s.linkCalls}.SignsIn(e)
+	if repeatable(e) {
+		others = slices.DeleteFunc(others, func(key membership.UserKey) bool { return st.withhold(key, e.Public, eventTime) })
+	}
 	for _, key := range others {
 		st.await(linkRef{key, eventTime})
 	}
@@ -219,13 +223,16 @@ func (st *step) awaitMerges(e *rules.Event, eventTime int64) (others []membershi
 func (st *step) sendLinks(e *rules.Event, others []membership.UserKey, eventTime int64) {
 	l := rules.Link{User: st.s.key, At: eventTime, Public: e.Public}
 	for _, key := range others {
-		st.send(&rules.Transfer{Kind: rules.LinkTransfer, To: key, From: l.User, Link: l, Rename: renames(e, key)})
+		st.send(&rules.Transfer{Kind: rules.LinkTransfer, To: key, From: l.User, Link: l, Rename: renames(e, key), Partial: repeatable(e)})
 	}
 }
 
+// transferInitial is the capacity that a transfer's encoding starts with, beside a copied event.
+const transferInitial = 96
+
 func (st *step) send(t *rules.Transfer) {
 	t.Imported = st.importing && t.Kind != rules.AnswerTransfer
-	payload := st.s.set.AppendTransfer(nil, t)
+	payload := st.s.set.AppendTransfer(make([]byte, 0, transferInitial+len(t.Body())), t)
 	for len(payload) > rules.TransferMax && st.ev.Halve(t) {
 		payload = st.s.set.AppendTransfer(payload[:0], t)
 	}
@@ -238,6 +245,7 @@ func (st *step) send(t *rules.Transfer) {
 func (st *step) forwardLate(eventTime int64, messageID string, original *rules.ImportLedger, apply func()) bool {
 	l, outgoing, merged := st.s.links().follow(st.s.key, eventTime, route{})
 	if !merged || st.s.without&RuleLate != 0 {
+		st.releaseFor(eventTime)
 		return false
 	}
 	var counted []uint64
@@ -272,6 +280,9 @@ func (st *step) applyTransfer(t *rules.Transfer) {
 		if !st.applyLink(t) && !st.deferResponse(t.Link) {
 			st.respond(from)
 		}
+		st.noteLink(t)
+	case t.Kind == rules.AnswerTransfer && t.Partial:
+		st.applyRelease(t)
 	case t.Kind == rules.AnswerTransfer:
 		st.applyResponse(from)
 	case t.Recalled:
@@ -300,6 +311,7 @@ func (st *step) mergeHistory(t *rules.Transfer) {
 		st.ev.Divide(t, 0, known[len(known)-1].At)
 	}
 	if !t.Recalled {
+		st.release()
 		s.dropPublicLinks()
 		s.recordIDs(string(s.key), "")
 	}

@@ -1,0 +1,157 @@
+package session
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// With Config.LinkCalls, nearly every call repeats a link to an id that has nothing to merge. So such a call's
+// link is a standing one, marked as partial, and the user withholds its repetitions for one session timeout.
+// The id releases the user with a partial response as soon as it holds any data, or is linked to another user.
+// The user then sends the latest withheld link, and its next call links as usual.
+//
+// The timeout bounds the delay of a merge if the id cannot release the user, because it was erased.
+
+// standingMax is the number of a user's standing links. The oldest are ended.
+const standingMax = 8
+
+// standingLink is a user's record of a link whose repetitions it withholds.
+type standingLink struct {
+	linkRef
+	public bool
+	sentAt int64 // ingestion time
+	latest int64 // instant of the latest withheld link, or else of the link itself
+}
+
+// repeatable reports whether a call merges only because of Config.LinkCalls.
+func repeatable(e *rules.Event) bool { return e.Call != audience.Identify && e.Call != audience.Alias }
+
+// withhold reports whether a call's link to key repeats a standing link. Otherwise the caller must send it, and
+// it becomes one.
+func (st *step) withhold(key membership.UserKey, public bool, eventTime int64) bool {
+	ls, idle := st.s.links(), int64(st.s.idle)
+	ls.standing, st.s.linked = slices.Clone(ls.standing), &ls
+	i := slices.IndexFunc(ls.standing, func(l standingLink) bool { return l.key == key && l.public == public })
+	if i >= 0 {
+		if l := &ls.standing[i]; l.at <= eventTime && eventTime-l.at < idle && st.in.At-l.sentAt < idle {
+			l.latest = max(l.latest, eventTime)
+			return true
+		}
+	} else if len(ls.standing) == standingMax {
+		i = 0
+	}
+	if i >= 0 {
+		st.sendWithheld(ls.standing[i])
+		ls.standing = slices.Delete(ls.standing, i, i+1)
+	}
+	key = membership.UserKey(strings.Clone(string(key))) // it may share memory with a message
+	ls.standing = append(ls.standing, standingLink{linkRef{key, eventTime}, public, st.in.At, eventTime})
+	return false
+}
+
+// sendWithheld sends the latest link that was withheld, if any. The user does not wait for the response,
+// because its call was evaluated long ago.
+func (st *step) sendWithheld(l standingLink) {
+	if l.latest > l.at {
+		st.send(&rules.Transfer{Kind: rules.LinkTransfer, To: l.key, From: st.s.key, Link: rules.Link{User: st.s.key, At: l.latest, Public: l.public}})
+	}
+}
+
+// applyRelease ends the standing links to an id, and then responds to it. See [step.release].
+func (st *step) applyRelease(t *rules.Transfer) {
+	ls := st.s.links()
+	var ended, kept []standingLink
+	for _, l := range ls.standing {
+		if l.key == t.From {
+			ended = append(ended, l)
+		} else {
+			kept = append(kept, l)
+		}
+	}
+	if len(ended) > 0 {
+		ls.standing, st.s.linked = kept, &ls
+	}
+	if len(ended) == 2 && ended[1].latest < ended[0].latest { // a public link and a server's: history follows the earlier
+		slices.Reverse(ended)
+	}
+	for _, l := range ended {
+		st.sendWithheld(l)
+	}
+	if t.Link.Rank > 0 {
+		st.respond(linkRef{t.From, t.Link.Rank})
+	}
+}
+
+// noteLink follows the handling of a link from a user. It releases any other user. It records a standing link
+// if the link is the key's latest and has left it empty, and otherwise releases that user too.
+func (st *step) noteLink(t *rules.Transfer) {
+	s, ref := st.s, linkRef{t.Link.User, t.Link.At}
+	if s.links().withholder.key != ref.key {
+		st.release()
+	}
+	if !t.Partial {
+		return
+	}
+	ls := s.links()
+	ls.withholder, s.linked = ref, &ls
+	if s.userID != "" || s.state.Known() || ls.latest() != ref.at || s.SignedInAs() != ref.key {
+		st.release()
+	}
+}
+
+// release tells the user with a standing link, if there is one, to stop withholding.
+func (st *step) release() { st.sendRelease(0) }
+
+// releaseFor is [step.release] for a message that the key keeps. If a withheld link may cover the message's
+// event time, the key defers its decisions, so that it enters no audience on an event that belongs to the user.
+func (st *step) releaseFor(eventTime int64) {
+	user := st.s.links().withholder
+	if user.key == "" || eventTime <= 0 || eventTime-user.at >= int64(st.s.idle) {
+		st.release()
+		return
+	}
+	st.await(linkRef{user.key, eventTime})
+	st.sendRelease(eventTime)
+}
+
+// sendRelease sends the release. It has the standing link's instant, so that a user who was erased since drops
+// it (rule 19). Its rank is the instant that the user's response must name, or 0 if none is awaited.
+func (st *step) sendRelease(awaitedAt int64) {
+	if st.s.links().withholder.key == "" {
+		return
+	}
+	ls := st.s.links() // escapes, so it is declared only here
+	user := ls.withholder
+	ls.withholder, st.s.linked = linkRef{}, &ls
+	st.send(&rules.Transfer{Kind: rules.AnswerTransfer, To: user.key, From: st.s.key, Link: rules.Link{User: user.key, At: user.at, Rank: awaitedAt}, Partial: true})
+}
+
+// writeStanding writes the links' standing and withholder.
+func (ls *links) writeStanding(w *rules.SnapshotWriter) {
+	w.List(2 + 5*len(ls.standing))
+	w.Text(string(ls.withholder.key))
+	w.Int(ls.withholder.at)
+	for _, l := range ls.standing {
+		w.Text(string(l.key))
+		w.Int(l.at)
+		w.Bool(l.public)
+		w.Int(l.sentAt)
+		w.Int(l.latest)
+	}
+}
+
+func (ls *links) readStanding(r *rules.SnapshotReader) {
+	n := r.List()
+	if n%5 != 2 || n/5 > standingMax {
+		r.Fail("standing links of %d fields", n)
+		return
+	}
+	ls.withholder = linkRef{membership.UserKey(r.Text()), r.Int()}
+	for range n / 5 {
+		ls.standing = append(ls.standing, standingLink{linkRef{membership.UserKey(r.Text()), r.Int()}, r.Bool(), r.Int(), r.Int()})
+	}
+}

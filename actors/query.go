@@ -157,6 +157,7 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 		return
 	}
 	if progress := q.query.progress; progress != nil {
+		progress.erased = e.Erased
 		a.userProgress(ctx, e.Key, q.caller, progress)
 		return
 	}

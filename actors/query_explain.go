@@ -2,6 +2,7 @@ package actors
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/usher-audiences/usher/actors/session"
@@ -22,12 +23,30 @@ type explained struct {
 	session     *session.Session
 }
 
-// noAudience is the response to an explainQuery about an audience that the active rule set lacks.
-type noAudience struct{}
+// noAudience is the response to a query about an audience that the active rule set lacks for the key.
+type noAudience struct {
+	scope error // nil if the audience does not exist
+}
+
+// ErrScope is returned for a query about a key and an audience of different scopes, such as a user and an
+// audience of accounts. Such a key is neither a member nor a non-member.
+var ErrScope = errors.New("wrong scope")
+
+// Absent returns why a rule set has no such audience for a key. The error wraps [ErrScope] or [ErrAudience].
+func Absent(set *rules.RuleSet, key membership.UserKey, audience membership.AudienceKey) error {
+	return noAudience{set.CheckScope(key, audience)}.err(audience)
+}
+
+func (r noAudience) err(audience membership.AudienceKey) error {
+	if r.scope != nil {
+		return fmt.Errorf("%w: %w", ErrScope, r.scope)
+	}
+	return fmt.Errorf("%w: %q", ErrAudience, audience)
+}
 
 // Explain explains a membership as of the instant at, in Unix milliseconds, after every message that the
 // user's partition has read. The instant is clamped to the time between the user's last message and next
-// deadline. The error wraps [ErrAudience] if the audience does not exist; the others are those of
+// deadline. The error wraps [ErrAudience] if the audience does not exist, or [ErrScope]; the others are those of
 // [Node.Inspect].
 func (n *Node) Explain(ctx context.Context, key membership.UserKey, audience membership.AudienceKey, at int64) (*membership.Explanation, error) {
 	response, err := n.queryUser(ctx, &userQuery{key: key, explain: &explainQuery{audience: audience, at: at}})
@@ -38,7 +57,7 @@ func (n *Node) Explain(ctx context.Context, key membership.UserKey, audience mem
 	case *membership.Explanation:
 		return response, nil
 	case noAudience:
-		return nil, fmt.Errorf("%w: %q", ErrAudience, audience)
+		return nil, response.err(audience)
 	default:
 		return nil, fmt.Errorf("explain %q for %q: unexpected response %T", audience, key, response)
 	}
@@ -55,7 +74,7 @@ func (n *Node) ExplainCopy(ctx context.Context, key membership.UserKey, audience
 	case explained:
 		return response.explanation, response.session, nil
 	case noAudience:
-		return nil, nil, fmt.Errorf("%w: %q", ErrAudience, audience)
+		return nil, nil, response.err(audience)
 	case error:
 		return nil, nil, fmt.Errorf("copy the state of %q: %w", key, response)
 	default:
@@ -66,7 +85,7 @@ func (n *Node) ExplainCopy(ctx context.Context, key membership.UserKey, audience
 func explanation(s *session.Session, m *inspectUser, by *rules.Evaluator) any {
 	x, ok := s.Explain(m.explain.at, m.explain.audience, by)
 	if !ok {
-		return noAudience{}
+		return noAudience{s.Rules().CheckScope(s.Key(), m.explain.audience)}
 	}
 	x.Partition = m.partition
 	if !m.explain.copied {

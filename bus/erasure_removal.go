@@ -34,6 +34,7 @@ type removable struct {
 	Audience    string           `json:"audience"`
 	Version     uint64           `json:"version"`
 	Key         string           `json:"key"`
+	Scope       string           `json:"scope,omitempty"`
 	UserID      string           `json:"userId,omitempty"`
 	AnonymousID string           `json:"anonymousId,omitempty"`
 	N           uint64           `json:"n"`

@@ -104,3 +104,16 @@ func isEmpty(value any) bool {
 	}
 	return value == nil
 }
+
+// CarriedAttributes returns the current key's attributes as carried fields would read them: without the
+// traits that a public key set.
+func (e *Evaluator) CarriedAttributes() membership.Values {
+	var out collected
+	for _, a := range e.set.attributes() {
+		if a.scope == e.scope {
+			out.add(a.name, e.compute(a.value, true))
+		}
+	}
+	e.fit(out.values, ProfileMax)
+	return out.values
+}

@@ -87,7 +87,7 @@ func (pb *publisher) adoptAfterLoss(e *entry, r *memberRecord, last Register) {
 		return
 	}
 	again := &membership.Transition{
-		Kind: known.Kind, Audience: known.Audience, Shadow: known.Shadow, Key: e.key,
+		Kind: known.Kind, Audience: known.Audience, Shadow: known.Shadow, Key: e.key, Scope: pb.m.editor.active.ScopeOf(e.key),
 		Position: known.Position, Cause: known.Cause, ExpiresAt: membership.Never,
 	}
 	pb.expectAck(e)

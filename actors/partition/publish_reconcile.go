@@ -188,7 +188,9 @@ func (rc *reconciler) onCaptured(e *entry, in *Captured) {
 	}
 	for i := range e.records {
 		r := &e.records[i]
-		t := &membership.Transition{Kind: membership.Exited, Audience: r.Audience, Shadow: r.Shadow, Key: e.key, ExpiresAt: membership.Never}
+		t := &membership.Transition{
+			Kind: membership.Exited, Audience: r.Audience, Shadow: r.Shadow, Key: e.key, Scope: rc.m.editor.active.ScopeOf(e.key), ExpiresAt: membership.Never,
+		}
 		if held, ok := slices.BinarySearchFunc(in.Memberships, r.Register, compareMembership); ok {
 			t = &in.Memberships[held]
 		}

@@ -6,6 +6,7 @@ const (
 	PublicPrefix = "usher.public." // gateways, subscribers and operators
 	LookupPrefix = "usher.lookup." // subscribers and operators
 	AdminPrefix  = "usher.admin."  // operators
+	ImportPrefix = "usher.import." // producers and operators
 )
 
 // RequestProfile is the query for a user's attributes and memberships.

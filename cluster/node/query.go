@@ -15,7 +15,8 @@ import (
 // queries lists what a node serves on NATS and over HTTP. Add a query here with
 // [api.NewQuery]. The receiver is nil when the queries are only described.
 func (s *services) queries() []api.Query {
-	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.paceQuery(), s.historyQuery(), s.sizeHistoryQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery())
+	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.recipientQuery(), s.historyQuery(), s.sizeHistoryQuery(),
+		s.paceQuery(), s.entityQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery())
 }
 
 // firstQueries are those of the first release, which have subjects of their own.

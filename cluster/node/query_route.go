@@ -158,7 +158,7 @@ func (s *services) listen(m *memberTerm) error {
 	maps.Copy(answers, memberHandlers(m.actors))
 	for _, route := range []ownerRoute{
 		inspectRoute(), s.explainRoute(), s.erasureRoute(), memberRoute(), reconcileRoute(), s.unsavedRoute(),
-		profileRoute("profile", false), publicProfileRoute(), s.userProgressRoute(), s.transferProgressRoute(),
+		profileRoute("profile", false), publicProfileRoute(), s.userProgressRoute(), s.transferProgressRoute(), s.contactRoute(),
 	} {
 		answers[route.name] = func(ctx context.Context, body []byte) (any, error) {
 			q, err := route.decode(body)

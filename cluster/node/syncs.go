@@ -2,11 +2,15 @@ package node
 
 import (
 	"context"
+	"fmt"
+	"net/http"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // Syncs returns the service that runs the stored syncs on this node.
@@ -33,6 +37,25 @@ func syncPreviewCommand(s *syncs.Service) api.Query {
 			preview, err := s.Preview(ctx, c.Actor(), &c.PreviewRequest)
 			return preview, destinationError(err)
 		})
+}
+
+// entityQuery responds once every partition knows an entity.
+func (s *services) entityQuery() api.Query {
+	return api.NewQuery(api.Spec{Subject: syncs.SubjectEntity}, func(ctx context.Context, r *syncs.EntityRequest) (*syncs.EntityRequest, error) {
+		ctx, cancel := context.WithTimeout(ctx, syncs.EntityTimeout)
+		defer cancel()
+		manifest, _, err := s.node.conn.Definitions().Current(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(manifest.Scopes(), r.Name) {
+			return nil, api.Errorf(http.StatusNotFound, "not_found", "there is no entity %q: apply its declaration first", audience.ClipWord(r.Name))
+		}
+		if _, err := AwaitRevision(ctx, s.nc, manifest.Revision); err != nil {
+			return nil, fmt.Errorf("revision %d is not active in every partition yet: %w", manifest.Revision, err)
+		}
+		return r, nil
+	})
 }
 
 // syncCollector exports every sync of the installation, so all nodes export the same values.

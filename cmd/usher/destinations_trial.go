@@ -22,9 +22,9 @@ import (
 
 type destinationsTestFlags struct {
 	connFlags
-	options destination.TestOptions
-	data    string
-	asJSON  bool
+	options          destination.TestOptions
+	data, attributes string
+	asJSON           bool
 }
 
 func newDestinationsTest(term *terminal) *cobra.Command {
@@ -36,15 +36,18 @@ func newDestinationsTest(term *terminal) *cobra.Command {
 show the request and the response without them. The request is an invented
 entry of the user usher-test, with the cause test.
 
-With --user-key it is that user's latest transition, whatever the destination's
-mode, so a real person may get a message. The exit code is 1 unless the
-destination accepts the request.`,
+With --user-key it is that user's or entity's latest transition, whatever the
+destination's mode, so a real person may get a message; require still applies.
+The exit code is 1 unless the destination accepts the request.`,
 		Example: `  usher destinations test reminder --carry '{"cart": [{"name": "Hat"}]}'
   usher destinations test reminder --user-key u_42 --dry-run`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if flags.options.Data = []byte(flags.data); flags.data != "" && !json.Valid(flags.options.Data) {
 				return usagef(`--carry: expected a JSON object, such as '{"total": 12.5}'`)
+			}
+			if flags.attributes != "" && json.Unmarshal([]byte(flags.attributes), &flags.options.Attributes) != nil {
+				return usagef(`--attributes: expected a JSON object, such as '{"email": "ada@example.com"}'`)
 			}
 			return flags.withDestinations(cmd.Context(), term, func(svc *destination.Service, conn *bus.Conn) error {
 				return flags.test(cmd.Context(), term, svc, conn, args[0])
@@ -54,7 +57,8 @@ destination accepts the request.`,
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.data, "carry", "", "carried values of the invented entry, as a `JSON` object")
-	f.StringVar(&flags.options.Key, "user-key", "", "send the latest transition of the user `KEY`")
+	f.StringVar(&flags.attributes, "attributes", "", "attributes of the invented recipient, which formulas read as user, as a `JSON` object")
+	f.StringVar(&flags.options.Key, "user-key", "", "send the latest transition of the user or entity `KEY`")
 	f.StringVar(&flags.options.Audience, "audience", "", "the transition's `AUDIENCE`, for a destination of all audiences")
 	f.BoolVar(&flags.options.DryRun, "dry-run", false, "only print the request; needs no secret")
 	f.BoolVar(&flags.asJSON, "json", false, "print the request and the response as a JSON object")

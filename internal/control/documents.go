@@ -143,7 +143,7 @@ func (d *Documents) References() (keys []membership.AudienceKey) {
 		})
 	}
 	for _, doc := range d.Resources {
-		keys = append(keys, doc.Spec.Audiences...)
+		keys = slices.Concat(keys, doc.Spec.Audiences, doc.Spec.Needs)
 	}
 	slices.Sort(keys)
 	return slices.DeleteFunc(slices.Compact(keys), func(key membership.AudienceKey) bool { return defined[key] != nil })

@@ -43,7 +43,9 @@ type Spec struct {
 	JSON []byte
 	// Audiences must exist when the resource is stored, and cannot be deleted while it is.
 	Audiences []membership.AudienceKey
-	Warnings  audience.Diagnostics
+	// Needs are other definitions for which the same holds, but whose transitions the resource does not read.
+	Needs    []membership.AudienceKey
+	Warnings audience.Diagnostics
 	// Fit, if set, compares the document with the definitions that it reads, as far as they are given.
 	Fit func(Definitions) Fit
 }

@@ -2,12 +2,14 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // resourceWrite is a planned compare-and-set of one resource's record.
@@ -53,6 +55,27 @@ func (s *Service) planResources(ctx context.Context, r *Request, plan *Plan) err
 			return err
 		}
 	}
+	if !slices.ContainsFunc(known, func(key string) bool { return RefOf(membership.AudienceKey(key)).Kind == KindEntity }) {
+		return nil // only scopes make a resource unfit
+	}
+	docs, definitions, err := s.readers(ctx, documents, plan)
+	if err != nil {
+		return err
+	}
+	return documents.checkFit(docs, definitions)
+}
+
+// checkFit refuses resources that cannot work with the definitions.
+func (d *Documents) checkFit(docs []*Document, definitions Definitions) error {
+	var wrong audience.Diagnostics
+	for _, doc := range docs {
+		if doc.Spec.Fit != nil {
+			wrong = append(wrong, doc.fit(definitions).Errors...)
+		}
+	}
+	if len(wrong) > 0 {
+		return d.Sorted(wrong)
+	}
 	return nil
 }
 
@@ -65,18 +88,18 @@ func (d *Documents) CheckComplete() error {
 	for i, def := range d.Definitions {
 		known[i] = string(def.Audience)
 	}
-	return d.checkAudiences(known)
+	return cmp.Or(d.checkAudiences(known), d.checkFit(d.Resources, byKey(d.Definitions)))
 }
 
-// checkAudiences refuses resources that name an audience which is not known.
+// checkAudiences refuses resources that name a definition which is not known.
 func (d *Documents) checkAudiences(known []string) error {
 	var wrong audience.Diagnostics
 	for _, doc := range d.Resources {
-		for _, key := range doc.Spec.Audiences {
-			if !slices.Contains(known, string(key)) {
+		for _, key := range slices.Concat(doc.Spec.Audiences, doc.Spec.Needs) {
+			if ref := RefOf(key); !slices.Contains(known, string(key)) {
 				wrong = append(wrong, audience.Diagnostic{
-					Place: doc.Place, Message: fmt.Sprintf("%s %s: unknown audience %q", doc.Kind, doc.Name, key),
-					Nearest: audience.NearestWord(string(key), known), Remedy: "define the audience, or include its file",
+					Place: doc.Place, Message: fmt.Sprintf("%s %s: unknown %s %q", doc.Kind, doc.Name, ref.Kind, ref.Name),
+					Nearest: audience.NearestWord(string(key), known), Remedy: "define the " + ref.Kind + ", or include its file",
 				})
 			}
 		}
@@ -126,9 +149,9 @@ func (s *Service) planOthers(ctx context.Context, r *Request, plan *Plan, kind s
 }
 
 func (r *Resource) checkKept(removed []bus.ManifestEntry) error {
-	for _, key := range r.Audiences {
-		if versionIn(removed, key) > 0 {
-			return Refusef(CodeInUse, "%s %s uses audience %s: change it first, or delete it with `usher delete %[1]s/%[2]s`", r.Kind, r.Name, key)
+	for _, key := range slices.Concat(r.Audiences, r.Needs) {
+		if ref := RefOf(key); versionIn(removed, key) > 0 {
+			return Refusef(CodeInUse, "%s %s uses %s %s: change it first, or delete it with `usher delete %[1]s/%[2]s`", r.Kind, r.Name, ref.Kind, ref.Name)
 		}
 	}
 	return nil
@@ -169,7 +192,7 @@ func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref
 	}
 	next.Kind, next.Name = ref.Kind, ref.Name
 	if doc != nil {
-		next.Spec, next.Text, next.Audiences = doc.Spec.JSON, doc.Text, doc.Spec.Audiences
+		next.Spec, next.Text, next.Audiences, next.Needs = doc.Spec.JSON, doc.Text, doc.Spec.Audiences, doc.Spec.Needs
 	}
 	item := Item{Kind: ref.Kind, Name: ref.Name, Change: change, Version: next.Version}
 	plan.Resources = append(plan.Resources, item)

@@ -26,6 +26,7 @@ type Resource struct {
 	Spec      json.RawMessage          `json:"spec"`           // [Spec.JSON]
 	Text      string                   `json:"text,omitempty"` // as it was written
 	Audiences []membership.AudienceKey `json:"audiences,omitempty"`
+	Needs     []membership.AudienceKey `json:"needs,omitempty" doc:"The other definitions that it uses."`
 	// Created is when the name was last added. It tells a recreated resource from an edited one.
 	Created time.Time `json:"created"`
 	// Start precedes Created if a change of the resource's audiences was being applied then. It is

@@ -16,9 +16,9 @@ type Definitions map[membership.AudienceKey]*audience.Definition
 
 // Fit is how a resource agrees with the definitions that it reads.
 type Fit struct {
-	// Warnings have no place; the service gives them one.
-	Warnings  audience.Diagnostics
-	Addresses []Address
+	// Errors refuse a change. Like Warnings they have no place; the service gives them one.
+	Errors, Warnings audience.Diagnostics
+	Addresses        []Address
 }
 
 // Address is a carried field from which a destination takes the recipient's address.
@@ -42,19 +42,10 @@ type Review struct {
 // a plan, whichever side the documents change. It leaves out the warnings that [Documents.Warnings] has. The result
 // is incomplete, not nil, after an error.
 func (s *Service) Review(ctx context.Context, d *Documents, plan *Plan) (*Review, error) {
-	docs, err := s.storedReaders(ctx, d, plan)
-	docs = slices.DeleteFunc(append(docs, d.Resources...), func(doc *Document) bool { return doc.Spec.Fit == nil })
-	review := &Review{Fit: Fit{Warnings: s.recreationWarnings(d, plan)}}
-	if err != nil || len(docs) == 0 && !slices.ContainsFunc(d.Definitions, concernsHoldouts) {
+	docs, definitions, err := s.readers(ctx, d, plan)
+	review := &Review{Fit: Fit{Warnings: s.recreationWarnings(d, plan)}, Definitions: definitions}
+	if definitions == nil {
 		return review, err
-	}
-	_, stored, err := s.conn.Definitions().Revision(ctx, plan.Definitions.Revision)
-	if err != nil {
-		return review, err
-	}
-	review.Definitions = byKey(slices.Concat(stored, d.Definitions))
-	for _, e := range plan.Definitions.Removed {
-		delete(review.Definitions, e.Key)
 	}
 	review.Warnings = append(review.Warnings, holdoutWarnings(d.Definitions, review.Definitions)...)
 	said := map[string]bool{}
@@ -68,6 +59,25 @@ func (s *Service) Review(ctx context.Context, d *Documents, plan *Plan) (*Review
 	}
 	review.Warnings = d.Sorted(review.Warnings)
 	return review, nil
+}
+
+// readers returns the resources whose fit a plan may change, and the definitions after it. Those are nil
+// after an error, and if there is nothing to compare.
+func (s *Service) readers(ctx context.Context, d *Documents, plan *Plan) ([]*Document, Definitions, error) {
+	docs, err := s.storedReaders(ctx, d, plan)
+	docs = slices.DeleteFunc(append(docs, d.Resources...), func(doc *Document) bool { return doc.Spec.Fit == nil })
+	if err != nil || len(docs) == 0 && !slices.ContainsFunc(d.Definitions, concernsHoldouts) {
+		return nil, nil, err
+	}
+	_, stored, err := s.conn.Definitions().Revision(ctx, plan.Definitions.Revision)
+	if err != nil {
+		return nil, nil, err
+	}
+	definitions := byKey(slices.Concat(stored, d.Definitions))
+	for _, e := range plan.Definitions.Removed {
+		delete(definitions, e.Key)
+	}
+	return docs, definitions, nil
 }
 
 // Recreated returns the added resources that have a [Kind.RecreationRisk] and replace a deleted one: they
@@ -111,10 +121,14 @@ func concernsHoldouts(d *audience.Definition) bool {
 // holdoutWarnings judges the references between the given definitions and the others of all.
 func holdoutWarnings(given []*audience.Definition, all Definitions) (found audience.Diagnostics) {
 	others := maps.Clone(all)
+	maps.DeleteFunc(others, func(_ membership.AudienceKey, d *audience.Definition) bool { return d.IsDeclaration() })
 	for _, d := range given {
 		delete(others, d.Audience)
 	}
 	for _, d := range given {
+		if d.IsDeclaration() {
+			continue
+		}
 		found = append(found, audience.JudgeHoldouts(d, others)...)
 		if d.Holdout == nil {
 			continue
@@ -147,7 +161,7 @@ func (s *Service) storedReaders(ctx context.Context, d *Documents, plan *Plan) (
 		}
 		for _, r := range stored {
 			at := slices.IndexFunc(changed, func(def *audience.Definition) bool {
-				return len(r.Audiences) == 0 || slices.Contains(r.Audiences, def.Audience)
+				return len(r.Audiences) == 0 || slices.Contains(r.Audiences, def.Audience) || slices.Contains(r.Needs, def.Audience)
 			})
 			if at < 0 {
 				at = slices.IndexFunc(changed, func(def *audience.Definition) bool { return def.Attribute() != "" })
@@ -176,8 +190,10 @@ func (d *Documents) fitWarnings() (found audience.Diagnostics) {
 
 func (doc *Document) fit(definitions Definitions) Fit {
 	fit := doc.Spec.Fit(definitions)
-	for i := range fit.Warnings {
-		fit.Warnings[i].Place = doc.Place
+	for _, found := range []audience.Diagnostics{fit.Errors, fit.Warnings} {
+		for i := range found {
+			found[i].Place = doc.Place
+		}
 	}
 	return fit
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -24,7 +25,7 @@ const SubjectCaughtUp = subject.LookupPrefix + "caught-up"
 // CaughtUpRequest is a request on [SubjectCaughtUp].
 type CaughtUpRequest struct {
 	Key usher.UserKey `json:"key"`
-	// Anonymous also checks the other partitions, whose logs may merge the key into a user.
+	// Anonymous also checks the other partitions, whose logs may merge the key into a user or hold an entity's events.
 	Anonymous bool `json:"anonymous,omitempty"`
 }
 
@@ -85,7 +86,8 @@ func (b *barrier) pass(ctx context.Context, r CaughtUpRequest) error {
 	if ask, err := b.admit(token, r.Anonymous); !ask {
 		return err
 	}
-	response, err := b.ask(ctx, r)
+	var response CaughtUp
+	err = askNode(ctx, b.nc, SubjectCaughtUp, r, &response)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if err != nil {
@@ -156,17 +158,23 @@ func (b *barrier) failed(err error) error {
 	return nil
 }
 
-func (b *barrier) ask(ctx context.Context, r CaughtUpRequest) (*CaughtUp, error) {
-	body, _ := json.Marshal(r) // it has no value that can fail
+// statusError is a node's error response. It leaves out the text, which may quote the key.
+type statusError int
+
+func (e statusError) Error() string { return fmt.Sprint("status ", int(e)) }
+
+// askNode sends a trigger's request to any node.
+func askNode(ctx context.Context, nc *nats.Conn, to string, request, response any) error {
+	body, _ := json.Marshal(request) // it has no value that can fail
 	ctx, cancel := context.WithTimeout(ctx, caughtUpTimeout)
 	defer cancel()
-	m, err := b.nc.RequestWithContext(ctx, SubjectCaughtUp, body)
+	m, err := nc.RequestWithContext(ctx, to, body)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if code := m.Header.Get(micro.ErrorCodeHeader); code != "" {
-		return nil, fmt.Errorf("status %s", code) // the text may quote the key
+		status, _ := strconv.Atoi(code) // 0 if it is no number
+		return statusError(status)
 	}
-	response := new(CaughtUp)
-	return response, json.Unmarshal(m.Data, response)
+	return json.Unmarshal(m.Data, response)
 }

@@ -28,16 +28,18 @@ type record struct {
 }
 
 type summary struct {
-	Type       usher.TransitionType `json:"type"`
-	Audience   usher.AudienceKey    `json:"audience"`
-	Version    uint64               `json:"version"`
-	Key        usher.UserKey        `json:"key"`
-	UserID     string               `json:"userId"`
-	N          uint64               `json:"n"`
-	At         time.Time            `json:"at"`
-	Cause      usher.Cause          `json:"cause"`
-	MergedWith usher.UserKey        `json:"mergedWith"`
-	Imported   bool                 `json:"imported"`
+	Type        usher.TransitionType `json:"type"`
+	Audience    usher.AudienceKey    `json:"audience"`
+	Version     uint64               `json:"version"`
+	Key         usher.UserKey        `json:"key"`
+	Scope       string               `json:"scope"`
+	UserID      string               `json:"userId"`
+	AnonymousID string               `json:"anonymousId"`
+	N           uint64               `json:"n"`
+	At          time.Time            `json:"at"`
+	Cause       usher.Cause          `json:"cause"`
+	MergedWith  usher.UserKey        `json:"mergedWith"`
+	Imported    bool                 `json:"imported"`
 }
 
 func newRecord(subject string, seq uint64, stored time.Time, header nats.Header, data []byte) (*record, error) {
@@ -104,7 +106,9 @@ const (
 	SkipUnregistered Skip = "unregistered" // the receiver says that the address no longer exists
 	SkipDiscarded    Skip = "discarded"    // an operator skipped the entries up to some time
 
-	// skipIgnored is for exits that the destination never sends. It is not counted.
+	SkipNotRequiredMember Skip = "not_required_member" // the recipient is not in the audience that require names
+
+	// skipIgnored is for transitions that the destination never sends. It is not counted.
 	skipIgnored Skip = "ignored"
 )
 
@@ -112,7 +116,7 @@ const (
 func Skips() []Skip {
 	return []Skip{
 		SkipAnonymous, SkipLeft, SkipErased, SkipExpired, SkipRuleChanged, SkipReconciled, SkipImported, SkipMerged, SkipSuperseded,
-		SkipNoAddress, SkipUnregistered, SkipDiscarded,
+		SkipNoAddress, SkipUnregistered, SkipDiscarded, SkipNotRequiredMember,
 	}
 }
 

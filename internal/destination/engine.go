@@ -101,6 +101,8 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 	}
 	e.windowMax.Store(pendingMax)
 	e.filter.barrier = newBarrier(nc, e.log).pass
+	e.filter.recipient = func(ctx context.Context, r RecipientRequest) (*Recipient, error) { return askRecipient(ctx, nc, r) }
+	e.filter.attributes = readsUser(cfg.Sender)
 	if !cfg.skipUntil.IsZero() {
 		e.filter.skipUntil.Store(cfg.skipUntil.UnixMilli())
 	}

@@ -28,14 +28,18 @@ type filter struct {
 	byID      bool // the receiver needs no exit when an address changes
 	// barrier returns nil once a user's membership records are current. Only triggers wait for it.
 	barrier func(context.Context, CaughtUpRequest) error
+	// recipient reads the state of the user whom a trigger reaches, with their attributes if the map reads them.
+	recipient  func(context.Context, RecipientRequest) (*Recipient, error)
+	attributes bool
 
 	readDenied atomic.Bool
 	skipUntil  atomic.Int64 // a trigger drops the entries up to it, in Unix milliseconds; 0 for none
 }
 
-// verdict has one field set.
+// verdict has one of send, skip and wait set.
 type verdict struct {
 	send *record
+	to   *Recipient // of send, if it was read
 	skip Skip
 	wait time.Duration
 }
@@ -44,11 +48,11 @@ type verdict struct {
 func (f *filter) onArrival(r *record) Skip {
 	trigger := f.cfg.Mode == preset.Trigger
 	switch {
-	case trigger && r.Type == usher.Exited:
+	case trigger && r.Type == usher.Exited, r.Scope != "" && f.cfg.Audience == usher.AllAudiences:
 		return skipIgnored
 	case r.Cause == usher.CauseChanged && (trigger || f.byID && r.Type == usher.Exited):
 		return skipIgnored
-	case f.cfg.KnownOnly && r.UserID == "":
+	case f.cfg.KnownOnly && r.UserID == "" && (!trigger || r.Scope == ""): // an entity's owner may have signed in since
 		return SkipAnonymous
 	case trigger:
 		return f.ineligible(r)
@@ -150,7 +154,7 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 	}
 	entry := d.record
 	for range mergeChainMax {
-		if err := f.barrier(ctx, CaughtUpRequest{Key: entry.Key, Anonymous: entry.UserID == ""}); err != nil {
+		if err := f.barrier(ctx, CaughtUpRequest{Key: entry.Key, Anonymous: entry.UserID == "" || entry.Scope != ""}); err != nil {
 			return verdict{}, err
 		}
 		last, erased, err := f.latest(ctx, entry)
@@ -158,7 +162,7 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 		case err != nil || erased:
 			return verdict{skip: SkipErased}, err
 		case last.seq == entry.seq:
-			return verdict{send: entry}, nil
+			return f.addressed(ctx, entry)
 		}
 		v, err := f.continuation(ctx, d, entry)
 		if err != nil || v.send == nil {

@@ -90,7 +90,7 @@ func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 			continue
 		}
 		if v.send != nil {
-			item, err := s.encode(d, v.send)
+			item, err := s.encode(d, v.send, v.to)
 			if err != nil {
 				s.unencoded(ctx, &p, d, v.send, err)
 				continue
@@ -159,7 +159,7 @@ func (s *scheduler) examine(ctx context.Context, d *delivery) (verdict, error) {
 
 // encode uses the delivery's own ID even if a later entry is sent in its place,
 // so that the receiver can deduplicate the two.
-func (s *scheduler) encode(d *delivery, send *record) (preset.Item, error) {
+func (s *scheduler) encode(d *delivery, send *record, to *Recipient) (preset.Item, error) {
 	t, err := d.transition()
 	if err != nil {
 		return preset.Item{}, errUnreadable
@@ -169,6 +169,12 @@ func (s *scheduler) encode(d *delivery, send *record) (preset.Item, error) {
 		if t, err = send.transition(); err != nil {
 			return preset.Item{}, errUnreadable
 		}
+	}
+	if to != nil && to.address(t) != nil {
+		return preset.Item{}, errUnreadable
+	}
+	if encoder, ok := s.sender.(preset.UserEncoder); ok && to != nil {
+		return encoder.EncodeFor(id, t, to.Attributes)
 	}
 	if initial, ok := s.sender.(preset.InitialEncoder); ok && d.initial {
 		return initial.EncodeInitial(id, t)

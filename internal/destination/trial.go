@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher"
@@ -13,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -21,10 +23,11 @@ const sampleUser = "usher-test"
 
 // TestOptions select the transition of a test request.
 type TestOptions struct {
-	Key      string          `json:"key,omitempty" doc:"Send this user's latest transition, whatever the destination's mode. Default: an invented entry."`
-	Audience string          `json:"audience,omitempty" pattern:"^[a-z0-9-]+$" doc:"The transition's audience, for a destination of all audiences."`
-	Data     json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry."`
-	DryRun   bool            `json:"dryRun,omitempty" doc:"Only show the request."`
+	Key        string          `json:"key,omitempty" doc:"Send this user's or entity's latest transition, whatever the destination's mode. Default: an invented entry."`
+	Audience   string          `json:"audience,omitempty" pattern:"^[a-z0-9-]+$" doc:"The transition's audience, for a destination of all audiences."`
+	Data       json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry."`
+	Attributes usher.Values    `json:"attributes,omitempty" doc:"The attributes of the invented entry's recipient, which formulas read as user."`
+	DryRun     bool            `json:"dryRun,omitempty" doc:"Only show the request."`
 }
 
 // TestResult is a test request and its response, without secrets.
@@ -42,8 +45,8 @@ type TestResponse struct {
 }
 
 // Test sends one request with this or another node's secrets, even if the destination is
-// paused. It changes no count and no position. A dry run needs no node, and is
-// not audited.
+// paused. It changes no count and no position. A dry run is not audited, and needs a
+// node only to read a real recipient.
 func (s *Service) Test(ctx context.Context, actor control.Actor, name string, o *TestOptions) (*TestResult, error) {
 	d, err := s.find(ctx, name)
 	if err != nil {
@@ -71,27 +74,34 @@ func (s *Service) Test(ctx context.Context, actor control.Actor, name string, o 
 // Preview returns the request that a destination, which need not be stored, would send.
 func (s *Service) Preview(ctx context.Context, cfg *preset.Config, o *TestOptions) (*TestResult, error) {
 	options := *o
+	data, attributes := inventAddresses(cfg)
 	if o.Key == "" && len(o.Data) == 0 {
-		options.Data = inventAddresses(cfg)
+		options.Data = data
+	}
+	if o.Key == "" && o.Attributes == nil {
+		options.Attributes = attributes
 	}
 	result, _, err := s.encodeSample(ctx, cfg, &options)
 	return result, err
 }
 
-// inventAddresses returns carried data with a placeholder for each address that an entry needs, or nil.
-func inventAddresses(cfg *preset.Config) json.RawMessage {
+// inventAddresses returns carried data and attributes with a placeholder for each address that an entry needs, or nil.
+func inventAddresses(cfg *preset.Config) (json.RawMessage, usher.Values) {
 	encoder, err := catalog.Encoder(*cfg)
 	if err != nil || !encoder.NeedsAddress() {
-		return nil
+		return nil, nil
 	}
-	data := map[string]string{}
+	data, attributes := map[string]string{}, usher.Values{}
 	for _, address := range encoder.Addresses() {
 		for _, read := range address.Reads {
 			data[read.Name] = "ADDRESS"
 		}
+		for _, read := range address.Attributes {
+			attributes[read.Name] = "ADDRESS"
+		}
 	}
 	text, _ := json.Marshal(data) // text always encodes
-	return text
+	return text, attributes
 }
 
 func (s *Service) encodeSample(ctx context.Context, cfg *preset.Config, o *TestOptions) (*TestResult, []preset.Item, error) {
@@ -103,7 +113,13 @@ func (s *Service) encodeSample(ctx context.Context, cfg *preset.Config, o *TestO
 	if err != nil {
 		return nil, nil, err
 	}
-	item, err := encoder.Encode(t.ID(), t)
+	attributes := o.Attributes
+	if o.Key != "" {
+		if attributes, err = s.addressSample(ctx, cfg, encoder, t); err != nil {
+			return nil, nil, err
+		}
+	}
+	item, err := encoder.EncodeFor(t.ID(), t, attributes)
 	if err != nil {
 		if o.Key == "" {
 			err = fmt.Errorf("%w (an invented entry carries only the data that the test gives)", err)
@@ -112,6 +128,25 @@ func (s *Service) encodeSample(ctx context.Context, cfg *preset.Config, o *TestO
 	}
 	batch := item.Split()[:1]
 	return &TestResult{Request: encoder.Preview(batch)}, batch, nil
+}
+
+// addressSample addresses a stored transition as a trigger would, and returns the recipient's attributes.
+// A test must not reach a person without their consent either.
+func (s *Service) addressSample(ctx context.Context, cfg *preset.Config, encoder *outbound.Encoder, t *usher.Transition) (usher.Values, error) {
+	request, needed := recipientRequest(cfg, encoder.ReadsAttributes(), &summary{Key: t.Key, Scope: t.Scope, UserID: t.UserID, AnonymousID: t.AnonymousID})
+	if !needed {
+		return nil, nil
+	}
+	to, err := askRecipient(ctx, s.conn.NATS(), request)
+	switch {
+	case err != nil:
+		return nil, err
+	case to.Behind:
+		return nil, control.Refusef(control.CodeConflict, "the recipient's partition has not caught up with its log: retry")
+	case to.Skip != "":
+		return nil, control.Refusef(control.CodeInvalid, "destination %s skips this transition with the reason %s", cfg.Name, to.Skip)
+	}
+	return to.Attributes, to.address(t)
 }
 
 func (s *Service) sendTest(ctx context.Context, cfg *preset.Config, batch []preset.Item) (*TestResponse, error) {
@@ -146,8 +181,8 @@ func (s *Service) sample(ctx context.Context, cfg *preset.Config, o *TestOptions
 	case o.Audience != "" && o.Audience != audience:
 		return nil, control.Refusef(control.CodeInvalid, "destination %s sends only the audience %s", cfg.Name, audience)
 	case o.Key == "":
-		wire, err = invent(cmp.Or(audience, "example"), o.Data)
-	case len(o.Data) > 0:
+		wire, err = s.invent(ctx, cmp.Or(audience, "example"), o.Data)
+	case len(o.Data)+len(o.Attributes) > 0:
 		return nil, control.Refusef(control.CodeInvalid, "give a key or data, not both: a user's transition has its own data")
 	default:
 		wire, err = s.latest(ctx, audience, o.Key)
@@ -159,12 +194,21 @@ func (s *Service) sample(ctx context.Context, cfg *preset.Config, o *TestOptions
 	return t, json.Unmarshal(wire, t)
 }
 
-func invent(audience string, data json.RawMessage) ([]byte, error) {
+func (s *Service) invent(ctx context.Context, audience string, data json.RawMessage) ([]byte, error) {
+	entity, err := s.entityOf(ctx, usher.AudienceKey(audience))
+	if err != nil {
+		return nil, err
+	}
 	now := time.Now().UnixMilli()
 	fields := map[string]any{
 		"type": usher.Entered, "audience": audience, "version": 1, "key": sampleUser, "userId": sampleUser, "n": 1,
 		"position": membership.Position{At: now}.String(), "at": membership.FormatTime(now), "cause": "test",
 		"expiresAt": nil, "because": []any{},
+	}
+	if entity != nil {
+		if fields["key"], fields["scope"] = membership.EntityKey(entity.Name, sampleUser), entity.Name; !entity.Owned {
+			delete(fields, "userId")
+		}
 	}
 	if len(data) > 0 {
 		var object map[string]json.RawMessage
@@ -174,6 +218,18 @@ func invent(audience string, data json.RawMessage) ([]byte, error) {
 		fields["data"] = object
 	}
 	return json.Marshal(fields)
+}
+
+// entityOf returns the entity of an audience's scope, or nil if that is user or the audience is not stored.
+func (s *Service) entityOf(ctx context.Context, key usher.AudienceKey) (*audience.Entity, error) {
+	_, all, err := s.conn.Definitions().Current(ctx)
+	i := slices.IndexFunc(all, func(d *audience.Definition) bool { return d.Audience == key })
+	for _, d := range all {
+		if i >= 0 && d.Entity != nil && d.Entity.Name == all[i].Scope {
+			return d.Entity, nil
+		}
+	}
+	return nil, err
 }
 
 // latest returns a user's latest transition of an audience, or of any.

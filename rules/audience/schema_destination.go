@@ -26,6 +26,7 @@ func schemaDestination() schema {
 			"headers":     values("Further headers, each text or {formula: ...}."),
 			"body":        word("The preset's body format.", "usher", "segment", "track", "identify", "attribute", "event"),
 			"mode":        word("A mirror, the default, sends every transition. A trigger sends current entries.", "mirror", "trigger"),
+			"require":     schemaRef("key"),
 			"from":        word("With members, a new mirror first sends the current members.", "now", "members"),
 			"users":       word("With known, anonymous users are skipped.", "all", "known"),
 			"on_erasure":  word("With remove, a mirror sends an exit for an erased user.", "ignore", "remove"),

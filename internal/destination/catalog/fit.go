@@ -31,7 +31,7 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 		f.audiences = append(f.audiences, d)
 	} else if cfg.Audience == usher.AllAudiences {
 		for _, key := range slices.Sorted(maps.Keys(definitions)) {
-			if definitions[key].IsAudience() {
+			if definitions[key].IsAudience() && definitions[key].Scope == "" {
 				f.audiences = append(f.audiences, definitions[key])
 			}
 		}
@@ -40,6 +40,7 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 	if f.encoder, err = Encoder(*cfg); err != nil || len(f.audiences) == 0 { // Parse reports the error
 		return f.fit
 	}
+	f.checkScopes()
 	for _, formula := range f.encoder.Formulas() {
 		for _, read := range formula.Reads {
 			f.checkRead(&formula, read)
@@ -49,8 +50,51 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 		for _, read := range address.Reads {
 			f.checkAddress(address.Field(), read)
 		}
+		for _, read := range address.Attributes {
+			f.checkAttributeAddress(address.Field(), read.Name)
+		}
 	}
 	return f.fit
+}
+
+// checkScopes refuses a destination that could reach nobody, or would give its receiver a wrong state.
+func (f *fitter) checkScopes() {
+	for _, key := range needs(f.cfg) {
+		switch d := f.definitions[key]; {
+		case d == nil:
+		case d.Scope != "":
+			kind, name := audience.SplitKey(key)
+			f.errorf("%s %s has scope %s, but require and user describe the recipient, who is a user", kind, name, d.Scope)
+		case d.IsAudience() && d.Status != audience.Active:
+			f.warnf("", "every entry is skipped while the required audience %s is not active", key)
+		}
+	}
+	scope := f.audiences[0].Scope
+	declared := f.definitions[audience.EntityKey(scope)]
+	if declared == nil {
+		return
+	}
+	if err := f.encoder.CheckEntity(scope, declared.Entity.Owned); err != nil {
+		f.errorf("%v", err)
+	}
+	if !declared.Entity.Owned && (f.cfg.Require != "" || f.cfg.KnownOnly || f.encoder.ReadsAttributes()) {
+		f.errorf("require, user and users: known describe an owner, and the entity %s has none: remove them, and carry the values that the receiver needs", scope)
+	}
+}
+
+func (f *fitter) errorf(format string, args ...any) {
+	f.fit.Errors = append(f.fit.Errors, audience.Diagnostic{Message: "destination " + f.cfg.Name + ": " + fmt.Sprintf(format, args...)})
+}
+
+func (f *fitter) checkAttributeAddress(field, name string) {
+	d := f.definitions[audience.AttributeKey(name)]
+	if d == nil {
+		return
+	}
+	if value, ok := d.When.(*audience.Value); ok && f.readsEvents(value, map[usher.AudienceKey]bool{}) {
+		f.warnf("compute the attribute from a trait",
+			"anybody with a public key can redirect a user's messages: the address %s reads user.%s, which is computed from events or context", field, name)
+	}
 }
 
 func (f *fitter) warnf(remedy, format string, args ...any) {

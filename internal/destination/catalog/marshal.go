@@ -23,6 +23,7 @@ type document struct {
 	Headers     any               `json:"headers,omitempty"`
 	Body        string            `json:"body,omitempty"`
 	Mode        preset.Mode       `json:"mode,omitempty"`
+	Require     usher.AudienceKey `json:"require,omitempty"`
 	From        string            `json:"from,omitempty"`
 	Users       string            `json:"users,omitempty"`
 	OnErasure   string            `json:"on_erasure,omitempty"`
@@ -39,7 +40,7 @@ type document struct {
 func Marshal(cfg preset.Config) []byte {
 	d := document{
 		Name: cfg.Name, Description: cfg.Description, Audience: cfg.Audience, To: cfg.To, URL: cfg.URL,
-		Credentials: cfg.Credentials, Body: cfg.Body, Mode: cfg.Mode,
+		Credentials: cfg.Credentials, Body: cfg.Body, Mode: cfg.Mode, Require: cfg.Require,
 		Params: written(cfg.Params), Headers: written(cfg.Headers), Map: written(cfg.Map),
 		Rate:  formatRate(cfg.Rate),
 		Batch: cfg.Batch, Concurrency: cfg.Concurrency, Attempts: cfg.Attempts,

@@ -33,7 +33,7 @@ const (
 func fields() []string {
 	return []string{
 		"description", "audience", "to", "url", "params", "secret", "credentials", "headers", "body",
-		"mode", "from", "users", "on_erasure", "max_age", "rate", "batch", "concurrency", "attempts", "address", "map",
+		"mode", "require", "from", "users", "on_erasure", "max_age", "rate", "batch", "concurrency", "attempts", "address", "map",
 	}
 }
 
@@ -123,7 +123,7 @@ func (r *reader) destination(name, n *yaml.Node, pairs []pair) preset.Config {
 		switch {
 		case !slices.Contains(fields(), p.key.Value):
 			r.unknown(p.key, "field", fields())
-		case !isNull(p.value):
+		case !isNull(p.value), p.key.Value == "require": // an empty one would drop the check
 			r.field(&cfg, p.key.Value, p.value)
 		}
 	}
@@ -149,6 +149,10 @@ func checkDelivery(cfg *preset.Config) error {
 		return preset.Invalid("from", "a trigger sends only new entries; from: members needs mode: mirror")
 	case cfg.Mode == preset.Trigger && cfg.RemoveErased:
 		return preset.Invalid("on_erasure", "a trigger sends no exits; on_erasure: remove needs mode: mirror")
+	case cfg.Mode == preset.Mirror && cfg.Require != "":
+		return preset.Invalid("require", "a mirror sends every transition; require needs mode: trigger")
+	case cfg.Require != "" && cfg.Audience == usher.AllAudiences:
+		return preset.Invalid("require", "it needs an audience: with all audiences, an entry into %s would be sent too", cfg.Require)
 	case cfg.Mode == preset.Mirror && cfg.MaxAge > 0:
 		return preset.Invalid("max_age", "a mirror sends every transition; max_age needs mode: trigger")
 	default:
@@ -164,6 +168,10 @@ func (r *reader) field(cfg *preset.Config, name string, n *yaml.Node) {
 		cfg.Audience = usher.AudienceKey(r.text(n, name))
 		if cfg.Audience != usher.AllAudiences && !regexp.MustCompile(audiencePattern).MatchString(n.Value) {
 			r.reportf(n, "audience must be one key of lowercase letters, digits and dashes; leave it out for all audiences")
+		}
+	case "require":
+		if cfg.Require = usher.AudienceKey(r.text(n, name)); !regexp.MustCompile(audiencePattern).MatchString(n.Value) {
+			r.reportf(n, "require must be the key of one audience of users")
 		}
 	case "to":
 		cfg.To = r.word(n, "preset", Names()...)

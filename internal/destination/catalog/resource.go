@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"regexp"
+	"slices"
 
 	"go.yaml.in/yaml/v4"
 
@@ -23,10 +24,26 @@ func Resource() control.Kind {
 		if cfg.Audience != usher.AllAudiences {
 			spec.Audiences = append(spec.Audiences, cfg.Audience)
 		}
+		spec.Needs = needs(&cfg)
 		spec.Warnings = warnings(&cfg, spec.JSON, audience.Place{File: file})
 		spec.Fit = func(definitions control.Definitions) control.Fit { return fit(&cfg, definitions) }
 		return spec, nil
 	}}
+}
+
+// needs returns the required audience, and the attributes that the formulas name.
+func needs(cfg *preset.Config) (keys []usher.AudienceKey) {
+	if cfg.Require != "" {
+		keys = append(keys, cfg.Require)
+	}
+	encoder, _ := Encoder(*cfg) // Parse has reported any error
+	for _, formula := range encoder.Formulas() {
+		for _, read := range formula.Attributes {
+			keys = append(keys, audience.AttributeKey(read.Name))
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
 
 // warnings returns likely mistakes.

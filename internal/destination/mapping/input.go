@@ -18,6 +18,8 @@ import (
 type Input struct {
 	ID         string
 	Transition *usher.Transition
+	// User has the recipient's attributes, or is nil.
+	User usher.Values
 
 	vars map[string]any
 }
@@ -39,8 +41,9 @@ func declared() []variable {
 		{"because", items, []any{}},
 		{"omitted", items, []any{}},
 		{"transition", object, nil},
+		{"user", object, map[string]any{}},
 	}
-	for _, name := range []string{"id", "audience", "key", "userId", "anonymousId", "sessionId", "position", "at", "cause", "mergedWith"} {
+	for _, name := range []string{"id", "audience", "key", "scope", "userId", "anonymousId", "sessionId", "position", "at", "cause", "mergedWith"} {
 		out = append(out, variable{name, cel.StringType, ""})
 	}
 	return out
@@ -69,6 +72,9 @@ func (in *Input) variables() (map[string]any, error) {
 		}
 	}
 	in.vars["id"], in.vars["entered"], in.vars["transition"] = in.ID, in.Transition.Type == usher.Entered, fields
+	if in.User != nil {
+		in.vars["user"] = numbers(map[string]any(in.User))
+	}
 	return in.vars, nil
 }
 

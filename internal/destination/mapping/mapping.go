@@ -37,6 +37,8 @@ type (
 		path    []string
 		text    string
 		program cel.Program
+		// attributes are the names that it reads of user.
+		attributes []Read
 	}
 )
 
@@ -68,7 +70,7 @@ func (c *compiler) node(path []string, value any) (any, error) {
 		if err != nil {
 			return nil, &preset.FieldError{Path: path, Err: err}
 		}
-		f := &formula{path, string(value), program}
+		f := &formula{path: path, text: string(value), program: program}
 		c.formulas = append(c.formulas, describe(f, checked.NativeRep()))
 		return f, nil
 	case map[string]any:
@@ -181,6 +183,8 @@ func (e *evaluation) explain(f *formula, err error) error {
 			text = "the formula exceeds the cost limit"
 		}
 		return errors.New(strings.TrimSpace(text))
+	case slices.ContainsFunc(f.attributes, func(r Read) bool { return r.Name == name }) && e.in.User[name] == nil:
+		return fmt.Errorf("%w user.%s: the recipient lacks this attribute; make it optional with user.?%[2]s", ErrMissing, name)
 	case slices.Contains(omitted, any(name)):
 		return fmt.Errorf("%q was omitted from the transition's data because of its size", name)
 	default:

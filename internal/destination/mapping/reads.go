@@ -9,7 +9,7 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// Read is a formula's use of a carried field.
+// Read is a formula's use of a carried field or an attribute.
 type Read struct {
 	Name string
 	// Optional is set if the formula allows for a missing value, as data.?coupon
@@ -23,6 +23,10 @@ type Formula struct {
 	Path []string
 	// Reads are the carried fields that the formula names, sorted.
 	Reads []Read
+	// Attributes are the recipient's attributes that it names, as in user.email, sorted. ReadsAttributes is
+	// set if it uses the variable user at all.
+	Attributes      []Read
+	ReadsAttributes bool
 	// ReadsUser is set if the formula reads the user's key or one of their IDs.
 	ReadsUser bool
 	// ReadsType is set if the formula can tell an entry from an exit.
@@ -48,25 +52,53 @@ func (f *Formula) Value(in *Input) (any, error) {
 
 // describe finds the inputs that a checked expression reads.
 func describe(f *formula, checked *ast.AST) Formula {
-	out, optional := Formula{Path: f.path, compiled: f}, map[string]bool{}
+	out, data, attributes := Formula{Path: f.path, compiled: f}, map[string]bool{}, map[string]bool{}
 	users := []string{"key", "userId", "anonymousId"}
 	ast.PreOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		switch operand, name, guarded := selection(e); {
 		case operand == nil:
 			out.ReadsUser = out.ReadsUser || slices.Contains(users, e.AsIdent())
 			out.ReadsType = out.ReadsType || e.AsIdent() == "entered"
+			out.ReadsAttributes = out.ReadsAttributes || isUser(checked, e)
 		case isData(operand):
-			optional[name] = optional[name] || guarded
+			data[name] = data[name] || guarded
+		case isUser(checked, operand):
+			attributes[name] = attributes[name] || guarded
 		case operand.AsIdent() == "transition":
 			out.ReadsUser = out.ReadsUser || slices.Contains(users, name)
 			out.ReadsType = out.ReadsType || name == "type"
 		}
 	}))
 	out.ReadsUser = out.ReadsUser || checked.Expr().AsIdent() == "transition"
-	for _, name := range slices.Sorted(maps.Keys(optional)) {
-		out.Reads = append(out.Reads, Read{name, optional[name]})
-	}
+	out.Reads, out.Attributes = sortedReads(data), sortedReads(attributes)
+	f.attributes = out.Attributes
 	return out
+}
+
+func sortedReads(optional map[string]bool) (reads []Read) {
+	for _, name := range slices.Sorted(maps.Keys(optional)) {
+		reads = append(reads, Read{name, optional[name]})
+	}
+	return reads
+}
+
+// isUser reports whether an expression is the variable user, and not a macro's variable of that name, as in
+// data.seats.map(user, user.name).
+func isUser(checked *ast.AST, e ast.Expr) bool {
+	if e.AsIdent() != "user" {
+		return false
+	}
+	shadowed := false
+	ast.PreOrderVisit(checked.Expr(), ast.NewExprVisitor(func(outer ast.Expr) {
+		loop := outer.AsComprehension()
+		if outer.Kind() != ast.ComprehensionKind || loop.IterVar() != "user" && loop.AccuVar() != "user" {
+			return
+		}
+		for _, body := range []ast.Expr{loop.LoopStep(), loop.Result()} {
+			ast.PreOrderVisit(body, ast.NewExprVisitor(func(inner ast.Expr) { shadowed = shadowed || inner.ID() == e.ID() }))
+		}
+	}))
+	return !shadowed
 }
 
 // isData reports whether an expression is data or transition.data.

@@ -21,7 +21,7 @@ func (a *Address) Field() string { return strings.Join(a.Path, ".") }
 
 // Addresses returns the destination's address fields: those that Config.Address
 // names, or else those that the preset knows. It is empty unless one of them reads
-// a carried field.
+// a carried field or an attribute.
 func (e *Encoder) Addresses() []Address { return e.addresses }
 
 // Formulas returns the formulas of the map, the params and the headers.
@@ -72,6 +72,20 @@ func (e *Encoder) FindsByID() bool {
 		(e.format.Recipient != ByMap && e.cfg.To != "http" || slices.ContainsFunc(e.Formulas(), func(f mapping.Formula) bool { return f.ReadsUser }))
 }
 
+// CheckEntity returns why the destination cannot send the transitions of an entity, or nil. Vendors keep
+// one state for each person, which cannot mirror several orders of that person.
+func (e *Encoder) CheckEntity(name string, owned bool) error {
+	vendor := e.cfg.To != "http" || e.cfg.Body == "segment"
+	switch mirror := e.cfg.Mode != preset.Trigger; {
+	case !owned && vendor:
+		return fmt.Errorf("the receiver knows only people, and the entity %s has no owner: use to: http with its default body", name)
+	case owned && mirror && (vendor || len(e.KeyFields()) > 0):
+		return fmt.Errorf("the receiver has one state for each person, so the exit of one %s would undo the entry of another: "+
+			"add mode: trigger, or send the key to an http receiver", name)
+	}
+	return nil
+}
+
 // Recipient says how a receiver finds the person that a request is about.
 type Recipient int
 
@@ -105,7 +119,7 @@ func (e *Encoder) findAddresses() error {
 	default:
 		found = guessAddresses(formulas)
 	}
-	if slices.ContainsFunc(found, func(f mapping.Formula) bool { return len(f.Reads) > 0 }) {
+	if slices.ContainsFunc(found, func(f mapping.Formula) bool { return len(f.Reads)+len(f.Attributes) > 0 }) {
 		for _, f := range found {
 			e.addresses = append(e.addresses, Address{f})
 		}
@@ -121,7 +135,7 @@ func formulasAt(formulas []mapping.Formula, fields ...string) []mapping.Formula 
 }
 
 // guessAddresses recognizes the addresses of an unknown receiver by the name of the
-// field, or of the only carried field that it reads.
+// field, or of the only carried field or attribute that it reads.
 func guessAddresses(formulas []mapping.Formula) []mapping.Formula {
 	return slices.DeleteFunc(slices.Clone(formulas), func(f mapping.Formula) bool {
 		var names []string
@@ -138,7 +152,8 @@ func guessAddresses(formulas []mapping.Formula) []mapping.Formula {
 		// A nested token is more likely that of a cart or a coupon.
 		last := names[len(names)-1]
 		named := isAddressName(last) || len(names) == 1 && slices.Contains([]string{"to", "token", "tokens"}, last)
-		keyed := len(f.Reads) == 1 && isAddressName(plainName(f.Reads[0].Name)) && (f.Path[0] == "params" || !f.Reads[0].Optional)
+		reads := slices.Concat(f.Reads, f.Attributes)
+		keyed := len(reads) == 1 && isAddressName(plainName(reads[0].Name)) && (f.Path[0] == "params" || !reads[0].Optional)
 		return !named && !keyed
 	})
 }

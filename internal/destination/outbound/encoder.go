@@ -58,6 +58,11 @@ func NewEncoder(cfg preset.Config, format *Format) (*Encoder, error) {
 	if err := e.findAddresses(); err != nil {
 		return nil, err
 	}
+	for _, f := range e.Formulas() {
+		if f.ReadsAttributes && cfg.Mode != preset.Trigger {
+			return nil, &preset.FieldError{Path: f.Path, Err: errors.New("only a trigger reads user: add mode: trigger, or carry the value")}
+		}
+	}
 	return e, nil
 }
 
@@ -112,17 +117,33 @@ func (e *Encoder) Limits() preset.Limits { return e.limits }
 
 // Encode implements [preset.Sender].
 func (e *Encoder) Encode(id string, t *usher.Transition) (preset.Item, error) {
-	return e.encode(id, t, false)
+	return e.EncodeFor(id, t, nil)
+}
+
+// EncodeFor implements [preset.UserEncoder].
+func (e *Encoder) EncodeFor(id string, t *usher.Transition, user usher.Values) (preset.Item, error) {
+	return e.encode(&mapping.Input{ID: id, Transition: t, User: user}, false)
+}
+
+// ReadsAttributes implements [preset.UserEncoder].
+func (e *Encoder) ReadsAttributes() bool {
+	return slices.ContainsFunc(e.Formulas(), func(f mapping.Formula) bool { return f.ReadsAttributes })
 }
 
 // EncodeInitial implements [preset.InitialEncoder].
 func (e *Encoder) EncodeInitial(id string, t *usher.Transition) (preset.Item, error) {
-	return e.encode(id, t, true)
+	return e.encode(&mapping.Input{ID: id, Transition: t}, true)
 }
 
-func (e *Encoder) encode(id string, t *usher.Transition, initial bool) (preset.Item, error) {
-	in, item := &mapping.Input{ID: id, Transition: t}, preset.Item{ID: id}
-	err := e.checkAddress(in)
+func (e *Encoder) encode(in *mapping.Input, initial bool) (preset.Item, error) {
+	id, t, item := in.ID, in.Transition, preset.Item{ID: in.ID}
+	var err error
+	if t.Scope != "" { // apply has checked a stored destination, but not a webhook
+		err = e.CheckEntity(t.Scope, t.UserID+t.AnonymousID != "")
+	}
+	if err == nil {
+		err = e.checkAddress(in)
+	}
 	if err != nil {
 		return item, err
 	}

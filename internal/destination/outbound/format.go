@@ -75,7 +75,11 @@ func (m *Message) Time() string { return membership.FormatTime(m.At.UnixMilli())
 
 // Properties returns the properties of the transition as an analytics event.
 func (m *Message) Properties() map[string]any {
-	return map[string]any{"audience_key": string(m.Audience), "cause": string(m.Cause), "position": m.Position.String()}
+	properties := map[string]any{"audience_key": string(m.Audience), "cause": string(m.Cause), "position": m.Position.String()}
+	if m.Scope != "" {
+		properties["entity_key"] = string(m.Key)
+	}
+	return properties
 }
 
 // JSON encodes a value without HTML escapes, which would count against size limits.

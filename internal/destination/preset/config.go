@@ -37,10 +37,12 @@ type Config struct {
 	Name        string
 	Description string
 
-	// Audience is the source of the transitions. Empty means all audiences.
+	// Audience is the source of the transitions. Empty means all audiences of users.
 	Audience usher.AudienceKey
 	// Mode is Mirror or Trigger. The parser defaults it to Mirror.
 	Mode Mode
+	// Require names an audience of users. A trigger skips an entry whose recipient is not a member.
+	Require usher.AudienceKey
 	// FromMembers (from: members) starts with the current members.
 	FromMembers bool
 	// KnownOnly (users: known) skips transitions without a user ID.

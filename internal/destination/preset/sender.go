@@ -30,6 +30,14 @@ type InitialEncoder interface {
 	EncodeInitial(id string, t *usher.Transition) (Item, error)
 }
 
+// UserEncoder is a Sender whose formulas can read the recipient's attributes.
+type UserEncoder interface {
+	// ReadsAttributes reports whether a formula does so.
+	ReadsAttributes() bool
+	// EncodeFor is Encode with those attributes.
+	EncodeFor(id string, t *usher.Transition, user usher.Values) (Item, error)
+}
+
 // Limits are a destination's bounds.
 type Limits struct {
 	// Items is the most items in a batch, at least 1.

@@ -69,7 +69,7 @@ func identify(m *outbound.Message, object map[string]any) error {
 	delete(object, "user_alias")
 	switch {
 	case object["external_id"] != nil, object["braze_id"] != nil:
-	case !outbound.IsBlank(alias["alias_name"]) && (aliasOnly || string(m.Key) != m.UserID):
+	case !outbound.IsBlank(alias["alias_name"]) && (aliasOnly || m.UserID == "" || m.Scope == "" && string(m.Key) != m.UserID):
 		object["user_alias"] = alias
 		if object["_update_existing_only"] == nil {
 			object["_update_existing_only"] = false // or Braze creates no profile for a new alias

@@ -74,6 +74,7 @@ const skips: Record<string, string> = {
   superseded: 'A later transition replaced it',
   discarded: 'An operator skipped it',
   no_address: 'The entry had no address. Traits that a public key set are not carried by default',
+  not_required_member: 'The recipient was not a member of the required audience',
   unregistered: 'The app was uninstalled, or its token has expired',
 }
 

@@ -1,0 +1,50 @@
+package session
+
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// ContactQuery selects the optional parts of a [Contact].
+type ContactQuery struct {
+	Audience   membership.AudienceKey // whose membership is checked; may be empty
+	Attributes bool
+}
+
+// Contact is the part of a key's state that a trigger reads before it sends.
+type Contact struct {
+	// Stored is false for a key without state.
+	Stored bool `json:"stored"`
+	// UserID, AnonymousID, OwnedAt, Links and LinksSince are as in a [View].
+	UserID      string       `json:"userId,omitempty"`
+	AnonymousID string       `json:"anonymousId,omitempty"`
+	OwnedAt     int64        `json:"ownedAt,omitempty"`
+	Links       []rules.Link `json:"links,omitempty"`
+	LinksSince  int64        `json:"linksSince,omitempty"`
+	Member      bool         `json:"member,omitempty"`
+	// Attributes are computed like carried fields, without the traits that a public key set.
+	Attributes membership.Values `json:"attributes,omitempty"`
+}
+
+// Contact returns the key's contact data as of now. It returns false if the query's audience is not one
+// of the key's scope. The evaluator must not be in the middle of a step.
+func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Contact, bool) {
+	if d, ok := s.set.Definition(q.Audience); q.Audience != "" && (!ok || d.Scope != s.set.ScopeOf(s.key)) {
+		return Contact{}, false
+	}
+	c := Contact{Stored: s.seq > 0, UserID: s.userID, AnonymousID: s.anonymousID, OwnedAt: s.owning().since}
+	c.Links, c.LinksSince = s.Links()
+	now, state := max(now, s.at), &s.state
+	if s.expired(now) {
+		state = &rules.State{}
+	}
+	c.Member = slices.ContainsFunc(rules.Memberships(state, s.set), func(m rules.Membership) bool { return m.Audience == q.Audience && !m.Shadow })
+	if q.Attributes {
+		ev.Begin(state, s.key, s.set, s.idle)
+		ev.At(now)
+		c.Attributes = ev.CarriedAttributes()
+	}
+	return c, true
+}

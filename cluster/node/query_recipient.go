@@ -1,0 +1,115 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// errBehind means that a key's state does not reflect its log yet.
+var errBehind = errors.New("the partition has not caught up with its log")
+
+func (s *services) recipientQuery() api.Query {
+	return api.NewQuery(api.Spec{Subject: destination.SubjectRecipient}, func(ctx context.Context, r *destination.RecipientRequest) (*destination.Recipient, error) {
+		to, err := s.recipient(ctx, r)
+		if errors.Is(err, errBehind) || retryable(err) {
+			return &destination.Recipient{Behind: true}, nil
+		}
+		return to, err
+	})
+}
+
+// recipient returns the user whom a key's trigger reaches, after every message in that user's log.
+func (s *services) recipient(ctx context.Context, r *destination.RecipientRequest) (*destination.Recipient, error) {
+	var user *actors.Contact
+	var skip destination.Skip
+	var err error
+	if r.Entity {
+		user, skip, err = s.owner(ctx, r)
+	} else {
+		user, err = s.contact(ctx, r, r.Key)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case skip != "":
+		return &destination.Recipient{Skip: skip}, nil
+	case r.Require != "" && !user.Member:
+		return &destination.Recipient{Skip: destination.SkipNotRequiredMember}, nil
+	}
+	return &destination.Recipient{UserID: user.UserID, Attributes: user.Attributes}, nil
+}
+
+// owner returns the user who now has the history from which an entity got its owner. On a shared device,
+// that is the next person who signed in, not the last.
+func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (user *actors.Contact, skip destination.Skip, err error) {
+	entity, err := s.contact(ctx, &destination.RecipientRequest{}, r.Key)
+	if err != nil {
+		return nil, "", err
+	}
+	first := membership.UserKey(cmp.Or(entity.UserID, entity.AnonymousID))
+	if first == "" {
+		return nil, destination.SkipNoAddress, nil
+	}
+	holder, err := session.HolderAt(first, max(entity.OwnedAt, 1), func(key membership.UserKey) ([]rules.Link, int64, error) {
+		if user, err = s.contact(ctx, r, key); err != nil {
+			return nil, 0, err
+		}
+		if key != first && !user.Stored { // the erasure list no longer has this user
+			user.Erased = membership.Never
+		}
+		return user.Links, max(user.Erased, user.LinksSince), nil
+	})
+	switch {
+	case err != nil:
+		return nil, "", err
+	case holder == "" && user.Erased > user.LinksSince:
+		return nil, destination.SkipErased, nil
+	case holder == "": // the device has had more sign-ins than it remembers
+		return nil, destination.SkipNoAddress, nil
+	case holder == first:
+		user.UserID = cmp.Or(user.UserID, entity.UserID)
+	}
+	return user, "", nil
+}
+
+// contact fetches the part of a key's state that a request needs. It returns errBehind if that is not current.
+func (s *services) contact(ctx context.Context, r *destination.RecipientRequest, key membership.UserKey) (*actors.Contact, error) {
+	request := &destination.RecipientRequest{Key: key, Require: r.Require, Attributes: r.Attributes}
+	found, err := routedTo[destination.RecipientRequest, actors.Contact](s, s.contactRoute())(ctx, request)
+	if err == nil && found.Progress != actors.CaughtUp {
+		err = errBehind
+	}
+	return found, err
+}
+
+func (s *services) contactRoute() ownerRoute {
+	return ownerRoute{"contact", queryTimeout, func(body []byte) (ownerQuery, error) {
+		var r destination.RecipientRequest
+		if err := json.Unmarshal(body, &r); err != nil {
+			return ownerQuery{}, fmt.Errorf("%w: %w", errRequest, err)
+		}
+		_, err := subject.Encode(string(r.Key))
+		q := ownerQuery{key: r.Key}
+		q.serve = func(ctx context.Context, n *actors.Node) (any, error) {
+			var found actors.Contact
+			now := s.node.conn.Now().UnixMilli()
+			_, err := s.awaitLogEnd(ctx, s.partition(q), func(seq uint64) (_ actors.Progress, err error) {
+				found, err = n.Contact(ctx, r.Key, seq, now, session.ContactQuery{Audience: r.Require, Attributes: r.Attributes})
+				return found.Progress, err
+			})
+			return &found, err
+		}
+		return q, err
+	}}
+}

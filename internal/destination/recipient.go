@@ -1,0 +1,109 @@
+package destination
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+// Consent and addresses belong to a user and can change during a long wait, so a trigger reads them before
+// each attempt. The recipient of a user's entry is that user, and that of an entity's entry is its owner.
+
+// SubjectRecipient is where a trigger asks for the recipient of an entry.
+const SubjectRecipient = subject.LookupPrefix + "recipient"
+
+// RecipientRequest is a request on [SubjectRecipient].
+type RecipientRequest struct {
+	Key usher.UserKey `json:"key"`
+	// Entity says that Key was an entity's at its entry.
+	Entity bool `json:"entity,omitempty"`
+	// Require names an audience of users whose membership is checked.
+	Require usher.AudienceKey `json:"require,omitempty"`
+	// Attributes asks for the recipient's attributes.
+	Attributes bool `json:"attributes,omitempty"`
+}
+
+// Recipient is the response on [SubjectRecipient]. If Behind or Skip is set, no other field is.
+type Recipient struct {
+	// Behind means that the recipient's state may be about to change.
+	Behind bool `json:"behind,omitempty"`
+	Skip   Skip `json:"skip,omitempty"`
+	// UserID is empty for an anonymous recipient.
+	UserID string `json:"userId,omitempty"`
+	// Attributes are computed without the traits that a public key set.
+	Attributes usher.Values `json:"attributes,omitempty"`
+}
+
+func askRecipient(ctx context.Context, nc *nats.Conn, r RecipientRequest) (*Recipient, error) {
+	to := new(Recipient)
+	err := askNode(ctx, nc, SubjectRecipient, r, to)
+	if errors.Is(err, statusError(http.StatusNotFound)) {
+		err = fmt.Errorf("require: there is no audience %s of users", r.Require)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the recipient's profile: %w", err)
+	}
+	return to, nil
+}
+
+// readsUser reports whether a sender's formulas read the recipient's attributes.
+func readsUser(sender any) bool {
+	encoder, ok := sender.(preset.UserEncoder)
+	return ok && encoder.ReadsAttributes()
+}
+
+// recipientRequest returns the request for an entry's recipient, and whether the destination needs it.
+func recipientRequest(cfg *preset.Config, attributes bool, entry *summary) (RecipientRequest, bool) {
+	r := RecipientRequest{Key: entry.Key, Entity: entry.Scope != "", Require: cfg.Require, Attributes: attributes}
+	owned := r.Entity && entry.UserID+entry.AnonymousID != ""
+	return r, cfg.Mode == preset.Trigger && (owned || r.Require != "" || attributes)
+}
+
+// addressed decides on an entry that is still current, by the state of its recipient.
+func (f *filter) addressed(ctx context.Context, entry *record) (verdict, error) {
+	v, userID := verdict{send: entry}, entry.UserID
+	if request, needed := recipientRequest(f.cfg, f.attributes, &entry.summary); needed {
+		to, err := f.recipient(ctx, request)
+		switch {
+		case err != nil:
+			return verdict{}, err
+		case to.Behind:
+			return verdict{}, errBehind
+		case to.Skip != "":
+			return verdict{skip: to.Skip}, nil
+		}
+		v.to, userID = to, to.UserID
+	}
+	if f.cfg.KnownOnly && entry.Scope != "" && userID == "" {
+		return verdict{skip: SkipAnonymous}, nil
+	}
+	return v, nil
+}
+
+// address gives an entity's entry the ID that its owner has now, who may have signed in since.
+func (to *Recipient) address(t *usher.Transition) error {
+	if t.Scope == "" || to.UserID == t.UserID {
+		return nil
+	}
+	var fields map[string]json.RawMessage
+	wire, err := t.MarshalJSON()
+	if err == nil {
+		err = json.Unmarshal(wire, &fields)
+	}
+	if err != nil {
+		return err
+	}
+	if delete(fields, "userId"); to.UserID != "" {
+		fields["userId"], _ = json.Marshal(to.UserID) // text always encodes
+	}
+	wire, _ = json.Marshal(fields) // they were decoded
+	return t.UnmarshalJSON(wire)
+}

@@ -127,7 +127,7 @@ func (j *Journal) spans(ctx context.Context, p int, from time.Time) ([]*span, er
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
-	last, err := j.last(ctx, p)
+	last, err := j.last(ctx, p, false)
 	var spans []*span
 	for seq := first[0].Sequence; seq <= last; {
 		index := (seq - 1) / batchMax

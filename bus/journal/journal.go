@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/synadia-io/orbit.go/jetstreamext"
 
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -81,6 +82,28 @@ func (j *Journal) read(ctx context.Context, stream string, from, to uint64, each
 	return ctx.Err()
 }
 
+// CopiedEvent returns the JSON of the event that a transfer copies to an entity, or nil for any other transfer.
+// The decoder may be any rule set.
+func CopiedEvent(decoder *rules.RuleSet, transfer []byte) []byte {
+	envelope, err := partition.DecodeTransfer(transfer)
+	if err != nil {
+		return nil
+	}
+	t, err := decoder.DecodeRecorded(envelope.Payload, 0, 0)
+	if err != nil || t.Kind != rules.CopyTransfer {
+		return nil
+	}
+	return []byte(t.Body())
+}
+
+// received is [Journal.event] for the history of one key, which includes an entity's copies.
+func (j *Journal) received(p int, m *jetstream.RawStreamMsg) *Event {
+	if _, kind, _ := subject.ParseLog(m.Subject); kind == subject.KindTransfers {
+		m = &jetstream.RawStreamMsg{Subject: subject.Log(p, subject.KindEvents), Sequence: m.Sequence, Time: m.Time, Data: CopiedEvent(j.decoder, m.Data)}
+	}
+	return j.event(p, m)
+}
+
 // event decodes a log message. It returns nil for an invalid one, and for any that is neither an event nor a
 // trait update.
 func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
@@ -118,10 +141,13 @@ func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
 	return out
 }
 
-// last returns the sequence of a log's last event or trait update, or 0.
-func (j *Journal) last(ctx context.Context, partition int) (uint64, error) {
-	messages, err := jetstreamext.GetLastMsgsFor(ctx, j.streams, subject.LogStream(partition),
-		[]string{subject.Log(partition, subject.KindEvents), subject.Log(partition, subject.KindTraits)})
+// last returns the sequence of a log's last event or trait update, or 0. With copies, a transfer counts too.
+func (j *Journal) last(ctx context.Context, partition int, copies bool) (uint64, error) {
+	subjects := []string{subject.Log(partition, subject.KindEvents), subject.Log(partition, subject.KindTraits)}
+	if copies {
+		subjects = append(subjects, subject.Log(partition, subject.KindTransfers))
+	}
+	messages, err := jetstreamext.GetLastMsgsFor(ctx, j.streams, subject.LogStream(partition), subjects)
 	if err != nil {
 		return 0, err
 	}

@@ -19,7 +19,7 @@ type Wanted struct {
 	// the latest events.
 	After []uint64 `json:"after,omitempty"`
 	Limit int      `json:"limit,omitempty"` // default 50, at most 500
-	// Event is a name, or a prefix followed by *, and Key a user. Empty matches all.
+	// Event is a name, or a prefix followed by *, and Key a user or an entity. Empty matches all.
 	Event string             `json:"event,omitempty"`
 	Key   membership.UserKey `json:"key,omitempty"`
 	// Text is a case-insensitive substring of the user's key or the event's body.
@@ -108,7 +108,7 @@ func fitting(events []*Event, most int) int {
 type unread struct{ after, to, passed uint64 }
 
 func (j *Journal) unread(ctx context.Context, p int, w Wanted) (*unread, error) {
-	last, err := j.last(ctx, p)
+	last, err := j.last(ctx, p, w.Key != "")
 	l := &unread{to: last}
 	switch {
 	case err != nil:
@@ -131,10 +131,14 @@ func (j *Journal) has(p int, key membership.UserKey) bool {
 // since reads the wanted events in the unread part of a log.
 func (j *Journal) since(ctx context.Context, p int, l *unread, w Wanted) ([]*Event, error) {
 	var found []*Event
+	decode := j.event
+	if w.Key != "" { // otherwise each copy would repeat its original
+		decode = j.received
+	}
 	for from := l.after + l.passed + 1; from <= l.to; {
 		to := min(l.to, from+batchMax-1)
 		err := j.read(ctx, subject.LogStream(p), from, to, func(m *jetstream.RawStreamMsg) {
-			if ev := j.event(p, m); ev != nil && w.wants(ev) {
+			if ev := decode(p, m); ev != nil && w.wants(ev) {
 				found = append(found, ev)
 			}
 		})

@@ -224,8 +224,10 @@ func (o *Own) owns(j *Journal, m *Message) bool {
 		} else {
 			o.lastTransfer[t.Sender] = t.Position
 		}
-		given, err := rules.DecodeHead(t.Payload)
-		m.Body = t.Payload
+		given, err := j.decoder.DecodeRecorded(t.Payload, 0, 0)
+		if m.Body = t.Payload; err == nil && given.Event != nil {
+			m.Name, m.MessageID = given.Event.Name, given.Event.MessageID
+		}
 		return err == nil && given.To == o.Key
 	default:
 		return false
@@ -256,7 +258,7 @@ func (j *Journal) Name(ctx context.Context, o *Own, x *membership.Explanation) e
 			}
 		}
 		return j.read(ctx, subject.LogStream(ev.Partition), ev.Sequence, ev.Sequence, func(m *jetstream.RawStreamMsg) {
-			if found := j.event(ev.Partition, m); found != nil {
+			if found := j.received(ev.Partition, m); found != nil {
 				ev.Name, ev.MessageID = found.Name, found.MessageID
 			}
 		})

@@ -59,7 +59,7 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 			if !may(m.Data) {
 				return
 			}
-			if ev := j.event(t.Partition, m); ev != nil && ev.Key == key {
+			if ev := j.received(t.Partition, m); ev != nil && ev.Key == key {
 				found = append(found, ev)
 			}
 		})
@@ -101,7 +101,7 @@ func (j *Journal) Recent(ctx context.Context, key membership.UserKey, trail Trai
 	found, err := j.messages(ctx, stream, at)
 	size := 0
 	for _, m := range slices.Backward(found) {
-		ev := j.event(t.Partition, m)
+		ev := j.received(t.Partition, m)
 		if ev == nil || ev.Key != key {
 			continue // a transfer from another key
 		}

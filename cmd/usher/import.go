@@ -38,7 +38,8 @@ Each condition takes the events from before its live history began. They count
 at their timestamps and start no session. The resulting transitions have cause
 import and fire no trigger. Importing again counts nothing twice, and fills the
 conditions that were added since. An interrupted import resumes when the same
-command is run again.
+command is run again. With --entity the events are copied to that entity, as
+live ones are, and count for no user.
 
 The whole source is read first, into temporary files in $TMPDIR, and compared
 with the event log and with earlier imports. If a row is invalid, or events
@@ -75,6 +76,7 @@ func newImport(term *terminal) *cobra.Command {
 	flags.addFileFlags(f)
 	addAcceptFlag(f, &flags.Source.Accept)
 	addColumnFlags(cmd, &flags.Columns)
+	f.StringVar(&flags.Entity, "entity", "", "fill the conditions of the entity `NAME` (default: those of users)")
 	f.StringSliceVar(&flags.only, "for", nil, "fill only the conditions of these comma-separated `AUDIENCES`")
 	f.StringVar(&flags.liveSince, "live-since", "", "`TIME` at which these events began to arrive live, if that was after the installation")
 	f.StringVar(&flags.coversFrom, "covers-from", "", "the source has every event from `TIME`, or lifetime, until now (default: from its oldest event)")
@@ -130,7 +132,7 @@ func importCommand(f *pflag.FlagSet, source table.Table) string {
 		from = source.String()
 	}
 	words := []string{"usher", "import", shellWord(from)}
-	for _, name := range append(columnFlagNames(), "table", "query", "column-type", "format", "encoding", "sheet", "accept", "live-since", "covers-from", "partial", "similar", "skip-invalid") {
+	for _, name := range append(columnFlagNames(), "entity", "table", "query", "column-type", "format", "encoding", "sheet", "accept", "live-since", "covers-from", "partial", "similar", "skip-invalid") {
 		flag := f.Lookup(name)
 		if flag == nil || flag.Value.String() == flag.DefValue || flag.Value.String() == "[]" {
 			continue

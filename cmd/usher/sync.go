@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"github.com/usher-audiences/usher"
 	table "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/source/traitsync"
@@ -22,6 +23,7 @@ type syncFlags struct {
 	placeholders placeholderList
 
 	table, query, key string
+	entity            string
 	columns           []string
 	unset             bool
 	every             string
@@ -47,7 +49,8 @@ traits (reverse ETL). SOURCE is a database, read with --table or --query,
 or a .csv, .tsv, .jsonl, .ndjson, .json (optionally .gz), .parquet or .xlsx
 file, a folder of part files, s3://bucket/prefix?region=NAME, or - for standard
 input. --key names the column that holds the user id. Every other column becomes
-a trait, unless --columns selects some.
+a trait, unless --columns selects some. With --entity the rows describe a
+declared entity, such as account, and --key names its id.
 
 FILE.yaml holds the same settings, plus tables with several rows per user.
 Each of those becomes one trait with a list of objects.
@@ -61,6 +64,7 @@ Each of those becomes one trait with a list of objects.
   removed: unset               # for a user whose row is gone; default: keep
   every: 5m
   state_name: crm              # optional, as --state-name
+  entity: account              # optional, as --entity
 
 All tables are read before anything is sent, and an interrupted run resumes.
 Each source and query has its own state under --state. Set --state-name to keep
@@ -82,6 +86,7 @@ no triggers. A row that is added or changes later does, so keep the state.`,
 	f.StringVar(&flags.table, "table", "", "`NAME` of the table to read")
 	f.StringVar(&flags.query, "query", "", "`SELECT` statement to read instead of a table")
 	f.StringVar(&flags.key, "key", "", "`COLUMN` that holds the user id")
+	f.StringVar(&flags.entity, "entity", "", "`NAME` of the entity that the rows describe (default: users)")
 	f.StringSliceVar(&flags.columns, "columns", nil, "comma-separated `NAMES` of the columns to sync")
 	f.BoolVar(&flags.unset, "unset-removed", false, "unset the synced traits of a user whose row was deleted")
 	f.StringVar(&flags.every, "every", "", "repeat after this `DURATION`, or on a cron schedule such as \"0 3 * * *\"")
@@ -111,7 +116,7 @@ func syncTraits(ctx context.Context, term *terminal, flags syncFlags, source str
 	if err := flags.validate(); err != nil {
 		return err
 	}
-	client, err := flags.client()
+	client, err := flags.client(usher.WithPacing())
 	if err != nil {
 		return err
 	}
@@ -148,6 +153,7 @@ func (f *syncFlags) newJob(term *terminal, source string) (*syncJob, error) {
 		}
 		s.Unset = f.unset
 	}
+	s.Entity = cmp.Or(f.entity, s.Entity)
 	f.applyTo(&s.People, term)
 	piped := 0
 	traitsync.EditTables(&s.Feed, func(t *table.Table) {

@@ -10,7 +10,9 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
+	"github.com/usher-audiences/usher"
 	table "github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 
@@ -28,14 +30,23 @@ type syncResult struct {
 	Rate    float64 `json:"rowsPerSecond"` // over the whole run
 }
 
-func (s *syncJob) run(ctx context.Context, to traitsync.Publisher) error {
+func (s *syncJob) run(ctx context.Context, to *usher.Client) error {
+	if s.Entity != "" {
+		if err := syncs.AwaitEntity(ctx, to.Conn(), s.Entity); err != nil {
+			return fmt.Errorf("nothing was sent: %w", err)
+		}
+	}
 	r, err := s.once(ctx, to, nil)
 	if s.flags.asJSON {
 		_ = s.term.object(r) // there is nowhere to report a failure
 		return err
 	}
-	s.term.print("read %d rows of %d people: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
-		r.Rows, r.People, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds, r.Rate)
+	whom := "people"
+	if s.Entity != "" {
+		whom = s.Entity + " ids"
+	}
+	s.term.print("read %d rows of %d %s: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
+		r.Rows, r.People, whom, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds, r.Rate)
 	return err
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control/history"
@@ -55,8 +56,10 @@ type History interface {
 	RecordImport(ctx context.Context, conn *bus.Conn, done *history.Import) error
 }
 
-// Options configure an import. The zero value fills every condition.
+// Options configure an import. The zero value fills every condition of users.
 type Options struct {
+	// Entity, if set, fills the conditions of this entity in place of those of users.
+	Entity string
 	// For limits the import to the conditions of these definitions.
 	For []membership.AudienceKey
 	// LiveSince, in Unix milliseconds, asserts that none of the earlier events arrived live.
@@ -133,6 +136,9 @@ type Batch struct {
 	event      rules.Event      // the latest that was decoded
 	members    jsontext.Decoder // for strip
 
+	erasures  []*partition.ErasureList // by partition; only for an entity
+	withoutID int                      // events that the entity would take if they had its id
+
 	users, anonymous spool
 	unlinked         spool // anonymous events that no sign-in of the source assigns
 	merged           spool // those of them that a sign-in of the log assigns, by user
@@ -146,6 +152,9 @@ type Batch struct {
 
 // NewBatch returns an empty batch for the conditions of a revision.
 func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
+	if err := o.checkScope(h.Rules()); err != nil {
+		return nil, err
+	}
 	decoder, err := rules.Compile(0, nil)
 	if err != nil {
 		return nil, err
@@ -153,7 +162,12 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 	b := &Batch{options: o, history: h, now: now.UnixMilli(), usages: map[eventName]*usage{}, decoder: decoder, resolution: day, logBegins: membership.Never}
 	b.oldest = membership.Never
 	b.users.dir, b.anonymous.dir, b.unlinked.dir, b.merged.dir = o.TempDir, o.TempDir, o.TempDir, o.TempDir
-	wanted := map[uint64]bool{}
+	wanted, scopes := map[uint64]bool{}, map[uint64]string{}
+	for _, d := range slices.Concat(h.Rules().Definitions(), h.Rules().Attributes()) {
+		for _, l := range h.Rules().LookbacksOf(d.Audience) {
+			scopes[l.ID] = d.Scope
+		}
+	}
 	for _, key := range o.For {
 		if !slices.Contains(h.Keys(), key) {
 			return nil, fmt.Errorf("%w: %q", ErrNoDefinition, key)
@@ -163,7 +177,7 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 		}
 	}
 	for _, l := range h.Rules().Lookbacks() {
-		if len(o.For) == 0 || wanted[l.ID] {
+		if scopes[l.ID] == o.Entity && (len(o.For) == 0 || wanted[l.ID]) {
 			b.targets = append(b.targets, &target{l, h.Live(l.ID), max(h.Live(l.ID), min(o.LiveSince, b.now))})
 		}
 	}
@@ -184,7 +198,11 @@ func (b *Batch) Reject(why error) error {
 
 // Add takes one line of an event log. An error that does not wrap [ErrInvalid] is fatal.
 func (b *Batch) Add(line []byte) error {
+	var sender string
 	ev, body, err := b.decode(line)
+	if ev != nil && err == nil {
+		ev, body, sender, err = b.scoped(ev, body)
+	}
 	if err != nil {
 		return b.Reject(err)
 	}
@@ -194,7 +212,7 @@ func (b *Batch) Add(line []byte) error {
 		return nil
 	}
 	u := b.usage(ev)
-	r := record{key: string(ev.Key), at: ev.Timestamp, call: ev.Call, name: ev.Name, messageID: ev.MessageID}
+	r := record{key: string(ev.Key), at: ev.Timestamp, call: ev.Call, name: ev.Name, messageID: ev.MessageID, sender: sender}
 	wanted := u != nil && r.at >= u.from
 	if wanted { // those after the cutoff are compared with the log
 		if r.body, err = b.strip(body, r.at); err != nil && r.at < u.before {

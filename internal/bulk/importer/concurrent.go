@@ -36,7 +36,7 @@ func (b *Batch) concurrentCopies(ctx context.Context, conn *bus.Conn) (copies in
 		if err != nil {
 			return 0, err
 		}
-		if err := conn.CopyAfter(ctx, subject.LogStream(p), last, state.Last, add.stored); err != nil {
+		if err := conn.CopyAfter(ctx, subject.LogStream(p), last, state.Last, func(m bus.Stored) error { return b.logged(m, add) }); err != nil {
 			return 0, err
 		}
 	}

@@ -93,6 +93,9 @@ func Period(ctx context.Context, nc *nats.Conn) (from, until int64) {
 // startSummary prepares a new usage for comparing its events with earlier imports.
 func (b *Batch) startSummary(u *usage, ev *rules.Event) {
 	u.summary = summary{Name: hash(int64(ev.Call), ev.Name), Revision: b.history.Rules().Revision(), From: membership.Never}
+	if entity := b.options.Entity; entity != "" {
+		u.summary.Name = hash(int64(ev.Call), ev.Name, entity)
+	}
 	for _, t := range u.targets {
 		u.summary.Targets += hash(t.before, strconv.FormatUint(t.ID, 16))
 	}

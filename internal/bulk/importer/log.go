@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/rules"
@@ -34,7 +35,7 @@ func (b *Batch) readLog(ctx context.Context, conn *bus.Conn, guaranteed int64, p
 			first = cmp.Or(first, time.Unix(0, m.Time).UnixMilli())
 			read++
 			progress(read)
-			return add.stored(m)
+			return b.logged(m, add)
 		}
 		if state.Messages > 0 {
 			if err := conn.CopyTo(ctx, subject.LogStream(p), state.Last, each); err != nil {
@@ -52,9 +53,12 @@ func (b *Batch) readLog(ctx context.Context, conn *bus.Conn, guaranteed int64, p
 // logHandler takes the payload of one logged event.
 type logHandler func(payload []byte, encoding membership.Encoding, ingested int64) error
 
-// stored passes on a message of the log, if it is an event.
-func (handle logHandler) stored(m bus.Stored) error {
-	if _, kind, _ := subject.ParseLog(m.Subject); kind != subject.KindEvents {
+// logged passes on a message of the log, if it is an event or, in an import for an entity, a copy.
+func (b *Batch) logged(m bus.Stored, handle logHandler) error {
+	switch _, kind, _ := subject.ParseLog(m.Subject); {
+	case kind == subject.KindTransfers && b.options.Entity != "":
+		m.Data = journal.CopiedEvent(b.decoder, m.Data)
+	case kind != subject.KindEvents:
 		return nil
 	}
 	encoding := membership.JSON
@@ -64,7 +68,7 @@ func (handle logHandler) stored(m bus.Stored) error {
 	return handle(m.Data, encoding, time.Unix(0, m.Time).UnixMilli())
 }
 
-// liveEvents returns a handler that calls visit for each valid event that is not an import.
+// liveEvents returns a handler that calls visit for each valid event of the batch's scope that is not an import.
 func (b *Batch) liveEvents(visit func(ev *rules.Event, text string, ingested int64) error) logHandler {
 	imported := fmt.Appendf(nil, `{"type":%q,`, rules.ImportType)
 	var ev rules.Event
@@ -74,6 +78,9 @@ func (b *Batch) liveEvents(visit func(ev *rules.Event, text string, ingested int
 		}
 		text, err := rules.JSONText(payload, encoding)
 		if valid := err == nil && b.decoder.DecodeEventText(&ev, text) == nil; !valid { // the node rejected it too
+			return nil
+		}
+		if b.history.Rules().ScopeOf(ev.Key) != b.options.Entity {
 			return nil
 		}
 		ev.Timestamp = min(ev.Timestamp, ingested)

@@ -150,7 +150,7 @@ func (b *Batch) messages(part int, cutoffs []byte, send func(message) error) err
 		idField = "anonymousId"
 	}
 	return b.eachKey(part, func(records []record) error {
-		key := records[0].key
+		key, owner := records[0].key, ownerField(records)
 		id, err := json.Marshal(key)
 		if err != nil {
 			return err
@@ -159,8 +159,8 @@ func (b *Batch) messages(part int, cutoffs []byte, send func(message) error) err
 		events := slices.DeleteFunc(b.match(records).events, func(e event) bool { return !e.early() && !e.usable() })
 		for ordinal := 0; len(events) > 0; {
 			// The oldest event dates the message, so that an erasure drops it.
-			m := message{key: membership.UserKey(key), payload: fmt.Appendf(nil, `{"type":%q,%q:%s,"timestamp":%q,"import":{"cutoffs":%s,"seconds":%t,"ordinal":%d,"events":[`,
-				rules.ImportType, idField, id, membership.FormatTime(events[0].at), cutoffs, b.resolution == second, ordinal)}
+			m := message{key: membership.UserKey(key), payload: fmt.Appendf(nil, `{"type":%q,%q:%s,"timestamp":%q,"import":{%s"cutoffs":%s,"seconds":%t,"ordinal":%d,"events":[`,
+				rules.ImportType, idField, id, membership.FormatTime(events[0].at), owner, cutoffs, b.resolution == second, ordinal)}
 			events, ordinal = m.fill(events, ordinal)
 			if err := send(m); err != nil {
 				return err

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -88,6 +89,11 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	if b.earlier, _, err = readSummaries(ctx, conn); err != nil {
 		return nil, err
 	}
+	if cfg.Entity != "" {
+		if err := b.readErasures(ctx, conn); err != nil {
+			return nil, err
+		}
+	}
 	b.command = cfg.Command
 	report := &Report{Warnings: []Warning{}}
 	if err := cfg.read(ctx, b, report); err != nil {
@@ -142,6 +148,9 @@ func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
 		}
 		return ctx.Err()
 	})
+	if b.withoutID > 0 {
+		c.warn(report, Warning{codeSource, fmt.Sprintf("%s without the id of the entity %s will not be imported", countEvents(b.withoutID), c.Entity)})
+	}
 	switch {
 	case err != nil:
 		return err
@@ -151,6 +160,11 @@ func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
 		return &Refusal{"no_events", "no row is a valid event", "name the columns with --key, --time and --event or --event-column"}
 	case counts.Invalid > 0 && !c.SkipInvalid:
 		return &Refusal{"invalid_rows", fmt.Sprintf("%d of %d rows are invalid; nothing was imported", counts.Invalid, counts.Read), "correct them, or pass --skip-invalid"}
+	case b.Conditions() == 0 && len(b.history.Rules().Scopes()) > 0:
+		return &Refusal{
+			"no_conditions", "no condition of scope " + audience.ScopeName(c.Entity) + " counts these events beyond a session",
+			"apply the audiences first, and check the event names and --entity",
+		}
 	case b.Conditions() == 0:
 		return &Refusal{"no_conditions", "no condition counts these events beyond a session", "apply the audiences first, and check the event names"}
 	}

@@ -27,6 +27,7 @@ type record struct {
 	messageID string
 	body      string // the event without ids
 	user      string // of a sign-in, which has no body
+	sender    string // of an owned entity's event; see [Batch.scoped]
 	ingested  int64  // 0 unless it is from the log
 }
 
@@ -69,7 +70,7 @@ func (s *spool) add(r *record) error {
 		s.files[i], s.writers[i] = file, bufio.NewWriterSize(file, 32<<10)
 	}
 	b := append(binary.AppendVarint(binary.AppendVarint(s.buffer[:0], r.ingested), r.at), byte(r.call))
-	for _, text := range [...]string{r.key, r.name, r.messageID, r.body, r.user} {
+	for _, text := range [...]string{r.key, r.name, r.messageID, r.body, r.user, r.sender} {
 		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
 	}
 	s.buffer = b
@@ -121,7 +122,7 @@ func (s *spool) load(bucket int) ([]record, error) {
 		at, n := binary.Varint(data)
 		r := record{ingested: ingested, at: at, call: audience.CallType(data[n])}
 		data = data[n+1:]
-		for _, text := range [...]*string{&r.key, &r.name, &r.messageID, &r.body, &r.user} {
+		for _, text := range [...]*string{&r.key, &r.name, &r.messageID, &r.body, &r.user, &r.sender} {
 			length, n := binary.Uvarint(data)
 			*text, data = texts[len(texts)-len(data)+n:][:length], data[n:][length:]
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const (
@@ -35,6 +36,7 @@ const (
 type Request struct {
 	Text    string  `json:"text" minLength:"1" doc:"One user ID on each line, an audience's CSV export, or CSV with a header row if column is given. At most 100,000 IDs."`
 	Column  string  `json:"column,omitempty" doc:"The CSV column with the user IDs."`
+	Entity  string  `json:"entity,omitempty" doc:"The entity whose IDs or keys the text has. Default: unchanged, or users."`
 	Name    string  `json:"name,omitempty" doc:"The display name. Default: unchanged."`
 	Version *uint64 `json:"version,omitempty" doc:"Fail with conflict unless the audience has this version; 0 means that it must not exist."`
 	DryRun  bool    `json:"dryRun,omitempty" doc:"Only check the text and count."`
@@ -63,12 +65,28 @@ type list struct {
 	key     usher.AudienceKey
 	version uint64 // 0 if it is new
 	tags    []string
+	entity  string // empty for users
+	scopes  membership.Scopes
 	fields  map[string]json.RawMessage
 
 	definitions []*audience.Definition // all that are stored
 }
 
 func (l *list) trait() string { return control.ListTrait(l.key) }
+
+// keyOf returns the key that a row names. An export of an entity's audience has whole keys.
+func (l *list) keyOf(id string) (usher.UserKey, error) {
+	key := usher.UserKey(id)
+	switch scope := l.scopes.Of(key); {
+	case scope == l.entity:
+	case scope != "":
+		return "", fmt.Errorf("this is a key of the entity %s, and the list has scope %s", scope, audience.ScopeName(l.entity))
+	default:
+		key = membership.EntityKey(l.entity, id)
+	}
+	_, err := subject.Encode(string(key))
+	return key, err
+}
 
 // Upload creates or replaces a list. After an error that is no refusal, the audience may
 // hold part of both lists: repeat the upload. The result lists the triggers that it fires.
@@ -93,7 +111,7 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 	if err := erased.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	f, err := read(ctx, r, placeholders, erased.Has)
+	f, err := read(ctx, r, l.keyOf, placeholders, erased.Has)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +138,7 @@ func load(ctx context.Context, conn *bus.Conn, key usher.AudienceKey, r *Request
 	if err != nil {
 		return nil, err
 	}
-	l := &list{key: key, definitions: all, fields: map[string]json.RawMessage{"audience": marshal(key), "public": marshal(false)}}
+	l := &list{key: key, entity: r.Entity, scopes: manifest.Scopes(), definitions: all, fields: map[string]json.RawMessage{"audience": marshal(key), "public": marshal(false)}}
 	i := slices.IndexFunc(all, func(d *audience.Definition) bool { return d.Audience == key })
 	if i >= 0 {
 		l.version, l.fields = manifest.Audiences[i].Version, nil
@@ -130,9 +148,15 @@ func load(ctx context.Context, conn *bus.Conn, key usher.AudienceKey, r *Request
 		if l.tags = tagsOf(l.fields["when"], l.trait()); l.tags == nil {
 			return nil, control.Refusef(control.CodeExists, "the audience %s exists and is not an uploaded list, or its condition was edited: choose another key", key)
 		}
+		if l.entity = all[i].Scope; r.Entity != "" && r.Entity != l.entity {
+			return nil, control.Refusef(control.CodeExists, "the list %s has scope %s: choose another key", key, audience.ScopeName(l.entity))
+		}
 	}
 	if r.Version != nil && *r.Version != l.version {
 		return nil, control.Refusef(control.CodeConflict, "the audience %s has version %d, not %d", key, l.version, *r.Version)
+	}
+	if l.entity != "" {
+		l.fields["scope"] = marshal(l.entity)
 	}
 	if r.Name != "" {
 		l.fields["name"] = marshal(r.Name)
@@ -246,7 +270,7 @@ func (u *upload) define(ctx context.Context, tags []string, dryRun bool) (revisi
 }
 
 func (u *upload) setTrait(ctx context.Context, ids []usher.UserKey, value any, at time.Time) error {
-	client, err := usher.FromConn(u.svc.Conn().NATS())
+	client, err := usher.FromConn(u.svc.Conn().NATS(), usher.WithPacing())
 	if err != nil {
 		return err
 	}
@@ -294,7 +318,7 @@ func (r *Result) addTriggers(l *list, triggers []Trigger) {
 	for _, t := range triggers {
 		for key := range affected {
 			switch {
-			case t.Audience != key && t.Audience != usher.AllAudiences:
+			case t.Audience != key && (t.Audience != usher.AllAudiences || l.entity != ""):
 			case key == l.key:
 				t.Messages += r.Added
 			default:

@@ -46,21 +46,27 @@ var (
 )
 
 // read parses an upload. erased reports whether a user's trait updates are dropped after an erasure.
-func read(ctx context.Context, r *Request, placeholders membership.Placeholders, erased func(usher.UserKey) bool) (*file, error) {
+func read(ctx context.Context, r *Request, keyOf func(string) (usher.UserKey, error), placeholders membership.Placeholders, erased func(usher.UserKey) bool) (*file, error) {
 	f := &file{Result: Result{Sample: []string{}, BadRows: []BadRow{}}, listed: make(map[usher.UserKey]bool)}
 	check := func(id string) error {
-		switch {
+		switch key, err := keyOf(id); {
+		case err != nil:
+			return err
 		case placeholders.Has(id):
 			return errors.New("this is a placeholder, not an ID")
 		case rounded.MatchString(id):
 			return errors.New("a spreadsheet has rounded this ID: export the column as text")
-		case erased(usher.UserKey(id)):
+		case erased(key):
 			return errErased
 		}
 		return nil
 	}
 	list := source.IDList{Data: []byte(r.Text), Column: r.Column, Check: check, Warn: f.warn}
-	if err := list.Read(ctx, f.add); err != nil {
+	add := func(id source.ID) error {
+		key, _ := keyOf(id.Text) // check has marked a bad one
+		return f.add(id, key)
+	}
+	if err := list.Read(ctx, add); err != nil {
 		return nil, control.Refusef(control.CodeInvalid, "%s", err)
 	}
 	if f.IDs = len(f.ids); f.Erased > 0 {
@@ -71,8 +77,8 @@ func read(ctx context.Context, r *Request, placeholders membership.Placeholders,
 
 func (f *file) warn(message string) { f.Warnings = append(f.Warnings, message) }
 
-func (f *file) add(id source.ID) error {
-	switch key := usher.UserKey(id.Text); {
+func (f *file) add(id source.ID, key usher.UserKey) error {
+	switch {
 	case id.Bad != nil:
 		f.reject(id)
 	case f.listed[key]:
@@ -81,7 +87,7 @@ func (f *file) add(id source.ID) error {
 		return errors.New("a list holds at most 100,000 IDs: sync a trait for a larger one")
 	default:
 		if f.ids, f.listed[key] = append(f.ids, key), true; len(f.Sample) < sampleMax {
-			f.Sample = append(f.Sample, id.Text)
+			f.Sample = append(f.Sample, string(key))
 		}
 	}
 	return nil

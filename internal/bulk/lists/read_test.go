@@ -23,7 +23,7 @@ func TestRead(t *testing.T) {
 		{"key,since\n''+47,t\n\" a\",t\ntotal,t\n", "", "['+47  a total], 0 repeated, bad []"},
 		{"id\rZoë\r9007199254740993", "id", "[Zoë 9007199254740993], 0 repeated, bad []"},
 	} {
-		f, err := read(t.Context(), &Request{Text: c.text, Column: c.column}, membership.Placeholders{}, isErased)
+		f, err := read(t.Context(), &Request{Text: c.text, Column: c.column}, new(list).keyOf, membership.Placeholders{}, isErased)
 		if err != nil {
 			t.Fatalf("%q: %v", c.text, err)
 		}
@@ -48,7 +48,7 @@ func TestReadRefuses(t *testing.T) {
 		"a failed export":   {Text: "key,since\nann,t\n\"ERROR: the export is incomplete\n"},
 		"an unclosed quote": {Text: "id,name\n1,\"Ann\n2,Bob\n", Column: "id"},
 	} {
-		if _, err := read(t.Context(), r, membership.Placeholders{}, isErased); control.CodeOf(err) != control.CodeInvalid {
+		if _, err := read(t.Context(), r, new(list).keyOf, membership.Placeholders{}, isErased); control.CodeOf(err) != control.CodeInvalid {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -177,7 +177,7 @@ func (c *Catalog) table(t *storedTable) (table source.Table, err error) {
 
 // feed returns the tables of a document. The caller passes it to closeRoots, also after an error.
 func (c *Catalog) feed(s *spec) (f Feed, err error) {
-	f = Feed{Unset: s.Removed == "unset", Lists: make(map[string]source.Table)}
+	f = Feed{Entity: s.Entity, Unset: s.Removed == "unset", Lists: make(map[string]source.Table)}
 	f.People, err = c.table(&s.storedTable)
 	for _, name := range slices.Sorted(maps.Keys(s.Lists)) {
 		if err == nil {

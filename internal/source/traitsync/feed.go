@@ -21,6 +21,8 @@ type Feed struct {
 	// Lists are tables with any number of rows per user, keyed by the name of the trait that holds the rows
 	// as a list of objects.
 	Lists map[string]table.Table
+	// Entity, if set, names the entity that the rows describe. Their keys are then its ids.
+	Entity string
 	// Unset removes the traits of a user whose row was deleted. By default they stay.
 	Unset bool
 	// Dir holds the ledger and, during a run, temporary files.

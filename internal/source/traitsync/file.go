@@ -26,6 +26,7 @@ type File struct {
 type fileDocument struct {
 	fileTable `yaml:",inline"`
 	Lists     map[string]fileTable `yaml:"lists"`
+	Entity    string               `yaml:"entity"`
 	Removed   string               `yaml:"removed"`
 	Every     string               `yaml:"every"`
 	StateName string               `yaml:"state_name"`
@@ -95,7 +96,7 @@ func ReadFile(path string, env Env) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: from: %w", path, err)
 	}
-	feed := Feed{People: d.at(main), Unset: d.Removed == "unset", Lists: make(map[string]source.Table)}
+	feed := Feed{People: d.at(main), Entity: d.Entity, Unset: d.Removed == "unset", Lists: make(map[string]source.Table)}
 	for name := range d.Lists {
 		list := d.Lists[name]
 		from, err := resolve(path, list.From, env)

@@ -44,6 +44,9 @@ func (l StateLocation) Apply(f *Feed) error {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{source, f.People.Name, strings.TrimSpace(f.People.Query), f.People.Key}))
 	f.Legacy = filepath.Join(l.Root, strings.ReplaceAll(label, string(filepath.Separator), "-"))
 	f.Dir = fmt.Sprintf("%s-%x", f.Legacy, sum[:8])
+	if f.Entity != "" { // the first format had no entities
+		f.Dir, f.Legacy = f.Dir+"-"+url.PathEscape(f.Entity), ""
+	}
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // previewBytesMax keeps a preview within one NATS message, even if every byte is escaped.
@@ -33,7 +34,7 @@ func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.P
 	if err != nil {
 		return nil, err
 	}
-	p := &previewer{Preview: syncs.Preview{Columns: []string{}, Rows: []syncs.PreviewRow{}, Warnings: []string{}}, limit: limit}
+	p := &previewer{Preview: syncs.Preview{Columns: []string{}, Rows: []syncs.PreviewRow{}, Warnings: []string{}}, limit: limit, entity: s.Entity}
 	f.People.Warn = func(message string) { p.Warnings = append(p.Warnings, message) }
 	if s.Cursor != "" {
 		f.People.Cursor = &source.Cursor{Column: s.Cursor}
@@ -51,6 +52,7 @@ func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.P
 
 type previewer struct {
 	syncs.Preview
+	entity       string
 	limit, bytes int
 	positioned   bool // a row had a cursor value
 }
@@ -63,6 +65,9 @@ func (p *previewer) add(row source.Row) error {
 		return errEnough
 	}
 	out := syncs.PreviewRow{Key: string(row.Key), Traits: make(map[string]json.RawMessage)}
+	if p.entity != "" && out.Key != "" {
+		out.Key = string(membership.EntityKey(p.entity, out.Key))
+	}
 	var cells []cell
 	if row.Bad == nil {
 		cells, row.Bad = rowCells(row.Object)

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	table "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/extsort"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // reading loads the rows of all tables into one sorter. The first byte of a value is the number of its table:
@@ -69,7 +70,7 @@ type tally struct {
 
 func (r *reading) read(ctx context.Context) (shape, error) {
 	found := shape{
-		Format: shapeFormat, Rows: make(map[string]int64), Usable: make(map[string]int64),
+		Format: shapeFormat, Entity: r.Entity, Rows: make(map[string]int64), Usable: make(map[string]int64),
 		Columns: make(map[string][]string), Absent: make(map[string][]string), Filled: make(map[string]int64),
 		Parts: make(map[string]parts),
 	}
@@ -143,10 +144,7 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 			n.unreadable++
 		}
 		if err == nil {
-			_, err = subject.Encode(string(row.Key))
-		}
-		if err == nil && r.options.Placeholders.Has(string(row.Key)) {
-			err = fmt.Errorf("the key %q is a placeholder id", row.Key)
+			row.Key, err = r.key(row.Key)
 		}
 		if err != nil {
 			r.bad(fmt.Errorf("%s, row %d: %w", t, n.rows, err))
@@ -161,6 +159,22 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 		return r.add(mark, &row)
 	})
 	return names, n, err
+}
+
+// key returns the key of a row's user or entity.
+func (r *reading) key(id []byte) ([]byte, error) {
+	if _, err := subject.Encode(string(id)); err != nil {
+		return nil, err
+	}
+	if r.options.Placeholders.Has(string(id)) {
+		return nil, fmt.Errorf("the key %q is a placeholder id", id)
+	}
+	if r.Entity == "" {
+		return id, nil
+	}
+	key := membership.EntityKey(r.Entity, string(id))
+	_, err := subject.Encode(string(key))
+	return []byte(key), err
 }
 
 func (r *reading) bad(err error) {

@@ -20,6 +20,7 @@ type shape struct {
 	Names  []string         `json:"names"`            // of the traits, sorted
 	Gone   []string         `json:"gone,omitempty"`   // removed columns, whose traits some users may still have
 	Rows   map[string]int64 `json:"rows"`
+	Entity string           `json:"entity,omitempty"` // see [Feed.Entity]
 	// Usable counts the rows that could be read and had a key.
 	Usable map[string]int64 `json:"usable,omitempty"`
 	// Columns are those of each list.
@@ -108,7 +109,7 @@ func (s shape) next(found shape, accept bool) (shape, error) {
 	found.Gone = missingFrom(found.Names, append(lost, s.Gone...))
 	slices.Sort(found.Gone)
 	found.Gone = slices.Compact(found.Gone)
-	found.NewRows = s.NewRows || s.Rows == nil && s.LegacyRun.IsZero()
+	found.NewRows = s.NewRows || s.Entity != found.Entity || s.Rows == nil && s.LegacyRun.IsZero()
 	if s.Rows != nil {
 		found.NewNames = missingFrom(missingFrom(s.NewNames, s.Names), found.Names)
 	}

@@ -34,6 +34,7 @@ var sourceName = regexp.MustCompile(control.NamePattern)
 type spec struct {
 	Name        string `json:"sync"`
 	Description string `json:"description,omitempty"`
+	Entity      string `json:"entity,omitempty"`
 	storedTable
 	Lists       map[string]*storedTable `json:"lists,omitempty"`
 	Cursor      string                  `json:"cursor,omitempty"`
@@ -97,7 +98,11 @@ func resourceKind(needsKey bool) control.Kind {
 			s.Removed = ""
 		}
 		canonical, err := json.Marshal(s, json.Deterministic(true))
-		return control.Spec{JSON: canonical}, err
+		parsed := control.Spec{JSON: canonical}
+		if s.Entity != "" {
+			parsed.Needs = append(parsed.Needs, audience.EntityKey(s.Entity))
+		}
+		return parsed, err
 	}}
 }
 

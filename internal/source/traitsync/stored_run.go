@@ -26,7 +26,7 @@ var errColumnsChanged = errors.New("the columns have changed")
 
 // Run implements [syncs.Engine].
 func (c *Catalog) Run(ctx context.Context, conn *bus.Conn, job *syncs.Job, out *syncs.Run) error {
-	client, err := usher.FromConn(conn.NATS())
+	client, err := usher.FromConn(conn.NATS(), usher.WithPacing())
 	if err != nil {
 		return err
 	}
@@ -65,6 +65,9 @@ func (c *Catalog) runTo(ctx context.Context, conn *bus.Conn, to Publisher, job *
 	r := &storedRun{job: job, to: to}
 	if r.spec, err = decodeSpec(job.Spec); err == nil {
 		err = r.spec.check(true) // an operator's NATS client can store any document
+	}
+	if err == nil && r.spec.Entity != "" {
+		err = syncs.AwaitEntity(ctx, conn.NATS(), r.spec.Entity)
 	}
 	if err != nil {
 		return err

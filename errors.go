@@ -31,6 +31,9 @@ var (
 	ErrAudience = errors.New("invalid audience key: use lower-case letters, digits and dashes")
 	// ErrNoAudience is returned when no audience has the given key.
 	ErrNoAudience = errors.New("there is no such audience")
+	// ErrScope is returned when a key cannot be a member of an audience, because one is a user's and the
+	// other an entity's, or they belong to different entities. An entity's key is as in "account:acme".
+	ErrScope = errors.New("wrong scope")
 	// ErrConsumerName is returned for a malformed consumer name.
 	ErrConsumerName = errors.New("invalid consumer name: use 1 to 64 letters, digits and dashes")
 	// ErrPark marks a permanent failure. If the handler of [Client.Consume] returns an error that wraps

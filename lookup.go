@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
@@ -56,7 +57,7 @@ type Membership struct {
 //
 // IsMember retries while the user's partition moves between nodes, until ctx ends and for at most 30 s. It
 // returns [ErrAudience] or [ErrNoKey] for a malformed argument, [ErrNoAudience] if the audience does not
-// exist, and [ErrNotInstalled] if no node is running.
+// exist, [ErrScope] if it is not for this kind of key, and [ErrNotInstalled] if no node is running.
 func (c *Client) IsMember(ctx context.Context, audience AudienceKey, key UserKey) (bool, error) {
 	m, err := c.Membership(ctx, audience, key)
 	return m.Member, err
@@ -161,6 +162,8 @@ func (c *Client) Profile(ctx context.Context, key UserKey) (*Profile, error) {
 const (
 	headerError     = "Nats-Service-Error"
 	headerErrorCode = "Nats-Service-Error-Code"
+	headerErrorName = "Usher-Error-Code"
+	nameWrongScope  = "wrong_scope"
 	codeNoAudience  = "404"
 	codeUnavailable = "503"
 )
@@ -191,6 +194,8 @@ func (c *Client) request(ctx context.Context, subj, label string, request lookup
 			return json.Unmarshal(m.Data, response)
 		case m.Header.Get(headerErrorCode) == codeNoAudience:
 			return fmt.Errorf("%w: %s", ErrNoAudience, request.Audience)
+		case m.Header.Get(headerErrorName) == nameWrongScope:
+			return fmt.Errorf("%w%s", ErrScope, strings.TrimPrefix(m.Header.Get(headerError), ErrScope.Error()))
 		case m.Header.Get(headerErrorCode) != codeUnavailable:
 			return fmt.Errorf("look up %s: %s", label, m.Header.Get(headerError))
 		}

@@ -30,6 +30,8 @@ const placeholdersRefresh = 10 * time.Second
 type placeholdersRecord struct {
 	Revision uint64   `json:"revision"`
 	IDs      []string `json:"ids,omitzero"` // as [Manifest.PlaceholderIDs]
+	// Entities lets a gateway report the events that a node will reject for their reserved key.
+	Entities membership.Scopes `json:"entities,omitempty"`
 }
 
 // Placeholders returns the revision's placeholder ids.
@@ -90,10 +92,10 @@ func (d *Definitions) EditPlaceholders(ctx context.Context, edit func(membership
 func (d *Definitions) copyPlaceholders(ctx context.Context, m *Manifest, changed bool) error {
 	return d.retry(ctx, "store the placeholder ids for gateways", func() error {
 		return updateJSON(ctx, d.conn, subject.BucketKeys, placeholdersKey, func(have placeholdersRecord) (*placeholdersRecord, error) {
-			if have.Revision >= m.Revision || !changed && sameIDs(have.IDs, m.PlaceholderIDs) {
+			if have.Revision >= m.Revision || !changed && sameIDs(have.IDs, m.PlaceholderIDs) && slices.Equal(have.Entities, m.Scopes()) {
 				return nil, nil
 			}
-			return &placeholdersRecord{m.Revision, m.PlaceholderIDs}, nil
+			return &placeholdersRecord{m.Revision, m.PlaceholderIDs, m.Scopes()}, nil
 		})
 	})
 }
@@ -132,6 +134,7 @@ type PlaceholderFollower struct {
 	conn    *Conn
 	log     *slog.Logger
 	current atomic.Pointer[membership.Placeholders]
+	scopes  atomic.Pointer[membership.Scopes]
 	stop    func()
 }
 
@@ -141,6 +144,7 @@ type PlaceholderFollower struct {
 func (c *Conn) FollowPlaceholders() (*PlaceholderFollower, error) {
 	f := &PlaceholderFollower{conn: c, log: c.log}
 	f.current.Store(new(membership.Placeholders))
+	f.scopes.Store(new(membership.Scopes))
 	changed, done := make(chan struct{}, 1), make(chan struct{})
 	unwatch, err := c.WriteKeys().Watch(func(name string) {
 		if name == placeholdersKey {
@@ -185,7 +189,11 @@ func (f *PlaceholderFollower) read(ctx context.Context) {
 		return
 	}
 	f.current.Store(&p)
+	f.scopes.Store(&r.Entities)
 }
+
+// Scopes returns the names of the entities that were read last.
+func (f *PlaceholderFollower) Scopes() membership.Scopes { return *f.scopes.Load() }
 
 // Placeholders returns the list that was read last.
 func (f *PlaceholderFollower) Placeholders() membership.Placeholders { return *f.current.Load() }

@@ -51,6 +51,7 @@ type intake struct {
 	key     *Key
 	src     *sdkevent.Source
 	decoder *rules.RuleSet
+	scopes  membership.Scopes
 	agents  *userAgents
 	decoded rules.Event
 	token   checkedToken // the latest: the events of a batch usually share one
@@ -66,7 +67,11 @@ func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
 	if g.cfg.Placeholders != nil {
 		decoder = decoder.WithPlaceholders(g.cfg.Placeholders.Placeholders())
 	}
-	return &intake{key: key, src: src, decoder: decoder, agents: &g.agents, response: accepted{Success: true}, outcomes: make(map[Outcome]int)}
+	in := &intake{key: key, src: src, decoder: decoder, agents: &g.agents, response: accepted{Success: true}, outcomes: make(map[Outcome]int)}
+	if follower, ok := g.cfg.Placeholders.(interface{ Scopes() membership.Scopes }); ok {
+		in.scopes = follower.Scopes()
+	}
+	return in
 }
 
 // addAll fails only when ctx ends: parsing many new user agents takes time.
@@ -190,6 +195,9 @@ func (in *intake) decode(payload []byte) (bus.Event, *membership.Rejection) {
 		key, _ = rules.SenderOf(payload) // in its user's log, an erasure finds it
 	} else {
 		why = in.decoder.Admit(&rules.Input{Kind: rules.EventInput, Event: ev})
+	}
+	if entity := in.scopes.Of(key); why == nil && entity != "" && in.key.Public {
+		why = &membership.Rejection{Reason: membership.ReasonReservedKey, Detail: "a public write key cannot send as the entity " + entity}
 	}
 	token, err := subject.Encode(string(key))
 	if err != nil {

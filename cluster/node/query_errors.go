@@ -30,6 +30,7 @@ const errorCodeHeader = "Usher-Error-Code"
 const (
 	errorAudienceNotFound = "audience_not_found"
 	errorInvalidWhatIf    = "invalid_what_if"
+	errorWrongScope       = "wrong_scope"
 	errorInvalidRequest   = "invalid_request"
 	errorUnavailable      = "unavailable"
 	errorInternal         = "internal"
@@ -37,7 +38,7 @@ const (
 
 // sentinelErrors returns the errors that a caller can match with [errors.Is], by code.
 func sentinelErrors() map[string]error {
-	return map[string]error{errorAudienceNotFound: actors.ErrAudience, errorInvalidWhatIf: past.ErrThen}
+	return map[string]error{errorAudienceNotFound: actors.ErrAudience, errorInvalidWhatIf: past.ErrThen, errorWrongScope: actors.ErrScope}
 }
 
 // setError writes err into the headers of a response.
@@ -62,6 +63,8 @@ func errorCode(err error) string {
 		return errorAudienceNotFound
 	case errors.Is(err, past.ErrThen):
 		return errorInvalidWhatIf
+	case errors.Is(err, actors.ErrScope):
+		return errorWrongScope
 	case status == statusBadRequest:
 		return errorInvalidRequest
 	case status == statusUnavailable:
@@ -131,7 +134,8 @@ func errorStatus(err error) string {
 		return refused.status
 	case errors.Is(err, actors.ErrAudience):
 		return statusNotFound
-	case errors.Is(err, errRequest), errors.Is(err, past.ErrThen), errors.Is(err, subject.ErrNoKey), errors.Is(err, subject.ErrKeyTooLong):
+	case errors.Is(err, errRequest), errors.Is(err, past.ErrThen), errors.Is(err, actors.ErrScope),
+		errors.Is(err, subject.ErrNoKey), errors.Is(err, subject.ErrKeyTooLong):
 		return statusBadRequest
 	case retryable(err):
 		return statusUnavailable

@@ -32,7 +32,7 @@ func (s *services) publicFlagsQuery() api.Query {
 	})
 }
 
-// Flags returns a user's whole profile with the names of all audiences and attributes.
+// Flags returns a user's whole profile with the names of all audiences and attributes of its scope.
 func (n *Node) Flags(ctx context.Context, key membership.UserKey) (*ofrep.Flags, error) {
 	return n.services.flags(ctx, &keyRequest{key}, false)
 }
@@ -50,8 +50,12 @@ func (s *services) flags(ctx context.Context, r *keyRequest, public bool) (*ofre
 	if err != nil {
 		return nil, fmt.Errorf("%w: read the definitions: %w", actors.ErrUnavailable, err)
 	}
+	scope := names.scopes.Of(r.Key)
 	if !public {
-		return &ofrep.Flags{Profile: *p, Names: names.all}, nil
+		return &ofrep.Flags{Profile: *p, Names: *names.byScope[scope]}, nil
+	}
+	if scope != "" { // a browser must not learn when an entity was active
+		p.Position, p.Identified = membership.Position{}.String(), false
 	}
 	// The partition may lag behind a revision that hides something.
 	private := func(name string) bool { return !slices.Contains(names.public.Attributes, name) }
@@ -63,8 +67,10 @@ func (s *services) flags(ctx context.Context, r *keyRequest, public bool) (*ofre
 
 // flagNames lists the definitions of one revision.
 type flagNames struct {
-	revision    uint64
-	all, public ofrep.Names
+	revision uint64
+	scopes   membership.Scopes
+	byScope  map[string]*ofrep.Names // "" is that of users
+	public   ofrep.Names
 }
 
 func (s *services) latestNames(ctx context.Context) (*flagNames, error) {
@@ -78,16 +84,19 @@ func (s *services) latestNames(ctx context.Context) (*flagNames, error) {
 	if names := s.flagNames.Load(); names != nil && names.revision == revision {
 		return names, nil
 	}
-	_, defs, err := definitions.Revision(ctx, revision)
+	manifest, defs, err := definitions.Revision(ctx, revision)
 	if err != nil {
 		return nil, err
 	}
-	names := &flagNames{revision: revision}
+	names := &flagNames{revision: revision, scopes: manifest.Scopes(), byScope: map[string]*ofrep.Names{"": {}}}
+	for _, scope := range names.scopes {
+		names.byScope[scope] = new(ofrep.Names)
+	}
 	for _, def := range defs {
 		if def.IsDeclaration() {
 			continue
 		}
-		addName(&names.all, def, defs)
+		addName(names.byScope[def.Scope], def, defs)
 		if def.Public() && def.Status != audience.Shadow {
 			addName(&names.public, def, defs)
 		}

@@ -429,7 +429,7 @@ func (a *explainer) explain(at int64, last uint64) (*membership.Explanation, err
 	}
 	x, ok := a.run.Explain(q.Key, at, q.Audience)
 	if !ok {
-		return nil, fmt.Errorf("%w: %q", actors.ErrAudience, q.Audience)
+		return nil, actors.Absent(a.run.Rules(), q.Key, q.Audience)
 	}
 	if q.Would {
 		var err error

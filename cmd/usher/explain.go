@@ -115,6 +115,8 @@ func explain(ctx context.Context, term *terminal, flags *explainFlags, audience 
 		return nil, usagef("AUDIENCE: %q was not defined at %s: %w", audience, flags.at, err)
 	case errors.Is(err, actors.ErrAudience):
 		return nil, &remedyError{err, "`usher get` lists the audiences"}
+	case errors.Is(err, actors.ErrScope):
+		return nil, usagef("KEY: %w", err)
 	case errors.Is(err, past.ErrThen):
 		// Clients match the text of ErrThen, so it is reworded only here.
 		_, detail, _ := strings.Cut(err.Error(), past.ErrThen.Error())

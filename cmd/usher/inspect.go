@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -64,12 +66,18 @@ func printInspection(term *terminal, a *actors.Inspection) {
 		defer term.print("erased %s; trait updates are dropped until new activity or `usher erasures lift`", instant(a.Erased))
 	}
 	if a.Seq == 0 {
-		term.print("%s: unknown user (partition %d)", a.Key, a.Partition)
+		term.print("%s: unknown %s (partition %d)", a.Key, audience.ScopeName(a.Entity), a.Partition)
 		printOwner(term, a)
 		return
 	}
 	term.print("%s: partition %d, last message %s", a.Key, a.Partition, instant(a.At))
 	printOwner(term, a)
+	if owner := cmp.Or(a.UserID, a.AnonymousID); a.Entity != "" && owner != "" {
+		term.print("belongs to %s since %s", oneLine(owner), instant(a.OwnedAt))
+	}
+	if len(a.Owned) > 0 {
+		term.print("has written to %s", keyList(a.Owned))
+	}
 	if a.SignedInAs != "" {
 		term.print("merged into %s, which now has this id's history", oneLine(string(a.SignedInAs)))
 	}

@@ -36,6 +36,7 @@ const (
 // Report is the result of an audience's current measurement.
 type Report struct {
 	Audience       membership.AudienceKey `json:"audience"`
+	Scope          string                 `json:"scope,omitempty" doc:"The entity whose keys are enrolled and counted in place of users."`
 	HoldoutPercent float64                `json:"holdoutPercent" doc:"0 without a holdout."`
 	Goal           *Goal                  `json:"goal,omitempty"`
 	AsOf           time.Time              `json:"asOf" doc:"Every message ingested before this time is included."`
@@ -92,7 +93,7 @@ func (t *tally) arm() Arm {
 
 // newReport reports on the enrollments of a definition's measurement.
 func newReport(d *audience.Definition, enrollments []rules.Enrollment, asOf time.Time) *Report {
-	r := &Report{Audience: d.Audience, AsOf: asOf.UTC().Truncate(time.Millisecond)}
+	r := &Report{Audience: d.Audience, Scope: d.Scope, AsOf: asOf.UTC().Truncate(time.Millisecond)}
 	if d.Holdout != nil {
 		r.HoldoutPercent = d.Holdout.Percent
 	}

@@ -94,6 +94,9 @@ func (r *Report) WriteText(to io.Writer) error {
 	if r.Goal != nil {
 		fmt.Fprintf(&b, ", goal %q within %s", r.Goal.Event, audience.Millis(r.Goal.Within))
 	}
+	if r.Scope != "" {
+		fmt.Fprintf(&b, "\neach user below is one %s", r.Scope)
+	}
 	b.WriteString("\n")
 	if r.Started != nil {
 		fmt.Fprintf(&b, "started %s, ", r.Started.Format(time.RFC3339))

@@ -65,6 +65,8 @@ type listEntry struct {
 	Events  []string               `json:"events,omitempty"` // the events that its rule names, each prefixed with its type
 	// Measured is set if it has a holdout or a goal.
 	Measured bool `json:"measured,omitempty"`
+	// Scope names its entity. It is empty for an audience of users.
+	Scope string `json:"scope,omitempty"`
 }
 
 // foundMax bounds the results of a search.
@@ -221,7 +223,10 @@ func list(definitions []audience.Versioned, first func(a, b audience.Versioned) 
 	}
 	all := make([]listEntry, len(definitions))
 	for i, d := range definitions {
-		all[i] = listEntry{d.Audience, nameOf(d), cmp.Or(d.Description, summarizeRule(d.Definition)), statusWord(d.Status), d.Version, eventsOf(d.Definition), d.Measured()}
+		all[i] = listEntry{
+			d.Audience, nameOf(d), cmp.Or(d.Description, summarizeRule(d.Definition)), statusWord(d.Status), d.Version,
+			eventsOf(d.Definition), d.Measured(), d.Scope,
+		}
 	}
 	return all
 }

@@ -64,7 +64,7 @@ func (s *stream) locate(ctx context.Context, eventID string) (at position, found
 		if err != nil {
 			return position{}, false, err
 		}
-		if c == nil || s.isUsers(*c) {
+		if c == nil || s.isOthers(*c) {
 			continue
 		}
 		if at = (position{c.sequence, c.stored}); at.id() == eventID || c.sequence == id {

@@ -280,7 +280,7 @@ func (s *stream) sendMemberships(ctx context.Context) error {
 	if err := s.readVisibility(); err != nil { // after the transitions, so that it covers them
 		return err
 	}
-	if s.concealed || slices.ContainsFunc(latest, s.isUsers) {
+	if s.concealed || slices.ContainsFunc(latest, s.isOthers) {
 		s.concealed, latest = true, nil
 	}
 	memberships := []*Change{}
@@ -358,7 +358,7 @@ func (s *stream) sendChanges(ctx context.Context, changes ...change) error {
 		if s.concealed || c.sequence <= s.last.sequence {
 			continue
 		}
-		if s.isUsers(c) {
+		if s.isOthers(c) {
 			return s.conceal(ctx)
 		}
 		decoded, err := s.decode(c)
@@ -372,10 +372,11 @@ func (s *stream) sendChanges(ctx context.Context, changes ...change) error {
 	return nil
 }
 
-// isUsers reports whether a transition shows that an anonymous visitor's ID is a user ID.
-func (s *stream) isUsers(c change) bool {
+// isOthers reports whether a transition shows that the visitor's ID is an entity's key, or that an anonymous
+// visitor's is a user ID.
+func (s *stream) isOthers(c change) bool {
 	var t usher.Transition
-	return s.visitor.anonymous && t.UnmarshalJSON(c.data) == nil && t.UserID == string(s.visitor.key)
+	return t.UnmarshalJSON(c.data) == nil && (t.Scope != "" || s.visitor.anonymous && t.UserID == string(s.visitor.key))
 }
 
 // conceal stops following the visitor's ID, and withdraws the memberships that the browser has received.

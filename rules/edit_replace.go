@@ -41,6 +41,9 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if e.collectDeletedExits(diff, rescoped); rescoped {
 		e.rescope(scope)
 	}
+	if rescoped && scope == "" {
+		b = nil // the replay took the entity's messages for a user's
+	}
 	inherited, held := e.collectInherited(diff)
 	if e.Heirless {
 		inherited, held = nil, nil

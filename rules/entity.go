@@ -92,14 +92,16 @@ func (rs *RuleSet) scopeName(scope scopeIndex) string {
 	return rs.scopes[scope-1]
 }
 
-// inScope prefixes an identity with the scope being compiled, so that scopes share no state. A user's
+// inScope prefixes an identity with its scope, so that scopes share no state. A user's
 // identities have no prefix, and no path has two dots in a row.
-func (c *compiler) inScope(text string) string {
-	if c.scope == 0 {
+func (rs *RuleSet) inScope(scope scopeIndex, text string) string {
+	if scope == 0 {
 		return text
 	}
-	return c.rs.scopeName(c.scope) + ".." + text
+	return rs.scopeName(scope) + ".." + text
 }
+
+func (c *compiler) inScope(text string) string { return c.rs.inScope(c.scope, text) }
 
 // rescope clears the state of a key whose scope a rule change alters. A user who becomes an entity keeps the
 // traits, so that keys which the sender has prefixed itself continue. A key of a deleted entity keeps nothing,

@@ -185,7 +185,7 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 
 // index finds a leaf condition of a definition in the rule set.
 func (e *Evaluator) index(c audience.Condition) condIndex {
-	i, ok := e.set.condition(textID(audience.CanonicalCondition(c)))
+	i, ok := e.set.condition(textID(e.set.inScope(e.scope, audience.CanonicalCondition(c))))
 	if !ok {
 		panic("rules: a condition of the definition is not in the rule set: " + audience.CanonicalCondition(c))
 	}

@@ -42,6 +42,7 @@ nav:
       - docs/campaigns.md
       - docs/audiences.md
       - docs/attributes.md
+      - Entities: docs/entities.md
       - docs/measurement.md
       - docs/identity.md
       - docs/console.md

@@ -86,6 +86,9 @@ func (d *Definitions) Apply(ctx context.Context, docs []*audience.Definition, op
 			if wanted[doc.Audience] {
 				return audience.CheckSet(docs) // reports the positions of both
 			}
+			if err := doc.CheckEdit(set.defs[doc.Audience]); err != nil {
+				return err
+			}
 			wanted[doc.Audience] = true
 			set.put(doc)
 		}

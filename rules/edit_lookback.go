@@ -26,6 +26,7 @@ func (s Selector) String() string { return audience.CallTypes()[s.Call] + " " + 
 type Lookback struct {
 	ID     uint64 // equal for equivalent conditions
 	Label  string
+	Scope  string          // the entity whose events it counts; empty for users
 	Span   audience.Millis // how far back it counts at most; [Everything] for a lifetime
 	Events []Selector
 	// AddsUp reports that it keeps a total instead of the individual events.
@@ -40,10 +41,16 @@ func (rs *RuleSet) Lookbacks() []Lookback {
 	var all []Lookback
 	for i := range rs.conds {
 		if c := &rs.conds[i]; c.spans.lookback > 0 {
-			all = append(all, c.lookback())
+			all = append(all, rs.lookback(c))
 		}
 	}
 	return all
+}
+
+func (rs *RuleSet) lookback(c *condition) Lookback {
+	l := c.lookback()
+	l.Scope = rs.scopeName(c.scope)
+	return l
 }
 
 func (c *condition) lookback() Lookback {
@@ -145,7 +152,7 @@ func (w *lookbackWalk) add(c *condition, admits bool) {
 	}
 	i := slices.IndexFunc(w.found, func(l Lookback) bool { return l.ID == c.id })
 	if i < 0 {
-		i, w.found = len(w.found), append(w.found, c.lookback())
+		i, w.found = len(w.found), append(w.found, w.set.lookback(c))
 	}
 	w.found[i].Admits = w.found[i].Admits || admits
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -112,9 +111,7 @@ func copyBody(ev *Event, key membership.UserKey, eventTime int64) []byte {
 	})
 	body = append(body, `,"context":{`...)
 	eachMember(context, func(name, member, _ string) {
-		switch root, _, _ := strings.Cut(name, "."); root { // a member may be named like a whole path
-		case "actor", "ip", "userAgent", "traits", "sessionId":
-		default:
+		if name != "actor" && !audience.IsSenderContext(name) {
 			body = append(append(body, member...), ',')
 		}
 	})

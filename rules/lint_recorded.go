@@ -25,6 +25,10 @@ type Sightings struct {
 	ofEvents, ofTraits []*valueCheck
 	ofZones            []*zoneCheck
 	zones              audience.Zones
+
+	set         *RuleSet        // nil unless it comes from [RuleSet.Sightings]
+	entities    []*entityCheck  // as set.entities
+	groupTraits map[string]bool // the traits of group calls that no entity takes
 }
 
 type eventName struct {
@@ -60,9 +64,10 @@ const checkedEventsMax = 10_000
 // checkedNamesMax bounds the property names that a check retains.
 const checkedNamesMax = 200
 
-// NewSightings returns a linter for defs that has seen no messages.
+// NewSightings returns a linter for defs that has seen no messages. It ignores scopes.
 func NewSightings(defs []*audience.Definition) *Sightings {
 	s := &Sightings{byName: make(map[eventName][]*matchCheck), byPrefix: make(map[audience.CallType][]prefixCheck), names: make(map[eventName]int), traits: make(map[string]bool)}
+	s.groupTraits = make(map[string]bool)
 	for _, d := range defs {
 		for _, root := range d.Roots() {
 			audience.Walk(root, s.condition)
@@ -145,10 +150,15 @@ func (sg *matchCheck) wantKey(per *audience.Per) {
 
 // Event checks an event that was applied at now.
 func (s *Sightings) Event(ev *Event, now int64) {
+	s.of(ev.Key).event(ev, now)
+	s.checkCopies(ev, now)
+}
+
+func (s *Sightings) event(ev *Event, now int64) {
 	s.events++
 	s.names[eventName{ev.Call, ev.Name}]++
 	if ev.SetsTraits() {
-		s.set(ev.Traits, now)
+		s.setTraits(ev.Traits, now)
 	}
 	s.vars.reset(ev)
 	var body map[string]any // decoded on first use
@@ -176,9 +186,9 @@ func (s *Sightings) Event(ev *Event, now int64) {
 }
 
 // Traits checks a trait update that was applied at now.
-func (s *Sightings) Traits(u *TraitUpdate, now int64) { s.set(u.Traits, now) }
+func (s *Sightings) Traits(u *TraitUpdate, now int64) { s.of(u.Key).setTraits(u.Traits, now) }
 
-func (s *Sightings) set(traits map[string]any, now int64) {
+func (s *Sightings) setTraits(traits map[string]any, now int64) {
 	for name := range traits { // marks only; their order does not matter
 		s.traits[name] = true
 	}
@@ -304,13 +314,17 @@ func (s *Sightings) Findings() audience.Diagnostics {
 			ds = append(ds, d)
 		}
 	}
-	return ds.Sorted()
+	return append(ds, s.entityFindings()...).Sorted()
 }
 
 // Unread reports the values that could not be compared, such as text in place of a number or a date, and how
 // often.
 func (s *Sightings) Unread() audience.Diagnostics {
-	return s.uncomparable(true)
+	ds := s.uncomparable(true)
+	for _, check := range s.entities {
+		ds = append(ds, check.uncomparable(true)...)
+	}
+	return ds.Sorted()
 }
 
 // uncomparable is [Sightings.Unread] of all conditions, or of those that some message satisfied.

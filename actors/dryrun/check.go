@@ -49,10 +49,17 @@ func (o *Outcome) Passed() bool { return o.Missing == nil && o.Surplus == nil &&
 // the test's last input or expectation, whichever is later. An error means that an input is invalid; a failed
 // expectation is reported in the [Outcome].
 func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test, config session.Config) (*Outcome, error) {
-	c := &check{test: test, audience: name, user: userOf(test), out: &Outcome{}, attributes: sortedByTime(test.Attributes)}
+	c := &check{test: test, audience: name, user: userOf(set, test), out: &Outcome{}, attributes: sortedByTime(test.Attributes)}
 	c.out.Expected = slices.Clone(test.Expect)
 	slices.SortStableFunc(c.out.Expected, func(a, b audience.TestExpectation) int { return cmp.Compare(a.At, b.At) })
 	c.conversions = slices.SortedStableFunc(slices.Values(test.Conversions), func(a, b audience.TestConversion) int { return cmp.Compare(a.At, b.At) })
+	for i := range test.Expect {
+		if e := &test.Expect[i]; e.Key != "" {
+			if err := set.CheckScope(e.Key, name); err != nil {
+				return nil, fmt.Errorf("%s: %w", e.Place, err)
+			}
+		}
+	}
 	c.run = New(withGroups(set, name, test), config, c.record)
 	if err := c.play(); err != nil {
 		return nil, err
@@ -76,10 +83,10 @@ type check struct {
 
 // userOf returns the first user that the timeline names. The initial traits, and lines that name no user,
 // belong to them.
-func userOf(test *audience.Test) membership.UserKey {
+func userOf(set *rules.RuleSet, test *audience.Test) membership.UserKey {
 	for i := range test.Timeline {
 		for _, field := range []string{"userId", "anonymousId"} {
-			if id, ok := test.Timeline[i].Event[field].(string); ok {
+			if id, ok := test.Timeline[i].Event[field].(string); ok && set.ScopeOf(membership.UserKey(id)) == "" {
 				return membership.UserKey(id)
 			}
 		}
@@ -106,7 +113,9 @@ func (c *check) play() error {
 		if err := c.compareAttributes(in.At); err != nil {
 			return err
 		}
-		c.compareConversions(in.At)
+		if err := c.compareConversions(in.At); err != nil {
+			return err
+		}
 		// Advance first, so that the transitions of earlier deadlines precede this input.
 		if err := c.run.Advance(c.test.Start + int64(in.At)); err != nil {
 			return err
@@ -120,7 +129,9 @@ func (c *check) play() error {
 	if err := c.compareAttributes(c.until() + 1); err != nil {
 		return err
 	}
-	c.compareConversions(c.until() + 1)
+	if err := c.compareConversions(c.until() + 1); err != nil {
+		return err
+	}
 	return c.run.Advance(c.test.Start + int64(c.until()))
 }
 
@@ -174,6 +185,21 @@ func (c *check) apply(kind rules.InputKind, at audience.Millis, body map[string]
 	return c.run.Apply(m)
 }
 
+// preferKey moves a key's first expectation ahead of other keys' at the same instant, because a test need not
+// know the order of keys.
+func preferKey(expected []audience.TestExpectation, key membership.UserKey) {
+	for i, e := range expected {
+		if e.At != expected[0].At {
+			return
+		}
+		if e.Key == "" || e.Key == key {
+			copy(expected[1:], expected[:i])
+			expected[0] = e
+			return
+		}
+	}
+}
+
 // compare finds the first difference.
 func (c *check) compare() {
 	o, until := c.out, c.until()
@@ -186,8 +212,9 @@ func (c *check) compare() {
 			o.Surplus = m
 			return
 		}
+		preferKey(o.Expected[o.Matched:], m.Transition.Key)
 		e := &o.Expected[o.Matched]
-		if e.At != m.At || e.Entered != (m.Transition.Kind == membership.Entered) {
+		if e.At != m.At || e.Entered != (m.Transition.Kind == membership.Entered) || e.Key != "" && e.Key != m.Transition.Key {
 			o.Missing, o.Surplus = e, m
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -56,13 +57,19 @@ func (c *check) compareAttributes(before audience.Millis) error {
 		if err := c.run.Advance(c.test.Start + int64(e.At)); err != nil {
 			return err
 		}
-		got := c.run.Profile(c.user, false)
-		if got.SignedInAs != "" {
-			got = c.run.Profile(got.SignedInAs, false)
-		}
+		defined := c.run.set.Attributes()
 		for _, name := range slices.Sorted(maps.Keys(e.Values)) {
-			if !slices.ContainsFunc(c.run.set.Attributes(), func(d audience.Versioned) bool { return d.Attribute() == name }) {
+			i := slices.IndexFunc(defined, func(d audience.Versioned) bool { return d.Attribute() == name })
+			if i < 0 {
 				return fmt.Errorf("%s: there is no attribute %q", e.Place, name)
+			}
+			key, err := c.keyFor(defined[i].Definition, e.Key)
+			if err != nil {
+				return fmt.Errorf("%s: %w", e.Place, err)
+			}
+			got := c.run.Profile(key, false)
+			if got.SignedInAs != "" {
+				got = c.run.Profile(got.SignedInAs, false)
 			}
 			c.compareValue(&WrongValue{
 				Place: e.Place, At: e.At, What: "attribute " + name,
@@ -71,6 +78,27 @@ func (c *check) compareAttributes(before audience.Millis) error {
 		}
 	}
 	return nil
+}
+
+// keyFor returns the key that an expectation about a definition means. If it names none, that is the test's user,
+// or the only key of the definition's entity so far.
+func (c *check) keyFor(d *audience.Definition, named membership.UserKey) (membership.UserKey, error) {
+	switch {
+	case named != "" && c.run.set.ScopeOf(named) != d.Scope:
+		return "", fmt.Errorf("%s has scope %s, but %q is a key of scope %s", d.Audience, audience.ScopeName(d.Scope), named, audience.ScopeName(c.run.set.ScopeOf(named)))
+	case named != "" || d.Scope == "":
+		return cmp.Or(named, c.user), nil
+	}
+	var keys []membership.UserKey
+	c.run.Sessions(func(s *session.Session) {
+		if c.run.set.ScopeOf(s.Key()) == d.Scope {
+			keys = append(keys, s.Key())
+		}
+	})
+	if len(keys) != 1 {
+		return "", fmt.Errorf("entity %s has %d keys at this time: add key: %[1]s:ID to the line", d.Scope, len(keys))
+	}
+	return keys[0], nil
 }
 
 // withGroups returns the rule set under which a test's users are in the group that it names,
@@ -84,10 +112,17 @@ func withGroups(set *rules.RuleSet, name membership.AudienceKey, test *audience.
 
 // compareConversions checks the conversions that are expected before an instant. Time alone causes no
 // conversion, so it need not advance first.
-func (c *check) compareConversions(before audience.Millis) {
+func (c *check) compareConversions(before audience.Millis) error {
 	for ; len(c.conversions) > 0 && c.conversions[0].At < before; c.conversions = c.conversions[1:] {
 		e := &c.conversions[0]
-		s := c.run.Session(c.user)
+		key := c.user
+		if d, isAudience := c.run.set.Definition(c.audience); isAudience {
+			var err error
+			if key, err = c.keyFor(d, e.Key); err != nil {
+				return fmt.Errorf("%s: %w", e.Place, err)
+			}
+		}
+		s := c.run.Session(key)
 		if s != nil && s.SignedInAs() != "" {
 			s = c.run.Session(s.SignedInAs())
 		}
@@ -103,4 +138,5 @@ func (c *check) compareConversions(before audience.Millis) {
 			})
 		}
 	}
+	return nil
 }

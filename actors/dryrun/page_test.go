@@ -17,6 +17,7 @@ func TestPage(t *testing.T) {
 	runPage(t, "audiences.md", 20)
 	runPage(t, "attributes.md", 3)
 	runPage(t, "measurement.md", 1)
+	runPage(t, "entities.md", 1)
 }
 
 func runPage(t *testing.T, name string, examplesMin int) {

@@ -55,7 +55,7 @@ func New(set *rules.RuleSet, config session.Config, emit func(*membership.Publis
 	return &Run{set: set, config: config, emit: emit, ev: rules.NewEvaluator(), users: make(map[membership.UserKey]*user)}
 }
 
-// Give receives a transfer of an identity merge, with the position of the message that caused it. It may
+// Give receives a transfer, with the position of the message that caused it. It may
 // retain the payload.
 type Give func(at membership.Position, payload []byte)
 
@@ -88,6 +88,19 @@ func (r *Run) Now() int64 { return r.now }
 
 // Keys returns how many keys have had a message.
 func (r *Run) Keys() int { return len(r.users) }
+
+// Users is [Run.Keys] without the keys of entities.
+func (r *Run) Users() int {
+	n := len(r.users)
+	if scopes := r.set.Scopes(); len(scopes) > 0 {
+		for key := range r.users { // a count; the order does not matter
+			if scopes.Index(key) >= 0 {
+				n--
+			}
+		}
+	}
+	return n
+}
 
 // Session returns a key's state, or nil if it had no message.
 func (r *Run) Session(key membership.UserKey) *session.Session {

@@ -2,6 +2,7 @@ package recorded
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
@@ -117,6 +118,19 @@ func (r *Installation) Alone(ctx context.Context, draft *audience.Definition) (*
 	return r.compile(ctx, 1, closure(activeCopy(draft, draft.Audience), defs, capsOf(defs)))
 }
 
+// Entities compiles only the entities, as they would be after applying the drafts.
+func (r *Installation) Entities(ctx context.Context, drafts []*audience.Definition) (*rules.RuleSet, error) {
+	defs, err := r.defined(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range drafts {
+		defs[d.Audience] = d
+	}
+	maps.DeleteFunc(defs, func(_ membership.AudienceKey, d *audience.Definition) bool { return d.Entity == nil })
+	return r.compile(ctx, 0, firstVersions(slices.Collect(maps.Values(defs))))
+}
+
 // compile compiles definitions with the settings of the newest revision.
 func (r *Installation) compile(ctx context.Context, revision uint64, defs []audience.Versioned) (*rules.RuleSet, error) {
 	set, err := rules.Compile(revision, defs)
@@ -154,7 +168,7 @@ func capsOf(defs map[membership.AudienceKey]*audience.Definition) map[membership
 	return caps
 }
 
-// closure returns a definition, followed by its transitive dependencies. An audience also depends on the given
+// closure returns a definition, followed by its transitive dependencies and all entities. An audience also depends on the given
 // caps, and so on the audiences that compete for their slots.
 func closure(first *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, caps map[membership.AudienceKey][]membership.AudienceKey) []audience.Versioned {
 	wanted, has := []*audience.Definition{first}, map[membership.AudienceKey]bool{first.Audience: true}
@@ -165,8 +179,17 @@ func closure(first *audience.Definition, defs map[membership.AudienceKey]*audien
 			}
 		}
 	}
-	out := make([]audience.Versioned, len(wanted))
-	for i, d := range wanted {
+	for key, d := range defs { // rules.Compile sorts them
+		if d.Entity != nil && !has[key] { // its keys would otherwise count as users
+			wanted = append(wanted, d)
+		}
+	}
+	return firstVersions(wanted)
+}
+
+func firstVersions(defs []*audience.Definition) []audience.Versioned {
+	out := make([]audience.Versioned, len(defs))
+	for i, d := range defs {
 		out[i] = audience.Versioned{Definition: d, Version: 1}
 	}
 	return out

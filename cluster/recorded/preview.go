@@ -31,6 +31,7 @@ type Preview struct {
 	next         *rules.RuleSet
 	named        membership.AudienceKey // the audience for which example users are listed; empty for none
 	probes       int
+	scoped       bool                            // a draft has an entity's scope
 	carrying     map[membership.AudienceKey]bool // the drafts that carry fields
 	spread       *distribution                   // nil unless a distribution was requested
 	// recalled holds the backfills of anonymous history, by revision and partition. It stays empty if there
@@ -56,6 +57,7 @@ func (r *Installation) preview(ctx context.Context, drafts []*audience.Definitio
 	}
 	v := &Preview{installation: r, history: h, recalled: make(map[uint64][][]dryrun.Message)}
 	v.carrying = carrying(drafts)
+	v.scoped = slices.ContainsFunc(drafts, func(d *audience.Definition) bool { return d.Scope != "" })
 	if len(drafts) == 1 && drafts[0].IsAudience() {
 		probes := probesOf(drafts[0])
 		v.named, v.probes = drafts[0].Audience, len(probes)
@@ -104,7 +106,7 @@ func (v *Preview) Estimate(ctx context.Context, p int) (*Forecast, error) {
 	if err != nil {
 		return nil, err
 	}
-	if large {
+	if large && !v.scoped { // a sample would have few of an entity's keys, and none of their copies
 		return v.forecastWith(ctx, p, func(ctx context.Context, p int) error { return v.sample(ctx, p, sampleUsersMax) })
 	}
 	return v.forecastWith(ctx, p, v.count)

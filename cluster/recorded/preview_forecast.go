@@ -139,7 +139,7 @@ func probe(i int) membership.AudienceKey {
 func probesOf(draft *audience.Definition) []*audience.Definition {
 	var probes []*audience.Definition
 	audience.Walk(draft.When, func(c audience.Condition) {
-		probes = append(probes, &audience.Definition{Audience: probe(len(probes)), When: c, Everyone: draft.Everyone, Backfill: draft.Backfill})
+		probes = append(probes, &audience.Definition{Audience: probe(len(probes)), Scope: draft.Scope, When: c, Everyone: draft.Everyone, Backfill: draft.Backfill})
 	})
 	return probes
 }

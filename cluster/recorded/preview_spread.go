@@ -39,7 +39,7 @@ func (r *Installation) Spread(ctx context.Context, draft *audience.Definition, a
 	i := 0
 	audience.Walk(draft.When, func(c audience.Condition) {
 		if i == at {
-			wide = &audience.Definition{Audience: valueProbe, When: widened(c), Everyone: draft.Everyone, Backfill: draft.Backfill}
+			wide = &audience.Definition{Audience: valueProbe, Scope: draft.Scope, When: widened(c), Everyone: draft.Everyone, Backfill: draft.Backfill}
 		}
 		i++
 	})

@@ -41,14 +41,16 @@ If any document is invalid, all errors are listed and nothing changes.
 Audiences that are not mentioned stay, unless --prune deletes them. Changing an
 audience's key creates a new audience. Each affected user gets one transition
 with cause rule_changed, which fires no trigger, also if hold_for or held delays
-it. The files may also define attributes and resources, such as destinations.
---prune deletes resources only of the kinds that they define.
+it. The files may also define attributes, entities and resources, such as
+destinations. --prune deletes resources only of the kinds that they define.
 
 apply first previews how many users would enter and exit each audience. It asks
 for confirmation if more than a tenth of the members would exit, if it would
 overwrite a concurrent change, or if an edit of holdout or goal would end a
-measurement, whose result it prints; --yes confirms all of these. It returns
-when the revision is active on every partition and its transitions are stored.
+measurement, whose result it prints. It also asks before it deletes an entity,
+or declares one whose prefix existing users have; --yes confirms all of these.
+It returns when the revision is active on every partition and its transitions
+are stored.
 
 A new condition knows only the retained log. apply reports those whose window
 reaches further back; see usher import. If the missing events would put users
@@ -58,7 +60,7 @@ an edit discards imported events, and names the import to repeat.
 With --json, each line has the counts members (before the change), enter and
 leave. They are null with --count=false, for an unchanged audience, and for an
 installation's first audiences. delayed, if present, is the part of enter that
-must wait first. Lines for attributes and resources have kind and name in place
+must wait first. Lines for anything but an audience have kind and name in place
 of audience.
 
 Likely mistakes are reported as warnings, as by usher validate, including
@@ -100,7 +102,7 @@ func apply(ctx context.Context, term *terminal, flags applyFlags, paths []string
 	return flags.withControl(ctx, term, func(svc *control.Service) error {
 		documents.warnOfLog(ctx, term, svc.Conn())
 		review := &applyReview{term: term, conn: svc.Conn(), svc: svc, documents: documents, flags: &flags}
-		request := &control.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun}
+		request := &control.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun, ReservePrefixes: true} // review asks
 		request.Run = func(ctx context.Context, doing string, step func() (*control.Plan, error)) (*control.Plan, error) {
 			return withProgress(ctx, term, doing, step)
 		}
@@ -149,6 +151,7 @@ type applyReview struct {
 
 func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 	concerns := reviewHistory(ctx, r.term, r.svc, plan, r.flags.asJSON)
+	concerns = append(concerns, entityConcerns(r.term, plan)...)
 	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
 		concerns = append(concerns, listedItems(pruned)+" would be deleted")
 	}
@@ -179,6 +182,18 @@ func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 		concerns = append(concerns, "more than a tenth of the members of "+listed(emptying)+" would exit")
 	}
 	return r.ask(ctx, concerns)
+}
+
+// entityConcerns warns about the entities that a plan deletes or lays over users, and returns the reasons to ask.
+func entityConcerns(term *terminal, plan *control.Plan) (concerns []string) {
+	for _, taken := range plan.TakenPrefixes {
+		term.say("warning: %s", taken)
+		concerns = append(concerns, "existing users would become keys of entity "+taken.Entity)
+	}
+	for _, name := range plan.Entities(control.Removed) {
+		concerns = append(concerns, "the traits and history of entity "+name+" would be deleted")
+	}
+	return concerns
 }
 
 func (r *applyReview) ask(ctx context.Context, concerns []string) error {

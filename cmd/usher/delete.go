@@ -21,7 +21,8 @@ func newDelete(term *terminal) *cobra.Command {
 Each member exits with cause rule_changed. The command asks for confirmation if
 there are members, and on a terminal also if imported events would be lost.
 
-Give an attribute as attribute:NAME, and a resource as KIND/NAME.`,
+Give an attribute as attribute:NAME, an entity as entity:NAME, and a resource as
+KIND/NAME. Deleting an entity also asks, because its keys lose their state.`,
 		Example: `  usher delete high-intent
   usher delete spring-sale summer-sale --yes --json
   usher delete destination/reminder`,
@@ -54,7 +55,7 @@ func deleteNamed(ctx context.Context, term *terminal, svc *control.Service, flag
 			return nil
 		}
 		asked = true
-		concerns := reviewHistory(ctx, term, svc, plan, flags.asJSON)
+		concerns := append(reviewHistory(ctx, term, svc, plan, flags.asJSON), entityConcerns(term, plan)...)
 		if len(audiences) == 0 {
 			return (&applyReview{term: term, flags: flags}).ask(ctx, concerns)
 		}

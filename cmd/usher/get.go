@@ -26,8 +26,8 @@ type getFlags struct {
 func newGet(term *terminal) *cobra.Command {
 	var flags getFlags
 	cmd := &cobra.Command{
-		Use:   "get [AUDIENCE | attribute:NAME]",
-		Short: "List or show the active audiences and attributes",
+		Use:   "get [AUDIENCE | attribute:NAME | entity:NAME]",
+		Short: "List or show the active definitions",
 		Long: `List the active audiences, or show one. The list also names audiences that have
 had no entry for a day. -o yaml and -o json print definitions that apply can
 read, with defaults written out and without comments. They include the stored

@@ -122,9 +122,11 @@ func formatSince(first int64) string {
 
 // keys returns the audiences that the documents define.
 func (d *documents) keys() []membership.AudienceKey {
-	keys := make([]membership.AudienceKey, len(d.definitions))
-	for i, definition := range d.definitions {
-		keys[i] = definition.Audience
+	keys := make([]membership.AudienceKey, 0, len(d.definitions))
+	for _, definition := range d.definitions {
+		if !definition.IsDeclaration() {
+			keys = append(keys, definition.Audience)
+		}
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)

@@ -128,7 +128,7 @@ func TestTestReports(t *testing.T) {
 	if err := json.Unmarshal([]byte(lines[0]), &first); err != nil || len(lines) != 3 {
 		t.Fatalf("got %q: %v", got.out, err)
 	}
-	if first.Passed || first.Matched != 1 || len(first.Expected) != 2 || first.Observed[1] != (testTransition{"1m30s", "exited"}) || first.Line != 8 {
+	if first.Passed || first.Matched != 1 || len(first.Expected) != 2 || first.Observed[1] != (testTransition{At: "1m30s", Type: "exited"}) || first.Line != 8 {
 		t.Errorf("got %+v", first)
 	}
 	data, err := os.ReadFile(report)

@@ -79,7 +79,7 @@ func formatMoment(m *dryrun.Moment) string {
 		if p.MergedWith != "" {
 			return fmt.Sprintf("-> %s %s, cause %s with %s", p.Key, p.Kind, p.Cause, p.MergedWith)
 		}
-		return fmt.Sprintf("-> %s, cause %s", p.Kind, p.Cause)
+		return fmt.Sprintf("-> %s, cause %s", formatTransitionKind(p), p.Cause)
 	}
 	text := m.Input.Call
 	if m.Input.Name != "" {
@@ -92,6 +92,27 @@ func formatMoment(m *dryrun.Moment) string {
 }
 
 func formatExpectation(e *audience.TestExpectation) string {
+	return keyedKind(e.Key, expectedKind(e))
+}
+
+// keyedKind prefixes "entered" or "exited" with a key, if there is one.
+func keyedKind(key membership.UserKey, kind string) string {
+	return strings.TrimLeft(oneLine(string(key))+" "+kind, " ")
+}
+
+func formatTransitionKind(p *membership.Published) string {
+	return keyedKind(entityKey(p), p.Kind.String())
+}
+
+// entityKey returns the key of an entity's transition, and "" for a user's.
+func entityKey(p *membership.Published) membership.UserKey {
+	if p.Scope == "" {
+		return ""
+	}
+	return p.Key
+}
+
+func expectedKind(e *audience.TestExpectation) string {
 	if e.Entered {
 		return "entered"
 	}
@@ -119,6 +140,8 @@ type testResult struct {
 type testTransition struct {
 	At   string `json:"at"`
 	Type string `json:"type"`
+	// Key is set if an expectation names it, and for an entity.
+	Key membership.UserKey `json:"key,omitempty"`
 }
 
 func newTestResult(t *testRun) testResult {
@@ -136,11 +159,11 @@ func newTestResult(t *testRun) testResult {
 	}
 	for i := range t.outcome.Expected {
 		e := &t.outcome.Expected[i]
-		r.Expected = append(r.Expected, testTransition{e.At.String(), formatExpectation(e)})
+		r.Expected = append(r.Expected, testTransition{e.At.String(), expectedKind(e), e.Key})
 	}
 	for _, m := range t.outcome.Moments {
 		if m.Transition != nil {
-			r.Observed = append(r.Observed, testTransition{m.At.String(), m.Transition.Kind.String()})
+			r.Observed = append(r.Observed, testTransition{m.At.String(), m.Transition.Kind.String(), entityKey(m.Transition)})
 		}
 	}
 	return r
@@ -236,12 +259,12 @@ func (t *testRun) summary() string {
 	case o.Missing == nil && o.Surplus == nil:
 		return o.Wrong.String()
 	case o.Missing == nil:
-		return fmt.Sprintf("%s at %s was not expected", o.Surplus.Transition.Kind, o.Surplus.At)
+		return fmt.Sprintf("%s at %s was not expected", formatTransitionKind(o.Surplus.Transition), o.Surplus.At)
 	case o.Surplus == nil:
 		return fmt.Sprintf("%s at %s did not happen", formatExpectation(o.Missing), o.Missing.At)
 	default:
 		return fmt.Sprintf("%s at %s was expected; %s at %s happened", formatExpectation(o.Missing), o.Missing.At,
-			o.Surplus.Transition.Kind, o.Surplus.At)
+			formatTransitionKind(o.Surplus.Transition), o.Surplus.At)
 	}
 }
 

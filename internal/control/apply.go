@@ -38,6 +38,8 @@ type Request struct {
 	// Prune also deletes the definitions that Documents lack, and likewise the resources
 	// of each kind of which Documents have at least one.
 	Prune bool
+	// ReservePrefixes allows a plan with [Plan.TakenPrefixes], which is otherwise refused with [CodeInUse].
+	ReservePrefixes bool
 	// Delete lists the audiences and resources to delete. If one does not exist, none is deleted.
 	Delete []Ref
 
@@ -74,10 +76,8 @@ func (s *Service) Apply(ctx context.Context, actor Actor, r *Request) (*Plan, er
 			return nil, err
 		}
 		plan.Concurrent = concurrent
-		if r.Confirm != nil {
-			if err := r.Confirm(ctx, plan); err != nil {
-				return nil, err
-			}
+		if err := s.confirm(ctx, r, plan); err != nil {
+			return nil, err
 		}
 		if r.DryRun {
 			return plan, nil
@@ -97,6 +97,23 @@ func (s *Service) Apply(ctx context.Context, actor Actor, r *Request) (*Plan, er
 		}
 		concurrent = append(concurrent, newer...)
 	}
+}
+
+// confirm returns an error unless the caller accepts a plan.
+func (s *Service) confirm(ctx context.Context, r *Request, plan *Plan) error {
+	if r.DryRun && r.Confirm == nil {
+		return nil
+	}
+	if _, err := r.run(ctx, "looking for users with an entity's prefix", func() (*Plan, error) { return plan, s.findTakenPrefixes(ctx, plan) }); err != nil {
+		return err
+	}
+	if len(plan.TakenPrefixes) > 0 && !r.ReservePrefixes && !r.DryRun {
+		return Refusef(CodeInUse, "%s; choose another name, or confirm with `usher apply --yes` or reservePrefixes", plan.TakenPrefixes[0])
+	}
+	if r.Confirm == nil {
+		return nil
+	}
+	return r.Confirm(ctx, plan)
 }
 
 // changedSince returns the definitions, and the plan's resources, that changed after it was made.

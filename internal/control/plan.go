@@ -25,6 +25,9 @@ type Plan struct {
 	// EndsMeasurements are the audiences whose holdout or goal is edited or deleted, which discards their results.
 	EndsMeasurements []membership.AudienceKey
 
+	// TakenPrefixes are those of added entities that users already have. A dry run without Confirm has none.
+	TakenPrefixes []TakenPrefix
+
 	// Joined are the added resources that have a [Resource.Start], once the plan is stored.
 	Joined []Ref
 

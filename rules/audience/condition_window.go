@@ -18,6 +18,7 @@ type Window struct {
 func (p *parser) windowOf(m parserMapping) Window {
 	n := m.get("within")
 	if n == nil {
+		p.defaultWindows = append(p.defaultWindows, m.Place)
 		return Window{Session: true}
 	}
 	if n.kind == parserString && (n.text == "session" || n.text == "lifetime") {

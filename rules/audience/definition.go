@@ -35,6 +35,8 @@ type Definition struct {
 	Exposed      bool // an attribute says public: true
 	Tests        []Test
 	Place        Place
+
+	defaultWindows []Place // the conditions without within, if it has a scope
 }
 
 // Millis is a duration in milliseconds.

@@ -105,12 +105,34 @@ func (p *parser) scope(n *parserNode) string {
 	return ""
 }
 
-// checkScope reports the keys of a document that its scope does not allow.
+// checkScope reports the keys of a document that its scope does not allow, and keeps what the linter needs.
 func (p *parser) checkScope(d *Definition, m parserMapping) {
+	if d.Scope != "" {
+		d.defaultWindows = p.defaultWindows
+	}
+	p.defaultWindows = nil
 	if public := m.get("public"); d.Scope != "" && public != nil && public.truth {
 		p.report(public.Place, fmt.Sprintf("a definition with scope %s cannot be public: browsers see only their own user", d.Scope),
 			"remove public, and look the value up from your server")
 	}
+}
+
+// CheckEdit returns an error, which is a [Diagnostics], if d cannot replace the stored definition of its key.
+// The stored keys of an entity would otherwise change their meaning.
+func (d *Definition) CheckEdit(stored *Definition) error {
+	if d.Entity == nil || stored == nil {
+		return nil
+	}
+	var change string
+	switch old, now := stored.Entity, d.Entity; {
+	case old.Owned != now.Owned:
+		change = fmt.Sprintf("owned of entity %s cannot change from %t to %t", now.Name, old.Owned, now.Owned)
+	case old.ID != now.ID && old.ID != "" && now.ID != "":
+		change = fmt.Sprintf("id of entity %s cannot change from %s to %s", now.Name, old.ID, now.ID)
+	default:
+		return nil
+	}
+	return Diagnostics{{Place: d.Place, Message: change, Remedy: "declare another entity, move the definitions to its scope, and delete this one"}}
 }
 
 func (e *Entity) canonical() canonicalObject {

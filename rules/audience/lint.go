@@ -37,8 +37,12 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 		l.byKey[d.Audience] = d
 	}
 	for _, d := range defs {
-		if !d.IsDeclaration() {
+		switch {
+		case d.Entity != nil:
+			l.entity(d)
+		case !d.IsDeclaration():
 			l.definition(d)
+			l.scope(d)
 		}
 	}
 	l.carryReaders(defs)

@@ -89,7 +89,7 @@ func (l *linter) carriedItem(d *Definition, c *Sequence) {
 		last, ok := v.Of.(*Aggregate)
 		if ok && last.Kind == Last && slices.ContainsFunc(c.Steps, func(s Step) bool { return !s.Absent && s.Match.sharesEvents(&last.Match) }) {
 			l.report(field.Value.Place, fmt.Sprintf("field %q comes from the latest event, which may be about another item than the one that completed the sequence", field.Name),
-				"add keep: 5 to carry the recent items, or publish each item's events under a key of its own")
+				"add keep: 5 to carry the recent items, or declare the item as an entity and give the audience its scope")
 		}
 	}
 }

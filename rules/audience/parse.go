@@ -81,6 +81,8 @@ type parser struct {
 	unlisted int
 	// conditions counts those of the definition being read.
 	conditions int
+	// defaultWindows are the conditions without within in the definition being read.
+	defaultWindows []Place
 	// expressions are the matches whose where is CEL.
 	expressions []Match
 }

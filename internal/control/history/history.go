@@ -40,6 +40,7 @@ type conditionsRecord struct {
 	Revision   uint64              `json:"revision"`
 	Conditions map[uint64]coverage `json:"conditions"`
 	Imports    []pastImport        `json:"imports,omitempty"` // oldest first
+	Copying    map[string]copying  `json:"copying,omitempty"` // by entity
 }
 
 // History is the coverage of one revision's conditions.
@@ -101,6 +102,7 @@ func (h *History) next(ctx context.Context, d *bus.Definitions) (*History, error
 			h.record.Conditions[o.ID] = c
 		}
 	}
+	h.limitToCopies()
 	return h, nil
 }
 
@@ -146,7 +148,10 @@ func (h *History) After(set *rules.RuleSet, at int64) *History {
 		}
 		conditions[o.ID] = c
 	}
-	return &History{set: set, log: h.log, record: conditionsRecord{set.Revision(), conditions, h.record.Imports}, stored: h.stored, applied: h.applied + 1}
+	record := conditionsRecord{set.Revision(), conditions, h.record.Imports, copyingAfter(h.record.Copying, set, at)}
+	next := &History{set: set, log: h.log, record: record, stored: h.stored, applied: h.applied + 1}
+	next.limitToCopies()
+	return next
 }
 
 // extend records that some events are counted from an earlier instant.

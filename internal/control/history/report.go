@@ -37,10 +37,11 @@ func (h *History) Keys() []membership.AudienceKey {
 	return keys
 }
 
-// Conditions returns the history of the definitions' conditions with windows over an hour.
+// Conditions returns the history of the definitions' conditions with windows over an hour. An entity's key
+// stands for the definitions in its scope.
 func (h *History) Conditions(now time.Time, keys ...membership.AudienceKey) []Condition {
 	all := []Condition{}
-	for _, key := range keys {
+	for _, key := range h.withScopes(keys) {
 		for _, l := range h.set.LookbacksOf(key) {
 			if l.Span > spanMin {
 				all = append(all, h.describe(key, &l, now))
@@ -68,6 +69,10 @@ func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now ti
 	since := time.UnixMilli(from).UTC()
 	c.Since = &since
 	c.Remedy = "load the earlier events with `usher import`"
+	who := "users"
+	if l.Scope != "" {
+		c.Remedy, who = "load the earlier events with `usher import --entity "+l.Scope+"`", "keys of entity "+l.Scope
+	}
 	if earlier := h.unused(l); len(earlier) > 0 {
 		c.Remedy = h.repeat(earlier)
 	}
@@ -83,7 +88,7 @@ func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now ti
 	c.Complete = false
 	c.Problem = fmt.Sprintf("%q has no history before %s", l.Label, minute(since))
 	if l.Admits {
-		c.Problem += ", so users with earlier events are wrongly included"
+		c.Problem += ", so " + who + " with earlier events are wrongly included"
 	}
 	return c
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/usher-audiences/usher/actors"
@@ -26,13 +27,21 @@ type Question struct {
 }
 
 // Explain explains a membership from an event log. A first pass finds the ids that are
-// merged with the user, and a second one evaluates their events. The error for an unknown
+// merged with the user, or that send copies to the entity, and a second one evaluates their events. The error for an unknown
 // audience wraps [actors.ErrAudience].
 func Explain(q *Question) (*membership.Explanation, error) {
+	if err := q.Rules.CheckScope(q.Key, q.Audience); err != nil {
+		return nil, err
+	}
+	senders := make(map[membership.UserKey]bool)
 	var links [][2]membership.UserKey
 	_, err := eachMessage(q, func(d *dryrun.Decoded, _ int) error {
 		for _, other := range d.SignsIn(q.Sessions) {
 			links = append(links, [2]membership.UserKey{d.Key(), other})
+		}
+		if ev := d.Event(); ev != nil && !senders[ev.Key] && q.Rules.ScopeOf(q.Key) != "" &&
+			slices.ContainsFunc(q.Rules.Copies(ev, 0), func(c rules.Copy) bool { return c.Key == q.Key }) {
+			senders[ev.Key], links = true, append(links, [2]membership.UserKey{q.Key, ev.Key})
 		}
 		return nil
 	})

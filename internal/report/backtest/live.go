@@ -33,6 +33,7 @@ type Live struct {
 	complete  []bool
 	revisions map[uint64]bool          // the revisions found in the logs; every partition has each
 	transfers map[recorded.Gift][]byte // the merge transfers that the simulated audiences produce
+	copies    *copyLog
 
 	liveMembers, simulatedMembers map[recordKey]bool // final memberships, live and simulated
 }
@@ -42,7 +43,7 @@ type Live struct {
 func NewLive(r *recorded.Installation, h *recorded.History, audiences []membership.AudienceKey, from, until time.Time) *Live {
 	return &Live{
 		installation: r, history: h, audiences: audiences, from: from.UnixMilli(), until: until.UnixMilli(),
-		revisions: make(map[uint64]bool), transfers: make(map[recorded.Gift][]byte),
+		revisions: make(map[uint64]bool), transfers: make(map[recorded.Gift][]byte), copies: newCopyLog(),
 	}
 }
 
@@ -60,8 +61,11 @@ func (l *Live) Run(ctx context.Context) ([]membership.Published, error) {
 	for pass := 1; ; pass++ {
 		before := maps.Clone(l.transfers)
 		all, err := l.pass(ctx)
-		if err != nil || l.audiences == nil || pass == passesMax || maps.EqualFunc(before, l.transfers, bytes.Equal) {
+		if err != nil || l.audiences == nil || pass == passesMax {
 			return all, err
+		}
+		if !l.copies.findMissing(len(l.complete)) && maps.EqualFunc(before, l.transfers, bytes.Equal) {
+			return all, nil
 		}
 	}
 }
@@ -77,7 +81,7 @@ func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 			if l.wanted(t) {
 				all = append(all, t.Clone())
 			}
-		}, func(at membership.Position, payload []byte) { l.transfers[recorded.Gift{Sender: p, At: at}] = payload })
+		}, func(at membership.Position, payload []byte) { l.give(p, at, payload) })
 		if err == nil {
 			err = l.play(ctx, p, run)
 		}
@@ -87,17 +91,27 @@ func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 		if err != nil {
 			return nil, err
 		}
-		l.Users += run.Keys()
+		l.Users += run.Users()
 	}
 	sortTransitions(all)
 	return all, nil
 }
 
+// give keeps a transfer that a simulated key of a partition sends.
+func (l *Live) give(p int, at membership.Position, payload []byte) {
+	if id, isCopy := idOfCopy(p, at, payload); isCopy {
+		l.copies.sent[id] = dryrun.Message{Kind: rules.TransferInput, At: at.At, Body: payload}
+	} else {
+		l.transfers[recorded.Gift{Sender: p, At: at}] = payload
+	}
+}
+
 // play runs one partition's log.
 func (l *Live) play(ctx context.Context, p int, run *dryrun.Run) error {
 	l.complete[p] = true
-	firstSeq := uint64(0)
-	return l.installation.Log(ctx, p, func(m *recorded.Message) error {
+	firstSeq, missing := uint64(0), l.copies.missing[p]
+	err := l.installation.Log(ctx, p, func(m *recorded.Message) error {
+		missing = deliver(run, missing, m.At)
 		if firstSeq == 0 {
 			firstSeq = m.Seq
 			l.complete[p] = m.Seq == 1
@@ -111,14 +125,20 @@ func (l *Live) play(ctx context.Context, p int, run *dryrun.Run) error {
 			return l.history.Replace(ctx, run, p, m)
 		}
 		l.Messages++
-		if payload, ok := l.transfers[m.Given]; ok && m.Kind == rules.TransferInput && l.audiences != nil {
-			m.Body = payload
+		if m.Kind == rules.TransferInput && l.audiences != nil {
+			if id, isCopy := idOfCopy(m.Given.Sender, m.Given.At, m.Body); isCopy {
+				l.copies.logged[id] = true
+			} else if payload, ok := l.transfers[m.Given]; ok {
+				m.Body = payload
+			}
 		}
 		if run.Apply(m.Message) != nil {
 			l.Rejected++
 		}
 		return nil
 	})
+	deliver(run, missing, membership.Never)
+	return err
 }
 
 // note tracks the memberships of the selected audiences.

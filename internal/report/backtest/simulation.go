@@ -60,7 +60,7 @@ func NewSimulation(log *eventlog.Reader, out *bufio.Writer, cfg Config) *Simulat
 func (s *Simulation) Now() int64 { return s.run.now }
 
 // Users returns how many users have had a message.
-func (s *Simulation) Users() int { return s.run.keys() }
+func (s *Simulation) Users() int { return s.run.users() }
 
 // Advance moves time forward after the last line, and writes the resulting transitions.
 func (s *Simulation) Advance(until int64) error {

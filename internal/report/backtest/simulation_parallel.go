@@ -59,6 +59,9 @@ type mergeGroup struct {
 
 func newParallelRun(set *rules.RuleSet, config session.Config, cores int) *parallelRun {
 	p := &parallelRun{set: set, config: config, groups: make(map[membership.UserKey]*mergeGroup), seed: maphash.MakeSeed()}
+	if len(set.Scopes()) > 0 {
+		cores = 1 // copies connect any users
+	}
 	for range cores {
 		q := &shard{}
 		q.run = dryrun.New(set, config, q.emit)
@@ -253,10 +256,10 @@ func (t *output) compare(u *output) int {
 	return cmp.Or(cmp.Compare(t.at.At, u.at.At), cmp.Compare(t.at.Seq, u.at.Seq), cmp.Compare(t.key, u.key))
 }
 
-// keys returns how many keys have had a message.
-func (p *parallelRun) keys() (n int) {
+// users returns how many users have had a message.
+func (p *parallelRun) users() (n int) {
 	for _, q := range p.shards {
-		n += q.run.Keys()
+		n += q.run.Users()
 	}
 	return n
 }

@@ -74,7 +74,7 @@ func simulatedOn(t *testing.T, cores int, log string) string {
 		t.Fatal(err)
 	}
 	p.write(&out, endOfLog())
-	fmt.Fprintf(&out, "%d keys", p.keys())
+	fmt.Fprintf(&out, "%d keys", p.users())
 	return out.String()
 }
 

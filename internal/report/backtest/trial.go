@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -36,7 +37,7 @@ type Trial struct {
 
 // NewTrial returns a trial of definitions that are part of set.
 func NewTrial(definitions []*audience.Definition, set *rules.RuleSet, sessions session.Config) *Trial {
-	t := &Trial{definitions: definitions, set: set, sessions: sessions, sightings: rules.NewSightings(definitions), transitions: make(map[membership.AudienceKey]int)}
+	t := &Trial{definitions: definitions, set: set, sessions: sessions, sightings: set.Sightings(definitions), transitions: make(map[membership.AudienceKey]int)}
 	t.run = dryrun.New(t.set, t.sessions, t.count)
 	return t
 }
@@ -135,6 +136,11 @@ func sight(s *rules.Sightings, set *rules.RuleSet, m dryrun.Message, now int64, 
 // Findings returns the warnings. Budget is the maximum transitions per event of one audience.
 func (t *Trial) Findings(budget float64) audience.Diagnostics {
 	found := t.sightings.Findings()
+	ignored := audience.GroupTraitsIgnored(audience.Place{})
+	if t.sightings.IgnoresGroupTraits() && len(t.definitions) > 0 && !slices.ContainsFunc(found, func(d audience.Diagnostic) bool { return d.Message == ignored.Message }) {
+		ignored.File = t.definitions[0].Place.File
+		found = append(found, ignored)
+	}
 	events := fmt.Sprintf("%d events", t.Events)
 	if t.Events == 1 {
 		events = "1 event"
@@ -164,7 +170,7 @@ func (t *Trial) Transitions(audiences []membership.AudienceKey) int {
 
 // Unread reports the values of the messages that the definition could not compare.
 func Unread(set *rules.RuleSet, d *audience.Definition, messages []dryrun.Message) audience.Diagnostics {
-	s := rules.NewSightings([]*audience.Definition{d})
+	s := set.Sightings([]*audience.Definition{d})
 	for _, m := range messages {
 		_ = sight(s, set, m, m.At, nil) // each was applied before
 	}
@@ -186,11 +192,11 @@ func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 	if err != nil {
 		return nil, 0, err
 	}
-	set, err := rules.Compile(0, nil)
+	set, err := r.Entities(ctx, definitions)
 	if err != nil {
 		return nil, 0, err
 	}
-	s := rules.NewSightings(definitions)
+	s := set.Sightings(definitions)
 	for p := range r.Settings.Partitions {
 		routed := r.Part(p, nil).Routed
 		err := r.LogFrom(ctx, p, now.Add(-RecentWindow).UnixMilli(), func(m *recorded.Message) error {

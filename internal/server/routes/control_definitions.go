@@ -52,14 +52,15 @@ func (r *controlRoutes) addDefinitions() {
 }
 
 type definitionSummary struct {
-	Key     string `json:"key" doc:"An audience's key, or attribute:NAME."`
-	Kind    string `json:"kind" enum:"audience,attribute"`
+	Key     string `json:"key" doc:"An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME."`
+	Kind    string `json:"kind" enum:"audience,attribute,entity,cap"`
 	Name    string `json:"name,omitempty" doc:"The display name."`
+	Scope   string `json:"scope,omitempty" doc:"The entity to which an audience or attribute applies. Absent for users."`
 	Version uint64 `json:"version"`
 }
 
 func summarize(def *audience.Definition, version uint64) definitionSummary {
-	return definitionSummary{Key: string(def.Audience), Kind: control.RefOf(def.Audience).Kind, Name: def.Name, Version: version}
+	return definitionSummary{Key: string(def.Audience), Kind: control.RefOf(def.Audience).Kind, Name: def.Name, Scope: def.Scope, Version: version}
 }
 
 type definitionList struct {
@@ -82,7 +83,7 @@ func (c *call) listDefinitions(ctx context.Context, in *Page) (*definitionList, 
 }
 
 type definitionPath struct {
-	Key string `path:"key" doc:"An audience's key, or attribute:NAME."`
+	Key string `path:"key" doc:"An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME."`
 }
 
 type storedDefinition struct {
@@ -124,6 +125,8 @@ type applyRequest struct {
 	DryRun   bool    `json:"dryRun,omitempty"`
 	Revision *uint64 `json:"revision,omitempty" doc:"Fail with conflict unless this is the newest revision."`
 	Wait     bool    `json:"wait,omitempty" doc:"Wait up to 10 s until the revision is active and its transitions are stored."`
+
+	ReservePrefixes bool `json:"reservePrefixes,omitempty" doc:"Declare an entity although existing users have its prefix. Otherwise that fails with in_use."`
 }
 
 type changeResult struct {
@@ -177,7 +180,8 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 	if in.Body.Prune && !documents.HasAudience() {
 		return nil, control.Refusef(control.CodeInvalid, "the text defines no audience, so prune would delete all of them")
 	}
-	return c.change(ctx, &control.Request{Documents: documents, Prune: in.Body.Prune, DryRun: in.Body.DryRun, Revision: in.Body.Revision}, in.Body.Wait)
+	request := &control.Request{Documents: documents, Prune: in.Body.Prune, DryRun: in.Body.DryRun, Revision: in.Body.Revision, ReservePrefixes: in.Body.ReservePrefixes}
+	return c.change(ctx, request, in.Body.Wait)
 }
 
 // change makes a request, unless it names a resource that the caller may not change.
@@ -210,6 +214,9 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	for _, key := range plan.EndsMeasurements {
 		result.Findings = append(result.Findings, finding{Severity: "warning", Message: "this change ends the measurement of " + string(key) + " and discards its lift result"})
 	}
+	for _, taken := range plan.TakenPrefixes {
+		result.Findings = append(result.Findings, finding{Severity: "warning", Message: taken.String(), Remedy: "choose another name, or set reservePrefixes"})
+	}
 	result.DiscardsImports = losses
 	for _, l := range losses {
 		result.Findings = append(result.Findings, finding{Severity: "warning", Message: string(l.Key) + ": " + l.Problem, Remedy: l.Remedy})
@@ -219,7 +226,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 }
 
 type deleteDefinitionInput struct {
-	Key      string `path:"key" doc:"An audience's key, or attribute:NAME."`
+	Key      string `path:"key" doc:"An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME."`
 	Version  uint64 `query:"version" minimum:"1" doc:"Fail with conflict unless the definition has this version."`
 	Revision uint64 `query:"revision" minimum:"1" doc:"Fail with conflict unless this is the newest revision."`
 	DryRun   bool   `query:"dryRun"`

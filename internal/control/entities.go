@@ -1,0 +1,51 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// TakenPrefix is the prefix of a new entity that a stored key already has.
+type TakenPrefix struct {
+	Entity  string
+	Example membership.UserKey
+}
+
+// String says what declaring the entity does to such keys.
+func (t TakenPrefix) String() string {
+	return fmt.Sprintf("entity %s reserves the prefix of existing users, such as %q: they would leave all audiences and keep only their traits",
+		t.Entity, audience.ClipWord(string(t.Example)))
+}
+
+// findTakenPrefixes sets the plan's TakenPrefixes.
+func (s *Service) findTakenPrefixes(ctx context.Context, plan *Plan) error {
+	scopes := plan.Entities(Added)
+	if len(scopes) == 0 {
+		return nil
+	}
+	installation, err := recorded.Of(ctx, s.conn)
+	if err != nil {
+		return err
+	}
+	found, err := installation.KeyIn(ctx, scopes)
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		plan.TakenPrefixes = append(plan.TakenPrefixes, TakenPrefix{name, found[name]})
+	}
+	return err
+}
+
+// Entities returns the sorted names of the entities with one kind of change, such as [Added].
+func (p *Plan) Entities(change string) (names membership.Scopes) {
+	for _, item := range p.Items() {
+		if item.Kind == KindEntity && item.Change == change {
+			names = append(names, item.Name)
+		}
+	}
+	return names
+}

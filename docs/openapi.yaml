@@ -362,6 +362,9 @@ components:
         prune:
           description: Delete the definitions that the text lacks, and likewise the resources of the kinds that it has.
           type: boolean
+        reservePrefixes:
+          description: Declare an entity although existing users have its prefix. Otherwise that fails with in_use.
+          type: boolean
         revision:
           description: Fail with conflict unless this is the newest revision.
           format: int64
@@ -1011,15 +1014,20 @@ components:
       additionalProperties: false
       properties:
         key:
-          description: An audience's key, or attribute:NAME.
+          description: An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME.
           type: string
         kind:
           enum:
             - audience
             - attribute
+            - entity
+            - cap
           type: string
         name:
           description: The display name.
+          type: string
+        scope:
+          description: The entity to which an audience or attribute applies. Absent for users.
           type: string
         version:
           format: int64
@@ -5075,12 +5083,12 @@ paths:
       description: The members of an audience exit.
       operationId: delete-definition
       parameters:
-        - description: An audience's key, or attribute:NAME.
+        - description: An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME.
           in: path
           name: key
           required: true
           schema:
-            description: An audience's key, or attribute:NAME.
+            description: An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME.
             type: string
         - description: Fail with conflict unless the definition has this version.
           explode: false
@@ -5177,12 +5185,12 @@ paths:
     get:
       operationId: get-definition
       parameters:
-        - description: An audience's key, or attribute:NAME.
+        - description: An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME.
           in: path
           name: key
           required: true
           schema:
-            description: An audience's key, or attribute:NAME.
+            description: An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME.
             type: string
       responses:
         "200":

@@ -13,6 +13,16 @@
 // a removal, which an erasure stores in TRANSITIONS on a subject that only its
 // destination reads.
 //
+// A batch waits up to 50 ms to fill and holds one transition per user. A failed batch is
+// halved until the failing transitions are alone. First attempts have priority, and retries
+// use at most half of the concurrency. NATS's max_ack_pending also bounds the window, and
+// once pending bodies total 16 MB, further ones are read again for each attempt. An erased
+// user's transition may count as a dead letter until the next sweep reaches it, usually
+// within 30 seconds; a redrive counts it as superseded.
+//
+// In an outage, a probe takes the newest untried user, known users first: 32 quickly, and
+// then two a second. Without one it takes a failed user, with backoff up to 30 seconds.
+//
 // A newly pinned engine briefly shortens the consumer's ack wait, to collect
 // everything that is unacknowledged. An engine that is idle for 5 seconds releases
 // the pin and leaves one long pull request, so the next transition pins a node. It

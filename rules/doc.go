@@ -29,6 +29,10 @@
 // stay in an archive, which merges and backfills include. Beyond 32 occurrences, a condition also keeps an
 // in-memory summary (a running sum or an index), which is never stored.
 //
+// An attribute or carried field has no result and no deadline, and is computed when a transition, a profile or
+// a condition needs it. So late events, merges and edits need no second mechanism, and idle users no timers.
+// A held-out member's transitions leave the step separately, so no reader of memberships needs to filter them.
+//
 // Results derived from a large value (selected rows, parts of formulas, its JSON) are cached in memory.
 // Values are immutable, so a cached result is valid while its inputs are the same objects, and an event does
 // not pay for values that it leaves unchanged.

@@ -11,4 +11,15 @@
 //
 // The package wires actors, bus and cluster together, and evaluates no audiences itself. Process-wide
 // concerns (flags, signals, memory, cores, HTTP listeners) are left to the program.
+//
+// # Queries that only Usher sends
+//
+//   - usher.admin.unsaved {partition}, for exports: hashes of the users whose snapshots are out of date.
+//   - usher.lookup.caught-up {key, anonymous}, for triggers: behind is absent if the user's stored transitions
+//     reflect the whole log, and otherwise user, partition or others.
+//   - usher.lookup.recipient {key, entity, require, attributes}, for triggers: the recipient's userId and
+//     attributes, or skip, or behind.
+//   - usher.import.entity {name}, for syncs: responds once every partition knows the entity.
+//   - usher.import.pace, which a bulk load sends after each burst: responds once no node has a backlog, or
+//     after 250 ms.
 package node

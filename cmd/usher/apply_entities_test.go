@@ -45,6 +45,8 @@ func TestEntityLifecycle(t *testing.T) {
 		return strings.Contains(out, "account:acme")
 	})
 	want(0, "other: 0 members; 1 enter", "apply", "--dry-run", file("audience: other\nscope: account\nwhen: {event: Task Done, count: 2, within: 1d}"))
+	want(0, `"Other" is not copied to entity account`, "apply", "--dry-run", file(strings.Replace(teamText, "Task Done", "Other", 1)))
+	want(0, `in audience team: "Task Done" is not copied`, "apply", "--dry-run", file(strings.Replace(accountText, "Task Done", "Other", 1)))
 	want(exitUsage, "id of entity account cannot change", "apply", file(strings.Replace(accountText, "id: account", "id: other", 1)))
 	want(exitUsage, "owned of entity account cannot change", "apply", file("owned: true\n"+accountText))
 	want(exitUsage, "cannot delete entity:account: it is used by team", "delete", "entity:account", "--yes")

@@ -49,3 +49,22 @@ func (p *Plan) Entities(change string) (names membership.Scopes) {
 	}
 	return names
 }
+
+// scopeWarnings judges the given definitions against stored entities, and stored definitions against the given
+// entities.
+func scopeWarnings(given []*audience.Definition, all Definitions) (found audience.Diagnostics) {
+	named := byKey(given)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		entity := named[audience.EntityKey(all[key].Scope)]
+		if (entity == nil) == (named[key] == nil) {
+			continue // neither is given, or [Documents.Warnings] has judged them
+		}
+		for _, w := range audience.JudgeScope(all[key], all) {
+			if ref := RefOf(key); entity != nil {
+				w.Place, w.Message = entity.Place, fmt.Sprintf("in %s %s: %s", ref.Kind, ref.Name, w.Message)
+			}
+			found = append(found, w)
+		}
+	}
+	return found
+}

@@ -38,7 +38,7 @@ type Review struct {
 	Definitions Definitions
 }
 
-// Review compares resources, and references to holdouts, with the definitions that would follow
+// Review compares resources, and references to holdouts and entities, with the definitions that would follow
 // a plan, whichever side the documents change. It leaves out the warnings that [Documents.Warnings] has. The result
 // is incomplete, not nil, after an error.
 func (s *Service) Review(ctx context.Context, d *Documents, plan *Plan) (*Review, error) {
@@ -47,7 +47,7 @@ func (s *Service) Review(ctx context.Context, d *Documents, plan *Plan) (*Review
 	if definitions == nil {
 		return review, err
 	}
-	review.Warnings = append(review.Warnings, holdoutWarnings(d.Definitions, review.Definitions)...)
+	review.Warnings = slices.Concat(review.Warnings, holdoutWarnings(d.Definitions, review.Definitions), scopeWarnings(d.Definitions, review.Definitions))
 	said := map[string]bool{}
 	for _, w := range d.fitWarnings() {
 		said[w.Message] = true
@@ -66,7 +66,7 @@ func (s *Service) Review(ctx context.Context, d *Documents, plan *Plan) (*Review
 func (s *Service) readers(ctx context.Context, d *Documents, plan *Plan) ([]*Document, Definitions, error) {
 	docs, err := s.storedReaders(ctx, d, plan)
 	docs = slices.DeleteFunc(append(docs, d.Resources...), func(doc *Document) bool { return doc.Spec.Fit == nil })
-	if err != nil || len(docs) == 0 && !slices.ContainsFunc(d.Definitions, concernsHoldouts) {
+	if err != nil || len(docs) == 0 && !slices.ContainsFunc(d.Definitions, concernsOthers) {
 		return nil, nil, err
 	}
 	_, stored, err := s.conn.Definitions().Revision(ctx, plan.Definitions.Revision)
@@ -114,8 +114,9 @@ func (s *Service) logRecreations(actor Actor, r *Request, plan *Plan) {
 	}
 }
 
-func concernsHoldouts(d *audience.Definition) bool {
-	return d.Holdout != nil || len(audience.References(d.When)) > 0
+// concernsOthers reports whether the warnings about a definition may depend on stored ones.
+func concernsOthers(d *audience.Definition) bool {
+	return d.Holdout != nil || d.Scope != "" || d.Entity != nil || len(audience.References(d.When)) > 0
 }
 
 // holdoutWarnings judges the references between the given definitions and the others of all.

@@ -1033,8 +1033,10 @@ export interface components {
             enrollments?: {
                 [key: string]: components["schemas"]["RulesEnrollment"];
             };
+            entity?: string;
             /** Format: int64 */
             erased?: number;
+            erasing?: boolean;
             /** Format: int64 */
             idle: number;
             key: string;
@@ -1046,6 +1048,9 @@ export interface components {
             /** Format: int64 */
             next: number | null;
             node?: string;
+            owned?: string[];
+            /** Format: int64 */
+            ownedAt?: number;
             /** Format: int64 */
             partition: number;
             profile?: components["schemas"]["MembershipAttributes"];
@@ -1156,6 +1161,8 @@ export interface components {
             dryRun?: boolean;
             /** @description Delete the definitions that the text lacks, and likewise the resources of the kinds that it has. */
             prune?: boolean;
+            /** @description Declare an entity although existing users have its prefix. Otherwise that fails with in_use. */
+            reservePrefixes?: boolean;
             /**
              * Format: int64
              * @description Fail with conflict unless this is the newest revision.
@@ -1451,12 +1458,14 @@ export interface components {
             revision: number;
         };
         DefinitionSummary: {
-            /** @description An audience's key, or attribute:NAME. */
+            /** @description An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME. */
             key: string;
             /** @enum {string} */
-            kind: "audience" | "attribute";
+            kind: "audience" | "attribute" | "entity" | "cap";
             /** @description The display name. */
             name?: string;
+            /** @description The entity to which an audience or attribute applies. Absent for users. */
+            scope?: string;
             /** Format: int64 */
             version: number;
         };
@@ -2267,8 +2276,8 @@ export interface components {
             would?: components["schemas"]["MembershipWould"][];
         };
         MembershipGate: {
-            rule: string;
             cap?: string;
+            rule: string;
             text: string;
             /** Format: int64 */
             until: number | null;
@@ -2849,6 +2858,7 @@ export interface components {
             n: number;
             omitted?: string[];
             position: string;
+            scope?: string;
             sessionId?: string;
             shadow?: boolean;
             type: string;
@@ -4219,7 +4229,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description An audience's key, or attribute:NAME. */
+                /** @description An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME. */
                 key: string;
             };
             cookie?: never;
@@ -4313,7 +4323,7 @@ export interface operations {
             };
             header?: never;
             path: {
-                /** @description An audience's key, or attribute:NAME. */
+                /** @description An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME. */
                 key: string;
             };
             cookie?: never;

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules"
@@ -26,6 +27,11 @@ func copyingAfter(before map[string]copying, set *rules.RuleSet, at int64) map[s
 			now.Events[name] = at
 			if since, covered := old.covering(name); covered {
 				now.Events[name] = since
+			}
+		}
+		for name, since := range old.Events { // a wider pattern continues a narrower one
+			if slices.ContainsFunc(e.Events, func(copied string) bool { return audience.NameCovers(copied, name) }) {
+				now.Events[name] = min(since, cmp.Or(now.Events[name], since))
 			}
 		}
 		if now.Groups = old.Groups; !e.Groups {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/api"
@@ -216,4 +217,20 @@ func TestPageKeepsEqualNamesTogether(t *testing.T) {
 	if !slices.Equal(page, []string{"a", "b", "b"}) || next != "b" {
 		t.Errorf("got %q and the cursor %q, want a, b, b and the cursor b", page, next)
 	}
+}
+
+func TestManageEntities(t *testing.T) {
+	t.Parallel()
+	m := newManager(t)
+	const account, team = "entity: account\n---\n", "audience: team\nscope: account\nwhen: {trait: plan, eq: pro}\n"
+	if _, err := m.node.Conn().NATS().Request("traits.account:old", []byte(`{"userId":"account:old","traits":{"plan":"pro"}}`), time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	m.expect("POST /v1/definitions", fields{"text": account + team, "dryRun": true}, 200, "account:old")
+	m.expect("POST /v1/definitions", fields{"text": account + team}, 409, `"code":"in_use"`, "account:old")
+	m.expect("POST /v1/definitions", fields{"text": account + team, "reservePrefixes": true}, 200, `"kind":"entity"`)
+	m.expect("POST /v1/definitions", fields{"text": team + "linger: 1m"}, 200, `"changed":true`, "!account:old")
+	m.expect("GET /v1/definitions", nil, 200, `"key":"entity:account","kind":"entity"`, `"scope":"account"`)
+	m.expect("GET /v1/definitions/entity:account", nil, 200, `"definition":{"entity":"account"}`)
+	m.expect("DELETE /v1/definitions/entity:account", nil, 422, "used by team")
 }

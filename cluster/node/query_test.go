@@ -145,6 +145,38 @@ func TestHindsight(t *testing.T) {
 	}
 }
 
+// TestBacktestAppliesCaps: an audience of higher priority takes the only slot of one of two users.
+func TestBacktestAppliesCaps(t *testing.T) {
+	t.Parallel()
+	const browse = "audience: browse\nwhen: {event: [A, B]}\n"
+	n := startForTest(t, func(c *Config) {
+		c.Audiences = definitions(t, browse+"---\naudience: cart\nwhen: {event: A}\n---\ncap: m\naudiences: [cart, browse]\nmax_entries: {count: 1, within: 1d}\n")
+	})
+	nc := connect(t, n)
+	client, err := usher.FromConn(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request := previewRequest{Draft: Draft{Definitions: browse}, Since: time.Now().UnixMilli() - 1000}
+	for _, e := range []usher.Event{{Event: "A", UserID: "ann"}, {Event: "B", UserID: "ben"}} {
+		if err := client.Publish(t.Context(), e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	request.Until = time.Now().UnixMilli() + 1
+	entries := 0
+	for request.Partition = range n.Installation().Partitions {
+		f, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, quickTimeouts())
+		if err != nil {
+			t.Fatal(err)
+		}
+		entries += f.Past.Changes.With
+	}
+	if entries != 1 {
+		t.Errorf("got %d entries, want only ben's", entries)
+	}
+}
+
 // TestTrailSurvives: the positions of a user's events survive a restart, so that explaining the past reads
 // only those events.
 func TestTrailSurvives(t *testing.T) {

@@ -44,7 +44,7 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 	if draft != nil {
 		key, defs[draft.Audience] = draft.Audience, draft
 	}
-	if defs[key] == nil {
+	if defs[key] == nil || defs[key].IsDeclaration() {
 		return nil, fmt.Errorf("%w: %q", actors.ErrAudience, key)
 	}
 	with, without, err := compilePair(key, defs)

@@ -26,7 +26,7 @@ type getFlags struct {
 func newGet(term *terminal) *cobra.Command {
 	var flags getFlags
 	cmd := &cobra.Command{
-		Use:   "get [AUDIENCE | attribute:NAME | entity:NAME]",
+		Use:   "get [AUDIENCE | attribute:NAME | entity:NAME | cap:NAME]",
 		Short: "List or show the active definitions",
 		Long: `List the active audiences, or show one. The list also names audiences that have
 had no entry for a day. -o yaml and -o json print definitions that apply can

@@ -120,12 +120,15 @@ func formatSince(first int64) string {
 	return membership.FormatTime(first)
 }
 
-// keys returns the audiences that the documents define.
+// keys returns the audiences that the documents define, or list in a cap.
 func (d *documents) keys() []membership.AudienceKey {
 	keys := make([]membership.AudienceKey, 0, len(d.definitions))
 	for _, definition := range d.definitions {
 		if !definition.IsDeclaration() {
 			keys = append(keys, definition.Audience)
+		}
+		for _, listed := range definition.Cap.Listed() {
+			keys = append(keys, listed.Audience)
 		}
 	}
 	slices.Sort(keys)

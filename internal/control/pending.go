@@ -19,7 +19,8 @@ const statusTimeout = 3 * time.Second
 // Pending describes the stored revisions whose transitions are not all stored yet.
 type Pending struct {
 	Since time.Time // when the oldest was stored, by the servers' clock
-	// Affected are the definitions that they add or change, and those that depend on one.
+	// Affected are the definitions that they add or change, the audiences of caps that they change or delete,
+	// and those that depend on one.
 	Affected map[membership.AudienceKey]bool
 }
 
@@ -30,7 +31,7 @@ func PendingAfter(ctx context.Context, conn *bus.Conn, revision uint64) (Pending
 	if err != nil || newest.Revision <= revision {
 		return Pending{}, err
 	}
-	before, _, err := d.Revision(ctx, revision)
+	before, earlier, err := d.Revision(ctx, revision)
 	if err != nil {
 		return Pending{}, err
 	}
@@ -48,6 +49,11 @@ func PendingAfter(ctx context.Context, conn *bus.Conn, revision uint64) (Pending
 			changed = append(changed, e.Key)
 		}
 	}
+	for i, def := range earlier {
+		if def.Cap != nil && !slices.Contains(newest.Audiences, before.Audiences[i]) {
+			changed = append(changed, rules.Dependencies(def)...)
+		}
+	}
 	return Pending{oldest.StoredAt(), WithDependents(definitions, changed...)}, nil
 }
 
@@ -55,6 +61,9 @@ func PendingAfter(ctx context.Context, conn *bus.Conn, revision uint64) (Pending
 func WithDependents(definitions []*audience.Definition, keys ...membership.AudienceKey) map[membership.AudienceKey]bool {
 	users := make(map[membership.AudienceKey][]membership.AudienceKey)
 	for _, d := range definitions {
+		if d.Cap != nil { // it has no members
+			continue
+		}
 		for _, key := range rules.Dependencies(d) {
 			users[key] = append(users[key], d.Audience)
 		}

@@ -33,4 +33,12 @@ func TestResourceJoinsAPendingChange(t *testing.T) {
 	if err != nil || len(pending.Affected) != 2 || !pending.Affected["carts"] || !pending.Affected["buyers"] {
 		t.Errorf("got %+v, %v; want carts and its dependent", pending, err)
 	}
+
+	for _, count := range []string{"1", "2"} {
+		_, err = f.Apply(t.Context(), ann(), f.request("cap: m\naudiences: [other]\nmax_entries: {per: day, count: "+count+"}\n"))
+		f.must(err)
+	}
+	if pending, err = PendingAfter(t.Context(), f.conn, 4); err != nil || !pending.Affected["other"] || pending.Affected["carts"] {
+		t.Errorf("got %+v, %v; want the audience of the edited cap", pending, err)
+	}
 }

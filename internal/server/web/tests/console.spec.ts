@@ -339,7 +339,7 @@ test('it can be used by everybody, in each light and on a phone', async ({ page 
   await using node = await new Node().start('--partitions', '8')
   node.apply(bigCart)
   node.run('publish', 'u_1', added)
-  const views = { '#/': 'Live transitions', '#/people/u_1': 'Why', '#/people': 'Search', '#/audiences/big-cart': 'Members', '#/audiences': 'New audience', '#/events': 'Product Added', '#/installation': 'Rebalances and failovers' }
+  const views = { '#/': 'Live transitions', '#/people/u_1': 'Why', '#/people': 'Search', '#/audiences/big-cart': 'Members', '#/audiences': 'Big cart', '#/edit/big-cart': 'Members', '#/edit': 'New audience', '#/events': 'Product Added', '#/installation': 'Rebalances and failovers' }
   for (const colorScheme of ['light', 'dark'] as const) {
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' })
     for (const width of [1440, 390]) {

@@ -12,7 +12,7 @@ test('an edit or a deletion that discards imported events names the import', asy
   writeFileSync(orders, 'user_id,event,timestamp,total\nann,Order,2020-01-01,500\n')
   node.run('import', orders)
 
-  await page.goto(node.console + '#/audiences/vip')
+  await page.goto(node.console + '#/edit/vip')
   await page.getByRole('button', { name: 'Delete', exact: true }).click()
   await expect(page.getByRole('dialog', { name: 'Delete vip?' })).toContainText(`usher import ${orders}`)
   await page.getByRole('button', { name: 'Cancel' }).click()

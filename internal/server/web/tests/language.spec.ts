@@ -22,7 +22,7 @@ test('the builder shows rows, anniversaries, versions and calendar windows, and 
   const all = (price: number) => [...conditions.map(([c]) => c), { ...today, where: { price: { gte: price } } }]
   const errors: string[] = []
   page.on('pageerror', (error) => errors.push(error.message))
-  await page.goto(node.console + '#/audiences')
+  await page.goto(node.console + '#/edit')
   await page.locator('.cm-content').press('ControlOrMeta+a')
   await page.keyboard.insertText(`audience: a\nwhen: ${JSON.stringify({ all: all(1) })}`)
 

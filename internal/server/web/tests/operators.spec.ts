@@ -14,7 +14,7 @@ const test = base.extend<{ node: Node }>({
     node.run('publish', 'u_3', '{"event": "Viewed", "properties": {"category": "books", "price": 30}}')
     const errors: string[] = []
     page.on('pageerror', (error) => errors.push(error.message))
-    await page.goto(node.console + '#/audiences')
+    await page.goto(node.console + '#/edit')
     await use(node)
     expect(errors).toEqual([])
   },

@@ -61,7 +61,7 @@ test.afterAll(() => node[Symbol.asyncDispose]())
 test.beforeEach(async ({ page }) => {
   errors = []
   page.on('pageerror', (error) => errors.push(error.message))
-  await page.goto(node.console + '#/audiences')
+  await page.goto(node.console + '#/edit')
 })
 
 test.afterEach(() => expect(errors).toEqual([]))

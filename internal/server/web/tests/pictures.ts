@@ -27,7 +27,7 @@ test('the console', async ({ page }) => {
   await expect(page.locator('th.curve')).toHaveText(/^Last [1-9] min/, { timeout: 120_000 })
   await draw(page, 'console-now')
   await page.setViewportSize({ width: 1440, height: 1180 })
-  await page.goto(address + '#/audiences/high-intent-free-plan')
+  await page.goto(address + '#/edit/high-intent-free-plan')
   await page.getByRole('button', { name: '3 times or more', exact: true }).click()
   await page.getByRole('button', { name: 'Decrease' }).click()
   await expect(page.getByText('all users evaluated')).toBeVisible()

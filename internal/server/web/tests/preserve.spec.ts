@@ -72,7 +72,7 @@ test('what has no control is shown as YAML, or named', () => {
 test('the builder keeps what it cannot show, and the visibility of a stored audience', async ({ page }) => {
   await using node = await new Node().start()
   node.apply(text)
-  await page.goto(node.console + '#/audiences/a')
+  await page.goto(node.console + '#/edit/a')
   await expect(page.getByRole('switch', { name: 'Visible to browsers' })).toBeChecked()
   await click(page, 'in this session, within 1 hour 30 minutes')
   await expect(page.getByLabel('Amount')).toHaveValue('90')

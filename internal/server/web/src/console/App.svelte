@@ -14,6 +14,7 @@
 
   const views = [
     ['now', 'Overview', '#/'],
+    ['audiences', 'Audiences', '#/audiences'],
     ['people', 'Users', '#/people'],
     ['events', 'Events', '#/events'],
     ['sources', 'Sources', '#/sources'],
@@ -22,8 +23,8 @@
     ['settings', 'Settings', '#/settings'],
   ] as const
   const lazy = $derived(lazyViews.get(route.view))
-  const at = $derived(route.view === 'audiences' ? 'now' : (lazy?.under ?? route.view))
-  const title = $derived(route.of && route.view === 'audiences' ? live.nameOf(route.of) : (route.view === 'settings' ? '' : route.of) || (lazy?.title ?? views.find((v) => v[0] === at)?.[1] ?? ''))
+  const at = $derived(route.view === 'edit' ? 'audiences' : (lazy?.under ?? route.view))
+  const title = $derived(route.of && (route.view === 'audiences' || route.view === 'edit') ? live.nameOf(route.of) : (route.view === 'settings' ? '' : route.of) || (lazy?.title ?? views.find((v) => v[0] === at)?.[1] ?? ''))
   let wanted = $state('')
   let field = $state<HTMLInputElement>()
 
@@ -87,7 +88,7 @@
 <main class:stale={live.lost !== undefined}>
   {#if route.view === 'people'}
     {#key route.of}<Person key={route.of} />{/key}
-  {:else if route.view === 'audiences'}
+  {:else if route.view === 'edit'}
     {#key route.of}<Audience key={route.of} />{/key}
   {:else if route.view === 'events'}
     <Events />

@@ -134,7 +134,7 @@
   {/if}
   <a class="button upload" href="#/upload">Upload a list</a>
   <a class="button attributes" href="#/attributes">Attributes</a>
-  <a class="button new" href="#/audiences" aria-keyshortcuts="n">New audience <kbd aria-hidden="true">n</kbd></a>
+  <a class="button new" href="#/edit" aria-keyshortcuts="n">New audience <kbd aria-hidden="true">n</kbd></a>
 </div>
 <div class="box" class:dense bind:this={box} bind:clientHeight={room} onscroll={() => (top = box!.scrollTop)}>
   <!-- svelte-ignore a11y_no_noninteractive_element_interactions (the links in it are what has the keys) -->

@@ -6,7 +6,7 @@
   import Feed from './Feed.svelte'
   import List from './List.svelte'
   import { live } from './live.svelte'
-  import { audience } from './route.svelte'
+  import { audience, editor } from './route.svelte'
   import { clock, count, milliseconds, number, rate, span } from './words'
 
   const rows = $derived(live.rows ?? [])
@@ -35,7 +35,7 @@
     const quiet = rows.filter((r) => r.key in live.quiet && r.is.status !== 'paused').sort((a, b) => live.quiet[b.key]! - live.quiet[a.key]!)
     for (const r of quiet) found.push([`No entries for ${span(f.at - live.quiet[r.key]!)}`, r.name, audience(r.key)])
     const shadows = rows.filter((r) => r.is.status === 'shadow')
-    if (shadows.length) found.push([`${count(shadows.length, 'audience')} in shadow mode`, 'Compare', audience(shadows[0]!.key)])
+    if (shadows.length) found.push([`${count(shadows.length, 'audience')} in shadow mode`, 'Compare', editor(shadows[0]!.key)])
     return found.slice(0, 3)
   })
 </script>
@@ -66,7 +66,7 @@
     {#if live.rows && live.all === 0}
       <Empty title="No audiences yet." command="usher apply big-cart.yaml">
         Get started to connect your site and pick a recipe, or apply a YAML file from a terminal.
-        {#snippet other()}<a class="button" href="#/audiences">New audience</a><a class="button" href="#/upload">Upload a list</a><a class="button main" href="#/start">Get started</a>{/snippet}
+        {#snippet other()}<a class="button" href="#/edit">New audience</a><a class="button" href="#/upload">Upload a list</a><a class="button main" href="#/start">Get started</a>{/snippet}
       </Empty>
     {:else if live.rows}
       {#if f?.seen === 0 && rows.every((r) => !r.members)}

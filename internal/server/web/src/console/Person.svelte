@@ -9,7 +9,7 @@
   import Moment from './Moment.svelte'
   import Overview from './Overview.svelte'
   import { type Explained, type Known, leaves, nameOf, particulars, type Recorded, stays, type Timeline, traitsTold, type Visit, visits, type Why } from './person'
-  import { audience, person, route } from './route.svelte'
+  import { editor, person, route } from './route.svelte'
   import { who } from './who.svelte'
   import { clock, count, number, short, span, value, when } from './words'
 
@@ -290,7 +290,7 @@
         <section class="card answer" aria-label="Explanation" aria-live="polite">
           {#if reading}<p class="quiet">Reading the log for {when(instant, live.now)}. The first request can be slow for a user with many events.</p>{/if}
           {#if draft && why && !reading}
-            <p class="draft">Evaluated with your <a class="link" href={audience(of!)}>draft</a> over the recorded history. <button class="button" onclick={() => (route.set('draft'), again())}>Show actual result</button></p>
+            <p class="draft">Evaluated with your <a class="link" href={editor(of!)}>draft</a> over the recorded history. <button class="button" onclick={() => (route.set('draft'), again())}>Show actual result</button></p>
           {/if}
           {#if why && !reading}<Answer {why} now={instant} />{/if}
         </section>

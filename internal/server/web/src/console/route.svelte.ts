@@ -55,5 +55,8 @@ export function person(key: string, audience?: string, at?: number, draft?: stri
 
 export const audience = (key: string) => `#/audiences/${encodeURIComponent(key)}`
 
+/** An audience in editing mode, or a new one without a key. */
+export const editor = (key = '') => `#/edit${key && '/' + encodeURIComponent(key)}`
+
 /** A new audience of people who did something: call is event, page or screen, where what its properties are. */
-export const beginning = (call: string, name: string, where: object) => `#/audiences?${new URLSearchParams({ [call]: name, ...(Object.keys(where).length && { where: JSON.stringify(where) }) })}`
+export const beginning = (call: string, name: string, where: object) => `#/edit?${new URLSearchParams({ [call]: name, ...(Object.keys(where).length && { where: JSON.stringify(where) }) })}`

@@ -10,11 +10,12 @@ export interface LazyView {
 
 /** The lazily loaded views, by the first part of their address: `#/NAME` or `#/NAME/SUBJECT`. */
 export const lazyViews = new Map<string, LazyView>([
-  ['lift', { title: 'Lift', under: 'now', load: () => import('./lift/Lift.svelte') }],
+  ['audiences', { title: 'Audiences', load: () => import('./campaign/Audiences.svelte') }],
+  ['lift', { title: 'Lift', under: 'audiences', load: () => import('./lift/Lift.svelte') }],
   ['start', { title: 'Get started', under: 'now', load: () => import('./start/Start.svelte') }],
-  ['attributes', { title: 'Attributes', under: 'now', load: () => import('./attributes/Attributes.svelte') }],
+  ['attributes', { title: 'Attributes', under: 'audiences', load: () => import('./attributes/Attributes.svelte') }],
   ['sources', { title: 'Sources', load: () => import('./sources/Sources.svelte') }],
   ['destinations', { title: 'Destinations', load: () => import('./destinations/Destinations.svelte') }],
   ['settings', { title: 'Settings', load: () => import('./settings/Settings.svelte') }],
-  ['upload', { title: 'Upload a list', under: 'now', load: () => import('./members/Upload.svelte') }],
+  ['upload', { title: 'Upload a list', under: 'audiences', load: () => import('./members/Upload.svelte') }],
 ])

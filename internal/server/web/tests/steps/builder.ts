@@ -70,8 +70,14 @@ export async function pickRecipe(page: Page, recipe: string, names: Record<strin
 }
 
 export async function newAudience(page: Page, name: string) {
-  await go(page, '#/audiences')
+  await go(page, '#/edit')
   await page.getByRole('textbox', { name: 'Name' }).fill(name)
+}
+
+/** Switches an audience's page to editing mode, unless it is in it. */
+export async function edit(page: Page) {
+  if (!page.url().includes('#/edit')) await page.getByRole('link', { name: 'Edit', exact: true }).click()
+  await expect(definition(page)).toBeVisible()
 }
 
 export async function newAttribute(page: Page, name: string) {

@@ -5,7 +5,7 @@
   import { drafts } from '../drafts'
   import History from '../History.svelte'
   import { live } from '../live.svelte'
-  import { audience, navigateWhileShown, route } from '../route.svelte'
+  import { audience, editor, navigateWhileShown, route } from '../route.svelte'
   import { who } from '../who.svelte'
   import { count, number, rate, when } from '../words'
   import Ask from './Ask.svelte'
@@ -161,7 +161,7 @@
     const other = live.row(next)
     const done = await draft.apply(set(set(draft.text, ['audience'], next), ['status'], 'shadow'), other?.version ?? 0)
     waits = false
-    if (done) navigate(audience(next))
+    if (done) navigate(editor(next))
   }
 
   /** Makes a draft of what is tried in the shadow. */

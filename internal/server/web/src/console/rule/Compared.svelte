@@ -4,7 +4,7 @@
   import { keepAsking, question } from '../ask'
   import Chart from '../Chart.svelte'
   import { type Curve, live } from '../live.svelte'
-  import { audience, person } from '../route.svelte'
+  import { editor, person } from '../route.svelte'
   import { number, roughly, short, when } from '../words'
 
   /** An audience, and the shadow in which a change of it is tried, live beside each other. */
@@ -56,7 +56,7 @@
 
 <section class="card" aria-label="Shadow comparison">
   <h2>
-    {#if at === is}Compared with its shadow <a href={audience(would)}>{would}</a>{:else}Compared with the active audience <a href={audience(is)}>{live.nameOf(is)}</a>{/if}
+    {#if at === is}Compared with its shadow <a href={editor(would)}>{would}</a>{:else}Compared with the active audience <a href={editor(is)}>{live.nameOf(is)}</a>{/if}
     {#if past}<span class="quiet">over the last {roughly(past.at.at(-1)! - past.at[0]!)}</span>{/if}
     {#if take}<button class="button" onclick={take}>Copy shadow to draft</button>{/if}
   </h2>

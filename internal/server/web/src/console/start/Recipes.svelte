@@ -37,7 +37,7 @@
 
   function open() {
     drafts.set('', { text, stored: { yaml: '', version: 0 } })
-    location.hash = '#/audiences'
+    location.hash = '#/edit'
   }
 </script>
 

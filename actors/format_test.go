@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,6 +45,9 @@ func TestFormats(t *testing.T) {
 		known := formats(t, version)
 		for _, s := range now {
 			was := known[s.name]
+			if was == nil && version < entitiesSince && strings.HasPrefix(s.name, "entity ") {
+				continue
+			}
 			again, err := s.read(was)
 			switch {
 			case version < rules.EvaluationVersion && err != nil:
@@ -122,15 +126,65 @@ func examples(t *testing.T) []stored {
 	}
 	transfer("past", user, 101, transfer("link", device, 100, given))
 	for _, s := range []*session.Session{device, user} {
-		out = append(out, stored{"session " + string(s.Key()), s.Encode(nil), func(data []byte) ([]byte, error) {
-			again, err := session.Decode(s.Key(), data, set, config)
+		out = append(out, storedState("session "+string(s.Key()), s, set))
+	}
+	return slices.Concat(out, messages(user.Encode(nil)), entityExamples(t))
+}
+
+// entitiesSince is the first evaluation version with entities.
+const entitiesSince = 17
+
+// entityExamples gives an order to a device, and returns each transfer and state that results.
+func entityExamples(t *testing.T) (out []stored) {
+	t.Helper()
+	set := compiled(t, 7, "entity: order\nid: id\nevents: [Paid]\nowned: true\n").WithForgetAnonymous(rules.ForgetAnonymousDefault)
+	device, order, at := session.New("a_9", set, session.Config{}), session.New("order:1", set, session.Config{}), int64(1_767_225_600_000)
+	step := func(s *session.Session, in rules.Input) []rules.EncodedTransfer {
+		at++
+		in.At, in.Seq = at, 1
+		got, err := s.Step(rules.NewEvaluator(), in)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return got.Transfers
+	}
+	add := func(name string, payload []byte) rules.Input {
+		out = append(out, stored{"entity " + name, payload, func(data []byte) ([]byte, error) {
+			again, err := set.DecodeTransfer(data)
 			if err != nil {
 				return nil, err
 			}
-			return again.Encode(nil), nil
+			if again.Kind == rules.ErasureTransfer { // it has no revision
+				return rules.EncodeErasure(again.To, again.Counted, again.Link.At), nil
+			}
+			return set.AppendTransfer(nil, again), nil
 		}})
+		decoded, err := set.DecodeTransfer(payload)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return rules.Input{Kind: rules.TransferInput, Transfer: decoded}
 	}
-	return append(out, messages(user.Encode(nil))...)
+	paid, err := set.DecodeEvent([]byte(`{"anonymousId":"a_9","event":"Paid","dedupId":"d","properties":{"id":1}}`), membership.JSON)
+	if err != nil {
+		t.Fatal(err)
+	}
+	step(order, add("copy", step(device, rules.Input{Event: paid})[0].Payload))
+	link := &rules.Transfer{Kind: rules.LinkTransfer, To: "a_9", From: "u_1", Link: rules.Link{User: "u_1", At: at}}
+	given := step(device, rules.Input{Kind: rules.TransferInput, Transfer: link})
+	add("owned keys", given[len(given)-1].Payload)
+	step(order, add("erasure", rules.EncodeErasure("order:1", []uint64{session.WriterHash("a_9")}, at)))
+	return append(out, storedState("entity owner", device, set), storedState("entity state", order, set))
+}
+
+func storedState(name string, s *session.Session, set *rules.RuleSet) stored {
+	return stored{name, s.Encode(nil), func(data []byte) ([]byte, error) {
+		again, err := session.Decode(s.Key(), data, set, session.Config{})
+		if err != nil {
+			return nil, err
+		}
+		return again.Encode(nil), nil
+	}}
 }
 
 // messages returns the formats other than the user state, with a value in every field.

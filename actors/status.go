@@ -98,15 +98,17 @@ type ReplayStatus struct {
 // PartitionCounts holds the gauges and counters that can be summed over partitions.
 type PartitionCounts struct {
 	Lag            uint64 `json:"lag"`            // messages of the log not read yet
-	Sessions       int    `json:"sessions"`       // users in memory: active, or passivated and compressed
-	Present        int    `json:"present"`        // keys that had an event in the last 5 minutes
+	Sessions       int    `json:"sessions"`       // users and entities in memory: active, or passivated and compressed
+	Present        int    `json:"present"`        // users who had an event in the last 5 minutes
 	Held           int    `json:"held"`           // inputs waiting for their user's activation
 	Unacknowledged int    `json:"unacknowledged"` // transitions in flight
-	Giving         int    `json:"giving"`         // transfers of identity merges in flight
+	Giving         int    `json:"giving"`         // transfers of identity merges and copies in flight
 	Messages       uint64 `json:"messages"`       // events and trait updates read
 	Transitions    uint64 `json:"transitions"`    // stored
 	Rejected       uint64 `json:"rejected"`       // messages stored as unusable
 	Duplicates     uint64 `json:"duplicates"`     // events dropped because their messageId was counted before
+	Copies         uint64 `json:"copies"`         // copies of events that entities have received
+	Uncopied       uint64 `json:"uncopied"`       // copies not made, because the event lacked the entity's id
 	ErasedEvents   uint64 `json:"erasedEvents"`   // events dropped because their user was erased
 	ErasedTraits   uint64 `json:"erasedTraits"`   // trait updates dropped for the same reason
 	Refused        uint64 `json:"refused"`        // publishes that failed their compare-and-set
@@ -128,6 +130,8 @@ type partitionStats struct {
 	transitions  atomic.Uint64
 	rejected     atomic.Uint64
 	duplicates   atomic.Uint64
+	copies       atomic.Uint64
+	uncopied     atomic.Uint64
 	erasedEvents atomic.Uint64
 	erasedTraits atomic.Uint64
 	refused      atomic.Uint64
@@ -253,7 +257,7 @@ func (g *partitionStats) status(number int, owner string) PartitionStatus {
 		PartitionCounts: PartitionCounts{
 			Sessions: sessions + m.Packed, Present: g.present.count(time.Now().UnixMilli()), Held: m.Held, Unacknowledged: m.Unacknowledged, Giving: m.Giving,
 			Messages: g.messages.Load(), Transitions: g.transitions.Load(), Rejected: g.rejected.Load(), Duplicates: g.duplicates.Load(),
-			ErasedEvents: g.erasedEvents.Load(), ErasedTraits: g.erasedTraits.Load(),
+			Copies: g.copies.Load(), Uncopied: g.uncopied.Load(), ErasedEvents: g.erasedEvents.Load(), ErasedTraits: g.erasedTraits.Load(),
 			Refused: g.refused.Load(), Doubts: g.doubts.Load(), RegisterReads: g.recordReads.Load(),
 			Loads: g.loads.Load(), Activations: g.activations.Load(), Passivations: g.passivations.Load(), Restarts: g.restarts.Load(),
 			Takeovers: g.takeovers.Load(), HandOvers: g.handOvers.Load(),
@@ -297,6 +301,8 @@ func (c *PartitionCounts) Add(d PartitionCounts) {
 	c.Transitions += d.Transitions
 	c.Rejected += d.Rejected
 	c.Duplicates += d.Duplicates
+	c.Copies += d.Copies
+	c.Uncopied += d.Uncopied
 	c.ErasedEvents += d.ErasedEvents
 	c.ErasedTraits += d.ErasedTraits
 	c.Refused += d.Refused

@@ -136,6 +136,12 @@ func (a *userActor) step(in rules.Input) {
 	if out.Duplicate {
 		a.shared.stats.duplicates.Add(1)
 	}
+	if out.Uncopied > 0 {
+		a.shared.stats.uncopied.Add(uint64(out.Uncopied))
+	}
+	if in.Transfer != nil && in.Transfer.Kind == rules.CopyTransfer && !out.Skipped {
+		a.shared.stats.copies.Add(1)
+	}
 	result := a.shared.stepped.next()
 	*result = partition.Stepped{Key: a.state.Key(), Skipped: out.Skipped, Transitions: out.Transitions, Transfers: out.Transfers, Left: out.Left, Next: out.Next, Erase: out.Erase}
 	if err != nil {

@@ -170,6 +170,10 @@ components:
           format: int64
           minimum: 0
           type: integer
+        copies:
+          format: int64
+          minimum: 0
+          type: integer
         doubts:
           format: int64
           minimum: 0
@@ -245,6 +249,10 @@ components:
         unacknowledged:
           format: int64
           type: integer
+        uncopied:
+          format: int64
+          minimum: 0
+          type: integer
       required:
         - lag
         - sessions
@@ -256,6 +264,8 @@ components:
         - transitions
         - rejected
         - duplicates
+        - copies
+        - uncopied
         - erasedEvents
         - erasedTraits
         - refused
@@ -1297,6 +1307,10 @@ components:
     DestinationTestOptions:
       additionalProperties: false
       properties:
+        attributes:
+          additionalProperties: {}
+          description: The attributes of the invented entry's recipient, which formulas read as user.
+          type: object
         audience:
           description: The transition's audience, for a destination of all audiences.
           pattern: ^[a-z0-9-]+$
@@ -1307,7 +1321,7 @@ components:
           description: Only show the request.
           type: boolean
         key:
-          description: "Send this user's latest transition, whatever the destination's mode. Default: an invented entry."
+          description: "Send this user's or entity's latest transition, whatever the destination's mode. Default: an invented entry."
           type: string
       type: object
     DestinationTestResponse:
@@ -1932,6 +1946,9 @@ components:
         dryRun:
           description: Only check the text and count.
           type: boolean
+        entity:
+          description: "The entity whose IDs or keys the text has. Default: unchanged, or users."
+          type: string
         name:
           description: "The display name. Default: unchanged."
           type: string
@@ -2158,6 +2175,9 @@ components:
         revenueDifference:
           $ref: "#/components/schemas/MeasureInterval"
           description: Revenue per user, treated minus held out, with the 95% normal interval. Absent until each group has 10 conversions.
+        scope:
+          description: The entity whose keys are enrolled and counted in place of users.
+          type: string
         started:
           description: The first enrollment.
           format: date-time
@@ -2730,6 +2750,10 @@ components:
         checkpointAge:
           format: int64
           type: integer
+        copies:
+          format: int64
+          minimum: 0
+          type: integer
         doubts:
           format: int64
           minimum: 0
@@ -2854,6 +2878,10 @@ components:
         unacknowledged:
           format: int64
           type: integer
+        uncopied:
+          format: int64
+          minimum: 0
+          type: integer
         upgrade:
           $ref: "#/components/schemas/ActorsUpgradeStatus"
       required:
@@ -2880,6 +2908,8 @@ components:
         - transitions
         - rejected
         - duplicates
+        - copies
+        - uncopied
         - erasedEvents
         - erasedTraits
         - refused

@@ -173,6 +173,7 @@ func (c *compiler) finish() {
 	for i := range c.rs.conds {
 		c.rs.conds[i].describe(blank, condIndex(i))
 		c.rs.sessionSpan = max(c.rs.sessionSpan, c.rs.conds[i].spans.session)
+		c.rs.widenWindow(&c.rs.conds[i])
 	}
 }
 

@@ -18,7 +18,8 @@ type scopeIndex uint8
 // entity is a compiled entity.
 type entity struct {
 	*audience.Entity
-	id *pathNode // nil without events
+	id     *pathNode       // nil without events
+	window audience.Millis // see [RuleSet.LongestWindow]
 }
 
 // Scopes returns the names of the entities. The caller must not change the slice.

@@ -29,13 +29,15 @@ type OwnedKey struct {
 	Until  int64 // when the entity expires, unless other messages keep it
 	// Forwarded says that the entry was also sent to the user into whom this key is merged.
 	Forwarded bool
+	// Untrusted says that only unverified events with a public key have written.
+	Untrusted bool
 }
 
 // OwnedMax bounds a user's owned keys.
 const OwnedMax = 1024
 
 // ownedKeyFields is the number of encoded fields of an [OwnedKey].
-const ownedKeyFields = 5
+const ownedKeyFields = 6
 
 // WriteOwned writes a list of owned keys.
 func WriteOwned(w *SnapshotWriter, owned []OwnedKey) {
@@ -46,6 +48,7 @@ func WriteOwned(w *SnapshotWriter, owned []OwnedKey) {
 		w.Int(o.At)
 		w.Int(o.Until)
 		w.Bool(o.Forwarded)
+		w.Bool(o.Untrusted)
 	}
 }
 
@@ -57,7 +60,7 @@ func ReadOwned(r *SnapshotReader) (owned []OwnedKey) {
 		return nil
 	}
 	for range n / ownedKeyFields {
-		owned = append(owned, OwnedKey{membership.UserKey(r.Text()), r.Uint(), r.Int(), r.Int(), r.Bool()})
+		owned = append(owned, OwnedKey{membership.UserKey(r.Text()), r.Uint(), r.Int(), r.Int(), r.Bool(), r.Bool()})
 	}
 	return owned
 }
@@ -118,15 +121,21 @@ func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
 // Body returns the JSON text of a decoded copy's event, and "" for any other transfer.
 func (t *Transfer) Body() string { return t.body }
 
-// LongestWindow returns how long a condition of the key's scope can retain an event, apart from lifetime ones.
-func (rs *RuleSet) LongestWindow(key membership.UserKey) (longest audience.Millis) {
-	scope := scopeIndex(rs.scopes.Index(key) + 1)
-	for i := range rs.conds {
-		if c := &rs.conds[i]; c.scope == scope {
-			longest = max(longest, c.spans.retention)
-		}
+// LongestWindow returns how long an entity's conditions can retain an event, apart from lifetime ones. It is 0
+// for a user's key.
+func (rs *RuleSet) LongestWindow(key membership.UserKey) audience.Millis {
+	if i := rs.scopes.Index(key); i >= 0 {
+		return rs.entities[i].window
 	}
-	return longest
+	return 0
+}
+
+// widenWindow extends the longest window of a condition's entity.
+func (rs *RuleSet) widenWindow(c *condition) {
+	if c.scope > 0 {
+		e := &rs.entities[c.scope-1]
+		e.window = max(e.window, c.spans.retention)
+	}
 }
 
 // Awaited returns the state's last deadline up to limit, or 0 if it has none. It ignores those of the time of

@@ -20,7 +20,7 @@
 //	cache_rebuild.go      rebuilder     recovery from an undecodable snapshot
 //	publish.go            publisher     how a transition is stored exactly once
 //	publish_reconcile.go  reconciler    repair of membership records after data loss
-//	merge.go              merger        how an identity merge crosses partitions
+//	merge.go              merger        how identity merges and copies cross partitions
 //	edit.go               editor        how a change of definitions reaches a stored user
 //	edit_append.go        appender      which revision the log gets next
 //	edit_ruleset.go       ruleSetCache  compiled revisions
@@ -33,6 +33,7 @@
 //	snapshot.go                         the stored format of a user
 //	snapshot_scan.go      scanner       deadlines and keys of stored users
 //	erasure.go            eraser        erasure and tombstones
+//	erasure_owned.go                    how an erasure reaches the user's entities
 //	drain.go              drainer       handing the partition over
 //
 // A job's onX methods handle an input, or a notice from another job. Its pump method runs after

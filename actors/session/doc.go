@@ -9,6 +9,8 @@
 // through the logs. The user sends a link to the anonymous id and defers its decisions (merge_wait.go). The
 // anonymous id responds with its history up to the link (merge.go), and the user is then evaluated once.
 //
+// An account or an order is a key too, to which users' steps send copies of their events (entity.go).
+//
 // The package is pure: it does no I/O, never blocks, and knows nothing of subjects or of a transition's
 // number n. It guarantees that:
 //

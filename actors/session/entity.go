@@ -84,7 +84,7 @@ func (st *step) sendCopies(e *rules.Event) {
 			st.refused = cmp.Or(st.refused, c.Rejection)
 		case c.Key == "":
 			st.uncopied++
-		case !c.Entity.Owned || st.listWritten(c.Key, eventTime):
+		case !c.Entity.Owned || st.listWritten(c.Key, e, eventTime):
 			st.send(rules.NewCopy(c, e, eventTime))
 		}
 	}
@@ -136,5 +136,13 @@ func (st *step) changeScope() {
 		}
 	}
 	s.userID, s.anonymousID, s.linked = "", "", nil
-	s.forgetOwnership()
+	if s.forgetOwnership(); s.Entity() == nil {
+		s.ownership = &ownership{erasing: s.erasing(), retired: true}
+	}
+}
+
+// retiredUnder reports whether the key belongs to an entity that is deleted in a rule set, and has had no message
+// since. A backfill must not turn its earlier trait updates and events into a user.
+func (s *Session) retiredUnder(rs *rules.RuleSet) bool {
+	return rs.ScopeOf(s.key) == "" && (s.Entity() != nil || s.owning().retired && !s.state.Known())
 }

@@ -18,6 +18,7 @@ type ownership struct {
 	trusted bool     // a server or a verified visitor made the claim
 	owners  []uint64 // hashes of the keys that are or were its owner, whose ids its transitions may hold
 	erasing bool     // an owner was erased
+	retired bool     // the entity's declaration was deleted
 }
 
 // erasureRetry is how often an entity whose owner was erased requests its own erasure, in milliseconds.
@@ -86,8 +87,8 @@ func (st *step) expiryOf(entity membership.UserKey) int64 {
 
 // listWritten lists an owned entity to which the key writes, and reports whether there was room. The first write
 // decides to which user of a shared device the entity belongs.
-func (st *step) listWritten(entity membership.UserKey, eventTime int64) bool {
-	entry := rules.OwnedKey{Key: entity, Writer: hashID(string(st.s.key)), At: eventTime, Until: st.expiryOf(entity)}
+func (st *step) listWritten(entity membership.UserKey, e *rules.Event, eventTime int64) bool {
+	entry := rules.OwnedKey{Key: entity, Writer: hashID(string(st.s.key)), At: eventTime, Until: st.expiryOf(entity), Untrusted: e.Public && !e.Verified}
 	owned := st.s.owning().owned
 	if i := indexOwned(owned, entry); i >= 0 && owned[i].Until > st.in.At {
 		entry.At, entry.Forwarded = owned[i].At, owned[i].Forwarded
@@ -99,16 +100,20 @@ func indexOwned(owned []rules.OwnedKey, entry rules.OwnedKey) int {
 	return slices.IndexFunc(owned, func(o rules.OwnedKey) bool { return o.Key == entry.Key && o.Writer == entry.Writer })
 }
 
-// list adds an owned key to the user's list or renews it, and reports whether there was room. Only an entry
-// that has expired, or that another user lists too, makes room.
+// list adds an owned key to the user's list or renews it, and reports whether there was room. An entry makes
+// room if it has expired or another user lists it too. An untrusted one also does for a trusted one, so that a
+// stranger cannot fill the list.
 func (st *step) list(entry rules.OwnedKey) bool {
 	o := st.s.owning()
 	drop := indexOwned(o.owned, entry)
 	switch {
 	case drop >= 0:
-		entry.Until = max(entry.Until, o.owned[drop].Until)
+		entry.Until, entry.Untrusted = max(entry.Until, o.owned[drop].Until), entry.Untrusted && o.owned[drop].Untrusted
 	case len(o.owned) == rules.OwnedMax:
 		drop = slices.IndexFunc(o.owned, func(old rules.OwnedKey) bool { return old.Forwarded || old.Until <= st.in.At })
+		if drop < 0 && !entry.Untrusted {
+			drop = slices.IndexFunc(o.owned, func(old rules.OwnedKey) bool { return old.Untrusted })
+		}
 		if drop < 0 {
 			st.refuse(membership.ReasonOwnedLimit, "%q is left out: the user has reached the limit of %d unexpired owned entities", entry.Key, rules.OwnedMax)
 			return false
@@ -238,11 +243,12 @@ func DecodeOwnership(state []byte) (owned []rules.OwnedKey, owner rules.Owner, e
 }
 
 func (o *ownership) write(w *rules.SnapshotWriter) {
-	w.List(5)
+	w.List(6)
 	rules.WriteOwned(w, o.owned)
 	w.Int(o.since)
 	w.Bool(o.trusted)
 	w.Bool(o.erasing)
+	w.Bool(o.retired)
 	w.List(len(o.owners))
 	for _, hash := range o.owners {
 		w.Uint(hash)
@@ -250,8 +256,8 @@ func (o *ownership) write(w *rules.SnapshotWriter) {
 }
 
 func readOwnership(r *rules.SnapshotReader) *ownership {
-	r.Fields(5)
-	o := &ownership{owned: rules.ReadOwned(r), since: r.Int(), trusted: r.Bool(), erasing: r.Bool()}
+	r.Fields(6)
+	o := &ownership{owned: rules.ReadOwned(r), since: r.Int(), trusted: r.Bool(), erasing: r.Bool(), retired: r.Bool()}
 	for range r.List() {
 		o.owners = append(o.owners, r.Uint())
 	}

@@ -2,7 +2,6 @@ package session_test
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -277,9 +276,11 @@ func TestErasureIsRequestedUntilItHappens(t *testing.T) {
 func TestOwnedKeysAreBounded(t *testing.T) {
 	t.Parallel()
 	r := newEntityRun(t)
-	for id := range rules.OwnedMax {
+	r.send(`"userId":"ann","origin":"public"`, ofOrder("Seen", "forged"))
+	for id := range rules.OwnedMax { // the last one displaces it
 		r.send(`"userId":"ann"`, ofOrder("Seen", id))
 	}
+	r.want()
 	r.send(`"userId":"ann"`, ofOrder("Placed", "more"))
 	r.send(`"userId":"ann"`, ofOrder("Placed", 0))
 	r.want(membership.ReasonOwnedLimit, "order:0 entered placed ann/")
@@ -324,41 +325,45 @@ func TestEntitiesAreBackfilledFromCopies(t *testing.T) {
 	r.send(`"type":"identify","userId":"ann","anonymousId":"a"`)
 	r.send(`"userId":"ann"`, task)
 	r.want("account:acme entered team")
-	next := compileYAML(t, 2, entityRules+"- {audience: two, scope: account, when: {event: Task, within: 1d, count: {eq: 2}}}")
-	plan := rules.NewReplay(r.rs, next)
-	replay := session.NewReplay(plan, rules.Reach{Until: r.at}, r.cfg)
-	for _, m := range r.log {
-		if m.in.Transfer != nil {
+	r.change("account:acme", entityRules+"- {audience: two, scope: account, when: {event: Task, within: 1d, count: {eq: 2}}}")
+	r.want("account:acme entered two")
+}
+
+// change activates the next revision with a backfill from the log, and keeps only one key.
+func (r *entityRun) change(key membership.UserKey, text string) {
+	r.Helper()
+	in := rules.Input{Kind: rules.RulesInput, Rules: compileYAML(r, r.rs.Revision()+1, text)}
+	if plan := rules.NewReplay(r.rs, in.Rules); plan != nil {
+		replay := session.NewReplay(plan, rules.Reach{Until: r.at}, r.cfg)
+		for _, m := range r.log {
 			var err error
-			if m.in.Transfer, err = plan.Set.DecodeRecorded(r.rs.AppendTransfer(nil, m.in.Transfer), 0, 0); err != nil {
-				t.Fatal(err)
+			if m.in.Transfer != nil {
+				m.in.Transfer, err = plan.Set.DecodeRecorded(r.rs.AppendTransfer(nil, m.in.Transfer), 0, 0)
+			}
+			if m.in.Kind != rules.RulesInput && (err != nil || len(replay.Step(m.key, m.in)) > 0) {
+				r.Fatalf("the backfill of %s sends a transfer, or fails: %v", m.key, err)
 			}
 		}
-		if recalls := replay.Step(m.key, m.in); len(recalls) > 0 {
-			t.Errorf("the backfill of %s sends to %s", m.key, recalls[0].To)
-		}
+		in.Backfill = replay.End(r.at+1, r.seq+1).Of(key)
 	}
-	r.step("account:acme", rules.Input{Kind: rules.RulesInput, Rules: next, Backfill: replay.End(r.at+1, r.seq+1).Of("account:acme")})
-	r.want("account:acme entered two")
+	r.step(key, in)
+	r.rs, r.stored = in.Rules, map[membership.UserKey][]byte{key: r.stored[key]}
 }
 
 func TestKeysChangeScope(t *testing.T) {
 	t.Parallel()
 	const users = "- {audience: free, everyone: true, when: {trait: plan, neq: gold}}\n"
 	r := newEntityRun(t)
-	change := func(key membership.UserKey, revision uint64, text string) {
-		next := compileYAML(t, revision, cmp.Or(text, users))
-		r.step(key, rules.Input{Kind: rules.RulesInput, Rules: next})
-		r.rs, r.stored = next, map[membership.UserKey][]byte{key: r.stored[key]}
-	}
 	inFlight := r.send(`"userId":"ann"`, ofOrder("Placed", 1)).Transfers[0].Payload
-	change("order:1", 2, "")
+	r.send(`"userId":"order:1","event":"Direct"`)
+	r.change("order:1", users+"- {audience: direct, when: {event: Direct, within: 1d}}")
 	r.deliver(inFlight)
+	r.change("order:1", users+"- {audience: any, when: {type: track, within: 2d}}")
 	r.want("order:1 entered placed ann/", "order:1 exited placed ann/")
 	if bytes.Contains(r.stored["order:1"], []byte("ann")) {
 		t.Error("a deleted entity keeps its owner")
 	}
 	r.send(`"type":"identify","userId":"account:acme","traits":{"plan":"pro"}`)
-	change("account:acme", 3, entityRules+users)
+	r.change("account:acme", entityRules+users)
 	r.want("account:acme entered free account:acme/", "account:acme exited free account:acme/", "account:acme entered pro")
 }

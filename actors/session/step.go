@@ -231,6 +231,9 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 	case rs.Revision() == st.s.set.Revision() && rs.Evaluation() == st.s.set.Evaluation():
 		b = nil
 	}
+	if b != nil && st.s.retiredUnder(rs) {
+		b = nil
+	}
 	if b != nil {
 		st.s.observeRank(b.Rank)
 		b = b.Beside(st.s.links().known)

@@ -162,13 +162,15 @@ func partitionMetrics() []metricOf[actors.PartitionStatus] {
 		gauge("partition_lag_messages", "Unread messages in the partition's log.", func(s p) float64 { return float64(s.Lag) }),
 		gauge("partition_replay_messages", "Messages after the last checkpoint, which a failover would replay.", func(s p) float64 { return float64(s.Seq - min(s.Seq, s.CheckpointSeq)) }),
 		gauge("partition_revision", "Active revision of the definitions in the partition.", func(s p) float64 { return float64(s.Revision) }),
-		gauge("sessions_active", "Users cached in memory, including compressed ones.", func(s p) float64 { return float64(s.Sessions) }),
+		gauge("sessions_active", "Users and entities cached in memory, including compressed ones.", func(s p) float64 { return float64(s.Sessions) }),
 		gauge("held_inputs", "Messages and deadlines waiting for their user to be loaded or saved.", func(s p) float64 { return float64(s.Held) }),
 		gauge("unacknowledged_transitions", "Transitions published and not yet acknowledged.", func(s p) float64 { return float64(s.Unacknowledged) }),
 		counter("messages_total", "Events and trait updates read from the log.", func(s p) float64 { return float64(s.Messages) }),
 		counter("erased_events_total", "Events that were dropped because their user had been erased.", func(s p) float64 { return float64(s.ErasedEvents) }),
 		counter("erased_traits_total", "Trait updates that were dropped because their user had been erased.", func(s p) float64 { return float64(s.ErasedTraits) }),
 		counter("duplicates_total", "Events dropped as duplicates of an earlier messageId.", func(s p) float64 { return float64(s.Duplicates) }),
+		counter("entity_copies_total", "Copies of events that entities have received.", func(s p) float64 { return float64(s.Copies) }),
+		counter("entity_events_without_id_total", "Events that were not copied to an entity because they lack its id.", func(s p) float64 { return float64(s.Uncopied) }),
 		counter("transitions_total", "Transitions stored.", func(s p) float64 { return float64(s.Transitions) }),
 	}
 }

@@ -2,7 +2,9 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher/actors"
@@ -62,4 +64,41 @@ func TestForgetErasesOwnedEntities(t *testing.T) {
 	if err != nil || fmt.Sprint(in.Conditions[0].Observed) == "0" {
 		t.Errorf("the shared entity lost its counts: %+v, %v", in, err)
 	}
+}
+
+// TestOrphanedEntityIsErased erases a user whose state has gone before their order. The daily search, which a
+// node also makes at the first start after an erasure, finds the order.
+func TestOrphanedEntityIsErased(t *testing.T) {
+	t.Parallel()
+	e := connectForErasure(t, serveForTest(t))
+	e.usher("apply", write(t, "a.yaml", ordersText))
+	e.forget("ann-id")
+	e.send("events.order:1", `{"type": "import", "userId": "order:1", "import": {"owner": {"userId": "ann-id", "at": 1}, "events": []}}`)
+	e.order("userId", "bob-id", "Order Placed", 2)
+	e.send("events.bob-id", `{"userId": "bob-id", "event": "Order Placed"}`)
+	e.awaitMember("order:2", "placed")
+	e.until("the order has its owner", func() bool { return e.inspect("order:1").UserID == "ann-id" })
+	e.until("the status counts entities", func() bool {
+		return strings.Contains(e.usher("status"), "entities: 2 received, 2 not made")
+	})
+	interrupt(t, e.call)
+	e = connectForErasure(t, serveOn(t, e.data))
+	e.until("the order is erased", func() bool { return e.stored("ann-id") == 0 })
+	e.awaitMember("order:2", "placed")
+}
+
+// TestImportedErasureReachesOwnedEntities imports a list that names only the owner.
+func TestImportedErasureReachesOwnedEntities(t *testing.T) {
+	t.Parallel()
+	other, list := connectForErasure(t, serveForTest(t)), filepath.Join(t.TempDir(), "erasures.json")
+	e := connectForErasure(t, serveForTest(t))
+	e.usher("apply", write(t, "a.yaml", ordersText))
+	e.order("userId", "ann-id", "Order Placed", 1)
+	e.awaitMember("order:1", "placed")
+	interrupt(t, e.call)
+	other.forget("ann-id")
+	other.usher("erasures", "export", list)
+	mustRun(t, "erasures", "import", list, "--data", e.data)
+	e = connectForErasure(t, serveOn(t, e.data))
+	e.until("the order is erased", func() bool { return e.stored("ann-id")+e.stored("order:1") == 0 })
 }

@@ -65,8 +65,15 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 	}
 	term.print("%s: %s, %s, usher %s", count(len(s.Members), "node"), state, count(len(s.Partitions), "partition"), s.Version)
 	t := s.Total
+	cached := count(t.Sessions, "user")
+	if t.Copies > 0 {
+		cached = fmt.Sprintf("%d users and entities", t.Sessions)
+	}
 	term.print("since the nodes joined: %s read, %s, %d rejected, %s dropped; now %s in memory, lag %d",
-		count(t.Messages, "message"), count(t.Transitions, "transition"), t.Rejected, count(t.Duplicates, "duplicate"), count(t.Sessions, "user"), t.Lag)
+		count(t.Messages, "message"), count(t.Transitions, "transition"), t.Rejected, count(t.Duplicates, "duplicate"), cached, t.Lag)
+	if t.Copies+t.Uncopied > 0 {
+		term.print("copies of events for entities: %d received, %d not made for lack of an id", t.Copies, t.Uncopied)
+	}
 	if l := s.Latency; l != nil {
 		term.print("event-to-transition latency over the last %v: p50 %s ms, p99 %s ms", time.Duration(l.Over)*time.Second, twoDigits(l.P50), twoDigits(l.P99))
 	}

@@ -1080,6 +1080,8 @@ export interface components {
             /** Format: int64 */
             activations: number;
             /** Format: int64 */
+            copies: number;
+            /** Format: int64 */
             doubts: number;
             /** Format: int64 */
             duplicates: number;
@@ -1119,6 +1121,8 @@ export interface components {
             transitions: number;
             /** Format: int64 */
             unacknowledged: number;
+            /** Format: int64 */
+            uncopied: number;
         };
         ActorsRegisterView: {
             audience: string;
@@ -1624,13 +1628,17 @@ export interface components {
             to?: string;
         };
         DestinationTestOptions: {
+            /** @description The attributes of the invented entry's recipient, which formulas read as user. */
+            attributes?: {
+                [key: string]: unknown;
+            };
             /** @description The transition's audience, for a destination of all audiences. */
             audience?: string;
             /** @description An object with the carried values of the invented entry. */
             data?: unknown;
             /** @description Only show the request. */
             dryRun?: boolean;
-            /** @description Send this user's latest transition, whatever the destination's mode. Default: an invented entry. */
+            /** @description Send this user's or entity's latest transition, whatever the destination's mode. Default: an invented entry. */
             key?: string;
         };
         DestinationTestResponse: {
@@ -1932,6 +1940,8 @@ export interface components {
             column?: string;
             /** @description Only check the text and count. */
             dryRun?: boolean;
+            /** @description The entity whose IDs or keys the text has. Default: unchanged, or users. */
+            entity?: string;
             /** @description The display name. Default: unchanged. */
             name?: string;
             /** @description One user ID on each line, an audience's CSV export, or CSV with a header row if column is given. At most 100,000 IDs. */
@@ -2084,6 +2094,8 @@ export interface components {
             reached: number;
             /** @description Revenue per user, treated minus held out, with the 95% normal interval. Absent until each group has 10 conversions. */
             revenueDifference?: components["schemas"]["MeasureInterval"];
+            /** @description The entity whose keys are enrolled and counted in place of users. */
+            scope?: string;
             /**
              * Format: date-time
              * @description The first enrollment.
@@ -2348,6 +2360,8 @@ export interface components {
             /** Format: int64 */
             checkpointAge: number;
             /** Format: int64 */
+            copies: number;
+            /** Format: int64 */
             doubts: number;
             /** Format: int64 */
             duplicates: number;
@@ -2412,6 +2426,8 @@ export interface components {
             transitions: number;
             /** Format: int64 */
             unacknowledged: number;
+            /** Format: int64 */
+            uncopied: number;
             upgrade?: components["schemas"]["ActorsUpgradeStatus"];
         };
         PlaceholderList: {

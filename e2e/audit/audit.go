@@ -23,6 +23,8 @@ type Config struct {
 	Upgrades []Upgrade
 	// Panicked reports whether a panic was injected into a message's step. It may be nil.
 	Panicked func(seq uint64) bool
+	// Erased reports whether an erasure has removed a message. Only [Entities] uses it, and it may be nil.
+	Erased func(seq uint64) bool
 	// NoActivity names the events that do not keep a session open. A trailing star matches by prefix.
 	NoActivity []string
 	// Forget is the idle time after which a key's state expires; 0 means never. Knew reports whether the
@@ -83,6 +85,8 @@ type Verdict struct {
 	Enrollments   []Enrollment
 	HeldOut       []HeldOut
 	Judged        []membership.UserKey // every key that had a message or a transfer, in any order
+	Claims        []Claim              // those of one entity are in order
+	Copies        int                  // of events, that the log holds for entities
 	Keys          int
 	Messages      int
 	Blocked       int   // how often a cap began to block an entry
@@ -119,12 +123,15 @@ type timeline struct {
 	sources     map[source]head                          // the transfers in this log
 	remoteLinks map[uint64]map[membership.UserKey][]link // by revision; see remoteLinksFor
 	late        map[membership.UserKey][]lateBackfill    // backfills that arrived after their rule change
+	scopes      map[string]*timeline                     // by entity
+	scoped      []step                                   // the entities' messages and copies, which order lacks
+	copies      map[source]membership.UserKey            // the recipients of the transfers that concern entities
 	exprs       expressions
 	verdict     Verdict
 }
 
 // Partition computes the expected results of a standalone log. An identity merge takes effect right after its
-// call, as in a single log of all users without transfer messages.
+// call, as in a single log of all users without transfer messages. It does not audit entities.
 func Partition(cfg Config, log iter.Seq[Message]) (Verdict, error) {
 	tl, err := read(&cfg, log)
 	if err != nil {
@@ -137,6 +144,16 @@ func Partition(cfg Config, log iter.Seq[Message]) (Verdict, error) {
 // Installation computes the expected results of all partitions' logs, which send transfers to each other.
 // Each log has its own Config.
 func Installation(cfgs []Config, logs []iter.Seq[Message]) ([]Verdict, error) {
+	tls, err := readAll(cfgs, logs)
+	if err != nil {
+		return nil, err
+	}
+	auditLogs(tls, true)
+	auditEntities(tls, true)
+	return verdictsOf(tls), nil
+}
+
+func readAll(cfgs []Config, logs []iter.Seq[Message]) ([]*timeline, error) {
 	tls := make([]*timeline, len(logs))
 	for p := range logs {
 		tl, err := read(&cfgs[p], logs[p])
@@ -145,12 +162,25 @@ func Installation(cfgs []Config, logs []iter.Seq[Message]) ([]Verdict, error) {
 		}
 		tls[p] = tl
 	}
-	auditLogs(tls, true)
+	return tls, nil
+}
+
+func verdictsOf(tls []*timeline) []Verdict {
 	out := make([]Verdict, len(tls))
 	for p := range tls {
 		out[p] = tls[p].verdict
 	}
-	return out, nil
+	return out
+}
+
+// newTimeline returns the timeline of an empty log.
+func newTimeline(cfg *Config, exprs expressions, revisions map[uint64][]audience.Versioned) *timeline {
+	return &timeline{
+		cfg: cfg, exprs: exprs, revisions: revisions, ruleSets: []*ruleSet{newRuleSet(nil, 0, 0, 0, revisions[0])},
+		steps: make(map[membership.UserKey][]step), sources: make(map[source]head),
+		remoteLinks: make(map[uint64]map[membership.UserKey][]link), late: make(map[membership.UserKey][]lateBackfill),
+		verdict: Verdict{uncertainties: make(map[membership.UserKey]map[membership.AudienceKey][]uncertainty)},
+	}
 }
 
 // read decodes a log into a timeline.
@@ -159,15 +189,16 @@ func read(cfg *Config, log iter.Seq[Message]) (*timeline, error) {
 	if err != nil {
 		return nil, err
 	}
-	tl := &timeline{cfg: cfg, steps: make(map[membership.UserKey][]step), sources: make(map[source]head), remoteLinks: make(map[uint64]map[membership.UserKey][]link), late: make(map[membership.UserKey][]lateBackfill), exprs: exprs, revisions: cfg.Revisions, upgrades: cfg.Upgrades}
-	tl.verdict.uncertainties = make(map[membership.UserKey]map[membership.AudienceKey][]uncertainty)
-	tl.ruleSets = []*ruleSet{newRuleSet(nil, 0, 0, 0, cfg.Revisions[0])}
+	tl := newTimeline(cfg, exprs, inScope(cfg.Revisions, ""))
+	tl.upgrades = cfg.Upgrades
+	tl.addScopes()
 	for m := range log {
 		if err := tl.add(&m); err != nil {
 			return nil, err
 		}
 	}
 	tl.upgrade(math.MaxUint64)
+	tl.markOwning()
 	tl.verdict.Keys = len(tl.keys)
 	return tl, nil
 }
@@ -194,6 +225,10 @@ func (tl *timeline) add(m *Message) error {
 	if err == nil {
 		err = tl.admit(b)
 	}
+	own := false
+	if err == nil {
+		own, err = tl.admitScoped(b, m.Seq)
+	}
 	var reason rejection
 	if errors.As(err, &reason) {
 		v.Rejected = append(v.Rejected, Rejected{Seq: m.Seq, Reason: string(reason)})
@@ -202,10 +237,13 @@ func (tl *timeline) add(m *Message) error {
 	if b.exprs = tl.exprs; b.imports != nil {
 		b.imports.of = newRuleSet(nil, b.imports.Revision, 0, 0, tl.revisions[b.imports.Revision])
 	}
+	if s.body = b; own {
+		tl.scoped = append(tl.scoped, s)
+		return nil
+	}
 	if _, known := tl.steps[b.key]; !known {
 		tl.keys = append(tl.keys, b.key)
 	}
-	s.body = b
 	tl.steps[b.key] = append(tl.steps[b.key], s)
 	tl.order = append(tl.order, s)
 	return nil
@@ -227,6 +265,10 @@ func (tl *timeline) panicked(seq uint64) bool { return tl.cfg.Panicked != nil &&
 // addTransfer appends a transfer, unless it is a duplicate.
 func (tl *timeline) addTransfer(s step) error {
 	from, h, err := sourceOf(s.message)
+	if h.kind >= copyKind {
+		tl.addScopedTransfer(s, from, &h)
+		return nil
+	}
 	to, along := h.to, h.along
 	if err == nil && from.position.At < 0 {
 		if from.position.Seq <= tl.ruleSets[len(tl.ruleSets)-1].revision {
@@ -280,7 +322,7 @@ func (tl *timeline) addRules(m *Message) error {
 		rules.plan.until = defined
 	}
 	tl.ruleSets = append(tl.ruleSets, rules)
-	return nil
+	return tl.addScopedRules(m)
 }
 
 // WithAnswers is [Partition] for the log of one partition among several, in which no merged id has a history.

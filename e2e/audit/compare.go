@@ -136,6 +136,7 @@ func unequal(want, got *membership.Published) string {
 		{"imported", want.Imported, got.Imported},
 		{"mergedWith", want.MergedWith, got.MergedWith},
 		{"version", want.Version, got.Version},
+		{"scope", want.Scope, got.Scope},
 		{"userId", want.UserID, got.UserID},
 		{"anonymousId", want.AnonymousID, got.AnonymousID},
 		{"sessionId", want.SessionID, got.SessionID},

@@ -155,6 +155,9 @@ func (k *keyAudit) replay(cfg *Config, f *ruleSet, steps []step, span int64) *ke
 		}
 	}
 	for _, s := range steps {
+		if o := s.body.origin; o != nil && (o.at <= f.plan.readAfter() || s.at <= f.plan.until-span) {
+			continue // a copy leaves no messageId, and one that was sent before the reading began may be a duplicate
+		}
 		if s.at <= f.plan.until-span && s.at > f.plan.until-span-f.plan.margin {
 			r.seen(s.body.messageID)
 		}

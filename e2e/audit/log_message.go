@@ -84,6 +84,13 @@ type body struct {
 	verified    bool        // an event with a valid visitor token
 	imports     *importBody // of an import message, which is no event
 
+	groupID     any
+	groupTraits bool    // an entity's group call, which sets traits
+	origin      *origin // of a copy
+	ownedAlong  *link   // of a transfer of owned entities, which is no event either
+	ownsUntil   int64   // see timeline.markOwning
+	duplicate   bool    // its key has deduplicated it
+
 	exprs      expressions     // of all definitions
 	celResults map[string]bool // cached results of exprs, by source
 }
@@ -172,7 +179,7 @@ func (b *body) event(doc map[string]any) error {
 		b.name, _ = doc["name"].(string)
 	}
 	b.previousID, b.verified = idOf(doc["previousId"]), doc["verified"] == true
-	b.dedupID = idOf(doc["dedupId"])
+	b.dedupID, b.groupID = idOf(doc["dedupId"]), doc["groupId"]
 	b.properties, _ = doc["properties"].(map[string]any)
 	b.context, _ = doc["context"].(map[string]any)
 	b.sessionID = idOf(b.context["sessionId"])
@@ -407,20 +414,25 @@ func tokenOf(key string) string {
 
 // admit applies the placeholder ids of the active revision to a message.
 func (tl *timeline) admit(b *body) error {
-	list, changed := tl.cfg.Placeholders[tl.ruleSets[len(tl.ruleSets)-1].revision]
-	if !changed {
-		list = membership.Placeholders{}.IDs() // data, not evaluation
-	}
-	listed := func(id string) bool {
-		return slices.ContainsFunc(list, func(entry string) bool { return strings.EqualFold(entry, strings.TrimSpace(id)) })
-	}
-	if listed(string(b.key)) {
+	revision := tl.ruleSets[len(tl.ruleSets)-1].revision
+	if tl.isPlaceholder(revision, string(b.key)) {
 		return rejection(membership.ReasonPlaceholder)
 	}
 	for _, id := range []*string{&b.anonymousID, &b.previousID} {
-		if listed(*id) {
+		if tl.isPlaceholder(revision, *id) {
 			*id = ""
 		}
 	}
 	return nil
 }
+
+func (tl *timeline) isPlaceholder(revision uint64, id string) bool {
+	list, changed := tl.cfg.Placeholders[revision]
+	if !changed {
+		list = membership.Placeholders{}.IDs() // data, not evaluation
+	}
+	return slices.ContainsFunc(list, func(entry string) bool { return strings.EqualFold(entry, strings.TrimSpace(id)) })
+}
+
+// setsTraits reports whether the message's traits are those of its key.
+func (b *body) setsTraits() bool { return b.update || b.call == audience.Identify || b.groupTraits }

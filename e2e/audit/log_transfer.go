@@ -21,6 +21,7 @@ type head struct {
 	to, from membership.UserKey
 	along    link
 	response bool
+	kind     int
 }
 
 // responseKind is the second field of a transfer that is a response.
@@ -81,5 +82,5 @@ func decodeHead(payload string) (h head, err error) {
 	if err != nil {
 		return head{}, fmt.Errorf("whose transfer it is: %w", err)
 	}
-	return head{membership.UserKey(name), membership.UserKey(giver), along, kind == responseKind}, nil
+	return head{membership.UserKey(name), membership.UserKey(giver), along, kind == responseKind, kind}, nil
 }

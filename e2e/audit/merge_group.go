@@ -69,6 +69,7 @@ func auditGroups(logs []*timeline, groups []*identityGroup, stray []Difference) 
 			v.Enrollments = append(v.Enrollments, k.enrollments(tl.ruleSets[k.current], manyGoals)...)
 			v.HeldOut, v.Judged = append(v.HeldOut, k.heldOut...), append(v.Judged, k.key)
 			v.Transitions, v.Blocked = append(v.Transitions, k.out...), v.Blocked+k.blocked
+			v.Claims = append(v.Claims, k.claims...)
 			if len(k.uncertainties) > 0 {
 				v.uncertainties[k.key] = k.uncertainties
 			}
@@ -284,7 +285,10 @@ func (f *identityGroup) key(key membership.UserKey, log int, s *step) *keyAudit 
 func (k *keyAudit) followRules(tl *timeline, seq uint64) {
 	for k.current+1 < len(tl.ruleSets) && tl.ruleSets[k.current+1].seq < seq {
 		k.current++
-		k.change(tl.cfg, tl.ruleSets[k.current], tl.steps[k.key])
+		rules := tl.ruleSets[k.current]
+		if k.change(tl.cfg, rules, tl.steps[k.key]); rules.undeclared {
+			*k = *k.recreate(tl.cfg, rules, rules.at, rules.seq)
+		}
 	}
 	for late := tl.late[k.key]; k.late < len(late) && late[k.late].seq < seq; k.late++ {
 		// A key without a history ignores it, and so does one that may have expired since the link.

@@ -35,7 +35,10 @@ func (k *keyAudit) expiryBounds(from int64) (earliest, latest int64) {
 			earliest, latest = max(earliest, sure), max(latest, possible)
 		})
 	}
-	return max(floor, earliest+linger), max(floor, latest+linger)
+	if k.rules.scope != "" { // an entity may wait for a deadline
+		latest = max(latest, k.lastMessageAt+int64(k.cfg.Forget)+1)
+	}
+	return max(floor, earliest+linger), max(floor, latest+linger, k.ownsUntil)
 }
 
 func (k *keyAudit) isAnonymous() bool {
@@ -145,6 +148,7 @@ func (k *keyAudit) recreate(cfg *Config, rules *ruleSet, at int64, seq uint64) *
 	next := newKeyAudit(k.key, cfg, rules)
 	next.current, next.late, next.loggedLinks, next.blocked = k.current, k.late, k.loggedLinks, k.blocked
 	next.counts, next.lastSeen, next.applied, next.out, next.uncertainties = k.counts, k.lastSeen, k.applied, k.out, k.uncertainties
+	next.claims = k.claims
 	uncertain := k.keepMeasurements(next)
 	for key, ds := range next.uncertainties {
 		if slices.Contains(uncertain, key) {

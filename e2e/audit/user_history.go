@@ -101,7 +101,7 @@ func (h *history) insert(e *entry) {
 		h.events = h.events.with(e)
 		h.sessions = h.findSessions()
 	}
-	if e.update || e.call == audience.Identify {
+	if e.setsTraits() {
 		h.readTraits()
 	}
 }
@@ -133,7 +133,7 @@ func (l list) setters() map[string]*entry {
 	out := make(map[string]*entry)
 	for _, public := range []bool{true, false} {
 		for _, e := range l {
-			if e.public != public || !e.update && e.call != audience.Identify {
+			if e.public != public || !e.setsTraits() {
 				continue
 			}
 			for name := range e.traits {

@@ -49,6 +49,11 @@ type keyAudit struct {
 	remnant    bool                     // only such a duplicate remained after the key was merged
 	selected   map[*audience.Match]list // cache of the events that each match selects
 
+	claimant     *body // the event whose sender owns the entity
+	claimTrusted bool
+	claims       []Claim
+	ownsUntil    int64 // the user's owned entities have expired by then
+
 	goals     goals
 	manyGoals bool // it has had more than goalsMax
 	heldOut   []HeldOut
@@ -155,6 +160,9 @@ func (k *keyAudit) place(at int64, seq uint64) {
 // that link instead.
 func (k *keyAudit) apply(s step) []transfer {
 	k.advanceTo(s.at)
+	if k.ownsUntil = max(k.ownsUntil, s.body.ownsUntil); s.body.ownedAlong != nil {
+		return k.receiveOwned(&s)
+	}
 	defer k.followChanges()()
 	if s.body.imports != nil {
 		k.importEvents(s)
@@ -164,7 +172,13 @@ func (k *keyAudit) apply(s step) []transfer {
 		body: s.body, o: eventTime(s.body.timestamp, s.at, s.message.Time/1_000_000), at: s.at,
 		partition: k.partition, seq: s.message.Seq, revision: k.rules.revision,
 	}
-	if k.seen(s.body.messageID) || k.repeatsID(e) {
+	if o := e.origin; o != nil { // its sender has checked the messageId, and corrected the time
+		if e.o = min(e.timestamp, s.at); o.owned {
+			k.claim(s.body)
+		}
+	}
+	if e.origin == nil && k.seen(s.body.messageID) || k.repeatsID(e) {
+		e.duplicate = e.duplicate || !k.backfill
 		k.duplicates = k.duplicates.with(e)
 		return nil
 	}
@@ -419,8 +433,11 @@ func (k *keyAudit) emit(key membership.AudienceKey, a *lifecycle, kind membershi
 	t := Expected{}
 	t.Kind, t.Audience, t.Version, t.Shadow = kind, key, version, a.shadow
 	t.Key, t.UserID, t.AnonymousID = k.key, k.userID, k.anonymousID
+	if t.Scope = k.rules.scope; k.claimant != nil {
+		t.UserID, t.AnonymousID = k.claimant.userID, k.claimant.anonymousID
+	}
 	t.Position, t.N, t.Cause, t.MergedWith = k.position, k.counts[r], why.name(flipped), why.with
-	if v := cmp.Or(k.openSession(k.now), why.ended); v != nil {
+	if v := cmp.Or(k.openSession(k.now), why.ended); v != nil && !k.rules.undeclared { // a deleted entity has no session
 		t.SessionID = cmp.Or(v.id(), strconv.FormatInt(v.begin, 10))
 		t.anySession = k.inexact[inexactSessions] && v.begin <= k.inexactAt
 	}

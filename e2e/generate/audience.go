@@ -1,6 +1,7 @@
 package generate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -16,6 +17,7 @@ type Audiences struct {
 	versions map[membership.AudienceKey]uint64
 	drawn    int
 	deleted  []membership.AudienceKey
+	scope    string // the entity that the audiences are for, which starts their keys
 }
 
 // Audiences returns an empty set. start is roughly when the traffic begins, in Unix milliseconds.
@@ -30,8 +32,7 @@ func (s *Source) Audiences(language Language, start int64) *Audiences {
 func (a *Audiences) Grow(n int) (revision uint64, defs []audience.Versioned) {
 	a.current = slices.Clone(a.current)
 	for range n {
-		a.drawn++
-		a.put(a.definition(membership.AudienceKey(fmt.Sprintf("a%02d", a.drawn*7%100))))
+		a.put(a.definition(a.newKey()))
 	}
 	return a.publish()
 }
@@ -40,8 +41,7 @@ func (a *Audiences) Grow(n int) (revision uint64, defs []audience.Versioned) {
 // revision. Such an edit affects few users.
 func (a *Audiences) AddUnreachable() (revision uint64, defs []audience.Versioned) {
 	a.current = slices.Clone(a.current)
-	a.drawn++
-	d := a.definition(membership.AudienceKey(fmt.Sprintf("a%02d", a.drawn*7%100)))
+	d := a.definition(a.newKey())
 	unsent := &audience.Count{
 		Match:  audience.Match{Call: audience.Track, Names: []string{fmt.Sprint("Unsent ", a.drawn)}},
 		Count:  []audience.Operator{{Op: audience.OpGte, Operand: 1.0}},
@@ -84,10 +84,15 @@ func (a *Audiences) Change() (revision uint64, defs []audience.Versioned) {
 	if n := len(a.deleted); n > 0 && a.chance(40) {
 		a.put(a.definition(a.deleted[a.IntN(n)])) // defined again
 	} else {
-		a.drawn++
-		a.put(a.definition(membership.AudienceKey(fmt.Sprintf("a%02d", a.drawn*7%100))))
+		a.put(a.definition(a.newKey()))
 	}
 	return a.publish()
+}
+
+// newKey returns the key of the next audience.
+func (a *Audiences) newKey() membership.AudienceKey {
+	a.drawn++
+	return membership.AudienceKey(fmt.Sprintf("%s%02d", cmp.Or(a.scope, "a"), a.drawn*7%100))
 }
 
 // remove deletes an audience unless another refers to it.

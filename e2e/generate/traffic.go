@@ -45,6 +45,8 @@ type Traffic struct {
 	Merged bool
 	// Visitors is how many of the users, the last ones, send no userId. Most of their traits are public.
 	Visitors int
+	// Entities, if not nil, adds the ids of entities to events. It draws from its own source.
+	Entities *Entities
 }
 
 // Spread says how timestamps are distributed around log time.
@@ -113,6 +115,9 @@ func (t *Traffic) Next(now int64) Message {
 	}
 	if word := fmt.Sprint(doc["type"]); t.SignIns && doc["userId"] != nil && (strings.EqualFold(word, "identify") || strings.EqualFold(word, "alias")) {
 		delete(doc, "timestamp") // a backdated merge divides state, which the engine does not retain in full
+	}
+	if t.Entities != nil {
+		t.Entities.address(doc, slices.Index(t.users, user), now)
 	}
 	t.number(doc, "userId", "anonymousId", "messageId")
 	m := t.encode(user, subject.KindEvents, doc)

@@ -214,6 +214,10 @@ vet: ## go vet
 twin: ## differential test against the auditor, on random audiences and logs: CASES=100000
 	GOGC=1000 $(GO) test -count=1 -v -timeout 4h ./e2e/sim -run '^TestTwin' -cases=$(CASES) -lives=$(CASES)
 
+.PHONY: entities
+entities: ## entities in the simulation, against the auditor, and against re-keyed events: SEEDS=5000 CASES=100000
+	GOGC=400 $(GO) test -count=1 -v -timeout 8h ./e2e/sim -run '^Test(Entities|TwinEntities|TwinRekeyed)$$' -entities=$(SEEDS) -cases=$(CASES)
+
 .PHONY: laws
 laws: ## property tests of the evaluator and the auditor: CASES=100000
 	GOGC=1000 $(GO) test -count=1 -v -timeout 12h ./e2e/sim -run '^TestLaw' -laws=$(CASES)

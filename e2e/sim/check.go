@@ -43,6 +43,9 @@ func Run(cfg Config) *Report {
 // verify compares every partition's stored results with those expected from its log.
 func (w *world) verify(r *Report) error {
 	r.Differences = w.alarms
+	for p := range partitions {
+		r.Differences = append(r.Differences, w.checkDropped(p)...)
+	}
 	stored := make([][]membership.Published, partitions)
 	for _, t := range w.bus.Transitions() {
 		p := partitionOf(string(t.Key))
@@ -60,9 +63,6 @@ func (w *world) verify(r *Report) error {
 		if t.Position.Seq == 0 {
 			r.ByTime++
 		}
-	}
-	for p := range partitions {
-		r.Differences = append(r.Differences, w.checkDropped(p)...)
 	}
 	var threads []*reference
 	for p := range partitions {
@@ -87,10 +87,13 @@ func (w *world) verify(r *Report) error {
 	if w.cfg.SignIns {
 		r.Differences = slices.Concat(r.Differences, w.checkTransfers(threads), w.checkRemoteBackfills(threads), w.checkLedger())
 	}
+	audited := w.auditAll
 	if !w.audited() {
-		return nil
+		if audited = w.auditEntities; w.entities == nil {
+			return nil
+		}
 	}
-	found, err := w.auditAll(stored)
+	found, err := audited(stored)
 	r.Differences = append(r.Differences, found...)
 	return err
 }

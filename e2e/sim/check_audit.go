@@ -48,10 +48,18 @@ func (w *world) auditAll(stored [][]membership.Published) ([]audit.Difference, e
 		certain, kept := verdicts[p].Certain(stored[p])
 		out = append(out, audit.Compare(certain, kept)...)
 		out = append(out, w.checkEnrollments(p, &verdicts[p])...)
+		out = append(out, audit.CompareRejected(ofEntities(verdicts[p].Rejected), ofEntities(w.rejected(p)))...)
 		w.faults["transition judged by the auditor"] += len(kept)
 		w.faults["transition that the auditor is not certain of"] += len(stored[p]) - len(kept)
 	}
 	return out, nil
+}
+
+// ofEntities returns the rejections that concern entities.
+func ofEntities(all []audit.Rejected) []audit.Rejected {
+	return slices.DeleteFunc(all, func(r audit.Rejected) bool {
+		return r.Reason != membership.ReasonEntityID && r.Reason != membership.ReasonReservedKey
+	})
 }
 
 // takenOnce replaces with ticks the transfers that no user receives: those for backfills, and those that do

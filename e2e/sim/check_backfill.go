@@ -8,7 +8,6 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // remoteBackfill is anonymous history that a backfill found for a user in another key's log.
@@ -25,13 +24,13 @@ type preparation struct {
 	revision uint64
 }
 
-// senderOf returns a transfer's sender.
-func senderOf(payload []byte) membership.UserKey {
+// headOf decodes the header of a transfer.
+func headOf(payload []byte) *rules.Transfer {
 	t, err := rules.DecodeHead(payload)
 	if err != nil {
 		panic(fmt.Sprintf("sim: %v", err))
 	}
-	return t.From
+	return t
 }
 
 // notePrepared records how far an owner had read its log for all keys when it became ready for a rule change.
@@ -71,7 +70,7 @@ func (w *world) checkRemoteBackfills(threads []*reference) []audit.Difference {
 				w.faults["recalled ahead of a change"]++
 			}
 			of := preparation{t.p, g.revision}
-			if !found || !before && !g.late && g.by <= w.prepared[of] && !slices.Contains(w.skippedKeys[of], senderOf(g.Payload)) {
+			if !found || !before && !g.late && g.by <= w.prepared[of] && !slices.Contains(w.skippedKeys[of], headOf(g.Payload).From) {
 				out = append(out, audit.Difference{Kind: audit.Lost, Register: "recalled " + string(g.To), Detail: fmt.Sprintf(
 					"from message %d of partition %d for revision %d: recorded %t, before the change %t", g.by, t.p, g.revision, found, before)})
 			}

@@ -20,6 +20,7 @@ import (
 // erasedKey is the model's state of a key on the list.
 type erasedKey struct {
 	time, logTime int64
+	seq           uint64
 	blocked       bool
 	requests      []partition.Place
 }
@@ -31,6 +32,8 @@ type listModel struct {
 	keys    map[string]membership.UserKey // by hash
 	erased  map[membership.UserKey]*erasedKey
 	logTime int64
+	// accepted is the position of the last transfer from each partition.
+	accepted [partitions]membership.Position
 }
 
 // hashOf is a key's hash in the erasure list.
@@ -103,9 +106,13 @@ func (w *world) checkDropped(p int) (out []audit.Difference) {
 	for _, key := range w.requested {
 		l.keys[w.hashOf(key)] = key
 	}
+	for _, key := range w.keys() { // an owner's erasure adds entities
+		l.keys[w.hashOf(membership.UserKey(key))] = membership.UserKey(key)
+	}
 	dropped := make(map[uint64]bool)
 	for _, m := range w.allMessages(p) {
 		if dropped[m.Seq] = l.drops(&m); dropped[m.Seq] {
+			w.dropped[logPlace{p, m.Seq}] = true
 			w.faults["dropped after an erasure: "+string(m.Kind)]++
 		} else if w.deleted[logPlace{p, m.Seq}] {
 			out = append(out, audit.Difference{Kind: audit.Lost, Detail: fmt.Sprintf("message %d of partition %d was deleted, but counts", m.Seq, p)})
@@ -125,6 +132,7 @@ func (w *world) checkDropped(p int) (out []audit.Difference) {
 	w.listed = append(w.listed, slices.Sorted(maps.Keys(l.erased))...)
 	for _, key := range slices.Sorted(maps.Keys(l.erased)) {
 		out = append(out, w.unfinished(p, key, l.erased[key])...)
+		w.dailyPass(p, partition.Erase{Key: key, Before: membership.Position{At: l.erased[key].logTime, Seq: l.erased[key].seq}})
 	}
 	return out
 }
@@ -146,15 +154,31 @@ func (l *listModel) drops(m *partition.Message) bool {
 	case partition.TickMessage:
 		l.record(m)
 	case partition.TransferMessage:
-		given, err := rules.DecodeHead(transferOf(m).Payload)
-		if err == nil && l.erased[given.To] != nil {
-			return given.Link.At <= l.erased[given.To].logTime || given.Kind != rules.LinkTransfer && l.erased[given.To].blocked
-		}
+		return l.dropsTransfer(transferOf(m))
 	case partition.EventMessage, partition.TraitsMessage:
 		if key, timestamp := rules.SenderOf(m.Payload); l.erased[key] != nil {
 			return timestamp <= l.erased[key].time || l.dropsOwn(m, l.erased[key])
 		}
 	default:
+	}
+	return false
+}
+
+func (l *listModel) dropsTransfer(x *partition.Transfer) bool {
+	given := headOf(x.Payload)
+	repeated := x.Position.At >= 0 && x.Position.Compare(l.accepted[x.Sender]) <= 0
+	if x.Position.At >= 0 && !repeated {
+		l.accepted[x.Sender] = x.Position
+	}
+	switch e := l.erased[given.To]; {
+	case e == nil:
+	case given.Link.At <= e.logTime:
+		return true
+	case given.Kind == rules.CopyTransfer && !repeated: // it is activity, like an event
+		whole, err := l.plain.DecodeTransfer(x.Payload)
+		e.blocked = e.blocked && (err != nil || rules.Names(l.w.userConfig().NoActivity).Has(whole.Event.Name))
+	case given.Kind == rules.PastTransfer, given.Kind == rules.AnswerTransfer:
+		return e.blocked
 	}
 	return false
 }
@@ -183,7 +207,7 @@ func (l *listModel) record(m *partition.Message) {
 	for _, r := range tick.Erasures.Erase {
 		e := cmp.Or(l.erased[l.keys[r.Hash]], &erasedKey{})
 		if !slices.Contains(e.requests, r.Request) {
-			l.erased[l.keys[r.Hash]] = &erasedKey{m.Time / millisecond, l.logTime, true, append(e.requests, r.Request)}
+			l.erased[l.keys[r.Hash]] = &erasedKey{m.Time / millisecond, l.logTime, m.Seq, true, append(e.requests, r.Request)}
 		}
 	}
 	for _, hash := range tick.Erasures.Lift {

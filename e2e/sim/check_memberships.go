@@ -20,7 +20,7 @@ func (w *world) checkMemberships() []audit.Difference {
 	}
 	held := make(map[partition.RegisterKey]bool)
 	for _, o := range w.owners {
-		for _, key := range w.traffic.Users() {
+		for _, key := range w.keys() {
 			if partitionOf(key) != o.p {
 				continue
 			}

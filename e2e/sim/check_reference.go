@@ -68,7 +68,7 @@ func (t *reference) readLog(log []partition.Message) (audit.Verdict, error) {
 
 func (t *reference) message(m *partition.Message) error {
 	if gone, erased := t.w.removed[logPlace{t.p, m.Seq}]; erased {
-		if x := transferOf(&gone); x != nil { // it was received before it was erased
+		if x := transferOf(&gone); x != nil && x.Position.At >= 0 { // it was received before it was erased
 			t.take(x, "")
 		}
 		t.noteCall(&gone)
@@ -122,16 +122,16 @@ func (t *reference) take(x *partition.Transfer, payload string) bool {
 func (t *reference) transfer(m *partition.Message) error {
 	t.at = partition.LogTime(t.at, m)
 	x := transferOf(m)
-	recalled := x.Recalled() > 0
-	if !recalled && !t.take(x, string(x.Payload)) {
+	recalled, ordered := x.Recalled() > 0, x.Position.At >= 0
+	if ordered && !t.take(x, string(x.Payload)) {
 		return nil
 	}
 	given, err := t.current.DecodeTransfer(x.Payload)
 	if err != nil {
 		return fmt.Errorf("transfer %d: %w", m.Seq, err)
 	}
-	if !recalled {
-		t.from[transferPlace{x.Sender, t.p, x.Position}] = given.From
+	if ordered {
+		t.from[transferPlace{x.Sender, t.p, x.Position}] = cmp.Or(given.From, t.w.keyAt[logPlace{x.Sender, x.Position.Seq}])
 		t.w.links.arrived(given)
 	}
 	if given.Recalled = recalled; recalled {
@@ -139,7 +139,7 @@ func (t *reference) transfer(m *partition.Message) error {
 		b := &t.w.links
 		b.last[given.To] = max(b.last[given.To], given.Link.Rank)
 	}
-	in := rules.Input{Kind: rules.TransferInput, At: t.at, Seq: m.Seq, Transfer: given}
+	in := rules.Input{Kind: rules.TransferInput, At: t.at, Seq: m.Seq, Partition: t.p, Transfer: given}
 	if recalled {
 		t.inputs = append(t.inputs, loggedInput{key: given.To, input: in, remote: x})
 	}

@@ -18,6 +18,8 @@ type Config struct {
 	// SignIns adds identity merges. The results are then checked against a single-threaded reference that
 	// reads the same logs, and against a ledger.
 	SignIns bool
+	// Entities adds entities with their audiences, copies and erasures. It needs SignIns.
+	Entities bool
 	// Imports adds import messages. The auditor cannot check them together with SignIns.
 	Imports bool
 	// SmallEdits adds many rule changes that affect few users.

@@ -7,6 +7,7 @@
 //	go test ./e2e/sim -run TestSimulation -seeds 10000 -timeout 3h
 //	go test ./e2e/sim -run TestSimulation -seed 307 -v     # one seed, traced
 //	go test ./e2e/sim -run TestSignIns -links 5000         # identity merges
+//	go test ./e2e/sim -run TestEntities -entities 5000     # copies, owners and their erasure
 //	go test ./e2e/sim -run TestLosses -losses 1000         # lost stream tails
 //	go test ./e2e/sim -run TestTwin -cases 100000          # differential test
 //	go test ./e2e/sim -run TestTwin -case 533 -v           # one case, shrunk
@@ -21,11 +22,15 @@
 // together, except for records that depend on state that a merge could not transfer in full (see
 // audit.Verdict.Certain).
 //
+// TestEntities adds shared and owned entities to those runs. In every seed the auditor checks the copies and the
+// entities' transitions, and that no entity outlives the erasure of its owner.
+//
 // TestLosses removes a stream's tail and checks the guarantees that remain. TestEachRuleMatters disables the
 // rules of docs/protocol.md one at a time, and requires a seed to fail. For rule 11 it covers erasure and the
 // expiry of idle keys, but not of old exits; for rule 13, damaged snapshots, but not queue lengths.
 //
-// The TestTwin tests are differential: they compare user states alone with the auditor. The TestLaw tests are
+// The TestTwin tests are differential: they compare user states alone with the auditor, or entities with the
+// same events re-keyed by their sender. The TestLaw tests are
 // property tests of both, for any audiences and events: arrival order does not matter, duplicates count once,
 // no deadline is missing, a negation is the opposite, and a merged user is like one who had a single id
 // throughout, even on a shared device.

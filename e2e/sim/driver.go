@@ -182,7 +182,11 @@ func (d *driver) reject(seq uint64, err error) error {
 
 // step applies an input to a key's state, which it sometimes encodes and decodes first.
 func (d *driver) step(key membership.UserKey, in rules.Input) error {
-	if in.Kind == rules.TransferInput && !in.Transfer.Recalled && (d.logged || in.Transfer.Kind == rules.LinkTransfer) {
+	switch t := in.Transfer; {
+	case t == nil || t.Recalled || t.Kind == rules.ErasureTransfer:
+	case t.Kind == rules.CopyTransfer:
+		d.inputs = append(d.inputs, loggedInput{key: key, input: in, sentAt: d.sentAt})
+	case d.logged || t.Kind == rules.LinkTransfer:
 		head, err := rules.DecodeHead(d.current.AppendTransfer(nil, in.Transfer))
 		if err != nil {
 			return err
@@ -213,7 +217,7 @@ func (d *driver) step(key membership.UserKey, in rules.Input) error {
 
 func (d *driver) deliver(s *session.Session, in rules.Input) error {
 	out, err := s.Step(d.scratch, in)
-	if r := (*membership.Rejection)(nil); errors.As(err, &r) && r.Reason == membership.ReasonPlaceholder {
+	if r := (*membership.Rejection)(nil); errors.As(err, &r) && (r.Reason == membership.ReasonPlaceholder || r.Reason == membership.ReasonReservedKey) {
 		return d.reject(in.Seq, err)
 	}
 	if err != nil {

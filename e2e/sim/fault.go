@@ -9,6 +9,9 @@ import (
 func (w *world) injectFault() {
 	w.losePurges()
 	w.afterErasure()
+	if w.entities != nil {
+		w.requestErasure()
+	}
 	if w.cfg.SmallEdits && w.chance(40) {
 		_, defs := w.audiences.AddUnreachable()
 		w.define(defs)

@@ -30,7 +30,7 @@ func (w *world) someKey() (*owner, membership.UserKey) {
 		return nil, ""
 	}
 	o := w.owners[w.source.IntN(len(w.owners))]
-	users := w.traffic.Users()
+	users := w.keys()
 	key := users[w.source.IntN(len(users))]
 	if !o.caughtUp || w.frozen(o.node) || partitionOf(key) != o.p {
 		return nil, ""
@@ -54,6 +54,12 @@ func (w *world) requestErasure() {
 	if at := w.keyAtCheckpoint(o.p); at != "" && w.chance(50) {
 		key = at
 	}
+	o.forget(key)
+}
+
+// forget asks the owner to erase a key.
+func (o *owner) forget(key membership.UserKey) {
+	w := o.w
 	w.queryID++
 	o.toErase, w.requested = append(o.toErase, key), append(w.requested, key)
 	o.step(partition.Forget{Key: key, ID: w.queryID})
@@ -125,7 +131,7 @@ func (w *world) overwritten(p int) {
 // checkDamageReported finds damaged snapshots that were replaced without an alarm.
 func (w *world) checkDamageReported(p int) []audit.Difference {
 	var out []audit.Difference
-	for _, user := range w.traffic.Users() {
+	for _, user := range w.keys() {
 		key := membership.UserKey(user)
 		if !w.damaged[key] || partitionOf(user) != p {
 			continue
@@ -181,8 +187,16 @@ func (w *world) erase(p int, e partition.Erase) {
 	w.bus.ReadSnapshot(p, partition.ReadSnapshot{Key: e.Key}, func(in partition.SnapshotRead) {
 		if _, err := partition.DecodeSnapshot(in.Data); err == nil && e.Takes(in.Data) {
 			w.purgedSnapshots[e.Key] = in.Data
+			w.eraseOwned(e, in.Data)
+		} else if in.Data == nil && !slices.Contains(w.erasures[e.Key], e) {
+			w.resets[e.Key] = append(w.resets[e.Key], e.Before.At)
 		}
 	})
+	w.noteErased(p, e)
+}
+
+// noteErased records an erasure, and makes the checks see ticks in place of its messages.
+func (w *world) noteErased(p int, e partition.Erase) {
 	goes := func(m partition.Message) bool {
 		if m.Kind == partition.TransferMessage {
 			return m.Seq < e.Before.Seq && partition.GivenTo(m.Payload) == e.Key
@@ -196,6 +210,9 @@ func (w *world) erase(p int, e partition.Erase) {
 	}
 	if !slices.Contains(w.erasures[e.Key], e) {
 		w.erasures[e.Key] = append(w.erasures[e.Key], e)
+		if !slices.Contains(w.requested, e.Key) {
+			w.faults["entity erased with its owner"]++
+		}
 	}
 	for _, m := range w.fullLog(p) {
 		if goes(m) {
@@ -203,6 +220,29 @@ func (w *world) erase(p int, e partition.Erase) {
 		}
 	}
 	w.purged[p] = slices.DeleteFunc(slices.Clone(w.purged[p]), goes)
+}
+
+// noteScan records which of the keys to erase a scan of the snapshots cannot find.
+func (w *world) noteScan(p int) {
+	for _, key := range w.requested {
+		w.bus.ReadSnapshot(p, partition.ReadSnapshot{Key: key}, func(in partition.SnapshotRead) {
+			if log := w.bus.Log(p); in.Data == nil && partitionOf(string(key)) == p && len(log) > 0 {
+				w.unscanned[key] = append(w.unscanned[key], log[len(log)-1].Seq)
+			}
+		})
+	}
+}
+
+// dailyPass finishes an erasure whose owner died before deleting anything, and whose key had no snapshot by
+// which a successor could find it. Owners already ignore the earlier data, and the daily pass of package bus
+// deletes its transitions (rule 11).
+func (w *world) dailyPass(p int, e partition.Erase) {
+	finished := slices.ContainsFunc(w.erasures[e.Key], func(done partition.Erase) bool { return done.Before.Seq >= e.Before.Seq })
+	if !finished && slices.ContainsFunc(w.unscanned[e.Key], func(end uint64) bool { return end >= e.Before.Seq }) {
+		w.faults["erasure left to the daily pass"]++
+		w.noteErased(p, e)
+		w.bus.Erase(p, e, func(partition.Erased) {})
+	}
 }
 
 // losePurges brings back the snapshots that erasures deleted, as a NATS server does after a

@@ -34,6 +34,9 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 	if out.Expired != 0 && !slices.Contains(w.expired[key], out.Expired) {
 		w.expired[key] = append(w.expired[key], out.Expired)
 	}
+	if out.Anew {
+		w.resets[key] = append(w.resets[key], in.At)
+	}
 	if in.Kind == rules.TickInput || out.Skipped {
 		return
 	}

@@ -134,6 +134,7 @@ func (w *world) execute(p int, e partition.Effect, done func(partition.Input)) {
 	case partition.SaveSnapshot:
 		b.SaveSnapshot(p, e, func(in partition.SnapshotSaved) { done(in) })
 	case partition.ScanSnapshots:
+		w.noteScan(p)
 		b.ScanSnapshots(p, e, func(in partition.SnapshotsScanned) { done(in) })
 	case partition.CompareRegisters:
 		b.CompareRegisters(p, e, func(in partition.RegistersCompared) { done(in) })

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/e2e/generate"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // runUser executes a machine's effect on a user state, as the user actor does. It returns the response, or
@@ -65,13 +66,13 @@ func (o *owner) deliver(e *partition.Deliver) partition.Input {
 		in.Event = nil
 	}
 	out, err := s.Step(o.scratch, in)
-	answer := &partition.Stepped{Key: e.Key, Skipped: out.Skipped, Next: out.Next, Transitions: slices.Clone(out.Transitions), Transfers: out.Transfers, Left: out.Left}
+	answer := &partition.Stepped{Key: e.Key, Skipped: out.Skipped, Next: out.Next, Transitions: slices.Clone(out.Transitions), Transfers: out.Transfers, Left: out.Left, Erase: out.Erase}
 	if err != nil {
 		if !errors.As(err, &answer.Rejection) {
 			panic(fmt.Sprintf("sim: step of %q: %v is not a rejection", e.Key, err))
 		}
 		answer.Next, answer.Transitions, answer.Transfers = s.Next(), nil, nil
-		if in.Event != nil || in.Kind != rules.EventInput {
+		if (in.Event != nil || in.Kind != rules.EventInput) && answer.Rejection.Reason != membership.ReasonReservedKey {
 			panic(fmt.Sprintf("sim: step of %q: %v", e.Key, err))
 		}
 	}

@@ -3,6 +3,7 @@ package sim
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -78,6 +79,9 @@ func (w *world) next() generate.Message {
 	if w.cfg.Imports && w.chance(10) {
 		return w.drawImport()
 	}
+	if w.entities != nil && w.declared() && w.chance(6) {
+		return w.entities.Direct((w.now + w.server) / millisecond)
+	}
 	if w.cfg.SignIns {
 		switch n := w.source.IntN(100); {
 		case n < 12:
@@ -87,6 +91,16 @@ func (w *world) next() generate.Message {
 		}
 	}
 	return w.traffic.Next((w.now + w.server) / millisecond)
+}
+
+// declared reports whether every log has had a revision. Until then, the key of an entity would be a user's.
+func (w *world) declared() bool {
+	for p := range partitions {
+		if !slices.ContainsFunc(w.fullLog(p), func(m partition.Message) bool { return m.Kind == partition.RulesMessage }) {
+			return false
+		}
+	}
+	return true
 }
 
 // duplicateTransfer sometimes stores a transfer again, as the bus does after a lost acknowledgement, or an

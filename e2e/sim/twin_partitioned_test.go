@@ -190,7 +190,10 @@ func (a *partitioned) take(p int, m *audit.Message) error {
 	if err != nil {
 		return fmt.Errorf("transfer %d: %w", m.Seq, err)
 	}
-	err = d.step(t.To, rules.Input{Kind: rules.TransferInput, At: d.at, Seq: m.Seq, Transfer: t})
+	if d.sentAt = 0; t.Kind == rules.CopyTransfer {
+		d.sentAt = x.Position.At
+	}
+	err = d.step(t.To, rules.Input{Kind: rules.TransferInput, At: d.at, Seq: m.Seq, Partition: p, Transfer: t})
 	a.depart(p)
 	return err
 }

@@ -32,6 +32,7 @@ type twinCase struct {
 	applied   map[uint64]uint64 // revision by sequence of its message
 	now       int64
 	pace      pace
+	entities  *generate.Entities // extends each revision that is drawn; nil in most cases
 }
 
 // pace is how time passes between the messages of a case, in milliseconds.
@@ -75,6 +76,11 @@ func drawTwin(seed uint64, language generate.Language) *twinCase {
 // drawTwinLater draws the same case so many milliseconds later, a whole number
 // of days: every instant in it is that much later, and nothing else.
 func drawTwinLater(seed uint64, language generate.Language, later int64) *twinCase {
+	return drawCase(seed, language, later, false)
+}
+
+// drawCase is drawTwinLater, with or without entities.
+func drawCase(seed uint64, language generate.Language, later int64, entities bool) *twinCase {
 	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64)}
 	source := generate.New(seed, 2)
 	c.now = beginnings()[source.IntN(len(beginnings()))] + later
@@ -84,6 +90,10 @@ func drawTwinLater(seed uint64, language generate.Language, later int64) *twinCa
 	traffic.Malformed, traffic.SignIns = 20, source.IntN(3) > 0
 	if c.pace.aligned {
 		traffic.Spread = generate.Aligned
+	}
+	if entities { // all messages are valid, so that a sender knows which ones count
+		c.entities = generate.New(seed, 59).Entities(c.now, seed%2 == 0)
+		traffic.Entities, traffic.Malformed = c.entities, 0
 	}
 	revision, defs := audiences.Grow(1 + source.IntN(8))
 	c.change(source, revision, defs)
@@ -101,6 +111,9 @@ func drawTwinLater(seed uint64, language generate.Language, later int64) *twinCa
 			c.add(source, audit.Message{Kind: subject.KindTick, Payload: tick})
 		default:
 			m := traffic.Next(c.now)
+			if entities && source.IntN(8) == 0 {
+				m = c.entities.Direct(c.now)
+			}
 			c.add(source, audit.Message{Kind: m.Kind, Encoding: m.Encoding, Payload: m.Payload})
 		}
 	}
@@ -129,6 +142,9 @@ func (c *twinCase) add(source *generate.Source, m audit.Message) {
 
 // change appends a message that activates a revision.
 func (c *twinCase) change(source *generate.Source, revision uint64, defs []audience.Versioned) {
+	if c.entities != nil {
+		defs = c.entities.Extend(revision, defs)
+	}
 	c.revisions[revision] = defs
 	c.add(source, audit.Message{Kind: subject.KindRules, Payload: partition.EncodeRules(revision, "")})
 	c.applied[uint64(len(c.log))] = revision

@@ -23,6 +23,7 @@ type world struct {
 	values       *generate.Values       // nil in most runs
 	measurements *generate.Measurements // likewise
 	caps         *generate.Caps         // likewise
+	entities     *generate.Entities     // likewise
 	bus          *memory.Bus
 
 	now     int64 // true time, Unix nanoseconds
@@ -66,8 +67,12 @@ type world struct {
 	erasures        map[membership.UserKey][]partition.Erase // executed erasures
 	purgedSnapshots map[membership.UserKey][]byte            // the snapshots that they deleted
 	requested       []membership.UserKey                     // keys whose erasure was requested
+	erasedAtRest    []membership.UserKey                     // those of them that were erased when nothing was in flight
 	listed          []membership.UserKey                     // those of them whose erasure is recorded in a log; set by the checks
 	deleted         map[logPlace]bool                        // deleted because the erasure list dropped them
+	dropped         map[logPlace]bool                        // the model of that list drops them; set by the checks
+	resets          map[membership.UserKey][]int64           // when a key was found without a state
+	unscanned       map[membership.UserKey][]uint64          // the log's end at each scan that missed a key to erase
 	prepared        map[preparation]uint64                   // the last sequence that each preparation read
 	skippedKeys     map[preparation][]membership.UserKey     // the keys that it skipped, because they were to be erased
 	faults          map[string]int
@@ -95,6 +100,7 @@ func newWorld(cfg Config) *world {
 		unverifiable: make(map[membership.UserKey]bool), damaged: make(map[membership.UserKey]bool),
 		prepared: make(map[preparation]uint64), skippedKeys: make(map[preparation][]membership.UserKey),
 		deleted: make(map[logPlace]bool), purgedSnapshots: make(map[membership.UserKey][]byte),
+		dropped: make(map[logPlace]bool), resets: make(map[membership.UserKey][]int64), unscanned: make(map[membership.UserKey][]uint64),
 		beforeDamage: make(map[membership.UserKey]*partition.Snapshot),
 		trace:        trace{on: cfg.Trace},
 	}
@@ -114,6 +120,10 @@ func newWorld(cfg Config) *world {
 	}
 	if cfg.Seed%4 == 2 {
 		w.caps = generate.New(cfg.Seed, 43).Caps(start)
+	}
+	if cfg.Entities {
+		w.entities = generate.New(cfg.Seed, 59).Entities(start, w.values == nil && cfg.Seed%3 == 0)
+		w.traffic.Entities = w.entities
 	}
 	_, defs := w.audiences.Grow(w.initialAudiences())
 	w.define(defs)
@@ -138,6 +148,9 @@ func (w *world) define(defs []audience.Versioned) {
 	}
 	if w.caps != nil {
 		defs = w.caps.Extend(uint64(len(w.bus.Definitions())+1), defs)
+	}
+	if w.entities != nil {
+		defs = w.entities.Extend(uint64(len(w.bus.Definitions())+1), defs)
 	}
 	if w.cfg.SignIns {
 		defs = slices.Concat(defs, ledgerAudiences(uint64(len(w.bus.Definitions())+1), !w.cfg.SmallEdits))

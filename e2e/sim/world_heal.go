@@ -17,6 +17,9 @@ func (w *world) heal() error {
 		w.trace.line(w.turn, "p%d %d retried %q", partitionOf(m.Key), seq, m.Payload)
 	}
 	w.setClocks()
+	if err := w.eraseAtRest(); err != nil {
+		return err
+	}
 	for range 3 {
 		if err := w.settle(); err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -230,6 +231,7 @@ func (o *owner) sendOne() bool {
 		if r.notYet == 0 && o.w.delaysTransfer(r.effect) {
 			o.w.fault("transfer delayed")
 			r.notYet = o.w.turn + o.w.source.IntN(8000)
+			o.eraseOwnerInFlight()
 			return true
 		}
 	}
@@ -238,9 +240,12 @@ func (o *owner) sendOne() bool {
 }
 
 // delaysTransfer draws whether a transfer is delayed, in every fourth run with merges. Rule changes and later
-// calls may then overtake it.
+// calls may then overtake it. Copies are delayed in every run, but less often.
 func (w *world) delaysTransfer(e partition.Effect) bool {
 	t, gives := e.(partition.AppendTransfer)
+	if gives && w.entities != nil && headOf(t.Transfer.Payload).Kind == rules.CopyTransfer {
+		return w.chance(10)
+	}
 	return gives && t.Transfer.Recalled() == 0 && w.cfg.SignIns && w.cfg.Seed%4 == 1 && w.chance(50)
 }
 

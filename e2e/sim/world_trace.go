@@ -112,12 +112,10 @@ func transitions(ts []membership.Transition) string {
 
 // describeTransfer formats a transfer's kind, sender, recipient and link.
 func describeTransfer(payload []byte) string {
-	t, err := rules.DecodeHead(payload)
-	if err != nil {
-		panic(fmt.Sprintf("sim: %v", err))
-	}
-	what := "past"
+	t, what := headOf(payload), "past"
 	switch {
+	case t.Kind >= rules.CopyTransfer:
+		what = [...]string{"copy", "owned entities", "erasure"}[t.Kind-rules.CopyTransfer]
 	case t.Kind == rules.LinkTransfer:
 		what = "link"
 	case t.Kind == rules.AnswerTransfer:

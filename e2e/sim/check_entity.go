@@ -1,0 +1,158 @@
+package sim
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/e2e/audit"
+	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The auditor checks entities in every run that has them, also beside erasures. It reads each message that a log
+// has ever held, because a shared entity keeps the copies of an erased user. It also says who claimed each owned
+// entity: no claim of an erased user may be left.
+
+// isEntity reports whether a key is an entity's, in any revision.
+func isEntity(key membership.UserKey) bool {
+	return membership.Scopes{generate.Account, generate.Order, generate.Product}.Of(key) != ""
+}
+
+// keys returns the keys of all users and entities.
+func (w *world) keys() []string {
+	if w.entities == nil {
+		return w.traffic.Users()
+	}
+	return slices.Concat(w.traffic.Users(), w.entities.Keys())
+}
+
+// ownerInFlight returns a user of an owner's partition whose copy for an owned entity is not stored yet, or "".
+func (o *owner) ownerInFlight() membership.UserKey {
+	for _, r := range o.requests {
+		if e, sends := r.effect.(partition.AppendTransfer); sends && e.Transfer.Recalled() == 0 {
+			if t := headOf(e.Transfer.Payload); t.Kind == rules.CopyTransfer && (membership.Scopes{generate.Order}).Of(t.To) != "" {
+				return o.w.keyAt[logPlace{o.p, e.Transfer.Position.Seq}]
+			}
+		}
+	}
+	return ""
+}
+
+// eraseOwnerInFlight sometimes erases a user whose copy is delayed.
+func (o *owner) eraseOwnerInFlight() {
+	w := o.w
+	if key := o.ownerInFlight(); key != "" && !w.audited() && o.caughtUp && !w.frozen(o.node) && w.chance(60) {
+		w.faults["owner erased with a copy in flight"]++
+		o.forget(key)
+	}
+}
+
+// eraseOwned reports an erasure to the entities that the user's snapshot lists, as package bus does.
+func (w *world) eraseOwned(e partition.Erase, snapshot []byte) {
+	state, _ := partition.DecodeSnapshotState(snapshot) // the caller has decoded it
+	owned, _, _ := session.DecodeOwnership(state)       // a damaged one lists nothing
+	if slices.Contains(w.erasedAtRest, e.Key) && slices.ContainsFunc(owned, func(o rules.OwnedKey) bool { return o.Writer != session.WriterHash(e.Key) }) {
+		w.faults["user erased with a merged id's entities"]++
+	}
+	for _, t := range partition.OwnedErasures(owned, e.Before.At, partitions) {
+		w.faults["erasure reported to an entity"]++
+		w.bus.Append(t.To, partition.TransferMessage, membership.JSON, partition.EncodeTransfer(&t.Transfer))
+	}
+}
+
+// auditEntities compares the copies, and the transitions and rejections of entities, with the auditor's.
+func (w *world) auditEntities(stored [][]membership.Published) ([]audit.Difference, error) {
+	cfgs, logs := make([]audit.Config, partitions), make([]iter.Seq[audit.Message], partitions)
+	for p := range partitions {
+		log := w.allMessages(p)
+		for i, m := range log {
+			if w.dropped[logPlace{p, m.Seq}] && m.Kind != partition.TransferMessage {
+				log[i].Kind, log[i].Payload = partition.TickMessage, []byte("{}")
+			}
+		}
+		cfgs[p], logs[p] = w.auditConfig(p, log), read(log)
+		cfgs[p].Erased = func(seq uint64) bool { _, erased := w.removed[logPlace{p, seq}]; return erased }
+	}
+	verdicts, err := audit.Entities(cfgs, logs)
+	if err != nil {
+		return nil, fmt.Errorf("entities: %w", err)
+	}
+	out := verdicts[0].Transfers
+	for p := range partitions {
+		v := &verdicts[p]
+		certain, kept := v.Certain(stored[p])
+		certain, kept = leaveOut(certain, kept, func(t *membership.Transition) bool { return !isEntity(t.Key) || w.unverifiable[t.Key] })
+		out = slices.Concat(out, audit.Compare(certain, kept), w.checkClaims(v.Claims))
+		w.faults["copy judged by the auditor"] += v.Copies
+		w.faults["entity's transition judged by the auditor"] += len(kept)
+	}
+	for _, t := range w.bus.Transitions() {
+		if isEntity(t.Key) {
+			w.faults["entity's transition by "+string(t.Cause)]++
+		}
+	}
+	return out, nil
+}
+
+// eraseAtRest erases two users when no merge is under way, so that their erasure must also reach the entities of
+// the ids that were merged into them.
+func (w *world) eraseAtRest() error {
+	if w.entities == nil || w.audited() {
+		return nil
+	}
+	if err := w.settle(); err != nil {
+		return err
+	}
+	for _, user := range w.traffic.Users()[:2] {
+		if key := membership.UserKey(user); !slices.Contains(w.requested, key) {
+			w.erasedAtRest = append(w.erasedAtRest, key)
+			w.ownersOf(partitionOf(user))[0].forget(key)
+		}
+	}
+	return nil
+}
+
+// checkClaims finds the entities that have outlived the erasure of an owner. The claims are those of the copies
+// that were not erased.
+//
+// The engine leaves two cases to the daily pass of package bus, which the simulation lacks: the user's list has
+// expired, or the entity has expired and has another owner now.
+func (w *world) checkClaims(claims []audit.Claim) (out []audit.Difference) {
+	for i, c := range claims {
+		if !c.First {
+			w.faults["owner replaced"]++
+		}
+		way, erasure := w.erasureOf(&c)
+		if way == nil || w.unverifiable[c.Entity] || slices.ContainsFunc(way, func(key membership.UserKey) bool { return w.unverifiable[key] }) {
+			continue
+		}
+		reclaimed := slices.ContainsFunc(claims[i+1:], func(later audit.Claim) bool { return later.Entity == c.Entity && later.First })
+		expired := func(key membership.UserKey) bool { // no sooner than the entity can
+			return slices.ContainsFunc(w.resets[key], func(at int64) bool { return c.At+int64(forgetAnonymousMin) <= at && at <= erasure.At })
+		}
+		if reclaimed || slices.ContainsFunc(way, expired) {
+			w.faults["entity left to the daily pass"]++
+			continue
+		}
+		out = append(out, audit.Difference{Kind: audit.Unexpected, Register: "not erased " + string(c.Entity), Detail: fmt.Sprintf(
+			"claimed by message %d of %q, whose last key was erased at %s", c.Seq, way, erasure)})
+	}
+	return out
+}
+
+// erasureOf returns the keys from a claim's sender to the user whose erasure covers the claim, or nil.
+func (w *world) erasureOf(c *audit.Claim) (way []membership.UserKey, at membership.Position) {
+	if i := slices.IndexFunc(w.erasures[c.Owner], func(e partition.Erase) bool { return c.Seq < e.Before.Seq }); i >= 0 {
+		return []membership.UserKey{c.Owner}, w.erasures[c.Owner][i].Before
+	}
+	way, sure := w.links.route(c.Owner, c.EventTime)
+	last := len(way) - 1
+	if !sure || !slices.Contains(w.erasedAtRest, way[last]) || slices.ContainsFunc(way[:last], func(key membership.UserKey) bool { return slices.Contains(w.listed, key) }) {
+		return nil, at
+	}
+	return way, w.erasures[way[last]][0].Before
+}

@@ -11,7 +11,7 @@ import (
 )
 
 // auditKill audits the data directory of a stopped node.
-func auditKill(t *testing.T, plan killPlan, data string) {
+func auditKill(t *testing.T, plan killPlan, data string) *stored.Report {
 	t.Helper()
 	server, err := embedded.Start(embedded.Config{Data: data, Partitions: plan.partitions})
 	if err != nil {
@@ -28,13 +28,14 @@ func auditKill(t *testing.T, plan killPlan, data string) {
 		}
 	})
 	report, err := stored.Judge(t.Context(), conn.NATS(), stored.Installation{
-		Partitions: plan.partitions, Idle: audience.Millis(killIdle.Milliseconds()), Revisions: onlyRevision(t, conn),
+		Partitions: plan.partitions, Idle: audience.Millis(killIdle.Milliseconds()), Revisions: allRevisions(t, conn),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("%d messages, %d transitions stored, %d of them by time alone, %d by signing in; the auditor is not certain of %d",
 		report.Messages, report.Transitions, report.ByTime, report.Merged, report.Uncertain)
+	t.Logf("%d copies, %d transitions of entities, %d of them by an edit", report.Copies, report.OfEntities, report.EntitiesEdited)
 	t.Log(report)
 	auditErased(t, conn, plan.partitions)
 	if len(report.Shown) > 0 {
@@ -43,18 +44,28 @@ func auditKill(t *testing.T, plan killPlan, data string) {
 	if report.Transitions < plan.transitions || report.ByTime < plan.byTime || *killShop == "" && report.Merged < plan.transitions/10 {
 		t.Errorf("too tame: want %d transitions, %d of them by time, %d by signing in", plan.transitions, plan.byTime, plan.transitions/10)
 	}
+	if *killShop == "" && (report.Copies < plan.events/4 || report.OfEntities < plan.transitions) {
+		t.Errorf("too tame: want %d copies, and %d transitions of entities", plan.events/4, plan.transitions)
+	}
+	return report
 }
 
-// onlyRevision returns the one revision there is.
-func onlyRevision(t *testing.T, conn *bus.Conn) map[uint64][]audience.Versioned {
+// allRevisions returns the definitions of every revision.
+func allRevisions(t *testing.T, conn *bus.Conn) map[uint64][]audience.Versioned {
 	t.Helper()
-	manifest, definitions, err := conn.Definitions().Current(t.Context())
-	if err != nil || manifest.Revision != 1 {
-		t.Fatalf("revision %d, %v; want 1", manifest.Revision, err)
+	newest, err := conn.Definitions().Newest(t.Context())
+	if err != nil {
+		t.Fatal(err)
 	}
-	versioned := make([]audience.Versioned, len(definitions))
-	for i, d := range definitions {
-		versioned[i] = audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version}
+	all := make(map[uint64][]audience.Versioned)
+	for revision := uint64(1); revision <= newest; revision++ {
+		manifest, definitions, err := conn.Definitions().Revision(t.Context(), revision)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, d := range definitions {
+			all[revision] = append(all[revision], audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version})
+		}
 	}
-	return map[uint64][]audience.Versioned{1: versioned}
+	return all
 }

@@ -23,12 +23,12 @@ const (
 
 // eraseAndKill erases users whose snapshots have been replaced, and kills the node as soon as
 // that is confirmed. Two of them have more transitions than a membership record keeps, and one of
-// these comes back.
+// these comes back. Each owns an order, whose last copy is in flight.
 func (k *killing) eraseAndKill() {
 	t := k.t
 	c := connect(t, k.url())
 	send := func(key, event, mark string) { // without an event, an identify call
-		payload := fmt.Appendf(nil, `{"userId": %q, "event": %q, "properties": {%q: true}}`, key, event, mark)
+		payload := fmt.Appendf(nil, `{"userId": %q, "event": %q, "properties": {%q: true, "order_id": "%s"}}`, key, event, mark, orderOf(key, mark))
 		if event == "" {
 			payload = fmt.Appendf(nil, `{"userId": %q, "type": "identify", "traits": {%q: true}}`, key, mark)
 		}
@@ -60,7 +60,11 @@ func (k *killing) eraseAndKill() {
 			send(key, "Product Added", erasedMark)
 		}
 		flush()
-		mustRun(t, append([]string{"forget", "--nats", k.url()}, batch...)...)
+		forget := append([]string{"forget", "--nats", k.url()}, batch...)
+		if batch[0] == back {
+			k.interrupt(forget)
+		}
+		mustRun(t, forget...)
 	}
 	c.Close()
 	k.kill()
@@ -82,6 +86,28 @@ func (k *killing) eraseAndKill() {
 	send(back, "", "after-erasure")
 	flush()
 	k.erased, k.back = k.erased+len(keys), append(k.back, back)
+}
+
+// orderOf returns the id of a user's order. An order from before the erasure must go with its owner.
+func orderOf(key, mark string) string {
+	if mark == erasedMark {
+		return goneMark + key
+	}
+	return key
+}
+
+// interrupt kills the node at a random moment of a command, and starts it again.
+func (k *killing) interrupt(args []string) {
+	command := start(k.t, args...)
+	select {
+	case <-command.Ended:
+	case <-time.After(time.Duration(k.random.Int64N(int64(400 * time.Millisecond)))):
+	}
+	k.kill()
+	_ = command.Cmd.Process.Kill() // it may have ended
+	<-command.Ended
+	k.start()
+	k.awaitReady()
 }
 
 // checkBack checks that the users that came back after their erasure have only their new data.

@@ -166,9 +166,10 @@ func mark(event map[string]any) template {
 			event[field] = text + clone
 		}
 	}
-	if c, ok := event["context"].(map[string]any); ok {
-		if id, ok := c["sessionId"].(string); ok {
-			c["sessionId"] = id + clone
+	for _, path := range [][2]string{{"context", "sessionId"}, {"context", "groupId"}, {"properties", "order_id"}} {
+		object, _ := event[path[0]].(map[string]any)
+		if id, ok := object[path[1]].(string); ok {
+			object[path[1]] = id + clone
 		}
 	}
 	data, err := json.Marshal(event)
@@ -245,9 +246,31 @@ func madeUpShop(plan killPlan) []template {
 				delete(event, "userId")
 			}
 		}
-		base = append(base, mark(event))
+		addEntityIDs(event, number, i)
+		if base = append(base, mark(event)); i%50 == 49 {
+			base[i] = base[i-7] // a producer's retry
+		}
 	}
 	return base
+}
+
+// addEntityIDs gives the events of two users in five an account, which several users share, and gives each two
+// users an order. A few ids are invalid.
+func addEntityIDs(event map[string]any, user, i int) {
+	if properties, ok := event["properties"].(map[string]any); ok {
+		properties["order_id"] = "o" + strconv.Itoa(user/2)
+	}
+	if user%5 > 1 {
+		return
+	}
+	context, ok := event["context"].(map[string]any)
+	if !ok {
+		context = make(map[string]any)
+		event["context"] = context
+	}
+	if context["groupId"] = "g" + strconv.Itoa(user/10); i%100 == 0 {
+		context["groupId"] = []any{}
+	}
 }
 
 // killStatus is the part of a node's status that the test reads.

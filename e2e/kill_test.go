@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -58,7 +59,7 @@ func newKillPlan(events int, seed uint64) killPlan {
 
 // TestKill kills a node at random moments under full load, also during recovery. The stored transitions must
 // then equal the auditor's for the stored logs: none lost, duplicated or wrong. Some kills directly follow an
-// erasure, and no erased user may return. The others also harm the local copy.
+// erasure or interrupt one, and no erased user or owned entity may return. The others also harm the local copy.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	plan := newKillPlan(*killEvents, *killSeed)
@@ -93,7 +94,9 @@ func TestKill(t *testing.T) {
 		t.Errorf("too tame: want %d kills, %d during recovery, passivations and a local copy", plan.kills, plan.inRecovery)
 	}
 	k.checkLocalCopy()
-	auditKill(t, plan, k.data)
+	if report := auditKill(t, plan, k.data); *killShop == "" && report.EntitiesEdited == 0 {
+		t.Error("too tame: the edit moved no entity")
+	}
 	t.Logf("%v in all", time.Since(began).Round(time.Second))
 }
 
@@ -123,18 +126,31 @@ func (k *killing) sessionsMax() int { return max(1, k.load.keys/10) }
 func (k *killing) start() {
 	k.node = start(k.t, "serve", "--listen", k.address, "--http", "", "--data", k.data,
 		"--partitions", strconv.Itoa(k.plan.partitions), "--idle", killIdle.String(),
-		"--sessions-max", strconv.Itoa(k.sessionsMax()), "--audiences", killAudiences(k.t))
+		"--sessions-max", strconv.Itoa(k.sessionsMax()), "--audiences", k.definitions())
 	k.node.Timeout = killTimeout
 }
 
-// killAudiences returns a directory with the definitions.
-func killAudiences(t *testing.T) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join("testdata", "kill.yaml"))
+// killEdit edits the entities and their audiences.
+func killEdit() *strings.Replacer {
+	return strings.NewReplacer("events: [Product Viewed]", `events: ["Product *"]`, "4s, gte: 2", "4s, gte: 3", "gte: 900", "gte: 600")
+}
+
+// definitions returns a directory with the definitions. They are edited halfway, so that the following kills
+// meet a backfill.
+func (k *killing) definitions() string {
+	users, err := os.ReadFile(filepath.Join("testdata", "kill.yaml"))
 	if err != nil {
-		t.Fatal(err)
+		k.t.Fatal(err)
 	}
-	return filepath.Dir(write(t, "kill.yaml", string(text)))
+	entities, err := os.ReadFile(filepath.Join("testdata", "kill_entities.yaml"))
+	if err != nil {
+		k.t.Fatal(err)
+	}
+	text := string(entities)
+	if k.kills > k.plan.kills/2 {
+		text = killEdit().Replace(text)
+	}
+	return filepath.Dir(write(k.t, "kill.yaml", string(users)+"---\n"+text))
 }
 
 const (

@@ -38,6 +38,10 @@ type Report struct {
 	ByTime      int // transitions that no message caused
 	Merged      int // transitions that an identity merge caused
 	Uncertain   int // transitions that the auditor is not certain of (audit.Verdict.Certain)
+	Copies      int // of events, for entities
+	// OfEntities counts the transitions of entities, and EntitiesEdited those of them that an edit caused.
+	OfEntities, EntitiesEdited int
+
 	Differences map[audit.DifferenceKind]int
 	Shown       []string // the first differences, as text
 
@@ -114,13 +118,19 @@ func (r *Report) addPartition(p int, verdict *audit.Verdict, log []audit.Message
 			r.Shown = append(r.Shown, fmt.Sprintf("partition %d: %s", p, d))
 		}
 	}
-	r.Messages += len(log)
+	r.Messages, r.Copies = r.Messages+len(log), r.Copies+verdict.Copies
 	r.Transitions += len(transitions)
 	r.ByTime += byTime(published)
 	r.Uncertain += len(published) - len(certain)
 	for i := range published {
 		if published[i].Cause == membership.CauseMerge {
 			r.Merged++
+		}
+		if published[i].Scope == "" {
+			continue
+		}
+		if r.OfEntities++; published[i].Cause == membership.CauseRuleChanged {
+			r.EntitiesEdited++
 		}
 	}
 	r.addDelays(log, transitions)

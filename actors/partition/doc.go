@@ -39,7 +39,23 @@
 // A job's onX methods handle an input, or a notice from another job. Its pump method runs after
 // every input and starts whatever work has become possible.
 //
+// # Sweeps
+//
+// A change that only adds audiences which need a new event condition loads just the users with such events,
+// if they are few. Any other change of up to 500 audiences is tried on each scanned snapshot without an actor,
+// and loads and saves only the users whose state it changes. A larger one loads and saves every user. The members
+// of a paused or deleted audience come from the member index, and leave before any pending sweep ends.
+//
 // # Memory
+//
+// A live event, its copy or a lookup makes a user a visitor. A saved one is compressed after 10 idle seconds, except
+// for 2,048 per partition. A user who is loaded for anything else (a trait update, an import, an event with
+// context.active false, a deadline, an edit) is transient: stepped without an actor, saved and dropped. A
+// partition holds up to 1,024 of them beside its visitors. The indexes of members and timers are sorted blocks
+// of packed keys, which the garbage collector need not scan.
+//
+// Reading pauses while the unfinished messages, transitions and evictions reach a quarter of the partition's
+// share of --sessions-max (512 to 8,192).
 //
 // Under backpressure, due deadlines fire only as far as there is capacity, so a backlog waits in the log. A
 // snapshot scan waits for its partition's actor.

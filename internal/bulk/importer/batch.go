@@ -162,12 +162,7 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 	b := &Batch{options: o, history: h, now: now.UnixMilli(), usages: map[eventName]*usage{}, decoder: decoder, resolution: day, logBegins: membership.Never}
 	b.oldest = membership.Never
 	b.users.dir, b.anonymous.dir, b.unlinked.dir, b.merged.dir = o.TempDir, o.TempDir, o.TempDir, o.TempDir
-	wanted, scopes := map[uint64]bool{}, map[uint64]string{}
-	for _, d := range slices.Concat(h.Rules().Definitions(), h.Rules().Attributes()) {
-		for _, l := range h.Rules().LookbacksOf(d.Audience) {
-			scopes[l.ID] = d.Scope
-		}
-	}
+	wanted := map[uint64]bool{}
 	for _, key := range o.For {
 		if !slices.Contains(h.Keys(), key) {
 			return nil, fmt.Errorf("%w: %q", ErrNoDefinition, key)
@@ -177,7 +172,7 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 		}
 	}
 	for _, l := range h.Rules().Lookbacks() {
-		if scopes[l.ID] == o.Entity && (len(o.For) == 0 || wanted[l.ID]) {
+		if l.Scope == o.Entity && (len(o.For) == 0 || wanted[l.ID]) {
 			b.targets = append(b.targets, &target{l, h.Live(l.ID), max(h.Live(l.ID), min(o.LiveSince, b.now))})
 		}
 	}

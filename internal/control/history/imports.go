@@ -48,7 +48,8 @@ type pastImport struct {
 	ID      int      `json:"id"`
 	Command string   `json:"command"`
 	At      int64    `json:"at"`
-	Events  []string `json:"events"` // the selectors of the conditions that it filled
+	Events  []string `json:"events"`          // the selectors of the conditions that it filled
+	Scope   string   `json:"scope,omitempty"` // of those conditions
 }
 
 // RecordImport stores an import that was planned on h. It skips conditions that were edited or
@@ -91,6 +92,7 @@ func (h *History) addImport(done *Import, revision uint64, at int64) {
 		p, received := done.Received[l.ID]
 		if c := r.Conditions[l.ID]; received && c.Revision <= revision {
 			c.hold(past.ID, p)
+			past.Scope = l.Scope
 			r.Conditions[l.ID] = c
 			for _, s := range l.Events {
 				past.Events = append(past.Events, s.String())
@@ -202,7 +204,7 @@ func lostImports(held, left map[int]Period, from int64) (ids []int) {
 func (h *History) unused(l *rules.Lookback) (ids []int) {
 	for _, p := range h.record.Imports {
 		_, held := h.record.Conditions[l.ID].Holds[p.ID]
-		if !held && slices.ContainsFunc(l.Events, func(s rules.Selector) bool { return slices.Contains(p.Events, s.String()) }) {
+		if !held && p.Scope == l.Scope && slices.ContainsFunc(l.Events, func(s rules.Selector) bool { return slices.Contains(p.Events, s.String()) }) {
 			ids = append(ids, p.ID)
 		}
 	}

@@ -47,7 +47,7 @@ func (s *services) recipient(ctx context.Context, r *destination.RecipientReques
 	case r.Require != "" && !user.Member:
 		return &destination.Recipient{Skip: destination.SkipNotRequiredMember}, nil
 	}
-	return &destination.Recipient{UserID: user.UserID, Attributes: user.Attributes}, nil
+	return &destination.Recipient{UserID: user.UserID, AnonymousID: user.AnonymousID, Attributes: user.Attributes}, nil
 }
 
 // owner returns the user who now has the history from which an entity got its owner. On a shared device,
@@ -80,6 +80,7 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 	case holder == first:
 		user.UserID = cmp.Or(user.UserID, entity.UserID)
 	}
+	user.AnonymousID = entity.AnonymousID
 	return user, "", nil
 }
 

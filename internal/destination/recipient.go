@@ -36,8 +36,9 @@ type Recipient struct {
 	// Behind means that the recipient's state may be about to change.
 	Behind bool `json:"behind,omitempty"`
 	Skip   Skip `json:"skip,omitempty"`
-	// UserID is empty for an anonymous recipient.
-	UserID string `json:"userId,omitempty"`
+	// UserID is empty for an anonymous recipient. AnonymousID is that of an entity's owner.
+	UserID      string `json:"userId,omitempty"`
+	AnonymousID string `json:"anonymousId,omitempty"`
 	// Attributes are computed without the traits that a public key set.
 	Attributes usher.Values `json:"attributes,omitempty"`
 }
@@ -88,9 +89,9 @@ func (f *filter) addressed(ctx context.Context, entry *record) (verdict, error) 
 	return v, nil
 }
 
-// address gives an entity's entry the ID that its owner has now, who may have signed in since.
+// address gives an entity's entry the IDs of its current owner, who may have signed in or changed since.
 func (to *Recipient) address(t *usher.Transition) error {
-	if t.Scope == "" || to.UserID == t.UserID {
+	if t.Scope == "" || to.UserID == t.UserID && to.AnonymousID == t.AnonymousID {
 		return nil
 	}
 	var fields map[string]json.RawMessage
@@ -101,8 +102,10 @@ func (to *Recipient) address(t *usher.Transition) error {
 	if err != nil {
 		return err
 	}
-	if delete(fields, "userId"); to.UserID != "" {
-		fields["userId"], _ = json.Marshal(to.UserID) // text always encodes
+	for name, id := range map[string]string{"userId": to.UserID, "anonymousId": to.AnonymousID} {
+		if delete(fields, name); id != "" {
+			fields[name], _ = json.Marshal(id) // text always encodes
+		}
 	}
 	wire, _ = json.Marshal(fields) // they were decoded
 	return t.UnmarshalJSON(wire)

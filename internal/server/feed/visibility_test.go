@@ -186,3 +186,18 @@ func TestCatchUpSharesVisibilityReads(t *testing.T) {
 		t.Errorf("got %d reads for %d transitions, %v", reads, audiences, err)
 	}
 }
+
+// An entity's transitions stay hidden when their audience becomes a public one of users.
+func TestEntityKeyLooksUnknown(t *testing.T) {
+	t.Parallel()
+	const key, team = "account:" + somebody, "{audience: team, scope: %s, when: {event: Task Completed, within: 1d}}"
+	s := start(t)
+	s.Apply("{entity: account, id: account_id, events: [Task Completed]}\n---\n" + fmt.Sprintf(team, "account"))
+	s.track("Task Completed", key, "")
+	s.Await(usher.Entered, "team", key)
+	token := s.token(key, http.StatusOK)
+	s.listen(token, "", http.StatusOK).wantMemberships()
+	s.Apply(fmt.Sprintf(team, "user"))
+	s.Await(usher.Exited, "team", key)
+	s.listen(token, "1", http.StatusOK).wantMemberships()
+}

@@ -44,8 +44,8 @@ func auditKill(t *testing.T, plan killPlan, data string) *stored.Report {
 	if report.Transitions < plan.transitions || report.ByTime < plan.byTime || *killShop == "" && report.Merged < plan.transitions/10 {
 		t.Errorf("too tame: want %d transitions, %d of them by time, %d by signing in", plan.transitions, plan.byTime, plan.transitions/10)
 	}
-	if *killShop == "" && (report.Copies < plan.events/4 || report.OfEntities < plan.transitions) {
-		t.Errorf("too tame: want %d copies, and %d transitions of entities", plan.events/4, plan.transitions)
+	if *killShop == "" && (report.Copies < 10*plan.transitions || report.OfEntities < plan.transitions) {
+		t.Errorf("too tame: want %d copies, and %d transitions of entities", 10*plan.transitions, plan.transitions)
 	}
 	return report
 }

@@ -175,6 +175,17 @@
         <TextField label="Rate limit" hint="Optional. Requests, such as 100/s or 600/m." bind:value={form.rate} />
         {#if form.mode === 'trigger'}
           <TextField label="Maximum age" hint="Optional. Skip older entries, such as 10m." bind:value={form.maxAge} />
+          <TextField
+            label="Only to members of"
+            hint="Optional. The key of an audience of users, such as those who consented. Checked before each send."
+            bind:value={form.require}
+            list="user-audience-keys"
+          />
+          <datalist id="user-audience-keys">
+            {#each (live.rows ?? []).filter((row) => !('scope' in row.is)).slice(0, 200) as row (row.key)}
+              <option value={row.key}>{row.name}</option>
+            {/each}
+          </datalist>
         {/if}
       </div>
       <datalist id="audience-keys">

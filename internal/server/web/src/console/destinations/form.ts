@@ -97,6 +97,7 @@ export function formOf(d: Fields) {
     fromMembers: d.from === 'members',
     knownOnly: d.users === 'known',
     maxAge: textOf(d.max_age),
+    require: textOf(d.require),
     rate: textOf(d.rate),
     headers: rowsOf(d.headers, false),
     map: rowsOf(d.map, true),
@@ -127,6 +128,7 @@ export function documentOf(f: Form): Fields {
     from: f.fromMembers && !trigger ? 'members' : '',
     users: f.knownOnly ? 'known' : '',
     max_age: trigger ? f.maxAge.trim() : '',
+    require: trigger ? f.require.trim() : '',
     rate: f.rate.trim(),
     map: fieldsOf(f.map, true),
   }

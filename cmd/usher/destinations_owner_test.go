@@ -132,12 +132,17 @@ func TestTriggersReachOwners(t *testing.T) {
 	if sent := slices.Sorted(slices.Values(strings.Fields(got.String()))); !slices.Equal(sent, want) {
 		t.Errorf("sent %v, want %v", sent, want)
 	}
+	checkOwnerCommands(t, i, want[2])
+}
+
+// checkOwnerCommands runs commands on the orders of [TestTriggersReachOwners], given the guest's message.
+func checkOwnerCommands(t *testing.T, i *installation, guest string) {
 	test := func(args ...string) []string {
 		return append([]string{"destinations", "test", "review-mail", "--dry-run"}, args...)
 	}
 	mirror := "{destination: crm, audience: review, to: segment, credentials: '${KEY}'}"
 	i.steps(t,
-		step{test("--user-key", "order:guest"), exitOK, regexp.QuoteMeta(want[2])},
+		step{test("--user-key", "order:guest"), exitOK, regexp.QuoteMeta(guest)},
 		step{test("--user-key", "order:C"), exitUsage, `not_required_member`},
 		step{test("--attributes", `{"email": "me@example.com"}`), exitOK, `"order:usher-test","to":"me@example.com"`},
 		step{[]string{"apply", write(t, "crm.yaml", mirror)}, exitUsage, `one state for each person`},

@@ -142,7 +142,7 @@ test('a destination is mapped, tested, paused and redriven, and a user shows its
   await field(page, 'Mode').selectOption('trigger')
   await expect(field(page, 'Send as')).toHaveValue('event')
   await expect(page.getByTestId('request-body')).toContainText('"events"')
-  await expect(page.getByRole('region', { name: 'Preview' })).toContainText('Skip anonymous users')
+  await expect(page.getByRole('region', { name: 'What to send' })).toContainText('Select “Skip anonymous users”')
 
   // An edit keeps what the form does not show.
   const kept = ['# by the CRM team', 'attempts: 3', '9007199254740993', '"a.b"']

@@ -137,3 +137,12 @@ export function observation(condition: string, observed: unknown): string {
   if (condition.startsWith('trait ')) return `${condition.slice(6)} is ${value(observed)}`
   return plainly(condition)
 }
+
+/** A node's message with quotation marks in place of the backticks that suit a terminal. */
+export const quoted = (text: string) => text.replace(/`([^`\n]+)`/g, '“$1”')
+
+/** A node's message as a sentence. */
+export function sentence(text = ''): string {
+  const plain = quoted(text.trim()).replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase())
+  return plain && !/[.?!]$/.test(plain) ? plain + '.' : plain
+}

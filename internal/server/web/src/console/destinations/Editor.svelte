@@ -14,6 +14,7 @@
   import MemberField from './MemberField.svelte'
   import Request from './Request.svelte'
   import Rows from './Rows.svelte'
+  import Warnings from './Warnings.svelte'
   import { bodies, destination, exampleFields, presets } from './words'
 
   /** Adds a destination, or edits a stored one. */
@@ -188,10 +189,12 @@
           </datalist>
         {/if}
       </div>
+      <Warnings {warnings} control="mode" />
       <datalist id="audience-keys">
         {#each (live.rows ?? []).slice(0, 200) as row (row.key)}<option value={row.key}>{row.name}</option>{/each}
       </datalist>
       <label class="check"><input type="checkbox" bind:checked={form.knownOnly} />Skip anonymous users</label>
+      <Warnings {warnings} control="users" />
       {#if !stored && form.mode === 'mirror'}
         <label class="check">
           <input type="checkbox" bind:checked={form.fromMembers} />Start with the current members
@@ -212,6 +215,7 @@
         {#if from}<a href={audience(from)}>audience</a>{:else}audience{/if}.
       </p>
       <Rows bind:rows={form.map} noun="Field" {choices} first="userId" required={required.map((a) => a.field)} />
+      <Warnings {warnings} control="fields" />
       {#if untrusted.length}
         <label class="check">
           <input type="checkbox" bind:checked={protects} />Make the audience ignore public keys for {untrusted.join(
@@ -234,10 +238,6 @@
   </form>
   <section class="card panel preview" aria-label="Preview">
     <MemberField label="Preview with" audience={from} real bind:key={member} />
-    {#each warnings as finding, i (i)}
-      {@const remedy = finding.remedy?.replace('add users: known', 'select “Skip anonymous users”')}
-      <p class="warning">{finding.message.replace(/^destination \S+ /, 'Warning: ')}; {remedy}.</p>
-    {/each}
     {#if preview.error}
       <p class="warning" role="status">{preview.error}</p>
     {:else if preview.value}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Loading from '../Loading.svelte'
   import { getResource } from './resource'
 
   /** The text of a stored resource. */
@@ -7,7 +8,9 @@
 
 <section class="card panel" aria-label="Definition">
   <h2>Definition</h2>
-  {#await getResource(kind, name) then stored}
+  {#await getResource(kind, name)}
+    <Loading />
+  {:then stored}
     <pre>{stored.text}</pre>
   {:catch error}
     <p class="warning">{error.message}</p>

@@ -1,9 +1,10 @@
 import { onMount } from 'svelte'
 import { keepAsking } from '../ask'
+import { quoted } from '../words'
 
 /** An error's text without the positions and excerpts of a document that a form generated. */
 export function messageOf(error: unknown): string {
-  return (error as Error).message.replace(/^text(:\d+)*: /gm, '').replace(/\n *\d* \|.*/g, '')
+  return quoted((error as Error).message.replace(/^text(:\d+)*: /gm, '').replace(/\n *\d* \|.*/g, ''))
 }
 
 /** A request that the user starts. */

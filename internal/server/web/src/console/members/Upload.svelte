@@ -11,7 +11,7 @@
   import { rest } from '../rest'
   import { audience, route } from '../route.svelte'
   import { who } from '../who.svelte'
-  import { count, number } from '../words'
+  import { count, number, sentence } from '../words'
 
   // Creates a list, or replaces the one that the address names.
 
@@ -184,7 +184,7 @@
       {#if shown.unknown?.length}Unknown IDs include {shown.unknown.join(', ')}.{/if}
     </p>
   {/if}
-  {#each shown?.warnings ?? [] as warning, i (i)}<p class="warning">{warning}</p>{/each}
+  {#each shown?.warnings ?? [] as warning, i (i)}<p class="warning">{sentence(warning)}</p>{/each}
   {#if shown?.bad}
     <h2>
       {count(shown.bad, 'bad row')} left out{shown.bad > shown.badRows.length

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Schemas } from '../api'
+  import Loading from '../Loading.svelte'
   import Dialog from '../manage/Dialog.svelte'
   import { Polled } from '../manage/request.svelte'
   import SelectField from '../manage/SelectField.svelte'
@@ -45,7 +46,7 @@
   <p class="quiet">An account signs in to this console with a password.</p>
   <button class="button main" onclick={() => edit('', 'reader')}>New account</button>
 </div>
-{#if accounts.error}<p class="warning" role="status">{accounts.error}</p>{/if}
+{#if accounts.error}<p class="warning" role="status">{accounts.error}</p>{:else if !accounts.value}<Loading />{/if}
 {#if accounts.value}
   <Table label="Accounts" columns={['Name', 'Role', 'Password set', 'Actions']} right={['Actions']}>
     {#each accounts.value as { name, role, created } (name)}

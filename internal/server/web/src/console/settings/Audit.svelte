@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Schemas } from '../api'
+  import Loading from '../Loading.svelte'
   import { Action, debounced, Latest } from '../manage/request.svelte'
   import SelectField from '../manage/SelectField.svelte'
   import Table from '../manage/Table.svelte'
@@ -65,7 +66,7 @@
   <TextField label="Actor" placeholder="An account, token or node" bind:value={filter.actor} />
   <TextField label="Object" placeholder="An audience's key, or a name" bind:value={filter.object} />
 </div>
-{#if log.error}<p class="warning" role="status">{log.error}</p>{/if}
+{#if log.error}<p class="warning" role="status">{log.error}</p>{:else if !log.value}<Loading />{/if}
 {#if log.value}
   {@const page = log.value}
   <Table label="Audit log" columns={['Time', 'Actor', 'Action', 'Change']}>

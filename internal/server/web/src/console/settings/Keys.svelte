@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Schemas } from '../api'
+  import Loading from '../Loading.svelte'
   import { Polled } from '../manage/request.svelte'
   import Table from '../manage/Table.svelte'
   import { listAll } from '../rest'
@@ -25,7 +26,7 @@
   <p class="quiet">A write key lets a site, an app or a server send events to the gateway.</p>
   <button class="button main" onclick={() => (editing = {})}>New write key</button>
 </div>
-{#if keys.error}<p class="warning" role="status">{keys.error}</p>{/if}
+{#if keys.error}<p class="warning" role="status">{keys.error}</p>{:else if !keys.value}<Loading />{/if}
 {#if keys.value}
   <Table
     label="Write keys"

@@ -1,6 +1,7 @@
 <script lang="ts">
   import type { Schemas } from '../api'
   import { live } from '../live.svelte'
+  import Loading from '../Loading.svelte'
   import Dialog from '../manage/Dialog.svelte'
   import { Polled } from '../manage/request.svelte'
   import SelectField from '../manage/SelectField.svelte'
@@ -41,7 +42,7 @@
     New token
   </button>
 </div>
-{#if tokens.error}<p class="warning" role="status">{tokens.error}</p>{/if}
+{#if tokens.error}<p class="warning" role="status">{tokens.error}</p>{:else if !tokens.value}<Loading />{/if}
 {#if tokens.value}
   <Table label="API tokens" columns={['Name', 'Scope', 'Created', 'Expires', 'Actions']} right={['Actions']}>
     <!-- Earlier releases could store one name twice. -->

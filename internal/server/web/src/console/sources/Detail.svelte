@@ -7,7 +7,7 @@
   import { Action } from '../manage/request.svelte'
   import { rest } from '../rest'
   import { who } from '../who.svelte'
-  import { number, roughly, span, when } from '../words'
+  import { number, quoted, roughly, span, when } from '../words'
   import { schedule, source, states, type Status } from './words'
 
   /** One sync's last run, and what an administrator can do about it. */
@@ -63,7 +63,7 @@
       <p class="quiet">
         Started {when(Date.parse(run.started), live.now)} on {run.node}; {run.mode}; took {span(run.seconds * 1000)}.
       </p>
-      {#if run.error}<p class="failure">{run.error}</p>{/if}
+      {#if run.error}<p class="failure">{quoted(run.error)}</p>{/if}
       {#if run.bad && who.admin}
         <p class="quiet">Select Edit and then Preview to see which of the first rows are bad, and why.</p>
       {/if}

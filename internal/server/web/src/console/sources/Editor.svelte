@@ -10,7 +10,7 @@
   import TextField from '../manage/TextField.svelte'
   import { rest } from '../rest'
   import { navigateWhileShown } from '../route.svelte'
-  import { value } from '../words'
+  import { sentence, value } from '../words'
   import { documentOf, formOf, originOf } from './form'
   import { source } from './words'
 
@@ -173,7 +173,7 @@
       </p>
     {/if}
   {/if}
-  {#each (shown ?? found)?.warnings ?? [] as warning, i (i)}<p class="warning">{warning}</p>{/each}
+  {#each (shown ?? found)?.warnings ?? [] as warning, i (i)}<p class="warning">{sentence(warning)}</p>{/each}
   {#if shown}
     <Table label="Preview" columns={['User ID', 'Traits that a run sets']}>
       {#each shown.rows as row, i (i)}

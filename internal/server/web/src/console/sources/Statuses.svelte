@@ -1,5 +1,6 @@
 <script lang="ts">
   import { live } from '../live.svelte'
+  import Loading from '../Loading.svelte'
   import NeedsAdmin from '../manage/NeedsAdmin.svelte'
   import { Polled } from '../manage/request.svelte'
   import Table from '../manage/Table.svelte'
@@ -17,7 +18,7 @@
   const figures = ['Last success', 'Updated', 'Bad rows']
 </script>
 
-{#if all.error}<p class="warning" role="status">{all.error}</p>{/if}
+{#if all.error}<p class="warning" role="status">{all.error}</p>{:else if !all.value}<Loading />{/if}
 {#if named}
   <Detail status={named} refresh={() => all.refresh()} />
 {:else if name}

@@ -199,5 +199,5 @@ func TestEntityKeyLooksUnknown(t *testing.T) {
 	s.listen(token, "", http.StatusOK).wantMemberships()
 	s.Apply(fmt.Sprintf(team, "user"))
 	s.Await(usher.Exited, "team", key)
-	s.listen(token, "1", http.StatusOK).wantMemberships()
+	s.listen(token, "1-2", http.StatusOK).wantMemberships() // the entry's sequence, and the current epoch
 }

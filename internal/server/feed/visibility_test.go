@@ -199,5 +199,7 @@ func TestEntityKeyLooksUnknown(t *testing.T) {
 	s.listen(token, "", http.StatusOK).wantMemberships()
 	s.Apply(fmt.Sprintf(team, "user"))
 	s.Await(usher.Exited, "team", key)
-	s.listen(token, "1-2", http.StatusOK).wantMemberships() // the entry's sequence, and the current epoch
+	if m := s.listen(token, "", http.StatusOK).wantMemberships(); !strings.HasPrefix(m.id, "0-") {
+		t.Errorf("the event ID %s names a transition of the entity", m.id)
+	}
 }

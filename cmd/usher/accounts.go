@@ -89,6 +89,7 @@ its password and role are replaced and its console sessions end.`,
 
 func newAccountsList(term *terminal) *cobra.Command {
 	var flags connFlags
+	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List accounts and their roles",
@@ -99,6 +100,9 @@ func newAccountsList(term *terminal) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if asJSON {
+					return term.object(map[string]any{"accounts": append([]auth.Account{}, all...)})
+				}
 				term.say("%s", count(len(all), "account"))
 				for i := range all {
 					term.print("%-24s %-6s  %s", oneLine(all[i].Name), all[i].Role, all[i].Created.Format("2006-01-02"))
@@ -108,6 +112,7 @@ func newAccountsList(term *terminal) *cobra.Command {
 		},
 	}
 	flags.addClientFlags(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	return cmd
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
@@ -55,6 +56,32 @@ func (a *connFlags) addClientFlags(cmd *cobra.Command) {
 	f.StringVar(&a.tlsKey, "tls-key", "", "private key `FILE` of the client certificate")
 	markAlternatives(f, []string{"token"}, []string{"user", "password", "creds"})
 	markAlternatives(f, []string{"creds"}, []string{"user", "password"})
+}
+
+// addConnectionHelp adds the help topic that lists the connection flags, and makes the help of each command
+// refer to it. A flag to which a command gives another meaning or default stays in that command's help.
+func addConnectionHelp(root *cobra.Command) {
+	var shared cobra.Command
+	new(connFlags).addClientFlags(&shared)
+	root.AddCommand(&cobra.Command{
+		Use:   "connection",
+		Short: "Flags for connecting to an installation",
+		Long:  "Commands that use a running installation connect to NATS:\n\n" + shared.Flags().FlagUsages(),
+	})
+	standardUsage := shared.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		hidden := false
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if same := shared.Flags().Lookup(f.Name); same != nil && same.Usage == f.Usage && same.DefValue == f.DefValue {
+				f.Hidden, hidden = true, true
+			}
+		})
+		err := standardUsage(cmd)
+		if hidden {
+			cmd.Println("\nConnection flags: see \"usher help connection\".")
+		}
+		return err
+	})
 }
 
 // recorded opens an installation's logs and definitions for reading. The caller must call done.

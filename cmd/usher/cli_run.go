@@ -79,47 +79,47 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 		}
 		return &usageError{err: err}
 	})
-	root.AddGroup(
-		&cobra.Group{ID: groupRun, Title: "Run:"},
-		&cobra.Group{ID: groupDefine, Title: "Define audiences:"},
-		&cobra.Group{ID: groupData, Title: "Send and inspect data:"},
-	)
-	root.AddCommand(commands(term)...)
-	root.SetHelpCommandGroupID(groupRun)
+	for _, group := range commandGroups(term) {
+		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title + ":"})
+		for _, cmd := range group.commands {
+			cmd.GroupID = group.title
+			cmd.Args = asUsage(cmd.Args)
+			addAliases(cmd.Flags())
+			root.AddCommand(cmd)
+		}
+	}
+	root.SetHelpCommandGroupID(groupStart)
+	addConnectionHelp(root)
 	return root
 }
 
-// The groups of the help text.
-const (
-	groupRun    = "run"
-	groupDefine = "define"
-	groupData   = "data"
-)
+const groupStart = "Get started"
 
-func commands(term *terminal) []*cobra.Command {
-	grouped := map[string][]*cobra.Command{
-		groupRun: {
-			newDemo(term), newServe(term), newGateway(term), newKeys(term), newPlaceholders(term), newAccounts(term), newTokens(term), newAuth(term), newAudit(term), newDestinations(term), newSyncs(term), newWebhooks(term), newStatus(term), newDoctor(term),
-			newReconcile(term), newBackup(term), newRestore(term), newMigrate(term), newBench(term), newVersion(term),
-		},
-		groupDefine: {
-			newApply(term), newGet(term), newVersions(term), newDelete(term), newValidate(term), newTest(term), newSimulate(term), newCost(term), newSchema(term),
-		},
-		groupData: {
-			newWatch(term), newEvents(term), newPublish(term), newSync(term), newImport(term), newUpload(term), newReplay(term),
-			newMembers(term), newLift(term), newInspect(term), newTimeline(term), newExplain(term), newForget(term), newErasures(term),
-		},
-	}
-	var all []*cobra.Command
-	for _, group := range []string{groupRun, groupDefine, groupData} {
-		for _, cmd := range grouped[group] {
-			cmd.GroupID = group
-			cmd.Args = asUsage(cmd.Args)
-			addAliases(cmd.Flags())
-			all = append(all, cmd)
+// commandGroup is the commands for one task, as the help lists them.
+type commandGroup struct {
+	title    string
+	commands []*cobra.Command
+}
+
+func commandGroups(term *terminal) []commandGroup {
+	group := func(title string, constructors ...func(*terminal) *cobra.Command) commandGroup {
+		g := commandGroup{title: title}
+		for _, construct := range constructors {
+			g.commands = append(g.commands, construct(term))
 		}
+		return g
 	}
-	return all
+	return []commandGroup{
+		group(groupStart, newDemo, newServe, newVersion),
+		group("Write and test definitions", newValidate, newTest, newSimulate, newSchema),
+		group("Deploy definitions", newApply, newGet, newVersions, newDelete),
+		group("Bring data in", newGateway, newPublish, newReplay, newImport, newSync, newSyncs, newUpload, newPlaceholders),
+		group("Use audiences", newMembers, newWatch, newLift, newDestinations, newWebhooks),
+		group("Look into users and events", newInspect, newTimeline, newExplain, newEvents),
+		group("Erase users", newForget, newErasures),
+		group("Control access", newKeys, newTokens, newAccounts, newAuth, newAudit),
+		group("Operate", newStatus, newDoctor, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate),
+	}
 }
 
 // asUsage makes wrong arguments a usage error.

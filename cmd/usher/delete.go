@@ -21,8 +21,9 @@ func newDelete(term *terminal) *cobra.Command {
 Each member exits with cause rule_changed. The command asks for confirmation if
 there are members, and on a terminal also if imported events would be lost.
 
-Give other definitions as attribute:NAME, entity:NAME or cap:NAME, and a resource
-as KIND/NAME. Deleting an entity also asks, because its keys lose their state.`,
+Give other definitions as attribute:NAME, entity:NAME or cap:NAME, and a
+resource as KIND/NAME. Deleting an entity also asks, because its keys lose their
+state.`,
 		Example: `  usher delete high-intent
   usher delete spring-sale summer-sale --yes --json
   usher delete destination/reminder`,

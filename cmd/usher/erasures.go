@@ -19,12 +19,12 @@ import (
 func newErasures(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "erasures",
-		Short: "Export or import the erasure list, or lift a block",
+		Short: "Export or import the erasure list, or unblock a user",
 		Long: `The erasure list holds a keyed hash and a time for each user whom ` + "`usher forget`" + `
 erased. It keeps resent events and synced traits from bringing the user back.
 docs/privacy.md has the whole procedure.`,
 		Example: `  usher erasures export erasures.json
-  usher erasures lift u_42`,
+  usher erasures unblock u_42`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -151,12 +151,13 @@ func newErasuresLift(term *terminal) *cobra.Command {
 	var flags connFlags
 	var ids idsFlags
 	cmd := &cobra.Command{
-		Use:   "lift [KEY...]",
-		Short: "Accept trait updates for erased users again",
+		Use:     "unblock [KEY...]",
+		Aliases: []string{"lift"},
+		Short:   "Accept trait updates for erased users again",
 		Long: `Accept trait updates for each erased KEY again, without waiting for new
 activity. Nothing is restored, and messages dated before the erasure are still
 dropped. Use ` + "`usher sync --full`" + ` to resend unchanged rows.`,
-		Example: "  usher erasures lift u_42",
+		Example: "  usher erasures unblock u_42",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := ids.userKeys(cmd.Context(), term, args)

@@ -36,7 +36,7 @@ on_erasure: remove.
 
 Each KEY goes on the erasure list as a keyed hash, also one that is unknown.
 Messages dated before the erasure are then dropped. Trait updates are dropped
-until the user is active again, or until ` + "`usher erasures lift KEY`" + `.
+until the user is active again, or until ` + "`usher erasures unblock KEY`" + `.
 
 Ids that were merged into KEY keep their events and name KEY. --linked erases
 them too; for a shared device that includes the events of everyone who used it.

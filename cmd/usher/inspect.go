@@ -63,7 +63,7 @@ func inspect(ctx context.Context, term *terminal, flags connFlags, key membershi
 
 func printInspection(term *terminal, a *actors.Inspection) {
 	if a.TraitsBlocked {
-		defer term.print("erased %s; trait updates are dropped until new activity or `usher erasures lift`", instant(a.Erased))
+		defer term.print("erased %s; trait updates are dropped until new activity or `usher erasures unblock`", instant(a.Erased))
 	}
 	if a.Seq == 0 {
 		term.print("%s: unknown %s (partition %d)", a.Key, audience.ScopeName(a.Entity), a.Partition)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/server/routes"
 )
 
 func newKeys(term *terminal) *cobra.Command {
@@ -167,6 +168,7 @@ func printKey(term *terminal, key *bus.WriteKey, sent string, asJSON bool) error
 
 func newKeysList(term *terminal) *cobra.Command {
 	var flags connFlags
+	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List write keys and their options",
@@ -177,6 +179,9 @@ func newKeysList(term *terminal) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if asJSON {
+					return term.object(map[string]any{"keys": routes.DescribeKeys(all)})
+				}
 				term.say("%s", count(len(all), "write key"))
 				for i := range all {
 					term.print("%s", formatKey(&all[i]))
@@ -186,6 +191,7 @@ func newKeysList(term *terminal) *cobra.Command {
 		},
 	}
 	flags.addClientFlags(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, without the keys and their secrets")
 	return cmd
 }
 

@@ -18,6 +18,7 @@ import (
 func newMembers(term *terminal) *cobra.Command {
 	var flags connFlags
 	var r export.Request
+	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "members AUDIENCE",
 		Short: "Export an audience's members, with traits",
@@ -33,6 +34,9 @@ fails.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Audience = membership.AudienceKey(args[0])
+			if asJSON {
+				r.Format = export.JSONL
+			}
 			if err := r.Check(); err != nil {
 				return usagef("%w", err)
 			}
@@ -42,6 +46,8 @@ fails.`,
 	flags.addClientFlags(cmd)
 	cmd.Flags().StringSliceVar(&r.Traits, "traits", nil, "`NAMES` of the traits to include, separated by commas")
 	cmd.Flags().StringVarP((*string)(&r.Format), "output", "o", string(export.CSV), "csv or jsonl")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "same as -o jsonl")
+	markAlternatives(cmd.Flags(), []string{"json"}, []string{"output"})
 	return cmd
 }
 

@@ -37,7 +37,7 @@ func newSync(term *terminal) *cobra.Command {
 	var flags syncFlags
 	cmd := &cobra.Command{
 		Use:   "sync SOURCE|FILE.yaml",
-		Short: "Sync a database table or a file into traits",
+		Short: "Sync a database table or a file into traits, from this machine",
 		Long: `Read customer data and publish the values that changed since the last run as
 traits (reverse ETL). SOURCE is a database, read with --table or --query,
 

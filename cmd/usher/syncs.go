@@ -17,14 +17,15 @@ import (
 
 func newSyncs(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "syncs",
-		Short: "List, run and preview stored syncs",
+		Use:     "schedules",
+		Aliases: []string{"syncs"},
+		Short:   "List, run and preview the syncs that nodes run on a schedule",
 		Long: `Manage the stored syncs, which the nodes run on a schedule. Create or change one
 with usher apply, and remove it with usher delete sync/NAME.
 See docs/sync.md.`,
-		Example: `  usher syncs list
-  usher syncs preview crm.yaml
-  usher syncs run crm`,
+		Example: `  usher schedules list
+  usher schedules preview crm.yaml
+  usher schedules run crm`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -45,7 +46,7 @@ func newSyncsList(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "Show the state and last run of each stored sync",
-		Example: "  usher syncs list --json",
+		Example: "  usher schedules list --json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
@@ -107,8 +108,8 @@ func newSyncsRun(term *terminal) *cobra.Command {
 		Short: "Run a stored sync now",
 		Long: `Queue a run of a stored sync, and wait until a node has finished it. The exit
 code is 1 if the run fails. Interrupting the command does not stop the run.`,
-		Example: `  usher syncs run crm
-  usher syncs run crm --accept`,
+		Example: `  usher schedules run crm
+  usher schedules run crm --accept`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
@@ -162,8 +163,8 @@ func newSyncsPreview(term *terminal) *cobra.Command {
 		Short: "Print the first rows of a sync",
 		Long: `Have a node read the first rows of a stored sync's main table, or of a document
 that is not applied yet. Each row is printed as a JSON object. Nothing is sent.`,
-		Example: `  usher syncs preview crm
-  usher syncs preview crm.yaml --limit 3`,
+		Example: `  usher schedules preview crm
+  usher schedules preview crm.yaml --limit 3`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if request.Name, request.By = args[0], cliActor().Name; filepath.Ext(args[0]) != "" {

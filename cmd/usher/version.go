@@ -12,7 +12,7 @@ func newVersion(term *terminal) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "version",
-		Short:   "Print the version",
+		Short:   "Print the version of this program",
 		Long:    "Print the version of Usher and of Go, and the evaluation version.",
 		Example: "  usher version --json",
 		Args:    cobra.NoArgs,

@@ -18,20 +18,21 @@ func newVersions(term *terminal) *cobra.Command {
 	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "versions AUDIENCE [VERSION]",
-		Short: "Show an audience's version history",
+		Use:     "history AUDIENCE [VERSION]",
+		Aliases: []string{"versions"},
+		Short:   "List or print the earlier versions of a definition",
 		Long: `List the versions of an audience, including a deleted one, with time and author,
 newest first. With VERSION, print that definition with its comments. Apply it to
 roll back.`,
-		Example: `  usher versions big-cart
-  usher versions big-cart 2 | usher apply -`,
+		Example: `  usher history big-cart
+  usher history big-cart 2 | usher apply -`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			wanted := uint64(0)
 			if len(args) == 2 {
 				var err error
 				if wanted, err = strconv.ParseUint(args[1], 10, 64); err != nil || wanted == 0 {
-					return usagef("VERSION %q: expected a number from `usher versions %s`", args[1], args[0])
+					return usagef("VERSION %q: expected a number from `usher history %s`", args[1], args[0])
 				}
 			}
 			return flags.withRemedy(versions(cmd.Context(), term, &flags, definitionKey(args[0]), wanted, asJSON))
@@ -78,7 +79,7 @@ func versions(ctx context.Context, term *terminal, flags *connFlags, key members
 	case err != nil || found > 0:
 		return err
 	case wanted > 0:
-		return &remedyError{fmt.Errorf("%s has no version %d", oneLine(string(key)), wanted), "`usher versions " + oneLine(string(key)) + "` lists them"}
+		return &remedyError{fmt.Errorf("%s has no version %d", oneLine(string(key)), wanted), "`usher history " + oneLine(string(key)) + "` lists them"}
 	default:
 		return &remedyError{fmt.Errorf("%s: %w", oneLine(string(key)), bus.ErrUnknownAudience), "`usher get` lists the audiences"}
 	}

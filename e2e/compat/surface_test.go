@@ -141,6 +141,9 @@ var flagLine = regexp.MustCompile(`(?m)^  (?:-(\w), |    )--([\w-]+)( \S+)?.*?(?
 func flags(t *testing.T, usher artifact, cmd []string) map[string]flagSpec {
 	t.Helper()
 	_, help, _ := strings.Cut(run(t, usher, append(slices.Clone(cmd), "--help")...), "\nFlags:\n")
+	if strings.Contains(help, "usher help connection") { // it lists the flags that the command's help omits
+		help = run(t, usher, "help", "connection") + help
+	}
 	all := make(map[string]flagSpec)
 	for _, m := range flagLine.FindAllStringSubmatch(help, -1) {
 		all[m[2]] = flagSpec{short: m[1], takesValue: m[3] != "", byDefault: m[4]}

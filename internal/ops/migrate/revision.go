@@ -162,7 +162,7 @@ func (m *migration) convertRevision(ctx context.Context, r *revision, documents 
 	if slices.Equal(entries, r.manifest.Audiences) {
 		return nil
 	}
-	m.report.add(Finding{Kind: Lost, Code: "version_times", Message: "`usher versions` dates revisions with a rewritten definition to this migration"}, "")
+	m.report.add(Finding{Kind: Lost, Code: "version_times", Message: "`usher history` dates revisions with a rewritten definition to this migration"}, "")
 	r.manifest.Audiences, r.manifest.Digest, r.manifest.Parts = entries, manifestDigest(entries), nil
 	return m.putManifest(ctx, r.manifest)
 }

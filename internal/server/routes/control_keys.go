@@ -70,6 +70,15 @@ func describeKey(k *bus.WriteKey) *WriteKey {
 	return &WriteKey{k.Name, k.Public, k.Created, KeyOptions{k.Origins, &k.Rate, &k.ParseUserAgent, &k.DropCrawlers, k.ServerOnly, k.Consent, &k.DeduplicateBy}}
 }
 
+// DescribeKeys returns stored keys in the form that lists show, which has no secret.
+func DescribeKeys(stored []bus.WriteKey) []WriteKey {
+	all := make([]WriteKey, len(stored))
+	for i := range stored {
+		all[i] = *describeKey(&stored[i])
+	}
+	return all
+}
+
 type keyList struct {
 	Keys []WriteKey `json:"keys" nullable:"false"`
 	Next string     `json:"next,omitempty"`
@@ -77,11 +86,7 @@ type keyList struct {
 
 func (c *call) listKeys(ctx context.Context, in *Page) (*keyList, error) {
 	stored, err := c.Conn().WriteKeys().List(ctx)
-	all := make([]WriteKey, len(stored))
-	for i := range stored {
-		all[i] = *describeKey(&stored[i])
-	}
-	page, next := paginate(*in, all, func(k *WriteKey) string { return k.Name })
+	page, next := paginate(*in, DescribeKeys(stored), func(k *WriteKey) string { return k.Name })
 	return &keyList{page, next}, err
 }
 

@@ -37,13 +37,13 @@ func (s *Status) finding(now time.Time) bus.Finding {
 	switch {
 	case s.Failures > 0 && s.LastRun != nil:
 		f.Found += fmt.Sprintf("; failed runs in a row: %d; the last error: %s", s.Failures, s.LastRun.Error)
-		f.Severity, f.Remedy = bus.Failure, "fix the cause, then run `usher syncs run "+s.Name+"`"
+		f.Severity, f.Remedy = bus.Failure, "fix the cause, then run `usher schedules run "+s.Name+"`"
 	case stale && s.State == StateRunning:
 		f.Found += "; its run on " + s.Node + " is overdue"
 		f.Severity, f.Remedy = bus.Warning, "check the source for locks and slow queries, and the nodes for lag"
 	case stale:
 		f.Found += "; its run is overdue"
-		f.Severity, f.Remedy = bus.Failure, fmt.Sprintf("start a node, or see what occupies them with `usher syncs list`: each runs %d syncs at a time", runsMax)
+		f.Severity, f.Remedy = bus.Failure, fmt.Sprintf("start a node, or see what occupies them with `usher schedules list`: each runs %d syncs at a time", runsMax)
 	case s.LastRun != nil && s.LastRun.Bad > 0:
 		f.Found += fmt.Sprintf("; bad rows in the last run: %d", s.LastRun.Bad)
 		f.Severity, f.Remedy = bus.Warning, "those users keep their old traits; the log of "+s.LastRun.Node+" lists the first rows"

@@ -152,8 +152,10 @@ func (er *eraser) onMarker(p Place, f *flight) {
 	}
 }
 
-// attach makes the entry hold its inputs from the erasure's position on.
+// attach makes the entry hold its inputs from the erasure's position on. Deferred rule changes precede that
+// position, and would block the erasure's checkpoint if they were held.
 func (er *eraser) attach(e *entry, x *erasure) {
+	er.m.sweeper.catchUp(e)
 	er.m.backfiller.onErasure(x)
 	e.erasure = x
 	if e.phase == active {

@@ -78,3 +78,21 @@ func TestInheritedErasureKeepsLaterRules(t *testing.T) {
 		t.Errorf("got %+v, want an activation under revision 2", m.out)
 	}
 }
+
+// TestInheritedErasureFollowsDeferredChange reads another owner's erasure of an idle user whose rule change is
+// deferred. The change must be stepped first: held behind the erasure, it would block the checkpoint that the
+// erasure needs.
+func TestInheritedErasureFollowsDeferredChange(t *testing.T) {
+	const key = "u"
+	m := New(Config{Partitions: 1})
+	m.eraser.list = NewErasureList([][]byte{[]byte("secret")}, nil)
+	e := &entry{key: key, phase: active, behind: []*change{{revision: 2, at: logPos{seq: 3, logTime: 3000}, f: &flight{}}}}
+	m.cache.entries[key] = e
+	m.cache.listOf(e).push(e)
+	record := &ErasureRecord{Erase: []RecordedErasure{{m.eraser.list.hash(key), Place{m.life + 1, 1}}}}
+	m.eraser.onRecord(record, &flight{at: logPos{seq: 5, logTime: 5000, revision: 2}})
+	m.sweeper.catchUp(e)
+	if e.erasure == nil || len(e.held) > 0 || len(e.delivered) != 1 {
+		t.Errorf("erasure %v, %d inputs held and %d delivered; want an erasure and the change delivered", e.erasure, len(e.held), len(e.delivered))
+	}
+}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -98,7 +99,7 @@ func (w *world) auditEntities(stored [][]membership.Published) ([]audit.Differen
 	return out, nil
 }
 
-// eraseAtRest erases two users when no merge is under way, so that their erasure must also reach the entities of
+// eraseAtRest erases a few users when no merge is under way, so that their erasure must also reach the entities of
 // the ids that were merged into them.
 func (w *world) eraseAtRest() error {
 	if w.entities == nil || w.audited() {
@@ -107,7 +108,7 @@ func (w *world) eraseAtRest() error {
 	if err := w.settle(); err != nil {
 		return err
 	}
-	for _, user := range w.traffic.Users()[:2] {
+	for _, user := range w.traffic.Users()[:4] {
 		if key := membership.UserKey(user); !slices.Contains(w.requested, key) {
 			w.erasedAtRest = append(w.erasedAtRest, key)
 			w.ownersOf(partitionOf(user))[0].forget(key)
@@ -120,39 +121,55 @@ func (w *world) eraseAtRest() error {
 // that were not erased.
 //
 // The engine leaves two cases to the daily pass of package bus, which the simulation lacks: the user's list has
-// expired, or the entity has expired and has another owner now.
+// expired, no sooner than the entity could, or the entity has expired and has another owner now.
 func (w *world) checkClaims(claims []audit.Claim) (out []audit.Difference) {
 	for i, c := range claims {
 		if !c.First {
 			w.faults["owner replaced"]++
 		}
-		way, erasure := w.erasureOf(&c)
-		if way == nil || w.unverifiable[c.Entity] || slices.ContainsFunc(way, func(key membership.UserKey) bool { return w.unverifiable[key] }) {
+		user, erasure := w.erasureOf(&c)
+		if user == "" || w.unverifiable[c.Entity] || w.unverifiable[c.Owner] || w.unverifiable[user] {
 			continue
 		}
 		reclaimed := slices.ContainsFunc(claims[i+1:], func(later audit.Claim) bool { return later.Entity == c.Entity && later.First })
-		expired := func(key membership.UserKey) bool { // no sooner than the entity can
-			return slices.ContainsFunc(w.resets[key], func(at int64) bool { return c.At+int64(forgetAnonymousMin) <= at && at <= erasure.At })
-		}
-		if reclaimed || slices.ContainsFunc(way, expired) {
+		if reclaimed || w.resetWithin(user, c.At+int64(forgetAnonymousMin), erasure.At) {
 			w.faults["entity left to the daily pass"]++
 			continue
 		}
 		out = append(out, audit.Difference{Kind: audit.Unexpected, Register: "not erased " + string(c.Entity), Detail: fmt.Sprintf(
-			"claimed by message %d of %q, whose last key was erased at %s", c.Seq, way, erasure)})
+			"claimed by message %d of %q, and %q was erased at %s", c.Seq, c.Owner, user, erasure)})
 	}
 	return out
 }
 
-// erasureOf returns the keys from a claim's sender to the user whose erasure covers the claim, or nil.
-func (w *world) erasureOf(c *audit.Claim) (way []membership.UserKey, at membership.Position) {
+// resetWithin reports whether a key was found without a state between two instants, inclusive.
+func (w *world) resetWithin(key membership.UserKey, from, until int64) bool {
+	return slices.ContainsFunc(w.resets[key], func(at int64) bool { return from <= at && at <= until })
+}
+
+// erasureOf returns the user whose erasure covers a claim, or "": its sender, or the user into whom the sender's
+// first link after the event merged it.
+func (w *world) erasureOf(c *audit.Claim) (user membership.UserKey, at membership.Position) {
 	if i := slices.IndexFunc(w.erasures[c.Owner], func(e partition.Erase) bool { return c.Seq < e.Before.Seq }); i >= 0 {
-		return []membership.UserKey{c.Owner}, w.erasures[c.Owner][i].Before
+		return c.Owner, w.erasures[c.Owner][i].Before
 	}
-	way, sure := w.links.route(c.Owner, c.EventTime)
-	last := len(way) - 1
-	if !sure || !slices.Contains(w.erasedAtRest, way[last]) || slices.ContainsFunc(way[:last], func(key membership.UserKey) bool { return slices.Contains(w.listed, key) }) {
-		return nil, at
+	var first *steppedLink
+	for i, l := range w.linked[c.Owner] {
+		if l.At >= c.EventTime && (first == nil || cmp.Or(cmp.Compare(max(l.stepped, c.At), max(first.stepped, c.At)), cmp.Compare(l.At, first.At)) < 0) {
+			first = &w.linked[c.Owner][i]
+		}
 	}
-	return way, w.erasures[way[last]][0].Before
+	if first == nil || first.Public || !slices.Contains(w.erasedAtRest, first.User) || slices.Contains(w.listed, c.Owner) {
+		return "", at
+	}
+	if w.resetWithin(c.Owner, min(first.stepped, c.At)+1, max(first.stepped, c.At)) { // it lost the link or the list
+		return "", at
+	}
+	return first.User, w.erasures[first.User][0].Before
+}
+
+// steppedLink is a link with the log time at which its key received it.
+type steppedLink struct {
+	rules.Link
+	stepped int64
 }

@@ -37,6 +37,9 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 	if out.Anew {
 		w.resets[key] = append(w.resets[key], in.At)
 	}
+	if t := in.Transfer; t != nil && t.Kind == rules.LinkTransfer && !out.Skipped {
+		w.linked[key] = append(w.linked[key], steppedLink{t.Link, in.At})
+	}
 	if in.Kind == rules.TickInput || out.Skipped {
 		return
 	}

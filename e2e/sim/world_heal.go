@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // heal ends all faults and lets the world settle: every delayed write arrives, every partition has an owner,
@@ -13,6 +14,7 @@ func (w *world) heal() error {
 	w.trace.line(w.turn, "healing")
 	for _, m := range w.retries {
 		seq := w.bus.Append(partitionOf(m.Key), m.Kind, m.Encoding, m.Payload)
+		w.keyAt[logPlace{partitionOf(m.Key), seq}] = membership.UserKey(m.Key)
 		w.noteMarker(partitionOf(m.Key), &m)
 		w.trace.line(w.turn, "p%d %d retried %q", partitionOf(m.Key), seq, m.Payload)
 	}

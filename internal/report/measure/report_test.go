@@ -127,3 +127,12 @@ func TestReportsSayWhoWasReached(t *testing.T) {
 		}
 	}
 }
+
+func TestHalvesRoundAsInTheConsole(t *testing.T) {
+	t.Parallel()
+	for fraction, want := range map[float64]string{0.0625: "6.3", -0.0625: "-6.3", 0.3125: "31.3", 0.0624: "6.2", 0.00125: "0.13", 0: "0.0"} {
+		if got := percent(fraction); got != want {
+			t.Errorf("percent(%v) = %s, want %s", fraction, got, want)
+		}
+	}
+}

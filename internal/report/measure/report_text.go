@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/big"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -74,7 +75,23 @@ func percent(fraction float64) string {
 	if size := math.Abs(x); size > 0 && size < 1 {
 		decimals = 1 - int(math.Floor(math.Log10(size)))
 	}
-	return strconv.FormatFloat(x, 'f', decimals, 64)
+	return decimal(x, decimals)
+}
+
+// decimal rounds halves away from zero, as the console does. The fmt package would round 6.25 down.
+func decimal(x float64, decimals int) string {
+	shortest := strconv.FormatFloat(x, 'g', -1, 64)
+	if exact, finite := new(big.Rat).SetString(shortest); finite {
+		return exact.FloatString(decimals)
+	}
+	return shortest
+}
+
+func signedAmount(x float64) string {
+	if x >= 0 {
+		return "+" + decimal(x, 2)
+	}
+	return decimal(x, 2)
 }
 
 func signed(fraction float64) string {
@@ -108,7 +125,7 @@ func (r *Report) WriteText(to io.Writer) error {
 		fmt.Fprintf(&b, "conversion rate: %s points (95%% interval %s to %s)\n", signed(d.Estimate), signed(d.Low), signed(d.High))
 	}
 	if d := r.RevenueDifference; d != nil {
-		fmt.Fprintf(&b, "revenue per user: %+.2f (95%% interval %+.2f to %+.2f)\n", d.Estimate, d.Low, d.High)
+		fmt.Fprintf(&b, "revenue per user: %s (95%% interval %s to %s)\n", signedAmount(d.Estimate), signedAmount(d.Low), signedAmount(d.High))
 	}
 	if known := r.Reached + r.Unreached; r.Treated.Enrolled > 0 {
 		fmt.Fprintf(&b, "treated users reached, by an entry that a trigger sends: %d of %d", r.Reached, r.Treated.Enrolled)
@@ -150,5 +167,5 @@ func (a *Arm) row(name string) []string {
 	if a.Closed == 0 {
 		return append(row, "-", "-", "-", "-")
 	}
-	return append(row, strconv.Itoa(a.Converted), percent(a.Rate)+"%", fmt.Sprintf("%.2f", a.Revenue), fmt.Sprintf("%.2f", a.RevenuePerPerson))
+	return append(row, strconv.Itoa(a.Converted), percent(a.Rate)+"%", decimal(a.Revenue, 2), decimal(a.RevenuePerPerson, 2))
 }

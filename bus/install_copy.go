@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Stored is a message in a stream.
@@ -230,7 +231,20 @@ func (i *Installation) Streams() []string {
 // EachTransition visits the stored transitions after one sequence and up to another, in order and
 // without their headers, until visit returns false. It creates a temporary consumer.
 func (c *Conn) EachTransition(ctx context.Context, after, last uint64, visit func(Stored) bool) error {
-	from := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1}
+	return c.eachTransition(ctx, nil, after, last, visit)
+}
+
+// EachTransitionOf is [Conn.EachTransition] for all that one audience has stored so far.
+func (c *Conn) EachTransitionOf(ctx context.Context, audience membership.AudienceKey, visit func(Stored) bool) error {
+	state, err := c.StreamState(ctx, subject.StreamTransitions)
+	if err != nil {
+		return err
+	}
+	return c.eachTransition(ctx, []string{subject.Transitions(string(audience))}, 0, state.Last, visit)
+}
+
+func (c *Conn) eachTransition(ctx context.Context, filters []string, after, last uint64, visit func(Stored) bool) error {
+	from := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1, Filters: filters, Long: filters != nil}
 	return c.sweep(ctx, subject.StreamTransitions, from, last, func(m *nats.Msg, meta metadata) error {
 		if meta.seq <= after { // a lagging replica may start too early
 			return nil

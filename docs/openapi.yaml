@@ -1071,6 +1071,31 @@ components:
       required:
         - deliveries
       type: object
+    DestinationActivity:
+      additionalProperties: false
+      properties:
+        partial:
+          description: Earlier outcomes are left out.
+          type: boolean
+        periods:
+          description: At most 90, oldest first. The last one is still running.
+          items:
+            $ref: "#/components/schemas/DestinationPeriod"
+          type: array
+        recent:
+          description: The 20 latest outcomes, newest first, without those whose transition is no longer stored.
+          items:
+            $ref: "#/components/schemas/DestinationDelivery"
+          type: array
+        step:
+          description: "The length of a period in milliseconds: a minute, 10 minutes, an hour, 6 hours or a UTC day."
+          format: int64
+          type: integer
+      required:
+        - step
+        - periods
+        - recent
+      type: object
     DestinationDelivery:
       additionalProperties: false
       properties:
@@ -1157,6 +1182,28 @@ components:
           type: string
       required:
         - destinations
+      type: object
+    DestinationPeriod:
+      additionalProperties: false
+      properties:
+        at:
+          description: Its start, in Unix milliseconds.
+          format: int64
+          type: integer
+        delivered:
+          format: int64
+          type: integer
+        failed:
+          format: int64
+          type: integer
+        skipped:
+          format: int64
+          type: integer
+      required:
+        - at
+        - delivered
+        - skipped
+        - failed
       type: object
     DestinationPreview:
       additionalProperties: false
@@ -1504,6 +1551,109 @@ components:
       required:
         - severity
         - message
+      type: object
+    FunnelReport:
+      additionalProperties: false
+      properties:
+        audience:
+          type: string
+        convertedHeldOut:
+          format: int64
+          type: integer
+        convertedTreated:
+          description: Treated users who have converted, also if their goal window is open or nothing was delivered.
+          format: int64
+          type: integer
+        destinations:
+          description: The same users at each stored destination of the audience, by name.
+          items:
+            $ref: "#/components/schemas/FunnelStages"
+          type: array
+        entered:
+          description: The held-out users, and those of all stages.
+          format: int64
+          type: integer
+        from:
+          description: The measurement's first enrollment, or else the oldest stored entry. Users who had exited before it, and erased ones, are left out.
+          format: date-time
+          type: string
+        heldOut:
+          format: int64
+          type: integer
+        lift:
+          $ref: "#/components/schemas/MeasureReport"
+          description: Absent without a holdout and a goal.
+        overall:
+          $ref: "#/components/schemas/FunnelStages"
+          description: Each user at the destination where they came furthest.
+        scope:
+          description: The entity whose keys are counted in place of users.
+          type: string
+        to:
+          description: Entries are counted up to this time. Held-out users and conversions are complete only up to the lift report's asOf.
+          format: date-time
+          type: string
+      required:
+        - audience
+        - to
+        - entered
+        - heldOut
+        - overall
+        - destinations
+        - convertedTreated
+        - convertedHeldOut
+      type: object
+    FunnelStages:
+      additionalProperties: false
+      properties:
+        converted:
+          description: "Not a stage: the delivered users who have converted."
+          format: int64
+          type: integer
+        delivered:
+          format: int64
+          type: integer
+        deliveries:
+          description: "Not a stage: the delivered entries, of which a user can have several."
+          format: int64
+          type: integer
+        destination:
+          type: string
+        earlier:
+          description: They entered before the destination was added, or there is none.
+          format: int64
+          type: integer
+        failed:
+          description: A dead letter that no redrive has delivered.
+          format: int64
+          type: integer
+        noAddress:
+          format: int64
+          type: integer
+        pending:
+          description: Not yet attempted, or waiting for a retry.
+          format: int64
+          type: integer
+        skipped:
+          additionalProperties:
+            format: int64
+            type: integer
+          description: By the reason of the latest skip, except no_address.
+          type: object
+        unrecorded:
+          description: The outcome was lost in a crash, or it or the entry is no longer kept.
+          format: int64
+          type: integer
+      required:
+        - delivered
+        - pending
+        - failed
+        - unrecorded
+        - noAddress
+        - skipped
+        - earlier
+        - deliveries
+        - converted
       type: object
     HistoryCondition:
       additionalProperties: false
@@ -4449,6 +4599,76 @@ paths:
         - {}
       summary: Export the members of an audience, with traits
       x-scope: read
+  /v1/audiences/{audience}/funnel:
+    get:
+      description: Reads the audience's stored transitions and, with a holdout or a goal, every user's saved state. An audience with too many entries gives the code `too_many_entries`.
+      operationId: get-funnel
+      parameters:
+        - in: path
+          name: audience
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/FunnelReport"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Account for every user who entered an audience
+      x-scope: read
   /v1/audiences/{audience}/lift:
     get:
       description: Reads every user's saved state. An audience without a holdout and a goal gives the code `not_measured`.
@@ -5491,6 +5711,70 @@ paths:
         - {}
       summary: Show the request that a destination's document would send
       x-scope: admin
+  /v1/destinations/{name}/activity:
+    get:
+      description: It covers the retained outcomes, each at the time of its last attempt.
+      operationId: get-destination-activity
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationActivity"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Show a destination's outcomes over time, and its latest deliveries
+      x-scope: read
   /v1/destinations/{name}/discard:
     post:
       description: It works for at most 20 seconds. Repeat it while `left` falls.

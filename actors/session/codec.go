@@ -136,6 +136,17 @@ func DecodeEnrollment(state []byte, measurement uint64, within audience.Millis) 
 	return enrollment, enrolled, r.Err()
 }
 
+// DecodeMergedInto returns the user into whom an encoded state's key was last merged, or "".
+func DecodeMergedInto(state []byte) (membership.UserKey, error) {
+	var s Session
+	r := rules.NewSnapshotReader(state)
+	s.readHead(r)
+	if known := s.links().known; len(known) > 0 {
+		return known[len(known)-1].User, r.Err()
+	}
+	return "", r.Err()
+}
+
 // readHead reads the fields before the rules' state, and returns the revision.
 func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 	fields, version := r.List(), r.Uint()

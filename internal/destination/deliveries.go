@@ -152,7 +152,7 @@ func (s *Service) deliveriesTo(ctx context.Context, js jetstream.JetStream, d *s
 	if own = own[:min(len(own), deliveriesMax)]; len(own) == 0 {
 		return nil, nil
 	}
-	isPending, err := pendingAt(ctx, js, d)
+	at, err := positionOf(ctx, js, d)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +165,7 @@ func (s *Service) deliveriesTo(ctx context.Context, js jetstream.JetStream, d *s
 		v := Delivery{Destination: d.Destination.Name, Key: r.Key, Audience: r.Audience, Type: r.Type, At: r.At, Outcome: OutcomePending}
 		if e, recorded := entries[r.seq]; recorded {
 			v.Outcome, v.Reason, v.SettledAt = e.Outcome, e.Reason, time.UnixMilli(e.settled).UTC()
-		} else if !isPending(r) {
+		} else if r.seq <= at.settled || r.stored.Before(at.since) || d.Destination.Mode == preset.Trigger && r.Type != usher.Entered {
 			continue
 		}
 		if v.Outcome == OutcomeSkipped && v.Reason == string(SkipLeft) {
@@ -176,18 +176,27 @@ func (s *Service) deliveriesTo(ctx context.Context, js jetstream.JetStream, d *s
 	return found, nil
 }
 
-// pendingAt returns a test of whether a destination has yet to settle a transition.
-func pendingAt(ctx context.Context, js jetstream.JetStream, d *stored) (func(*record) bool, error) {
-	since, settled := d.updated, uint64(0)
+// position is how far a destination has come.
+type position struct {
+	since   time.Time // transitions that were stored earlier precede the destination
+	settled uint64    // no transition up to this sequence is pending
+	lastAck time.Time // zero if unknown
+	// fromMembers is set if the destination also sends the entries of those who were members at its start.
+	fromMembers bool
+}
+
+func positionOf(ctx context.Context, js jetstream.JetStream, d *stored) (position, error) {
 	consumer, err := js.Consumer(ctx, subject.StreamTransitions, d.durable())
-	if err == nil {
-		info := consumer.CachedInfo()
-		since, settled = *cmp.Or(info.Config.OptStartTime, &info.Created), info.AckFloor.Stream
-	} else if !errors.Is(err, jetstream.ErrConsumerNotFound) {
-		return nil, err
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return position{since: d.updated, fromMembers: d.Destination.FromMembers}, nil
 	}
-	return func(r *record) bool {
-		return r.seq > settled && !r.stored.Before(since) && (d.Destination.Mode != preset.Trigger || r.Type == usher.Entered)
+	if err != nil {
+		return position{}, err
+	}
+	info := consumer.CachedInfo()
+	return position{
+		since: *cmp.Or(info.Config.OptStartTime, &info.Created), settled: info.AckFloor.Stream,
+		lastAck: *cmp.Or(info.AckFloor.Last, new(time.Time)), fromMembers: info.Config.Metadata[beganKey] != "",
 	}, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,6 +54,37 @@ func Read(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, progr
 
 // Scan is [Read] for a definition that [Find] returned. It fails if the measurement ends meanwhile.
 func Scan(ctx context.Context, conn *bus.Conn, d *audience.Definition, progress func(Progress)) (*Report, error) {
+	all, err := Collect(ctx, conn, d, nil, progress)
+	if err != nil {
+		return nil, err
+	}
+	return all.Report, nil
+}
+
+// Enrollments are the users of a measurement.
+type Enrollments struct {
+	Report *Report
+	// Merged maps each traced key that has no enrollment to the user into whom it was merged, if any.
+	Merged map[membership.UserKey]membership.UserKey
+
+	collected *collector
+}
+
+// Of returns a key's enrollment.
+func (all *Enrollments) Of(key membership.UserKey) (e rules.Enrollment, enrolled bool) {
+	i, seen := all.collected.index[all.collected.hash(key)]
+	if !seen {
+		return e, false
+	}
+	e = all.collected.enrollments[i]
+	return e, e.At != membership.Never
+}
+
+// All returns every enrollment.
+func (all *Enrollments) All() iter.Seq[rules.Enrollment] { return all.collected.current() }
+
+// Collect is [Scan], but keeps the enrollments. Traced selects the keys of [Enrollments.Merged], and may be nil.
+func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced func(membership.UserKey) bool, progress func(Progress)) (*Enrollments, error) {
 	asOf, err := conn.SavedUntil(ctx, conn.Now())
 	if err != nil {
 		return nil, err
@@ -62,6 +94,7 @@ func Scan(ctx context.Context, conn *bus.Conn, d *audience.Definition, progress 
 		return nil, err
 	}
 	c := newCollector(d)
+	c.traced = traced
 	if c.firstRevision, err = unsavedStart(ctx, conn, d); err != nil {
 		return nil, err
 	}
@@ -81,7 +114,7 @@ func Scan(ctx context.Context, conn *bus.Conn, d *audience.Definition, progress 
 	if now.Measurement() != d.Measurement() {
 		return nil, fmt.Errorf("the holdout or goal of %q was edited during the report: retry", d.Audience)
 	}
-	return c.report(asOf), nil
+	return &Enrollments{Report: c.report(asOf), Merged: c.merged, collected: c}, nil
 }
 
 // collector keeps the latest enrollment of each key. Keys are held as 128-bit hashes.
@@ -96,12 +129,16 @@ type collector struct {
 	index       map[[2]uint64]int
 	enrollments []rules.Enrollment // At is Never for a key that has lost its enrollment
 	unreadable  int
+
+	traced func(membership.UserKey) bool // nil for none
+	merged map[membership.UserKey]membership.UserKey
 }
 
 func newCollector(d *audience.Definition) *collector {
 	c := &collector{
 		definition: d, measurement: rules.MeasurementID(d),
 		seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, index: make(map[[2]uint64]int),
+		merged: make(map[membership.UserKey]membership.UserKey),
 	}
 	if d.Goal != nil {
 		c.within = d.Goal.Within
@@ -131,7 +168,12 @@ func (c *collector) add(key membership.UserKey, state []byte) {
 		c.unreadable++
 		return
 	}
-	hash := [2]uint64{maphash.String(c.seeds[0], string(key)), maphash.String(c.seeds[1], string(key))}
+	if !enrolled && c.traced != nil && c.traced(key) {
+		if user, _ := session.DecodeMergedInto(state); user != "" { // the state was just read without an error
+			c.merged[key] = user
+		}
+	}
+	hash := c.hash(key)
 	switch i, seen := c.index[hash]; {
 	case seen && enrolled:
 		c.enrollments[i] = e
@@ -143,9 +185,23 @@ func (c *collector) add(key membership.UserKey, state []byte) {
 	}
 }
 
-// report ends the collection.
+func (c *collector) hash(key membership.UserKey) [2]uint64 {
+	return [2]uint64{maphash.String(c.seeds[0], string(key)), maphash.String(c.seeds[1], string(key))}
+}
+
+// current leaves out the enrollments that were lost.
+func (c *collector) current() iter.Seq[rules.Enrollment] {
+	return func(yield func(rules.Enrollment) bool) {
+		for _, e := range c.enrollments {
+			if e.At != membership.Never && !yield(e) {
+				return
+			}
+		}
+	}
+}
+
 func (c *collector) report(asOf time.Time) *Report {
-	r := newReport(c.definition, slices.DeleteFunc(c.enrollments, func(e rules.Enrollment) bool { return e.At == membership.Never }), asOf)
+	r := newReport(c.definition, slices.AppendSeq(make([]rules.Enrollment, 0, len(c.enrollments)), c.current()), asOf)
 	r.Unreadable = c.unreadable
 	return r
 }

@@ -26,6 +26,9 @@ type definition struct {
 	Version uint64     `json:"version"`
 	By      string     `json:"by,omitempty"` // the author, if known
 	At      *time.Time `json:"at,omitempty"`
+	// Rule and Terms describe an audience in words.
+	Rule  []Line   `json:"rule,omitempty"`
+	Terms []string `json:"terms,omitempty"`
 }
 
 func (con *Console) definition(r *http.Request) (any, error) {
@@ -49,6 +52,9 @@ func (con *Console) stored(ctx context.Context, key membership.AudienceKey) (rev
 		return manifest.Revision, nil, nil
 	}
 	found = &definition{Version: manifest.Audiences[at].Version}
+	if all[at].IsAudience() {
+		found.Rule, found.Terms = describeRule(all[at]), describeTerms(all[at], all)
+	}
 	written, kept, err := definitions.Written(ctx, all[at])
 	if err == nil && kept {
 		found.YAML, found.By, found.At = written.Text, written.By, &written.At

@@ -37,6 +37,11 @@ func (r *controlRoutes) addDestinations() {
 		Summary:     "List the stored destinations with their state and counts",
 		Description: "Their documents are at `/v1/resources/destination`.",
 	}, (*call).listDestinations)
+	manage(r, &api.Route{
+		ID: "get-destination-activity", Method: http.MethodGet, Path: "/v1/destinations/{name}/activity", Scope: auth.Read,
+		Summary: "Show a destination's outcomes over time, and its latest deliveries", Errors: []int{http.StatusNotFound},
+		Description: "It covers the retained outcomes, each at the time of its last attempt.",
+	}, (*call).destinationActivity)
 	manage(r, action("test", "Send a test request to a destination",
 		"The node that responds sends it, with its secrets. A failed delivery is reported in `response`."), (*call).testDestination)
 	manage(r, action("pause", "Pause a destination", "Requests stop within about a second. Its transitions are kept."), (*call).pauseDestination)
@@ -106,6 +111,10 @@ type deliveryList struct {
 func (c *call) listDeliveries(ctx context.Context, in *struct{ Body deliveriesRequest }) (*deliveryList, error) {
 	found, err := c.node.Destinations().Deliveries(ctx, (&UserKeys{in.Body.Keys}).distinct())
 	return &deliveryList{found}, err
+}
+
+func (c *call) destinationActivity(ctx context.Context, in *namePath) (*destination.Activity, error) {
+	return c.node.Destinations().Activity(ctx, in.Name)
 }
 
 // storedDestinations leaves out webhooks: their names give access to their consumers.

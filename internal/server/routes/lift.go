@@ -15,16 +15,18 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// liftsMax bounds a node's concurrent lift reports, and so their memory.
+// liftsMax bounds a node's concurrent lift reports and funnels, and so their memory.
 const liftsMax = 4
 
 const (
 	codeNotMeasured = "not_measured"
+	codeTooLarge    = "too_many_entries"
 	jsonLinesType   = "application/x-ndjson"
 )
 
@@ -52,6 +54,7 @@ func addLift(a *api.API, n *node.Node) {
 		}}},
 	}
 	running := make(chan struct{}, liftsMax)
+	addFunnel(a, n, running)
 	api.Register(a, route, func(ctx context.Context, in *liftInput) (*huma.StreamResponse, error) {
 		d, err := measure.Find(ctx, n.Conn(), in.Audience)
 		if err != nil {
@@ -64,9 +67,40 @@ func addLift(a *api.API, n *node.Node) {
 				defer func() { <-running }()
 				writeLift(request.Context(), w, n.Conn(), d, in.Progress)
 			default:
-				api.WriteError(w, api.Errorf(http.StatusServiceUnavailable, api.CodeUnavailable, "this node is already running %d lift reports: retry later", liftsMax))
+				api.WriteError(w, tooManyReports())
 			}
 		}}, nil
+	})
+}
+
+func tooManyReports() *api.Error {
+	return api.Errorf(http.StatusServiceUnavailable, api.CodeUnavailable, "this node is already running %d lift reports or funnels: retry later", liftsMax)
+}
+
+type funnelInput struct {
+	Audience membership.AudienceKey `path:"audience"`
+}
+
+// addFunnel shares the limit of lift reports, because a funnel includes one.
+func addFunnel(a *api.API, n *node.Node, running chan struct{}) {
+	route := api.Route{
+		ID: "get-funnel", Method: http.MethodGet, Path: "/v1/audiences/{audience}/funnel", Scope: auth.Read, Errors: []int{http.StatusNotFound, http.StatusConflict},
+		Summary: "Account for every user who entered an audience",
+		Description: "Reads the audience's stored transitions and, with a holdout or a goal, every user's saved state. " +
+			"An audience with too many entries gives the code `" + codeTooLarge + "`.",
+	}
+	api.Register(a, route, func(ctx context.Context, in *funnelInput) (*struct{ Body *funnel.Report }, error) {
+		select {
+		case running <- struct{}{}:
+			defer func() { <-running }()
+		default:
+			return nil, tooManyReports()
+		}
+		report, err := funnel.Read(ctx, n.Conn(), n.Destinations(), in.Audience)
+		if err != nil {
+			return nil, liftError(err)
+		}
+		return &struct{ Body *funnel.Report }{report}, nil
 	})
 }
 
@@ -76,6 +110,8 @@ func liftError(err error) *api.Error {
 		return api.Errorf(http.StatusNotFound, api.CodeAudienceNotFound, "%v", err)
 	case errors.Is(err, measure.ErrNotMeasured):
 		return api.Errorf(http.StatusConflict, codeNotMeasured, "%v: add holdout and goal to its definition", err)
+	case errors.Is(err, funnel.ErrTooLarge):
+		return api.Errorf(http.StatusConflict, codeTooLarge, "%v", err)
 	default:
 		return api.Errorf(http.StatusServiceUnavailable, api.CodeUnavailable, "%v", err)
 	}

@@ -96,6 +96,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/audiences/{audience}/funnel": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Account for every user who entered an audience
+         * @description Reads the audience's stored transitions and, with a holdout or a goal, every user's saved state. An audience with too many entries gives the code `too_many_entries`.
+         */
+        get: operations["get-funnel"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/audiences/{audience}/lift": {
         parameters: {
             query?: never;
@@ -306,6 +326,26 @@ export interface paths {
          * @description Nothing is stored or sent.
          */
         post: operations["preview-destination"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/destinations/{name}/activity": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Show a destination's outcomes over time, and its latest deliveries
+         * @description It covers the retained outcomes, each at the time of its last attempt.
+         */
+        get: operations["get-destination-activity"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -1480,6 +1520,19 @@ export interface components {
         DeliveryList: {
             deliveries: components["schemas"]["DestinationDelivery"][];
         };
+        DestinationActivity: {
+            /** @description Earlier outcomes are left out. */
+            partial?: boolean;
+            /** @description At most 90, oldest first. The last one is still running. */
+            periods: components["schemas"]["DestinationPeriod"][];
+            /** @description The 20 latest outcomes, newest first, without those whose transition is no longer stored. */
+            recent: components["schemas"]["DestinationDelivery"][];
+            /**
+             * Format: int64
+             * @description The length of a period in milliseconds: a minute, 10 minutes, an hour, 6 hours or a UTC day.
+             */
+            step: number;
+        };
         DestinationDelivery: {
             /**
              * Format: date-time
@@ -1529,6 +1582,19 @@ export interface components {
             destinations: components["schemas"]["DestinationStatus"][];
             /** @description The next page's after. Absent on the last page. */
             next?: string;
+        };
+        DestinationPeriod: {
+            /**
+             * Format: int64
+             * @description Its start, in Unix milliseconds.
+             */
+            at: number;
+            /** Format: int64 */
+            delivered: number;
+            /** Format: int64 */
+            failed: number;
+            /** Format: int64 */
+            skipped: number;
         };
         DestinationPreview: {
             /** @description Likely mistakes. */
@@ -1737,6 +1803,82 @@ export interface components {
             remedy?: string;
             /** @enum {string} */
             severity: "error" | "warning" | "note";
+        };
+        FunnelReport: {
+            audience: string;
+            /** Format: int64 */
+            convertedHeldOut: number;
+            /**
+             * Format: int64
+             * @description Treated users who have converted, also if their goal window is open or nothing was delivered.
+             */
+            convertedTreated: number;
+            /** @description The same users at each stored destination of the audience, by name. */
+            destinations: components["schemas"]["FunnelStages"][];
+            /**
+             * Format: int64
+             * @description The held-out users, and those of all stages.
+             */
+            entered: number;
+            /**
+             * Format: date-time
+             * @description The measurement's first enrollment, or else the oldest stored entry. Users who had exited before it, and erased ones, are left out.
+             */
+            from?: string;
+            /** Format: int64 */
+            heldOut: number;
+            /** @description Absent without a holdout and a goal. */
+            lift?: components["schemas"]["MeasureReport"];
+            /** @description Each user at the destination where they came furthest. */
+            overall: components["schemas"]["FunnelStages"];
+            /** @description The entity whose keys are counted in place of users. */
+            scope?: string;
+            /**
+             * Format: date-time
+             * @description Entries are counted up to this time. Held-out users and conversions are complete only up to the lift report's asOf.
+             */
+            to: string;
+        };
+        FunnelStages: {
+            /**
+             * Format: int64
+             * @description Not a stage: the delivered users who have converted.
+             */
+            converted: number;
+            /** Format: int64 */
+            delivered: number;
+            /**
+             * Format: int64
+             * @description Not a stage: the delivered entries, of which a user can have several.
+             */
+            deliveries: number;
+            destination?: string;
+            /**
+             * Format: int64
+             * @description They entered before the destination was added, or there is none.
+             */
+            earlier: number;
+            /**
+             * Format: int64
+             * @description A dead letter that no redrive has delivered.
+             */
+            failed: number;
+            /** Format: int64 */
+            noAddress: number;
+            /**
+             * Format: int64
+             * @description Not yet attempted, or waiting for a retry.
+             */
+            pending: number;
+            /** @description By the reason of the latest skip, except no_address. */
+            skipped: {
+                [key: string]: number;
+            };
+            /**
+             * Format: int64
+             * @description The outcome was lost in a crash, or it or the entry is no longer kept.
+             */
+            unrecorded: number;
         };
         HistoryCondition: {
             /** @description Missing events can put users into the audience. */
@@ -3475,6 +3617,100 @@ export interface operations {
             };
         };
     };
+    "get-funnel": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                audience: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FunnelReport"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
     "get-lift": {
         parameters: {
             query?: {
@@ -4672,6 +4908,91 @@ export interface operations {
             };
             /** @description Unsupported Media Type */
             415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-destination-activity": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DestinationActivity"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
                 headers: {
                     [name: string]: unknown;
                 };

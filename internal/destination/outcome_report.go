@@ -1,0 +1,214 @@
+package destination
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// The outcomes that only [Service.EntryOutcomes] reports.
+const (
+	// OutcomeEarlier is that of an entry from before the destination.
+	OutcomeEarlier Outcome = "earlier"
+	// OutcomeUnrecorded is that of a settled entry whose outcome was lost in a crash, or is no longer kept.
+	OutcomeUnrecorded Outcome = "unrecorded"
+)
+
+// Entry is a stored entry into an audience.
+type Entry struct {
+	Seq        uint64
+	At, Stored int64 // Unix milliseconds
+	Changed    bool  // a carried value changed, and the membership continued
+	Current    bool  // it is the last transition of its membership record
+}
+
+// EntryOutcomes calls each for every stored destination of an audience, in order of name. The function that each
+// returns gets the outcome of every entry that concerns the destination, with the reason of a skip.
+// The entries must be in order of sequence.
+func (s *Service) EntryOutcomes(ctx context.Context, of *audience.Definition, entries []Entry, each func(name string) func(entry int, o Outcome, skip Skip)) error {
+	all, err := s.all(ctx)
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(d *stored) bool {
+		return d.invalid != nil || !d.follows(of.Audience) || of.Scope != "" && d.Destination.Audience == usher.AllAudiences
+	})
+	js, err := jetstream.New(s.conn.NATS())
+	if err != nil {
+		return err
+	}
+	positions, wait := make([]position, len(all)), time.Duration(0)
+	for i, d := range all {
+		if positions[i], err = positionOf(ctx, js, d); err != nil {
+			return fmt.Errorf("destination %s: %w", d.Destination.Name, err)
+		}
+		wait = max(wait, 2*flushEvery-max(0, s.conn.Now().Sub(positions[i].lastAck)))
+	}
+	// An outcome is stored shortly after its acknowledgement, and would look unrecorded until then.
+	if err := retry.Sleep(ctx, wait); err != nil {
+		return err
+	}
+	for i, d := range all {
+		if err := s.entryOutcomesAt(ctx, d, positions[i], entries, each(d.Destination.Name)); err != nil {
+			return fmt.Errorf("destination %s: %w", d.Destination.Name, err)
+		}
+	}
+	return nil
+}
+
+func (s *Service) entryOutcomesAt(ctx context.Context, d *stored, at position, entries []Entry, visit func(int, Outcome, Skip)) error {
+	log := s.outcomeLog(d.durable())
+	index, _, err := log.readIndex(ctx)
+	if err != nil {
+		return err
+	}
+	var page []logEntry
+	loaded := -1
+	for i, e := range entries {
+		if p := index.pageOf(e.Seq); p != loaded {
+			if page, _, err = log.readPage(ctx, index, p); err != nil && !errors.Is(err, errPageDamaged) {
+				return err
+			}
+			loaded = p
+		}
+		j, found := slices.BinarySearchFunc(page, logEntry{seq: e.Seq}, bySequence)
+		switch found = found && page[j].at == e.At; {
+		case found && page[j].Outcome == OutcomeSkipped:
+			visit(i, OutcomeSkipped, Skip(page[j].Reason))
+		case found:
+			visit(i, page[j].Outcome, "")
+		case e.Changed && d.Destination.Mode == preset.Trigger:
+		case e.Stored < at.since.UnixMilli() && (!at.fromMembers || !e.Current):
+			visit(i, OutcomeEarlier, "")
+		case e.Seq > at.settled:
+			visit(i, OutcomePending, "")
+		default:
+			visit(i, OutcomeUnrecorded, "")
+		}
+	}
+	return nil
+}
+
+const (
+	// recentMax bounds the deliveries of an Activity, and periodsMax its periods.
+	recentMax  = 20
+	periodsMax = 90
+)
+
+// Activity is a destination's retained outcomes.
+type Activity struct {
+	Step    int64      `json:"step" doc:"The length of a period in milliseconds: a minute, 10 minutes, an hour, 6 hours or a UTC day."`
+	Periods []Period   `json:"periods" nullable:"false" doc:"At most 90, oldest first. The last one is still running."`
+	Partial bool       `json:"partial,omitempty" doc:"Earlier outcomes are left out."`
+	Recent  []Delivery `json:"recent" nullable:"false" doc:"The 20 latest outcomes, newest first, without those whose transition is no longer stored."`
+}
+
+// Period counts the transitions that were settled in a span of time.
+type Period struct {
+	At        int64 `json:"at" doc:"Its start, in Unix milliseconds."`
+	Delivered int   `json:"delivered"`
+	Skipped   int   `json:"skipped"`
+	Failed    int   `json:"failed"`
+}
+
+// count adds another period's outcomes.
+func (p *Period) count(other Period) {
+	p.Delivered += other.Delivered
+	p.Skipped += other.Skipped
+	p.Failed += other.Failed
+}
+
+// Activity returns a stored destination's outcomes over time, and the latest ones. It needs a node's permissions.
+func (s *Service) Activity(ctx context.Context, name string) (*Activity, error) {
+	d, err := s.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	log := s.outcomeLog(d.durable())
+	index, _, err := log.readIndex(ctx)
+	if err != nil {
+		return nil, err
+	}
+	minutes := make(map[int64]Period)
+	var latest []logEntry
+	for i := len(index.Starts) - 1; i >= 0; i-- { // newest first, so that few entries displace one of latest
+		page, _, err := log.readPage(ctx, index, i)
+		if err != nil && !errors.Is(err, errPageDamaged) {
+			return nil, err
+		}
+		for _, e := range page {
+			countByMinute(minutes, e)
+			if len(latest) < recentMax || e.settled > latest[recentMax-1].settled {
+				latest = append(latest, e)
+			}
+		}
+		slices.SortFunc(latest, func(a, b logEntry) int { return cmp.Or(cmp.Compare(b.settled, a.settled), bySequence(b, a)) })
+		latest = latest[:min(len(latest), recentMax)]
+	}
+	a := newActivity(minutes, s.conn.Now().UnixMilli())
+	a.Partial = a.Partial || index.First > 0
+	read := streamReader(s.conn.NATS())
+	for _, e := range latest {
+		r, err := read(ctx, query{Seq: e.seq})
+		if err != nil {
+			return nil, err
+		}
+		if r != nil && r.At.UnixMilli() == e.at {
+			a.Recent = append(a.Recent, Delivery{
+				Destination: name, Key: r.Key, Audience: r.Audience, Type: r.Type, At: r.At,
+				Outcome: e.Outcome, Reason: e.Reason, SettledAt: time.UnixMilli(e.settled).UTC(),
+			})
+		}
+	}
+	return a, nil
+}
+
+const minute = int64(time.Minute / time.Millisecond)
+
+func countByMinute(minutes map[int64]Period, e logEntry) {
+	p := minutes[e.settled/minute]
+	switch e.Outcome {
+	case OutcomeDelivered:
+		p.Delivered++
+	case OutcomeSkipped:
+		p.Skipped++
+	default:
+		p.Failed++
+	}
+	minutes[e.settled/minute] = p
+}
+
+// newActivity spreads counts by Unix minute over the shortest periods that cover them up to now.
+func newActivity(minutes map[int64]Period, now int64) *Activity {
+	first, last := now/minute, now/minute
+	for m := range minutes {
+		first, last = min(first, m), max(last, m)
+	}
+	var step int64
+	for _, step = range []int64{1, 10, 60, 6 * 60, 24 * 60} {
+		if last/step-first/step < periodsMax {
+			break
+		}
+	}
+	start := max(first/step, last/step-periodsMax+1)
+	a := &Activity{Step: step * minute, Periods: make([]Period, last/step-start+1), Partial: start > first/step, Recent: []Delivery{}}
+	for i := range a.Periods {
+		a.Periods[i].At = (start + int64(i)) * a.Step
+	}
+	for m, p := range minutes {
+		if m/step >= start {
+			a.Periods[m/step-start].count(p)
+		}
+	}
+	return a
+}

@@ -26,6 +26,8 @@ type Bus struct {
 	sets *ruleSetCache
 
 	local *localCopy // nil without KeepLocalCopy
+	// restoring says that a restore uses the bus, while the logs accept no messages.
+	restoring bool
 
 	ctx   context.Context //nolint:containedctx // the methods take none, so this bounds their work
 	stop  context.CancelFunc

@@ -109,6 +109,11 @@ func (c *Conn) exportErasures(ctx context.Context, partitions int) (out *Erasure
 // No node may run meanwhile. Only a node's credentials permit it. It is idempotent: after a
 // failure, call it again.
 func (c *Conn) ImportErasures(ctx context.Context, from *Erasures) (erased int, err error) {
+	return c.importErasures(ctx, from, false)
+}
+
+// importErasures is [Conn.ImportErasures]. During a restore, the logs accept no messages.
+func (c *Conn) importErasures(ctx context.Context, from *Erasures, restoring bool) (erased int, err error) {
 	if err := from.Check(); err != nil || len(from.Erased) == 0 {
 		return 0, err
 	}
@@ -117,6 +122,10 @@ func (c *Conn) ImportErasures(ctx context.Context, from *Erasures) (erased int, 
 		return 0, err
 	}
 	defer b.Close()
+	b.restoring = restoring
+	if err := b.requestOrphanSearch(ctx); err != nil {
+		return 0, fmt.Errorf("schedule the search for the entities of erased users: %w", err)
+	}
 	if err := c.discardMigrationCopy(ctx, &b.inst); err != nil {
 		return 0, err
 	}

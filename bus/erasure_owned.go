@@ -31,8 +31,12 @@ func ownershipOf(snapshot []byte) ([]rules.OwnedKey, rules.Owner) {
 }
 
 // eraseOwned tells the entities on a user's list that the user was erased at an instant. Their partitions erase
-// those that the user owns.
+// those that the user owns. A restore cannot tell them: it erases those that are on the erasure list themselves,
+// and leaves any others to the search at the next start.
 func (b *Bus) eraseOwned(ctx context.Context, owned []rules.OwnedKey, at int64) error {
+	if b.restoring {
+		return nil
+	}
 	if at == membership.Never { // an imported erasure
 		at = time.Now().UnixMilli()
 	}
@@ -72,6 +76,15 @@ func (o *orphans) noteTransition(m *nats.Msg) {
 	if at, err := membership.ParsePosition(t.Position); err == nil {
 		o.note(membership.UserKey(t.Key), rules.Owner{UserID: t.UserID, AnonymousID: t.AnonymousID, At: at.At})
 	}
+}
+
+// requestOrphanSearch makes the daily search due at the next start, if an entity is declared.
+func (b *Bus) requestOrphanSearch(ctx context.Context) error {
+	manifest, err := b.sets.defs.Manifest(ctx)
+	if err != nil || len(manifest.Scopes()) == 0 {
+		return err
+	}
+	return b.storeWithRetry(ctx, &nats.Msg{Subject: bucketSubject(subject.BucketInstallation, searchedKey), Data: time.Time{}.AppendFormat(nil, time.RFC3339)})
 }
 
 // eraseOrphans searches all snapshots and transitions for orphans, and erases them. It does nothing unless an

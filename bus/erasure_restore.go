@@ -85,7 +85,7 @@ func (r *Restoration) ApplyErasures(ctx context.Context) (listed, erased int, er
 	})
 	for i := 0; err == nil && i < len(lists); i++ {
 		err = r.retry(ctx, "apply the erasure list", func() error { // a restored stream may have no leader yet
-			n, err := r.conn.ImportErasures(ctx, lists[i])
+			n, err := r.conn.importErasures(ctx, lists[i], true)
 			erased += n
 			return err
 		})

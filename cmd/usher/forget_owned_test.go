@@ -87,18 +87,28 @@ func TestOrphanedEntityIsErased(t *testing.T) {
 	e.awaitMember("order:2", "placed")
 }
 
-// TestImportedErasureReachesOwnedEntities imports a list that names only the owner.
+// TestImportedErasureReachesOwnedEntities applies a list that names only the owner, to a data directory and
+// to a backup.
 func TestImportedErasureReachesOwnedEntities(t *testing.T) {
 	t.Parallel()
-	other, list := connectForErasure(t, serveForTest(t)), filepath.Join(t.TempDir(), "erasures.json")
+	dir := t.TempDir()
+	list, backup, restored := filepath.Join(dir, "erasures.json"), filepath.Join(dir, "backup.zip"), filepath.Join(dir, "restored")
 	e := connectForErasure(t, serveForTest(t))
 	e.usher("apply", write(t, "a.yaml", ordersText))
 	e.order("userId", "ann-id", "Order Placed", 1)
 	e.awaitMember("order:1", "placed")
+	interrupt(t, e.call) // saves the user
+	e = connectForErasure(t, serveOn(t, e.data))
+	e.usher("backup", backup)
 	interrupt(t, e.call)
+	other := connectForErasure(t, serveForTest(t))
 	other.forget("ann-id")
 	other.usher("erasures", "export", list)
+
 	mustRun(t, "erasures", "import", list, "--data", e.data)
-	e = connectForErasure(t, serveOn(t, e.data))
-	e.until("the order is erased", func() bool { return e.stored("ann-id")+e.stored("order:1") == 0 })
+	mustRun(t, "restore", backup, "--data", restored, "--erasures", list)
+	for _, data := range []string{e.data, restored} {
+		e = connectForErasure(t, serveOn(t, data))
+		e.until("the order is erased", func() bool { return e.stored("ann-id")+e.stored("order:1") == 0 })
+	}
 }

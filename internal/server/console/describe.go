@@ -24,7 +24,11 @@ func describeRule(d *audience.Definition) []Line { return describeCondition(d.Wh
 func summarizeRule(d *audience.Definition) string {
 	var b strings.Builder
 	all := describeRule(d)
-	b.WriteString("Users who ")
+	if d.Scope == "" {
+		b.WriteString("Users who ")
+	} else {
+		b.WriteString("All " + d.Scope + " entities that ")
+	}
 	for i, l := range all {
 		switch {
 		case i == 0:

@@ -228,6 +228,7 @@ test('a draft tells why of a person, and is there when one comes back', async ({
   await page.getByRole('button', { name: 'Discard' }).click()
   await page.getByRole('link', { name: 'Overview' }).click()
   await page.getByRole('link', { name: 'Big cart, not paid' }).click()
+  await page.getByRole('link', { name: 'Edit', exact: true }).click()
   await expect(yaml(page)).toContainText('gte: 100')
 })
 

@@ -266,7 +266,7 @@ test('a node that dies and comes back under an open page', async ({ page }) => {
   await expect(size(page, 'big-cart')).toHaveText('2')
 
   // A page that asks by itself says it once, and goes on.
-  await page.goto(node.console + '#/audiences/big-cart')
+  await page.goto(node.console + '#/edit/big-cart')
   const members = page.getByRole('region', { name: 'Members' }).getByRole('link')
   await expect(members).toHaveCount(2)
   const troubles = page.getByText(/not responding|Failed|Disconnected since/).filter({ visible: true })
@@ -354,4 +354,33 @@ test('it can be used by everybody, in each light and on a phone', async ({ page 
       }
     }
   }
+})
+
+test('the Audiences tab shows scopes, entities and caps', async ({ page }) => {
+  await using node = await new Node().start()
+  node.apply(`${bigCart}---
+entity: account
+id: context.groupId
+events: [Task Completed]
+---
+audience: busy
+scope: account
+when: {event: Task Completed, within: 7d}
+---
+audience: viewers
+when: {event: Product Viewed}
+---
+cap: mail
+audiences: [big-cart, viewers]
+max_entries: {count: 2, within: 7d}
+`)
+  node.run('publish', 'ann', '{"event": "Task Completed", "context": {"groupId": "acme"}}')
+  await page.goto(node.console + '#/audiences')
+  await expect(page.getByRole('row', { name: /^busy/ })).toContainText('per account')
+  await expect(page.getByRole('region', { name: 'Entities' })).toContainText('account is identified by context.groupId')
+  await expect(page.getByRole('region', { name: 'Caps' }).getByRole('link')).toHaveText(['Big cart, not paid', 'viewers'])
+  await page.screenshot({ path: test.info().outputPath('audiences.png') })
+  await page.getByRole('link', { name: 'busy' }).click()
+  await expect(page.getByRole('region', { name: 'Members' })).toContainText('1 account')
+  await expect(page.getByRole('region', { name: 'Funnel' })).toContainText(/Entered\s*1\s*No destination\s*1/)
 })

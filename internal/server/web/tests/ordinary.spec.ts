@@ -192,6 +192,7 @@ test('a holdout and a goal, whose edit asks first', async ({ page }) => {
     holdout: { percent: 20, new_entries_only: true },
     goal: { event: 'Order Completed', within: '3d', sum: 'total' },
   })
+  await steps.edit(page)
   await option(page, 'Hold out', 'Remove')
   await page.getByRole('button', { name: /^Apply as/ }).click()
   await expect(page.getByRole('dialog', { name: 'This ends the current measurement' })).toBeVisible()

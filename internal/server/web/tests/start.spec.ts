@@ -41,6 +41,7 @@ test('from an empty installation to a first member', async ({ page }) => {
   await expect(members).toHaveCount(1)
   const pageKnows = () => site.evaluate(`usher.has('nearly-free-shipping')`)
   expect(await pageKnows()).toBe(false)
+  await steps.edit(page)
   await page.getByRole('switch', { name: 'Visible to browsers' }).check()
   await page.getByRole('button', { name: /^Apply as version 2/ }).click()
   await expect(page.getByText('Version 2 is active.')).toBeVisible()

@@ -95,7 +95,7 @@
   {:else if route.view === 'installation'}
     <Installation />
   {:else if lazy}
-    {#key `${route.view}/${route.of}`}<Lazy load={lazy.load} props={{}} />{/key}
+    {#key `${route.view}/${route.of}`}<Lazy load={lazy.load} props={{}} placeholder />{/key}
   {:else}
     <Now />
   {/if}

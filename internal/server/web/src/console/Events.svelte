@@ -5,6 +5,7 @@
   import Curve from './Curve.svelte'
   import Empty from './Empty.svelte'
   import { live } from './live.svelte'
+  import Loading from './Loading.svelte'
   import Named from './Named.svelte'
   import { nameOf, particulars, type Recorded, values } from './person'
   import { person, route } from './route.svelte'
@@ -54,6 +55,7 @@
 
 <h1 class="unseen">Events</h1>
 {#if trouble}<p class="trouble" role="status">{trouble}</p>{/if}
+{#if !catalog && !trouble}<Loading what="Reading the last hour's events" />{/if}
 <div class="views" class:alone={!catalog?.events.length && !catalog?.rejected.length}>
 {#if catalog?.events.length || catalog?.rejected.length}
   <section class="card names" aria-label="Event catalog">

@@ -4,6 +4,7 @@
   import Chart from './Chart.svelte'
   import HistoryChart from './HistoryChart.svelte'
   import { live } from './live.svelte'
+  import Loading from './Loading.svelte'
   import { number, roughly } from './words'
 
   /** An audience's size, entries and exits over a range of up to 90 days. */
@@ -65,7 +66,6 @@
         <button aria-pressed={days === range.days} onclick={() => (days = range.days)}>{range.label}</button>
       {/each}
     </div>
-    {#if row?.is.measured}<a class="button" href="#/lift/{encodeURIComponent(key)}">Lift report</a>{/if}
   </header>
   <div class="plot">
     {#if recent && curve}
@@ -74,6 +74,8 @@
       <HistoryChart {history} />
     {:else if recent}
       <p class="quiet">No sample yet. Sizes are sampled about once per minute; the longer ranges are up to date.</p>
+    {:else if !trouble}
+      <Loading />
     {/if}
   </div>
   {#if history?.partial}<p class="note">Incomplete: more audiences have had members than the history records.</p>{/if}

@@ -3,7 +3,8 @@
   import type { Schemas } from './api'
   import { keepAsking, question } from './ask'
   import { live } from './live.svelte'
-  import { count, milliseconds, number, rate, span, unusable, waiting, when } from './words'
+  import Loading from './Loading.svelte'
+  import { count, milliseconds, number, quoted, rate, sentence, span, unusable, waiting, when } from './words'
 
   type Member = Schemas['MemberStatus']
   type Status = Schemas['ClusterStatus']
@@ -66,8 +67,8 @@
     </div>
     <dl>
       <div><dd class="figure">{number(status.total.lag)}</dd><dt>backlog (events)</dt></div>
-      <div><dd class="figure">{number(status.total.sessions)}</dd><dt>users in memory</dt></div>
-      {#if live.figures?.latency}<div><dd class="figure">{milliseconds(live.figures.latency.p99)}</dd><dt>p99 latency</dt></div>{/if}
+      <div><dd class="figure">{number(status.total.sessions)}</dd><dt>users {status.total.copies ? 'and entities ' : ''}in memory</dt></div>
+      {#if live.figures?.latency}<div><dd class="figure">{milliseconds(live.figures.latency.p50)}</dd><dt>p50 latency</dt></div><div><dd class="figure">{milliseconds(live.figures.latency.p99)}</dd><dt>p99 latency</dt></div>{/if}
       {#if status.lateness}<div><dd class="figure">{milliseconds(status.lateness.p99)}</dd><dt>p99 timer delay</dt></div>{/if}
       <div><dd class="figure">{number(status.total.rejected)}</dd><dt>rejected events</dt></div>
     </dl>
@@ -75,6 +76,8 @@
   {#if rejected.length}
     <p class="trouble">Rejected events: {rejected.map(([reason, n]) => `${unusable(reason)} (${number(n)})`).join(', ')}. See <a href="#/events">Events</a> for recent examples, or read the REJECTED stream.</p>
   {/if}
+{:else if !trouble}
+  <Loading />
 {/if}
 {#if trouble}<p class="trouble" role="status">{trouble}</p>{/if}
 {#if status}
@@ -114,14 +117,15 @@
 <div class="two">
   <section class="card" aria-label="Health checks">
     <h2>Health checks {#if findings}<span class="quiet">{tally} · checked {when(examined, live.now)}</span>{/if}<button class="button" disabled={examining} onclick={examine}>{examining ? 'Checking' : 'Check again'}</button></h2>
+    {#if !findings && examining}<Loading what="Checking" />{/if}
     <ul>
       {#each worst as f, i (i)}
         <li class={f.severity}>
           <span class="mark"><span class="unseen">{f.severity}</span><span aria-hidden="true">{{ ok: '✓', note: 'i', warning: '!', error: '✕' }[f.severity]}</span></span>
           <b>{f.check}</b>
           <div>
-            {#if f.about}<span class="quiet">{f.about}:</span>{' '}{/if}{f.found}
-            {#if f.remedy}<p class="quiet">{f.remedy}</p>{/if}
+            {#if f.about}<span class="quiet">{f.about}:</span>{' '}{/if}{quoted(f.found)}
+            {#if f.remedy}<p class="quiet">{sentence(f.remedy)}</p>{/if}
           </div>
         </li>
       {/each}

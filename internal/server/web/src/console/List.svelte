@@ -158,6 +158,7 @@
           <th scope="row">
             <a href={audience(row.key)} title={row.name} tabindex={dense && i !== stop ? -1 : undefined}>{row.name}</a>
             {#if row.status !== 'active'}<span class="tag {row.status}">{row.status}</span>{/if}
+            {#if row.is.scope}<span class="tag" title="Its members are entities, not users">per {row.is.scope}</span>{/if}
             {#if !dense}<p class="one-line quiet" title={row.about}>{row.about}</p>{/if}
           </th>
           <td class="n size figure">{#if row.status === 'paused'}–{:else if row.size === undefined}<i class="grey"></i>{:else}{number(row.size)}{/if}</td>

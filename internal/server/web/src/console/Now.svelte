@@ -6,13 +6,16 @@
   import Feed from './Feed.svelte'
   import List from './List.svelte'
   import { live } from './live.svelte'
+  import Loading from './Loading.svelte'
   import { audience, editor } from './route.svelte'
-  import { clock, count, milliseconds, number, rate, span } from './words'
+  import { clock, count, number, rate, roughly, span } from './words'
 
   const rows = $derived(live.rows ?? [])
   const f = $derived(live.figures)
   /** Events a second, over the last day. */
   const rates = $derived((live.day.events ?? []).map((n, i) => (1000 * n) / Math.max(1, live.day.at[i]! - (live.day.at[i - 1] ?? 0))).slice(1))
+
+  const entries = $derived(rows.reduce((n, r) => n + (r.is.status === 'active' ? r.entered : 0), 0))
 
   const examined = 5 * 60_000 // ms between two examinations
   let errors = $state(0) // that doctor finds, alarms among them
@@ -49,10 +52,7 @@
       <dd class="figure">{rate(f.events)}</dd>
       {#if rates.length > 1}<dd class="day"><Curve values={rates} plain /></dd>{/if}
     </div>
-    {#if f.latency}
-      <div class="latency"><dt><span class="long">Event-to-transition latency, p50</span><span class="short">p50 latency</span></dt><dd class="figure">{milliseconds(f.latency.p50)}</dd><dd class="quiet">p99 {milliseconds(f.latency.p99)}</dd></div>
-    {/if}
-    <div class="waiting"><dt>Backlog</dt><dd class="figure">{number(f.waiting)}</dd></div>
+    <div><dt>Entries<span class="long">, last {roughly(f.recent)}</span></dt><dd class="figure">{number(entries)}</dd></div>
     {#if look.length}
       <div class="look">
         <dt>Needs attention</dt>
@@ -76,6 +76,8 @@
         </Empty>
       {/if}
       <List />
+    {:else}
+      <Loading />
     {/if}
   </section>
   <Feed />
@@ -116,21 +118,6 @@
   }
   .day {
     align-self: center;
-  }
-  .latency {
-    display: grid;
-    grid-template: auto 1fr / auto auto;
-    column-gap: 10px;
-    align-items: baseline;
-  }
-  .latency dt {
-    grid-column: 1 / -1;
-  }
-  .latency .quiet {
-    font-size: 12px;
-  }
-  .short {
-    display: none;
   }
   .look dt {
     color: var(--attention);
@@ -177,18 +164,11 @@
     }
     .day,
     .long,
-    .events span,
-    .latency .quiet {
+    .events span {
       display: none;
     }
     .figures > .events {
       display: flex;
-    }
-    .short {
-      display: inline;
-    }
-    .latency ~ .waiting {
-      display: none;
     }
     dd.figure {
       font-size: 22px;

@@ -3,6 +3,8 @@ export interface Stored {
   version: number
   by?: string
   at?: string
+  rule?: { depth: number; join?: string; text: string }[]
+  terms?: string[]
 }
 
 /** What somebody has begun and not applied, by the audience's key, empty for a new one: it is there when he comes back. */

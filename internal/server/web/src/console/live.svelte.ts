@@ -114,6 +114,7 @@ export interface Listed {
   version: number
   events?: string[]
   measured?: boolean // it has a holdout or a goal
+  scope?: string // its entity, unless it is an audience of users
 }
 
 const feedMax = 60

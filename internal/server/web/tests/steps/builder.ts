@@ -157,5 +157,6 @@ export async function applyDraft(page: Page, question?: string) {
   await expect(page.getByRole('region', { name: 'Impact preview' })).toContainText('all users evaluated')
   await page.getByRole('button', { name: /^Apply/ }).click()
   if (question) await page.getByRole('dialog', { name: question }).getByRole('button', { name: 'Apply anyway' }).click()
+  await expect(page.getByRole('region', { name: 'Rule' })).toBeVisible()
   await expect(page.getByText(/, version 1/)).toBeVisible()
 }

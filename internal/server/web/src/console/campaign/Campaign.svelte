@@ -1,8 +1,137 @@
 <script lang="ts">
-  import Audience from '../Audience.svelte'
+  import { untrack } from 'svelte'
+  import { ask } from '../ask'
+  import { drafts, type Stored } from '../drafts'
+  import History from '../History.svelte'
+  import { live } from '../live.svelte'
+  import Loading from '../Loading.svelte'
+  import { Latest } from '../manage/request.svelte'
+  import Members from '../members/Members.svelte'
+  import { editor, route } from '../route.svelte'
+  import { count, when } from '../words'
+  import Destinations from './Destinations.svelte'
+  import Funnel from './Funnel.svelte'
+  import { Funnels } from './funnels.svelte'
+  import Result from './Result.svelte'
+  import Rule from './Rule.svelte'
 
-  /** One audience's page. */
+  /** An audience as a campaign: whom it selects, and what became of them. */
   let { key }: { key: string } = $props()
+
+  const stored = new Latest<Stored>()
+  const funnels = new Funnels(() => key)
+  let trouble = $state('')
+
+  const row = $derived(live.row(key))
+  const version = $derived(row?.version)
+  const connected = $derived(live.lost === undefined)
+  const noun = $derived(row?.is.scope ?? funnels.value?.scope ?? 'user')
+  const yaml = $derived(route.query.has('yaml'))
+  const shadow = $derived(row?.status === 'shadow')
+  const tried = $derived(live.row(`${key}-next`)?.status === 'shadow')
+  const error = $derived(connected && (stored.error || trouble))
+
+  $effect(() => {
+    void version
+    if (connected) untrack(() => void stored.read(() => ask<Stored>('console/definition', { key })))
+  })
 </script>
 
-<Audience {key} />
+<div class="manage head">
+  <div class="heading">
+    <div>
+      <h1>
+        {live.nameOf(key)}{#if row && row.status !== 'active'}&nbsp;<span class="tag {row.status}">
+            {row.status}
+          </span>{/if}
+      </h1>
+      {#if stored.value}
+        {@const { version, at, by } = stored.value}
+        <p class="quiet">
+          <code>{key}</code>, version {version}{at ? `, applied ${when(Date.parse(at), live.now)}` : ''}{by
+            ? ` by ${by}`
+            : ''}{row?.size === undefined || row.status === 'paused' ? '' : `, ${count(row.size, 'member')}`}
+        </p>
+      {/if}
+    </div>
+    {#if stored.value}
+      <div class="actions">
+        <div class="tabs" role="group" aria-label="Show">
+          <button aria-pressed={!yaml} onclick={() => route.set('yaml')}>Campaign</button>
+          <button aria-pressed={yaml} onclick={() => route.set('yaml', '')}>YAML</button>
+        </div>
+        <a class="button main" href={editor(key)} aria-keyshortcuts="e">Edit</a>
+      </div>
+    {/if}
+  </div>
+  {#if error}<p class="warning trouble" role="alert">{error}</p>{/if}
+  {#if drafts.has(key)}
+    <p class="notice">You have a draft that is not applied. <a href={editor(key)}>Continue editing</a></p>
+  {/if}
+  {#if tried}
+    <p class="notice">A change of this audience runs in shadow mode. <a href={editor(key)}>Compare them</a></p>
+  {:else if shadow}
+    <p class="notice">In shadow mode, destinations and pages get none of its members.</p>
+  {/if}
+  {#if stored.value && yaml}
+    <section class="card panel" aria-label="YAML"><pre>{stored.value.yaml}</pre></section>
+  {:else if stored.value}
+    <Rule stored={stored.value} {noun} />
+  {:else if !error}
+    <Loading />
+  {/if}
+</div>
+
+{#if stored.value}
+  <div class="columns" hidden={yaml}>
+    <div>
+      {#if !shadow}<div class="manage"><Funnel {funnels} {noun} /></div>{/if}
+      <History {key} />
+    </div>
+    <div>
+      {#if !shadow}
+        <div class="manage">
+          <Destinations {key} entities={noun !== 'user'} />
+          <Result {key} report={funnels.value?.lift} measured={row?.is.measured ?? false} failed={!!funnels.error} />
+        </div>
+      {/if}
+      <Members {key} bind:trouble />
+    </div>
+  </div>
+{/if}
+
+<style>
+  .head {
+    margin-bottom: 14px;
+  }
+  .tabs {
+    display: flex;
+    border: 1px solid var(--edge);
+    border-radius: 6px;
+    overflow: hidden;
+  }
+  .tabs button {
+    height: 30px;
+    border: 0;
+    padding: 0 12px;
+    background: var(--card);
+    color: var(--ink-2);
+  }
+  .tabs [aria-pressed='true'] {
+    background: var(--sunk);
+    color: var(--ink);
+    font-weight: 620;
+  }
+  .columns:not([hidden]),
+  .columns > div {
+    display: grid;
+    grid-template-columns: minmax(0, 1fr);
+    gap: 14px;
+    align-items: start;
+  }
+  @media (min-width: 900px) {
+    .columns:not([hidden]) {
+      grid-template-columns: minmax(0, 9fr) minmax(0, 5fr);
+    }
+  }
+</style>

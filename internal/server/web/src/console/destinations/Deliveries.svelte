@@ -5,20 +5,14 @@
   import '../manage/manage.css'
   import { Polled } from '../manage/request.svelte'
   import { person } from '../route.svelte'
-  import { byTime, cause, short, when } from '../words'
-  import { destination, skipReason } from './words'
+  import { byTime, cause, quoted, short, when } from '../words'
+  import { destination, outcomes, skipReason } from './words'
 
   /** What the destinations did with a user's recent transitions, including those of merged IDs. */
   let { key, linked }: { key: string; linked: string[] } = $props()
 
   type Delivery = Schemas['DestinationDelivery']
 
-  const outcomes = {
-    delivered: ['Delivered', 'good'],
-    pending: ['Pending', 'slow'],
-    skipped: ['Skipped', ''],
-    failed: ['Failed', 'bad'],
-  } as const
   const page = 8
 
   const found = new Polled(2000, (signal) => question('deliveries', { keys: [key, ...linked] }, signal))
@@ -26,7 +20,7 @@
   let most = $state(page)
 
   function why({ outcome, reason = '', exit }: Delivery): string {
-    if (outcome !== 'skipped') return reason
+    if (outcome !== 'skipped') return quoted(reason)
     if (!exit) return skipReason(reason)
     const what = exit.event && !byTime(exit.cause) ? exit.event : cause(exit.cause)
     return `${what} at ${when(Date.parse(exit.at), live.now)}, before the message was sent`

@@ -9,12 +9,16 @@
   import { rest } from '../rest'
   import { audience } from '../route.svelte'
   import { who } from '../who.svelte'
-  import { count, number, span, when } from '../words'
+  import { count, number, quoted, sentence, span, when } from '../words'
+  import Activity from './Activity.svelte'
   import Test from './Test.svelte'
   import { destination, presetName, skipReason, states, type Status } from './words'
 
   /** One destination's progress, and what an administrator can do about it. */
   let { status, refresh }: { status: Status; refresh: () => Promise<void> } = $props()
+
+  const restoredAdvice =
+    'A restore paused it, because its entries may have been sent or cancelled since the backup. Select Skip pending to drop them, or Resume to send them.'
 
   const action = new Action()
   let testing = $state(false)
@@ -97,7 +101,10 @@
 {/if}
 <NeedsAdmin to="test, pause or change a destination" />
 {#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
-{#if shown.meaning || status.problem}<p class="warning">{shown.meaning} {status.problem}</p>{/if}
+{#if shown.meaning || status.problem}<p class="warning">
+    {shown.meaning}
+    {status.restored ? restoredAdvice : sentence(status.problem)}
+  </p>{/if}
 <section class="card panel" aria-label="Progress">
   <dl class="figures">
     <div>
@@ -130,6 +137,7 @@
       </div>{/if}
   </dl>
 </section>
+<Activity {name} />
 <div class="columns">
   <div class="manage">
     <section class="card panel" aria-label="Errors">
@@ -154,11 +162,11 @@
         <p class={redriven.failed || redriven.untried ? 'warning' : 'notice'} role="status">
           {number(redriven.sent)} sent, {number(sum(redriven.skipped))} skipped, {number(redriven.failed)} failed again{redriven.untried
             ? `, ${number(redriven.untried)} not reached: redrive again`
-            : ''}. {redriven.lastError}
+            : ''}. {sentence(redriven.lastError)}
         </p>
       {/if}
       {#if status.lastError && status.lastErrorAt}
-        <p><b>Last error, {when(Date.parse(status.lastErrorAt), live.now)}:</b> {status.lastError}</p>
+        <p><b>Last error, {when(Date.parse(status.lastErrorAt), live.now)}:</b> {quoted(status.lastError)}</p>
       {/if}
     </section>
     <section class="card panel" aria-label="Skips">

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { live } from '../live.svelte'
+  import Loading from '../Loading.svelte'
   import NeedsAdmin from '../manage/NeedsAdmin.svelte'
   import { Polled } from '../manage/request.svelte'
   import Table from '../manage/Table.svelte'
@@ -23,7 +24,9 @@
   <Detail status={named} refresh={() => all.refresh()} />
 {:else if name}
   <h1>{name}</h1>
-  {#if all.value}<p>There is no such destination. <a href="#/destinations">All destinations</a></p>{/if}
+  {#if all.value}<p>
+      There is no such destination. <a href="#/destinations">All destinations</a>
+    </p>{:else if !all.error}<Loading />{/if}
 {:else}
   <div class="heading">
     <h1>Destinations</h1>
@@ -54,6 +57,8 @@
         Cloud Messaging.
       </p>
     </div>
+  {:else if !all.error}
+    <Loading />
   {/if}
   <NeedsAdmin to="add a destination" />
 {/if}

@@ -62,6 +62,14 @@ export const states: Record<Status['state'], { label: string; tone: string; mean
   stopped: { label: 'Stopped', tone: 'bad', meaning: 'No node is running this destination.' },
 }
 
+/** The label and tone of each outcome. */
+export const outcomes = {
+  delivered: ['Delivered', 'good'],
+  pending: ['Pending', 'slow'],
+  skipped: ['Skipped', ''],
+  failed: ['Failed', 'bad'],
+} as const
+
 const skips: Record<string, string> = {
   left: 'Left the audience before the message was sent',
   expired: 'The entry was older than the maximum age',

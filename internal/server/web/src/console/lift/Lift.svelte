@@ -1,6 +1,7 @@
 <script lang="ts">
   import { onMount } from 'svelte'
   import { live } from '../live.svelte'
+  import Loading from '../Loading.svelte'
   import { audience, route } from '../route.svelte'
   import { count, number, span, when } from '../words'
   import Difference from './Difference.svelte'
@@ -76,6 +77,7 @@
 
 {#if trouble}<p class="trouble" role="alert">{trouble}</p>{/if}
 
+{#if !report && !trouble}<Loading what="Reading every user's state" />{/if}
 {#if report}
   <div class="report">
     <section class="card result" aria-label="Result">

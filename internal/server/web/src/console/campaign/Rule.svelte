@@ -1,0 +1,34 @@
+<script lang="ts">
+  import type { Stored } from '../drafts'
+
+  /** An audience's rule as a sentence, with a line for each condition of a group. */
+  let { stored, noun }: { stored: Stored; noun: string } = $props()
+
+  const lines = $derived(stored.rule ?? [])
+  const opensGroup = (i: number) => (lines[i + 1]?.depth ?? 0) > lines[i]!.depth
+</script>
+
+<section class="card panel" aria-label="Rule">
+  <p class="rule">
+    {#each lines as line, i (i)}
+      <span style:padding-left="{24 * line.depth}px">
+        <b>{i ? (line.join ?? '') : noun === 'user' ? 'Users who' : `All ${noun} entities that`}</b>
+        {line.text}{opensGroup(i) ? ':' : i === lines.length - 1 ? '.' : ''}
+      </span>
+    {/each}
+  </p>
+  {#if stored.terms}<p class="quiet">{stored.terms.join(' ')}</p>{/if}
+</section>
+
+<style>
+  section.panel {
+    gap: 4px;
+  }
+  .rule {
+    font-size: 16px;
+    line-height: 26px;
+  }
+  span {
+    display: block;
+  }
+</style>

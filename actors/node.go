@@ -66,6 +66,9 @@ type Node struct {
 	rejects       *counterMap[string] // by reason
 	stopping      atomic.Bool         // fenced or draining
 
+	addressTraits atomic.Pointer[[]string] // nil if none is indexed
+	addressScans  scanQueue
+
 	lastHandOver atomic.Pointer[HandOver]
 
 	failure     chan error // buffers one

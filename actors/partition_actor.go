@@ -117,6 +117,7 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 		a.feed(ctx, partition.Clock{Now: a.timers.reported})
 		a.feed(ctx, partition.CheckpointDue{})
 		a.compareClocks()
+		a.followAddressTraits(ctx)
 		a.timers.checkpointIn(a.node.config.CheckpointEvery)
 	case *userQuery:
 		a.handleQuery(ctx, m)
@@ -126,6 +127,8 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 		a.transferProgress(ctx, m)
 	case *listUnsaved:
 		a.listUnsaved(ctx)
+	case *readAddressIndex:
+		a.readAddressIndex(ctx)
 	case drainDue:
 		a.drainStart = time.Now()
 		a.drain(ctx)
@@ -209,6 +212,7 @@ func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 	}
 	a.stats.activations.Add(1)
 	u := &userActor{shared: &a.shared, state: s, trail: trailOf(e, s), minute: s.Heard() / presenceMinute}
+	u.indexActivated()
 	if e.Transient {
 		a.users[e.Key] = activeUser{transient: u}
 		return
@@ -342,6 +346,7 @@ func (a *partitionActor) stop() {
 	}
 	clear(a.pending)
 	a.inbox.close()
+	a.shared.addresses.close()
 	a.timers.stop()
 	if a.reader != nil {
 		a.reader.Stop()

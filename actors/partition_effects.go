@@ -135,6 +135,7 @@ func (a *partitionActor) onStorage(e partition.Effect) bool {
 	case partition.CompareRegisters:
 		bus.CompareRegisters(p, e, a.callbacks.compared)
 	case partition.Erase:
+		a.shared.addresses.update(e.Key, nil)
 		bus.Erase(p, e, a.callbacks.erased)
 	default:
 		return false

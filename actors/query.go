@@ -21,11 +21,12 @@ type reconciled struct{ repaired int }
 // Unless it is an erasure, it continues to the user's actor, which is activated if necessary. At most one of
 // the fields after key is set; with none, it is an inspection.
 type userQuery struct {
-	key      membership.UserKey
-	erase    bool
-	explain  *explainQuery
-	profile  *profileQuery
-	progress *progressQuery
+	key       membership.UserKey
+	erase     bool
+	explain   *explainQuery
+	profile   *profileQuery
+	progress  *progressQuery
+	addresses *addressQuery
 }
 
 // unavailable is the response of a partition that is not being served.
@@ -146,7 +147,7 @@ func (a *partitionActor) handleQuery(ctx actor.Context, q *userQuery) {
 		a.feed(ctx, partition.Forget{Key: q.key, ID: a.lastQueryID})
 		return
 	}
-	a.feed(ctx, partition.Query{Key: q.key, ID: a.lastQueryID, Background: q.progress != nil})
+	a.feed(ctx, partition.Query{Key: q.key, ID: a.lastQueryID, Background: q.progress != nil || q.addresses != nil})
 }
 
 // inspect passes a pending query to the user's actor, which responds to the caller directly.
@@ -154,6 +155,10 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 	q := a.takePending(e.ID)
 	if e.Unavailable {
 		ctx.Send(q.caller, unavailable{})
+		return
+	}
+	if addresses := q.query.addresses; addresses != nil {
+		a.sendToUser(ctx, e.Key, &actor.MessageEnvelope{Message: addresses, Sender: q.caller})
 		return
 	}
 	if progress := q.query.progress; progress != nil {

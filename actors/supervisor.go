@@ -76,6 +76,8 @@ func (s *supervisor) Receive(ctx actor.Context) {
 		s.forward(ctx, m.partition)
 	case *listUnsaved:
 		s.forward(ctx, m.partition)
+	case *readAddressIndex:
+		s.forward(ctx, m.partition)
 	case partition.RevisionAvailable:
 		s.broadcastRevision(ctx, m)
 	case assignPartition:

@@ -34,6 +34,7 @@ type sharedState struct {
 	stepped   steppedPool
 	updater   updater
 	heldOut   func(*membership.Transition)
+	addresses *addressIndex // nil unless traits are indexed
 }
 
 // steppedPool pools the result that every step produces. The values are reused once the machine has
@@ -93,6 +94,10 @@ func (a *userActor) Receive(ctx actor.Context) {
 		a.capture(m.memberships)
 	case *progressQuery:
 		ctx.Respond(a.progress(m))
+	case *addressQuery:
+		ctx.Respond(a.addresses(m))
+	case indexUser:
+		a.indexAddresses()
 	case *inspectUser:
 		if m.explain != nil {
 			ctx.Respond(explanation(a.state, m, a.shared.evaluator))
@@ -132,6 +137,9 @@ func (a *userActor) step(in rules.Input) {
 	}
 	if out.Anew && in.Kind == rules.TickInput { // the user has expired, and the snapshot may stay for an enrollment
 		a.trail = trail{since: in.Seq + 1}
+	}
+	if a.shared.addresses != nil && (maySetTraits(&in) || out.Anew) { // also if skipped: another owner may have applied it after the scan
+		a.indexAddresses()
 	}
 	if out.Duplicate {
 		a.shared.stats.duplicates.Add(1)

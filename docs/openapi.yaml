@@ -346,6 +346,41 @@ components:
         - keys
         - left
       type: object
+    AddressMatch:
+      additionalProperties: false
+      properties:
+        key:
+          type: string
+        trait:
+          type: string
+        trusted:
+          description: A server or a sync set the address. Otherwise it came through a public key, so it may be another person's.
+          type: boolean
+      required:
+        - key
+        - trait
+        - trusted
+      type: object
+    AddressResult:
+      additionalProperties: false
+      properties:
+        more:
+          description: Only 20 of the trusted users are listed.
+          type: boolean
+        moreUntrusted:
+          description: Only 20 of the other users are listed.
+          type: boolean
+        problem:
+          description: Why the text was not searched for.
+          type: string
+        users:
+          description: Trusted ones first.
+          items:
+            $ref: "#/components/schemas/AddressMatch"
+          type: array
+      required:
+        - users
+      type: object
     AllCounts:
       additionalProperties: false
       properties:
@@ -738,6 +773,18 @@ components:
         - carried
         - required
         - untrusted
+      type: object
+    ControlAddressIndex:
+      additionalProperties: false
+      properties:
+        traits:
+          description: Names or dotted paths of traits that hold an e-mail address or a phone number. None turns the index off.
+          items:
+            type: string
+          maxItems: 4
+          type: array
+      required:
+        - traits
       type: object
     ControlAuditRecord:
       additionalProperties: false
@@ -1409,6 +1456,9 @@ components:
     EraseRequest:
       additionalProperties: false
       properties:
+        byAddress:
+          description: The keys are e-mail addresses or phone numbers. Erase the users to whom a server or a sync gave them.
+          type: boolean
         keys:
           items:
             type: string
@@ -1417,6 +1467,9 @@ components:
           type: array
         linked:
           description: Also erase the ids that were merged into these users. This reads every snapshot.
+          type: boolean
+        shared:
+          description: "With byAddress: erase all users who share an address. Otherwise such an address is a conflict."
           type: boolean
       required:
         - keys
@@ -1427,6 +1480,19 @@ components:
         erased:
           items:
             $ref: "#/components/schemas/ErasureResult"
+          type: array
+        moreSpared:
+          description: There are more of them than are listed.
+          type: boolean
+        spared:
+          description: Users who were not erased, because their address came through a public key and may be another person's. Check them, and erase them by key.
+          items:
+            type: string
+          type: array
+        unmatched:
+          description: The addresses that no user has.
+          items:
+            type: string
           type: array
       required:
         - erased
@@ -1525,6 +1591,17 @@ components:
       required:
         - at
         - findings
+      type: object
+    FindResponse:
+      additionalProperties: false
+      properties:
+        results:
+          description: One for each address, in the request's order.
+          items:
+            $ref: "#/components/schemas/AddressResult"
+          type: array
+      required:
+        - results
       type: object
     Finding:
       additionalProperties: false
@@ -2090,6 +2167,9 @@ components:
     ListsRequest:
       additionalProperties: false
       properties:
+        byAddress:
+          description: The text has e-mail addresses or phone numbers. The list gets the users to whom a server or a sync gave them; other rows are bad.
+          type: boolean
         column:
           description: The CSV column with the user IDs.
           type: string
@@ -2172,6 +2252,10 @@ components:
           items:
             type: string
           type: array
+        unmatched:
+          description: Bad rows with an address that no server or sync gave to a user.
+          format: int64
+          type: integer
         warnings:
           items:
             type: string
@@ -4372,6 +4456,132 @@ paths:
         - {}
       summary: Create a console account, or replace its role and password
       x-scope: admin
+  /v1/address-index:
+    get:
+      operationId: get-address-index
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ControlAddressIndex"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the traits by which users can be found
+      x-scope: read
+    put:
+      description: Nodes then index the existing users in the background.
+      operationId: set-address-index
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ControlAddressIndex"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ControlAddressIndex"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Replace the traits by which users can be found
+      x-scope: admin
   /v1/audiences:
     get:
       operationId: count-audiences
@@ -6288,6 +6498,12 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
         "413":
           content:
             application/problem+json:
@@ -6589,6 +6805,96 @@ paths:
       summary: Explain a membership now, at a past time or after a hypothetical event
       x-scope: read
       x-unknown-fields: warn
+  /v1/find:
+    post:
+      description: Searches the traits of `/v1/address-index`; without any, the error is `not_indexed`. The status is 503 while the index is being built. On NATS, this query is `usher.admin.find`.
+      operationId: ask-find
+      requestBody:
+        content:
+          application/json:
+            schema:
+              additionalProperties: false
+              properties:
+                addresses:
+                  description: E-mail addresses or phone numbers.
+                  items:
+                    type: string
+                  maxItems: 500
+                  minItems: 1
+                  type: array
+                consistent:
+                  description: Respond with 503 until every message that is already in the logs has been processed.
+                  type: boolean
+              required:
+                - addresses
+              type: object
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/FindResponse"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Find users by e-mail address or phone number
+      x-scope: read
   /v1/history:
     post:
       description: Conditions within a session or a window of at most an hour are not listed. On NATS, this query is `usher.admin.history`.

@@ -137,3 +137,35 @@ func (ts Traits) split(at int64) (until, after Traits) {
 	}
 	return until, slices.Clip(after)
 }
+
+// Lookup returns the value that conditions read at a path, and the latest one that a server set for this key.
+// No holder of a public key can choose the second, not even through an identity merge. Either is nil if missing.
+func (ts Traits) Lookup(path string) (current, fromServer any) {
+	current, fromServer = ts.valueFor(path, path), ts.serverValue(path)
+	name, rest, nested := strings.Cut(path, ".")
+	if nested && current == nil {
+		current = nestedValue(ts.valueFor(name, path), rest)
+	}
+	if nested && fromServer == nil {
+		fromServer = nestedValue(ts.serverValue(name), rest)
+	}
+	return current, fromServer
+}
+
+func (ts Traits) serverValue(name string) any {
+	if i, ok := ts.search(name); ok {
+		if t := ts[i].trusted(); t != nil && !t.public {
+			return t.value
+		}
+	}
+	return nil
+}
+
+// nestedValue returns the member of nested objects at a path, or nil.
+func nestedValue(x any, path string) any {
+	for name := range strings.SplitSeq(path, ".") {
+		object, _ := x.(map[string]any)
+		x = object[name]
+	}
+	return x
+}

@@ -48,3 +48,21 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 	}
 	return c, true
 }
+
+// UserTraits returns the traits of a user as of now: none for an entity, or once the state has expired. They
+// are valid until the next step.
+func (s *Session) UserTraits(now int64) rules.Traits {
+	if s.Entity() != nil || s.expired(max(now, s.at)) {
+		return nil
+	}
+	return s.state.Traits
+}
+
+// StoredTraits is like [DecodeTraits], but keeps the origin of each value.
+func StoredTraits(state []byte) (rules.Traits, error) {
+	var s Session
+	r := rules.NewSnapshotReader(state)
+	s.readHead(r)
+	s.state.ReadThroughTraits(r)
+	return s.state.Traits, r.Err()
+}

@@ -154,6 +154,7 @@ func (n *Node) run(ctx context.Context) {
 	defer jobs.Wait()
 	jobs.Go(func() { n.conn.KeepTime(ctx) })
 	jobs.Go(func() { n.watchStreams(ctx) })
+	jobs.Go(func() { n.keepAddressIndex(ctx) })
 	stored, _ := n.conn.Transitions(ctx) // after an error, the first poll sets it
 	jobs.Go(func() { n.keepReconciled(ctx, stored) })
 	for {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,9 @@ type memberTerm struct {
 	requests *nats.Subscription        // for requests from other nodes
 	serving  atomic.Pointer[time.Time] // when it asked for its partitions; nil while it fills its local copy
 	settled  atomic.Bool               // it has received its initial partitions: see settled
+
+	indexing sync.Mutex // orders the changes of indexed
+	indexed  []string   // the traits of its address index
 }
 
 // join starts a new term. ctx bounds only the joining.

@@ -198,6 +198,15 @@ func memberHandlers(n *actors.Node) map[string]handler {
 
 // gather sends a request to every owner, for its partitions.
 func gather[A any](ctx context.Context, s *services, name string, r membersRequest) ([]*A, error) {
+	return askOwners(ctx, s, func(ctx context.Context, m *memberTerm, id string, partitions []int) (*A, error) {
+		request := r
+		request.Partitions = partitions
+		return askNode[A](ctx, s, m, id, name, request, memberHandlers(m.actors)[name])
+	})
+}
+
+// askOwners calls ask for every owner at once. It fails if a partition moves meanwhile.
+func askOwners[A any](ctx context.Context, s *services, ask func(ctx context.Context, m *memberTerm, id string, partitions []int) (*A, error)) ([]*A, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	m := s.node.term.Load()
@@ -219,9 +228,7 @@ func gather[A any](ctx context.Context, s *services, name string, r membersReque
 	)
 	for id, partitions := range owned {
 		wg.Go(func() {
-			request := r
-			request.Partitions = partitions
-			answer, err := askOwner[A](ctx, s, m, id, name, request)
+			answer, err := ask(ctx, m, id, partitions)
 			mu.Lock()
 			defer mu.Unlock()
 			answers = append(answers, answer)
@@ -242,14 +249,14 @@ func gather[A any](ctx context.Context, s *services, name string, r membersReque
 	return answers, nil
 }
 
-// askOwner asks one owner, which may be this node.
-func askOwner[A any](ctx context.Context, s *services, m *memberTerm, id, name string, r membersRequest) (*A, error) {
+// askNode sends a request to a node, or to the local handler if that is this one.
+func askNode[A any](ctx context.Context, s *services, m *memberTerm, id, name string, r any, local handler) (*A, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
 	}
 	if id == m.member.ID() {
-		answer, err := memberHandlers(m.actors)[name](ctx, body)
+		answer, err := local(ctx, body)
 		if err != nil {
 			return nil, err
 		}

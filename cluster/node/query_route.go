@@ -151,14 +151,15 @@ func (s *services) unavailable(q ownerQuery, err error) error {
 // listen serves the requests that other nodes address to this membership.
 func (s *services) listen(m *memberTerm) error {
 	answers := map[string]handler{
-		"status": func(context.Context, []byte) (any, error) { return s.ownReport(), nil },
-		"count":  s.pollJob,
-		"pace":   func(ctx context.Context, _ []byte) (any, error) { return awaitBacklog(ctx, m.actors), nil },
+		"status":     func(context.Context, []byte) (any, error) { return s.ownReport(), nil },
+		"count":      s.pollJob,
+		"candidates": s.candidatesHandler(m),
+		"pace":       func(ctx context.Context, _ []byte) (any, error) { return awaitBacklog(ctx, m.actors), nil },
 	}
 	maps.Copy(answers, memberHandlers(m.actors))
 	for _, route := range []ownerRoute{
 		inspectRoute(), s.explainRoute(), s.erasureRoute(), memberRoute(), reconcileRoute(), s.unsavedRoute(),
-		profileRoute("profile", false), publicProfileRoute(), s.userProgressRoute(), s.transferProgressRoute(), s.contactRoute(),
+		profileRoute("profile", false), publicProfileRoute(), s.userProgressRoute(), s.transferProgressRoute(), s.contactRoute(), addressesRoute(),
 	} {
 		answers[route.name] = func(ctx context.Context, body []byte) (any, error) {
 			q, err := route.decode(body)

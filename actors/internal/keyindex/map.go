@@ -124,6 +124,20 @@ func (m *Map) From(first string) iter.Seq2[string, int64] {
 	}
 }
 
+// Where iterates over the keys whose values match, in order. It unpacks no other key. The map must not
+// change meanwhile.
+func (m *Map) Where(match func(value int64) bool) iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for _, b := range m.blocks {
+			for rest := b.data; len(rest) > 0; rest = rest[entryLen(rest):] {
+				if value := valueOf(rest); match(value) && !yield(unpack(rest), value) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // Snapshot returns a read-only copy that another goroutine may use while m changes. It copies
 // one pointer per block. It may run concurrently with reads of m, but not with another Snapshot.
 func (m *Map) Snapshot() *Map {

@@ -34,12 +34,13 @@ const (
 
 // Request is an upload.
 type Request struct {
-	Text    string  `json:"text" minLength:"1" doc:"One user ID on each line, an audience's CSV export, or CSV with a header row if column is given. At most 100,000 IDs."`
-	Column  string  `json:"column,omitempty" doc:"The CSV column with the user IDs."`
-	Entity  string  `json:"entity,omitempty" doc:"The entity whose IDs or keys the text has. Default: unchanged, or users."`
-	Name    string  `json:"name,omitempty" doc:"The display name. Default: unchanged."`
-	Version *uint64 `json:"version,omitempty" doc:"Fail with conflict unless the audience has this version; 0 means that it must not exist."`
-	DryRun  bool    `json:"dryRun,omitempty" doc:"Only check the text and count."`
+	Text      string  `json:"text" minLength:"1" doc:"One user ID on each line, an audience's CSV export, or CSV with a header row if column is given. At most 100,000 IDs."`
+	Column    string  `json:"column,omitempty" doc:"The CSV column with the user IDs."`
+	ByAddress bool    `json:"byAddress,omitempty" doc:"The text has e-mail addresses or phone numbers. The list gets the users to whom a server or a sync gave them; other rows are bad."`
+	Entity    string  `json:"entity,omitempty" doc:"The entity whose IDs or keys the text has. Default: unchanged, or users."`
+	Name      string  `json:"name,omitempty" doc:"The display name. Default: unchanged."`
+	Version   *uint64 `json:"version,omitempty" doc:"Fail with conflict unless the audience has this version; 0 means that it must not exist."`
+	DryRun    bool    `json:"dryRun,omitempty" doc:"Only check the text and count."`
 }
 
 // Result describes an upload.
@@ -50,6 +51,7 @@ type Result struct {
 	Bad        int             `json:"bad" doc:"Rows that were left out."`
 	BadRows    []BadRow        `json:"badRows" nullable:"false" doc:"The first 100 of them."`
 	Erased     int             `json:"erased" doc:"Bad rows that name an erased user, who cannot be listed."`
+	Unmatched  int             `json:"unmatched,omitempty" doc:"Bad rows with an address that no server or sync gave to a user."`
 	Checked    int             `json:"checked" doc:"Usable IDs that were looked up: all, or 1,000 evenly spaced ones. 0 if the look-up failed."`
 	Known      int             `json:"known" doc:"Checked IDs of existing users. Being on a list does not count."`
 	Unknown    []usher.UserKey `json:"unknown,omitempty" doc:"The first of the other checked IDs. They are listed all the same."`
@@ -111,11 +113,15 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 	if err := erased.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	f, err := read(ctx, r, l.keyOf, placeholders, erased.Has)
+	var f *file
+	if r.ByAddress {
+		f, err = readAddresses(ctx, svc.Conn().NATS(), r)
+	} else if f, err = read(ctx, r, l.keyOf, placeholders, erased.Has); err == nil {
+		f.countKnown(ctx, svc.Conn().NATS())
+	}
 	if err != nil {
 		return nil, err
 	}
-	f.countKnown(ctx, svc.Conn().NATS())
 	removed, err := u.compare(ctx, f)
 	if f.addTriggers(l, triggers); err != nil || r.DryRun {
 		return &f.Result, err
@@ -154,6 +160,9 @@ func load(ctx context.Context, conn *bus.Conn, key usher.AudienceKey, r *Request
 	}
 	if r.Version != nil && *r.Version != l.version {
 		return nil, control.Refusef(control.CodeConflict, "the audience %s has version %d, not %d", key, l.version, *r.Version)
+	}
+	if l.entity != "" && r.ByAddress {
+		return nil, control.Refusef(control.CodeInvalid, "addresses match users, and the list has scope %s", l.entity)
 	}
 	if l.entity != "" {
 		l.fields["scope"] = marshal(l.entity)

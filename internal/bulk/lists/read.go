@@ -9,9 +9,11 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/bulk/known"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -40,14 +42,19 @@ type file struct {
 	listed map[usher.UserKey]bool
 }
 
+func newFile() *file {
+	return &file{Result: Result{Sample: []string{}, BadRows: []BadRow{}}, listed: make(map[usher.UserKey]bool)}
+}
+
 var (
-	rounded   = regexp.MustCompile(`^\d[.,]\d+E\+\d+$`)
-	errErased = errors.New("this user was erased and has not been active since")
+	rounded      = regexp.MustCompile(`^\d[.,]\d+E\+\d+$`)
+	errErased    = errors.New("this user was erased and has not been active since")
+	errUnmatched = errors.New("no user has this address from a server or a sync")
 )
 
 // read parses an upload. erased reports whether a user's trait updates are dropped after an erasure.
 func read(ctx context.Context, r *Request, keyOf func(string) (usher.UserKey, error), placeholders membership.Placeholders, erased func(usher.UserKey) bool) (*file, error) {
-	f := &file{Result: Result{Sample: []string{}, BadRows: []BadRow{}}, listed: make(map[usher.UserKey]bool)}
+	f := newFile()
 	check := func(id string) error {
 		switch key, err := keyOf(id); {
 		case err != nil:
@@ -73,6 +80,69 @@ func read(ctx context.Context, r *Request, keyOf func(string) (usher.UserKey, er
 		f.warn(fmt.Sprintf("IDs of erased users are left out: %d. If such a user returns, the list does not include them until it is uploaded again", f.Erased))
 	}
 	return f, nil
+}
+
+// readAddresses parses an upload of addresses, and lists every user to whom a server gave one.
+func readAddresses(ctx context.Context, nc *nats.Conn, r *Request) (*file, error) {
+	f := newFile()
+	var rows []source.ID
+	var addresses []string
+	check := func(text string) error {
+		_, err := address.Normalize(text)
+		return err
+	}
+	err := source.IDList{Data: []byte(r.Text), Column: r.Column, Check: check, Warn: f.warn}.Read(ctx, func(row source.ID) error {
+		if rows = append(rows, row); row.Bad == nil {
+			addresses = append(addresses, row.Text)
+		}
+		if len(addresses) > IDsMax {
+			return errors.New("a list holds at most 100,000 addresses: sync a trait for a larger one")
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, control.Refusef(control.CodeInvalid, "%s", err)
+	}
+	results, err := known.ByAddress(ctx, nc, addresses, true)
+	if err != nil {
+		return nil, err
+	}
+	shared := 0
+	for _, row := range rows {
+		if row.Bad != nil {
+			f.reject(row)
+			continue
+		}
+		keys, _ := results[0].Keys()
+		switch {
+		case results[0].More:
+			row.Bad, keys = fmt.Errorf("more than %d users have this address", node.MatchesMax), nil
+			f.reject(row)
+		case len(keys) == 0:
+			row.Bad, f.Unmatched = errUnmatched, f.Unmatched+1
+			f.reject(row)
+		case len(keys) > 1:
+			shared++
+		}
+		for _, key := range keys {
+			if err := f.add(row, key); err != nil {
+				return nil, control.Refusef(control.CodeInvalid, "%s", err)
+			}
+		}
+		results = results[1:]
+	}
+	f.IDs, f.Checked, f.Known = len(f.ids), len(f.ids), len(f.ids)
+	f.warnOfMatches(shared)
+	return f, nil
+}
+
+func (f *file) warnOfMatches(shared int) {
+	if f.Unmatched > 0 {
+		f.warn(fmt.Sprintf("addresses that match no user are left out: %d. The list does not include a user who gets one later until it is uploaded again", f.Unmatched))
+	}
+	if shared > 0 {
+		f.warn(fmt.Sprintf("addresses that several users have: %d. All of those users are listed", shared))
+	}
 }
 
 func (f *file) warn(message string) { f.Warnings = append(f.Warnings, message) }
@@ -111,7 +181,7 @@ func (f *file) countKnown(ctx context.Context, nc *nats.Conn) {
 	}
 	f.Checked, f.Known, f.Unknown = count.Checked, count.Known, count.Unknown[:min(len(count.Unknown), sampleMax)]
 	if f.MostlyUnknown() {
-		f.warn(fmt.Sprintf("known users: %d of %d checked IDs. A list matches only the user IDs that events and syncs send, not traits such as an email address", f.Known, f.Checked))
+		f.warn(fmt.Sprintf("known users: %d of %d checked IDs. A list matches the user IDs that events and syncs send, unless it is uploaded by address", f.Known, f.Checked))
 	}
 }
 

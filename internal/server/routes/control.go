@@ -24,6 +24,7 @@ func addControl(a *api.API, n *node.Node) {
 	r.addDefinitions()
 	r.addResources()
 	r.addPlaceholders()
+	r.addAddressIndex()
 	r.addKeys()
 	r.addAccounts()
 	r.addTokens()
@@ -203,4 +204,24 @@ func (c *call) editPlaceholders(ctx context.Context, in *struct{ Body control.Pl
 		return nil, err
 	}
 	return c.getPlaceholders(ctx, nil)
+}
+
+func (r *controlRoutes) addAddressIndex() {
+	manage(r, &api.Route{
+		ID: "get-address-index", Method: http.MethodGet, Path: "/v1/address-index", Scope: auth.Read,
+		Summary: "List the traits by which users can be found",
+	}, (*call).getAddressIndex)
+	manage(r, &api.Route{
+		ID: "set-address-index", Method: http.MethodPut, Path: "/v1/address-index", Scope: auth.Admin,
+		Summary: "Replace the traits by which users can be found", Errors: []int{http.StatusConflict},
+		Description: "Nodes then index the existing users in the background.",
+	}, (*call).setAddressIndex)
+}
+
+func (c *call) getAddressIndex(ctx context.Context, _ *struct{}) (*control.AddressIndex, error) {
+	return c.AddressIndex(ctx)
+}
+
+func (c *call) setAddressIndex(ctx context.Context, in *struct{ Body control.AddressIndex }) (*control.AddressIndex, error) {
+	return c.SetAddressIndex(ctx, c.actor, in.Body.Traits)
 }

@@ -13,7 +13,7 @@ import (
 
 func (r *controlRoutes) addErasures() {
 	manage(r, &api.Route{
-		ID: "erase-users", Method: http.MethodPost, Path: "/v1/erasures", Scope: auth.Admin, Summary: "Erase users",
+		ID: "erase-users", Method: http.MethodPost, Path: "/v1/erasures", Scope: auth.Admin, Summary: "Erase users", Errors: []int{http.StatusConflict},
 		Description: "Like `usher forget`. The response comes when all are erased. Repeat the request after a failure or a timeout.",
 	}, (*call).erase)
 	manage(r, &api.Route{
@@ -33,19 +33,32 @@ func (k *UserKeys) distinct() []membership.UserKey {
 
 type eraseRequest struct {
 	UserKeys
-	Linked bool `json:"linked,omitempty" doc:"Also erase the ids that were merged into these users. This reads every snapshot."`
+	Linked    bool `json:"linked,omitempty" doc:"Also erase the ids that were merged into these users. This reads every snapshot."`
+	ByAddress bool `json:"byAddress,omitempty" doc:"The keys are e-mail addresses or phone numbers. Erase the users to whom a server or a sync gave them."`
+	Shared    bool `json:"shared,omitempty" doc:"With byAddress: erase all users who share an address. Otherwise such an address is a conflict."`
 }
 
 type eraseResult struct {
 	Erased []erasure.Result `json:"erased" nullable:"false"`
+	erasure.Owners
 }
 
 func (c *call) erase(ctx context.Context, in *struct{ Body eraseRequest }) (*eraseResult, error) {
-	out := &eraseResult{}
+	out, keys := &eraseResult{Erased: []erasure.Result{}}, in.Body.distinct()
+	if in.Body.ByAddress {
+		owners, err := erasure.FindOwners(ctx, c.Conn().NATS(), in.Body.Keys, in.Body.Shared)
+		if err != nil {
+			return nil, err
+		}
+		if out.Owners, keys = *owners, owners.Keys; len(keys) == 0 {
+			return out, nil
+		}
+	}
 	_, err := erasure.Erase(ctx, c.Service, c.actor, &erasure.Request{
-		Keys: in.Body.distinct(), Linked: in.Body.Linked,
+		Keys: keys, Linked: in.Body.Linked,
 		Each: func(r erasure.Result) error {
 			out.Erased = append(out.Erased, r)
+			out.Unspare(r.Key)
 			return nil
 		},
 	})

@@ -1,12 +1,13 @@
 <script lang="ts">
   import Audience from './Audience.svelte'
   import Events from './Events.svelte'
+  import { search } from './find/search.svelte'
   import Installation from './Installation.svelte'
   import Lazy from './Lazy.svelte'
   import { live, type Row } from './live.svelte'
   import Now from './Now.svelte'
   import Person from './Person.svelte'
-  import { audience, person, route } from './route.svelte'
+  import { audience, route } from './route.svelte'
   import SignIn from './SignIn.svelte'
   import { lazyViews } from './views'
   import { who } from './who.svelte'
@@ -36,7 +37,7 @@
     field?.blur()
     const called = (r: Row) => r.key === text || r.name.toLowerCase() === text.toLowerCase()
     const found = live.rows?.find(called) ?? (live.more ? (await live.find(text, 'size').catch(() => undefined))?.rows.find(called) : undefined)
-    location.hash = found ? audience(found.key) : person(text)
+    location.hash = found ? audience(found.key) : search(text)
   }
 
   /** Does what names the key as its own in aria-keyshortcuts. */

@@ -32,7 +32,6 @@
   let earlier = $state.raw<Recorded[]>([]) // what was asked for beyond line
   let next = $state<number>() // where those begin that were not asked for
   let trouble = $state('')
-  let wanted = $state('')
   let all = $state(false)
   let most = $state(shown)
   let opened = $state<string>()
@@ -228,20 +227,11 @@
     if (nearest === undefined) again()
     else go(nearest)
   }
-
-  function find(event: SubmitEvent) {
-    event.preventDefault()
-    if (wanted.trim()) location.hash = person(wanted.trim())
-  }
 </script>
 
 {#if !key}
   <h1>Users</h1>
-  <form class="card" onsubmit={find}>
-    <label for="key">User ID or anonymous ID</label>
-    <input id="key" type="search" bind:value={wanted} autocomplete="off" spellcheck="false" />
-    <button class="button">Search</button>
-  </form>
+  <Lazy load={() => import('./find/Find.svelte')} props={{}} />
   {#if live.feed.length}
     <h2>Users with recent transitions</h2>
     <ul class="card last">
@@ -371,25 +361,6 @@
     padding: 8px 14px;
     background: var(--attention-soft);
     color: var(--attention);
-  }
-  form {
-    display: grid;
-    grid-template-columns: minmax(0, 1fr) auto;
-    gap: 6px 10px;
-    max-width: 560px;
-    margin-top: 12px;
-    padding: 16px 18px 18px;
-  }
-  label {
-    grid-column: 1 / -1;
-    color: var(--ink-2);
-  }
-  input {
-    height: 32px;
-    border: 1px solid var(--edge);
-    border-radius: 6px;
-    padding: 0 10px;
-    background: var(--page);
   }
   .last {
     max-width: 560px;

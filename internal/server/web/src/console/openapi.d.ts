@@ -42,6 +42,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/address-index": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the traits by which users can be found */
+        get: operations["get-address-index"];
+        /**
+         * Replace the traits by which users can be found
+         * @description Nodes then index the existing users in the background.
+         */
+        put: operations["set-address-index"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/audiences": {
         parameters: {
             query?: never;
@@ -560,6 +581,26 @@ export interface paths {
          * @description On NATS, this query is `usher.explain`.
          */
         post: operations["ask-explain"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/find": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Find users by e-mail address or phone number
+         * @description Searches the traits of `/v1/address-index`; without any, the error is `not_indexed`. The status is 503 while the index is being built. On NATS, this query is `usher.admin.find`.
+         */
+        post: operations["ask-find"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1192,6 +1233,22 @@ export interface components {
             /** Format: int64 */
             left: number;
         };
+        AddressMatch: {
+            key: string;
+            trait: string;
+            /** @description A server or a sync set the address. Otherwise it came through a public key, so it may be another person's. */
+            trusted: boolean;
+        };
+        AddressResult: {
+            /** @description Only 20 of the trusted users are listed. */
+            more?: boolean;
+            /** @description Only 20 of the other users are listed. */
+            moreUntrusted?: boolean;
+            /** @description Why the text was not searched for. */
+            problem?: string;
+            /** @description Trusted ones first. */
+            users: components["schemas"]["AddressMatch"][];
+        };
         AllCounts: {
             audiences: {
                 [key: string]: components["schemas"]["AudienceCounts"];
@@ -1357,6 +1414,25 @@ export interface components {
             required: boolean;
             /** @description It reads events or context of any key, which trusted_only would prevent. */
             untrusted: boolean;
+        };
+        ControlAddressIndex: {
+            /** @description Names or dotted paths of traits that hold an e-mail address or a phone number. None turns the index off. */
+            traits: [
+            ] | [
+                string
+            ] | [
+                string,
+                string
+            ] | [
+                string,
+                string,
+                string
+            ] | [
+                string,
+                string,
+                string,
+                string
+            ];
         };
         ControlAuditRecord: {
             /**
@@ -1725,12 +1801,22 @@ export interface components {
             response?: components["schemas"]["DestinationTestResponse"];
         };
         EraseRequest: {
+            /** @description The keys are e-mail addresses or phone numbers. Erase the users to whom a server or a sync gave them. */
+            byAddress?: boolean;
             keys: string[];
             /** @description Also erase the ids that were merged into these users. This reads every snapshot. */
             linked?: boolean;
+            /** @description With byAddress: erase all users who share an address. Otherwise such an address is a conflict. */
+            shared?: boolean;
         };
         EraseResult: {
             erased: components["schemas"]["ErasureResult"][];
+            /** @description There are more of them than are listed. */
+            moreSpared?: boolean;
+            /** @description Users who were not erased, because their address came through a public key and may be another person's. Check them, and erase them by key. */
+            spared?: string[];
+            /** @description The addresses that no user has. */
+            unmatched?: string[];
         };
         ErasureResult: {
             /** @description Something was stored under the id. It is on the erasure list either way. */
@@ -1791,6 +1877,10 @@ export interface components {
             findings: components["schemas"]["BusFinding"][];
             /** @description Parts of the request that were ignored. */
             warnings?: components["schemas"]["Warning"][];
+        };
+        FindResponse: {
+            /** @description One for each address, in the request's order. */
+            results: components["schemas"]["AddressResult"][];
         };
         Finding: {
             /** Format: int64 */
@@ -2078,6 +2168,8 @@ export interface components {
             value?: string;
         };
         ListsRequest: {
+            /** @description The text has e-mail addresses or phone numbers. The list gets the users to whom a server or a sync gave them; other rows are bad. */
+            byAddress?: boolean;
             /** @description The CSV column with the user IDs. */
             column?: string;
             /** @description Only check the text and count. */
@@ -2145,6 +2237,11 @@ export interface components {
             triggers?: components["schemas"]["ListsTrigger"][];
             /** @description The first of the other checked IDs. They are listed all the same. */
             unknown?: string[];
+            /**
+             * Format: int64
+             * @description Bad rows with an address that no server or sync gave to a user.
+             */
+            unmatched?: number;
             warnings?: string[];
         };
         ListsTrigger: {
@@ -3318,6 +3415,185 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-address-index": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ControlAddressIndex"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "set-address-index": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ControlAddressIndex"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ControlAddressIndex"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -5717,6 +5993,15 @@ export interface operations {
                     "application/problem+json": components["schemas"]["ErrorModel"];
                 };
             };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
             /** @description Request Entity Too Large */
             413: {
                 headers: {
@@ -6009,6 +6294,116 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["MembershipExplanation"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "ask-find": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    /** @description E-mail addresses or phone numbers. */
+                    addresses: string[];
+                    /** @description Respond with 503 until every message that is already in the logs has been processed. */
+                    consistent?: boolean;
+                };
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FindResponse"];
                 };
             };
             /** @description Bad Request */

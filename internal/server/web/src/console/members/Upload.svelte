@@ -26,6 +26,7 @@
   let typedKey = $state<string>()
   let text = $state('')
   let column = $state('')
+  let byAddress = $state(false)
   let done = $state.raw<Result>()
   let confirming = $state.raw<Result>()
   const reading = new Action()
@@ -42,7 +43,7 @@
   )
   const key = $derived(existing || (typedKey ?? slug))
   const columns = $derived(columnsOf(text))
-  const request = $derived({ key, text, column: column || undefined })
+  const request = $derived({ key, text, column: column || undefined, byAddress })
   /** The check of what the form holds now, and not of an earlier state. */
   const checked = $derived(!check.error && check.value?.of === request ? check.value.result : undefined)
   const shown = $derived(done ?? checked)
@@ -137,12 +138,15 @@
         </Field>
         {#if text}
           <SelectField
-            label="User IDs are in"
+            label="{byAddress ? 'Addresses' : 'User IDs'} are in"
             bind:value={column}
             options={[['', 'Every line (no header)'], ...columns.map((c) => [c, `Column “${c}”`] as const)]}
           />
         {/if}
       </div>
+      <label class="check">
+        <input type="checkbox" bind:checked={byAddress} />The file has e-mail addresses or phone numbers instead of IDs
+      </label>
       {#if checked}
         <p role="status">
           <b>{count(checked.ids, 'ID')}</b>{checked.ids ? `, beginning with ${checked.sample.join(', ')}` : ''}.

@@ -1,0 +1,232 @@
+package actors
+
+import (
+	"hash/crc32"
+	"sync"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/wire/address"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// addressIndex holds hashes of the addresses of one partition's users. It exists only in its owner's memory,
+// and the machine does not know of it. Steps keep it current, and one snapshot scan adds the users who are
+// not in memory. An entry only makes a user a candidate: their state decides, and corrects the entry.
+//
+// It is ordered by key, so that a change or an erasure needs no old address. A search reads all of it.
+type addressIndex struct {
+	traits *[]string // the node's list when the index was created
+
+	mu       sync.Mutex
+	hashes   []keyindex.Map // an addressEntry by key, for each trait
+	building bool
+	newer    keyindex.Map // while building: the keys for which the scan may be out of date
+	closed   bool
+}
+
+// addressEntry has the hash of the address that a server set in its upper half. Its lower half has that of
+// the current address, if that is another. A half is 0 without an address.
+type addressEntry = int64
+
+// unreadEntry marks a user whose snapshot the scan could not read, and who is a candidate for every address.
+const unreadEntry addressEntry = -1
+
+func addressHash(normal string) uint32 {
+	if normal == "" {
+		return 0
+	}
+	return max(crc32.ChecksumIEEE([]byte(normal)), 1)
+}
+
+// addressesAt returns the address that a server set in a trait, and the current one if it differs.
+func addressesAt(traits rules.Traits, path string) (trusted, untrusted string) {
+	current, fromServer := traits.Lookup(path)
+	if trusted, untrusted = address.Of(fromServer), address.Of(current); untrusted == trusted {
+		untrusted = ""
+	}
+	return trusted, untrusted
+}
+
+// update replaces a user's entries; nil traits remove them. It does nothing on a nil index.
+func (x *addressIndex) update(key membership.UserKey, traits rules.Traits) {
+	if x == nil {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.building {
+		x.newer.Set(string(key), 0)
+	}
+	x.set(key, traits)
+}
+
+func (x *addressIndex) set(key membership.UserKey, traits rules.Traits) {
+	for i, path := range *x.traits {
+		if trusted, untrusted := addressesAt(traits, path); trusted == "" && untrusted == "" {
+			x.hashes[i].Delete(string(key))
+		} else {
+			x.hashes[i].Set(string(key), int64(addressHash(trusted))<<32|int64(addressHash(untrusted)))
+		}
+	}
+}
+
+// addStored adds a scanned user, unless newer data is known.
+func (x *addressIndex) addStored(h *partition.SnapshotHead) {
+	var traits rules.Traits
+	state, err := partition.DecodeSnapshotState(h.Record)
+	if err == nil {
+		traits, err = session.StoredTraits(state)
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	switch _, newer := x.newer.Get(string(h.Key)); {
+	case newer:
+	case err != nil:
+		x.hashes[0].Set(string(h.Key), unreadEntry)
+	default:
+		x.set(h.Key, traits)
+	}
+}
+
+func (x *addressIndex) finish() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.building, x.newer = false, keyindex.Map{}
+}
+
+// close makes a pending scan skip its work. It does nothing on a nil index.
+func (x *addressIndex) close() {
+	if x == nil {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.closed = true
+}
+
+func (x *addressIndex) state() (building, closed bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.building, x.closed
+}
+
+// snapshot returns the entries for a search on another goroutine, or nil while the index is being built.
+func (x *addressIndex) snapshot() (hashes []*keyindex.Map) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for i := 0; i < len(x.hashes) && !x.building; i++ {
+		hashes = append(hashes, x.hashes[i].Snapshot())
+	}
+	return hashes
+}
+
+// indexUser makes a user actor update its entries in the address index.
+type indexUser struct{}
+
+func (a *userActor) indexAddresses() {
+	if x := a.shared.addresses; x != nil {
+		x.update(a.state.Key(), a.state.UserTraits(0))
+	}
+}
+
+// maySetTraits reports whether an input can give a user a trait.
+func maySetTraits(in *rules.Input) bool {
+	return in.Kind == rules.TraitsInput || in.Kind == rules.TransferInput || in.Event != nil && len(in.Event.Traits) > 0
+}
+
+// indexActivated indexes a user who is loaded during the scan. A scan can miss a snapshot that is saved again
+// meanwhile.
+func (a *userActor) indexActivated() {
+	if x := a.shared.addresses; x != nil {
+		if building, _ := x.state(); building {
+			a.indexAddresses()
+		}
+	}
+}
+
+// followAddressTraits replaces the index if the node's list of traits has changed. It waits for the end of the
+// takeover, which another scan would slow down.
+func (a *partitionActor) followAddressTraits(ctx actor.Context) {
+	traits := a.node.addressTraits.Load()
+	if x := a.shared.addresses; x != nil && x.traits != traits {
+		x.close()
+		a.shared.addresses = nil
+	}
+	if traits == nil || a.shared.addresses != nil || a.stopped || !a.machine.Status().Counted {
+		return
+	}
+	x := &addressIndex{traits: traits, hashes: make([]keyindex.Map, len(*traits)), building: true}
+	a.shared.addresses = x
+	for _, u := range a.users { // their snapshots may be behind
+		if u.transient != nil {
+			u.transient.indexAddresses()
+		} else {
+			ctx.Send(u.pid, indexUser{})
+		}
+	}
+	n, number := a.node, a.number
+	n.addressScans.add(func(done func()) { n.scanAddresses(number, x, done) })
+}
+
+// addressScanSlice is the CPU time after which the scan for an address index pauses.
+const addressScanSlice = 5 * time.Millisecond
+
+// scanAddresses fills an index from a partition's snapshots, on the bus's goroutine.
+func (n *Node) scanAddresses(number int, x *addressIndex, done func()) {
+	if _, closed := x.state(); closed {
+		done()
+		return
+	}
+	var spent time.Duration
+	n.config.Bus.ScanSnapshots(number, partition.ScanSnapshots{Records: true}, func(in partition.SnapshotsScanned) {
+		began := time.Now()
+		_, closed := x.state()
+		for i := 0; i < len(in.Heads) && !closed; i++ {
+			x.addStored(&in.Heads[i])
+		}
+		switch spent += time.Since(began); {
+		case in.Done:
+			x.finish()
+			done()
+		case spent >= addressScanSlice:
+			resume := make(chan struct{})
+			n.pacer.after(spent, func() { close(resume) })
+			<-resume
+			spent = 0
+		}
+	})
+}
+
+// scanQueue runs scans one after another. The bus runs only a few at once, and a takeover must not wait for
+// those of every address index.
+type scanQueue struct {
+	mu    sync.Mutex
+	scans []func(done func()) // the first is running
+}
+
+func (q *scanQueue) add(scan func(done func())) {
+	q.mu.Lock()
+	q.scans = append(q.scans, scan)
+	first := len(q.scans) == 1
+	q.mu.Unlock()
+	if first {
+		scan(q.next)
+	}
+}
+
+func (q *scanQueue) next() {
+	q.mu.Lock()
+	q.scans[0] = nil
+	q.scans = q.scans[1:]
+	waiting := q.scans
+	q.mu.Unlock()
+	if len(waiting) > 0 {
+		waiting[0](q.next)
+	}
+}

@@ -1,0 +1,309 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/wire/address"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// A search by address asks every owner for the candidates in its partitions' indexes, and then checks each
+// candidate's state. No error or log line has an address.
+
+const (
+	findSubject = subject.AdminPrefix + "find"
+	// ErrorNotIndexed is the [ErrorCode] of a search in an installation that indexes no trait.
+	ErrorNotIndexed = "not_indexed"
+
+	findBatchMax = 500 // addresses in a request
+	// MatchesMax bounds the trusted users that a search returns for an address, and separately the others.
+	MatchesMax  = 20
+	checksMax   = 32 // concurrent checks of candidates
+	findTimeout = time.Minute
+	// addressIndexPoll is how often a node reads which traits are indexed. A search also does.
+	addressIndexPoll = 5 * time.Second
+	// indexWait is how long a search waits for an index. It is below queryTimeout.
+	indexWait = 500 * time.Millisecond
+)
+
+type findRequest struct {
+	Addresses  []string `json:"addresses" minItems:"1" maxItems:"500" nullable:"false" doc:"E-mail addresses or phone numbers."`
+	Consistent bool     `json:"consistent,omitempty" doc:"Respond with 503 until every message that is already in the logs has been processed."`
+}
+
+type findResponse struct {
+	Results []AddressResult `json:"results" nullable:"false" doc:"One for each address, in the request's order."`
+}
+
+// AddressResult lists the users who have an address.
+type AddressResult struct {
+	Users         []AddressMatch `json:"users" nullable:"false" doc:"Trusted ones first."`
+	More          bool           `json:"more,omitempty" doc:"Only 20 of the trusted users are listed."`
+	MoreUntrusted bool           `json:"moreUntrusted,omitempty" doc:"Only 20 of the other users are listed."`
+	Problem       string         `json:"problem,omitempty" doc:"Why the text was not searched for."`
+}
+
+// AddressMatch is a user who has an address.
+type AddressMatch struct {
+	Key     membership.UserKey `json:"key"`
+	Trait   string             `json:"trait"`
+	Trusted bool               `json:"trusted" doc:"A server or a sync set the address. Otherwise it came through a public key, so it may be another person's."`
+}
+
+// Keys returns the keys of the trusted users, and those of the others.
+func (r *AddressResult) Keys() (trusted, untrusted []membership.UserKey) {
+	for _, m := range r.Users {
+		if m.Trusted {
+			trusted = append(trusted, m.Key)
+		} else {
+			untrusted = append(untrusted, m.Key)
+		}
+	}
+	return trusted, untrusted
+}
+
+// Find returns the users who have each of any number of e-mail addresses or phone numbers. If consistent is
+// set, the result reflects every message that the logs had at the call. Find waits up to a minute for that,
+// and for an index that is being built.
+func Find(ctx context.Context, nc *nats.Conn, addresses []string, consistent bool) (results []AddressResult, err error) {
+	for batch := range slices.Chunk(addresses, findBatchMax) {
+		found, err := Ask[findResponse](ctx, nc, findSubject, findRequest{batch, consistent}, findTimeout)
+		if err != nil {
+			return nil, err
+		}
+		results = append(results, found.Results...)
+	}
+	return results, nil
+}
+
+func (s *services) findQuery() api.Query {
+	return api.NewQuery(api.Spec{
+		Subject: findSubject, Scope: auth.Read, Summary: "Find users by e-mail address or phone number",
+		Description: "Searches the traits of `/v1/address-index`; without any, the error is `not_indexed`. The status is 503 while the index is being built.",
+	}, s.find)
+}
+
+// candidatesRequest asks an owner for the candidates in its partitions.
+type candidatesRequest struct {
+	Partitions []int    `json:"partitions"`
+	Traits     []string `json:"traits"`
+	Addresses  []string `json:"addresses"` // normalized and distinct
+	Consistent bool     `json:"consistent"`
+}
+
+func (s *services) find(ctx context.Context, r *findRequest) (*findResponse, error) {
+	traits, err := s.node.readAddressTraits(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(traits) == 0 {
+		return nil, api.Errorf(http.StatusUnprocessableEntity, ErrorNotIndexed,
+			"no trait is indexed: name the traits that hold addresses on the console's Users page, or with `usher find --index email,phone`")
+	}
+	results, normal := make([]AddressResult, len(r.Addresses)), make([]string, len(r.Addresses))
+	request, byAddress := candidatesRequest{Traits: traits, Consistent: r.Consistent}, make(map[string]*AddressResult)
+	for i, text := range r.Addresses {
+		if normal[i], err = address.Normalize(text); err != nil {
+			results[i] = AddressResult{Users: []AddressMatch{}, Problem: err.Error()}
+		} else if byAddress[normal[i]] == nil {
+			request.Addresses, byAddress[normal[i]] = append(request.Addresses, normal[i]), &AddressResult{Users: []AddressMatch{}}
+		}
+	}
+	parts, err := askOwners(ctx, s, func(ctx context.Context, m *memberTerm, id string, partitions []int) (*[]actors.Candidate, error) {
+		own := request
+		own.Partitions = partitions
+		return askNode[[]actors.Candidate](ctx, s, m, id, "candidates", own, s.candidatesHandler(m))
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkCandidates(ctx, selectCandidates(parts, request.Addresses, byAddress), traits, byAddress); err != nil {
+		return nil, err
+	}
+	for i := range results {
+		if found := byAddress[normal[i]]; found != nil {
+			results[i] = *found
+		}
+	}
+	return &findResponse{results}, nil
+}
+
+// selectCandidates returns the distinct keys to check, and marks the results that have too many. Untrusted
+// candidates are counted separately, so that visitors cannot displace a customer.
+func selectCandidates(parts []*[]actors.Candidate, addresses []string, results map[string]*AddressResult) (keys []membership.UserKey) {
+	var all []actors.Candidate
+	for _, part := range parts {
+		all = append(all, *part...)
+	}
+	slices.SortFunc(all, func(a, b actors.Candidate) int { return cmp.Compare(a.Key, b.Key) })
+	seen, counts := make(map[actors.Candidate]bool), make(map[actors.Candidate]int)
+	for _, c := range all {
+		if seen[c] {
+			continue
+		}
+		kind := actors.Candidate{Address: c.Address, Trusted: c.Trusted}
+		seen[c] = true
+		switch counts[kind]++; {
+		case c.Address < 0 || counts[kind] <= MatchesMax:
+			keys = append(keys, c.Key)
+		case c.Trusted:
+			results[addresses[c.Address]].More = true
+		default:
+			results[addresses[c.Address]].MoreUntrusted = true
+		}
+	}
+	return slices.Compact(keys)
+}
+
+// checkCandidates adds each user to the results of the addresses that their state has.
+func (s *services) checkCandidates(ctx context.Context, keys []membership.UserKey, traits []string, results map[string]*AddressResult) error {
+	owned := make([][]actors.Address, len(keys))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(checksMax)
+	for i, key := range keys {
+		group.Go(func() error {
+			found, err := routedTo[addressesRequest, []actors.Address](s, addressesRoute())(ctx, &addressesRequest{key, traits})
+			if err == nil {
+				owned[i] = *found
+			}
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for _, trusted := range [...]bool{true, false} {
+		for i, key := range keys {
+			for _, a := range owned[i] {
+				r := results[a.Address]
+				if r != nil && a.Trusted == trusted && !slices.ContainsFunc(r.Users, func(m AddressMatch) bool { return m.Key == key }) {
+					r.Users = append(r.Users, AddressMatch{key, a.Trait, trusted})
+				}
+			}
+		}
+	}
+	return nil
+}
+
+type addressesRequest struct {
+	Key    membership.UserKey `json:"key"`
+	Traits []string           `json:"traits"`
+}
+
+func addressesRoute() ownerRoute {
+	return ownerRoute{"addresses", queryTimeout, func(body []byte) (ownerQuery, error) {
+		var r addressesRequest
+		if err := json.Unmarshal(body, &r); err != nil {
+			return ownerQuery{}, fmt.Errorf("%w: %w", errRequest, err)
+		}
+		_, err := subject.Encode(string(r.Key))
+		return ownerQuery{key: r.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) { return n.Addresses(ctx, r.Key, r.Traits) }}, err
+	}}
+}
+
+// candidatesHandler searches this node's partitions.
+func (s *services) candidatesHandler(m *memberTerm) handler {
+	return func(ctx context.Context, body []byte) (any, error) {
+		var r candidatesRequest
+		if err := json.Unmarshal(body, &r); err != nil {
+			return nil, fmt.Errorf("%w: %w", errRequest, err)
+		}
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		defer cancel()
+		if err := s.node.indexAddresses(ctx, m, r.Traits); err != nil {
+			return nil, err
+		}
+		var mu sync.Mutex
+		var all []actors.Candidate
+		var group errgroup.Group
+		for _, p := range r.Partitions {
+			group.Go(func() error {
+				found, err := s.partitionCandidates(ctx, m.actors, p, &r)
+				mu.Lock()
+				defer mu.Unlock()
+				all = append(all, found...)
+				return err
+			})
+		}
+		err := group.Wait()
+		return all, err
+	}
+}
+
+func (s *services) partitionCandidates(ctx context.Context, n *actors.Node, p int, r *candidatesRequest) ([]actors.Candidate, error) {
+	giveUp := time.Now().Add(indexWait)
+	if r.Consistent {
+		progress, err := s.awaitLogEnd(ctx, p, func(seq uint64) (actors.Progress, error) { return n.TransferProgress(ctx, p, seq) })
+		if err != nil {
+			return nil, err
+		}
+		if *progress != actors.CaughtUp {
+			return nil, &statusError{statusUnavailable, "recent messages are still being processed: retry, and check `usher status`"}
+		}
+	}
+	for {
+		found, err := n.Candidates(ctx, p, r.Addresses, MatchesMax+1)
+		if !errors.Is(err, actors.ErrIndexing) {
+			return found, err
+		}
+		if time.Now().After(giveUp) || retry.Sleep(ctx, retryDelay) != nil {
+			return nil, &statusError{statusUnavailable, err.Error() + ", as after a restart or a change of its traits: retry shortly"}
+		}
+	}
+}
+
+// readAddressTraits reads which traits the installation indexes.
+func (n *Node) readAddressTraits(ctx context.Context) ([]string, error) {
+	index, err := n.Control().AddressIndex(ctx)
+	if err != nil {
+		return nil, &statusError{statusUnavailable, "cannot read which traits are indexed: " + err.Error()}
+	}
+	return index.Traits, nil
+}
+
+// indexAddresses makes a term index the installation's traits. A search passes those that it has read, which
+// saves a read while they are unchanged.
+func (n *Node) indexAddresses(ctx context.Context, m *memberTerm, expected []string) error {
+	m.indexing.Lock()
+	defer m.indexing.Unlock()
+	if expected != nil && slices.Equal(expected, m.indexed) {
+		return nil
+	}
+	traits, err := n.readAddressTraits(ctx)
+	if err != nil {
+		return err
+	}
+	m.indexed = traits
+	m.actors.IndexAddresses(traits)
+	if expected != nil && !slices.Equal(expected, traits) {
+		return &statusError{statusUnavailable, "the indexed traits have just changed: retry"}
+	}
+	return nil
+}
+
+// keepAddressIndex builds and drops the address index without waiting for a search.
+func (n *Node) keepAddressIndex(ctx context.Context) {
+	for ok := true; ok; ok = retry.Sleep(ctx, addressIndexPoll) == nil {
+		if m := n.term.Load(); m != nil {
+			read, cancel := context.WithTimeout(ctx, queryTimeout)
+			_ = n.indexAddresses(read, m, nil) // the next poll or search tries again, and a search reports the error
+			cancel()
+		}
+	}
+}

@@ -1,0 +1,71 @@
+// Package address gives e-mail addresses and phone numbers the form in which they are compared.
+package address
+
+import (
+	"encoding/json"
+	"errors"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+const (
+	emailMax             = 320 // bytes
+	digitsMin, digitsMax = 5, 20
+)
+
+// ErrInvalid is returned for text that is no address. It does not repeat the text, which may be personal data.
+var ErrInvalid = errors.New("this is not an e-mail address or a phone number")
+
+// Normalize returns an e-mail address in lower case, or a phone number as its digits and leading plus sign.
+// It adds and removes no country code or trunk prefix, because that could name another person.
+func Normalize(text string) (string, error) {
+	text = strings.TrimFunc(text, isBlank)
+	at := strings.LastIndexByte(text, '@')
+	if at < 0 {
+		return phone(text)
+	}
+	if at == 0 || at == len(text)-1 || len(text) > emailMax || strings.ContainsFunc(text, isBlank) {
+		return "", ErrInvalid
+	}
+	return strings.ToLower(text), nil
+}
+
+// isBlank includes the invisible marks that come with copied text.
+func isBlank(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
+
+func phone(text string) (string, error) {
+	number, digits := make([]byte, 0, digitsMax+1), 0
+	for _, r := range text {
+		switch {
+		case '0' <= r && r <= '9':
+			number, digits = append(number, byte(r)), digits+1
+		case r == '+' && len(number) == 0:
+			number = append(number, '+')
+		case !isBlank(r) && !unicode.Is(unicode.Pd, r) && !strings.ContainsRune("()./", r):
+			return "", ErrInvalid
+		}
+	}
+	if digits < digitsMin || digits > digitsMax {
+		return "", ErrInvalid
+	}
+	return string(number), nil
+}
+
+// Of returns the normalized address in a trait's value, or "" if it holds none. A whole number counts as a
+// phone number, because tables often store one so.
+func Of(value any) string {
+	var text string
+	switch v := value.(type) {
+	case string:
+		text = v
+	case float64:
+		return Of(json.Number(strconv.FormatFloat(v, 'f', -1, 64)))
+	case json.Number:
+		if !strings.ContainsAny(string(v), "-.") {
+			text = string(v)
+		}
+	}
+	normal, _ := Normalize(text) // empty after an error
+	return normal
+}

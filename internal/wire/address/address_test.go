@@ -1,0 +1,39 @@
+package address
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+func TestOf(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		value any
+		want  string
+	}{
+		{" Ann+Shop@Example.COM\u200b\n", "ann+shop@example.com"},
+		{"Jörg@BÜCHER.de", "jörg@bücher.de"},
+		{"\u202a+1 (415) 555\u20110100\u202c", "+14155550100"},
+		{"(+49) 030/123.456", "+49030123456"},
+		{"0049 30 123456", "004930123456"},
+		{json.Number("4155550100"), "4155550100"},
+		{4155550100.0, "4155550100"},
+		{json.Number("41555.501"), ""},
+		{json.Number("-4155550100"), ""},
+		{"4.15555E+09", ""},
+		{"415 555 0100 x12", ""},
+		{"415+5550100", ""},
+		{"1234", ""},
+		{"Ann <ann@example.com>", ""},
+		{"@ann", ""},
+		{"ann@", ""},
+		{strings.Repeat("a", emailMax) + "@b", ""},
+		{[]any{"ann@example.com"}, ""},
+		{nil, ""},
+	} {
+		if got := Of(c.value); got != c.want {
+			t.Errorf("%v: got %q, want %q", c.value, got, c.want)
+		}
+	}
+}

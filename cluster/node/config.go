@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules"
@@ -61,6 +63,10 @@ type Config struct {
 	OpenDestination func(preset.Config) (preset.Sender, error)
 	// SyncEngine reads the sources of stored syncs. Default: no sources.
 	SyncEngine syncs.Engine
+	// SecretsKey encrypts the stored secrets: at least 32 random characters, the same on every node.
+	// Older keys may follow it, separated by white space. If it is empty, SecretsKeyFile holds it. Default:
+	// secrets.key in the embedded server's data directory, which the first secret creates; none with an external server.
+	SecretsKey, SecretsKeyFile string
 
 	Tracer Tracer       // default: nothing is traced
 	Logger *slog.Logger // default: none
@@ -92,6 +98,13 @@ func (c Config) withDefaults() Config {
 		c.Server.Logger = c.Logger
 	}
 	return c
+}
+
+func (c *Config) secretKeys() secret.Keys {
+	if c.SecretsKey == "" && c.SecretsKeyFile == "" && c.NATS == nil {
+		return secret.Keys{File: filepath.Join(c.Server.Data, secret.KeyFile), Create: true}
+	}
+	return secret.Keys{Text: c.SecretsKey, File: c.SecretsKeyFile}
 }
 
 // InventName returns the host name with a random suffix.

@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules"
@@ -44,7 +45,9 @@ type Node struct {
 	trend        *Trend
 	destinations *destination.Service
 	syncs        *syncs.Service
+	secrets      *secret.Store
 	strays       atomic.Uint64 // messages that this node rejected because their subject has no valid key
+	unreadable   atomic.Uint64 // stored secrets that this node cannot decrypt
 	applyBlocked atomic.Bool   // stored resources kept the start-up definitions from being applied
 
 	term           atomic.Pointer[memberTerm] // nil while the node is not in the cluster
@@ -94,6 +97,13 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.config.Retention.CheckAnonymous(max(want.ForgetAnonymous, 0)); err != nil { // before anything is stored
 		return err
 	}
+	keys := n.config.secretKeys()
+	if err := keys.Check(); err != nil {
+		return err
+	}
+	if keys.Exposed() {
+		n.log.Warn("every user of this machine can read the key of the stored secrets; run chmod 600 on it", "file", keys.File)
+	}
 	if err := n.connect(ctx); err != nil {
 		return err
 	}
@@ -129,8 +139,9 @@ func (n *Node) start(ctx context.Context) error {
 			return err
 		}
 	}
-	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{Open: n.config.OpenDestination, Peers: n.peerIDs, Logger: n.log})
-	n.syncs = syncs.NewService(n.conn, syncs.Config{Engine: n.config.SyncEngine, Node: n.config.Name, Logger: n.log})
+	n.secrets = secret.NewStore(n.conn, keys)
+	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{Open: n.config.OpenDestination, Secrets: n.secrets, Peers: n.peerIDs, Logger: n.log})
+	n.syncs = syncs.NewService(n.conn, syncs.Config{Engine: n.config.SyncEngine, Secrets: n.secrets, Node: n.config.Name, Logger: n.log})
 	n.metrics = newMetrics(n.scrapeStatus, n.instruments)
 	n.metrics.MustRegister(newDestinationCollector(n.destinationStatuses), newSyncCollector(n.syncStatuses))
 	n.rates = startRates(func() actors.PartitionCounts { return n.Status().Total }, n.instruments.recentLatency, n.instruments.recentLateness)
@@ -155,6 +166,7 @@ func (n *Node) run(ctx context.Context) {
 	jobs.Go(func() { n.conn.KeepTime(ctx) })
 	jobs.Go(func() { n.watchStreams(ctx) })
 	jobs.Go(func() { n.keepAddressIndex(ctx) })
+	jobs.Go(func() { n.watchSecrets(ctx) })
 	stored, _ := n.conn.Transitions(ctx) // after an error, the first poll sets it
 	jobs.Go(func() { n.keepReconciled(ctx, stored) })
 	for {
@@ -380,11 +392,17 @@ func (n *Node) Status() actors.Status {
 		s.RejectedBy[membership.ReasonBadSubject] = strays
 		s.Total.Rejected += strays
 	}
-	if n.applyBlocked.Load() {
+	raise := func(kind partition.AlarmKind, count uint64) {
 		if s.Alarms == nil {
 			s.Alarms = make(map[partition.AlarmKind]uint64)
 		}
-		s.Alarms[alarmApplyBlocked] = 1
+		s.Alarms[kind] = count
+	}
+	if n.applyBlocked.Load() {
+		raise(alarmApplyBlocked, 1)
+	}
+	if count := n.unreadable.Load(); count > 0 {
+		raise(alarmSecretUnreadable, count)
 	}
 	return s
 }

@@ -89,7 +89,7 @@ func startServices(n *Node) (*services, error) {
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	commands := append(s.commands(), destinationCommands(n.destinations)...)
-	commands = append(commands, syncPreviewCommand(n.syncs))
+	commands = append(commands, syncPreviewCommand(n.syncs), n.setSecretCommand())
 	if err := errors.Join(s.subscribe(s.queries()), s.subscribe(commands), n.conn.OfferConsumers(), n.conn.RefuseStrays(), s.listen(n.term.Load())); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}

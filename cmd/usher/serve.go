@@ -154,6 +154,9 @@ func (s *server) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if cfg.SecretsKeyFile == "" { // no flag takes the key itself, because other users can see a command line
+		cfg.SecretsKey, _ = s.term.env("USHER_SECRETS_KEY")
+	}
 	if cfg.OpenDestination, err = s.flags.outbound.opener(s.term); err != nil {
 		return err
 	}

@@ -52,6 +52,7 @@ type serveFlags struct {
 	gateways        gatewayFlags
 	outbound        destinationFlags
 	syncSources     syncSourceFlags
+	secretsKeyFile  string
 	pprof           bool
 	requireAuth     bool
 	oidc            oidcFlags
@@ -106,6 +107,8 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	s.tracing.add(f)
 	s.outbound.add(f)
 	s.syncSources.add(f)
+	f.StringVar(&s.secretsKeyFile, "secrets-key-file", "",
+		"`FILE` with the key that encrypts stored secrets, the same on every node (default: the text of USHER_SECRETS_KEY, or else secrets.key in --data)")
 	s.oidc.add(f)
 	f.StringVar(&s.gateway, "gateway", "", "`ADDRESS`, such as :8080, of the HTTP gateway for Segment, RudderStack and Jitsu SDKs")
 	s.gateways.add(f, "gateway-")
@@ -231,7 +234,7 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 		Retention:    bus.Retention{Keep: s.keep, ForgetExits: s.forgetExits},
 		Installation: bus.Installation{Replicas: s.replicas, StorageBytesMax: int64(s.maxStorage)},
 
-		ForgetAnonymous: s.forgetAnonymous.duration,
+		ForgetAnonymous: s.forgetAnonymous.duration, SecretsKeyFile: s.secretsKeyFile,
 	}
 	if s.partitionsGiven {
 		cfg.Installation.Partitions = s.partitions
@@ -294,13 +297,14 @@ func (d *destinationFlags) opener(term *terminal) (func(preset.Config) (preset.S
 
 // syncSourceFlags name the connections and directories that stored syncs may read on this node.
 type syncSourceFlags struct {
-	connections, directories []string
+	connections, directories, private []string
 }
 
 func (s *syncSourceFlags) add(f *pflag.FlagSet) {
 	f.StringSliceVar(&s.connections, "sync-connection", nil,
 		"let stored syncs read a database or S3 prefix whose URL is in the environment, `NAME=VARIABLE`, or in a file, NAME=file:PATH; may be repeated")
 	f.StringSliceVar(&s.directories, "sync-directory", nil, "let stored syncs read the files in a directory: `NAME=PATH`; may be repeated")
+	f.StringSliceVar(&s.private, "sync-allow-private", nil, "let connections that are stored as secrets reach `HOST:PORT` at a loopback or private address; may be repeated")
 }
 
 func (s *syncSourceFlags) catalog(term *terminal) (*traitsync.Catalog, error) {
@@ -313,6 +317,11 @@ func (s *syncSourceFlags) catalog(term *terminal) (*traitsync.Catalog, error) {
 	for _, binding := range s.directories {
 		if err := catalog.AddDirectory(binding); err != nil {
 			return nil, usagef("--sync-directory: %w", err)
+		}
+	}
+	for _, host := range s.private {
+		if err := catalog.AllowPrivateHost(host); err != nil {
+			return nil, usagef("--sync-allow-private: %w", err)
 		}
 	}
 	return catalog, nil

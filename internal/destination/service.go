@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
@@ -27,6 +28,8 @@ import (
 type ServiceConfig struct {
 	// Open returns a destination's sender, with this node's secrets.
 	Open func(preset.Config) (preset.Sender, error)
+	// Secrets are the stored secrets, with this node's key. Default: none.
+	Secrets *secret.Store
 	// Peers returns the IDs of the cluster's nodes, in a stable order. Default: none.
 	Peers  func() []string
 	Logger *slog.Logger // default: none
@@ -48,14 +51,18 @@ type Service struct {
 
 // NewService returns a service. It starts nothing.
 func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
-	s := &Service{conn: conn, open: cfg.Open, peers: cfg.Peers, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
+	s := &Service{conn: conn, peers: cfg.Peers, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
 	s.control = control.New(conn, control.Config{Logger: s.log})
 	s.history = &history{definitions: conn.Definitions(), versions: make(map[usher.AudienceKey][]*version)}
 	if s.peers == nil {
 		s.peers = func() []string { return nil }
 	}
-	if s.open == nil {
-		s.open = func(d preset.Config) (preset.Sender, error) { return catalog.Open(d, outbound.Policy{}) }
+	if cfg.Open == nil {
+		cfg.Open = func(d preset.Config) (preset.Sender, error) { return catalog.Open(d, outbound.Policy{}) }
+	}
+	s.open = func(d preset.Config) (preset.Sender, error) {
+		d.Store = cfg.Secrets
+		return cfg.Open(d)
 	}
 	return s
 }

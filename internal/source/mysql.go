@@ -74,7 +74,7 @@ func mysqlConfig(t Table) (*mysql.Config, error) {
 	config.Passwd, _ = u.User.Password()
 	config.User, config.Passwd = cmp.Or(u.User.Username(), user), cmp.Or(config.Passwd, password)
 	config.DBName = cmp.Or(strings.TrimPrefix(u.Path, "/"), schema)
-	config.Net, config.Addr = "tcp", u.Host
+	config.Net, config.Addr, config.DialFunc = "tcp", u.Host, t.Dial
 	if u.Port() == "" {
 		config.Addr = net.JoinHostPort(u.Hostname(), "3306")
 	}

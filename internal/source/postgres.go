@@ -103,6 +103,10 @@ func postgresConfig(t Table) (config *pgconn.Config, setup string, err error) {
 	if t.Confined {
 		maps.DeleteFunc(config.RuntimeParams, func(name, _ string) bool { return !u.Query().Has(name) })
 	}
+	if t.Dial != nil {
+		config.DialFunc = t.Dial
+		config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
+	}
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	return config, setup, nil
 }

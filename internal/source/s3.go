@@ -93,8 +93,14 @@ func openS3(t Table) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+	secure := l.endpoint.Scheme == "https"
+	transport, err := minio.DefaultTransport(secure)
+	if err != nil {
+		return nil, err
+	}
+	t.route(transport)
 	client, err := minio.New(l.endpoint.Host, &minio.Options{
-		Creds: l.credentials(), Secure: l.endpoint.Scheme == "https",
+		Creds: l.credentials(), Secure: secure, Transport: transport,
 		Region: cmp.Or(l.region, "us-east-1"), MaxRetries: 5,
 	})
 	b := &bucket{s3Location: l, client: client, base: l.prefix}

@@ -165,6 +165,7 @@ func (s *snowflake) read(ctx context.Context, t Table, each func(Row) error) ([]
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil) // ends the downloads that run ahead
 	transport := newSnowflakeTransport(stop)
+	t.route(transport.base)
 	defer transport.base.CloseIdleConnections()
 	conn, err := s.connect(ctx, transport)
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -53,8 +55,18 @@ type Table struct {
 	// Confined restricts a database client to the settings in From: it uses no environment
 	// variable, no file that From does not name, and no default credentials.
 	Confined bool
+	// Dial, if set, makes every connection to PostgreSQL, MySQL, Snowflake or S3. It gets the
+	// host's name, and no proxy is used.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	timeName string // the column that is named as the time of an event table
+}
+
+// route makes an HTTP transport connect with Table.Dial.
+func (t Table) route(transport *http.Transport) {
+	if t.Dial != nil {
+		transport.DialContext, transport.Proxy = t.Dial, nil
+	}
 }
 
 // Column is one column of a table, and its name in the result.

@@ -11,7 +11,7 @@ func schemaDestination() schema {
 		return schema{"type": "integer", "minimum": least, "description": description}
 	}
 	values := func(description string) schema { return schema{"type": "object", "description": description} }
-	secret := schema{"type": "string", "pattern": `^\$\{(\w+|file:[^{}\n]+)\}$`, "description": "A reference: ${NAME} or ${file:PATH}."}
+	secret := schema{"type": "string", "pattern": `^\$\{(\w+|secret:[\w-]+|file:[^{}\n]+)\}$`, "description": "A reference: ${secret:NAME}, ${NAME} or ${file:PATH}."}
 	return schema{
 		"type": "object", "required": []string{"destination"}, "additionalProperties": false,
 		"properties": schema{

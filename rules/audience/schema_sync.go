@@ -8,7 +8,7 @@ func schemaSync() schema {
 	text := func(description string) schema { return schema{"type": "string", "description": description} }
 	renamed := schema{"type": "object", "minProperties": 1, "maxProperties": 1}
 	table := schema{
-		"connection": text("A name from --sync-connection of usher serve."),
+		"connection": text("A name from --sync-connection of usher serve, or a stored one as ${secret:NAME}."),
 		"directory":  text("A name from --sync-directory of usher serve."),
 		"path":       text("A file or folder inside the directory, or below the S3 prefix."),
 		"table":      text("The database's table."),

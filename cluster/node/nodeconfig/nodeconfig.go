@@ -40,6 +40,9 @@ type Options struct {
 	SyncConnections []string
 	// SyncDirectories let syncs read the files in a directory: NAME=PATH (--sync-directory).
 	SyncDirectories []string
+	// SyncAllowPrivate lets stored connections reach HOST:PORT at a loopback or private address
+	// (--sync-allow-private).
+	SyncAllowPrivate []string
 
 	// Env looks up those variables and the proxy settings, as [os.LookupEnv] does. Default: an
 	// empty environment.
@@ -70,6 +73,7 @@ func (o Options) Apply(c *node.Config) error {
 		{"DestinationAllowPrivate", o.DestinationAllowPrivate, policy.AllowPrivateHost},
 		{"SyncConnections", o.SyncConnections, func(binding string) error { return sources.AddConnection(binding, o.Env) }},
 		{"SyncDirectories", o.SyncDirectories, sources.AddDirectory},
+		{"SyncAllowPrivate", o.SyncAllowPrivate, sources.AllowPrivateHost},
 	} {
 		for i, binding := range option.bindings {
 			if err := option.add(binding); err != nil {

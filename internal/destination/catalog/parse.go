@@ -74,7 +74,7 @@ func (r *reader) stored(root *yaml.Node) preset.Config {
 			Place:   r.place(find(root, path)),
 			Message: strings.Join(path, ".") + ": a stored destination cannot contain a secret",
 			Excerpt: "      | (not shown)",
-			Remedy:  "write ${NAME} or ${file:PATH}, and allow it with `usher serve --destination-secret NAME=HOST`",
+			Remedy:  "store it with `usher secrets set` and write ${secret:NAME}; or write ${NAME} or ${file:PATH}, and allow it with `usher serve --destination-secret NAME=HOST`",
 		})
 	}
 	if names := outbound.Placeholders(cfg.URL); len(names) > 0 && len(cfg.Params) == 0 {

@@ -36,7 +36,7 @@ type Policy struct {
 func (p *Policy) AllowSecret(binding string) error {
 	// The errors do not quote the binding: a likely mistake is NAME=VALUE.
 	cut := strings.LastIndexByte(binding, '=')
-	if cut < 0 || !IsReference("${"+binding[:cut]+"}") {
+	if cut < 0 || !IsReference("${"+binding[:cut]+"}") || strings.HasPrefix(binding, storedPrefix) {
 		return errors.New("expected NAME=HOST or file:PATH=HOST, such as CRM_SECRET=crm.example")
 	}
 	name := binding[:cut]
@@ -60,6 +60,12 @@ func (p *Policy) AllowPrivateHost(host string) error {
 	if err == nil {
 		p.private = append(p.private, hostPort(u))
 	}
+	return err
+}
+
+// CheckHost returns an error unless a secret can be bound to host.
+func CheckHost(host string) error {
+	_, err := parseHost(host)
 	return err
 }
 
@@ -114,12 +120,15 @@ func (p *Policy) env(name string) (string, bool) {
 
 // permits checks that a secret may be sent to u. The error does not name u,
 // which may be built from a secret.
-func (p *Policy) permits(name string, u *url.URL) error {
-	if p.Trusted || slices.Contains(p.secrets[name], origin(u)) {
+func (p *Policy) permits(name string, origins []string, u *url.URL) error {
+	if p.Trusted || slices.Contains(origins, origin(u)) {
 		return nil
 	}
-	return fmt.Errorf("%w: ${%s} may be sent only to %s; see `usher serve --destination-secret`",
-		ErrSecret, name, strings.Join(p.secrets[name], ", "))
+	remedy := "see `usher serve --destination-secret`"
+	if strings.HasPrefix(name, storedPrefix) {
+		remedy = "correct the URL, or store the secret again with other hosts"
+	}
+	return fmt.Errorf("%w: ${%s} may be sent only to %s; %s", ErrSecret, name, strings.Join(origins, ", "), remedy)
 }
 
 func (p *Policy) allowsPrivate(u *url.URL) bool {

@@ -1,6 +1,7 @@
 package outbound
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -8,14 +9,17 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"time"
+
+	"github.com/usher-audiences/usher/internal/control/secret"
 )
 
 // ErrSecret is in the error for a secret that is not allowed, missing or invalid.
-var ErrSecret = errors.New("unusable secret")
+var ErrSecret = secret.ErrUnusable
 
-var referencePattern = regexp.MustCompile(`\$\{(\w+|file:[^{}\n]+)\}`)
+var referencePattern = regexp.MustCompile(`\$\{(\w+|secret:[\w-]+|file:[^{}\n]+)\}`)
 
-// IsReference reports whether text is exactly one ${NAME} or ${file:PATH}.
+// IsReference reports whether text is exactly one ${NAME}, ${file:PATH} or ${secret:NAME}.
 func IsReference(text string) bool {
 	return text != "" && referencePattern.FindString(text) == text
 }
@@ -41,20 +45,52 @@ func (s secrets) expand(text string) string {
 	})
 }
 
-// read returns the values of the named secrets. It checks that a secret is
-// allowed first, so that errors do not reveal which variables and files exist.
-func (p *Policy) read(names []string) (secrets, error) {
-	values := make(secrets, len(names))
+// storedPrefix begins the name of a stored secret in a reference.
+const storedPrefix = "secret:"
+
+// storeTimeout bounds reading one stored secret.
+const storeTimeout = 5 * time.Second
+
+// read returns the values of the named secrets, and the origins that each may be sent to. It checks
+// that a secret is allowed first, so that errors do not reveal which variables and files exist.
+func (p *Policy) read(store *secret.Store, names []string) (values secrets, origins map[string][]string, err error) {
+	values, origins = make(secrets, len(names)), make(map[string][]string, len(names))
 	for _, name := range names {
-		if !p.Trusted && p.secrets[name] == nil {
-			return nil, fmt.Errorf("%w: ${%s} is not allowed on this node; start it with `usher serve --destination-secret %[2]s=HOST`", ErrSecret, name)
+		if stored, ok := strings.CutPrefix(name, storedPrefix); ok {
+			if values[name], origins[name], err = p.readStored(store, stored); err != nil {
+				return nil, nil, err
+			}
+			continue
 		}
-		var err error
+		if origins[name] = p.secrets[name]; !p.Trusted && origins[name] == nil {
+			return nil, nil, fmt.Errorf("%w: ${%s} is not allowed on this node; start it with `usher serve --destination-secret %[2]s=HOST`", ErrSecret, name)
+		}
 		if values[name], err = p.value(name); err != nil {
-			return nil, fmt.Errorf("%w: ${%s} %w", ErrSecret, name, err)
+			return nil, nil, fmt.Errorf("%w: ${%s} %w", ErrSecret, name, err)
 		}
 	}
-	return values, nil
+	return values, origins, nil
+}
+
+func (p *Policy) readStored(store *secret.Store, name string) (value string, origins []string, err error) {
+	if p.Trusted {
+		return "", nil, fmt.Errorf("%w: only a stored destination can use %s, because only nodes have the key", ErrSecret, secret.Reference(name))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	defer cancel()
+	info, value, err := store.Open(ctx, name)
+	if err != nil {
+		return "", nil, err
+	}
+	if info.Type != secret.TypeDestination {
+		return "", nil, fmt.Errorf("%w: %s is a sync's connection, which no destination may send", ErrSecret, secret.Reference(name))
+	}
+	for _, host := range info.Hosts {
+		if u, err := parseHost(host); err == nil {
+			origins = append(origins, origin(u))
+		}
+	}
+	return value, origins, nil
 }
 
 func (p *Policy) value(name string) (string, error) {

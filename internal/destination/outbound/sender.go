@@ -25,13 +25,15 @@ const (
 	reasonMax, shownMax = 400, 4 << 10
 	// reloadEvery is how often secrets are read again, so that a file can be rotated.
 	reloadEvery = 10 * time.Second
+	// reloadStoredEvery replaces it if a secret is stored, because an administrator waits for the effect.
+	reloadStoredEvery = time.Second
 )
 
 // Sender implements [preset.Sender] over HTTP.
 type Sender struct {
 	*Encoder
 	transport boundTransport
-	client    *http.Client
+	reload    time.Duration
 	now       func() time.Time
 
 	mu       sync.Mutex
@@ -42,6 +44,8 @@ type Sender struct {
 // resolved is everything that depends on the values of the secrets.
 type resolved struct {
 	values    secrets
+	origins   map[string][]string
+	client    *http.Client
 	endpoint  *endpoint
 	header    map[string]string
 	authorize Authorizer
@@ -54,8 +58,10 @@ func NewSender(encoder *Encoder, policy Policy) (*Sender, error) {
 	cfg := &encoder.cfg
 	names := References(slices.Concat([]string{cfg.URL, cfg.Credentials}, cfg.Secrets, slices.Collect(maps.Values(encoder.fixed)))...)
 	slices.Sort(names)
-	s := &Sender{Encoder: encoder, transport: boundTransport{newTransport(&policy), slices.Compact(names)}, now: time.Now}
-	s.client = s.transport.client()
+	s := &Sender{Encoder: encoder, transport: boundTransport{transport: newTransport(&policy), names: slices.Compact(names)}, reload: reloadEvery, now: time.Now}
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, storedPrefix) }) {
+		s.reload = reloadStoredEvery
+	}
 	if _, err := s.resolve(); err != nil {
 		return nil, err
 	}
@@ -86,15 +92,16 @@ func (s *Sender) CheckAddress(ctx context.Context) error {
 func (s *Sender) resolve() (*resolved, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.current != nil && s.now().Sub(s.loadedAt) < reloadEvery {
+	if s.current != nil && s.now().Sub(s.loadedAt) < s.reload {
 		return s.current, nil
 	}
-	values, err := s.transport.policy.read(s.transport.names)
-	if err != nil {
+	values, origins, err := s.transport.policy.read(s.cfg.Store, s.transport.names)
+	switch {
+	case err != nil && (s.current == nil || errors.Is(err, ErrSecret)):
 		return nil, err
-	}
-	if s.current == nil || !maps.Equal(values, s.current.values) {
-		next, err := s.bind(values)
+	case err != nil: // NATS is unavailable, which is no fault of the destination
+	case s.current == nil || !maps.Equal(values, s.current.values) || !maps.EqualFunc(origins, s.current.origins, slices.Equal):
+		next, err := s.bind(values, origins)
 		if err != nil {
 			return nil, err
 		}
@@ -104,8 +111,9 @@ func (s *Sender) resolve() (*resolved, error) {
 	return s.current, nil
 }
 
-func (s *Sender) bind(values secrets) (*resolved, error) {
-	r := &resolved{values: values, header: map[string]string{}, hidden: slices.Collect(maps.Values(values))}
+func (s *Sender) bind(values secrets, origins map[string][]string) (*resolved, error) {
+	bound := boundTransport{s.transport.transport, s.transport.names, origins}
+	r := &resolved{values: values, origins: origins, client: bound.client(), header: map[string]string{}, hidden: slices.Collect(maps.Values(values))}
 	template := s.cfg.URL
 	if !s.transport.policy.Trusted { // a webhooks file's variables are substituted as text
 		template = escapeSecrets(template, values)
@@ -114,7 +122,7 @@ func (s *Sender) bind(values secrets) (*resolved, error) {
 	if r.endpoint, err = newEndpoint(template, s.format.Path, slices.Sorted(maps.Keys(s.cfg.Params)), values); err != nil {
 		return nil, err
 	}
-	if err := s.transport.check(r.endpoint.url); err != nil {
+	if err := bound.check(r.endpoint.url); err != nil {
 		return nil, err
 	}
 	if user := r.endpoint.url.User; user != nil {
@@ -131,7 +139,7 @@ func (s *Sender) bind(values secrets) (*resolved, error) {
 	}
 	access := &Access{
 		Credentials: values.expand(s.cfg.Credentials),
-		Client:      boundTransport{s.transport.transport, References(s.cfg.Credentials)}.client(),
+		Client:      boundTransport{s.transport.transport, References(s.cfg.Credentials), origins}.client(),
 	}
 	for _, secret := range s.cfg.Secrets {
 		access.Secrets = append(access.Secrets, values.expand(secret))
@@ -198,7 +206,7 @@ func (s *Sender) send(ctx context.Context, r *resolved, request *Request) (respo
 	if err := r.authorize(ctx, request); err != nil {
 		return nil, false, err
 	}
-	reply, err := s.client.Do(request.Request)
+	reply, err := r.client.Do(request.Request)
 	if err != nil {
 		return nil, false, err
 	}

@@ -90,6 +90,16 @@ func (t *transport) dialProxy(ctx context.Context, network, proxy string) (net.C
 	return t.open.DialContext(ctx, network, proxy)
 }
 
+// Dial connects to HOST:PORT without a proxy. The error wraps [preset.ErrPrivate] if the
+// address is private and the policy does not allow that host.
+func (p *Policy) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	dialer := net.Dialer{Timeout: requestTimeout, Control: refusePrivate}
+	if p.allowsPrivate(&url.URL{Host: address}) {
+		dialer.Control = nil
+	}
+	return dialer.DialContext(ctx, network, address)
+}
+
 // refusePrivate checks the address at the moment of connecting, so that a name
 // cannot resolve differently between the check and the connection.
 func refusePrivate(_, address string, _ syscall.RawConn) error {
@@ -119,12 +129,13 @@ func isPrivate(address netip.Addr) bool {
 // bound to. Every request of a destination passes through it.
 type boundTransport struct {
 	*transport
-	names []string
+	names   []string
+	origins map[string][]string // by name
 }
 
 func (b boundTransport) check(u *url.URL) error {
 	for _, name := range b.names {
-		if err := b.policy.permits(name, u); err != nil {
+		if err := b.policy.permits(name, b.origins[name], u); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+
+	"github.com/usher-audiences/usher/internal/control/secret"
 )
 
 // ErrPrivate is in the Result.Err of a request that was not sent because its
@@ -72,6 +74,8 @@ type Config struct {
 	Body string
 	// Secrets sign the requests: one, or two during a rotation.
 	Secrets []string
+	// Store resolves ${secret:NAME}. A node sets it when it opens a sender; nil has no secrets.
+	Store *secret.Store
 	// Credentials is the vendor's API key or service account.
 	Credentials string
 	// Headers are added to each request. A value is text or a Formula.

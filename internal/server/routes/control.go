@@ -28,6 +28,7 @@ func addControl(a *api.API, n *node.Node) {
 	r.addKeys()
 	r.addAccounts()
 	r.addTokens()
+	r.addSecrets()
 	r.addDestinations()
 	r.addSyncs()
 	r.addLists()
@@ -69,8 +70,8 @@ type namePath struct {
 }
 
 // manageRemoval registers an admin route that removes an object and has no response body.
-func manageRemoval(r *controlRoutes, id, path, summary string, remove func(*control.Service, context.Context, control.Actor, string) error) {
-	route := api.Route{ID: id, Method: http.MethodDelete, Path: path, Summary: summary, Scope: auth.Admin, Errors: []int{http.StatusNotFound}}
+func manageRemoval(r *controlRoutes, id, path, summary string, remove func(*control.Service, context.Context, control.Actor, string) error, refusals ...int) {
+	route := api.Route{ID: id, Method: http.MethodDelete, Path: path, Summary: summary, Scope: auth.Admin, Errors: append([]int{http.StatusNotFound}, refusals...)}
 	api.Register(r.api, route, func(ctx context.Context, in *namePath) (*struct{}, error) {
 		c, err := r.begin(ctx, route.Scope)
 		if err != nil {

@@ -84,6 +84,7 @@ func (c *call) previewSync(ctx context.Context, in *previewSyncInput) (*syncs.Pr
 	return preview, err
 }
 
-func (c *call) listSyncSources(context.Context, *struct{}) (*SyncSourceList, error) {
-	return &SyncSourceList{c.node.Syncs().Sources()}, nil
+func (c *call) listSyncSources(ctx context.Context, _ *struct{}) (*SyncSourceList, error) {
+	sources, err := c.node.Syncs().Sources(ctx)
+	return &SyncSourceList{sources}, err
 }

@@ -7,14 +7,21 @@ import (
 	"log/slog"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control/secret"
 )
 
 // Engine reads the sources that a node's operator has named. It is safe for concurrent use.
 type Engine interface {
+	// WithSecrets returns an engine that also reads the connections in a node's store.
+	WithSecrets(store *secret.Store) Engine
+	// DescribeConnection checks that a URL may be stored as a connection, and returns its
+	// [Source] type and its host. The error does not quote the URL.
+	DescribeConnection(address string) (kind, host string, err error)
 	// Sources returns the connections and directories, by name.
 	Sources() []Source
-	// Knows reports whether every source of a stored document is among them.
-	Knows(spec []byte) bool
+	// Knows reports whether every source of a stored document is among them, or is a stored
+	// connection that this node can decrypt.
+	Knows(ctx context.Context, spec []byte) bool
 	// Run performs one run. It sets the mode and counts of result, also if it fails.
 	Run(ctx context.Context, conn *bus.Conn, job *Job, result *Run) error
 	// Preview reads the first rows of the main table of a YAML or JSON document. An invalid
@@ -60,8 +67,13 @@ type noEngine struct{}
 
 var errNoSources = errors.New("this node has no sources: see --sync-connection and --sync-directory of usher serve")
 
-func (noEngine) Sources() []Source { return nil }
-func (noEngine) Knows([]byte) bool { return false }
+func (noEngine) Sources() []Source                  { return nil }
+func (noEngine) Knows(context.Context, []byte) bool { return false }
+func (e noEngine) WithSecrets(*secret.Store) Engine { return e }
+
+func (noEngine) DescribeConnection(string) (kind, host string, err error) {
+	return "", "", errNoSources
+}
 
 func (noEngine) Run(context.Context, *bus.Conn, *Job, *Run) error {
 	return &RunError{CodeSourceUnknown, errNoSources}

@@ -109,7 +109,7 @@ func (c *scheduler) startDue(ctx context.Context) error {
 		if len(c.active) == runsMax {
 			break
 		}
-		if c.leftToOthers(sync) {
+		if c.leftToOthers(ctx, sync) {
 			continue
 		}
 		run, err := c.claim(ctx, sync)
@@ -148,9 +148,9 @@ func (c *scheduler) overdue() []*stored {
 
 // leftToOthers gives the nodes that have a sync's sources time to take it. After that, this node takes it,
 // and its run reports the missing source.
-func (c *scheduler) leftToOthers(sync *stored) bool {
+func (c *scheduler) leftToOthers(ctx context.Context, sync *stored) bool {
 	since, waiting := c.waiting[sync.Name]
-	if !waiting && !c.config.Engine.Knows(sync.Spec) {
+	if !waiting && !c.config.Engine.Knows(ctx, sync.Spec) {
 		c.waiting[sync.Name] = time.Now()
 		return true
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/retry"
 )
 
@@ -17,7 +18,9 @@ import (
 // source to read.
 type Config struct {
 	Engine Engine
-	Node   string // this node's name
+	// Secrets are the stored secrets, with this node's key. Default: none.
+	Secrets *secret.Store
+	Node    string // this node's name
 	// Lease is how long after its last renewal another node takes a run over. Default: 10 s.
 	Lease  time.Duration
 	Logger *slog.Logger
@@ -38,12 +41,27 @@ func NewService(conn *bus.Conn, cfg Config) *Service {
 	if cfg.Engine == nil {
 		cfg.Engine = noEngine{}
 	}
+	cfg.Engine = cfg.Engine.WithSecrets(cfg.Secrets)
 	cfg.Lease, cfg.Logger = cmp.Or(cfg.Lease, 10*time.Second), cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Service{conn, control.New(conn, control.Config{Logger: cfg.Logger}), cfg, make(chan struct{}, 1)}
 }
 
-// Sources returns the connections and directories of this node.
-func (s *Service) Sources() []Source { return append([]Source{}, s.config.Engine.Sources()...) }
+// Sources returns the connections and directories of this node, and then the stored connections.
+func (s *Service) Sources(ctx context.Context) ([]Source, error) {
+	all := append([]Source{}, s.config.Engine.Sources()...)
+	stored, err := secret.NewStore(s.conn, secret.Keys{}).List(ctx)
+	for i := range stored {
+		if stored[i].Type != secret.TypeDestination {
+			all = append(all, Source{Name: secret.Reference(stored[i].Name), Kind: "connection", Type: stored[i].Type})
+		}
+	}
+	return all, err
+}
+
+// DescribeConnection calls [Engine.DescribeConnection].
+func (s *Service) DescribeConnection(address string) (kind, host string, err error) {
+	return s.config.Engine.DescribeConnection(address)
+}
 
 func (s *Service) find(ctx context.Context, name string) (*stored, error) {
 	r, err := s.control.Resource(ctx, Kind, name)

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/secret"
 )
 
 // scriptedEngine hands each run to the test, which ends it.
@@ -24,7 +25,8 @@ type scriptedRun struct {
 	end     chan error
 }
 
-func (scriptedEngine) Knows([]byte) bool { return true }
+func (scriptedEngine) Knows(context.Context, []byte) bool { return true }
+func (e scriptedEngine) WithSecrets(*secret.Store) Engine { return e }
 
 func (e scriptedEngine) Run(ctx context.Context, conn *bus.Conn, job *Job, result *Run) error {
 	if _, err := conn.SyncState(job.State).SwapHead(ctx, []byte("{}"), 0); err != nil && !errors.Is(err, bus.ErrRecordChanged) {

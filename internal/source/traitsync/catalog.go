@@ -2,6 +2,7 @@ package traitsync
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,16 +13,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/control/secret"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
-// Catalog holds the connections and directories that a node's operator has named, which are
-// all that stored syncs can read. It implements [syncs.Engine]. The zero value has none.
+// Catalog holds the connections and directories that a node's operator has named. Stored syncs
+// can read only those and the stored connections. It implements [syncs.Engine]. The zero value has none.
 // Add all of them before the first use.
 type Catalog struct {
 	connections map[string]connection
 	directories map[string]string
+	secrets     *secret.Store
+	guard       outbound.Policy // for stored connections
 }
 
 type connection struct {
@@ -85,7 +90,11 @@ func connectionType(address string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return cmp.Or(map[string]string{"postgresql": "postgres", "redshift": "postgres", "mariadb": "mysql"}[u.Scheme], u.Scheme), nil
+	return typeOfScheme(u.Scheme), nil
+}
+
+func typeOfScheme(scheme string) string {
+	return cmp.Or(map[string]string{"postgresql": "postgres", "redshift": "postgres", "mariadb": "mysql"}[scheme], scheme)
 }
 
 // AddDirectory takes NAME=PATH.
@@ -120,17 +129,21 @@ func (c *Catalog) Sources() (all []syncs.Source) {
 }
 
 // Knows implements [syncs.Engine].
-func (c *Catalog) Knows(document []byte) bool {
+func (c *Catalog) Knows(ctx context.Context, document []byte) bool {
 	s, err := decodeSpec(document)
-	known := err == nil && s.check(true) == nil && c.lacks(&s.storedTable) == nil
+	known := err == nil && s.check(true) == nil && c.lacks(ctx, &s.storedTable) == nil
 	for name := range s.Lists {
-		known = known && c.lacks(s.list(name)) == nil
+		known = known && c.lacks(ctx, s.list(name)) == nil
 	}
 	return known
 }
 
 // lacks returns an error if the table's source is not in the catalog.
-func (c *Catalog) lacks(t *storedTable) error {
+func (c *Catalog) lacks(ctx context.Context, t *storedTable) error {
+	if name, stored := secret.NameOf(t.Connection); stored {
+		_, err := c.storedConnection(ctx, name)
+		return err
+	}
 	kind, name := "connection", t.Connection
 	_, known := c.connections[name]
 	if t.Directory != "" {
@@ -145,8 +158,8 @@ func (c *Catalog) lacks(t *storedTable) error {
 }
 
 // table returns a table that reads only its named source. The caller closes any Root.
-func (c *Catalog) table(t *storedTable) (table source.Table, err error) {
-	if err := c.lacks(t); err != nil {
+func (c *Catalog) table(ctx context.Context, t *storedTable) (table source.Table, err error) {
+	if err := c.lacks(ctx, t); err != nil {
 		return table, err
 	}
 	table = t.at(t.Path)
@@ -156,6 +169,12 @@ func (c *Catalog) table(t *storedTable) (table source.Table, err error) {
 		return table, err
 	}
 	conn := c.connections[t.Connection]
+	if name, stored := secret.NameOf(t.Connection); stored {
+		if conn, err = c.storedConnection(ctx, name); err != nil {
+			return table, err
+		}
+		table.Dial = c.dialStored
+	}
 	table.From, err = conn.address()
 	if err == nil { // a file may have changed, and anything else would be read as a path
 		conn.kind, err = connectionType(table.From)
@@ -176,12 +195,12 @@ func (c *Catalog) table(t *storedTable) (table source.Table, err error) {
 }
 
 // feed returns the tables of a document. The caller passes it to closeRoots, also after an error.
-func (c *Catalog) feed(s *spec) (f Feed, err error) {
+func (c *Catalog) feed(ctx context.Context, s *spec) (f Feed, err error) {
 	f = Feed{Entity: s.Entity, Unset: s.Removed == "unset", Lists: make(map[string]source.Table)}
-	f.People, err = c.table(&s.storedTable)
+	f.People, err = c.table(ctx, &s.storedTable)
 	for _, name := range slices.Sorted(maps.Keys(s.Lists)) {
 		if err == nil {
-			f.Lists[name], err = c.table(s.list(name))
+			f.Lists[name], err = c.table(ctx, s.list(name))
 		}
 	}
 	return f, err

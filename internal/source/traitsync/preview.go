@@ -29,7 +29,7 @@ func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.P
 	if err != nil {
 		return nil, err
 	}
-	f, err := c.feed(s)
+	f, err := c.feed(ctx, s)
 	defer closeRoots(&f)
 	if err != nil {
 		return nil, err

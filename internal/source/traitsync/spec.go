@@ -17,6 +17,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -240,11 +241,12 @@ func (s *spec) list(name string) *storedTable {
 
 func (t *storedTable) check(needsKey bool) *fieldError {
 	const remedy = "expected a name that usher serve has from --sync-%s; a document holds no address"
+	_, stored := secret.NameOf(t.Connection)
 	switch {
 	case (t.Connection == "") == (t.Directory == ""):
 		return wrongField("connection", "expected either connection or directory")
-	case t.Connection != "" && !sourceName.MatchString(t.Connection):
-		return wrongField("connection", remedy, "connection")
+	case t.Connection != "" && !stored && !sourceName.MatchString(t.Connection):
+		return wrongField("connection", remedy+". Refer to a stored one as ${secret:NAME}", "connection")
 	case t.Directory != "" && !sourceName.MatchString(t.Directory):
 		return wrongField("directory", remedy, "directory")
 	case t.Path != "" && !validPath(t.Path):

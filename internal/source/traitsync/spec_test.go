@@ -105,7 +105,7 @@ func TestCatalogReadsOnlyNamedSources(t *testing.T) {
 	if err := errors.Join(err, c.AddDirectory("d="+inside), c.AddConnection("lake=file:"+secret, nil)); err != nil {
 		t.Fatal(err)
 	}
-	if table, err := c.table(&storedTable{Connection: "lake", Path: "a?b.csv"}); err != nil || table.Env != nil || !table.Confined || !table.ReadOnly ||
+	if table, err := c.table(t.Context(), &storedTable{Connection: "lake", Path: "a?b.csv"}); err != nil || table.Env != nil || !table.Confined || !table.ReadOnly ||
 		table.From != "s3://k:s@bucket/exports/a%3Fb.csv?endpoint=http://127.0.0.1:1" {
 		t.Errorf("got %+v, %v", table, err)
 	}

@@ -72,7 +72,7 @@ func (c *Catalog) runTo(ctx context.Context, conn *bus.Conn, to Publisher, job *
 	if err != nil {
 		return err
 	}
-	r.feed, err = c.feed(r.spec)
+	r.feed, err = c.feed(ctx, r.spec)
 	defer closeRoots(&r.feed)
 	if err != nil {
 		return err

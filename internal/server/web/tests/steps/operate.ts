@@ -35,17 +35,23 @@ export interface Destination {
   audience: string
   /** The node needs `--destination-allow-private HOST:PORT` for a loopback address. */
   url: string
+  /** A preset, such as `segment`. Default: an HTTP endpoint. */
+  to?: string
+  /** The vendor's key or the signing secret, which is stored under the destination's name. */
+  secret?: string
   trigger?: boolean
   /** The label of each field's source, such as `User ID` or `Carried: cart`. */
   fields?: Record<string, string>
 }
 
-/** Fills in a new HTTP destination without creating it. */
+/** Fills in a new destination without creating it. */
 export async function draftDestination(page: Page, d: Destination) {
   await openView(page, 'Destinations')
   await link(page, 'New destination').click()
   await field(page, 'Name').fill(d.name)
+  if (d.to) await field(page, 'Send to').selectOption(d.to)
   await field(page, 'URL').fill(d.url)
+  if (d.secret) await storeSecret(page, d.secret)
   await field(page, 'Audience').fill(d.audience)
   if (d.trigger) await field(page, 'Mode').selectOption('trigger')
   for (const [i, [name, label]] of Object.entries(d.fields ?? {}).entries()) {
@@ -53,6 +59,14 @@ export async function draftDestination(page: Page, d: Destination) {
     await field(page, `Field ${i + 1} name`).fill(name)
     await field(page, `Field ${i + 1} source`).selectOption({ label })
   }
+}
+
+/** Stores a secret from the destination's editor, which binds it to the URL's host and refers to it. */
+export async function storeSecret(page: Page, value: string) {
+  await button(page, 'Store a secret').click()
+  await field(page, 'Value').fill(value)
+  await dialogButton(page, 'Store secret').click()
+  await expect(page.getByRole('dialog')).toHaveCount(0)
 }
 
 /** Creates the drafted destination, and waits until it runs. */

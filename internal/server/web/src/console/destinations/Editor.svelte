@@ -7,15 +7,17 @@
   import { putResource, type Resource } from '../manage/resource'
   import SelectField from '../manage/SelectField.svelte'
   import TextField from '../manage/TextField.svelte'
-  import { rest } from '../rest'
+  import { listAll, rest } from '../rest'
   import { audience, navigateWhileShown, route } from '../route.svelte'
+  import SecretForm from '../settings/SecretForm.svelte'
+  import { secretReference } from '../settings/words'
   import Addresses from './Addresses.svelte'
   import { bodyOf, carriedChoice, documentOf, type Form, formOf, transitionChoices, withTrustedOnly } from './form'
   import MemberField from './MemberField.svelte'
   import Request from './Request.svelte'
   import Rows from './Rows.svelte'
   import Warnings from './Warnings.svelte'
-  import { bodies, destination, exampleFields, presets } from './words'
+  import { bodies, destination, exampleFields, hostsOf, presets } from './words'
 
   /** Adds a destination, or edits a stored one. */
   let { stored }: { stored?: Resource } = $props()
@@ -25,6 +27,8 @@
   let form = $state(structuredClone(before))
   let member = $state('')
   let protects = $state(!original)
+  let storing = $state(false)
+  const secrets = new Latest<Schemas['ListedSecret'][]>()
   const saving = new Action()
   const navigate = navigateWhileShown()
   const preview = new Latest<Schemas['DestinationPreview']>()
@@ -34,7 +38,7 @@
   const http = $derived(form.to === 'http')
   const body = $derived(bodyOf(form))
   const needsURL = $derived(http || form.to === 'braze')
-  const exampleSecret = $derived(`\${${http ? 'SIGNING_SECRET' : form.to.toUpperCase() + '_KEY'}}`)
+  const exampleSecret = $derived(secretReference(http ? 'signing' : form.to))
   const from = $derived(form.audience.trim())
   const choices = $derived([
     ...transitionChoices,
@@ -66,6 +70,15 @@
     const key = from
     return debounced(source, async (signal) => (key ? definitionOf(key, signal) : undefined))
   })
+
+  $effect(() => {
+    if (!storing) return debounced(secrets, async (signal) => listAll('secrets', 'secrets', signal))
+  })
+
+  function useSecret(name: string) {
+    form[http ? 'secret' : 'credentials'] = secretReference(name)
+    storing = false
+  }
 
   /** Returns the form with stand-ins for the required fields that are still empty. */
   function completed(): Form {
@@ -128,9 +141,9 @@
         />
         <SelectField label="Send to" bind:value={() => form.to, setPreset} options={presets} />
         {#if http}
-          <TextField label="Signing secret" hint="Optional." bind:value={form.secret} placeholder={exampleSecret} />
+          <TextField label="Signing secret" hint="Optional." bind:value={form.secret} placeholder={exampleSecret} list="secrets" />
         {:else}
-          <TextField label="Credentials" bind:value={form.credentials} placeholder={exampleSecret} required />
+          <TextField label="Credentials" bind:value={form.credentials} placeholder={exampleSecret} list="secrets" required />
         {/if}
         <TextField
           label="URL"
@@ -141,9 +154,17 @@
           placeholder="https://"
         />
       </div>
+      <datalist id="secrets">
+        {#each (secrets.value ?? []).filter((s) => s.type === 'destination') as { name, hosts } (name)}
+          <option value={secretReference(name)}>{hosts.join(', ')}</option>
+        {/each}
+      </datalist>
+      <div class="actions">
+        <button type="button" class="button" onclick={() => (storing = true)}>Store a secret</button>
+      </div>
       <p class="quiet">
-        Secrets are not stored: enter a reference such as <code>{exampleSecret}</code>, which the operator allows with
-        <code>usher serve --destination-secret NAME=HOST</code>.
+        A destination holds only a reference to its secret. Store one, choose a stored one, or enter
+        <code>{'${NAME}'}</code> for a variable that the operator allows.
       </p>
       <Rows bind:rows={form.headers} noun="Header" choices={transitionChoices} first="text" />
     </section>
@@ -246,6 +267,14 @@
     <p class="quiet">A preview sends nothing.</p>
   </section>
 </div>
+{#if storing}
+  <SecretForm
+    name={form.name || (http ? '' : form.to)}
+    hosts={hostsOf(form.to, form.url)}
+    done={useSecret}
+    close={() => (storing = false)}
+  />
+{/if}
 
 <style>
   .preview {

@@ -10,6 +10,20 @@ export const presets = [
   ['fcm', 'Firebase Cloud Messaging'],
 ] as const
 
+/** The hosts that receive a vendor's credentials if the destination has no URL. */
+const vendorHosts: Record<string, string> = {
+  segment: 'api.segment.io',
+  klaviyo: 'a.klaviyo.com',
+  fcm: 'fcm.googleapis.com',
+}
+
+/** Returns the hosts that a destination's secret must be bound to. */
+export function hostsOf(to: string, url: string): string[] {
+  const [, scheme, host] = /^(https?):\/\/(?:[^/?#]*@)?([^/?#${]+)/.exec(url.trim()) ?? []
+  const receiver = host ? (scheme === 'http' ? `http://${host}` : host) : vendorHosts[to]
+  return [...(receiver ? [receiver] : []), ...(to === 'fcm' ? ['oauth2.googleapis.com'] : [])]
+}
+
 /** The body formats of the presets that have several. */
 export const bodies: Record<string, [body: string, label: string][]> = {
   http: [

@@ -7,11 +7,13 @@
   import Audit from './Audit.svelte'
   import Erasure from './Erasure.svelte'
   import Keys from './Keys.svelte'
+  import StoredSecrets from './StoredSecrets.svelte'
   import Tokens from './Tokens.svelte'
 
   const tabs = [
     { path: 'keys', label: 'Write keys', View: Keys },
     { path: 'tokens', label: 'API tokens', View: Tokens },
+    { path: 'secrets', label: 'Secrets', View: StoredSecrets },
     { path: 'accounts', label: 'Accounts', View: Accounts },
     { path: 'privacy', label: 'Erasure', View: Erasure },
     { path: 'audit', label: 'Audit log', View: Audit },
@@ -21,7 +23,7 @@
 
 <div class="manage">
   <h1>Settings</h1>
-  <NeedsAdmin to="manage write keys, tokens and accounts, erase users and read the audit log" />
+  <NeedsAdmin to="manage write keys, tokens, secrets and accounts, erase users and read the audit log" />
   {#if who.admin}
     <nav aria-label="Settings">
       {#each tabs as { path, label } (path)}

@@ -11,17 +11,23 @@
   import { rest } from '../rest'
   import { navigateWhileShown } from '../route.svelte'
   import { sentence, value } from '../words'
+  import SecretForm from '../settings/SecretForm.svelte'
+  import { secretReference } from '../settings/words'
   import { documentOf, formOf, originOf } from './form'
   import { source } from './words'
 
   /** Adds a sync, or edits a stored one. It reads the source only on request, since a query may cost money. */
-  let { sources, stored }: { sources: Schemas['SyncsSource'][]; stored?: Resource } = $props()
+  let { known, stored }: { known: Schemas['SyncsSource'][]; stored?: Resource } = $props()
 
   type Preview = Schemas['SyncsPreview']
 
   const original = untrack(() => stored?.text ?? '')
   const before = formOf(readFields(original))
-  const offered = $derived(sources.map((s) => [`${s.kind}/${s.name}`, `${s.name} (${s.type})`] as const))
+  let sources = $derived(known)
+  let storing = $state(false)
+  const offered = $derived(
+    sources.map((s) => [`${s.kind}/${s.name}`, `${s.name.replace(/^\$\{secret:(.*)\}$/, '$1, stored')} (${s.type})`] as const),
+  )
   let form = $state({ ...structuredClone(before), from: before.from || untrack(() => offered[0]?.[0] ?? '') })
   let found = $state.raw<Preview>() // the source's own columns
   let mapped = $state.raw<{ of: string; preview: Preview }>()
@@ -58,6 +64,13 @@
     })
   }
 
+  function useSecret(name: string, type: string) {
+    const added = { kind: 'connection' as const, name: secretReference(name), type }
+    sources = [...sources, added]
+    form.from = `connection/${added.name}`
+    storing = false
+  }
+
   const discover = () =>
     action.run(async () => {
       const { format, encoding, sheet } = readFields(original)
@@ -89,7 +102,7 @@
         maxlength={64}
         disabled={!!stored}
       />
-      <SelectField label="Connection" hint="Named by the operator." bind:value={form.from} options={offered} />
+      <SelectField label="Connection" hint={offered.length ? '' : 'None yet: add one.'} bind:value={form.from} options={offered} />
       {#if files}
         <TextField label="Path" hint="A file or a folder." placeholder="customers.csv" bind:value={form.path} />
       {:else}
@@ -114,8 +127,15 @@
       {/if}
     </div>
     <div class="actions">
-      <button type="button" class="button" disabled={action.busy} onclick={discover}>Read columns</button>
+      <button type="button" class="button" disabled={action.busy || !form.from} onclick={discover}>Read columns</button>
+      <button type="button" class="button" onclick={() => (storing = true)}>Add a connection</button>
     </div>
+    {#if !offered.length}
+      <p class="quiet">
+        The operator can also name connections and folders, with <code>--sync-connection</code> and
+        <code>--sync-directory</code> of <code>usher serve</code>.
+      </p>
+    {/if}
   </section>
   {#if columns.length}
     <section class="card panel" aria-label="Schedule">
@@ -201,6 +221,7 @@
     <a class="button" href={stored ? source(stored.name) : '#/sources'}>Cancel</a>
   </div>
 </form>
+{#if storing}<SecretForm connection done={useSecret} close={() => (storing = false)} />{/if}
 
 <style>
   form.manage {

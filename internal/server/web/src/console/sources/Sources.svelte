@@ -21,18 +21,7 @@
 <div class="manage">
   {#if editing}
     {#await load() then [{ sources }, stored]}
-      {#if sources.length}
-        <Editor {sources} {stored} />
-      {:else}
-        <h1>No connections</h1>
-        <div class="card panel">
-          <p>The operator names the databases and folders that sources may read, on every node:</p>
-          <pre>usher serve --sync-connection warehouse=DATABASE_URL --sync-directory exports=/srv/exports</pre>
-          <p class="quiet">
-            <code>DATABASE_URL</code> is an environment variable, so the console never sees a password.
-          </p>
-        </div>
-      {/if}
+      <Editor known={sources} {stored} />
     {:catch error}
       <p class="warning" role="status">{error.message}</p>
     {/await}

@@ -159,9 +159,12 @@ func (e *examination) nodeStatus(ctx context.Context) {
 // alarms reports the faults that the nodes have detected and survived.
 func (e *examination) alarms(by map[string]uint64) {
 	for _, kind := range slices.Sorted(maps.Keys(by)) {
+		found := fmt.Sprintf("%d alarms since the nodes joined; see their logs", by[kind])
+		if kind == "secret_unreadable" { // a state, not a count of events
+			found = "a node lacks the key of a stored secret; its log names the secret and the key"
+		}
 		if by[kind] > 0 {
-			e.add(Failure, checkMembers, kind, fmt.Sprintf("%d alarms since the nodes joined; see their logs", by[kind]),
-				"docs/operations.md#"+kind+" explains the cause and the remedy")
+			e.add(Failure, checkMembers, kind, found, "docs/operations.md#"+kind+" explains the cause and the remedy")
 		}
 	}
 }

@@ -185,7 +185,7 @@ func oneIf(yes bool) float64 {
 // alarmKinds and rejectReasons are exported from the start, at 0, so that the first occurrence shows as an
 // increase.
 func alarmKinds() []partition.AlarmKind {
-	return []partition.AlarmKind{partition.LogGap, partition.LogTailLost, partition.TransitionsLost, partition.SnapshotUnusable, partition.StepPanicked, partition.TransfersStuck, partition.BackfillShort, partition.RegisterDiffered, partition.LogAhead, alarmApplyBlocked}
+	return []partition.AlarmKind{partition.LogGap, partition.LogTailLost, partition.TransitionsLost, partition.SnapshotUnusable, partition.StepPanicked, partition.TransfersStuck, partition.BackfillShort, partition.RegisterDiffered, partition.LogAhead, alarmApplyBlocked, alarmSecretUnreadable}
 }
 
 func rejectReasons() []string {

@@ -83,6 +83,7 @@ usher_alarms_total{kind="log_ahead"} 0
 usher_alarms_total{kind="log_gap"} 2
 usher_alarms_total{kind="log_tail_lost"} 0
 usher_alarms_total{kind="register_differed"} 0
+usher_alarms_total{kind="secret_unreadable"} 0
 usher_alarms_total{kind="snapshot_unusable"} 0
 usher_alarms_total{kind="step_panicked"} 0
 usher_alarms_total{kind="transfers_stuck"} 0
@@ -210,7 +211,7 @@ func TestKindsAreComplete(t *testing.T) {
 	for _, k := range alarmKinds() {
 		kinds = append(kinds, string(k))
 	}
-	if want := append(constants(t, "../../actors/partition/effect.go", "AlarmKind", ""), string(alarmApplyBlocked)); !same(kinds, want) {
+	if want := append(constants(t, "../../actors/partition/effect.go", "AlarmKind", ""), string(alarmApplyBlocked), string(alarmSecretUnreadable)); !same(kinds, want) {
 		t.Errorf("alarms: got %v, want %v", kinds, want)
 	}
 	var causes []string

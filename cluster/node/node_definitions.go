@@ -15,7 +15,7 @@ const (
 	activationTimeout = 10 * time.Second
 	// startAttemptsMax bounds how often concurrent changes make a node plan its definitions again.
 	startAttemptsMax = 32
-	// alarmApplyBlocked is the one alarm that a node raises instead of a partition.
+	// alarmApplyBlocked is an alarm that a node raises instead of a partition.
 	alarmApplyBlocked partition.AlarmKind = "apply_blocked"
 )
 

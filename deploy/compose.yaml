@@ -68,6 +68,7 @@ x-node: &node
     USHER_NATS: &servers nats://n1:4222,nats://n2:4222,nats://n3:4222
     USHER_USER: usher
     USHER_PASSWORD: ${USHER_NODE_PASSWORD:-}
+    USHER_SECRETS_KEY: ${USHER_SECRETS_KEY:-}
     USHER_PARTITIONS: "64"
     USHER_REPLICAS: "3"
     USHER_HTTP: 0.0.0.0:8081

@@ -2148,6 +2148,43 @@ components:
       required:
         - lifted
       type: object
+    ListedSecret:
+      additionalProperties: false
+      properties:
+        by:
+          type: string
+        hosts:
+          description: The only hosts that receive it.
+          items:
+            type: string
+          type: array
+        keyId:
+          description: Identifies the key that encrypted it.
+          type: string
+        name:
+          type: string
+        problem:
+          description: Why the responding node cannot decrypt it.
+          type: string
+        type:
+          description: "destination, or the type of a sync's connection: postgres, mysql, snowflake or s3."
+          type: string
+        updated:
+          format: date-time
+          type: string
+        usedBy:
+          description: The resources that refer to it, as KIND/NAME.
+          items:
+            type: string
+          type: array
+      required:
+        - usedBy
+        - name
+        - type
+        - hosts
+        - keyId
+        - updated
+      type: object
     ListsBadRow:
       additionalProperties: false
       properties:
@@ -3565,6 +3602,64 @@ components:
         - user
         - at
         - rank
+      type: object
+    SecretInfo:
+      additionalProperties: false
+      properties:
+        by:
+          type: string
+        hosts:
+          description: The only hosts that receive it.
+          items:
+            type: string
+          type: array
+        keyId:
+          description: Identifies the key that encrypted it.
+          type: string
+        name:
+          type: string
+        type:
+          description: "destination, or the type of a sync's connection: postgres, mysql, snowflake or s3."
+          type: string
+        updated:
+          format: date-time
+          type: string
+      required:
+        - name
+        - type
+        - hosts
+        - keyId
+        - updated
+      type: object
+    SecretList:
+      additionalProperties: false
+      properties:
+        next:
+          type: string
+        secrets:
+          items:
+            $ref: "#/components/schemas/ListedSecret"
+          type: array
+      required:
+        - secrets
+      type: object
+    SecretRequest:
+      additionalProperties: false
+      properties:
+        connection:
+          description: The value is a database or S3 URL for syncs. It names its own host.
+          type: boolean
+        hosts:
+          description: "The hosts to which destinations may send it: HOST, HOST:PORT or http://HOST:PORT."
+          items:
+            type: string
+          type: array
+        value:
+          description: At most 64 KB. Surrounding white space is dropped.
+          minLength: 1
+          type: string
+      required:
+        - value
       type: object
     SessionConditionCount:
       additionalProperties: false
@@ -8073,6 +8168,220 @@ paths:
         - {}
       summary: Create or replace a resource
       x-scope: edit
+  /v1/secrets:
+    get:
+      operationId: list-secrets
+      parameters:
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SecretList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the stored secrets, without their values
+      x-scope: admin
+  /v1/secrets/{name}:
+    delete:
+      operationId: delete-secret
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "204":
+          description: No Content
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Delete a secret that nothing uses
+      x-scope: admin
+    put:
+      description: Destinations and syncs refer to it as `${secret:NAME}`. No route returns the value.
+      operationId: set-secret
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SecretRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SecretInfo"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Store a secret, or replace its value and hosts
+      x-scope: admin
   /v1/session:
     post:
       description: On NATS, this query is `usher.session`.

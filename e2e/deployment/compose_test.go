@@ -48,6 +48,9 @@ func TestComposeCluster(t *testing.T) {
 				env[key] = key
 			}
 		}
+		if key := env["USHER_SECRETS_KEY"]; key != "" {
+			env["USHER_SECRETS_KEY"] = key + key // a key has at least 32 characters
+		}
 		binary := must(build())
 		if service.Image != "" {
 			binary = natsServer()

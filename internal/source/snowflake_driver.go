@@ -98,7 +98,7 @@ func (t snowflakeTransport) RoundTrip(request *http.Request) (*http.Response, er
 		return refuse(request), nil
 	}
 	response, err := t.base.RoundTrip(request)
-	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted || errors.Is(err, ErrPrivate) {
 		t.fail(err)
 	}
 	return response, err

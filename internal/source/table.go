@@ -88,6 +88,8 @@ type Row struct {
 var (
 	// ErrSource is returned when From names nothing that can be read.
 	ErrSource = errors.New("expected a database URL, such as postgres://user@host/name or mysql://user@host/name, a folder, an s3:// URL, or a file that ends in .csv, .tsv, .txt, .jsonl, .ndjson, .json (.gz too), .parquet or .xlsx; --format names the format of another file")
+	// ErrPrivate is the refusal of a Table.Dial that guards against private addresses.
+	ErrPrivate = errors.New("the connection has a private address")
 	// ErrColumn is returned when a table has no column of a wanted name.
 	ErrColumn = errors.New("no such column")
 	// ErrNoKey marks a row whose key is empty or null.

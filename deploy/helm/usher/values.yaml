@@ -28,7 +28,7 @@ passwords:
   secret: usher-passwords
   # Generate the Secret, and keep it across upgrades and uninstalls. Set this to false and
   # supply your own if the chart is rendered without access to the cluster, as Argo CD does:
-  # each rendering would generate new passwords.
+  # each rendering would generate new passwords. The same holds for the Secret usher-secrets-key.
   create: true
 
 node:

@@ -83,7 +83,7 @@ func (c *Catalog) storedConnection(ctx context.Context, name string) (connection
 func (c *Catalog) dialStored(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := c.guard.Dial(ctx, network, address)
 	if errors.Is(err, preset.ErrPrivate) { // without the address, which would reveal how internal names resolve
-		return nil, errors.New("the connection has a private address; allow it with `usher serve --sync-allow-private HOST:PORT`")
+		return nil, fmt.Errorf("%w; allow it with `usher serve --sync-allow-private HOST:PORT`", source.ErrPrivate)
 	}
 	return conn, err
 }

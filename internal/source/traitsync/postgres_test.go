@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/testutil/testdb"
@@ -162,6 +163,8 @@ type silencedCatalog struct {
 	Catalog
 	silent atomic.Bool
 }
+
+func (c *silencedCatalog) WithSecrets(*secret.Store) syncs.Engine { return c }
 
 func (c *silencedCatalog) Run(ctx context.Context, conn *bus.Conn, job *syncs.Job, out *syncs.Run) error {
 	if c.silent.Load() {

@@ -82,6 +82,14 @@ env:
       secretKeyRef:
         name: {{ quote $all.passwords.secret }}
         key: USHER_{{ upper .component }}_PASSWORD
+  {{- if eq .component "node" }}
+  - name: USHER_SECRETS_KEY
+    valueFrom:
+      secretKeyRef:
+        name: {{ include "usher.name" .root }}-secrets-key
+        key: USHER_SECRETS_KEY
+        optional: true
+  {{- end }}
   {{- if $all.nats.tlsSecret }}
   - {name: USHER_TLS_CA, value: /etc/usher/nats/ca.crt}
   {{- if $all.nats.clientCertificate }}

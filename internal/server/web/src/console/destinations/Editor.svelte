@@ -141,9 +141,21 @@
         />
         <SelectField label="Send to" bind:value={() => form.to, setPreset} options={presets} />
         {#if http}
-          <TextField label="Signing secret" hint="Optional." bind:value={form.secret} placeholder={exampleSecret} list="secrets" />
+          <TextField
+            label="Signing secret"
+            hint="Optional."
+            bind:value={form.secret}
+            placeholder={exampleSecret}
+            list="secrets"
+          />
         {:else}
-          <TextField label="Credentials" bind:value={form.credentials} placeholder={exampleSecret} list="secrets" required />
+          <TextField
+            label="Credentials"
+            bind:value={form.credentials}
+            placeholder={exampleSecret}
+            list="secrets"
+            required
+          />
         {/if}
         <TextField
           label="URL"

@@ -4,6 +4,7 @@
   import { Polled } from '../manage/request.svelte'
   import Table from '../manage/Table.svelte'
   import { listAll } from '../rest'
+  import { sentence } from '../words'
   import Remove from './Remove.svelte'
   import SecretForm from './SecretForm.svelte'
   import { day, secretReference } from './words'
@@ -27,7 +28,7 @@
 {#if secrets.error}<p class="warning" role="status">{secrets.error}</p>{/if}
 {#if secrets.value}
   {#each secrets.value as { name, problem } (name)}
-    {#if problem}<p class="warning">{problem.replace('unusable secret: ', '').replaceAll('`', '')}.</p>{/if}
+    {#if problem}<p class="warning">{sentence(problem)}</p>{/if}
   {/each}
   <Table label="Secrets" columns={['Reference', 'Sent only to', 'Used by', 'Stored', 'Actions']} right={['Actions']}>
     {#each secrets.value as { name, type, hosts, usedBy, updated, problem } (name)}
@@ -44,8 +45,10 @@
           <button
             class="button small"
             aria-label="Replace {name}"
-            onclick={() => (form = { name, hosts, connection, replaces: true })}>Replace</button
+            onclick={() => (form = { name, hosts, connection, replaces: true })}
           >
+            Replace
+          </button>
           <Remove verb="Delete" collection="secrets" {name} done={() => secrets.refresh()}>
             Only a secret that nothing uses can be deleted. This cannot be undone.
           </Remove>

@@ -26,7 +26,9 @@
   let sources = $derived(known)
   let storing = $state(false)
   const offered = $derived(
-    sources.map((s) => [`${s.kind}/${s.name}`, `${s.name.replace(/^\$\{secret:(.*)\}$/, '$1, stored')} (${s.type})`] as const),
+    sources.map(
+      (s) => [`${s.kind}/${s.name}`, `${s.name.replace(/^\$\{secret:(.*)\}$/, '$1, stored')} (${s.type})`] as const,
+    ),
   )
   let form = $state({ ...structuredClone(before), from: before.from || untrack(() => offered[0]?.[0] ?? '') })
   let found = $state.raw<Preview>() // the source's own columns
@@ -102,7 +104,12 @@
         maxlength={64}
         disabled={!!stored}
       />
-      <SelectField label="Connection" hint={offered.length ? '' : 'None yet: add one.'} bind:value={form.from} options={offered} />
+      <SelectField
+        label="Connection"
+        hint={offered.length ? '' : 'None yet: add one.'}
+        bind:value={form.from}
+        options={offered}
+      />
       {#if files}
         <TextField label="Path" hint="A file or a folder." placeholder="customers.csv" bind:value={form.path} />
       {:else}

@@ -117,7 +117,7 @@ func commandGroups(term *terminal) []commandGroup {
 		group("Use audiences", newMembers, newWatch, newLift, newDestinations, newWebhooks),
 		group("Look into users and events", newInspect, newTimeline, newExplain, newEvents),
 		group("Erase users", newForget, newErasures),
-		group("Control access", newKeys, newTokens, newAccounts, newAuth, newAudit),
+		group("Control access", newKeys, newTokens, newSecrets, newAccounts, newAuth, newAudit),
 		group("Operate", newStatus, newDoctor, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate),
 	}
 }

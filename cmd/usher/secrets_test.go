@@ -102,7 +102,7 @@ func TestStoredSecretReachesNoPrivateAddress(t *testing.T) {
 	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a private address was reached") }))
 	defer other.Close()
 	r.setSecret(exitOK, "stored", "s3cr3t-value", "crm", "--host", other.URL)
-	r.run(exitOK, "", "apply", write(t, "crm.yaml", "destination: crm\nurl: "+other.URL+"\nsecret: ${secret:crm}\n"))
+	r.run(exitOK, "", "apply", write(t, "crm.yaml", "destination: crm\nurl: "+other.URL+"\nheaders: {X-Api-Key: '${secret:crm}'}\n"))
 	r.run(exitFailed, "--destination-allow-private", "destinations", "test", "crm")
 }
 

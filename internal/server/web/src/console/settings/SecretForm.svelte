@@ -54,7 +54,7 @@
     label={connection ? 'Connection URL' : 'Value'}
     hint={connection
       ? 'PostgreSQL, Redshift, MySQL, Snowflake or S3, such as postgres://user:password@db.example/shop.'
-      : "The vendor's API key, a service account's JSON, or a signing secret."}
+      : "The vendor's API key, a service account's JSON, or a signing secret: whsec_ and base64."}
     type="password"
     autocomplete="new-password"
     bind:value={form.value}

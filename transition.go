@@ -1,10 +1,7 @@
 package usher
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -111,19 +108,19 @@ type Transition struct {
 
 // ID returns the transition's unique id, 32 hexadecimal digits. It is the same for every consumer and every
 // redelivery, so use it to deduplicate, or pass it on as an idempotency key. It is a hash, and does not
-// contain the user's key.
+// contain the user's key. The JSON has it as "id".
 func (t Transition) ID() string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", t.Audience, t.Position, t.Key))
-	return hex.EncodeToString(sum[:16])
+	return (&membership.Transition{Audience: t.Audience, Position: t.Position, Key: t.Key}).ID()
 }
 
 // MarshalJSON returns the JSON from which the transition was decoded, so it does not reflect changes to the
-// fields. It fails for a Transition that was not decoded, such as the zero value.
+// fields. It adds "id" if an earlier release stored the transition without one. It fails for a Transition that
+// was not decoded, such as the zero value.
 func (t Transition) MarshalJSON() ([]byte, error) {
 	if t.wire == nil {
 		return nil, &json.UnsupportedValueError{Str: "a transition that was not received"}
 	}
-	return t.wire, nil
+	return membership.WithID(t.wire), nil
 }
 
 // UnmarshalJSON decodes a transition from its wire format. Use it to read the stream with your own NATS

@@ -29,8 +29,9 @@ func TestTransitionFromTheWire(t *testing.T) {
 		t.Errorf("because %+v", got.Because)
 	}
 	back, err := got.MarshalJSON()
-	if err != nil || string(back) != onTheWire {
-		t.Errorf("marshalled %s, %v; want what was read", back, err)
+	const id = "ddb842b4acc059d3b0fada107373e610"
+	if err != nil || got.ID() != id || string(back) != onTheWire[:len(onTheWire)-1]+`,"id":"`+id+`"}` {
+		t.Errorf("id %s, marshalled %s, %v; want what was read, with the id %s", got.ID(), back, err, id)
 	}
 }
 

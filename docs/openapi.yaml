@@ -4173,6 +4173,8 @@ components:
           type:
             - string
             - "null"
+        id:
+          type: string
         imported:
           type: boolean
         inexact:
@@ -4209,6 +4211,7 @@ components:
           type: integer
       required:
         - type
+        - id
         - audience
         - version
         - key

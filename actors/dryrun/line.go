@@ -151,5 +151,5 @@ func (l *Lines) skip() error {
 }
 
 // AppendTransition appends a transition as one JSON object: key, audience, n,
-// type, at and cause first, then the other fields of a published transition.
+// type, at and cause first, then the other fields of a published transition except its id.
 func AppendTransition(dst []byte, p *membership.Published) []byte { return p.AppendJSONKeyFirst(dst) }

@@ -102,7 +102,7 @@ func TestAppendTransition(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := decoded(t, string(wire)); !reflect.DeepEqual(got, want) {
+		if want := decoded(t, strings.Replace(string(wire), `"id":"`+p.ID()+`",`, "", 1)); !reflect.DeepEqual(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	}

@@ -240,7 +240,7 @@ func (j *Journal) transitions(ctx context.Context, registers []string) ([]json.R
 			break
 		}
 		if json.Valid(m.Data) { // not a deletion marker
-			bodies = append(bodies, m.Data)
+			bodies = append(bodies, membership.WithID(m.Data))
 		}
 	}
 	return bodies, errors.Join(failed, ctx.Err())

@@ -1,6 +1,7 @@
 package destination
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -54,6 +55,19 @@ func newRecord(subject string, seq uint64, stored time.Time, header nats.Header,
 func (r *record) transition() (*usher.Transition, error) {
 	t := new(usher.Transition)
 	return t, t.UnmarshalJSON(r.data)
+}
+
+// transitionAs returns the transition with another id in its JSON.
+func (r *record) transitionAs(id string) (*usher.Transition, error) {
+	t, err := r.transition()
+	if err != nil {
+		return nil, err
+	}
+	wire, err := t.MarshalJSON()
+	if err != nil {
+		return nil, err
+	}
+	return t, t.UnmarshalJSON(bytes.Replace(wire, []byte(t.ID()), []byte(id), 1))
 }
 
 // isMerge reports whether an identity merge caused a transition of this type.

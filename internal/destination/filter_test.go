@@ -142,3 +142,17 @@ func TestSignIn(t *testing.T) {
 		})
 	}
 }
+
+// TestReplacementHasTheDeliverysID sends a later entry, stored without an id, in place of a waiting one.
+func TestReplacementHasTheDeliverysID(t *testing.T) {
+	const id = "0123456789abcdef0123456789abcdef"
+	later := record{data: []byte(`{"type":"entered","audience":"cart","key":"u","n":3,"position":"3-3-0"}`)}
+	sent, err := later.transitionAs(id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := `{"type":"entered","audience":"cart","key":"u","n":3,"position":"3-3-0","id":"` + id + `"}`
+	if got, err := sent.MarshalJSON(); err != nil || string(got) != want {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}

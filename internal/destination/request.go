@@ -166,7 +166,7 @@ func (s *scheduler) encode(d *delivery, send *record, to *Recipient) (preset.Ite
 	}
 	id := t.ID()
 	if send != d.record {
-		if t, err = send.transition(); err != nil {
+		if t, err = send.transitionAs(id); err != nil {
 			return preset.Item{}, errUnreadable
 		}
 	}

@@ -1,6 +1,9 @@
 package membership
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -82,10 +85,46 @@ func ParsePosition(s string) (Position, error) {
 	return p, nil
 }
 
+// ID returns the transition's id: 32 hexadecimal digits of a hash of its audience, position and key. Receivers
+// store it to deduplicate, so the formula must not change.
+func (t *Transition) ID() string { return string(t.appendID(nil)) }
+
+func (t *Transition) appendID(dst []byte) []byte {
+	text := append(make([]byte, 0, 192), t.Audience...)
+	text = t.Position.append(append(text, ' '))
+	sum := sha256.Sum256(append(append(text, ' '), t.Key...))
+	return hex.AppendEncode(dst, sum[:16])
+}
+
+// WithID returns a transition's JSON with the member id, which earlier releases did not store. It returns
+// data itself if that has an id or is not a transition.
+func WithID(data []byte) []byte {
+	if bytes.HasPrefix(data, []byte(`{"type":"entered","id":`)) || bytes.HasPrefix(data, []byte(`{"type":"exited","id":`)) {
+		return data
+	}
+	var w struct {
+		ID       string      `json:"id"`
+		Audience AudienceKey `json:"audience"`
+		Key      UserKey     `json:"key"`
+		Position string      `json:"position"`
+	}
+	if json.Unmarshal(data, &w) != nil || w.ID != "" {
+		return data
+	}
+	position, err := ParsePosition(w.Position)
+	if err != nil {
+		return data
+	}
+	t := Transition{Audience: w.Audience, Key: w.Key, Position: position}
+	out := slices.Concat(data[:bytes.LastIndexByte(data, '}')], []byte(`,"id":"`))
+	return append(t.appendID(out), `"}`...)
+}
+
 // wireTransition is the JSON form; the order of its fields is the order on
 // the wire.
 type wireTransition struct {
 	Type        string      `json:"type"`
+	ID          string      `json:"id"`
 	Audience    AudienceKey `json:"audience"`
 	Version     uint64      `json:"version"`
 	Key         UserKey     `json:"key"`

@@ -13,7 +13,7 @@ import (
 // AppendJSON appends the transition as SPEC.md, "Transitions", shows it.
 func (p *Published) AppendJSON(dst []byte) []byte { return (*Encoder)(nil).Append(dst, p) }
 
-// AppendJSONKeyFirst appends the same members, of which key, audience, n,
+// AppendJSONKeyFirst appends a simulated transition: the same members except id, of which key, audience, n,
 // type, at and cause come first.
 func (p *Published) AppendJSONKeyFirst(dst []byte) []byte {
 	return (*Encoder)(nil).AppendKeyFirst(dst, p)
@@ -22,6 +22,7 @@ func (p *Published) AppendJSONKeyFirst(dst []byte) []byte {
 // Append is [Published.AppendJSON] with the encoder's cache.
 func (e *Encoder) Append(dst []byte, p *Published) []byte {
 	dst = appendQuoted(append(dst, `{"type":`...), p.Kind.String())
+	dst = append(p.appendID(append(dst, `,"id":"`...)), '"')
 	dst = appendQuoted(append(dst, `,"audience":`...), string(p.Audience))
 	dst = strconv.AppendUint(append(dst, `,"version":`...), p.Version, 10)
 	dst = appendQuoted(append(dst, `,"key":`...), string(p.Key))

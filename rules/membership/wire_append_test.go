@@ -2,7 +2,11 @@ package membership
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"strings"
@@ -43,6 +47,26 @@ func TestAppendJSONEqualsLibrary(t *testing.T) {
 	}
 }
 
+func TestWithID(t *testing.T) {
+	const (
+		id  = `"id":"709585ffed0e87a91717f680529ddc7e"`
+		old = `{"type":"entered","audience":"a","key":"u","position":"1-2-0","data":{"id":"x"}`
+	)
+	for data, want := range map[string]string{
+		old + "}":                    old + "," + id + "}",
+		old + "}\n":                  old + "," + id + "}",
+		old + `,"id":"other"}`:       "",
+		`{"type":"exited","id":"x"}`: "",
+		`{"position":"x"}`:           "",
+		"null":                       "",
+		"":                           "",
+	} {
+		if got := string(WithID([]byte(data))); got != cmp.Or(want, data) {
+			t.Errorf("WithID(%q) = %q, want %q", data, got, cmp.Or(want, data))
+		}
+	}
+}
+
 // TestFormatTimeEqualsLibrary formats random instants and every day.
 func TestFormatTimeEqualsLibrary(t *testing.T) {
 	r := rand.New(rand.NewPCG(11, 12))
@@ -66,8 +90,9 @@ func TestFormatTimeEqualsLibrary(t *testing.T) {
 const dayMillis = 24 * 60 * 60 * 1000
 
 func libraryJSON(p *Published) ([]byte, error) {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", p.Audience, p.Position, p.Key))
 	w := wireTransition{
-		Type: p.Kind.String(), Audience: p.Audience, Version: p.Version, Key: p.Key,
+		Type: p.Kind.String(), ID: hex.EncodeToString(sum[:16]), Audience: p.Audience, Version: p.Version, Key: p.Key,
 		Scope: p.Scope, UserID: p.UserID, AnonymousID: p.AnonymousID, SessionID: p.SessionID,
 		N: p.N, Position: p.Position.String(), At: FormatTime(p.Position.At),
 		Cause: p.Cause, Because: p.Because, Shadow: p.Shadow,

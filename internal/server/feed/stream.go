@@ -64,6 +64,7 @@ const (
 
 // Change is one entry or exit as a browser receives it. Instants are RFC 3339.
 type Change struct {
+	ID        string               `json:"id"`
 	Audience  usher.AudienceKey    `json:"audience"`
 	Type      usher.TransitionType `json:"type"`
 	At        time.Time            `json:"at"`     // when it happened
@@ -393,7 +394,9 @@ func (s *stream) decode(c change) (*Change, error) {
 	if err := t.UnmarshalJSON(c.data); err != nil {
 		return nil, fmt.Errorf("transition %d: %w", c.sequence, err)
 	}
-	out := &Change{Audience: t.Audience, Type: t.Type, At: t.At, Stored: c.stored, Cause: t.Cause, Event: t.Event, MessageID: t.MessageID}
+	out := &Change{
+		ID: t.ID(), Audience: t.Audience, Type: t.Type, At: t.At, Stored: c.stored, Cause: t.Cause, Event: t.Event, MessageID: t.MessageID,
+	}
 	if !t.ExpiresAt.IsZero() {
 		out.ExpiresAt = &t.ExpiresAt
 	}

@@ -187,7 +187,7 @@ func (st *step) apply() *membership.Rejection {
 	case rules.RulesInput:
 		st.applyRules(st.in.Rules, st.in.Backfill)
 	case rules.TransferInput:
-		if !st.in.Transfer.Recalled {
+		if !st.in.Transfer.Recalled && st.in.Transfer.Kind != rules.ErasureTransfer { // neither renews the retention
 			st.s.lastMessageAt = st.in.At
 		}
 		if st.in.Transfer.Imported {

@@ -66,6 +66,8 @@ type Expected struct {
 	TimeAlone  bool
 	anySession bool     // the session's id and bounds are uncertain
 	anyData    []string // fields that are not certain
+
+	orMergedWith []membership.UserKey // the other right values of MergedWith
 }
 
 // Rejected is a message that must be in the rejected stream.

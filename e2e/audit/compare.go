@@ -101,6 +101,9 @@ func compareRecord(name string, wanted []Expected, stored []membership.Published
 				want.Cause = got.Cause
 			}
 		}
+		if slices.Contains(wanted[place].orMergedWith, got.MergedWith) {
+			want.MergedWith = got.MergedWith
+		}
 		if wrong := cmp.Or(unequal(&want, got), wrongData(&wanted[place], got)); wrong != "" {
 			differ(Wrong, "%s: %s", describe(got), wrong)
 		}

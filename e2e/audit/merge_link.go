@@ -354,6 +354,9 @@ func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 		if len(stays.entries)+len(stays.goals) == 0 {
 			return out
 		}
+		if !given.surelyRetained(stays.entries) {
+			defer k.wait.keepMergedWith()()
+		}
 	}
 	k.checkRuleChange(p, stays.entries, len(out) > 0)
 	if k.now-p.linkedAt > importedAfter {

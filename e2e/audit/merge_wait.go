@@ -95,6 +95,16 @@ func (w *wait) note(why cause) {
 	}
 }
 
+// keepMergedWith precedes the merge of a part of a history of which the engine may retain nothing. It then
+// merges nothing, and still names the wait's previous merge. The result is called after the merge. w may be nil.
+func (w *wait) keepMergedWith() (after func()) {
+	if w == nil || w.why.word != membership.CauseMerge {
+		return func() {}
+	}
+	earlier := append(slices.Clip(w.why.orWith), w.why.with)
+	return func() { w.why.orWith = earlier }
+}
+
 // moveRecord moves a waiting member whose audience became a shadow, or ceased to be one.
 func (k *keyAudit) moveRecord(key membership.AudienceKey, why cause) {
 	if k.audiences[key].member {

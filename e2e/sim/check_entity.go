@@ -165,6 +165,11 @@ func (w *world) erasureOf(c *audit.Claim) (user membership.UserKey, at membershi
 	if w.resetWithin(c.Owner, min(first.stepped, c.At)+1, max(first.stepped, c.At)) { // it lost the link or the list
 		return "", at
 	}
+	if slices.ContainsFunc(w.wrote[[2]membership.UserKey{c.Owner, c.Entity}], func(at int64) bool {
+		return c.At+int64(forgetAnonymousMin) <= at && at <= first.stepped
+	}) { // the list's entry may have expired, and a later write decides whose the entity is
+		return "", at
+	}
 	return first.User, w.erasures[first.User][0].Before
 }
 

@@ -30,10 +30,9 @@
 // expiry of idle keys, but not of old exits; for rule 13, damaged snapshots, but not queue lengths.
 //
 // The TestTwin tests are differential: they compare user states alone with the auditor, or entities with the
-// same events re-keyed by their sender. The TestLaw tests are
-// property tests of both, for any audiences and events: arrival order does not matter, duplicates count once,
-// no deadline is missing, a negation is the opposite, and a merged user is like one who had a single id
-// throughout, even on a shared device.
+// same events re-keyed by their sender. The TestLaw tests are property tests of user states and the auditor, for
+// any audiences and events: arrival order does not matter, duplicates count once, no deadline is missing, a
+// negation is the opposite, and a merged user is like one who had a single id throughout, even on a shared device.
 //
 // The files are named by topic: world_ schedules a run, owner_ plays the actors and the bus around a machine,
 // fault_ injects faults, traffic_ draws messages, and check_ verifies the results. driver.go runs user states

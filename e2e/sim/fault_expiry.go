@@ -40,6 +40,9 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 	if t := in.Transfer; t != nil && t.Kind == rules.LinkTransfer && !out.Skipped {
 		w.linked[key] = append(w.linked[key], steppedLink{t.Link, in.At})
 	}
+	for _, t := range out.Transfers {
+		w.wrote[[2]membership.UserKey{key, t.To}] = append(w.wrote[[2]membership.UserKey{key, t.To}], in.At)
+	}
 	if in.Kind == rules.TickInput || out.Skipped {
 		return
 	}

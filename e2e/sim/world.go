@@ -73,6 +73,7 @@ type world struct {
 	dropped         map[logPlace]bool                        // the model of that list drops them; set by the checks
 	resets          map[membership.UserKey][]int64           // when a key was found without a state
 	linked          map[membership.UserKey][]steppedLink     // the links that each key received
+	wrote           map[[2]membership.UserKey][]int64        // when one key sent a transfer to another
 	unscanned       map[membership.UserKey][]uint64          // the log's end at each scan that missed a key to erase
 	prepared        map[preparation]uint64                   // the last sequence that each preparation read
 	skippedKeys     map[preparation][]membership.UserKey     // the keys that it skipped, because they were to be erased
@@ -102,7 +103,7 @@ func newWorld(cfg Config) *world {
 		prepared: make(map[preparation]uint64), skippedKeys: make(map[preparation][]membership.UserKey),
 		deleted: make(map[logPlace]bool), purgedSnapshots: make(map[membership.UserKey][]byte),
 		dropped: make(map[logPlace]bool), resets: make(map[membership.UserKey][]int64), unscanned: make(map[membership.UserKey][]uint64),
-		linked:       make(map[membership.UserKey][]steppedLink),
+		linked: make(map[membership.UserKey][]steppedLink), wrote: make(map[[2]membership.UserKey][]int64),
 		beforeDamage: make(map[membership.UserKey]*partition.Snapshot),
 		trace:        trace{on: cfg.Trace},
 	}

@@ -1,0 +1,36 @@
+package sim
+
+import (
+	"flag"
+	"testing"
+)
+
+var entitiesFlag = flag.Int("entities", 10, "seeds of TestEntities")
+
+// TestEntities is the simulation with entities beside identity merges.
+func TestEntities(t *testing.T) {
+	first, n := *firstFlag, uint64(*entitiesFlag)
+	if *seedFlag >= 0 {
+		first, n = uint64(*seedFlag), 1
+	}
+	faults, red := make(map[string]int), 0
+	for _, r := range runSeeds(first, n, Config{SignIns: true, Entities: true, Trace: *seedFlag >= 0 && testing.Verbose()}) {
+		if add(faults, r.report.Faults); r.report.Trace != "" {
+			t.Log("\n" + r.report.Trace)
+		}
+		if r.report.Red() {
+			if red++; red <= 10 {
+				t.Errorf("seed %d: %v\n%s", r.seed, r.report.Err, lines(r.report.Differences))
+			}
+		}
+	}
+	t.Logf("%d seeds, %d red\n%s", n, red, table(faults))
+	if *seedFlag < 0 {
+		checkCovered(t, "fault", faults, []string{
+			"crash", "two owners", "transfer stored again", "transfer delayed", "message: duplicate messageId",
+			"copy judged by the auditor", "entity's transition judged by the auditor", "entity's transition by rule_changed",
+			"owner replaced", "owner erased with a copy in flight", "entity erased with its owner",
+			"user erased with a merged id's entities",
+		})
+	}
+}

@@ -105,6 +105,7 @@ type server struct {
 	console         *webconsole.Console // nil without --http
 	gatewayListener *listener.Listener  // nil without --gateway
 	gateway         *ingress.Server     // nil until the gateway serves
+	localGateway    *ingress.Mounted    // see mountLocalGateway
 	tracer          *tracing.Tracer     // nil without tracing
 }
 
@@ -341,6 +342,8 @@ func (s *server) stopGateway() error {
 		return s.gateway.Stop(drainMax)
 	case s.gatewayListener != nil:
 		return s.gatewayListener.Stop()
+	case s.localGateway != nil:
+		return s.localGateway.Close()
 	default:
 		return nil
 	}

@@ -6,12 +6,14 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	webconsole "github.com/usher-audiences/usher/internal/server/console"
+	"github.com/usher-audiences/usher/internal/server/ingress"
 	"github.com/usher-audiences/usher/internal/server/listener"
 )
 
@@ -20,7 +22,10 @@ func (s *server) serveHTTP(ctx context.Context) error {
 	cfg := consoleConfig(s.node, s.log, s.httpListener, s.flags.anonymous())
 	cfg.RequireAuth, cfg.Loopback, cfg.OIDC = s.flags.requireAuth, isLocal(s.flags.http), s.oidc
 	cfg.Setup = s.flags.logFormat != "json" // only the text banner shows the code
-	cfg.Gateway = s.gatewayURL()
+	mux := http.NewServeMux()
+	if cfg.Gateway = s.gatewayURL(); cfg.Gateway == "" && cfg.Open && cfg.Loopback && !cfg.RequireAuth && cfg.OIDC == nil {
+		cfg.Gateway, cfg.GatewayLocal = s.mountLocalGateway(mux), true
+	}
 	if cfg.OIDC != nil {
 		if err := auth.RecordOIDC(ctx, s.node.Conn()); err != nil {
 			return err
@@ -31,7 +36,6 @@ func (s *server) serveHTTP(ctx context.Context) error {
 	if s.flags.pprof {
 		profiles = listener.WithProfiles(profiles)
 	}
-	mux := http.NewServeMux()
 	mux.Handle("/", s.console)
 	mux.HandleFunc("/debug/pprof/", func(w http.ResponseWriter, r *http.Request) {
 		if cfg.RequireAuth || !webconsole.Here(r) {
@@ -42,6 +46,21 @@ func (s *server) serveHTTP(ctx context.Context) error {
 	})
 	s.httpListener.Serve(mux)
 	return nil
+}
+
+// mountLocalGateway accepts events from this machine below /gateway, so that the first run needs no flag, and
+// returns that URL. The caller ensures that local clients may publish on NATS anyway.
+func (s *server) mountLocalGateway(mux *http.ServeMux) string {
+	at := &url.URL{Scheme: "http", Host: s.httpListener.Addr().String(), Path: "/gateway"}
+	s.localGateway = &ingress.Mounted{Conn: s.node.Conn(), PublicURL: at, Logger: s.log}
+	mux.HandleFunc(at.Path+"/", func(w http.ResponseWriter, r *http.Request) {
+		if !webconsole.Here(r) {
+			api.WriteError(w, api.Errorf(http.StatusForbidden, api.CodeForbidden, "this address accepts events only directly from this machine: start the node with --gateway ADDRESS"))
+			return
+		}
+		s.localGateway.ServeHTTP(w, r)
+	})
+	return at.String()
 }
 
 // gatewayURL returns where a page reaches the node's gateway, or "" if it has none.

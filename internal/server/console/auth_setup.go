@@ -15,6 +15,7 @@ import (
 type setupStatus struct {
 	Available bool   `json:"available"` // a setup code can create the first account
 	Gateway   string `json:"gateway"`
+	Local     bool   `json:"local,omitempty"` // only this machine can reach the gateway
 }
 
 // SetupCode returns the code with which a local user can create the first administrator
@@ -38,7 +39,7 @@ func (con *Console) setupAvailable(ctx context.Context) (bool, error) {
 
 func (con *Console) describeSetup(r *http.Request) (any, error) {
 	available, err := con.setupAvailable(r.Context())
-	return setupStatus{Available: available, Gateway: con.Gateway}, err
+	return setupStatus{Available: available, Gateway: con.Gateway, Local: con.GatewayLocal}, err
 }
 
 // setUp creates the first administrator account and signs it in.

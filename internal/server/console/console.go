@@ -26,6 +26,8 @@ type Config struct {
 	Port string
 	// Open lets local users, who may read without an account, also change audiences.
 	Open bool
+	// OpenAdmin makes those users administrators. It is for a temporary installation, and needs Open.
+	OpenAdmin bool
 	// RequireAuth treats no request as local: without an account the console is closed.
 	RequireAuth bool
 	// Loopback says that the address is a loopback one, so that a request without a
@@ -36,6 +38,8 @@ type Config struct {
 	Setup bool
 	// Gateway is the URL of the node's event gateway, for the snippet; empty if it has none.
 	Gateway string
+	// GatewayLocal says that only this machine can reach Gateway.
+	GatewayLocal bool
 	// OIDC enables single sign-on. Nil disables it.
 	OIDC *sso.Client
 	// API serves the routes below /v1. Default: those of Node.

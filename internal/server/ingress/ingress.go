@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"sync"
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
@@ -33,6 +34,7 @@ type Server struct {
 	URL     string
 	Metrics *Metrics
 
+	handler      *gateway.Gateway
 	server       *gateway.Server
 	feed         *feed.Feed
 	keys         *gateway.StoredKeys // nil with AnyKey
@@ -42,32 +44,41 @@ type Server struct {
 
 // Start serves on a listener. It closes the listener if it fails.
 func Start(l net.Listener, conn *bus.Conn, cfg Config) (*Server, error) {
-	s := &Server{URL: "http://" + l.Addr().String(), notice: cfg.Notice, Metrics: newMetrics()}
-	if cfg.TLS != nil {
+	s, err := assemble(conn, cfg)
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	if s.URL = "http://" + l.Addr().String(); cfg.TLS != nil {
 		s.URL = "https://" + l.Addr().String()
 	}
+	s.server = gateway.Serve(l, s.handler, conn.Connected, cfg.TLS)
+	return s, nil
+}
+
+// assemble returns a server that has its handler, but no listener.
+func assemble(conn *bus.Conn, cfg Config) (*Server, error) {
+	s := &Server{notice: cfg.Notice, Metrics: newMetrics()}
 	events := gateway.Config{Log: conn, Addresses: cfg.Addresses, Logger: cfg.Logger, PublicURL: cfg.PublicURL, Observer: s.Metrics}
 	var err error
 	if !cfg.AnyKey {
 		if s.keys, err = gateway.NewStoredKeys(conn); err != nil {
-			return nil, errors.Join(err, l.Close())
+			return nil, err
 		}
 		events.Keys = s.keys
 	}
 	if s.placeholders, err = conn.FollowPlaceholders(); err != nil {
-		return nil, errors.Join(err, l.Close())
+		s.unfollow()
+		return nil, err
 	}
 	events.Placeholders = s.placeholders
-	handler, err := gateway.New(events)
-	if err == nil {
+	if s.handler, err = gateway.New(events); err == nil {
 		s.feed, err = feed.New(feed.Config{Conn: conn.NATS()})
 	}
 	if err != nil {
-		s.placeholders.Close()
-		return nil, errors.Join(err, l.Close())
+		s.unfollow()
+		return nil, err
 	}
-	MountFeed(handler, s.feed)
-	s.server = gateway.Serve(l, handler, conn.Connected, cfg.TLS)
+	MountFeed(s.handler, s.feed)
 	return s, nil
 }
 
@@ -75,11 +86,64 @@ func Start(l net.Listener, conn *bus.Conn, cfg Config) (*Server, error) {
 func (s *Server) Stop(drain time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), s.notice+drain)
 	defer cancel()
-	defer s.placeholders.Close()
-	if s.keys != nil {
-		defer s.keys.Close()
-	}
+	defer s.unfollow()
 	return s.server.Stop(ctx, s.notice, s.feed.Close)
+}
+
+// unfollow stops following the write keys and the placeholder ids.
+func (s *Server) unfollow() {
+	if s.placeholders != nil {
+		s.placeholders.Close()
+	}
+	if s.keys != nil {
+		s.keys.Close()
+	}
+}
+
+// Mounted is a gateway on another server's listener. It starts at its first request, so an unused one costs
+// nothing. It always requires a write key.
+type Mounted struct {
+	Conn      *bus.Conn
+	PublicURL *url.URL // includes the path at which it is mounted
+	Logger    *slog.Logger
+
+	mu     sync.Mutex
+	server *Server // nil until the first request
+	closed bool
+}
+
+// ServeHTTP serves the gateway's routes below the path of PublicURL.
+func (m *Mounted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s, err := m.started()
+	if err != nil {
+		gateway.Refuse(w, http.StatusServiceUnavailable, "unavailable", err.Error())
+		return
+	}
+	http.StripPrefix(m.PublicURL.Path, s.handler).ServeHTTP(w, r)
+}
+
+func (m *Mounted) started() (_ *Server, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch {
+	case m.closed:
+		return nil, errors.New("the node is stopping")
+	case m.server == nil:
+		m.server, err = assemble(m.Conn, Config{PublicURL: m.PublicURL, Logger: m.Logger})
+	}
+	return m.server, err
+}
+
+// Close ends the browsers' streams, and refuses further requests.
+func (m *Mounted) Close() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.server
+	if m.server, m.closed = nil, true; s == nil {
+		return nil
+	}
+	defer s.unfollow()
+	return s.feed.Close()
 }
 
 // MountFeed adds the routes of the browser feed and of OFREP to a gateway.

@@ -1,8 +1,8 @@
 <script lang="ts">
   import { snippets } from './snippets'
 
-  /** The code to copy into a site. `gateway` is empty if the node has none. */
-  let { key, gateway }: { key: string; gateway: string } = $props()
+  /** The code to copy into a site. `gateway` is empty if the node has none, and `local` if only this machine reaches it. */
+  let { key, gateway, local = false }: { key: string; gateway: string; local?: boolean } = $props()
 
   let url = $derived(gateway)
   let chosen = $state(0)
@@ -25,6 +25,10 @@
   <p>
     This node does not accept events over HTTP. Restart it with <code>--gateway 127.0.0.1:8080</code> and reload this page,
     or enter the address of a separate gateway.
+  </p>
+{:else if local}
+  <p class="quiet">
+    This address works only on this machine. For real visitors, start the node with <code>--gateway ADDRESS</code>.
   </p>
 {/if}
 <label class="long">

@@ -2,6 +2,7 @@
   import { onMount, type Snippet as Content } from 'svelte'
   import type { Schemas } from '../api'
   import { ask, keepAsking, question } from '../ask'
+  import Loading from '../Loading.svelte'
   import { person } from '../route.svelte'
   import { catalog } from '../rule/catalog.svelte'
   import { who } from '../who.svelte'
@@ -16,7 +17,7 @@
   const keyItem = 'usher:write-key' // a key is shown only once, so the tab keeps it across reloads
   const shownMax = 5
 
-  let setup = $state.raw<{ available: boolean; gateway: string }>()
+  let setup = $state.raw<{ available: boolean; gateway: string; local?: boolean }>()
   let key = $state(sessionStorage.getItem(keyItem) ?? '')
   let events = $state.raw<Schemas['JournalEvent'][]>([])
 
@@ -47,6 +48,8 @@
 {#snippet account()}
   {#if who.name}
     <p class="quiet">You are signed in as {who.name}.</p>
+  {:else if who.admin}
+    <p class="quiet">This installation needs no account.</p>
   {:else if setup?.available}
     <Account />
   {:else if setup}
@@ -59,7 +62,8 @@
 
 {#snippet writeKey()}<Key bind:key />{/snippet}
 
-{#snippet snippet()}{#if setup}<Snippet {key} gateway={setup.gateway} />{/if}{/snippet}
+{#snippet snippet()}{#if setup}<Snippet {key} gateway={setup.gateway} local={setup.local} />{:else}<Loading
+    />{/if}{/snippet}
 
 {#snippet arrival()}
   <p class="quiet" role="status">
@@ -86,7 +90,7 @@
 <div class="start">
   <h1>Get started</h1>
   <ol>
-    {@render step('Create the administrator account', who.name !== '', account)}
+    {@render step('Create the administrator account', who.name !== '' || who.admin, account)}
     {@render step('Create a write key', key !== '', writeKey)}
     {@render step('Add the snippet to your site', key !== '' && events.length > 0, snippet)}
     {@render step('See the first event', events.length > 0, arrival)}

@@ -12,19 +12,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
 	"github.com/usher-audiences/usher/rules"
 )
 
 func TestDocumentsHaveNoWarnings(t *testing.T) {
 	t.Parallel()
-	documents, err := parseDocuments(control.Kinds{catalog.Resource()}, "http://127.0.0.1:1")
+	documents, err := parseDocuments(nodeconfig.Kinds(), "http://127.0.0.1:1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(documents.Resources) != 2 {
-		t.Errorf("%d destinations, want 2", len(documents.Resources))
+	if len(documents.Resources) != 3 {
+		t.Errorf("%d resources, want two destinations and a sync", len(documents.Resources))
 	}
 	for _, finding := range rules.Judge(documents.Definitions, 8000) {
 		if !finding.Note {

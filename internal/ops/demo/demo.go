@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -31,6 +32,7 @@ import (
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/server/console"
 	"github.com/usher-audiences/usher/internal/server/listener"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -43,7 +45,7 @@ const (
 type Config struct {
 	Shop   net.Listener // serves the shop page; the demo closes it
 	Seed   uint64
-	Kinds  control.Kinds // must include destinations
+	Kinds  control.Kinds // must include destinations and syncs
 	Logger *slog.Logger
 }
 
@@ -93,7 +95,10 @@ func (d *Demo) start(ctx context.Context, cfg Config) error {
 	}
 	operators.Limit(partitions, listener.ConsoleShare)
 	_, port, _ := net.SplitHostPort(operators.Addr().String()) // a TCP address has one
-	backend := console.New(console.Config{Node: d.node, Log: slog.New(slog.DiscardHandler), Port: port, Open: true, Loopback: true})
+	backend := console.New(console.Config{
+		Node: d.node, Log: slog.New(slog.DiscardHandler), Port: port, Gateway: shop.listener.LocalURL(),
+		Open: true, OpenAdmin: true, Loopback: true,
+	})
 	d.closers = append(d.closers, func() error { backend.Close(); return nil })
 	operators.Serve(d.usage.track(backend))
 	d.ShopURL, d.ConsoleURL, d.NATSURL = shop.listener.URL(), operators.URL(), d.node.URL()
@@ -120,13 +125,18 @@ func (d *Demo) startNode(ctx context.Context, cfg Config, dir, inboxURL string) 
 	if err := policy.AllowPrivateHost(inboxURL); err != nil {
 		return err
 	}
+	sources, err := exportCustomers(filepath.Join(dir, "exports"))
+	if err != nil {
+		return err
+	}
 	d.node, err = node.Start(ctx, node.Config{
 		Name:            "demo",
-		Server:          embedded.Config{Data: dir, Listen: "127.0.0.1:0", Elsewhere: listener.ConsoleShare + listener.GatewayShare},
+		Server:          embedded.Config{Data: filepath.Join(dir, "data"), Listen: "127.0.0.1:0", Elsewhere: listener.ConsoleShare + listener.GatewayShare},
 		Installation:    bus.Installation{Partitions: partitions, Idle: audience.Millis(Idle.Milliseconds())},
 		Documents:       documents,
 		Kinds:           cfg.Kinds,
 		OpenDestination: func(c preset.Config) (preset.Sender, error) { return catalog.Open(c, policy) },
+		SyncEngine:      sources,
 		Logger:          cfg.Logger,
 		CheckpointEvery: time.Second, // lift reports read saved state
 	})
@@ -137,12 +147,27 @@ func (d *Demo) startNode(ctx context.Context, cfg Config, dir, inboxURL string) 
 	if err := d.node.AwaitReady(ctx); err != nil {
 		return err
 	}
+	if _, err := d.node.Control().SetAddressIndex(ctx, control.Actor{}, []string{"email"}); err != nil {
+		return err
+	}
 	if d.client, err = usher.Connect(d.node.URL()); err != nil {
 		return err
 	}
 	d.closers = append(d.closers, func() error { d.client.Close(); return nil })
 	d.Tally = NewTally(documents.Definitions...)
 	return nil
+}
+
+// exportCustomers writes the file that shop.yaml syncs into a new directory, and returns that as a source.
+func exportCustomers(dir string) (*traitsync.Catalog, error) {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "customers.csv"), customersCSV(), 0o600); err != nil {
+		return nil, err
+	}
+	sources := new(traitsync.Catalog)
+	return sources, sources.AddDirectory("shop=" + dir)
 }
 
 func (d *Demo) stopNode() error {
@@ -220,6 +245,9 @@ var attributesText string
 //go:embed campaign.yaml
 var campaignText string
 
+//go:embed shop.yaml
+var shopText string
+
 // Audiences returns the files of the shop's five example audiences, by name.
 func Audiences() (map[string][]byte, error) {
 	files := map[string][]byte{}
@@ -242,6 +270,7 @@ func parseDocuments(kinds control.Kinds, inboxURL string) (*control.Documents, e
 		return nil, err
 	}
 	files["attributes.yaml"] = []byte(attributesText)
+	files["shop.yaml"] = []byte(shopText)
 	files["campaign.yaml"] = []byte(strings.ReplaceAll(campaignText, "INBOX_URL", inboxURL))
 	return kinds.Parse(files)
 }

@@ -3,6 +3,7 @@ package demo
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher"
@@ -24,6 +25,18 @@ func firstNames() []string {
 func lastNames() []string {
 	return []string{"archer", "baker", "carver", "diaz", "evans", "fischer", "gray", "hall", "ito",
 		"jansen", "klein", "lopez", "moreau", "novak", "okafor", "patel", "rossi", "silva", "tanaka", "weber"}
+}
+
+// customersCSV returns the shop's customer list, with the keys of [newPeople].
+func customersCSV() []byte {
+	title := func(name string) string { return strings.ToUpper(name[:1]) + name[1:] }
+	rows := []byte("id,name,email\n")
+	for _, first := range firstNames() {
+		for _, last := range lastNames() {
+			rows = fmt.Appendf(rows, "%s-%s,%s %s,%[1]s.%[2]s@example.com\n", first, last, title(first), title(last))
+		}
+	}
+	return rows
 }
 
 // newPeople returns all customers, in random order.

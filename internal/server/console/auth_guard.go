@@ -110,7 +110,9 @@ func (con *Console) anonymous(r *http.Request) (caller, error) {
 	c := caller{Principal: auth.Principal{Kind: auth.KindLocal, Scope: auth.Read}, csrf: con.localCSRF}
 	switch {
 	case open && !con.offersSignIn(policy) && Here(r) && !isCrossOrigin(r):
-		if con.Open {
+		if con.Open && con.OpenAdmin {
+			c.Scope = auth.Admin
+		} else if con.Open {
 			c.Scope = auth.Edit
 		}
 		return c, nil

@@ -161,7 +161,7 @@ test('mistakes are named where they are, and the keyboard is enough', async ({ p
   expect(wrong).toEqual([]) // the page's policy allows all of it
   await page.keyboard.press('Control+End')
   await page.keyboard.type('lingr: 30s')
-  await expect(rule(page)).toContainText('Line 7: ')
+  await expect(rule(page)).toContainText('Unknown key in a definition')
   await page.getByRole('button', { name: 'Replace with linger' }).press('Enter')
   await expect(rule(page)).toContainText('Members stay for 30 seconds')
   await word(page, 'Product Added').press('Enter')

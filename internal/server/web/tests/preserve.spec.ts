@@ -15,7 +15,7 @@ when:
     - any: [*big] # an alias
     - {event: Viewed, where: "properties.price > 1.0", since: {page: Home, where: {id: 12345678901234567891}}}
     - {context: app.version, lt: "1.10", version: true}
-    - {event: Shared, count: 3, per: category}
+    - {event: Shared, count: 3, per: {calendar: day}}
     - held: {trait: plan, eq: free} # no control
       for: 1s
 on_session_end: exit

@@ -7,7 +7,7 @@ import { Node } from './node'
 import * as steps from './steps/builder'
 
 test('from an empty installation to a first member', async ({ page }) => {
-  await using node = await new Node().start('--gateway', '127.0.0.1:0')
+  await using node = await new Node().start()
   const errors: string[] = []
   page.on('pageerror', (error) => errors.push(error.message))
   await page.goto(node.console)
@@ -29,7 +29,9 @@ test('from an empty installation to a first member', async ({ page }) => {
   const site = await steps.visitSite(page, snippet, '/shoes')
   await steps.awaitFirstEvent(page, 'page /shoes')
   await site.evaluate(`analytics.track('add_to_cart', { price: 45 }); analytics.track('Paid'); undefined`)
-  await expect(page.getByRole('button', { name: 'Close to free shipping' })).toContainText('add_to_cart')
+  await expect(page.getByRole('button', { name: 'Close to free shipping' })).toContainText('Needs Order Completed')
+  await site.evaluate(`analytics.track('Product Viewed', { product_id: 'a' }); undefined`)
+  await expect(page.getByRole('button', { name: 'Category interest' })).toContainText('Needs category in Product')
   await accessible(page)
   await steps.pickRecipe(page, 'Close to free shipping', { 'Order Completed': 'Paid' })
   await expect(page.getByRole('region', { name: 'Definition' })).toContainText(/add_to_cart .* since the last Paid/)

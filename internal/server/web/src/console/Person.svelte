@@ -7,6 +7,7 @@
   import Lazy from './Lazy.svelte'
   import { live } from './live.svelte'
   import Moment from './Moment.svelte'
+  import { noun } from './nouns'
   import Overview from './Overview.svelte'
   import { type Explained, type Known, leaves, nameOf, particulars, type Recorded, stays, type Timeline, traitsTold, type Visit, visits, type Why } from './person'
   import { editor, person, route } from './route.svelte'
@@ -278,7 +279,7 @@
       <Lazy load={() => import('./destinations/Deliveries.svelte')} props={{ key, linked: known.linked ?? [] }} />
       <div class="two">
         <section class="card answer" aria-label="Explanation" aria-live="polite">
-          {#if reading}<p class="quiet">Reading the log for {when(instant, live.now)}. The first request can be slow for a user with many events.</p>{/if}
+          {#if reading}<p class="quiet">Reading the log for {when(instant, live.now)}. The first request can be slow for a key with many events.</p>{/if}
           {#if draft && why && !reading}
             <p class="draft">Evaluated with your <a class="link" href={editor(of!)}>draft</a> over the recorded history. <button class="button" onclick={() => (route.set('draft'), again())}>Show actual result</button></p>
           {/if}
@@ -298,13 +299,13 @@
                 {/if}
               </li>
             {:else}
-              <li class="quiet none">The log retains no events for this user.</li>
+              <li class="quiet none">The log retains no events for this {noun(known?.entity)}.</li>
             {/each}
           </ul>
           {#if events.length > most || next}<button class="more" onclick={back}>Earlier</button>{/if}
         </section>
       </div>
-      {#if who.admin}<p class="erase"><button class="button" onclick={() => (erasing = true)}>Erase this user</button></p>{/if}
+      {#if who.admin}<p class="erase"><button class="button" onclick={() => (erasing = true)}>Erase this {noun(known?.entity)}</button></p>{/if}
     {/if}
   </div>
   {#if erasing}

@@ -1,11 +1,13 @@
 <script lang="ts">
+  import Loading from '../Loading.svelte'
+  import { noun } from '../nouns'
   import { route } from '../route.svelte'
   import Editor from './Editor.svelte'
   import { listAttributes } from './list'
 </script>
 
 {#if route.of || route.query.has('new')}
-  <Editor name={route.of} />
+  <Editor kind="attribute" name={route.of} />
 {:else}
   <div class="head">
     <div>
@@ -16,13 +18,15 @@
     </div>
     <a class="button main" href="#/attributes?new">New attribute</a>
   </div>
-  {#await listAttributes() then attributes}
+  {#await listAttributes()}
+    <Loading />
+  {:then attributes}
     <ul class="card" aria-label="Attributes">
-      {#each attributes as { name, title, version } (name)}
+      {#each attributes as { name, title, scope, version } (name)}
         <li>
           <a href="#/attributes/{name}">{name}</a>
           <span class="quiet one-line">{title}</span>
-          <span class="quiet">version {version}</span>
+          <span class="quiet">{scope && `for each ${noun(scope)}, `}version {version}</span>
         </li>
       {:else}
         <li class="quiet">No attributes yet.</li>

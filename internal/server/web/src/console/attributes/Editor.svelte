@@ -1,8 +1,10 @@
 <script lang="ts">
-  import { onMount } from 'svelte'
+  import { onMount, type Snippet } from 'svelte'
   import type { Schemas } from '../api'
   import { keepAsking } from '../ask'
   import { drafts } from '../drafts'
+  import Loading from '../Loading.svelte'
+  import { noun } from '../nouns'
   import { rest } from '../rest'
   import { navigateWhileShown } from '../route.svelte'
   import Ask from '../rule/Ask.svelte'
@@ -10,19 +12,43 @@
   import Definition from '../rule/Definition.svelte'
   import Discards from '../rule/Discards.svelte'
   import { Draft } from '../rule/draft.svelte'
+  import { inWords } from '../rule/findings'
   import { set } from '../rule/text'
   import Versions from '../rule/Versions.svelte'
   import { who } from '../who.svelte'
-  import { prefix } from './list'
 
-  /** Creates an attribute, or edits the one with a name. */
-  let { name }: { name: string } = $props()
+  /** Creates an attribute, an entity or a cap, or edits the one with a name. `form` replaces the sentence. */
+  let { kind, name, form }: { kind: 'attribute' | 'entity' | 'cap'; name: string; form?: Snippet<[Draft]> } = $props()
 
-  const template = 'attribute: new_attribute\nvalue:\n'
+  const kinds = {
+    attribute: {
+      view: 'attributes',
+      list: ['Attributes', '#/attributes'],
+      template: 'attribute: new_attribute\nvalue:\n',
+      changing: 'Audiences that use this attribute are evaluated again, so users may enter or exit them.',
+      deleting: 'Its values disappear from profiles and pages. An attribute that a definition uses cannot be deleted.',
+    },
+    entity: {
+      view: 'entities',
+      list: ['Audiences', '#/audiences'],
+      template: 'entity: account\n',
+      changing: 'The change affects the events that arrive from now on. Earlier ones are not copied again.',
+      deleting: 'Its keys lose their history and traits. An entity that a definition uses cannot be deleted.',
+    },
+    cap: {
+      view: 'caps',
+      list: ['Audiences', '#/audiences'],
+      template: 'cap: messages\nmax_entries: {count: 2, within: 7d}\naudiences:\n',
+      changing: 'Those whom the cap holds back may enter its audiences, and get their messages, if it now allows that.',
+      deleting: 'Those whom it holds back can enter its audiences, and get their messages.',
+    },
+  }
+  const { view, list, template, changing, deleting } = $derived(kinds[kind])
+  const prefix = $derived(`${kind}:`)
   const draft = new Draft()
   const navigate = navigateWhileShown()
   const key = $derived(prefix + name)
-  const ready = $derived(who.editor && draft.changed && draft.isAttribute && draft.checked?.changes !== undefined)
+  const ready = $derived(who.editor && draft.changed && draft.kind === kind && draft.checked?.changes !== undefined)
   let asks = $state<'apply' | 'delete'>()
   let waits = $state(false)
   let user = $state('')
@@ -51,7 +77,7 @@
     if (!done) return
     draft.stored = { yaml: text, version: done.version }
     drafts.delete(draftKey)
-    navigate(`#/attributes/${done.audience.slice(prefix.length)}`)
+    navigate(`#/${view}/${done.audience.slice(prefix.length)}`)
   }
 
   async function remove() {
@@ -59,7 +85,7 @@
     const draftKey = key
     if (!(await draft.delete(key))) return
     drafts.delete(draftKey)
-    navigate('#/attributes')
+    navigate(list[1]!)
   }
 
   /** Resolves a conflict: the draft becomes an edit of their version, or is replaced by it. */
@@ -69,10 +95,18 @@
     draft.theirs = undefined
   }
 
+  const spelled = (typed: string) =>
+    typed.toLowerCase().replace(/[^a-z0-9]/g, (c) => (c === '_' || kind === 'attribute' ? '_' : '-'))
+
+  const keyOf = (id: string) => (!draft.scope || id.startsWith(`${draft.scope}:`) ? id : `${draft.scope}:${id}`)
+
   async function lookUp(event: SubmitEvent) {
     event.preventDefault()
     try {
-      const profile = await rest<Schemas['MembershipProfile']>('GET', `profiles/${encodeURIComponent(user.trim())}`)
+      const profile = await rest<Schemas['MembershipProfile']>(
+        'GET',
+        `profiles/${encodeURIComponent(keyOf(user.trim()))}`,
+      )
       lookedUp = JSON.stringify(profile.attributes?.[name]) ?? 'No value.'
     } catch (error) {
       lookedUp = (error as Error).message
@@ -82,14 +116,13 @@
 
 <div class="head">
   <div class="title">
-    <a class="quiet" href="#/attributes">Attributes</a>
-    <h1 class:unseen={!name}>{name || 'New attribute'}</h1>
+    <a class="quiet" href={list[1]}>{list[0]}</a>
+    <h1 class:unseen={!name}>{name || `New ${kind}`}</h1>
     {#if !name}
       <input
         aria-label="Name"
         value={draft.key.slice(prefix.length)}
-        oninput={(e) =>
-          draft.edit((t) => set(t, ['attribute'], e.currentTarget.value.toLowerCase().replace(/[^a-z0-9]/g, '_')))}
+        oninput={(e) => draft.edit((t) => set(t, [kind], spelled(e.currentTarget.value)))}
         autocomplete="off"
         spellcheck="false"
       />
@@ -113,7 +146,7 @@
 {#if !who.editor}<p class="trouble">Applying requires an editor account.</p>{/if}
 {#if draft.theirs !== undefined}
   <section class="trouble" aria-label="Edit conflict">
-    <p>Your change was not applied: {draft.theirs ? 'another version is stored.' : 'the attribute was deleted.'}</p>
+    <p>Your change was not applied: {draft.theirs ? 'another version is stored.' : `the ${kind} was deleted.`}</p>
     {#if draft.theirs}
       <pre>{draft.theirs.yaml}</pre>
       <button class="button" onclick={() => rebase(false)}>Use that version</button>
@@ -122,11 +155,19 @@
   </section>
 {/if}
 
-{#if draft.text}<Definition {draft} compact={name !== ''} />{/if}
+{#snippet controls()}{@render form?.(draft)}{/snippet}
 
-{#if draft.stored.version}
+{#if draft.text}
+  <Definition {draft} compact={name !== ''} children={form && controls} />
+{:else if !draft.trouble}
+  <Loading />
+{/if}
+
+{#if draft.stored.version && kind === 'attribute'}
   <form class="card" onsubmit={lookUp}>
-    <label>The active version's value for user <input bind:value={user} required autocomplete="off" /></label>
+    <label>
+      The active version's value for {noun(draft.scope)} <input bind:value={user} required autocomplete="off" />
+    </label>
     <button class="button">Look up</button>
     <output class="mono">{lookedUp}</output>
   </form>
@@ -134,14 +175,14 @@
 
 {#if asks === 'delete'}
   <Ask title="Delete {name}?" yes="Delete" act={remove} cancel={() => (asks = undefined)}>
-    <p>Its values disappear from profiles and pages. An attribute that a definition uses cannot be deleted.</p>
+    <p>{deleting}</p>
     <Discards {key} />
   </Ask>
 {:else if asks === 'apply'}
   <Ask title="Change {name}?" yes="Apply the change" act={apply} cancel={() => (asks = undefined)}>
-    <p>Audiences that use this attribute are evaluated again, so users may enter or exit them.</p>
+    <p>{changing}</p>
     {#each draft.discarding as f, i (i)}
-      <p>Warning: {f.message}. To load them again, {f.remedy}.</p>
+      <p>{inWords({ message: `Warning: ${f.message}`, remedy: `To load them again, ${f.remedy}` })}</p>
     {/each}
   </Ask>
 {/if}

@@ -4,6 +4,8 @@ import { rest } from '../rest'
 export interface Attribute {
   name: string
   title: string
+  /** Its entity; empty for users. */
+  scope: string
   version: number
 }
 
@@ -18,5 +20,5 @@ export async function listAttributes(): Promise<Attribute[]> {
   const { definitions } = await rest<Schemas['DefinitionList']>('GET', `definitions?${query}`)
   return definitions
     .filter((d) => d.kind === 'attribute')
-    .map((d) => ({ name: d.key.slice(prefix.length), title: d.name ?? '', version: d.version }))
+    .map((d) => ({ name: d.key.slice(prefix.length), title: d.name ?? '', scope: d.scope ?? '', version: d.version }))
 }

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Stored } from '../drafts'
+  import { capitalized, nouns } from '../nouns'
 
   /** An audience's rule as a sentence, with a line for each condition of a group. */
   let { stored, noun }: { stored: Stored; noun: string } = $props()
@@ -12,7 +13,7 @@
   <p class="rule">
     {#each lines as line, i (i)}
       <span style:padding-left="{24 * line.depth}px">
-        <b>{i ? (line.join ?? '') : noun === 'user' ? 'Users who' : `All ${noun} entities that`}</b>
+        <b>{i ? (line.join ?? '') : noun === 'user' ? 'Users who' : `${capitalized(nouns(noun))} that`}</b>
         {line.text}{opensGroup(i) ? ':' : i === lines.length - 1 ? '.' : ''}
       </span>
     {/each}

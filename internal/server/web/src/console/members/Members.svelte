@@ -5,8 +5,9 @@
   import Lazy from '../Lazy.svelte'
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
+  import { counted } from '../nouns'
   import { person } from '../route.svelte'
-  import { count, number, short, span, when } from '../words'
+  import { number, short, span, when } from '../words'
   import Traits from './Traits.svelte'
 
   /** An audience's members, a page at a time. `trouble` receives the error of the last read. */
@@ -64,7 +65,7 @@
 
 {#if page}
   <section class="card" aria-label="Members">
-    <h2>Members <span class="quiet">{count(page.count, row?.is.scope ?? 'user')}{row?.status === 'shadow' ? ', in shadow mode' : ''}{page.members.some((m) => ends.get(m.key)?.at) ? '; exit times assume no further events' : ''}</span></h2>
+    <h2>Members <span class="quiet">{counted(page.count, row?.is.scope)}{row?.status === 'shadow' ? ', in shadow mode' : ''}{page.members.some((m) => ends.get(m.key)?.at) ? '; exit times assume no further events' : ''}</span></h2>
     <Lazy load={() => import('./Actions.svelte')} props={{ audience: key, members: page.members }} />
     <Traits audience={key} members={page.members} bind:chosen={traits} bind:values />
     <ul>
@@ -77,7 +78,7 @@
           {#if traits.length}<dl>{#each traits as name, i (name)}<div><dt class="quiet">{name}</dt><dd class="one-line">{values[m.key]?.[i] ?? '…'}</dd></div>{/each}</dl>{/if}
         </li>
       {:else}
-        <li class="quiet">No members. This list updates when a user enters.</li>
+        <li class="quiet">No members. This list updates when one enters.</li>
       {/each}
     </ul>
     {#if page.next || before.length}

@@ -5,6 +5,8 @@
   import { drafts } from '../drafts'
   import History from '../History.svelte'
   import { live } from '../live.svelte'
+  import Loading from '../Loading.svelte'
+  import { counted, nouns } from '../nouns'
   import { audience, editor, navigateWhileShown, route } from '../route.svelte'
   import { who } from '../who.svelte'
   import { count, number, rate, when } from '../words'
@@ -14,10 +16,11 @@
   import Definition from './Definition.svelte'
   import Discards from './Discards.svelte'
   import { Draft } from './draft.svelte'
+  import { inWords } from './findings'
   import Outcome from './Outcome.svelte'
   import Past from './Past.svelte'
   import { fill, guess, type Recipe } from './recipes'
-  import { changes, endsMeasurement } from './settings'
+  import { changes, endsMeasurement, scopeOf, withScope } from './settings'
   import { plain, read, remove, set } from './text'
   import Versions from './Versions.svelte'
 
@@ -31,7 +34,7 @@
   const template = 'audience: new-audience\nname: New audience\npublic: false\nwhen:\n'
   const beside = '-next' // after the key of an audience: the shadow in which a change of it is tried
   const budget = 100 // entries and exits per 1,000 events, as usher validate has it
-  const people = (n: number) => count(n, 'user')
+  const people = (n: number, of = key) => counted(n, live.row(of)?.is.scope)
   const row = $derived(live.row(key))
   /** The audience and the shadow that is tried beside it, whichever of them this is; nothing if there are not both. */
   const compared = $derived.by(() => {
@@ -46,6 +49,8 @@
   const instead = $derived(draft.stored.version && draft.doc.errors.length === 0 ? changes(read(draft.stored.yaml), draft.doc) : [])
   const emptied = $derived(Object.entries(draft.forecast?.audiences ?? {}).filter(([, m]) => 10 * m.leave > m.members))
   const restarts = $derived(draft.stored.version > 0 && endsMeasurement(read(draft.stored.yaml), draft.doc))
+  const rescoped = $derived(draft.stored.version > 0 && draft.doc.errors.length === 0 && scopeOf(read(draft.stored.yaml)) !== draft.scope)
+  const counting = $derived(draft.changed && draft.checked?.changes !== undefined && !draft.trouble && !down)
   const admitting = $derived(draft.checked?.findings.filter((f) => f.admits) ?? [])
 
   let recipes = $state.raw<Recipe[]>([])
@@ -106,7 +111,7 @@
 
   function cook(event: Event & { currentTarget: HTMLSelectElement }) {
     const recipe = recipes.find((r) => r.name === event.currentTarget.value)
-    if (recipe) draft.edit(() => fill(recipe.yaml, (p) => guess(p, catalog.names(p.kind))))
+    if (recipe) draft.edit(() => withScope(fill(recipe.yaml, (p) => guess(p, catalog.names(p.kind))), draft.scope))
     event.currentTarget.value = ''
   }
 
@@ -214,6 +219,7 @@
 </div>
 
 {#each troubles as t (t)}<p class="trouble" role="alert">{t}</p>{/each}
+{#if rescoped}<p class="trouble" role="status">All current members exit when this becomes an audience of {nouns(draft.scope)}.</p>{/if}
 {#if said}<p class="said" role="status">{said}</p>{/if}
 {#if draft.theirs !== undefined}
   <section class="card theirs" aria-label="Edit conflict">
@@ -229,9 +235,11 @@
 
 {#if draft.text}
   <Definition {draft} compact={key !== ''} />
-  <div class="below" class:fresh={!key} class:alone={!draft.forecast && !compared && !(key && row)}>
+  <div class="below" class:fresh={!key} class:alone={!draft.forecast && !counting && !compared && !(key && row)}>
     {#if draft.forecast}
       <div><Outcome {draft} {key} /><Past {draft} {key} /></div>
+    {:else if counting}
+      <div class="card"><Loading what="Calculating the impact" /></div>
     {:else if compared}
       <Compared {...compared} at={key} take={key === compared.is && who.editor ? take : undefined} />
     {:else if key && row}
@@ -239,6 +247,8 @@
     {/if}
     {@render children()}
   </div>
+{:else if !draft.trouble}
+  <div class="card"><Loading /></div>
 {/if}
 
 {#if draft.changed && draft.text && draft.text !== template}
@@ -264,9 +274,9 @@
 {:else if asks === 'apply' && (restarts || admitting.length || draft.discarding.length)}
   <Ask title={restarts ? 'This ends the current measurement' : draft.discarding.length ? 'This discards imported history' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
     {#if restarts}<p>Changing the holdout or the goal discards the results so far. Read the <a class="link" href="#/lift/{key}">lift report</a> first; your draft is kept.</p>{/if}
-    {#each draft.discarding as f, i (i)}<p>Warning: {f.message}. To load them again, {f.remedy}.</p>{/each}
-    {#each admitting as f, i (i)}<p>{f.message}. To correct this, {f.remedy}.</p>{/each}
-    {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members)} would exit <code>{of}</code>.</p>{/each}
+    {#each draft.discarding as f, i (i)}<p>{inWords({ message: `Warning: ${f.message}`, remedy: `To load them again, ${f.remedy}` })}</p>{/each}
+    {#each admitting as f, i (i)}<p>{inWords({ message: f.message, remedy: `To correct this, ${f.remedy}` })}</p>{/each}
+    {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members, of)} would exit <code>{of}</code>.</p>{/each}
     {#if !draft.counted}<p role="status">The impact is still being calculated.</p>{/if}
   </Ask>
 {:else if asks === 'apply' && !draft.counted}
@@ -275,7 +285,7 @@
   </Ask>
 {:else if asks === 'apply' && emptied.length}
   <Ask title="Many members would exit" yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
-    {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members)} would exit <code>{of}</code>.</p>{/each}
+    {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members, of)} would exit <code>{of}</code>.</p>{/each}
   </Ask>
 {/if}
 

@@ -1,6 +1,8 @@
 <script lang="ts">
   import { onMount, type Snippet } from 'svelte'
+  import type { Property as Seen } from '../catalog'
   import { live } from '../live.svelte'
+  import { nouns } from '../nouns'
   import { count } from '../words'
   import { byName, catalog, type Properties, rowFields } from './catalog.svelte'
   import { acceptsFilter, addFilter } from './comparison'
@@ -26,7 +28,6 @@
   const value = $derived(plain(draft.doc, [...slot.path, slot.key]))
   const written = $derived(plain(draft.doc, slot.path))
   const condition = $derived(isMapping(written) ? written : {})
-  const event = $derived(seenOf(condition))
   const titles: Record<string, string> = {
     names: 'Event name', count: 'Frequency', window: 'Time window', value: 'Filter', property: 'Property name',
     duration: 'Duration', group: 'Match type', audience: 'Audience', member: 'Membership', more: 'Options',
@@ -36,19 +37,20 @@
   const ranges: Record<string, { label: string; min: number; max?: number; step: number }> = {
     percent: { label: 'Percent', min: 0.01, max: 99.99, step: 0.01 },
     keep: { label: 'Values', min: 1, max: 100, step: 1 },
+    groups: { label: 'Values', min: 1, step: 1 },
     count: { label: 'Entries', min: 1, step: 1 },
   }
 
-  function seenOf(c: Record<string, unknown>) {
+  function seenOf(c: Record<string, unknown>): Seen[] {
     const inner = c.of ?? c.absent
     if (isMapping(inner)) return seenOf(inner)
-    for (const call of ['event', 'page', 'screen']) if (call in c) return catalog.of(call, [c[call]].flat()[0])
-    return catalog.of('event', [inner].flat()[0])
+    for (const call of ['event', 'page', 'screen']) if (call in c) return catalog.propertiesOf(call, [c[call]].flat()[0])
+    return catalog.propertiesOf('event', [inner].flat()[0])
   }
 
   /** The properties that can be chosen here, with what was seen of them. */
   const properties = $derived.by((): Properties => {
-    if (!('trait' in condition)) return byName(event?.properties)
+    if (!('trait' in condition)) return byName(seenOf(condition))
     return slot.filters === 'some' ? rowFields(catalog.traits, String(condition.trait)) : catalog.traits
   })
 
@@ -62,6 +64,18 @@
   function rename(word: string, from = slot.key, path = slot.path) {
     draft.edit((t) => renamed(t, path, from, word))
     done()
+  }
+
+  /** A cap has either a period or a sliding window. */
+  function limit(key: string, to: string) {
+    draft.edit((t) => set(renamed(t, slot.path, key === 'per' ? 'within' : 'per', key), [...slot.path, key], to))
+    if (key === 'per') done()
+  }
+
+  /** Matches pages by their path, whatever their names are. */
+  function beginWith(prefix: string) {
+    draft.edit((t) => set(addFilter(set(t, [...slot.path, 'page'], '*'), slot.path, 'path'), [...slot.path, 'where', 'path'], { starts_with: prefix }))
+    done(true)
   }
 
   function outside(e: MouseEvent) {
@@ -95,12 +109,12 @@
   {#if children}
     {@render children()}
   {:else if slot.kind === 'names'}
-    <Names {slot} {value} {choose} where={['event', 'page', 'screen'].includes(slot.key) && acceptsFilter(condition) ? (name) => {
+    <Names {slot} {value} {choose} beginWith={slot.key === 'page' && acceptsFilter(condition) ? beginWith : undefined} where={['event', 'page', 'screen'].includes(slot.key) && acceptsFilter(condition) ? (name) => {
           draft.edit((t) => addFilter(t, slot.path, name))
           done(filterKey(name))
         } : undefined} />
   {:else if slot.kind === 'count'}
-    {#if !('some' in condition)}<Sides {draft} path={slot.path} value={(c) => (c as Record<string, unknown> | undefined)?.count} times />{/if}
+    {#if !('some' in condition || 'per' in condition)}<Sides {draft} path={slot.path} value={(c) => (c as Record<string, unknown> | undefined)?.count} times />{/if}
     <Often {value} put={(to) => put([...slot.path, 'count'], to)} {done} />
   {:else if slot.kind === 'window'}
     <Window path={[...slot.path, 'within']} {value} calendar={!('sequence' in condition)} {put} {choose} {done} />
@@ -109,15 +123,16 @@
   {:else if slot.kind === 'value'}
     <Value {draft} {slot} {condition} {properties} {done} />
   {:else if slot.kind === 'property' || slot.kind === 'factor'}
-    <Property {slot} {condition} {properties} {choose} />
+    <Property scope={draft.scope} {slot} {condition} {properties} {choose} />
   {:else if slot.kind === 'aggregate'}
     {#each Object.entries(aggregates) as [word, text] (word)}
       <button class="option" aria-pressed={word in condition} onclick={() => rename(word, keyIn(condition, aggregates))}>{text}</button>
     {/each}
   {:else if slot.kind === 'period'}
     {#each Object.entries(periods) as [word, text] (word)}
-      <button class="option" aria-pressed={value === word} onclick={() => choose([...slot.path, slot.key], word)}>{text}</button>
+      <button class="option" aria-pressed={value === word} onclick={() => limit('per', word)}>{text}</button>
     {/each}
+    <Span label="within" value={condition.within} put={(to) => limit('within', to)} {done} />
   {:else if slot.kind === 'number'}
     {@const { label, ...range } = ranges[slot.key]!}
     <form
@@ -141,9 +156,9 @@
     {/each}
   {:else}
     <div class="long">
-      {#each (live.rows ?? []).filter((r) => r.key !== draft.key).slice(0, 200) as row (row.key)}
+      {#each (live.rows ?? []).filter((r) => r.key !== draft.key && (r.is.scope ?? '') === draft.scope).slice(0, 200) as row (row.key)}
         <button class="option" aria-pressed={value === row.key} onclick={() => choose([...slot.path, 'audience'], row.key)}>{row.name}{#if row.size !== undefined} <span class="quiet">{count(row.size, 'member')}</span>{/if}</button>
-      {:else}<p class="quiet">No other audiences yet.</p>{/each}
+      {:else}<p class="quiet">No other audiences of {nouns(draft.scope)} yet.</p>{/each}
     </div>
   {/if}
 </div>

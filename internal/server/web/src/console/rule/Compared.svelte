@@ -4,6 +4,8 @@
   import { keepAsking, question } from '../ask'
   import Chart from '../Chart.svelte'
   import { type Curve, live } from '../live.svelte'
+  import Loading from '../Loading.svelte'
+  import { nouns } from '../nouns'
   import { editor, person } from '../route.svelte'
   import { number, roughly, short, when } from '../words'
 
@@ -18,6 +20,7 @@
 
   let only = $state.raw<{ is: Only; would: Only }>()
   let past = $state.raw<{ at: number[]; is: Curve; would: Curve }>()
+  const many = $derived(nouns(live.row(is)?.is.scope))
   const changes = (c: Curve) => number(sum(c.entered) + sum(c.exited))
 
   onMount(() =>
@@ -62,8 +65,8 @@
   </h2>
   {#if only && past}
     <dl>
-      <div><dt>users only in the shadow</dt><dd class="figure new">{only.would.count ? '+' : ''}{number(only.would.count)}</dd></div>
-      <div><dt>users only in the active audience</dt><dd class="figure">{only.is.count ? '−' : ''}{number(only.is.count)}</dd></div>
+      <div><dt>{many} only in the shadow</dt><dd class="figure new">{only.would.count ? '+' : ''}{number(only.would.count)}</dd></div>
+      <div><dt>{many} only in the active audience</dt><dd class="figure">{only.is.count ? '−' : ''}{number(only.is.count)}</dd></div>
       <div><dt>transitions, active → shadow</dt><dd class="figure">{changes(past.is)} → {changes(past.would)}</dd></div>
     </dl>
     <Chart at={past.at} lines={[{ values: past.is.size, words: 'active' }, { values: past.would.size, draft: true, words: 'shadow' }]} />
@@ -71,6 +74,8 @@
       {@render people(only.would, would, 'Only in the shadow', 'None.')}
       {@render people(only.is, would, 'Only in the active audience', 'None.')}
     </div>
+  {:else}
+    <Loading />
   {/if}
 </section>
 

@@ -6,7 +6,7 @@
   import type { Path } from './text'
 
   /** Events by name: those that came in lately, the most frequent first. Others can be typed. */
-  let { slot, value, choose, where }: { slot: Slot; value: unknown; choose: (path: Path, to: unknown) => void; where?: (property: string) => void } = $props()
+  let { slot, value, choose, where, beginWith }: { beginWith?: (prefix: string) => void; slot: Slot; value: unknown; choose: (path: Path, to: unknown) => void; where?: (property: string) => void } = $props()
 
   const most = 50
 
@@ -73,7 +73,8 @@
       </div>
     {/if}
   </div>
-  {#if options.length === 0}<p class="quiet">{catalog.seen.length ? 'No recent matches. Type the full name.' : 'No events received yet. Type a name.'}</p>{/if}
+  {#if options.length === 0}<p class="quiet">{!catalog.loaded ? 'Loading recent names…' : catalog.entity ? `No recent matches among the events that ${catalog.entity.entity} receives. Type the full name.` : catalog.seen.length ? 'No recent matches. Type the full name.' : 'No events received yet. Type a name.'}</p>{/if}
+  {#if beginWith && text.startsWith('/')}<button class="option" onclick={() => beginWith(text)}>path begins with {text}</button>{/if}
   {#if chosen.length && options[marked] && !chosen.includes(options[marked]!)}
     <button class="option" onclick={() => take([...chosen, options[marked]!])}>{chosen.join(', ')} or {options[marked]}</button>
   {/if}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { nouns } from '../nouns'
   import { person } from '../route.svelte'
   import { count, number, observation, short } from '../words'
   import type { Draft, Observed } from './draft.svelte'
@@ -9,6 +10,7 @@
   const few = 5 // people, until more are asked for
   let whole = $state(false)
 
+  const many = $derived(nouns(draft.scope))
   const f = $derived(draft.forecast)
   const moves = $derived(f?.audiences[draft.key] ?? { members: 0, enter: 0, leave: 0 })
   const share = $derived(f ? f.of / f.done : 1)
@@ -19,14 +21,14 @@
 
 {#if f}
   <section class="card" aria-label="Impact preview">
-    <h2>Impact preview <span class="quiet" role="status">{f.done < f.of ? `estimated from ${f.done} of ${count(f.of, 'partition')}` : 'all users evaluated'}</span></h2>
+    <h2>Impact preview <span class="quiet" role="status">{f.done < f.of ? `estimated from ${f.done} of ${count(f.of, 'partition')}` : `all ${many} evaluated`}</span></h2>
     <dl>
-      <div><dt>users would enter</dt><dd class="figure new">{moves.enter ? '+' : ''}{about(moves.enter)}</dd></div>
-      <div><dt>users would exit</dt><dd class="figure">{moves.leave ? '−' : ''}{about(moves.leave)}</dd></div>
+      <div><dt>{many} would enter</dt><dd class="figure new">{moves.enter ? '+' : ''}{about(moves.enter)}</dd></div>
+      <div><dt>{many} would exit</dt><dd class="figure">{moves.leave ? '−' : ''}{about(moves.leave)}</dd></div>
       <div><dt>members, before → after</dt><dd class="figure">{about(moves.members)} → {about(moves.members + moves.enter - moves.leave)}</dd></div>
     </dl>
     {#if moves.delayed}
-      <p class="also">{about(moves.delayed)} of the entries follow after a wait, if the users still qualify. They fire no trigger.</p>
+      <p class="also">{about(moves.delayed)} of the entries follow after a wait, if the {many} still qualify. They fire no trigger.</p>
     {/if}
     {#if others.length}
       <p class="also">Dependent audiences also change: {others.slice(0, 5).map(([key, m]) => `${key} +${number(m.enter)} −${number(m.leave)}`).join(', ')}</p>

@@ -1,5 +1,6 @@
 <script lang="ts">
   import Chart from '../Chart.svelte'
+  import { capitalized, nouns } from '../nouns'
   import { person } from '../route.svelte'
   import { count, number, observation, short, when } from '../words'
   import type { Draft, Observed } from './draft.svelte'
@@ -16,6 +17,7 @@
   ]
   let span = $state.raw(spans[1]!)
 
+  const many = $derived(nouns(draft.scope))
   const past = $derived(draft.past)
   const share = $derived(past ? past.of / past.done : 1)
   const all = (n: number) => Math.round(n * share)
@@ -37,9 +39,9 @@
   </h2>
   {#if past}
     <dl>
-      <div><dt>{there ? 'additional ' : ''}users would have entered</dt><dd class="figure new">{past.entered ? '+' : ''}{about(past.entered)}</dd></div>
+      <div><dt>{there ? 'additional ' : ''}{many} would have entered</dt><dd class="figure new">{past.entered ? '+' : ''}{about(past.entered)}</dd></div>
       {#if there}
-        <div><dt>users would not have entered</dt><dd class="figure">{about(past.leftOut)}</dd></div>
+        <div><dt>{many} would not have entered</dt><dd class="figure">{about(past.leftOut)}</dd></div>
         <div><dt>unique members</dt><dd class="figure">{about(past.people.without)} → {about(past.people.with)}</dd></div>
       {/if}
       <div><dt>transitions published</dt><dd class="figure">{there ? `${about(past.changes.without)} → ` : ''}{about(past.changes.with)}</dd></div>
@@ -47,7 +49,7 @@
     <Chart at={past.at} lines={[...(there ? [{ values: past.without.map(all), words: 'current' }] : []), { values: past.with.map(all), draft: true, words: 'draft' }]} />
     {#if past.begins >= past.at[0]!}<p class="quiet">The event log starts at {when(past.begins, until)}.</p>{/if}
     {#if past.new.length}
-      <h3>Users the draft would have added <span class="quiet">newest first</span></h3>
+      <h3>{capitalized(many)} the draft would have added <span class="quiet">newest first</span></h3>
       <ul>
         {#each past.new.slice(0, 8) as p (p.key)}
           <li><a class="one-line" href={person(p.key, draft.key, p.at, key)} title={p.key}>{short(p.key, 32)}</a><span class="quiet">{when(p.at, until)}</span><span class="quiet one-line" title={because(p)}>{because(p)}</span></li>

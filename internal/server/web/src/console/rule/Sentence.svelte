@@ -1,10 +1,15 @@
 <script lang="ts">
   import { number } from '../words'
-  import { additions, carriedValue, conditionChips, settingChips, valueChips } from './chips'
+  import { nouns } from '../nouns'
+  import { catalog } from './catalog.svelte'
+  import { additions, carriedValue, conditionChips, entityChips, firstChips, settingChips, valueChips } from './chips'
   import Choice from './Choice.svelte'
   import type { Draft } from './draft.svelte'
   import FieldName from './FieldName.svelte'
+  import { nearestPath } from './findings'
+  import Findings from './Findings.svelte'
   import { factorsOf, isFactor, product } from './product'
+  import Scope from './Scope.svelte'
   import { isBlank, type Line, sentence, type Slot } from './sentence'
   import { allLines, isPublic, settings, unshown } from './settings'
   import { append, isMapping, join, type Mapping, type Path, plain, remove, set } from './text'
@@ -23,6 +28,12 @@
   const empty = $derived((draft.isAttribute ? last.rest : last.lines).length === 0)
   const share = $derived(draft.forecast ? draft.forecast.of / draft.forecast.done : 1)
   const yamlOnly = $derived(unshown(draft.doc))
+  const conditions = $derived({ ...(draft.scope ? entityChips : {}), ...conditionChips })
+  const unset = $derived(settingChips.filter(([, key]) => !draft.doc.has(key) && !(key === 'holdout' && catalog.entity?.owned)))
+  const places = $derived([...last.lines, ...last.rest].map((line) => line.path))
+
+  /** The findings about a line, or without one the others. A line with a blank already shows what it lacks. */
+  const findingsOf = (line?: Line) => (line?.parts.some(isBlank) ? [] : (draft.checked?.findings ?? []).filter((f) => nearestPath(places, f) === line?.path))
 
   const id = (path: Path) => path.join('.')
   const people = (line: Line) => (line.order === undefined ? undefined : draft.forecast?.conditions[line.order])
@@ -85,6 +96,9 @@
           return !c[key] || (isMapping(c[key]) && !('cel' in c[key])) ? [[add, () => close(`new ${key}`)]] : []
         case 'step':
           return [[add, edit((t) => append(t, [...path, 'sequence'], initial))]]
+        case 'per':
+          if ('per' in c) return [[drop!, edit((t) => remove(remove(t, [...path, 'groups']), [...path, 'per']))]]
+          return [[add, edit((t) => set(t, [...path, key], initial), key)]]
         case 'factor':
           if (factors) return [[drop!, edit((t) => set(t, [...path, 'sum'], factors[0]))]]
           return isFactor(c.sum) ? [[add, edit((t) => set(t, [...path, 'sum'], product(String(c.sum), 'quantity')), key)]] : []
@@ -153,6 +167,15 @@
   >
 {/snippet}
 
+{#snippet menu(name: string, label: string, entries: [string, () => void][])}
+  <span class="place"
+    ><button class="chip" data-slot="{name} menu" aria-expanded={isOpen([name], 'menu')} onclick={() => toggle([name], 'menu')}>{label}</button>{#if isOpen([name], 'menu')}
+      <Choice {draft} slot={{ kind: 'more', text: '', path: [], key: '' }} done={close}>
+        <div class="entries">{#each entries as [text, act] (text)}<button class="option" onclick={act}>{text}</button>{/each}</div>
+      </Choice>{/if}</span
+  >
+{/snippet}
+
 {#snippet content(line: Line)}
   <div>
     {@render words(line)}
@@ -161,13 +184,14 @@
       {#if isOpen(line.path, `new ${filters}`)}<Choice {draft} slot={{ kind: 'value', text: '', path: line.path, key: filters, filters }} done={close} />{/if}
     {/each}
     {@render more(line)}
+    <Findings {draft} findings={findingsOf(line)} />
   </div>
 {/snippet}
 
 <div class="sentence" class:old={!readable} class:there={draft.stored.version} bind:this={of}>
   <p class="head">
-    <span>{draft.isAttribute ? 'For each user, compute' : 'Include users who'}{empty ? ' …' : ''}</span>
-    {#if draft.forecast}<span class="people">matching users</span>{/if}
+    <span><Scope {draft} />{empty ? ' …' : ''}</span>
+    {#if draft.forecast}<span class="people">matching {nouns(draft.scope)}</span>{/if}
   </p>
   <ul>
     {#each last.lines as line (id(line.path))}
@@ -179,13 +203,14 @@
     {/each}
   </ul>
   {#if readable && (empty || !draft.isAttribute)}
-    <div class="chips" role="group" aria-label={draft.isAttribute ? 'Choose a value' : 'Add a condition'}>
+    <div class="chips" role="group" aria-label={draft.isAttribute ? 'Choose a value' : 'Conditions'}>
       <span class="join" aria-hidden="true">{empty ? '' : 'and'}</span>
       <div>
         {#if draft.isAttribute}
           {#each Object.entries(valueChips) as [text, value] (text)}<button class="chip" onclick={() => addSetting('value', value)}>{text}</button>{/each}
         {:else}
-          {#each Object.entries(conditionChips) as [text, condition] (text)}<button class="chip" onclick={() => add(condition)}>{text}</button>{/each}
+          {#each empty ? firstChips : [] as text (text)}<button class="chip" onclick={() => add(conditions[text])}>{text}</button>{/each}
+          {@render menu('conditions', 'Add a condition', Object.entries(conditions).map(([text, condition]) => [text, () => add(condition)]))}
         {/if}
       </div>
     </div>
@@ -197,12 +222,10 @@
       {/each}
     </ul>
     {#if readable && !empty && !draft.isAttribute}
-      <div class="chips" role="group" aria-label="Add a setting">
+      <div class="chips" role="group" aria-label="Settings">
         <span></span>
         <div>
-          {#each settingChips as [text, key, value] (key)}
-            {#if !draft.doc.has(key)}<button class="chip" onclick={() => addSetting(key, value)}>{text}</button>{/if}
-          {/each}
+          {#if unset.length}{@render menu('settings', 'Add a setting', unset.map(([text, key, value]) => [text, () => addSetting(key, value)]))}{/if}
           <span class="place"
             ><button class="chip" data-slot="carry new" aria-expanded={isOpen(['carry'], 'new')} onclick={() => toggle(['carry'], 'new')}>carry data</button>{#if isOpen(['carry'], 'new')}
               <Choice {draft} slot={{ kind: 'field', text: '', path: ['carry'], key: '' }} done={close}>
@@ -212,9 +235,10 @@
         </div>
       </div>
     {/if}
+    <div class="note"><Findings {draft} findings={findingsOf()} /></div>
     {#if readable}
       {@const visible = isPublic(draft.doc, draft.stored.version > 0)}
-      <p class="note">
+      <p class="note" hidden={draft.scope !== ''}>
         <label><input type="checkbox" role="switch" checked={visible} onchange={(e) => draft.edit((t) => set(t, ['public'], e.currentTarget.checked))} /> Visible to browsers</label>
         <span class="quiet">{visible ? `A visitor's page can read ${draft.isAttribute ? 'their own value' : 'whether they are a member'}.` : 'Only your servers and destinations can read it.'}</span>
       </p>
@@ -353,6 +377,12 @@
     padding: 10px 0 0 40px;
     font-size: 13px;
     line-height: 20px;
+  }
+  div.note {
+    padding-top: 0;
+  }
+  .entries {
+    columns: 200px 2;
   }
   .note label {
     margin-right: 8px;

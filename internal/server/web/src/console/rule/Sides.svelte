@@ -1,5 +1,6 @@
 <script lang="ts">
   import { onMount } from 'svelte'
+  import { nouns } from '../nouns'
   import { number } from '../words'
   import { type Draft, type Forecast, parts } from './draft.svelte'
   import { sentence } from './sentence'
@@ -37,7 +38,7 @@
 
 {#if all.length}
   <figure>
-    <figcaption>{seen ? 'Distribution per 100 recent events' : 'Distribution of users who meet the other conditions'}</figcaption>
+    <figcaption>{seen ? 'Distribution per 100 recent events' : `Distribution of ${nouns(draft.scope)} ${draft.scope ? 'that' : 'who'} meet the other conditions`}</figcaption>
     <ol>
       {#each shown as b, i (i)}
         {@const n = Math.round(share * (b.both + b.added + b.lost + b.neither))}

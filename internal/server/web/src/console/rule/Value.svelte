@@ -1,11 +1,14 @@
 <script lang="ts">
+  import { onMount } from 'svelte'
+  import type { Property } from '../catalog'
   import { type Properties, values } from './catalog.svelte'
-  import { addFilter, formatOperand, isEditable, isNumeric, needsYaml, operatorsFor, operatorsOf, parseOperand, setOperator, subjectOf, takesDuration, takesList } from './comparison'
+  import { addFilter, formatOperand, isEditable, isNumeric, needsYaml, operatorsFor, operatorsOf, parseOperand, setOperator, subjectOf, suggestions, takesDuration, takesList } from './comparison'
   import type { Draft } from './draft.svelte'
   import Duration from './Duration.svelte'
   import Picker from './Picker.svelte'
   import { filterKey, operators, type Slot } from './sentence'
   import Sides from './Sides.svelte'
+  import { storedValues } from './stored'
   import { type Mapping, plain, remove, set } from './text'
 
   /** What a property, a trait or a sum must be: an operator and what it is compared with. */
@@ -23,11 +26,13 @@
   const operand = $derived(given[op])
   const offered = $derived(Object.keys(operators).filter((o) => o === op || (!(o in given) && operatorsFor(inWhere ? {} : condition).includes(o))))
   const property = $derived(slot.property ?? String(condition[subjectOf(condition) ?? ''] ?? ''))
-  const seen = $derived(properties.get(property))
+  let stored = $state.raw<Property>()
+  let loading = $state(false)
+  const seen = $derived(properties.get(property) ?? stored)
   // A sum or a distinct count is a number, whatever the type of its property.
   const kind = $derived(inWhere || operatorsFor(condition).includes('contains') ? seen?.kind : 'number')
-  /** Recent values that can be the operand. */
-  const choices = $derived(['eq', 'neq', 'in', 'not_in', 'exists'].includes(op) && kind === seen?.kind ? (seen?.values ?? []).map((v) => v.value).filter((v) => typeof v !== 'object' && isEditable('in', [v])) : [])
+  /** Seen values that can be the operand. */
+  const choices = $derived(kind === seen?.kind ? suggestions(op, (seen?.values ?? []).map((v) => v.value)) : [])
   let typed = $state('')
   /** The text as typed, such as "1.50" or "a,", for as long as it means the operand. */
   const text = $derived(formatOperand(parseOperand(typed, op, kind)) === formatOperand(operand) ? typed : formatOperand(operand))
@@ -37,6 +42,17 @@
   const lay = $derived.by((): [number, number][] => {
     if (seen?.kind !== 'number') return []
     return seen.spread ? seen.spread.map((share, i) => [middle(i), 100 * share]) : seen.values.map((v) => [Number(v.value), 100 * v.share])
+  })
+
+  // Recent events do not show traits that were synced earlier, nor sessions and attributes.
+  onMount(() => {
+    const subject = subjectOf(condition) ?? ''
+    if (seen || slot.filters || !property || !['trait', 'session', 'context', 'attribute'].includes(subject)) return
+    if (!operatorsFor(condition).includes('contains')) return // a session's counts and durations
+    const ended = new AbortController()
+    loading = true
+    void storedValues(draft.scope, subject, property, ended.signal).then((p) => (stored = p), () => {}).finally(() => (loading = false)) // the form works without
+    return () => ended.abort()
   })
 
   const put = (to: string, value: unknown) => draft.edit((t) => setOperator(t, path, op, to, value))
@@ -69,7 +85,7 @@
 {#if fresh}
   <Picker label="Property" action="Add" options={[...properties].map(([name, p]) => [name, values(p)])} choose={begin} />
 {:else}
-  {#if !yamlOnly && isNumeric(op) && (!inWhere || (slot.filters === 'where' && lay.length > 1))}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
+  {#if !yamlOnly && isNumeric(op) && ((!inWhere && !('per' in condition)) || (slot.filters === 'where' && lay.length > 1))}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
   <form
     onsubmit={(e) => {
       e.preventDefault()
@@ -96,11 +112,12 @@
     {#if inWhere}<button type="button" class="button" onclick={takeAway}>Remove</button>{/if}
     <button class="button">Done</button>
     {#if choices.length && !yamlOnly && isEditable(op, operand)}
-      <p class="quiet" role="group" aria-label="Recent values">
-        Recent values:
+      <p class="quiet" role="group" aria-label="Suggested values">
+        Suggested values:
         {#each choices as value, i (i)}<button type="button" class="button" onclick={() => pick(value)}><span class="one-line">{String(value)}</span></button>{/each}
       </p>
-    {:else if seen}<p class="quiet">Recent values: {values(seen)}</p>{/if}
+    {:else if seen}<p class="quiet">Values seen: {values(seen)}</p>
+    {:else if loading}<p class="quiet" aria-busy="true">Looking for values…</p>{/if}
   </form>
 {/if}
 

@@ -3,6 +3,7 @@
   import type { Schemas } from '../api'
   import { question } from '../ask'
   import { live } from '../live.svelte'
+  import Loading from '../Loading.svelte'
   import { when } from '../words'
   import type { Draft } from './draft.svelte'
 
@@ -47,7 +48,7 @@
   <button class="button" aria-expanded={open} onclick={toggle}>Version {draft.stored.version} <span aria-hidden="true">▾</span></button>
   {#if open}
     <section class="card" aria-label="Versions">
-      {#if trouble}<p class="quiet">{trouble}</p>{/if}
+      {#if trouble}<p class="quiet">{trouble}</p>{:else if next === undefined && !all.length}<Loading />{/if}
       <ul>
         {#each all as v, i (v.revision)}
           <li>

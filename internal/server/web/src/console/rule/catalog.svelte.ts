@@ -1,23 +1,30 @@
 import type { Schemas } from '../api'
 import { question } from '../ask'
 import type { Named, Property } from '../catalog'
+import { copies, type Entity } from './entities'
 import { isMapping } from './text'
+
+const mergedMax = 100 // values of a property
 
 /** What has come in lately, so that it can be chosen instead of typed. */
 class Catalog {
   seen = $state.raw<Named[]>([]) // the most frequent first
   rejected = $state.raw<Schemas['JournalRejected'][]>([])
   estimated = $state(false) // the counts come from a sample
-  readonly traits = $derived(byName(this.seen.filter((n) => n.type === 'traits' || n.type === 'identify').flatMap((n) => n.properties)))
+  loaded = $state(false)
+  /** The entity of the definition that is being edited. Suggestions are limited to what it receives. */
+  entity = $state.raw<Entity>()
+  readonly traits = $derived(byName(this.seen.filter((n) => (this.entity ? this.entity.groups && n.type === 'group' : n.type === 'traits' || n.type === 'identify')).flatMap((n) => n.properties)))
 
   async look(signal: AbortSignal): Promise<void> {
     const found = await question('catalog', {}, signal)
     ;[this.seen, this.rejected, this.estimated] = [found.events, found.rejected, found.estimated ?? false]
+    this.loaded = true
   }
 
   /** Those of a call as the language has it: event, page or screen. */
   called(call: string): Named[] {
-    return this.seen.filter((n) => n.name && n.type === (call === 'event' ? 'track' : call))
+    return this.seen.filter((n) => n.name && n.type === (call === 'event' ? 'track' : call) && (!this.entity || copies(this.entity, n.name)))
   }
 
   /** The names of traits, or of a call's events. */
@@ -27,6 +34,17 @@ class Catalog {
 
   of(call: string, name: unknown): Named | undefined {
     return this.called(call).find((n) => n.name === name)
+  }
+
+  /** The properties of all events of a call that have a name or match a pattern. The most frequent event's values come first. */
+  propertiesOf(call: string, name: unknown): Property[] {
+    const matches = (n: Named) => (String(name).endsWith('*') ? n.name!.startsWith(String(name).slice(0, -1)) : n.name === name)
+    const merged = new Map<string, Property>()
+    for (const p of this.called(call).filter(matches).flatMap((n) => n.properties)) {
+      const first = merged.get(p.name)
+      merged.set(p.name, first ? { ...first, values: [...first.values, ...p.values.filter((v) => !first.values.some((w) => w.value === v.value))].slice(0, mergedMax) } : p)
+    }
+    return [...merged.values()]
   }
 }
 

@@ -4,6 +4,8 @@ export const conditionChips: Record<string, unknown> = {
   'performed an event': { event: '', within: 'session' },
   'did not perform an event': { event: '', count: 0, within: '30d' },
   'viewed a page': { page: '' },
+  'viewed a path that begins with': { page: '*', where: { path: { starts_with: '' } } },
+  'the same item several times': { event: '', count: 3, per: '', within: '7d' },
   'sum of a property': { sum: '', of: '', gte: 100 },
   'has a trait': { trait: '' },
   'has an item in a list': { trait: '', some: {} },
@@ -17,6 +19,14 @@ export const conditionChips: Record<string, unknown> = {
   'none of these': { none: [{ event: '', within: 'lifetime' }] },
   'time of day': { time: { hour: { gte: 9, lt: 17 } } },
 }
+
+/** The conditions that only an entity's audience offers. */
+export const entityChips: Record<string, unknown> = {
+  'number of active users': { distinct: 'context.actor', of: '', within: '7d', gte: 3 },
+}
+
+/** The conditions that an empty rule offers without opening the menu. */
+export const firstChips = ['performed an event', 'viewed a page', 'has a trait']
 
 /** The values of attributes and carried fields. Their windows outlast a session, as a delayed entry may. */
 export const valueChips: Record<string, unknown> = {
@@ -52,6 +62,8 @@ export const additions: Record<string, { add: string; drop?: string; initial?: u
   some: { add: 'Filter by field' },
   within: { add: 'Set time window', drop: 'Remove the time window', initial: '10m' },
   since: { add: 'Count since an event', drop: 'Count regardless of other events', initial: '' },
+  per: { add: 'Count each value of a property separately', drop: 'Count all values together', initial: '' },
+  groups: { add: 'Require several values', drop: 'Require one value', initial: 2 },
   lasts: { add: 'Set how long it matches', drop: 'Remove how long it matches', initial: '1d' },
   step: { add: 'Add a step', initial: { event: '' } },
   factor: { add: 'Multiply by a quantity', drop: 'Do not multiply' },

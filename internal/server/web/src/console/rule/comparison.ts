@@ -63,6 +63,17 @@ export function needsYaml(comparison: unknown): boolean {
   return isMapping(comparison) && ['some', 'version', 'yearly', 'tz'].some((key) => key in comparison)
 }
 
+/** Returns the operands that some seen values suggest: the values, the members of lists, or the sections of paths. */
+export function suggestions(op: string, seen: unknown[]): unknown[] {
+  let found: unknown[] = []
+  if (['eq', 'neq', 'in', 'not_in', 'exists', 'contains', 'not_contains', 'ends_with'].includes(op)) found = seen
+  else if (op.startsWith('includes')) found = seen.flat()
+  else if (op === 'starts_with') found = seen.map((v) => /^\/[^/]+\//.exec(String(v))?.[0] ?? v)
+  const fits = (v: unknown) =>
+    (textual.includes(op) ? typeof v === 'string' : typeof v !== 'object') && isEditable('in', [v])
+  return [...new Set(found.filter(fits))].slice(0, 8)
+}
+
 export const formatOperand = (operand: unknown): string => [operand ?? ''].flat().join(', ')
 
 /**

@@ -1,7 +1,9 @@
 import type { QueryRequest, Schemas } from '../api'
 import { ask, question, Refusal, send } from '../ask'
 import type { Stored } from '../drafts'
-import { plain, read } from './text'
+import { pathOf } from './findings'
+import { scopeOf } from './settings'
+import { type Path, plain, read } from './text'
 
 /** A definition while somebody changes it: one text, which the sentence and the YAML both show. */
 
@@ -9,6 +11,8 @@ export interface Finding {
   severity: 'error' | 'warning' | 'note'
   line?: number
   column?: number
+  /** Where line and column point in the text that was checked. */
+  path?: Path
   message: string
   remedy?: string
   nearest?: string
@@ -48,8 +52,11 @@ export class Draft {
   theirs = $state.raw<Stored | null>() // what somebody else made of it meanwhile; null: deleted
   trouble = $state('')
   readonly doc = $derived(read(this.text))
-  readonly isAttribute = $derived(plain(this.doc, ['attribute']) !== undefined)
-  readonly key = $derived(this.isAttribute ? `attribute:${String(plain(this.doc, ['attribute']) ?? '')}` : String(plain(this.doc, ['audience']) ?? ''))
+  readonly kind = $derived(['attribute', 'entity', 'cap'].find((kind) => plain(this.doc, [kind]) !== undefined) ?? 'audience')
+  readonly isAttribute = $derived(this.kind === 'attribute')
+  readonly key = $derived((this.kind === 'audience' ? '' : `${this.kind}:`) + String(plain(this.doc, [this.kind]) ?? ''))
+  /** The name of its entity. It is empty for users. */
+  readonly scope = $derived(scopeOf(this.doc))
   readonly name = $derived(String(plain(this.doc, ['name']) ?? ''))
   readonly changed = $derived(this.text !== this.stored.yaml)
   /** The impact preview. It exists only while the draft and the stored version are those that it was computed for. */
@@ -105,16 +112,16 @@ export class Draft {
   }
 
   async #judge(text: string, version: number, signal: AbortSignal) {
-    if (this.doc.errors.length === 0 && plain(this.doc, [this.isAttribute ? 'value' : 'when']) === null) {
+    if (this.doc.errors.length === 0 && plain(this.doc, [this.isAttribute ? 'value' : this.kind === 'cap' ? 'audiences' : 'when']) === null) {
       this.checked = { findings: [] } // nothing is said yet, and so nothing wrong
       return
     }
     try {
       const checked = await send<Checked>('console/check', text, signal)
       signal.throwIfAborted()
-      this.checked = checked
+      this.checked = { ...checked, findings: checked.findings.map((f) => ({ ...f, path: pathOf(text, f) })) }
       this.#preview = this.past = undefined
-      if (this.changed && checked.changes && !this.isAttribute) await parts({ definitions: text }, signal, (forecast) => signal.aborted || (this.#preview = { text, version, forecast }))
+      if (this.changed && checked.changes && this.kind === 'audience') await parts({ definitions: text }, signal, (forecast) => signal.aborted || (this.#preview = { text, version, forecast }))
       this.trouble = ''
     } catch (error) {
       if (signal.aborted) return

@@ -42,6 +42,21 @@ export function placeholders(yaml: string): Placeholder[] {
   return [...found.values()]
 }
 
+/** Returns the properties and context fields that a definition reads from the events of a placeholder. */
+export function fieldsOf(yaml: string, { kind, paths }: Placeholder): string[] {
+  const doc = read(yaml)
+  const fields = paths.flatMap((path) => {
+    const at = typeof path.at(-1) === 'number' ? path.slice(0, -1) : path
+    const c = plain(doc, at.slice(0, -1))
+    if (kind === 'trait' || at.at(-1) === 'since' || !isMapping(c)) return []
+    const filtered = isMapping(c.where) ? Object.keys(c.where).filter((key) => key !== 'cel') : []
+    const values = ['sum', 'avg', 'min', 'max', 'distinct', 'first', 'last', 'per'].map((key) => c[key])
+    const formulas = [...JSON.stringify([values, c.where]).matchAll(/properties\.(\w+)/g)].map((match) => match[1]!)
+    return [...filtered, ...values.filter((value) => typeof value === 'string'), ...formulas]
+  })
+  return [...new Set(fields)]
+}
+
 /** Reports whether names can be replaced. A CEL expression that tests `event` has them inside its text. */
 export const isFillable = (yaml: string): boolean => !/\bevent (==|!=|in )/.test(yaml)
 

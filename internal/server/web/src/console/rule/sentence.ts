@@ -76,11 +76,11 @@ class Writer {
       if (!top) line(['match', slot('group', group, path, group), 'of these conditions'])
       const members = c[group] as unknown[]
       members.forEach((_, i) => this.condition([...path, group, i], top ? depth : depth + 1, i === 0 ? (top ? join : '') : group === 'all' ? 'and' : 'or'))
-    } else if (call && hasOnly(c, call, 'count', ...eventKeys)) {
-      line(did(c, call, path), ['count', ...eventKeys])
-    } else if (aggregate && isPlainAggregate(c, aggregate)) {
-      const comparison = slot('value', compared(without(c, aggregate, 'of', ...eventKeys)), path, '')
-      line([aggregate === 'avg' ? 'have an' : 'have a', ...aggregated(c, aggregate, path), 'that', comparison, ...period(c, path)], aggregateKeys(aggregate))
+    } else if (call && hasOnly(c, call, 'count', ...eventKeys, ...groupingKeys(c))) {
+      line(did(c, call, path), ['count', ...eventKeys, 'per', ...groupingKeys(c).slice(1)])
+    } else if (aggregate && isPlainAggregate(without(c, ...groupingKeys(c)), aggregate)) {
+      const comparison = slot('value', compared(without(c, aggregate, 'of', ...eventKeys, ...groupingKeys(c))), path, '')
+      line([aggregate === 'avg' ? 'have an' : 'have a', ...aggregated(c, aggregate, path), 'that', comparison, ...grouped(c, path), ...period(c, path)], [...aggregateKeys(aggregate), ...(aggregate === 'first' || aggregate === 'last' ? [] : ['per']), ...groupingKeys(c).slice(1)])
     } else if (Array.isArray(c.sequence) && hasOnly(c, 'sequence', 'within', 'lasts')) {
       const lasts = 'lasts' in c ? ['and match for', slot('duration', span(c.lasts), path, 'lasts'), 'afterwards'] : []
       const steps = c.sequence.map((step) => (isMapping(step) ? step : {}))
@@ -158,10 +158,19 @@ const period = (c: Plain, path: Path): Line['parts'] => [...within(c, path), ...
 const negations: Record<string, string> = { event: 'did not perform', page: 'did not view the page', screen: 'did not view the screen', type: 'did not send a call of type' }
 
 function did(c: Plain, call: string, path: Path): Line['parts'] {
-  const name = slot('names', names(c[call]), path, call)
+  const name = slot('names', call === 'page' && c.page === '*' ? 'of any name' : names(c[call]), path, call)
   const often = times(c.count)
   const start = often === 'never' ? [slot('count', negations[call]!, path, 'count'), name] : [calls[call]!, name, ...('count' in c ? [slot('count', often, path, 'count')] : [])]
-  return [...start, ...filters(c, 'where', path), ...period(c, path)]
+  return [...start, ...filters(c, 'where', path), ...grouped(c, path), ...period(c, path)]
+}
+
+/** The keys of a grouping by a property. Only YAML shows one by calendar periods. */
+const groupingKeys = (c: Plain): string[] => (typeof c.per === 'string' ? ['per', 'groups'] : [])
+
+function grouped(c: Plain, path: Path): Line['parts'] {
+  if (typeof c.per !== 'string') return []
+  const property = slot('property', c.per || '…', path, 'per')
+  return 'groups' in c ? ['for each of', slot('number', `${String(c.groups)} or more`, path, 'groups'), 'values of', property] : ['for the same', property]
 }
 
 function aggregated(c: Plain, key: string, path: Path): Line['parts'] {
@@ -187,7 +196,7 @@ function items(count: unknown): string {
   return typeof count === 'number' ? `${count} or more items` : `a number of items that ${compared(count)}`
 }
 
-/** Reports whether the controls can show an aggregate. They cannot show `per`, or a formula other than a product. */
+/** Reports whether the controls can show an aggregate. They cannot show the groups of `per`, or a formula other than a product. */
 const isPlainAggregate = (c: Plain, key: string): boolean => !('per' in c) && (!isMapping(c[key]) || factorsOf(c[key]) !== undefined)
 
 export const keyIn = (c: Plain, words: Plain): string | undefined => Object.keys(c).find((key) => Object.hasOwn(words, key))
@@ -272,6 +281,7 @@ function operator(op: string, v: unknown): string {
   if (op === 'ref') return `is the same as ${String(v)}`
   if (op === 'in' && Array.isArray(v)) return 'is ' + listed(v.map(String), 'or')
   const text = Array.isArray(v) ? listed(v.map(String), op === 'between' || op === 'includes_all' ? 'and' : 'or') : v && typeof v === 'object' ? compared(v) : String(v ?? '…')
+  if (op === 'starts_with' && v === '') return `${operators[op]} …`
   if (op === 'more_than_ago') return `is more than ${span(v)} ago`
   if (op === 'within_last') return `is within the last ${span(v)}`
   if (op === 'within_next') return `is within the next ${span(v)}`

@@ -1,8 +1,9 @@
 // The parts of a definition beside `when`, as lines of the sentence.
 
 import type { Document } from 'yaml'
+import { capitalized, nouns } from '../nouns'
 import { asYaml, goalWords, hasOnly, type Line, sentence, slot, span, valueWords, without } from './sentence'
-import { isMapping, type Mapping, type Path, plain, same } from './text'
+import { isMapping, type Mapping, type Path, plain, remove, same, set } from './text'
 
 type Words = Pick<Line, 'parts' | 'may'>
 
@@ -23,9 +24,10 @@ const mappings: Record<string, (c: Mapping, path: Path) => Words | undefined> = 
 }
 
 function capWords(c: Mapping, path: Path): Words | undefined {
-  if (!hasOnly(c, 'count', 'per')) return undefined
+  if (!hasOnly(c, 'count', 'per') && !hasOnly(c, 'count', 'within')) return undefined
+  const period = 'within' in c ? `within ${span(c.within)}` : (periods[String(c.per)] ?? '…')
   const count = slot('number', c.count === 1 ? 'once' : `${String(c.count ?? '…')} times`, path, 'count')
-  return { parts: ['Users enter at most', count, slot('period', periods[String(c.per)] ?? '…', path, 'per')], may: [] }
+  return { parts: ['Users enter at most', count, slot('period', period, path, 'per')], may: [] }
 }
 
 function holdoutWords(c: Mapping, path: Path): Words | undefined {
@@ -54,11 +56,28 @@ function carriedWords(c: Mapping, path: Path): Words | undefined {
   }
 }
 
+/** Returns the name of a definition's entity, or '' for users. */
+export const scopeOf = (doc: Document): string => String(plain(doc, ['scope']) ?? '').replace(/^user$/, '')
+
+/** Returns a definition with another scope. It is hidden from browsers, which never see an entity. */
+export function withScope(text: string, scope: string): string {
+  const hidden = set(text, ['public'], false)
+  return scope ? set(hidden, ['scope'], scope) : remove(hidden, ['scope'])
+}
+
 /** Returns a line for each setting. One that the controls cannot show is given as YAML. */
 export function settings(doc: Document): Line[] {
+  const many = nouns(scopeOf(doc))
+  const inScope = (text: string) => text.replace(/^Users/, capitalized(many)).replace(/users(?= as a control)/, many)
   const line = (path: Path, words: Words | undefined): Line => {
     const shown = words ?? { parts: [], may: [], yaml: asYaml({ [path.join('.')]: plain(doc, path) }) }
-    return { depth: 0, join: '', path, ...shown }
+    return {
+      depth: 0,
+      join: '',
+      path,
+      ...shown,
+      parts: shown.parts.map((p) => (typeof p === 'string' ? inScope(p) : p)),
+    }
   }
   const mapping = (path: Path, describe: (typeof mappings)[string]): Line[] => {
     const value = plain(doc, path)
@@ -81,7 +100,17 @@ export const allLines = (doc: Document): Line[] => [...sentence(doc), ...setting
 
 /** Returns the keys of a definition that neither a line nor another control shows. */
 export function unshown(doc: Document): string[] {
-  const shown = ['audience', 'attribute', 'name', 'status', 'public', 'when', 'carry', ...Object.keys(mappings)]
+  const shown = [
+    'audience',
+    'attribute',
+    'name',
+    'scope',
+    'status',
+    'public',
+    'when',
+    'carry',
+    ...Object.keys(mappings),
+  ]
   const all = plain(doc, [])
   return Object.keys(without(isMapping(all) ? all : {}, ...shown, ...durations.map(([key]) => key)))
 }

@@ -1,10 +1,11 @@
 <script lang="ts">
   import { ask } from '../ask'
   import { drafts } from '../drafts'
-  import { catalog } from '../rule/catalog.svelte'
-  import { fill, guess, isFillable, type Placeholder, placeholders, type Recipe } from '../rule/recipes'
+  import Loading from '../Loading.svelte'
+  import { byName, catalog } from '../rule/catalog.svelte'
+  import { fieldsOf, fill, guess, isFillable, type Placeholder, placeholders, type Recipe } from '../rule/recipes'
   import { sentence } from '../rule/sentence'
-  import { read } from '../rule/text'
+  import { isMapping, read } from '../rule/text'
 
   /** Offers the recipes that use events or pages, filled with the site's own names. */
 
@@ -15,7 +16,6 @@
 
   const id = (p: Placeholder) => `${p.kind} ${p.name}`
   const nameFor = (p: Placeholder) => picked[id(p)] ?? guess(p, catalog.names(p.kind)) ?? p.name
-  const isSeen = (p: Placeholder) => catalog.names(p.kind).includes(nameFor(p))
   const recipe = $derived(recipes.find((r) => r.name === chosen))
   const text = $derived(recipe ? fill(recipe.yaml, nameFor) : '')
   const lines = $derived(
@@ -25,6 +25,22 @@
         .join(' '),
     ),
   )
+
+  /** The catalog summarizes properties. A field of the context is looked up in the latest event. */
+  function arrives(p: Placeholder, field: string): boolean {
+    const properties = byName(catalog.propertiesOf(p.kind, nameFor(p)))
+    const body: unknown = catalog.of(p.kind, nameFor(p))?.last.body
+    if (!field.startsWith('context.')) return properties.has(field)
+    return field.split('.').reduce((value, key) => (isMapping(value) ? value[key] : undefined), body) !== undefined
+  }
+
+  /** Lists the names and fields that a recipe needs and that have not arrived. */
+  const lacks = (r: (typeof recipes)[number]) =>
+    r.names.flatMap((p) =>
+      catalog.names(p.kind).includes(nameFor(p))
+        ? fieldsOf(r.yaml, p).flatMap((field) => (arrives(p, field) ? [] : `${field} in ${nameFor(p)}`))
+        : nameFor(p),
+    )
 
   ask<Recipe[]>('console/recipes').then(
     (all) => {
@@ -41,13 +57,14 @@
   }
 </script>
 
-{#if trouble}<p role="alert">{trouble}</p>{/if}
+{#if trouble}<p role="alert">{trouble}</p>{:else if !recipes.length}<Loading />{/if}
 <div class="recipes" role="group" aria-label="Recipes">
   {#each recipes as r (r.name)}
+    {@const missing = lacks(r)}
     <button aria-pressed={chosen === r.name} onclick={() => (chosen = r.name)}>
       <b>{r.name}</b>
-      <span class="one-line" class:quiet={!r.names.every(isSeen)}>
-        {r.names.every(isSeen) ? '✓ ' : ''}{r.names.map(nameFor).join(', ')}
+      <span class="one-line" class:quiet={missing.length > 0}>
+        {missing.length ? `Needs ${missing.join(', ')}` : `✓ ${r.names.map(nameFor).join(', ')}`}
       </span>
     </button>
   {/each}
@@ -70,6 +87,7 @@
     <p>Include users who</p>
     {#each lines as line, i (i)}<p>{line}</p>{/each}
   </div>
+  {#if lacks(recipe).length}<p>Not received in the last hour: {lacks(recipe).join(', ')}.</p>{/if}
   <p>
     <button class="button main" onclick={open}>Open in the builder</button>
     <span class="quiet">Check its properties and values there. Nothing changes until you apply it.</span>

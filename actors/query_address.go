@@ -113,7 +113,8 @@ func (n *Node) Addresses(ctx context.Context, key membership.UserKey, traits []s
 
 func (a *userActor) addresses(q *addressQuery) (found []Address) {
 	traits := a.state.UserTraits(q.now)
-	a.shared.addresses.update(a.state.Key(), traits) // nothing else reports an expiry
+	// Nothing else reports a purged snapshot. An expired state stays indexed, since a backlog may still renew it.
+	a.indexAddresses()
 	for _, path := range q.traits {
 		trusted, untrusted := addressesAt(traits, path)
 		if trusted != "" {

@@ -138,7 +138,7 @@ func (a *userActor) step(in rules.Input) {
 	if out.Anew && in.Kind == rules.TickInput { // the user has expired, and the snapshot may stay for an enrollment
 		a.trail = trail{since: in.Seq + 1}
 	}
-	if a.shared.addresses != nil && (maySetTraits(&in) || out.Anew) { // also if skipped: another owner may have applied it after the scan
+	if a.shared.addresses != nil && (maySetTraits(&in) || out.Anew || out.Expired != 0) { // also if skipped: another owner may have applied it after the scan
 		a.indexAddresses()
 	}
 	if out.Duplicate {

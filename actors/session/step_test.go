@@ -187,3 +187,18 @@ func TestPlaceholderIsNotMerged(t *testing.T) {
 		t.Errorf("got %+v and %+v, want no transfer and no anonymous id", out, p.keys["u"].View())
 	}
 }
+
+// TestUserTraitsExpire: a search must not find a user whose snapshot has expired and is not purged yet.
+func TestUserTraitsExpire(t *testing.T) {
+	t.Parallel()
+	s := session.New("ann", compileYAML(t, 1, ""), session.Config{Forget: oneDay})
+	update := &rules.TraitUpdate{Key: "ann", Traits: map[string]any{"email": "ann@example.com"}}
+	if _, err := s.Step(rules.NewEvaluator(), rules.Input{Kind: rules.TraitsInput, At: start, Seq: 1, Traits: update}); err != nil {
+		t.Fatal(err)
+	}
+	for now, want := range map[int64]any{start + oneDay - 1: "ann@example.com", start + oneDay: nil} {
+		if _, got := s.UserTraits(now).Lookup("email"); got != want {
+			t.Errorf("after %d ms: got %v, want %v", now-start, got, want)
+		}
+	}
+}

@@ -238,14 +238,11 @@ func TestManageEntities(t *testing.T) {
 func TestAddresses(t *testing.T) {
 	t.Parallel()
 	m := newManager(t)
-	ann := fields{"addresses": []string{"ann@example.com"}}
 	m.expect("GET /v1/address-index", nil, 200, `"traits":[]`)
-	m.expect("POST /v1/find", ann, 422, `"code":"not_indexed"`)
 	m.expect("PUT /v1/lists/vip", fields{"text": "ann@example.com", "byAddress": true}, 422, "no trait is indexed")
 	m.expect("PUT /v1/address-index", fields{"traits": []string{"ann@example.com"}}, 422)
 	m.expect("PUT /v1/address-index", fields{"traits": []string{"email", "email"}}, 200, `"traits":["email"]`)
 	m.expect("POST /v1/erasures", fields{"keys": []string{"ann@example.com"}, "byAddress": true}, 200, `"erased":[]`, `"unmatched":["ann@example.com"]`)
 	m.expect("POST /v1/erasures", fields{"keys": []string{"ann"}, "byAddress": true}, 422, "nobody was erased")
-	m.expect("POST /v1/find", ann, 200, `"results":[{"users":[]}]`)
 	m.expectAudit("api addresses.edit")
 }

@@ -188,7 +188,8 @@ event-sdks: $(addprefix bin/installed/,chromium python node java) bin/events/seg
 test-web: web-check browser ## web-check and browser
 
 .PHONY: web
-web: bin/installed/web ## generate the API types, check and build the web pages; the output is committed
+web: bin/installed/web bin/installed/sdk ## generate the API types, check and build the npm package and the web pages; the pages are committed
+	cd sdk/js && npm run build
 	cd $(WEB) && npm run types && npm run check && npm run build
 
 .PHONY: web-check
@@ -197,7 +198,7 @@ web-check: web ## fail if the committed web pages differ from what the sources b
 	if [ -n "$$changed" ]; then echo "commit the output of 'make web':"; echo "$$changed"; exit 1; fi
 
 .PHONY: browser
-browser: build bin/installed/web bin/installed/chromium ## the web pages in Chromium
+browser: build bin/installed/web bin/installed/sdk bin/installed/chromium ## the web pages and the npm package in Chromium
 	cd $(WEB) && USHER=$(CURDIR)/bin/usher CHROMIUM=$$(command -v chromium) npm test
 
 # Longer runs and tools that no tier includes.

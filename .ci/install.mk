@@ -2,7 +2,7 @@
 # their program is missing, which needs root; everything else goes into bin.
 # A file in bin/installed records each completed step.
 
-INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow nginx java python node web oidc schemathesis mkdocs)
+INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow nginx java python node web sdk oidc schemathesis mkdocs)
 
 # $(call apt,CONDITION,PACKAGES) installs PACKAGES unless the shell CONDITION holds.
 # RUNLEVEL=1 keeps their services from starting.
@@ -54,7 +54,7 @@ bin/installed/python:
 	@touch $@
 
 bin/installed/node:
-	npm install --silent --no-save --prefix bin/node @nats-io/transport-node@3.4.0
+	npm install --silent --no-save --prefix bin/node @nats-io/transport-node@3.4.0 @nats-io/jetstream@3.4.0
 	npm install --silent --no-save --prefix bin/events @segment/analytics-node@3.1.0 @rudderstack/rudder-sdk-node@3.1.1 \
 		@segment/analytics-next@1.84.3 @rudderstack/analytics-js@3.34.1 playwright-core@1.66.0 \
 		@openfeature/core@1.12.0 @openfeature/server-sdk@1.23.0 @openfeature/web-sdk@1.10.0 \
@@ -81,6 +81,10 @@ bin/actionlint:
 
 bin/installed/web: $(WEB)/package-lock.json
 	cd $(WEB) && npm ci --no-audit --no-fund
+	@touch $@
+
+bin/installed/sdk: sdk/js/package-lock.json
+	cd sdk/js && npm ci --no-audit --no-fund
 	@touch $@
 
 bin/events/segment-go: $(wildcard e2e/sdks/testdata/segment-go/*)

@@ -1,4 +1,4 @@
-// ESLint runs in the parent directory, so that it also covers feed/usher.d.ts.
+// ESLint runs in the repository's root, so that it also covers sdk/js.
 
 import { readFileSync } from 'node:fs'
 import js from '@eslint/js'
@@ -9,7 +9,7 @@ import ts from 'typescript-eslint'
 const exempt = readFileSync(new URL('.prettierignore', import.meta.url), 'utf8')
   .split('\n')
   .filter((line) => line.startsWith('/'))
-  .map((line) => 'web' + line)
+  .map((line) => 'internal/server/web' + line)
 
 export default [
   { ignores: exempt },

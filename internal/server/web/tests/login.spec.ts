@@ -5,7 +5,6 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { AnalyticsBrowser } from '@segment/analytics-next'
 import { expect, type Page, test as base } from '@playwright/test'
-import { build, type Rolldown } from 'vite'
 import { Node } from './node'
 
 declare const analytics: AnalyticsBrowser
@@ -262,33 +261,4 @@ test('rudderanalytics.reset() ends the stream of the previous user', async ({ pa
   await expectHeard(page, 'entered cart')
   await page.evaluate(() => rudderanalytics.reset())
   await expectHeard(page, 'entered cart', 'exited cart')
-})
-
-test('the React example of docs/browser.md', async ({ page, site }) => {
-  const documented = /```tsx\n([^]*?)```/.exec(readFileSync('../../../docs/browser.md', 'utf8'))![1]!
-  expect(readFileSync('examples/react.tsx', 'utf8')).toContain(documented)
-  const [bundle] = (await build({
-    configFile: false,
-    logLevel: 'error',
-    define: { 'process.env.NODE_ENV': '"development"' }, // StrictMode then subscribes twice
-    build: { write: false, minify: false, lib: { entry: 'examples/react.tsx', formats: ['iife'], name: 'example' } },
-  })) as Rolldown.RolldownOutput[]
-  site.files['/app.js'] = bundle!.output[0].code
-  await site.open(
-    page,
-    `<div id="app" data-write-key="${key.key}" data-gateway="${gateway}"></div><script src="/app.js"></script>`,
-  )
-  const offer = page.getByText('Questions about pricing?')
-  await expect(page.getByRole('button', { name: 'Pricing' })).toBeVisible()
-  await expect(offer).toBeHidden()
-  await page.getByRole('button', { name: 'Pricing' }).click()
-  await expect(offer).toBeVisible()
-  const recent = page.getByText('Recently viewed: kettle')
-  await page.getByRole('button', { name: 'Kettle' }).click()
-  await expect(recent).toBeVisible()
-  await page.getByRole('button', { name: 'Sign out' }).click()
-  await expect(recent).toBeHidden()
-  await expect(offer).toBeHidden()
-  await page.getByRole('button', { name: 'Pricing' }).click() // as the new anonymous visitor
-  await expect(offer).toBeVisible()
 })

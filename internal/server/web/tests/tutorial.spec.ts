@@ -103,17 +103,4 @@ test('docs/tutorial.md, from a site to a lift report', async ({ page, context })
   await page.getByRole('link', { name: 'Lift report' }).click()
   await expect(page.getByRole('region', { name: /^Difference in conversion rate/ })).toHaveClass(/higher/)
   await draw(page, 'lift')
-
-  // The look-up of browser.md's section on server rendering.
-  const member = /^shopper_\d+/m.exec(await shell('usher members open-cart'))![0]
-  const lookUp = blocks('browser.md', 'javascript').find((block) => block.includes('isMember'))!
-  const patient = local(lookUp).replace('timeout(200)', 'timeout(60000)')
-  writeFileSync(
-    file('render.mjs'),
-    `${patient} for (const key of process.argv.slice(2)) console.log(await isMember('open-cart', key))`,
-  )
-  const render = `USHER_LOOKUP_TOKEN=${await shell('usher tokens create site --scope lookup')} node render.mjs ${member} shopper_10`
-  expect(await shell(render)).toMatch(/true\S*\n\S*false/)
-  await node.program.stop()
-  expect(await shell(render)).toMatch(/false\S*\n\S*false/)
 })

@@ -1,9 +1,13 @@
-// Minifies the browser client into the Go package that serves it.
+// Bundles the npm package's browser client into the Go package that serves it.
 
-import { readFileSync, writeFileSync } from 'node:fs'
-import { minifySync } from 'vite'
+import { writeFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { build } from 'vite'
 
-const source = readFileSync(new URL('usher.js', import.meta.url), 'utf8')
-const { code, errors } = minifySync('usher.js', source, { compress: { target: 'es2020' } })
-if (errors.length) throw new Error(errors.map((error) => error.message).join('\n'))
-writeFileSync(new URL('../../../feed/usher.js', import.meta.url), `// Built by make web.\n${code}\n`)
+const entry = fileURLToPath(new URL('../../../../../sdk/js/src/script.ts', import.meta.url))
+const [{ output }] = await build({
+  configFile: false,
+  logLevel: 'error',
+  build: { write: false, target: 'es2020', lib: { entry, formats: ['iife'], name: 'usher' } },
+})
+writeFileSync(new URL('../../../feed/usher.js', import.meta.url), `// Built by make web.\n${output[0].code.trim()}\n`)

@@ -1,5 +1,5 @@
 import { AnalyticsBrowser } from '@segment/analytics-next'
-import type { Transition as Change } from '../../../feed/usher'
+import type { Transition as Change } from '../../../../../sdk/js/src/types'
 import { type Product, products } from './goods'
 
 /** What one line of "As it happened" says, newest first. */

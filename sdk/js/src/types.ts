@@ -1,14 +1,14 @@
-// Types for the script that a gateway serves at /v1/usher.js. Copy this file into your project.
-
 /** The visitor entered or exited an audience. Times are RFC 3339. */
 export interface Transition {
+  /** The same for every delivery of the transition. Missing if the client raised it. */
+  id?: string
   audience: string
   type: 'entered' | 'exited'
   at: string
-  /** When Usher stored the transition. Missing if the script raised it. */
+  /** When Usher stored the transition. Missing if the client raised it. */
   stored?: string
   /**
-   * What caused it, such as `event` or `window`. The script itself raises exits with the cause `reset` after a
+   * What caused it, such as `event` or `window`. The client itself raises exits with the cause `reset` after a
    * sign-out, and `resync` for a membership that is missing after it reconnects.
    */
   cause: string
@@ -57,15 +57,32 @@ export interface Usher {
   get<T = Value>(attribute: string): T | undefined
   /** Reports whether the visitor is a member. It is false until the stream has connected. */
   has(audience: string): boolean
-  /** Reconnects with these options. The script connects without options when it loads. */
+  /** Reconnects with these options. `usher.js` connects without options when it loads. */
   connect(options?: ConnectOptions): void
   /** Signs out: clears attributes and memberships, with events, then follows the event SDK's anonymous visitor. */
   reset(): void
 }
 
-declare global {
-  interface Window {
-    usher: Usher
-  }
-  const usher: Usher
+export interface ClientOptions extends ConnectOptions {
+  /** The gateway's address, such as `https://events.example.com`. */
+  gateway: string
+  /** A public write key. */
+  writeKey: string
+}
+
+/** The two parts of a visitor's state, which arrive separately. */
+export type Part = 'memberships' | 'attributes'
+
+/** The API of `usher.js`, and what a UI framework needs to follow it. */
+export interface Client extends Usher {
+  /** Reports whether a part has arrived from the gateway or was cleared by a sign-out. Until then it is unknown. */
+  loaded(part: Part): boolean
+  /** Calls a function whenever the result of `has`, `get` or `loaded` may have changed. The result unsubscribes it. */
+  subscribe(subscriber: () => void): () => void
+}
+
+/** A visitor's memberships and attributes when the server rendered the page. */
+export interface InitialState {
+  audiences: string[]
+  attributes: Record<string, Value>
 }

@@ -1,24 +1,46 @@
-// Usher's browser client. build.js minifies it to internal/feed/usher.js; feed/usher.d.ts documents its API.
-;(function () {
-  'use strict'
-  const [, base, key] = document.currentScript.src.match(/^(.*\/v1)\/usher\.js(\?.*)$/)
-  const otherTabs = window.BroadcastChannel ? new BroadcastChannel('usher' + key) : {}
-  const members = new Map()
-  let values = new Map() // public attributes
-  let listeners = []
-  let options = {}
+// The browser client. Every page with usher.js downloads this file, so it is written for size.
+
+import type { ConnectOptions, Transition, Usher, Value } from './types.js'
+
+type Callback = (...args: never[]) => void
+type Getters = Partial<Record<string, () => string | null | undefined>>
+
+/** What the client uses of Segment's SDK, which may be a loader that gets its `instance` later. */
+interface Segment {
+  instance?: Segment
+  user?(): Getters | undefined
+  on?(event: string, listener: (argument?: unknown) => void): void
+}
+
+declare const window: Window & { analytics?: object; rudderanalytics?: object; BroadcastChannel?: unknown }
+
+/**
+ * Returns a client that waits for `connect`. `base` ends in /v1, and `query` has the write key. The callbacks run
+ * after all memberships or all attributes were replaced.
+ */
+export function createConnection(base: string, query: string, onMembers?: () => void, onValues?: () => void): Usher {
+  const otherTabs: Partial<BroadcastChannel> = window.BroadcastChannel ? new BroadcastChannel('usher' + query) : {}
+  const members = new Map<string, Transition>()
+  let values = new Map<string, Value | undefined>() // public attributes
+  let listeners: [type: string, pattern: string, listener: Callback][] = []
+  let options: ConnectOptions = {}
   let signedOut = false // the token function is not called until the next sign-in
-  let source, sourceId // sourceId is set while the stream is anonymous
+  let source: EventSource | undefined
+  let sourceId: string | undefined // set while the stream is anonymous
   let asUser = false // members holds a signed-in user's memberships
-  let hooked, lastUser, timer
+  let hooked: Segment | undefined
+  let lastUser: string | undefined
+  let timer: ReturnType<typeof setTimeout> | undefined
   let attempt = 0
   let generation = 0 // responses of an earlier generation are dropped
 
-  const matches = (pattern, name) => pattern === '*' || pattern === name
+  const matches = (pattern: string, name: string) => pattern === '*' || pattern === name
 
-  function call(listener, ...args) {
+  const isFunction = (value: unknown): value is () => unknown => typeof value === 'function'
+
+  function call(listener: Callback, ...args: unknown[]) {
     try {
-      listener(...args)
+      listener(...(args as never[]))
     } catch (error) {
       setTimeout(() => {
         throw error
@@ -26,7 +48,7 @@
     }
   }
 
-  function apply(change) {
+  function apply(change: Transition) {
     if (change.type === 'entered') members.set(change.audience, change)
     else members.delete(change.audience)
     for (const [type, audience, listener] of listeners) {
@@ -35,19 +57,20 @@
     }
   }
 
-  function replaceMembers(list, cause) {
+  function replaceMembers(list: Transition[], cause: string) {
     const started = generation
-    const at = new Date().toISOString()
+    const at = new Date().toJSON()
     for (const audience of members.keys()) {
       if (!list.some((c) => c.audience === audience)) apply({ audience, type: 'exited', at, cause })
     }
     for (const c of list) if (started === generation && !members.has(c.audience)) apply(c)
+    onMembers?.()
   }
 
   // An unchanged value keeps its identity, and listeners run only after all values are replaced.
-  function replaceValues(object) {
+  function replaceValues(object: Record<string, Value>) {
     const before = values
-    const changed = []
+    const changed: string[] = []
     values = new Map(Object.entries(object))
     for (const [name] of new Map([...before, ...values])) {
       if (JSON.stringify(before.get(name)) === JSON.stringify(values.get(name))) values.set(name, before.get(name))
@@ -58,6 +81,7 @@
         if (type === 'changed' && matches(pattern, name)) call(listener, values.get(name), name)
       }
     }
+    onValues?.()
   }
 
   function clear() {
@@ -70,9 +94,9 @@
     source = sourceId = undefined
   }
 
-  function listen(token, id) {
+  function listen(token: string, id?: string) {
     close()
-    const stream = (source = new EventSource(`${base}/me/stream${key}&token=${encodeURIComponent(token)}`))
+    const stream = (source = new EventSource(`${base}/me/stream${query}&token=${encodeURIComponent(token)}`))
     sourceId = id
     asUser = !id
     for (const type of ['memberships', 'entered', 'exited', 'attributes']) {
@@ -99,14 +123,14 @@
 
   // Returns '' if nobody is signed in, and throws if the token endpoint failed.
   async function userToken() {
-    let token = signedOut ? '' : options.token
+    let token: unknown = signedOut ? '' : options.token
     try {
-      if (token?.call) token = token()
-      token = await token
-      if (token?.ok === false) throw token
-      return String((token?.ok ? await token.text() : token) || '').trim()
+      if (isFunction(token)) token = token()
+      const result = (await token) as Response | undefined // or a string, which has no ok
+      if (result?.ok === false) throw result
+      return String((result?.ok ? await result.text() : result) || '').trim()
     } catch (error) {
-      if ([401, 403].includes((error.response || error).status)) return ''
+      if ([401, 403].includes(((error as { response?: Response }).response || (error as Response)).status)) return ''
       throw error
     }
   }
@@ -123,7 +147,7 @@
       if (!id) return retry()
       if (id !== sourceId) {
         const body = JSON.stringify({ anonymousId: id })
-        const response = await (await fetch(`${base}/me/token${key}`, { method: 'POST', body })).json()
+        const response = await (await fetch(`${base}/me/token${query}`, { method: 'POST', body })).json()
         if (started !== generation) return
         if (!response.token) return retry()
         listen(response.token, id)
@@ -142,15 +166,15 @@
   }
 
   function segment() {
-    const sdk = options.analytics || window.analytics
+    const sdk: Segment | undefined = options.analytics || window.analytics
     return sdk?.instance || sdk
   }
 
   // Calls a getter of Segment's user, or else of RudderStack's client.
-  function sdkValue(segmentGetter, rudderGetter) {
+  function sdkValue(segmentGetter: string, rudderGetter: string) {
     const user = segment()?.user?.()
-    if (user?.[segmentGetter]?.call) return user[segmentGetter]()
-    return (options.analytics || window.rudderanalytics)?.[rudderGetter]?.()
+    if (isFunction(user?.[segmentGetter])) return user[segmentGetter]()
+    return ((options.analytics || window.rudderanalytics) as Getters | undefined)?.[rudderGetter]?.()
   }
 
   const anonymousId = () => sdkValue('anonymousId', 'getAnonymousId')
@@ -169,25 +193,27 @@
 
   function tokenSubject() {
     try {
-      return String(JSON.parse(atob(options.token.split('.')[1].replace(/-/g, '+').replace(/_/g, '/'))).sub)
+      return String(
+        JSON.parse(atob((options.token as string).split('.')[1]!.replace(/-/g, '+').replace(/_/g, '/'))).sub,
+      )
     } catch {
       // There is no fixed token.
     }
   }
 
-  function followSdk(identified) {
+  function followSdk(identified?: unknown) {
     const [before, now] = [lastUser, (lastUser = userId())]
     if ((before === undefined && !identified) || now === undefined) return
     if (before && before !== now && tokenSubject() !== now) reset()
     // The poll may have seen the new user before the SDK announced it.
-    if (now && (before !== now || (identified && (signedOut || !asUser))) && options.token?.call) {
+    if (now && (before !== now || (identified && (signedOut || !asUser))) && isFunction(options.token)) {
       signedOut = false
       restart()
     } else if (sourceId && !options.anonymousId && sourceId !== anonymousId()) restart()
   }
 
   function signOut() {
-    options = { analytics: options.analytics, token: options.token?.call && options.token }
+    options = { analytics: options.analytics, token: isFunction(options.token) ? options.token : undefined }
     signedOut = true
     restart()
     clear()
@@ -199,8 +225,8 @@
     signOut()
   }
 
-  const usher = (window.usher = {
-    on(type, pattern, listener) {
+  const usher: Usher = {
+    on(type: string, pattern: string, listener: Callback) {
       listeners = [...listeners, [type, pattern, listener]]
       for (const [name, c] of members) if (type === 'entered' && matches(pattern, name)) call(listener, c)
       for (const [name] of values) {
@@ -208,12 +234,12 @@
       }
       return usher
     },
-    off(type, audience, listener) {
+    off(type: string, audience: string, listener: Callback) {
       listeners = listeners.filter((l) => l[0] !== type || l[1] !== audience || l[2] !== listener)
       return usher
     },
     has: (audience) => members.has(audience),
-    get: (name) => values.get(name),
+    get: <T>(name: string) => values.get(name) as T | undefined,
     connect(given) {
       options = { analytics: options.analytics, ...given }
       signedOut = false
@@ -222,7 +248,7 @@
       restart()
     },
     reset,
-  })
+  }
 
   otherTabs.onmessage = signOut
   // Another tab may log out before it has hooked the SDK, or without this script. Segment stores the ID as JSON text.
@@ -235,5 +261,5 @@
     hookSdk()
     if (!hooked || lastUser === undefined) followSdk()
   }, 1000)
-  usher.connect()
-})()
+  return usher
+}

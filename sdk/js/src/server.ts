@@ -1,0 +1,83 @@
+import type { InitialState } from './types.js'
+
+export type { InitialState }
+
+export interface ServerOptions {
+  /** A node's HTTP address, such as `http://127.0.0.1:8081`. It is not the gateway's. */
+  url: string
+  /** An API token with the scope `lookup`. Never send it to a browser. */
+  token?: string
+  /** How long a look-up may take, in milliseconds. Defaults to 200. */
+  timeout?: number
+  /** Receives each failure. By default, the first of consecutive failures is logged with `console.warn`. */
+  onError?: (error: Error) => void
+}
+
+/** A user ID or an anonymous ID. Without one, nothing is requested. */
+export type Key = string | number | null | undefined
+
+/** Its methods do not reject: after a failure or the timeout, the user is in no audience and has no attributes. */
+export interface ServerClient {
+  isMember(audience: string, key: Key): Promise<boolean>
+  /**
+   * Returns the named memberships and attributes, for `UsherProvider`. The page contains the result, so name only
+   * audiences and attributes that browsers may see.
+   */
+  lookUp(key: Key, names: { audiences?: readonly string[]; attributes?: readonly string[] }): Promise<InitialState>
+}
+
+/** Returns a client for look-ups during server rendering. */
+export function createServerClient({ url, token, timeout = 200, onError }: ServerOptions): ServerClient {
+  let failing = false
+
+  async function get<Body, T>(path: string, key: Key, read: (body: Body) => T): Promise<T | undefined> {
+    if (!key && key !== 0) return undefined
+    try {
+      const response = await fetch(`${url.replace(/\/+$/, '')}/v1/${path}/${encodeURIComponent(key)}`, {
+        headers: token ? { Authorization: `Bearer ${token}` } : {},
+        cache: 'no-store', // frameworks such as Next.js may otherwise cache the response
+        signal: AbortSignal.timeout(timeout),
+      })
+      if (!response.ok) throw new Error(`status ${response.status}: ${(await response.text()).trim().slice(0, 300)}`)
+      const result = read(await response.json())
+      failing = false
+      return result
+    } catch (cause) {
+      const error = Object.assign(new Error(`Usher look-up at ${url} failed: ${(cause as Error).message}`), { cause })
+      if (onError) onError(error)
+      else if (!failing) console.warn(error.message)
+      failing = true
+      return undefined
+    }
+  }
+
+  return {
+    async isMember(audience, key) {
+      const path = `audiences/${encodeURIComponent(audience)}/members`
+      return (await get(path, key, (body: { member: boolean }) => body.member)) === true
+    },
+    async lookUp(key, { audiences = [], attributes = [] }) {
+      const state = await get(
+        'profiles',
+        key,
+        (profile: Pick<InitialState, 'attributes'> & { memberships: string[] }) => ({
+          audiences: audiences.filter((audience) => profile.memberships.includes(audience)),
+          attributes: Object.fromEntries(
+            Object.entries(profile.attributes).filter(([name]) => attributes.includes(name)),
+          ),
+        }),
+      )
+      return state ?? { audiences: [], attributes: {} }
+    },
+  }
+}
+
+/**
+ * Returns the anonymous ID of Segment's SDK from a request's Cookie header. A visitor can edit the cookie to name a
+ * customer, so only a UUID is accepted.
+ */
+export function anonymousId(cookies: string | null | undefined): string | undefined {
+  return /(?:^|;)\s*ajs_anonymous_id=(?:%22|")?([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})(?:%22|")?\s*(?:;|$)/i.exec(
+    cookies ?? '',
+  )?.[1]
+}

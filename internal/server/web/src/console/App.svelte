@@ -259,7 +259,7 @@
       flex: auto;
       border-top: 2px solid transparent;
       border-bottom: 0;
-      padding: 14px 2px;
+      padding: 14px 7px;
       font-size: 12px;
       text-align: center;
     }

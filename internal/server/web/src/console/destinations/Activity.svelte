@@ -1,4 +1,5 @@
 <script lang="ts">
+  import type { Snippet } from 'svelte'
   import type { Schemas } from '../api'
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
@@ -9,8 +10,8 @@
   import { number, quoted, short, span, when } from '../words'
   import { outcomes, skipReason } from './words'
 
-  /** A destination's outcomes over time, and its latest ones. */
-  let { name }: { name: string } = $props()
+  /** A destination's outcomes over time, and its latest ones. `children` go between the two. */
+  let { name, children }: { name: string; children: Snippet } = $props()
 
   type Period = Schemas['DestinationPeriod']
 
@@ -63,6 +64,7 @@
     <Loading />
   {/if}
 </section>
+{@render children()}
 {#if activity.value?.recent.length}
   <Table label="Recent deliveries" columns={['Recent deliveries', 'Outcome', 'Transition', 'Time', 'Reason']}>
     {#each activity.value.recent as d, i (i)}

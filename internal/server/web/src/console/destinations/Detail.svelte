@@ -137,47 +137,48 @@
       </div>{/if}
   </dl>
 </section>
-<Activity {name} />
-<div class="columns">
-  <div class="manage">
-    <section class="card panel" aria-label="Errors">
-      <div class="heading">
-        <h2>{count(status.deadLetters, 'dead letter')}</h2>
-        {#if who.admin}
-          <div class="actions">
-            <button class="button" disabled={action.busy || !status.deadLetters} onclick={() => run('redrive')}>
-              Redrive
-            </button>
-            <button class="button" disabled={action.busy || !status.deadLetters} onclick={() => (asking = 'discard')}>
-              Discard
-            </button>
-          </div>
-        {/if}
-      </div>
-      <p class="quiet">
-        A dead letter is a transition that failed for good. A redrive makes one more attempt at each, and is not part of
-        the counts above.
-      </p>
-      {#if redriven}
-        <p class={redriven.failed || redriven.untried ? 'warning' : 'notice'} role="status">
-          {number(redriven.sent)} sent, {number(sum(redriven.skipped))} skipped, {number(redriven.failed)} failed again{redriven.untried
-            ? `, ${number(redriven.untried)} not reached: redrive again`
-            : ''}. {sentence(redriven.lastError)}
+<Activity {name}>
+  <div class="columns">
+    <div class="manage">
+      <section class="card panel" aria-label="Errors">
+        <div class="heading">
+          <h2>{count(status.deadLetters, 'dead letter')}</h2>
+          {#if who.admin}
+            <div class="actions">
+              <button class="button" disabled={action.busy || !status.deadLetters} onclick={() => run('redrive')}>
+                Redrive
+              </button>
+              <button class="button" disabled={action.busy || !status.deadLetters} onclick={() => (asking = 'discard')}>
+                Discard
+              </button>
+            </div>
+          {/if}
+        </div>
+        <p class="quiet">
+          A dead letter is a transition that failed for good. A redrive makes one more attempt at each, and is not part
+          of the counts above.
         </p>
-      {/if}
-      {#if status.lastError && status.lastErrorAt}
-        <p><b>Last error, {when(Date.parse(status.lastErrorAt), live.now)}:</b> {quoted(status.lastError)}</p>
-      {/if}
-    </section>
-    <section class="card panel" aria-label="Skips">
-      <h2>Skips</h2>
-      {#each skips as [reason, n] (reason)}
-        <p class="heading"><span>{skipReason(reason)}</span><b>{number(n)}</b></p>
-      {:else}
-        <p class="quiet">Nothing was skipped.</p>
-      {/each}
-    </section>
+        {#if redriven}
+          <p class={redriven.failed || redriven.untried ? 'warning' : 'notice'} role="status">
+            {number(redriven.sent)} sent, {number(sum(redriven.skipped))} skipped, {number(redriven.failed)} failed again{redriven.untried
+              ? `, ${number(redriven.untried)} not reached: redrive again`
+              : ''}. {sentence(redriven.lastError)}
+          </p>
+        {/if}
+        {#if status.lastError && status.lastErrorAt}
+          <p><b>Last error, {when(Date.parse(status.lastErrorAt), live.now)}:</b> {quoted(status.lastError)}</p>
+        {/if}
+      </section>
+      <section class="card panel" aria-label="Skips">
+        <h2>Skips</h2>
+        {#each skips as [reason, n] (reason)}
+          <p class="heading"><span>{skipReason(reason)}</span><b>{number(n)}</b></p>
+        {:else}
+          <p class="quiet">Nothing was skipped.</p>
+        {/each}
+      </section>
+    </div>
+    <Definition kind="destination" {name} />
   </div>
-  <Definition kind="destination" {name} />
-</div>
+</Activity>
 {#if testing}<Test {status} close={() => (testing = false)} />{/if}

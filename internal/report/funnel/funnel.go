@@ -116,12 +116,15 @@ func Read(ctx context.Context, conn *bus.Conn, destinations *destination.Service
 		return nil, err
 	}
 	if d.Measured() {
-		enrollments, err := measure.Collect(ctx, conn, d, p.has, nil)
+		all, err := measure.Collect(ctx, conn, d, p.has, nil)
 		if err != nil {
 			return nil, err
 		}
-		r.Lift, r.From = enrollments.Report, enrollments.Report.Started
-		p.enroll(enrollments, r)
+		r.Lift, r.From = all.Report, all.Report.Started
+		for key, into := range all.Merged { // an ID that had exited has no transition for its merge
+			p.merge(key, into)
+		}
+		p.enroll(all, r)
 	}
 	if r.From == nil && len(p.entries) > 0 {
 		r.From = new(time.UnixMilli(p.oldest()).UTC())

@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/report/measure"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -31,7 +32,8 @@ type population struct {
 	memberships  []span
 	users        []user
 	byKey        map[membership.UserKey]int32
-	enrolled     int // treated users, including those without a stored entry
+	former       map[membership.UserKey]span // the keys that were merged, and when
+	enrolled     int                         // treated users, including those without a stored entry
 }
 
 // span is one membership. It has several entries if a carried value changed.
@@ -71,8 +73,12 @@ func (t *transition) merge() (from, into membership.UserKey) {
 	return "", ""
 }
 
+func newPopulation() *population {
+	return &population{byKey: make(map[membership.UserKey]int32), former: make(map[membership.UserKey]span)}
+}
+
 func readPopulation(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (*population, error) {
-	p := &population{byKey: make(map[membership.UserKey]int32)}
+	p := newPopulation()
 	err := conn.EachTransitionOf(ctx, key, func(m bus.Stored) bool {
 		var t transition
 		if json.Unmarshal(m.Data, &t) == nil { // an unreadable one names no user
@@ -122,6 +128,7 @@ func (p *population) add(t *transition, seq uint64, stored time.Time) {
 	}
 	if from, into := t.merge(); p.has(from) {
 		p.merge(from, into)
+		p.former[from] = span{p.byKey[from], t.At.UnixMilli()}
 		delete(p.byKey, from) // its later entries are another user's, as on a shared device
 	}
 }
@@ -148,27 +155,44 @@ func (p *population) oldest() int64 {
 	return slices.MinFunc(p.entries, func(a, b destination.Entry) int { return cmp.Compare(a.At, b.At) }).At
 }
 
+// enrollments are the users of a measurement.
+type enrollments interface {
+	Of(membership.UserKey) (rules.Enrollment, bool)
+	All() iter.Seq[rules.Enrollment]
+}
+
 // enroll gives the users their groups, and adds the measurement's totals to a report.
-func (p *population) enroll(all *measure.Enrollments, r *Report) {
-	for key, into := range all.Merged { // an ID that had exited has no transition for its merge
-		p.merge(key, into)
-	}
+func (p *population) enroll(all enrollments, r *Report) {
 	until := r.To.UnixMilli()
-	for key, i := range p.byKey {
-		if e, enrolled := all.Of(key); enrolled && e.At <= until {
-			u := &p.users[i]
-			u.enrolled, u.heldOut, u.converted = true, e.HeldOut, e.Converted
-		}
-	}
-	for e := range all.All() {
+	count := func(e rules.Enrollment, n int) {
 		users, converted := &p.enrolled, &r.ConvertedTreated
 		if e.HeldOut {
 			users, converted = &r.HeldOut, &r.ConvertedHeldOut
 		}
+		if *users += n; e.Converted {
+			*converted += n
+		}
+	}
+	assign := func(key membership.UserKey, i int32, until int64) {
+		switch e, enrolled := all.Of(key); {
+		case !enrolled || e.At > until:
+		case p.users[i].enrolled:
+			count(e, -1)
+		default:
+			p.users[i].enrolled, p.users[i].heldOut, p.users[i].converted = true, e.HeldOut, e.Converted
+		}
+	}
+	for e := range all.All() {
 		if e.At <= until {
-			if *users++; e.Converted {
-				*converted++
-			}
+			count(e, 1)
+		}
+	}
+	for key, i := range p.byKey {
+		assign(key, p.root(i), until)
+	}
+	for key, m := range p.former { // until its next snapshot, a merged key still has its enrollment
+		if !p.has(key) {
+			assign(key, p.root(m.user), min(until, m.ended))
 		}
 	}
 }

@@ -78,15 +78,21 @@ func TestStoredSecretFromSetToRestore(t *testing.T) {
 	r.run(exitOK, "", "delete", "destination/crm")
 	r.run(exitOK, "deleted", "secrets", "delete", "CRM_KEY")
 
-	if all := r.printed.String() + restored.err.String(); strings.Contains(all, "s3cr3t") {
-		t.Errorf("the secret was printed:\n%s", all)
+	wantNowhere(t, "s3cr3t", r.printed.String()+restored.err.String(), original)
+}
+
+// wantNowhere looks for a secret in printed text and in a data directory, whose streams a backup copies.
+func wantNowhere(t *testing.T, secret, printed, dir string) {
+	t.Helper()
+	if strings.Contains(printed, secret) {
+		t.Errorf("the secret was printed:\n%s", printed)
 	}
-	err := filepath.WalkDir(original, func(path string, entry fs.DirEntry, err error) error {
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
 		data, err := os.ReadFile(path)
-		if strings.Contains(string(data), "s3cr3t") {
+		if strings.Contains(string(data), secret) {
 			t.Errorf("%s has the secret", path)
 		}
 		return err

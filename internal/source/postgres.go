@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -104,11 +106,27 @@ func postgresConfig(t Table) (config *pgconn.Config, setup string, err error) {
 		maps.DeleteFunc(config.RuntimeParams, func(name, _ string) bool { return !u.Query().Has(name) })
 	}
 	if t.Dial != nil {
-		config.DialFunc = t.Dial
+		config.DialFunc = dialByName(t.Dial)
 		config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
 	}
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	return config, setup, nil
+}
+
+// dialByName gives dial the host's name also for a cancellation, which the driver sends to the
+// connection's IP address. A guard that allows a host by name would refuse that.
+func dialByName(dial pgconn.DialFunc) pgconn.DialFunc {
+	var names sync.Map // by remote address
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		if name, ok := names.Load(address); ok {
+			address = name.(string)
+		}
+		conn, err := dial(ctx, network, address)
+		if err == nil {
+			names.Store(conn.RemoteAddr().String(), address)
+		}
+		return conn, err
+	}
 }
 
 func (t Table) postgresRows(result *pgconn.ResultReader, types *postgresTypes, each func(Row) error) ([]string, error) {

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -96,6 +97,27 @@ func TestStoredSyncOfPostgres(t *testing.T) {
 	s.exec("TRUNCATE customers")
 	if run := s.run(syncs.RunOptions{Full: true}); run.Code != syncs.CodeSourceChanged || run.Removed != 0 {
 		t.Errorf("an empty table: %+v", run)
+	}
+}
+
+// The preview ends only if its query is canceled, which takes a second connection through the guard.
+func TestPreviewOfAStoredConnection(t *testing.T) {
+	t.Parallel()
+	address := strings.Replace(testdb.Postgres(t), "127.0.0.1", "localhost", 1)
+	catalog := new(Catalog)
+	_, host, err := catalog.DescribeConnection(address)
+	if err = errors.Join(err, catalog.AllowPrivateHost(host)); err != nil {
+		t.Fatal(err)
+	}
+	n := ushertest.Start(t, func(c *node.Config) { c.SyncEngine = catalog }).Node
+	if _, err := n.SetSecret(t.Context(), control.Actor{}, "db", &node.SecretRequest{Value: address, Connection: true}); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	const endless = "sync: crm\nconnection: ${secret:db}\nkey: id\nquery: SELECT generate_series(1, 1e12::bigint) AS id, 1 AS seats"
+	if preview, err := catalog.WithSecrets(n.Secrets()).Preview(ctx, []byte(endless), 2); err != nil || len(preview.Rows) != 2 || ctx.Err() != nil {
+		t.Errorf("got %+v (%v, %v)", preview, err, ctx.Err())
 	}
 }
 

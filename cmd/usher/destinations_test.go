@@ -3,11 +3,9 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -140,25 +138,9 @@ func TestDestinationCommands(t *testing.T) {
 	r.run(exitOK, "destinations.redrive", "audit")
 	r.run(exitOK, "removed", "delete", "destination/moved")
 
-	// A backup is a copy of the streams in the data directory.
 	r.node.cancel(&interruption{syscall.SIGTERM})
 	r.node.end(t)
-	if all := r.printed.String() + r.node.err.String(); strings.Contains(all, destinationSecret) {
-		t.Errorf("the secret was printed:\n%s", all)
-	}
-	err := filepath.WalkDir(r.dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		data, err := os.ReadFile(path)
-		if strings.Contains(string(data), destinationSecret) {
-			t.Errorf("the secret is stored in %s", path)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	wantNowhere(t, destinationSecret, r.printed.String()+r.node.err.String(), r.dir)
 }
 
 func TestDestinationFlagErrors(t *testing.T) {

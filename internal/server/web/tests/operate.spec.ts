@@ -239,6 +239,58 @@ test('lists are uploaded, exported and erased, and credentials are managed and a
   }
 })
 
+test('a vendor and a database are connected with stored secrets', async ({ page }) => {
+  const keys: string[] = []
+  await using vendor = createServer((request, response) => {
+    keys.push(request.headers.authorization ?? '')
+    response.writeHead(200, { Connection: 'close' }).end('{}')
+  })
+  await once(vendor.listen(0, '127.0.0.1'), 'listening')
+  const host = `127.0.0.1:${(vendor.address() as AddressInfo).port}`
+  await using node = await new Node().start('--destination-allow-private', host)
+  const inspect = inspector(page)
+  node.apply(cart)
+  await signInAsAdmin(page, node)
+
+  await steps.draftDestination(page, {
+    name: 'crm',
+    audience: 'cart',
+    to: 'segment',
+    url: `http://${host}`,
+    secret: 'first-key',
+  })
+  await expect(field(page, 'Credentials')).toHaveValue('${secret:crm}')
+  await inspect('destination-secret')
+  await steps.createDestination(page)
+  await steps.sendTest(page, 'crm')
+
+  await steps.openView(page, 'Sources')
+  await link(page, 'New source').click()
+  await button(page, 'Add a connection').click()
+  await field(page, 'Connection name').fill('crm')
+  await field(page, 'Connection URL').fill(`postgres://usher:password@${host}/shop`)
+  await button(page, 'Store connection').click()
+  await expect(page.getByRole('alert')).toContainText('exists')
+  await inspect('connection-form')
+  await field(page, 'Connection name').fill('shop')
+  await button(page, 'Store connection').click()
+  await expect(field(page, 'Connection')).toHaveValue('connection/${secret:shop}')
+  await field(page, 'Table').fill('customers')
+  await button(page, 'Read columns').click()
+  await expect(page.getByRole('alert')).toContainText('--sync-allow-private')
+  await inspect('source-connection')
+
+  await steps.openSettings(page, 'Secrets')
+  await button(page, 'Replace crm').click()
+  await field(page, 'Value').fill('second-key')
+  await button(page, 'Store secret').click()
+  await expect(page.getByRole('dialog')).toHaveCount(0)
+  await inspect('secrets')
+  await steps.confirm(page, 'Delete shop', 'Delete')
+  await steps.sendTest(page, 'crm')
+  expect(keys).toEqual(['first-key', 'second-key'].map((key) => `Basic ${btoa(key + ':')}`))
+})
+
 test('a source is mapped with a preview, runs on request and reports a changed file', async ({ page }) => {
   await using node = new Node()
   const file = test.info().outputPath('customers.csv')

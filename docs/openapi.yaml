@@ -381,6 +381,297 @@ components:
       required:
         - users
       type: object
+    AdminDifference:
+      additionalProperties: false
+      properties:
+        fields:
+          items:
+            $ref: "#/components/schemas/AdminField"
+          type: array
+        kind:
+          type: string
+        name:
+          type: string
+      required:
+        - kind
+        - name
+        - fields
+      type: object
+    AdminDocument:
+      additionalProperties: false
+      properties:
+        key:
+          description: A definition's key, or KIND/NAME of a resource.
+          type: string
+        kind:
+          type: string
+        name:
+          description: The display name.
+          type: string
+        status:
+          description: Absent for a resource.
+          enum:
+            - active
+            - paused
+            - shadow
+          type: string
+        text:
+          description: The canonical form, without comments.
+          type: string
+        version:
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - kind
+        - key
+        - version
+      type: object
+    AdminField:
+      additionalProperties: false
+      properties:
+        after:
+          description: As JSON. Absent if the field is removed.
+          type: string
+        before:
+          description: As JSON. Absent if the field is added.
+          type: string
+        path:
+          examples:
+            - when.all[0].count.gte
+          type: string
+      required:
+        - path
+      type: object
+    AdminListing:
+      additionalProperties: false
+      properties:
+        documents:
+          items:
+            $ref: "#/components/schemas/AdminDocument"
+          type: array
+        historyError:
+          description: Why incomplete is unknown.
+          type: string
+        incomplete:
+          items:
+            $ref: "#/components/schemas/HistoryCondition"
+          type: array
+        revision:
+          description: The revision of the definitions; 0 if only resources were requested.
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - revision
+        - documents
+      type: object
+    AdminPlan:
+      additionalProperties: false
+      properties:
+        addressed:
+          description: As YAML, the stored audiences of addresses that the files lack.
+          type: string
+        addresses:
+          description: The required addresses of the changed audiences and destinations.
+          items:
+            $ref: "#/components/schemas/ControlAddress"
+          type: array
+        ahead:
+          description: The change only pauses or deletes, and takes effect before a running backfill ends.
+          type: boolean
+        concurrent:
+          description: The changes by others since the revision in since.
+          items:
+            $ref: "#/components/schemas/ControlItem"
+          type: array
+        differences:
+          description: The changed fields, if they were requested.
+          items:
+            $ref: "#/components/schemas/AdminDifference"
+          type: array
+        discardsImports:
+          items:
+            $ref: "#/components/schemas/HistoryLoss"
+          type: array
+        endsMeasurements:
+          description: The audiences whose lift results are discarded.
+          items:
+            type: string
+          type: array
+        fitError:
+          description: Why fitWarnings and addresses are unknown.
+          type: string
+        fitWarnings:
+          description: Disagreements with stored definitions and resources.
+          items:
+            $ref: "#/components/schemas/AdminWarning"
+          type: array
+        historyError:
+          description: Why incomplete and discardsImports are unknown.
+          type: string
+        id:
+          description: Identifies the revision and the items.
+          type: string
+        incomplete:
+          description: The new conditions whose history does not cover their window.
+          items:
+            $ref: "#/components/schemas/HistoryCondition"
+          type: array
+        items:
+          description: Everything that the request names or changes.
+          items:
+            $ref: "#/components/schemas/ControlItem"
+          type: array
+        joined:
+          description: The added destinations that get the transitions of an earlier change, as KIND/NAME.
+          items:
+            type: string
+          type: array
+        logWarnings:
+          description: Likely mistakes that the recorded events show.
+          items:
+            $ref: "#/components/schemas/AdminWarning"
+          type: array
+        reactivates:
+          description: The paused audiences that become active.
+          items:
+            type: string
+          type: array
+        recentEvents:
+          description: How many recent events were checked, if some condition matched none.
+          format: int64
+          type: integer
+        recreated:
+          description: The added resources that lack the state of a deleted one.
+          items:
+            $ref: "#/components/schemas/ControlItem"
+          type: array
+        referred:
+          description: Other definitions refer to the audiences in stops.
+          type: boolean
+        revision:
+          description: The newest revision of the definitions.
+          format: int64
+          minimum: 0
+          type: integer
+        stops:
+          description: The audiences that the change pauses or deletes, if it does nothing else.
+          items:
+            type: string
+          type: array
+        takenPrefixes:
+          description: The added entities whose prefix existing users have.
+          items:
+            $ref: "#/components/schemas/AdminTakenPrefix"
+          type: array
+        unpruned:
+          description: The resources that prune leaves, because the files have none of their kind.
+          items:
+            $ref: "#/components/schemas/ControlItem"
+          type: array
+      required:
+        - id
+        - revision
+        - items
+      type: object
+    AdminPlanRequest:
+      additionalProperties: false
+      properties:
+        delete:
+          description: "Instead of files: the keys of definitions, and resources as KIND/NAME."
+          items:
+            type: string
+          type: array
+        fields:
+          description: List the changed fields.
+          type: boolean
+        files:
+          additionalProperties:
+            contentEncoding: base64
+            type: string
+          description: Definition files by name, in base64.
+          type: object
+        prune:
+          description: Delete the definitions that the files lack, and likewise the resources of the kinds that they have.
+          type: boolean
+        since:
+          description: The revision of an earlier plan.
+          format: int64
+          minimum: 0
+          type: integer
+      type: object
+    AdminResult:
+      additionalProperties: false
+      properties:
+        ahead:
+          description: The change only pauses or deletes, and takes effect before a running backfill ends.
+          type: boolean
+        items:
+          description: Everything that the request names or changes.
+          items:
+            $ref: "#/components/schemas/ControlItem"
+          type: array
+        joined:
+          description: The added destinations that get the transitions of an earlier change, as KIND/NAME.
+          items:
+            type: string
+          type: array
+        revision:
+          description: The newest revision of the definitions.
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - revision
+        - items
+      type: object
+    AdminStoreRequest:
+      additionalProperties: false
+      properties:
+        delete:
+          description: "Instead of files: the keys of definitions, and resources as KIND/NAME."
+          items:
+            type: string
+          type: array
+        files:
+          additionalProperties:
+            contentEncoding: base64
+            type: string
+          description: Definition files by name, in base64.
+          type: object
+        plan:
+          description: The id of the change's plan.
+          type: string
+        prune:
+          description: Delete the definitions that the files lack, and likewise the resources of the kinds that they have.
+          type: boolean
+      required:
+        - plan
+      type: object
+    AdminTakenPrefix:
+      additionalProperties: false
+      properties:
+        entity:
+          type: string
+        example:
+          type: string
+      required:
+        - entity
+        - example
+      type: object
+    AdminWarning:
+      additionalProperties: false
+      properties:
+        note:
+          description: It needs no change.
+          type: boolean
+        text:
+          description: With its place, excerpt and remedy.
+          type: string
+      required:
+        - text
+      type: object
     AllCounts:
       additionalProperties: false
       properties:
@@ -1452,6 +1743,16 @@ components:
           description: Absent in a dry run.
       required:
         - request
+      type: object
+    Draft:
+      additionalProperties: false
+      properties:
+        definitions:
+          type: string
+        prune:
+          type: boolean
+      required:
+        - definitions
       type: object
     EraseRequest:
       additionalProperties: false
@@ -4822,7 +5123,7 @@ paths:
       x-unknown-fields: warn
   /v1/audiences/{audience}/export:
     get:
-      description: Streams one row per member. If the export fails midway, it ends with an invalid line and the connection is aborted. A complete one has the trailer `Usher-Rows`.
+      description: Streams one row per member. If the export fails midway, it ends with an invalid line and the connection is aborted. A complete one has the trailer `Usher-Rows`, and `Usher-Empty-Traits` with the traits that no member has.
       operationId: export-members
       parameters:
         - in: path
@@ -5410,6 +5711,252 @@ paths:
       summary: Summarize incoming and rejected events by name
       x-scope: read
       x-unknown-fields: warn
+  /v1/changes:
+    post:
+      description: Fails with conflict if the plan is outdated. Changing a resource may require the scope admin.
+      operationId: store-change
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/AdminStoreRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AdminResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Store a planned change
+      x-scope: edit
+  /v1/changes/plan:
+    post:
+      description: Like `usher diff`, it changes nothing.
+      operationId: plan-change
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/AdminPlanRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AdminPlan"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Plan a change of definitions and resources
+      x-scope: read
+  /v1/changes/preview:
+    post:
+      description: For definitions that are too large for `/v1/preview`. It responds when all partitions are counted.
+      operationId: preview-change
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/Draft"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RecordedForecast"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Preview the impact of many definitions
+      x-scope: read
   /v1/cost:
     post:
       description: On NATS, this query is `usher.cost`.
@@ -6561,6 +7108,89 @@ paths:
       summary: Run the checks of usher doctor
       x-scope: read
       x-unknown-fields: warn
+  /v1/documents:
+    get:
+      description: Like `usher get`.
+      operationId: list-documents
+      parameters:
+        - description: A definition's key, or KIND/NAME of a resource. Without it, all definitions and, with a format, all resources.
+          explode: false
+          in: query
+          name: name
+          schema:
+            description: A definition's key, or KIND/NAME of a resource. Without it, all definitions and, with a format, all resources.
+            type: string
+        - description: The format of each text. Without it there is none.
+          explode: false
+          in: query
+          name: format
+          schema:
+            description: The format of each text. Without it there is none.
+            enum:
+              - yaml
+              - json
+            type: string
+        - description: Also report the definitions' incomplete history.
+          explode: false
+          in: query
+          name: history
+          schema:
+            description: Also report the definitions' incomplete history.
+            type: boolean
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AdminListing"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Get all definitions and resources at once
+      x-scope: read
   /v1/erasures:
     post:
       description: Like `usher forget`. The response comes when all are erased. Repeat the request after a failure or a timeout.

@@ -16,12 +16,14 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/report/backtest"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 type applyFlags struct {
-	connFlags
+	targetFlags
+	fields bool // print the changed fields, with the entries and exits among them
 	dryRun bool
 	prune  bool
 	yes    bool
@@ -34,7 +36,7 @@ func newApply(term *terminal) *cobra.Command {
 	var flags applyFlags
 	cmd := &cobra.Command{
 		Use:   "apply FILE|DIR...",
-		Short: "Create or update audiences",
+		Short: "Create or update audiences, destinations and syncs",
 		Long: `Apply the definitions in the given files and directories as one atomic revision.
 If any document is invalid, all errors are listed and nothing changes.
 
@@ -42,7 +44,8 @@ Audiences that are not mentioned stay, unless --prune deletes them. Changing an
 audience's key creates a new audience. Each affected user gets one transition
 with cause rule_changed, which fires no trigger, also if hold_for or held delays
 it. The files may also define attributes, entities and resources, such as
-destinations. --prune deletes resources only of the kinds that they define.
+destinations. --prune deletes resources only of the kinds that they define,
+and names those that it leaves. apply warns if it reactivates a paused audience.
 
 apply first previews how many users would enter and exit each audience. It asks
 for confirmation if more than a tenth of the members would exit, if it would
@@ -70,10 +73,10 @@ conditions that no recent event satisfies.`,
   usher apply audiences/ --prune --json`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return apply(cmd.Context(), term, flags, args)
+			return planFiles(cmd.Context(), term, &flags, args, reportApplied)
 		},
 	}
-	flags.addClientFlags(cmd)
+	flags.addTargetFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&flags.dryRun, "dry-run", false, "preview the change without applying it")
 	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
@@ -84,7 +87,8 @@ conditions that no recent event satisfies.`,
 	return cmd
 }
 
-func apply(ctx context.Context, term *terminal, flags applyFlags, paths []string) error {
+// planFiles reviews the change that some files make, stores it unless this is a dry run, and calls report.
+func planFiles(ctx context.Context, term *terminal, flags *applyFlags, paths []string, report func(context.Context, *applyReview, *admin.Plan) error) error {
 	documents, err := readDocuments(ctx, term, paths)
 	if err != nil {
 		return err
@@ -99,67 +103,65 @@ func apply(ctx context.Context, term *terminal, flags applyFlags, paths []string
 			return err
 		}
 	}
-	return flags.withControl(ctx, term, func(svc *control.Service) error {
-		documents.warnOfLog(ctx, term, svc.Conn())
-		review := &applyReview{term: term, conn: svc.Conn(), svc: svc, documents: documents, flags: &flags}
-		request := &control.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun, ReservePrefixes: true} // review asks
+	return flags.withInstallation(ctx, term, func(in admin.Installation) error {
+		review := &applyReview{term: term, in: in, documents: documents, flags: flags}
+		request := &admin.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun, Fields: flags.fields, Confirm: review.confirm}
 		request.Run = func(ctx context.Context, doing string, step func() (*control.Plan, error)) (*control.Plan, error) {
 			return withProgress(ctx, term, doing, step)
 		}
-		request.Confirm = review.confirm
-		plan, err := svc.Apply(ctx, cliActor(), request)
+		plan, err := in.Apply(ctx, request)
 		if err != nil {
 			if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))) {
 				term.say("nothing was changed")
 			}
 			return err
 		}
-		if err := printChange(term, plan, review.forecast, flags.asJSON); err != nil {
-			return err
-		}
-		sayHowDestinationsStart(term, documents.parsed, plan)
-		if flags.dryRun {
-			term.say("dry run: nothing was changed")
-			return nil
-		}
-		return awaitRevision(ctx, term, svc.Conn(), &plan.Definitions, flags.wait)
+		return report(ctx, review, plan)
 	})
 }
 
-// warnOfLog prints the warnings that need the recorded log, if it can be read.
-func (d *documents) warnOfLog(ctx context.Context, term *terminal, conn *bus.Conn) {
-	if short, err := backtest.CheckBackfill(ctx, conn, d.definitions, time.Now()); err == nil {
-		sayWarnings(term, d.sorted(short))
+func reportApplied(ctx context.Context, r *applyReview, plan *admin.Plan) error {
+	if err := printChange(r.term, plan, r.forecast, r.flags.asJSON); err != nil {
+		return err
 	}
-	if unseen, events, err := backtest.CheckRecent(ctx, conn, d.definitions, time.Now()); err == nil && len(unseen) > 0 {
-		sayWarnings(term, d.sorted(unseen))
-		term.say("checked against %s from the last %.0f hours", count(events, "event"), backtest.RecentWindow.Hours())
+	sayHowDestinationsStart(r.term, r.documents.parsed, plan)
+	if r.flags.dryRun {
+		r.term.say("dry run: nothing was changed")
+		return nil
 	}
+	return awaitRevision(ctx, r.term, r.in, plan.Stored(), r.flags.wait)
 }
 
 // applyReview shows a plan's effect, and asks for confirmation before a risky plan is stored.
 type applyReview struct {
 	term      *terminal
-	conn      *bus.Conn
-	svc       *control.Service
+	in        admin.Installation
 	documents *documents
 	flags     *applyFlags
 
 	forecast   *recorded.Forecast // of the latest plan; nil if nothing was counted
 	concurrent int                // how many concurrent changes were reported
+	repeated   bool               // an earlier plan was shown
 }
 
-func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
-	concerns := reviewHistory(ctx, r.term, r.svc, plan, r.flags.asJSON)
-	concerns = append(concerns, entityConcerns(r.term, plan)...)
-	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
+func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
+	if !r.repeated {
+		r.repeated = true
+		sayPlanWarnings(r.term, plan.LogWarnings)
+		if plan.RecentEvents > 0 {
+			r.term.say("checked against %s from the last %.0f hours", count(plan.RecentEvents, "event"), backtest.RecentWindow.Hours())
+		}
+	}
+	concerns := append(reviewHistory(r.term, plan, r.flags.asJSON), entityConcerns(r.term, plan)...)
+	sayUnintended(r.term, plan)
+	if pruned := plan.Resources(control.Removed); len(pruned) > 0 {
 		concerns = append(concerns, listedItems(pruned)+" would be deleted")
 	}
-	if recreated := r.svc.Recreated(plan); len(recreated) > 0 && r.term.interactive() && !r.flags.asJSON {
-		concerns = append(concerns, listedItems(recreated)+" would overwrite newer values")
+	if len(plan.Recreated) > 0 && r.term.interactive() && !r.flags.asJSON {
+		concerns = append(concerns, listedItems(plan.Recreated)+" would overwrite newer values")
 	}
 	if ended := plan.EndsMeasurements; len(ended) > 0 {
-		sayEndedMeasurements(ctx, r.term, r.conn, ended)
+		sayEndedMeasurements(ctx, r.term, r.in, ended)
 		concerns = append(concerns, "the lift result of "+listed(ended)+" would be discarded")
 	}
 	if !r.flags.count {
@@ -173,7 +175,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 	if replaced := plan.Overwrites(); len(replaced) > 0 {
 		concerns = append(concerns, "this would overwrite a concurrent change to "+listedItems(replaced)+" just now")
 	}
-	emptying, err := r.preview(ctx, &plan.Definitions)
+	emptying, err := r.preview(ctx, plan)
 	if err != nil {
 		return err
 	}
@@ -184,14 +186,36 @@ func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 	return r.ask(ctx, concerns)
 }
 
+func sayPlanWarnings(term *terminal, warnings []admin.Warning) {
+	for _, w := range warnings {
+		if w.Note {
+			term.say("note: %s", w.Text)
+		} else {
+			term.say("warning: %s", w.Text)
+		}
+	}
+}
+
+// sayUnintended warns of the effects that the files do not show.
+func sayUnintended(term *terminal, plan *admin.Plan) {
+	for _, key := range plan.Reactivates {
+		term.say("warning: %s is paused, and this change reactivates it\n  to keep it paused, add `status: paused` to its definition", key)
+	}
+	for _, item := range plan.Unpruned {
+		term.say("warning: --prune neither deletes nor stops %s, because the files define no %s\n  `usher delete %[1]s` deletes it", item.Ref(), item.Kind)
+	}
+}
+
 // entityConcerns warns about the entities that a plan deletes or lays over users, and returns the reasons to ask.
-func entityConcerns(term *terminal, plan *control.Plan) (concerns []string) {
+func entityConcerns(term *terminal, plan *admin.Plan) (concerns []string) {
 	for _, taken := range plan.TakenPrefixes {
-		term.say("warning: %s", taken)
+		term.say("warning: %s", control.TakenPrefix(taken))
 		concerns = append(concerns, "existing users would become keys of entity "+taken.Entity)
 	}
-	for _, name := range plan.Entities(control.Removed) {
-		concerns = append(concerns, "the traits and history of entity "+name+" would be deleted")
+	for _, item := range plan.Items {
+		if item.Kind == control.KindEntity && item.Change == control.Removed {
+			concerns = append(concerns, "the traits and history of entity "+item.Name+" would be deleted")
+		}
 	}
 	return concerns
 }
@@ -209,12 +233,13 @@ func (r *applyReview) ask(ctx context.Context, concerns []string) error {
 }
 
 // preview prints entries and exits, and returns the audiences that would lose many members.
-func (r *applyReview) preview(ctx context.Context, change *bus.Change) ([]membership.AudienceKey, error) {
+func (r *applyReview) preview(ctx context.Context, plan *admin.Plan) ([]membership.AudienceKey, error) {
 	r.forecast = nil
-	if change.Empty() || change.Revision == 0 { // before the first revision there are no members
+	changed := plan.Definitions()
+	if len(changed) == 0 || plan.Revision == 0 { // before the first revision there are no members
 		return nil, nil
 	}
-	forecast, err := r.impact(ctx, change)
+	forecast, err := r.impact(ctx, plan)
 	if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, context.DeadlineExceeded) {
 		r.term.say("cannot preview entries and exits: %v", err)
 		return nil, nil
@@ -223,7 +248,11 @@ func (r *applyReview) preview(ctx context.Context, change *bus.Change) ([]member
 		return nil, err
 	}
 	r.forecast = forecast
-	audiences := slices.DeleteFunc(changedAudiences(change), func(key membership.AudienceKey) bool { return control.RefOf(key).Kind != control.KindAudience })
+	if r.flags.fields {
+		sayForecastBasis(r.term, forecast)
+		return nil, nil
+	}
+	audiences := slices.DeleteFunc(changed, func(key membership.AudienceKey) bool { return control.RefOf(key).Kind != control.KindAudience })
 	return sayForecast(r.term, forecast, audiences), nil
 }
 
@@ -251,25 +280,29 @@ type changeLine struct {
 	Delayed int  `json:"delayed,omitempty"` // the part of Enter that must wait first
 }
 
+func newChangeLine(item control.Item, revision uint64, counted *recorded.Forecast) changeLine {
+	line := changeLine{Change: item.Change, Version: item.Version, Revision: revision}
+	if item.Kind != control.KindAudience {
+		line.Kind, line.Name = item.Kind, item.Name
+		return line
+	}
+	if line.Audience = item.Name; counted != nil {
+		f := counted.Moves(membership.AudienceKey(item.Name))
+		line.Members, line.Enter, line.Leave, line.Delayed = &f.Members, &f.Enter, &f.Leave, f.Delayed
+	}
+	return line
+}
+
+func changeSign(change string) string {
+	return map[string]string{control.Added: "+", control.Changed: "~", control.Removed: "-", control.Unchanged: "="}[change]
+}
+
 // printChange lists the changed items, then the unchanged ones. The impact preview may be nil.
-func printChange(term *terminal, plan *control.Plan, counted *recorded.Forecast, asJSON bool) error {
-	signs := map[string]string{control.Added: "+", control.Changed: "~", control.Removed: "-", control.Unchanged: "="}
-	for _, item := range plan.Items() {
+func printChange(term *terminal, plan *admin.Plan, counted *recorded.Forecast, asJSON bool) error {
+	for _, item := range plan.Items {
 		if !asJSON {
-			term.print("%s %-*s %-9s version %d", signs[item.Change], audienceWidth, item.Ref(), item.Change, item.Version)
-			continue
-		}
-		line := changeLine{Change: item.Change, Version: item.Version, Revision: plan.Definitions.Revision}
-		if item.Kind == control.KindAudience {
-			line.Audience = item.Name
-		} else {
-			line.Kind, line.Name = item.Kind, item.Name
-		}
-		if counted != nil && line.Audience != "" {
-			f := counted.Moves(membership.AudienceKey(item.Name))
-			line.Members, line.Enter, line.Leave, line.Delayed = &f.Members, &f.Enter, &f.Leave, f.Delayed
-		}
-		if err := term.object(line); err != nil {
+			term.print("%s %-*s %-9s version %d", changeSign(item.Change), audienceWidth, item.Ref(), item.Change, item.Version)
+		} else if err := term.object(newChangeLine(item, plan.Revision, counted)); err != nil {
 			return err
 		}
 	}
@@ -278,7 +311,7 @@ func printChange(term *terminal, plan *control.Plan, counted *recorded.Forecast,
 
 // awaitRevision waits until every partition has stored the revision's transitions.
 // If no node is running, it says so and returns.
-func awaitRevision(ctx context.Context, term *terminal, conn *bus.Conn, change *bus.Change, limit time.Duration) error {
+func awaitRevision(ctx context.Context, term *terminal, in admin.Installation, change *bus.Change, limit time.Duration) error {
 	revision := change.Revision
 	if limit <= 0 {
 		term.say("revision %d is stored", revision)
@@ -287,7 +320,7 @@ func awaitRevision(ctx context.Context, term *terminal, conn *bus.Conn, change *
 	start := time.Now()
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	status, err := awaitApplied(waiting, term, conn, change)
+	status, err := awaitApplied(waiting, term, in, change)
 	switch {
 	case err == nil && !status.InForce(revision):
 		term.say("stopped on %s after %s; earlier edits are still being backfilled, and become active with revision %d",
@@ -300,7 +333,7 @@ func awaitRevision(ctx context.Context, term *terminal, conn *bus.Conn, change *
 	case errors.Is(err, node.ErrNobody):
 		term.say("revision %d is stored; no node is running, so it takes effect when one starts", revision)
 		return nil
-	case errors.Is(err, nats.ErrPermissionViolation):
+	case errors.Is(err, nats.ErrPermissionViolation), errors.Is(err, admin.ErrToken), errors.Is(err, admin.ErrForbidden):
 		return fmt.Errorf("revision %d is stored, but its status is unavailable: %w", revision, err)
 	case ctx.Err() != nil:
 		term.say("revision %d is stored; the nodes will activate it in the background", revision)

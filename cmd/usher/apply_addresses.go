@@ -7,38 +7,26 @@ import (
 
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
-	presets "github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/server/admin"
+	"github.com/usher-audiences/usher/rules"
 )
 
 // reviewDestinations warns of destinations that disagree with their audiences, and says how
 // many members lack an address. Its failure does not prevent the change.
-func (r *applyReview) reviewDestinations(ctx context.Context, plan *control.Plan) {
-	review, err := r.svc.Review(ctx, r.documents.parsed, plan)
+func (r *applyReview) reviewDestinations(ctx context.Context, plan *admin.Plan) {
+	if plan.FitError != "" {
+		r.term.say("cannot compare the destinations with their audiences: %s", plan.FitError)
+		return
+	}
+	sayPlanWarnings(r.term, plan.FitWarnings)
+	addresses := plan.Addresses
+	if !r.flags.count || len(addresses) == 0 || plan.Revision == 0 {
+		return
+	}
+	forecast, err := r.previewAddressed(ctx, plan)
 	if err != nil {
-		r.term.say("cannot compare the destinations with their audiences: %v", err)
+		r.term.say("cannot count the members without an address: %v", err)
 		return
-	}
-	sayWarnings(r.term, review.Warnings)
-	changed, changes := changedAudiences(&plan.Definitions), plan.Changes()
-	addresses := slices.DeleteFunc(review.Addresses, func(a control.Address) bool {
-		return !a.Required || !slices.Contains(changed, a.Audience) &&
-			!slices.ContainsFunc(changes, func(item control.Item) bool { return item.Kind == presets.Kind && item.Name == a.Destination })
-	})
-	if !r.flags.count || len(addresses) == 0 || plan.Definitions.Revision == 0 {
-		return
-	}
-	// A preview counts empty fields only in the audiences that it is given.
-	drafts, forecast := *r.documents, r.forecast
-	for _, a := range addresses {
-		if d := review.Definitions[a.Audience]; !slices.Contains(drafts.definitions, d) {
-			drafts.definitions, forecast = append(slices.Clip(drafts.definitions), d), nil
-		}
-	}
-	if forecast == nil {
-		if forecast, err = previewImpact(ctx, r.term, r.conn, &drafts, r.flags.prune); err != nil {
-			r.term.say("cannot count the members without an address: %v", err)
-			return
-		}
 	}
 	for i, a := range addresses {
 		if slices.ContainsFunc(addresses[:i], func(b control.Address) bool {
@@ -52,6 +40,23 @@ func (r *applyReview) reviewDestinations(ctx context.Context, plan *control.Plan
 			}
 		}
 	}
+}
+
+// previewAddressed returns a preview that covers the audiences of the plan's addresses. A preview counts empty
+// fields only in the audiences that it is given.
+func (r *applyReview) previewAddressed(ctx context.Context, plan *admin.Plan) (*recorded.Forecast, error) {
+	if plan.Addressed == "" && r.forecast != nil {
+		return r.forecast, nil
+	}
+	drafts := *r.documents
+	if plan.Addressed != "" {
+		stored, err := rules.Parse("", []byte(plan.Addressed))
+		if err != nil {
+			return nil, err
+		}
+		drafts.definitions = slices.Concat(drafts.definitions, stored)
+	}
+	return previewImpact(ctx, r.term, r.in, &drafts, r.flags.prune)
 }
 
 func missingAddress(destination string, m recorded.Missing, moves recorded.Moves) string {

@@ -10,28 +10,31 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/server/admin"
 )
 
 // progressEvery is the interval of progress messages while a change is applied.
 const progressEvery = 5 * time.Second
 
 // awaitApplied is [node.AwaitChange] with periodic messages about what it waits for.
-func awaitApplied(ctx context.Context, term *terminal, conn *bus.Conn, change *bus.Change) (*node.ClusterStatus, error) {
+func awaitApplied(ctx context.Context, term *terminal, in admin.Installation, change *bus.Change) (*node.ClusterStatus, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, progressEvery)
-		status, err := node.AwaitChange(attempt, conn.NATS(), change)
+		status, err := in.AwaitChange(attempt, change)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return status, err
 		}
 		attempt, cancel = context.WithTimeout(ctx, progressEvery/2)
-		status, err = node.Status(attempt, conn.NATS())
+		status, err = in.Status(attempt)
 		cancel()
 		switch {
 		case err == nil:
 			term.say("%s%s", formatWait(status, change), formatSilentNodes(status))
 		case errors.Is(err, node.ErrNoAnswer):
 			term.say("revision %d is stored, but no node responds; run `usher doctor`", change.Revision)
+		case errors.Is(err, admin.ErrUnreachable) && ctx.Err() == nil:
+			term.say("revision %d is stored; still waiting: %v", change.Revision, err)
 		}
 	}
 }

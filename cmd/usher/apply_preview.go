@@ -10,10 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
-	"github.com/usher-audiences/usher/internal/report/backtest"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -22,8 +21,8 @@ const previewRequestMax = 512 << 10
 
 // previewImpact counts the users that would enter and exit if the definitions were applied now. With prune,
 // all other definitions count as deleted. The nodes compute it. If none responds, or the definitions are too
-// large for a request, this process computes it from the same data.
-func previewImpact(ctx context.Context, term *terminal, conn *bus.Conn, d *documents, prune bool) (*recorded.Forecast, error) {
+// large for a request, one process computes it from the same data.
+func previewImpact(ctx context.Context, term *terminal, in admin.Installation, d *documents, prune bool) (*recorded.Forecast, error) {
 	var counted *recorded.Forecast
 	said := time.Now()
 	progress := func(f *recorded.Forecast) {
@@ -32,9 +31,9 @@ func previewImpact(ctx context.Context, term *terminal, conn *bus.Conn, d *docum
 			term.say("previewing entries and exits: %d of %s", f.Done, count(f.Of, "partition"))
 		}
 	}
-	if text := d.text(); len(text) < previewRequestMax {
+	if text := admin.Text(d.definitions); len(text) < previewRequestMax {
 		silent := time.AfterFunc(3*time.Second, func() { term.say("waiting for a node to preview entries and exits") })
-		err := node.Preview(ctx, conn.NATS(), node.Draft{Definitions: text, Prune: prune}, func(f *recorded.Forecast) {
+		err := in.Preview(ctx, node.Draft{Definitions: text, Prune: prune}, func(f *recorded.Forecast) {
 			silent.Stop()
 			progress(f)
 		})
@@ -46,7 +45,7 @@ func previewImpact(ctx context.Context, term *terminal, conn *bus.Conn, d *docum
 			term.say("no node responds, so the preview runs locally; --count=false skips it")
 		}
 	}
-	all, err := backtest.Preview(ctx, conn, d.definitions, prune, progress)
+	all, err := in.PreviewLarge(ctx, d.definitions, prune, progress)
 	if err != nil {
 		return nil, d.locate(err)
 	}
@@ -55,22 +54,22 @@ func previewImpact(ctx context.Context, term *terminal, conn *bus.Conn, d *docum
 
 // impact previews a change. A pause or deletion is urgent, so it uses the member counts where those suffice, or
 // where a preview would repeat the backfill that the change is to pass.
-func (r *applyReview) impact(ctx context.Context, change *bus.Change) (*recorded.Forecast, error) {
-	if stops, referred := change.Stops(); len(stops) > 0 && !r.flags.dryRun && (change.Ahead || !referred) {
-		if leaving, err := countMembers(ctx, r.conn, stops); err == nil {
+func (r *applyReview) impact(ctx context.Context, plan *admin.Plan) (*recorded.Forecast, error) {
+	if stops, referred := plan.Stops, plan.Referred; len(stops) > 0 && !r.flags.dryRun && (plan.Ahead || !referred) {
+		if leaving, err := countMembers(ctx, r.in, stops); err == nil {
 			if referred {
 				r.term.say("audiences that refer to %s are not previewed, because a backfill is running", listed(stops))
 			}
 			return leaving, nil
 		}
 	}
-	return previewImpact(ctx, r.term, r.conn, r.documents, r.flags.prune)
+	return previewImpact(ctx, r.term, r.in, r.documents, r.flags.prune)
 }
 
 // countMembers returns the forecast that all members of some audiences exit. It reads no user state, and so
 // omits the audiences that refer to them.
-func countMembers(ctx context.Context, conn *bus.Conn, keys []membership.AudienceKey) (*recorded.Forecast, error) {
-	counts, err := node.Counts(ctx, conn.NATS())
+func countMembers(ctx context.Context, in admin.Installation, keys []membership.AudienceKey) (*recorded.Forecast, error) {
+	counts, err := in.Counts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -80,17 +79,6 @@ func countMembers(ctx context.Context, conn *bus.Conn, keys []membership.Audienc
 		leaving.Audiences[key] = &recorded.Moves{Members: n, Leave: n}
 	}
 	return leaving, nil
-}
-
-// text returns the definitions as a YAML stream.
-func (d *documents) text() string {
-	var text strings.Builder
-	for _, definition := range d.definitions {
-		text.WriteString("---\n")
-		text.Write(definition.Canonical()) // JSON is YAML
-		text.WriteString("\n")
-	}
-	return text.String()
 }
 
 // sayForecast reports each audience's entries and exits, and returns the audiences that would lose more than
@@ -110,6 +98,12 @@ func sayForecast(term *terminal, f *recorded.Forecast, changed []membership.Audi
 			emptying = append(emptying, key)
 		}
 	}
+	sayForecastBasis(term, f)
+	return emptying
+}
+
+// sayForecastBasis reports which users, revisions and messages a preview has counted.
+func sayForecastBasis(term *terminal, f *recorded.Forecast) {
 	if f.Large > 0 {
 		term.say("%s omitted from the preview: their state is large and still changing", count(f.Large, "user"))
 	}
@@ -119,16 +113,19 @@ func sayForecast(term *terminal, f *recorded.Forecast, changed []membership.Audi
 	if f.At != 0 { // otherwise it is from countMembers
 		term.say("as of %s, %s", membership.FormatTime(f.At), formatPosition(f))
 	}
-	return emptying
 }
 
 // sayMoves reports one audience's size, entries and exits.
 func sayMoves(term *terminal, key membership.AudienceKey, m recorded.Moves) {
+	term.say("%s: %s", key, formatMoves(m))
+}
+
+func formatMoves(m recorded.Moves) string {
 	delayed := ""
 	if m.Delayed > 0 {
 		delayed = fmt.Sprintf("; %d of the entries follow after a wait, if the users still qualify", m.Delayed)
 	}
-	term.say("%s: %s; %d enter, %d leave%s", key, count(m.Members, "member"), m.Enter, m.Leave, delayed)
+	return fmt.Sprintf("%s; %d enter, %d leave%s", count(m.Members, "member"), m.Enter, m.Leave, delayed)
 }
 
 // formatPosition names the log positions up to which a preview has counted.
@@ -137,15 +134,6 @@ func formatPosition(f *recorded.Forecast) string {
 		return fmt.Sprintf("message %d of the log", f.Messages[0])
 	}
 	return fmt.Sprintf("messages %s of the logs of partitions 0 to %d", strings.Trim(fmt.Sprint(f.Messages), "[]"), len(f.Messages)-1)
-}
-
-// changedAudiences lists the audiences that a change adds, changes or removes.
-func changedAudiences(c *bus.Change) []membership.AudienceKey {
-	var out []membership.AudienceKey
-	for _, e := range slices.Concat(c.Added, c.Changed, c.Removed) {
-		out = append(out, e.Key)
-	}
-	return out
 }
 
 // listedMax is how many audiences a sentence names.

@@ -63,10 +63,17 @@ func (a *connFlags) addClientFlags(cmd *cobra.Command) {
 func addConnectionHelp(root *cobra.Command) {
 	var shared cobra.Command
 	new(connFlags).addClientFlags(&shared)
+	overNATS, overHTTP := shared.Flags().FlagUsages(), new(pflag.FlagSet)
+	new(targetFlags).addAPIFlags(overHTTP)
+	shared.Flags().AddFlagSet(overHTTP)
 	root.AddCommand(&cobra.Command{
 		Use:   "connection",
 		Short: "Flags for connecting to an installation",
-		Long:  "Commands that use a running installation connect to NATS:\n\n" + shared.Flags().FlagUsages(),
+		Long: "Commands that use a running installation connect to NATS:\n\n" + overNATS + `
+apply, diff, get, delete and members also work over HTTP, with a token from
+"usher tokens create". The --tls flags then apply to HTTPS.
+
+` + overHTTP.FlagUsages(),
 	})
 	standardUsage := shared.UsageFunc()
 	root.SetUsageFunc(func(cmd *cobra.Command) error {

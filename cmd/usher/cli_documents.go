@@ -120,9 +120,18 @@ func countKind(definitions []*audience.Definition, kind string) (n int) {
 
 // countDefinitions says how many audiences there are, and how many of each other kind if any.
 func countDefinitions(definitions []*audience.Definition) string {
-	text := count(countKind(definitions, audience.KindAudience), "audience")
+	kinds := map[string]int{}
+	for _, d := range definitions {
+		kinds[d.Kind()]++
+	}
+	return formatKinds(kinds)
+}
+
+// formatKinds is [countDefinitions] for the number of definitions of each kind.
+func formatKinds(kinds map[string]int) string {
+	text := count(kinds[audience.KindAudience], "audience")
 	for _, kind := range audience.DefinitionKinds()[1:] {
-		if n := countKind(definitions, kind); n > 0 {
+		if n := kinds[kind]; n > 0 {
 			text += ", " + count(n, kind)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/internal/control"
 )
 
 // The exit codes.
@@ -52,13 +52,12 @@ func (i *interruption) Error() string { return "interrupted by " + i.signal.Stri
 // exitCode maps an error to the process's exit code.
 func exitCode(err error) int {
 	var usage *usageError
-	var diagnostics audience.Diagnostics
 	var differs *mismatchError
 	var stopped *interruption
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.As(err, &usage), errors.As(err, &diagnostics):
+	case errors.As(err, &usage), control.CodeOf(err) == control.CodeDefinition:
 		return exitUsage
 	case errors.As(err, &differs):
 		return exitDifference

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -15,16 +15,18 @@ const gapsShown = 10
 
 // sayHistory reports the incomplete history of one definition, or of all for an empty key.
 func sayHistory(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey) {
-	h, err := history.Load(ctx, conn)
+	gaps, err := admin.Gaps(ctx, conn, key)
 	if err != nil {
-		term.say("note: the completeness of history is unknown: %v", err)
-		return
+		sayHistoryUnknown(term, err.Error())
 	}
-	keys := []membership.AudienceKey{key}
-	if key == "" {
-		keys = h.Keys()
+	sayGaps(term, gaps)
+}
+
+// sayHistoryUnknown reports why the history could not be read, unless the reason is empty.
+func sayHistoryUnknown(term *terminal, reason string) {
+	if reason != "" {
+		term.say("note: the completeness of history is unknown: %s", reason)
 	}
-	sayGaps(term, h.Gaps(conn.Now(), keys...))
 }
 
 // sayGaps lists incomplete conditions, first those that admit users.
@@ -45,11 +47,9 @@ func sayGaps(term *terminal, gaps []history.Condition) {
 
 // reviewHistory reports the imported events that a plan discards and its incomplete history, and
 // returns the reasons to ask for confirmation. There are none in a script.
-func reviewHistory(ctx context.Context, term *terminal, svc *control.Service, plan *control.Plan, asJSON bool) (concerns []string) {
-	gaps, losses, err := svc.ReviewHistory(ctx, plan)
-	if err != nil && ctx.Err() == nil {
-		term.say("note: the completeness of history is unknown: %v", err)
-	}
+func reviewHistory(term *terminal, plan *admin.Plan, asJSON bool) (concerns []string) {
+	gaps, losses := plan.Incomplete, plan.DiscardsImports
+	sayHistoryUnknown(term, plan.HistoryError)
 	var losing, admitting []membership.AudienceKey
 	for i, l := range losses {
 		if losing = append(losing, l.Key); i < gapsShown {

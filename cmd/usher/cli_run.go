@@ -112,7 +112,7 @@ func commandGroups(term *terminal) []commandGroup {
 	return []commandGroup{
 		group(groupStart, newDemo, newServe, newVersion),
 		group("Write and test definitions", newValidate, newTest, newSimulate, newSchema),
-		group("Deploy definitions", newApply, newGet, newVersions, newDelete),
+		group("Deploy definitions", newDiff, newApply, newGet, newVersions, newDelete),
 		group("Bring data in", newGateway, newPublish, newReplay, newImport, newSync, newSyncs, newUpload, newPlaceholders),
 		group("Use audiences", newMembers, newWatch, newLift, newDestinations, newWebhooks),
 		group("Look into users and events", newInspect, newTimeline, newExplain, newEvents),

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -16,7 +16,7 @@ func newDelete(term *terminal) *cobra.Command {
 	var flags applyFlags
 	cmd := &cobra.Command{
 		Use:   "delete AUDIENCE...",
-		Short: "Delete audiences",
+		Short: "Delete audiences, destinations or syncs",
 		Long: `Delete audiences in one atomic revision. If one does not exist, none is deleted.
 Each member exits with cause rule_changed. The command asks for confirmation if
 there are members, and on a terminal also if imported events would be lost.
@@ -29,10 +29,10 @@ state.`,
   usher delete destination/reminder`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return deleteNamed(cmd.Context(), term, svc, &flags, args) })
+			return flags.withInstallation(cmd.Context(), term, func(in admin.Installation) error { return deleteNamed(cmd.Context(), term, in, &flags, args) })
 		},
 	}
-	flags.addClientFlags(cmd)
+	flags.addTargetFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per audience")
@@ -40,52 +40,51 @@ state.`,
 	return cmd
 }
 
-func deleteNamed(ctx context.Context, term *terminal, svc *control.Service, flags *applyFlags, names []string) error {
-	request := &control.Request{}
+func deleteNamed(ctx context.Context, term *terminal, in admin.Installation, flags *applyFlags, names []string) error {
+	request := &admin.Request{Delete: names}
 	var audiences []membership.AudienceKey
 	for _, name := range names {
-		ref := control.ParseRef(name)
-		if request.Delete = append(request.Delete, ref); ref.Kind == control.KindAudience {
+		if ref := control.ParseRef(name); ref.Kind == control.KindAudience {
 			audiences = append(audiences, membership.AudienceKey(ref.Name))
 		}
 	}
 	var leaving *recorded.Forecast
 	asked := false
-	request.Confirm = func(ctx context.Context, plan *control.Plan) (err error) {
+	request.Confirm = func(ctx context.Context, plan *admin.Plan) (err error) {
 		if asked {
 			return nil
 		}
 		asked = true
-		concerns := append(reviewHistory(ctx, term, svc, plan, flags.asJSON), entityConcerns(term, plan)...)
+		concerns := append(reviewHistory(term, plan, flags.asJSON), entityConcerns(term, plan)...)
 		if len(audiences) == 0 {
 			return (&applyReview{term: term, flags: flags}).ask(ctx, concerns)
 		}
-		sayEndedMeasurements(ctx, term, svc.Conn(), plan.EndsMeasurements)
-		leaving, err = confirmDelete(ctx, term, svc.Conn(), audiences, flags.yes, len(concerns)+len(plan.EndsMeasurements) > 0)
+		sayEndedMeasurements(ctx, term, in, plan.EndsMeasurements)
+		leaving, err = confirmDelete(ctx, term, in, audiences, flags.yes, len(concerns)+len(plan.EndsMeasurements) > 0)
 		return err
 	}
-	plan, err := svc.Apply(ctx, cliActor(), request)
+	plan, err := in.Apply(ctx, request)
 	if control.CodeOf(err) == control.CodeNotFound {
 		return &remedyError{err, "nothing was deleted; `usher get` lists the audiences, and `usher destinations list` the destinations"}
 	}
 	if err != nil {
 		return err
 	}
-	for _, item := range plan.Resources {
-		if kind, err := svc.Kinds().Find(item.Kind); err == nil && kind.RecreationRisk != "" {
+	for _, item := range plan.Resources(control.Removed) {
+		if kind, err := resourceKinds().Find(item.Kind); err == nil && kind.RecreationRisk != "" {
 			term.say("the state of %s is deleted too; if you apply it again, under any name, %s", item.Ref(), kind.RecreationRisk)
 		}
 	}
-	if err := printChange(term, plan, leaving, flags.asJSON); err != nil || plan.Definitions.Empty() {
+	if err := printChange(term, plan, leaving, flags.asJSON); err != nil || len(plan.Definitions()) == 0 {
 		return err
 	}
-	return awaitRevision(ctx, term, svc.Conn(), &plan.Definitions, flags.wait)
+	return awaitRevision(ctx, term, in, plan.Stored(), flags.wait)
 }
 
 // confirmDelete reports how many members would exit, and asks for confirmation unless there are none and no
 // results are lost. If no node can count the members, it also asks, and the forecast is nil.
-func confirmDelete(ctx context.Context, term *terminal, conn *bus.Conn, keys []membership.AudienceKey, yes, loses bool) (*recorded.Forecast, error) {
-	leaving, err := countMembers(ctx, conn, keys)
+func confirmDelete(ctx context.Context, term *terminal, in admin.Installation, keys []membership.AudienceKey, yes, loses bool) (*recorded.Forecast, error) {
+	leaving, err := countMembers(ctx, in, keys)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	presets "github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
@@ -148,12 +149,10 @@ has superseded is skipped. The exit code is 1 if any remain.`,
 }
 
 // sayHowDestinationsStart tells of each added destination whether existing members are sent.
-func sayHowDestinationsStart(term *terminal, documents *control.Documents, plan *control.Plan) {
+func sayHowDestinationsStart(term *terminal, documents *control.Documents, plan *admin.Plan) {
 	for _, doc := range documents.Resources {
-		added := slices.ContainsFunc(plan.Resources, func(item control.Item) bool {
-			return item.Kind == doc.Kind && item.Name == doc.Name && item.Change == control.Added
-		})
-		if !added || doc.Kind != presets.Kind {
+		ref := control.Ref{Kind: doc.Kind, Name: doc.Name}
+		if doc.Kind != presets.Kind || !plan.Has(ref, control.Added) {
 			continue
 		}
 		cfg, err := presets.Parse(doc.Place.File, doc.Spec.JSON)
@@ -162,9 +161,9 @@ func sayHowDestinationsStart(term *terminal, documents *control.Documents, plan 
 		}
 		mirrors := cfg.Mode != preset.Trigger
 		switch {
-		case mirrors && slices.ContainsFunc(plan.Definitions.Added, func(e bus.ManifestEntry) bool { return e.Key == cfg.Audience }):
+		case mirrors && plan.Has(control.RefOf(cfg.Audience), control.Added):
 			term.say("%s: its audience is new, so all members are sent", doc.Name)
-		case mirrors && slices.Contains(plan.Joined, control.Ref{Kind: doc.Kind, Name: doc.Name}):
+		case mirrors && slices.Contains(plan.Joined, ref.String()):
 			term.say("%s: a change of its audience is still being applied, and all of that change's transitions are sent; "+
 				"to send earlier members too, create the destination with `from: members`", doc.Name)
 		default:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/report/measure"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -93,11 +94,11 @@ func liftProgress(term *terminal) func(measure.Progress) {
 
 // sayEndedMeasurements prints the last results of measurements that a change ends. A report
 // that fails does not prevent the change.
-func sayEndedMeasurements(ctx context.Context, term *terminal, conn *bus.Conn, keys []membership.AudienceKey) {
+func sayEndedMeasurements(ctx context.Context, term *terminal, in admin.Installation, keys []membership.AudienceKey) {
 	for _, key := range keys {
 		term.say("this change ends the measurement of %s and discards its result:", key)
 		var text strings.Builder
-		report, err := measure.Read(ctx, conn, key, liftProgress(term))
+		report, err := in.Lift(ctx, key, liftProgress(term))
 		if err == nil {
 			err = report.WriteText(&text)
 		}

@@ -2,21 +2,18 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/bulk/export"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 func newMembers(term *terminal) *cobra.Command {
-	var flags connFlags
+	var flags targetFlags
 	var r export.Request
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -40,10 +37,10 @@ fails.`,
 			if err := r.Check(); err != nil {
 				return usagef("%w", err)
 			}
-			return flags.withRemedy(exportMembers(cmd.Context(), term, &flags, r))
+			return flags.withInstallation(cmd.Context(), term, func(in admin.Installation) error { return exportMembers(cmd.Context(), term, in, r) })
 		},
 	}
-	flags.addClientFlags(cmd)
+	flags.addTargetFlags(cmd)
 	cmd.Flags().StringSliceVar(&r.Traits, "traits", nil, "`NAMES` of the traits to include, separated by commas")
 	cmd.Flags().StringVarP((*string)(&r.Format), "output", "o", string(export.CSV), "csv or jsonl")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "same as -o jsonl")
@@ -51,37 +48,17 @@ fails.`,
 	return cmd
 }
 
-func exportMembers(ctx context.Context, term *terminal, flags *connFlags, r export.Request) error {
-	conn, err := flags.bus(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if len(r.Traits) > 0 {
-		if err := natsconf.Require(ctx, conn.NATS(), "--traits"); err != nil {
-			return err
-		}
-	}
-	e, err := export.Prepare(ctx, conn, r)
-	if err != nil {
-		if node.ErrorCode(err) == api.CodeAudienceNotFound {
-			return &remedyError{err, "`usher get` lists the audiences"}
-		}
-		return err
-	}
-	if err := control.New(conn, controlConfig(term)).RecordExport(ctx, cliActor(), r.Audience, r.Traits); err != nil {
-		return fmt.Errorf("nothing was exported: %w", err)
-	}
+func exportMembers(ctx context.Context, term *terminal, in admin.Installation, r export.Request) error {
 	out := term.out
 	if term.outTerminal {
 		out = term.data()
 	}
-	summary, err := e.Write(ctx, out)
-	if err != nil {
-		return fmt.Errorf("the export is incomplete: %w", err)
+	empty, err := in.Export(ctx, r, out)
+	if control.CodeOf(err) == control.CodeNotFound {
+		return &remedyError{err, "`usher get` lists the audiences"}
 	}
-	if len(summary.Empty) > 0 {
-		term.say("warning: no member has %s; `usher inspect KEY` shows a user's traits", strings.Join(summary.Empty, ", "))
+	if len(empty) > 0 {
+		term.say("warning: no member has %s; `usher inspect KEY` shows a user's traits", strings.Join(empty, ", "))
 	}
-	return nil
+	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -63,7 +64,7 @@ func placeholders(ctx context.Context, term *terminal, svc *control.Service, fla
 		}
 		if change.Empty() {
 			term.say("the list is unchanged")
-		} else if err := awaitRevision(ctx, term, conn, &change, flags.wait); err != nil {
+		} else if err := awaitRevision(ctx, term, admin.NewDirect(svc, cliActor()), &change, flags.wait); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -157,12 +158,45 @@ func appendCell(line []byte, text string) []byte {
 // markIncomplete ends the output with a line that no parser takes for a row: an unclosed
 // quote in CSV, and an unclosed object in JSON Lines.
 func (w *writer) markIncomplete(cause error) {
-	text := "the export is incomplete: " + strings.Join(strings.Fields(strings.ReplaceAll(cause.Error(), `"`, "'")), " ")
-	line := `"ERROR: ` + text + "\n"
-	if w.request.Format == JSONL {
-		line = `{"error": "` + text + "\n"
+	_, _ = w.out.WriteString(incompleteLine(w.request.Format, cause)) // the caller reports cause
+}
+
+// incompleteStart opens a string that is never closed, so no row is mistaken for it.
+func incompleteStart(format Format) string {
+	if format == JSONL {
+		return `{"error": "the export is incomplete: `
 	}
-	_, _ = w.out.WriteString(line) // the caller reports cause
+	return `"ERROR: the export is incomplete: `
+}
+
+func incompleteLine(format Format, cause error) string {
+	return incompleteStart(format) + strings.Join(strings.Fields(strings.ReplaceAll(cause.Error(), `"`, "'")), " ") + "\n"
+}
+
+// Copy passes on an export that another process writes. It fails as [Export.Write] does if that process failed
+// or the stream breaks: the output then ends with a line that is not a row.
+func Copy(to io.Writer, from io.Reader, format Format) error {
+	in, out := bufio.NewReader(from), bufio.NewWriter(to)
+	var last string
+	for {
+		line, err := in.ReadString('\n')
+		if err == nil {
+			last = line
+			if _, err := out.WriteString(line); err != nil {
+				return err
+			}
+			continue
+		}
+		switch cause, marked := strings.CutPrefix(last, incompleteStart(format)); {
+		case marked && !strings.Contains(cause, `"`):
+			err = errors.New(strings.TrimSpace(cause))
+		case errors.Is(err, io.EOF) && line == "":
+			return out.Flush()
+		default:
+			_, _ = out.WriteString(incompleteLine(format, err)) // Flush reports the error
+		}
+		return errors.Join(err, out.Flush())
+	}
 }
 
 func (w *writer) summary() Summary {

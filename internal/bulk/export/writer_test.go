@@ -4,9 +4,11 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/usher-audiences/usher/rules/membership"
@@ -93,6 +95,30 @@ func TestCheck(t *testing.T) {
 	} {
 		if err := r.Check(); !errors.Is(err, ErrRequest) {
 			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestCopy(t *testing.T) {
+	t.Parallel()
+	const failed, row = "\"ERROR: the export is incomplete: no owner\n", "\"ERROR: the export is incomplete: a,b\",1\n"
+	for _, tt := range []struct {
+		in      string
+		end     error
+		want    string
+		succeed bool
+	}{
+		{"key\nann\n", io.EOF, "key\nann\n", true},
+		{row, io.EOF, row, true},
+		{"key\n" + failed, io.EOF, "key\n" + failed, false},
+		{"key\n" + failed, io.ErrUnexpectedEOF, "key\n" + failed, false},
+		{"key\nan", errors.New("no owner"), "key\n" + failed, false},
+		{"key\nan", io.EOF, "key\n\"ERROR: the export is incomplete: EOF\n", false},
+	} {
+		var out strings.Builder
+		err := Copy(&out, io.MultiReader(strings.NewReader(tt.in), iotest.ErrReader(tt.end)), CSV)
+		if out.String() != tt.want || (err == nil) != tt.succeed {
+			t.Errorf("%q then %v: got %q (%v), want %q", tt.in, tt.end, &out, err, tt.want)
 		}
 	}
 }

@@ -49,6 +49,7 @@ func (r *controlRoutes) addDefinitions() {
 		Summary: "Check definitions and resources against the installation", Errors: []int{http.StatusConflict}, BodyMax: textMax,
 		Description: "Invalid documents give status 200, with findings.",
 	}, (*call).validate)
+	r.addChanges()
 }
 
 type definitionSummary struct {
@@ -184,16 +185,25 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 	return c.change(ctx, request, in.Body.Wait)
 }
 
-// change makes a request, unless it names a resource that the caller may not change.
+// checkScope refuses a plan that changes a resource which the caller may not change.
+func (c *call) checkScope(plan *control.Plan) error {
+	for _, item := range plan.Resources {
+		kind, err := c.Kinds().Find(item.Kind)
+		if err != nil || kind.Admin && item.Change != control.Unchanged && !c.scope.Includes(auth.Admin) {
+			return api.Errorf(http.StatusForbidden, api.CodeForbidden, "changing a %s requires the scope %s, and %s would be %s", item.Kind, auth.Admin, item.Ref(), item.Change)
+		}
+	}
+	return nil
+}
+
+// change makes a request, if the caller's scope allows it.
 func (c *call) change(ctx context.Context, request *control.Request, wait bool) (*changeResult, error) {
 	var gaps []history.Condition
 	var losses []history.Loss
 	review := &control.Review{}
 	request.Confirm = func(ctx context.Context, plan *control.Plan) error {
-		for _, item := range plan.Resources {
-			if kind, err := c.Kinds().Find(item.Kind); err != nil || kind.Admin && !c.scope.Includes(auth.Admin) {
-				return api.Errorf(http.StatusForbidden, api.CodeForbidden, "changing a %s requires the scope %s", item.Kind, auth.Admin)
-			}
+		if err := c.checkScope(plan); err != nil {
+			return err
 		}
 		gaps, losses, _ = c.ReviewHistory(ctx, plan) // advice must not prevent a change
 		if request.Documents != nil {
@@ -261,17 +271,26 @@ type validateResult struct {
 	Addresses []control.Address `json:"addresses,omitempty" doc:"The carried fields from which the destinations concerned take addresses."`
 }
 
-// validate takes large texts one at a time. Each needs many times its size in memory, and any
+// admit lets large texts in one at a time. Each needs many times its size in memory, and any
 // token may send them.
-func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest }) (*validateResult, error) {
-	if len(in.Body.Text) > largeText {
-		select {
-		case c.largeTexts <- struct{}{}:
-			defer func() { <-c.largeTexts }()
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+func (c *call) admit(ctx context.Context, size int) (release func(), err error) {
+	if size <= largeText {
+		return func() {}, nil
 	}
+	select {
+	case c.largeTexts <- struct{}{}:
+		return func() { <-c.largeTexts }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest }) (*validateResult, error) {
+	release, err := c.admit(ctx, len(in.Body.Text))
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	documents, err := c.parse([]byte(in.Body.Text))
 	var plan *control.Plan
 	if err == nil {

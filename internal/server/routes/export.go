@@ -5,6 +5,7 @@ import (
 	"errors"
 	"mime"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/internal/bulk/export"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -41,7 +43,7 @@ func addExport(a *api.API, n *node.Node) {
 		ID: "export-members", Method: http.MethodGet, Path: "/v1/audiences/{audience}/export", Scope: auth.Read, Errors: []int{http.StatusNotFound},
 		Summary: "Export the members of an audience, with traits",
 		Description: "Streams one row per member. If the export fails midway, it ends with an invalid line and the connection is aborted. " +
-			"A complete one has the trailer `" + rowsTrailer + "`.",
+			"A complete one has the trailer `" + rowsTrailer + "`, and `" + admin.EmptyTraitsTrailer + "` with the traits that no member has.",
 		Responses: map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{mediaType(export.CSV): text, mediaType(export.JSONL): text}}},
 	}
 	running := make(chan struct{}, exportsMax)
@@ -105,7 +107,7 @@ func streamExport(w http.ResponseWriter, r *http.Request, e *export.Export, requ
 	if r.Method == http.MethodHead {
 		return
 	}
-	h.Set("Trailer", rowsTrailer)
+	h.Set("Trailer", rowsTrailer+", "+admin.EmptyTraitsTrailer)
 	out := &stallWriter{w, http.NewResponseController(w)}
 	summary, err := e.Write(r.Context(), out)
 	if err != nil {
@@ -113,6 +115,7 @@ func streamExport(w http.ResponseWriter, r *http.Request, e *export.Export, requ
 		panic(http.ErrAbortHandler)
 	}
 	h.Set(rowsTrailer, strconv.Itoa(summary.Rows))
+	h.Set(admin.EmptyTraitsTrailer, url.Values{"trait": summary.Empty}.Encode())
 	_ = out.control.SetWriteDeadline(time.Time{}) // the connection may serve other requests
 }
 

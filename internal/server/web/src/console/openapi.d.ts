@@ -106,7 +106,7 @@ export interface paths {
         };
         /**
          * Export the members of an audience, with traits
-         * @description Streams one row per member. If the export fails midway, it ends with an invalid line and the connection is aborted. A complete one has the trailer `Usher-Rows`.
+         * @description Streams one row per member. If the export fails midway, it ends with an invalid line and the connection is aborted. A complete one has the trailer `Usher-Rows`, and `Usher-Empty-Traits` with the traits that no member has.
          */
         get: operations["export-members"];
         put?: never;
@@ -225,6 +225,66 @@ export interface paths {
          * @description On NATS, this query is `usher.catalog`.
          */
         post: operations["ask-catalog"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/changes": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Store a planned change
+         * @description Fails with conflict if the plan is outdated. Changing a resource may require the scope admin.
+         */
+        post: operations["store-change"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/changes/plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Plan a change of definitions and resources
+         * @description Like `usher diff`, it changes nothing.
+         */
+        post: operations["plan-change"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/changes/preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Preview the impact of many definitions
+         * @description For definitions that are too large for `/v1/preview`. It responds when all partitions are counted.
+         */
+        post: operations["preview-change"];
         delete?: never;
         options?: never;
         head?: never;
@@ -504,6 +564,26 @@ export interface paths {
          * @description On NATS, this query is `usher.doctor`.
          */
         post: operations["ask-doctor"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/documents": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get all definitions and resources at once
+         * @description Like `usher get`.
+         */
+        get: operations["list-documents"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -1287,6 +1367,151 @@ export interface components {
             /** @description Trusted ones first. */
             users: components["schemas"]["AddressMatch"][];
         };
+        AdminDifference: {
+            fields: components["schemas"]["AdminField"][];
+            kind: string;
+            name: string;
+        };
+        AdminDocument: {
+            /** @description A definition's key, or KIND/NAME of a resource. */
+            key: string;
+            kind: string;
+            /** @description The display name. */
+            name?: string;
+            /**
+             * @description Absent for a resource.
+             * @enum {string}
+             */
+            status?: "active" | "paused" | "shadow";
+            /** @description The canonical form, without comments. */
+            text?: string;
+            /** Format: int64 */
+            version: number;
+        };
+        AdminField: {
+            /** @description As JSON. Absent if the field is removed. */
+            after?: string;
+            /** @description As JSON. Absent if the field is added. */
+            before?: string;
+            /** @example when.all[0].count.gte */
+            path: string;
+        };
+        AdminListing: {
+            documents: components["schemas"]["AdminDocument"][];
+            /** @description Why incomplete is unknown. */
+            historyError?: string;
+            incomplete?: components["schemas"]["HistoryCondition"][];
+            /**
+             * Format: int64
+             * @description The revision of the definitions; 0 if only resources were requested.
+             */
+            revision: number;
+        };
+        AdminPlan: {
+            /** @description As YAML, the stored audiences of addresses that the files lack. */
+            addressed?: string;
+            /** @description The required addresses of the changed audiences and destinations. */
+            addresses?: components["schemas"]["ControlAddress"][];
+            /** @description The change only pauses or deletes, and takes effect before a running backfill ends. */
+            ahead?: boolean;
+            /** @description The changes by others since the revision in since. */
+            concurrent?: components["schemas"]["ControlItem"][];
+            /** @description The changed fields, if they were requested. */
+            differences?: components["schemas"]["AdminDifference"][];
+            discardsImports?: components["schemas"]["HistoryLoss"][];
+            /** @description The audiences whose lift results are discarded. */
+            endsMeasurements?: string[];
+            /** @description Why fitWarnings and addresses are unknown. */
+            fitError?: string;
+            /** @description Disagreements with stored definitions and resources. */
+            fitWarnings?: components["schemas"]["AdminWarning"][];
+            /** @description Why incomplete and discardsImports are unknown. */
+            historyError?: string;
+            /** @description Identifies the revision and the items. */
+            id: string;
+            /** @description The new conditions whose history does not cover their window. */
+            incomplete?: components["schemas"]["HistoryCondition"][];
+            /** @description Everything that the request names or changes. */
+            items: components["schemas"]["ControlItem"][];
+            /** @description The added destinations that get the transitions of an earlier change, as KIND/NAME. */
+            joined?: string[];
+            /** @description Likely mistakes that the recorded events show. */
+            logWarnings?: components["schemas"]["AdminWarning"][];
+            /** @description The paused audiences that become active. */
+            reactivates?: string[];
+            /**
+             * Format: int64
+             * @description How many recent events were checked, if some condition matched none.
+             */
+            recentEvents?: number;
+            /** @description The added resources that lack the state of a deleted one. */
+            recreated?: components["schemas"]["ControlItem"][];
+            /** @description Other definitions refer to the audiences in stops. */
+            referred?: boolean;
+            /**
+             * Format: int64
+             * @description The newest revision of the definitions.
+             */
+            revision: number;
+            /** @description The audiences that the change pauses or deletes, if it does nothing else. */
+            stops?: string[];
+            /** @description The added entities whose prefix existing users have. */
+            takenPrefixes?: components["schemas"]["AdminTakenPrefix"][];
+            /** @description The resources that prune leaves, because the files have none of their kind. */
+            unpruned?: components["schemas"]["ControlItem"][];
+        };
+        AdminPlanRequest: {
+            /** @description Instead of files: the keys of definitions, and resources as KIND/NAME. */
+            delete?: string[];
+            /** @description List the changed fields. */
+            fields?: boolean;
+            /** @description Definition files by name, in base64. */
+            files?: {
+                [key: string]: string;
+            };
+            /** @description Delete the definitions that the files lack, and likewise the resources of the kinds that they have. */
+            prune?: boolean;
+            /**
+             * Format: int64
+             * @description The revision of an earlier plan.
+             */
+            since?: number;
+        };
+        AdminResult: {
+            /** @description The change only pauses or deletes, and takes effect before a running backfill ends. */
+            ahead?: boolean;
+            /** @description Everything that the request names or changes. */
+            items: components["schemas"]["ControlItem"][];
+            /** @description The added destinations that get the transitions of an earlier change, as KIND/NAME. */
+            joined?: string[];
+            /**
+             * Format: int64
+             * @description The newest revision of the definitions.
+             */
+            revision: number;
+        };
+        AdminStoreRequest: {
+            /** @description Instead of files: the keys of definitions, and resources as KIND/NAME. */
+            delete?: string[];
+            /** @description Definition files by name, in base64. */
+            files?: {
+                [key: string]: string;
+            };
+            /** @description The id of the change's plan. */
+            plan: string;
+            /** @description Delete the definitions that the files lack, and likewise the resources of the kinds that they have. */
+            prune?: boolean;
+        };
+        AdminTakenPrefix: {
+            entity: string;
+            example: string;
+        };
+        AdminWarning: {
+            /** @description It needs no change. */
+            note?: boolean;
+            /** @description With its place, excerpt and remedy. */
+            text: string;
+        };
         AllCounts: {
             audiences: {
                 [key: string]: components["schemas"]["AudienceCounts"];
@@ -1837,6 +2062,10 @@ export interface components {
             request: components["schemas"]["OutboundPreview"];
             /** @description Absent in a dry run. */
             response?: components["schemas"]["DestinationTestResponse"];
+        };
+        Draft: {
+            definitions: string;
+            prune?: boolean;
         };
         EraseRequest: {
             /** @description The keys are e-mail addresses or phone numbers. Erase the users to whom a server or a sync gave them. */
@@ -3183,6 +3412,7 @@ export interface components {
             };
             event?: components["schemas"]["MembershipWireEvent"];
             expiresAt: string | null;
+            id: string;
             imported?: boolean;
             inexact?: string[];
             key: string;
@@ -4483,6 +4713,348 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "store-change": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["AdminStoreRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AdminResult"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "plan-change": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["AdminPlanRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AdminPlan"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "preview-change": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Draft"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RecordedForecast"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Conflict */
+            409: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -5986,6 +6558,96 @@ export interface operations {
             };
             /** @description Unsupported Media Type */
             415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "list-documents": {
+        parameters: {
+            query?: {
+                /** @description A definition's key, or KIND/NAME of a resource. Without it, all definitions and, with a format, all resources. */
+                name?: string;
+                /** @description The format of each text. Without it there is none. */
+                format?: "yaml" | "json";
+                /** @description Also report the definitions' incomplete history. */
+                history?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AdminListing"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
                 headers: {
                     [name: string]: unknown;
                 };

@@ -1,0 +1,209 @@
+package admin
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/report/backtest"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Result lists the changes that a request would make or, after it was stored, has made.
+type Result struct {
+	Revision uint64         `json:"revision" doc:"The newest revision of the definitions."`
+	Items    []control.Item `json:"items" doc:"Everything that the request names or changes."`
+	Ahead    bool           `json:"ahead,omitempty" doc:"The change only pauses or deletes, and takes effect before a running backfill ends."`
+	Joined   []string       `json:"joined,omitempty" doc:"The added destinations that get the transitions of an earlier change, as KIND/NAME."`
+}
+
+func resultOf(plan *control.Plan) Result {
+	r := Result{Revision: plan.Definitions.Revision, Items: plan.Items(), Ahead: plan.Definitions.Ahead}
+	for _, ref := range plan.Joined {
+		r.Joined = append(r.Joined, ref.String())
+	}
+	return r
+}
+
+// Changes returns the items that are added, changed or removed.
+func (r *Result) Changes() []control.Item {
+	return slices.DeleteFunc(slices.Clone(r.Items), func(item control.Item) bool { return item.Change == control.Unchanged })
+}
+
+// Has reports whether an object has one kind of change, such as [control.Added].
+func (r *Result) Has(ref control.Ref, change string) bool {
+	return slices.ContainsFunc(r.Items, func(item control.Item) bool { return item.Ref() == ref && item.Change == change })
+}
+
+// Definitions returns the keys of the definitions that are added, changed or removed.
+func (r *Result) Definitions() (keys []membership.AudienceKey) {
+	for _, item := range r.Changes() {
+		if key, ok := item.Ref().Key(); ok {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// Resources returns the resources with one kind of change.
+func (r *Result) Resources(change string) []control.Item {
+	return slices.DeleteFunc(slices.Clone(r.Items), func(item control.Item) bool {
+		_, isDefinition := item.Ref().Key()
+		return isDefinition || item.Change != change
+	})
+}
+
+// Stored returns the argument of [Installation.AwaitChange].
+func (r *Result) Stored() *bus.Change { return &bus.Change{Revision: r.Revision, Ahead: r.Ahead} }
+
+// Plan is a [Result] with everything that its author should know before it is stored.
+type Plan struct {
+	ID string `json:"id" doc:"Identifies the revision and the items."`
+	Result
+
+	Differences []Difference   `json:"differences,omitempty" doc:"The changed fields, if they were requested."`
+	Concurrent  []control.Item `json:"concurrent,omitempty" doc:"The changes by others since the revision in since."`
+
+	Stops    []membership.AudienceKey `json:"stops,omitempty" doc:"The audiences that the change pauses or deletes, if it does nothing else."`
+	Referred bool                     `json:"referred,omitempty" doc:"Other definitions refer to the audiences in stops."`
+
+	Reactivates      []membership.AudienceKey `json:"reactivates,omitempty" doc:"The paused audiences that become active."`
+	Unpruned         []control.Item           `json:"unpruned,omitempty" doc:"The resources that prune leaves, because the files have none of their kind."`
+	Recreated        []control.Item           `json:"recreated,omitempty" doc:"The added resources that lack the state of a deleted one."`
+	TakenPrefixes    []TakenPrefix            `json:"takenPrefixes,omitempty" doc:"The added entities whose prefix existing users have."`
+	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose lift results are discarded."`
+
+	Incomplete      []history.Condition `json:"incomplete,omitempty" doc:"The new conditions whose history does not cover their window."`
+	DiscardsImports []history.Loss      `json:"discardsImports,omitempty"`
+	HistoryError    string              `json:"historyError,omitempty" doc:"Why incomplete and discardsImports are unknown."`
+
+	LogWarnings  []Warning `json:"logWarnings,omitempty" doc:"Likely mistakes that the recorded events show."`
+	RecentEvents int       `json:"recentEvents,omitempty" doc:"How many recent events were checked, if some condition matched none."`
+
+	FitWarnings []Warning         `json:"fitWarnings,omitempty" doc:"Disagreements with stored definitions and resources."`
+	Addresses   []control.Address `json:"addresses,omitempty" doc:"The required addresses of the changed audiences and destinations."`
+	Addressed   string            `json:"addressed,omitempty" doc:"As YAML, the stored audiences of addresses that the files lack."`
+	FitError    string            `json:"fitError,omitempty" doc:"Why fitWarnings and addresses are unknown."`
+}
+
+// TakenPrefix is the JSON form of [control.TakenPrefix].
+type TakenPrefix struct {
+	Entity  string             `json:"entity"`
+	Example membership.UserKey `json:"example"`
+}
+
+// Warning is a likely mistake.
+type Warning struct {
+	Text string `json:"text" doc:"With its place, excerpt and remedy."`
+	Note bool   `json:"note,omitempty" doc:"It needs no change."`
+}
+
+func warnings(found audience.Diagnostics) (all []Warning) {
+	for i := range found {
+		all = append(all, Warning{found[i].String(), found[i].Note})
+	}
+	return all
+}
+
+// Overwrites returns the changes that replace a concurrent one.
+func (p *Plan) Overwrites() []control.Item {
+	return (&control.Plan{Resources: p.Items, Concurrent: p.Concurrent}).Overwrites()
+}
+
+// planID changes whenever a request's effect does: the revision stands for all definitions, and the items
+// have the versions of the resources.
+func planID(plan *control.Plan) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %v", plan.Definitions.Revision, plan.Items()))
+	return hex.EncodeToString(sum[:16])
+}
+
+// describe adds the advice to a plan that is not stored yet. Checks of history, the log and destinations may
+// fail without preventing the change.
+func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan) (*Plan, error) {
+	plan := &Plan{
+		ID: planID(planned), Result: resultOf(planned), Concurrent: planned.Concurrent, Recreated: d.svc.Recreated(planned),
+		EndsMeasurements: planned.EndsMeasurements,
+	}
+	for _, taken := range planned.TakenPrefixes {
+		plan.TakenPrefixes = append(plan.TakenPrefixes, TakenPrefix(taken))
+	}
+	plan.Stops, plan.Referred = planned.Definitions.Stops()
+	var err error
+	if plan.Incomplete, plan.DiscardsImports, err = d.svc.ReviewHistory(ctx, planned); err != nil {
+		plan.HistoryError = err.Error()
+	}
+	if r.Documents == nil {
+		return plan, ctx.Err()
+	}
+	d.checkLog(ctx, r.Documents, plan)
+	d.checkFit(ctx, r.Documents, planned, plan)
+	if err := d.compare(ctx, r, plan); err != nil {
+		return nil, err
+	}
+	if r.Prune {
+		if plan.Unpruned, err = d.unpruned(ctx, r.Documents); err != nil {
+			return nil, err
+		}
+	}
+	return plan, ctx.Err()
+}
+
+func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, plan *Plan) {
+	if short, err := backtest.CheckBackfill(ctx, d.conn, documents.Definitions, time.Now()); err == nil {
+		plan.LogWarnings = warnings(documents.Sorted(short))
+	}
+	if unseen, events, err := backtest.CheckRecent(ctx, d.conn, documents.Definitions, time.Now()); err == nil && len(unseen) > 0 {
+		plan.LogWarnings, plan.RecentEvents = append(plan.LogWarnings, warnings(documents.Sorted(unseen))...), events
+	}
+}
+
+func (d *Direct) checkFit(ctx context.Context, documents *control.Documents, planned *control.Plan, plan *Plan) {
+	review, err := d.svc.Review(ctx, documents, planned)
+	if err != nil {
+		plan.FitError = err.Error()
+		return
+	}
+	plan.FitWarnings = warnings(review.Warnings)
+	changed, changes := plan.Definitions(), plan.Changes()
+	plan.Addresses = slices.DeleteFunc(review.Addresses, func(a control.Address) bool {
+		return !a.Required || !slices.Contains(changed, a.Audience) &&
+			!slices.ContainsFunc(changes, func(item control.Item) bool { return item.Kind == catalog.Kind && item.Name == a.Destination })
+	})
+	var stored []*audience.Definition
+	for _, a := range plan.Addresses {
+		if def := review.Definitions[a.Audience]; !slices.Contains(documents.Definitions, def) && !slices.Contains(stored, def) {
+			stored = append(stored, def)
+		}
+	}
+	plan.Addressed = Text(stored)
+}
+
+func (d *Direct) unpruned(ctx context.Context, documents *control.Documents) (kept []control.Item, err error) {
+	for _, kind := range d.svc.Kinds() {
+		if slices.ContainsFunc(documents.Resources, func(doc *control.Document) bool { return doc.Kind == kind.Name }) {
+			continue
+		}
+		stored, err := d.svc.Resources(ctx, kind.Name)
+		if err != nil {
+			return nil, err
+		}
+		for i := range stored {
+			kept = append(kept, control.Item{Kind: kind.Name, Name: stored[i].Name, Version: stored[i].Version})
+		}
+	}
+	return kept, nil
+}
+
+// ChangedSince returns the definitions that have changed after a revision.
+func (d *Direct) ChangedSince(ctx context.Context, revision uint64) ([]control.Item, error) {
+	newer, err := d.conn.Definitions().Since(ctx, revision)
+	return (&control.Plan{Definitions: newer}).Changes(), err
+}

@@ -115,7 +115,7 @@ func commandGroups(term *terminal) []commandGroup {
 		group("Deploy definitions", newDiff, newApply, newGet, newVersions, newDelete),
 		group("Bring data in", newGateway, newPublish, newReplay, newImport, newSync, newSyncs, newUpload, newPlaceholders),
 		group("Use audiences", newMembers, newWatch, newLift, newDestinations, newWebhooks),
-		group("Look into users and events", newInspect, newTimeline, newExplain, newEvents),
+		group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newEvents),
 		group("Erase users", newForget, newErasures),
 		group("Control access", newKeys, newTokens, newSecrets, newAccounts, newAuth, newAudit),
 		group("Operate", newStatus, newDoctor, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate),

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -23,6 +24,8 @@ type forgetFlags struct {
 	ids    idsFlags
 	linked bool
 	asJSON bool
+
+	byAddress, shared bool
 }
 
 func newForget(term *terminal) *cobra.Command {
@@ -43,29 +46,71 @@ them too; for a shared device that includes the events of everyone who used it.
 It reads every snapshot, so give many ids in one call. Activity of KEY that was
 merged into another user belongs to that user and stays.
 
+--by-address erases the users to whom a server or a sync gave an address (see
+'usher find'). Those who have it through a public key are named and left, and
+the exit code is then 1.
+
 Unreadable messages in KEY's partition are deleted too, since they may be KEY's.
 Earlier copies of the state leave the disk shortly afterwards. Older backups
 keep everything. If the command fails or is interrupted, run it again.
 docs/privacy.md has the whole procedure.`,
 		Example: `  usher forget u_42 --linked
+  usher forget --by-address ann@example.com --linked
   usher forget --ids requests.txt --linked --json`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if flags.shared && !flags.byAddress {
+				return usagef("--shared needs --by-address")
+			}
 			keys, err := flags.ids.userKeys(cmd.Context(), term, args)
 			if err != nil {
 				return err
 			}
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return forget(cmd.Context(), term, svc, flags, keys) })
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
+				if flags.byAddress {
+					return forgetByAddress(cmd.Context(), term, svc, flags, keys)
+				}
+				return forget(cmd.Context(), term, svc, flags, keys, new(erasure.Owners))
+			})
 		},
 	}
 	flags.addClientFlags(cmd)
 	flags.ids.add(cmd)
 	cmd.Flags().BoolVar(&flags.linked, "linked", false, "also erase the ids that were merged into these users")
+	cmd.Flags().BoolVar(&flags.byAddress, "by-address", false, "the arguments and --ids have e-mail addresses or phone numbers")
+	cmd.Flags().BoolVar(&flags.shared, "shared", false, "erase all users who share an address, instead of refusing")
 	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "write one JSON object per id: key, found, linked")
 	return cmd
 }
 
-func forget(ctx context.Context, term *terminal, svc *control.Service, flags forgetFlags, keys []membership.UserKey) error {
+func forgetByAddress(ctx context.Context, term *terminal, svc *control.Service, flags forgetFlags, addresses []membership.UserKey) error {
+	owners, err := erasure.FindOwners(ctx, svc.Conn().NATS(), addresses, flags.shared)
+	if err != nil {
+		return err
+	}
+	for _, text := range owners.Unmatched {
+		term.say("no user has %s", oneLine(text))
+	}
+	if len(owners.Keys) > 0 {
+		term.say("erasing %q; to repeat this, give these keys, since their addresses are erased too", owners.Keys)
+		if err := forget(ctx, term, svc, flags, owners.Keys, owners); err != nil {
+			return err
+		}
+	}
+	if len(owners.Spared) == 0 && !owners.MoreSpared {
+		return nil
+	}
+	spared := fmt.Sprintf("%q", owners.Spared)
+	if owners.MoreSpared {
+		spared += " and others"
+	}
+	return &remedyError{
+		fmt.Errorf("%s were not erased: their address came through a public key, so it may be another person's", spared),
+		"check them with `usher inspect`, and erase them by key",
+	}
+}
+
+func forget(ctx context.Context, term *terminal, svc *control.Service, flags forgetFlags, keys []membership.UserKey, owners *erasure.Owners) error {
 	var remarks []string
 	if len(keys) == 1 {
 		remarks = describeUnerased(ctx, svc.Conn().NATS(), keys[0], flags)
@@ -73,7 +118,10 @@ func forget(ctx context.Context, term *terminal, svc *control.Service, flags for
 	shown := time.Now()
 	sum, err := erasure.Erase(ctx, svc, cliActor(), &erasure.Request{
 		Keys: keys, Linked: flags.linked,
-		Each: func(r erasure.Result) error { return printErased(term, r, flags.asJSON) },
+		Each: func(r erasure.Result) error {
+			owners.Unspare(r.Key)
+			return printErased(term, r, flags.asJSON)
+		},
 		Progress: func(status string) {
 			if time.Since(shown) >= plainInterval {
 				shown = time.Now()
@@ -107,6 +155,9 @@ func printErased(term *terminal, r erasure.Result, asJSON bool) error {
 		term.say("erased the events, state and memberships of %s", oneLine(string(r.Key)))
 	default:
 		term.say("%s is unknown: nothing is stored under this id; it is on the erasure list", oneLine(string(r.Key)))
+		if strings.Contains(string(r.Key), "@") {
+			term.say("to erase the user who has this address, add --by-address")
+		}
 	}
 	return nil
 }

@@ -46,6 +46,7 @@ a trigger.`,
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.Column, "column", "", "read FILE as CSV, with the ids in the column `NAME`")
+	f.BoolVar(&flags.ByAddress, "by-address", false, "FILE has e-mail addresses or phone numbers; see 'usher find'")
 	f.StringVar(&flags.Entity, "entity", "", "`NAME` of the entity whose ids FILE has (default: unchanged, or users)")
 	f.BoolVar(&flags.DryRun, "dry-run", false, "only check the file and count")
 	f.BoolVar(&flags.yes, "yes", false, "do not ask at a terminal")

@@ -1,0 +1,114 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/bulk/known"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/wire/address"
+)
+
+type findFlags struct {
+	connFlags
+	index  []string
+	asJSON bool
+}
+
+func newFind(term *terminal) *cobra.Command {
+	var flags findFlags
+	cmd := &cobra.Command{
+		Use:   "find [ADDRESS...]",
+		Short: "Find users by e-mail address or phone number",
+		Long: `Print the key of each user who has an ADDRESS in an indexed trait, and exit with
+1 if nobody has one of them. Without ADDRESS, print the indexed traits.
+
+Case is ignored, as are the spaces and punctuation of a phone number. Its country
+code must be written as it is stored. A match is untrusted if the address came
+through a public key.`,
+		Example: `  usher find --index email,phone
+  usher find ann@example.com '+1 (415) 555-0100'`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			for i, text := range args {
+				if _, err := address.Normalize(text); err != nil {
+					return usagef("ADDRESS %d: %w", i+1, err)
+				}
+			}
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
+				if cmd.Flags().Changed("index") {
+					if _, err := svc.SetAddressIndex(cmd.Context(), cliActor(), flags.index); err != nil {
+						return err
+					}
+				}
+				if len(args) == 0 {
+					return printAddressIndex(cmd.Context(), term, svc, flags.asJSON)
+				}
+				return findUsers(cmd.Context(), term, svc, args, flags.asJSON)
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	cmd.Flags().StringSliceVar(&flags.index, "index", nil, "replace the installation's indexed `TRAITS`, comma-separated; '' turns the index off")
+	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print one JSON object per address")
+	return cmd
+}
+
+func printAddressIndex(ctx context.Context, term *terminal, svc *control.Service, asJSON bool) error {
+	index, err := svc.AddressIndex(ctx)
+	switch {
+	case err != nil:
+		return err
+	case asJSON:
+		return term.object(index)
+	case len(index.Traits) == 0:
+		term.say("no trait is indexed; name them with --index")
+	default:
+		term.print("indexed traits: %s", strings.Join(index.Traits, ", "))
+	}
+	return nil
+}
+
+func findUsers(ctx context.Context, term *terminal, svc *control.Service, addresses []string, asJSON bool) error {
+	results, err := known.ByAddress(ctx, svc.Conn().NATS(), addresses, false)
+	if err != nil {
+		return err
+	}
+	missing := 0
+	for i := range results {
+		if len(results[i].Users) == 0 {
+			missing++
+		}
+		if !asJSON {
+			printMatches(term, oneLine(addresses[i]), &results[i])
+		} else if err := term.object(struct {
+			Address string `json:"address"`
+			node.AddressResult
+		}{addresses[i], results[i]}); err != nil {
+			return err
+		}
+	}
+	if missing > 0 {
+		return fmt.Errorf("no user was found for %d of %d", missing, len(results))
+	}
+	return nil
+}
+
+func printMatches(term *terminal, text string, r *node.AddressResult) {
+	for _, m := range r.Users {
+		origin := "trusted"
+		if !m.Trusted {
+			origin = "untrusted"
+		}
+		term.print("%s\t%s\t%s\t%s", oneLine(string(m.Key)), m.Trait, origin, text)
+	}
+	if r.More || r.MoreUntrusted {
+		term.say("more users have %s than are listed", text)
+	} else if len(r.Users) == 0 {
+		term.say("no user has %s", text)
+	}
+}

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"maps"
+	"strings"
+	"testing"
+)
+
+// TestByAddress finds, lists and erases users by address, among a shared address and a visitor's claim.
+func TestByAddress(t *testing.T) {
+	t.Parallel()
+	e := connectForErasure(t, serveForTest(t))
+	fails := func(want string, args ...string) {
+		t.Helper()
+		if code, _, said := usherRun(t, append(args, "--nats", e.url)...); code == 0 || !strings.Contains(said, want) {
+			t.Errorf("%v: got %d and %q, want a failure with %q", args, code, said, want)
+		}
+	}
+	for key, email := range map[string]string{"ann": "Ann@example.com", "bob": "home@example.com", "cy": "home@example.com"} {
+		e.send("traits."+key, `{"userId": %q, "traits": {"email": %q}}`, key, email)
+	}
+	e.send("events.eve", `{"type": "identify", "userId": "eve", "origin": "public", "traits": {"email": "ann@example.com"}}`)
+	fails("no trait is indexed", "find", "ann@example.com")
+	fails("at most 4", "find", "--index", "a,b,c,d,e")
+	e.usher("find", "--index", "email")
+
+	file := write(t, "a.csv", "Name,E-mail\nA,ANN@example.com\nB,home@example.com\nC,new@example.com\nD,none\n")
+	if got := e.usher("upload", "vip", file, "--column", "E-mail", "--by-address", "--json"); !strings.Contains(got, `"sample":["ann","bob","cy"]`) ||
+		!strings.Contains(got, `"bad":2`) || !strings.Contains(got, `"unmatched":1`) {
+		t.Errorf("upload: %s", got)
+	}
+	if got, want := e.usher("find", "ann@example.com"), "ann\temail\ttrusted\tann@example.com\neve\temail\tuntrusted\tann@example.com\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+
+	fails(`["bob" "cy"]`, "forget", "--by-address", "ann@example.com", "home@example.com")
+	e.wantTraits("ann", "email", "list_vip")
+	fails(`["eve"] were not erased`, "forget", "--by-address", "ann@example.com")
+	e.wantTraits("ann")
+	e.wantTraits("eve", "email")
+	if got := e.forget("--by-address", "--shared", "home@example.com", "new@example.com"); !maps.Equal(got, map[string]bool{"bob": true, "cy": true}) {
+		t.Errorf("erased %v", got)
+	}
+	fails("no user has home@example.com", "find", "home@example.com")
+	if n := e.stored("home@example.com") + e.stored("new@example.com"); n > 0 || strings.Contains(e.err.String(), "@example.com") {
+		t.Errorf("%d stored messages, or the node's log, have an address", n)
+	}
+	e.usher("find", "--index", "")
+	fails("no trait is indexed", "find", "ann@example.com")
+}

@@ -27,9 +27,9 @@ func newFind(term *terminal) *cobra.Command {
 		Long: `Print the key of each user who has an ADDRESS in an indexed trait, and exit with
 1 if nobody has one of them. Without ADDRESS, print the indexed traits.
 
-Case is ignored, as are the spaces and punctuation of a phone number. Its country
-code must be written as it is stored. A match is untrusted if the address came
-through a public key.`,
+Case is ignored, as are the spaces and punctuation of a phone number. Its
+country code must be written as it is stored. A match is untrusted if the
+address came through a public key.`,
 		Example: `  usher find --index email,phone
   usher find ann@example.com '+1 (415) 555-0100'`,
 		Args: cobra.ArbitraryArgs,

@@ -14,8 +14,8 @@ func TestOvertakenByRank(t *testing.T) {
 	for rank, want := range map[int64]bool{10: true, 30: false} {
 		w := newWorld(Config{SignIns: true, Seed: 1})
 		w.links.calls = []linkCall{{key: "browser", user: "ada", at: 20}}
-		w.links.arrived(&rules.Transfer{To: "browser", Link: rules.Link{User: "browser", At: 10, Rank: rank}})
-		w.links.arrived(&rules.Transfer{To: "browser", Link: rules.Link{User: "ada", At: 20}})
+		w.links.arrived(&rules.Transfer{Kind: rules.LinkTransfer, To: "browser", Link: rules.Link{User: "browser", At: 10, Rank: rank}})
+		w.links.arrived(&rules.Transfer{Kind: rules.LinkTransfer, To: "browser", Link: rules.Link{User: "ada", At: 20}})
 		if way, sure := w.links.route("browser", 5); len(way) != 2 || sure != want {
 			t.Errorf("rank %d: way %q, sure %t, want %t", rank, way, sure, want)
 		}

@@ -93,6 +93,9 @@ func startServices(n *Node) (*services, error) {
 	if err := errors.Join(s.subscribe(s.queries()), s.subscribe(commands), n.conn.OfferConsumers(), n.conn.RefuseStrays(), s.listen(n.term.Load())); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
+	// Other connections find no responder until the server has the subscriptions. If the flush fails, a
+	// reconnection sends them.
+	_ = nc.FlushTimeout(queryTimeout)
 	s.running.Go(func() { n.conn.RejectStrays(s.ctx, n.installation.Partitions, func() { n.strays.Add(1) }) })
 	return s, nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // remoteBackfill is anonymous history that a backfill found for a user in another key's log.
@@ -46,6 +47,39 @@ func (w *world) notePrepared(o *owner, e partition.AppendRules) {
 	of := preparation{o.p, e.Revision}
 	w.prepared[of] = max(w.prepared[of], s.Seq)
 	w.skippedKeys[of] = append(w.skippedKeys[of], o.toErase...)
+}
+
+// noteBackfill records the messages that are missing from the log when an owner begins a rule change's backfill.
+func (w *world) noteBackfill(o *owner) {
+	if revision := o.replay.Revision(); revision == o.machine.Status().Replay.Revision { // not a rebuild
+		w.unread[preparation{o.p, revision}] = slices.Clone(w.erased[o.p])
+	}
+}
+
+// redated returns a live input with the times that it has once some messages have left the log. They differ only if
+// the server's clock stepped back after such a message, whose timestamp then held ingestion time (rule 21).
+func redated(in rules.Input, log, missing []partition.Message) rules.Input {
+	if !slices.ContainsFunc(missing, func(m partition.Message) bool { return m.Seq < in.Seq && m.Time/millisecond == in.At }) {
+		return in
+	}
+	live := in.At
+	in.At = 0
+	var own *partition.Message
+	for i := 0; i < len(log) && log[i].Seq <= in.Seq; i++ {
+		if own = &log[i]; !slices.ContainsFunc(missing, func(m partition.Message) bool { return m.Seq == own.Seq }) {
+			in.At = partition.LogTime(in.At, own)
+		}
+	}
+	shift := partition.Occurred(0, in.At, own) - partition.Occurred(0, live, own)
+	if in.Event != nil && in.Event.Timestamp != membership.Never {
+		in.Event = new(*in.Event)
+		in.Event.Timestamp += shift
+	}
+	if in.Traits != nil && in.Traits.Timestamp != membership.Never {
+		in.Traits = new(*in.Traits)
+		in.Traits.Timestamp += shift
+	}
+	return in
 }
 
 // changing reports whether some owner has not reached the newest definitions yet.

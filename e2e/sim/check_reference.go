@@ -51,6 +51,9 @@ func (w *world) newReference(p int) (*reference, error) {
 
 // readLog returns the log's expected results.
 func (t *reference) readLog(log []partition.Message) (audit.Verdict, error) {
+	t.redate = func(revision uint64, in rules.Input) rules.Input {
+		return redated(in, log, t.w.unread[preparation{t.p, revision}])
+	}
 	for i := range log {
 		if err := t.message(&log[i]); err != nil {
 			return audit.Verdict{}, err

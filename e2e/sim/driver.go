@@ -48,7 +48,9 @@ type driver struct {
 	pending   []rules.EncodedTransfer // transfers that are not delivered yet
 	// skips, if not nil, may replace a key's state instead of the step of a rule change.
 	skips func(s *session.Session, change rules.Input) bool
-	order int // of the current message's next transition
+	// redate, if not nil, returns an input as a revision's backfill reads it.
+	redate func(revision uint64, in rules.Input) rules.Input
+	order  int // of the current message's next transition
 
 	transitions []membership.Published
 	heldOut     []audit.HeldOut
@@ -291,6 +293,9 @@ func (d *driver) backfills(change rules.Input, to *rules.RuleSet) rules.Backfill
 	reach := partition.DecodeReach(d.rules, change.At)
 	replay := session.NewReplay(plan, reach, d.cfg)
 	for _, p := range d.inputs {
+		if d.redate != nil {
+			p.input = d.redate(to.Revision(), p.input)
+		}
 		if p.change > 0 {
 			if p.input.At > reach.Before(plan.Spans[0]) {
 				replay.Change(p.change, p.input.At, p.input.Seq)

@@ -93,6 +93,7 @@ func (o *owner) replayed(e partition.Effect) {
 		}
 		o.replay, o.ahead = session.NewReplay(e.Plan, e.Reach, o.w.userConfig()), o.machine.Status().Replay.Ahead
 		o.narrowed = false
+		o.w.noteBackfill(o)
 	case partition.ReplayStep:
 		in := e.Input
 		if panicInjected(in) {

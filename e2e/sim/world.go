@@ -63,6 +63,7 @@ type world struct {
 	changes         int // attempts to append a rule change
 	markers         []marker
 	links           linkModel
+	unread          map[preparation][]partition.Message      // removed before a backfill began
 	removed         map[logPlace]partition.Message           // erased and dropped messages
 	erasures        map[membership.UserKey][]partition.Erase // executed erasures
 	purgedSnapshots map[membership.UserKey][]byte            // the snapshots that they deleted
@@ -98,6 +99,7 @@ func newWorld(cfg Config) *world {
 		hadState:  make(map[stepID]bool),
 		firstSeen: make(map[membership.UserKey]uint64),
 		links:     linkModel{counted: make(map[string]uint64), recreatedBy: make(map[membership.UserKey][]uint64), last: make(map[membership.UserKey]int64), reordered: make(map[membership.UserKey]bool), expiredAt: make(map[membership.UserKey]int64)},
+		unread:    make(map[preparation][]partition.Message),
 		removed:   make(map[logPlace]partition.Message), erasures: make(map[membership.UserKey][]partition.Erase),
 		unverifiable: make(map[membership.UserKey]bool), damaged: make(map[membership.UserKey]bool),
 		prepared: make(map[preparation]uint64), skippedKeys: make(map[preparation][]membership.UserKey),

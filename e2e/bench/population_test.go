@@ -32,18 +32,19 @@ const (
 	// The audience "probed" needs a stored trait, so an entry proves that the user's state was loaded.
 	populationAudiences = `
 - {audience: customers, when: {trait: plan, eq: pro}}
-- {audience: probed, when: {all: [{trait: plan, eq: pro}, {event: Probe, within: 1d}]}}`
+- {audience: probed, when: {all: [{trait: plan, eq: pro}, {event: probed, within: 1d}]}}
+- {audience: landed, when: {event: landed, within: 1d}}`
 )
 
 // BenchmarkPopulation identifies b.N users, each with three traits and one membership, on one
 // server with two nodes. It stops early when the three processes reach -population.memory. It
-// reports memory, disk and the cost of loading a stored user. It then kills a node, and then the
+// reports memory, disk and the latency of a returning user. It then kills a node, and then the
 // server and the other node. After each kill it reports the time until every partition decides
 // again, and until all members are listed.
 func BenchmarkPopulation(b *testing.B) {
 	binary := buildUsher(b)
 	b.Setenv("GOMEMLIMIT", fmt.Sprint(*populationMemory*700_000)) // the server's share, in bytes
-	p := &population{binary: binary, cluster: servers.Start(b, servers.Config{})}
+	p := &population{binary: binary, copies: b.TempDir(), cluster: servers.Start(b, servers.Config{})}
 	p.client = p.cluster.Connect(b, "usher", nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 	first, second := p.serve(b, "first"), p.serve(b, "second")
 	awaitCluster(b, p.client, func(s *clusterStatus) error { return s.shared(2) })
@@ -69,7 +70,9 @@ func BenchmarkPopulation(b *testing.B) {
 	for unit, pattern := range map[string]string{"log-disk-MB": "LOG_*", "transitions-disk-MB": "TRANSITIONS", "disk-MB": "*"} {
 		report(streamsMB(b, server.Store, pattern), unit)
 	}
-	report(p.returningCPU(b), "server-cpu-ms/returning-user")
+	returning, fresh := p.firstEvents(b)
+	report(returning, "returning-p99-ms")
+	report(fresh, "new-p99-ms")
 
 	killed := time.Now()
 	first.Kill(b)
@@ -80,18 +83,19 @@ func BenchmarkPopulation(b *testing.B) {
 	server.Kill()
 	killed = time.Now()
 	server.Start()
-	third := p.serve(b, "third")
+	second = p.serve(b, "second")
 	report(p.awaitDecisions(b, killed), "restart-s")
 	report(p.awaitMembers(b, killed), "restart-members-s")
 	report(residentMB(b, server.Pid()), "restarted-server-MB")
-	report(residentMB(b, third.Cmd.Process.Pid), "restarted-node-MB")
-	third.Kill(b)
+	report(residentMB(b, second.Cmd.Process.Pid), "restarted-node-MB")
+	second.Kill(b)
 	server.Kill()
 }
 
 // population is an installation with a growing number of known users.
 type population struct {
 	binary  string
+	copies  string // holds a local copy for each node name
 	cluster *servers.Cluster
 	client  *nats.Conn
 	users   int
@@ -106,7 +110,7 @@ func (p *population) serve(b *testing.B, name string) *program.Program {
 	check(b, os.WriteFile(file, []byte(populationAudiences), 0o600))
 	// A saturated machine must not cost a node its lease. A killed node is noticed without one.
 	cmd := exec.Command(p.binary, "serve", "--nats", p.cluster.URL(), "--user", "usher", "--password", "usher", "--http", "",
-		"--name", name, "--lease", "10s", "--sessions-max", "100000", "--wait", awaitMax.String(), "--audiences", file, "--local-copy", b.TempDir())
+		"--name", name, "--lease", "10s", "--sessions-max", "100000", "--wait", awaitMax.String(), "--audiences", file, "--local-copy", filepath.Join(p.copies, name))
 	cmd.Env = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", *populationMemory*150_000))
 	node := program.Start(b, cmd)
 	node.Timeout = awaitMax
@@ -152,32 +156,43 @@ func (p *population) awaitDecisions(b *testing.B, start time.Time) float64 {
 		id := populationUser(p.probed)
 		byPartition[subject.Partition(subject.Token(id), partitions)] = id
 	}
-	p.probe(b, slices.Collect(maps.Values(byPartition)))
+	p.probe(b, "probed", slices.Collect(maps.Values(byPartition)))
 	return time.Since(start).Seconds()
 }
 
-// returningCPU returns the server's CPU milliseconds for each of some users who return. They are
-// far apart, so that few share a file.
-func (p *population) returningCPU(b *testing.B) float64 {
+// populationProbes is how many first events of each kind are timed.
+const populationProbes = 1000
+
+// firstEvents returns the p99, in milliseconds, from the first event to its transition, for stored users and for new
+// visitors. They alternate, at 100 a second each. The stored users are far apart, so that few share a file.
+func (p *population) firstEvents(b *testing.B) (returning, fresh float64) {
 	b.Helper()
-	var ids []string
-	for i := p.users / 2; i < p.users; i += 20_000 {
-		ids = append(ids, populationUser(i))
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	timed := func(audience, id string) time.Duration {
+		<-tick.C
+		began := time.Now()
+		p.probe(b, audience, []string{id})
+		return time.Since(began)
 	}
-	before := processStat(b, p.cluster.Server(0).Pid()).CPUTime()
-	p.probe(b, ids)
-	return (processStat(b, p.cluster.Server(0).Pid()).CPUTime() - before) * 1000 / float64(len(ids))
+	var stored, visitors []time.Duration
+	for i := p.users / 2; i < p.users; i += max(1, p.users/2/populationProbes) {
+		stored, visitors = append(stored, timed("probed", populationUser(i))), append(visitors, timed("landed", fmt.Sprint("visitor-", i)))
+	}
+	slices.Sort(stored)
+	slices.Sort(visitors)
+	return workload.Percentile(stored, 99).Seconds() * 1000, workload.Percentile(visitors, 99).Seconds() * 1000
 }
 
-// probe sends an event for each user, and waits until all have entered the audience "probed".
-func (p *population) probe(b *testing.B, ids []string) {
+// probe sends each user the event that has an audience's name, and waits until all have entered it.
+func (p *population) probe(b *testing.B, audience string, ids []string) {
 	b.Helper()
-	entries, err := p.client.SubscribeSync("audiences.probed.*")
+	entries, err := p.client.SubscribeSync("audiences." + audience + ".*")
 	check(b, err)
 	defer func() { check(b, entries.Unsubscribe()) }()
 	for _, id := range ids {
 		retry(b, time.Now(), func() error {
-			_, err := p.client.Request("events."+id, fmt.Appendf(nil, `{"type":"track","event":"Probe","userId":%q}`, id), 5*time.Second)
+			_, err := p.client.Request("events."+id, fmt.Appendf(nil, `{"type":"track","event":%q,"userId":%q}`, audience, id), 5*time.Second)
 			return err
 		})
 	}

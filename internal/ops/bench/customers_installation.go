@@ -166,13 +166,16 @@ func (c *busyClock) quietFor() time.Duration {
 }
 
 // await waits until a condition returns nil. Operations may take hours, so it gives up only when the processes
-// have been quiet for stallMax.
+// have been quiet for stallMax without a new error: on a busy machine, background work yields the CPU.
 func (in *installation) await(condition func() error) error {
-	busy := busyClock{in: in}
+	busy, seen := busyClock{in: in}, make(map[string]bool)
 	for began := time.Now(); ; {
 		err := condition()
 		if err == nil {
 			return nil
+		}
+		if !seen[err.Error()] {
+			busy, seen[err.Error()] = busyClock{in: in}, true
 		}
 		if busy.quietFor() > stallMax {
 			return fmt.Errorf("%w: %w", errInvalid, err)

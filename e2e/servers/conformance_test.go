@@ -58,9 +58,17 @@ func newSite(t *testing.T, c *servers.Cluster, partitions int, cfg bus.Config) *
 	return s
 }
 
-// remove deletes every stream, so that the next test finds a fresh cluster.
+// remove deletes every stream, so that the next test finds a fresh cluster. A stream can outlast one attempt
+// while the servers recover.
 func (s *site) remove() {
-	var names []string
+	for names := s.streams(); len(names) > 0; names = s.streams() {
+		if s.deleteStreams(names); s.t.Failed() {
+			return
+		}
+	}
+}
+
+func (s *site) streams() (names []string) {
 	s.persist("list the streams", func(ctx context.Context) error {
 		names = names[:0]
 		list := s.js.StreamNames(ctx)
@@ -69,6 +77,10 @@ func (s *site) remove() {
 		}
 		return list.Err()
 	})
+	return names
+}
+
+func (s *site) deleteStreams(names []string) {
 	var deleting sync.WaitGroup
 	for _, name := range names {
 		deleting.Go(func() {

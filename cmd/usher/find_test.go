@@ -38,7 +38,10 @@ func TestByAddress(t *testing.T) {
 	fails(`["eve"] were not erased`, "forget", "--by-address", "ann@example.com")
 	e.wantTraits("ann")
 	e.wantTraits("eve", "email")
-	if got := e.forget("--by-address", "--shared", "home@example.com", "new@example.com"); !maps.Equal(got, map[string]bool{"bob": true, "cy": true}) {
+	fails("nobody was erased for 1 of the 1", "forget", "--by-address", "new@example.com")
+	fails("row 4", "forget", "--by-address", "--ids", write(t, "bad.txt", "Phone\n4155550100\n4155550100\nnone\n"))
+	requests := write(t, "requests.txt", "E-mail address\n\u202a<home@example.com>\n")
+	if got := e.forget("--by-address", "--shared", "--ids", requests); !maps.Equal(got, map[string]bool{"bob": true, "cy": true}) {
 		t.Errorf("erased %v", got)
 	}
 	fails("no user has home@example.com", "find", "home@example.com")

@@ -23,9 +23,8 @@ type forgetFlags struct {
 	connFlags
 	ids    idsFlags
 	linked bool
+	shared bool
 	asJSON bool
-
-	byAddress, shared bool
 }
 
 func newForget(term *terminal) *cobra.Command {
@@ -47,8 +46,8 @@ It reads every snapshot, so give many ids in one call. Activity of KEY that was
 merged into another user belongs to that user and stays.
 
 --by-address erases the users to whom a server or a sync gave an address (see
-'usher find'). Those who have it through a public key are named and left, and
-the exit code is then 1.
+'usher find'). Those who have it through a public key are named and left. The
+exit code is then 1, as it is if nobody has one of the addresses.
 
 Unreadable messages in KEY's partition are deleted too, since they may be KEY's.
 Earlier copies of the state leave the disk shortly afterwards. Older backups
@@ -59,7 +58,7 @@ docs/privacy.md has the whole procedure.`,
   usher forget --ids requests.txt --linked --json`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if flags.shared && !flags.byAddress {
+			if flags.shared && !flags.ids.byAddress {
 				return usagef("--shared needs --by-address")
 			}
 			keys, err := flags.ids.userKeys(cmd.Context(), term, args)
@@ -67,7 +66,7 @@ docs/privacy.md has the whole procedure.`,
 				return err
 			}
 			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				if flags.byAddress {
+				if flags.ids.byAddress {
 					return forgetByAddress(cmd.Context(), term, svc, flags, keys)
 				}
 				return forget(cmd.Context(), term, svc, flags, keys, new(erasure.Owners))
@@ -77,7 +76,7 @@ docs/privacy.md has the whole procedure.`,
 	flags.addClientFlags(cmd)
 	flags.ids.add(cmd)
 	cmd.Flags().BoolVar(&flags.linked, "linked", false, "also erase the ids that were merged into these users")
-	cmd.Flags().BoolVar(&flags.byAddress, "by-address", false, "the arguments and --ids have e-mail addresses or phone numbers")
+	cmd.Flags().BoolVar(&flags.ids.byAddress, "by-address", false, "the arguments and --ids have e-mail addresses or phone numbers")
 	cmd.Flags().BoolVar(&flags.shared, "shared", false, "erase all users who share an address, instead of refusing")
 	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "write one JSON object per id: key, found, linked")
 	return cmd
@@ -98,7 +97,7 @@ func forgetByAddress(ctx context.Context, term *terminal, svc *control.Service, 
 		}
 	}
 	if len(owners.Spared) == 0 && !owners.MoreSpared {
-		return nil
+		return unmatchedError(len(owners.Unmatched), len(addresses))
 	}
 	spared := fmt.Sprintf("%q", owners.Spared)
 	if owners.MoreSpared {
@@ -107,6 +106,18 @@ func forgetByAddress(ctx context.Context, term *terminal, svc *control.Service, 
 	return &remedyError{
 		fmt.Errorf("%s were not erased: their address came through a public key, so it may be another person's", spared),
 		"check them with `usher inspect`, and erase them by key",
+	}
+}
+
+// unmatchedError fails an erasure that found nobody for some addresses. Their users may be stored under another
+// spelling or trait, so a script must not record the request as fulfilled.
+func unmatchedError(unmatched, all int) error {
+	if unmatched == 0 {
+		return nil
+	}
+	return &remedyError{
+		fmt.Errorf("nobody was erased for %d of the %d given", unmatched, all),
+		"`usher find` lists the indexed traits; a phone number's country code must be written as it is stored",
 	}
 }
 
@@ -182,7 +193,10 @@ func describeUnerased(ctx context.Context, nc *nats.Conn, key membership.UserKey
 }
 
 // idsFlags name a file of user ids.
-type idsFlags struct{ path, column string }
+type idsFlags struct {
+	path, column string
+	byAddress    bool // the ids are e-mail addresses or phone numbers
+}
 
 func (f *idsFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.path, "ids", "", "read ids from `FILE`: one per line, or an audience's CSV export; - is standard input")
@@ -226,7 +240,11 @@ func (f *idsFlags) read(ctx context.Context, term *terminal) ([]string, error) {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }() // it is only read
-	return erasure.ReadIDs(ctx, file, f.column, func(message string) { term.say("warning: %s: %s", f.path, message) })
+	read := erasure.ReadIDs
+	if f.byAddress {
+		read = erasure.ReadAddresses
+	}
+	return read(ctx, file, f.column, func(message string) { term.say("warning: %s: %s", f.path, message) })
 }
 
 // openInput opens a file, or standard input for "-". Its error lacks the path.

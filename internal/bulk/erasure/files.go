@@ -9,11 +9,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"unicode"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/wire/address"
 )
 
 // idsBytesMax bounds a file of ids.
@@ -21,7 +23,25 @@ const idsBytesMax = 64 << 20
 
 // ReadIDs reads a file of ids; see [source.IDList]. It skips a header with a warning, and fails
 // at any other entry that is more likely misread than an id.
-func ReadIDs(ctx context.Context, in io.Reader, column string, warn func(string)) (ids []string, err error) {
+func ReadIDs(ctx context.Context, in io.Reader, column string, warn func(string)) ([]string, error) {
+	return readList(ctx, in, column, warn, checkID)
+}
+
+// ReadAddresses is [ReadIDs] for e-mail addresses and phone numbers.
+func ReadAddresses(ctx context.Context, in io.Reader, column string, warn func(string)) ([]string, error) {
+	checked := 0
+	return readList(ctx, in, column, warn, func(text string) error {
+		if checked++; checked == 1 && column == "" && addressHeader.MatchString(text) {
+			return source.ErrHeader
+		}
+		_, err := address.Normalize(text)
+		return err
+	})
+}
+
+var addressHeader = regexp.MustCompile(`(?i)^(e-?mail|(tele)?phone|mobile)?[ _]?(address|number)?(e?s)?$`)
+
+func readList(ctx context.Context, in io.Reader, column string, warn func(string), check func(string) error) (ids []string, err error) {
 	data, err := io.ReadAll(io.LimitReader(in, idsBytesMax+1))
 	if err != nil {
 		return nil, err
@@ -29,7 +49,7 @@ func ReadIDs(ctx context.Context, in io.Reader, column string, warn func(string)
 	if len(data) > idsBytesMax {
 		return nil, fmt.Errorf("larger than %d MB: split it", idsBytesMax>>20)
 	}
-	list := source.IDList{Data: data, Column: column, Check: checkID, Warn: warn}
+	list := source.IDList{Data: data, Column: column, Check: check, Warn: warn}
 	err = list.Read(ctx, func(id source.ID) error {
 		switch err := id.Bad; {
 		case errors.Is(err, source.ErrHeader):

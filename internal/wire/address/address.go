@@ -20,15 +20,38 @@ var ErrInvalid = errors.New("this is not an e-mail address or a phone number")
 // Normalize returns an e-mail address in lower case, or a phone number as its digits and leading plus sign.
 // It adds and removes no country code or trunk prefix, because that could name another person.
 func Normalize(text string) (string, error) {
-	text = strings.TrimFunc(text, isBlank)
+	text = unwrap(strings.ToLower(strings.TrimFunc(text, isBlank)))
 	at := strings.LastIndexByte(text, '@')
 	if at < 0 {
 		return phone(text)
 	}
-	if at == 0 || at == len(text)-1 || len(text) > emailMax || strings.ContainsFunc(text, isBlank) {
+	// Stray punctuation is refused: a search with it would report that nobody has the address.
+	if at == 0 || len(text) > emailMax || strings.ContainsFunc(text, isBlank) || strings.ContainsAny(text[:at], "<>,;:@") || !isDomain(text[at+1:]) {
 		return "", ErrInvalid
 	}
-	return strings.ToLower(text), nil
+	return text, nil
+}
+
+// unwrap removes what surrounds an address that was copied from a mail header or a link.
+func unwrap(text string) string {
+	if strings.HasPrefix(text, "<") && strings.HasSuffix(text, ">") {
+		text = text[1 : len(text)-1]
+	}
+	return strings.TrimPrefix(strings.TrimPrefix(text, "mailto:"), "tel:")
+}
+
+func isDomain(text string) bool {
+	return text != "" && !strings.HasSuffix(text, ".") && !strings.ContainsFunc(text, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !unicode.IsMark(r) && !strings.ContainsRune(".-_", r)
+	})
+}
+
+// withoutZeroFraction undoes the export of a whole number as a float, whose zeros would make it another number.
+func withoutZeroFraction(text string) string {
+	if whole, fraction, _ := strings.Cut(text, "."); (fraction == "0" || fraction == "00") && strings.Trim(whole, "0123456789") == "" {
+		return whole
+	}
+	return text
 }
 
 // isBlank includes the invisible marks that come with copied text.
@@ -36,7 +59,7 @@ func isBlank(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, 
 
 func phone(text string) (string, error) {
 	number, digits := make([]byte, 0, digitsMax+1), 0
-	for _, r := range text {
+	for _, r := range withoutZeroFraction(text) {
 		switch {
 		case '0' <= r && r <= '9':
 			number, digits = append(number, byte(r)), digits+1
@@ -62,7 +85,7 @@ func Of(value any) string {
 	case float64:
 		return Of(json.Number(strconv.FormatFloat(v, 'f', -1, 64)))
 	case json.Number:
-		if !strings.ContainsAny(string(v), "-.") {
+		if !strings.ContainsAny(withoutZeroFraction(string(v)), "-.") {
 			text = string(v)
 		}
 	}

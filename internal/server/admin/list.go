@@ -146,6 +146,9 @@ func (d *Direct) selectResources(ctx context.Context, ref control.Ref) (all []co
 		}
 		return []control.Resource{*one}, nil
 	}
+	if _, unknown := d.svc.Kinds().Find(ref.Kind); ref.Kind != "" && unknown != nil {
+		return nil, unknown
+	}
 	for _, kind := range d.svc.Kinds() {
 		if err == nil && (ref.Kind == "" || ref.Kind == kind.Name) {
 			var some []control.Resource

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/api/ofrep"
+	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -17,7 +18,11 @@ import (
 func publicProfileRoute() ownerRoute { return profileRoute("public-profile", true) }
 
 func (s *services) publicProfileQuery() api.Query {
-	return api.NewQuery(api.Spec{Subject: subject.RequestPublicProfile}, func(ctx context.Context, r *keyRequest) (*membership.Profile, error) {
+	return api.NewQuery(api.Spec{
+		Subject: subject.RequestPublicProfile, Scope: auth.Lookup, Route: "GET /v1/profiles/{key}/public", ID: "ask-public-profile",
+		Summary:     "Get the attributes and memberships that a browser may see",
+		Description: "If `identified` is set, the key is a user ID: do not show the response to a visitor who gave it as an anonymous ID.",
+	}, func(ctx context.Context, r *keyRequest) (*membership.Profile, error) {
 		flags, err := s.flags(ctx, r, true)
 		if err != nil {
 			return nil, err

@@ -31,6 +31,8 @@ type Spec struct {
 	// of the request. The other fields are the query parameters of a GET and otherwise
 	// the body. Default: "POST /v1/NAME".
 	Route string
+	// ID is the route's operation id, for a query whose name another one has. Default: "ask-NAME".
+	ID string
 	// Ignored, if set, reports the known fields of a lenient query's request that have no effect.
 	Ignored func(body []byte) []Warning
 }

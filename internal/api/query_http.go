@@ -25,7 +25,7 @@ func (a *API) AddQuery(q Query) {
 	}
 	method, path, _ := strings.Cut(cmp.Or(q.Route, http.MethodPost+" /v1/"+q.Name()), " ")
 	r := &Route{
-		ID: "ask-" + q.Name(), Method: method, Path: path, Summary: q.Summary, Scope: q.Scope, Lenient: q.lenient, Errors: []int{http.StatusNotFound},
+		ID: cmp.Or(q.ID, "ask-"+q.Name()), Method: method, Path: path, Summary: q.Summary, Scope: q.Scope, Lenient: q.lenient, Errors: []int{http.StatusNotFound},
 		Description: strings.TrimSpace(q.Description + " On NATS, this query is `" + q.Subject + "`."),
 	}
 	op := a.declare(r)

@@ -95,6 +95,19 @@ func TestResponsesMatchSchemas(t *testing.T) {
 	}
 }
 
+// The npm package relies on identified to refuse an anonymous ID that names a user.
+func TestPublicProfileMarksUsers(t *testing.T) {
+	t.Parallel()
+	_, a := startWithBuyer(t)
+	for key, want := range map[string]bool{"ann": true, "nobody": false} {
+		w := httptest.NewRecorder()
+		a.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/profiles/"+key+"/public", http.NoBody))
+		if w.Code != http.StatusOK || strings.Contains(w.Body.String(), `"identified":true`) != want {
+			t.Errorf("%s: %d %s", key, w.Code, w.Body)
+		}
+	}
+}
+
 func TestCountsArePaginated(t *testing.T) {
 	t.Parallel()
 	in := ushertest.Start(t)

@@ -16,14 +16,19 @@ export interface ServerOptions {
 /** A user ID or an anonymous ID. Without one, nothing is requested. */
 export type Key = string | number | null | undefined
 
+/** A signed-in user's ID, or the anonymous ID that a request claims. A claim of a user's ID finds nothing. */
+export type Visitor = Key | { anonymousId: string | undefined }
+
+type PublicProfile = Pick<InitialState, 'attributes'> & { memberships: string[]; identified?: boolean }
+
 /** Its methods do not reject: after a failure or the timeout, the user is in no audience and has no attributes. */
 export interface ServerClient {
   isMember(audience: string, key: Key): Promise<boolean>
-  /**
-   * Returns the named memberships and attributes, for `UsherProvider`. The page contains the result, so name only
-   * audiences and attributes that browsers may see.
-   */
-  lookUp(key: Key, names: { audiences?: readonly string[]; attributes?: readonly string[] }): Promise<InitialState>
+  /** Returns the named memberships and attributes, for `UsherProvider`. It leaves out those that are not public. */
+  lookUp(
+    visitor: Visitor,
+    names: { audiences?: readonly string[]; attributes?: readonly string[] },
+  ): Promise<InitialState>
 }
 
 /** Returns a client for look-ups during server rendering. */
@@ -33,7 +38,7 @@ export function createServerClient({ url, token, timeout = 200, onError }: Serve
   async function get<Body, T>(path: string, key: Key, read: (body: Body) => T): Promise<T | undefined> {
     if (!key && key !== 0) return undefined
     try {
-      const response = await fetch(`${url.replace(/\/+$/, '')}/v1/${path}/${encodeURIComponent(key)}`, {
+      const response = await fetch(`${url.replace(/\/+$/, '')}/v1/${path.replace('{key}', encodeURIComponent(key))}`, {
         headers: token ? { Authorization: `Bearer ${token}` } : {},
         cache: 'no-store', // frameworks such as Next.js may otherwise cache the response
         signal: AbortSignal.timeout(timeout),
@@ -53,20 +58,21 @@ export function createServerClient({ url, token, timeout = 200, onError }: Serve
 
   return {
     async isMember(audience, key) {
-      const path = `audiences/${encodeURIComponent(audience)}/members`
+      const path = `audiences/${encodeURIComponent(audience)}/members/{key}`
       return (await get(path, key, (body: { member: boolean }) => body.member)) === true
     },
-    async lookUp(key, { audiences = [], attributes = [] }) {
-      const state = await get(
-        'profiles',
-        key,
-        (profile: Pick<InitialState, 'attributes'> & { memberships: string[] }) => ({
+    async lookUp(visitor, { audiences = [], attributes = [] }) {
+      const anonymous = typeof visitor === 'object' && visitor !== null
+      const key = anonymous ? visitor.anonymousId : visitor
+      const state = await get('profiles/{key}/public', key, (profile: PublicProfile) => {
+        if (anonymous && profile.identified) return undefined
+        return {
           audiences: audiences.filter((audience) => profile.memberships.includes(audience)),
           attributes: Object.fromEntries(
             Object.entries(profile.attributes).filter(([name]) => attributes.includes(name)),
           ),
-        }),
-      )
+        }
+      })
       return state ?? { audiences: [], attributes: {} }
     },
   }
@@ -74,7 +80,7 @@ export function createServerClient({ url, token, timeout = 200, onError }: Serve
 
 /**
  * Returns the anonymous ID of Segment's SDK from a request's Cookie header. A visitor can edit the cookie to name a
- * customer, so only a UUID is accepted.
+ * customer, so only a UUID is accepted. User IDs may be UUIDs too: pass it to `lookUp` as `{ anonymousId }`.
  */
 export function anonymousId(cookies: string | null | undefined): string | undefined {
   return /(?:^|;)\s*ajs_anonymous_id=(?:%22|")?([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})(?:%22|")?\s*(?:;|$)/i.exec(

@@ -2033,6 +2033,181 @@ components:
         - deliveries
         - converted
       type: object
+    GatewayBatch:
+      additionalProperties: true
+      properties:
+        batch:
+          items:
+            $ref: "#/components/schemas/GatewayEvent"
+          type: array
+        context:
+          additionalProperties: {}
+          type: object
+        sentAt:
+          description: The sender's clock, by which timestamps are corrected.
+          format: date-time
+          type: string
+      required:
+        - batch
+      type: object
+    GatewayError:
+      additionalProperties: false
+      properties:
+        code:
+          examples:
+            - invalid_write_key
+          type: string
+        message:
+          type: string
+      required:
+        - code
+        - message
+      type: object
+    GatewayEvent:
+      additionalProperties: true
+      properties:
+        anonymousId:
+          type: string
+        context:
+          additionalProperties: {}
+          type: object
+        event:
+          description: The name of a track event.
+          type: string
+        groupId:
+          type: string
+        messageId:
+          description: Repeat it in a retry, so that the event is deduplicated.
+          type: string
+        name:
+          description: The name of a page or screen.
+          type: string
+        previousId:
+          description: The id that an alias merges into userId.
+          type: string
+        properties:
+          additionalProperties: {}
+          type: object
+        timestamp:
+          description: "Default: when the event is stored."
+          format: date-time
+          type: string
+        traits:
+          additionalProperties: {}
+          type: object
+        type:
+          enum:
+            - track
+            - page
+            - screen
+            - identify
+            - group
+            - alias
+          type: string
+        userId:
+          description: An event needs this or anonymousId.
+          type: string
+      type: object
+    GatewayFlag:
+      additionalProperties: false
+      properties:
+        errorCode:
+          type: string
+        errorDetails:
+          type: string
+        key:
+          type: string
+        metadata:
+          additionalProperties: {}
+          type: object
+        reason:
+          type: string
+        value: {}
+        variant:
+          type: string
+      type: object
+    GatewayFlagContext:
+      additionalProperties: true
+      properties:
+        targetingKey:
+          description: An anonymous ID of at least 16 characters, or the user ID of usherToken.
+          type: string
+        usherToken:
+          description: A visitor token that your backend signed.
+          type: string
+      required:
+        - targetingKey
+      type: object
+    GatewayFlagRequest:
+      additionalProperties: false
+      properties:
+        context:
+          $ref: "#/components/schemas/GatewayFlagContext"
+      required:
+        - context
+      type: object
+    GatewayFlags:
+      additionalProperties: false
+      properties:
+        flags:
+          items:
+            $ref: "#/components/schemas/GatewayFlag"
+          type: array
+      required:
+        - flags
+      type: object
+    GatewayReceipt:
+      additionalProperties: false
+      properties:
+        dropped:
+          description: The first events that an option of the write key dropped.
+          items:
+            $ref: "#/components/schemas/GatewayRejection"
+          type: array
+        rejected:
+          description: The first invalid events, identity merges and visitor tokens.
+          items:
+            $ref: "#/components/schemas/GatewayRejection"
+          type: array
+        success:
+          type: boolean
+      required:
+        - success
+      type: object
+    GatewayRejection:
+      additionalProperties: false
+      properties:
+        detail:
+          type: string
+        event:
+          description: Its index in the batch.
+          format: int64
+          type: integer
+        reason:
+          type: string
+      required:
+        - event
+        - reason
+        - detail
+      type: object
+    GatewayToken:
+      additionalProperties: false
+      properties:
+        token:
+          description: Valid for 24 hours.
+          type: string
+      required:
+        - token
+      type: object
+    GatewayVisitor:
+      additionalProperties: false
+      properties:
+        anonymousId:
+          minLength: 16
+          type: string
+      required:
+        - anonymousId
+      type: object
     HistoryCondition:
       additionalProperties: false
       properties:
@@ -4641,12 +4816,203 @@ components:
       description: A token whose scope includes the operation's `x-scope`.
       scheme: bearer
       type: http
+    writeKey:
+      description: A write key, from `usher keys create`.
+      scheme: bearer
+      type: http
+    writeKeyBasic:
+      description: A write key, from `usher keys create`. It is the user name.
+      scheme: basic
+      type: http
+    writeKeyHeader:
+      description: A write key, from `usher keys create`.
+      in: header
+      name: X-Write-Key
+      type: apiKey
+    writeKeyQuery:
+      description: A write key, from `usher keys create`.
+      in: query
+      name: writeKey
+      type: apiKey
 info:
   description: Look-ups, queries and administration. Any node responds for the whole installation.
   title: Usher
   version: "1"
 openapi: 3.1.0
 paths:
+  /ofrep/v1/evaluate/flags:
+    post:
+      description: It needs a public write key. A node's HTTP address serves the same route to a lookup token, with every flag.
+      operationId: evaluate-flags
+      parameters:
+        - description: The ETag of an earlier response.
+          in: header
+          name: If-None-Match
+          schema:
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayFlagRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayFlags"
+          description: OK
+        "304":
+          description: Not Modified
+        "400":
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/GatewayFlag"
+                  - $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/GatewayFlag"
+                  - $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "501":
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/GatewayFlag"
+                  - $ref: "#/components/schemas/GatewayError"
+          description: Not Implemented
+        "503":
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/GatewayFlag"
+                  - $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Get a visitor's OpenFeature flags
+      tags:
+        - gateway
+  /ofrep/v1/evaluate/flags/{key}:
+    post:
+      description: It needs a public write key. A node's HTTP address serves the same route to a lookup token, with every flag.
+      operationId: evaluate-flag
+      parameters:
+        - description: An audience or an attribute.
+          in: path
+          name: key
+          required: true
+          schema:
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayFlagRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayFlag"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/GatewayFlag"
+                  - $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/GatewayFlag"
+                  - $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "404":
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/GatewayFlag"
+                  - $ref: "#/components/schemas/GatewayError"
+          description: Not Found
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "501":
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/GatewayFlag"
+                  - $ref: "#/components/schemas/GatewayError"
+          description: Not Implemented
+        "503":
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/GatewayFlag"
+                  - $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Get one OpenFeature flag
+      tags:
+        - gateway
   /v1/accounts:
     get:
       operationId: list-accounts
@@ -4981,6 +5347,79 @@ paths:
         - {}
       summary: Replace the traits by which users can be found
       x-scope: admin
+  /v1/alias:
+    post:
+      description: Status 200 means that the request is stored, even if it has invalid events. Retry after 429 and 5xx. The body may be gzip.
+      operationId: send-alias
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayEvent"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayReceipt"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "413":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Request Entity Too Large
+        "429":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Too Many Requests
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Send one alias call
+      tags:
+        - gateway
   /v1/audiences:
     get:
       operationId: count-audiences
@@ -5629,6 +6068,79 @@ paths:
         - {}
       summary: Read the audit log, newest first
       x-scope: admin
+  /v1/batch:
+    post:
+      description: Status 200 means that the request is stored, even if it has invalid events. Retry after 429 and 5xx. The body may be gzip.
+      operationId: send-batch
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayBatch"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayReceipt"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "413":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Request Entity Too Large
+        "429":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Too Many Requests
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Send a batch of events
+      tags:
+        - gateway
   /v1/catalog:
     post:
       description: On NATS, this query is `usher.catalog`.
@@ -7623,6 +8135,79 @@ paths:
         - {}
       summary: Find users by e-mail address or phone number
       x-scope: read
+  /v1/group:
+    post:
+      description: Status 200 means that the request is stored, even if it has invalid events. Retry after 429 and 5xx. The body may be gzip.
+      operationId: send-group
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayEvent"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayReceipt"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "413":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Request Entity Too Large
+        "429":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Too Many Requests
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Send one group call
+      tags:
+        - gateway
   /v1/history:
     post:
       description: Conditions within a session or a window of at most an hour are not listed. On NATS, this query is `usher.admin.history`.
@@ -7703,6 +8288,79 @@ paths:
         - {}
       summary: Get since when each condition's history is complete
       x-scope: read
+  /v1/identify:
+    post:
+      description: Status 200 means that the request is stored, even if it has invalid events. Retry after 429 and 5xx. The body may be gzip.
+      operationId: send-identify
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayEvent"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayReceipt"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "413":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Request Entity Too Large
+        "429":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Too Many Requests
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Send one identify call
+      tags:
+        - gateway
   /v1/keys:
     get:
       operationId: list-keys
@@ -8069,6 +8727,121 @@ paths:
         - {}
       summary: Create or replace an audience from a list of user IDs
       x-scope: edit
+  /v1/me/stream:
+    get:
+      description: "Server-sent events: `memberships`, then `entered`, `exited` and `attributes`. See docs/browser.md."
+      operationId: stream-visitor
+      parameters:
+        - description: From `/v1/me/token`, or signed by your backend.
+          in: query
+          name: token
+          required: true
+          schema:
+            type: string
+        - description: Resume after this event.
+          in: header
+          name: Last-Event-ID
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            text/event-stream:
+              schema:
+                type: string
+          description: OK
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Follow a visitor's public memberships and attributes
+      tags:
+        - gateway
+  /v1/me/token:
+    post:
+      operationId: create-visitor-token
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayVisitor"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayToken"
+          description: OK
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Get a token for an anonymous visitor
+      tags:
+        - gateway
   /v1/members:
     post:
       description: With `audience` and `key` the response is one membership, with `audience` alone a page, and otherwise all counts. On NATS, this query is `usher.members`.
@@ -8171,6 +8944,79 @@ paths:
       summary: List, check or count the members of audiences
       x-scope: lookup
       x-unknown-fields: warn
+  /v1/page:
+    post:
+      description: Status 200 means that the request is stored, even if it has invalid events. Retry after 429 and 5xx. The body may be gzip.
+      operationId: send-page
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayEvent"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayReceipt"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "413":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Request Entity Too Large
+        "429":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Too Many Requests
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Send one page call
+      tags:
+        - gateway
   /v1/placeholders:
     get:
       operationId: get-placeholders
@@ -8297,6 +9143,25 @@ paths:
         - {}
       summary: Change the ids that count as missing
       x-scope: admin
+  /v1/plugin.js:
+    get:
+      operationId: get-plugin-script
+      responses:
+        "200":
+          content:
+            text/javascript:
+              schema:
+                type: string
+          description: OK
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Get the plugin that copies a vendor SDK's events
+      tags:
+        - gateway
   /v1/preview:
     post:
       description: On NATS, this query is `usher.preview`.
@@ -8464,6 +9329,70 @@ paths:
         - lookupToken: []
         - {}
       summary: Get a user's attributes and memberships
+      x-scope: lookup
+  /v1/profiles/{key}/public:
+    get:
+      description: "If `identified` is set, the key is a user ID: do not show the response to a visitor who gave it as an anonymous ID. On NATS, this query is `usher.public.profile`."
+      operationId: ask-public-profile
+      parameters:
+        - in: path
+          name: key
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/MembershipProfile"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - lookupToken: []
+        - {}
+      summary: Get the attributes and memberships that a browser may see
       x-scope: lookup
   /v1/resources/{kind}:
     get:
@@ -8801,6 +9730,79 @@ paths:
         - {}
       summary: Create or replace a resource
       x-scope: edit
+  /v1/screen:
+    post:
+      description: Status 200 means that the request is stored, even if it has invalid events. Retry after 429 and 5xx. The body may be gzip.
+      operationId: send-screen
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayEvent"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayReceipt"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "413":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Request Entity Too Large
+        "429":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Too Many Requests
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Send one screen call
+      tags:
+        - gateway
   /v1/secrets:
     get:
       operationId: list-secrets
@@ -9978,6 +10980,127 @@ paths:
         - {}
       summary: Revoke an API token
       x-scope: admin
+  /v1/track:
+    post:
+      description: Status 200 means that the request is stored, even if it has invalid events. Retry after 429 and 5xx. The body may be gzip.
+      operationId: send-track
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewayEvent"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayReceipt"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "413":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Request Entity Too Large
+        "429":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Too Many Requests
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Send one track call
+      tags:
+        - gateway
+  /v1/usher.js:
+    get:
+      operationId: get-browser-script
+      responses:
+        "200":
+          content:
+            text/javascript:
+              schema:
+                type: string
+          description: OK
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Get the browser client
+      tags:
+        - gateway
   /v1/validate:
     post:
       description: Invalid documents give status 200, with findings.
@@ -10144,3 +11267,80 @@ paths:
       summary: Get an audience's version history
       x-scope: read
       x-unknown-fields: warn
+  /v1/webhook:
+    post:
+      description: Status 200 means that the request is stored, even if it has invalid events. Retry after 429 and 5xx. The body may be gzip.
+      operationId: send-webhook
+      requestBody:
+        content:
+          application/json:
+            schema:
+              oneOf:
+                - $ref: "#/components/schemas/GatewayEvent"
+                - items:
+                    $ref: "#/components/schemas/GatewayEvent"
+                  type: array
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayReceipt"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "413":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Request Entity Too Large
+        "429":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Too Many Requests
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Send events from a vendor's webhook
+      tags:
+        - gateway

@@ -15,6 +15,7 @@ import (
 	webconsole "github.com/usher-audiences/usher/internal/server/console"
 	"github.com/usher-audiences/usher/internal/server/ingress"
 	"github.com/usher-audiences/usher/internal/server/listener"
+	"github.com/usher-audiences/usher/internal/server/routes"
 )
 
 // serveHTTP starts serving the --http address.
@@ -91,5 +92,7 @@ func listen(flag, address string) (*listener.Listener, error) {
 // audiences, so the console need not be stricter.
 func consoleConfig(n *node.Node, log *slog.Logger, at *listener.Listener, open bool) webconsole.Config {
 	_, port, _ := net.SplitHostPort(at.Addr().String()) // a listener's address has a port
-	return webconsole.Config{Node: n, Log: log, Port: port, Open: open}
+	served := routes.New(routes.Config{Node: n})
+	routes.DescribeGateway(served.OpenAPI())
+	return webconsole.Config{Node: n, API: served, Log: log, Port: port, Open: open}
 }

@@ -22,7 +22,8 @@ var (
 )
 
 // TestSchemathesis sends requests that are generated from the node's OpenAPI document, valid
-// and invalid, to every operation, and checks the responses against the document.
+// and invalid, to every operation but the gateway's, and checks the responses against the document.
+// TestGatewayMatchesDocument checks those.
 func TestSchemathesis(t *testing.T) {
 	t.Parallel()
 	n := start(t, 3)
@@ -31,7 +32,7 @@ func TestSchemathesis(t *testing.T) {
 	tool, err := filepath.Abs(cmp.Or(os.Getenv("SCHEMATHESIS"), "../../bin/schemathesis/bin/schemathesis"))
 	check(t, err)
 	cmd := exec.Command(tool, "--no-color", "--config-file", filepath.Join(testdata, "schemathesis.toml"), "run", n.http+"/v1/openapi.json",
-		"--header", "Authorization: Bearer "+n.token, "--seed", *seed, "--max-examples", *examples)
+		"--url", n.http, "--exclude-tag", "gateway", "--header", "Authorization: Bearer "+n.token, "--seed", *seed, "--max-examples", *examples)
 	cmd.Dir = t.TempDir()
 	cmd.Env = []string{"SCHEMATHESIS_HOOKS=" + filepath.Join(testdata, "hooks.py"), "PYTHONDONTWRITEBYTECODE=1", "TOKEN_NAME=" + tokenName}
 	p := program.Start(t, cmd)

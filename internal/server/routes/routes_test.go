@@ -11,7 +11,9 @@ var rewrite = flag.Bool("rewrite", false, "regenerate docs/openapi.yaml")
 func TestOpenAPI(t *testing.T) {
 	t.Parallel()
 	const published = "../../../docs/openapi.yaml"
-	got, err := New(Config{}).OpenAPI().YAML()
+	doc := New(Config{}).OpenAPI()
+	DescribeGateway(doc)
+	got, err := doc.YAML()
 	if err != nil {
 		t.Fatal(err)
 	}

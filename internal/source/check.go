@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
+	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/width"
 
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -100,6 +102,8 @@ func (c *check) doubt(text string) (what, remedy string) {
 		return "null", typeNullable
 	case len(strings.Trim(text, " \t\u00a0")) < len(text):
 		return "padded", typeTrimmed
+	case isDecomposed(text):
+		return "meant to equal typed text, save the file with composed Unicode characters (NFC)", ""
 	case first == '\'' || first == '=':
 		if !c.exact && isEscaped(text) {
 			return "escaped for a spreadsheet", typeEscaped
@@ -111,10 +115,43 @@ func (c *check) doubt(text string) (what, remedy string) {
 		if otherList.MatchString(text) {
 			return "a list or an object, write it as JSON", ""
 		}
+	case hasWideDigit(text):
+		return wideForm(text)
 	case len(text) <= localMax:
 		return localForm(text)
 	}
 	return "", ""
+}
+
+// isDecomposed reports whether a text has, say, u and a combining diaeresis where keyboards write ü.
+func isDecomposed(text string) bool {
+	return norm.NFC.QuickSpanString(text) < len(text) && !norm.NFC.IsNormalString(text)
+}
+
+// hasWideDigit reports whether a text has a full-width digit, as East Asian input methods write them.
+func hasWideDigit(text string) bool {
+	return strings.ContainsFunc(text, func(r rune) bool { return r >= '０' && r <= '９' })
+}
+
+// narrow replaces the full-width digits and signs of a number or a date.
+func narrow(text string) string {
+	if !hasWideDigit(text) {
+		return text
+	}
+	return width.Fold.String(text)
+}
+
+// wideForm is localForm for full-width digits, with which even a plain number or an ISO date is only text.
+func wideForm(text string) (what, remedy string) {
+	text = narrow(text)
+	switch what, remedy = localForm(text); {
+	case what != "":
+	case isNumber(text, false):
+		return "a number", typeNumber
+	case isDate(text, false):
+		return "a date", typeDateMDY
+	}
+	return what, remedy
 }
 
 // localForm is doubt for numbers and dates.

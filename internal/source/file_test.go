@@ -202,6 +202,7 @@ func TestWarningsWithoutType(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"id;x\nu;31-JAN-27": "write it like", "id;x\nu;2027-01-31 09:30:00 PST": "write it like", "id;x\nu;Sun, 31 Jan 2027 09:30:00 GMT": "write it like",
+		"id;x\nu;Mu\u0308nchen": "(NFC)", "id;x\nu;２０２７年１月３１日": "write it like",
 		"id;x\nu;1.5 kg": "without the unit", "id;x\nu;['a', 'b']": "as JSON", "id;x\nu;{a,b}": "as JSON", "ID;PLAN;SEAT COUNT\nu;pro;1": "--columns plan,seat_count ",
 	} {
 		if _, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte(text)), Key: "id"}); !strings.Contains(warnings, want) {
@@ -258,6 +259,7 @@ func TestDeclaredTypes(t *testing.T) {
 		{"-.5", typeNumber, "-0.5"}, {"\u22125", typeNumber, "-5"}, {"1200 USD", typeNumber, "1200"}, {"EUR 9,90", typeDecimalComma, "9.9"},
 		{`["vip", 1]`, typeJSON, `["vip",1]`}, {`{"a":1}`, typeJSON, `{"a":1}`}, {"'+47", typeEscaped, `"+47"`}, {`="007"`, typeEscaped, `"007"`}, {"#REF!", typeNullable, "null"},
 		{"31-JAN-2027", typeDateDMY, `"2027-01-31"`}, {"2027-1-5", typeDateMDY, `"2027-01-05"`}, {"2027.01.31", typeDateMDY, `"2027-01-31"`},
+		{"１２", typeNumber, "12"}, {"－１，２００．５", typeNumber, "-1200.5"}, {"２０２７-０１-３１", typeDateMDY, `"2027-01-31"`},
 		{"+5.5", typeNumber, "5.5"}, {"pro\u00a0", typeTrimmed, `"pro"`},
 		{"1/31/2027", typeDateMDY, `"2027-01-31"`}, {"01.02.2027 9:30", typeDateDMY, `"2027-02-01T09:30:00Z"`}, {"Jan 31, 2027", typeDateMDY, `"2027-01-31"`},
 	} {
@@ -271,7 +273,7 @@ func TestDeclaredTypes(t *testing.T) {
 		rows, warnings = readWarned(t, table)
 		wantRows(t, append(rows, warnings), []string{`u {"y":` + c.want + "}", ""})
 	}
-	for _, text := range []string{"007", "-1.5", "2027-01-31", "1.2.3", "NA", "None", "+49 170 123 456", "10.0.0.1", "TRUE", "12e45", "2027-01-31 09:30:00+01", "+4712345678", "May Lee", "2027.1.5", "12 Main Street", "USD", "USD100", "[draft]", "{name}", "'t Hooft", "-", "."} {
+	for _, text := range []string{"007", "-1.5", "2027-01-31", "1.2.3", "NA", "None", "+49 170 123 456", "10.0.0.1", "TRUE", "12e45", "2027-01-31 09:30:00+01", "+4712345678", "May Lee", "2027.1.5", "12 Main Street", "USD", "USD100", "[draft]", "{name}", "'t Hooft", "-", ".", "München", "銀座４丁目"} {
 		if _, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte("id;x\nu;"+text)), Key: "id"}); warnings != "" {
 			t.Errorf("%q: %s", text, warnings)
 		}

@@ -34,6 +34,12 @@ func faultOf(key string) keyFault {
 		return keyFault{"looks escaped for a spreadsheet", typeEscaped}
 	case strings.ContainsAny(key, "\u200b\u200e\u200f\u202a\u202c\u202d\u2060\ufeff"):
 		return keyFault{"has an invisible character", ""}
+	case isDecomposed(key):
+		return keyFault{"has a decomposed Unicode character (NFD)", ""}
+	case hasWideDigit(key) && isNumber(narrow(key), false):
+		return keyFault{"has full-width digits", typeNumber}
+	case hasWideDigit(key):
+		return keyFault{"has full-width digits", ""}
 	case key[0] > '9' || !strings.ContainsAny(key, ".,+"):
 	case floatKey.MatchString(key) || groupedKey.MatchString(key):
 		return keyFault{"looks like an id that was formatted as a number", typeNumber}
@@ -64,7 +70,7 @@ func (c *KeyCheck) Inspect(column, key string) {
 		return
 	}
 	c.seen[fault] = true
-	remedy := "export the ids as text"
+	remedy := "export the ids as text, as events spell them"
 	if column != "" && fault.remedy != "" {
 		remedy = declaration(column, fault.remedy)
 	}

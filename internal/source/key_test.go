@@ -10,6 +10,7 @@ func TestKeyCheck(t *testing.T) {
 	for key, remedy := range map[string]string{
 		"1042.0": "User_ID=number", "1,042": "User_ID=number", "1042,0": "User_ID=decimal-comma", " 1042": "User_ID=trimmed", "1042\u00a0": "User_ID=trimmed",
 		`="1042"`: "User_ID=escaped", "'1042": "User_ID=escaped", "NaN": "User_ID=nullable", "1.04E+15": "as text", "1.0427E7": "as text",
+		"１０４２": "User_ID=number", "u１": "full-width", "jose\u0301": "decomposed", "josé": "", "東京": "",
 		"\u202a1042": "invisible", "1042": "", "007": "", "1e5": "", "1.5": "", "10.0.0.0": "", "+4700000001": "", "'t Hooft": "", "a.0": "",
 	} {
 		var warnings []string

@@ -187,13 +187,13 @@ func convert(to []byte, text, kind string) ([]byte, bool) {
 	}
 	switch kind {
 	case typeNumber, typeDecimalComma:
-		number, ok := parseNumber(text, kind == typeDecimalComma)
+		number, ok := parseNumber(narrow(text), kind == typeDecimalComma)
 		return append(to, number...), ok
 	case typeBoolean:
 		truth, ok := parseBoolean(text)
 		return strconv.AppendBool(to, truth), ok
 	case typeDateMDY, typeDateDMY:
-		return appendDate(to, text, kind == typeDateDMY)
+		return appendDate(to, narrow(text), kind == typeDateDMY)
 	case typeJSON:
 		return appendJSON(to, []byte(text)), jsontext.Value(text).IsValid()
 	default:

@@ -9,10 +9,11 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// ReadPaths returns the paths of the properties and traits that the rule set reads, sorted and without
-// those two prefixes.
+// ReadPaths returns the paths of the properties, traits and context that the rule set reads, sorted. Only those
+// of the context have their prefix.
 func (rs *RuleSet) ReadPaths() []string {
 	paths := rs.paths.traits.appendWanted(rs.paths.properties.appendWanted(nil, ""), "")
+	paths = rs.paths.context.appendWanted(paths, "context.")
 	var cel celLinter
 	expression := func(text string) {
 		if text == "" {
@@ -20,8 +21,9 @@ func (rs *RuleSet) ReadPaths() []string {
 		}
 		for _, path := range cel.expression(text).paths {
 			if top, rest, _ := strings.Cut(path, "."); top != "context" {
-				paths = append(paths, rest)
+				path = rest
 			}
+			paths = append(paths, path)
 		}
 	}
 	for i := range rs.conds {

@@ -27,8 +27,13 @@ when:
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := set.ReadPaths(), []string{"coupon.code", "path", "plan", "products.price", "reason", "referrer", "tier", "unseen", "url"}; !slices.Equal(got, want) { // sessions read three
-		t.Errorf("paths: got %v, want %v", got, want)
+	paths := []string{ // sessions read the context, path, referrer and url
+		"context.active", "context.campaign.content", "context.campaign.medium", "context.campaign.name", "context.campaign.source", "context.campaign.term",
+		"context.device.type", "context.page.path", "context.page.referrer", "context.page.url", "context.sessionId",
+		"coupon.code", "path", "plan", "products.price", "reason", "referrer", "tier", "unseen", "url",
+	}
+	if got := set.ReadPaths(); !slices.Equal(got, paths) {
+		t.Errorf("paths: got %v, want %v", got, paths)
 	}
 	var ids []uint64
 	for _, l := range set.Lookbacks() {

@@ -66,7 +66,7 @@ type EventColumns struct {
 // EventFormat says how the rows of a source become events.
 type EventFormat struct {
 	EventColumns
-	// Paths returns the paths of the properties and traits that conditions read. A column that
+	// Paths returns the paths of the properties, traits and context that conditions read. A column that
 	// differs from one only in case and separators takes its spelling. Paths is called at
 	// most once, when a row needs it, and may be nil.
 	Paths func() []string
@@ -106,6 +106,12 @@ func (f EventFormat) spellingsOfPaths() map[string][]string {
 	}
 	spellings := map[string][]string{}
 	for _, path := range f.Paths() {
+		if rest, ok := strings.CutPrefix(path, "context."); ok {
+			if !isConventional(rest) {
+				spellings[contextName(rest)] = append(spellings[contextName(rest)], rest)
+			}
+			continue
+		}
 		if f.Items != "" {
 			path = strings.TrimPrefix(path, f.Items+".")
 		}
@@ -121,6 +127,17 @@ func (f EventFormat) spellingsOfPaths() map[string][]string {
 		}
 	}
 	return spellings
+}
+
+// isConventional reports whether [setContext] alone restores a context path from its column.
+func isConventional(path string) bool {
+	parent, name, _ := strings.Cut(path, ".")
+	return isContextGroup(parent) && name == plainName(name) && !strings.Contains(name, ".")
+}
+
+// contextName returns the key of a context path's spellings. No plain name has its space.
+func contextName(path string) string {
+	return "context " + strings.ReplaceAll(plainName(path), ".", "")
 }
 
 // eventRow is a row on its way to an event.
@@ -364,20 +381,52 @@ func (c *eventConverter) takeRest(r *eventRow) error {
 			}
 		}
 	}
+	var contexts []string
 	for name, value := range r.columns {
 		if path, ok := contextPath(name); ok {
 			setContext(nested["context"], path, value)
+			contexts = append(contexts, name)
 		} else if rest[name] == nil {
 			rest[name] = value
 		}
 	}
 	c.respell(r, rest)
+	slices.Sort(contexts)
+	for _, name := range contexts {
+		path, _ := contextPath(name)
+		c.supply(nested["context"], contextName(path), r.columns[name])
+	}
+	if id := r.fields["groupId"]; id != nil && string(r.fields["type"]) != `"group"` { // other calls have no such field
+		c.supply(nested["context"], contextName("groupId"), id)
+		c.supply(rest, "groupid", id)
+	}
 	for name, object := range nested {
 		if delete(r.fields, name); len(object) > 0 {
 			r.fields[name] = encodeMembers(object)
 		}
 	}
 	return nil
+}
+
+// supply sets a value at each spelling of a name that conditions read.
+func (c *eventConverter) supply(object members, name string, value jsontext.Value) {
+	for _, path := range c.spellings()[name] {
+		setMissing(object, path, value)
+	}
+}
+
+// setMissing sets the value at a path, unless that would replace another.
+func setMissing(object members, path string, value jsontext.Value) {
+	name, rest, nested := strings.Cut(path, ".")
+	switch old := object[name]; {
+	case !nested && old == nil:
+		object[name] = value
+	case nested && (old == nil || old.Kind() == '{'):
+		inner := members{}
+		maps.Copy(inner, objectOf(old))
+		setMissing(inner, rest, value)
+		object[name] = encodeMembers(inner)
+	}
 }
 
 // contextPath returns the path of a column such as CONTEXT_PAGE_URL or "Context Page URL".
@@ -462,16 +511,20 @@ func encodeMembers(object members) []byte {
 	return append(out, '}')
 }
 
+// isContextGroup reports whether the Segment spec has an object of this name in the context.
+func isContextGroup(name string) bool {
+	return slices.Contains([]string{"app", "campaign", "device", "library", "location", "network", "os", "page", "referrer", "screen", "traits"}, name)
+}
+
 // setContext undoes the flattening of a context path, such as page_url for page.url.
 func setContext(context members, path string, value jsontext.Value) {
 	parent, name, ok := strings.Cut(path, "_")
-	groups := []string{"app", "campaign", "device", "library", "location", "network", "os", "page", "referrer", "screen", "traits"}
 	switch {
 	case path == "user_agent":
 		context["userAgent"] = value
 	case path == "session_id":
 		context["sessionId"] = value
-	case ok && slices.Contains(groups, parent):
+	case ok && isContextGroup(parent):
 		var group members
 		if json.Unmarshal(context[parent], &group) != nil || group == nil {
 			group = members{}

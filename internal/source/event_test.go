@@ -116,6 +116,23 @@ func TestEventExports(t *testing.T) {
 	}
 }
 
+func TestColumnsSupplyContextPaths(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ column, path, want string }{
+		{"CONTEXT_GROUP_ID", "context.groupId", `"groupId":"x"`},
+		{"context.groupId", "context.groupId", `"groupId":"x"`},
+		{"context_workspace_id", "context.workspace.id", `"workspace":{"id":"x"}`},
+		{"context_device_advertising_id", "context.device.advertisingId", `"device":{"advertisingId":"x"`},
+		{"group_id", "context.groupId", `"context":{"groupId":"x"}`},
+		{"Group ID", "group_id", `"properties":{"group_id":"x"}`},
+	} {
+		lines, _ := readEvents(t, "a.csv", "user_id,event,timestamp,"+c.column+"\nu,A,t,x\n", EventFormat{Paths: func() []string { return []string{c.path} }})
+		if len(lines) != 1 || !strings.Contains(lines[0], c.want) {
+			t.Errorf("%s for %s: got %s, want %s", c.column, c.path, lines, c.want)
+		}
+	}
+}
+
 // A recorded call is judged as it would be live, whatever a library or a pipeline has added to it.
 func TestRecordedCallsStayCalls(t *testing.T) {
 	t.Parallel()

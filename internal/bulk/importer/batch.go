@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/wire/sdkevent"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -138,6 +139,8 @@ type Batch struct {
 
 	erasures  []*partition.ErasureList // by partition; only for an entity
 	withoutID int                      // events that the entity would take if they had its id
+	withID    int
+	ids       *source.KeyCheck // of the entity's ids; may be nil
 
 	users, anonymous spool
 	unlinked         spool // anonymous events that no sign-in of the source assigns

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // An import for an entity replaces each event of the source with its copy, as a node does for a live event.
@@ -32,6 +34,15 @@ func (o *Options) checkScope(set *rules.RuleSet) error {
 		}
 	}
 	return nil
+}
+
+// missingID returns the refusal of a source in which no event names the entity.
+func (b *Batch) missingID() error {
+	entity := b.history.Rules().EntityOf(membership.EntityKey(b.options.Entity, "id"))
+	return &Refusal{
+		"no_entity_id", fmt.Sprintf("no event has a value at %s, the id of the entity %s", cmp.Or(entity.ID, "groupId"), entity.Name),
+		"give that name to the column with the ids",
+	}
 }
 
 // readErasures reads the erasure lists. A node drops an erased user's imported events, but cannot tell
@@ -79,6 +90,9 @@ func (b *Batch) scoped(ev *rules.Event, body []byte) (_ *rules.Event, _ []byte, 
 		case c.Entity.Owned:
 			text, _ := json.Marshal(rules.Owner{UserID: ev.UserID, AnonymousID: ev.AnonymousID, At: ev.Timestamp}) // text and a number
 			sender = string(text)
+		}
+		if b.withID++; b.ids != nil {
+			b.ids.Inspect(strings.ReplaceAll(c.Entity.ID, ".", "_"), string(c.Key[len(c.Entity.Name)+len(":"):]))
 		}
 		copied := new(rules.Event)
 		return copied, c.Body, sender, b.decoder.DecodeCopy(copied, c.Body)

@@ -134,6 +134,7 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
 	counts, table := &b.Counts, c.Source
 	table.Warn = func(message string) { c.warn(report, Warning{codeSource, message}) }
+	b.ids = table.KeyCheck()
 	format := source.EventFormat{EventColumns: c.Columns, Paths: b.history.Rules().ReadPaths}
 	parallel := c.Rate == 0 // a throttled import may share its cores with a node
 	err := table.ReadEvents(ctx, format, parallel, func(row int, line []byte, err error) error {
@@ -160,6 +161,8 @@ func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
 		return &Refusal{"no_events", "no row is a valid event", "name the columns with --key, --time and --event or --event-column"}
 	case counts.Invalid > 0 && !c.SkipInvalid:
 		return &Refusal{"invalid_rows", fmt.Sprintf("%d of %d rows are invalid; nothing was imported", counts.Invalid, counts.Read), "correct them, or pass --skip-invalid"}
+	case b.Conditions() == 0 && b.withoutID > 0 && b.withID == 0:
+		return b.missingID()
 	case b.Conditions() == 0 && len(b.history.Rules().Scopes()) > 0:
 		return &Refusal{
 			"no_conditions", "no condition of scope " + audience.ScopeName(c.Entity) + " counts these events beyond a session",

@@ -31,6 +31,8 @@ type reading struct {
 	seeCursor func(table.Position)
 	sortKey   []byte
 	rank      []byte
+
+	prefixed bool // an id that starts with its entity's prefix was reported
 }
 
 const (
@@ -144,7 +146,7 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 			n.unreadable++
 		}
 		if err == nil {
-			row.Key, err = r.key(row.Key)
+			row.Key, err = r.key(&t, row.Key)
 		}
 		if err != nil {
 			r.bad(fmt.Errorf("%s, row %d: %w", t, n.rows, err))
@@ -162,7 +164,7 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 }
 
 // key returns the key of a row's user or entity.
-func (r *reading) key(id []byte) ([]byte, error) {
+func (r *reading) key(t *table.Table, id []byte) ([]byte, error) {
 	if _, err := subject.Encode(string(id)); err != nil {
 		return nil, err
 	}
@@ -173,6 +175,10 @@ func (r *reading) key(id []byte) ([]byte, error) {
 		return id, nil
 	}
 	key := membership.EntityKey(r.Entity, string(id))
+	if !r.prefixed && t.Warn != nil && bytes.HasPrefix(id, []byte(r.Entity+":")) { // events may have such ids too
+		r.prefixed = true
+		t.Warn(fmt.Sprintf("%s: the id %q becomes the key %q; if the column holds whole keys, sync it without naming the entity", t, id, key))
+	}
 	_, err := subject.Encode(string(key))
 	return []byte(key), err
 }

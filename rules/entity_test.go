@@ -92,7 +92,10 @@ func TestEveryKindIsExplainedInAScope(t *testing.T) {
 func TestScopeWarnings(t *testing.T) {
 	t.Parallel()
 	const in = "- {audience: a, scope: order, "
+	const capped = "- {cap: c, audiences: [a], max_entries: {count: 1, per: day}}\n- {audience: a, scope: e, when: {event: A, within: 1d}}\n"
 	for text, want := range map[string]string{
+		capped + "- {entity: e, id: id, events: A, owned: true}":                             "a user who owns several",
+		capped + "- {entity: e, id: id, events: A}":                                          "",
 		in + "when: {event: Task Paid, within: session}}":                                    "",
 		in + `when: {event: "Task *", within: 1d}}`:                                          "",
 		in + "when: {event: Task Paid}}":                                                     "only the open session of the order",

@@ -40,6 +40,8 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 		switch {
 		case d.Entity != nil:
 			l.entity(d)
+		case d.Cap != nil:
+			l.capOfOwned(d)
 		case !d.IsDeclaration():
 			l.definition(d)
 			l.scope(d)

@@ -28,6 +28,23 @@ func (l *linter) entity(d *Definition) {
 	}
 }
 
+// capOfOwned notes that a cap on an owned entity's audiences does not limit the messages to its owner.
+func (l *linter) capOfOwned(d *Definition) {
+	for _, listed := range d.Cap.Audiences {
+		a := l.byKey[listed.Audience]
+		if a == nil {
+			continue
+		}
+		if declared := l.byKey[EntityKey(a.Scope)]; declared != nil && declared.Entity.Owned {
+			l.found = append(l.found, Diagnostic{
+				Place: d.Place, Message: fmt.Sprintf("this cap counts the entries of each %s, so a user who owns several can get more messages", a.Scope), Note: true,
+				Remedy: "to limit the messages to a person, cap audiences of users",
+			})
+		}
+		return
+	}
+}
+
 // scope warns about forms that work for users, but not for an entity.
 func (l *linter) scope(d *Definition) {
 	if d.Scope == "" {

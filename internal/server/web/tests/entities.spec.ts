@@ -2,7 +2,7 @@ import { expect, type Page, test } from '@playwright/test'
 import { parse } from 'yaml'
 import { inWords, pathOf } from '../src/console/rule/findings'
 import { fieldsOf, placeholders } from '../src/console/rule/recipes'
-import { accessible } from './accessible'
+import { inspector } from './accessible'
 import { Node } from './node'
 import { Program } from './program'
 import { click, newAudience, option, pick, setDuration } from './steps/builder'
@@ -15,6 +15,7 @@ const stored = async (page: Page, node: Node, key: string) =>
 
 test('an entity, its audience and a cap are created by clicks', async ({ page }) => {
   await using node = await new Node().start()
+  const inspect = inspector(page)
   const errors: string[] = []
   page.on('pageerror', (error) => errors.push(error.message))
   const work = (user: string) => node.run('publish', user, '{"event": "Task Done", "properties": {"team_id": "acme"}}')
@@ -25,7 +26,7 @@ test('an entity, its audience and a cap are created by clicks', async ({ page })
   await page.getByLabel('Event', { exact: true }).fill('Task *')
   await click(page, 'Add event')
   await page.getByLabel('Identified by').fill('team_id')
-  await accessible(page)
+  await inspect('entity')
   await page.getByRole('button', { name: 'Apply' }).click()
   await expect(page).toHaveURL(/entities\/company$/)
   expect(await stored(page, node, 'entity:company')).toEqual({ entity: 'company', events: ['Task *'], id: 'team_id' })
@@ -43,7 +44,7 @@ test('an entity, its audience and a cap are created by clicks', async ({ page })
   await expect(definition(page)).toContainText('Companies enter at most once within 3 days')
   await expect(preview(page)).toContainText('all companies evaluated')
   await expect(preview(page)).toContainText('company:acme')
-  await accessible(page)
+  await inspect('entity-draft')
   await page.getByRole('button', { name: /^Apply/ }).click()
   await expect(page).toHaveURL(/audiences\/active$/)
 
@@ -64,7 +65,7 @@ test('an entity, its audience and a cap are created by clicks', async ({ page })
   }
   await click(page, 'Move up active')
   await page.getByLabel('Period').selectOption('day')
-  await accessible(page)
+  await inspect('cap')
   await page.getByRole('button', { name: 'Apply' }).click()
   await expect(page).toHaveURL(/caps\/messages$/)
   await page.getByLabel('Entries at most').fill('5')
@@ -91,6 +92,7 @@ test('the same product three times, a path prefix, and values that no recent eve
   await expect(preview(page)).toContainText('all users evaluated')
   await expect(preview(page).getByRole('link')).toHaveText(['bob'])
   await click(page, 'viewed a path that begins with')
+  await expect(definition(page)).toContainText('true of every value')
   await click(page, '/docs/')
   await click(page, 'session property')
   await click(page, 'pages', 'device.type')
@@ -111,6 +113,8 @@ test('a warning stands at its condition', async ({ page }) => {
   await page.goto(node.console + '#/edit/a')
   const warned = definition(page).getByRole('listitem').filter({ hasText: 'Numbers are IEEE 754 doubles' })
   await expect(warned).toContainText(/^and\s*performed B/)
+  await click(page, 'holdout')
+  await expect(definition(page)).toContainText(/the lift report shows .* Add one now under “Add a setting”/)
   expect(pathOf('a: [é, {b: 1}]', { severity: 'note', message: '', line: 1, column: 12 })).toEqual(['a', 1, 'b'])
   expect(inWords({ message: 'hold_for is long', remedy: 'run `usher import`' })).toBe(
     'hold_for is long. Run “usher import”.',

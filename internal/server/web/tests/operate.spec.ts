@@ -1,10 +1,10 @@
 import { expect, type Page, test } from '@playwright/test'
-import axe from 'axe-core'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
+import { inspector } from './accessible'
 import { Node } from './node'
 import * as steps from './steps/operate'
 
@@ -31,28 +31,6 @@ async function signInAsAdmin(page: Page, node: Node) {
     .poll(async () => (await (await page.request.get(new URL('console/session', node.console).href)).json()).accounts)
     .toBe(true)
   await signIn(page, node, 'root', password)
-}
-
-/** Checks the current view with axe, alternating between wide light and narrow dark. SHOTS names a folder for pictures. */
-function inspector(page: Page) {
-  const looks = [
-    ['light', 1440],
-    ['dark', 390],
-    ['dark', 1440],
-  ] as const
-  let turn = 0
-  return async (name: string) => {
-    const folder = process.env.SHOTS
-    for (const [colorScheme, width] of folder ? looks : [looks[turn++ % 2]!]) {
-      await page.emulateMedia({ colorScheme })
-      await page.setViewportSize({ width, height: 900 })
-      if (folder) await page.screenshot({ path: `${folder}/${name}-${colorScheme}-${width}.png`, fullPage: true })
-      const { violations } = (await page.evaluate(`(() => { ${axe.source}; return axe.run() })()`)) as axe.AxeResults
-      expect(violations.map((v) => `${name} ${v.id}: ${v.nodes.map((n) => n.target).join(', ')}`)).toEqual([])
-      expect(await page.evaluate(() => document.documentElement.scrollWidth), name).toBeLessThanOrEqual(width)
-    }
-    await page.setViewportSize({ width: 1440, height: 900 })
-  }
 }
 
 test('an address field is required, counted and protected from public keys', async ({ page }) => {

@@ -32,8 +32,8 @@
   const unset = $derived(settingChips.filter(([, key]) => !draft.doc.has(key) && !(key === 'holdout' && catalog.entity?.owned)))
   const places = $derived([...last.lines, ...last.rest].map((line) => line.path))
 
-  /** The findings about a line, or without one the others. A line with a blank already shows what it lacks. */
-  const findingsOf = (line?: Line) => (line?.parts.some(isBlank) ? [] : (draft.checked?.findings ?? []).filter((f) => nearestPath(places, f) === line?.path))
+  /** The findings about a line, or without one the others. A blank explains its line's errors, but not a warning, with which the draft can be applied. */
+  const findingsOf = (line?: Line) => (draft.checked?.findings ?? []).filter((f) => nearestPath(places, f) === line?.path && !(f.severity === 'error' && line?.parts.some(isBlank)))
 
   const id = (path: Path) => path.join('.')
   const people = (line: Line) => (line.order === undefined ? undefined : draft.forecast?.conditions[line.order])

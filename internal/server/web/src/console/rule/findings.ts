@@ -8,7 +8,8 @@ import { type Path, read } from './text'
 /** Returns a message and its remedy as plain sentences. */
 export function inWords({ message, remedy }: Pick<Finding, 'message' | 'remedy'>): string {
   const subject = message.replace(/^(audience|attribute|entity|cap) "[^"]*" (?=has|is|can|reads|uses)/, 'this $1 ')
-  return `${sentence(subject)} ${sentence(remedy)}`.trim()
+  const advice = remedy?.replace(/, as in (goal|holdout): \{[^}]*\}/, ' under “Add a setting”')
+  return `${sentence(subject.replace('usher lift reports', 'the lift report shows'))} ${sentence(advice)}`.trim()
 }
 
 /** Returns the path of the value at which a finding points. It is empty for the definition as a whole. */

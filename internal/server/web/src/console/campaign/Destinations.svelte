@@ -4,6 +4,7 @@
   import Loading from '../Loading.svelte'
   import { Polled } from '../manage/request.svelte'
   import { listAll } from '../rest'
+  import { who } from '../who.svelte'
 
   /** The destinations of an audience. One for all audiences gets none of `entities`. */
   let { key, entities }: { key: string; entities: boolean } = $props()
@@ -13,7 +14,10 @@
 </script>
 
 <section class="card panel" aria-label="Destinations">
-  <h2>Destinations</h2>
+  <div class="heading">
+    <h2>Destinations</h2>
+    {#if who.admin}<a class="button small" href="#/destinations?new&audience={key}">Send to a destination</a>{/if}
+  </div>
   {#if all.error && live.lost === undefined}<p class="warning" role="status">{all.error}</p>{/if}
   {#if own}
     {#each own as d (d.name)}
@@ -25,7 +29,7 @@
         <span class="tag {states[d.state].tone}">{states[d.state].label}</span>
       </p>
     {:else}
-      <p class="quiet">No destination gets this audience.</p>
+      <p class="quiet">No destination gets this audience.{who.admin ? '' : ' An administrator can add one.'}</p>
     {/each}
   {:else if !all.error}
     <Loading />

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Loading from '../Loading.svelte'
   import '../manage/manage.css'
   import { getResource } from '../manage/resource'
   import { route } from '../route.svelte'
@@ -13,7 +14,9 @@
   {#if who.admin && !name && route.query.has('new')}
     <Editor />
   {:else if who.admin && name && route.query.has('edit')}
-    {#await getResource('destination', name) then stored}
+    {#await getResource('destination', name)}
+      <Loading />
+    {:then stored}
       <Editor {stored} />
     {:catch error}
       <p class="warning" role="status">{error.message}</p>

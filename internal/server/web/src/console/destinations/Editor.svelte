@@ -2,13 +2,14 @@
   import { untrack } from 'svelte'
   import type { Schemas } from '../api'
   import { live } from '../live.svelte'
+  import Loading from '../Loading.svelte'
   import { readFields, withChanges } from '../manage/document'
   import { Action, debounced, Latest } from '../manage/request.svelte'
   import { putResource, type Resource } from '../manage/resource'
   import SelectField from '../manage/SelectField.svelte'
   import TextField from '../manage/TextField.svelte'
   import { listAll, rest } from '../rest'
-  import { audience, navigateWhileShown, route } from '../route.svelte'
+  import { editor, navigateWhileShown, route } from '../route.svelte'
   import SecretForm from '../settings/SecretForm.svelte'
   import { secretReference } from '../settings/words'
   import Addresses from './Addresses.svelte'
@@ -245,7 +246,7 @@
           : 'They are merged into the payload.'}
         A dot nests. For example: <code>{exampleFields[body || form.to]?.join(', ')}</code>. To send a trait or a cart,
         carry it in the
-        {#if from}<a href={audience(from)}>audience</a>{:else}audience{/if}.
+        {#if from}<a href={editor(from)}>audience</a>{:else}audience{/if}.
       </p>
       <Rows bind:rows={form.map} noun="Field" {choices} first="userId" required={required.map((a) => a.field)} />
       <Warnings {warnings} control="fields" />
@@ -275,6 +276,8 @@
       <p class="warning" role="status">{preview.error}</p>
     {:else if preview.value}
       <Request request={preview.value.request} />
+    {:else}
+      <Loading />
     {/if}
     <p class="quiet">A preview sends nothing.</p>
   </section>

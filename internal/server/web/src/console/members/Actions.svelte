@@ -20,7 +20,6 @@
 
 <p>
   <button class="button" onclick={() => (exporting = true)}>Export CSV</button>
-  {#if who.admin}<a class="button" href="#/destinations?new&audience={key}">Send to a destination</a>{/if}
   {#await isList(key) then list}
     {#if list && who.editor}<a class="button" href="#/upload/{key}">Replace the list</a>{/if}
   {/await}

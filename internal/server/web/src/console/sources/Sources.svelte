@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { Schemas } from '../api'
+  import Loading from '../Loading.svelte'
   import '../manage/manage.css'
   import { getResource } from '../manage/resource'
   import { rest } from '../rest'
@@ -20,7 +21,9 @@
 
 <div class="manage">
   {#if editing}
-    {#await load() then [{ sources }, stored]}
+    {#await load()}
+      <Loading />
+    {:then [{ sources }, stored]}
       <Editor known={sources} {stored} />
     {:catch error}
       <p class="warning" role="status">{error.message}</p>

@@ -2,7 +2,9 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, type Page, test } from '@playwright/test'
 import axe from 'axe-core'
+import { inspector } from './accessible'
 import { added, bigCart, Node, publish } from './node'
+import { watchInteractions } from './pace'
 import { Program } from './program'
 
 const firstLoadMax = 150 * 1024 // bytes, as they come over the wire
@@ -281,20 +283,11 @@ test('a node that dies and comes back under an open page', async ({ page }) => {
   await expect(members).toHaveCount(3)
 })
 
-/** Interactions from the input until the next frame is shown, in milliseconds, as the browser measures them; those below 16 are not told. */
-const watchPace = () => {
-  const times: number[] = []
-  new PerformanceObserver((list) => {
-    for (const e of list.getEntries() as PerformanceEventTiming[]) if (e.interactionId) times.push(e.duration)
-  }).observe({ type: 'event', durationThreshold: 16, buffered: true } as PerformanceObserverInit)
-  Object.assign(window, { times })
-}
-
 test('thousands of audiences, and many changes', async ({ page }) => {
   await using node = await new Node().start()
   const all = Array.from({ length: 5000 }, (_, i) => `audience: price-from-${i}\nname: Viewed something for ${i} or more\nwhen: {event: Product Viewed, where: {price: {gte: ${i}}}}\n`)
   node.apply(all.join('---\n'))
-  await page.addInitScript(watchPace)
+  const reportInteractions = await watchInteractions(page)
   let bytes = 0
   const wire = await page.context().newCDPSession(page)
   await wire.send('Network.enable')
@@ -327,8 +320,7 @@ test('thousands of audiences, and many changes', async ({ page }) => {
   await page.keyboard.press('f')
   await page.keyboard.type('for 499', { delay: 150 })
   await expect(rows).toHaveCount(11)
-  const times = await page.evaluate(() => (window as unknown as { times: number[] }).times.sort((a, b) => b - a))
-  console.log(`interactions with 5,000 audiences and 50 changes a second took at most ${times[0] ?? 'less than 16'} ms: ${times.join(', ')}`)
+  await reportInteractions()
   await visitors.stop()
   node.run('publish', 'u_1', '{"event": "Product Viewed", "properties": {"price": 4995}}')
   await expect(size(page, 'price-from-4995')).toHaveText('1')
@@ -377,10 +369,12 @@ max_entries: {count: 2, within: 7d}
   node.run('publish', 'ann', '{"event": "Task Completed", "context": {"groupId": "acme"}}')
   await page.goto(node.console + '#/audiences')
   await expect(page.getByRole('row', { name: /^busy/ })).toContainText('per account')
-  await expect(page.getByRole('region', { name: 'Entities' })).toContainText('account is identified by context.groupId')
-  await expect(page.getByRole('region', { name: 'Caps' }).getByRole('link')).toHaveText(['Big cart, not paid', 'viewers'])
-  await page.screenshot({ path: test.info().outputPath('audiences.png') })
+  await expect(page.getByRole('region', { name: 'Entities' })).toContainText('It counts Task Completed, by context.groupId')
+  await expect(page.getByRole('region', { name: 'Caps' }).getByRole('link')).toHaveText(['New cap', 'mail', 'Big cart, not paid', 'viewers'])
+  const inspect = inspector(page)
+  await inspect('audiences')
   await page.getByRole('link', { name: 'busy' }).click()
   await expect(page.getByRole('region', { name: 'Members' })).toContainText('1 account')
   await expect(page.getByRole('region', { name: 'Funnel' })).toContainText(/Entered\s*1\s*No destination\s*1/)
+  await inspect('entity-campaign')
 })

@@ -19,6 +19,7 @@ async function draw(page: Page, name: string) {
 }
 
 test('the console', async ({ page }) => {
+  test.slow()
   const demo = new Program('demo', '--plain', '--for', '10m')
   const nats = await demo.line(/ NATS at (\S+),/)
   const address = await demo.line(/\bconsole\b.*: (http\S+)$/i)
@@ -42,6 +43,14 @@ test('the console', async ({ page }) => {
   await expect(page.getByRole('region', { name: 'Explanation' })).toContainText('Pricing')
   await expect(page.getByText('Reading the log')).toBeHidden()
   await draw(page, 'console-person')
+  await page.goto(address + '#/audiences/cart-reminder-simulated')
+  await expect(page.getByRole('row', { name: /^Converted/ }).getByRole('cell')).toHaveText(/^[1-9]/)
+  await expect(page.locator('[aria-busy=true]')).toHaveCount(0)
+  await draw(page, 'console-campaign')
+  await page.goto(address + '#/destinations/cart-reminder-simulated')
+  await expect(page.getByRole('region', { name: 'Recent deliveries' })).toBeVisible()
+  await expect(page.locator('[aria-busy=true]')).toHaveCount(0)
+  await draw(page, 'console-destination')
   const others = ['demo-2', 'demo-3'].map((name) => new Program('serve', '--nats', nats, '--name', name, '--http', ''))
   await page.goto(address + '#/installation')
   await expect(page.getByText('3 nodes serve all 4 partitions')).toBeVisible()

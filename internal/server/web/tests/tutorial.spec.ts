@@ -71,11 +71,12 @@ test('docs/tutorial.md, from a site to a lift report', async ({ page, context })
 
   writeFileSync(file('cart.yaml'), cart!)
   await shell(applyCart!)
-  await operate.openView(page, 'Overview')
+  await operate.openView(page, 'Audiences')
   await page.getByRole('link', { name: 'Open cart' }).first().click()
   await expect(page.getByRole('region', { name: 'Members' })).toBeVisible()
   await expect(page.getByRole('region', { name: 'Rule' })).toContainText('Product Added')
   await expect(page.getByRole('region', { name: 'Funnel' })).toContainText('Entered')
+  await expect(page.locator('[aria-busy=true]')).toHaveCount(0)
   await draw(page, 'audience')
 
   const banner = shop.getByText('delivery is free')

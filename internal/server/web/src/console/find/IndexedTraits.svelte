@@ -13,7 +13,7 @@
   let text = $state('')
   const action = new Action()
 
-  const request = (method: 'GET' | 'PUT', body?: Schemas['ControlAddressIndex']) =>
+  const request = (method: 'GET' | 'PUT', body?: { traits: string[] }) =>
     action.run(async () => {
       text = stored = (await rest<Schemas['ControlAddressIndex']>(method, 'address-index', body)).traits.join(', ')
     })

@@ -373,6 +373,8 @@ max_entries: {count: 2, within: 7d}
   await expect(page.getByRole('region', { name: 'Caps' }).getByRole('link')).toHaveText(['New cap', 'mail', 'Big cart, not paid', 'viewers'])
   const inspect = inspector(page)
   await inspect('audiences')
+  await page.setViewportSize({ width: 390, height: 900 })
+  await expect(page.getByRole('link', { name: 'New audience' })).toBeVisible()
   await page.getByRole('link', { name: 'busy' }).click()
   await expect(page.getByRole('region', { name: 'Members' })).toContainText('1 account')
   await expect(page.getByRole('region', { name: 'Funnel' })).toContainText(/Entered\s*1\s*No destination\s*1/)

@@ -133,7 +133,7 @@
     <span class="quiet" role="status">{text ? `${number(elsewhere && only === 'all' ? elsewhere.all : wanted.length)} of ${number(live.all)}` : `${number(sorted.length)} of ${number(live.all)}`}</span>
   {/if}
   <a class="button upload" href="#/upload">Upload a list</a>
-  <a class="button attributes" href="#/attributes">Attributes</a>
+  <a class="button" href="#/attributes">Attributes</a>
   <a class="button new" href="#/edit" aria-keyshortcuts="n">New audience <kbd aria-hidden="true">n</kbd></a>
 </div>
 <div class="box" class:dense bind:this={box} bind:clientHeight={room} onscroll={() => (top = box!.scrollTop)}>
@@ -365,9 +365,7 @@
     }
   }
   @media (max-width: 699px) {
-    .upload,
-    .attributes,
-    .new {
+    .new kbd {
       display: none;
     }
     .box.dense {

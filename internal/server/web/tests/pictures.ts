@@ -57,6 +57,7 @@ test('the console', async ({ page }) => {
   await expect(page.getByRole('row', { name: /^demo-3/ }).getByRole('cell').nth(1)).not.toHaveText('0')
   await expect(async () => {
     await page.getByRole('button', { name: 'Check again' }).click()
+    await expect(page.getByRole('button', { name: 'Check again' })).toBeEnabled()
     await expect(page.getByText(/^all 4 partitions are owned, by .*demo-3/)).toBeVisible({ timeout: 3000 })
   }).toPass()
   await expect(page.getByText(/^no message.* since the nodes joined/)).toBeVisible()

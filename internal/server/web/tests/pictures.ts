@@ -58,6 +58,7 @@ test('the console', async ({ page }) => {
   await expect(async () => {
     await page.getByRole('button', { name: 'Check again' }).click()
     await expect(page.getByRole('button', { name: 'Check again' })).toBeEnabled()
+    await expect(page.getByText('0 errors, 0 warnings')).toBeVisible({ timeout: 3000 })
     await expect(page.getByText(/^all 4 partitions are owned, by .*demo-3/)).toBeVisible({ timeout: 3000 })
   }).toPass()
   await expect(page.getByText(/^no message.* since the nodes joined/)).toBeVisible()

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math"
 	"runtime"
@@ -194,15 +195,12 @@ func TestFindFollowsChanges(t *testing.T) {
 	}
 }
 
+var customersFlag = flag.Int("customers", 5000, "stored customers of BenchmarkFind")
+
 // BenchmarkFind searches for stored customers by one of two indexed traits, through NATS. It also reports the
 // time to build the index and its size.
 func BenchmarkFind(b *testing.B) {
-	for _, customers := range []int{50_000, 1_000_000} {
-		b.Run(fmt.Sprint("customers=", customers), func(b *testing.B) { benchmarkFind(b, customers) })
-	}
-}
-
-func benchmarkFind(b *testing.B, customers int) {
+	customers := *customersFlag
 	must := func(err error) {
 		b.Helper()
 		if err != nil {

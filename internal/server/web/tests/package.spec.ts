@@ -227,6 +227,15 @@ test('the server client looks up any key', async () => {
   await expect.poll(() => onServer(members)).toEqual({ result: [true, false, false], stderr: '' })
 })
 
+test('a cookie that names a user finds nothing', async () => {
+  const key = randomUUID()
+  node.run('publish', key, '{"event": "Product Viewed"}')
+  const usher = `createServerClient(${JSON.stringify({ url: node.console, token, timeout: 60_000 })})`
+  const found = `Promise.all(${JSON.stringify([key, { anonymousId: key }])}.map(async (visitor) =>
+    (await ${usher}.lookUp(visitor, { audiences: ['hesitating'] })).audiences))`
+  await expect.poll(() => onServer(found)).toEqual({ result: [['hesitating'], []], stderr: '' })
+})
+
 test('the server client reports no membership after a failure, and warns once', async () => {
   const failures: [url: string, timeout: number, warning: string][] = [
     [await listen(() => {}), 200, 'timeout'],

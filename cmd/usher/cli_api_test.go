@@ -212,7 +212,7 @@ func TestAPIAddressAndToken(t *testing.T) {
 	huge := write(t, "huge.yaml", bigCartText+"# "+strings.Repeat("x", admin.FilesMax/2)+"\n")
 	for _, tt := range []struct{ token, args, code, want string }{
 		{token, "get" + secure + "/usher/", "exit 0", "big-cart"},
-		{token, "get destinaton/" + secure + "/usher/", "exit 1", "no such kind"},
+		{token, "get receiver/" + secure + "/usher/", "exit 1", "no such kind"},
 		{token, "members big-cart" + secure + "/usher", "exit 0", "key,since"},
 		{"wrong", "get --api-token-file " + write(t, "token", token) + " --api " + i.http, "exit 0", "big-cart"},
 		{"wrong", "get --api " + i.http, "exit 1", "token was refused"},

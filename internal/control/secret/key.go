@@ -142,7 +142,7 @@ func createKeyFile(path string) error {
 	}
 	defer func() { _ = os.Remove(file.Name()) }() // the link keeps the contents
 	_, err = file.WriteString(rand.Text() + rand.Text() + "\n")
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}
 	if err := os.Link(file.Name(), path); err != nil && !errors.Is(err, fs.ErrExist) {

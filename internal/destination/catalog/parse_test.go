@@ -46,12 +46,12 @@ func TestEveryField(t *testing.T) {
 		},
 	}
 	for _, src := range []string{"destination: crm\n" + everyField, string(catalog.Marshal(want))} {
-		if got, err := catalog.Parse("f.yaml", []byte(src)); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := catalog.Parse("f.yaml", []byte(src)); err != nil || !reflect.DeepEqual(got, want) { //nolint:govet // only Store can hold an error, and it is nil
 			t.Errorf("got %+v (%v) from %s", got, err, src)
 		}
 	}
 	all, err := catalog.ParseWebhooks("f.yaml", []byte("crm:\n  "+strings.ReplaceAll(everyField, "\n", "\n  ")))
-	if err != nil || !reflect.DeepEqual(all, []preset.Config{want}) {
+	if err != nil || !reflect.DeepEqual(all, []preset.Config{want}) { //nolint:govet // only Store can hold an error, and it is nil
 		t.Errorf("got %+v (%v) from the webhooks file", all, err)
 	}
 }
@@ -159,7 +159,7 @@ mail: &mail
 		{Name: "2024", To: "http", Mode: preset.Mirror, URL: address, Secrets: []string{"whsec_${TAIL}"}, Audience: "2024", Attempts: 3},
 		{Name: "mail", To: "http", Mode: preset.Mirror, URL: address, Secrets: []string{"${EMPTY}"}, Body: "segment"},
 	}
-	if err != nil || !reflect.DeepEqual(all, want) {
+	if err != nil || !reflect.DeepEqual(all, want) { //nolint:govet // only Store can hold an error, and it is nil
 		t.Fatalf("got %+v (%v)", all, err)
 	}
 	env := map[string]string{"EMPTY": "", "TAIL": "c2VjcmV0"}

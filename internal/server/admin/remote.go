@@ -170,7 +170,7 @@ func (r *Remote) store(ctx context.Context, request *Request, change Change, pla
 		if err != nil {
 			return err
 		}
-		defer response.Body.Close()
+		defer func() { _ = response.Body.Close() }() // it is only read
 		return decode(response.Body, &result)
 	})
 	switch {
@@ -247,7 +247,7 @@ func (r *Remote) Export(ctx context.Context, request export.Request, to io.Write
 	if err != nil {
 		return nil, err
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }() // it is only read
 	if response.Header.Get("Content-Disposition") == "" {
 		return nil, fmt.Errorf("%w: it is not an export", ErrNotAPI)
 	}
@@ -283,7 +283,7 @@ func (r *Remote) Lift(ctx context.Context, key membership.AudienceKey, progress 
 	if err != nil {
 		return nil, err
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }() // it is only read
 	for lines := json.NewDecoder(response.Body); ; {
 		var line struct {
 			Progress *measure.Progress
@@ -319,7 +319,7 @@ func (r *Remote) read(ctx context.Context, method, path string, body, out any) e
 	if err != nil {
 		return err
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }() // it is only read
 	return decode(response.Body, out)
 }
 
@@ -367,7 +367,7 @@ func (r *Remote) send(ctx context.Context, method, path string, body any) (*http
 	if response.StatusCode == http.StatusOK {
 		return response, nil
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }() // it is only read
 	return nil, responseError(response)
 }
 

@@ -23,6 +23,7 @@ theme:
 
 markdown_extensions:
   - tables
+  - sane_lists
   - pymdownx.highlight
   - toc:
       permalink: true

@@ -175,3 +175,52 @@ func (e *Evaluator) HasStaleDecision() bool {
 		return e.stale(rec.decision) || e.anyStale(e.set.decisions[rec.decision].targets)
 	})
 }
+
+// TraitFilter reads stored states without the traits that a change of rule set cannot depend on, which are most of a
+// stored customer. Such a state must not be saved. The zero value is ready to use.
+type TraitFilter struct {
+	from, to *RuleSet
+	traits   Traits
+	reduced  SnapshotWriter
+}
+
+// Reader returns a reader of a state for a change. The state that it reads is valid until the next call.
+func (f *TraitFilter) Reader(state []byte, from, to *RuleSet) *SnapshotReader {
+	f.from, f.to = from, to
+	return &SnapshotReader{src: state, filter: f}
+}
+
+// Reduced returns the encoded state that was last read, without the omitted traits.
+func (f *TraitFilter) Reduced() []byte { return f.reduced.out }
+
+// read reads the list of traits. It keeps all up to the first from a server, for [State.HasServerTraits].
+func (f *TraitFilter) read(r *SnapshotReader) Traits {
+	w, fromServer := &f.reduced, false
+	w.out, f.traits = append(w.out[:0], r.src[:r.at]...), f.traits[:0]
+	for n := r.List(); n > 0 && r.err == nil; n-- {
+		if !fromServer || !f.skip(r) {
+			t := readTrait(r, true)
+			f.traits, fromServer = append(f.traits, t), fromServer || t.fromServer()
+		}
+	}
+	w.List(len(f.traits))
+	for i := range f.traits {
+		f.traits[i].writeTrait(w)
+	}
+	w.out = append(w.out, r.rest()...)
+	return f.traits
+}
+
+// skip skips the next trait if neither rule set reads it and it has no optional field, and reports whether it did.
+func (f *TraitFilter) skip(r *SnapshotReader) bool {
+	start := r.at
+	fields, name := r.List(), r.Binary()
+	if r.err == nil && (fields != traitFields || f.from.traits.byName[string(name)] != nil || f.to.traits.byName[string(name)] != nil) {
+		r.at = start
+		return false
+	}
+	r.skipPlain()
+	r.Bool()
+	new(position).read(r)
+	return true
+}

@@ -317,6 +317,10 @@ func readTrait(r *SnapshotReader, mayHide bool) trait {
 }
 
 func (s *State) readTraits(r *SnapshotReader) {
+	if r.filter != nil {
+		s.Traits = r.filter.read(r)
+		return
+	}
 	n := r.List()
 	if n > 0 {
 		s.Traits = make(Traits, 0, n)

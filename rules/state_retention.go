@@ -45,8 +45,10 @@ func (s *State) NeededUntil(rs *RuleSet, quiet int64) int64 {
 
 // HasServerTraits reports whether a trait has a value that did not come with a public key.
 func (s *State) HasServerTraits() bool {
-	return slices.ContainsFunc(s.Traits, func(t trait) bool { return !t.public && t.value != nil })
+	return slices.ContainsFunc(s.Traits, func(t trait) bool { return t.fromServer() })
 }
+
+func (t *trait) fromServer() bool { return !t.public && t.value != nil }
 
 // Dismiss returns an exit for each membership, in the order of evaluation. The exits have
 // no reasons. The caller reads their data, and then calls [Evaluator.Forget].

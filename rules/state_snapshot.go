@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -26,10 +26,15 @@ type SnapshotWriter struct {
 }
 
 // NewSnapshotWriter returns a writer that appends to dst.
-func NewSnapshotWriter(dst []byte) *SnapshotWriter {
-	w := &SnapshotWriter{out: dst}
-	w.enc = msgpack.NewEncoder(appender{w})
-	return w
+func NewSnapshotWriter(dst []byte) *SnapshotWriter { return &SnapshotWriter{out: dst} }
+
+// encoder returns the library's encoder. A sweep reads and writes every stored snapshot, and the library takes
+// several calls for each value, so the writer and the reader handle the most frequent forms themselves.
+func (w *SnapshotWriter) encoder() *msgpack.Encoder {
+	if w.enc == nil {
+		w.enc = msgpack.NewEncoder(appender{w})
+	}
+	return w.enc
 }
 
 // appender is the encoder's output. It cannot fail, so the encoder's errors are ignored.
@@ -49,19 +54,59 @@ func (a appender) WriteByte(c byte) error {
 func (w *SnapshotWriter) Bytes() []byte { return w.out }
 
 // List begins a list of n values.
-func (w *SnapshotWriter) List(n int) { _ = w.enc.EncodeArrayLen(n) }
+func (w *SnapshotWriter) List(n int) {
+	if uint(n) <= uint(msgpcode.FixedArrayMask) {
+		w.out = append(w.out, msgpcode.FixedArrayLow|byte(n))
+		return
+	}
+	_ = w.encoder().EncodeArrayLen(n)
+}
 
 // Int writes an integer.
-func (w *SnapshotWriter) Int(n int64) { _ = w.enc.EncodeInt(n) }
+func (w *SnapshotWriter) Int(n int64) {
+	if n >= 0 {
+		w.Uint(uint64(n))
+		return
+	}
+	_ = w.encoder().EncodeInt(n)
+}
 
 // Uint writes an unsigned integer.
-func (w *SnapshotWriter) Uint(n uint64) { _ = w.enc.EncodeUint(n) }
+func (w *SnapshotWriter) Uint(n uint64) {
+	switch {
+	case n <= math.MaxInt8:
+		w.out = append(w.out, byte(n))
+	case n <= math.MaxUint8:
+		w.out = append(w.out, msgpcode.Uint8, byte(n))
+	case n <= math.MaxUint16:
+		w.out = binary.BigEndian.AppendUint16(append(w.out, msgpcode.Uint16), uint16(n))
+	case n <= math.MaxUint32:
+		w.out = binary.BigEndian.AppendUint32(append(w.out, msgpcode.Uint32), uint32(n))
+	default:
+		w.out = binary.BigEndian.AppendUint64(append(w.out, msgpcode.Uint64), n)
+	}
+}
 
 // Bool writes a boolean.
-func (w *SnapshotWriter) Bool(b bool) { _ = w.enc.EncodeBool(b) }
+func (w *SnapshotWriter) Bool(b bool) {
+	code := msgpcode.False
+	if b {
+		code = msgpcode.True
+	}
+	w.out = append(w.out, code)
+}
 
 // Text writes a string.
-func (w *SnapshotWriter) Text(s string) { _ = w.enc.EncodeString(s) }
+func (w *SnapshotWriter) Text(s string) {
+	if len(s) <= int(msgpcode.FixedStrMask) {
+		w.out = append(append(w.out, msgpcode.FixedStrLow|byte(len(s))), s...)
+		return
+	}
+	_ = w.encoder().EncodeString(s)
+}
+
+// Binary writes a byte string.
+func (w *SnapshotWriter) Binary(b []byte) { _ = w.encoder().EncodeBytes(b) }
 
 // Plain writes a value of one of encoding/json's types.
 func (w *SnapshotWriter) Plain(x any) {
@@ -69,34 +114,35 @@ func (w *SnapshotWriter) Plain(x any) {
 	case bool:
 		w.Bool(x)
 	case float64:
-		_ = w.enc.EncodeFloat64(x)
+		w.out = binary.BigEndian.AppendUint64(append(w.out, msgpcode.Double), math.Float64bits(x))
 	case string:
 		w.Text(x)
 	case json.Number:
-		_ = w.enc.EncodeBytes([]byte(x))
+		w.Binary([]byte(x))
 	case []any:
 		w.List(len(x))
 		for _, y := range x {
 			w.Plain(y)
 		}
 	case map[string]any:
-		_ = w.enc.EncodeMapLen(len(x))
+		_ = w.encoder().EncodeMapLen(len(x))
 		for _, k := range slices.Sorted(maps.Keys(x)) {
 			w.Text(k)
 			w.Plain(x[k])
 		}
 	default:
-		_ = w.enc.EncodeNil()
+		_ = w.encoder().EncodeNil()
 	}
 }
 
 // SnapshotReader reads the output of a [SnapshotWriter]. After the first error, every method returns zero. It
 // checks lengths against the remaining input, so it allocates in proportion to the input.
 type SnapshotReader struct {
-	dec *msgpack.Decoder
-	src *bytes.Reader
-	all []byte // what src reads
-	err error
+	src    []byte
+	at     int // offset of the next value; the end of src after an error
+	err    error
+	dec    *libraryDecoder // nil until a rare form needs it
+	filter *TraitFilter    // nil if all traits are read
 	// lenient skips conditions and audiences that the rule set does not have.
 	lenient    bool
 	signatures map[uint64]uint64 // by id, of a transfer's conditions
@@ -104,10 +150,7 @@ type SnapshotReader struct {
 }
 
 // NewSnapshotReader returns a reader of src.
-func NewSnapshotReader(src []byte) *SnapshotReader {
-	r := bytes.NewReader(src)
-	return &SnapshotReader{dec: msgpack.NewDecoder(r), src: r, all: src}
-}
+func NewSnapshotReader(src []byte) *SnapshotReader { return &SnapshotReader{src: src} }
 
 // Err returns the first error, which wraps [ErrSnapshot].
 func (r *SnapshotReader) Err() error { return r.err }
@@ -115,42 +158,56 @@ func (r *SnapshotReader) Err() error { return r.err }
 // Fail sets the reader's error, unless it has one.
 func (r *SnapshotReader) Fail(format string, args ...any) {
 	if r.err == nil {
-		at := r.src.Size() - int64(r.src.Len())
-		r.err = fmt.Errorf("%w: %s at byte %d", ErrSnapshot, fmt.Sprintf(format, args...), at)
+		r.err, r.at = fmt.Errorf("%w: %s at byte %d", ErrSnapshot, fmt.Sprintf(format, args...), r.at), len(r.src)
 	}
 }
 
 // End fails unless everything was read, and returns Err.
 func (r *SnapshotReader) End() error {
-	if r.src.Len() > 0 {
+	if r.More() {
 		r.Fail("trailing data")
 	}
 	return r.err
 }
 
-func read[T any](r *SnapshotReader, decode func() (T, error)) T {
+type libraryDecoder struct {
+	msgpack.Decoder
+	in bytes.Reader
+}
+
+// read decodes the next value with the library.
+func read[T any](r *SnapshotReader, decode func(*msgpack.Decoder) (T, error)) T {
 	var zero T
 	if r.err != nil {
 		return zero
 	}
-	x, err := decode()
-	if err != nil {
+	if r.dec == nil {
+		r.dec = new(libraryDecoder)
+		r.dec.Reset(&r.dec.in)
+	}
+	r.dec.in.Reset(r.rest())
+	x, err := decode(&r.dec.Decoder)
+	if r.at = len(r.src) - r.dec.in.Len(); err != nil {
 		r.Fail("%v", err)
 		return zero
 	}
 	return x
 }
 
-// rest returns the unread bytes, or none after an error. The most frequent values are decoded from them, because
-// a sweep reads every stored snapshot, and the decoder takes several calls for each value.
-func (r *SnapshotReader) rest() []byte {
-	if r.err != nil {
-		return nil
-	}
-	return r.all[len(r.all)-r.src.Len():]
-}
+// More reports whether any input is left.
+func (r *SnapshotReader) More() bool { return r.at < len(r.src) }
 
-func (r *SnapshotReader) skip(n int) { _, _ = r.src.Seek(int64(n), io.SeekCurrent) } // n is not negative
+// rest returns the unread bytes.
+func (r *SnapshotReader) rest() []byte { return r.src[r.at:] }
+
+// peek returns the first byte of the next value.
+func (r *SnapshotReader) peek() byte {
+	if r.at < len(r.src) {
+		return r.src[r.at]
+	}
+	r.Fail("EOF")
+	return 0
+}
 
 // unsigned reads an unsigned integer, if a complete one comes next.
 func (r *SnapshotReader) unsigned() (n uint64, ok bool) {
@@ -158,6 +215,8 @@ func (r *SnapshotReader) unsigned() (n uint64, ok bool) {
 	switch b := r.rest(); {
 	case len(b) > 0 && b[0] <= msgpcode.PosFixedNumHigh:
 		n = uint64(b[0])
+	case len(b) > 1 && b[0] == msgpcode.Uint8:
+		n, size = uint64(b[1]), 1
 	case len(b) > 2 && b[0] == msgpcode.Uint16:
 		n, size = uint64(binary.BigEndian.Uint16(b[1:])), 2
 	case len(b) > 4 && b[0] == msgpcode.Uint32:
@@ -167,14 +226,19 @@ func (r *SnapshotReader) unsigned() (n uint64, ok bool) {
 	default:
 		return 0, false
 	}
-	r.skip(1 + size)
+	r.at += 1 + size
 	return n, true
 }
 
 // List reads the length of a list.
 func (r *SnapshotReader) List() int {
-	n := read(r, r.dec.DecodeArrayLen)
-	if n < 0 || n > r.src.Len() {
+	var n int
+	if c := r.peek(); msgpcode.IsFixedArray(c) {
+		n, r.at = int(c&msgpcode.FixedArrayMask), r.at+1
+	} else {
+		n = read(r, (*msgpack.Decoder).DecodeArrayLen)
+	}
+	if n < 0 || n > len(r.rest()) {
 		r.Fail("a list longer than what is left")
 		return 0
 	}
@@ -190,7 +254,7 @@ func (r *SnapshotReader) Fields(n int) {
 
 // listFollows reports whether a list comes next.
 func (r *SnapshotReader) listFollows() bool {
-	return isList(read(r, r.dec.PeekCode))
+	return isList(r.peek())
 }
 
 // Int reads an integer.
@@ -198,7 +262,7 @@ func (r *SnapshotReader) Int() int64 {
 	if n, ok := r.unsigned(); ok {
 		return int64(n)
 	}
-	return read(r, r.dec.DecodeInt64)
+	return read(r, (*msgpack.Decoder).DecodeInt64)
 }
 
 // Uint reads an unsigned integer.
@@ -206,7 +270,7 @@ func (r *SnapshotReader) Uint() uint64 {
 	if n, ok := r.unsigned(); ok {
 		return n
 	}
-	return read(r, r.dec.DecodeUint64)
+	return read(r, (*msgpack.Decoder).DecodeUint64)
 }
 
 // Count reads an integer from 0 to limit.
@@ -220,26 +284,48 @@ func (r *SnapshotReader) Count(limit int64) int64 {
 }
 
 // Bool reads a boolean.
-func (r *SnapshotReader) Bool() bool { return read(r, r.dec.DecodeBool) }
+func (r *SnapshotReader) Bool() bool {
+	if c := r.peek(); c == msgpcode.True || c == msgpcode.False {
+		r.at++
+		return c == msgpcode.True
+	}
+	return read(r, (*msgpack.Decoder).DecodeBool)
+}
 
 // Text reads a string.
-func (r *SnapshotReader) Text() string {
-	n := read(r, r.dec.DecodeBytesLen)
-	if n < 0 || n > r.src.Len() {
+func (r *SnapshotReader) Text() string { return string(r.Binary()) }
+
+// Binary reads a string or a byte string, without copying it.
+func (r *SnapshotReader) Binary() []byte {
+	b, whole := r.BinaryPrefix()
+	if !whole {
 		r.Fail("a string longer than what is left")
-		return ""
+		return nil
 	}
-	if r.err != nil || n == 0 {
-		return ""
+	return b
+}
+
+// BinaryPrefix is [SnapshotReader.Binary] for input that may be truncated. It returns as much as there is.
+func (r *SnapshotReader) BinaryPrefix() (b []byte, whole bool) {
+	var n int
+	switch c, rest := r.peek(), r.rest(); {
+	case msgpcode.IsFixedString(c):
+		n, r.at = int(c&msgpcode.FixedStrMask), r.at+1
+	case len(rest) > 1 && (c == msgpcode.Str8 || c == msgpcode.Bin8):
+		n, r.at = int(rest[1]), r.at+2
+	case len(rest) > 2 && c == msgpcode.Bin16:
+		n, r.at = int(binary.BigEndian.Uint16(rest[1:])), r.at+3
+	default:
+		n = read(r, (*msgpack.Decoder).DecodeBytesLen)
 	}
-	text := string(r.rest()[:n])
-	r.skip(n)
-	return text
+	b = r.rest()[:min(max(n, 0), len(r.rest()))]
+	r.at += len(b)
+	return slices.Clip(b), len(b) == n && r.err == nil
 }
 
 // Plain reads a value of one of encoding/json's types, with at most depth levels.
 func (r *SnapshotReader) Plain(depth int) any {
-	c := read(r, r.dec.PeekCode)
+	c := r.peek()
 	switch {
 	case r.err != nil:
 		return nil
@@ -247,12 +333,13 @@ func (r *SnapshotReader) Plain(depth int) any {
 		r.Fail("nested too deep")
 		return nil
 	case c == msgpcode.Nil:
-		read(r, func() (struct{}, error) { return struct{}{}, r.dec.DecodeNil() })
+		r.at++
 		return nil
 	case c == msgpcode.True || c == msgpcode.False:
 		return r.Bool()
-	case c == msgpcode.Double:
-		return read(r, r.dec.DecodeFloat64)
+	case c == msgpcode.Double && len(r.rest()) > 8:
+		r.at += 9
+		return math.Float64frombits(binary.BigEndian.Uint64(r.src[r.at-8:]))
 	case msgpcode.IsString(c):
 		return r.Text()
 	case msgpcode.IsBin(c):
@@ -264,6 +351,18 @@ func (r *SnapshotReader) Plain(depth int) any {
 	default:
 		r.Fail("not a plain value")
 		return nil
+	}
+}
+
+// skipPlain is Plain without the cost of building the usual values.
+func (r *SnapshotReader) skipPlain() {
+	switch c := r.peek(); {
+	case msgpcode.IsString(c):
+		r.Binary()
+	case c == msgpcode.Double && len(r.rest()) > 8:
+		r.at += 9
+	default:
+		r.Plain(depthMax)
 	}
 }
 
@@ -287,8 +386,8 @@ func (r *SnapshotReader) plainList(depth int) any {
 }
 
 func (r *SnapshotReader) plainObject(depth int) any {
-	n := read(r, r.dec.DecodeMapLen)
-	if n < 0 || n > r.src.Len() {
+	n := read(r, (*msgpack.Decoder).DecodeMapLen)
+	if n < 0 || n > len(r.rest()) {
 		r.Fail("a map longer than what is left")
 		return nil
 	}

@@ -1,11 +1,7 @@
 package partition
 
 import (
-	"bytes"
-	"fmt"
 	"slices"
-
-	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -49,32 +45,22 @@ const envelopeMax = 42
 
 // EncodeTransfer writes the payload of a transfer message, as MessagePack.
 func EncodeTransfer(t *Transfer) []byte {
-	b := bytes.NewBuffer(make([]byte, 0, envelopeMax+len(t.Payload)))
-	e := msgpack.GetEncoder()
-	defer msgpack.PutEncoder(e)
-	e.Reset(b)
-	e.UseCompactInts(true)
-	must(e.EncodeArrayLen(5))
-	must(e.EncodeInt(int64(t.Sender)))
-	must(e.EncodeInt(t.Position.At))
-	must(e.EncodeUint(t.Position.Seq))
-	must(e.EncodeInt(int64(t.Position.Order)))
-	must(e.EncodeBytes(t.Payload))
-	return b.Bytes()
+	w := rules.NewSnapshotWriter(make([]byte, 0, envelopeMax+len(t.Payload)))
+	w.List(5)
+	w.Int(int64(t.Sender))
+	writePosition(w, t.Position)
+	w.Binary(t.Payload)
+	return w.Bytes()
 }
 
 // DecodeTransfer reads the payload of a transfer message. The error is a
 // *[membership.Rejection].
 func DecodeTransfer(payload []byte) (*Transfer, error) {
-	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(payload))}
-	if n := d.arrayLen(); n != 5 {
-		d.fail(fmt.Errorf("%d fields, expected 5", n))
-	}
-	t := &Transfer{Sender: int(d.int())}
-	t.Position = membership.Position{At: d.int(), Seq: d.uint(), Order: int(d.int())}
-	t.Payload = d.bytes(len(payload))
-	if d.err != nil {
-		return nil, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: "transfer: " + d.err.Error()}
+	r := rules.NewSnapshotReader(payload)
+	r.Fields(5)
+	t := &Transfer{Sender: int(r.Int()), Position: readPosition(r), Payload: slices.Clone(r.Binary())}
+	if r.Err() != nil {
+		return nil, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: "transfer: " + problemOf(r)}
 	}
 	return t, nil
 }

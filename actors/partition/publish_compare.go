@@ -1,13 +1,11 @@
 package partition
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
-	"github.com/vmihailenco/msgpack/v5"
-
 	"github.com/usher-audiences/usher/actors/internal/keyindex"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -83,11 +81,11 @@ func (c *Comparison) registers(key membership.UserKey, first int64) (open []Regi
 // Snapshot compares a key's stored snapshot, which may be truncated before the state. An undecodable one
 // disagrees.
 func (c *Comparison) Snapshot(key membership.UserKey, data []byte) {
-	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(data))}
-	s := d.upToState(len(data))
+	in := rules.NewSnapshotReader(data)
+	s := readUpToState(in)
 	first, _ := c.open.Delete(string(key))
 	open := c.registers(key, first)
-	if d.err == nil {
+	if in.Err() == nil {
 		held := 0
 		for _, r := range s.Registers {
 			if r.Kind != membership.Entered {

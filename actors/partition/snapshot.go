@@ -1,12 +1,12 @@
 package partition
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
-	"github.com/vmihailenco/msgpack/v5"
-
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -55,9 +55,9 @@ type Register struct {
 // to the checkpoint. Any later message finds the state expired and resets it, on any owner, with or without
 // the snapshot. The caller must delete by revision, so that a newer snapshot stays.
 func Forgettable(snapshot []byte, stored *Checkpoint, silent audience.Millis) bool {
-	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(snapshot))}
-	s := d.head()
-	return d.err == nil && s.Silent <= stored.LogTime-int64(silent)
+	r := rules.NewSnapshotReader(snapshot)
+	s := readHead(r)
+	return r.Err() == nil && s.Silent <= stored.LogTime-int64(silent)
 }
 
 // ErrSnapshot is returned when a snapshot record cannot be decoded.
@@ -82,223 +82,144 @@ const (
 
 // EncodeSnapshot writes a record.
 func EncodeSnapshot(s *Snapshot) []byte {
-	var b bytes.Buffer
-	b.Grow(64 + 64*len(s.Registers) + len(s.State))
-	e := msgpack.NewEncoder(&b)
-	e.UseCompactInts(true)
-	must(e.EncodeArrayLen(snapshotFields))
-	must(e.EncodeInt(snapshotVersion))
-	must(e.EncodeInt(int64(s.Evaluation)))
-	must(e.EncodeInt(s.Next))
-	must(e.EncodeUint(s.Revision))
-	must(e.EncodeInt(s.Silent))
-	must(e.EncodeInt(s.AppliedAt))
-	must(e.EncodeUint(s.AppliedSeq))
-	must(e.EncodeUint(s.Losses))
-	must(e.EncodeInt(s.Life))
-	must(e.EncodeArrayLen(len(s.Registers)))
+	w := rules.NewSnapshotWriter(make([]byte, 0, 64+64*len(s.Registers)+len(s.State)+len(s.Trail)))
+	w.List(snapshotFields)
+	w.Int(snapshotVersion)
+	w.Int(int64(s.Evaluation))
+	w.Int(s.Next)
+	w.Uint(s.Revision)
+	w.Int(s.Silent)
+	w.Int(s.AppliedAt)
+	w.Uint(s.AppliedSeq)
+	w.Uint(s.Losses)
+	w.Int(s.Life)
+	w.List(len(s.Registers))
 	for i := range s.Registers {
-		encodeRegister(e, &s.Registers[i])
+		writeRegister(w, &s.Registers[i])
 	}
-	must(e.EncodeBytes(s.State))
+	w.Binary(s.State)
 	if len(s.Trail) > 0 {
-		must(e.EncodeBytes(s.Trail))
+		w.Binary(s.Trail)
 	}
-	return b.Bytes()
+	return w.Bytes()
 }
 
-func encodeRegister(e *msgpack.Encoder, r *Register) {
-	must(e.EncodeArrayLen(registerFields))
-	must(e.EncodeString(string(r.Audience)))
-	must(e.EncodeBool(r.Shadow))
-	must(e.EncodeUint(r.Sequence))
-	must(e.EncodeUint(r.N))
-	must(e.EncodeUint(uint64(r.Kind)))
-	must(e.EncodeInt(r.Position.At))
-	must(e.EncodeUint(r.Position.Seq))
-	must(e.EncodeInt(int64(r.Position.Order)))
-	must(e.EncodeString(string(r.Cause)))
+func writeRegister(w *rules.SnapshotWriter, r *Register) {
+	w.List(registerFields)
+	w.Text(string(r.Audience))
+	w.Bool(r.Shadow)
+	w.Uint(r.Sequence)
+	w.Uint(r.N)
+	w.Uint(uint64(r.Kind))
+	writePosition(w, r.Position)
+	w.Text(string(r.Cause))
 }
 
-// must asserts that a write to a bytes.Buffer succeeded.
-func must(err error) {
-	if err != nil {
-		panic(fmt.Sprintf("partition: encoding a snapshot to memory: %v", err))
-	}
+func writePosition(w *rules.SnapshotWriter, p membership.Position) {
+	w.Int(p.At)
+	w.Uint(p.Seq)
+	w.Int(int64(p.Order))
 }
 
 // DecodeSnapshot reads a record. The error wraps [ErrSnapshot].
 func DecodeSnapshot(data []byte) (*Snapshot, error) {
-	rest := bytes.NewReader(data)
-	d := decoder{Decoder: msgpack.NewDecoder(rest)}
-	s := d.upToState(len(data))
-	s.State = d.bytes(len(data))
-	if d.err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrSnapshot, d.err)
+	r := rules.NewSnapshotReader(data)
+	s := readUpToState(r)
+	if s.State = slices.Clone(r.Binary()); r.Err() != nil {
+		return nil, snapshotError(r)
 	}
-	if rest.Len() > 0 {
-		if s.Trail = d.bytes(rest.Len()); d.err != nil {
-			s.Trail = nil // an undecodable trail counts as missing
-		}
+	if r.More() {
+		s.Trail = slices.Clone(r.Binary()) // an undecodable trail counts as missing
 	}
-	return s, nil
-}
-
-// upToState reads the fields before the state. size is the record's length.
-func (d *decoder) upToState(size int) *Snapshot {
-	s := d.head()
-	s.AppliedAt, s.AppliedSeq, s.Losses, s.Life = d.int(), d.uint(), d.uint(), d.int()
-	if n := d.arrayLen(); n > registersMax || n > size/registerFields {
-		d.fail(fmt.Errorf("%d registers", n))
-	} else if n > 0 {
-		s.Registers = make([]Register, 0, n)
-		for range n {
-			s.Registers = append(s.Registers, d.register())
-		}
-	}
-	return s
+	return &s, nil
 }
 
 // DecodeSnapshotHead reads a record's [SnapshotHead], without Key. The error wraps [ErrSnapshot].
 func DecodeSnapshotHead(data []byte) (SnapshotHead, error) {
-	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(data))}
-	s := d.head()
-	h := SnapshotHead{Next: s.Next, Revision: s.Revision, Evaluation: s.Evaluation}
-	h.Applied.At, h.Applied.Seq, _, _ = d.int(), d.uint(), d.uint(), d.int()
-	for n := min(d.arrayLen(), registersMax); n > 0 && d.err == nil; n-- {
-		if r := d.register(); r.Kind == membership.Entered {
-			h.Members = append(h.Members, Membership{Audience: r.Audience, Shadow: r.Shadow, Since: r.Position.At})
+	r := rules.NewSnapshotReader(data)
+	s := readHead(r)
+	h := SnapshotHead{Next: s.Next, Revision: s.Revision, Evaluation: s.Evaluation, Applied: s.applied()}
+	for n := min(r.List(), registersMax); n > 0 && r.Err() == nil; n-- {
+		if x := readRegister(r); x.Kind == membership.Entered {
+			h.Members = append(h.Members, Membership{Audience: x.Audience, Shadow: x.Shadow, Since: x.Position.At})
 		}
 	}
-	if d.err != nil {
-		return SnapshotHead{}, fmt.Errorf("%w: %w", ErrSnapshot, d.err)
+	if r.Err() != nil {
+		return SnapshotHead{}, snapshotError(r)
 	}
 	return h, nil
-}
-
-// decoder keeps the first error, after which every read gives zero.
-type decoder struct {
-	*msgpack.Decoder
-	err error
-}
-
-func (d *decoder) fail(err error) {
-	if d.err == nil {
-		d.err = err
-	}
-}
-
-func (d *decoder) head() *Snapshot {
-	if n := d.arrayLen(); n != snapshotFields && d.err == nil {
-		d.fail(fmt.Errorf("%d fields, expected %d", n, snapshotFields))
-	}
-	if v := d.int(); v != snapshotVersion && d.err == nil {
-		d.fail(fmt.Errorf("version %d, expected %d", v, snapshotVersion))
-	}
-	return &Snapshot{Evaluation: int(d.int()), Next: d.int(), Revision: d.uint(), Silent: d.int()}
-}
-
-func (d *decoder) register() Register {
-	if n := d.arrayLen(); n != registerFields && d.err == nil {
-		d.fail(fmt.Errorf("register of %d fields, expected %d", n, registerFields))
-	}
-	r := Register{Audience: membership.AudienceKey(d.string()), Shadow: d.bool(), Sequence: d.uint(), N: d.uint()}
-	kind := d.uint()
-	if kind > uint64(membership.Exited) {
-		d.fail(fmt.Errorf("transition kind %d", kind))
-		kind = 0
-	}
-	r.Kind = membership.TransitionKind(kind)
-	r.Position = membership.Position{At: d.int(), Seq: d.uint(), Order: int(d.int())}
-	r.Cause = d.cause()
-	return r
-}
-
-// cause reads a cause and interns the known ones.
-func (d *decoder) cause() membership.Cause {
-	read := membership.Cause(d.string())
-	for _, known := range [...]membership.Cause{
-		membership.CauseEvent, membership.CauseTraits, membership.CauseWindow, membership.CauseSessionStart, membership.CauseSessionEnd,
-		membership.CauseDeadline, membership.CauseRuleChanged, membership.CauseMerge, membership.CauseReconciled, membership.CauseImport,
-		membership.CauseExpired, membership.CauseChanged,
-	} {
-		if read == known {
-			return known
-		}
-	}
-	return read
-}
-
-func (d *decoder) int() int64 {
-	if d.err != nil {
-		return 0
-	}
-	v, err := d.DecodeInt64()
-	d.fail(err)
-	return v
-}
-
-func (d *decoder) uint() uint64 {
-	if d.err != nil {
-		return 0
-	}
-	v, err := d.DecodeUint64()
-	d.fail(err)
-	return v
-}
-
-func (d *decoder) bool() bool {
-	if d.err != nil {
-		return false
-	}
-	v, err := d.DecodeBool()
-	d.fail(err)
-	return v
-}
-
-func (d *decoder) string() string {
-	if d.err != nil {
-		return ""
-	}
-	v, err := d.DecodeString()
-	d.fail(err)
-	return v
-}
-
-func (d *decoder) arrayLen() int {
-	if d.err != nil {
-		return 0
-	}
-	n, err := d.DecodeArrayLen()
-	d.fail(err)
-	return max(n, 0)
-}
-
-// bytes reads a byte string of at most limit bytes.
-func (d *decoder) bytes(limit int) []byte {
-	if d.err != nil {
-		return nil
-	}
-	n, err := d.DecodeBytesLen()
-	if err != nil || n < 0 || n > limit {
-		d.fail(fmt.Errorf("%d bytes of state: %w", n, errors.Join(err, ErrSnapshot)))
-		return nil
-	}
-	b := make([]byte, n)
-	d.fail(d.ReadFull(b))
-	return b
 }
 
 // DecodeSnapshotState returns the user state in a record, without copying it. If data is truncated, so is the
 // state. The error wraps [ErrSnapshot].
 func DecodeSnapshotState(data []byte) ([]byte, error) {
-	rest := bytes.NewReader(data)
-	d := decoder{Decoder: msgpack.NewDecoder(rest)}
-	d.upToState(len(data))
-	n, err := d.DecodeBytesLen()
-	if d.fail(err); d.err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrSnapshot, d.err)
+	r := rules.NewSnapshotReader(data)
+	readUpToState(r)
+	state, _ := r.BinaryPrefix()
+	if r.Err() != nil {
+		return nil, snapshotError(r)
 	}
-	state := data[len(data)-rest.Len():]
-	return state[:min(max(n, 0), len(state))], nil
+	return state, nil
+}
+
+func snapshotError(r *rules.SnapshotReader) error {
+	return fmt.Errorf("%w: %s", ErrSnapshot, problemOf(r))
+}
+
+// problemOf returns a reader's error without its mention of a rule set, which only user states depend on.
+func problemOf(r *rules.SnapshotReader) string {
+	return strings.TrimPrefix(r.Err().Error(), rules.ErrSnapshot.Error()+": ")
+}
+
+// readHead reads the fields before the membership records.
+func readHead(r *rules.SnapshotReader) Snapshot {
+	r.Fields(snapshotFields)
+	if v := r.Int(); v != snapshotVersion {
+		r.Fail("version %d, expected %d", v, snapshotVersion)
+	}
+	return Snapshot{
+		Evaluation: int(r.Int()), Next: r.Int(), Revision: r.Uint(), Silent: r.Int(),
+		AppliedAt: r.Int(), AppliedSeq: r.Uint(), Losses: r.Uint(), Life: r.Int(),
+	}
+}
+
+// readUpToState reads the fields before the state.
+func readUpToState(r *rules.SnapshotReader) Snapshot {
+	s := readHead(r)
+	if n := r.List(); n > registersMax {
+		r.Fail("%d registers", n)
+	} else if n > 0 {
+		s.Registers = make([]Register, 0, n)
+		for range n {
+			s.Registers = append(s.Registers, readRegister(r))
+		}
+	}
+	return s
+}
+
+func readRegister(r *rules.SnapshotReader) Register {
+	r.Fields(registerFields)
+	return Register{
+		Audience: membership.AudienceKey(r.Text()), Shadow: r.Bool(), Sequence: r.Uint(), N: r.Uint(),
+		Kind: membership.TransitionKind(r.Count(int64(membership.Exited))), Position: readPosition(r), Cause: readCause(r),
+	}
+}
+
+func readPosition(r *rules.SnapshotReader) membership.Position {
+	return membership.Position{At: r.Int(), Seq: r.Uint(), Order: int(r.Int())}
+}
+
+// readCause reads a cause and interns the known ones.
+func readCause(r *rules.SnapshotReader) membership.Cause {
+	read := r.Binary()
+	for _, known := range [...]membership.Cause{
+		membership.CauseEvent, membership.CauseTraits, membership.CauseWindow, membership.CauseSessionStart, membership.CauseSessionEnd,
+		membership.CauseDeadline, membership.CauseRuleChanged, membership.CauseMerge, membership.CauseReconciled, membership.CauseImport,
+		membership.CauseExpired, membership.CauseChanged,
+	} {
+		if string(read) == string(known) {
+			return known
+		}
+	}
+	return membership.Cause(read)
 }

@@ -92,18 +92,26 @@ func (s *Session) recordTraits(ev *rules.Evaluator) bool {
 // decode reads a snapshot of any revision up to that of rs, and also returns that revision.
 func decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config) (*Session, uint64, error) {
 	s := New(key, rs, cfg)
-	r := rules.NewSnapshotReader(state)
-	revision := s.readHead(r)
+	revision, err := s.read(rules.NewSnapshotReader(state))
+	if err != nil {
+		return nil, 0, err
+	}
+	return s, revision, nil
+}
+
+// read is decode into a new state.
+func (s *Session) read(r *rules.SnapshotReader) (uint64, error) {
+	rs, revision := s.set, s.readHead(r)
 	if revision > rs.Revision() {
 		r.Fail("revision %d of the rules, not %d", revision, rs.Revision())
 	}
 	s.state.Read(r, rs)
 	if err := r.End(); err != nil {
-		return nil, 0, fmt.Errorf("session %q: %w", key, err)
+		return 0, fmt.Errorf("session %q: %w", s.key, err)
 	}
 	s.lags = revision < rs.Revision()
 	s.restoreDeadline()
-	return s, revision, nil
+	return revision, nil
 }
 
 // restoreDeadline derives the next deadline, which a snapshot's state does not hold.

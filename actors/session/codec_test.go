@@ -170,3 +170,29 @@ func TestDecodeUnaffected(t *testing.T) {
 		}
 	}
 }
+
+// TestProbeReadsEveryUsedTrait changes rules that read traits indirectly. The probe omits the other traits.
+func TestProbeReadsEveryUsedTrait(t *testing.T) {
+	from := compileYAML(t, 1, "audience: x\nwhen: {event: Hi}")
+	s := session.New("u", from, session.Config{})
+	update := &rules.TraitUpdate{Key: "u", UserID: "u", Timestamp: start, Traits: map[string]any{
+		"age": 30.0, "flat.city": "Oslo", "home": map[string]any{"city": "Oslo"}, "list": []any{1.0}, "none": nil, "spent": 5.0,
+	}}
+	if _, err := s.Step(rules.NewEvaluator(), rules.Input{Kind: rules.TraitsInput, At: start, Seq: 1, Traits: update}); err != nil {
+		t.Fatal(err)
+	}
+	probe := session.NewProbe(session.Config{})
+	for when, want := range map[string]bool{
+		"{trait: home.city, eq: Oslo}":                                    false,
+		"{trait: flat.city, eq: Oslo}":                                    false,
+		"{trait: home.city, eq: Rome}":                                    true,
+		"{trait: list, exists: false}":                                    true,
+		"{attribute: s, gt: 4}\n---\nattribute: s\nvalue: {trait: spent}": false,
+		"{attribute: s, gt: 6}\n---\nattribute: s\nvalue: {trait: spent}": true,
+	} {
+		change := rules.Input{Kind: rules.RulesInput, At: start + 1, Seq: 2, Rules: compileYAML(t, 2, "audience: x\nwhen: "+when)}
+		if got := probe.Unaffected("u", s.Encode(nil), from, change); got != want {
+			t.Errorf("%s: Unaffected is %t, want %t", when, got, want)
+		}
+	}
+}

@@ -13,6 +13,8 @@ type Probe struct {
 	cfg             Config
 	ev              *rules.Evaluator
 	scratch         Scratch
+	user            Session
+	filter          rules.TraitFilter
 	stepped, loaded []byte
 }
 
@@ -23,7 +25,11 @@ func NewProbe(cfg Config) *Probe { return &Probe{cfg: cfg, ev: rules.NewEvaluato
 // leaves its deadline and its expiry as they are, and whether [DecodeUnaffected] under the new rule set gives
 // the state after the change. It reports false for an undecodable state.
 func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.RuleSet, change rules.Input) bool {
-	s, revision, err := decode(key, state, from, p.cfg)
+	s := &p.user
+	*s = Session{}
+	s.Init(key, from, p.cfg)
+	revision, err := s.read(p.filter.Reader(state, from, change.Rules))
+	state = p.filter.Reduced()
 	if err != nil || s.next <= change.At || s.lags && !s.recordTraits(p.ev) {
 		return false
 	}

@@ -1,0 +1,43 @@
+package rules
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/vmihailenco/msgpack/v5"
+)
+
+// TestSnapshotValuesAgreeWithLibrary covers both sides of each boundary between two forms.
+func TestSnapshotValuesAgreeWithLibrary(t *testing.T) {
+	t.Parallel()
+	for bit := range 64 {
+		for _, n := range []int64{1<<bit - 1, 1 << bit, -1 << bit, -1<<bit - 1} {
+			size := int(min(max(n, 0), 1<<16))
+			text, number := strings.Repeat("x", size), float64(n)/math.Pi
+			var want bytes.Buffer
+			e := msgpack.NewEncoder(&want)
+			err := errors.Join(e.EncodeInt(n), e.EncodeUint(uint64(n)), e.EncodeBool(n > 0), e.EncodeArrayLen(size),
+				e.EncodeString(text), e.EncodeBytes([]byte(text)), e.EncodeFloat64(number))
+			w := NewSnapshotWriter(nil)
+			w.Int(n)
+			w.Uint(uint64(n))
+			w.Bool(n > 0)
+			w.List(size)
+			w.Text(text)
+			w.Binary([]byte(text))
+			if w.Plain(number); err != nil || !bytes.Equal(w.Bytes(), want.Bytes()) {
+				t.Fatalf("%d: got %.40x, want %.40x (%v)", n, w.Bytes(), want.Bytes(), err)
+			}
+			for cut := range min(want.Len(), 64) {
+				r := NewSnapshotReader(want.Bytes()[:want.Len()-cut])
+				got := [...]any{r.Int(), r.Uint(), r.Bool(), r.List(), r.Text(), string(r.Binary()), r.Plain(1)}
+				if whole := r.End() == nil; whole != (cut == 0) || whole && got != [...]any{n, uint64(n), n > 0, size, text, text, number} {
+					t.Fatalf("%d without its last %d bytes: got %.20v, %v", n, cut, got, r.Err())
+				}
+			}
+		}
+	}
+}

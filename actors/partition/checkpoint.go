@@ -21,7 +21,8 @@ type checkpointer struct {
 
 	round      *round // nil between rounds
 	roundAt    int64  // when the last round began, by the wall clock
-	firstBegun bool   // firstRound has run
+	firstBegun bool   // earlyRound has requested a round
+	revision   uint64 // of the last round's position
 
 	readers []readPurpose // waiting for a read of the stored checkpoint, in order
 }
@@ -78,11 +79,18 @@ func (cp *checkpointer) spread() int64 {
 	return max(least, min(cp.m.now-cp.roundAt, int64(cp.m.cfg.RoundWait))/2)
 }
 
-// firstRound stores a log's first checkpoint as soon as a message is done, to record the evaluation version.
-// Without a checkpoint, the next owner cannot tell data loss from another version's results, and raises no
-// alarm. If RoundWorth is 0, regular rounds come soon enough.
-func (cp *checkpointer) firstRound() {
-	if !cp.firstBegun && cp.m.cfg.RoundWorth > 0 && cp.stored.Seq == 0 && cp.m.log.floor().seq > 0 {
+// earlyRound starts a round that should not wait until it is due. If RoundWorth is 0, regular rounds come soon
+// enough.
+//
+// A log's first checkpoint records the evaluation version. Without one, the next owner cannot tell data loss from
+// another version's results, and raises no alarm. And until a checkpoint passes a rule change, the next owner and
+// every preview repeat its backfill.
+func (cp *checkpointer) earlyRound() {
+	if cp.m.cfg.RoundWorth == 0 {
+		return
+	}
+	at := cp.m.log.floor()
+	if !cp.firstBegun && cp.stored.Seq == 0 && at.seq > 0 || at.revision > max(cp.revision, cp.stored.Revision) {
 		cp.firstBegun = true
 		cp.startRound()
 	}
@@ -101,7 +109,7 @@ func (cp *checkpointer) startRound() {
 		return
 	}
 	cp.round = &round{at: at, began: cp.m.now, spread: cp.spread(), count: len(cp.dirty), keys: cp.dirty}
-	cp.roundAt = cp.m.now
+	cp.roundAt, cp.revision = cp.m.now, at.revision
 	cp.dirty = nil
 	for _, e := range cp.round.keys {
 		e.queued = false

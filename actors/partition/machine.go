@@ -215,7 +215,7 @@ func (m *Machine) settle() {
 	m.eraser.pump()
 	m.eraser.pumpDropped()
 	m.reconciler.pump()
-	m.checkpoints.firstRound()
+	m.checkpoints.earlyRound()
 	m.checkpoints.pump()
 	m.merger.pump()
 	m.backfiller.pumpRecalls()

@@ -152,11 +152,8 @@ func (r *Installation) read(ctx context.Context, stream string, part streamRange
 	if err != nil {
 		return fmt.Errorf("read %s: %w", stream, err)
 	}
-	info, err := consumer.Info(ctx)
-	if err != nil {
-		return fmt.Errorf("read %s: %w", stream, err)
-	}
-	if info.NumPending == 0 {
+	defer r.release(consumer)
+	if consumer.CachedInfo().NumPending == 0 {
 		return nil
 	}
 	messages, err := consumer.Messages()
@@ -176,6 +173,14 @@ func (r *Installation) read(ctx context.Context, stream string, part streamRange
 		if err != nil || meta.NumPending == 0 {
 			return err
 		}
+	}
+}
+
+// release deletes a consumer without waiting. The client library leaves it on the server for five minutes, where it
+// counts against the stream's limit.
+func (r *Installation) release(consumer jetstream.Consumer) {
+	if info := consumer.CachedInfo(); info != nil {
+		_ = r.conn.NATS().Publish(jetstream.DefaultAPIPrefix+"CONSUMER.DELETE."+info.Stream+"."+info.Name, nil) // otherwise it expires
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
@@ -93,6 +94,29 @@ func TestPreviewOfSkippedUsers(t *testing.T) {
 	}
 	if moves := got.Moves("fans"); moves != (recorded.Moves{Members: 7, Leave: 7}) {
 		t.Errorf("got %+v, want that all 7 members leave", moves)
+	}
+}
+
+func TestReadsLeaveNoConsumer(t *testing.T) {
+	n := start(t, t.TempDir())
+	defer stop(t, n)
+	r, err := recorded.Of(t.Context(), n.Conn())
+	for i := 0; i < 20 && err == nil; i++ {
+		err = r.LogFrom(t.Context(), 0, int64(i%2)<<42, func(*recorded.Message) error { return nil }) // all messages, or none
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // they would expire after five
+	defer cancel()
+	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
+		info, err := n.Conn().NATS().RequestWithContext(ctx, "$JS.API.STREAM.INFO.LOG_0", nil)
+		if err != nil {
+			t.Fatalf("the log has more consumers than its owner's: %v", err)
+		}
+		if strings.Contains(string(info.Data), `"consumer_count":1}`) {
+			return
+		}
 	}
 }
 

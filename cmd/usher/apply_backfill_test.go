@@ -49,7 +49,7 @@ func TestBackfillLive(t *testing.T) {
 		t.Errorf("--diff over a backfill: code %d\n%s%s", same.code, same.out, same.err)
 	}
 	purgeOne(t, i.url)
-	_, said = mustRun(t, "apply", write(t, "returning.yaml", strings.Replace(returningText, "gte: 2", "gte: 3", 1)), "--nats", i.url)
+	_, said = mustRun(t, "apply", write(t, "returning.yaml", strings.Replace(returningText, "gte: 2", "gte: 3", 1)), "--yes", "--nats", i.url)
 	if !strings.Contains(said, "returning.yaml:3:1: backfill requests 1d, but the log only holds ") {
 		t.Errorf("apply does not warn of a log that was purged:\n%s", said)
 	}
@@ -138,6 +138,19 @@ func TestEditKeepsMembers(t *testing.T) {
 			if *x.Since != since {
 				t.Errorf("from %d within %s: %s left and came back", e.price, e.within, user)
 			}
+		}
+	}
+}
+
+// TestPauseReadsNoLog checks that a pause skips the warnings for which apply reads the recent events.
+func TestPauseReadsNoLog(t *testing.T) {
+	t.Parallel()
+	i := serveForTest(t)
+	mustRun(t, "publish", "ann", `{"event": "Product Viewed"}`, "--nats", i.url)
+	for _, status := range []string{"active", "paused"} {
+		_, said := mustRun(t, "apply", write(t, "a.yaml", "audience: a\nwhen: {event: Unsent}\nstatus: "+status), "--nats", i.url)
+		if strings.Contains(said, "checked against") != (status == "active") {
+			t.Errorf("status %s:\n%s", status, said)
 		}
 	}
 }

@@ -143,7 +143,9 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	if r.Documents == nil {
 		return plan, ctx.Err()
 	}
-	d.checkLog(ctx, r.Documents, plan)
+	if len(plan.Stops) == 0 && len(r.Documents.Definitions) > 0 { // a large log takes seconds, and a stop must not wait
+		d.checkLog(ctx, r.Documents, plan)
+	}
 	d.checkFit(ctx, r.Documents, planned, plan)
 	if err := d.compare(ctx, r, plan); err != nil {
 		return nil, err

@@ -180,6 +180,17 @@ func (n *Node) Drain(ctx context.Context) error {
 	return err
 }
 
+// Reconciled reports whether the node owned every partition from its start to a successful [Node.Drain],
+// and left no reconciliation unfinished.
+func (n *Node) Reconciled() bool {
+	for i := range n.stats {
+		if g := &n.stats[i]; !g.reconciled.Load() || g.takeovers.Load() != 1 || g.restarts.Load() > 0 {
+			return false
+		}
+	}
+	return true
+}
+
 // handOver asks the cluster to hand over every partition, and waits for that.
 func (n *Node) handOver(ctx context.Context) error {
 	lost := n.partitionsIn(failed)

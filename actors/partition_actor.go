@@ -308,6 +308,7 @@ func (a *partitionActor) drain(ctx actor.Context) {
 func (a *partitionActor) drained(ctx actor.Context) {
 	a.stop()
 	a.handedOver()
+	a.stats.reconciled.Store(a.machine.Status().Reconciled)
 	a.stats.set(drained)
 	a.stats.handOvers.Add(1)
 	ctx.Send(ctx.Parent(), partitionDrained{id: ctx.Self().Id})

@@ -143,6 +143,7 @@ type partitionStats struct {
 	restarts     atomic.Uint64
 	takeovers    atomic.Uint64
 	handOvers    atomic.Uint64
+	reconciled   atomic.Bool // see [partition.Status], at the last handover
 
 	members memberIndex
 	present presence

@@ -27,6 +27,7 @@ type reconciler struct {
 	saveFirst bool     // it waits for a checkpoint round that has not started
 	saveRound *round   // it waits for this round
 
+	owed       bool // no reconciliation has finished that began after the last request
 	uncompared bool // see Checkpoint.Uncompared
 }
 
@@ -99,7 +100,7 @@ func (rc *reconciler) pump() {
 func (rc *reconciler) finish(unavailable bool) {
 	r := rc.current
 	rc.current = nil
-	rc.uncompared = rc.uncompared && unavailable
+	rc.uncompared, rc.owed = rc.uncompared && unavailable, rc.requested || unavailable
 	for _, id := range r.ids {
 		rc.m.emit(Reconciled{ID: id, Ended: r.repaired, Unavailable: unavailable})
 	}
@@ -226,7 +227,7 @@ func (rc *reconciler) noteDifference(e *entry, r *memberRecord) {
 
 // request schedules a reconciliation. With saveFirst, it starts after a checkpoint round.
 func (rc *reconciler) request(saveFirst bool) {
-	rc.requested, rc.saveFirst = true, rc.saveFirst || saveFirst
+	rc.owed, rc.requested, rc.saveFirst = true, true, rc.saveFirst || saveFirst
 }
 
 // markUncompared records that another evaluation version may have written membership records.

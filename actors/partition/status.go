@@ -14,6 +14,8 @@ type Status struct {
 	Counted  bool // [Config.Moved] has been told of every member
 	Draining bool
 	Paused   bool
+	// Reconciled reports that the machine has caught up, and has finished every reconciliation that it needed.
+	Reconciled bool
 
 	Seq        uint64 // last message read
 	Goal       uint64 // the log's last message when reading began
@@ -67,8 +69,8 @@ func (m *Machine) Status() Status {
 		Running: m.phase == running, Caught: m.log.caughtUp, Counted: m.phase >= running && m.log.caughtUp && m.scanner.takeoverScan == 0,
 		Draining: m.drainer.roundsLeft > 0 || m.phase == draining || m.phase == drained, Paused: m.log.paused,
 		Seq: m.log.read.seq, Goal: m.log.goal, LogTime: m.log.read.logTime,
-		Checkpoint: m.checkpoints.stored,
-		Undone:     m.log.inFlight.len, Held: m.cache.held, Sessions: len(m.cache.entries), Packed: m.cache.packed.len,
+		Checkpoint: m.checkpoints.stored, Reconciled: m.log.caughtUp && !m.reconciler.owed,
+		Undone: m.log.inFlight.len, Held: m.cache.held, Sessions: len(m.cache.entries), Packed: m.cache.packed.len,
 		Saved: m.scanner.saved.hashes.Len(), Dirty: len(m.checkpoints.dirty), Unacknowledged: m.unacknowledged(),
 		Giving: m.merger.unstored, Deadlines: m.timers.len(), Sweeps: len(m.sweeper.queue),
 	}

@@ -49,6 +49,8 @@ type Node struct {
 	strays       atomic.Uint64 // messages that this node rejected because their subject has no valid key
 	unreadable   atomic.Uint64 // stored secrets that this node cannot decrypt
 	applyBlocked atomic.Bool   // stored resources kept the start-up definitions from being applied
+	intact       bool          // the embedded server's files were as a clean stop had left them
+	sawLoss      atomic.Bool   // the node has detected data loss
 
 	term           atomic.Pointer[memberTerm] // nil while the node is not in the cluster
 	joined         bool                       // the node has joined at least once
@@ -104,6 +106,7 @@ func (n *Node) start(ctx context.Context) error {
 	if keys.Exposed() {
 		n.log.Warn("every user of this machine can read the key of the stored secrets; run chmod 600 on it", "file", keys.File)
 	}
+	n.intact = n.config.NATS == nil && stoppedCleanly(n.config.Server.Data)
 	if err := n.connect(ctx); err != nil {
 		return err
 	}
@@ -282,6 +285,7 @@ func (n *Node) shutDown(ctx context.Context) error {
 	}
 	n.cancel()
 	n.running.Wait()
+	alone := n.server != nil && len(n.Peers()) == 1 && n.rejoins.Load() == 0
 	err := n.drain(ctx)
 	n.sending.Wait()
 	if n.services != nil {
@@ -290,10 +294,15 @@ func (n *Node) shutDown(ctx context.Context) error {
 	if n.rates != nil {
 		n.rates.stop()
 	}
-	if m := n.term.Swap(nil); m != nil {
+	m := n.term.Swap(nil)
+	if m != nil {
 		m.close()
 	}
-	return errors.Join(err, n.disconnect())
+	err = errors.Join(err, n.disconnect())
+	if err == nil && alone && m.actors.Reconciled() {
+		n.recordCleanStop()
+	}
+	return err
 }
 
 // drain hands over the partitions, unless the membership has been lost. The services keep running until other

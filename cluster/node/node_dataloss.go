@@ -2,9 +2,14 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
@@ -44,6 +49,7 @@ func (n *Node) watchStreams(ctx context.Context) {
 
 // noteDataLoss requests a reconciliation, because a stored transition is missing.
 func (n *Node) noteDataLoss() {
+	n.sawLoss.Store(true)
 	select {
 	case n.dataLost <- struct{}{}:
 	default: // already requested
@@ -70,6 +76,7 @@ func (n *Node) keepReconciled(ctx context.Context, stored *bus.Extent) {
 			if stored = now; !purged {
 				continue
 			}
+			n.sawLoss.Store(true)
 		}
 		ended, err := Reconcile(ctx, n.conn.NATS())
 		if err != nil && ctx.Err() == nil {
@@ -80,6 +87,62 @@ func (n *Node) keepReconciled(ctx context.Context, stored *bus.Extent) {
 			n.log.Info("data loss detected; all memberships were reconciled", "mended", ended)
 		}
 	}
+}
+
+// cleanStopFile, in an embedded server's data directory, has the digest of the server's files after a clean stop.
+// While they are unchanged, no message can have been lost, so a start needs no reconciliation (rule 25).
+const cleanStopFile = "clean-stop"
+
+func stoppedCleanly(data string) bool {
+	recorded, err := os.ReadFile(filepath.Join(data, cleanStopFile))
+	if err != nil {
+		return false
+	}
+	digest, err := digestStore(data, func(string) error { return nil })
+	return err == nil && digest == string(recorded)
+}
+
+// recordCleanStop writes cleanStopFile, unless the node has failed or detected data loss. The server must have
+// stopped.
+func (n *Node) recordCleanStop() {
+	if n.sawLoss.Load() || n.Err() != nil || len(n.server.Broken()) > 0 {
+		return
+	}
+	digest, err := digestStore(n.config.Server.Data, syncFile)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(n.config.Server.Data, cleanStopFile), []byte(digest), 0o600)
+	}
+	if err != nil {
+		n.log.Warn("the clean stop was not recorded, so the next start reconciles all memberships", "err", err)
+	}
+}
+
+// digestStore hashes the name, size and modification time of each of the server's message and index files, after
+// visiting it.
+func digestStore(data string, visit func(path string) error) (string, error) {
+	hash := sha256.New()
+	names, _ := fs.Glob(os.DirFS(data), "jetstream/*/streams/*/msgs/*") // the pattern is valid
+	if len(names) == 0 {
+		return "", fmt.Errorf("%s has no message files", data)
+	}
+	for _, name := range names {
+		path := filepath.Join(data, name)
+		info, err := os.Stat(path)
+		if err := errors.Join(err, visit(path)); err != nil {
+			return "", err
+		}
+		_, _ = fmt.Fprintln(hash, name, info.Size(), info.ModTime().UnixNano()) // cannot fail
+	}
+	return hex.EncodeToString(hash.Sum(nil)), nil
+}
+
+// syncFile flushes a file to disk. A stopping server flushes only those that it has open.
+func syncFile(path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
 }
 
 // reconcileTimeout bounds the reconciliation of a partition, which reads all membership records.

@@ -78,7 +78,7 @@ func (n *Node) startTerm(ctx context.Context, m *memberTerm) error {
 		Bus: m.bus, Cluster: m.member, Partitions: n.installation.Partitions,
 		SessionsMax: n.config.SessionsMax, Keep: cmp.Or(n.config.Retention.Keep, bus.KeepDefault),
 		Session:   recorded.SessionConfig(&n.installation),
-		Reconcile: n.server != nil, Now: n.conn.Now, Joined: func(ctx context.Context) error { return n.prepare(ctx, m) }, Lost: n.noteDataLoss,
+		Reconcile: n.server != nil && (!n.intact || n.joined), Now: n.conn.Now, Joined: func(ctx context.Context) error { return n.prepare(ctx, m) }, Lost: n.noteDataLoss,
 		Logger: n.log, Tracer: n.instruments.tracer, Observer: n.instruments, PublishAttributes: n.publishAttributes, PublishHeldOut: n.publishHeldOut,
 		CheckpointEvery: n.config.CheckpointEvery, RescanAfter: n.config.Retention.OwnerPause,
 	})

@@ -27,6 +27,8 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 	case partition.ReplayBegin:
 		a.node.log.Info("backfilling for a definition change", "partition", a.number, "seq", a.machine.Status().Seq)
 		a.backfill = session.NewReplay(e.Plan, e.Reach, a.node.config.Session)
+	case partition.ReplaySkipped:
+		a.backfill.Skipped(e.Key, e.At, e.MessageIDs)
 	case partition.ReplayDrop:
 		a.backfill.Drop(e.Key)
 	case partition.ReplayEnd:

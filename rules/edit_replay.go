@@ -24,7 +24,9 @@ type Replay struct {
 	decisions []replayTarget // held conditions, by decision
 	sessions  replayTarget   // the span whose sessions a new sequence needs
 	// readsTraits is set if a trait update can affect a new condition.
-	readsTraits     bool
+	readsTraits bool
+	// readsEveryEvent is set if an event that no new condition selects can affect one.
+	readsEveryEvent bool
 	forgetAnonymous audience.Millis // of the new rule set
 }
 
@@ -162,6 +164,7 @@ func (r *Replay) assignTargets(w *replayPlanner) {
 		span := slices.Index(r.Spans, length)
 		at, _ := r.Set.condition(r.to.conds[to].id)
 		r.readsTraits = r.readsTraits || r.Set.conds[at].dependsOnTraits()
+		r.readsEveryEvent = r.readsEveryEvent || r.Set.conds[at].dependsOnEveryEvent()
 		if r.Set.conds[at].spans.session > 0 {
 			r.sessions.widen(span, 0)
 		}
@@ -184,6 +187,16 @@ func (c *condition) dependsOnTraits() bool {
 	})
 }
 
+// dependsOnEveryEvent reports whether a backfilled condition reads the latest event's context, or the sessions, which
+// decide how far totals and sequences are folded.
+func (c *condition) dependsOnEveryEvent() bool {
+	switch c.leaf.(type) {
+	case *contextLeaf, *sequenceLeaf:
+		return true
+	}
+	return c.keepsTotal || c.spans.session > 0
+}
+
 // Sparse reports whether the backfill may ignore the values in trait updates, and omit the keys for which it
 // finds nothing. forget is the retention of inactive users, 0 if unlimited. If a key can expire within the
 // span, it may not: any message would then revive the key.
@@ -191,6 +204,18 @@ func (r *Replay) Sparse(reach Reach, forget audience.Millis) bool {
 	oldest := reach.Until - reach.Before(r.Spans[0]) + int64(Margin(reach.Keep)) // the change may be a margin late
 	outlasts := func(retention audience.Millis) bool { return retention == 0 || int64(retention) > oldest }
 	return !r.readsTraits && outlasts(forget) && outlasts(r.forgetAnonymous)
+}
+
+// Ignores reports whether a sparse backfill may skip an event of a key that has no state yet. The caller must still
+// record the event's messageId, and whether it names the key as a user id.
+func (r *Replay) Ignores(ev *Event) bool {
+	if r.readsEveryEvent || len(r.Spans) > 1 || ev.DedupID != "" || ev.Call == audience.Alias || r.Set.ScopeOf(ev.Key) != "" {
+		return false
+	}
+	if ev.Import != nil {
+		return ev.AnonymousID == ""
+	}
+	return !r.Set.events.selects(ev)
 }
 
 // widen assigns the longest span to a target that several conditions need.

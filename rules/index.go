@@ -82,6 +82,13 @@ type matchersByValue struct {
 	by   *valueIndex[*candidates]
 }
 
+// selects reports whether any matcher has the event's call and name.
+func (ix *eventIndex) selects(ev *Event) bool {
+	return ix.any[ev.Call] != nil || ix.named[ev.Call][ev.Name] != nil || slices.ContainsFunc(ix.lengths[ev.Call], func(n int) bool {
+		return n <= len(ev.Name) && ix.begun[ev.Call][ev.Name[:n]] != nil
+	})
+}
+
 func newEventIndex(matchers []*matcher) *eventIndex {
 	ix := &eventIndex{}
 	for _, m := range matchers {

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"fmt"
-	"hash/fnv"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules"
@@ -47,7 +46,8 @@ type backfill struct {
 	set   *rules.RuleSet
 	reach rules.Reach
 	phase backfillPhase
-	// dormant is nil unless the backfill is sparse. It does not count against ReplaysMax.
+
+	sparse  bool // see [rules.Replay.Sparse]
 	dormant dormantKeys
 
 	keyRange   hashRange
@@ -114,11 +114,8 @@ func (bf *backfiller) start(plan *rules.Replay, set *rules.RuleSet) {
 
 func (bf *backfiller) newBackfill(plan *rules.Replay, set *rules.RuleSet, reach rules.Reach) *backfill {
 	r := &backfill{
-		plan: plan, set: set, reach: reach, keyRange: hashRange{0, hashCount},
+		plan: plan, set: set, reach: reach, sparse: plan.Sparse(reach, bf.m.cfg.Forget), keyRange: hashRange{0, hashCount},
 		keys: make(map[membership.UserKey]uint64), erased: make(map[membership.UserKey]logPos),
-	}
-	if plan.Sparse(reach, bf.m.cfg.Forget) {
-		r.dormant = make(dormantKeys)
 	}
 	for key, x := range bf.m.eraser.byKey { // into a map; the order does not matter
 		r.erased[key] = x.at
@@ -155,7 +152,7 @@ func (bf *backfiller) pump() {
 	}
 	r.phase, r.keys = readingRange, make(map[membership.UserKey]uint64)
 	r.seq, r.logTime, r.accepted = 0, 0, nil
-	clear(r.dormant)
+	r.dormant = dormantKeys{}
 	bf.m.emit(ReplayBegin{Plan: r.plan, Reach: r.reach})
 	bf.readRange()
 }
@@ -245,7 +242,7 @@ func (bf *backfiller) replayMessage(msg *Message, first uint64) {
 		return
 	}
 	if _, known := r.keys[key]; !known {
-		if r.dormant.absorb(key, &in) {
+		if bf.absorb(key, &in) {
 			return
 		}
 		if key = bf.m.cache.intern(key); !bf.addKey(key, msg.Seq) {
@@ -255,7 +252,7 @@ func (bf *backfiller) replayMessage(msg *Message, first uint64) {
 	bf.m.emit(ReplayStep{Key: key, Input: in})
 }
 
-// addKey starts a key's temporary states at a message, after the trait updates that were absorbed. It returns
+// addKey starts a key's temporary states at a message, after the messages that were absorbed. It returns
 // false if that narrowed the range to exclude the key.
 func (bf *backfiller) addKey(key membership.UserKey, seq uint64) bool {
 	r := bf.current
@@ -267,56 +264,9 @@ func (bf *backfiller) addKey(key membership.UserKey, seq uint64) bool {
 		return false
 	}
 	if absorbed {
-		bf.m.emit(ReplayStep{Key: key, Input: d.input(key, bf.m.cfg.Partition)})
+		bf.wake(key, d)
 	}
 	return true
-}
-
-// dormantKeys holds the users of whom a sparse backfill has read only trait updates. After a bulk load that is
-// nearly every customer, so they get no temporary state. Their updates still matter if another message follows,
-// because a public key cannot merge a known user away. Keys are hashed, so the garbage collector skips the map.
-type dormantKeys map[uint64]dormantKey
-
-// dormantKey summarizes a user's trait updates.
-type dormantKey struct {
-	first, last uint64 // sequences
-	at          int64  // ingestion time of the last
-	eventTime   int64  // the latest
-}
-
-// dormantHash is 64-bit FNV-1a.
-func dormantHash(key membership.UserKey) uint64 {
-	hash := fnv.New64a()
-	_, _ = hash.Write([]byte(key)) // cannot fail
-	return hash.Sum64()
-}
-
-// absorb records an input if it is a server's trait update for a user id, and reports whether it did.
-func (ks dormantKeys) absorb(key membership.UserKey, in *rules.Input) bool {
-	if ks == nil || in.Kind != rules.TraitsInput || in.Traits.UserID == "" || in.Traits.Public {
-		return false
-	}
-	hash, eventTime := dormantHash(key), min(in.Traits.Timestamp, in.At)
-	d, known := ks[hash]
-	if !known {
-		d.first, d.eventTime = in.Seq, eventTime
-	}
-	ks[hash] = dormantKey{first: d.first, last: in.Seq, at: in.At, eventTime: max(d.eventTime, eventTime)}
-	return true
-}
-
-// take removes a key, and reports whether it was dormant.
-func (ks dormantKeys) take(key membership.UserKey) (dormantKey, bool) {
-	hash := dormantHash(key)
-	d, known := ks[hash]
-	delete(ks, hash)
-	return d, known
-}
-
-// input returns one update that has the effect of all.
-func (d dormantKey) input(key membership.UserKey, partition int) rules.Input {
-	update := &rules.TraitUpdate{Key: key, UserID: string(key), Timestamp: d.eventTime}
-	return rules.Input{Kind: rules.TraitsInput, At: d.at, Seq: d.last, Partition: partition, Traits: update}
 }
 
 // replayChange passes a recorded rule change to the temporary states.
@@ -358,7 +308,7 @@ func (bf *backfiller) narrow() {
 func (bf *backfiller) onReplayed(in Replayed) {
 	if r := bf.current; r != nil && r.phase == collectingResult {
 		r.result, r.keys = in.Backfill, nil
-		clear(r.dormant)
+		r.dormant = dormantKeys{}
 		r.phase = comparingCheckpoint
 		bf.m.checkpoints.read(forBackfill)
 	}
@@ -405,7 +355,7 @@ func (bf *backfiller) onRested() {
 
 // decodeFor is decode for a backfill. A sparse one skips the values of trait updates.
 func (bf *backfiller) decodeFor(r *backfill, msg *Message, in *rules.Input) (key membership.UserKey, ok bool) {
-	if r.dormant == nil || msg.Kind != TraitsMessage {
+	if !r.sparse || msg.Kind != TraitsMessage {
 		return bf.decode(r.plan.Set, msg, in)
 	}
 	u, err := rules.SkimTraits(msg.Payload, msg.Encoding, &r.scratch)
@@ -543,9 +493,7 @@ func (bf *backfiller) onErasure(x *erasure) {
 		return
 	}
 	r.erased[x.key] = x.at
-	if hash := dormantHash(x.key); r.dormant[hash].first < x.at.seq {
-		delete(r.dormant, hash)
-	}
+	r.dormant.erase(x.key, x.at.seq)
 	if first, read := r.keys[x.key]; read && first < x.at.seq {
 		delete(r.keys, x.key)
 		bf.m.emit(ReplayDrop{Key: x.key})

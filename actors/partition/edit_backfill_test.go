@@ -40,8 +40,8 @@ func TestSparseBackfill(t *testing.T) {
 		forget        audience.Millis
 		stepped, keys []membership.UserKey
 	}{
-		{"{event: Bought, within: 7d}", 0, everyone[:2], everyone[1:2]},
-		{"{all: [{trait: plan, eq: pro}, {event: Bought, within: 7d}]}", 100 * hour, everyone[:2], everyone[1:2]},
+		{"{event: Bought, within: 7d}", 0, everyone[1:2], everyone[1:2]},
+		{"{all: [{trait: plan, eq: pro}, {event: Bought, within: 7d}]}", 100 * hour, everyone[1:2], everyone[1:2]},
 		{"{event: Bought, within: 7d}", 24 * hour, everyone, everyone},
 		{"{held: {trait: plan, eq: pro}, for: 1h}", 0, everyone, everyone},
 	} {
@@ -76,6 +76,56 @@ func TestSparseBackfill(t *testing.T) {
 			if has := found.Of(key) != nil; has != slices.Contains(c.keys, key) {
 				t.Errorf("%s, forget %v: %s has a backfill: %t", c.when, c.forget, key, has)
 			}
+		}
+	}
+}
+
+// TestCrowdedBackfill reads more visitors than ReplaysMax. Those with unrelated events must not divide the backfill
+// into key ranges, for which live messages would wait.
+func TestCrowdedBackfill(t *testing.T) {
+	t.Parallel()
+	for when, whole := range map[string]bool{
+		"{event: Bought, within: 7d}":                       true,
+		"{event: Bought}":                                   true,
+		"{event: 'Look*', within: 7d}":                      false,
+		"{sum: total, of: Bought, within: lifetime, gt: 1}": false,
+		"{event: '*', within: 7d}":                          false,
+		"{context: device.type, eq: mobile}":                false,
+	} {
+		set := ruleSetOf(t, 1, when)
+		m := New(Config{Partitions: 1, ReplaysMax: 16})
+		r := m.backfiller.newBackfill(rules.NewReplay(ruleSetOf(t, 0, ""), set), set, rules.Reach{Until: 2000})
+		m.backfiller.current = r
+		read := func(event, messageID, id string, n int) {
+			payload := fmt.Appendf(nil, `{"event":%q,%q:"%d","messageId":%q}`, event, id, n, messageID)
+			m.backfiller.replayMessage(&Message{Kind: EventMessage, Seq: r.seq + 1, Time: 1e9, Payload: payload}, 1)
+		}
+		for n := range 100 {
+			read("Looked", "a", []string{"userId", "anonymousId"}[n%2], n)
+		}
+		if got := r.keyRange.hi == hashCount; got != whole {
+			t.Errorf("%s: one key range: %t, want %t", when, got, whole)
+		}
+		if !whole {
+			continue
+		}
+		read("Bought", "b", "anonymousId", 50)
+		read("Bought", "b", "anonymousId", 51)
+		read("Bought", "a", "anonymousId", 53) // a repeated messageId
+		replay := session.NewReplay(r.plan, r.reach, session.Config{})
+		var users []membership.UserKey
+		for _, e := range m.out {
+			switch e := e.(type) {
+			case ReplaySkipped:
+				replay.Skipped(e.Key, e.At, e.MessageIDs)
+			case ReplayStep:
+				if replay.Step(e.Key, e.Input); e.Input.Kind == rules.TraitsInput {
+					users = append(users, e.Key)
+				}
+			}
+		}
+		if got := fmt.Sprint(users, slices.Sorted(replay.End(2000, 200).Keys())); got != "[50] [50 51]" {
+			t.Errorf("%s: got user ids and backfills %s, want [50] [50 51]", when, got)
 		}
 	}
 }

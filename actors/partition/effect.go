@@ -194,6 +194,14 @@ type ReplayChange struct {
 	Seq      uint64
 }
 
+// ReplaySkipped gives a key's temporary state the messageIds of the events that the backfill has skipped up to an
+// ingestion time: their 64-bit FNV-1a hashes, the oldest first.
+type ReplaySkipped struct {
+	Key        membership.UserKey
+	At         int64
+	MessageIDs []uint64
+}
+
 // ReplayDrop drops a key's temporary states.
 type ReplayDrop struct{ Key membership.UserKey }
 
@@ -320,6 +328,7 @@ func (Rest) isEffect()             {}
 func (ReplayBegin) isEffect()      {}
 func (ReplayStep) isEffect()       {}
 func (ReplayChange) isEffect()     {}
+func (ReplaySkipped) isEffect()    {}
 func (ReplayDrop) isEffect()       {}
 func (ReplayEnd) isEffect()        {}
 func (LossNoticed) isEffect()      {}

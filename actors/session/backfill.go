@@ -71,11 +71,7 @@ type Recalled struct {
 // within it.
 func (r *Replay) Step(key membership.UserKey, in rules.Input) (recalls []Recalled) {
 	isHistory := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.PastTransfer && !in.Transfer.Nothing()
-	k := r.keys[key]
-	if k == nil {
-		k = &backfillKey{key: membership.UserKey(strings.Clone(string(key))), sessions: make([]*Session, len(r.plan.Spans))}
-		r.keys[k.key] = k
-	}
+	k := r.keyOf(key)
 	key, sessions := k.key, k.sessions
 	if in.Kind == rules.TransferInput && in.Transfer.Change > r.revision {
 		r.pendingRecalls = append(r.pendingRecalls, &pendingRecall{key, in.Transfer})
@@ -96,11 +92,7 @@ func (r *Replay) Step(key membership.UserKey, in rules.Input) (recalls []Recalle
 		if !counts && (in.Kind != rules.EventInput || in.Event == nil || in.At <= r.reach.Before(span)) {
 			continue
 		}
-		if sessions[i] == nil {
-			sessions[i] = New(key, r.plan.Set, r.cfg)
-			sessions[i].inBackfill = true
-			r.plan.Begin(&sessions[i].state)
-		}
+		r.begin(k, i)
 		if counts {
 			ev := r.ev
 			if i > 0 {
@@ -129,6 +121,34 @@ func (r *Replay) Step(key membership.UserKey, in rules.Input) (recalls []Recalle
 		k.userIDAt = in.At
 	}
 	return recalls
+}
+
+// keyOf returns a key's part of the backfill, which it adds if necessary.
+func (r *Replay) keyOf(key membership.UserKey) *backfillKey {
+	k := r.keys[key]
+	if k == nil {
+		k = &backfillKey{key: membership.UserKey(strings.Clone(string(key))), sessions: make([]*Session, len(r.plan.Spans))}
+		r.keys[k.key] = k
+	}
+	return k
+}
+
+// begin returns a key's state for a span, which it creates if necessary.
+func (r *Replay) begin(k *backfillKey, span int) *Session {
+	if k.sessions[span] == nil {
+		k.sessions[span] = New(k.key, r.plan.Set, r.cfg)
+		k.sessions[span].inBackfill = true
+		r.plan.Begin(&k.sessions[span].state)
+	}
+	return k.sessions[span]
+}
+
+// Skipped remembers the hashed messageIds of a key's events that were not stepped, up to an ingestion time. See
+// [rules.Replay.Ignores].
+func (r *Replay) Skipped(key membership.UserKey, at int64, messageIDs []uint64) {
+	s := r.begin(r.keyOf(key), 0)
+	s.lastMessageAt = at
+	s.messageIDs.addNew(messageIDs)
 }
 
 // Change reports that the log activates a revision at a position. The history recalled for that revision is

@@ -47,6 +47,15 @@ func (r *dedupRing) add(hash uint64) {
 	r.head = (r.head + 1) % messageIDsMax
 }
 
+// addNew adds the ids that the ring lacks.
+func (r *dedupRing) addNew(hashes []uint64) {
+	for _, hash := range hashes {
+		if !r.has(hash) {
+			r.add(hash)
+		}
+	}
+}
+
 // oldest is the hash that the next add replaces, 0 if it replaces none.
 func (r *dedupRing) oldest() uint64 {
 	if len(r.hashes) < messageIDsMax {

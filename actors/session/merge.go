@@ -330,11 +330,7 @@ func (st *step) mergeHistory(t *rules.Transfer) {
 		}
 	}
 	s.messageIDs.hashes = slices.Clone(s.messageIDs.hashes) // a rollback can undo only one add in place
-	for _, id := range t.Counted {
-		if !s.messageIDs.has(id) {
-			s.messageIDs.add(id)
-		}
-	}
+	s.messageIDs.addNew(t.Counted)
 	if st.rejected = overlap; t.Nothing() {
 		return
 	}

@@ -171,7 +171,7 @@ func (o *owner) execute(e partition.Effect) {
 		o.end()
 	case partition.Rest:
 		o.respond(partition.Rested{})
-	case partition.ReplayBegin, partition.ReplayStep, partition.ReplayChange, partition.ReplayDrop, partition.ReplayEnd:
+	case partition.ReplayBegin, partition.ReplayStep, partition.ReplayChange, partition.ReplaySkipped, partition.ReplayDrop, partition.ReplayEnd:
 		o.replayed(e)
 	case partition.Dropped: // the stored results are checked instead
 	case partition.LossNoticed: // every owner reconciles when the world heals

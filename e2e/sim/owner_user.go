@@ -106,6 +106,9 @@ func (o *owner) replayed(e partition.Effect) {
 		}
 	case partition.ReplayChange:
 		o.replay.Change(e.Revision, e.At, e.Seq)
+	case partition.ReplaySkipped:
+		o.w.faults["unrelated events skipped"]++
+		o.replay.Skipped(e.Key, e.At, e.MessageIDs)
 	case partition.ReplayDrop:
 		o.replay.Drop(e.Key)
 		o.narrowed = true

@@ -3,6 +3,7 @@ package bus
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -10,9 +11,11 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -101,14 +104,14 @@ func (b *Bus) erase(ctx context.Context, p int, batch []*pendingErasure) error {
 	for _, e := range batch {
 		byKey[e.Key], latest = append(byKey[e.Key], e), max(latest, e.Before.Seq)
 	}
-	err := b.eraseFrom(ctx, p, subject.LogStream(p), nil, func(m *nats.Msg, meta metadata) bool { // filters would cost more than they save
+	err := b.eraseFrom(ctx, p, subject.LogStream(p), func(m *nats.Msg, meta metadata) bool { // filters would cost more than they save
 		key, readable := ownerOf(m)
 		return !readable && meta.seq < latest || byKey.covers(key, func(at membership.Position) bool { return meta.seq < at.Seq })
 	})
 	if err != nil {
 		return err
 	}
-	err = b.eraseFrom(ctx, p, subject.StreamRejected, nil, func(m *nats.Msg, meta metadata) bool { return byKey.coversRejected(p, latest, m, meta) })
+	err = b.eraseFrom(ctx, p, subject.StreamRejected, func(m *nats.Msg, meta metadata) bool { return byKey.coversRejected(p, latest, m, meta) })
 	if err != nil {
 		return err
 	}
@@ -117,15 +120,7 @@ func (b *Bus) erase(ctx context.Context, p int, batch []*pendingErasure) error {
 		return err
 	}
 	for _, e := range batch {
-		if err := b.storeRemovals(ctx, e.Erase, removers); err != nil {
-			return fmt.Errorf("store the removals: %w", err)
-		}
-		token := mustToken(e.Key)
-		filters := []string{subject.UserTransitions(token), subject.UserShadow(token)}
-		err := b.eraseFrom(ctx, p, subject.StreamTransitions, filters, func(m *nats.Msg, _ metadata) bool {
-			return byKey.covers(e.Key, func(at membership.Position) bool { return positionedBefore(m, at) })
-		})
-		if err != nil {
+		if err := b.eraseTransitions(ctx, p, e, removers); err != nil {
 			return err
 		}
 		if err := b.eraseSnapshot(ctx, p, e); err != nil {
@@ -156,20 +151,73 @@ func (es erasureBatch) coversRejected(p int, latest uint64, m *nats.Msg, meta me
 	return covered
 }
 
-func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, filters []string, match func(*nats.Msg, metadata) bool) error {
-	found, err := b.findAll(ctx, stream, filters, match)
-	x := b.eraser(p)
-	defer x.left.Store(0)
-	for i := 0; err == nil && i < len(found); i++ {
-		x.left.Store(int64(len(found) - i))
-		if err = b.eraseMessage(ctx, stream, found[i]); err == nil {
-			x.deleted.Add(1)
-		}
-	}
+func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, match func(*nats.Msg, metadata) bool) error {
+	found, err := b.findAll(ctx, stream, nil, match)
 	if err != nil {
 		return fmt.Errorf("erase from %s: %w", stream, err)
 	}
+	return b.eraseMessages(ctx, p, stream, found)
+}
+
+func (b *Bus) eraseMessages(ctx context.Context, p int, stream string, seqs []uint64) error {
+	x := b.eraser(p)
+	defer x.left.Store(0)
+	for i, seq := range seqs {
+		x.left.Store(int64(len(seqs) - i))
+		if err := b.eraseMessage(ctx, stream, seq); err != nil {
+			return fmt.Errorf("erase from %s: %w", stream, err)
+		}
+		x.deleted.Add(1)
+	}
 	return nil
+}
+
+// eraseTransitions deletes the key's transitions before the erasure, after storing their removals.
+func (b *Bus) eraseTransitions(ctx context.Context, p int, e *pendingErasure, removers []*jetstream.ConsumerInfo) error {
+	token := mustToken(e.Key)
+	published, err := b.transitionsOn(ctx, subject.UserTransitions(token))
+	if err != nil {
+		return fmt.Errorf("read the transitions: %w", err)
+	}
+	shadows, err := b.transitionsOn(ctx, subject.UserShadow(token))
+	if err != nil {
+		return fmt.Errorf("read the shadow transitions: %w", err)
+	}
+	if err := b.storeRemovals(ctx, e.Erase, published, removers); err != nil {
+		return fmt.Errorf("store the removals: %w", err)
+	}
+	var seqs []uint64
+	for _, m := range slices.Concat(published, shadows) {
+		if positionedBefore(m, e.Before) {
+			seqs, e.found = append(seqs, m.Seq), true
+		}
+	}
+	return b.eraseMessages(ctx, p, subject.StreamTransitions, seqs)
+}
+
+// transitionsOn returns the transitions that match one user's filter, those of each subject in order. For a
+// consumer with that filter, the server would search the whole stream, and store no transition meanwhile.
+func (b *Bus) transitionsOn(ctx context.Context, filter string) (all []*storedMessage, err error) {
+	subjects, err := b.subjectsOf(ctx, subject.StreamTransitions, filter)
+	if err != nil {
+		return nil, err
+	}
+	for _, subj := range subjects {
+		if err := leader.Index(ctx, b.nc, subject.StreamTransitions, subj); err != nil {
+			return nil, err
+		}
+		for q := (getQuery{Seq: 1, Next: subj}); ; {
+			m, err := b.getLimitedWait(ctx, &b.limiters.records, subject.StreamTransitions, q)
+			if err != nil {
+				return nil, err
+			}
+			if m == nil {
+				break
+			}
+			all, q.Seq = append(all, m), m.Seq+1
+		}
+	}
+	return all, nil
 }
 
 // eraseSnapshot purges the key's snapshot while the erasure covers it. It leaves a later snapshot, unless
@@ -222,8 +270,9 @@ func mentionedKeys(m *nats.Msg) []membership.UserKey {
 
 // positionedBefore reports whether a transition precedes a position. A message without a position was not
 // written by Usher, and counts as earlier.
-func positionedBefore(m *nats.Msg, before membership.Position) bool {
-	pos, err := membership.ParsePosition(m.Header.Get(subject.HeaderPosition))
+func positionedBefore(m *storedMessage, before membership.Position) bool {
+	header, _ := m.header() // nil if it is invalid
+	pos, err := membership.ParsePosition(header.Get(subject.HeaderPosition))
 	return err != nil || pos.Compare(before) < 0
 }
 

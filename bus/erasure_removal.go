@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -48,21 +46,16 @@ type removable struct {
 }
 
 // storeRemovals is idempotent while the consumers have not deleted the removals.
-func (b *Bus) storeRemovals(ctx context.Context, e partition.Erase, consumers []*jetstream.ConsumerInfo) error {
+func (b *Bus) storeRemovals(ctx context.Context, e partition.Erase, transitions []*storedMessage, consumers []*jetstream.ConsumerInfo) error {
 	if len(consumers) == 0 {
 		return nil
 	}
 	records := make(map[string][]removable) // by audience
-	_, err := b.findAll(ctx, subject.StreamTransitions, []string{subject.UserTransitions(mustToken(e.Key))}, func(m *nats.Msg, meta metadata) bool {
-		t := removable{seq: meta.seq, erased: positionedBefore(m, e.Before)}
+	for _, m := range transitions {
+		t := removable{seq: m.Seq, erased: positionedBefore(m, e.Before)}
 		if audience, _, ok := subject.ParseTransition(m.Subject); ok && json.Unmarshal(m.Data, &t) == nil {
-			audience = strings.Clone(audience)
 			records[audience] = append(records[audience], t)
 		}
-		return false
-	})
-	if err != nil {
-		return err
 	}
 	at := e.Before
 	if at.At == membership.Never { // an imported erasure

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -189,6 +191,30 @@ func (c *Conn) streamStateLimited(ctx context.Context, l *limiter, stream string
 	}
 	err := c.call(ctx, l, apiStreamInfo+stream, nil, &r)
 	return r.State, err
+}
+
+// subjectsOf lists a stream's subjects that match a filter, in order, as its leader has them. A response
+// holds up to 100,000.
+func (c *Conn) subjectsOf(ctx context.Context, stream, filter string) (subjects []string, err error) {
+	for {
+		var r struct {
+			Total   int `json:"total"`
+			Cluster *struct {
+				Leader string `json:"leader"`
+			} `json:"cluster"`
+			State struct {
+				Subjects map[string]uint64 `json:"subjects"`
+			} `json:"state"`
+		}
+		err := c.call(ctx, &c.limiters.long, apiStreamInfo+stream, map[string]any{"subjects_filter": filter, "offset": len(subjects)}, &r)
+		if r.Cluster != nil && r.Cluster.Leader == "" { // any replica answers then, and it may lag
+			return nil, fmt.Errorf("%s has no leader: %w", stream, jetstream.ErrNoStreamResponse)
+		}
+		subjects = append(subjects, slices.Sorted(maps.Keys(r.State.Subjects))...)
+		if err != nil || len(r.State.Subjects) == 0 || len(subjects) >= r.Total {
+			return subjects, err
+		}
+	}
 }
 
 // lastSequence asynchronously reads the last sequence that a stream has assigned, even if that message has

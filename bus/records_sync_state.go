@@ -61,20 +61,16 @@ func (c *Conn) SyncStates(ctx context.Context) ([]string, error) {
 
 // syncKeysBelow returns the last token of each key with a prefix.
 func (c *Conn) syncKeysBelow(ctx context.Context, prefix string) ([]string, error) {
-	var info struct {
-		State struct {
-			Subjects map[string]uint64 `json:"subjects"`
-		} `json:"state"`
-	}
-	err := c.retry(ctx, c.cfg.Patience, "list the state of syncs", func() error {
-		request := map[string]string{"subjects_filter": prefix + "*"} // a response holds up to 100,000
-		return c.call(ctx, &c.limiters.long, apiStreamInfo+subject.StreamSyncState, request, &info)
+	var subjects []string
+	err := c.retry(ctx, c.cfg.Patience, "list the state of syncs", func() (err error) {
+		subjects, err = c.subjectsOf(ctx, subject.StreamSyncState, prefix+"*")
+		return err
 	})
 	if isCode(err, codeNoStream) { // an unsharded installation has none
 		return nil, nil
 	}
 	var tokens []string
-	for subj := range info.State.Subjects {
+	for _, subj := range subjects {
 		tokens = append(tokens, strings.TrimPrefix(subj, prefix))
 	}
 	return tokens, err

@@ -15,6 +15,7 @@ import (
 	"github.com/synadia-io/orbit.go/jetstreamext"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -250,6 +251,9 @@ func (j *Journal) transitions(ctx context.Context, registers []string) ([]json.R
 const registerMax = 100
 
 func (j *Journal) register(ctx context.Context, register string) ([]*jetstream.RawStreamMsg, error) {
+	if err := leader.Index(ctx, j.streams.Conn(), subject.StreamTransitions, register); err != nil {
+		return nil, err
+	}
 	messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.StreamTransitions, registerMax, jetstreamext.GetBatchSubject(register))
 	if err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
 const (
@@ -116,6 +117,9 @@ func transitionsOf(ctx context.Context, js jetstream.JetStream, key usher.UserKe
 	slices.SortFunc(latest, newestFirst)
 	var transitions []*record
 	for _, last := range latest[:min(len(latest), membershipsMax)] {
+		if err := leader.Index(ctx, js.Conn(), subject.StreamTransitions, last.subject); err != nil {
+			return nil, fmt.Errorf("read a user's transitions: %w", err)
+		}
 		own, err := collectRecords(jetstreamext.GetBatch(ctx, js, subject.StreamTransitions, recordTransitionsMax, jetstreamext.GetBatchSubject(last.subject)))
 		if err != nil {
 			return nil, err

@@ -15,7 +15,6 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -30,10 +29,6 @@ const (
 	// idleEvery is how often sizes are compared while there are no transitions. Erasures and
 	// deletions can change them without one.
 	idleEvery = 15 * time.Second
-	// batchMax bounds the transitions of one direct read. The server stores no transition while it answers one,
-	// so reads are small, and batchPause apart.
-	batchMax   = 20
-	batchPause = 2 * time.Millisecond
 	// readMax bounds the wait for a direct read.
 	readMax = 5 * time.Second
 	// backlogMin is the number of waiting transitions from which a consumer is worth creating.
@@ -152,7 +147,7 @@ func (r *Recorder) advance(ctx context.Context, h *head) (more bool, err error) 
 // or at countMax.
 func (r *Recorder) catchUp(ctx context.Context, h *head, room *int) (more bool, err error) {
 	count := func(m bus.Stored) bool { return h.count(m, room) }
-	if full, err := r.read(ctx, h, count); !full || err != nil {
+	if found, err := r.read(ctx, h, count); !found || err != nil {
 		return h.Next != 0, err
 	}
 	extent, err := r.conn.Transitions(ctx)
@@ -163,50 +158,35 @@ func (r *Recorder) catchUp(ctx context.Context, h *head, room *int) (more bool, 
 		err := r.conn.EachTransition(ctx, h.Seq, min(extent.Last, h.Seq+countMax), count)
 		return h.Next != 0 || h.Seq < extent.Last, err
 	}
-	for full := true; full && err == nil && h.Seq < extent.Last; {
-		if err = retry.Sleep(ctx, batchPause); err == nil {
-			full, err = r.read(ctx, h, count)
-		}
+	for found := true; found && err == nil && h.Seq < extent.Last; {
+		found, err = r.read(ctx, h, count)
 	}
 	return h.Next != 0, err
 }
 
-// read passes the next transitions to visit until it returns false, and reports whether it took a full batch. A
-// lagging replica returns fewer, and skips none. It does not use jetstreamext, which allocates 512 KB per request.
-func (r *Recorder) read(ctx context.Context, h *head, visit func(bus.Stored) bool) (full bool, err error) {
-	request := fmt.Appendf(nil, `{"batch":%d,"seq":%d}`, batchMax, h.Seq+1)
+// read passes the next transition to visit, and reports whether there was one that visit accepted. A lagging
+// replica skips none. It requests no batch, for which the server would count the pending messages: that takes
+// milliseconds once transitions have been deleted, and no transition is stored meanwhile.
+func (r *Recorder) read(ctx context.Context, h *head, visit func(bus.Stored) bool) (found bool, err error) {
+	request := fmt.Appendf(nil, `{"next_by_subj":">","seq":%d}`, h.Seq+1)
 	if h.Seq == 0 {
-		request = fmt.Appendf(nil, `{"batch":%d,"start_time":%q}`, batchMax, time.UnixMilli(h.Time).UTC().Format(time.RFC3339Nano))
-	}
-	nc, responses := r.conn.NATS(), make(chan *nats.Msg, batchMax+1) // the last one marks the end
-	inbox, err := nc.ChanSubscribe(nc.NewInbox(), responses)
-	if err != nil {
-		return false, fmt.Errorf("read transitions: %w", err)
-	}
-	defer func() { _ = inbox.Unsubscribe() }() // fails only if the connection is closed
-	if err := nc.PublishRequest("$JS.API.DIRECT.GET."+subject.StreamTransitions, inbox.Subject, request); err != nil {
-		return false, fmt.Errorf("read transitions: %w", err)
+		request = fmt.Appendf(nil, `{"next_by_subj":">","start_time":%q}`, time.UnixMilli(h.Time).UTC().Format(time.RFC3339Nano))
 	}
 	ctx, cancel := context.WithTimeout(ctx, readMax)
 	defer cancel()
-	for range batchMax {
-		select {
-		case m := <-responses:
-			if stored, ok, err := parseDirect(m); !ok || !visit(stored) {
-				return false, err
-			}
-		case <-ctx.Done():
-			return false, fmt.Errorf("read transitions: %w", ctx.Err())
-		}
+	m, err := r.conn.NATS().RequestWithContext(ctx, "$JS.API.DIRECT.GET."+subject.StreamTransitions, request)
+	if err != nil {
+		return false, fmt.Errorf("read transitions: %w", err)
 	}
-	return true, nil
+	stored, ok, err := parseDirect(m)
+	return ok && visit(stored), err
 }
 
-// parseDirect returns the message in a response to a direct read, unless the response ends the batch.
+// parseDirect returns the message in a response to a direct read, if it has one.
 func parseDirect(m *nats.Msg) (_ bus.Stored, ok bool, err error) {
 	switch status := m.Header.Get("Status"); status {
 	case "":
-	case "204", "404": // the end of a batch; no messages
+	case "404":
 		return bus.Stored{}, false, nil
 	default:
 		return bus.Stored{}, false, fmt.Errorf("read transitions: status %s %s", status, m.Header.Get("Description"))

@@ -164,7 +164,7 @@ func TestEachTransitionCountsOnce(t *testing.T) {
 func TestBacklogsOfEverySize(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	for _, n := range []int{batchMax, batchMax + 1, 2 * batchMax, batchMax + backlogMin - 1, batchMax + backlogMin} {
+	for _, n := range []int{1, 2, backlogMin, 1 + backlogMin} {
 		f.publish(n, membership.Entered, membership.CauseEvent)
 		f.record()
 		f.want(1, 0, Moves{Entered: uint64(f.users)})

@@ -36,6 +36,11 @@ const Prefix = "$JS.API.STREAM.MSG.GET."
 // Get returns the selected message, or nil if there is none. The context needs a deadline,
 // because a request that is not permitted gets no response.
 func Get(ctx context.Context, nc *nats.Conn, stream string, q Query) (*Message, error) {
+	if q.Seq > 1 && isUserWildcard(q.Next) {
+		if last, err := Get(ctx, nc, stream, Query{Last: q.Next}); last == nil || last.Seq < q.Seq {
+			return nil, err
+		}
+	}
 	body, err := json.Marshal(q)
 	if err != nil {
 		return nil, err
@@ -55,6 +60,43 @@ func Get(ctx context.Context, nc *nats.Conn, stream string, q Query) (*Message, 
 		return nil, response.Error
 	}
 	return response.Message, nil
+}
+
+// A server finds the first and the last message of a filter in its index. For any other it decompresses and indexes
+// one file after the other, and stores nothing meanwhile. With a wildcard, it does so up to the stream's end.
+
+// isUserWildcard reports whether a filter has a wildcard, but ends in a user's key, and so matches few subjects.
+func isUserWildcard(filter string) bool {
+	return strings.Contains(filter, ".*.") && !strings.HasSuffix(filter, "*") && !strings.HasSuffix(filter, ">")
+}
+
+const (
+	indexStride = 8000 // about the number of transitions in one of the server's files
+	stepsMax    = 64   // beyond it, steps become longer
+	stepTimeout = 10 * time.Second
+)
+
+// Index prepares a read of all messages on one subject. It makes the server index the files between the first
+// and the last in short steps, between which it can store messages.
+func Index(ctx context.Context, nc *nats.Conn, stream, subject string) error {
+	get := func(q Query) (*Message, error) {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		defer cancel()
+		return Get(ctx, nc, stream, q)
+	}
+	first, err := get(Query{Seq: 1, Next: subject})
+	if first == nil {
+		return err
+	}
+	last, err := get(Query{Last: subject})
+	if last == nil {
+		return err
+	}
+	stride := max(indexStride, (max(last.Seq, first.Seq)-first.Seq)/stepsMax)
+	for seq := last.Seq; seq > first.Seq+stride && err == nil; seq -= stride {
+		_, err = get(Query{Seq: seq - stride, Next: subject})
+	}
+	return err
 }
 
 // Denied reports whether the connection's last error is the server's refusal of a [Get].

@@ -22,8 +22,9 @@ import (
 // blocks delays the rest.
 type Bus struct {
 	*Conn
-	inst Installation
-	sets *ruleSetCache
+	inst  Installation
+	sets  *ruleSetCache
+	saves *saveScheduler
 
 	local *localCopy // nil without KeepLocalCopy
 	// restoring says that a restore uses the bus, while the logs accept no messages.
@@ -51,6 +52,7 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 		return nil, fmt.Errorf("open: %w", err)
 	}
 	b := &Bus{Conn: c, inst: inst, sets: newRuleSetCache(c.Definitions()), scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	b.saves = newSaveScheduler(runtime.GOMAXPROCS(0))
 	b.ctx, b.stop = context.WithCancel(ctx)
 	return b, nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
@@ -45,6 +46,18 @@ func TestErasureReachesCompressedFiles(t *testing.T) {
 	t.Parallel()
 	const payload, secret = 512 << 10, "ann@example.com"
 	s := newSiteOn(t, embedded.Config{Partitions: 1, PayloadMax: payload})
+	shard, err := s.js.Stream(t.Context(), "SNAPSHOTS_0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := shard.CachedInfo().Config
+	cfg.Compression = jetstream.S2Compression // as release 0.2.0 created it
+	if err = s.js.DeleteStream(t.Context(), cfg.Name); err == nil {
+		_, err = s.js.CreateStream(t.Context(), cfg)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	large := make([]byte, payload+payload*9/10)
 	_, _ = rand.Read(large[payload:]) // it never fails
 	states := map[membership.UserKey][]byte{"ann": []byte(secret), bot: large}

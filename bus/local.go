@@ -22,7 +22,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// NATS decompresses a file of megabytes to return one old snapshot, so a node keeps a copy of its partitions'
+// NATS reads a file of megabytes to return one old snapshot, so a node keeps a copy of its partitions'
 // snapshots on its own disk (rule 26). This file has the directory and its upkeep, local_access.go the
 // reads and writes of a partition's owner, and local_follow.go how a copy catches up with its stream.
 //

@@ -36,19 +36,17 @@ func possibleStreamConfigs() []jetstream.StreamConfig {
 
 // stateConfigs is the streams of snapshots, in the order of the shards, and of syncs' state.
 // They are configured like buckets, on subjects that the first release's NATS files let nodes
-// publish on.
+// publish on. They are not compressed, because the server reads a whole file to replace one record.
 func stateConfigs(i *Installation) []jetstream.StreamConfig {
 	cfg, layout := bucketConfig(subject.BucketSnapshots, i.Replicas), i.Snapshots()
 	if layout == subject.Unsharded {
 		return []jetstream.StreamConfig{cfg}
 	}
 	var out []jetstream.StreamConfig
-	cfg.Compression = jetstream.S2Compression
 	for shard, name := range layout.Streams() {
 		cfg.Name, cfg.Subjects = name, []string{layout.ShardPrefix(shard) + ">"}
 		out = append(out, cfg)
 	}
-	cfg.Compression = jetstream.NoCompression // its pages are hashes
 	cfg.Name, cfg.Subjects = subject.StreamSyncState, []string{subject.SyncStatePrefix + ">"}
 	return append(out, cfg)
 }

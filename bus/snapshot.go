@@ -116,7 +116,16 @@ func (b *Bus) SaveSnapshot(p int, s partition.SaveSnapshot, done func(partition.
 		b.saveInParts(p, subj, nuid.Next(), &s, size, b.local.saving(p, s.Key, nil, saved))
 		return
 	}
-	b.saveWhole(p, subj, &s, b.local.saving(p, s.Key, s.Data, saved))
+	b.saves.schedule(b.inst.Snapshots().Shard(p), s.Revision, func(ended func(uint64)) {
+		if b.ctx.Err() != nil {
+			ended(0)
+			return
+		}
+		b.saveWhole(p, subj, &s, b.local.saving(p, s.Key, s.Data, func(outcome partition.Outcome, seq uint64) {
+			ended(seq)
+			saved(outcome, seq)
+		}))
+	})
 }
 
 // recordWait is the blocking form of readRecord.

@@ -23,9 +23,9 @@ const (
 	// lateShare replaces paceShare when batches start late by delayMax or more. In between, the share is
 	// interpolated.
 	lateShare = 32
-	delayMax  = 4 * time.Millisecond
-	// timerSlack is not counted as a delay: an idle Go program's timers have a resolution of a millisecond.
-	timerSlack = 1200 * time.Microsecond
+	delayMax  = 6 * time.Millisecond
+	// timerSlack is not counted as a delay: timers have a resolution of a millisecond, and batches delay each other.
+	timerSlack = 3 * time.Millisecond
 )
 
 // publishCost estimates the CPU time to store one transition, mostly the server's.

@@ -111,7 +111,7 @@ func decodeCheckpoint(data []byte) (*partition.Checkpoint, error) {
 	return c, nil
 }
 
-// ReadCheckpoint reads p's checkpoint from the stream's leader.
+// ReadCheckpoint reads p's checkpoint, never from a replica that may lag.
 func (b *Bus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
 	b.retryAsync("read a checkpoint", func(end func(error)) {
 		b.loadCheckpoint(p, func(c *partition.Checkpoint, _ uint64, err error) {
@@ -128,7 +128,7 @@ func checkpointSubject(p int) string {
 }
 
 func (b *Bus) loadCheckpoint(p int, done func(c *partition.Checkpoint, revision uint64, err error)) {
-	b.readLeader(bucketStream(subject.BucketCheckpoints), checkpointSubject(p), func(data []byte, seq uint64, err error) {
+	b.readRecord(bucketStream(subject.BucketCheckpoints), checkpointSubject(p), func(data []byte, seq uint64, err error) {
 		if err != nil || data == nil {
 			done(nil, seq, err)
 			return

@@ -15,7 +15,7 @@ import (
 
 const (
 	// scanBatchMax is the number of heads reported per batch.
-	scanBatchMax = 1000
+	scanBatchMax = 250
 	// scanBytesMax is the size of records from which a batch is reported. Live events wait while a batch's
 	// states are evaluated.
 	scanBytesMax = 64 << 10

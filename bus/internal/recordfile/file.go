@@ -345,7 +345,8 @@ func (f *File) replaceWith(next *File, from int64) error {
 	if !next.flush() {
 		return next.err
 	}
-	if err := os.Rename(next.path, f.path); err != nil {
+	// Renaming over a file makes ext4 write the new one out at once, and an embedded server's syncs wait for that.
+	if err := errors.Join(os.Remove(f.path), os.Rename(next.path, f.path)); err != nil {
 		return err
 	}
 	f.file, f.index, f.written, f.garbage = next.file, next.index, next.written, next.garbage

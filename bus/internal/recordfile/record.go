@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"runtime"
 	"slices"
 )
 
@@ -55,11 +56,16 @@ func (r *Record) appendTo(b []byte) []byte {
 
 // reader reads records in the order in which they are stored.
 type reader struct {
-	in  *bufio.Reader
-	at  int64 // offset of the next record
-	end int64
-	buf []byte
+	in         *bufio.Reader
+	at         int64 // offset of the next record
+	end        int64
+	buf        []byte
+	sinceYield int // bytes
 }
+
+// yieldAfter is the number of bytes after which a reader yields its processor. Otherwise each hop of a live event
+// would wait for the end of a time slice.
+const yieldAfter = 64 << 10
 
 func newReader(f io.ReaderAt, from, to, buffer int64) *reader {
 	return &reader{in: bufio.NewReaderSize(io.NewSectionReader(f, from, to-from), int(min(to-from, buffer))), at: from, end: to}
@@ -91,5 +97,9 @@ func (r *reader) next() (Record, error) {
 		return Record{}, errDamaged
 	}
 	r.at += int64(size)
+	if r.sinceYield += size; r.sinceYield >= yieldAfter {
+		r.sinceYield = 0
+		runtime.Gosched()
+	}
 	return Record{Kind: Kind(b[18]), Seq: binary.LittleEndian.Uint64(b[8:]), Key: string(b[headerSize:keyEnd]), Data: b[keyEnd:]}, nil
 }

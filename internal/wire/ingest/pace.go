@@ -17,10 +17,10 @@ const (
 	PaceWaitMax = 250 * time.Millisecond
 
 	// burstTime is how long the nodes should work on one burst, and so how long it delays a live event.
-	burstTime = 25 * time.Millisecond
+	burstTime = 15 * time.Millisecond
 	// burstMin is the size of the first burst, and the least: smaller ones cost more CPU per message. The largest
 	// is PendingMax.
-	burstMin = 256
+	burstMin = 96
 	// paceTimeout is how long a sender waits for the response.
 	paceTimeout = 4 * PaceWaitMax
 	// After a request without a response, a sender is unpaced for a time that grows between these bounds.

@@ -85,9 +85,9 @@ func TestBurstSize(t *testing.T) {
 		least, most           int
 	}{
 		{"slow nodes", time.Millisecond, 0, burstMin, burstMin},
-		{"20,000 a second", 50 * time.Microsecond, time.Millisecond, 450, 550},
+		{"20,000 a second", 50 * time.Microsecond, time.Millisecond, 270, 330},
 		{"fast nodes", time.Microsecond, 0, PendingMax, PendingMax},
-		{"distant producer", 50 * time.Microsecond, 50 * time.Millisecond, 450, 550},
+		{"distant producer", 50 * time.Microsecond, 50 * time.Millisecond, 270, 330},
 	} {
 		p := newPacer()
 		for range 200 {

@@ -119,7 +119,7 @@ func TestBenchCustomersRefusesAWrongRun(t *testing.T) {
 	if err := os.WriteFile(wrapper, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	p := program.Start(t, exec.Command("env", "USHER_TOKEN=t", usher.Cmd.Path, "bench", "--customers", "2000", "--partitions", "1", "--dir", dir, "--binary", wrapper))
+	p := program.Start(t, exec.Command("env", "USHER_TOKEN=t", usher.Cmd.Path, "bench", "--customers", "6000", "--partitions", "1", "--dir", dir, "--binary", wrapper))
 	if code := p.End(t); code != 1 || p.Out.String() != "" || !strings.Contains(p.Err.String(), "unexpected transition") {
 		t.Errorf("got exit code %d, want 1 and no figures\n%s%s", code, p.Out, p.Err)
 	}

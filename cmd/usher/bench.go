@@ -56,6 +56,9 @@ Keep the machine otherwise idle. See docs/benchmarks.md.`,
 			if cmd.Flags().Changed("customers") {
 				customers.Replicas, customers.Partitions, customers.Seconds = s.Replicas, s.Partitions, s.Seconds
 				customers.Dir, customers.ServeFlags = s.Dir, args
+				if !cmd.Flags().Changed("duration") {
+					customers.Seconds = bench.SaveSeconds
+				}
 				return benchCustomers(cmd, term, &customers, asJSON)
 			}
 			if !cmd.Flags().Changed("events") {
@@ -70,7 +73,7 @@ Keep the machine otherwise idle. See docs/benchmarks.md.`,
 	f.StringVar(&s.Producer, "producer", bench.Plain, "plain: one publish per event; sdk: the Go SDK's asynchronous path")
 	f.IntVar(&s.Users, "users", 20_000, "number of users that send the events")
 	f.IntVar(&s.Rate, "rate", 1000, "events per second while measuring latency")
-	f.DurationVar(&duration, "duration", 15*time.Second, "how long to measure latency")
+	f.DurationVar(&duration, "duration", 15*time.Second, "how long to measure latency; 45s with --customers")
 	f.IntVar(&s.Events, "events", 0, "events for measuring throughput and CPU (default 500000, or 200000 with three replicas)")
 	f.StringVar(&s.Dir, "dir", "", "existing `DIR` on the disk to measure (default: the temporary directory)")
 	f.BoolVar(&asJSON, "json", false, "print a JSON object")

@@ -16,9 +16,9 @@ func TestBenchRefusesBadValues(t *testing.T) {
 		{"--rate", "0"}, {"--rate", "10"}, {"--rate", "9223372036854775807"}, {"--duration", "-1s"}, {"--duration", "100h"},
 		{"--events", "0"}, {"--events", "10000000"}, {"--dir", filepath.Join(t.TempDir(), "missing")}, {"--dir", "bench.go"},
 		{"--rows", "erase"}, {"--nodes", "2"}, {"--binary", "usher"}, {"--customers", "0"}, {"--customers", "1749"}, {"--customers", "1000000001"},
-		{"--rate", "100", "--customers=5000"}, {"--rows", "erasure", "--customers=5000"}, {"--rows", "none,erase", "--customers=5000"},
-		{"--rows", "rolling", "--customers=5000"}, {"--nodes", "0", "--customers=5000"}, {"--nodes", "3", "--partitions=2", "--customers=5000"},
-		{"--binary", "bench.go", "--customers=5000"}, {"--duration", "0s", "--customers=5000"}, {"--replicas", "2", "--customers=5000"},
+		{"--rate", "100", "--customers=6000"}, {"--rows", "erasure", "--customers=6000"}, {"--rows", "none,erase", "--customers=6000"},
+		{"--rows", "rolling", "--customers=6000"}, {"--nodes", "0", "--customers=6000"}, {"--nodes", "3", "--partitions=2", "--customers=6000"},
+		{"--binary", "bench.go", "--customers=6000"}, {"--duration", "0s", "--customers=6000"}, {"--replicas", "2", "--customers=6000"},
 	} {
 		code, out, said := usherRun(t, append([]string{"bench"}, args...)...)
 		if code != exitUsage || out != "" || !strings.Contains(said, args[0]) {

@@ -97,8 +97,11 @@ func serveAll(b *testing.B, binary, url string, nodes int, env []string) []*prog
 // clusterStatus is the part of the cluster's status that the benchmarks read.
 type clusterStatus struct {
 	Members    []struct{}
-	Partitions []struct{ State, Owner string }
-	Total      struct{ Lag, Held, Unacknowledged, Messages, Transitions uint64 }
+	Partitions []struct {
+		State, Owner    string
+		Seq, Checkpoint uint64
+	}
+	Total struct{ Lag, Held, Unacknowledged, Messages, Transitions uint64 }
 }
 
 // shared returns an error unless that many nodes serve all partitions.

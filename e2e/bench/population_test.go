@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -160,28 +161,41 @@ func (p *population) awaitDecisions(b *testing.B, start time.Time) float64 {
 	return time.Since(start).Seconds()
 }
 
-// populationProbes is how many first events of each kind are timed.
-const populationProbes = 1000
+// populationProbes is how many first events of each kind are timed. They take long enough for the users to be saved.
+const populationProbes = 4500
 
-// firstEvents returns the p99, in milliseconds, from the first event to its transition, for stored users and for new
-// visitors. They alternate, at 100 a second each. The stored users are far apart, so that few share a file.
+// firstEvents returns the p99, in milliseconds, from the first event to its transition: for new visitors, and then for
+// stored users, who are far apart. It sends up to 100 a second, each after the previous transition.
 func (p *population) firstEvents(b *testing.B) (returning, fresh float64) {
 	b.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
+	if p.users >= populationStep {
+		awaitCluster(b, p.client, (*clusterStatus).saved)
+	}
+	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	timed := func(audience, id string) time.Duration {
-		<-tick.C
-		began := time.Now()
-		p.probe(b, audience, []string{id})
-		return time.Since(began)
+	p99 := func(audience, prefix string) float64 {
+		var took []time.Duration
+		for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(p.users - p.users/2)[:min(p.users-p.users/2, populationProbes)] {
+			<-tick.C
+			began := time.Now()
+			p.probe(b, audience, []string{prefix + populationUser(p.users/2+i)})
+			took = append(took, time.Since(began))
+		}
+		slices.Sort(took)
+		return workload.Percentile(took, 99).Seconds() * 1000
 	}
-	var stored, visitors []time.Duration
-	for i := p.users / 2; i < p.users; i += max(1, p.users/2/populationProbes) {
-		stored, visitors = append(stored, timed("probed", populationUser(i))), append(visitors, timed("landed", fmt.Sprint("visitor-", i)))
+	fresh = p99("landed", "new-")
+	return p99("probed", ""), fresh
+}
+
+// saved returns nil if no partition has unsaved users.
+func (s *clusterStatus) saved() error {
+	for _, p := range s.Partitions {
+		if p.Checkpoint < p.Seq {
+			return fmt.Errorf("a partition is saved up to %d of %d", p.Checkpoint, p.Seq)
+		}
 	}
-	slices.Sort(stored)
-	slices.Sort(visitors)
-	return workload.Percentile(stored, 99).Seconds() * 1000, workload.Percentile(visitors, 99).Seconds() * 1000
+	return nil
 }
 
 // probe sends each user the event that has an audience's name, and waits until all have entered it.

@@ -42,6 +42,10 @@ type CustomerSettings struct {
 	Environment []string `json:"-"`
 }
 
+// SaveSeconds is the longest time from a customer's event until the node has saved them. Replacing an old snapshot
+// is the largest cost of a returning customer, so a shorter row of first events understates their latency.
+const SaveSeconds = 45
+
 // CustomersMin returns the fewest customers with which none has to return twice, and 1% are somebody.
 func CustomersMin(seconds float64) int {
 	return segments + int(seconds*(slowArrivals+fastArrivals))

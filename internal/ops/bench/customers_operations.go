@@ -68,7 +68,7 @@ func (in *installation) operations() []operation {
 		{"restart", "Restart", "", in.restart},
 		{"new-100", "New visitors, 100/s", RowReturning, in.arrivals(fastArrivals, in.traffic.nextNewVisitor)},
 		{"returning-10", "Returning customers, 10/s", RowReturning, in.arrivals(slowArrivals, customers)},
-		{"returning-100", "Returning customers, 100/s", RowReturning, in.arrivals(fastArrivals, customers)},
+		{"returning-100", "Returning customers, 100/s", RowReturning, in.saved(in.arrivals(fastArrivals, customers))},
 		{RowUnmatched, "New audience that nobody matches", RowUnmatched, in.settled(in.addUnmatched)},
 		{RowTrait, "New trait audience that 1% match", RowTrait, in.settled(in.addTraitAudience)},
 		{RowPause, "Pausing just after another edit", RowPause, in.settled(in.pauseAfterEdit)},
@@ -201,6 +201,24 @@ func (in *installation) arrivals(rate int, next func() (probe, bool)) func(*Row)
 			return in.sending(rate, next, &row.First, func() error {
 				return retry.Sleep(in.ctx, time.Duration(in.Seconds*float64(time.Second)))
 			})
+		})
+	}
+}
+
+// saved extends a row of at least SaveSeconds until its users are saved, so that the next row does not pay for that.
+func (in *installation) saved(run func(*Row) error) func(*Row) error {
+	return func(row *Row) error {
+		if err := run(row); err != nil || in.Seconds < SaveSeconds {
+			return err
+		}
+		return in.await(func() error {
+			s, err := node.Status(in.ctx, in.operator)
+			for i := 0; err == nil && i < len(s.Partitions); i++ {
+				if p := &s.Partitions[i]; p.CheckpointSeq < p.Seq {
+					err = fmt.Errorf("partition %d is saved up to %d of %d", p.Partition, p.CheckpointSeq, p.Seq)
+				}
+			}
+			return err
 		})
 	}
 }

@@ -17,7 +17,7 @@ func newReconcile(term *terminal) *cobra.Command {
 one transition: the lost one without its reasons, or one with cause reconciled.
 They differ only after data loss, such as a power loss or a purged stream.
 
-Nodes do this automatically when they detect a loss, and at each start with an
+Nodes do this automatically when they detect a loss, and after a crash of an
 embedded server. Run it yourself after all separate NATS servers lost power. The
 nodes keep serving meanwhile.`,
 		Example: `  usher reconcile`,

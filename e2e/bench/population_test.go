@@ -169,7 +169,7 @@ const populationProbes = 4500
 func (p *population) firstEvents(b *testing.B) (returning, fresh float64) {
 	b.Helper()
 	if p.users >= populationStep {
-		awaitCluster(b, p.client, (*clusterStatus).saved)
+		p.awaitSaved(b)
 	}
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -188,14 +188,21 @@ func (p *population) firstEvents(b *testing.B) (returning, fresh float64) {
 	return p99("probed", ""), fresh
 }
 
-// saved returns nil if no partition has unsaved users.
-func (s *clusterStatus) saved() error {
-	for _, p := range s.Partitions {
-		if p.Checkpoint < p.Seq {
-			return fmt.Errorf("a partition is saved up to %d of %d", p.Checkpoint, p.Seq)
+// awaitSaved waits until the messages that have been read are saved. Deadlines may add others meanwhile.
+func (p *population) awaitSaved(b *testing.B) {
+	b.Helper()
+	read := map[int]uint64{}
+	awaitCluster(b, p.client, func(s *clusterStatus) (err error) {
+		for i, now := range s.Partitions {
+			if read[i] == 0 {
+				read[i] = now.Seq
+			}
+			if now.Checkpoint < read[i] {
+				err = fmt.Errorf("partition %d is saved up to %d of %d", i, now.Checkpoint, read[i])
+			}
 		}
-	}
-	return nil
+		return err
+	})
 }
 
 // probe sends each user the event that has an audience's name, and waits until all have entered it.

@@ -32,7 +32,7 @@ func TestCleanStop(t *testing.T) {
 	run("a clean stop", true, (*Node).noteDataLoss)
 	run("a detected loss", false, nothing)
 	run("its repair", true, nothing)
-	if err := os.Truncate(filepath.Join(data, "jetstream/$G/streams/SNAPSHOTS_0/msgs/1.blk"), 0); err != nil {
+	if err := os.Truncate(filepath.Join(data, "jetstream", "$G", "streams", "SNAPSHOTS_0", "msgs", "1.blk"), 0); err != nil {
 		t.Fatal(err)
 	}
 	run("a changed file", false, nothing)

@@ -5,17 +5,13 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // TestResumedErasureKeepsLaterBackfill resumes an erasure during a backfill. The backfill loses the key's
 // events before the erasure, and keeps those after it.
 func TestResumedErasureKeepsLaterBackfill(t *testing.T) {
 	const key = "u"
-	set, err := rules.Compile(1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	set := ruleSetOf(t, 1, "{event: E, within: 7d}")
 	place := logPos{seq: 5, logTime: 5000}
 	for name, resume := range map[string]func(*Machine){
 		"another owner's erasure": func(m *Machine) { m.cache.entry(key) },
@@ -28,7 +24,7 @@ func TestResumedErasureKeepsLaterBackfill(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := New(Config{Partitions: 1})
 			m.editor.active, m.eraser.list = set, NewErasureList([][]byte{[]byte("secret")}, nil)
-			m.backfiller.current = m.backfiller.newBackfill(&rules.Replay{Set: set, Spans: []audience.Millis{rules.Everything}}, set, rules.Reach{Until: 9000})
+			m.backfiller.current = m.backfiller.newBackfill(rules.NewReplay(ruleSetOf(t, 0, ""), set), set, rules.Reach{Until: 9000})
 			event := func(seq uint64, at int64) {
 				m.log.read = logPos{seq: seq, logTime: at}
 				m.backfiller.replayMessage(&Message{Seq: seq, Time: at * 1e6, Kind: EventMessage, Payload: []byte(`{"type":"track","event":"E","userId":"u"}`)}, 1)

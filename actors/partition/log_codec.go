@@ -1,11 +1,9 @@
 package partition
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"math"
-	"strconv"
 	"time"
 
 	"github.com/usher-audiences/usher/bus/subject"
@@ -52,13 +50,6 @@ func EncodeAppendRules(r AppendRules, digest string) []byte {
 
 // DecodeRules returns the revision that a rules message activates.
 func DecodeRules(payload []byte) (revision uint64, err error) {
-	// A backfill meets every retained change, so the usual form is not decoded further than necessary.
-	if rest, ok := bytes.CutPrefix(payload, []byte(`{"revision":`)); ok && json.Valid(payload) {
-		digits, _, _ := bytes.Cut(rest, []byte(`,"digest":"`))
-		if revision, err := strconv.ParseUint(string(digits), 10, 64); err == nil {
-			return revision, nil
-		}
-	}
 	var b rulesBody
 	if err := json.Unmarshal(payload, &b); err != nil {
 		return 0, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: "rules message: " + err.Error()}

@@ -82,7 +82,7 @@ func (c *Comparison) registers(key membership.UserKey, first int64) (open []Regi
 // disagrees.
 func (c *Comparison) Snapshot(key membership.UserKey, data []byte) {
 	in := rules.NewSnapshotReader(data)
-	s := readUpToState(in)
+	s := readUpToState(in, len(data))
 	first, _ := c.open.Delete(string(key))
 	open := c.registers(key, first)
 	if in.Err() == nil {

@@ -124,7 +124,7 @@ func writePosition(w *rules.SnapshotWriter, p membership.Position) {
 // DecodeSnapshot reads a record. The error wraps [ErrSnapshot].
 func DecodeSnapshot(data []byte) (*Snapshot, error) {
 	r := rules.NewSnapshotReader(data)
-	s := readUpToState(r)
+	s := readUpToState(r, len(data))
 	if s.State = slices.Clone(r.Binary()); r.Err() != nil {
 		return nil, snapshotError(r)
 	}
@@ -154,7 +154,7 @@ func DecodeSnapshotHead(data []byte) (SnapshotHead, error) {
 // state. The error wraps [ErrSnapshot].
 func DecodeSnapshotState(data []byte) ([]byte, error) {
 	r := rules.NewSnapshotReader(data)
-	readUpToState(r)
+	readUpToState(r, len(data))
 	state, _ := r.BinaryPrefix()
 	if r.Err() != nil {
 		return nil, snapshotError(r)
@@ -183,10 +183,10 @@ func readHead(r *rules.SnapshotReader) Snapshot {
 	}
 }
 
-// readUpToState reads the fields before the state.
-func readUpToState(r *rules.SnapshotReader) Snapshot {
+// readUpToState reads the fields before the state. size is the record's length.
+func readUpToState(r *rules.SnapshotReader, size int) Snapshot {
 	s := readHead(r)
-	if n := r.List(); n > registersMax {
+	if n := r.List(); n > registersMax || n > size/registerFields {
 		r.Fail("%d registers", n)
 	} else if n > 0 {
 		s.Registers = make([]Register, 0, n)

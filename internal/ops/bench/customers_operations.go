@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -211,11 +212,13 @@ func (in *installation) saved(run func(*Row) error) func(*Row) error {
 		if err := run(row); err != nil || in.Seconds < SaveSeconds {
 			return err
 		}
+		read := make(map[int]uint64) // at the first check: deadlines may add messages later
 		return in.await(func() error {
 			s, err := node.Status(in.ctx, in.operator)
 			for i := 0; err == nil && i < len(s.Partitions); i++ {
-				if p := &s.Partitions[i]; p.CheckpointSeq < p.Seq {
-					err = fmt.Errorf("partition %d is saved up to %d of %d", p.Partition, p.CheckpointSeq, p.Seq)
+				p := &s.Partitions[i]
+				if read[p.Partition] = cmp.Or(read[p.Partition], p.Seq); p.CheckpointSeq < read[p.Partition] {
+					err = fmt.Errorf("partition %d is saved up to %d of %d", p.Partition, p.CheckpointSeq, read[p.Partition])
 				}
 			}
 			return err

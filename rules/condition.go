@@ -102,6 +102,9 @@ type stateFormat struct {
 	keepsTotal bool
 	// sumsLifetime is set if that total is a sumRecord. The import ledger then tracks its events.
 	sumsLifetime bool
+	// foldsBySession is set if the sessions can decide which occurrences are retained, so that the
+	// state depends on events that the condition does not select.
+	foldsBySession bool
 	// partialEvents is set if only some of an event's occurrences may be retained. A merge then
 	// passes every occurrence to join, instead of skipping the events that the record has.
 	partialEvents bool

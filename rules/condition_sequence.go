@@ -329,7 +329,7 @@ func sequenceEventKey(cond *audience.Sequence) string {
 
 func (l *sequenceLeaf) format() stateFormat {
 	// The names are part of the variant because a transfer's values are not rearranged.
-	return stateFormat{hasBits: true, markBits: stepsMarked, valueNames: l.names, variant: fmt.Sprintf("%q", l.names)}
+	return stateFormat{hasBits: true, foldsBySession: true, markBits: stepsMarked, valueNames: l.names, variant: fmt.Sprintf("%q", l.names)}
 }
 
 func (l *sequenceLeaf) spans() spans {

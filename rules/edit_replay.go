@@ -190,11 +190,8 @@ func (c *condition) dependsOnTraits() bool {
 // dependsOnEveryEvent reports whether a backfilled condition reads the latest event's context, or the sessions, which
 // decide how far totals and sequences are folded.
 func (c *condition) dependsOnEveryEvent() bool {
-	switch c.leaf.(type) {
-	case *contextLeaf, *sequenceLeaf:
-		return true
-	}
-	return c.keepsTotal || c.spans.session > 0
+	_, readsContext := c.leaf.(*contextLeaf)
+	return readsContext || c.foldsBySession || c.keepsTotal || c.spans.session > 0
 }
 
 // Sparse reports whether the backfill may ignore the values in trait updates, and omit the keys for which it

@@ -110,8 +110,10 @@ func (p *population) serve(b *testing.B, name string) *program.Program {
 	file := filepath.Join(b.TempDir(), "population.yaml")
 	check(b, os.WriteFile(file, []byte(populationAudiences), 0o600))
 	// A saturated machine must not cost a node its lease. A killed node is noticed without one.
+	// Sessions outlast the run: every user has a deadline, but millions do not fire during a measurement.
 	cmd := exec.Command(p.binary, "serve", "--nats", p.cluster.URL(), "--user", "usher", "--password", "usher", "--http", "",
-		"--name", name, "--lease", "10s", "--sessions-max", "100000", "--wait", awaitMax.String(), "--audiences", file, "--local-copy", filepath.Join(p.copies, name))
+		"--name", name, "--lease", "10s", "--sessions-max", "100000", "--session-timeout", "6h",
+		"--wait", awaitMax.String(), "--audiences", file, "--local-copy", filepath.Join(p.copies, name))
 	cmd.Env = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", *populationMemory*150_000))
 	node := program.Start(b, cmd)
 	node.Timeout = awaitMax

@@ -16,6 +16,7 @@ const (
 	uuidTag    = 0
 	uuidPacked = 17
 	uuidText   = 36
+	shortMax   = 0x7f // the largest varint of one byte
 )
 
 // scratchSize is the stack space for a packed key. Longer keys are allocated.
@@ -70,6 +71,9 @@ func packedLen(b []byte) int {
 	if b[0] == uuidTag {
 		return uuidPacked
 	}
+	if b[0] <= shortMax {
+		return int(b[0])
+	}
 	n, size := binary.Uvarint(b)
 	return size + int(n) - 1
 }
@@ -94,6 +98,9 @@ func unpack(b []byte) string {
 func compare(a, b []byte) int {
 	if a[0] == uuidTag && b[0] == uuidTag {
 		return bytes.Compare(a[1:uuidPacked], b[1:uuidPacked])
+	}
+	if min(a[0], b[0]) != uuidTag && max(a[0], b[0]) <= shortMax {
+		return bytes.Compare(a[1:a[0]], b[1:b[0]])
 	}
 	var text [uuidText]byte // at most one of them uses it
 	return bytes.Compare(keyBytes(&text, a), keyBytes(&text, b))

@@ -16,7 +16,7 @@ func randomUUID(r *rand.Rand) string {
 
 // mixedKeys returns UUIDs, near misses that sort between them, and keys of extreme lengths.
 func mixedKeys(r *rand.Rand, n int) []string {
-	keys := []string{"", "\x00", strings.Repeat("z", 127), strings.Repeat("a", 256), strings.Repeat("5", 2*chunkSize)}
+	keys := []string{"", "\x00", strings.Repeat("z", 126), strings.Repeat("z", 127), strings.Repeat("a", 256), strings.Repeat("5", 2*chunkSize)}
 	for len(keys) < n {
 		id, at := randomUUID(r), r.IntN(uuidText)
 		keys = append(keys, id, randomUUID(r), strings.ToUpper(id), id[:at], id+"0", id[:at]+string("/:`g-\xff"[r.IntN(6)])+id[at+1:])

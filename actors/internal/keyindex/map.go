@@ -44,12 +44,15 @@ func (m *Map) Len() int { return m.len }
 func (m *Map) find(key []byte) (i, offset int, found bool) {
 	i = sort.Search(len(m.blocks)-1, func(i int) bool { return compare(m.blocks[i+1].data, key) > 0 })
 	data := m.blocks[i].data
-	for ; offset < len(data); offset += entryLen(data[offset:]) {
-		if c := compare(data[offset:], key); c >= 0 {
-			return i, offset, c == 0
-		}
+	starts := make([]int32, 0, blockMax/valueSize) // listing the entries is much cheaper than comparing them
+	for at := 0; at < len(data); at += packedLen(data[at:]) + valueSize {
+		starts = append(starts, int32(at))
 	}
-	return i, offset, false
+	n, found := sort.Find(len(starts), func(n int) int { return compare(key, data[starts[n]:]) })
+	if n == len(starts) {
+		return i, len(data), false
+	}
+	return i, int(starts[n]), found
 }
 
 // Get returns the value of key, and whether there is one.

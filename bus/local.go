@@ -277,6 +277,7 @@ func (pc *localPartition) discard() {
 }
 
 // noteWanted renews the wanted partitions, and deletes the files of those that have long been unwanted.
+// It closes a file that was deleted, which frees its space and has it filled again.
 func (c *localCopy) noteWanted() {
 	now := time.Now()
 	for _, p := range c.Wanted() {
@@ -287,7 +288,7 @@ func (c *localCopy) noteWanted() {
 	}
 	for _, pc := range c.partitions {
 		pc.shard.mu.Lock()
-		if !pc.wanted() {
+		if !pc.wanted() || pc.file != nil && pc.file.Deleted() {
 			pc.discard()
 		}
 		pc.shard.mu.Unlock()

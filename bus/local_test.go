@@ -146,6 +146,17 @@ func TestLocalCopySparesNATS(t *testing.T) {
 	}
 }
 
+func TestCopyDeletedWhileOpenReturns(t *testing.T) {
+	t.Parallel()
+	c, want := newSite(t, 1).newCopier(), map[membership.UserKey]int64{"ann": 1}
+	saveSnapshot(t, c.Bus, "ann", 1, []byte("her address"))
+	c.takeOver(want)
+	c.must(os.RemoveAll(c.dir))
+	if c.takeOver(want); !c.holds("her address") {
+		t.Error("the copy was not filled again")
+	}
+}
+
 // TestLocalCopyAgreesWithStream moves a partition between two nodes, and loses, truncates and rolls back
 // their copies and the stream.
 func TestLocalCopyAgreesWithStream(t *testing.T) {

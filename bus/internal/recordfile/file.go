@@ -353,6 +353,14 @@ func (f *File) replaceWith(next *File, from int64) error {
 	return nil
 }
 
+// Deleted reports whether another process has deleted the open file.
+func (f *File) Deleted() bool {
+	f.mu.Lock() // a compaction removes the name for a moment
+	defer f.mu.Unlock()
+	_, err := os.Stat(f.path)
+	return f.err == nil && errors.Is(err, os.ErrNotExist)
+}
+
 // Err returns the file's failure, [ErrClosed], or nil.
 func (f *File) Err() error {
 	f.mu.Lock()

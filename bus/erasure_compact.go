@@ -142,16 +142,26 @@ func (b *Bus) compactAfterErasure(ctx context.Context, finished finishedErasures
 	if finished.searched.IsZero() || finished.reconnects != b.nc.Stats().Reconnects {
 		return nil
 	}
+	return b.finishCompaction(ctx, marks, remains, time.Since(begun))
+}
+
+// finishCompaction removes the marks that a compaction has covered, and logs what is left on disk.
+func (b *Bus) finishCompaction(ctx context.Context, marks []*storedMessage, inRaftLogs bool, took time.Duration) error {
 	for _, mark := range marks { // a later mark stays
 		if _, err := b.purge(ctx, bucketStream(subject.BucketInstallation), mark.Subject, mark.Seq+1); err != nil {
 			return err
 		}
 	}
-	took := time.Since(begun).Round(time.Millisecond).String()
-	if remains {
-		b.log.Info("old copies of erased data were removed from the streams; the servers' replication logs follow at their next compaction, usually within minutes", "took", took)
-	} else {
-		b.log.Info("old copies of erased data were removed from disk", "took", took)
+	later, err := b.erasureMarks(ctx)
+	switch log := b.log.With("took", took.Round(time.Millisecond).String()); {
+	case err != nil:
+		return err
+	case len(later) > 0:
+		log.Info("compacted after erasures; old copies of erased data remain for those that finished meanwhile, until the next pass")
+	case inRaftLogs:
+		log.Info("old copies of erased data were removed from the streams; the servers' replication logs follow at their next compaction, usually within minutes")
+	default:
+		log.Info("old copies of erased data were removed from disk")
 	}
 	return nil
 }

@@ -406,6 +406,26 @@ func TestErasureRewritesOneShard(t *testing.T) {
 	s.awaitOffDisk("state of user 7.")
 }
 
+func TestCompactionReportsLaterErasure(t *testing.T) {
+	t.Parallel()
+	s := newOldSite(t, 1, 1)
+	check(t, s.migrate(nil))
+	var log strings.Builder
+	s.conn.log = slog.New(slog.NewTextHandler(&log, nil))
+	b := s.open()
+	check(t, b.markErased(t.Context(), 0))
+	for _, erasedMeanwhile := range []bool{true, false} {
+		marks, err := b.erasureMarks(t.Context())
+		if check(t, err); erasedMeanwhile {
+			check(t, b.markErased(t.Context(), 0))
+		}
+		check(t, b.finishCompaction(t.Context(), marks, false, 0))
+		if strings.Contains(log.String(), "were removed") == erasedMeanwhile {
+			t.Errorf("another erasure: %t, but the log says %s", erasedMeanwhile, &log)
+		}
+	}
+}
+
 // The rewrite moves every record, also a marker and the last of a batch, without a request to read each one.
 // A save that overtakes it stays.
 func TestRewriteMovesEveryRecord(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/embedded"
@@ -12,21 +13,21 @@ import (
 
 // newServerConn starts a server and connects to it.
 func newServerConn(t *testing.T) (*embedded.Server, *Conn) {
-	server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
+	s, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := server.Shutdown(); err != nil {
+		if err := s.Shutdown(); err != nil {
 			t.Error(err)
 		}
 	})
-	c, err := Connect(t.Context(), Config{InProcess: server.InProcess()})
+	c, err := Connect(t.Context(), Config{InProcess: s.InProcess()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	return server, c
+	return s, c
 }
 
 // withResponder returns a connection with a responder. It answers "question" at once, requests that begin
@@ -168,5 +169,22 @@ func TestPatience(t *testing.T) {
 	p.observe(4 * time.Second)
 	if got := p.current(); got < 3*time.Second {
 		t.Errorf("after one that took 4 s %v, want the deviation to count", got)
+	}
+}
+
+// A lagging replica could omit a subject that an erasure must purge.
+func TestSubjectsNeedALeader(t *testing.T) {
+	t.Parallel()
+	s, c := newServerConn(t)
+	for stream, leader := range map[string]string{"LED": "n1", "LEADERLESS": ""} {
+		check(t, s.InProcess().(*server.Server).GlobalAccount().AddMapping(apiStreamInfo+stream, stream))
+		_, err := c.nc.Subscribe(stream, func(m *nats.Msg) {
+			_ = m.Respond([]byte(`{"total":1,"cluster":{"leader":"` + leader + `"},"state":{"subjects":{"t.vip.ann":1}}}`)) // the requester notices a failure
+		})
+		check(t, err)
+		got, err := c.subjectsOf(t.Context(), stream, "t.*.ann")
+		if leader == "" && (err == nil || !Passes(err)) || leader != "" && (err != nil || len(got) != 1) {
+			t.Errorf("%s: got %v, %v", stream, got, err)
+		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	seedsFlag  = flag.Int("seeds", 60, "seeds of TestSimulation")
+	seedsFlag  = flag.Int("seeds", 100, "seeds of TestSimulation")
 	firstFlag  = flag.Uint64("first", 1, "the first of the seeds")
 	linksFlag  = flag.Int("links", 60, "seeds of TestSignIns")
 	lossesFlag = flag.Int("losses", 30, "seeds of TestLosses, for each loss")

@@ -42,7 +42,7 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 	case s.Customers > benchCustomersMax:
 		return usagef("--customers %d: expected at most %d", s.Customers, benchCustomersMax)
 	case nodesGiven && (s.Nodes < 1 || s.Nodes > most):
-		return usagef("--nodes %d: expected 1 to %d", s.Nodes, most)
+		return usagef("--nodes %d: expected 1 to %d, and no more than --partitions", s.Nodes, benchNodesMax)
 	case !nodesGiven && slices.Contains(s.Rows, bench.RowRolling):
 		return usagef("--rows rolling requires --nodes")
 	}

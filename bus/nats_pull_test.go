@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 )
 
 func TestParseMetadata(t *testing.T) {
@@ -113,5 +115,34 @@ func TestSilence(t *testing.T) {
 		if isThere := p.reason == nil; isThere != tt.isThere {
 			t.Errorf("%s: taken to be there: %v, want %v", tt.name, isThere, tt.isThere)
 		}
+	}
+}
+
+// TestSweepReplacesUnreachableConsumer drops the requests to a sweep's first consumer, as a server of a cluster
+// does until it has learned of that consumer.
+func TestSweepReplacesUnreachableConsumer(t *testing.T) {
+	t.Parallel()
+	must := func(err error) {
+		if t.Helper(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	srv, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
+	must(err)
+	srv.Start()
+	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
+	c, err := Connect(t.Context(), Config{InProcess: srv})
+	must(err)
+	t.Cleanup(c.Close)
+	_, err = c.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"})
+	must(err)
+	_, err = c.js.Publish(t.Context(), "S", []byte("one"))
+	must(err)
+	must(srv.GlobalAccount().AddMapping(apiConsumerNext+"S.*", "nobody"))
+	_, err = c.nc.Subscribe(apiConsumerDelete+"S.*", func(*nats.Msg) { srv.GlobalAccount().RemoveMapping(apiConsumerNext + "S.*") })
+	must(err)
+	found, err := c.findAll(t.Context(), "S", nil, func(*nats.Msg, metadata) bool { return true })
+	if err != nil || len(found) != 1 {
+		t.Errorf("found %v, %v; want one message", found, err)
 	}
 }

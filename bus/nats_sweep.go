@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // errEnough ends a sweep early, without an error.
@@ -16,14 +18,36 @@ var errEnough = errors.New("enough")
 // lagPause is how long a sweep waits for a lagging replica before it asks the leader again.
 const lagPause = 50 * time.Millisecond
 
+// sweepAttemptsMax bounds the consumers of one sweep.
+const sweepAttemptsMax = 5
+
 // sweep passes the messages that cfg selects to each, up to the sequence end and possibly beyond it, until
 // each returns an error. [errEnough] ends it successfully. The caller gets end from the stream's leader.
 //
+// In a cluster, a new consumer may be unreachable. It is replaced if it has delivered nothing.
+func (c *Conn) sweep(ctx context.Context, stream string, cfg consumerConfig, end uint64, each func(*nats.Msg, metadata) error) error {
+	for attempts := 1; ; attempts++ {
+		delivered := false
+		err := c.sweepOnce(ctx, stream, cfg, end, func(m *nats.Msg, meta metadata) error {
+			delivered = true
+			return each(m, meta)
+		})
+		if delivered || !errors.Is(err, errConsumerGone) || attempts == sweepAttemptsMax {
+			return err
+		}
+		if err := retry.Sleep(ctx, backoff(attempts)); err != nil {
+			return err
+		}
+	}
+}
+
+// sweepOnce is sweep with one consumer.
+//
 // The consumer may live on a lagging replica, and report no pending messages although the leader has more. So
-// sweep asks the leader whether any message remains between the last one seen and end, and waits for it. It
+// sweepOnce asks the leader whether any message remains between the last one seen and end, and waits for it. It
 // also asks when nothing has arrived for a while, because a message that is deleted meanwhile was counted as
 // pending and never arrives.
-func (c *Conn) sweep(ctx context.Context, stream string, cfg consumerConfig, end uint64, each func(*nats.Msg, metadata) error) error {
+func (c *Conn) sweepOnce(ctx context.Context, stream string, cfg consumerConfig, end uint64, each func(*nats.Msg, metadata) error) error {
 	reading, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var (

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus"
@@ -29,7 +30,7 @@ const (
 // site is a server with an installation of one partition.
 type site struct {
 	t    *testing.T
-	url  string
+	srv  *server.Server
 	conn *bus.Conn
 	js   jetstream.JetStream
 	save string // path of the safety copy
@@ -57,7 +58,7 @@ func newSite(t *testing.T, storeMax int64, events ...string) *site {
 	if !srv.ReadyForConnections(time.Minute) {
 		t.Fatal("the server did not start")
 	}
-	s := &site{t: t, url: srv.ClientURL(), save: filepath.Join(t.TempDir(), "saved.zip")}
+	s := &site{t: t, srv: srv, save: filepath.Join(t.TempDir(), "saved.zip")}
 	s.conn = s.connect(slog.New(slog.NewTextHandler(failOnLog{t}, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	s.js, err = jetstream.New(s.conn.NATS())
 	must(t, err)
@@ -77,7 +78,7 @@ func must(t *testing.T, err error) {
 
 func (s *site) connect(log *slog.Logger) *bus.Conn {
 	s.t.Helper()
-	conn, err := bus.Connect(s.t.Context(), bus.Config{URL: s.url, Logger: log})
+	conn, err := bus.Connect(s.t.Context(), bus.Config{URL: s.srv.ClientURL(), Logger: log})
 	must(s.t, err)
 	s.t.Cleanup(conn.Close)
 	return conn
@@ -201,6 +202,23 @@ func TestReplaceRefusesWhatDoesNotFit(t *testing.T) {
 			target.wantUsable("old")
 		})
 	}
+}
+
+// TestReplaceWaitsForPlacement refuses a stream once, as a cluster does whose servers have just started.
+func TestReplaceWaitsForPlacement(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, roomy, "old")
+	f := s.backup()
+	must(t, s.publish("new"))
+	request := "$JS.API.STREAM.RESTORE." + subject.LogStream(0)
+	must(t, s.srv.GlobalAccount().AddMapping(request, "refuse"))
+	_, err := s.conn.NATS().Subscribe("refuse", func(m *nats.Msg) {
+		s.srv.GlobalAccount().RemoveMapping(request)
+		_ = m.Respond([]byte(`{"error": {"code": 400, "err_code": 10005, "description": "peer offline"}}`)) // else the restore fails
+	})
+	must(t, err)
+	must(t, s.replace(t.Context(), f, func(backup.Progress) {}))
+	s.wantUsable("old")
 }
 
 func TestReplaceNeedsASafetyCopy(t *testing.T) {

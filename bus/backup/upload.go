@@ -27,10 +27,22 @@ const (
 	// client learns it. Until then a request has no responders and is retried.
 	respondersAttemptsMax = 100
 	respondersPause       = 50 * time.Millisecond
+	// A server that has just started counts as offline or full until it reports its
+	// usage, which it does every ten seconds. Until then a stream cannot be placed.
+	placementAttemptsMax = 30
+	placementPause       = 500 * time.Millisecond
 )
 
-// codeMaxBytesRequired is JetStream's refusal of a stream without a size limit.
-const codeMaxBytesRequired = 10113
+// JetStream's refusals of a stream.
+const (
+	codeNoPeers          = 10005 // too few servers are online and have space
+	codeMaxBytesRequired = 10113 // the stream has no size limit
+)
+
+func refusedWith(err error, code jetstream.ErrorCode) bool {
+	refusal, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && refusal.ErrorCode == code
+}
 
 var errUnlimited = errors.New("this NATS account requires a size limit, and the backup's stream has none: " +
 	"start a node of the backed-up installation with --max-storage, and take a new backup")
@@ -68,7 +80,13 @@ func upload(ctx context.Context, nc *nats.Conn, name string, config streamConfig
 	}
 	uncancelled := context.WithoutCancel(ctx)
 	to, err := request(uncancelled, nc, apiRestore+name, body, requestTimeout)
-	if refusal, ok := errors.AsType[*jetstream.APIError](err); ok && refusal.ErrorCode == codeMaxBytesRequired {
+	for attempts := 0; refusedWith(err, codeNoPeers) && attempts < placementAttemptsMax; attempts++ {
+		if err := retry.Sleep(ctx, placementPause); err != nil {
+			return err
+		}
+		to, err = request(uncancelled, nc, apiRestore+name, body, requestTimeout)
+	}
+	if refusedWith(err, codeMaxBytesRequired) {
 		return errUnlimited
 	}
 	if err != nil {

@@ -170,11 +170,9 @@ func TestSnapshotPastLaggingReplica(t *testing.T) {
 	)
 	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 1, ProxyRoutes: true})
 	before, after := openWith(t, c, 0, 1, 1), openWith(t, c, 1, 1, 3)
-	c.AwaitReady(t)
-	for c.StreamLeader(t, stream) == 0 {
-		c.StepDown(t, stream)
-		c.AwaitReady(t)
-	}
+	awaitReplicas(t, after.NATS(), stream, 3)
+	elect(t, c, stream, 0) // from then on it serves direct gets
+	elect(t, c, stream, 1, 2)
 	save := func(data string, revision uint64) uint64 {
 		saved := make(chan partition.SnapshotSaved, 1)
 		after.SaveSnapshot(0, partition.SaveSnapshot{Key: "u", Data: []byte(data), Revision: revision}, func(in partition.SnapshotSaved) { saved <- in })
@@ -185,15 +183,7 @@ func TestSnapshotPastLaggingReplica(t *testing.T) {
 		return in.Revision
 	}
 	revision := save("first", 0)
-	nc, err := nats.Connect(c.Server(0).URL(), c.Options(t, "usher")...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	for c.Isolate(0); !answersDirectly(nc, stream); c.Isolate(0) { // a replica needs some time before it serves direct gets
-		c.Rejoin(0)
-		c.AwaitReady(t)
-	}
+	c.Isolate(0)
 	save("second", revision)
 	got, sent := make(chan partition.SnapshotRead, reads), before.NATS().Stats().OutMsgs
 	for range reads {
@@ -208,6 +198,34 @@ func TestSnapshotPastLaggingReplica(t *testing.T) {
 			t.Fatalf("read %q, when %q was acknowledged before", got.Data, "second")
 		}
 	}
+}
+
+// awaitReplicas waits until a stream has grown to that many replicas. Elections would keep it from growing.
+func awaitReplicas(t *testing.T, nc *nats.Conn, stream string, replicas int) {
+	t.Helper()
+	await(t, stream+" has its replicas", func() bool {
+		var info struct {
+			Cluster struct {
+				Replicas []any // without the leader
+				Desired  any   // set during a change
+			}
+		}
+		m, err := nc.Request("$JS.API.STREAM.INFO."+stream, nil, time.Second)
+		return err == nil && json.Unmarshal(m.Data, &info) == nil && len(info.Cluster.Replicas) == replicas-1 && info.Cluster.Desired == nil
+	})
+}
+
+// elect holds elections until one of the servers leads the stream.
+func elect(t *testing.T, c *servers.Cluster, stream string, among ...int) {
+	t.Helper()
+	await(t, fmt.Sprintf("one of the servers %v leads %s", among, stream), func() bool {
+		c.AwaitReady(t)
+		elected := slices.Contains(among, c.StreamLeader(t, stream))
+		if !elected {
+			c.StepDown(t, stream)
+		}
+		return elected
+	})
 }
 
 // openWith connects to one server, and opens an installation with that many partitions and replicas.

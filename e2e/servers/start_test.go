@@ -20,10 +20,14 @@ func TestStartElsewhere(t *testing.T) {
 					return
 				}
 				overtaken = address(c)
-				listener, err := net.Listen("tcp", overtaken)
-				if err != nil {
-					t.Fatal(err)
-				}
+				var listener net.Listener
+				// A process that is being forked may still hold the socket that found the address free.
+				c.awaitEach(t, overtaken+" is free", func(*Server) bool {
+					if listener == nil {
+						listener, _ = net.Listen("tcp", overtaken) // nil after a failure
+					}
+					return listener != nil
+				})
 				t.Cleanup(func() { _ = listener.Close() }) // nothing was accepted
 			})
 			if got := address(c); got == overtaken {

@@ -155,6 +155,26 @@ test('every operator of every condition kind', async ({ page, node }) => {
   validate(node, produced)
 })
 
+test('a closed editor returns the focus to its word, unless the user has moved it', async ({ page, node }) => {
+  await typeRule(page, { trait: 'plan', eq: 1 })
+  await slot(page, 'when ').click()
+  await comparison(page).press('Escape')
+  await expect(slot(page, 'when ')).toBeFocused()
+
+  await slot(page, 'when ').click()
+  await comparison(page).evaluate(
+    async (menu, yaml) => {
+      menu.dispatchEvent(new KeyboardEvent('keydown', { key: 'Escape', bubbles: true }))
+      yaml!.focus()
+      await new Promise(requestAnimationFrame)
+    },
+    await editor(page).elementHandle(),
+  )
+  await expect(comparison(page)).toBeHidden()
+  await expect(editor(page)).toBeFocused()
+  validate(node, [await draftRule(page)])
+})
+
 test('every editor of the other condition kinds opens', async ({ page, node }) => {
   node.apply('audience: other\nwhen: {event: Viewed}\n')
   const when = {

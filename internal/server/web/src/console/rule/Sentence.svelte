@@ -133,7 +133,9 @@
       choose(path[0] === 'carry' ? [was.line] : path.slice(0, path[1] === 'all' ? 3 : 1))
       if (opened) return
     }
-    if (was) requestAnimationFrame(() => of?.querySelector<HTMLElement>(`[data-slot="${CSS.escape(`${was.line} ${was.slot}`)}"]`)?.focus())
+    requestAnimationFrame(() => {
+      if (was && document.activeElement === document.body) of?.querySelector<HTMLElement>(`[data-slot="${CSS.escape(`${was.line} ${was.slot}`)}"]`)?.focus()
+    })
   }
 </script>
 

@@ -64,7 +64,7 @@ func (k *killing) eraseAndKill() {
 		if batch[0] == back {
 			k.interrupt(forget)
 		}
-		mustRun(t, forget...)
+		k.forget(forget)
 	}
 	c.Close()
 	k.kill()
@@ -86,6 +86,16 @@ func (k *killing) eraseAndKill() {
 	send(back, "", "after-erasure")
 	flush()
 	k.erased, k.back = k.erased+len(keys), append(k.back, back)
+}
+
+// forget runs an erasure to its end. It reads whole logs while the node recovers, so it has the long timeout.
+func (k *killing) forget(args []string) {
+	began, command := time.Now(), start(k.t, args...)
+	command.Timeout = killTimeout
+	if code := command.End(k.t); code != 0 {
+		k.t.Fatalf("usher forget: exit code %d\n%s%s", code, command.Out, command.Err)
+	}
+	k.t.Logf("an erasure after %d kills took %v", k.kills, time.Since(began).Round(time.Second))
 }
 
 // orderOf returns the id of a user's order. An order from before the erasure must go with its owner.

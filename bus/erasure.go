@@ -186,8 +186,12 @@ func (b *Bus) eraseTransitions(ctx context.Context, p int, e *pendingErasure, re
 	if err := b.storeRemovals(ctx, e.Erase, published, removers); err != nil {
 		return fmt.Errorf("store the removals: %w", err)
 	}
+	all := slices.Concat(published, shadows)
+	if err := b.noteReplaced(ctx, all); err != nil {
+		return fmt.Errorf("note the replaced transitions: %w", err)
+	}
 	var seqs []uint64
-	for _, m := range slices.Concat(published, shadows) {
+	for _, m := range all {
 		if positionedBefore(m, e.Before) {
 			seqs, e.found = append(seqs, m.Seq), true
 		}

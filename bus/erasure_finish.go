@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,10 +21,15 @@ import (
 // snapshots and transitions that an erased user's deleted ones had replaced are back.
 //
 // A compaction removes the replaced snapshots for good. So only the shards that await one are searched after
-// a start, and all shards once a day.
+// a start, and all shards once a day. The search of all transitions can take minutes, so an erasure also
+// notes where replaced transitions would return, and those places are checked first.
 
-// searchedKey is the installation's record of when all shards were last searched.
-const searchedKey = "searched"
+const (
+	// searchedKey is the installation's record of when all shards were last searched.
+	searchedKey = "searched"
+	// replacedPrefix and a sequence name the installation's record of an erased user's replaced transition.
+	replacedPrefix = "replaced."
+)
 
 // leftovers are the erasures whose data was found, by key.
 type leftovers map[membership.UserKey]partition.Erase
@@ -79,6 +85,9 @@ func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards
 			return 0, err
 		}
 	}
+	if err := b.eraseReplaced(ctx, erased, checkpoints); err != nil {
+		return 0, fmt.Errorf("look for the replaced transitions of erased users: %w", err)
+	}
 	found := make(leftovers)
 	if err := b.findErasedTransitions(ctx, erased, found); err != nil {
 		return 0, fmt.Errorf("look for the transitions of erased users: %w", err)
@@ -106,20 +115,80 @@ func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards
 	return users, nil
 }
 
+// noteReplaced records, for each full membership record, the last transition that its limit removed. Each
+// transition names its predecessor. The transitions of a subject must be adjacent and in order.
+func (b *Bus) noteReplaced(ctx context.Context, transitions []*storedMessage) error {
+	for i := 0; i+registerMessagesMax <= len(transitions); i++ {
+		if transitions[i].Subject != transitions[i+registerMessagesMax-1].Subject {
+			continue
+		}
+		header, _ := transitions[i].header() // nil if it is invalid
+		seq, _ := strconv.ParseUint(header.Get(nats.ExpectedLastSubjSeqHdr), 10, 64)
+		if seq == 0 {
+			continue
+		}
+		text := strconv.FormatUint(seq, 10)
+		if err := b.storeWithRetry(ctx, &nats.Msg{Subject: bucketSubject(subject.BucketInstallation, replacedPrefix+text), Data: []byte(text)}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eraseReplaced deletes the transitions of erased users whose noted transition has returned.
+func (b *Bus) eraseReplaced(ctx context.Context, erased *BlockedKeys, checkpoints []*partition.Checkpoint) error {
+	users := 0
+	err := b.eachRecord(ctx, subject.BucketInstallation, replacedPrefix+"*", func(note *storedMessage) error {
+		seq, _ := strconv.ParseUint(string(note.Data), 10, 64) // a note is only a hint: the erasure list decides
+		m, err := b.getMessageWait(ctx, subject.StreamTransitions, getQuery{Seq: max(seq, 1)})
+		if err != nil || m == nil {
+			return err
+		}
+		header, _ := m.header() // nil if it is invalid
+		e, ok := erased.erasureOf(m.Subject, header)
+		if !ok {
+			return nil
+		}
+		p := subject.Partition(mustToken(e.Key), len(checkpoints))
+		if c := checkpoints[p]; c == nil || !c.Passed(e) {
+			return nil
+		}
+		removers, err := b.removers(ctx)
+		if err != nil {
+			return err
+		}
+		defer b.transitionCache.invalidate()
+		if err := b.eraseTransitions(ctx, p, &pendingErasure{Erase: e}, removers); err != nil {
+			return err
+		}
+		users++
+		return b.markErased(ctx, p)
+	})
+	if users > 0 {
+		b.log.Warn("deleted transitions of erased users that a crash had restored", "users", users)
+	}
+	return err
+}
+
+// erasureOf returns the erasure that covers a transition, if there is one.
+func (b *BlockedKeys) erasureOf(subj string, header nats.Header) (partition.Erase, bool) {
+	name, unnamed := subject.Decode(subject.Token(subj[strings.LastIndexByte(subj, '.')+1:]))
+	at, unplaced := membership.ParsePosition(header.Get(subject.HeaderPosition))
+	if unnamed != nil || unplaced != nil {
+		return partition.Erase{}, false
+	}
+	key := membership.UserKey(strings.Clone(name))
+	return b.listOf(key).ErasedSince(key, at, math.MaxUint64)
+}
+
 func (b *Bus) findErasedTransitions(ctx context.Context, erased *BlockedKeys, found leftovers) error {
 	state, err := b.streamState(ctx, subject.StreamTransitions)
 	if err != nil {
 		return err
 	}
 	_, err = b.find(ctx, subject.StreamTransitions, consumerConfig{Deliver: deliverAll, Headers: true}, state.Last, func(m *nats.Msg, _ metadata) bool {
-		name, unnamed := subject.Decode(subject.Token(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]))
-		at, unplaced := membership.ParsePosition(m.Header.Get(subject.HeaderPosition))
-		if unnamed != nil || unplaced != nil {
-			return false
-		}
-		key := membership.UserKey(strings.Clone(name))
-		if e, ok := erased.listOf(key).ErasedSince(key, at, math.MaxUint64); ok {
-			found[key] = e
+		if e, ok := erased.erasureOf(m.Subject, m.Header); ok {
+			found[e.Key] = e
 		}
 		return false
 	})

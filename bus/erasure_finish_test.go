@@ -62,11 +62,10 @@ func (s *site) keys(stream string) (all []string) {
 	return all
 }
 
-// TestErasuresAreFinished has the server rebuild its streams, as after a crash. That restores the
-// messages that the erased ones had replaced. One user has come back since.
-func TestErasuresAreFinished(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, 1)
+// eraseAndCrash erases two users and has the server rebuild its streams, as after a crash. That restores the
+// messages that the erased ones had replaced. One user has come back since. It returns the snapshots' stream.
+func (s *site) eraseAndCrash() string {
+	t := s.t
 	inst, err := s.conn.Installation(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +102,34 @@ func TestErasuresAreFinished(t *testing.T) {
 	if !slices.Contains(s.keys(snapshots), "gone") || !slices.Contains(s.keys(subject.StreamTransitions), "gone") {
 		t.Fatalf("the server restored too little to test: %v, %v", s.keys(snapshots), s.keys(subject.StreamTransitions))
 	}
+	return snapshots
+}
 
+// TestReplacedTransitionsGoFirst checks that restored transitions do not wait for the search of all transitions.
+func TestReplacedTransitionsGoFirst(t *testing.T) {
+	t.Parallel()
+	const others = 1000
+	s := newSite(t, 1)
+	for n := range others {
+		s.toggle(membership.UserKey(fmt.Sprint("u", n)), 1, 1)
+	}
+	s.eraseAndCrash()
+	received := s.retainUntil("of erased users that a crash had")
+	if got := s.keys(subject.StreamTransitions)[others:]; received >= others || !slices.Equal(got, []string{"stays", "back"}) {
+		t.Errorf("after %d messages, the transitions of %v are left", received, got)
+	}
+}
+
+// TestErasuresAreFinished searches for restored data without notes, which earlier releases did not write.
+func TestErasuresAreFinished(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	snapshots := s.eraseAndCrash()
+	notes := fmt.Appendf(nil, `{"filter": "$KV.%s.replaced.*"}`, subject.BucketInstallation)
+	m, err := s.conn.NATS().RequestWithContext(t.Context(), "$JS.API.STREAM.PURGE.KV_"+subject.BucketInstallation, notes)
+	if err != nil || !strings.Contains(string(m.Data), `"purged":2`) {
+		t.Fatalf("purge the notes: %+v, %v", m, err)
+	}
 	want := []string{"stays", "back"}
 	var exported []string
 	_, ends, err := s.conn.CountSnapshots(t.Context())
@@ -124,10 +150,25 @@ func TestErasuresAreFinished(t *testing.T) {
 	}
 }
 
+// cancelOn is a log that ends a context at a text.
+type cancelOn struct {
+	text   string
+	cancel context.CancelFunc
+}
+
+func (c cancelOn) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), c.text) {
+		c.cancel()
+	}
+	return len(line), nil
+}
+
 // retainUntil runs the retention until it logs a text.
 // It returns the number of messages that it received.
 func (s *site) retainUntil(text string) uint64 {
-	said := make(logLines, 100)
+	ctx, cancel := context.WithCancel(s.t.Context())
+	defer cancel()
+	said := cancelOn{text, cancel}
 	conn, err := bus.Connect(s.t.Context(), bus.Config{InProcess: s, Logger: slog.New(slog.NewTextHandler(said, nil))})
 	if err != nil {
 		s.t.Fatal(err)
@@ -138,14 +179,7 @@ func (s *site) retainUntil(text string) uint64 {
 		s.t.Fatal(err)
 	}
 	defer b.Close()
-	ctx, cancel := context.WithCancel(s.t.Context())
-	retained := make(chan error, 1)
-	go func() { retained <- b.Retain(ctx, bus.Retention{}) }()
-	for line := ""; !strings.Contains(line, text); {
-		line = <-said
-	}
-	cancel()
-	if err := <-retained; err != nil {
+	if err := b.Retain(ctx, bus.Retention{}); err != nil {
 		s.t.Error(err)
 	}
 	return conn.NATS().Stats().InMsgs

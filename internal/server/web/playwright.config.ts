@@ -11,7 +11,6 @@ export default defineConfig({
   timeout: 180_000,
   expect: { timeout: 60_000 },
   workers: 1,
-  retries: process.env.RETRY ? 1 : 0, // as .ci/go-test does; a test that then passes is reported as flaky
   reporter: 'list',
   use: {
     launchOptions: { executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args },

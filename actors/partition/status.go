@@ -39,6 +39,9 @@ type Status struct {
 	Deadlines      int   // keys with a deadline, active or not
 	Sweeps         int   // rule changes that have not reached every user
 
+	// Swept estimates the fraction of the oldest sweep that is done, 0 to 1.
+	Swept float64
+
 	Upgrade UpgradeStatus
 	Replay  ReplayStatus
 }
@@ -58,6 +61,7 @@ type ReplayStatus struct {
 	Below    uint64  // end of the range: the rules message
 	Ahead    bool    // the revision is not in the log yet, so live messages do not wait
 	Keys     float64 // fraction of the keys that is finished, 0 to 1
+	Done     float64 // fraction of the log that is read, 0 to 1
 }
 
 // Rules returns the active rule set, or nil early in the takeover.

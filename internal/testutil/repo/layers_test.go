@@ -33,7 +33,7 @@ func layers() [][]string {
 		{"cmd"},
 		{"internal/ops"},
 		{"internal/server"},
-		{"internal/bulk", "ushertest"},
+		{"internal/bulk", "ushertest", "internal/testutil/testnode", "internal/testutil/testserver"},
 		{"cluster/node"},
 		{"internal/report"},
 		{"internal/source"},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/ops/workload"
 )
 
 // The rows that [CustomerSettings.Rows] selects from. Every run has the rows idle, load and restart.
@@ -48,7 +49,7 @@ const SaveSeconds = 45
 
 // CustomersMin returns the fewest customers with which none has to return twice, and 1% are somebody.
 func CustomersMin(seconds float64) int {
-	return segments + int(seconds*(slowArrivals+fastArrivals))
+	return workload.Segments + int(seconds*(slowArrivals+fastArrivals))
 }
 
 // CustomerReport is the outcome of [RunCustomers].

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/ops/workload"
 	"github.com/usher-audiences/usher/internal/retry"
 )
 
@@ -30,24 +30,6 @@ const (
 - {audience: returning, when: {all: [{trait: plan, exists: true}, {event: Product Viewed, within: 1d}]}}
 - {audience: promotion, ` + promotionRule + `}`
 )
-
-// Customer i has the plan pro if i is a multiple of proEvery, and the segment i % segments.
-const proEvery, segments = 4, 100
-
-func customerID(i int) string { return fmt.Sprintf("customer-%09d", i) }
-
-// customerTraits returns a customer's trait update. Its values vary, so that snapshots compress as real ones do.
-func customerTraits(i int) []byte {
-	r := rand.New(rand.NewPCG(1, uint64(i)))
-	plan := "free"
-	if i%proEvery == 0 {
-		plan = "pro"
-	}
-	return fmt.Appendf(nil, `{"userId":%q,"traits":{"plan":%q,"segment":%d,"email":"%[1]s@example.com","name":"%[4]x %x","phone":"+1555%07d",`+
-		`"city":"city-%d","orders":%d,"spent":%.2f,"newsletter":%t,"created_at":%q}}`,
-		customerID(i), plan, i%segments, r.Uint32(), r.Uint32(), r.IntN(1e7), r.IntN(5000), r.IntN(50), r.Float64()*5000, r.IntN(2) == 0,
-		time.Unix(1.5e9+r.Int64N(2e8), 0).UTC().Format(time.RFC3339))
-}
 
 // customersWith returns how many of the customers have a remainder when their number is divided by every.
 func (in *installation) customersWith(remainder, every int) int {
@@ -153,7 +135,7 @@ func (in *installation) idle(row *Row) error {
 
 // load ends by stopping the nodes, which makes them save every customer within this row.
 func (in *installation) load(row *Row) error {
-	in.members[proPlan] = in.customersWith(0, proEvery)
+	in.members[proPlan] = in.customersWith(0, workload.ProEvery)
 	if err := in.withVisitors(row, func() error { return timed(row, in.publishCustomers, in.until(in.hasMembers)) }); err != nil {
 		return err
 	}
@@ -172,7 +154,7 @@ func (in *installation) publishCustomers() error {
 	}
 	defer client.Close()
 	for i := range in.Customers {
-		if err := client.UpdateTraitsRawAsync(in.ctx, usher.UserKey(customerID(i)), customerTraits(i)); err != nil {
+		if err := client.UpdateTraitsRawAsync(in.ctx, usher.UserKey(workload.CustomerID(i)), workload.CustomerTraits(i)); err != nil {
 			return err
 		}
 	}
@@ -244,7 +226,7 @@ func (in *installation) addUnmatched(row *Row) error {
 
 // addTraitAudience lasts until the audience has all its members.
 func (in *installation) addTraitAudience(row *Row) error {
-	in.members["segment-7"] = in.customersWith(7, segments)
+	in.members["segment-7"] = in.customersWith(7, workload.Segments)
 	return timed(row, in.applying(`{audience: segment-7, when: {trait: segment, eq: 7}}`), in.until(in.hasMembers))
 }
 
@@ -257,7 +239,7 @@ func (in *installation) pauseAfterEdit(row *Row) error {
 		return err
 	}
 	defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is closed
-	in.members["segment-9"], in.members[promotion] = in.customersWith(9, segments), 0
+	in.members["segment-9"], in.members[promotion] = in.customersWith(9, workload.Segments), 0
 	edit := in.applying(`{audience: segment-9, when: {any: [{trait: segment, eq: 9}, {event: Coupon Redeemed, within: 7d}]}}`)
 	if err := errors.Join(in.operator.Flush(), edit()); err != nil {
 		return err
@@ -272,7 +254,7 @@ func (in *installation) pauseAfterEdit(row *Row) error {
 
 // erase lasts until the old copies of the customer's state have been removed from the streams.
 func (in *installation) erase(row *Row) error {
-	key := customerID(0)
+	key := workload.CustomerID(0)
 	if err := in.expectStored(key, true); err != nil {
 		return err
 	}

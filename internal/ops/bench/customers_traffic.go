@@ -109,7 +109,7 @@ func (t *traffic) nextCustomer(customers int) (probe, bool) {
 		return probe{}, false
 	}
 	t.returned++
-	return probe{key: customerID(int(int64(t.returned) * stride % int64(customers))), event: "Product Viewed", want: outcome{"entered", returning}}, true
+	return probe{key: workload.CustomerID(int(int64(t.returned) * stride % int64(customers))), event: "Product Viewed", want: outcome{"entered", returning}}, true
 }
 
 func (t *traffic) publish(p probe, id string) error {

@@ -66,7 +66,7 @@ func groupOf(dir string) (group string, line int) {
 
 // forTests lists the packages that only tests and other such packages may import.
 func forTests() []string {
-	return []string{"bus/bustest", "bus/memory", "cluster/testnet", "internal/destination/preset/conformance", "internal/testutil", "ushertest", "e2e"}
+	return []string{"bus/bustest", "bus/memory", "cluster/testnet", "internal/destination/preset/conformance", "internal/ops/aged/agedtest", "internal/testutil", "ushertest", "e2e"}
 }
 
 func isForTests(dir string) bool {

@@ -1,0 +1,116 @@
+// Package agedtest gives a test a node on an installation of package aged.
+package agedtest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/backup"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/ops/aged"
+	"github.com/usher-audiences/usher/internal/ops/datadir"
+	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/ushertest"
+)
+
+// Config configures [Start].
+type Config struct {
+	Seed   uint64
+	Events int // default: [aged.EventsMin]
+	// Definitions are further items of the YAML list [aged.Definitions], and as old as those.
+	Definitions string
+	// Node edits the node's configuration at each start. Default: that of [ushertest.Start].
+	Node func(*node.Config)
+}
+
+// Installation is a running aged installation. A restart replaces its Node, Client and URL.
+type Installation struct {
+	*ushertest.Installation
+	Shop aged.Shop
+	Data string // the data directory, which `usher serve` can use after Stop
+
+	t      testing.TB
+	config Config
+}
+
+// Start generates an installation whose history ends now. It stops when the test ends.
+func Start(t testing.TB, c Config) *Installation {
+	t.Helper()
+	in := &Installation{t: t, config: c, Data: t.TempDir()}
+	in.Shop = aged.Shop{Seed: c.Seed, Events: cmp.Or(c.Events, aged.EventsMin), End: time.Now()}
+	in.start()
+	in.Apply(aged.Definitions + c.Definitions)
+	path, partitions := filepath.Join(t.TempDir(), "aged.zip"), in.Node.Installation().Partitions
+	in.check("write the history", in.Shop.WriteBackup(t.Context(), in.Node.Conn(), path))
+	in.Stop()
+
+	in.Data = t.TempDir()
+	in.check("restore the history", datadir.Restore(t.Context(), in.Data, partitions, slog.New(slog.DiscardHandler), func(conn *bus.Conn) error {
+		file, err := backup.Open(path)
+		if err != nil {
+			return err
+		}
+		return errors.Join(file.Restore(t.Context(), conn, nil), file.Close())
+	}))
+	in.start()
+	in.check("erase a customer", node.Forget(t.Context(), in.Node.Conn().NATS(), aged.Erased))
+	in.Restart()
+	in.eventually(func() error { return in.Shop.Purged(t.Context(), in.Node.Conn().NATS(), partitions) })
+	return in
+}
+
+// Stop stops the node cleanly, if it is running.
+func (in *Installation) Stop() {
+	in.t.Helper()
+	in.Client.Close()
+	in.check("stop the node", in.Node.Stop(in.t.Context()))
+}
+
+// Restart stops the node, and starts another on the same data.
+func (in *Installation) Restart() {
+	in.t.Helper()
+	in.Stop()
+	in.start()
+}
+
+// AwaitEvaluated waits until the node has evaluated everything in its logs.
+func (in *Installation) AwaitEvaluated() {
+	in.t.Helper()
+	in.eventually(func() error { return aged.Evaluated(in.t.Context(), in.Node.Conn().NATS()) })
+}
+
+func (in *Installation) start() {
+	in.t.Helper()
+	in.Installation = ushertest.Start(in.t, func(c *node.Config) {
+		c.Lease = time.Minute // a busy machine must not evict the node
+		if in.config.Node != nil {
+			in.config.Node(c)
+		}
+		c.Server.Data = in.Data
+	})
+	in.AwaitEvaluated()
+}
+
+func (in *Installation) check(step string, err error) {
+	in.t.Helper()
+	if err != nil {
+		in.t.Fatalf("%s: %v", step, err)
+	}
+}
+
+func (in *Installation) eventually(condition func() error) {
+	in.t.Helper()
+	ctx, cancel := context.WithTimeout(in.t.Context(), 2*time.Minute)
+	defer cancel()
+	for err := condition(); err != nil; err = condition() {
+		if retry.Sleep(ctx, 10*time.Millisecond) != nil {
+			in.t.Fatal(err)
+		}
+	}
+}

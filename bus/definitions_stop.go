@@ -37,6 +37,9 @@ type Interim struct {
 // successorKey is the prefix of the records of successors.
 const successorKey = "after."
 
+// successorsSince is the first evaluation version whose builds record successors.
+const successorsSince = 17
+
 // pendingMax bounds the revisions that a stop passes.
 const pendingMax = 64
 
@@ -112,7 +115,7 @@ func (d *Definitions) completeInterim(ctx context.Context, r *manifestRecord) (M
 func (d *Definitions) pendingAt(ctx context.Context, newest *Manifest) ([]Manifest, error) {
 	all := []Manifest{*newest}
 	for all[0].Revision > 0 && len(all) <= pendingMax {
-		if all[0].Evaluation < rules.EvaluationVersion { // earlier builds recorded no successors
+		if all[0].Evaluation < successorsSince {
 			return all, nil
 		}
 		next, found, err := d.recordedSuccessor(ctx, all[0].Revision-1)

@@ -29,6 +29,17 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 		a.backfill = session.NewReplay(e.Plan, e.Reach, a.node.config.Session)
 	case partition.ReplaySkipped:
 		a.backfill.Skipped(e.Key, e.At, e.MessageIDs)
+	case partition.ReplayPack:
+		states, found := a.backfill.Pack(e.Keys)
+		a.shared.results = append(a.shared.results, partition.ReplayPacked{ID: e.ID, States: states, Found: found})
+	case partition.ReplayUnpack:
+		if err := a.backfill.Unpack(e.Key, e.State); err != nil {
+			a.raiseAlarm(partition.Alarm{Kind: partition.BackfillShort, Key: e.Key, Detail: err.Error()})
+		}
+	case partition.ReadBackfill:
+		a.node.config.Bus.(partition.BackfillBus).ReadBackfill(a.number, e, func(in partition.BackfillResponse) { a.post(in) })
+	case partition.SaveBackfill:
+		a.node.config.Bus.(partition.BackfillBus).SaveBackfill(a.number, e, func(in partition.BackfillResponse) { a.post(in) })
 	case partition.ReplayDrop:
 		a.backfill.Drop(e.Key)
 	case partition.ReplayEnd:
@@ -69,10 +80,10 @@ const scanCost = 20 * time.Microsecond
 // copiedScanCost estimates the CPU time to read one snapshot from the local copy.
 const copiedScanCost = 2 * time.Microsecond
 
-// scanIsUrgent reports whether a takeover, a drain or the backfill of a later change waits for the running scan.
+// scanIsUrgent reports whether a takeover or a drain waits for the running scan.
 // Any other only brings a definition change to inactive users, or rebuilds the key index.
 func scanIsUrgent(s *partition.Status) bool {
-	return !s.Counted || s.Draining || s.Sweeps > 0 && s.Replay.Revision > 0 && !s.Replay.Ahead
+	return !s.Counted || s.Draining
 }
 
 // scan reads the headers of all snapshots. Unless that is urgent, partitions start one after another, so that an

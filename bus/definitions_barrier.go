@@ -1,7 +1,9 @@
 package bus
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules"
 )
 
 // preparedKey is the prefix of the records, one per partition in the definitions bucket, of the revision that
@@ -18,8 +21,7 @@ const preparedKey = "prepared."
 const (
 	// barrierPoll is how often a waiting partition checks the others.
 	barrierPoll = 50 * time.Millisecond
-	// barrierTimeout is how long a partition without an owner can delay a change. The log data that was read
-	// for the change stays valid for longer.
+	// barrierTimeout is how long a partition without an owner can delay a change that needs no backfill.
 	barrierTimeout = 10 * time.Minute
 )
 
@@ -31,7 +33,8 @@ type revisionBarrier struct {
 }
 
 // awaitBarrier records that p is ready for a revision, and waits until all partitions are.
-func (b *Bus) awaitBarrier(p int, revision uint64) error {
+func (b *Bus) awaitBarrier(p int, r partition.AppendRules) error {
+	revision := r.Revision
 	if err := b.sets.defs.overwrite(b.ctx, preparedKey+strconv.Itoa(p), []byte(strconv.FormatUint(revision, 10))); err != nil {
 		return err
 	}
@@ -48,8 +51,29 @@ func (b *Bus) awaitBarrier(p int, revision uint64) error {
 			return b.ctx.Err()
 		}
 	}
+	if backfills, err := b.backfills(r); backfills || err != nil {
+		return cmp.Or(err, errStillReading)
+	}
 	b.log.Warn("activating a definition change although a partition is not ready", "partition", p, "revision", revision)
 	return nil
+}
+
+// errStillReading renews the wait for a change with a backfill. A partition that got it early would have to read its
+// log while live events wait.
+var errStillReading = errors.New("another partition has no owner, or is still reading its log")
+
+// backfills reports whether a revision needs a backfill, unless the logs skip it.
+func (b *Bus) backfills(r partition.AppendRules) (bool, error) {
+	before := r.Revision - r.Skips - 1
+	if next, err := b.sets.defs.Next(b.ctx, before); err != nil || next != r.Revision {
+		return false, err
+	}
+	_, from, err := b.sets.defs.RuleSet(b.ctx, before)
+	if err != nil {
+		return false, err
+	}
+	_, to, err := b.sets.defs.RuleSet(b.ctx, r.Revision)
+	return err == nil && rules.NewReplay(from, to) != nil, err
 }
 
 // allReady reports whether all partitions are ready for a revision. Waiting partitions share one read.
@@ -88,7 +112,7 @@ func (b *Bus) lowestPrepared(ctx context.Context) (least uint64, err error) {
 // appendTogether appends a revision once the owners of all partitions have requested it.
 func (b *Bus) appendTogether(p int, r partition.AppendRules, done func(partition.RulesAppended)) {
 	b.start(func() {
-		if err := b.awaitBarrier(p, r.Revision); err != nil {
+		if err := b.awaitBarrier(p, r); err != nil {
 			if b.awaitRetry(1, err, "wait for the other partitions", "partition", p, "revision", r.Revision) {
 				done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Doubt})
 			}

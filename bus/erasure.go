@@ -127,6 +127,9 @@ func (b *Bus) erase(ctx context.Context, p int, batch []*pendingErasure) error {
 			return fmt.Errorf("erase the snapshot: %w", err)
 		}
 	}
+	if err := b.eraseBackfills(ctx, p, byKey); err != nil {
+		return fmt.Errorf("erase from the stored backfills: %w", err)
+	}
 	if err := b.eraseSynced(ctx, batch); err != nil {
 		return err
 	}

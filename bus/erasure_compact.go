@@ -15,7 +15,6 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/retry"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // A server compacts a file only when less than half of it is live, and never compacts the file that it is
@@ -231,8 +230,9 @@ type rewriter struct {
 
 // add rewrites a message that was read at seq, now or with its batch.
 func (r *rewriter) add(ctx context.Context, m *nats.Msg, seq uint64) error {
+	_, _, backfill := backfillRecordOf(m.Subject)
 	switch {
-	case strings.Count(m.Subject, ".") != r.dots || m.Header.Get(headerOperation) != "":
+	case strings.Count(m.Subject, ".") != r.dots && !backfill || m.Header.Get(headerOperation) != "":
 		return nil
 	case m.Header.Get(headerParts) != "":
 		return r.bus.rewriteWithParts(ctx, r.stream, messageRef{m.Subject, seq}, r.end)
@@ -288,13 +288,13 @@ func (b *Bus) rewriteWithParts(ctx context.Context, stream string, at messageRef
 	if err != nil || seq != at.seq { // the writer that replaced it removes its parts
 		return err
 	}
-	key, ok := b.inst.Snapshots().Key(at.subject)
-	if !ok {
+	shard := slices.Index(b.inst.Snapshots().Streams(), stream) // stands in for the partition
+	if shard < 0 {
 		return fmt.Errorf("%s has parts, but is not a snapshot", at.subject)
 	}
 	id, saved := nuid.Next(), make(chan partition.Outcome, 1)
 	size := min(len(data), int(b.nc.MaxPayload())-snapshotHeadersMax)
-	b.saveInParts(subject.Partition(mustToken(membership.UserKey(key)), b.inst.Partitions), at.subject, id,
+	b.saveInParts(shard, at.subject, id,
 		&partition.SaveSnapshot{Data: data, Revision: seq}, size, func(outcome partition.Outcome, _ uint64) { saved <- outcome })
 	select {
 	case outcome := <-saved:

@@ -147,6 +147,7 @@ func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, er
 	if err != nil || c == nil || c.Seq == 0 {
 		return 0, err
 	}
+	b.purgeBackfills(ctx, p, c.Revision) // those that a crash or a former owner has left
 	stream := subject.LogStream(p)
 	state, err := b.streamState(ctx, stream)
 	if err != nil {

@@ -160,6 +160,9 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 					b.SaveCheckpoint(p, s, done)
 					return
 				}
+				if outcome == partition.Stored && (stored == nil || stored.Revision < s.Checkpoint.Revision) {
+					b.start(func() { b.purgeBackfills(b.ctx, p, s.Checkpoint.Revision) })
+				}
 				done(partition.CheckpointSaved{Outcome: outcome})
 			})
 		}

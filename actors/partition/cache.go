@@ -45,7 +45,7 @@ func (uc *userCache) entry(key membership.UserKey) *entry {
 		uc.m.sweeper.catchUp(e)
 		return e
 	}
-	e := &entry{key: uc.intern(key), createdUnder: uc.m.editor.revisionFor(key)}
+	e := &entry{key: uc.intern(key), createdUnder: uc.m.editor.active.Revision()}
 	uc.entries[e.key] = e
 	uc.m.timers.attach(e)
 	uc.load(e)
@@ -270,7 +270,7 @@ func (uc *userCache) send(e *entry, in rules.Input, f *flight) {
 		e.used = uc.m.now
 	}
 	e.delivered = append(e.delivered, delivery{f, in.Kind, in.Event})
-	uc.m.emitDeliver(e, in)
+	uc.m.editor.deliver(e, in, f)
 }
 
 // sendHeld sends the held inputs if the actor accepts input. For a user being erased, it stops at the
@@ -285,7 +285,7 @@ func (uc *userCache) sendHeld(e *entry) {
 			return
 		}
 		if h.isQuery {
-			uc.m.emit(uc.inspect(e, h.query))
+			uc.inspect(e, h.query)
 		} else {
 			uc.send(e, h.input, h.f)
 		}
@@ -399,14 +399,14 @@ func (uc *userCache) onQuery(in Query) {
 		uc.markVisitor(e)
 	}
 	if e.accepts() && e.erasure == nil {
-		uc.m.emit(uc.inspect(e, in.ID))
+		uc.inspect(e, in.ID)
 		return
 	}
 	e.held = append(e.held, heldInput{isQuery: true, query: in.ID})
 	uc.held++
 }
 
-func (uc *userCache) inspect(e *entry, id uint64) Inspect {
+func (uc *userCache) inspect(e *entry, id uint64) {
 	in := Inspect{Key: e.key, ID: id, Erased: ErasedAt(uc.m.eraser.unlisted, e.key)}
 	if t, erased := uc.m.eraser.list.Find(e.key, uc.m.log.read.seq); erased {
 		in.Erased, in.Blocked = max(in.Erased, t.LogTime), !t.Open
@@ -414,5 +414,5 @@ func (uc *userCache) inspect(e *entry, id uint64) Inspect {
 	for i := range e.records {
 		in.Registers = append(in.Registers, e.records[i].Register)
 	}
-	return in
+	uc.m.editor.enqueue(e, queuedEffect{effect: in})
 }

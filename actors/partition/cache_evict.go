@@ -127,7 +127,7 @@ func (uc *userCache) passivate(e *entry) {
 	default:
 		// Inputs from here on, including rule changes, are held for the next load. The snapshot may have
 		// expired by then, and the empty state must start at this revision.
-		e.phase, e.createdUnder = passivating, uc.m.editor.revisionFor(e.key)
+		e.phase, e.createdUnder = passivating, uc.m.editor.active.Revision()
 		uc.pack(e)
 		uc.m.emit(Passivate{Key: e.key})
 	}

@@ -24,7 +24,7 @@ type Config struct {
 	RoundTime   audience.Millis // minimum time over which a round spreads its saves, so that they delay few events. Default 0: no spreading
 	LeaveMax    int             // RoundMax for the rounds before a drain, which must be short. Default 32
 	LoadsMax    int             // concurrent snapshot loads for a rule change, limited so that live users do not queue behind them. Default 4
-	ReplaysMax  int             // temporary user states that a backfill holds at once. Default 100,000
+	ReplaysMax  int             // keys that a backfill holds in memory, with StoreBackfills. Default 4,096
 	TickEvery   audience.Millis // minimum interval between ticks. Default 5 ms
 
 	// RescanAfter is the minimum interval between the scans that remove purged snapshots from the index of
@@ -62,6 +62,10 @@ type Config struct {
 	// after a detected loss.
 	Reconcile bool
 
+	// StoreBackfills bounds a backfill's memory, and lets the next owner continue it. The driver must then be a
+	// [BackfillBus], and its temporary states those of package session.
+	StoreBackfills bool
+
 	// ErasureList records each erasure in the log and drops the key's late messages: see [ErasureList]. The
 	// driver must then be an [ErasureBus].
 	ErasureList bool
@@ -87,7 +91,7 @@ func (c Config) validate() Config {
 		{&c.RoundMax, 64},
 		{&c.LeaveMax, 32},
 		{&c.LoadsMax, 4},
-		{&c.ReplaysMax, 100_000},
+		{&c.ReplaysMax, 4_096},
 	} {
 		if *d.field <= 0 {
 			*d.field = d.value

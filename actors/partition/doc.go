@@ -27,6 +27,7 @@
 //	edit_sweep.go         sweeper       the pass over all users after a change
 //	edit_skip.go                        how a sweep skips unaffected users
 //	edit_backfill.go      backfiller    history for new conditions
+//	edit_backfill_store.go              how a backfill outlives its owner, in bounded memory
 //	edit_dormant.go                     how a backfill skips unrelated messages
 //	edit_upgrade.go       upgrader      a new evaluation version
 //	timer.go              timers        deadlines, ticks and ingestion time

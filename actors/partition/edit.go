@@ -28,6 +28,8 @@ type editor struct {
 	active  *rules.RuleSet
 	changes []*change // that a snapshot may still lack, in revision order
 	blocked *flight   // the rules message that waits for its rule set or backfill; nil if none
+
+	queued map[*entry][]queuedEffect // of the users who wait for a page of a backfill
 }
 
 // change is a revision that the log has activated since the checkpoint.
@@ -37,12 +39,13 @@ type change struct {
 	at       logPos
 	rules    *rules.RuleSet
 	f        *flight
-	// backfill is the initial state of new conditions, by key. It is nil if there is none, and after the
-	// sweep.
+	// backfill is the initial state of new conditions, for the keys in memory. It is nil if there is none, and
+	// after the sweep. stored has that of the other keys.
 	backfill rules.Backfills
+	stored   *backfill
 }
 
-// backfillOf returns the key's backfill, or nil.
+// backfillOf returns the key's backfill if it is in memory, and otherwise nil.
 func (c *change) backfillOf(key membership.UserKey) *rules.Backfill {
 	if c.backfill == nil {
 		return nil
@@ -99,24 +102,23 @@ func (ed *editor) apply(set *rules.RuleSet) {
 			return
 		}
 	}
-	ed.m.backfiller.cancel() // any backfill read ahead was for another revision
-	ed.activate(ed.newChange(ed.blocked, set), hashRange{0, hashCount})
+	ed.activate(set, nil)
 }
 
-func (ed *editor) newChange(f *flight, set *rules.RuleSet) *change {
-	c := &change{revision: set.Revision(), before: ed.active.Revision(), at: f.at, rules: set, f: f}
-	c.at.revision = set.Revision()
+// activate makes a rule set active at the blocked message, starts its sweep and resumes reading. r is its finished
+// backfill, or nil.
+func (ed *editor) activate(set *rules.RuleSet, r *backfill) {
+	c := &change{revision: set.Revision(), before: ed.active.Revision(), at: ed.blocked.at, rules: set, f: ed.blocked, stored: r}
+	c.at.revision = c.revision
+	if r != nil {
+		c.backfill = r.result
+	}
 	ed.changes = append(ed.changes, c)
-	return c
-}
-
-// activate makes a change active, starts the sweep of its last key range, which is normally all keys, and
-// resumes reading.
-func (ed *editor) activate(c *change, keys hashRange) {
 	ed.blocked = nil
-	ed.active = c.rules
+	ed.active = set
+	ed.m.backfiller.onActivated()
 	ed.m.log.setRevision(c.f, c.revision)
-	ed.m.sweeper.start(c, keys)
+	ed.m.sweeper.start(c)
 	ed.m.log.release(c.f)
 	ed.m.log.readBacklog()
 }
@@ -132,26 +134,14 @@ func (ed *editor) sendMissed(e *entry, revision uint64) {
 	}
 }
 
-// revisionFor returns the key's active revision. During a backfill by key ranges, finished ranges already
-// have the new one.
-func (ed *editor) revisionFor(key membership.UserKey) uint64 {
-	if r := ed.m.backfiller.current; r.blocks() {
-		done := r.keyRange.lo
-		if r.phase == sweepingRange {
-			done = r.keyRange.hi
-		}
-		if hashOf(key) < done {
-			return r.set.Revision()
-		}
-	}
-	return ed.active.Revision()
-}
-
 // blankRevision returns the revision at which a user without a snapshot starts. If a change has a backfill
 // for the user, that is the revision before it, so that sendMissed delivers the change.
 func (ed *editor) blankRevision(e *entry) uint64 {
 	for _, c := range ed.changes {
-		if c.revision <= e.createdUnder && c.backfillOf(e.key) != nil {
+		if c.revision > e.createdUnder || c.backfill == nil {
+			continue
+		}
+		if c.backfillOf(e.key) != nil || ed.m.backfiller.resultPage(c.stored, e.key) != nil {
 			return c.before
 		}
 	}
@@ -168,6 +158,7 @@ func (ed *editor) dropCheckpointed() {
 	if n == 0 {
 		return
 	}
+	clear(ed.changes[:n])
 	ed.changes = ed.changes[n:]
 	ed.m.ruleSets.dropBefore(ed.m.checkpoints.stored.Revision)
 }

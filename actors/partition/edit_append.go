@@ -38,10 +38,11 @@ func (ap *appender) pump() {
 		ap.asked = now
 		ap.m.emit(ReadRuleSet{Revision: active + 1, Evaluation: ap.m.cfg.Evaluation, Successor: true})
 	}
+	ready := ap.m.backfiller.prepare(next) // also while it waits for other partitions, in case the backfill was cancelled
 	if ap.appending || next <= ap.appended && ap.m.now < ap.appendAt+appendTimeout {
 		return
 	}
-	if ap.m.backfiller.prepare(next) {
+	if ready {
 		ap.appending = true
 		ap.m.emit(AppendRules{Revision: next, Skips: next - active - 1, Keep: ap.m.cfg.Keep, Together: !ap.m.without(RuleTogether)})
 	}

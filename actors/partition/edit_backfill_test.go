@@ -80,11 +80,10 @@ func TestSparseBackfill(t *testing.T) {
 	}
 }
 
-// TestCrowdedBackfill reads more visitors than ReplaysMax. Those with unrelated events must not divide the backfill
-// into key ranges, for which live messages would wait.
-func TestCrowdedBackfill(t *testing.T) {
+// TestBackfillSkipsUnrelatedVisitors checks which new conditions let visitors with other events do without a temporary state.
+func TestBackfillSkipsUnrelatedVisitors(t *testing.T) {
 	t.Parallel()
-	for when, whole := range map[string]bool{
+	for when, skipped := range map[string]bool{
 		"{event: Bought, within: 7d}":                       true,
 		"{event: Bought}":                                   true,
 		"{event: 'Look*', within: 7d}":                      false,
@@ -93,20 +92,20 @@ func TestCrowdedBackfill(t *testing.T) {
 		"{context: device.type, eq: mobile}":                false,
 	} {
 		set := ruleSetOf(t, 1, when)
-		m := New(Config{Partitions: 1, ReplaysMax: 16})
+		m := New(Config{Partitions: 1})
 		r := m.backfiller.newBackfill(rules.NewReplay(ruleSetOf(t, 0, ""), set), set, rules.Reach{Until: 2000})
 		m.backfiller.current = r
 		read := func(event, messageID, id string, n int) {
 			payload := fmt.Appendf(nil, `{"event":%q,%q:"%d","messageId":%q}`, event, id, n, messageID)
-			m.backfiller.replayMessage(&Message{Kind: EventMessage, Seq: r.seq + 1, Time: 1e9, Payload: payload}, 1)
+			m.backfiller.replayMessage(&Message{Kind: EventMessage, Seq: r.head.Seq + 1, Time: 1e9, Payload: payload}, 1)
 		}
 		for n := range 100 {
 			read("Looked", "a", []string{"userId", "anonymousId"}[n%2], n)
 		}
-		if got := r.keyRange.hi == hashCount; got != whole {
-			t.Errorf("%s: one key range: %t, want %t", when, got, whole)
+		if got := len(m.out) == 0; got != skipped {
+			t.Errorf("%s: all visitors skipped: %t, want %t", when, got, skipped)
 		}
-		if !whole {
+		if !skipped {
 			continue
 		}
 		read("Bought", "b", "anonymousId", 50)

@@ -18,9 +18,7 @@ import (
 
 // sweptRevisions records up to which revision the snapshots of earlier revisions are valid.
 type sweptRevisions struct {
-	revision uint64 // for the keys whose hash is below hi
-	hi       uint64
-	before   uint64 // for the other keys
+	revision uint64
 
 	// scanned is the revision of the last finished sweep that had a scan. Another owner may have replaced an
 	// older packed snapshot, or it may have expired. packed lists those that the scan found and skipped, with
@@ -31,12 +29,12 @@ type sweptRevisions struct {
 
 // restore starts at the checkpoint's revision.
 func (sw *sweeper) restore(revision uint64) {
-	sw.swept = sweptRevisions{revision: revision, hi: hashCount}
+	sw.swept = sweptRevisions{revision: revision}
 }
 
 // add records a finished sweep.
 func (r *sweptRevisions) add(s *sweep) {
-	r.revision, r.hi, r.before = s.change.revision, s.keyRange.hi, s.change.before
+	r.revision = s.change.revision
 	if s.scan != 0 {
 		r.scanned, r.packed = s.change.revision, s.packed
 	}
@@ -52,12 +50,8 @@ func (r *sweptRevisions) current(key membership.UserKey, s *Snapshot) bool {
 // after the creation of the entry are among its held inputs.
 func (sw *sweeper) onRead(e *entry) {
 	e.sweepsAtRead, e.sweptTo = sw.finished, 0
-	switch {
-	case sw.m.cfg.Unaffected == nil:
-	case hashOf(e.key) < sw.swept.hi:
+	if sw.m.cfg.Unaffected != nil {
 		e.sweptTo = min(sw.swept.revision, e.createdUnder)
-	default:
-		e.sweptTo = min(sw.swept.before, e.createdUnder)
 	}
 }
 
@@ -120,9 +114,7 @@ func (sw *sweeper) queueWithoutScan(s *sweep) bool {
 		return false
 	}
 	for _, key := range due {
-		if s.keyRange.has(key) {
-			s.keys.Push(string(key))
-		}
+		s.keys.Push(string(key))
 	}
 	for _, e := range sw.m.cache.entries { // their deadlines are not idle; the order does not matter
 		s.await(e)

@@ -28,29 +28,35 @@ type sweeper struct {
 	leaving  keyindex.List // members of stopped audiences, who do not wait for their sweep
 }
 
-// sweep is the progress of one change through a range of keys.
+// sweep is the progress of one change.
 type sweep struct {
-	change   *change
-	keyRange hashRange
-	begun    bool
-	scan     int // ID of its scan; 0 if it has none
-	scanned  bool
-	keys     keyindex.List // found by the scan and not yet loaded
-	loading  int           // entries that it waits for
-	behind   []*entry      // active users whose change is deferred
-	resting  bool          // a [Rest] is unanswered
+	change  *change
+	begun   bool
+	scan    int // ID of its scan; 0 if it has none
+	scanned bool
+	keys    keyindex.List // found by the scan and not yet loaded
+	loading int           // entries that it waits for
+	behind  []*entry      // active users whose change is deferred
+	resting bool          // a [Rest] is unanswered
 	// unseen holds the backfill's keys that the scan has not found yet. Those left at its end have no
 	// snapshot, but still need the change.
 	unseen map[membership.UserKey]struct{}
+
+	pages    []*storedPage // of the backfill, whose users follow those of the scan
+	paged    int           // the number of those users
+	fetching bool          // the first of them is being read
+
+	probed, loaded int // users so far
 
 	from   *rules.RuleSet                             // the rule set before the change, if stored states are probed
 	packed map[membership.UserKey]membership.Position // see [sweptRevisions]
 }
 
 // start delivers or defers a change for the users in memory, and queues a sweep for the others.
-func (sw *sweeper) start(c *change, keys hashRange) {
-	s := &sweep{change: c, keyRange: keys}
+func (sw *sweeper) start(c *change) {
+	s := &sweep{change: c}
 	if c.backfill != nil {
+		s.pages, s.paged = c.stored.store.pages, c.stored.store.wanted
 		s.unseen = make(map[membership.UserKey]struct{})
 		for key := range c.backfill.Keys() { // a set; the order does not matter
 			s.unseen[key] = struct{}{}
@@ -58,9 +64,6 @@ func (sw *sweeper) start(c *change, keys hashRange) {
 	}
 	var busy []*entry
 	for _, e := range sw.m.cache.entries { // sorted below
-		if !keys.has(e.key) {
-			continue
-		}
 		delete(s.unseen, e.key)
 		if !e.canDefer() {
 			busy = append(busy, e)
@@ -71,16 +74,14 @@ func (sw *sweeper) start(c *change, keys hashRange) {
 		sw.m.cache.deliver(e.key, c.input(e.key), c.f)
 	}
 	for e := range sw.m.cache.listed() {
-		if keys.has(e.key) && e.canDefer() {
+		if e.canDefer() {
 			e.behind = append(e.behind, c)
 			s.behind = append(s.behind, e)
 		}
 	}
 	c.f.hold()
 	sw.queue = append(sw.queue, s)
-	if keys.hi == hashCount {
-		sw.queueLeaving(c)
-	}
+	sw.queueLeaving(c)
 }
 
 // queueLeaving queues the members of the audiences that a change deletes, pauses or turns into shadows.
@@ -119,13 +120,14 @@ func (sw *sweeper) pumpLeaving() {
 // updated, it takes the deadline, which the change may have moved.
 func (sw *sweeper) onScanned(in SnapshotsScanned) {
 	s := sw.queue[0]
+	s.probed += len(in.Heads)
 	for i := range in.Heads {
 		h := &in.Heads[i]
 		sw.m.scanner.saved.add(h.Key)
 		switch {
 		case h.Unusable && sw.m.without(RuleRebuild):
-		case h.Revision < s.change.revision && s.keyRange.has(h.Key):
-			if !sw.skips(s, h) {
+		case h.Revision < s.change.revision:
+			if sw.m.backfiller.resultPage(s.change.stored, h.Key) == nil && !sw.skips(s, h) {
 				s.keys.Push(string(h.Key))
 			}
 		case !h.Unusable && sw.m.cache.entries[h.Key] == nil:
@@ -162,7 +164,8 @@ func (sw *sweeper) pump() {
 		s.resting = true
 		sw.m.emit(Rest{})
 	}
-	for s.keys.Len() > 0 && sw.m.cache.hasSpareCapacity() {
+	for sw.hasNext(s) && sw.m.cache.hasSpareCapacity() {
+		s.loaded++
 		key := membership.UserKey(s.keys.Pop())
 		e := sw.m.cache.entries[key]
 		if e == nil { // an existing entry already gets the change
@@ -170,14 +173,36 @@ func (sw *sweeper) pump() {
 		}
 		s.await(e)
 	}
-	if s.scanned && s.keys.Len() == 0 && s.loading == 0 && len(s.behind) == 0 {
+	if s.scanned && s.keys.Len() == 0 && len(s.pages) == 0 && s.loading == 0 && len(s.behind) == 0 {
+		sw.queue[0] = nil
 		sw.queue = sw.queue[1:]
-		s.change.backfill = nil // every key in the range has received its backfill
+		s.change.backfill = nil // every key has received its backfill
 		sw.swept.add(s)
 		sw.finished++
 		sw.m.log.release(s.change.f)
 		sw.pump()
 	}
+}
+
+// hasNext reports whether the sweep knows another user to load.
+func (sw *sweeper) hasNext(s *sweep) bool {
+	if s.scanned {
+		sw.queuePage(s)
+	}
+	return s.keys.Len() > 0
+}
+
+// progress estimates the fraction of the running sweep that is done.
+func (sw *sweeper) progress() float64 {
+	if len(sw.queue) == 0 {
+		return 0
+	}
+	s := sw.queue[0]
+	done, left := s.probed+probesPerLoad*s.loaded, probesPerLoad*(s.keys.Len()+s.paged)
+	if !s.scanned {
+		left += max(0, sw.m.scanner.saved.hashes.Len()-s.probed)
+	}
+	return float64(done) / float64(done+left+1)
 }
 
 // await makes the sweep wait until a loading user is active.

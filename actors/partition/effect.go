@@ -202,6 +202,18 @@ type ReplaySkipped struct {
 	MessageIDs []uint64
 }
 
+// ReplayPack encodes and drops the temporary states of some keys: [ReplayPacked], after every earlier [Recalled].
+type ReplayPack struct {
+	ID   int
+	Keys []membership.UserKey
+}
+
+// ReplayUnpack restores a key's temporary states from the result of a [ReplayPack].
+type ReplayUnpack struct {
+	Key   membership.UserKey
+	State []byte
+}
+
 // ReplayDrop drops a key's temporary states.
 type ReplayDrop struct{ Key membership.UserKey }
 
@@ -329,6 +341,8 @@ func (ReplayBegin) isEffect()      {}
 func (ReplayStep) isEffect()       {}
 func (ReplayChange) isEffect()     {}
 func (ReplaySkipped) isEffect()    {}
+func (ReplayPack) isEffect()       {}
+func (ReplayUnpack) isEffect()     {}
 func (ReplayDrop) isEffect()       {}
 func (ReplayEnd) isEffect()        {}
 func (LossNoticed) isEffect()      {}

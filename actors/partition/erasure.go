@@ -166,7 +166,7 @@ func (er *eraser) attach(e *entry, x *erasure) {
 // ready reports whether a checkpoint at a position may name the erasure: all work before the erasure is done.
 func (er *eraser) ready(x *erasure, at logPos) bool {
 	e := er.m.cache.entries[x.key]
-	if x.at.seq == 0 || x.phase == deleting || e.phase != active || e.save != notSaving {
+	if x.at.seq == 0 || x.phase == deleting || e.phase != active || e.save != notSaving || er.m.backfiller.savesUpTo(x.at.seq) {
 		return false
 	}
 	if er.m.without(RuleForget) {

@@ -244,6 +244,13 @@ type RangeRead struct {
 // Rested answers [Rest].
 type Rested struct{}
 
+// ReplayPacked answers [ReplayPack], in the order of its keys. Found says which may have a backfill.
+type ReplayPacked struct {
+	ID     int
+	States [][]byte
+	Found  []bool
+}
+
 // Replayed answers [ReplayEnd] with the initial state of each stepped key's new conditions.
 type Replayed struct {
 	Backfill rules.Backfills
@@ -309,6 +316,7 @@ func (TickAppended) isInput()      {}
 func (RulesAppended) isInput()     {}
 func (RangeRead) isInput()         {}
 func (Rested) isInput()            {}
+func (ReplayPacked) isInput()      {}
 func (Replayed) isInput()          {}
 func (Query) isInput()             {}
 func (Forget) isInput()            {}

@@ -81,15 +81,18 @@ func (lr *logReader) floor() logPos {
 }
 
 // doneUpTo reports whether every message up to goal is done, apart from its transfers, which may wait
-// indefinitely for another partition's log.
+// indefinitely for another partition's log, and from sweeps: a user gets a change before any later input or query.
 func (lr *logReader) doneUpTo(goal uint64) bool {
 	for f := lr.inFlight.first; f != nil && f.before.seq < goal; f = f.next {
-		if f.pending > f.transfers {
+		if f.pending > f.transfers && !f.activated() {
 			return false
 		}
 	}
 	return lr.read.seq >= goal
 }
+
+// activated reports whether the flight is a rules message whose revision has become active.
+func (f *flight) activated() bool { return f.at.revision != f.before.revision }
 
 // hold adds a reference. It does nothing if f is nil or done.
 func (f *flight) hold() {

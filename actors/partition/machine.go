@@ -75,9 +75,9 @@ func New(cfg Config) *Machine {
 	m.merger = merger{m: m, outboxes: make(map[int]*outbox)}
 	m.ruleSets = newRuleSetCache(m)
 	m.appender = appender{m: m}
-	m.editor = editor{m: m}
+	m.editor = editor{m: m, queued: make(map[*entry][]queuedEffect)}
 	m.sweeper = sweeper{m: m}
-	m.backfiller = backfiller{m: m, recalls: make(map[uint64]*recallWait)}
+	m.backfiller = backfiller{m: m, recalls: make(map[uint64]*recallWait), requests: make(map[int]func([]byte))}
 	m.upgrader = upgrader{m: m}
 	m.timers = timers{m: m, armed: membership.Never}
 	m.scanner = scanner{m: m}
@@ -166,6 +166,10 @@ func (m *Machine) applyRare(in Input) {
 		if !m.rebuilder.onReplayed(in) {
 			m.backfiller.onReplayed(in)
 		}
+	case ReplayPacked:
+		m.backfiller.onPacked(in)
+	case BackfillResponse:
+		m.backfiller.onResponse(in)
 	case Recalled:
 		m.backfiller.onRecalled(in)
 	case Activated:
@@ -252,7 +256,7 @@ func (m *Machine) newScanID() int {
 	return m.scans
 }
 
-// newRangeID is newScanID for a [ReadRange].
+// newRangeID is newScanID for a [ReadRange], or another request of a backfill.
 func (m *Machine) newRangeID() int {
 	m.ranges++
 	return m.ranges

@@ -113,8 +113,8 @@ func TestChangeReadsNoLinkFromBeforeErasure(t *testing.T) {
 			Seq: 7, Time: 2 * erased * 1_000_000, Kind: TransferMessage,
 			Payload: EncodeTransfer(&Transfer{Payload: set.AppendTransfer(nil, &link)}),
 		}, 1)
-		if got := len(m.backfiller.current.keys); got != c.want {
-			t.Errorf("%s: got %d keys that are stepped, want %d", c.name, got, c.want)
+		if got := len(m.out); got != c.want {
+			t.Errorf("%s: got %d steps, want %d", c.name, got, c.want)
 		}
 	}
 }
@@ -136,8 +136,8 @@ func TestChangePassesOverOldTransfers(t *testing.T) {
 			Seq: 7, Time: now * 1_000_000, Kind: TransferMessage,
 			Payload: EncodeTransfer(&Transfer{Position: membership.Position{At: given}, Payload: set.AppendTransfer(nil, &link)}),
 		}, 1)
-		if got := len(m.backfiller.current.keys); got != want {
-			t.Errorf("given at %d: got %d keys that are stepped, want %d", given, got, want)
+		if got := len(m.out); got != want {
+			t.Errorf("given at %d: got %d steps, want %d", given, got, want)
 		}
 	}
 }

@@ -53,14 +53,13 @@ type UpgradeStatus struct {
 	Left     int // those of them not yet loaded
 }
 
-// ReplayStatus is the progress of a backfill. With very many keys, the log is read once per range of keys,
-// and live messages wait.
+// ReplayStatus is the progress of a backfill.
 type ReplayStatus struct {
 	Revision uint64  // that the backfill is for; 0 if none is running
-	Seq      uint64  // last message read in this pass
+	Seq      uint64  // last message read
 	Below    uint64  // end of the range: the rules message
 	Ahead    bool    // the revision is not in the log yet, so live messages do not wait
-	Keys     float64 // fraction of the keys that is finished, 0 to 1
+	Keys     float64 // always 0: all keys are read in one pass
 	Done     float64 // fraction of the log that is read, 0 to 1
 }
 
@@ -76,13 +75,13 @@ func (m *Machine) Status() Status {
 		Checkpoint: m.checkpoints.stored, Reconciled: m.log.caughtUp && !m.reconciler.owed,
 		Undone: m.log.inFlight.len, Held: m.cache.held, Sessions: len(m.cache.entries), Packed: m.cache.packed.len,
 		Saved: m.scanner.saved.hashes.Len(), Dirty: len(m.checkpoints.dirty), Unacknowledged: m.unacknowledged(),
-		Giving: m.merger.unstored, Deadlines: m.timers.len(), Sweeps: len(m.sweeper.queue),
+		Giving: m.merger.unstored, Deadlines: m.timers.len(), Sweeps: len(m.sweeper.queue), Swept: m.sweeper.progress(),
 	}
 	if u := m.upgrader.current; u != nil {
 		s.Upgrade = UpgradeStatus{UnderWay: true, Keys: u.found, Left: u.keys.Len()}
 	}
 	if r := m.backfiller.current; r != nil {
-		s.Replay = ReplayStatus{Revision: r.set.Revision(), Seq: r.seq, Below: r.below, Ahead: r.f == nil, Keys: float64(r.keyRange.lo) / hashCount}
+		s.Replay = r.status()
 	}
 	if m.editor.active != nil {
 		s.Revision = m.editor.active.Revision()
@@ -142,7 +141,14 @@ func (u *Unsaved) Contains(key membership.UserKey) bool {
 	return found || u.All
 }
 
-func shortHash(key membership.UserKey) uint32 { return uint32(hashOf(key)) }
+// shortHash is 32-bit FNV-1a.
+func shortHash(key membership.UserKey) uint32 {
+	hash := uint32(2166136261)
+	for i := range len(key) {
+		hash = (hash ^ uint32(key[i])) * 16777619
+	}
+	return hash
+}
 
 // Unsaved returns the keys whose state is ahead of their snapshot, or nil until the
 // partition has caught up with its log. It changes nothing.

@@ -22,8 +22,8 @@ type Replay struct {
 	// keeps a key known after an identity merge has taken its earlier history, as the real values would.
 	standIn map[string]any
 
-	revision       uint64           // the highest revision that the log has activated so far
-	pendingRecalls []*pendingRecall // recalls for changes that come later in the log
+	revision uint64         // the highest revision that the log has activated so far
+	changes  []loggedChange // that raised it
 
 	at    int64 // of the change
 	seq   uint64
@@ -37,12 +37,15 @@ type backfillKey struct {
 	userIDAt int64              // ingestion time at which it was last used as a user id, or 0
 	rank     int64              // the highest rank of the links by which history arrived
 	recorded bool               // history arrived as a log message, at another position than the merge's own
+	// pending is anonymous history that was recalled for other definition changes. It records only its arrival.
+	pending []*rules.Transfer
 }
 
-// pendingRecall is anonymous history that was recalled for another definition change.
-type pendingRecall struct {
-	key      membership.UserKey
-	transfer *rules.Transfer // records only that it arrived
+// loggedChange is a definition change in the recorded log.
+type loggedChange struct {
+	revision uint64
+	at       int64
+	seq      uint64
 }
 
 // NewReplay returns a replay that has seen no message.
@@ -70,13 +73,18 @@ type Recalled struct {
 // duplicates inside the span do not count either. A key that was used as a user id before a span is a user
 // within it.
 func (r *Replay) Step(key membership.UserKey, in rules.Input) (recalls []Recalled) {
-	isHistory := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.PastTransfer && !in.Transfer.Nothing()
 	k := r.keyOf(key)
-	key, sessions := k.key, k.sessions
+	r.applyPending(k)
 	if in.Kind == rules.TransferInput && in.Transfer.Change > r.revision {
-		r.pendingRecalls = append(r.pendingRecalls, &pendingRecall{key, in.Transfer})
+		k.pending = append(k.pending, in.Transfer)
 		return nil
 	}
+	return r.step(k, in)
+}
+
+func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
+	isHistory := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.PastTransfer && !in.Transfer.Nothing()
+	key, sessions := k.key, k.sessions
 	if in.Kind == rules.TraitsInput && r.standIn != nil {
 		update := *in.Traits
 		update.Traits, in.Traits = r.standIn, &update
@@ -154,14 +162,24 @@ func (r *Replay) Skipped(key membership.UserKey, at int64, messageIDs []uint64) 
 // Change reports that the log activates a revision at a position. The history recalled for that revision is
 // applied there, because the keys learned of its links only then.
 func (r *Replay) Change(revision uint64, at int64, seq uint64) {
-	r.revision = max(r.revision, revision)
-	r.pendingRecalls = slices.DeleteFunc(r.pendingRecalls, func(a *pendingRecall) bool {
-		due := a.transfer.Change <= r.revision
-		if due {
-			r.Step(a.key, rules.Input{Kind: rules.TransferInput, At: at, Seq: seq, Follows: true, Transfer: a.transfer})
-		}
-		return due
-	})
+	if revision > r.revision {
+		r.revision = revision
+		r.changes = append(r.changes, loggedChange{revision, at, seq})
+	}
+}
+
+// applyPending applies a key's recalls for the changes since its last message.
+func (r *Replay) applyPending(k *backfillKey) {
+	for i := 0; i < len(r.changes) && len(k.pending) > 0; i++ {
+		c := r.changes[i]
+		k.pending = slices.DeleteFunc(k.pending, func(t *rules.Transfer) bool {
+			due := t.Change <= c.revision
+			if due {
+				r.step(k, rules.Input{Kind: rules.TransferInput, At: c.at, Seq: c.seq, Follows: true, Transfer: t})
+			}
+			return due
+		})
+	}
 }
 
 // rankRaised reports whether a history's link ranks above its instant, because its key had received history
@@ -188,7 +206,6 @@ func (r *Replay) Hand(recalls []Recalled, after rules.Input) {
 // Drop forgets a key.
 func (r *Replay) Drop(key membership.UserKey) {
 	delete(r.keys, key)
-	r.pendingRecalls = slices.DeleteFunc(r.pendingRecalls, func(a *pendingRecall) bool { return a.key == key })
 }
 
 // End finishes the replay at the position of the definition change, and returns each key's initial state for
@@ -233,6 +250,13 @@ func (r *Replay) Of(key membership.UserKey) *rules.Backfill {
 	if k == nil || k.sessions == nil || r.omits(k) {
 		return r.ended[key]
 	}
+	r.ended[key] = r.finish(k)
+	return r.ended[key]
+}
+
+// finish ends a key's states, and returns its backfill.
+func (r *Replay) finish(k *backfillKey) *rules.Backfill {
+	r.applyPending(k)
 	sessions := k.sessions
 	states, links := make([]*rules.State, len(sessions)), make([][]rules.Link, len(sessions))
 	for i, s := range sessions {
@@ -242,6 +266,5 @@ func (r *Replay) Of(key membership.UserKey) *rules.Backfill {
 		}
 	}
 	k.sessions = nil
-	r.ended[key] = r.plan.NewBackfill(states, links, k.rank)
-	return r.ended[key]
+	return r.plan.NewBackfill(states, links, k.rank)
 }

@@ -36,6 +36,7 @@ type store struct {
 	registers   map[partition.RegisterKey]int
 	rejected    []map[uint64]partition.Reject
 	snapshots   []map[membership.UserKey]record
+	backfills   map[backfillName][]byte
 	checkpoints []*partition.Checkpoint
 	prepared    []uint64               // by partition: the revision that its owner is ready to append
 	definitions [][]audience.Versioned // revision 1 first
@@ -62,6 +63,7 @@ func New(partitions int, now func() int64) *Bus {
 	b := &Bus{now: now, sets: make(map[partition.ReadRuleSet]*rules.RuleSet)}
 	b.stored.registers = make(map[partition.RegisterKey]int)
 	b.stored.successors, b.stored.interim = make(map[uint64]uint64), make(map[uint64]uint64)
+	b.stored.backfills = make(map[backfillName][]byte)
 	b.stored.logs = make([]logStream, partitions)
 	b.stored.checkpoints = make([]*partition.Checkpoint, partitions)
 	b.tombstones = make([][]partition.Tombstone, partitions)
@@ -91,6 +93,7 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 	}
 	copied := s.Checkpoint
 	b.stored.checkpoints[p] = &copied
+	b.purgeBackfills(p, copied.Revision)
 	done(partition.CheckpointSaved{Outcome: partition.Stored})
 }
 

@@ -38,6 +38,7 @@ func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
 		return m.Seq < e.Before.Seq && belongs(&m, e.Key) && (m.Kind == partition.TransferMessage || err == nil && key == e.Key)
 	})
 	b.stored.logs[p].erase(e.Key, e.Before.Seq)
+	b.eraseBackfills(p, e)
 	kept := b.stored.transitions[:0:0]
 	for _, t := range b.stored.transitions {
 		if t.Key != e.Key || t.Position.Compare(e.Before) >= 0 {

@@ -27,6 +27,7 @@ func (s *store) copy() store {
 		out.logs[i].messages = slices.Clone(out.logs[i].messages)
 	}
 	out.transitions = slices.Clone(s.transitions)
+	out.backfills = maps.Clone(s.backfills)
 	out.registers = maps.Clone(s.registers)
 	out.checkpoints, out.prepared = slices.Clone(s.checkpoints), slices.Clone(s.prepared)
 	out.definitions, out.defined = slices.Clone(s.definitions), slices.Clone(s.defined)

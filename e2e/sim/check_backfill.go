@@ -37,16 +37,48 @@ func headOf(payload []byte) *rules.Transfer {
 // notePrepared records how far an owner had read its log for all keys when it became ready for a rule change.
 func (w *world) notePrepared(o *owner, e partition.AppendRules) {
 	s := o.machine.Status()
+	of := preparation{o.p, e.Revision}
+	if _, known := w.ready[of]; !known {
+		w.ready[of] = s.Seq
+	}
 	changed := func(m partition.Message) bool {
 		revision, _ := partition.DecodeRules(m.Payload)
 		return m.Kind == partition.RulesMessage && revision >= e.Revision
 	}
-	if !s.Replay.Ahead || o.narrowed || s.Replay.Revision != e.Revision || slices.ContainsFunc(w.bus.Log(o.p), changed) {
+	if !s.Replay.Ahead || o.dropped || s.Replay.Revision != e.Revision || slices.ContainsFunc(w.bus.Log(o.p), changed) {
 		return
 	}
-	of := preparation{o.p, e.Revision}
 	w.prepared[of] = max(w.prepared[of], s.Seq)
 	w.skippedKeys[of] = append(w.skippedKeys[of], o.toErase...)
+}
+
+// checkLiveWait checks that live messages never wait for history (rule 20). While a rules message blocks reading,
+// its backfill may read only a few messages from before the partition was ready for it, however long the log is.
+// That does not hold for an owner whom the checkpoint has passed, since another serves the partition, nor after
+// a loss or an upgrade.
+func (w *world) checkLiveWait(o *owner, e partition.ReadRange) {
+	s := o.machine.Status().Replay
+	rebuild := e.Since == 0
+	if s.Revision == 0 || s.Ahead || rebuild || w.cfg.Loss == LoseLogTail || w.cfg.Upgrade != 0 {
+		return
+	}
+	var passed bool
+	w.bus.ReadCheckpoint(o.p, func(in partition.CheckpointRead) {
+		passed = in.Checkpoint != nil && in.Checkpoint.Revision >= s.Revision
+	})
+	ready, isReady := w.ready[preparation{o.p, s.Revision}]
+	history := 0
+	for _, m := range w.bus.Log(o.p) {
+		if m.Seq > e.After && (m.Seq <= ready || !isReady) && m.Time/millisecond > e.Since && m.Kind != partition.RulesMessage {
+			history++
+		}
+	}
+	if history > replaysMax && !passed {
+		panic(fmt.Sprintf("sim: %s: live messages wait for %d messages of the backfill of revision %d, want at most %d", o, history, s.Revision, replaysMax))
+	}
+	if e.After > 0 && !o.ahead {
+		w.faults["stored backfill continued at its change"]++
+	}
 }
 
 // noteBackfill records the messages that are missing from the log when an owner begins a rule change's backfill.

@@ -49,6 +49,7 @@ const (
 	users        = 20
 	audiencesMin = 12
 	messagesMin  = 300
+	replaysMax   = 12 // keys in the memory of a backfill
 	faultsMin    = 5
 )
 

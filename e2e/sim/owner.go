@@ -29,7 +29,7 @@ type owner struct {
 	mailed     []membership.UserKey // the keys with mail
 	replay     *session.Replay
 	ahead      bool // the replay prepares a rule change that is not logged yet
-	narrowed   bool // the replay has dropped some keys
+	dropped    bool // the replay has dropped an erased key
 	armed      int64
 	reader     partition.Reader
 	unwatch    func()
@@ -43,19 +43,15 @@ type owner struct {
 
 // startOwner starts a machine for p on a node.
 func (w *world) startOwner(n *node, p int) *owner {
-	replays := 20
-	if w.cfg.SignIns { // so that most remote backfills are found before the rule change
-		replays = 200
-	}
 	cfg := partition.Config{
 		Partition: p, Partitions: partitions, Without: w.cfg.Without,
 		SessionsMax: 2 + w.source.IntN(8), UndoneMax: 8 + w.source.IntN(60),
 		SavesMax: 1 + w.source.IntN(6), LoadsMax: 1 + w.source.IntN(6), LeaveMax: 1 + w.source.IntN(4),
-		ReplaysMax: 1 + w.source.IntN(replays), Keep: logRetention, Reconcile: w.chance(40), Evaluation: w.evaluation,
+		ReplaysMax: 1 + w.source.IntN(replaysMax), Keep: logRetention, Reconcile: w.chance(40), Evaluation: w.evaluation,
 		RoundTime:  audience.Millis(w.source.IntN(2) * w.source.IntN(5000)),
 		RoundWorth: w.turn / 2 % 2 * 5, RoundWait: 30_000,
 		RestAfter: audience.Millis(w.turn % 2 * 1000), RestMin: 1, RescanAfter: audience.Millis(w.turn % 3 * 1000),
-		ErasureList: true, NoActivity: w.userConfig().NoActivity, Forget: w.userConfig().Forget,
+		ErasureList: true, StoreBackfills: true, NoActivity: w.userConfig().NoActivity, Forget: w.userConfig().Forget,
 		Unaffected: w.unaffected(),
 	}
 	if w.turn%5 > 1 {
@@ -171,7 +167,8 @@ func (o *owner) execute(e partition.Effect) {
 		o.end()
 	case partition.Rest:
 		o.respond(partition.Rested{})
-	case partition.ReplayBegin, partition.ReplayStep, partition.ReplayChange, partition.ReplaySkipped, partition.ReplayDrop, partition.ReplayEnd:
+	case partition.ReplayBegin, partition.ReplayStep, partition.ReplayChange, partition.ReplaySkipped, partition.ReplayDrop, partition.ReplayEnd,
+		partition.ReplayPack, partition.ReplayUnpack:
 		o.replayed(e)
 	case partition.Dropped: // the stored results are checked instead
 	case partition.LossNoticed: // every owner reconciles when the world heals
@@ -186,6 +183,8 @@ func (o *owner) execute(e partition.Effect) {
 		for _, x := range e.Checkpoint.Erasing {
 			o.erasing[x] = true
 		}
+		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
+	case partition.ReadRange:
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
 	case partition.AppendRules:
 		o.w.notePrepared(o, e)

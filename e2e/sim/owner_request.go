@@ -39,6 +39,10 @@ func (w *world) send(r request) {
 	w.trace.request(w.turn, r)
 	o := r.owner
 	if o == nil || o.gone {
+		if s, ok := r.effect.(partition.SaveBackfill); ok { // its owner may have died at any record
+			s.Records = s.Records[:w.turn%(len(s.Records)+1)]
+			r.effect = s
+		}
 		w.execute(r.p, r.effect, func(partition.Input) {})
 		return
 	}
@@ -158,6 +162,10 @@ func (w *world) execute(p int, e partition.Effect, done func(partition.Input)) {
 		b.AppendRules(p, e, func(in partition.RulesAppended) { done(in) })
 	case partition.ReadRange:
 		b.ReadRange(p, e, func(in partition.RangeRead) { done(in) })
+	case partition.ReadBackfill:
+		b.ReadBackfill(p, e, func(in partition.BackfillResponse) { done(in) })
+	case partition.SaveBackfill:
+		b.SaveBackfill(p, e, func(in partition.BackfillResponse) { done(in) })
 	case partition.Erase:
 		w.erase(p, e)
 		b.Erase(p, e, func(in partition.Erased) { done(in) })

@@ -88,11 +88,8 @@ func (o *owner) replayed(e partition.Effect) {
 	switch e := e.(type) {
 	case partition.ReplayBegin:
 		o.w.faults["log replayed"]++
-		if o.replay != nil {
-			o.w.faults["log replayed for another slice"]++
-		}
 		o.replay, o.ahead = session.NewReplay(e.Plan, e.Reach, o.w.userConfig()), o.machine.Status().Replay.Ahead
-		o.narrowed = false
+		o.dropped = false
 		o.w.noteBackfill(o)
 	case partition.ReplayStep:
 		in := e.Input
@@ -109,9 +106,17 @@ func (o *owner) replayed(e partition.Effect) {
 	case partition.ReplaySkipped:
 		o.w.faults["unrelated events skipped"]++
 		o.replay.Skipped(e.Key, e.At, e.MessageIDs)
+	case partition.ReplayPack:
+		states, found := o.replay.Pack(e.Keys)
+		o.respond(partition.ReplayPacked{ID: e.ID, States: states, Found: found})
+	case partition.ReplayUnpack:
+		o.w.faults["backfill exceeds its memory"]++
+		if err := o.replay.Unpack(e.Key, e.State); err != nil {
+			panic(fmt.Sprintf("sim: %v", err))
+		}
 	case partition.ReplayDrop:
 		o.replay.Drop(e.Key)
-		o.narrowed = true
+		o.dropped = true
 	case partition.ReplayEnd:
 		if o.ahead {
 			o.w.faults["log replayed ahead of a change"]++

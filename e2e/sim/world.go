@@ -76,6 +76,7 @@ type world struct {
 	linked          map[membership.UserKey][]steppedLink     // the links that each key received
 	wrote           map[[2]membership.UserKey][]int64        // when one key sent a transfer to another
 	unscanned       map[membership.UserKey][]uint64          // the log's end at each scan that missed a key to erase
+	ready           map[preparation]uint64                   // the last sequence read when an owner first asked to append the change
 	prepared        map[preparation]uint64                   // the last sequence that each preparation read
 	skippedKeys     map[preparation][]membership.UserKey     // the keys that it skipped, because they were to be erased
 	faults          map[string]int
@@ -102,7 +103,7 @@ func newWorld(cfg Config) *world {
 		unread:    make(map[preparation][]partition.Message),
 		removed:   make(map[logPlace]partition.Message), erasures: make(map[membership.UserKey][]partition.Erase),
 		unverifiable: make(map[membership.UserKey]bool), damaged: make(map[membership.UserKey]bool),
-		prepared: make(map[preparation]uint64), skippedKeys: make(map[preparation][]membership.UserKey),
+		ready: make(map[preparation]uint64), prepared: make(map[preparation]uint64), skippedKeys: make(map[preparation][]membership.UserKey),
 		deleted: make(map[logPlace]bool), purgedSnapshots: make(map[membership.UserKey][]byte),
 		dropped: make(map[logPlace]bool), resets: make(map[membership.UserKey][]int64), unscanned: make(map[membership.UserKey][]uint64),
 		linked: make(map[membership.UserKey][]steppedLink), wrote: make(map[[2]membership.UserKey][]int64),

@@ -77,6 +77,14 @@ func brief(v any) string {
 		return fmt.Sprintf("%s %v", name, v.Plan.Spans)
 	case partition.ReplayStep:
 		return fmt.Sprintf("%s %q kind %d at %d seq %d", name, v.Key, v.Input.Kind, v.Input.At, v.Input.Seq)
+	case partition.ReplayPacked:
+		return fmt.Sprintf("%s %d found %v", name, v.ID, v.Found)
+	case partition.ReplayUnpack:
+		return fmt.Sprintf("%s %q", name, v.Key)
+	case partition.SaveBackfill:
+		return fmt.Sprintf("%s %d of %d records", name, v.ID, len(v.Records))
+	case partition.BackfillResponse:
+		return fmt.Sprintf("%s %d of %d bytes", name, v.ID, len(v.Data))
 	case partition.RangeRead:
 		return fmt.Sprintf("%s %d of %d messages done %t", name, v.Range, len(v.Messages), v.Done)
 	case partition.Replayed:

@@ -1,0 +1,171 @@
+package partition
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// backfillKey is a key that a backfill has in memory.
+type backfillKey struct {
+	key     membership.UserKey
+	loaded  uint64 // sequence of the message that brought it into memory
+	first   uint64 // an erasure after this sequence covers its state
+	awake   bool   // the driver has its temporary states
+	dormant dormantKey
+}
+
+// load brings a key into memory for the message at seq. It returns nil while the key's page is being read.
+func (bf *backfiller) load(r *backfill, key membership.UserKey, seq uint64) *backfillKey {
+	if k := r.keys[key]; k != nil {
+		return k
+	}
+	p, _ := bf.locate(r, key)
+	if p != nil && p.data == nil {
+		r.waiting = true
+		r.store.fetch(p, func() {
+			r.waiting = false
+			bf.advance(r)
+		})
+		return nil
+	}
+	k := &backfillKey{key: bf.m.cache.intern(key), loaded: seq, first: seq}
+	r.keys[k.key] = k
+	if p == nil {
+		return k
+	}
+	state, found := p.find(key)
+	if !found {
+		return k
+	}
+	k.first, k.awake = p.seq-1, !state.dormant
+	if k.awake {
+		bf.m.emit(ReplayUnpack{Key: k.key, State: state.data})
+	} else {
+		k.dormant = decodeDormant(state.data)
+	}
+	return k
+}
+
+// locate is [backfillStore.locate], but ignores a state that was stored up to its key's erasure.
+func (bf *backfiller) locate(r *backfill, key membership.UserKey) (p *storedPage, wanted bool) {
+	p, wanted = r.store.locate(key)
+	if p == nil || bf.isErased(r, key, &rules.Input{At: p.logTime, Seq: p.seq - 1}) {
+		return nil, false
+	}
+	return p, wanted
+}
+
+// backfillSave is a save in progress.
+type backfillSave struct {
+	id      int              // of its ReplayPack
+	seq     uint64           // of the last message that it covers
+	keys    []*backfillKey   // until they are packed
+	records []BackfillRecord // from then until they are sent
+}
+
+// The messages between two saves, relative to ReplaysMax. A crash while the log is being read only repeats
+// background work. At the log's end, live messages may have to wait for the repetition.
+const (
+	unsavedRangeFactor = 64
+	unsavedLiveDivisor = 4
+)
+
+// full reports whether the keys in memory must be saved before another is added.
+func (bf *backfiller) full(r *backfill) bool {
+	return bf.m.cfg.StoreBackfills && len(r.keys) >= bf.m.cfg.ReplaysMax
+}
+
+// saveIfDue begins to move all keys from memory to the store, if there are too many of them or of unsaved messages.
+func (bf *backfiller) saveIfDue(r *backfill) {
+	most := bf.m.cfg.ReplaysMax * unsavedRangeFactor
+	if r.phase == readAhead {
+		most = bf.m.cfg.ReplaysMax / unsavedLiveDivisor
+	}
+	due := bf.full(r) || bf.m.cfg.StoreBackfills && r.unsaved > most
+	if !due || r.waiting || r.save != nil {
+		return
+	}
+	// The log's order is roughly that of the snapshots, in which NATS replaces them fastest.
+	keys := slices.SortedFunc(maps.Values(r.keys), func(a, b *backfillKey) int { return cmp.Compare(a.loaded, b.loaded) })
+	pack := ReplayPack{ID: bf.m.newRangeID()}
+	for _, k := range keys {
+		if k.awake {
+			pack.Keys = append(pack.Keys, k.key)
+		}
+	}
+	clear(r.keys)
+	r.save = &backfillSave{id: pack.ID, seq: r.head.Seq, keys: keys}
+	r.unsaved, r.waiting = 0, true
+	bf.m.emit(pack)
+}
+
+// onPacked gives the store the states of a save, and continues reading while that is written.
+func (bf *backfiller) onPacked(in ReplayPacked) {
+	r := bf.current
+	if r == nil || r.save == nil || r.save.id != in.ID {
+		return
+	}
+	states, next := make([]packedState, len(r.save.keys)), 0
+	for i, k := range r.save.keys {
+		s := &states[i]
+		s.key, s.dormant = []byte(k.key), !k.awake
+		if s.dormant {
+			s.data = k.dormant.encode()
+			continue
+		}
+		s.data, s.wanted = in.States[next], in.Found[next]
+		next++
+	}
+	r.save.records = r.store.add(states, &r.head)
+	r.save.keys, r.waiting = nil, false
+	bf.advance(r)
+}
+
+func (bf *backfiller) writeSave(r *backfill) {
+	r.store.write(r.save.records, func() {
+		r.save = nil
+		r.store.onSaved()
+		bf.advance(r)
+	})
+	r.save.records = nil
+}
+
+// savesUpTo reports whether a save is in progress that an erasure at a sequence would have to edit.
+func (bf *backfiller) savesUpTo(seq uint64) bool {
+	return bf.current != nil && bf.current.save != nil && bf.current.save.seq <= seq
+}
+
+// onErasure drops a key from memory if it has messages before its erasure. A resumed erasure may find a key that
+// has only later messages, which stay.
+func (bf *backfiller) onErasure(x *erasure) {
+	r := bf.current
+	if r == nil {
+		return
+	}
+	r.erased[x.key] = x.at
+	if k := r.keys[x.key]; k != nil && k.first < x.at.seq {
+		delete(r.keys, x.key)
+		if k.awake {
+			bf.m.emit(ReplayDrop{Key: x.key})
+		}
+	}
+}
+
+// isErased reports whether a recorded input precedes its key's erasure, which may still be in progress, or
+// follows a link from before it (rule 19). An erasure after the rules message does not count.
+func (bf *backfiller) isErased(r *backfill, key membership.UserKey, in *rules.Input) bool {
+	upTo := bf.m.log.read.seq
+	if r.f != nil {
+		upTo = r.f.at.seq
+	}
+	place, erasing := r.erased[key]
+	_, listed := bf.m.eraser.erasedSince(key, membership.Position{At: in.At, Seq: in.Seq}, upTo)
+	if listed || in.Seq < place.seq {
+		return true
+	}
+	return in.Kind == rules.TransferInput && (erasing && in.Transfer.Link.At <= place.logTime || bf.m.eraser.followsErasedLink(in.Transfer, in.At))
+}

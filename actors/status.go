@@ -274,7 +274,7 @@ func (g *partitionStats) status(number int, owner string) PartitionStatus {
 		s.Upgrade = &UpgradeStatus{Keys: u.Keys, Left: u.Left}
 	}
 	if m.Replay.Revision > 0 {
-		r := ReplayStatus(m.Replay)
+		r := ReplayStatus{Revision: m.Replay.Revision, Seq: m.Replay.Seq, Below: m.Replay.Below, Ahead: m.Replay.Ahead}
 		s.Replay = &r
 	}
 	if reader != nil {

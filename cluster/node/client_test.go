@@ -46,7 +46,7 @@ func TestAsk(t *testing.T) {
 		{name: "no JSON", answers: []string{"{"}, text: "invalid response"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			answerInTurn(t, nc, tt.answers)
+			answerInTurn(t, nc, "test.question", tt.answers)
 			if tt.all == 0 {
 				tt.all = waitMax
 			}
@@ -116,10 +116,10 @@ func TestAskAmongOthers(t *testing.T) {
 	}
 }
 
-func answerInTurn(t *testing.T, nc *nats.Conn, answers []string) {
+func answerInTurn(t *testing.T, nc *nats.Conn, subj string, answers []string) {
 	t.Helper()
 	var taken atomic.Int32
-	sub, err := nc.Subscribe("test.question", func(m *nats.Msg) {
+	sub, err := nc.Subscribe(subj, func(m *nats.Msg) {
 		text := answers[min(int(taken.Add(1)), len(answers))-1]
 		reply := nats.NewMsg(m.Reply)
 		reply.Data = []byte(text)

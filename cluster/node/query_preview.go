@@ -42,11 +42,16 @@ type previewRequest struct {
 	Done  int    `json:"done,omitempty"`
 }
 
+// previewResendAfter is the wait for a response before a poll is sent again. If one of two nodes is frozen, each
+// attempt is lost with probability 1/2, and one failed poll among hundreds fails the preview. So a poll needs
+// dozens of attempts. Duplicates are cheap: they read the same job.
+const previewResendAfter = queryTimeout / 4
+
 // Preview runs an impact preview of a draft, and calls tell with each partial result. A frozen node does not
 // stall it.
 func Preview(ctx context.Context, nc *nats.Conn, d Draft, tell func(*recorded.Forecast)) error {
 	for r := (previewRequest{Draft: d, Count: rand.Text()}); ; {
-		all, err := ask[recorded.Forecast](ctx, nc, subject.RequestPreview, r, timeouts{attempt: queryTimeout, total: 10 * time.Second})
+		all, err := ask[recorded.Forecast](ctx, nc, subject.RequestPreview, r, timeouts{attempt: previewResendAfter, total: 10 * time.Second})
 		if err != nil {
 			return err
 		}

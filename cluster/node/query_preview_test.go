@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	natstest "github.com/nats-io/nats-server/v2/test"
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus"
@@ -38,6 +39,26 @@ func TestPreviewBesideFrozen(t *testing.T) {
 	}
 	if err := Preview(t.Context(), nc, Draft{Definitions: "audience: carts\nwhen: {evnt: x}"}, func(*recorded.Forecast) {}); err == nil {
 		t.Error("definitions that are wrong can be counted")
+	}
+}
+
+// TestPreviewSurvivesARunOfLostPolls: the server picks a node at random for each request, so it can pick a frozen
+// one many times in a row.
+func TestPreviewSurvivesARunOfLostPolls(t *testing.T) {
+	t.Parallel()
+	const lost = 12
+	srv := natstest.RunRandClientPortServer()
+	t.Cleanup(srv.Shutdown)
+	nc, err := nats.Connect(srv.ClientURL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	answerInTurn(t, nc, subject.RequestPreview, append(make([]string, lost), `{"done":2,"of":2}`))
+	done := 0
+	err = Preview(t.Context(), nc, Draft{Definitions: carts}, func(f *recorded.Forecast) { done = f.Done })
+	if err != nil || done != 2 {
+		t.Errorf("after %d lost polls: got %d partitions, %v; want 2", lost, done, err)
 	}
 }
 

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -66,11 +68,19 @@ func TestForgetErasesOwnedEntities(t *testing.T) {
 	}
 }
 
-// TestOrphanedEntityIsErased erases a user whose state has gone before their order. The daily search, which a
-// node also makes at the first start after an erasure, finds the order.
+// setLastSearch records when the daily search for erased users' data last ran.
+func (e *erasureTest) setLastSearch(at time.Time) {
+	e.Helper()
+	e.send("$KV."+subject.BucketInstallation+".searched", "%s", at.Format(time.RFC3339))
+}
+
+// TestOrphanedEntityIsErased erases a user whose state has gone before their order. The next daily search finds
+// the order.
 func TestOrphanedEntityIsErased(t *testing.T) {
 	t.Parallel()
-	e := connectForErasure(t, serveForTest(t))
+	url := natsForTest(t, 2)
+	e := serveOnServer(t, url)
+	e.setLastSearch(time.Now()) // otherwise the first search races with the steps below
 	e.usher("apply", write(t, "a.yaml", ordersText))
 	e.forget("ann-id")
 	e.send("events.order:1", `{"type": "import", "userId": "order:1", "import": {"owner": {"userId": "ann-id", "at": 1}, "events": []}}`)
@@ -81,8 +91,9 @@ func TestOrphanedEntityIsErased(t *testing.T) {
 	e.until("the status counts entities", func() bool {
 		return strings.Contains(e.usher("status"), "entities: 2 received, 2 not made")
 	})
-	interrupt(t, e.call)
-	e = connectForErasure(t, serveOn(t, e.data))
+	e.stop()
+	e.setLastSearch(time.Now().Add(-25 * time.Hour))
+	e = serveOnServer(t, url)
 	e.until("the order is erased", func() bool { return e.stored("ann-id") == 0 })
 	e.awaitMember("order:2", "placed")
 }

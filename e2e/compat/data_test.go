@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestStoredData has each release write a data directory and a backup, and
@@ -190,9 +191,7 @@ func dial(t *testing.T, n *node) *nats.Conn {
 		options = append(options, nats.UserInfo("operator", "operator"))
 	}
 	nc, err := nats.Connect(n.nats, options...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(nc.Close)
 	return nc
 }
@@ -205,9 +204,7 @@ func connect(t *testing.T, n *node) *usher.Client {
 func client(t *testing.T, nc *nats.Conn) *usher.Client {
 	t.Helper()
 	c, err := usher.FromConn(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -225,9 +222,7 @@ func publish(t *testing.T, c *usher.Client, events ...usher.Event) {
 func members(t *testing.T, c *usher.Client, audience usher.AudienceKey) string {
 	t.Helper()
 	all, err := c.Members(t.Context(), audience)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var keys []string
 	for i := range all {
 		keys = append(keys, string(all[i].Key))
@@ -238,7 +233,7 @@ func members(t *testing.T, c *usher.Client, audience usher.AudienceKey) string {
 
 func awaitMembers(t *testing.T, c *usher.Client, audience usher.AudienceKey, want string) {
 	t.Helper()
-	eventually(t, func() error {
+	testutil.Eventually(t, func() error {
 		if got := members(t, c, audience); got != want {
 			return fmt.Errorf("members of %s = %q, want %q", audience, got, want)
 		}
@@ -250,7 +245,7 @@ func awaitMembers(t *testing.T, c *usher.Client, audience usher.AudienceKey, wan
 // returns its key.
 func consumeOne(t *testing.T, n *node, options ...usher.ConsumeOption) (key usher.UserKey) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	nc := dial(t, n)
 	err := client(t, nc).Consume(ctx, "mail", "pro", func(_ context.Context, tr usher.Transition) error {
@@ -260,9 +255,7 @@ func consumeOne(t *testing.T, n *node, options ...usher.ConsumeOption) (key ushe
 		cancel()
 		return nil
 	}, append(options, usher.WithConcurrency(1))...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	if err := nc.Flush(); err != nil {
 		t.Fatal(err)
 	}
@@ -273,19 +266,13 @@ func consumeOne(t *testing.T, n *node, options ...usher.ConsumeOption) (key ushe
 func transitions(t *testing.T, n *node) (all []string) {
 	t.Helper()
 	js, err := jetstream.New(dial(t, n))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	stream, err := js.Stream(t.Context(), subject.StreamTransitions)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	state := stream.CachedInfo().State
 	for seq := state.FirstSeq; seq <= state.LastSeq; seq++ {
 		m, err := stream.GetMsg(t.Context(), seq)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		all = append(all, fmt.Sprintf("%d %d %s %s", seq, m.Time.UnixNano(), m.Subject, m.Data))
 	}
 	return all

@@ -6,4 +6,6 @@
 // The tests need git, the repository's history and the Go module proxy:
 //
 //	go test -tags compat ./e2e/compat
+//
+// That checks the latest release. Add -releases=all for the older ones and their migrations.
 package compat

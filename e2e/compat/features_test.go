@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const (
@@ -26,14 +27,18 @@ const (
 	busyEvents = 1100
 )
 
-// TestStoredFeatures has the release of evaluation 16 store the state of each feature that
-// it added, and continues from its data directory and from its backup with this build.
+// TestStoredFeatures has a release store the state of each feature that 0.2.0
+// added, and continues from its data directory and from its backup with this build.
 func TestStoredFeatures(t *testing.T) {
 	t.Parallel()
+	eachReleaseSince(t, release16, testStoredFeatures)
+}
+
+func testStoredFeatures(t *testing.T, r *release) {
 	current.path(t)
 	f := &features{dir: t.TempDir(), receiver: newReceiver(t)}
 	data, backup := t.TempDir(), f.path("release.zip")
-	old := f.serve(t, release16.binary, data)
+	old := f.serve(t, r.binary, data)
 	f.populate(t, old)
 	old.run(t, "backup", backup)
 	old.stop(t)
@@ -120,7 +125,7 @@ func (f *features) populate(t *testing.T, n *node) {
 	awaitMembers(t, c, "invited", "s1 s2")
 	awaitMembers(t, c, "busy", "clicker")
 	f.populated = time.Now()
-	eventually(t, func() error { // until the snapshots are saved and the goal windows have closed
+	testutil.Eventually(t, func() error { // until the snapshots are saved and the goal windows have closed
 		if r := readLift(t, n); r.AsOf.Before(f.populated) || r.Treated.Closed+r.HeldOut.Closed != measuredUsers {
 			return fmt.Errorf("the lift report is incomplete: %+v", r)
 		}
@@ -248,7 +253,7 @@ func (f *features) verify(t *testing.T, data string, restored bool) {
 	publish(t, c, usher.Event{UserID: "once", Event: "Ordered"}, usher.Event{UserID: "newcomer", Event: "Browsed"})
 	wantFields(t, "list", f.call(t, n, http.MethodPut, "/v1/lists/invited", `{"text": "s2\ns3"}`), "{replaces: true, added: 1, removed: 1}")
 	awaitMembers(t, c, "invited", "s2 s3")
-	eventually(t, func() error {
+	testutil.Eventually(t, func() error {
 		if r := readLift(t, n); r.Treated.Enrolled+r.HeldOut.Enrolled != measuredUsers+1 {
 			return fmt.Errorf("the measurement did not enroll one more user: %+v", r)
 		}

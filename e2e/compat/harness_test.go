@@ -4,6 +4,7 @@ package compat
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"net/http"
 	"os"
@@ -13,23 +14,44 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const (
 	module    = "github.com/usher-audiences/usher"
 	root      = "../.."
 	audiences = "testdata/audiences.yaml"
-	waitMax   = time.Minute
 )
 
-// scratch holds the releases' sources and all binaries while the tests run.
+// scratch holds the releases' sources and this build while the tests run.
 var scratch string
 
+var releases = flag.String("releases", "latest", "the releases to test against: latest or all")
+
+// migrationTests matches the tests whose data only an older release can write.
+const migrationTests = "^TestMigrate|^TestShardMigration"
+
+// selectTests applies -releases to the migration tests.
+func selectTests() error {
+	switch *releases {
+	case "all":
+		return nil
+	case "latest":
+		excluded := flag.Lookup("test.skip").Value
+		return excluded.Set(strings.TrimPrefix(excluded.String()+"|"+migrationTests, "|"))
+	}
+	return fmt.Errorf("-releases: got %q, want latest or all", *releases)
+}
+
 func TestMain(m *testing.M) {
+	flag.Parse()
+	if err := selectTests(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(2)
+	}
 	var err error
 	if scratch, err = os.MkdirTemp("", "usher-compat-"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -48,13 +70,12 @@ type artifact func() (string, error)
 func (a artifact) path(t *testing.T) string {
 	t.Helper()
 	path, err := a()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return path
 }
 
-// release is an earlier build, which is made from the git history when a test needs it.
+// release is an earlier build, which is made from the git history when a test first needs it. Its binary
+// is kept in the repository's bin directory.
 type release struct {
 	commit         string
 	evaluation     int
@@ -64,6 +85,8 @@ type release struct {
 var (
 	release15 = newRelease("5b0725c", 15)
 	release16 = newRelease("267fcace", 16)
+	release17 = newRelease("e300e6f5", 17)
+	latest    = release17
 
 	current artifact = sync.OnceValues(func() (string, error) {
 		built, err := program.Build(root + "/cmd/usher")
@@ -75,10 +98,20 @@ var (
 	})
 )
 
-// eachRelease runs a parallel subtest for each release that this build is compatible with.
+// eachRelease runs a parallel subtest for each release that -releases selects.
 func eachRelease(t *testing.T, test func(*testing.T, *release)) {
 	t.Helper()
-	for _, r := range []*release{release15, release16} {
+	eachReleaseSince(t, release15, test)
+}
+
+// eachReleaseSince is eachRelease for a feature that the releases before oldest lack.
+func eachReleaseSince(t *testing.T, oldest *release, test func(*testing.T, *release)) {
+	t.Helper()
+	for _, r := range []*release{release15, release16, release17} {
+		selected := r == latest || *releases == "all"
+		if !selected || r.evaluation < oldest.evaluation {
+			continue
+		}
 		t.Run(r.commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
@@ -99,16 +132,27 @@ func newRelease(commit string, evaluation int) *release {
 		_, err := command(dir, "tar", "-xf", dir+".tar")
 		return dir, err
 	})
-	r.binary = sync.OnceValues(func() (string, error) {
-		source, err := r.source()
-		if err != nil {
-			return "", err
-		}
-		path := filepath.Join(scratch, "usher-"+commit)
-		_, err = command(source, "go", "build", "-ldflags=-s -w", "-o", path, "./cmd/usher")
-		return path, err
-	})
+	r.binary = sync.OnceValues(r.build)
 	return r
+}
+
+func (r *release) build() (string, error) {
+	path, err := filepath.Abs(filepath.Join(root, "bin", "usher-"+r.commit))
+	if err != nil {
+		return "", err
+	}
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	source, err := r.source()
+	if err != nil {
+		return "", err
+	}
+	partial := fmt.Sprint(path, ".", os.Getpid()) // an interrupted build must not be reused
+	if _, err := command(source, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", partial, "./cmd/usher"); err != nil {
+		return "", err
+	}
+	return path, os.Rename(partial, path)
 }
 
 // install builds a Go program at a fixed version into the repository's bin
@@ -116,9 +160,7 @@ func newRelease(commit string, evaluation int) *release {
 func install(t *testing.T, pkg, name, version string) string {
 	t.Helper()
 	bin, err := filepath.Abs(filepath.Join(root, "bin", name+"-"+version))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	path := filepath.Join(bin, name)
 	if _, err := os.Stat(path); err != nil {
 		mustCommand(t, root, "env", "GOBIN="+bin, "go", "install", pkg+"@"+version)
@@ -141,16 +183,14 @@ func command(dir, name string, args ...string) (string, error) {
 func mustCommand(t *testing.T, dir, name string, args ...string) string {
 	t.Helper()
 	out, err := command(dir, name, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return out
 }
 
 func start(t *testing.T, usher artifact, args ...string) *program.Program {
 	t.Helper()
 	p := program.Start(t, exec.Command(usher.path(t), args...))
-	p.Timeout = waitMax
+	p.Timeout = testutil.Timeout
 	return p
 }
 
@@ -194,6 +234,14 @@ func (n *node) run(t *testing.T, args ...string) string {
 	return run(t, n.usher, append(append(args, "--nats", n.nats), n.login...)...)
 }
 
+// apply runs `usher apply` on definitions in YAML.
+func (n *node) apply(t *testing.T, definitions string, args ...string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "definitions.yaml")
+	writeFile(t, file, definitions)
+	n.run(t, append([]string{"apply", file}, args...)...)
+}
+
 func (n *node) stop(t *testing.T) {
 	t.Helper()
 	n.Signal(t, syscall.SIGTERM)
@@ -206,9 +254,7 @@ func (n *node) stop(t *testing.T) {
 func send(t *testing.T, method, url, credential, body string, cookies ...*http.Cookie) *http.Response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	req.Header.Set("Content-Type", "application/json")
 	if strings.HasPrefix(credential, "usher_") {
 		req.Header.Set("Authorization", "Bearer "+credential)
@@ -218,10 +264,8 @@ func send(t *testing.T, method, url, credential, body string, cookies ...*http.C
 	for _, cookie := range cookies {
 		req.AddCookie(cookie)
 	}
-	resp, err := (&http.Client{Timeout: waitMax}).Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	resp, err := (&http.Client{Timeout: testutil.Timeout}).Do(req)
+	testutil.Must(t, err)
 	return resp
 }
 
@@ -234,27 +278,10 @@ func request(t *testing.T, method, url, credential, body string, cookies ...*htt
 	return resp.StatusCode
 }
 
-// eventually polls until check returns nil.
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(waitMax)
-	for err := check(); err != nil; err = check() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal(err)
-		}
-	}
-}
-
 func readFile(t *testing.T, path ...string) string {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(path...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return string(data)
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/internal/ops/migrate"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const (
@@ -82,7 +83,7 @@ func compareMigrated(t *testing.T, data string) {
 	}
 	old.send(t, 3, 10)
 	now.send(t, 3, 10)
-	eventually(t, func() error {
+	testutil.Eventually(t, func() error {
 		got, want := now.history(t), old.history(t)
 		timers := 0
 		for line := range want {
@@ -181,7 +182,7 @@ func TestMigrateWithoutDefinitions(t *testing.T) {
 	old, migrated := openSite(t, first, t.TempDir()), t.TempDir()
 	old.publish(t, "ann", map[string]any{"type": "identify", "traits": map[string]any{"address": map[string]any{"zip": 1011}}})
 	hasTrait := func(s *site) {
-		eventually(t, func() error {
+		testutil.Eventually(t, func() error {
 			if out, err := command(".", s.usher.path(t), "inspect", "ann", "--json", "--nats", s.nats); !strings.Contains(out, "1011") {
 				return fmt.Errorf("no trait in %s: %w", out, err)
 			}
@@ -235,9 +236,7 @@ func (s *site) kill(t *testing.T) {
 func (s *site) stream(t *testing.T, name string) jetstream.Stream {
 	t.Helper()
 	stream, err := s.js.Stream(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return stream
 }
 
@@ -245,7 +244,7 @@ func (s *site) stream(t *testing.T, name string) jetstream.Stream {
 func (s *site) awaitRevision(t *testing.T) {
 	t.Helper()
 	for p := range firstPartitions {
-		eventually(t, func() error {
+		testutil.Eventually(t, func() error {
 			_, err := s.stream(t, subject.LogStream(p)).GetLastMsgForSubject(t.Context(), subject.Log(p, subject.KindRules))
 			return err
 		})
@@ -264,9 +263,7 @@ func (s *site) purgeLogs(t *testing.T) {
 		if err = json.Unmarshal(m.Data, &checkpoint); err == nil {
 			err = s.stream(t, subject.LogStream(p)).Purge(t.Context(), jetstream.WithPurgeSequence(checkpoint.Seq))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 	}
 }
 
@@ -285,9 +282,7 @@ func (s *site) publish(t *testing.T, key string, event map[string]any) {
 	if err == nil {
 		_, err = s.js.Publish(t.Context(), subject.Events(subject.Token(key)), body)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 }
 
 // send publishes a round of random events for each user, and waits until they are evaluated.
@@ -336,9 +331,7 @@ func (s *site) acknowledge(t *testing.T, n int) (seq uint64) {
 			seq, err = meta.Sequence.Stream, m.DoubleAck(t.Context())
 		}
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return seq
 }
 
@@ -347,13 +340,9 @@ func (s *site) history(t *testing.T) map[string]bool {
 	t.Helper()
 	stream := s.stream(t, subject.StreamTransitions)
 	consumer, err := stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	batch, err := consumer.FetchNoWait(int(consumer.CachedInfo().NumPending) + 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	lines := map[string]bool{}
 	for m := range batch.Messages() {
 		var tr struct {
@@ -373,7 +362,7 @@ func (s *site) history(t *testing.T) map[string]bool {
 
 func (s *site) await(t *testing.T, prefix string) {
 	t.Helper()
-	eventually(t, func() error {
+	testutil.Eventually(t, func() error {
 		lines := slices.Sorted(maps.Keys(s.history(t)))
 		if !slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, prefix) }) {
 			return fmt.Errorf("no transition %q among %d: %.500q\n%s", prefix, len(lines), strings.Join(lines, "; "), s.Err)
@@ -391,8 +380,6 @@ func checksums(t *testing.T, dir string) map[string][sha256.Size]byte {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return sums
 }

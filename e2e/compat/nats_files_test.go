@@ -43,10 +43,14 @@ func covers(a, b natsconf.Grant) bool {
 	return a.File == b.File && a.Account == b.Account && sameList && strings.Contains(a.Line, b.Line)
 }
 
-// TestReleaseNATSFiles runs this build under the first release's deploy/nats files.
+// TestReleaseNATSFiles runs this build under each release's deploy/nats files.
 func TestReleaseNATSFiles(t *testing.T) {
 	t.Parallel()
-	source := release15.source.path(t)
+	eachRelease(t, testReleaseNATSFiles)
+}
+
+func testReleaseNATSFiles(t *testing.T, r *release) {
+	source := r.source.path(t)
 	c := servers.Start(t, servers.Config{Edit: func(name, text string) string {
 		old, err := os.ReadFile(filepath.Join(source, "deploy", "nats", name))
 		if err != nil {
@@ -57,7 +61,9 @@ func TestReleaseNATSFiles(t *testing.T) {
 	n := serveBackupRestore(t, c)
 	useRoles(t, c, n)
 	useCommands(t, n)
-	wantOutdated(t, c, n)
+	if r == release15 {
+		wantOutdated(t, c, n)
+	}
 	n.stop(t) // writes the final checkpoints
 
 	// `usher doctor` confirms that an operator may not subscribe to transitions.>,
@@ -105,9 +111,9 @@ func asNode(c *servers.Cluster, args ...string) []string {
 }
 
 // serveOn starts a node on external servers. Its commands run as the operator.
-func serveOn(t *testing.T, binary artifact, c *servers.Cluster) *node {
+func serveOn(t *testing.T, binary artifact, c *servers.Cluster, args ...string) *node {
 	t.Helper()
-	n := serve(t, binary, asNode(c, "--partitions", "2")...)
+	n := serve(t, binary, append(asNode(c, "--partitions", "2"), args...)...)
 	n.nats, n.login = c.URL(), []string{"--user", "operator", "--password", "operator"}
 	return n
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // destinations are those of testdata/features.yaml.
@@ -72,7 +73,7 @@ func (r *receiver) acceptAll() {
 // await waits until each destination has delivered exactly these users, each once.
 func (r *receiver) await(t *testing.T, want string) {
 	t.Helper()
-	eventually(t, func() error {
+	testutil.Eventually(t, func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for _, name := range destinations {
@@ -94,7 +95,7 @@ func awaitStatus(t *testing.T, n *node, fields string) {
 func wantStatus(t *testing.T, n *node, fields string) {
 	t.Helper()
 	want := decode(t, fields)
-	eventually(t, func() error {
+	testutil.Eventually(t, func() error {
 		got := n.run(t, "destinations", "list", "--json")
 		if missing("", want, decode(t, strings.ReplaceAll(strings.TrimSpace(got), "\n", "\n---\n"))) != nil {
 			return fmt.Errorf("want %s in:\n%s", fields, got)

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -28,19 +29,17 @@ func TestShardMigrationSurvivesKill(t *testing.T) {
 	current.path(t)
 	c := servers.Start(t, servers.Config{Partitions: 2})
 	js, err := jetstream.New(c.Connect(t, "usher"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	n := serveOn(t, release15.binary, c)
 	n.run(t, "apply", audiences)
 	for i := range *crowd {
 		event := fmt.Appendf(nil, `{"userId": "u%d", "event": "Bought", "properties": {"price": 60}}`, i)
-		if _, err := js.PublishAsync("events.u"+strconv.Itoa(i), event, jetstream.WithStallWait(waitMax)); err != nil {
+		if _, err := js.PublishAsync("events.u"+strconv.Itoa(i), event, jetstream.WithStallWait(testutil.Timeout)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	<-js.PublishAsyncComplete()
-	eventually(t, func() error { return wantMessages(t, js, *crowd+2, "KV_usher_snapshots") }) // with two scan markers
+	testutil.Eventually(t, func() error { return wantMessages(t, js, *crowd+2, "KV_usher_snapshots") }) // with two scan markers
 
 	copying, err := js.Conn().SubscribeSync("usher.snapshots.>")
 	if err != nil || copying.AutoUnsubscribe(100) != nil {
@@ -50,12 +49,12 @@ func TestShardMigrationSurvivesKill(t *testing.T) {
 	// A new node waits while the release runs, whose saves in the meantime are kept.
 	serveArgs := asNode(c, "serve", "--http", "", "--lease", "10s")
 	killed := start(t, current, serveArgs...)
-	eventually(t, func() error { return wantMessages(t, js, 2, "KV_usher_members") })
+	testutil.Eventually(t, func() error { return wantMessages(t, js, 2, "KV_usher_members") })
 	n.run(t, "publish", "last", `{"event": "Bought", "properties": {"price": 60}}`)
-	eventually(t, func() error { return wantMessages(t, js, *crowd+3, "KV_usher_snapshots") })
+	testutil.Eventually(t, func() error { return wantMessages(t, js, *crowd+3, "KV_usher_snapshots") })
 	n.Signal(t, syscall.SIGTERM)
 	for i := 0; i < 100 && err == nil; i++ {
-		_, err = copying.NextMsg(waitMax)
+		_, err = copying.NextMsg(testutil.Timeout)
 	}
 	if killed.Kill(t); err != nil {
 		t.Fatalf("%v\n%s", err, killed.Err)

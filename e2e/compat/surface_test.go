@@ -22,6 +22,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const apidiffVersion = "v0.0.0-20261211212107-2c960c75c82f"
@@ -172,11 +174,17 @@ func TestRoutes(t *testing.T) {
 func TestRouteScopes(t *testing.T) {
 	t.Parallel()
 	now := slices.Collect(strings.Lines(readFile(t, root, "internal/server/console/testdata/routes.txt")))
-	for route := range strings.Lines(readFile(t, release16.source.path(t), "internal/console/testdata/routes.txt")) {
-		if !slices.Contains(now, route) {
-			t.Errorf("no longer served: %s", route)
+	eachReleaseSince(t, release16, func(t *testing.T, r *release) {
+		console := "internal/server/console"
+		if r == release16 {
+			console = "internal/console"
 		}
-	}
+		for route := range strings.Lines(readFile(t, r.source.path(t), console, "testdata/routes.txt")) {
+			if !slices.Contains(now, route) {
+				t.Errorf("no longer served: %s", route)
+			}
+		}
+	})
 }
 
 // statuses requests a release's routes from a build.
@@ -231,6 +239,14 @@ func statuses(t *testing.T, usher artifact, of *release) map[string]int {
 	try(http.MethodPut, n.http, admin, `{"role": "reader"}`, `/v1/accounts/new`)
 	try(http.MethodPut, n.http, admin, `{"text": "ann"}`, `/v1/lists/new`)
 	try(http.MethodDelete, n.http, admin, "", `/v1/tokens/new /v1/keys/new /v1/accounts/new /v1/definitions/new`)
+	if of == release16 {
+		return got
+	}
+
+	try(http.MethodPut, n.http, admin, `{"value": "0123456789abcdef", "hosts": ["crm.example"]}`, `/v1/secrets/new`)
+	try(http.MethodGet, n.http, admin, "", `/v1/secrets /v1/audiences/viewer/funnel`)
+	try(http.MethodDelete, n.http, admin, "", `/v1/secrets/new`)
+	try(http.MethodPost, n.http, admin, `{}`, `/v1/find`)
 	return got
 }
 
@@ -259,9 +275,7 @@ func decode(t *testing.T, text string) any {
 		if errors.Is(err, io.EOF) && len(docs) > 1 {
 			return docs
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		docs = append(docs, doc)
 	}
 }
@@ -326,7 +340,8 @@ type jsonStruct struct {
 	fields     []any
 }
 
-func jsonStructs(t *testing.T, dir string) (all []jsonStruct) {
+// eachSourceFile parses the production code below dir. Paths are relative to it.
+func eachSourceFile(t *testing.T, dir string, visit func(path string, file *ast.File)) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -342,6 +357,15 @@ func jsonStructs(t *testing.T, dir string) (all []jsonStruct) {
 		if err != nil {
 			return err
 		}
+		visit(strings.TrimPrefix(path, dir+"/"), file)
+		return nil
+	})
+	testutil.Must(t, err)
+}
+
+func jsonStructs(t *testing.T, dir string) (all []jsonStruct) {
+	t.Helper()
+	eachSourceFile(t, dir, func(path string, file *ast.File) {
 		names := make(map[ast.Node]string)
 		for node := range ast.Preorder(file) {
 			switch node := node.(type) {
@@ -349,15 +373,11 @@ func jsonStructs(t *testing.T, dir string) (all []jsonStruct) {
 				names[node.Type] = file.Name.Name + "." + node.Name.Name
 			case *ast.StructType:
 				if fields := jsonFields(node); fields != nil {
-					all = append(all, jsonStruct{file: strings.TrimPrefix(path, dir+"/"), name: names[node], fields: fields})
+					all = append(all, jsonStruct{file: path, name: names[node], fields: fields})
 				}
 			}
 		}
-		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	return all
 }
 

@@ -2,12 +2,12 @@ package audience
 
 import (
 	"bytes"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/santhosh-tekuri/jsonschema/v6"
 	"pgregory.net/rapid"
 )
 
@@ -29,21 +29,30 @@ func TestSchemaFile(t *testing.T) {
 	}
 }
 
-func schemaForTest(t testing.TB) (validator, map[string]any) {
+// schemaForTest compiles the schema, which also checks it against its draft's metaschema.
+func schemaForTest(t testing.TB) *jsonschema.Schema {
 	t.Helper()
-	var root map[string]any
-	if err := json.Unmarshal(Schema(), &root); err != nil {
+	root, err := jsonschema.UnmarshalJSON(bytes.NewReader(Schema()))
+	if err != nil {
 		t.Fatal(err)
 	}
-	return validator{root["definitions"].(map[string]any)}, root
+	compiler := jsonschema.NewCompiler()
+	if err := compiler.AddResource(schemaFile, root); err != nil {
+		t.Fatal(err)
+	}
+	compiled, err := compiler.Compile(schemaFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return compiled
 }
 
 // fits validates the documents of a source against the schema, and returns the errors.
-func fits(va validator, root map[string]any, file, source string) string {
+func fits(compiled *jsonschema.Schema, file, source string) string {
 	p := &parser{file: file, src: source}
 	for document := range p.documents() {
-		if wrong := va.check(root, document.plain()); wrong != "" {
-			return wrong
+		if err := compiled.Validate(document.plain()); err != nil {
+			return err.Error()
 		}
 	}
 	return ""
@@ -52,7 +61,7 @@ func fits(va validator, root map[string]any, file, source string) string {
 // TestSchemaTakesWhatParseTakes validates every sample in the repository, and the parser's scripts, against
 // the schema.
 func TestSchemaTakesWhatParseTakes(t *testing.T) {
-	va, root := schemaForTest(t)
+	compiled := schemaForTest(t)
 	var samples []string
 	for _, pattern := range []string{"../../internal/ops/demo/audiences/*.yaml", "../../internal/ops/workload/*.yaml", "../../e2e/bench/*.yaml"} {
 		found, err := filepath.Glob(pattern)
@@ -66,17 +75,17 @@ func TestSchemaTakesWhatParseTakes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if wrong := fits(va, root, file, string(source)); wrong != "" {
+		if wrong := fits(compiled, file, string(source)); wrong != "" {
 			t.Errorf("%s: %s", file, wrong)
 		}
 	}
-	if wrong := fits(va, root, "SPEC.md", specBlock(t, "yaml")); wrong != "" {
+	if wrong := fits(compiled, "SPEC.md", specBlock(t, "yaml")); wrong != "" {
 		t.Errorf("SPEC.md: %s", wrong)
 	}
 	taken, refused, both := 0, 0, 0
 	for _, c := range parseScriptCases(t) {
 		_, err := Parse(c.file, []byte(c.source))
-		wrong := fits(va, root, c.file, c.source)
+		wrong := fits(compiled, c.file, c.source)
 		switch {
 		case err == nil && wrong != "":
 			t.Errorf("%s is taken by Parse, and not by the schema: %s", c.title, wrong)
@@ -121,20 +130,20 @@ func parseScriptCases(t *testing.T) []parseScriptCase {
 
 // TestSchemaTakesEveryDefinition draws definitions over the whole language.
 func TestSchemaTakesEveryDefinition(t *testing.T) {
-	va, root := schemaForTest(t)
+	compiled := schemaForTest(t)
 	rapid.Check(t, func(t *rapid.T) {
 		text := randomDefinition(t).Canonical()
 		if _, err := Parse("a.json", text); err != nil {
 			return
 		}
-		if wrong := fits(va, root, "a.json", string(text)); wrong != "" {
+		if wrong := fits(compiled, "a.json", string(text)); wrong != "" {
 			t.Fatalf("%s: %s", text, wrong)
 		}
 	})
 }
 
 func TestSchemaRefuses(t *testing.T) {
-	va, root := schemaForTest(t)
+	compiled := schemaForTest(t)
 	for _, source := range []string{
 		"audience: a", "when: {event: A}", "audience: A B\nwhen: {event: A}", "audience: a\nwhen: {event: A}\nlingr: 3s",
 		"audience: a\nwhen: {}", "audience: a\nwhen: {evnt: A}", "audience: a\nwhen: {event: A, trait: b, eq: 1}",
@@ -149,7 +158,7 @@ func TestSchemaRefuses(t *testing.T) {
 		if _, err := Parse("a.yaml", []byte(source)); err == nil {
 			t.Errorf("Parse takes %q", source)
 		}
-		if fits(va, root, "a.yaml", source) == "" {
+		if fits(compiled, "a.yaml", source) == "" {
 			t.Errorf("the schema takes %q", source)
 		}
 	}

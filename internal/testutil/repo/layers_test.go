@@ -254,7 +254,7 @@ func pureBreach(s source, imp string) string {
 	banned := bannedInPure()
 	if s.isTest() {
 		banned = []string{"crypto/rand", "net"}
-		thirdParty = append(thirdParty, "pgregory.net/rapid", "github.com/google/go-cmp")
+		thirdParty = append(thirdParty, "pgregory.net/rapid", "github.com/google/go-cmp", "github.com/santhosh-tekuri/jsonschema/v6")
 		if s.dir() == "bus/subject" {
 			thirdParty = append(thirdParty, natsServer)
 		}

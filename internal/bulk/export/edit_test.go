@@ -9,12 +9,11 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/partition"
-	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/report/measure"
-	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -28,22 +27,16 @@ func TestSkippedUsers(t *testing.T) {
 		vip       = "audience: vip\nwhen: {trait: vip, eq: true}\n"
 		fans      = "audience: fans\nwhen: {all: [{trait: plan, eq: pro}, {event: Liked, within: 7d}]}\n"
 	)
-	config := node.Config{
-		Server:       embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0", User: "operator", Password: "secret", ProducerPassword: "other"},
-		Installation: bus.Installation{Partitions: 2},
-	}
 	in := &installation{emails: make(map[string]string)}
-	stop := in.run(t, config)
-	t.Cleanup(func() { stop() })
-	first := in.apply(t, pro)
+	in.run(t, t.TempDir())
+	first := in.node.Apply(pro)
 	for i := range customers {
 		in.set(t, fmt.Sprintf("user %04d", i), "pro", fmt.Sprintf("%d@example.com", i))
 	}
 	in.await(t)
-	stop()
-	stop = in.run(t, config)
-	in.apply(t, vip)
-	in.apply(t, fans)
+	in.restart(t)
+	in.node.Apply(vip)
+	in.node.Apply(fans)
 
 	check := func(when string) {
 		t.Helper()
@@ -59,47 +52,26 @@ func TestSkippedUsers(t *testing.T) {
 		}
 	}
 	file := in.backUp(t)
-	stop()
-	stop = in.run(t, config)
+	in.restart(t)
 	check("after a restart")
-	stop()
-	config.Server.Data = restore(t, file)
-	stop = in.run(t, config)
-	in.apply(t, fans+"status: paused\n")
-	stop()
-	stop = in.run(t, config)
+	in.operator.NATS().Close()
+	in.node.Stop()
+	in.run(t, restore(t, file))
+	in.node.Apply(fans + "status: paused\n")
+	in.restart(t)
 	check("after a restore")
 
-	in.apply(t, "audience: paying\nwhen: {trait: plan, eq: pro}\n")
+	in.node.Apply("audience: paying\nwhen: {trait: plan, eq: pro}\n")
 	if got, _ := in.export(t, "paying", func() {}); !maps.Equal(got, in.emails) {
 		t.Errorf("after an edit that affects them: exported %v, want %v", got, in.emails)
 	}
-}
-
-// apply stores a definition, waits for its transitions and returns its revision.
-func (in *installation) apply(t *testing.T, document string) uint64 {
-	t.Helper()
-	definitions, err := rules.Parse("", []byte(document))
-	if err != nil {
-		t.Fatal(err)
-	}
-	change, err := in.operator.Definitions().Apply(t.Context(), definitions, bus.ApplyOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := node.AwaitApplied(t.Context(), in.operator.NATS(), change.Revision); err != nil {
-		t.Fatal(err)
-	}
-	return change.Revision
 }
 
 // snapshotsAt counts the stored snapshots of a revision.
 func (in *installation) snapshotsAt(t *testing.T, revision uint64) (n int) {
 	t.Helper()
 	_, last, err := in.operator.CountSnapshots(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	err = in.operator.EachSnapshot(t.Context(), last, func(_ membership.UserKey, data []byte) error {
 		head, err := partition.DecodeSnapshotHead(data)
 		if head.Revision == revision {
@@ -107,9 +79,7 @@ func (in *installation) snapshotsAt(t *testing.T, revision uint64) (n int) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return n
 }
 
@@ -117,17 +87,13 @@ func (in *installation) snapshotsAt(t *testing.T, revision uint64) (n int) {
 func (in *installation) backUp(t *testing.T) *backup.File {
 	t.Helper()
 	out, err := os.Create(filepath.Join(t.TempDir(), "backup.zip"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	_, err = backup.Write(t.Context(), in.operator, out, func(backup.Progress) {})
 	if err := errors.Join(err, out.Close()); err != nil {
 		t.Fatal(err)
 	}
 	file, err := backup.Open(out.Name())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = file.Close() }) // it was only read
 	return file
 }
@@ -136,17 +102,8 @@ func (in *installation) backUp(t *testing.T) *backup.File {
 func restore(t *testing.T, file *backup.File) string {
 	t.Helper()
 	dir := t.TempDir()
-	server, err := embedded.Start(embedded.Config{Data: dir, Listen: "127.0.0.1:0", Partitions: file.Manifest.Partitions})
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn, err := bus.Connect(t.Context(), bus.Config{URL: server.ClientURL()})
-	if err == nil {
-		err = file.Restore(t.Context(), conn, nil)
-		conn.Close()
-	}
-	if err := errors.Join(err, server.Shutdown()); err != nil {
-		t.Fatal(err)
-	}
+	server := testserver.Start(t, embedded.Config{Data: dir, Partitions: file.Manifest.Partitions})
+	defer server.Stop()
+	testutil.Must(t, file.Restore(t.Context(), server.Connect(), nil))
 	return dir
 }

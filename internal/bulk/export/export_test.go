@@ -1,7 +1,6 @@
 package export
 
 import (
-	"context"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -20,7 +18,10 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testnode"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -32,7 +33,7 @@ const (
 // installation has the audience "pro", whose members all have current snapshots at first.
 // It exports with the operator's permissions.
 type installation struct {
-	node     *node.Node
+	node     *testnode.Node
 	operator *bus.Conn
 	client   *usher.Client
 	emails   map[string]string // of the members, by key
@@ -42,47 +43,43 @@ func start(t *testing.T) *installation {
 	t.Helper()
 	definitions, err := rules.Parse("", []byte("audience: pro\nwhen: {trait: plan, eq: pro}\n---\naudience: vip\nwhen: {trait: vip, eq: true}\n"+
 		"---\naudience: draft\nstatus: shadow\nwhen: {trait: plan, eq: pro}\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	config := node.Config{
-		Server:       embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0", User: "operator", Password: "secret", ProducerPassword: "other"},
-		Installation: bus.Installation{Partitions: 2}, Audiences: definitions,
-	}
+	testutil.Must(t, err)
 	in := &installation{emails: make(map[string]string)}
-	stop := in.run(t, config)
+	in.run(t, t.TempDir(), definitions...)
 	for i := range users {
 		in.set(t, fmt.Sprintf("user %04d", i), "pro", fmt.Sprintf("%d@example.com", i))
 	}
 	in.set(t, "never", "free", "never@example.com")
 	in.await(t)
-	stop() // saves all users
-	t.Cleanup(in.run(t, config))
+	in.restart(t) // saves all users
 	return in
 }
 
-func (in *installation) run(t *testing.T, c node.Config) (stop func()) {
+func (in *installation) run(t *testing.T, data string, definitions ...*audience.Definition) {
+	t.Helper()
+	in.node = testnode.Start(t, node.Config{
+		Server:    embedded.Config{Data: data, User: "operator", Password: "secret", ProducerPassword: "other"},
+		Audiences: definitions,
+	})
+	in.connect(t)
+}
+
+func (in *installation) restart(t *testing.T) {
+	t.Helper()
+	in.operator.NATS().Close()
+	in.node.Restart()
+	in.connect(t)
+}
+
+func (in *installation) connect(t *testing.T) {
 	t.Helper()
 	var err error
-	if in.node, err = node.Start(t.Context(), c); err != nil {
-		t.Fatal(err)
-	}
-	if in.operator, err = bus.Connect(t.Context(), bus.Config{URL: in.node.URL(), User: "operator", Password: "secret"}); err != nil {
-		t.Fatal(err)
-	}
-	if in.client, err = usher.FromConn(in.operator.NATS()); err != nil {
-		t.Fatal(err)
-	}
-	if err := in.node.AwaitReady(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return func() {
-		in.client.Close()
-		in.operator.Close()
-		if err := in.node.Stop(context.Background()); err != nil {
-			t.Error(err)
-		}
-	}
+	in.operator, err = bus.Connect(t.Context(), bus.Config{URL: in.node.URL(), User: "operator", Password: "secret"})
+	testutil.Must(t, err)
+	t.Cleanup(in.operator.Close)
+	in.client, err = usher.FromConn(in.operator.NATS())
+	testutil.Must(t, err)
+	t.Cleanup(in.client.Close)
 }
 
 func (in *installation) set(t *testing.T, key, plan, email string) {
@@ -90,7 +87,7 @@ func (in *installation) set(t *testing.T, key, plan, email string) {
 	body := fmt.Sprintf(`{"userId": %q, "traits": {"plan": %q, "email": %q, "id": %s, "vip": %t}}`, key, plan, email, longNumber, key == "user 0007")
 	token, err := subject.Encode(key)
 	if err == nil {
-		_, err = in.operator.NATS().Request(subject.Traits(token), []byte(body), time.Minute)
+		_, err = in.operator.NATS().Request(subject.Traits(token), []byte(body), testutil.Timeout)
 	}
 	if err != nil {
 		t.Error(err)
@@ -103,39 +100,35 @@ func (in *installation) set(t *testing.T, key, plan, email string) {
 // await waits until the node has read everything, and has stored the expected members.
 func (in *installation) await(t *testing.T) {
 	t.Helper()
-	for t.Context().Err() == nil {
+	testutil.Eventually(t, func() error {
 		counts, err := node.Counts(t.Context(), in.operator.NATS())
-		if err != nil {
-			t.Error(err)
-			return
+		testutil.Must(t, err)
+		members, pending := counts.Audiences["pro"].Members, in.node.Status().Total.Unacknowledged
+		if members != len(in.emails) || pending != 0 {
+			return fmt.Errorf("got %d members and %d unacknowledged transitions, want %d and 0", members, pending, len(in.emails))
 		}
-		if s := in.node.Status().Total; counts.Audiences["pro"].Members == len(in.emails) && s.Unacknowledged == 0 {
-			return
-		}
-	}
+		return nil
+	})
 }
 
 // awaitEmail waits until the node has applied a user's latest update.
 func (in *installation) awaitEmail(t *testing.T, key, email string) {
 	t.Helper()
-	for {
+	testutil.Eventually(t, func() error {
 		state, err := node.Inspect(t.Context(), in.operator.NATS(), membership.UserKey(key))
-		if err != nil {
-			t.Error(err)
+		testutil.Must(t, err)
+		if got := state.Traits["email"]; got != email {
+			return fmt.Errorf("email of %s: got %v, want %s", key, got, email)
 		}
-		if err != nil || state.Traits["email"] == email {
-			return
-		}
-	}
+		return nil
+	})
 }
 
 // export returns the exported emails by key, and how many users the owners were asked for.
 func (in *installation) export(t *testing.T, audience membership.AudienceKey, onWrite func()) (emails map[string]string, asked int) {
 	t.Helper()
 	queries, err := in.node.Conn().NATS().SubscribeSync(subject.RequestSession)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	defer func() { _ = queries.Unsubscribe() }()
 	var out strings.Builder
 	e, err := Prepare(t.Context(), in.operator, Request{Audience: audience, Traits: []string{"email", "id", "typo"}, Format: CSV})
@@ -143,9 +136,7 @@ func (in *installation) export(t *testing.T, audience membership.AudienceKey, on
 		t.Fatal(err)
 	}
 	summary, err := e.Write(t.Context(), hookWriter{&out, onWrite})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	rows, err := csv.NewReader(strings.NewReader(out.String())).ReadAll()
 	if err != nil || summary.Rows != len(rows)-1 || !slices.Equal(summary.Empty, []string{"typo"}) {
 		t.Fatalf("%d lines, %+v, %v", len(rows), summary, err)
@@ -204,9 +195,7 @@ func TestShadowMembersAreNotExported(t *testing.T) {
 	t.Parallel()
 	in := start(t)
 	_, last, err := in.operator.CountSnapshots(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	rows := map[membership.AudienceKey]int{}
 	err = in.operator.EachSnapshot(t.Context(), last, func(key membership.UserKey, data []byte) error {
 		for _, audience := range []membership.AudienceKey{"pro", "draft"} {
@@ -244,9 +233,7 @@ func wantFailures(t *testing.T, in *installation) {
 		t.Errorf("an unknown audience: %v", err)
 	}
 	e, err := Prepare(t.Context(), in.operator, Request{Audience: "pro", Format: CSV})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	in.operator.NATS().Close() // after the first page
 	var out strings.Builder
 	summary, err := e.Write(t.Context(), &out)
@@ -272,7 +259,7 @@ func TestSnapshotsReplacedDuringExport(t *testing.T) {
 				token, _ := subject.Encode(string(key))
 				name, _ := subject.BucketKey(string(key))
 				to := subject.SnapshotLayout(2).Prefix(subject.Partition(token, 2)) + name
-				_, err := in.node.Conn().NATS().Request(to, data, time.Minute)
+				_, err := in.node.Conn().NATS().Request(to, data, testutil.Timeout)
 				return err
 			})
 		}

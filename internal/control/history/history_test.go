@@ -13,23 +13,18 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
 const day = 24 * 60 * 60 * 1000
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func parse(t *testing.T, text string) []*audience.Definition {
 	t.Helper()
 	defs, err := rules.Parse("test.yaml", []byte(text))
-	must(t, err)
+	testutil.Must(t, err)
 	return defs
 }
 
@@ -37,7 +32,7 @@ func parse(t *testing.T, text string) []*audience.Definition {
 func fresh(t *testing.T) *History {
 	t.Helper()
 	empty, err := rules.Compile(0, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	return &History{set: empty, log: &logRecord{Retentions: []retention{{0, 3 * day}}}}
 }
 
@@ -48,7 +43,7 @@ func apply(t *testing.T, h *History, onDay int64, text string) *History {
 		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
 	}
 	set, err := rules.Compile(h.set.Revision()+1, versioned)
-	must(t, err)
+	testutil.Must(t, err)
 	return h.After(set, onDay*day)
 }
 
@@ -186,13 +181,7 @@ func TestChangedRetention(t *testing.T) {
 
 func connect(t *testing.T) *bus.Conn {
 	t.Helper()
-	server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
-	must(t, err)
-	t.Cleanup(func() { _ = server.Shutdown() })
-	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: server.InProcess()})
-	must(t, err)
-	t.Cleanup(conn.Close)
-	return conn
+	return testserver.Start(t, embedded.Config{Partitions: 1}).Connect()
 }
 
 // The revisions are stored without any history record, as by the first release.
@@ -200,20 +189,20 @@ func TestDerivedStoredAndRestored(t *testing.T) {
 	t.Parallel()
 	ctx, conn := t.Context(), connect(t)
 	_, err := conn.Install(ctx, bus.Installation{Partitions: 1})
-	must(t, err)
+	testutil.Must(t, err)
 	store := func(when string) {
 		_, err := conn.Definitions().Apply(ctx, parse(t, "audience: a\nwhen: "+when), bus.ApplyOptions{})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	load := func(conn *bus.Conn) (*History, []Condition) {
 		h, err := Load(ctx, conn)
-		must(t, err)
+		testutil.Must(t, err)
 		return h, h.Conditions(time.Now(), "a")
 	}
 	store("{event: [A, B], within: 7d}")
 	store("{not: {event: [A, B], within: lifetime}}")
 	installed, err := conn.Installed(ctx)
-	must(t, err)
+	testutil.Must(t, err)
 	if _, got := load(conn); len(got) != 1 || got[0].Since.UnixMilli() != installed.UnixMilli() || got[0].CompleteAt != nil {
 		t.Fatalf("got %+v, want history since %v", got, installed)
 	}
@@ -221,27 +210,27 @@ func TestDerivedStoredAndRestored(t *testing.T) {
 		t.Errorf("doctor found %+v", found)
 	}
 
-	must(t, NoteRetention(ctx, conn, 0))
+	testutil.Must(t, NoteRetention(ctx, conn, 0))
 	h, _ := load(conn)
-	must(t, h.Save(ctx, conn))
+	testutil.Must(t, h.Save(ctx, conn))
 	l := h.Rules().Lookbacks()[0]
-	must(t, h.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[0], Always}}}))
+	testutil.Must(t, h.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[0], Always}}}))
 	if _, got := load(conn); got[0].Complete {
 		t.Error("complete, although only one of two events was imported")
 	}
-	must(t, h.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[1], 5 * day}}}))
+	testutil.Must(t, h.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[1], 5 * day}}}))
 	store("{not: {event: [A, B], count: 2, within: lifetime}}")
 
 	path := filepath.Join(t.TempDir(), "backup")
 	out, err := os.Create(path)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = backup.Write(ctx, conn, out, func(backup.Progress) {})
-	must(t, errors.Join(err, out.Close()))
+	testutil.Must(t, errors.Join(err, out.Close()))
 	file, err := backup.Open(path)
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = file.Close() }()
 	restored := connect(t)
-	must(t, file.Restore(ctx, restored, func(backup.Progress) {}))
+	testutil.Must(t, file.Restore(ctx, restored, func(backup.Progress) {}))
 	if _, got := load(restored); got[0].Since.UnixMilli() != 5*day {
 		t.Errorf("after an edit and a restore: got %+v, want history since day 5", got)
 	}
@@ -252,19 +241,19 @@ func TestImportClaimsNothingForARecreatedCondition(t *testing.T) {
 	t.Parallel()
 	ctx, conn := t.Context(), connect(t)
 	_, err := conn.Install(ctx, bus.Installation{Partitions: 1})
-	must(t, err)
+	testutil.Must(t, err)
 	store := func(event string) *History {
 		_, err := conn.Definitions().Apply(ctx, parse(t, "audience: a\nwhen: {within: lifetime, event: "+event+"}"), bus.ApplyOptions{})
-		must(t, err)
+		testutil.Must(t, err)
 		h, err := Load(ctx, conn)
-		must(t, err)
+		testutil.Must(t, err)
 		return h
 	}
 	planned := store("A")
 	store("B")
 	store("A")
 	l := planned.Rules().Lookbacks()[0]
-	must(t, planned.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[0], Always}}}))
+	testutil.Must(t, planned.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[0], Always}}}))
 	if got := store("A").Conditions(time.Now(), "a"); len(got) != 1 || got[0].Complete {
 		t.Errorf("got %+v, want an incomplete history", got)
 	}
@@ -276,20 +265,20 @@ func TestInterimRevision(t *testing.T) {
 	t.Parallel()
 	ctx, conn := t.Context(), connect(t)
 	_, err := conn.Install(ctx, bus.Installation{Partitions: 1})
-	must(t, err)
+	testutil.Must(t, err)
 	d := conn.Definitions()
 	_, err = d.Apply(ctx, parse(t, "audience: a\nwhen: {event: A, within: 7d}\n---\naudience: b\nwhen: {event: B}"), bus.ApplyOptions{})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = conn.Records("after").Swap(ctx, "0", []byte("1"), 0) // as a node does before it appends the revision
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = d.Apply(ctx, parse(t, "audience: a\nwhen: {event: A, within: 9d}"), bus.ApplyOptions{})
-	must(t, err)
+	testutil.Must(t, err)
 	before, err := Load(ctx, conn)
-	must(t, err)
+	testutil.Must(t, err)
 	stop, err := d.Delete(ctx, "b")
-	must(t, err)
+	testutil.Must(t, err)
 	after, err := Load(ctx, conn)
-	must(t, err)
+	testutil.Must(t, err)
 	if !stop.Ahead || after.Rules().Revision() != 4 || !reflect.DeepEqual(after.record.Conditions, before.record.Conditions) {
 		t.Errorf("ahead %t, revision %d: the coverage is %+v, want %+v", stop.Ahead, after.Rules().Revision(), after.record.Conditions, before.record.Conditions)
 	}

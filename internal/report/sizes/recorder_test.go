@@ -20,15 +20,10 @@ import (
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
 	"github.com/usher-audiences/usher/rules/membership"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // fixture is an installation without nodes. The test publishes transitions and sets the sizes.
 type fixture struct {
@@ -43,23 +38,16 @@ type fixture struct {
 
 func connect(t *testing.T) *bus.Conn {
 	t.Helper()
-	server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0", Partitions: 1})
-	must(t, err)
-	t.Cleanup(func() { must(t, server.Shutdown()) })
-	self := server.Credentials()
-	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: server.InProcess(), User: self.User, Password: self.Password})
-	must(t, err)
-	t.Cleanup(conn.Close)
-	return conn
+	return testserver.Start(t, embedded.Config{Partitions: 1}).Connect()
 }
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	conn := connect(t)
 	_, err := conn.Install(t.Context(), bus.Installation{Partitions: 1})
-	must(t, err)
+	testutil.Must(t, err)
 	streams, err := jetstream.New(conn.NATS())
-	must(t, err)
+	testutil.Must(t, err)
 	return &fixture{T: t, conn: conn, streams: streams, started: time.Now(), members: map[membership.AudienceKey]int{"a": 0}}
 }
 
@@ -69,9 +57,9 @@ func (f *fixture) publish(n int, kind membership.TransitionKind, cause membershi
 	for range n {
 		f.users++
 		body, err := (&membership.Published{Transition: membership.Transition{Kind: kind, Audience: "a", Cause: cause}, N: 1}).MarshalJSON()
-		must(f.T, err)
+		testutil.Must(f.T, err)
 		_, err = f.streams.Publish(f.Context(), fmt.Sprintf("transitions.a.u%d", f.users), body)
-		must(f.T, err)
+		testutil.Must(f.T, err)
 	}
 }
 
@@ -101,7 +89,7 @@ func (f *fixture) record() {
 func (f *fixture) want(days int, size uint64, total Moves) {
 	f.Helper()
 	got, err := Read(f.Context(), f.conn, "a", days, f.now())
-	must(f.T, err)
+	testutil.Must(f.T, err)
 	if last := got.Points[len(got.Points)-1]; last.Size != size || got.Total != total || got.Partial {
 		f.Fatalf("%d days: size %d, total %+v, partial %v; want %d, %+v", days, last.Size, got.Total, got.Partial, size, total)
 	}
@@ -111,15 +99,15 @@ func (f *fixture) want(days int, size uint64, total Moves) {
 func (f *fixture) restore() {
 	path := filepath.Join(f.TempDir(), "backup.zip")
 	out, err := os.Create(path)
-	must(f.T, err)
+	testutil.Must(f.T, err)
 	_, err = backup.Write(f.Context(), f.conn, out, func(backup.Progress) {})
-	must(f.T, errors.Join(err, out.Close()))
+	testutil.Must(f.T, errors.Join(err, out.Close()))
 	file, err := backup.Open(path)
-	must(f.T, err)
+	testutil.Must(f.T, err)
 	f.conn = connect(f.T)
-	must(f.T, errors.Join(file.Restore(f.Context(), f.conn, func(backup.Progress) {}), file.Close()))
+	testutil.Must(f.T, errors.Join(file.Restore(f.Context(), f.conn, func(backup.Progress) {}), file.Close()))
 	f.streams, err = jetstream.New(f.conn.NATS())
-	must(f.T, err)
+	testutil.Must(f.T, err)
 }
 
 func TestEachTransitionCountsOnce(t *testing.T) {
@@ -151,7 +139,7 @@ func TestEachTransitionCountsOnce(t *testing.T) {
 	f.record()
 	f.want(90, 594, Moves{Entered: 5})
 	totals, err := Totals(t.Context(), f.conn)
-	if must(t, err); totals["a"] != (Moves{605, 10, 7}) {
+	if testutil.Must(t, err); totals["a"] != (Moves{605, 10, 7}) {
 		t.Errorf("totals %+v", totals)
 	}
 
@@ -181,7 +169,7 @@ func TestTransitionsMoveTheSize(t *testing.T) {
 		size uint64
 	}{{membership.Entered, 1}, {membership.Entered, 2}, {membership.Exited, 1}, {membership.Exited, 0}, {membership.Exited, 0}} {
 		body, err := (&membership.Published{Transition: membership.Transition{Kind: step.kind, Audience: "a", Cause: membership.CauseEvent}, N: 1}).MarshalJSON()
-		must(t, err)
+		testutil.Must(t, err)
 		if !h.count(bus.Stored{Subject: "transitions.a.u", Data: body}, &room) || h.Audiences["a"].size != step.size {
 			t.Fatalf("transition %d: size %d, want %d", i, h.Audiences["a"].size, step.size)
 		}
@@ -195,10 +183,10 @@ func TestShorterStream(t *testing.T) {
 	f.publish(20, membership.Entered, membership.CauseEvent)
 	f.record()
 	stream, err := f.streams.Stream(t.Context(), subject.StreamTransitions)
-	must(t, err)
-	must(t, f.streams.DeleteStream(t.Context(), subject.StreamTransitions))
+	testutil.Must(t, err)
+	testutil.Must(t, f.streams.DeleteStream(t.Context(), subject.StreamTransitions))
 	_, err = f.streams.CreateStream(t.Context(), stream.CachedInfo().Config)
-	must(t, err)
+	testutil.Must(t, err)
 	f.publish(4, membership.Entered, membership.CauseReconciled)
 	f.record()
 	f.record()
@@ -238,9 +226,9 @@ func TestHeadFitsOneMessage(t *testing.T) {
 			*h.tally(key, &room) = tally{9e6, 8e6, Moves{7e6, 6e6, 5e6}, Moves{4e9, 3e9, 2e9}, true}
 		}
 		data, err := json.Marshal(h)
-		must(t, err)
+		testutil.Must(t, err)
 		var again head
-		must(t, json.Unmarshal(data, &again))
+		testutil.Must(t, json.Unmarshal(data, &again))
 		if len(data) > 1000<<10 || !h.Overflow || !reflect.DeepEqual(h, again) || keyBytes == 20 && len(h.Audiences) != AudiencesMax {
 			t.Errorf("keys of %d bytes: %d audiences in %d bytes, overflow %v", keyBytes, len(h.Audiences), len(data), h.Overflow)
 		}

@@ -3,6 +3,7 @@ package syncs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +12,8 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/secret"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
 )
 
 // scriptedEngine hands each run to the test, which ends it.
@@ -49,37 +52,24 @@ func (e scriptedEngine) Run(ctx context.Context, conn *bus.Conn, job *Job, resul
 type fixture struct {
 	*Service // an operator's
 	t        *testing.T
-	url      string
+	server   *testserver.Server
 	engine   scriptedEngine
 }
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0", Partitions: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = server.Shutdown() })
-	f := &fixture{t: t, url: server.ClientURL(), engine: scriptedEngine{runs: make(chan scriptedRun)}}
-	f.Service = NewService(f.connect(), Config{})
+	server := testserver.Start(t, embedded.Config{Partitions: 1})
+	f := &fixture{t: t, server: server, engine: scriptedEngine{runs: make(chan scriptedRun)}}
+	f.Service = NewService(f.server.Connect(), Config{})
 	if _, err := f.conn.Install(t.Context(), bus.Installation{Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
 	return f
 }
 
-func (f *fixture) connect() *bus.Conn {
-	conn, err := bus.Connect(f.t.Context(), bus.Config{URL: f.url})
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	f.t.Cleanup(conn.Close)
-	return conn
-}
-
 // node runs a service, and returns its connection and a function that stops it gracefully.
 func (f *fixture) node(cfg Config) (*bus.Conn, func()) {
-	conn, done := f.connect(), make(chan struct{})
+	conn, done := f.server.Connect(), make(chan struct{})
 	ctx, cancel := context.WithCancel(f.t.Context())
 	go func() { defer close(done); NewService(conn, cfg).Run(ctx) }()
 	stop := func() { cancel(); <-done }
@@ -98,30 +88,24 @@ func (f *fixture) apply(text string) {
 	if err == nil {
 		_, err = control.New(f.conn, control.Config{Kinds: kinds}).Apply(f.t.Context(), control.Actor{}, request)
 	}
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testutil.Must(f.t, err)
 }
 
 func (f *fixture) request(options RunOptions) *Ticket {
 	f.t.Helper()
 	ticket, err := f.Request(f.t.Context(), control.Actor{}, "crm", options)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testutil.Must(f.t, err)
 	return ticket
 }
 
-func (f *fixture) await(done func() bool) {
-	for tick := time.Tick(10 * time.Millisecond); !done(); {
-		<-tick
-	}
-}
-
 func (f *fixture) awaitState(state State) (s *Status) {
-	f.await(func() bool {
-		s, _ = f.Status(f.t.Context(), "crm")
-		return s != nil && s.State == state
+	f.t.Helper()
+	testutil.Eventually(f.t, func() (err error) {
+		s, err = f.Status(f.t.Context(), "crm")
+		if err == nil && s.State != state {
+			return fmt.Errorf("got %+v, want the state %s", s, state)
+		}
+		return err
 	})
 	return s
 }
@@ -176,10 +160,13 @@ func TestScheduleEditAndDeletion(t *testing.T) {
 
 	f.apply("")
 	<-scheduled.stopped
-	f.await(func() bool {
-		states, err := f.conn.SyncStates(t.Context())
-		records, _ := f.records(t.Context())
-		return err == nil && !slices.Contains(states, scheduled.State) && len(records) == 0
+	testutil.Eventually(t, func() error {
+		states, statesErr := f.conn.SyncStates(t.Context())
+		records, recordsErr := f.records(t.Context())
+		if slices.Contains(states, scheduled.State) || len(records) > 0 {
+			return fmt.Errorf("got the states %v and %d records, want neither %s nor a record", states, len(records), scheduled.State)
+		}
+		return errors.Join(statesErr, recordsErr)
 	})
 }
 
@@ -201,9 +188,7 @@ func TestRunThatKillsItsNodesFails(t *testing.T) {
 	if err == nil {
 		_, err = f.edit(t.Context(), sync, func(r *record) error { r.Lease = &lease{Takeovers: takeoversMax - 1}; return nil })
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	f.node(Config{Engine: f.engine})
 	if s := f.awaitState(StateFailed); s.LastRun.Code != CodeFailed {
 		t.Errorf("got %+v", s.LastRun)
@@ -219,9 +204,7 @@ func TestLostLeaseChangesNothing(t *testing.T) {
 	f.node(Config{Node: "successor", Engine: f.engine, Lease: time.Hour})
 	<-f.engine.runs
 	sync, err := f.find(t.Context(), "crm")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	paused := &leasedRun{Service: f.Service, sync: sync}
 	if err := paused.holding(t.Context(), func(r *record) { paused.finish(r, &Run{}) }); !errors.Is(err, errLeaseLost) {
 		t.Errorf("got %v, want a lost lease", err)

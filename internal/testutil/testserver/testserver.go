@@ -34,7 +34,7 @@ func Start(tb testing.TB, c embedded.Config) *Server {
 	return s
 }
 
-// Connect returns a new connection with a node's permissions. It is closed when the test ends.
+// Connect returns a new connection with a node's permissions. It is closed when the test ends, so do not close it.
 func (s *Server) Connect() *bus.Conn {
 	s.tb.Helper()
 	login := s.Credentials()

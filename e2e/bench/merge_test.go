@@ -38,7 +38,7 @@ func BenchmarkSignIn(b *testing.B) {
 func benchmarkSignIn(b *testing.B, binary string, nodes int) {
 	cluster := servers.Start(b, servers.Config{})
 	operator := cluster.Connect(b, "operator")
-	serveAll(b, binary, cluster.URL(), nodes, nil)
+	serveAll(b, binary, cluster.URL(), nodes)
 	awaitCluster(b, operator, func(s *clusterStatus) error { return s.shared(nodes) })
 	file := filepath.Join(b.TempDir(), "cart.yaml")
 	check(b, os.WriteFile(file, []byte("audience: cart\nwhen: {event: Product Added, since: {event: Order Completed}}\n"), 0o600))

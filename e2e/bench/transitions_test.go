@@ -28,7 +28,7 @@ func BenchmarkTransitionsCeiling(b *testing.B) {
 	for _, count := range []int{1, 3} {
 		b.Run(fmt.Sprint("servers=", count), func(b *testing.B) {
 			cluster := servers.Start(b, servers.Config{Servers: count, Partitions: partitions})
-			installer := serveAll(b, binary, cluster.URL(), 1, nil)[0]
+			installer := serveAll(b, binary, cluster.URL(), 1)[0]
 			installer.Signal(b, syscall.SIGTERM)
 			installer.End(b)
 			leader := cluster.Server(max(0, cluster.StreamLeader(b, subject.StreamTransitions))).Pid()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher"
@@ -12,12 +13,14 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // inPartition returns n keys of one of two partitions.
 func inPartition(prefix string, partition, n int) (keys []string) {
 	for i := 0; len(keys) < n; i++ {
-		if key := fmt.Sprint(prefix, i); subject.Partition(subject.Token(key), 2) == partition {
+		key := fmt.Sprint(prefix, i)
+		if token, err := subject.Encode(key); err == nil && subject.Partition(token, 2) == partition {
 			keys = append(keys, key)
 		}
 	}
@@ -78,5 +81,45 @@ func TestTriggersWaitForTheLog(t *testing.T) {
 		if got := r.got(); !slices.Equal(got, []string{abandons + " entered"}) {
 			t.Errorf("%s got %v", name, got)
 		}
+	}
+}
+
+// TestOrderTriggerWaitsForRefund retries the entries of two orders while the refund of one is behind a
+// backlog in their owner's partition. Their own partition is idle.
+func TestOrderTriggerWaitsForRefund(t *testing.T) {
+	t.Parallel()
+	url, _ := startServers(&site{TB: t})
+	first := joinNode(t, url, "first", open)
+	client, err := usher.Connect(url, usher.WithUser("operator", "operator"))
+	testutil.Must(t, err)
+	t.Cleanup(client.Close)
+	s := siteOf(t, first, client)
+	s.applyFirst(`{entity: order, id: order_id, events: [Ordered, Refunded], owned: true}
+---
+{audience: review, scope: order, when: {all: [{event: Ordered, within: 1d}, {not: {event: Refunded, within: 1d}}]}}`)
+	mail := receive(t, always(http.StatusBadRequest))
+	s.apply("{destination: mail, audience: review, mode: trigger, url: '%s'}", mail.URL)
+	owner, orders := inPartition("owner", 0, 1)[0], inPartition("order:", 1, 2)
+	refunded, kept := orders[0], orders[1]
+	publish := func(event, order string) {
+		properties := map[string]any{"order_id": strings.TrimPrefix(order, "order:")}
+		testutil.Must(t, client.Publish(t.Context(), usher.Event{Event: event, UserID: owner, Properties: properties}))
+	}
+	publish("Ordered", refunded)
+	publish("Ordered", kept)
+	s.await("mail", func(s *destination.Status) bool { return s.DeadLetters == 2 })
+	mail.set(always(http.StatusOK))
+	testutil.Must(t, first.Stop(t.Context()))
+
+	s.track("Page Viewed", inPartition("other", 0, 30_000)...)
+	publish("Refunded", refunded)
+
+	s = siteOf(t, joinNode(t, url, "second", open), client)
+	result, err := s.service.Redrive(t.Context(), "mail")
+	if err != nil || result.Sent != 1 || result.Skipped[destination.SkipLeft] != 1 {
+		t.Errorf("redrive: got %+v, %v; want 1 sent and 1 skipped because it left", result, err)
+	}
+	if got, want := mail.got(), []string{kept + " entered"}; !slices.Equal(got, want) {
+		t.Errorf("deliveries: got %v, want %v", got, want)
 	}
 }

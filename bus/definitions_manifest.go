@@ -42,6 +42,12 @@ type Manifest struct {
 // StoredAt returns when the revision was stored, by the servers' clock.
 func (m *Manifest) StoredAt() time.Time { return time.UnixMilli(m.storedAt) }
 
+// fixesReach reports whether the revision's backfill has [rules.Reach.Fixed].
+func (m *Manifest) fixesReach() bool {
+	const firstEvaluation = 18
+	return m.Evaluation >= firstEvaluation
+}
+
 // Scopes returns the names of the revision's entities.
 func (m *Manifest) Scopes() (names membership.Scopes) {
 	for _, e := range m.Audiences {

@@ -248,7 +248,8 @@ func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRe
 		if err != nil {
 			return err
 		}
-		if in.Rules, in.Defined = set, m.storedAt; m.Interim != nil {
+		in = partition.RuleSetRead{Rules: set, Defined: m.storedAt, Fixed: m.fixesReach()}
+		if m.Interim != nil {
 			in.Pending = m.Interim.Pending
 		}
 		return nil

@@ -55,7 +55,7 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 			done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Refused, Successor: next})
 			return
 		}
-		r.Defined = manifest.storedAt
+		r.Defined, r.Fixed = manifest.storedAt, manifest.fixesReach()
 		m := &nats.Msg{Subject: subject.Log(p, subject.KindRules), Data: partition.EncodeAppendRules(r, manifest.Digest)}
 		b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
 			done(partition.RulesAppended{Revision: r.Revision, Outcome: outcome})

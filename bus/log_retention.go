@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -141,7 +142,8 @@ func (b *Bus) purgeLogs(ctx context.Context, r Retention) {
 
 // PurgeLog removes the messages of p's log that were stored before an instant and precede the stored
 // checkpoint, and returns their number. It keeps the checkpoint's own message, which a new owner verifies,
-// and the messages that a rule change after the checkpoint may replay.
+// and the messages that a rule change after the checkpoint may replay. While a stored revision has not reached
+// the checkpoint, the instant is moved back by that revision's age.
 func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, error) {
 	c, err := b.storedCheckpoint(ctx, p)
 	if err != nil || c == nil || c.Seq == 0 {
@@ -156,6 +158,13 @@ func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, er
 	pending, err := b.rulesAfter(ctx, p, c.Seq, state.Last)
 	if err != nil {
 		return 0, err
+	}
+	next, err := b.sets.defs.get(ctx, revisionKey+strconv.FormatUint(c.Revision+1, 10))
+	if err != nil {
+		return 0, err
+	}
+	if next != nil {
+		before = before.Add(-max(time.Since(next.Time), 0))
 	}
 	unwanted := partition.PurgeBefore(before.UnixNano(), pending)
 	if unwanted <= 0 {

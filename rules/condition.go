@@ -122,6 +122,9 @@ type stateFormat struct {
 type spans struct {
 	// lookback is how far back it counts at most: see [Lookback]. It is 0 if sessions bound it.
 	lookback audience.Millis
+	// window is the age beyond which an event cannot matter, so that a backfill need not read it. It is 0 if
+	// there is none.
+	window audience.Millis
 	// retention is how long after an event a window can count it, and so keeps an anonymous
 	// visitor from expiring. Session and lifetime windows add nothing.
 	retention audience.Millis

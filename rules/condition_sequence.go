@@ -342,6 +342,7 @@ func (l *sequenceLeaf) spans() spans {
 		s.session = l.wait() + l.lasts
 	default:
 		s.lookback = min(audience.Millis(l.lasts+l.last), Everything)
+		s.window = s.lookback
 	}
 	return s
 }

@@ -69,11 +69,11 @@ func (w *window) zoneRules() []*zoneRule { return []*zoneRule{w.zone} }
 // spans retains events for a day more than a calendar period, to cover changes of zone.
 func (w *window) spans() spans {
 	period := func(days audience.Millis) spans {
-		return spans{lookback: days * dayMillis, retention: (days + 1) * dayMillis}
+		return spans{lookback: days * dayMillis, window: (days + 1) * dayMillis, retention: (days + 1) * dayMillis}
 	}
 	switch {
 	case w.session:
-		return spans{}
+		return spans{window: audience.Millis(w.last)}
 	case w.period == audience.PeriodDay:
 		return period(1)
 	case w.period == audience.PeriodWeek:
@@ -81,7 +81,7 @@ func (w *window) spans() spans {
 	case w.period == audience.PeriodMonth:
 		return period(31)
 	case w.last > 0:
-		return spans{lookback: audience.Millis(w.last), retention: audience.Millis(w.last)}
+		return spans{lookback: audience.Millis(w.last), window: audience.Millis(w.last), retention: audience.Millis(w.last)}
 	}
 	return spans{lookback: Everything}
 }

@@ -23,6 +23,8 @@ type Replay struct {
 	context   []replayTarget
 	decisions []replayTarget // held conditions, by decision
 	sessions  replayTarget   // the span whose sessions a new sequence needs
+	// window is the age beyond which no new condition counts an event. It is at most Spans[0].
+	window audience.Millis
 	// readsTraits is set if a trait update can affect a new condition.
 	readsTraits bool
 	// readsEveryEvent is set if an event that no new condition selects can affect one.
@@ -163,6 +165,7 @@ func (r *Replay) assignTargets(w *replayPlanner) {
 	for to, length := range w.conds { // the assignments are independent, so order does not matter
 		span := slices.Index(r.Spans, length)
 		at, _ := r.Set.condition(r.to.conds[to].id)
+		r.extendWindow(&r.Set.conds[at], length)
 		r.readsTraits = r.readsTraits || r.Set.conds[at].dependsOnTraits()
 		r.readsEveryEvent = r.readsEveryEvent || r.Set.conds[at].dependsOnEveryEvent()
 		if r.Set.conds[at].spans.session > 0 {
@@ -221,36 +224,3 @@ func (r *replayTarget) widen(span, at int) {
 		*r = replayTarget{span, at}
 	}
 }
-
-// Reach determines how far back a rule change backfills new conditions. It is derived from the log message of
-// the change, so every node computes the same.
-type Reach struct {
-	// Until is the time from which backfill spans are measured: when the definitions were stored, or the
-	// message's ingestion time if that is much later.
-	Until int64           // Unix milliseconds
-	Keep  audience.Millis // the log's retention at that time; 0 is unlimited
-}
-
-// marginMax is the longest [Margin].
-const marginMax audience.Millis = 60 * 60 * 1000
-
-// Margin returns a safety margin for a log's retention. The log keeps its messages for two margins longer:
-// one because its owner reads them before the change's message, and one to deduplicate retried events.
-func Margin(keep audience.Millis) audience.Millis {
-	if keep <= 0 {
-		return marginMax
-	}
-	return min(keep/5, marginMax)
-}
-
-// Since returns the last instant that does not count for a span.
-func (r Reach) Since(span audience.Millis) int64 {
-	if r.Keep > 0 {
-		span = min(span, r.Keep)
-	}
-	return r.Until - int64(span)
-}
-
-// Before returns the last instant that a replay of a span can skip. Messages between it and [Reach.Since] do
-// not count, but are read so that their duplicates do not count either.
-func (r Reach) Before(span audience.Millis) int64 { return r.Since(span) - int64(Margin(r.Keep)) }

@@ -19,7 +19,7 @@ type Change struct {
 	Seq   uint64
 	Rules *rules.RuleSet
 	// Reach returns how far back the backfill may read, given the change's ingestion time. If it is nil, only
-	// the conditions' spans limit that.
+	// the conditions' spans and windows limit that.
 	Reach func(at int64) rules.Reach
 }
 
@@ -92,12 +92,12 @@ func (r *Run) replay(c Change, past Past) (replay *session.Replay, recalls []ses
 	if plan == nil {
 		return nil, nil, nil
 	}
-	reach := rules.Reach{Until: r.now}
+	reach := rules.Reach{Until: r.now, Fixed: true}
 	if c.Reach != nil {
 		reach = c.Reach(r.now)
 	}
 	replay = session.NewReplay(plan, reach, r.config)
-	since, now := reach.Before(plan.Spans[0]), int64(0)
+	since, now := plan.Before(reach), int64(0)
 	err = past(since, func(m Message) {
 		at := max(now, m.At)
 		if at <= since || m.Seq >= c.Seq {
@@ -127,7 +127,7 @@ func (r *Run) replay(c Change, past Past) (replay *session.Replay, recalls []ses
 		default:
 			return
 		}
-		if err == nil && r.checkPartition(key) == nil {
+		if err == nil && plan.Reads(reach, key, at) && r.checkPartition(key) == nil {
 			others := replay.Step(key, in)
 			if r.part.Give == nil { // all keys are in this log
 				replay.Hand(others, in)

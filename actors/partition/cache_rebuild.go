@@ -243,13 +243,13 @@ func (rb *rebuilder) startBackfill(r *rebuild, change *flight, plan *rules.Repla
 	reach := rb.m.backfiller.reach(change)
 	rb.m.emit(ReplayBegin{Plan: plan, Reach: reach})
 	for _, f := range r.recorded[:r.next] {
-		if f.at.logTime <= reach.Before(plan.Spans[0]) {
+		if f.at.logTime <= plan.Before(reach) {
 			continue
 		}
 		in := rules.Input{At: f.at.logTime, Seq: f.at.seq}
 		if f.message.Kind == RulesMessage {
 			rb.m.backfiller.replayChange(&f.message, f.at.logTime)
-		} else if _, ok := rb.m.backfiller.decode(plan.Set, &f.message, &in); ok {
+		} else if _, ok := rb.m.backfiller.decode(plan.Set, &f.message, &in); ok && plan.Reads(reach, r.e.key, in.At) {
 			rb.m.emit(ReplayStep{Key: r.e.key, Input: in})
 		}
 	}

@@ -8,7 +8,7 @@ type ruleSetCache struct {
 	m *Machine
 
 	byRevision map[uint64]*rules.RuleSet
-	defined    map[uint64]int64            // when each revision was stored, Unix milliseconds
+	reaches    map[uint64]rules.Reach
 	pending    map[uint64]uint64           // of the interim revisions: see [RuleSetRead]
 	waiting    map[uint64][]*entry         // has a key for each revision being read
 	former     map[formerID]*formerRuleSet // compiled for other evaluation versions
@@ -18,7 +18,7 @@ func newRuleSetCache(m *Machine) ruleSetCache {
 	return ruleSetCache{
 		m:          m,
 		byRevision: make(map[uint64]*rules.RuleSet),
-		defined:    make(map[uint64]int64),
+		reaches:    make(map[uint64]rules.Reach),
 		pending:    make(map[uint64]uint64),
 		waiting:    make(map[uint64][]*entry),
 		former:     make(map[formerID]*formerRuleSet),
@@ -72,7 +72,8 @@ func (rs *ruleSetCache) needFor(e *entry, revision uint64) *rules.RuleSet {
 // add stores a rule set and returns the entries that waited for it.
 func (rs *ruleSetCache) add(in RuleSetRead) []*entry {
 	rev := in.Rules.Revision()
-	rs.byRevision[rev], rs.defined[rev] = in.Rules, in.Defined
+	rs.byRevision[rev] = in.Rules
+	rs.reaches[rev] = rules.Reach{Until: in.Defined, Keep: rs.m.cfg.Keep, Fixed: in.Fixed}
 	if in.Pending > 0 {
 		rs.pending[rev] = in.Pending
 	}
@@ -81,11 +82,18 @@ func (rs *ruleSetCache) add(in RuleSetRead) []*entry {
 	return entries
 }
 
+// reach returns the reach that a revision's rules message will have, once its rule set has been read. It is not
+// usable if it may still depend on when that message is appended.
+func (rs *ruleSetCache) reach(revision uint64) (r rules.Reach, usable bool) {
+	r = rs.reaches[revision]
+	return r, r.Fixed || rs.m.now-r.Until <= int64(rules.Margin(r.Keep))/2
+}
+
 func (rs *ruleSetCache) dropBefore(revision uint64) {
 	for rev := range rs.byRevision {
 		if rev < revision {
 			delete(rs.byRevision, rev)
-			delete(rs.defined, rev)
+			delete(rs.reaches, rev)
 			delete(rs.pending, rev)
 		}
 	}

@@ -157,6 +157,7 @@ type AppendRules struct {
 	Keep     audience.Millis // 0: forever
 	Defined  int64           // when the definitions were stored, Unix milliseconds; set by the driver
 	Skips    uint64          // how many revisions directly before it the logs skip (rule 27)
+	Fixed    bool            // see [rules.Reach]; set by the driver
 }
 
 // ReadRange asks for one batch of the log's messages between After and Below, both exclusive, in order:

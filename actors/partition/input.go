@@ -49,6 +49,7 @@ type TransitionChecked struct {
 type RuleSetRead struct {
 	Rules   *rules.RuleSet
 	Defined int64 // when the definitions were stored, Unix milliseconds
+	Fixed   bool  // see [rules.Reach]
 	// Pending is set for an interim revision (rule 27): the oldest revision whose edits it lacks.
 	Pending uint64
 	// Successor is the only field of the response to a request for it.

@@ -34,6 +34,7 @@ type rulesBody struct {
 	Keep     audience.Millis `json:"keep,omitempty"`
 	Defined  int64           `json:"defined,omitempty"`
 	Skips    uint64          `json:"skips,omitempty"`
+	Fixed    bool            `json:"fixed,omitempty"`
 }
 
 // EncodeRules writes the payload of a rules message: the revision, and the
@@ -44,7 +45,7 @@ func EncodeRules(revision uint64, digest string) []byte {
 
 // EncodeAppendRules is [EncodeRules] with the log's retention and the time when the definitions were stored.
 func EncodeAppendRules(r AppendRules, digest string) []byte {
-	b, _ := json.Marshal(rulesBody{r.Revision, digest, r.Keep, r.Defined, r.Skips}) // cannot fail: numbers and a string
+	b, _ := json.Marshal(rulesBody{r.Revision, digest, r.Keep, r.Defined, r.Skips, r.Fixed}) // cannot fail: numbers and a string
 	return b
 }
 
@@ -73,8 +74,9 @@ func DecodeReach(payload []byte, at int64) rules.Reach {
 	if json.Unmarshal(payload, &b) != nil {
 		return rules.Reach{Until: at}
 	}
-	r := rules.Reach{Until: b.Defined, Keep: max(b.Keep, 0)}
-	if b.Defined <= 0 || b.Defined > at || at-b.Defined > int64(rules.Margin(r.Keep)) {
+	r := rules.Reach{Until: b.Defined, Keep: max(b.Keep, 0), Fixed: b.Fixed}
+	timely := b.Defined > 0 && b.Defined <= at && at-b.Defined <= int64(rules.Margin(r.Keep))
+	if !b.Fixed && !timely {
 		r.Until = at
 	}
 	return r
@@ -82,8 +84,8 @@ func DecodeReach(payload []byte, at int64) rules.Reach {
 
 // PurgeBefore returns the time, in Unix nanoseconds, before which a log may be purged. unwanted is the
 // retention's cutoff. pending holds the rules messages after the stored checkpoint, which must be read first;
-// their backfills may still need the retention that they recorded. A rules message appended later reads
-// nothing older than the retention at that time.
+// their backfills may still need the retention that they recorded. For a rules message that is appended later, the
+// caller measures unwanted from when the first revision after the checkpoint was stored.
 func PurgeBefore(unwanted int64, pending []Message) int64 {
 	for i := range pending {
 		reach := DecodeReach(pending[i].Payload, pending[i].Time/int64(time.Millisecond))

@@ -125,7 +125,7 @@ func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRe
 		}
 		b.sets[r] = set
 	}
-	done(partition.RuleSetRead{Rules: set, Defined: b.definedAt(r.Revision), Pending: b.stored.interim[r.Revision]})
+	done(partition.RuleSetRead{Rules: set, Defined: b.definedAt(r.Revision), Fixed: true, Pending: b.stored.interim[r.Revision]})
 }
 
 // definedAt is when a revision was defined, Unix milliseconds; 0 if it was not.

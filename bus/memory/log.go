@@ -173,6 +173,16 @@ func (b *Bus) revisionOf(p int) (last uint64) {
 	return last
 }
 
+// PendingSince returns when the oldest revision that some log still lacks was stored, in Unix milliseconds, or 0
+// if there is none.
+func (b *Bus) PendingSince() int64 {
+	least := uint64(len(b.stored.defined))
+	for p := range b.stored.logs {
+		least = min(least, b.revisionOf(p))
+	}
+	return b.definedAt(b.successor(least))
+}
+
 // AppendRules appends a revision, unless the logs skip it.
 func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.RulesAppended)) {
 	if r.Together {
@@ -186,7 +196,7 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 		done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Refused, Successor: b.successor(after)})
 		return
 	}
-	r.Defined = b.definedAt(r.Revision)
+	r.Defined, r.Fixed = b.definedAt(r.Revision), true
 	b.Append(p, partition.RulesMessage, membership.JSON, partition.EncodeAppendRules(r, ""))
 	done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Stored})
 }
@@ -235,6 +245,9 @@ func (b *Bus) Retain(p int, before int64) {
 		if m.Kind == partition.RulesMessage {
 			pending = append(pending, m)
 		}
+	}
+	if defined := b.definedAt(c.Revision + 1); defined > 0 {
+		before -= max(b.now()-defined*1_000_000, 0)
 	}
 	before = partition.PurgeBefore(before, pending)
 	below := c.Seq

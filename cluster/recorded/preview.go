@@ -214,7 +214,7 @@ func (v *Preview) replace(r *ruleChanger, set *rules.RuleSet) error {
 }
 
 func changeTo(set *rules.RuleSet, at int64, seq uint64, keep audience.Millis) dryrun.Change {
-	return dryrun.Change{At: at, Seq: seq, Rules: set, Reach: func(int64) rules.Reach { return rules.Reach{Until: at, Keep: keep} }}
+	return dryrun.Change{At: at, Seq: seq, Rules: set, Reach: func(int64) rules.Reach { return rules.Reach{Until: at, Keep: keep, Fixed: true} }}
 }
 
 // currentState returns a run with all users of a partition, as of the end of its log.

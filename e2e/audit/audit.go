@@ -305,10 +305,11 @@ func (tl *timeline) remoteLinksFor(revision uint64) map[membership.UserKey][]lin
 
 // addRules activates a revision, unless it or a later one is already active.
 func (tl *timeline) addRules(m *Message) error {
-	revision, keep, defined, err := revisionOf(m)
+	change, err := ruleChangeOf(m)
 	if err != nil {
 		return err
 	}
+	revision := change.Revision
 	last := tl.ruleSets[len(tl.ruleSets)-1]
 	if revision <= last.revision {
 		return nil
@@ -319,9 +320,9 @@ func (tl *timeline) addRules(m *Message) error {
 	}
 	rules := newRuleSet(last, revision, m.Seq, tl.verdict.LogTime, defs)
 	rules.remoteLinks = tl.remoteLinksFor(revision)
-	rules.planBackfill(last, keep, defs)
-	if late := rules.at - defined; defined > 0 && late >= 0 && late <= margin(keep) {
-		rules.plan.until = defined
+	rules.planBackfill(last, change.Keep, defs)
+	if late := rules.at - change.Defined; change.Fixed || change.Defined > 0 && late >= 0 && late <= margin(change.Keep) {
+		rules.plan.until = change.Defined
 	}
 	tl.ruleSets = append(tl.ruleSets, rules)
 	return tl.addScopedRules(m)

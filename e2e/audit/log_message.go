@@ -349,18 +349,20 @@ func depth(v any) int {
 	return deepest + 1
 }
 
-// revisionOf decodes a rules message: the revision that it activates, the log's retention in milliseconds (0
-// for unlimited), and when the definitions were stored.
-func revisionOf(m *Message) (revision uint64, keep, defined int64, err error) {
-	var doc struct {
-		Revision uint64 `json:"revision"`
-		Keep     int64  `json:"keep"`
-		Defined  int64  `json:"defined"`
+// ruleChange is the payload of a rules message.
+type ruleChange struct {
+	Revision uint64 `json:"revision"`
+	Keep     int64  `json:"keep"`    // the log's retention in milliseconds; 0 is unlimited
+	Defined  int64  `json:"defined"` // when the definitions were stored
+	Fixed    bool   `json:"fixed"`   // spans are measured from Defined, however late the message is
+}
+
+// ruleChangeOf decodes a rules message.
+func ruleChangeOf(m *Message) (c ruleChange, err error) {
+	if err := json.Unmarshal(m.Payload, &c); err != nil {
+		return c, fmt.Errorf("rules message %d: %w", m.Seq, err)
 	}
-	if err := json.Unmarshal(m.Payload, &doc); err != nil {
-		return 0, 0, 0, fmt.Errorf("rules message %d: %w", m.Seq, err)
-	}
-	return doc.Revision, doc.Keep, doc.Defined, nil
+	return c, nil
 }
 
 // urlPath captures the path of a relative URL, or that of an absolute one

@@ -82,7 +82,6 @@ func (t *reference) message(m *partition.Message) error {
 		return t.transfer(m)
 	case partition.RulesMessage:
 		revision, _ = partition.DecodeRules(m.Payload)
-		t.rules = m.Payload
 	case partition.EventMessage, partition.TraitsMessage:
 		if t.misrouted(m) {
 			return t.rejectMessage(m, membership.ReasonMisrouted)

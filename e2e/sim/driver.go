@@ -109,6 +109,7 @@ func (d *driver) apply(m *audit.Message, revision uint64) error {
 	in := rules.Input{At: d.at, Seq: m.Seq, Partition: d.partition}
 	switch m.Kind {
 	case subject.KindRules:
+		d.rules = m.Payload
 		return d.change(in, revision)
 	case subject.KindTick:
 		return d.tick(m.Seq)
@@ -297,17 +298,20 @@ func (d *driver) backfills(change rules.Input, to *rules.RuleSet) rules.Backfill
 			p.input = d.redate(to.Revision(), p.input)
 		}
 		if p.change > 0 {
-			if p.input.At > reach.Before(plan.Spans[0]) {
+			if p.input.At > plan.Before(reach) {
 				replay.Change(p.change, p.input.At, p.input.Seq)
 			}
 			continue
 		}
-		if p.remote != nil && !p.decode(plan.Set) || p.sentAt > 0 && p.sentAt <= reach.Before(plan.Spans[0]) {
+		if p.remote != nil && !p.decode(plan.Set) || p.sentAt > 0 && p.sentAt <= plan.Before(reach) {
+			continue
+		}
+		if !plan.Reads(reach, p.key, p.input.At) {
 			continue
 		}
 		given := replay.Step(p.key, p.input)
 		for _, g := range given {
-			d.remote = append(d.remote, remoteBackfill{g, to.Revision(), p.input.Seq, reach.Until == change.At})
+			d.remote = append(d.remote, remoteBackfill{g, to.Revision(), p.input.Seq, !reach.Fixed && reach.Until == change.At})
 		}
 		if !d.logged {
 			replay.Hand(given, p.input)

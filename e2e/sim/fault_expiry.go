@@ -100,6 +100,14 @@ func (w *world) behind(p int) bool {
 	return false
 }
 
+// changeOverdue reports whether a revision has waited so long for a log that keys could soon expire within its
+// backfill. Rule 11 leaves an installation a day for that, but the retentions here leave 35 minutes.
+func (w *world) changeOverdue() bool {
+	const delayMax = 20 * 60 * 1000
+	since := w.bus.PendingSince()
+	return w.cfg.Loss == LoseNothing && since > 0 && w.milli()-since > delayMax
+}
+
 // initialAudiences returns how many audiences a run starts with. Some runs have few, because with many nearly
 // every key is a member of one, and never expires.
 func (w *world) initialAudiences() int {

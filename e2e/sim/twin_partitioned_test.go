@@ -123,6 +123,7 @@ func (a *partitioned) recall(m *audit.Message, revision uint64) {
 		if d.remote = nil; revision <= d.revision {
 			continue
 		}
+		d.rules = m.Payload
 		d.backfills(rules.Input{Kind: rules.RulesInput, At: max(d.at, m.Time/millisecond), Seq: m.Seq}, d.sets[revision])
 		for _, g := range d.remote {
 			x := &partition.Transfer{Sender: p, Position: partition.RecallPosition(revision, g.Span), Payload: g.Payload}

@@ -95,7 +95,7 @@ func (w *world) produce() {
 
 // passTime advances the clock, often to the owners' next timer.
 func (w *world) passTime() {
-	next := membership.Never
+	before, next := w.now, membership.Never
 	for _, o := range w.owners {
 		if o.armed != membership.Never {
 			next = min(next, o.armed*millisecond-o.node.offset)
@@ -110,6 +110,9 @@ func (w *world) passTime() {
 		w.now += int64(w.source.IntN(3000)) * millisecond / 10
 	default:
 		w.now += w.source.Gap() * millisecond
+	}
+	if w.changeOverdue() {
+		w.now = min(w.now, before+200*millisecond)
 	}
 	w.now += int64(w.source.IntN(1000))
 	w.trace.line(w.turn, "it is %s", membership.FormatTime(w.milli()))

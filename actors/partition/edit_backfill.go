@@ -84,8 +84,8 @@ func (bf *backfiller) prepare(revision uint64) (ready bool) {
 	if bf.dropSkipped(revision) {
 		return false
 	}
-	overdue := bf.m.now-bf.m.ruleSets.defined[revision] > int64(rules.Margin(bf.m.cfg.Keep))/2
-	if bf.m.log.read.seq == 0 || overdue && bf.m.ruleSets.byRevision[revision] != nil {
+	reach, usable := bf.m.ruleSets.reach(revision)
+	if bf.m.log.read.seq == 0 || !usable && bf.m.ruleSets.byRevision[revision] != nil {
 		return true
 	}
 	set := bf.m.ruleSets.need(revision)
@@ -100,7 +100,7 @@ func (bf *backfiller) prepare(revision uint64) (ready bool) {
 		return true
 	}
 	if len(bf.m.sweeper.queue) == 0 && bf.m.rebuilder.current == nil {
-		bf.current = bf.newBackfill(plan, set, rules.Reach{Until: bf.m.ruleSets.defined[revision], Keep: bf.m.cfg.Keep})
+		bf.current = bf.newBackfill(plan, set, reach)
 		bf.begin()
 	}
 	return false

@@ -36,7 +36,7 @@ func (bf *backfiller) readRange(r *backfill) {
 	r.phase = readingRange
 	s.reading, s.below = bf.m.newRangeID(), bf.end()
 	s.live, s.behind = nil, false
-	bf.m.emit(ReadRange{Range: s.reading, Since: r.reach.Before(r.plan.Spans[0]), After: after, Below: s.below})
+	bf.m.emit(ReadRange{Range: s.reading, Since: r.plan.Before(r.reach), After: after, Below: s.below})
 }
 
 // onRangeRead steps the temporary states through a batch of the log.
@@ -122,7 +122,7 @@ func (bf *backfiller) replayAll(r *backfill, queue *[]Message) bool {
 func (bf *backfiller) replayMessage(msg *Message, first uint64) bool {
 	r := bf.current
 	h, longest := &r.head, r.plan.Spans[0]
-	if at, since := LogTime(h.LogTime, msg), r.reach.Before(longest); at > since {
+	if at, since := LogTime(h.LogTime, msg), r.plan.Before(r.reach); at > since {
 		if !bf.replayInSpan(r, msg, at, since) {
 			return false
 		}
@@ -149,7 +149,7 @@ func (bf *backfiller) replayInSpan(r *backfill, msg *Message, at, since int64) b
 		in.Event = r.source.event()
 	}
 	var k *backfillKey
-	if key, ok := bf.decodeFor(r, msg, &in); ok && !bf.isErased(r, key, &in) {
+	if key, ok := bf.decodeFor(r, msg, &in); ok && r.plan.Reads(r.reach, key, at) && !bf.isErased(r, key, &in) {
 		k = bf.load(r, key, msg.Seq)
 		if k == nil {
 			return false

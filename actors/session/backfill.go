@@ -89,7 +89,9 @@ func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 		update := *in.Traits
 		update.Traits, in.Traits = r.standIn, &update
 	}
+	limit := r.plan.Limit(r.reach, key)
 	for i, span := range r.plan.Spans {
+		span = min(span, limit)
 		if isHistory {
 			if in.Transfer.Span != i || in.Transfer.Link.At <= r.reach.Since(span) {
 				continue // for another span, or recalled relative to an earlier change and too old
@@ -125,7 +127,7 @@ func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 		}
 	}
 	named := in.Event != nil && in.Event.UserID != "" || in.Traits != nil && in.Traits.UserID != ""
-	if named && in.At > r.reach.Before(r.plan.Spans[0]) { // callers need not read earlier messages
+	if named && in.At > r.reach.Before(limit) { // callers need not read earlier messages
 		k.userIDAt = in.At
 	}
 	return recalls

@@ -33,6 +33,10 @@ With --customers it measures an installation with that many stored customers
 instead, on Linux: loading them, a restart, their return, edits and an erasure,
 each beside 200 live events/s. Flags after -- go to each node.
 
+With --history it measures edits, failovers and erasures on an installation
+whose log has that many events from 72 hours, and whose customers are older
+than the log, each beside 50 live events/s.
+
 The command starts its own servers on free loopback ports, in a scratch
 directory that it deletes afterwards. It never connects to an installation.
 With --replicas 3 it runs three NATS servers with the accounts of deploy/nats.
@@ -40,10 +44,11 @@ Keep the machine otherwise idle. See docs/benchmarks.md.`,
 		Example: `  usher bench
   usher bench --replicas 3 --producer sdk --dir /mnt/nvme
   usher bench --rate 5000 --json
+  usher bench --history 600000 --rows 10m,7d --cache .
   usher bench --customers 1000000
   usher bench --customers 100000 --nodes 4 --rows rolling -- --sessions-max 5000`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if cmd.ArgsLenAtDash() == 0 && cmd.Flags().Changed("customers") {
+			if cmd.ArgsLenAtDash() == 0 && installationFlag(cmd) != "" {
 				return nil
 			}
 			return cobra.NoArgs(cmd, args)
@@ -53,10 +58,10 @@ Keep the machine otherwise idle. See docs/benchmarks.md.`,
 			if err := checkBenchMode(cmd, &s); err != nil {
 				return err
 			}
-			if cmd.Flags().Changed("customers") {
+			if installationFlag(cmd) != "" {
 				customers.Replicas, customers.Partitions, customers.Seconds = s.Replicas, s.Partitions, s.Seconds
 				customers.Dir, customers.ServeFlags = s.Dir, args
-				if !cmd.Flags().Changed("duration") {
+				if cmd.Flags().Changed("customers") && !cmd.Flags().Changed("duration") {
 					customers.Seconds = bench.SaveSeconds
 				}
 				return benchCustomers(cmd, term, &customers, asJSON)
@@ -99,18 +104,32 @@ func benchEvents(ctx context.Context, term *terminal, s *bench.Settings, duratio
 	return nil
 }
 
-// checkBenchMode checks the flags that both benchmarks have, and refuses those of the other one.
+// installationFlag returns the name of the flag that selects a benchmark of a whole installation, if one is given.
+func installationFlag(cmd *cobra.Command) string {
+	for _, name := range []string{"customers", "history"} {
+		if cmd.Flags().Changed(name) {
+			return name
+		}
+	}
+	return ""
+}
+
+// checkBenchMode checks the flags that all benchmarks have, and refuses those of another one.
 func checkBenchMode(cmd *cobra.Command, s *bench.Settings) error {
-	others, problem := []string{"rows", "nodes", "binary"}, "requires"
-	if cmd.Flags().Changed("customers") {
-		others, problem = []string{"producer", "users", "rate", "events"}, "cannot be combined with"
+	others, problem := []string{"rows", "nodes", "binary"}, "requires --customers or --history"
+	if mode := installationFlag(cmd); mode != "" {
+		others, problem = []string{"producer", "users", "rate", "events"}, "cannot be combined with --"+mode
 	}
 	for _, name := range others {
 		if cmd.Flags().Changed(name) {
-			return usagef("--%s %s --customers", name, problem)
+			return usagef("--%s %s", name, problem)
 		}
 	}
 	switch {
+	case cmd.Flags().Changed("history") && cmd.Flags().Changed("customers"):
+		return usagef("--history cannot be combined with --customers")
+	case cmd.Flags().Changed("cache") && !cmd.Flags().Changed("history"):
+		return usagef("--cache requires --history")
 	case s.Replicas != 1 && s.Replicas != 3:
 		return usagef("--replicas %d: expected 1 or 3", s.Replicas)
 	case s.Partitions < 1 || s.Partitions > subject.PartitionsMax:

@@ -22,22 +22,28 @@ const (
 
 func addCustomerFlags(f *pflag.FlagSet, s *bench.CustomerSettings) {
 	f.IntVar(&s.Customers, "customers", 0, "measure routine operations with `N` stored customers")
+	f.IntVar(&s.History, "history", 0, "measure routine operations with a full log of `N` events")
+	f.StringVar(&s.Cache, "cache", "", "with --history: existing `DIR` that keeps the generated installation for later runs")
 	f.StringSliceVar(&s.Rows, "rows", nil,
-		"with --customers: `NAMES` of the rows to measure after loading and a restart: "+strings.Join(bench.OptionalRows(), ", ")+", or none (default: all; rolling only with --nodes)")
-	f.IntVar(&s.Nodes, "nodes", 0, "with --customers: run `N` nodes beside separate NATS servers")
-	f.StringVar(&s.Binary, "binary", "", "with --customers: `FILE` of another build of usher to measure")
+		"`NAMES` of the rows to measure, or none (default: all); with --customers: "+strings.Join(bench.OptionalRows(), ", ")+
+			" (only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", "))
+	f.IntVar(&s.Nodes, "nodes", 0, "with --customers or --history: run `N` nodes beside separate NATS servers")
+	f.StringVar(&s.Binary, "binary", "", "with --customers or --history: `FILE` of another build of usher to measure")
 }
 
 // resolveCustomerSettings checks the settings, and fills in the defaults.
 func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err error) {
 	all, nodesGiven := bench.OptionalRows(), f.Changed("nodes")
+	if f.Changed("history") {
+		all = bench.HistoryRows()
+	}
 	for _, row := range s.Rows {
 		if !slices.Contains(all, row) && (row != "none" || len(s.Rows) > 1) {
 			return usagef("--rows %q: expected some of %s, or only none", row, strings.Join(all, ", "))
 		}
 	}
 	switch least, most := bench.CustomersMin(s.Seconds), min(benchNodesMax, s.Partitions); {
-	case s.Customers < least:
+	case f.Changed("customers") && s.Customers < least:
 		return usagef("--customers %d: expected at least %d, so that none returns twice; a shorter --duration needs fewer", s.Customers, least)
 	case s.Customers > benchCustomersMax:
 		return usagef("--customers %d: expected at most %d", s.Customers, benchCustomersMax)
@@ -51,6 +57,11 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 	}
 	if s.Replicas > 1 {
 		s.Nodes = max(s.Nodes, 1)
+	}
+	if f.Changed("history") {
+		if err := resolveHistorySettings(s); err != nil {
+			return err
+		}
 	}
 	s.Environment = os.Environ()
 	if s.Binary == "" {
@@ -80,11 +91,16 @@ func benchCustomers(cmd *cobra.Command, term *terminal, s *bench.CustomerSetting
 	if asJSON {
 		return term.object(r)
 	}
-	printCustomerBench(term, r)
+	printBenchSetUp(term, r)
+	if s.History > 0 {
+		printHistoryBench(term, r)
+	} else {
+		printCustomerBench(term, r)
+	}
 	return nil
 }
 
-func printCustomerBench(term *terminal, r *bench.CustomerReport) {
+func printBenchSetUp(term *terminal, r *bench.CustomerReport) {
 	s := &r.Settings
 	servers := "an embedded NATS server"
 	if s.Nodes > 0 {
@@ -92,7 +108,10 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	}
 	printMachine(term, r.Build, &r.Machine)
 	term.print("Set-up    %s, %s, %s, in %s", count(max(s.Nodes, 1), "node"), servers, count(s.Partitions, "partition"), s.Dir)
-	term.print("Workload  %s with ten traits, four audiences, 200 live events/s; transitions and members verified", count(s.Customers, "customer"))
+}
+
+func printCustomerBench(term *terminal, r *bench.CustomerReport) {
+	term.print("Workload  %s with ten traits, four audiences, 200 live events/s; transitions and members verified", count(r.Settings.Customers, "customer"))
 	term.print("")
 	const columns = "%-33s %8s %8s %10s %8s %9s %12s %24s"
 	line := func(cells ...any) { term.print("%s", strings.TrimRight(fmt.Sprintf(columns, cells...), " ")) }

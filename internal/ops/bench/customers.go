@@ -39,6 +39,10 @@ type CustomerSettings struct {
 	Binary     string   `json:"binary"`               // absolute path of the usher to measure
 	ServeFlags []string `json:"serveFlags,omitempty"` // for each node
 	Dir        string   `json:"dir"`                  // in which the scratch directory is created
+	// History, if set, selects an aged installation with that many events, which also determine Customers. Rows are
+	// then of [HistoryRows], and Seconds is the length of the baseline.
+	History int    `json:"history,omitempty"`
+	Cache   string `json:"cache,omitempty"` // absolute path of a directory that keeps aged installations for later runs
 	// Environment is that of Binary, less the variables that configure Usher or tracing.
 	Environment []string `json:"-"`
 }
@@ -57,6 +61,7 @@ type CustomerReport struct {
 	Build    node.Build       `json:"build"` // of the measured binary
 	Machine  Machine          `json:"machine"`
 	Settings CustomerSettings `json:"settings"`
+	Log      LogSize          `json:"log,omitzero"` // of an aged installation, before the first row
 	Rows     []Row            `json:"rows"`
 }
 
@@ -75,6 +80,16 @@ type Row struct {
 	Live      Percentiles `json:"live"`
 	First     Percentiles `json:"first,omitzero"`
 	Processes []Usage     `json:"processes"`
+	// CommandMemoryBytes is the peak resident memory of the operator's command.
+	CommandMemoryBytes int64 `json:"commandMemoryBytes,omitempty"`
+	// Preview is the part of an edit's Seconds and CPUSeconds before its revision was stored.
+	Preview Share `json:"preview,omitzero"`
+}
+
+// Share is a part of an operation.
+type Share struct {
+	Seconds    float64 `json:"seconds"`
+	CPUSeconds float64 `json:"cpuSeconds"`
 }
 
 // Percentiles summarize the times from sending an event to receiving its transition.
@@ -93,8 +108,10 @@ type Usage struct {
 	DiskBytes   int64   `json:"diskBytes"`   // afterwards
 }
 
-// RunCustomers loads customers into a scratch installation, restarts it, and measures the selected operations
-// while visitors send events. It uses only the commands and the NATS API of the binary, so it can measure another
+// RunCustomers loads customers into a scratch installation and restarts it, or generates an aged one. It then
+// measures the selected operations while visitors send events.
+//
+// It uses only the commands and the NATS API of the binary, so it can measure another
 // release. It returns an error unless every event caused its transition and every audience had its expected
 // members. It leaves no process or file behind.
 func RunCustomers(ctx context.Context, s CustomerSettings, progress func(string)) (_ *CustomerReport, err error) {
@@ -117,16 +134,32 @@ func RunCustomers(ctx context.Context, s CustomerSettings, progress func(string)
 		return nil, err
 	}
 	report := &CustomerReport{Build: in.build, Machine: thisMachine(scratch), Settings: s}
-	for _, op := range in.operations() {
+	operations := in.operations()
+	if s.History > 0 {
+		operations = in.historyOperations()
+		if err := in.age(report, progress); err != nil {
+			return nil, fmt.Errorf("age the installation: %w%s", running.stop(err), in.nodeLogs())
+		}
+	}
+	for _, op := range operations {
 		if op.option != "" && !slices.Contains(s.Rows, op.option) {
 			continue
 		}
 		progress("measuring: " + op.title)
 		row := Row{Name: op.name, Title: op.title}
-		if err := in.measure(&row, op.run); err != nil {
+		measure := func() error { return in.measure(&row, op.run) }
+		if op.around != nil {
+			err = op.around(measure)
+		} else {
+			err = measure()
+		}
+		if err != nil {
 			return nil, fmt.Errorf("measure %s: %w%s", op.name, running.stop(err), in.nodeLogs())
 		}
 		report.Rows = append(report.Rows, row)
+		if s.History > 0 { // a run can take hours
+			progress(fmt.Sprintf("  took %.1f s and %.1f s of CPU; the longest live delay was %.0f ms", row.Seconds, row.CPUSeconds, row.Live.Max))
+		}
 	}
 	return report, running.stop(nil)
 }
@@ -171,6 +204,10 @@ func (in *installation) sampleMemory(ctx context.Context, row *Row) {
 			total += resident
 		}
 		row.MemoryBytes = max(row.MemoryBytes, total)
+		if pid := in.commandPID.Load(); pid != 0 {
+			_, resident, _ := usageOf(int(pid)) // it may have ended
+			row.CommandMemoryBytes = max(row.CommandMemoryBytes, resident)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -27,6 +28,7 @@ type installation struct {
 	members  map[membership.AudienceKey]int // expected
 
 	commandCPU time.Duration // of the current row's commands
+	commandPID atomic.Int64  // of the running command, or 0
 	idleCores  float64       // used with only the visitors on the site; 0 until measured
 }
 
@@ -48,7 +50,10 @@ func (in *installation) open() error {
 	if err := in.startNodes(); err != nil {
 		return err
 	}
-	if err := in.operate("apply", "--count=false", in.definitions(shopAudiences)); err != nil {
+	if in.History > 0 {
+		return inOrder(func() error { return in.operate("apply", in.definitions(historyAudiences)) }, in.until(in.balanced))
+	}
+	if err := in.operate("apply", in.definitions(shopAudiences)); err != nil {
 		return err
 	}
 	if err := in.await(in.balanced); err != nil {
@@ -72,6 +77,12 @@ func (in *installation) startNodes() (err error) {
 	return in.traffic.connect(in.system)
 }
 
+// stopNodes disconnects, and waits while all nodes drain and end.
+func (in *installation) stopNodes() error {
+	in.disconnect()
+	return in.eachNode(in.stopNode)
+}
+
 // definitions writes a file for `usher apply` and returns its name. If it cannot, the run ends.
 func (in *installation) definitions(text string) string {
 	file := filepath.Join(in.dir, "audiences.yaml")
@@ -84,7 +95,7 @@ func (in *installation) definitions(text string) string {
 // applying returns a step that stores a definition, and does not wait for its effect.
 func (in *installation) applying(text string) func() error {
 	return func() error {
-		return in.operate("apply", "--count=false", "--yes", "--wait", "0", in.definitions(text))
+		return in.operate("apply", "--yes", "--wait", "0", in.definitions(text))
 	}
 }
 
@@ -143,6 +154,15 @@ const (
 	pollMax = 500 * time.Millisecond
 )
 
+// processCPU returns the CPU time that the nodes and servers have used so far.
+func (in *installation) processCPU() (cpu time.Duration) {
+	for _, p := range in.processes {
+		used, _ := p.usage()
+		cpu += used
+	}
+	return cpu
+}
+
 // busyClock tracks when the nodes and servers were last busy.
 type busyClock struct {
 	in    *installation
@@ -152,11 +172,7 @@ type busyClock struct {
 
 // quietFor returns for how long the processes have been quiet. It must be called regularly.
 func (c *busyClock) quietFor() time.Duration {
-	var cpu time.Duration
-	for _, p := range c.in.processes {
-		used, _ := p.usage()
-		cpu += used
-	}
+	cpu := c.in.processCPU()
 	// A second's allowance at least, so that a node's periodic tasks do not count as work.
 	allowed := max(time.Since(c.since), time.Second).Seconds() * (quietFactor*c.in.idleCores + quietCores)
 	if c.since.IsZero() || (cpu-c.cpu).Seconds() > allowed {

@@ -3,6 +3,7 @@ package bench
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -30,8 +31,8 @@ type measured struct {
 	mu         sync.Mutex
 	pid        int           // 0 while it is stopped
 	earlierCPU time.Duration // of its processes that have ended
-	stopping   bool
-	compacted  bool // it has logged compactedMessage
+	signal     os.Signal     // that was sent to end it
+	compacted  bool          // it has logged compactedMessage
 	log        tail
 }
 
@@ -72,15 +73,32 @@ func (in *installation) command(dir string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// operate runs an operator's command, and adds its CPU time to the row.
-func (in *installation) operate(args ...string) error {
+// operate runs an operator's command.
+func (in *installation) operate(args ...string) error { return in.execute(nil, in.asOperator(args)...) }
+
+func (in *installation) asOperator(args []string) []string {
 	args = append(args, "--nats", in.urls[0])
 	if in.password != "" {
 		args = append(args, "--user", "operator")
 	}
+	return args
+}
+
+// exitDiffers is the exit code with which `usher diff` reports a difference.
+const exitDiffers = 3
+
+// execute runs a command, and adds its CPU time and memory to the row. out may be nil.
+func (in *installation) execute(out io.Writer, args ...string) error {
 	cmd, log := in.command(in.dir, args...), &tail{}
-	cmd.Stderr = log
-	if err := cmd.Run(); err != nil {
+	cmd.Stdout, cmd.Stderr = out, log
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	in.commandPID.Store(int64(cmd.Process.Pid))
+	err := cmd.Wait()
+	in.commandPID.Store(0)
+	differs := args[0] == "diff" && cmd.ProcessState.ExitCode() == exitDiffers
+	if err != nil && !differs {
 		return fmt.Errorf("usher %s: %w%s", args[0], err, log.lines())
 	}
 	in.commandCPU += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
@@ -89,13 +107,23 @@ func (in *installation) operate(args ...string) error {
 
 // serveArguments puts the user's flags before those that select the servers, so that they cannot override them.
 func (in *installation) serveArguments(i int) []string {
-	args := append([]string{"serve", "--http", "", "--lease", lease.String(), "--drain-timeout", "1h"}, in.ServeFlags...)
+	nodeLease := lease
+	if in.History > 0 {
+		nodeLease = historyLease
+	}
+	args := append([]string{"serve", "--http", "", "--lease", nodeLease.String(), "--drain-timeout", "1h"}, in.ServeFlags...)
 	args = append(args, "--log-format", "json", "--name", in.nodes[i].name, "--partitions", strconv.Itoa(in.Partitions))
-	if in.Nodes == 0 {
+	if in.embeds(i) {
 		return append(args, "--data", "data", "--listen", "127.0.0.1:0")
 	}
-	return append(args, "--nats", in.urls[i%len(in.urls)], "--user", "usher", "--wait", startMax.String())
+	if in.password != "" {
+		args = append(args, "--user", "usher")
+	}
+	return append(args, "--nats", in.urls[i%len(in.urls)], "--wait", startMax.String())
 }
+
+// embeds reports whether a node runs the NATS server.
+func (in *installation) embeds(i int) bool { return in.Nodes == 0 && i == 0 }
 
 // startNode starts a node and waits until it is ready.
 func (in *installation) startNode(i int) error {
@@ -104,7 +132,7 @@ func (in *installation) startNode(i int) error {
 		return err
 	}
 	cmd := in.command(n.dir, in.serveArguments(i)...)
-	if in.Nodes > 0 {
+	if !in.embeds(i) {
 		cmd.Env = append(cmd.Env, "USHER_LOCAL_COPY=local-copy") // a build without the flag ignores its variable
 	}
 	log, err := cmd.StderrPipe()
@@ -116,7 +144,8 @@ func (in *installation) startNode(i int) error {
 	}
 	ready, ended := make(chan string, 1), make(chan struct{})
 	n.mu.Lock()
-	n.cmd, n.ended, n.pid, n.stopping = cmd, ended, cmd.Process.Pid, false
+	n.cmd, n.ended, n.pid = cmd, ended, cmd.Process.Pid
+	n.signal = nil
 	n.mu.Unlock()
 	in.children.Go(func() {
 		defer close(ended)
@@ -125,14 +154,15 @@ func (in *installation) startNode(i int) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.pid, n.earlierCPU = 0, n.earlierCPU+cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime()
-		if (err != nil || !n.stopping) && in.ctx.Err() == nil {
+		expected := n.signal == os.Kill || n.signal != nil && err == nil
+		if !expected && in.ctx.Err() == nil {
 			in.cancel(fmt.Errorf("%s ended (%v)%s", n.name, cmd.ProcessState, n.log.lines()))
 			n.log = tail{} // reported
 		}
 	})
 	select {
 	case url := <-ready:
-		if in.Nodes == 0 {
+		if in.embeds(i) {
 			in.urls = []string{url}
 		}
 		return nil
@@ -168,12 +198,15 @@ func (m *measured) readLog(log io.Reader, ready chan<- string) {
 }
 
 // stopNode waits while a node drains and ends.
-func (in *installation) stopNode(i int) error {
+func (in *installation) stopNode(i int) error { return in.signalNode(i, syscall.SIGTERM) }
+
+// signalNode waits until a signal has ended a node.
+func (in *installation) signalNode(i int, signal os.Signal) error {
 	n := in.nodes[i]
 	n.mu.Lock()
-	n.stopping = true
+	n.signal = signal
 	n.mu.Unlock()
-	if err := n.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := n.cmd.Process.Signal(signal); err != nil {
 		return err
 	}
 	<-n.ended
@@ -189,13 +222,17 @@ func (in *installation) eachNode(do func(i int) error) error {
 	return all.Wait()
 }
 
-// compacted reports whether a node has finished the rewrite after an erasure.
-func (in *installation) compacted() bool {
-	return slices.ContainsFunc(in.nodes, func(n *measured) bool {
+// compacted returns nil if a node has finished the rewrite after an erasure.
+func (in *installation) compacted() error {
+	done := slices.ContainsFunc(in.nodes, func(n *measured) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		return n.compacted
 	})
+	if !done {
+		return errors.New("no node has removed the old copies of erased data")
+	}
+	return nil
 }
 
 // nodeLogs returns the nodes' last warnings. The nodes must have ended.

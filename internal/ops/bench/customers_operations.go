@@ -23,10 +23,11 @@ import (
 const (
 	proPlan, openCart, returning, promotion = "pro-plan", "open-cart", "returning", "promotion"
 
-	promotionRule = `when: {event: Coupon Viewed, within: 1d}`
-	shopAudiences = `
+	promotionRule    = `when: {event: Coupon Viewed, within: 1d}`
+	openCartAudience = `- {audience: open-cart, when: {last: items, of: Cart Updated, within: 1d, gte: 1}}`
+	shopAudiences    = `
 - {audience: pro-plan, when: {trait: plan, eq: pro}}
-- {audience: open-cart, when: {last: items, of: Cart Updated, within: 1d, gte: 1}}
+` + openCartAudience + `
 - {audience: returning, when: {all: [{trait: plan, exists: true}, {event: Product Viewed, within: 1d}]}}
 - {audience: promotion, ` + promotionRule + `}`
 )
@@ -41,22 +42,23 @@ type operation struct {
 	name, title string
 	option      string // that selects it; empty if it always runs
 	run         func(*Row) error
+	around      func(measure func() error) error // adds steps that are not measured; may be nil
 }
 
 func (in *installation) operations() []operation {
 	customers := func() (probe, bool) { return in.traffic.nextCustomer(in.Customers) }
 	return []operation{
-		{"idle", "Only the visitors on the site", "", in.idle},
-		{"load", "Loading the customers", "", in.load},
-		{"restart", "Restart", "", in.restart},
-		{"new-100", "New visitors, 100/s", RowReturning, in.arrivals(fastArrivals, in.traffic.nextNewVisitor)},
-		{"returning-10", "Returning customers, 10/s", RowReturning, in.arrivals(slowArrivals, customers)},
-		{"returning-100", "Returning customers, 100/s", RowReturning, in.saved(in.arrivals(fastArrivals, customers))},
-		{RowUnmatched, "New audience that nobody matches", RowUnmatched, in.settled(in.addUnmatched)},
-		{RowTrait, "New trait audience that 1% match", RowTrait, in.settled(in.addTraitAudience)},
-		{RowPause, "Pausing just after another edit", RowPause, in.settled(in.pauseAfterEdit)},
-		{RowErase, "One erasure", RowErase, in.settled(in.erase)},
-		{RowRolling, "Rolling restart, 100 returning/s", RowRolling, in.settled(func(row *Row) error {
+		{name: "idle", title: "Only the visitors on the site", run: in.idle},
+		{name: "load", title: "Loading the customers", run: in.load},
+		{name: "restart", title: "Restart", run: in.restart},
+		{name: "new-100", title: "New visitors, 100/s", option: RowReturning, run: in.arrivals(fastArrivals, in.traffic.nextNewVisitor)},
+		{name: "returning-10", title: "Returning customers, 10/s", option: RowReturning, run: in.arrivals(slowArrivals, customers)},
+		{name: "returning-100", title: "Returning customers, 100/s", option: RowReturning, run: in.saved(in.arrivals(fastArrivals, customers))},
+		{name: RowUnmatched, title: "New audience that nobody matches", option: RowUnmatched, run: in.settled(in.addUnmatched)},
+		{name: RowTrait, title: "New trait audience that 1% match", option: RowTrait, run: in.settled(in.addTraitAudience)},
+		{name: RowPause, title: "Pausing just after another edit", option: RowPause, run: in.settled(in.pauseAfterEdit)},
+		{name: RowErase, title: "One erasure", option: RowErase, run: in.settled(in.erase)},
+		{name: RowRolling, title: "Rolling restart, 100 returning/s", option: RowRolling, run: in.settled(func(row *Row) error {
 			return in.sending(fastArrivals, customers, &row.First, func() error { return timed(row, in.restartEach) })
 		})},
 	}
@@ -102,7 +104,11 @@ func (in *installation) sending(rate int, next func() (probe, bool), latency *Pe
 
 // withVisitors runs work while the visitors on the site send events.
 func (in *installation) withVisitors(row *Row, work func() error) error {
-	if err := in.sending(visitorRate, in.traffic.nextVisitorEvent, &row.Live, work); err != nil {
+	rate := visitorRate
+	if in.History > 0 {
+		rate = HistoryRate
+	}
+	if err := in.sending(rate, in.traffic.nextVisitorEvent, &row.Live, work); err != nil {
 		return err
 	}
 	s, err := node.Status(in.ctx, in.operator)
@@ -139,8 +145,7 @@ func (in *installation) load(row *Row) error {
 	if err := in.withVisitors(row, func() error { return timed(row, in.publishCustomers, in.until(in.hasMembers)) }); err != nil {
 		return err
 	}
-	in.disconnect()
-	return in.eachNode(in.stopNode)
+	return in.stopNodes()
 }
 
 func (in *installation) publishCustomers() error {
@@ -259,12 +264,7 @@ func (in *installation) erase(row *Row) error {
 		return err
 	}
 	in.members[proPlan]--
-	err := timed(row, func() error { return in.operate("forget", key) }, in.until(func() error {
-		if !in.compacted() {
-			return errors.New("no node has removed the old copies of the erased customer")
-		}
-		return nil
-	}))
+	err := timed(row, func() error { return in.operate("forget", key) }, in.until(in.compacted))
 	if err != nil {
 		return err
 	}

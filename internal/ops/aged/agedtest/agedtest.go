@@ -3,7 +3,6 @@ package agedtest
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"log/slog"
 	"path/filepath"
@@ -15,7 +14,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/ops/aged"
 	"github.com/usher-audiences/usher/internal/ops/datadir"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -47,11 +46,11 @@ func Start(t testing.TB, c Config) *Installation {
 	in.start()
 	in.Apply(aged.Definitions + c.Definitions)
 	path, partitions := filepath.Join(t.TempDir(), "aged.zip"), in.Node.Installation().Partitions
-	in.check("write the history", in.Shop.WriteBackup(t.Context(), in.Node.Conn(), path))
+	testutil.Must(in.t, in.Shop.WriteBackup(t.Context(), in.Node.Conn(), path))
 	in.Stop()
 
 	in.Data = t.TempDir()
-	in.check("restore the history", datadir.Restore(t.Context(), in.Data, partitions, slog.New(slog.DiscardHandler), func(conn *bus.Conn) error {
+	testutil.Must(in.t, datadir.Restore(t.Context(), in.Data, partitions, slog.New(slog.DiscardHandler), func(conn *bus.Conn) error {
 		file, err := backup.Open(path)
 		if err != nil {
 			return err
@@ -59,9 +58,9 @@ func Start(t testing.TB, c Config) *Installation {
 		return errors.Join(file.Restore(t.Context(), conn, nil), file.Close())
 	}))
 	in.start()
-	in.check("erase a customer", node.Forget(t.Context(), in.Node.Conn().NATS(), aged.Erased))
+	testutil.Must(in.t, node.Forget(t.Context(), in.Node.Conn().NATS(), aged.Erased))
 	in.Restart()
-	in.eventually(func() error { return in.Shop.Purged(t.Context(), in.Node.Conn().NATS(), partitions) })
+	testutil.Eventually(in.t, func() error { return in.Shop.Purged(t.Context(), in.Node.Conn().NATS(), partitions) })
 	return in
 }
 
@@ -69,7 +68,7 @@ func Start(t testing.TB, c Config) *Installation {
 func (in *Installation) Stop() {
 	in.t.Helper()
 	in.Client.Close()
-	in.check("stop the node", in.Node.Stop(in.t.Context()))
+	testutil.Must(in.t, in.Node.Stop(in.t.Context()))
 }
 
 // Restart stops the node, and starts another on the same data.
@@ -82,7 +81,7 @@ func (in *Installation) Restart() {
 // AwaitEvaluated waits until the node has evaluated everything in its logs.
 func (in *Installation) AwaitEvaluated() {
 	in.t.Helper()
-	in.eventually(func() error { return aged.Evaluated(in.t.Context(), in.Node.Conn().NATS()) })
+	testutil.Eventually(in.t, func() error { return aged.Evaluated(in.t.Context(), in.Node.Conn().NATS()) })
 }
 
 func (in *Installation) start() {
@@ -95,22 +94,4 @@ func (in *Installation) start() {
 		c.Server.Data = in.Data
 	})
 	in.AwaitEvaluated()
-}
-
-func (in *Installation) check(step string, err error) {
-	in.t.Helper()
-	if err != nil {
-		in.t.Fatalf("%s: %v", step, err)
-	}
-}
-
-func (in *Installation) eventually(condition func() error) {
-	in.t.Helper()
-	ctx, cancel := context.WithTimeout(in.t.Context(), 2*time.Minute)
-	defer cancel()
-	for err := condition(); err != nil; err = condition() {
-		if retry.Sleep(ctx, 10*time.Millisecond) != nil {
-			in.t.Fatal(err)
-		}
-	}
 }

@@ -16,9 +16,7 @@ import (
 // buildOther builds usher with a later version of the rules' evaluation.
 func buildOther(t *testing.T) string {
 	t.Helper()
-	path, err := program.BuildEdited("../../cmd/usher", program.Edit{
-		File: "../../rules/compile_ruleset.go", Old: "const EvaluationVersion = ", New: "const EvaluationVersion = 1000 + ",
-	})
+	path, err := program.BuildNextEvaluation("../..")
 	if err != nil {
 		t.Fatal(err)
 	}

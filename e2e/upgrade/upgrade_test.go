@@ -28,15 +28,10 @@ const (
 	waitMax = time.Minute
 )
 
-// present builds the program, and next a later evaluation version, in which an `any` with several members
-// needs two true ones: see [generate.Stricter].
+// present builds the program, and next a later evaluation version.
 var (
 	present = sync.OnceValues(func() (string, error) { return program.Build(source) })
-	next    = sync.OnceValues(func() (string, error) {
-		return program.BuildEdited(source,
-			program.Edit{File: "../../rules/compile_ruleset.go", Old: "const EvaluationVersion = ", New: "const EvaluationVersion = 1 + "},
-			program.Edit{File: "../../rules/compile.go", Old: "t.need = len(cond.Of)\n", New: "t.need = len(cond.Of)\n\t\tcase audience.Any:\n\t\t\tt.need = min(2, len(cond.Of))\n"})
-	})
+	next    = sync.OnceValues(func() (string, error) { return program.BuildNextEvaluation("../..") })
 )
 
 // TestMain removes the binaries at the end.

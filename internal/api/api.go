@@ -29,6 +29,8 @@ type API struct {
 	mux    *http.ServeMux
 	huma   huma.API
 	routes []auth.Route
+
+	corrected map[string]bool // the schemas that correctSchemas has seen, by name
 }
 
 // New returns an API that serves only its OpenAPI document.
@@ -41,7 +43,7 @@ func New() *API {
 	c.Components.SecuritySchemes = securitySchemes()
 	c.Formats = map[string]huma.Format{jsonType: jsonFormat(), "json": jsonFormat()}
 	c.Transformers = []huma.Transformer{addErrorCode, warnOfParameters}
-	a := &API{mux: http.NewServeMux()}
+	a := &API{mux: http.NewServeMux(), corrected: make(map[string]bool)}
 	a.huma = humago.New(a.mux, c)
 	for _, suffix := range []string{".json", ".yaml", "-3.0.json", "-3.0.yaml"} {
 		a.routes = append(a.routes, auth.Route{Pattern: http.MethodGet + " " + documentPath + suffix, Scope: auth.Lookup})

@@ -102,7 +102,7 @@ func (a *API) complete(r *Route) {
 		op.Extensions["x-unknown-fields"] = "warn"
 		addWarnings(registry, op.Responses["200"].Content[jsonType].Schema)
 	}
-	correctSchemas(registry)
+	correctSchemas(registry, a.corrected)
 }
 
 // The names of the security schemes. Both are API tokens.

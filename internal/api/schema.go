@@ -37,11 +37,14 @@ func schemaName(t reflect.Type, hint string) string {
 	}
 }
 
-// correctSchemas makes huma's schemas agree with encoding/json and [Marshal].
-func correctSchemas(r huma.Registry) {
-	for known := 0; known < len(r.Map()); { // a correction may add schemas
-		known = len(r.Map())
+// correctSchemas makes huma's new schemas agree with encoding/json and [Marshal], and adds their names to corrected.
+func correctSchemas(r huma.Registry, corrected map[string]bool) {
+	for len(corrected) < len(r.Map()) { // a correction may add schemas
 		for name, s := range maps.Clone(r.Map()) {
+			if corrected[name] {
+				continue
+			}
+			corrected[name] = true
 			if t := structOf(r.TypeFromRef(schemaPrefix + name)); t != reflect.TypeFor[huma.ErrorModel]() { // as in the first release
 				for _, f := range reflect.VisibleFields(t) {
 					correctField(r, s, &f)

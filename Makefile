@@ -32,10 +32,13 @@ FAULTS ?= 0
 PARTITIONS ?= 64
 export RETRY ?=
 CALM ?= 25s
+RELEASES ?=
 
 # The binary is static. Tests share its build cache, except that the race detector needs cgo.
 export CGO_ENABLED := $(if $(RACE),1,0)
-race race-build: export CGO_ENABLED := 1
+race race-all race-build: export CGO_ENABLED := 1
+# Otherwise each test binary sleeps for a second before it exits.
+race: export GORACE := atexit_sleep_ms=0
 
 WEB := internal/server/web
 TEST := .ci/go-test
@@ -48,17 +51,24 @@ LINT := GOGC=300 GOLANGCI_LINT_CACHE=$(CURDIR)/bin/lint-cache $(GOLANGCI) run
 UNIT = $(shell $(GO) list ./... | grep -v '/e2e\(/\|$$\)')
 E2E = $(shell $(GO) list ./e2e/... | grep -v '/e2e/\(sim\|audit\)$$' | grep -v '/e2e$$')
 # The pure packages have no goroutines (TestStyle), so they cannot race.
-CONCURRENT = $(filter-out %/rules %/audience %/membership %/session %/partition %/dryrun %/subject %/placement,$(UNIT))
+IMPURE = $(filter-out %/rules %/audience %/membership %/session %/partition %/dryrun %/subject %/placement %/testutil/repo,$(UNIT))
+# The packages whose own code or tests start goroutines or synchronize with them.
+CONCURRENT = $(shell $(GO) list -f '{{.ImportPath}} {{.Dir}}' $(IMPURE) | while read -r package dir; do \
+	if grep -qE '^\s+go |\.Go\b|AfterFunc|<-|"sync["/]' "$$dir"/*.go; then echo "$$package"; fi; done)
 BENCHMARKED = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=bin --exclude-dir=node_modules --exclude-dir=sdks '^func Benchmark' .)))
 
 # The tests of package e2e that `make test` runs.
 SMOKE := '^Test(Readme|Kill)$$'
-# The tests of package e2e/sim that `make test` leaves to `make test-all`.
+# The tests of package e2e/sim that `make test` runs.
+SIM_SMOKE := '^Test(Simulation|Twin|Cases)$$'
+# Tests that repeat one path for many seeds, routes or roles. Only `make race-all` runs them with the race detector.
+REPETITIVE := '^Test(Campaigns|EveryRouteWith|RequireAuth|ForwardedIsNeverLocal)'
+# The tests of package e2e/sim that `make sim` leaves to `make properties`.
 PROPERTIES := '^Test(Law|Any|Equivalent|OrderOfFiles|NamesOfAudiences|UnrelatedAudience|AnotherTime|EachRuleMatters)'
 
 .PHONY: help
 help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "%-12s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "%-14s %s\n", $$1, $$2}'
 
 # The flags are those of e2e/program.Build, which reuses this binary.
 .PHONY: build
@@ -67,7 +77,7 @@ build: ## build bin/usher: static, without symbols for a debugger
 
 .PHONY: test
 test: ## unit tests, simulation, differential test, README test and a kill test; needs only Go
-	@$(LANES) 'fmt-check build' 'unit smoke | idle: sim'
+	@$(LANES) 'fmt-check build' 'unit smoke | idle: sim-smoke'
 
 .PHONY: check
 check: fmt-check $(GOLANGCI) ## lint and test the packages that differ from BASE=HEAD, and their dependents
@@ -76,15 +86,34 @@ check: fmt-check $(GOLANGCI) ## lint and test the packages that differ from BASE
 	$(TEST) $$(grep -vE '^\./e2e(/|$$)' <<<"$$packages") -- -p 3 -parallel 8; \
 	if grep -qx ./e2e/sim <<<"$$packages"; then $(MAKE) --no-print-directory sim SEEDS=20; fi
 
-# Each line is a stage that pairs suites that mostly wait with work that needs CPU.
-# web-check rewrites files that Go embeds, so only the simulation compiles beside it.
 .PHONY: test-all
-test-all: test ## make test, then linter, race detector, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
-	@$(LANES) \
-		'e2e | idle: install lint' \
-		'web-check alerts site workflows | idle: properties' \
-		'browser | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: race-build' \
-		'race | bench-once'
+test-all: test test-rest ## test and test-rest
+
+.PHONY: test-rest
+test-rest: ## linter, race detector, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
+	@$(LANES) 'stage-e2e stage-static stage-clients stage-race'
+
+.PHONY: release-check
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds
+	@RELEASES=all SEEDS=1000 $(LANES) build 'compat | idle: sim' race-all
+
+# The stages of test-rest. Each is also a job of .github/workflows/ci.yml, so it must work on a new clone.
+# A stage pairs suites that mostly wait with work that needs CPU.
+.PHONY: stage-e2e stage-static stage-clients stage-race
+
+stage-e2e:
+	@$(LANES) build 'e2e-packages | e2e-root | idle: install lint'
+
+# web-check rewrites files that Go embeds, so nothing compiles beside it.
+stage-static:
+	@$(LANES) 'web-check | alerts site workflows'
+
+stage-clients:
+	@$(LANES) 'build install' \
+		'browser | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: sim-rest race-build'
+
+stage-race:
+	@$(LANES) build 'race | bench-once'
 
 # Steps of `make test`.
 
@@ -97,33 +126,37 @@ fmt-check: ## fail if gofmt would change a file
 unit: ## every test outside e2e
 	@$(TEST) $(UNIT) -- -p 3 -parallel 8
 
-.PHONY: sim
-sim: ## the simulation and the differential test: SEEDS=10000 for a long run, RACE=-race
-	GOGC=400 $(TEST) ./e2e/sim -- $(RACE) -skip $(PROPERTIES) -timeout 4h -seeds=$(SEEDS) -links=$(SEEDS)
-	$(TEST) ./e2e/audit -- $(RACE)
+.PHONY: sim-smoke
+sim-smoke: ## the main simulation, the main differential test and the auditor's tests
+	GOGC=400 $(TEST) ./e2e/sim -- -run $(SIM_SMOKE) -timeout 1h
+	$(TEST) ./e2e/audit
 
 .PHONY: smoke
 smoke: ## the README's commands and one kill test, with the real binary
 	$(TEST) ./e2e -- -run $(SMOKE)
 
-# Steps of `make test-all`.
+# Steps of `make test-rest`.
 
 .PHONY: lint
 lint: $(GOLANGCI) ## golangci-lint at the pinned version; includes go vet and files behind build tags
 	$(LINT) ./...
 
-.PHONY: properties
-properties: ## property tests of the evaluator, and that the simulation detects each broken protocol rule
-	GOGC=400 $(TEST) ./e2e/sim -- -run $(PROPERTIES) -timeout 30m
+.PHONY: sim-rest
+sim-rest: ## the other simulations and differential tests, and the property tests
+	GOGC=400 $(TEST) ./e2e/sim -- -skip $(SIM_SMOKE) -timeout 1h -links=$(SEEDS)
 
-.PHONY: e2e
-e2e: ## the other tests with real binaries and servers: faults, failover, upgrades, a short chaos run
+.PHONY: e2e e2e-root e2e-packages
+e2e: e2e-root e2e-packages ## the other tests with real binaries and servers: faults, failover, upgrades, a short chaos run
+
+e2e-root:
 	$(TEST) ./e2e -- -parallel 4 -skip $(SMOKE)
+
+e2e-packages:
 	@$(TEST) $(E2E) -- -p 2 -parallel 3 -timeout 15m
 
 .PHONY: race
 race: ## the tests of concurrent packages with the race detector; needs a C compiler
-	@$(TEST) $(CONCURRENT) -- -race -p 2 -parallel 4 -timeout 20m
+	@$(TEST) $(CONCURRENT) -- -race -skip $(REPETITIVE) -p 2 -parallel 4 -timeout 20m
 
 .PHONY: race-build
 race-build:
@@ -133,9 +166,10 @@ race-build:
 bench-once: ## one iteration of every benchmark, to see that each still works
 	$(TEST) $(BENCHMARKED) -- -run '^$$' -bench . -benchtime 1x
 
+# Without a package argument, go test shows what passing tests print: the new exported names.
 .PHONY: compat
-compat: ## compatibility with the last release and with older NATS servers; needs the git history
-	$(TEST) ./e2e/compat -- -tags compat -timeout 40m
+compat: ## compatibility with the last release, or RELEASES=all, and with older NATS servers; needs the git history
+	cd e2e/compat && ../../$(TEST) -- -tags compat -timeout 40m $(if $(RELEASES),-releases=$(RELEASES))
 
 .PHONY: alerts
 alerts: bin/promtool ## the tests of the Prometheus alert rules
@@ -210,6 +244,19 @@ pictures: build bin/installed/web bin/installed/chromium ## regenerate the scree
 .PHONY: vet
 vet: ## go vet
 	$(GO) vet ./...
+
+.PHONY: sim
+sim: ## the simulation and the differential test: SEEDS=10000 for a long run, RACE=-race
+	GOGC=400 $(TEST) ./e2e/sim -- $(RACE) -skip $(PROPERTIES) -timeout 4h -seeds=$(SEEDS) -links=$(SEEDS)
+	$(TEST) ./e2e/audit -- $(RACE)
+
+.PHONY: properties
+properties: ## property tests of the evaluator, and that the simulation detects each broken protocol rule
+	GOGC=400 $(TEST) ./e2e/sim -- -run $(PROPERTIES) -timeout 30m
+
+.PHONY: race-all
+race-all: ## the race detector on every test outside e2e and the pure packages
+	@$(TEST) $(IMPURE) -- -race -p 2 -parallel 4 -timeout 30m
 
 .PHONY: twin
 twin: ## differential test against the auditor, on random audiences and logs: CASES=100000

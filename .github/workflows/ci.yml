@@ -12,12 +12,27 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: true
 
+# Together, the jobs run the steps of .ci/run.
 jobs:
   test:
     runs-on: ubuntu-latest
-    # .ci/run installs Debian packages as root.
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - run: make test
+
+  stage:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [e2e, static, clients, race]
+    runs-on: ubuntu-latest
+    # The stages install Debian packages as root.
     container: golang:1.26-trixie
-    timeout-minutes: 90
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with:
@@ -30,4 +45,4 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: make stage-${{ matrix.stage }} RETRY=true

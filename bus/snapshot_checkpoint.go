@@ -31,6 +31,7 @@ type checkpointRecord struct {
 	Taken      map[int]string    `json:"taken,omitempty"`  // position, by sender
 	Nobody     map[uint64]int64  `json:"nobody,omitempty"` // ingestion time, by hash
 	Dropped    uint64            `json:"dropped,omitempty"`
+	Beyond     partition.Served  `json:"beyond,omitzero"`
 }
 
 type erasingRecord struct {
@@ -48,6 +49,7 @@ type transitionRecord struct {
 
 func encodeCheckpoint(c *partition.Checkpoint) ([]byte, error) {
 	r := checkpointRecord{Format: checkpointFormat, Seq: c.Seq, Time: c.Time, LogTime: c.LogTime, Revision: c.Revision, Evaluation: c.Evaluation, Uncompared: c.Uncompared, Losses: c.Losses, Dropped: c.Dropped}
+	r.Beyond = c.Beyond
 	if t := c.Transition; t.Sequence != 0 {
 		r.Transition = &transitionRecord{
 			Sequence: t.Sequence, Audience: t.Register.Audience, Key: t.Register.Key, Shadow: t.Register.Shadow,
@@ -81,6 +83,7 @@ func decodeCheckpoint(data []byte) (*partition.Checkpoint, error) {
 		return nil, fmt.Errorf("checkpoint has format %d, expected %d: it was written by another version of usher", r.Format, checkpointFormat)
 	}
 	c := &partition.Checkpoint{Seq: r.Seq, Time: r.Time, LogTime: r.LogTime, Revision: r.Revision, Evaluation: r.Evaluation, Uncompared: r.Uncompared, Losses: r.Losses, Dropped: r.Dropped}
+	c.Beyond = r.Beyond
 	if t := r.Transition; t != nil {
 		pos, err := membership.ParsePosition(t.Position)
 		if err != nil {

@@ -38,6 +38,7 @@ func (cp *checkpointer) restore(c Checkpoint) { cp.stored = c }
 // round is one checkpoint in progress.
 type round struct {
 	at     logPos
+	beyond Served
 	began  int64      // wall clock
 	spread int64      // duration over which its saves are spread
 	count  int        // initial length of keys
@@ -108,7 +109,7 @@ func (cp *checkpointer) startRound() {
 	if len(cp.dirty) == 0 && !cp.wanted(at) {
 		return
 	}
-	cp.round = &round{at: at, began: cp.m.now, spread: cp.spread(), count: len(cp.dirty), keys: cp.dirty}
+	cp.round = &round{at: at, beyond: cp.m.log.served(), began: cp.m.now, spread: cp.spread(), count: len(cp.dirty), keys: cp.dirty}
 	cp.roundAt, cp.revision = cp.m.now, at.revision
 	cp.dirty = nil
 	for _, e := range cp.round.keys {
@@ -173,11 +174,12 @@ func (cp *checkpointer) pump() {
 	}
 	// After a lost tail, the position has no sequence until a message is read. Such a checkpoint would send
 	// the next owner to the start of the log.
-	if r.at.seq == 0 || !cp.wanted(r.at) {
+	if r.at.seq == 0 || !cp.wanted(r.at) && r.beyond.Seq <= cp.stored.Beyond.Seq {
 		cp.endRound()
 		return
 	}
 	r.saving, r.record = true, cp.recordAt(r.at)
+	r.record.Beyond = r.beyond
 	cp.m.eraser.addTo(&r.record, r.at)
 	cp.written = r.record
 	cp.m.emit(SaveCheckpoint{Checkpoint: r.record})

@@ -40,6 +40,20 @@ type Checkpoint struct {
 
 	// Erasing lists the erasures in progress, all at or before Seq. The next owner finishes them.
 	Erasing []Erase
+
+	// Beyond is zero unless the next message is a change whose sweep is unfinished.
+	Beyond Served
+}
+
+// Served is a later position than a checkpoint's. Every message up to it is done and saved, except for the
+// checkpoint's next message, a rule change.
+type Served struct {
+	Revision uint64 `json:"revision"` // of that change
+	// These are as in [Checkpoint].
+	Seq     uint64  `json:"seq"`
+	Time    int64   `json:"time"`
+	LogTime int64   `json:"logTime"`
+	Taken   []Taken `json:"taken,omitempty"`
 }
 
 // StoredTransition identifies the message at one sequence of the transitions stream. An acknowledgement has

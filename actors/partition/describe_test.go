@@ -83,6 +83,9 @@ func describeCheckpoint(c partition.Checkpoint) string {
 	for _, taken := range c.Taken {
 		line += fmt.Sprintf(" taken=%d<=%s", taken.Sender, taken.Position)
 	}
+	if c.Beyond.Seq > 0 {
+		line += fmt.Sprintf(" beyond=%d", c.Beyond.Seq)
+	}
 	if len(c.Nobody) > 0 {
 		line += fmt.Sprintf(" nobody=%d", len(c.Nobody))
 	}

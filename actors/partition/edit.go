@@ -39,6 +39,8 @@ type change struct {
 	at       logPos
 	rules    *rules.RuleSet
 	f        *flight
+	// skippable ends the later messages that the next owner may skip; nil if nothing does yet.
+	skippable *logPos
 	// backfill is the initial state of new conditions, for the keys in memory. It is nil if there is none, and
 	// after the sweep. stored has that of the other keys.
 	backfill rules.Backfills
@@ -113,11 +115,13 @@ func (ed *editor) activate(set *rules.RuleSet, r *backfill) {
 	if r != nil {
 		c.backfill = r.result
 	}
+	ed.mustReplayAfter(c.f.before)
 	ed.changes = append(ed.changes, c)
 	ed.blocked = nil
 	ed.active = set
 	ed.m.backfiller.onActivated()
 	ed.m.log.setRevision(c.f, c.revision)
+	ed.m.log.skipServed(c)
 	ed.m.sweeper.start(c)
 	ed.m.log.release(c.f)
 	ed.m.log.readBacklog()

@@ -56,6 +56,7 @@ func (er *eraser) discard(f *flight) {
 	if d.last = f.at.seq; d.first == 0 || d.first > d.last {
 		d.first = d.last
 	}
+	er.m.editor.mustReplayAfter(f.before)
 	er.m.emit(Dropped{Seq: f.at.seq, Kind: f.message.Kind})
 }
 

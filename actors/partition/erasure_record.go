@@ -85,6 +85,7 @@ func (er *eraser) onRecord(r *ErasureRecord, f *flight) {
 	if r == nil || er.list == nil {
 		return
 	}
+	er.m.editor.mustReplayAfter(f.before)
 	var added []Tombstone
 	for _, e := range r.Erase {
 		repeated := func(t Tombstone) bool { return t.Request == e.Request && t.Seq < f.at.seq }

@@ -36,6 +36,7 @@ type logReader struct {
 	rejects  map[uint64]rejection // by sequence, until RejectStored
 	backlog  backlog              // delivered while reading was blocked
 	paused   bool
+	beyond   Served // of the starting checkpoint, until its change is active
 
 	opened   bool   // LogOpened has arrived
 	goal     uint64 // the log's last sequence at that time
@@ -62,6 +63,9 @@ type logPos struct {
 // restore positions the reader at the checkpoint.
 func (lr *logReader) restore(c *Checkpoint) {
 	lr.read = logPos{seq: c.Seq, timestamp: c.Time, logTime: c.LogTime, revision: c.Revision, accepted: slices.Clip(c.Taken), evaluation: c.Evaluation}
+	if c.Evaluation == lr.m.cfg.Evaluation {
+		lr.beyond = c.Beyond
+	}
 }
 
 func (lr *logReader) open() {
@@ -92,7 +96,9 @@ func (lr *logReader) onMessage(msg Message) {
 	}
 	f := lr.advance(msg)
 	lr.m.backfiller.follow(&msg)
-	lr.m.timers.fireDue(f)
+	if lr.beyond.Seq == 0 || msg.Kind != RulesMessage { // see skipServed; later messages fire them
+		lr.m.timers.fireDue(f)
+	}
 	switch msg.Kind {
 	case EventMessage:
 		lr.onEvent(f)

@@ -48,6 +48,8 @@ func (lr *logReader) confirmLoss(stored *Checkpoint) {
 		lr.goal = 0
 		lr.m.appender.onTailLost()
 		lr.m.backfiller.cancel()
+		lr.m.editor.mustReplayAfter(lr.read)
+		lr.beyond = Served{}
 		lr.rewound = true
 	}
 	lr.readBacklog()

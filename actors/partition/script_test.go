@@ -264,6 +264,9 @@ func checkpointRead(a args) partition.Input {
 		Seq: a.uint("seq"), Time: a.int("at", 0) * 1e6, LogTime: a.int("at", 0), Revision: a.uint("revision"), Evaluation: evaluation(a),
 		Transition: partition.StoredTransition{Sequence: a.uint("transition")},
 	}
+	if seq := a.uint("beyond"); seq > 0 {
+		c.Beyond = partition.Served{Revision: c.Revision + 1, Seq: seq, Time: c.Time, LogTime: c.LogTime}
+	}
 	if key := a["erasing"]; key != "" {
 		c.Erasing = []partition.Erase{{Key: membership.UserKey(key), Before: membership.Position{At: c.LogTime, Seq: a.uint("before")}}}
 	}

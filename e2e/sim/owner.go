@@ -155,6 +155,10 @@ func (o *owner) execute(e partition.Effect) {
 	case partition.Resume:
 		o.reader.Resume()
 	case partition.Read:
+		if o.reader != nil {
+			o.w.faults["served messages skipped"]++
+			o.reader.Stop()
+		}
 		o.reader = o.w.bus.Read(o.p, e, o.read)
 	case partition.Caught:
 		o.caughtUp = true
@@ -185,6 +189,7 @@ func (o *owner) execute(e partition.Effect) {
 		}
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
 	case partition.ReadRange:
+		o.w.checkLiveWait(o, e)
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
 	case partition.AppendRules:
 		o.w.notePrepared(o, e)

@@ -134,6 +134,7 @@ func (n *Node) partitionMachine(number int) stepper {
 		ErasureList: erasureList, StoreBackfills: storeBackfills, NoActivity: c.Session.NoActivity, Forget: c.Session.Forget,
 		Partition: number, Partitions: c.Partitions,
 		SessionsMax: int(n.cacheShare.Load()), RestAfter: passivateAfter, RescanAfter: audience.Millis(c.RescanAfter.Milliseconds()), Keep: audience.Millis(c.Keep.Milliseconds()),
+		ReplaysMax: min(max(c.SessionsMax/c.Partitions/4, backfillKeysMin), backfillKeysMax),
 		Unaffected: session.NewProbe(c.Session).Unaffected,
 		Plan:       n.plans.plan, Moved: n.stats[number].members.move, Members: n.stats[number].members.keys, Reconcile: c.Reconcile,
 		RoundWorth: c.CheckpointWorth, RoundWait: audience.Millis(6 * c.CheckpointEvery.Milliseconds()),

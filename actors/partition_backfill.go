@@ -57,6 +57,9 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 }
 
 const (
+	// A partition's backfill holds a quarter of its share of SessionsMax in memory, within these bounds. Live events
+	// wait while that many keys are encoded.
+	backfillKeysMin, backfillKeysMax = 64, 4096
 	// backfillReadMax bounds the messages of one backfill read while live events are served, because those
 	// queue behind it on the same connection.
 	backfillReadMax = 1000

@@ -135,6 +135,12 @@ func killEdit() *strings.Replacer {
 	return strings.NewReplacer("events: [Product Viewed]", `events: ["Product *"]`, "4s, gte: 2", "4s, gte: 3", "gte: 900", "gte: 600")
 }
 
+// killAddition needs a backfill of most keys, far more than fit into memory.
+const killAddition = `
+---
+{audience: backfilled, when: {event: "Product *", count: 4, within: lifetime}}
+`
+
 // definitions returns a directory with the definitions. They are edited halfway, so that the following kills
 // meet a backfill.
 func (k *killing) definitions() string {
@@ -148,7 +154,7 @@ func (k *killing) definitions() string {
 	}
 	text := string(entities)
 	if k.kills > k.plan.kills/2 {
-		text = killEdit().Replace(text)
+		text = killEdit().Replace(text) + killAddition
 	}
 	return filepath.Dir(write(k.t, "kill.yaml", string(users)+"---\n"+text))
 }

@@ -203,3 +203,13 @@ func upTo(rejected []audit.Rejected, last uint64) []audit.Rejected {
 	}
 	return out
 }
+
+// readBackfill reads a record of a stored backfill, which is sometimes lost first. Live messages may then have to wait.
+func (w *world) readBackfill(p int, e partition.ReadBackfill, done func(partition.Input)) {
+	if !w.healing && w.turn%97 == 0 {
+		w.faults["record of a backfill lost"]++
+		w.ready[preparation{p, e.Revision}] = 0
+		w.bus.SaveBackfill(p, partition.SaveBackfill{Revision: e.Revision, Records: []partition.BackfillRecord{{Name: e.Name}}}, func(partition.BackfillResponse) {})
+	}
+	w.bus.ReadBackfill(p, e, func(in partition.BackfillResponse) { done(in) })
+}

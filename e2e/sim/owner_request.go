@@ -163,7 +163,7 @@ func (w *world) execute(p int, e partition.Effect, done func(partition.Input)) {
 	case partition.ReadRange:
 		b.ReadRange(p, e, func(in partition.RangeRead) { done(in) })
 	case partition.ReadBackfill:
-		b.ReadBackfill(p, e, func(in partition.BackfillResponse) { done(in) })
+		w.readBackfill(p, e, done)
 	case partition.SaveBackfill:
 		b.SaveBackfill(p, e, func(in partition.BackfillResponse) { done(in) })
 	case partition.Erase:

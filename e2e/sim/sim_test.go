@@ -110,7 +110,7 @@ func faultKinds() []string {
 		"write refused", "write delayed", "acknowledgement lost, stored", "acknowledgement lost, not stored",
 		"registers compared", "key queried", "key erased", "key erased for good", "snapshot of a silent key removed", "forgotten key came back", "snapshot damaged", "alarm: snapshot_unusable", "rebuilt from a whole log",
 		"dropped after an erasure: events", "dropped after an erasure: traits", "dropped message deleted", "erased key came back", "block lifted", "purge of an erased snapshot lost",
-		"exit of an expired visitor", "reading paused", "input replayed", "log replayed", "backfill exceeds its memory", "served messages skipped",
+		"exit of an expired visitor", "reading paused", "input replayed", "log replayed", "backfill exceeds its memory", "served messages skipped", "record of a backfill lost",
 		"stored backfill continued at its change", "log replayed ahead of a change", "log purged", "snapshots renewed", "alarm: backfill_short",
 		"message: late", "message: late by seconds", "message: late by less than idle", "message: duplicate messageId", "message: future timestamp",
 		"message: misrouted", "message: not_json", "message: no_key", "message: too_large", "message: too_deep",

@@ -106,10 +106,11 @@ func (bf *backfiller) prepare(revision uint64) (ready bool) {
 	return false
 }
 
-// start makes the blocked rules message wait for its backfill, reusing one that was read ahead if possible.
+// start makes the blocked rules message wait for its backfill, reusing one that was read ahead if possible. If
+// that is unfinished, another owner was ready for the change, and the store has more.
 func (bf *backfiller) start(plan *rules.Replay, set *rules.RuleSet) {
 	f, r := bf.m.editor.blocked, bf.current
-	if r == nil || r.set.Revision() != set.Revision() || r.reach != DecodeReach(f.message.Payload, f.at.logTime) {
+	if r == nil || r.phase != readAhead || r.set.Revision() != set.Revision() || r.reach != DecodeReach(f.message.Payload, f.at.logTime) {
 		r = bf.newBackfill(plan, set, bf.reach(f))
 		bf.current = r
 	}

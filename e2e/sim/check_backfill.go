@@ -74,7 +74,8 @@ func (w *world) checkLiveWait(o *owner, e partition.ReadRange) {
 		}
 	}
 	if history > replaysMax && !passed {
-		panic(fmt.Sprintf("sim: %s: live messages wait for %d messages of the backfill of revision %d, want at most %d", o, history, s.Revision, replaysMax))
+		w.alarms = append(w.alarms, audit.Difference{Kind: audit.Unexpected, Detail: fmt.Sprintf(
+			"%s: live messages wait for %d messages of the backfill of revision %d, want at most %d", o, history, s.Revision, replaysMax)})
 	}
 	if e.After > 0 && !o.ahead {
 		w.faults["stored backfill continued at its change"]++

@@ -85,7 +85,7 @@ func TestTriggersWaitForTheLog(t *testing.T) {
 }
 
 // TestOrderTriggerWaitsForRefund retries the entries of two orders while the refund of one is behind a
-// backlog in their owner's partition. Their own partition is idle.
+// backlog in an agent's partition. The partition of the orders and their owner is idle.
 func TestOrderTriggerWaitsForRefund(t *testing.T) {
 	t.Parallel()
 	url, _ := startServers(&site{TB: t})
@@ -99,20 +99,21 @@ func TestOrderTriggerWaitsForRefund(t *testing.T) {
 {audience: review, scope: order, when: {all: [{event: Ordered, within: 1d}, {not: {event: Refunded, within: 1d}}]}}`)
 	mail := receive(t, always(http.StatusBadRequest))
 	s.apply("{destination: mail, audience: review, mode: trigger, url: '%s'}", mail.URL)
-	owner, orders := inPartition("owner", 0, 1)[0], inPartition("order:", 1, 2)
+	agent, owner := inPartition("agent", 0, 1)[0], inPartition("owner", 1, 1)[0]
+	orders := inPartition("order:", 1, 2)
 	refunded, kept := orders[0], orders[1]
-	publish := func(event, order string) {
+	publish := func(user, event, order string) {
 		properties := map[string]any{"order_id": strings.TrimPrefix(order, "order:")}
-		testutil.Must(t, client.Publish(t.Context(), usher.Event{Event: event, UserID: owner, Properties: properties}))
+		testutil.Must(t, client.Publish(t.Context(), usher.Event{Event: event, UserID: user, Properties: properties}))
 	}
-	publish("Ordered", refunded)
-	publish("Ordered", kept)
+	publish(owner, "Ordered", refunded)
+	publish(owner, "Ordered", kept)
 	s.await("mail", func(s *destination.Status) bool { return s.DeadLetters == 2 })
 	mail.set(always(http.StatusOK))
 	testutil.Must(t, first.Stop(t.Context()))
 
 	s.track("Page Viewed", inPartition("other", 0, 30_000)...)
-	publish("Refunded", refunded)
+	publish(agent, "Refunded", refunded)
 
 	s = siteOf(t, joinNode(t, url, "second", open), client)
 	result, err := s.service.Redrive(t.Context(), "mail")

@@ -19,6 +19,9 @@ import (
 // The second is the usual one, with the pending edits too. The logs skip the pending revisions, activate the
 // interim one at once, and backfill the second.
 //
+// A change that undoes a pending edit is stored in the same way, which cancels that edit's backfill. Its interim
+// revision may equal the active one.
+//
 // All logs take the same path. A record names each revision's successor, and is created once: by the first
 // node that is about to append that successor, or by the stop. If the node wins, its backfill has ended, and
 // the logs skip the interim revision instead.
@@ -111,7 +114,7 @@ func (d *Definitions) completeInterim(ctx context.Context, r *manifestRecord) (M
 }
 
 // pendingAt returns the newest revision that a log may have, followed by the later ones up to newest. It
-// returns nil if there are no later ones, if no node has ever activated a revision, or beyond pendingMax.
+// returns nil if there are no later ones, if no node has ever read a log, or beyond pendingMax.
 func (d *Definitions) pendingAt(ctx context.Context, newest *Manifest) ([]Manifest, error) {
 	all := []Manifest{*newest}
 	for all[0].Revision > 0 && len(all) <= pendingMax {
@@ -131,17 +134,23 @@ func (d *Definitions) pendingAt(ctx context.Context, newest *Manifest) ([]Manife
 		}
 		all = slices.Insert(all, 0, m)
 	}
-	return nil, nil
+	if all[0].Revision > 0 {
+		return nil, nil
+	}
+	if read, err := d.conn.Checkpoint(ctx, 0); read == nil {
+		return nil, err
+	}
+	return all, nil
 }
 
-// planStop completes the plan of a change from one set to another, if it pauses or deletes audiences.
+// planStop completes the plan of a change from one set to another, if it is a stop or undoes a pending edit.
 func (d *Definitions) planStop(ctx context.Context, c *Change, newest *Manifest, from, to *definitionSet) (err error) {
 	paused := slices.DeleteFunc(slices.Clone(c.Changed), func(e ManifestEntry) bool {
 		return from.defs[e.Key].Status == audience.Paused || to.defs[e.Key].Status != audience.Paused
 	})
-	st := stop{paused: paused, removed: c.Removed, to: to, next: c.planned.next}
+	st := stop{paused: paused, removed: c.Removed, changed: c.Changed, to: to, next: c.planned.next}
 	st.edits = len(c.Added) > 0 || c.Placeholders || c.ForgetAnonymous || len(paused) < len(c.Changed)
-	if len(paused)+len(c.Removed) == 0 {
+	if len(c.Changed)+len(c.Removed) == 0 {
 		return nil
 	}
 	p := c.planned
@@ -161,12 +170,26 @@ func (d *Definitions) planStop(ctx context.Context, c *Change, newest *Manifest,
 	return nil
 }
 
-// stop describes a change that pauses or deletes audiences.
+// stop describes a change that may have to pass a backfill.
 type stop struct {
 	paused, removed []ManifestEntry
-	edits           bool           // it also does something else
-	to              *definitionSet // its result
-	next            Manifest       // of to
+	changed         []ManifestEntry // including paused
+	edits           bool            // it also does something else
+	to              *definitionSet  // its result
+	next            Manifest        // of to
+}
+
+// undoes reports whether the change deletes a definition that base lacks, or restores one that it has.
+func (st *stop) undoes(base *Manifest) bool {
+	added := func(e ManifestEntry) bool {
+		_, found := base.entry(e.Key)
+		return !found
+	}
+	restored := func(e ManifestEntry) bool {
+		active, _ := base.entry(e.Key)
+		return active.Digest == e.Digest
+	}
+	return slices.ContainsFunc(st.removed, added) || slices.ContainsFunc(st.changed, restored)
 }
 
 // planInterim returns the interim revision for a stop of the newest revision. It returns nil if there is no
@@ -177,6 +200,10 @@ func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, st *sto
 		return nil, err
 	}
 	base := all[0]
+	rollback := st.edits && st.undoes(&base)
+	if len(st.paused)+len(st.removed) == 0 && !rollback {
+		return nil, nil //nolint:nilnil // an ordinary edit
+	}
 	needed, err := d.needsBackfill(ctx, base.Revision, newest.Revision, st)
 	if err != nil || !needed {
 		return nil, err
@@ -186,7 +213,7 @@ func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, st *sto
 		return nil, err
 	}
 	set := newDefinitionSet(base, defs)
-	if !set.pauseAll(st) {
+	if !set.pauseAll(st) && !rollback {
 		return nil, nil //nolint:nilnil // the change takes effect in order
 	}
 	if removed, err := d.removeRecreated(ctx, set, all, &st.next); err != nil || !removed {

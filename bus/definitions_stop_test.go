@@ -1,6 +1,7 @@
 package bus_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -175,17 +176,17 @@ func TestStopInOrder(t *testing.T) {
 	s.define(definition(t, "a", "X"), definition(t, "b", "Z"), definition(t, "c", "X"), paused(definition(t, "d", "Y"))[0])
 	c, err := d.Apply(t.Context(), paused(definition(t, "d", "Z")), bus.ApplyOptions{})
 	inOrder("editing a paused audience", 4, c, err)
-	c, err = d.Apply(t.Context(), []*audience.Definition{definition(t, "a", "X"), definition(t, "b", "Y"), definition(t, "d", "X")}, bus.ApplyOptions{PruneMissing: true})
-	inOrder("editing, and deleting an audience that is not active yet", 5, c, err)
+	c, err = d.Apply(t.Context(), []*audience.Definition{definition(t, "a", "X"), definition(t, "b", "W"), definition(t, "d", "X")}, bus.ApplyOptions{})
+	inOrder("editing a pending edit", 5, c, err)
 	referring, err := rules.Parse("e.yaml", []byte("audience: e\nwhen: {audience: a}"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.define(definition(t, "a", "X"), definition(t, "b", "Y"), definition(t, "d", "X"), referring[0])
+	s.define(definition(t, "a", "X"), definition(t, "b", "W"), definition(t, "c", "X"), definition(t, "d", "X"), referring[0])
 	for revision := range uint64(5) {
 		s.appendRules(revision+2, 0)
 	}
-	s.define(definition(t, "a", "X"), definition(t, "b", "Y"), definition(t, "d", "X"), definition(t, "e", "New"))
+	s.define(definition(t, "a", "X"), definition(t, "b", "W"), definition(t, "c", "X"), definition(t, "d", "X"), definition(t, "e", "New"))
 	c, err = d.Delete(t.Context(), "a")
 	inOrder("deleting an audience that an active one refers to", 8, c, err)
 	s.appendRules(7, 0)
@@ -210,4 +211,55 @@ func TestStopKeepsSharedState(t *testing.T) {
 			t.Errorf("the sharing edit is pending: %t; ahead: %t, %v", pending, change.Ahead, err)
 		}
 	}
+}
+
+// TestUndoingAnEditCancelsItsBackfill follows the revisions that a log activates after a pending edit is undone.
+func TestUndoingAnEditCancelsItsBackfill(t *testing.T) {
+	t.Parallel()
+	type set = []*audience.Definition
+	a, b, c := definition(t, "a", "X"), definition(t, "b", "Y"), definition(t, "c", "X")
+	edited := definition(t, "a", "Z")
+	for name, test := range map[string]struct {
+		active, pending, undone set
+		backfills               int
+	}{
+		"a new audience is deleted":       {set{a}, set{a, b}, set{a}, 0},
+		"the first audience is deleted":   {nil, set{a}, nil, 0},
+		"it is deleted beside an edit":    {set{a}, set{a, b}, set{a, c}, 0},
+		"an edited audience is deleted":   {set{a, b}, set{edited, b}, set{b}, 0},
+		"an edit is rolled back":          {set{a}, set{edited}, set{a}, 0},
+		"one of two edits is rolled back": {set{a}, set{edited, b}, set{a, b}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, 1)
+			call(func(done func(partition.CheckpointSaved)) {
+				s.bus.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: partition.Checkpoint{Seq: 1}}, done)
+			})
+			active := s.define(test.active...)
+			s.appendRules(active, 0)
+			s.define(test.pending...)
+			if got := backfillsBetween(t, s.conn.Definitions(), active, s.define(test.undone...)); got != test.backfills {
+				t.Errorf("backfills: got %d, want %d", got, test.backfills)
+			}
+		})
+	}
+}
+
+// backfillsBetween counts the backfills on the logs' path from one revision to a later one.
+func backfillsBetween(t *testing.T, d *bus.Definitions, from, to uint64) (n int) {
+	t.Helper()
+	for from < to {
+		next, err := d.Next(t.Context(), from)
+		_, before, errBefore := d.RuleSet(t.Context(), from)
+		_, after, errAfter := d.RuleSet(t.Context(), next)
+		if err := errors.Join(err, errBefore, errAfter); err != nil {
+			t.Fatal(err)
+		}
+		if rules.NewReplay(before, after) != nil {
+			n++
+		}
+		from = next
+	}
+	return n
 }

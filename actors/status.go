@@ -77,6 +77,33 @@ type PartitionStatus struct {
 	Stalled bool           `json:"stalled,omitempty"`
 	Upgrade *UpgradeStatus `json:"upgrade,omitempty"` // nil unless one is under way
 	Replay  *ReplayStatus  `json:"replay,omitempty"`  // nil unless a backfill is under way
+	Change  *ChangeStatus  `json:"change,omitempty"`  // nil unless a definition change is under way
+}
+
+// The stages of a definition change, in order.
+const (
+	StageBackfill = "backfill" // the log is read for new conditions
+	StageSweep    = "sweep"    // the change is active, and is brought to users without messages
+)
+
+// ChangeStatus is the progress of the oldest unfinished definition change.
+type ChangeStatus struct {
+	Revision uint64  `json:"revision"`
+	Stage    string  `json:"stage"`
+	Done     float64 `json:"done"`    // fraction of the stage, 0 to 1
+	Elapsed  int64   `json:"elapsed"` // milliseconds since the stage began
+}
+
+// changeOf returns a machine's change without Elapsed, or the zero value.
+func changeOf(m *partition.Status) ChangeStatus {
+	switch {
+	case m.Sweeps > 0:
+		return ChangeStatus{Revision: m.Revision + 1 - uint64(m.Sweeps), Stage: StageSweep, Done: m.Swept}
+	case m.Replay.Revision > 0:
+		return ChangeStatus{Revision: m.Replay.Revision, Stage: StageBackfill, Done: m.Replay.Done}
+	default:
+		return ChangeStatus{}
+	}
 }
 
 // UpgradeStatus is the progress of re-evaluating all users after a change of the evaluation version. A user
@@ -156,6 +183,9 @@ type partitionStats struct {
 	began    time.Time     // when the current actor started
 	took     time.Duration // of the takeover; -1 until it is over
 	reader   partition.Reader
+
+	change     ChangeStatus
+	stageBegan time.Time
 }
 
 func (g *partitionStats) is(s State) bool { return State(g.state.Load()) == s }
@@ -188,6 +218,7 @@ func (g *partitionStats) reset() {
 	defer g.mu.Unlock()
 	g.machine, g.sessions, g.saved, g.reader = partition.Status{}, 0, time.Time{}, nil
 	g.began, g.took = time.Now(), -1
+	g.change = ChangeStatus{}
 }
 
 // caughtUp records the end of a takeover, and returns its duration.
@@ -236,7 +267,12 @@ func (g *partitionStats) published(o partition.Outcome) {
 }
 
 func (g *partitionStats) setMachineStatus(s partition.Status, sessions int) {
+	change := changeOf(&s)
 	g.mu.Lock()
+	if change.Revision != g.change.Revision || change.Stage != g.change.Stage {
+		g.stageBegan = time.Now()
+	}
+	g.change = change
 	g.machine, g.sessions = s, sessions
 	g.mu.Unlock()
 }
@@ -250,6 +286,7 @@ func (g *partitionStats) setReader(r partition.Reader) {
 func (g *partitionStats) status(number int, owner string) PartitionStatus {
 	g.mu.Lock()
 	m, sessions, saved, reader, took := g.machine, g.sessions, g.saved, g.reader, g.took
+	change, stageBegan := g.change, g.stageBegan
 	g.mu.Unlock()
 	s := PartitionStatus{
 		Partition: number, Owner: owner, State: State(g.state.Load()).String(),
@@ -273,9 +310,12 @@ func (g *partitionStats) status(number int, owner string) PartitionStatus {
 	if u := m.Upgrade; u.UnderWay {
 		s.Upgrade = &UpgradeStatus{Keys: u.Keys, Left: u.Left}
 	}
-	if m.Replay.Revision > 0 {
-		r := ReplayStatus{Revision: m.Replay.Revision, Seq: m.Replay.Seq, Below: m.Replay.Below, Ahead: m.Replay.Ahead}
-		s.Replay = &r
+	if r := m.Replay; r.Revision > 0 {
+		s.Replay = &ReplayStatus{Revision: r.Revision, Seq: r.Seq, Below: r.Below, Ahead: r.Ahead, Keys: r.Keys}
+	}
+	if change.Revision > 0 {
+		change.Elapsed = time.Since(stageBegan).Milliseconds()
+		s.Change = &change
 	}
 	if reader != nil {
 		s.End = max(s.End, reader.End())

@@ -143,3 +143,23 @@ func TestBacklog(t *testing.T) {
 		t.Errorf("backlog %d, want %d", got, want)
 	}
 }
+
+func TestEachStageOfChangeIsTimed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g partitionStats
+		for _, step := range []struct {
+			machine partition.Status
+			want    ChangeStatus
+		}{
+			{partition.Status{Replay: partition.ReplayStatus{Revision: 2}}, ChangeStatus{2, StageBackfill, 0, 1000}},
+			{partition.Status{Replay: partition.ReplayStatus{Revision: 2, Done: 0.5}}, ChangeStatus{2, StageBackfill, 0.5, 2000}},
+			{partition.Status{Revision: 2, Sweeps: 1, Swept: 0.25}, ChangeStatus{2, StageSweep, 0.25, 1000}},
+		} {
+			g.setMachineStatus(step.machine, 0)
+			pass(time.Second)
+			if got := g.status(0, "").Change; got == nil || *got != step.want {
+				t.Errorf("got %+v, want %+v", got, step.want)
+			}
+		}
+	})
+}

@@ -12,6 +12,27 @@ components:
       required:
         - accounts
       type: object
+    ActorsChangeStatus:
+      additionalProperties: false
+      properties:
+        done:
+          format: double
+          type: number
+        elapsed:
+          format: int64
+          type: integer
+        revision:
+          format: int64
+          minimum: 0
+          type: integer
+        stage:
+          type: string
+      required:
+        - revision
+        - stage
+        - done
+        - elapsed
+      type: object
     ActorsHandOver:
       additionalProperties: false
       properties:
@@ -903,6 +924,30 @@ components:
         - at
         - cause
       type: object
+    ChangeProgress:
+      additionalProperties: false
+      properties:
+        done:
+          format: double
+          type: number
+        elapsed:
+          format: int64
+          type: integer
+        remaining:
+          format: int64
+          type: integer
+        revision:
+          format: int64
+          minimum: 0
+          type: integer
+        stage:
+          type: string
+      required:
+        - revision
+        - stage
+        - done
+        - elapsed
+      type: object
     ChangeResult:
       additionalProperties: false
       properties:
@@ -957,6 +1002,8 @@ components:
             minimum: 0
             type: integer
           type: object
+        change:
+          $ref: "#/components/schemas/ChangeProgress"
         commit:
           type: string
         destinations:
@@ -3490,6 +3537,8 @@ components:
           type: integer
         cause:
           type: string
+        change:
+          $ref: "#/components/schemas/ActorsChangeStatus"
         checkpoint:
           format: int64
           minimum: 0

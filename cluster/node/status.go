@@ -44,6 +44,7 @@ type ClusterStatus struct {
 	Latency      *Latency                       `json:"latency,omitempty"`  // of all nodes; absent without recent transitions
 	Lateness     *Latency                       `json:"lateness,omitempty"` // likewise, from a deadline to its transition
 	LastHandOver *ChangeOfHands                 `json:"lastHandOver,omitempty"`
+	Change       *ChangeProgress                `json:"change,omitempty"` // absent unless a definition change is under way
 	// Destinations has the stored ones, and then all webhooks as one without a name.
 	Destinations []destination.Status `json:"destinations,omitempty"`
 	Syncs        []syncs.Status       `json:"syncs,omitempty"` // the stored ones
@@ -262,6 +263,7 @@ func clusterStatus(name string, peers []cluster.Peer, report []*nodeReport, reco
 			s.LastHandOver = &ChangeOfHands{Partition: p, From: r.From, To: r.Owner, At: at, Cause: r.Cause}
 		}
 	}
+	s.Change = changeProgress(s.Partitions)
 	return s
 }
 

@@ -29,7 +29,7 @@ type applyFlags struct {
 	yes    bool
 	count  bool
 	asJSON bool
-	wait   time.Duration
+	wait   waitLimit
 }
 
 func newApply(term *terminal) *cobra.Command {
@@ -53,7 +53,9 @@ overwrite a concurrent change, or if an edit of holdout or goal would end a
 measurement, whose result it prints. It also asks before it deletes an entity,
 or declares one whose prefix existing users have; --yes confirms all of these.
 It returns when the revision is active on every partition and its transitions
-are stored.
+are stored. Meanwhile it shows the progress and the remaining time. Unless you
+set --wait, only time without progress counts toward that limit. To cancel a
+backfill, delete the audience or apply its active version again.
 
 A new condition knows only the retained log. apply reports those whose window
 reaches further back; see usher import. If the missing events would put users
@@ -73,6 +75,7 @@ conditions that no recent event satisfies.`,
   usher apply audiences/ --prune --json`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			flags.wait.renewed = !cmd.Flags().Changed("wait")
 			return planFiles(cmd.Context(), term, &flags, args, reportApplied)
 		},
 	}
@@ -83,7 +86,7 @@ conditions that no recent event satisfies.`,
 	f.BoolVar(&flags.count, "count", true, "preview entries and exits first; --count=false skips the preview")
 	f.BoolVar(&flags.prune, "prune", false, "delete audiences that the given files do not define")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per audience")
-	f.DurationVar(&flags.wait, "wait", time.Hour, "how long to wait until the change is active and its transitions are stored; 0 does not wait")
+	f.DurationVar(&flags.wait.Duration, "wait", time.Hour, "how long to wait until the change is active and its transitions are stored; 0 does not wait")
 	return cmd
 }
 
@@ -311,19 +314,17 @@ func printChange(term *terminal, plan *admin.Plan, counted *recorded.Forecast, a
 
 // awaitRevision waits until every partition has stored the revision's transitions.
 // If no node is running, it says so and returns.
-func awaitRevision(ctx context.Context, term *terminal, in admin.Installation, change *bus.Change, limit time.Duration) error {
+func awaitRevision(ctx context.Context, term *terminal, in admin.Installation, change *bus.Change, limit waitLimit) error {
 	revision := change.Revision
-	if limit <= 0 {
+	if limit.Duration <= 0 {
 		term.say("revision %d is stored", revision)
 		return nil
 	}
 	start := time.Now()
-	waiting, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	status, err := awaitApplied(waiting, term, in, change)
+	status, err := awaitApplied(ctx, term, in, change, limit)
 	switch {
 	case err == nil && !status.InForce(revision):
-		term.say("stopped on %s after %s; earlier edits are still being backfilled, and become active with revision %d",
+		term.say("stopped on %s after %s; any other pending edits become active with revision %d",
 			count(len(status.Partitions), "partition"), shortDuration(time.Since(start)), revision)
 		return nil
 	case err == nil:

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/server/admin"
@@ -16,8 +16,19 @@ import (
 // progressEvery is the interval of progress messages while a change is applied.
 const progressEvery = 5 * time.Second
 
+// waitLimit bounds the wait for a stored change.
+type waitLimit struct {
+	time.Duration
+	renewed bool // it starts again whenever a change makes progress
+}
+
 // awaitApplied is [node.AwaitChange] with periodic messages about what it waits for.
-func awaitApplied(ctx context.Context, term *terminal, in admin.Installation, change *bus.Change) (*node.ClusterStatus, error) {
+func awaitApplied(ctx context.Context, term *terminal, in admin.Installation, change *bus.Change, limit waitLimit) (*node.ClusterStatus, error) {
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	timeout := time.AfterFunc(limit.Duration, giveUp)
+	defer timeout.Stop()
+	done := -1.0
 	for {
 		attempt, cancel := context.WithTimeout(ctx, progressEvery)
 		status, err := in.AwaitChange(attempt, change)
@@ -31,6 +42,10 @@ func awaitApplied(ctx context.Context, term *terminal, in admin.Installation, ch
 		switch {
 		case err == nil:
 			term.say("%s%s", formatWait(status, change), formatSilentNodes(status))
+			if limit.renewed && status.Change != nil && status.Change.Done != done {
+				done = status.Change.Done
+				timeout.Reset(limit.Duration)
+			}
 		case errors.Is(err, node.ErrNoAnswer):
 			term.say("revision %d is stored, but no node responds; run `usher doctor`", change.Revision)
 		case errors.Is(err, admin.ErrUnreachable) && ctx.Err() == nil:
@@ -45,20 +60,16 @@ func formatWait(s *node.ClusterStatus, change *bus.Change) string {
 	switch active, _ := s.Reached(change); {
 	case active && !s.InForce(revision):
 		return "the audiences are stopped; storing their exits"
+	case s.Change != nil && s.Ready && s.Change.Revision < revision:
+		return "waiting for " + formatChange(s.Change)
+	case s.Change != nil && s.Ready:
+		return formatChange(s.Change)
 	case active && s.Applied()+1 < revision:
 		return fmt.Sprintf("revision %d is active; storing its transitions and those of earlier revisions", revision)
 	case active:
 		return fmt.Sprintf("revision %d is active; storing its transitions", revision)
 	}
-	done, read := backfillProgress(s, revision)
-	where := fmt.Sprintf("active on %d of %s", done, count(len(s.Partitions), "partition"))
-	if i := slices.IndexFunc(s.Partitions, func(p node.OwnedPartition) bool { return p.Replay != nil }); i >= 0 {
-		if other := s.Partitions[i].Replay.Revision; other < revision {
-			_, read = backfillProgress(s, other)
-			return fmt.Sprintf("waiting for the backfill of revision %d, %d %%; %s", other, read, where)
-		}
-		return fmt.Sprintf("backfilling, %d %%; %s", read, where)
-	}
+	where := fmt.Sprintf("active on %d of %s", activeOn(s, revision), count(len(s.Partitions), "partition"))
 	for i := range s.Partitions {
 		switch p := &s.Partitions[i]; {
 		case p.Revision >= revision:
@@ -85,19 +96,31 @@ func formatSilentNodes(s *node.ClusterStatus) string {
 	return "; no response from " + strings.Join(names, ", ")
 }
 
-// backfillProgress returns the number of partitions on which a revision is active, and the percentage of the
-// logs that its backfill has read.
-func backfillProgress(s *node.ClusterStatus, revision uint64) (done, read int) {
-	all := 0.0
+// activeOn returns the number of partitions on which a revision is active.
+func activeOn(s *node.ClusterStatus, revision uint64) (n int) {
 	for i := range s.Partitions {
-		p := &s.Partitions[i]
-		switch {
-		case p.Revision >= revision:
-			done++
-			all++
-		case p.Replay != nil && p.Replay.Below > 0:
-			all += min(1, float64(p.Replay.Seq)/float64(p.Replay.Below))
+		if s.Partitions[i].Revision >= revision {
+			n++
 		}
 	}
-	return done, int(100 * all / float64(max(1, len(s.Partitions))))
+	return n
+}
+
+func formatChange(c *node.ChangeProgress) string {
+	text := formatStage(&c.ChangeStatus)
+	if left := (time.Duration(c.Remaining) * time.Millisecond).Round(time.Second); left > 0 {
+		text += fmt.Sprintf(", about %v left", left)
+	}
+	if c.Stage == actors.StageBackfill {
+		text += "; stored users are updated next"
+	}
+	return text
+}
+
+func formatStage(c *actors.ChangeStatus) string {
+	doing := "updating stored users"
+	if c.Stage == actors.StageBackfill {
+		doing = "backfilling"
+	}
+	return fmt.Sprintf("revision %d: %s, %d %%", c.Revision, doing, int(100*c.Done))
 }

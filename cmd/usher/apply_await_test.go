@@ -1,44 +1,76 @@
 package main
 
 import (
+	"context"
+	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/server/admin"
 )
 
-func TestHowFar(t *testing.T) {
+// slowBackfill is an installation whose backfill takes a minute, unless it is stuck.
+type slowBackfill struct {
+	admin.Installation
+	began time.Time
+	stuck bool
+}
+
+func (b *slowBackfill) Status(context.Context) (*node.ClusterStatus, error) {
+	c := &node.ChangeProgress{ChangeStatus: actors.ChangeStatus{Revision: 2, Stage: actors.StageBackfill}}
+	if !b.stuck {
+		c.Done = time.Since(b.began).Minutes()
+	}
+	return &node.ClusterStatus{Ready: true, Change: c}, nil
+}
+
+func (b *slowBackfill) AwaitChange(ctx context.Context, _ *bus.Change) (*node.ClusterStatus, error) {
+	if !b.stuck && time.Since(b.began) >= time.Minute {
+		return b.Status(ctx)
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestDefaultWaitLastsWhileBackfillProgresses(t *testing.T) {
 	t.Parallel()
-	s := &node.ClusterStatus{Partitions: []node.OwnedPartition{
-		{PartitionStatus: actors.PartitionStatus{Revision: 2}},
-		{PartitionStatus: actors.PartitionStatus{Revision: 1, Replay: &actors.ReplayStatus{Seq: 50, Below: 100}}},
-		{PartitionStatus: actors.PartitionStatus{Revision: 1}},
-		{PartitionStatus: actors.PartitionStatus{Revision: 3}},
-	}}
-	if done, read := backfillProgress(s, 2); done != 2 || read != 62 {
-		t.Errorf("active on %d, %d %% read, want 2, 62", done, read)
+	for _, c := range []struct{ renewed, stuck, timesOut bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			in := &slowBackfill{began: time.Now(), stuck: c.stuck}
+			err := awaitRevision(t.Context(), &terminal{err: io.Discard}, in, &bus.Change{Revision: 2}, waitLimit{10 * time.Second, c.renewed})
+			if (err != nil) != c.timesOut {
+				t.Errorf("got error %v, want %+v", err, c)
+			}
+		})
 	}
 }
 
 func TestFormatWait(t *testing.T) {
 	t.Parallel()
-	reading := &actors.ReplayStatus{Revision: 2, Seq: 50, Below: 100}
+	reading := &actors.ChangeStatus{Revision: 2, Stage: actors.StageBackfill, Done: 0.5}
 	for _, c := range []struct {
 		status actors.PartitionStatus
 		change bus.Change
 		want   string
 	}{
-		{actors.PartitionStatus{Revision: 1, Replay: reading}, bus.Change{Revision: 2}, "backfilling, 50 %"},
-		{actors.PartitionStatus{Revision: 1, Replay: reading}, bus.Change{Revision: 3}, "waiting for the backfill of revision 2, 50 %"},
+		{actors.PartitionStatus{Revision: 1, Change: reading}, bus.Change{Revision: 2}, "revision 2: backfilling, 50 %, about 1m30s left"},
+		{actors.PartitionStatus{Revision: 1, Change: reading}, bus.Change{Revision: 3}, "waiting for revision 2: backfilling, 50 %"},
 		{actors.PartitionStatus{Revision: 2, Applying: 2, State: "serving"}, bus.Change{Revision: 3}, "waiting for the transitions of revision 2"},
 		{actors.PartitionStatus{State: "unowned"}, bus.Change{Revision: 3}, "waiting for partition 0, which is unowned"},
 		{actors.PartitionStatus{Revision: 3, Applying: 2}, bus.Change{Revision: 3}, "revision 3 is active; storing its transitions and those of earlier"},
 		{actors.PartitionStatus{Revision: 1, Stopped: 4, Stopping: true}, bus.Change{Revision: 4, Ahead: true}, "the audiences are stopped"},
-		{actors.PartitionStatus{Revision: 1, Stopped: 4, Replay: &actors.ReplayStatus{Revision: 4}}, bus.Change{Revision: 2}, "backfilling"},
+		{actors.PartitionStatus{Revision: 1, Stopped: 4, Change: &actors.ChangeStatus{Revision: 4, Stage: actors.StageBackfill}}, bus.Change{Revision: 2}, "revision 4: backfilling"},
 	} {
 		s := &node.ClusterStatus{Partitions: []node.OwnedPartition{{PartitionStatus: c.status}}}
+		if c.status.Change != nil {
+			s.Ready = true
+			s.Change = &node.ChangeProgress{ChangeStatus: *c.status.Change, Remaining: 90_200}
+		}
 		if _, applied := s.Reached(&c.change); applied || !strings.HasPrefix(formatWait(s, &c.change), c.want) {
 			t.Errorf("revision %d: applied %t, %q; want %q", c.change.Revision, applied, formatWait(s, &c.change), c.want)
 		}

@@ -23,12 +23,13 @@ there are members, and on a terminal also if imported events would be lost.
 
 Give other definitions as attribute:NAME, entity:NAME or cap:NAME, and a
 resource as KIND/NAME. Deleting an entity also asks, because its keys lose their
-state.`,
+state. Unless you set --wait, only time without progress counts toward it.`,
 		Example: `  usher delete high-intent
   usher delete spring-sale summer-sale --yes --json
   usher delete destination/reminder`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			flags.wait.renewed = !cmd.Flags().Changed("wait")
 			return flags.withInstallation(cmd.Context(), term, func(in admin.Installation) error { return deleteNamed(cmd.Context(), term, in, &flags, args) })
 		},
 	}
@@ -36,7 +37,7 @@ state.`,
 	f := cmd.Flags()
 	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per audience")
-	f.DurationVar(&flags.wait, "wait", 10*time.Second, "how long to wait for the change to become active; 0 does not wait")
+	f.DurationVar(&flags.wait.Duration, "wait", 10*time.Second, "how long to wait for the change to become active; 0 does not wait")
 	return cmd
 }
 

@@ -64,7 +64,7 @@ func placeholders(ctx context.Context, term *terminal, svc *control.Service, fla
 		}
 		if change.Empty() {
 			term.say("the list is unchanged")
-		} else if err := awaitRevision(ctx, term, admin.NewDirect(svc, cliActor()), &change, flags.wait); err != nil {
+		} else if err := awaitRevision(ctx, term, admin.NewDirect(svc, cliActor()), &change, waitLimit{Duration: flags.wait}); err != nil {
 			return err
 		}
 	}

@@ -92,6 +92,9 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 	for _, kind := range slices.Sorted(maps.Keys(s.Alarms)) {
 		term.print("ALARM %s: %d (see docs/operations.md#%[1]s and the nodes' logs)", kind, s.Alarms[kind])
 	}
+	if s.Change != nil {
+		term.print("%s", formatChange(s.Change))
+	}
 	printStuck(term, s)
 	term.print("")
 	width := nameWidth(s)
@@ -117,12 +120,8 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 		if p.Stopped > 0 {
 			term.print("%9s the pauses and deletions of revision %d are active", "", p.Stopped)
 		}
-		if r := p.Replay; r != nil {
-			what := "backfilling"
-			if r.Ahead {
-				what = "preparing the backfill of"
-			}
-			term.print("%9s %s revision %d: message %d of %d, done for %.0f %% of the users", "", what, r.Revision, r.Seq, r.Below, 100*r.Keys)
+		if p.Change != nil {
+			term.print("%9s %s", "", formatStage(p.Change))
 		}
 	}
 }

@@ -86,7 +86,8 @@ func TestPrintReplay(t *testing.T) {
 	p := ownedBy("a")
 	p.Replay = &actors.ReplayStatus{Revision: 4, Seq: 300, Below: 900, Keys: 0.25}
 	s := &node.ClusterStatus{Members: []node.MemberStatus{wellMember("a")}, Partitions: []node.OwnedPartition{p}}
-	const want = "backfilling revision 4: message 300 of 900, done for 25 % of the users"
+	s.Change = &node.ChangeProgress{ChangeStatus: actors.ChangeStatus{Revision: 4, Stage: actors.StageBackfill, Done: 0.25}, Remaining: 60_000}
+	const want = "revision 4: backfilling, 25 %, about 1m0s left"
 	if text := printed(s); !strings.Contains(text, want) {
 		t.Errorf("no %q in\n%s", want, text)
 	}

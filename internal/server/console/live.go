@@ -319,6 +319,8 @@ type figures struct {
 	// PeopleSince is when the count of People last restarted, in Unix milliseconds, if that
 	// was less than 5 minutes ago. A partition's new owner counts from 0.
 	PeopleSince int64 `json:"peopleSince,omitempty"`
+
+	Change *node.ChangeProgress `json:"change,omitempty"`
 }
 
 // peopleWindow is the period that a node's count of active users covers.
@@ -328,6 +330,7 @@ func figuresOf(s *node.ClusterStatus, now time.Time, recent time.Duration) figur
 	f := figures{
 		At: now.UnixMilli(), Recent: recent.Milliseconds(), People: s.Total.Present, Waiting: s.Total.Lag,
 		Latency: s.Latency, Ready: s.Ready, Nodes: len(s.Members), Rejected: s.Total.Rejected, Seen: s.Total.Messages,
+		Change: s.Change,
 	}
 	if h := s.LastHandOver; h != nil && now.Sub(time.UnixMilli(h.At)) < peopleWindow {
 		f.PeopleSince = h.At

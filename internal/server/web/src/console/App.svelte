@@ -1,5 +1,6 @@
 <script lang="ts">
   import Audience from './Audience.svelte'
+  import ChangeProgress from './ChangeProgress.svelte'
   import Events from './Events.svelte'
   import { search } from './find/search.svelte'
   import Installation from './Installation.svelte'
@@ -85,6 +86,8 @@
   <p class="alert" role="status">Disconnected since {clock(live.lost)}. Reconnecting.</p>
 {:else if live.trouble}
   <p class="alert" role="status">The cluster is not responding: {live.trouble}</p>
+{:else if live.figures?.change}
+  <ChangeProgress change={live.figures.change} />
 {/if}
 <main class:stale={live.lost !== undefined}>
   {#if route.view === 'people'}

@@ -94,6 +94,7 @@ export interface Figures {
   alarms: number
   rejected: number
   seen: number
+  change?: Schemas['ChangeProgress']
 }
 
 export interface Happening {

@@ -1504,6 +1504,15 @@ export interface components {
             accounts: components["schemas"]["AuthAccount"][];
             next?: string;
         };
+        ActorsChangeStatus: {
+            /** Format: double */
+            done: number;
+            /** Format: int64 */
+            elapsed: number;
+            /** Format: int64 */
+            revision: number;
+            stage: string;
+        };
         ActorsHandOver: {
             /** Format: int64 */
             at: number;
@@ -1904,6 +1913,17 @@ export interface components {
             partition: number;
             to: string;
         };
+        ChangeProgress: {
+            /** Format: double */
+            done: number;
+            /** Format: int64 */
+            elapsed: number;
+            /** Format: int64 */
+            remaining?: number;
+            /** Format: int64 */
+            revision: number;
+            stage: string;
+        };
         ChangeResult: {
             /** @description Every partition has activated the revision. False unless wait was requested. */
             active: boolean;
@@ -1928,6 +1948,7 @@ export interface components {
             alarms: {
                 [key: string]: number;
             };
+            change?: components["schemas"]["ChangeProgress"];
             commit?: string;
             destinations?: components["schemas"]["DestinationStatus"][];
             /** Format: int64 */
@@ -3266,6 +3287,7 @@ export interface components {
             /** Format: int64 */
             applying?: number;
             cause: string;
+            change?: components["schemas"]["ActorsChangeStatus"];
             /** Format: int64 */
             checkpoint: number;
             /** Format: int64 */

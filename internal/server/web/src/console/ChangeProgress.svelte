@@ -1,0 +1,46 @@
+<script lang="ts">
+  import type { Schemas } from './api'
+  import { roughly } from './words'
+
+  const { change }: { change: Schemas['ChangeProgress'] } = $props()
+
+  /** A shorter stage, in milliseconds, is not worth moving the page for. */
+  const shownAfter = 2000
+  const backfilling = $derived(change.stage === 'backfill')
+</script>
+
+{#if change.elapsed >= shownAfter}
+  <p>
+    <label for="change-progress">
+      {backfilling ? 'Reading past events' : 'Updating users'} for revision {change.revision}
+    </label>
+    <progress id="change-progress" value={change.done}></progress>
+    <span>
+      {Math.floor(100 * change.done)}%{#if change.remaining}, about {roughly(Math.max(change.remaining, 1000))} left{/if}
+    </span>
+    {#if backfilling}
+      <span class="hint">To cancel, delete the audience or restore its active version.</span>
+    {/if}
+  </p>
+{/if}
+
+<style>
+  p {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: center;
+    gap: 4px 12px;
+    border-bottom: 1px solid var(--line);
+    padding: 8px 20px;
+    background: var(--card);
+  }
+  label {
+    font-weight: 560;
+  }
+  progress {
+    accent-color: var(--in-fill);
+  }
+  .hint {
+    color: var(--ink-2);
+  }
+</style>

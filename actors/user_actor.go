@@ -107,7 +107,7 @@ func (a *userActor) Receive(ctx actor.Context) {
 			ctx.Respond(a.profile(m.now, m.profile.public))
 			return
 		}
-		in := inspection(a.state.View(), m)
+		in := inspection(a.state.ViewAt(m.now), m)
 		if len(a.state.Rules().Attributes()) > 0 {
 			in.Profile = &a.profile(m.now, false).Attributes
 		}

@@ -237,6 +237,8 @@ type sessionIndex struct {
 	texts  []condIndex                    // of the id and of the entry
 	steps  [sessionIdle + 1][]sessionStep // by point
 	points [sessionIdle + 1][]int64       // the distinct points
+
+	hasValue bool // a session property is the source of a value
 }
 
 // sessionStep is a condition and a value of its property at which its result flips.
@@ -253,6 +255,7 @@ func newSessionIndex(conds []condition) *sessionIndex {
 			continue
 		}
 		ix.all = append(ix.all, condIndex(i))
+		ix.hasValue = ix.hasValue || conds[i].value != nil
 		if l.property >= sessionIDProperty {
 			ix.texts = append(ix.texts, condIndex(i))
 		}

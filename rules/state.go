@@ -110,12 +110,17 @@ func searchLifecycle(rs []lifecycleRecord, d decisionIndex) (int, bool) {
 	return slices.BinarySearchFunc(rs, d, func(r lifecycleRecord, d decisionIndex) int { return cmp.Compare(r.decision, d) })
 }
 
-// Deadline returns the next instant at which time alone may change the state: the end of the open session, or
-// a record's deadline. now is the time of the last input.
+// Deadline returns the next instant at which time alone may change the state: a record's deadline, or the end of
+// the open session if anything depends on it. now is the time of the last input.
 func (s *State) Deadline(rs *RuleSet, idle audience.Millis, now int64) int64 {
 	next := membership.Never
 	if v := s.open(idle, now); v != nil {
-		next = min(later(v.last, idle), rs.sessionIndex.deadline(v, now))
+		end := later(v.last, idle)
+		if point := rs.sessionIndex.deadline(v, now); point < end {
+			next = point
+		} else if s.dependsOnSessionEnd(rs) {
+			next = end
+		}
 	}
 	for i := range s.records {
 		next = min(next, s.records[i].next)
@@ -124,6 +129,26 @@ func (s *State) Deadline(rs *RuleSet, idle audience.Millis, now int64) int64 {
 		next = min(next, s.members[i].wake)
 	}
 	return next
+}
+
+// dependsOnSessionEnd reports whether an evaluation at the end of the open session could change a record or a
+// value. The session itself needs none: whether it is open follows from its last activity.
+func (s *State) dependsOnSessionEnd(rs *RuleSet) bool {
+	for i := range s.records {
+		rec := &s.records[i]
+		cond := &rs.conds[rec.cond]
+		if cond.scoped && (cond.value != nil || rec.holds != cond.emptyResult || rec.next != membership.Never) {
+			return true
+		}
+	}
+	for i := range s.members {
+		rec := &s.members[i]
+		exits := rec.member && rs.decisions[rec.decision].exitsWithSession()
+		if exits || rec.waitCause != OwnWait { // the wait may end with the session: see Evaluator.barred
+			return true
+		}
+	}
+	return rs.sessionIndex.hasValue
 }
 
 // FreeSince returns the time from which no audience needs the key: the end of its last cooldown or window of

@@ -303,6 +303,14 @@ func (s *State) LatestVisit() string {
 	return ""
 }
 
+// SessionEnd returns when the latest session ends or has ended, or 0 before the first.
+func (s *State) SessionEnd(idle audience.Millis) int64 {
+	if n := len(s.sessions); n > 0 {
+		return later(s.sessions[n-1].last, idle)
+	}
+	return 0
+}
+
 // SessionID returns the id of the open session, empty if none is open.
 func (e *Evaluator) SessionID() string {
 	if v := e.openSession(); v != nil {

@@ -158,6 +158,7 @@ func TestEnrollmentOutlivesExpiry(t *testing.T) {
 	r.send(`{"anonymousId":"held4","event":"Viewed"}`)
 	r.send(`{"anonymousId":"held4","event":"Bought","properties":{"total":5}}`)
 	want, heard := r.enrollment("held4"), r.now
+	r.step("held4", rules.Input{Kind: rules.TickInput}) // does not renew the retention
 	for s := r.sessions["held4"]; s.Next() != membership.Never; s = r.sessions["held4"] {
 		r.now = s.Next() - 1
 		r.step("held4", rules.Input{Kind: rules.TickInput})

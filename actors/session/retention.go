@@ -27,7 +27,16 @@ func (s *Session) silentSince() int64 {
 	if s.next != membership.Never {
 		return membership.Never
 	}
-	return max(s.lastMessageAt, s.state.FreeSince(s.set), s.listedUntil()-int64(s.retention))
+	return max(s.lastMessageAt, s.state.FreeSince(s.set), s.keptUntil()-int64(s.retention))
+}
+
+// keptUntil returns the instant before which the state does not expire, however short its retention: it outlives
+// its session and its listed entities.
+func (s *Session) keptUntil() int64 {
+	if s.retention == 0 {
+		return s.listedUntil()
+	}
+	return max(s.listedUntil(), s.state.SessionEnd(s.idle))
 }
 
 // expireIfSilent resets the state if its retention has ended (see [Session.Silent]).
@@ -76,7 +85,7 @@ func (s *Session) withExpiry(next int64) int64 {
 	if free == membership.Never {
 		return next
 	}
-	return max(max(s.lastMessageAt, free)+int64(s.retention), s.listedUntil(), s.at+1)
+	return max(max(s.lastMessageAt, free)+int64(s.retention), s.keptUntil(), s.at+1)
 }
 
 // An anonymous visitor expires at an instant that follows from their state and the rule set.

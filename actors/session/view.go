@@ -70,8 +70,15 @@ type ConditionCount struct {
 }
 
 // View returns the user's state as of the last applied input.
-func (s *Session) View() View {
-	seen := rules.Inspect(&s.state, s.key, s.set, s.idle, s.at)
+func (s *Session) View() View { return s.ViewAt(s.at) }
+
+// ViewAt is like [Session.View], but closes a session that has ended by now without needing a deadline.
+func (s *Session) ViewAt(now int64) View {
+	at := s.at
+	if end := s.state.SessionEnd(s.idle); end <= now && end < s.next {
+		at = max(at, end)
+	}
+	seen := rules.Inspect(&s.state, s.key, s.set, s.idle, at)
 	links, since := s.Links()
 	v := View{
 		Key:         s.key,

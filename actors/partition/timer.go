@@ -28,7 +28,7 @@ type timers struct {
 // within the budget. The tick carries the message's sequence minus one, so that it precedes the message's own
 // input.
 func (tm *timers) fireDue(f *flight) {
-	for range tm.m.log.deadlineBudget() {
+	for range tm.budget() {
 		key, ok := tm.due(f.at.logTime)
 		if !ok {
 			return
@@ -36,6 +36,16 @@ func (tm *timers) fireDue(f *flight) {
 		in := rules.Input{Kind: rules.TickInput, At: f.at.logTime, Seq: f.at.seq - 1}
 		tm.m.cache.deliver(key, in, f)
 	}
+}
+
+// deadlineWorkMax is the number of unfinished loads, transitions and evictions up to which a message fires
+// deadlines. A live event queues behind that work, so a burst of deadlines is spread over many ticks.
+const deadlineWorkMax = 64
+
+// budget returns how many deadlines the current message may fire.
+func (tm *timers) budget() int {
+	spare := deadlineWorkMax - tm.m.cache.loading - tm.m.cache.evicting - tm.m.publisher.unacked
+	return min(max(spare, deadlinesMin), tm.m.log.deadlineBudget())
 }
 
 // tickTimeout is the time, in milliseconds, after which a tick that has not come back through the log is

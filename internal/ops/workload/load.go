@@ -51,6 +51,14 @@ type visitor struct {
 	id      string
 }
 
+func newVisitor(id string) visitor {
+	token, err := subject.Encode(id)
+	if err != nil {
+		panic(err)
+	}
+	return visitor{subject: subject.Events(token), id: id}
+}
+
 var (
 	brands = []string{
 		"samsung", "apple", "xiaomi", "huawei", "bosch", "lenovo", "lucente", "hp", "artel", "casio",
@@ -67,12 +75,7 @@ var (
 func NewLoad(seed uint64, users int) *Load {
 	l := &Load{random: rand.New(rand.NewPCG(seed, 0)), users: make([]visitor, users)}
 	for i := range l.users {
-		id := fmt.Sprintf("visitor-%06d", i)
-		token, err := subject.Encode(id)
-		if err != nil {
-			panic(err)
-		}
-		l.users[i] = visitor{subject: subject.Events(token), id: id}
+		l.users[i] = newVisitor(fmt.Sprintf("visitor-%06d", i))
 	}
 	l.there = l.users
 	return l
@@ -94,15 +97,25 @@ func (l *Load) Draw(count int) []Event {
 }
 
 // Next returns the next event.
-func (l *Load) Next() Event {
+func (l *Load) Next() Event { return l.eventOf(l.there[l.random.IntN(len(l.there))], true) }
+
+// Visits returns the interleaved events of one visit by each user. A visit begins with a product view.
+func (l *Load) Visits(userIDs []string, length int) []Event {
+	events := make([]Event, length*len(userIDs))
+	for i := range events {
+		events[i] = l.eventOf(newVisitor(userIDs[i%len(userIDs)]), i >= len(userIDs))
+	}
+	return events
+}
+
+func (l *Load) eventOf(u visitor, mayBuy bool) Event {
 	l.n++
 	messageID := idPrefix + strconv.Itoa(l.n)
-	u := &l.there[l.random.IntN(len(l.there))]
 	name, amount := "Product Viewed", "price"
 	switch p := l.random.IntN(1000); {
-	case p < 15:
+	case mayBuy && p < 15:
 		name, amount = "Order Completed", "revenue"
-	case p < 55:
+	case mayBuy && p < 55:
 		name = "Product Added"
 	}
 	price := 10 * (1 + l.random.ExpFloat64()*20)

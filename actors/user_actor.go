@@ -152,6 +152,7 @@ func (a *userActor) step(in rules.Input) {
 	}
 	result := a.shared.stepped.next()
 	*result = partition.Stepped{Key: a.state.Key(), Skipped: out.Skipped, Transitions: out.Transitions, Transfers: out.Transfers, Left: out.Left, Next: out.Next, Erase: out.Erase}
+	result.Extent = a.state.Extent(&in)
 	if err != nil {
 		if !errors.As(err, &result.Rejection) {
 			panic(fmt.Sprintf("step of %q: %v is not a rejection", a.state.Key(), err))

@@ -36,7 +36,8 @@ type Manifest struct {
 	// Interim is set if the revision only activates a pause or deletion ahead of pending edits.
 	Interim *Interim `json:"interim,omitempty"`
 
-	storedAt int64 // when it was stored, Unix milliseconds
+	storedAt int64              // when it was stored, Unix milliseconds
+	sessions rules.OpenSessions // at that time
 }
 
 // StoredAt returns when the revision was stored, by the servers' clock.
@@ -73,6 +74,8 @@ type manifestRecord struct {
 	Parts []string `json:"parts,omitempty"`
 	// Then is the record of the next revision, if this is an interim one.
 	Then json.RawMessage `json:"then,omitempty"`
+	// Sessions bounds the revision's backfill.
+	Sessions rules.OpenSessions `json:"sessions,omitzero"`
 }
 
 // partMax is how many audiences one record lists.
@@ -184,6 +187,7 @@ func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) e
 // publish stores the documents, and then the manifest if its revision number is free. It reports whether it
 // was, in which case the plan's revision is active.
 func (d *Definitions) publish(ctx context.Context, from headState, planned *plan) (bool, error) {
+	planned.next.sessions = d.conn.OpenSessions(ctx)
 	content := make(map[string][]byte, len(planned.docs))
 	record, data, err := planned.encode(content, nil)
 	if err == nil && planned.interim != nil {
@@ -209,7 +213,7 @@ func (d *Definitions) publish(ctx context.Context, from headState, planned *plan
 
 // encode returns the plan's record and its JSON, and adds the records that it refers to to content.
 func (p *plan) encode(content map[string][]byte, then []byte) (*manifestRecord, []byte, error) {
-	record := &manifestRecord{Manifest: p.next, Then: then}
+	record := &manifestRecord{Manifest: p.next, Then: then, Sessions: p.next.sessions}
 	for digest, doc := range p.docs {
 		content[docKey+digest] = doc.Canonical()
 	}
@@ -327,7 +331,7 @@ func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, 
 	if _, err := placeholdersOf(r.PlaceholderIDs); err != nil {
 		return Manifest{}, fmt.Errorf("revision %d: %w", revision, err)
 	}
-	r.storedAt = m.Time.UnixMilli()
+	r.storedAt, r.sessions = m.Time.UnixMilli(), r.Sessions
 	return r.Manifest, nil
 }
 

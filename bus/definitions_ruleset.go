@@ -248,7 +248,7 @@ func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRe
 		if err != nil {
 			return err
 		}
-		in = partition.RuleSetRead{Rules: set, Defined: m.storedAt, Fixed: m.fixesReach()}
+		in = partition.RuleSetRead{Rules: set, Defined: m.storedAt, Fixed: m.fixesReach(), Sessions: m.sessions}
 		if m.Interim != nil {
 			in.Pending = m.Interim.Pending
 		}

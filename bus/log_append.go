@@ -56,6 +56,7 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 			return
 		}
 		r.Defined, r.Fixed = manifest.storedAt, manifest.fixesReach()
+		r.Sessions = manifest.sessions.In(p, b.inst.Partitions)
 		m := &nats.Msg{Subject: subject.Log(p, subject.KindRules), Data: partition.EncodeAppendRules(r, manifest.Digest)}
 		b.store(&b.limiters.appends, m, func(outcome partition.Outcome, _ uint64) {
 			done(partition.RulesAppended{Revision: r.Revision, Outcome: outcome})

@@ -32,6 +32,8 @@ type checkpointRecord struct {
 	Nobody     map[uint64]int64  `json:"nobody,omitempty"` // ingestion time, by hash
 	Dropped    uint64            `json:"dropped,omitempty"`
 	Beyond     partition.Served  `json:"beyond,omitzero"`
+
+	Sessions partition.LongSessions `json:"sessions,omitzero"`
 }
 
 type erasingRecord struct {
@@ -50,6 +52,7 @@ type transitionRecord struct {
 func encodeCheckpoint(c *partition.Checkpoint) ([]byte, error) {
 	r := checkpointRecord{Format: checkpointFormat, Seq: c.Seq, Time: c.Time, LogTime: c.LogTime, Revision: c.Revision, Evaluation: c.Evaluation, Uncompared: c.Uncompared, Losses: c.Losses, Dropped: c.Dropped}
 	r.Beyond = c.Beyond
+	r.Sessions = c.Sessions
 	if t := c.Transition; t.Sequence != 0 {
 		r.Transition = &transitionRecord{
 			Sequence: t.Sequence, Audience: t.Register.Audience, Key: t.Register.Key, Shadow: t.Register.Shadow,
@@ -84,6 +87,7 @@ func decodeCheckpoint(data []byte) (*partition.Checkpoint, error) {
 	}
 	c := &partition.Checkpoint{Seq: r.Seq, Time: r.Time, LogTime: r.LogTime, Revision: r.Revision, Evaluation: r.Evaluation, Uncompared: r.Uncompared, Losses: r.Losses, Dropped: r.Dropped}
 	c.Beyond = r.Beyond
+	c.Sessions = r.Sessions
 	if t := r.Transition; t != nil {
 		pos, err := membership.ParsePosition(t.Position)
 		if err != nil {

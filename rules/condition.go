@@ -125,6 +125,8 @@ type spans struct {
 	// window is the age beyond which an event cannot matter, so that a backfill need not read it. It is 0 if
 	// there is none.
 	window audience.Millis
+	// openSession is set if no event before the start of the open session matters.
+	openSession bool
 	// retention is how long after an event a window can count it, and so keeps an anonymous
 	// visitor from expiring. Session and lifetime windows add nothing.
 	retention audience.Millis

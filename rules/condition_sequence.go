@@ -337,7 +337,8 @@ func (l *sequenceLeaf) spans() spans {
 	switch {
 	case l.lifetime:
 		s.lookback = Everything
-	case l.lasts == 0: // true until a session ends
+	case l.lasts == 0: // true until a session ends, which for a completion outside any session can take any time
+		s.openSession = l.session
 	case l.session:
 		s.session = l.wait() + l.lasts
 	default:

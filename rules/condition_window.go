@@ -73,7 +73,7 @@ func (w *window) spans() spans {
 	}
 	switch {
 	case w.session:
-		return spans{window: audience.Millis(w.last)}
+		return spans{window: audience.Millis(w.last), openSession: true}
 	case w.period == audience.PeriodDay:
 		return period(1)
 	case w.period == audience.PeriodWeek:

@@ -15,6 +15,8 @@ type Reach struct {
 	// Fixed is set for definitions that evaluation 18 or later stored. Their reach does not depend on when the
 	// change is logged, and ends where their conditions' windows do: see [Replay.Limit].
 	Fixed bool
+	// Sessions bounds the conditions on the open session, if Fixed is set.
+	Sessions OpenSessions
 }
 
 // marginMax is the longest [Margin].
@@ -49,22 +51,33 @@ const clockSkewMax audience.Millis = 5 * 60 * 1000
 // A trait or a context value can be of any age. So can the start of a held condition, which reasons report and
 // edits inherit.
 func (r *Replay) extendWindow(c *condition, span audience.Millis) {
-	if c.spans.window > 0 && !c.dependsOnTraits() {
+	if bounded := c.spans.window > 0 || c.spans.openSession; bounded && !c.dependsOnTraits() {
+		r.readsOpenSession = r.readsOpenSession || c.spans.window == 0
 		span = min(span, c.spans.window+clockSkewMax)
 	}
 	r.window = max(r.window, span)
 }
 
 // Limit returns the length to which a key's spans are cut, because no new condition can count its earlier messages.
-func (r *Replay) Limit(reach Reach, _ membership.UserKey) audience.Millis {
-	if !reach.Fixed {
+func (r *Replay) Limit(reach Reach, key membership.UserKey) audience.Millis {
+	return r.limit(reach, reach.Sessions.of(key))
+}
+
+// limit is Limit for a key whose open session began after an instant.
+func (r *Replay) limit(reach Reach, sessionSince int64) audience.Millis {
+	switch {
+	case !reach.Fixed:
 		return r.Spans[0]
+	case r.readsOpenSession:
+		return min(max(r.window, audience.Millis(reach.Until-sessionSince)), r.Spans[0])
 	}
 	return r.window
 }
 
 // Before returns the last instant of the log that the replay does not read.
-func (r *Replay) Before(reach Reach) int64 { return reach.Before(r.Limit(reach, "")) }
+func (r *Replay) Before(reach Reach) int64 {
+	return reach.Before(r.limit(reach, reach.Sessions.Oldest))
+}
 
 // Reads reports whether the replay needs a key's message of an ingestion time.
 func (r *Replay) Reads(reach Reach, key membership.UserKey, at int64) bool {

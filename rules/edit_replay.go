@@ -23,8 +23,10 @@ type Replay struct {
 	context   []replayTarget
 	decisions []replayTarget // held conditions, by decision
 	sessions  replayTarget   // the span whose sessions a new sequence needs
-	// window is the age beyond which no new condition counts an event. It is at most Spans[0].
-	window audience.Millis
+	// window is the age beyond which no new condition counts an event, except in the open session if
+	// readsOpenSession is set. It is at most Spans[0].
+	window           audience.Millis
+	readsOpenSession bool
 	// readsTraits is set if a trait update can affect a new condition.
 	readsTraits bool
 	// readsEveryEvent is set if an event that no new condition selects can affect one.

@@ -329,6 +329,7 @@ func (uc *userCache) onStepped(in *Stepped) {
 		if in.Left != nil && e.phase != rebuilding {
 			uc.m.log.rejectStepped(e, d.f, in.Left)
 		}
+		uc.m.checkpoints.sessions.Note(e.key, &in.Extent, uc.m.cfg.Partitions)
 		uc.m.merger.enqueue(e, d.f, in.Transfers)
 		for i := range in.Transitions {
 			uc.m.publisher.publish(e, d.f, &in.Transitions[i])

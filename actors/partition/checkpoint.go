@@ -16,6 +16,8 @@ type checkpointer struct {
 	stored  Checkpoint // last one known to be stored
 	written Checkpoint // last one sent, which may or may not be stored
 
+	sessions LongSessions // of all steps so far
+
 	dirty   []*entry // stepped since the last round began
 	evicted *entry   // placeholder in dirty for dropped entries
 
@@ -33,7 +35,12 @@ func (cp *checkpointer) start() {
 	cp.m.emit(ReadCheckpoint{})
 }
 
-func (cp *checkpointer) restore(c Checkpoint) { cp.stored = c }
+func (cp *checkpointer) restore(c Checkpoint) {
+	cp.stored, cp.sessions = c, c.Sessions.at(c.LogTime)
+	if c.Evaluation != cp.m.cfg.Evaluation {
+		cp.sessions.Upgraded = c.LogTime
+	}
+}
 
 // round is one checkpoint in progress.
 type round struct {
@@ -138,7 +145,7 @@ func (cp *checkpointer) recordAt(at logPos) Checkpoint {
 		Seq: at.seq, Time: at.timestamp, LogTime: at.logTime, Revision: at.revision, Taken: at.accepted.set(),
 		Evaluation: at.evaluation, Uncompared: cp.m.reconciler.uncompared,
 		Transition: cp.m.publisher.last, Losses: cp.m.publisher.losses,
-		Nobody: cp.m.eraser.unlisted, Dropped: cp.m.eraser.dropped.from(at.seq),
+		Nobody: cp.m.eraser.unlisted, Dropped: cp.m.eraser.dropped.from(at.seq), Sessions: cp.sessions.at(at.logTime),
 	}
 }
 
@@ -178,6 +185,7 @@ func (cp *checkpointer) pump() {
 		cp.endRound()
 		return
 	}
+	cp.sessions = cp.sessions.at(r.at.logTime)
 	r.saving, r.record = true, cp.recordAt(r.at)
 	r.record.Beyond = r.beyond
 	cp.m.eraser.addTo(&r.record, r.at)

@@ -41,6 +41,9 @@ type Checkpoint struct {
 	// Erasing lists the erasures in progress, all at or before Seq. The next owner finishes them.
 	Erasing []Erase
 
+	// Sessions covers the steps up to Seq and Beyond, and possibly later ones.
+	Sessions LongSessions
+
 	// Beyond is zero unless the next message is a change whose sweep is unfinished.
 	Beyond Served
 }

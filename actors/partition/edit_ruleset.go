@@ -73,7 +73,9 @@ func (rs *ruleSetCache) needFor(e *entry, revision uint64) *rules.RuleSet {
 func (rs *ruleSetCache) add(in RuleSetRead) []*entry {
 	rev := in.Rules.Revision()
 	rs.byRevision[rev] = in.Rules
-	rs.reaches[rev] = rules.Reach{Until: in.Defined, Keep: rs.m.cfg.Keep, Fixed: in.Fixed}
+	rs.reaches[rev] = rules.Reach{
+		Until: in.Defined, Keep: rs.m.cfg.Keep, Fixed: in.Fixed, Sessions: in.Sessions.In(rs.m.cfg.Partition, rs.m.cfg.Partitions),
+	}
 	if in.Pending > 0 {
 		rs.pending[rev] = in.Pending
 	}

@@ -154,10 +154,11 @@ type Place struct {
 type AppendRules struct {
 	Together bool
 	Revision uint64
-	Keep     audience.Millis // 0: forever
-	Defined  int64           // when the definitions were stored, Unix milliseconds; set by the driver
-	Skips    uint64          // how many revisions directly before it the logs skip (rule 27)
-	Fixed    bool            // see [rules.Reach]; set by the driver
+	Keep     audience.Millis    // 0: forever
+	Defined  int64              // when the definitions were stored, Unix milliseconds; set by the driver
+	Skips    uint64             // how many revisions directly before it the logs skip (rule 27)
+	Fixed    bool               // see [rules.Reach]; set by the driver
+	Sessions rules.OpenSessions // likewise
 }
 
 // ReadRange asks for one batch of the log's messages between After and Below, both exclusive, in order:

@@ -47,9 +47,10 @@ type TransitionChecked struct {
 
 // RuleSetRead answers [ReadRuleSet].
 type RuleSetRead struct {
-	Rules   *rules.RuleSet
-	Defined int64 // when the definitions were stored, Unix milliseconds
-	Fixed   bool  // see [rules.Reach]
+	Rules    *rules.RuleSet
+	Defined  int64              // when the definitions were stored, Unix milliseconds
+	Fixed    bool               // see [rules.Reach]
+	Sessions rules.OpenSessions // of all partitions
 	// Pending is set for an interim revision (rule 27): the oldest revision whose edits it lacks.
 	Pending uint64
 	// Successor is the only field of the response to a request for it.
@@ -138,6 +139,7 @@ type Stepped struct {
 	Rejection   *membership.Rejection
 	Left        *membership.Rejection
 	Erase       bool // the key is an entity whose owner was erased
+	Extent      rules.Extent
 }
 
 // Activated answers [Activate]. If Err is set, the state was undecodable and no actor was started.

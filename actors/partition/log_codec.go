@@ -29,12 +29,13 @@ func EncodeTick(t AppendTick) []byte {
 
 // rulesBody is the payload of a rules message.
 type rulesBody struct {
-	Revision uint64          `json:"revision"`
-	Digest   string          `json:"digest,omitempty"`
-	Keep     audience.Millis `json:"keep,omitempty"`
-	Defined  int64           `json:"defined,omitempty"`
-	Skips    uint64          `json:"skips,omitempty"`
-	Fixed    bool            `json:"fixed,omitempty"`
+	Revision uint64             `json:"revision"`
+	Digest   string             `json:"digest,omitempty"`
+	Keep     audience.Millis    `json:"keep,omitempty"`
+	Defined  int64              `json:"defined,omitempty"`
+	Skips    uint64             `json:"skips,omitempty"`
+	Fixed    bool               `json:"fixed,omitempty"`
+	Sessions rules.OpenSessions `json:"sessions,omitzero"`
 }
 
 // EncodeRules writes the payload of a rules message: the revision, and the
@@ -45,7 +46,7 @@ func EncodeRules(revision uint64, digest string) []byte {
 
 // EncodeAppendRules is [EncodeRules] with the log's retention and the time when the definitions were stored.
 func EncodeAppendRules(r AppendRules, digest string) []byte {
-	b, _ := json.Marshal(rulesBody{r.Revision, digest, r.Keep, r.Defined, r.Skips, r.Fixed}) // cannot fail: numbers and a string
+	b, _ := json.Marshal(rulesBody{r.Revision, digest, r.Keep, r.Defined, r.Skips, r.Fixed, r.Sessions}) // cannot fail: numbers and strings
 	return b
 }
 
@@ -74,7 +75,7 @@ func DecodeReach(payload []byte, at int64) rules.Reach {
 	if json.Unmarshal(payload, &b) != nil {
 		return rules.Reach{Until: at}
 	}
-	r := rules.Reach{Until: b.Defined, Keep: max(b.Keep, 0), Fixed: b.Fixed}
+	r := rules.Reach{Until: b.Defined, Keep: max(b.Keep, 0), Fixed: b.Fixed, Sessions: b.Sessions}
 	timely := b.Defined > 0 && b.Defined <= at && at-b.Defined <= int64(rules.Margin(r.Keep))
 	if !b.Fixed && !timely {
 		r.Until = at

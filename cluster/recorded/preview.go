@@ -29,6 +29,7 @@ type Preview struct {
 	installation *Installation
 	history      *History
 	next         *rules.RuleSet
+	sessions     rules.OpenSessions
 	named        membership.AudienceKey // the audience for which example users are listed; empty for none
 	probes       int
 	scoped       bool                            // a draft has an entity's scope
@@ -55,7 +56,7 @@ func (r *Installation) preview(ctx context.Context, drafts []*audience.Definitio
 	if err != nil {
 		return nil, err
 	}
-	v := &Preview{installation: r, history: h, recalled: make(map[uint64][][]dryrun.Message)}
+	v := &Preview{installation: r, history: h, sessions: r.conn.OpenSessions(ctx), recalled: make(map[uint64][][]dryrun.Message)}
 	v.carrying = carrying(drafts)
 	v.scoped = slices.ContainsFunc(drafts, func(d *audience.Definition) bool { return d.Scope != "" })
 	if len(drafts) == 1 && drafts[0].IsAudience() {
@@ -203,7 +204,7 @@ func (v *Preview) replace(r *ruleChanger, set *rules.RuleSet) error {
 	}
 	now, first := v.forecast.At, r.at+1
 	r.at = first + uint64(len(recalled))
-	return r.run.Replace(changeTo(set, now, r.at, r.keep), func(since int64, each func(dryrun.Message)) error {
+	return r.run.Replace(v.changeTo(set, r.p, now, r.at, r.keep), func(since int64, each func(dryrun.Message)) error {
 		err := r.past(since, each)
 		for i, m := range recalled {
 			m.At, m.Seq = now, first+uint64(i)
@@ -213,8 +214,9 @@ func (v *Preview) replace(r *ruleChanger, set *rules.RuleSet) error {
 	})
 }
 
-func changeTo(set *rules.RuleSet, at int64, seq uint64, keep audience.Millis) dryrun.Change {
-	return dryrun.Change{At: at, Seq: seq, Rules: set, Reach: func(int64) rules.Reach { return rules.Reach{Until: at, Keep: keep, Fixed: true} }}
+func (v *Preview) changeTo(set *rules.RuleSet, p int, at int64, seq uint64, keep audience.Millis) dryrun.Change {
+	reach := rules.Reach{Until: at, Keep: keep, Fixed: true, Sessions: v.sessions.In(p, v.installation.Settings.Partitions)}
+	return dryrun.Change{At: at, Seq: seq, Rules: set, Reach: func(int64) rules.Reach { return reach }}
 }
 
 // currentState returns a run with all users of a partition, as of the end of its log.

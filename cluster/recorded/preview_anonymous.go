@@ -47,7 +47,7 @@ func (v *Preview) loadAnonymousHistoryFrom(ctx context.Context, p int, from, to 
 	}
 	part := v.installation.Part(p, func(membership.Position, []byte) {})
 	run := dryrun.NewPart(from, SessionConfig(&v.installation.Settings), part, func(*membership.Published) {})
-	given, err := run.Recall(changeTo(to, time.Now().UnixMilli(), math.MaxUint64, keep), v.history.past(ctx, p, math.MaxUint64))
+	given, err := run.Recall(v.changeTo(to, p, time.Now().UnixMilli(), math.MaxUint64, keep), v.history.past(ctx, p, math.MaxUint64))
 	for _, g := range given {
 		token, err := subject.Encode(string(g.To))
 		if err != nil {

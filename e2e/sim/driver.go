@@ -36,6 +36,7 @@ type driver struct {
 	counts     map[string]uint64
 	replays    int // rule changes that needed a backfill
 	deliveries []delivery
+	long       partition.LongSessions
 	// transfers gives a message's transfers the sequences after it, as if they were logged.
 	transfers bool
 	// logged says that the log has the transfer messages. Sent transfers are then only recorded in sent.
@@ -229,6 +230,7 @@ func (d *driver) deliver(s *session.Session, in rules.Input) error {
 	if out.Skipped {
 		return fmt.Errorf("step %q at %d seq %d was skipped", s.Key(), in.At, in.Seq)
 	}
+	d.long.Note(s.Key(), new(s.Extent(&in)), partitions)
 	heard := delivery{key: s.Key(), input: in}
 	for _, t := range out.Transitions {
 		name := fmt.Sprint(t.Audience, t.Shadow, t.Key)

@@ -67,6 +67,7 @@ func (o *owner) deliver(e *partition.Deliver) partition.Input {
 	}
 	out, err := s.Step(o.scratch, in)
 	answer := &partition.Stepped{Key: e.Key, Skipped: out.Skipped, Next: out.Next, Transitions: slices.Clone(out.Transitions), Transfers: out.Transfers, Left: out.Left, Erase: out.Erase}
+	answer.Extent = s.Extent(&in)
 	if err != nil {
 		if !errors.As(err, &answer.Rejection) {
 			panic(fmt.Sprintf("sim: step of %q: %v is not a rejection", e.Key, err))

@@ -71,16 +71,25 @@ type partitionedResult struct {
 	stored, certain int // transitions
 }
 
-// comparePartitioned is compare with the keys in several partitions.
-func (c *twinCase) comparePartitioned(seed uint64) (partitionedResult, error) {
+// newPartitioned returns the case's partitions, with empty logs.
+func (c *twinCase) newPartitioned(seed uint64) (*partitioned, error) {
 	a := &partitioned{seed: seed}
 	for p := range partitions {
 		d, err := newDriver(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 		if err != nil {
-			return partitionedResult{}, err
+			return nil, err
 		}
 		d.partition, d.logged = p, true
 		a.reads[p] = d
+	}
+	return a, nil
+}
+
+// comparePartitioned is compare with the keys in several partitions.
+func (c *twinCase) comparePartitioned(seed uint64) (partitionedResult, error) {
+	a, err := c.newPartitioned(seed)
+	if err != nil {
+		return partitionedResult{}, err
 	}
 	for i := range c.log {
 		if err := a.add(&c.log[i], c.applied[c.log[i].Seq]); err != nil {

@@ -35,12 +35,15 @@ markdown_extensions:
 nav:
   - Start:
       - Overview: README.md
+      - docs/demo.md
       - docs/install.md
+      - First run: docs/first-run.md
       - Tutorial: docs/tutorial.md
       - docs/concepts.md
       - docs/alternatives.md
   - Guides:
       - docs/campaigns.md
+      - docs/builder.md
       - docs/audiences.md
       - docs/attributes.md
       - Entities: docs/entities.md
@@ -50,12 +53,14 @@ nav:
       - docs/ci.md
   - Data in:
       - docs/gateway.md
-      - docs/sync.md
+      - docs/sync-guide.md
       - docs/sources.md
       - docs/import.md
   - Data out:
-      - docs/destinations.md
+      - docs/send.md
+      - docs/kafka.md
       - Browser: docs/browser.md
+      - docs/banner-troubleshooting.md
       - docs/openfeature.md
       - docs/go-sdk.md
       - docs/any-language.md
@@ -64,12 +69,16 @@ nav:
       - docs/operations.md
       - docs/backup.md
       - docs/upgrade.md
+      - docs/upgrade-older.md
       - docs/security.md
+      - SECURITY.md
       - docs/privacy.md
       - docs/audit.md
   - Reference:
       - rules/SPEC.md
       - docs/guarantees.md
+      - docs/sync.md
+      - docs/destinations.md
       - docs/cli.md
       - docs/http-api.md
       - docs/nats-api.md

@@ -38,14 +38,47 @@ func backfillRecordOf(subj string) (revision uint64, name string, ok bool) {
 func (b *Bus) ReadBackfill(p int, r partition.ReadBackfill, done func(partition.BackfillResponse)) {
 	in := partition.BackfillResponse{ID: r.ID}
 	b.retryInBackground("read a stored backfill", func(ctx context.Context) (err error) {
-		in.Data, _, err = b.recordWait(ctx, b.inst.Snapshots().Stream(p), b.backfillSubject(p, r.Revision, r.Name))
+		in.Data, _, err = b.readBackfill(ctx, p, b.backfillSubject(p, r.Revision, r.Name))
 		return err
 	}, func() { done(in) }, "partition", p)
 }
 
-// SaveBackfill stores records of a backfill, one after another.
+// deletedRecord replaces a record until its backfill is purged. An empty message would interrupt the consumers of
+// other accounts.
+const deletedRecord = "-"
+
+func (b *Bus) readBackfill(ctx context.Context, p int, subj string) (data []byte, seq uint64, err error) {
+	data, seq, err = b.recordWait(ctx, b.inst.Snapshots().Stream(p), subj)
+	if string(data) == deletedRecord {
+		data = nil
+	}
+	return data, seq, err
+}
+
+// backfillFillMax is the fraction of a shard's size limit up to which backfills are stored. The rest is left to
+// snapshots, without which live evaluation would stop.
+const backfillFillMax = 0.9
+
+func (b *Bus) checkBackfillRoom(ctx context.Context, p int) error {
+	shard, err := b.js.Stream(ctx, b.inst.Snapshots().Stream(p))
+	if err != nil {
+		return err
+	}
+	if info := shard.CachedInfo(); info.Config.MaxBytes > 0 && float64(info.State.Bytes) > backfillFillMax*float64(info.Config.MaxBytes) {
+		return fmt.Errorf("%s is nearly full: raise its size limit, or roll the change back", info.Config.Name)
+	}
+	return nil
+}
+
+// SaveBackfill stores records of a backfill, one after another. It waits while the shard is nearly full.
 func (b *Bus) SaveBackfill(p int, s partition.SaveBackfill, done func(partition.BackfillResponse)) {
 	b.retryInBackground("store a backfill", func(ctx context.Context) error {
+		if err := b.checkBackfillRoom(ctx, p); err != nil {
+			if c, _ := b.storedCheckpoint(ctx, p); c != nil && c.Revision >= s.Revision {
+				return nil // it was rolled back, or is done
+			}
+			return err
+		}
 		for ; len(s.Records) > 0; s.Records = s.Records[1:] {
 			r := s.Records[0]
 			replace := func(stored []byte) ([]byte, bool) { return r.Data, r.Replaces(stored) }
@@ -60,13 +93,16 @@ func (b *Bus) SaveBackfill(p int, s partition.SaveBackfill, done func(partition.
 // updateBackfill replaces a record by compare-and-set, unless update leaves it as it is.
 func (b *Bus) updateBackfill(ctx context.Context, p int, subj string, update func(stored []byte) (data []byte, changed bool)) error {
 	for {
-		stored, seq, err := b.recordWait(ctx, b.inst.Snapshots().Stream(p), subj)
+		stored, seq, err := b.readBackfill(ctx, p, subj)
 		if err != nil {
 			return err
 		}
 		data, changed := update(stored)
 		if !changed {
 			return nil
+		}
+		if len(data) == 0 {
+			data = []byte(deletedRecord)
 		}
 		outcome, err := await(ctx, func(done func(partition.Outcome, error)) {
 			record := &partition.SaveSnapshot{Data: data, Revision: seq}

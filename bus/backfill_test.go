@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
@@ -88,4 +89,27 @@ func TestErasureReachesStoredBackfills(t *testing.T) {
 	s.awaitOnDisk(secret, func(all, _ int) bool { return all == 0 })
 	testutil.Must(t, s.backfillIs(1, "p2", backfillPage(5, "bot", large)))
 	testutil.Must(t, s.backfillIs(1, "p3", backfillPage(6, "ann", "a later visit")))
+}
+
+func TestBackfillLeavesRoomForSnapshots(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	shard, err := s.js.Stream(t.Context(), "SNAPSHOTS_0")
+	testutil.Must(t, err)
+	cfg := shard.CachedInfo().Config
+	cfg.MaxBytes = 100_000
+	_, err = s.js.UpdateStream(t.Context(), cfg)
+	testutil.Must(t, err)
+	saveSnapshot(t, s.bus, "ann", 1, make([]byte, 91_000))
+	done := make(chan struct{})
+	save := partition.SaveBackfill{Revision: 1, Records: []partition.BackfillRecord{{Name: "p", Data: make([]byte, 6000)}}}
+	s.bus.SaveBackfill(0, save, func(partition.BackfillResponse) { close(done) })
+	saveSnapshot(t, s.bus, "bob", 2, make([]byte, 6000))
+	s.bus.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: partition.Checkpoint{Seq: 9, Revision: 2}}, func(partition.CheckpointSaved) {})
+	select {
+	case <-done:
+	case <-time.After(testutil.Timeout):
+		t.Fatal("got no response for a backfill that was rolled back, want one")
+	}
+	testutil.Must(t, s.backfillIs(1, "p", nil))
 }

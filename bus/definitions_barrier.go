@@ -62,10 +62,10 @@ func (b *Bus) awaitBarrier(p int, r partition.AppendRules) error {
 // log while live events wait.
 var errStillReading = errors.New("another partition has no owner, or is still reading its log")
 
-// backfills reports whether a revision needs a backfill, unless the logs skip it.
+// backfills reports whether a revision needs a backfill, unless the logs skip it or one may have it already.
 func (b *Bus) backfills(r partition.AppendRules) (bool, error) {
 	before := r.Revision - r.Skips - 1
-	if next, err := b.sets.defs.Next(b.ctx, before); err != nil || next != r.Revision {
+	if _, final, err := b.sets.defs.successor(b.ctx, before); err != nil || final {
 		return false, err
 	}
 	_, from, err := b.sets.defs.RuleSet(b.ctx, before)
@@ -120,5 +120,14 @@ func (b *Bus) appendTogether(p int, r partition.AppendRules, done func(partition
 		}
 		r.Together = false
 		b.AppendRules(p, r, done)
+	})
+}
+
+// ResetBarrier makes every partition report again that it is ready for a pending change. A backup copies those
+// reports later than the backfills that they stand for.
+func (r *Restoration) ResetBarrier(ctx context.Context) error {
+	return r.retry(ctx, "reset the partitions' readiness for a change", func() error {
+		_, err := r.conn.purge(ctx, bucketStream(subject.BucketDefinitions), bucketSubject(subject.BucketDefinitions, preparedKey+"*"), 0)
+		return err
 	})
 }

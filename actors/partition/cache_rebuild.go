@@ -87,6 +87,9 @@ func (rb *rebuilder) onCheckpointRead(stored *Checkpoint) {
 		}
 		break
 	}
+	if stored != nil { // the next owner would skip these messages, so the new snapshot must have them
+		r.below = max(r.below, stored.Beyond.Seq+1)
+	}
 	rb.readRange(r)
 }
 

@@ -138,7 +138,7 @@ func (uc *userCache) writeGuarded(e *entry, over uint64) {
 func (uc *userCache) onCheckpointRead(stored *Checkpoint) {
 	waited := uc.guarded[0]
 	uc.guarded = uc.guarded[1:]
-	if stored != nil && stored.Later(uc.m.checkpoints.stored) && !stored.same(uc.m.checkpoints.written) {
+	if stored != nil && stored.coversMore(&uc.m.checkpoints.stored) && !stored.same(uc.m.checkpoints.written) {
 		uc.m.giveUp()
 		return
 	}

@@ -68,6 +68,9 @@ const repeatsMin = 2
 // costs a write per dirty user, and most recently active users become dirty again.
 func (cp *checkpointer) onDue() {
 	above := int64(cp.m.log.floor().seq - cp.stored.Seq)
+	if served := cp.m.log.served().Seq; served > 0 {
+		above = int64(served - max(cp.stored.Seq, cp.stored.Beyond.Seq))
+	}
 	keys, worth := int64(len(cp.dirty)), int64(cp.m.cfg.RoundWorth)
 	if above >= repeatsMin*keys {
 		worth *= 2

@@ -91,3 +91,8 @@ func (c Checkpoint) same(d Checkpoint) bool {
 func (c *Checkpoint) reaches(at logPos) bool {
 	return c.LogTime > at.logTime || c.LogTime == at.logTime && c.Seq >= at.seq
 }
+
+// coversMore reports whether c relies on snapshots that d does not.
+func (c *Checkpoint) coversMore(d *Checkpoint) bool {
+	return c.Later(*d) || c.Seq == d.Seq && c.Beyond.Seq > d.Beyond.Seq
+}

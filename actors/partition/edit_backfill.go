@@ -62,6 +62,8 @@ type backfill struct {
 	resting bool          // a [Rest] is unanswered
 	unsaved int           // messages read since the last save began
 	save    *backfillSave // nil if none is in progress
+	// savedEnd reports that a save at the log's end has finished. Under load, another always follows it at once.
+	savedEnd bool
 }
 
 type backfillPhase uint8
@@ -79,7 +81,7 @@ const (
 // It reports whether the revision can be appended.
 func (bf *backfiller) prepare(revision uint64) (ready bool) {
 	if r := bf.current; r != nil && r.set.Revision() == revision {
-		return r.phase == readAhead && !r.resting && !r.waiting && r.save == nil && bf.recalls[revision] == nil
+		return r.phase == readAhead && !r.resting && !r.waiting && (r.save == nil || r.savedEnd) && bf.recalls[revision] == nil
 	}
 	if bf.dropSkipped(revision) {
 		return false
@@ -158,12 +160,13 @@ func (bf *backfiller) pump() {
 	}
 }
 
-// begin continues the current backfill from its stored head, or else reads its span from the start.
+// begin continues the current backfill from its stored head, or else reads its span from the start. After a
+// possible power loss, other logs may lack the recalls up to that head, so it is then used only if live messages wait.
 func (bf *backfiller) begin() {
 	r := bf.current
 	r.phase = openingStore
 	bf.m.emit(ReplayBegin{Plan: r.plan, Reach: r.reach})
-	if !bf.m.cfg.StoreBackfills {
+	if !bf.m.cfg.StoreBackfills || bf.m.cfg.Reconcile && r.f == nil {
 		bf.beginReading(r)
 		return
 	}

@@ -30,6 +30,7 @@ func (bf *backfiller) load(r *backfill, key membership.UserKey, seq uint64) *bac
 			r.waiting = false
 			bf.advance(r)
 		})
+		bf.prefetch(r)
 		return nil
 	}
 	k := &backfillKey{key: bf.m.cache.intern(key), loaded: seq, first: seq}
@@ -37,6 +38,7 @@ func (bf *backfiller) load(r *backfill, key membership.UserKey, seq uint64) *bac
 	if p == nil {
 		return k
 	}
+	r.store.supersede(key)
 	state, found := p.find(key)
 	if !found {
 		return k
@@ -48,6 +50,31 @@ func (bf *backfiller) load(r *backfill, key membership.UserKey, seq uint64) *bac
 		k.dormant = decodeDormant(state.data)
 	}
 	return k
+}
+
+// prefetchMax is the number of waiting messages whose pages are read together.
+const prefetchMax = 64
+
+// prefetch requests the pages that the next messages need, so that each does not cost a round trip.
+func (bf *backfiller) prefetch(r *backfill) {
+	queue := r.source.batch
+	if len(queue) == 0 {
+		queue = r.source.live
+	}
+	for i := range min(len(queue), prefetchMax, bf.m.cfg.ReplaysMax) {
+		msg := &queue[i]
+		if msg.Seq <= r.source.prefetched {
+			continue
+		}
+		r.source.prefetched = msg.Seq
+		key, _ := rules.KeyOf(msg.Payload, msg.Encoding) // empty unless it is a valid event or trait update
+		if msg.Kind == TransferMessage {
+			key = GivenTo(msg.Payload)
+		}
+		if p, _ := bf.locate(r, key); p != nil && p.data == nil && r.keys[key] == nil {
+			r.store.fetch(p, func() {})
+		}
+	}
 }
 
 // locate is [backfillStore.locate], but ignores a state that was stored up to its key's erasure.
@@ -63,6 +90,7 @@ func (bf *backfiller) locate(r *backfill, key membership.UserKey) (p *storedPage
 type backfillSave struct {
 	id      int              // of its ReplayPack
 	seq     uint64           // of the last message that it covers
+	atEnd   bool             // it began at the log's end
 	keys    []*backfillKey   // until they are packed
 	records []BackfillRecord // from then until they are sent
 }
@@ -74,9 +102,10 @@ const (
 	unsavedLiveDivisor = 4
 )
 
-// full reports whether the keys in memory must be saved before another is added.
+// full reports whether the keys in memory must be saved before another is added. Live messages do not
+// wait for a slow save.
 func (bf *backfiller) full(r *backfill) bool {
-	return bf.m.cfg.StoreBackfills && len(r.keys) >= bf.m.cfg.ReplaysMax
+	return bf.m.cfg.StoreBackfills && len(r.keys) >= bf.m.cfg.ReplaysMax && (r.f == nil || r.save == nil)
 }
 
 // saveIfDue begins to move all keys from memory to the store, if there are too many of them or of unsaved messages.
@@ -98,7 +127,7 @@ func (bf *backfiller) saveIfDue(r *backfill) {
 		}
 	}
 	clear(r.keys)
-	r.save = &backfillSave{id: pack.ID, seq: r.head.Seq, keys: keys}
+	r.save = &backfillSave{id: pack.ID, seq: r.head.Seq, atEnd: r.phase == readAhead, keys: keys}
 	r.unsaved, r.waiting = 0, true
 	bf.m.emit(pack)
 }
@@ -127,6 +156,7 @@ func (bf *backfiller) onPacked(in ReplayPacked) {
 
 func (bf *backfiller) writeSave(r *backfill) {
 	r.store.write(r.save.records, func() {
+		r.savedEnd = r.save.atEnd
 		r.save = nil
 		r.store.onSaved()
 		bf.advance(r)

@@ -10,14 +10,15 @@ import (
 // backfillSource holds the messages that a backfill has yet to step: those of a range, then the live ones
 // after it.
 type backfillSource struct {
-	reading int       // ID of the current ReadRange; 0 once its batch has arrived
-	below   uint64    // its end
-	done    bool      // the batch reaches that end
-	first   uint64    // the log's first sequence
-	batch   []Message // of the range
-	live    []Message // from below on
-	behind  bool      // there were too many of those, so they must be read from the log
-	verify  bool      // the range begins with the stored head's own message, to detect a lost tail
+	reading    int       // ID of the current ReadRange; 0 once its batch has arrived
+	below      uint64    // its end
+	done       bool      // the batch reaches that end
+	first      uint64    // the log's first sequence
+	batch      []Message // of the range
+	live       []Message // from below on
+	prefetched uint64    // the last message whose page was requested ahead
+	behind     bool      // there were too many of those, so they must be read from the log
+	verify     bool      // the range begins with the stored head's own message, to detect a lost tail
 
 	events  []*rules.Event // reused for each batch; the first used of them are taken
 	used    int

@@ -190,6 +190,16 @@ func (st *backfillStore) locate(key membership.UserKey) (p *storedPage, wanted b
 	return st.pages[ref.page], ref.wanted
 }
 
+// supersede notes that a stored key is in memory again. Its page may then be deleted by any owner that saves it.
+func (st *backfillStore) supersede(key membership.UserKey) {
+	hash := indexHash(key)
+	ref := st.byHash[hash]
+	st.count(ref, -1)
+	ref.wanted = false
+	st.count(ref, 1)
+	st.byHash[hash] = ref
+}
+
 // fetch reads a page that is not in memory, and calls then while it is.
 func (st *backfillStore) fetch(p *storedPage, then func()) {
 	p.readers = append(p.readers, then)

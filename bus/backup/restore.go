@@ -104,6 +104,9 @@ func (r *restorer) load(ctx context.Context) error {
 	if err := r.conn.Restoration().DiscardLocalCopies(ctx); err != nil {
 		return err
 	}
+	if err := r.conn.Restoration().ResetBarrier(ctx); err != nil {
+		return err
+	}
 	listed, erased, err := r.conn.Restoration().ApplyErasures(ctx)
 	if err == nil && r.erasures.Applied != nil {
 		r.erasures.Applied(listed, erased)

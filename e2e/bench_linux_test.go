@@ -71,7 +71,7 @@ func TestBenchCustomers(t *testing.T) {
 		flags, rows string
 		processes   int
 	}{
-		"embedded":  {"", "idle load restart new-100 returning-10 returning-100 unmatched trait pause erase", 1},
+		"embedded":  {"", "idle load restart new-100 returning-10 returning-100 unmatched trait pause erase visits", 1},
 		"two nodes": {"--nodes 2 --rows rolling -- --sessions-max 1000", "idle load restart rolling", 3},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -91,7 +91,7 @@ func TestBenchCustomers(t *testing.T) {
 				names = append(names, row.Name)
 				arrivals := strings.Contains(row.Name, "-")
 				if (row.Seconds > 0) == arrivals || (row.First.P99Ms > 0) != (arrivals || row.Name == "rolling") ||
-					row.CPUSeconds <= 0 || row.MemoryBytes <= 0 || row.Live.P99Ms <= 0 || len(row.Processes) != c.processes {
+					row.CPUSeconds <= 0 || row.MemoryBytes <= 0 || (row.Live.P99Ms > 0) == (row.Name == "visits") || len(row.Processes) != c.processes {
 					t.Fatalf("incomplete row: %+v", row)
 				}
 				if last := row.Processes[c.processes-1]; last.MemoryBytes <= 0 || last.DiskBytes <= 0 {

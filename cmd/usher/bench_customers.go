@@ -26,7 +26,7 @@ func addCustomerFlags(f *pflag.FlagSet, s *bench.CustomerSettings) {
 	f.StringVar(&s.Cache, "cache", "", "with --history: existing `DIR` that keeps the generated installation for later runs")
 	f.StringSliceVar(&s.Rows, "rows", nil,
 		"`NAMES` of the rows to measure, or none (default: all); with --customers: "+strings.Join(bench.OptionalRows(), ", ")+
-			" (only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", "))
+			" (rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", "))
 	f.IntVar(&s.Nodes, "nodes", 0, "with --customers or --history: run `N` nodes beside separate NATS servers")
 	f.StringVar(&s.Binary, "binary", "", "with --customers or --history: `FILE` of another build of usher to measure")
 }
@@ -120,10 +120,13 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 	megabytes := func(n int64) string { return fmt.Sprintf("%.0f", float64(n)/1e6) }
 	for i := range r.Rows {
 		row := &r.Rows[i]
-		var took, first string
+		var took, live, first string
 		var disk int64
 		if row.Seconds > 0 {
 			took = decimal(row.Seconds)
+		}
+		if row.Live.Samples > 0 {
+			live = decimal(row.Live.P99)
 		}
 		if row.First.Samples > 0 {
 			first = decimal(row.First.P50) + ", " + decimal(row.First.P99)
@@ -131,7 +134,7 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 		for _, p := range row.Processes {
 			disk += p.DiskBytes
 		}
-		line(row.Title, took, decimal(row.CPUSeconds), megabytes(row.MemoryBytes), megabytes(disk), fmt.Sprint(row.Cached), decimal(row.Live.P99), first)
+		line(row.Title, took, decimal(row.CPUSeconds), megabytes(row.MemoryBytes), megabytes(disk), fmt.Sprint(row.Cached), live, first)
 		for _, p := range row.Processes {
 			if len(row.Processes) > 1 {
 				line("  "+p.Name, "", decimal(p.CPUSeconds), megabytes(p.MemoryBytes), megabytes(p.DiskBytes), "", "", "")
@@ -139,5 +142,9 @@ func printCustomerBench(term *terminal, r *bench.CustomerReport) {
 		}
 	}
 	term.print("")
+	if last := &r.Rows[len(r.Rows)-1]; last.Events > 0 {
+		events := float64(last.Events)
+		term.print("Visits, with 100 more audiences: %s, %.0f a second, %.0f µs of CPU each.", count(last.Events, "event"), events/last.Seconds, 1e6*last.CPUSeconds/events)
+	}
 	term.print("Memory is the peak. CPU includes the live events, and the background work that an operation leaves behind.")
 }

@@ -21,11 +21,12 @@ const (
 	RowPause     = "pause"     // pausing an audience just after another edit
 	RowErase     = "erase"     // one erasure
 	RowRolling   = "rolling"   // returning customers while each node restarts; needs separate servers
+	RowVisits    = "visits"    // visits of stored customers at full speed, with 100 more audiences
 )
 
 // OptionalRows returns the rows that can be selected, in the order in which they run.
 func OptionalRows() []string {
-	return []string{RowReturning, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling}
+	return []string{RowReturning, RowUnmatched, RowTrait, RowPause, RowErase, RowRolling, RowVisits}
 }
 
 // CustomerSettings describe a run of [RunCustomers]. The caller validates them.
@@ -71,6 +72,8 @@ type Row struct {
 	Title string `json:"title"`
 	// Seconds is the time until the operation had its effect, if it has one.
 	Seconds float64 `json:"seconds,omitempty"`
+	// Events is the number of events of a row that sends them at full speed. It has no visitors on the site.
+	Events int `json:"events,omitempty"`
 	// CPUSeconds is the time of the nodes, servers and commands until the operation's background work had ended.
 	// It includes the events of the visitors on the site, whose cost the row idle shows.
 	CPUSeconds  float64 `json:"cpuSeconds"`

@@ -61,6 +61,7 @@ func (in *installation) operations() []operation {
 		{name: RowRolling, title: "Rolling restart, 100 returning/s", option: RowRolling, run: in.settled(func(row *Row) error {
 			return in.sending(fastArrivals, customers, &row.First, func() error { return timed(row, in.restartEach) })
 		})},
+		{name: RowVisits, title: "Visits of six events, with saves", option: RowVisits, run: in.visits, around: in.withAllAudiences},
 	}
 }
 

@@ -102,6 +102,11 @@ func (t *traffic) nextNewVisitor() (probe, bool) {
 // stride is a prime above any number of customers, so that its multiples visit each customer once, far apart.
 const stride = 2_654_435_761
 
+// nthCustomer returns the ID of the n-th customer to return.
+func nthCustomer(n, customers int) string {
+	return workload.CustomerID(int(int64(n) * stride % int64(customers)))
+}
+
 // nextCustomer returns the first event of a customer who has not returned yet, if there is one. Its transition
 // needs a stored trait. Customer 0 never returns, and can be erased.
 func (t *traffic) nextCustomer(customers int) (probe, bool) {
@@ -109,7 +114,7 @@ func (t *traffic) nextCustomer(customers int) (probe, bool) {
 		return probe{}, false
 	}
 	t.returned++
-	return probe{key: workload.CustomerID(int(int64(t.returned) * stride % int64(customers))), event: "Product Viewed", want: outcome{"entered", returning}}, true
+	return probe{key: nthCustomer(t.returned, customers), event: "Product Viewed", want: outcome{"entered", returning}}, true
 }
 
 func (t *traffic) publish(p probe, id string) error {

@@ -38,14 +38,25 @@ func (tm *timers) fireDue(f *flight) {
 	}
 }
 
-// deadlineWorkMax is the number of unfinished loads, transitions and evictions up to which a message fires
-// deadlines. A live event queues behind that work, so a burst of deadlines is spread over many ticks.
-const deadlineWorkMax = 64
+// A live event queues behind the unfinished loads, transitions and evictions of all partitions. So deadlines fire
+// only up to a partition's share of deadlineWorkMax of those, and a burst is spread over many ticks.
+const (
+	deadlineWorkMax  = 256
+	deadlineShareMin = 16
+	// busyTickDelay postpones the tick for overdue deadlines while the share is used up, in milliseconds. The tick
+	// is not omitted, because other work may use the share indefinitely.
+	busyTickDelay = 100
+)
+
+// spareWork returns the unused part of the partition's share of deadlineWorkMax.
+func (tm *timers) spareWork() int {
+	share := max(deadlineWorkMax/tm.m.cfg.Partitions, deadlineShareMin)
+	return share - tm.m.cache.loading - tm.m.cache.evicting - tm.m.publisher.unacked
+}
 
 // budget returns how many deadlines the current message may fire.
 func (tm *timers) budget() int {
-	spare := deadlineWorkMax - tm.m.cache.loading - tm.m.cache.evicting - tm.m.publisher.unacked
-	return min(max(spare, deadlinesMin), tm.m.log.deadlineBudget())
+	return min(max(tm.spareWork(), deadlinesMin), tm.m.log.deadlineBudget())
 }
 
 // tickTimeout is the time, in milliseconds, after which a tick that has not come back through the log is
@@ -76,10 +87,14 @@ func (tm *timers) pump() {
 	if tm.lead != nil {
 		next = min(next, tm.m.log.read.logTime+leadStep)
 	}
-	if next == membership.Never || next <= tm.m.log.read.logTime && tm.m.log.paused {
+	overdue := next <= tm.m.log.read.logTime
+	if next == membership.Never || overdue && tm.m.log.paused {
 		return // overdue deadlines wait for capacity, and another tick would fire hardly any
 	}
 	at := max(tm.lead.when(next), tm.tickAfter)
+	if overdue && tm.spareWork() <= 0 {
+		at = max(at, tm.tickAfter+busyTickDelay)
+	}
 	if tm.tickSent > 0 {
 		at = max(at, tm.tickSent+tickTimeout)
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestBurstOfDeadlinesDoesNotHoldUpEvents(t *testing.T) {
 	t.Parallel()
-	const users, loadsMax = 10_000, 100
+	const users, loadsMax = 10_000, 256
 	s := &script{snapshots: map[string][]byte{}}
 	var (
 		loading, passivating []membership.UserKey
@@ -41,7 +41,7 @@ func TestBurstOfDeadlinesDoesNotHoldUpEvents(t *testing.T) {
 	}
 	s.machine.Step(partition.SnapshotsScanned{Scan: 1, Done: true, Heads: heads})
 	for seq, fired := 1, 0; fired < users; seq++ {
-		now := 2000 + 5*seq
+		now := 2000 + 10*seq
 		step("clock now=%d", now)
 		if !ticked {
 			t.Fatalf("got no tick after %d deadlines, want all %d fired", fired, users)
@@ -50,6 +50,10 @@ func TestBurstOfDeadlinesDoesNotHoldUpEvents(t *testing.T) {
 		step("tick seq=%d at=%d for=2000", seq, now)
 		if len(loading) == 0 || len(loading) > loadsMax {
 			t.Fatalf("loads ahead of the next event: got %d, want 1 to %d", len(loading), loadsMax)
+		}
+		step("clock now=%d", now+5)
+		if ticked {
+			t.Fatalf("got a tick with %d users loading, want it postponed", len(loading))
 		}
 		for _, key := range loading {
 			step("snapshot key=%s at=900 next=2000 revision=1", key)

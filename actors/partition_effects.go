@@ -220,6 +220,11 @@ func (a *partitionActor) onErasureList(e partition.Effect) bool {
 		bus.ReadErasures(a.number, func(in partition.ErasuresRead) { a.post(in) })
 	case partition.StoreTombstones:
 		bus.StoreTombstones(a.number, e, func(in partition.TombstonesStored) { a.post(in) })
+	case partition.EraseState:
+		a.shared.addresses.update(e.Key, nil)
+		bus.(partition.StagedErasureBus).EraseState(a.number, e, a.callbacks.erased)
+	case partition.EraseLog:
+		bus.(partition.StagedErasureBus).EraseLog(a.number, e, func(in partition.LogErased) { a.post(in) })
 	case partition.DeleteDropped:
 		bus.DeleteDropped(a.number, e, func(in partition.DroppedDeleted) { a.post(in) })
 	case partition.Dropped:

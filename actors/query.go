@@ -169,7 +169,7 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 	a.sendToUser(ctx, e.Key, &actor.MessageEnvelope{
 		Message: &inspectUser{
 			partition: a.number, node: a.node.config.Cluster.Name(), active: q.active,
-			read: q.read, registers: e.Registers, erased: e.Erased, blocked: e.Blocked,
+			read: q.read, registers: e.Registers, erased: e.Erased, blocked: e.Blocked, erasing: e.Erasing,
 			explain: q.query.explain, profile: q.query.profile, now: a.node.config.Now().UnixMilli(),
 		},
 		Sender: q.caller,

@@ -64,6 +64,7 @@ func inspection(v session.View, m *inspectUser) *Inspection {
 		Partition: m.partition, Node: m.node, Active: m.active, View: v,
 		Registers: make([]RegisterView, len(m.registers)), Erased: m.erased, TraitsBlocked: m.blocked,
 	}
+	in.Erasing = in.Erasing || m.erasing
 	for i, r := range m.registers {
 		in.Registers[i] = registerView(r)
 	}

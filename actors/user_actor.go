@@ -76,6 +76,7 @@ type (
 		registers []partition.Register
 		erased    int64
 		blocked   bool
+		erasing   bool
 		explain   *explainQuery // set for an explanation
 		profile   *profileQuery // set for a profile; with neither, the query is an inspection
 		now       int64         // by the servers' clock

@@ -27,7 +27,7 @@ type pendingErasure struct {
 	done  func(partition.Erased)
 }
 
-// eraser batches the erasures of one partition, since each batch reads the whole log.
+// eraser batches the erasures of one partition, and counts their deletions.
 type eraser struct {
 	mu      sync.Mutex
 	waiting []*pendingErasure
@@ -55,10 +55,36 @@ func (b *Bus) ErasureProgress(p int) (deleted, left uint64) {
 // Log messages, rejected messages and transitions are overwritten on disk. The snapshot and its earlier
 // versions leave the disk a little later: see [Bus.Retain].
 func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
+	b.EraseState(p, partition.EraseState{Erase: e}, func(state partition.Erased) {
+		b.EraseLog(p, partition.EraseLog{Erasures: []partition.Erase{e}}, func(log partition.LogErased) {
+			done(partition.Erased{Key: e.Key, Found: state.Found || len(log.Found) > 0})
+		})
+	})
+}
+
+// EraseLog is the part of [Bus.Erase] that searches whole streams. It reads each once for all erasures.
+func (b *Bus) EraseLog(p int, e partition.EraseLog, done func(partition.LogErased)) {
+	batch := make([]*pendingErasure, len(e.Erasures))
+	for i := range batch {
+		batch[i] = &pendingErasure{Erase: e.Erasures[i]}
+	}
+	b.retryInBackground("erase keys from a log", func(ctx context.Context) error { return b.eraseLog(ctx, p, batch) }, func() {
+		var in partition.LogErased
+		for _, e := range batch {
+			if e.found {
+				in.Found = append(in.Found, e.Key)
+			}
+		}
+		done(in)
+	}, "partition", p)
+}
+
+// EraseState is the part of [Bus.Erase] that removes the membership records and the snapshot.
+func (b *Bus) EraseState(p int, e partition.EraseState, done func(partition.Erased)) {
 	b.transitionCache.invalidate()
 	x := b.eraser(p)
 	x.mu.Lock()
-	x.waiting = append(x.waiting, &pendingErasure{Erase: e, done: done})
+	x.waiting = append(x.waiting, &pendingErasure{Erase: e.Erase, done: done})
 	idle := !x.busy
 	x.busy = true
 	x.mu.Unlock()
@@ -75,7 +101,7 @@ func (b *Bus) eraseWaiting(p int, x *eraser) {
 	if len(batch) == 0 {
 		return
 	}
-	b.retryInBackground("erase a key", func(ctx context.Context) error { return b.erase(ctx, p, batch) }, func() {
+	b.retryInBackground("erase a key", func(ctx context.Context) error { return b.eraseState(ctx, p, batch) }, func() {
 		b.transitionCache.invalidate()
 		for _, e := range batch {
 			b.local.erased(p, e.Key)
@@ -99,7 +125,35 @@ func (es erasureBatch) covers(key membership.UserKey, before func(membership.Pos
 	return covered
 }
 
+// erase carries out both stages for erasures that no checkpoint names. The state goes last, since it is what
+// a later search for unfinished erasures would find.
 func (b *Bus) erase(ctx context.Context, p int, batch []*pendingErasure) error {
+	if err := b.eraseLog(ctx, p, batch); err != nil {
+		return err
+	}
+	if err := b.eraseState(ctx, p, batch); err != nil {
+		return err
+	}
+	return b.markErased(ctx, p) // again: a compaction may have begun before the state was deleted
+}
+
+func (b *Bus) eraseState(ctx context.Context, p int, batch []*pendingErasure) error {
+	removers, err := b.removers(ctx)
+	if err != nil {
+		return err
+	}
+	for _, e := range batch {
+		if err := b.eraseTransitions(ctx, p, e, removers); err != nil {
+			return err
+		}
+		if err := b.eraseSnapshot(ctx, p, e); err != nil {
+			return fmt.Errorf("erase the snapshot: %w", err)
+		}
+	}
+	return nil
+}
+
+func (b *Bus) eraseLog(ctx context.Context, p int, batch []*pendingErasure) error {
 	byKey, latest := make(erasureBatch, len(batch)), uint64(0)
 	for _, e := range batch {
 		byKey[e.Key], latest = append(byKey[e.Key], e), max(latest, e.Before.Seq)
@@ -114,18 +168,6 @@ func (b *Bus) erase(ctx context.Context, p int, batch []*pendingErasure) error {
 	err = b.eraseFrom(ctx, p, subject.StreamRejected, func(m *nats.Msg, meta metadata) bool { return byKey.coversRejected(p, latest, m, meta) })
 	if err != nil {
 		return err
-	}
-	removers, err := b.removers(ctx)
-	if err != nil {
-		return err
-	}
-	for _, e := range batch {
-		if err := b.eraseTransitions(ctx, p, e, removers); err != nil {
-			return err
-		}
-		if err := b.eraseSnapshot(ctx, p, e); err != nil {
-			return fmt.Errorf("erase the snapshot: %w", err)
-		}
 	}
 	if err := b.eraseBackfills(ctx, p, byKey); err != nil {
 		return fmt.Errorf("erase from the stored backfills: %w", err)
@@ -164,12 +206,13 @@ func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, match func(*n
 
 func (b *Bus) eraseMessages(ctx context.Context, p int, stream string, seqs []uint64) error {
 	x := b.eraser(p)
-	defer x.left.Store(0)
+	x.left.Add(int64(len(seqs)))
 	for i, seq := range seqs {
-		x.left.Store(int64(len(seqs) - i))
 		if err := b.eraseMessage(ctx, stream, seq); err != nil {
+			x.left.Add(int64(i - len(seqs)))
 			return fmt.Errorf("erase from %s: %w", stream, err)
 		}
+		x.left.Add(-1)
 		x.deleted.Add(1)
 	}
 	return nil

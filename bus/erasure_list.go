@@ -28,7 +28,7 @@ import (
 // secretSize is the length of a secret in bytes.
 const secretSize = 32
 
-var _ partition.ErasureBus = (*Bus)(nil)
+var _ partition.StagedErasureBus = (*Bus)(nil)
 
 func erasuresStream() string { return bucketStream(subject.BucketInstallation) }
 func secretsSubject() string { return bucketSubject(subject.BucketInstallation, "erasures.secrets") }

@@ -391,7 +391,7 @@ func (uc *userCache) hasSpareCapacity() bool {
 // onQuery inspects a user after the messages read so far. It refuses until the log is caught up, because the
 // state would be stale.
 func (uc *userCache) onQuery(in Query) {
-	if uc.m.phase != running || !uc.m.log.caughtUp {
+	if !uc.m.answersQueries() {
 		uc.m.emit(Inspect{ID: in.ID, Unavailable: true})
 		return
 	}
@@ -408,7 +408,7 @@ func (uc *userCache) onQuery(in Query) {
 }
 
 func (uc *userCache) inspect(e *entry, id uint64) {
-	in := Inspect{Key: e.key, ID: id, Erased: ErasedAt(uc.m.eraser.unlisted, e.key)}
+	in := Inspect{Key: e.key, ID: id, Erased: ErasedAt(uc.m.eraser.unlisted, e.key), Erasing: uc.m.eraser.log.byKey[e.key] != nil}
 	if t, erased := uc.m.eraser.list.Find(e.key, uc.m.log.read.seq); erased {
 		in.Erased, in.Blocked = max(in.Erased, t.LogTime), !t.Open
 	}

@@ -142,7 +142,7 @@ func (uc *userCache) onPassivated(in Passivated) {
 	switch e.phase {
 	case stopping:
 		e.phase, e.encoded = erasing, nil // the erased state must not be packed
-		uc.m.emit(e.erasure.erase())
+		uc.m.eraser.deleteStored(e.erasure)
 	case passivating:
 		if e.evicting {
 			e.evicting = false

@@ -120,6 +120,9 @@ func (rb *rebuilder) collect(in RangeRead) {
 			if key, ok := rb.decode(rb.m.editor.active, &msg, &in); !ok || key != r.e.key || r.accepted.duplicate(&msg, -1) {
 				continue
 			}
+			if _, erased := rb.m.eraser.erasedSince(r.e.key, membership.Position{At: r.logTime, Seq: msg.Seq}, r.below-1); erased {
+				continue // not deleted yet
+			}
 		}
 		at := logPos{seq: msg.Seq, timestamp: msg.Time, logTime: r.logTime}
 		r.recorded = append(r.recorded, &flight{at: at, message: msg})

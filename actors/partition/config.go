@@ -66,6 +66,9 @@ type Config struct {
 	// [BackfillBus], and its temporary states those of package session.
 	StoreBackfills bool
 
+	// StagedErasure restarts an erased key before the log is searched. It needs ErasureList and a
+	// [StagedErasureBus].
+	StagedErasure bool
 	// ErasureList records each erasure in the log and drops the key's late messages: see [ErasureList]. The
 	// driver must then be an [ErasureBus].
 	ErasureList bool

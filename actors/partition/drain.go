@@ -76,6 +76,7 @@ func (dr *drainer) finish() {
 	}
 	dr.saved = true
 	if len(dr.m.eraser.byKey) == 0 {
+		dr.m.eraser.abandon(every) // the searches of the log
 		dr.m.phase = drained
 		dr.m.emit(Drained{})
 	}

@@ -10,8 +10,8 @@ import (
 // version, every user's memberships are re-evaluated at one position, right after the checkpoint's
 // message. Later messages are evaluated by the new version only.
 //
-// Reading does not wait: a user with a message is re-evaluated before it, and the others are loaded a
-// few at a time, as in a sweep.
+// Reading and queries do not wait: a user is re-evaluated when either loads them, and the others are
+// loaded a few at a time, as in a sweep.
 //
 // The upgrade holds a flight at its position, so checkpoints name the new version only once all users
 // are done. An owner that takes over midway starts again, and skips the users whose snapshots are current.
@@ -39,7 +39,20 @@ const upgradeOrder = 1 << 20
 func (up *upgrader) start() {
 	up.current = &upgrade{f: up.m.log.setEvaluation()}
 	up.m.reconciler.markUncompared()
+	for _, x := range up.m.eraser.sorted() { // the scan skips their keys, which may have later snapshots
+		up.onLoading(up.m.cache.entries[x.key])
+	}
 }
+
+// answersQueries reports whether a loaded user's state is current: the partition has caught up, apart from an
+// upgrade.
+func (m *Machine) answersQueries() bool {
+	u := m.upgrader.current
+	return m.phase == running && (m.log.caughtUp || u != nil && m.log.opened && m.log.doneUpTo(m.log.goal))
+}
+
+// holds reports whether a flight is the upgrade's own.
+func (up *upgrader) holds(f *flight) bool { return up.current != nil && up.current.f == f }
 
 // enqueue schedules a user's re-evaluation. This can be needed without an upgrade, if an owner of another
 // version saved users but no checkpoint.

@@ -242,6 +242,7 @@ type Inspect struct {
 	Registers   []Register
 	Erased      int64
 	Blocked     bool // trait updates are dropped, since the erasure
+	Erasing     bool // the log is still being searched for its messages
 	Unavailable bool
 }
 

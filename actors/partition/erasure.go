@@ -14,7 +14,8 @@ import (
 //  2. Once everything before the marker is done, a checkpoint at or after it names the erasure (addTo).
 //  3. When that checkpoint is stored, the user's actor is stopped without saving, and the driver deletes
 //     the data ([Erase]).
-//  4. onErased answers the request and releases the held input.
+//  4. onErased releases the held input. It answers the request, unless the log is still to be searched: see
+//     erasure_log.go.
 //
 // Invariant: nothing is deleted before step 3. So no owner starts at or before a deleted message and
 // takes it for lost, and an owner that takes over midway finishes the erasure.
@@ -24,6 +25,7 @@ type eraser struct {
 	byKey     map[membership.UserKey]*erasure // in progress
 	inherited map[string]logPos               // by hash: positions of other owners' erasures whose keys have not been seen
 	blocking  int                             // entries that block reading; see blockLog
+	log       logErasures
 
 	markers     uint64 // number of markers appended
 	markerAfter int64  // no marker before this wall-clock time
@@ -44,15 +46,18 @@ type erasure struct {
 	firstMarker uint64   // lowest marker number that it may use
 	at          logPos   // its position; zero until the marker is read
 	phase       erasurePhase
-	passed      bool // the stored checkpoint is already past it, so no checkpoint has to name it
+	passed      bool // the stored checkpoint is already past it, so no checkpoint has to name it first
+	restored    bool // from a checkpoint, so the key may have a later snapshot
+	found       bool // some of the key's data was stored
 }
 
 type erasurePhase uint8
 
 const (
-	unnamed  erasurePhase = iota
-	named                 // by a checkpoint that was sent
-	deleting              // that checkpoint is stored: the actor stops, then the data is deleted
+	unnamed   erasurePhase = iota
+	named                  // by a checkpoint that was sent
+	deleting               // that checkpoint is stored: the actor stops, then the data is deleted
+	searching              // the key has restarted, and the log is being searched
 )
 
 // erase returns the effect that deletes the key's data.
@@ -80,6 +85,7 @@ func (er *eraser) onForget(in Forget) {
 // pump appends markers, and starts a round when a checkpoint can name an erasure or drop a finished one.
 func (er *eraser) pump() {
 	er.appendMarker()
+	er.pumpSearch()
 	if er.m.checkpoints.round != nil || len(er.byKey) == 0 && !er.checkpointStale() {
 		return
 	}
@@ -124,7 +130,7 @@ func (er *eraser) appendMarker() {
 	for _, x := range er.byKey { // the order does not matter
 		waiting = waiting || x.at.seq == 0
 	}
-	waiting = waiting || er.m.reconciler.current.needsMarker()
+	waiting = waiting && !er.checkpointHeld() || er.m.reconciler.current.needsMarker()
 	if !waiting {
 		return
 	}
@@ -134,6 +140,12 @@ func (er *eraser) appendMarker() {
 		er.m.emit(AppendTick{Place: Place{Life: er.m.life, Number: er.markers}, Erasures: er.record()})
 	}
 	er.m.timers.arm(er.markerAfter)
+}
+
+// checkpointHeld reports whether the checkpoint waits for work that grows with the users or the log. An erasure
+// takes no position then, because its key's next event would block reading for as long.
+func (er *eraser) checkpointHeld() bool {
+	return len(er.m.sweeper.queue) > 0 || er.m.upgrader.current != nil || er.m.rebuilder.current != nil
 }
 
 // onMarker gives the marker's position to the erasures that waited for it.
@@ -190,6 +202,11 @@ func (er *eraser) addTo(c *Checkpoint, at logPos) {
 		er.m.publisher.forgetLast(x.key)
 		c.Erasing = append(c.Erasing, x.erase())
 	}
+	for _, key := range er.log.keys() {
+		if !er.isNamed(key) {
+			c.Erasing = append(c.Erasing, er.log.byKey[key].erase())
+		}
+	}
 	c.Transition = er.m.publisher.last
 }
 
@@ -210,14 +227,23 @@ func (er *eraser) startDeletion(x *erasure) {
 	er.m.cache.proceed(e)
 }
 
-// checkpointStale reports whether the stored checkpoint names a finished erasure.
+// checkpointStale reports whether the stored checkpoint names a finished erasure, or lacks one whose search is
+// unfinished.
 func (er *eraser) checkpointStale() bool {
+	searches := 0
 	for _, e := range er.m.checkpoints.stored.Erasing {
-		if x := er.byKey[e.Key]; x == nil || x.phase == unnamed {
+		if er.log.byKey[e.Key] != nil {
+			searches++
+		} else if !er.isNamed(e.Key) {
 			return true
 		}
 	}
-	return false
+	return searches < len(er.log.byKey)
+}
+
+func (er *eraser) isNamed(key membership.UserKey) bool {
+	x := er.byKey[key]
+	return x != nil && x.phase != unnamed
 }
 
 // restore continues from a checkpoint, and repeats the deletions that it names without loading their users.
@@ -227,15 +253,15 @@ func (er *eraser) restore(c *Checkpoint) {
 		er.dropped = droppedRange{first: c.Dropped, last: c.Seq}
 	}
 	for _, e := range c.Erasing {
-		x := &erasure{key: e.Key, phase: deleting}
+		x := &erasure{key: e.Key, phase: deleting, restored: true}
 		x.at = logPos{seq: e.Before.Seq, logTime: e.Before.At, revision: c.Revision}
 		er.byKey[e.Key] = x
 		er.m.cache.addErasing(x)
-		er.m.emit(e)
+		er.deleteStored(x)
 	}
 }
 
-// onErased answers the requests, and restarts the key empty with the inputs after the erasure.
+// onErased restarts the key with the inputs after the erasure.
 func (er *eraser) onErased(in Erased) {
 	e := er.m.cache.entries[in.Key]
 	if e == nil || e.phase != erasing {
@@ -254,18 +280,28 @@ func (er *eraser) onErased(in Erased) {
 	er.m.publisher.reportErased(e)
 	e.erasure, e.records, e.storedRevision, e.createdUnder = nil, nil, 0, x.at.revision
 	er.cutLinks(e, x)
-	if len(e.held) > 0 {
+	unscanned := x.restored && er.m.cfg.StagedErasure && er.m.phase == running // the takeover scan skips it
+	if len(e.held) > 0 || unscanned || e.inUpgrade {
 		er.m.cache.load(e)
 	} else {
 		er.m.cache.drop(e)
 	}
-	for _, id := range x.ids {
-		er.m.emit(Forgotten{ID: id, Found: in.Found})
+	x.found = in.Found
+	if er.m.cfg.StagedErasure {
+		er.queueSearch(x)
+	} else {
+		er.answer(x)
 	}
 	if e.blocksLog {
 		e.blocksLog = false
 		er.blocking--
 		er.m.log.readBacklog()
+	}
+}
+
+func (er *eraser) answer(x *erasure) {
+	for _, id := range x.ids {
+		er.m.emit(Forgotten{ID: id, Found: x.found})
 	}
 }
 
@@ -281,13 +317,20 @@ func (er *eraser) abandon(which func(*erasure) bool) {
 			er.m.emit(Forgotten{ID: id, Unavailable: true})
 		}
 	}
+	for _, key := range er.log.keys() {
+		if x := er.log.byKey[key]; which(x) {
+			for _, id := range x.ids {
+				er.m.emit(Forgotten{ID: id, Unavailable: true})
+			}
+		}
+	}
 }
 
 func unplaced(x *erasure) bool { return x.at.seq == 0 }
 
 func every(*erasure) bool { return true }
 
-// blockLog stops reading until the entry is erased, because it holds an input that may cause a
+// blockLog stops reading until the entry's state is erased, because it holds an input that may cause a
 // transfer (rule 15).
 func (er *eraser) blockLog(e *entry) {
 	if !e.blocksLog {

@@ -42,7 +42,7 @@ const ownedErasuresMax = 1024
 
 // onOwnerErased starts the erasure of an entity, unless one is in progress.
 func (er *eraser) onOwnerErased(key membership.UserKey) {
-	if er.m.phase == running && er.byKey[key] == nil && len(er.byKey) < ownedErasuresMax {
+	if er.m.phase == running && er.byKey[key] == nil && len(er.byKey)+len(er.log.byKey) < ownedErasuresMax {
 		er.byKey[key] = &erasure{key: key, firstMarker: er.markers + 1}
 	}
 }

@@ -84,7 +84,7 @@ func (lr *logReader) floor() logPos {
 // indefinitely for another partition's log, and from sweeps: a user gets a change before any later input or query.
 func (lr *logReader) doneUpTo(goal uint64) bool {
 	for f := lr.inFlight.first; f != nil && f.before.seq < goal; f = f.next {
-		if f.pending > f.transfers && !f.activated() {
+		if f.pending > f.transfers && !lr.m.upgrader.holds(f) && !f.activated() {
 			return false
 		}
 	}

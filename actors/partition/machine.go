@@ -187,6 +187,8 @@ func (m *Machine) applyRare(in Input) {
 		m.eraser.onForget(in)
 	case Erased:
 		m.eraser.onErased(in)
+	case LogErased:
+		m.eraser.onLogErased(in)
 	case ErasuresRead:
 		m.onErasuresRead(in)
 	case TombstonesStored:

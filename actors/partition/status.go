@@ -104,7 +104,7 @@ func (m *Machine) Status() Status {
 // HasRead reports whether the partition has caught up after its takeover, and has passed
 // every message up to seq to its user.
 func (m *Machine) HasRead(seq uint64) bool {
-	return m.phase == running && m.log.caughtUp && m.editor.blocked == nil && m.log.read.seq >= seq
+	return m.answersQueries() && m.editor.blocked == nil && m.log.read.seq >= seq
 }
 
 // HasTransferred reports whether the transfers that the messages up to seq cause are

@@ -190,13 +190,33 @@ func (w *world) erase(p int, e partition.Erase) {
 			w.eraseOwned(e, in.Data)
 		} else if in.Data == nil && !slices.Contains(w.erasures[e.Key], e) {
 			w.resets[e.Key] = append(w.resets[e.Key], e.Before.At)
+		} else if in.Data != nil && err != nil && slices.Contains(w.erasures[e.Key], e) {
+			w.unverifiable[e.Key] = true // a damaged snapshot has no position, so a repeated erasure also takes a later one
 		}
 	})
-	w.noteErased(p, e)
+	w.noteErased(e)
 }
 
-// noteErased records an erasure, and makes the checks see ticks in place of its messages.
-func (w *world) noteErased(p int, e partition.Erase) {
+func (w *world) noteErased(e partition.Erase) {
+	if !slices.Contains(w.erasures[e.Key], e) {
+		w.erasures[e.Key] = append(w.erasures[e.Key], e)
+		if !slices.Contains(w.requested, e.Key) {
+			w.faults["entity erased with its owner"]++
+		}
+	}
+}
+
+// eraseLog deletes the messages of erasures whose keys have restarted.
+func (w *world) eraseLog(p int, search partition.EraseLog, done func(partition.LogErased)) {
+	for _, e := range search.Erasures {
+		w.blankErased(p, e)
+		w.bus.EraseLog(p, partition.EraseLog{Erasures: []partition.Erase{e}}, func(partition.LogErased) {})
+	}
+	done(partition.LogErased{})
+}
+
+// blankErased makes the checks see ticks in place of an erasure's messages.
+func (w *world) blankErased(p int, e partition.Erase) {
 	goes := func(m partition.Message) bool {
 		if m.Kind == partition.TransferMessage {
 			return m.Seq < e.Before.Seq && partition.GivenTo(m.Payload) == e.Key
@@ -207,12 +227,6 @@ func (w *world) noteErased(p int, e partition.Erase) {
 			unreadable = err != nil
 		}
 		return m.Seq < e.Before.Seq && (unreadable || w.keyAt[logPlace{p, m.Seq}] == e.Key)
-	}
-	if !slices.Contains(w.erasures[e.Key], e) {
-		w.erasures[e.Key] = append(w.erasures[e.Key], e)
-		if !slices.Contains(w.requested, e.Key) {
-			w.faults["entity erased with its owner"]++
-		}
 	}
 	for _, m := range w.fullLog(p) {
 		if goes(m) {
@@ -240,7 +254,8 @@ func (w *world) dailyPass(p int, e partition.Erase) {
 	finished := slices.ContainsFunc(w.erasures[e.Key], func(done partition.Erase) bool { return done.Before.Seq >= e.Before.Seq })
 	if !finished && slices.ContainsFunc(w.unscanned[e.Key], func(end uint64) bool { return end >= e.Before.Seq }) {
 		w.faults["erasure left to the daily pass"]++
-		w.noteErased(p, e)
+		w.noteErased(e)
+		w.blankErased(p, e)
 		w.bus.Erase(p, e, func(partition.Erased) {})
 	}
 }

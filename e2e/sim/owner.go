@@ -52,7 +52,7 @@ func (w *world) startOwner(n *node, p int) *owner {
 		RoundWorth: w.turn / 2 % 2 * 5, RoundWait: 30_000,
 		RestAfter: audience.Millis(w.turn % 2 * 1000), RestMin: 1, RescanAfter: audience.Millis(w.turn % 3 * 1000),
 		ErasureList: true, StoreBackfills: true, NoActivity: w.userConfig().NoActivity, Forget: w.userConfig().Forget,
-		Unaffected: w.unaffected(),
+		Unaffected: w.unaffected(), StagedErasure: true,
 	}
 	if w.turn%5 > 1 {
 		trackMembers(&cfg)
@@ -194,8 +194,8 @@ func (o *owner) execute(e partition.Effect) {
 	case partition.AppendRules:
 		o.w.notePrepared(o, e)
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
-	case partition.Erase:
-		o.erasing[e] = true
+	case partition.EraseState:
+		o.erasing[e.Erase] = true
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
 	default:
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})

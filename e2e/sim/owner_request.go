@@ -166,9 +166,11 @@ func (w *world) execute(p int, e partition.Effect, done func(partition.Input)) {
 		w.readBackfill(p, e, done)
 	case partition.SaveBackfill:
 		b.SaveBackfill(p, e, func(in partition.BackfillResponse) { done(in) })
-	case partition.Erase:
-		w.erase(p, e)
-		b.Erase(p, e, func(in partition.Erased) { done(in) })
+	case partition.EraseState:
+		w.erase(p, e.Erase)
+		b.EraseState(p, e, func(in partition.Erased) { done(in) })
+	case partition.EraseLog:
+		w.eraseLog(p, e, func(in partition.LogErased) { done(in) })
 		if w.turn%2 == 0 {
 			w.losePurges()
 		}

@@ -231,6 +231,11 @@ func (o *owner) sendOne() bool {
 			}
 			return true
 		}
+		if _, search := r.effect.(partition.EraseLog); search && r.notYet == 0 && o.w.chance(50) {
+			o.w.fault("slow search for erased messages")
+			r.notYet = o.w.turn + o.w.source.IntN(6000)
+			return true
+		}
 		if r.notYet == 0 && o.w.delaysTransfer(r.effect) {
 			o.w.fault("transfer delayed")
 			r.notYet = o.w.turn + o.w.source.IntN(8000)

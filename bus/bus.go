@@ -42,6 +42,7 @@ type Bus struct {
 	scanning        chan struct{} // semaphore of the snapshot scans
 	inParts         sync.Map      // the subjects of snapshots that had parts when last seen
 	erasers         sync.Map      // *eraser, by partition
+	searching       sync.Mutex    // held while a stream is searched for erased keys
 }
 
 // Open returns the installation's bus, which runs until ctx ends or Close is called. The error wraps

@@ -173,7 +173,8 @@ func (l *ErasureList) dropsDated(msg *Message, key membership.UserKey, timestamp
 // by a renamed id does not.
 func (l *ErasureList) DropsTransfer(given *rules.Transfer, seq uint64) bool {
 	t, erased := l.Find(given.To, seq)
-	return erased && (given.Link.At <= t.LogTime || given.Kind == rules.PastTransfer && !t.Open)
+	history := given.Kind == rules.PastTransfer || given.Kind == rules.AnswerTransfer // the latter is an empty one
+	return erased && (given.Link.At <= t.LogTime || history && !t.Open)
 }
 
 // Drops reports whether a log message belongs to an erased key and must not count: an

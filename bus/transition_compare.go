@@ -76,12 +76,9 @@ func (b *Bus) compareAll(batch []*comparison) error {
 	if err != nil {
 		return err
 	}
-	cfg := consumerConfig{Deliver: deliverLast, Filters: []string{subject.TransitionsAll, subject.ShadowAll}, Long: true}
-	if state.Messages <= 2*state.Subjects {
-		// The server stores no transition while it looks for each subject's last message, which takes over a
-		// second for 250,000 records. Reading a few earlier messages costs less.
-		cfg = consumerConfig{Deliver: deliverAll}
-	}
+	// Earlier messages are read too. The server would store no transition while it looks for each subject's last
+	// one, which takes over a second for 250,000 records.
+	cfg := consumerConfig{Deliver: deliverAll}
 	err = b.sweep(b.ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, _ metadata) error {
 		key, token, ok := parseRegisterSubject(m.Subject)
 		if !ok {

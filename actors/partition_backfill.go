@@ -97,7 +97,11 @@ func (a *partitionActor) scan(e partition.ScanSnapshots) {
 		a.scanThrottled(e)
 		return
 	}
-	a.node.scanStarts.after(time.Duration(s.Saved)*scanCost, func() {
+	cost := scanCost
+	if b, ok := a.node.config.Bus.(interface{ HasLocalCopy() bool }); ok && b.HasLocalCopy() {
+		cost = copiedScanCost
+	}
+	a.node.scanStarts.after(time.Duration(s.Saved)*cost, func() {
 		if !a.inbox.isClosed() {
 			a.scanThrottled(e)
 		}

@@ -155,3 +155,6 @@ func (b *Bus) eachCopied(p int, file *recordfile.File, visit func(key membership
 		return err
 	})
 }
+
+// HasLocalCopy reports whether scans normally read a local copy of the snapshots.
+func (b *Bus) HasLocalCopy() bool { return b.local != nil }

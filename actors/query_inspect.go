@@ -6,6 +6,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -29,6 +30,8 @@ type Inspection struct {
 	// Known holds saved states at some of these positions if there are many, oldest first. It is not
 	// serialized, so only the owning node sees it.
 	Known []Known `json:"-"`
+	// Baseline starts a replay if the user is older than the log. It is not serialized either.
+	Baseline *rules.Baseline `json:"-"`
 	// Erased is when the user was last erased, in Unix milliseconds; all their data is newer. TraitsBlocked
 	// reports that their trait updates have been dropped since.
 	Erased        int64 `json:"erased,omitempty"`

@@ -113,6 +113,7 @@ func (a *userActor) Receive(ctx actor.Context) {
 			in.Profile = &a.profile(m.now, false).Attributes
 		}
 		in.Recent, in.RecentSince, in.Read, in.Known = a.trail.all(), a.trail.since, m.read, slices.Clone(a.trail.known)
+		in.Baseline = a.state.Baseline()
 		ctx.Respond(in)
 	}
 }

@@ -3,6 +3,7 @@ package actors
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -142,6 +143,16 @@ func Trail(stored []byte) []uint64 {
 		return nil
 	}
 	return t.all()
+}
+
+// TrailSince returns the sequence from which a stored trail has all of its user's messages. It is 0 if the trail has
+// their first.
+func TrailSince(stored []byte) uint64 {
+	t, err := decodeTrail(stored)
+	if err != nil {
+		return math.MaxUint64
+	}
+	return t.since
 }
 
 // decodeKnown decodes a trail's saved states. It returns nil if the data is malformed.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Sightings lints definitions against recorded messages. It finds the conditions that no message could have
@@ -25,6 +26,7 @@ type Sightings struct {
 	ofEvents, ofTraits []*valueCheck
 	ofZones            []*zoneCheck
 	zones              audience.Zones
+	storedInPart       bool
 
 	set         *RuleSet        // nil unless it comes from [RuleSet.Sightings]
 	entities    []*entityCheck  // as set.entities
@@ -188,6 +190,36 @@ func (s *Sightings) event(ev *Event, now int64) {
 // Traits checks a trait update that was applied at now.
 func (s *Sightings) Traits(u *TraitUpdate, now int64) { s.of(u.Key).setTraits(u.Traits, now) }
 
+// LacksTraits reports whether nothing has satisfied some trait condition yet.
+func (s *Sightings) LacksTraits() bool {
+	return slices.ContainsFunc(s.ofTraits, func(v *valueCheck) bool { return !v.held }) ||
+		slices.ContainsFunc(s.entities, func(e *entityCheck) bool { return e.LacksTraits() })
+}
+
+// Stored checks a stored key's traits, whose messages may have left the log. Call it after the messages, whose
+// counts it leaves as they are.
+func (s *Sightings) Stored(key membership.UserKey, traits map[string]any, now int64) {
+	s = s.of(key)
+	for name := range traits { // marks only; their order does not matter
+		s.traits[name] = true
+	}
+	for _, v := range s.ofTraits {
+		if x := lookup(traits, v.of.Path); !v.held && x.kind != missingValue {
+			v.found, v.held = max(v.found, 1), v.compare.holds(&x, now)
+			v.failed.add("", &x)
+		}
+	}
+}
+
+// StoredInPart says that there are more stored keys than [Sightings.Stored] was given. A trait condition that nothing
+// has satisfied is then only a note.
+func (s *Sightings) StoredInPart() {
+	s.storedInPart = true
+	for _, e := range s.entities {
+		e.storedInPart = true
+	}
+}
+
 func (s *Sightings) setTraits(traits map[string]any, now int64) {
 	for name := range traits { // marks only; their order does not matter
 		s.traits[name] = true
@@ -311,6 +343,9 @@ func (s *Sightings) Findings() audience.Diagnostics {
 	}
 	for _, v := range s.ofTraits {
 		if d, found := v.finding("message", slices.Sorted(maps.Keys(s.traits))); found {
+			if s.storedInPart {
+				d.Note, d.Remedy = true, "only some of the stored users were checked; `usher validate --from` checks all"
+			}
 			ds = append(ds, d)
 		}
 	}

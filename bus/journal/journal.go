@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
-	"strings"
 	"sync"
 	"time"
 
@@ -107,11 +106,8 @@ func (j *Journal) received(p int, m *jetstream.RawStreamMsg) *Event {
 // event decodes a log message. It returns nil for an invalid one, and for any that is neither an event nor a
 // trait update.
 func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
-	_, kind, _ := subject.ParseLog(m.Subject)
-	encoding := membership.JSON
-	if strings.HasPrefix(m.Header.Get("Content-Type"), "application/msgpack") {
-		encoding = membership.MessagePack
-	}
+	logged := messageOf(m)
+	kind, encoding := logged.Kind, logged.Encoding
 	out := &Event{Partition: partition, Sequence: m.Sequence, At: m.Time.UnixMilli()}
 	var occurred int64 // Never without a timestamp
 	switch kind {

@@ -38,6 +38,7 @@ type Own struct {
 	Partition int
 	Messages  []Message
 	Begins    int64  // ingestion time of the log's start; 0 if it was empty
+	First     uint64 // sequence of the log's start
 	Whole     bool   // no earlier message had been removed
 	After     uint64 // messages up to this sequence are not wanted
 	Size      int    // of the bodies, in bytes
@@ -93,6 +94,7 @@ func (j *Journal) Follow(ctx context.Context, o *Own, t Trail) error {
 	gone := func(seq uint64) bool { return seq > o.read && seq < state.FirstSeq }
 	if o.read == 0 || slices.ContainsFunc(t.At, gone) {
 		o.Whole, o.Begins = state.FirstSeq <= 1, state.FirstTime.UnixMilli()
+		o.First = state.FirstSeq
 	}
 	found = append(found, own...)
 	slices.SortFunc(found, func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(a.Sequence, b.Sequence) })
@@ -144,6 +146,7 @@ func (j *Journal) Read(ctx context.Context, o *Own) error {
 	state := stream.CachedInfo().State
 	if o.read == 0 {
 		o.Whole, o.read = state.FirstSeq <= 1, max(state.FirstSeq, 1)-1
+		o.First = state.FirstSeq
 	}
 	may := mayMention(o.Key)
 	for o.read < state.LastSeq {

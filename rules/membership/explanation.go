@@ -33,6 +33,9 @@ type Explanation struct {
 	Would []Would `json:"would,omitempty"`
 	// Begins is the start of the retained log, if the explanation replayed it. Earlier events are unknown.
 	Begins *int64 `json:"begins,omitempty"`
+	// Unknown is set if Member may be wrong, because it depends on data from before the retained log. Each item
+	// names a condition and the reason.
+	Unknown []string `json:"unknown,omitempty"`
 }
 
 // AheadMax bounds the transitions in [Explanation.Ahead].
@@ -65,6 +68,8 @@ type Explained struct {
 	Needs    string `json:"needs"`
 	True     bool   `json:"true"`
 	Inexact  bool   `json:"inexact,omitempty"`
+	// Unknown is why Observed and True may be wrong: they depend on data from before the retained log.
+	Unknown string `json:"unknown,omitempty"`
 	// Missing describes the shortfall of a condition that is false but should be true.
 	Missing string `json:"missing,omitempty"`
 	// Unread reports uncomparable event values, as in "price was not a number 3 times". If the explanation

@@ -1,0 +1,95 @@
+package recorded
+
+// Moves is [Installation.Preview] for a caller that needs only the audiences that the change moves. Its forecasts
+// have no conditions, and may be [Forecast.Partial].
+func (r *Installation) Moves(ctx context.Context, drafts []*audience.Definition, prune bool) (*Preview, error) {
+	v, err := r.newPreview(ctx, drafts, prune, nil)
+	if err != nil {
+		return nil, err
+	}
+	newest, err := v.history.At(ctx, v.history.Newest)
+	if err != nil {
+		return nil, err
+	}
+	needsMembers := slices.ContainsFunc(drafts, func(d *audience.Definition) bool {
+		stored := v.history.current[d.Audience]
+		return stored != nil && (len(d.Carry) > 0 || stored.Digest() != d.Digest())
+	})
+	if !needsMembers && rules.ScopeOf(newest, v.next).Dormant {
+		v.dormant = rules.NewReplay(newest, v.next)
+	}
+	return v, nil
+}
+
+// affected returns the users of a partition whom a dormant change can move: those with a message that its backfill
+// counts. It returns nil for another change, or if finding them would take much of the log.
+func (v *Preview) affected(ctx context.Context, p int, c *partition.Checkpoint) (keySet, error) {
+	if v.dormant == nil || c.Revision != v.history.Newest {
+		return nil, nil
+	}
+	keep, err := v.retention(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	now := v.forecast.At
+	reach := v.reach(p, now, keep)
+	since := v.dormant.Before(reach) + int64(rules.Margin(keep))
+	if now-since > int64(keep)/2 {
+		return nil, nil
+	}
+	keys := make(keySet)
+	if recalled := v.recalled[v.next.Revision()]; recalled != nil {
+		for _, m := range recalled[p] {
+			keys[(&Message{Message: m}).key()] = true
+		}
+	}
+	return keys, v.installation.LogFrom(ctx, p, since, func(m *Message) error {
+		if key := m.key(); key != "" && m.At > reach.Since(v.dormant.Limit(reach, key)) {
+			keys[membership.UserKey(strings.Clone(string(key)))] = true
+		}
+		return nil
+	})
+}
+
+// Total counts all partitions with count, which calls [Preview.Count], and reports the running total. If a limit
+// other than 0 passes first, the last report is extrapolated from the partitions so far or from a sample, and is
+// [Forecast.Rough]. A small installation is always counted.
+func (v *Preview) Total(ctx context.Context, limit time.Duration, count func(context.Context, int) (*Forecast, error), report func(*Forecast)) error {
+	partitions, counting := v.installation.Settings.Partitions, ctx
+	size, err := v.size(ctx, 0)
+	if err != nil {
+		return err
+	}
+	if limit > 0 && size*uint64(partitions) > v.exactMax {
+		var cancel context.CancelFunc
+		counting, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	all := &Forecast{}
+	for p := range partitions {
+		f, err := count(counting, p)
+		if err != nil && counting.Err() != nil && ctx.Err() == nil {
+			return v.extrapolate(ctx, all, report)
+		}
+		if err != nil {
+			return err
+		}
+		all.Add(f)
+		copied := &Forecast{}
+		copied.Add(all)
+		report(copied)
+	}
+	return nil
+}
+
+func (v *Preview) extrapolate(ctx context.Context, part *Forecast, report func(*Forecast)) (err error) {
+	if part.Done == 0 {
+		if part, err = v.Estimate(ctx, 0); err != nil {
+			return err
+		}
+	}
+	part.scale(float64(part.Of) / float64(part.Done))
+	part.Done, part.Rough, part.Messages = part.Of, true, nil
+	report(part)
+	return nil
+}

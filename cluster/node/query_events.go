@@ -4,11 +4,15 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -68,7 +72,36 @@ func (s *services) events(ctx context.Context, body []byte) (any, error) {
 			return nil, err
 		}
 	}
-	return s.logs.Latest(ctx, w)
+	latest, err := s.logs.Latest(ctx, w)
+	if err != nil || len(latest.Events) == 0 {
+		return latest, err
+	}
+	latest.Events, err = s.erased.remove(ctx, s.node.conn, latest.Events)
+	return latest, err
+}
+
+// erasedEvents hides the events of erased users until their partition has deleted them.
+type erasedEvents struct {
+	mu   sync.Mutex
+	keys *bus.BlockedKeys // nil until the first query
+}
+
+func (e *erasedEvents) remove(ctx context.Context, conn *bus.Conn, events []*journal.Event) ([]*journal.Event, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.keys == nil {
+		e.keys = conn.BlockedKeys()
+	}
+	if err := e.keys.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(events, func(ev *journal.Event) bool {
+		m := partition.Message{Kind: partition.EventMessage, Seq: ev.Sequence, Time: time.UnixMilli(ev.At).UnixNano(), Payload: ev.Body}
+		if ev.Type == "traits" {
+			m.Kind = partition.TraitsMessage
+		}
+		return e.keys.Hides(ev.Key, &m)
+	}), nil
 }
 
 func (s *services) timeline(ctx context.Context, body []byte) (any, error) {

@@ -21,6 +21,10 @@ import (
 type Draft struct {
 	Definitions string `json:"definitions"`
 	Prune       bool   `json:"prune,omitempty"` // delete all others
+	// MovesOnly lets a preview omit the conditions, the example users and the audiences that the change cannot move.
+	MovesOnly bool `json:"movesOnly,omitempty"`
+	// Quick lets a preview job end with an estimate, marked rough, if counting a large installation takes over 4 s.
+	Quick bool `json:"quick,omitempty"`
 }
 
 // previewRequest is the request on usher.preview, for a draft's impact on one partition. Each partition is a
@@ -131,6 +135,9 @@ func (s *services) compile(ctx context.Context, drafts []*audience.Definition, r
 	installation, err := s.recorded(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if r.Spread == nil && r.MovesOnly {
+		return installation.Moves(ctx, drafts, r.Prune)
 	}
 	if r.Spread == nil {
 		return installation.Preview(ctx, drafts, r.Prune)

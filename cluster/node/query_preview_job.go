@@ -25,6 +25,8 @@ const (
 	previewJobsMax = 16
 	// previewJobIdleMax is how long a job continues without being polled.
 	previewJobIdleMax = 30 * time.Second
+	// quickCountMax is how long a quick job counts before it estimates.
+	quickCountMax = 4 * time.Second
 )
 
 // previewJob is an impact preview of all partitions, with its result so far.
@@ -39,15 +41,11 @@ type previewJob struct {
 	progressed chan struct{} // closed at the next progress
 }
 
-func (c *previewJob) add(f *recorded.Forecast, err error) {
+func (c *previewJob) report(all *recorded.Forecast, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.err = err; err == nil {
-		all := &recorded.Forecast{}
-		if c.result.Done > 0 {
-			all.Add(c.result)
-		}
-		all.Add(f)
+	c.err = err
+	if err == nil {
 		c.result = all
 	}
 	close(c.progressed)
@@ -141,7 +139,7 @@ func (s *services) findOrStartJob(r *previewRequest) (*previewJob, error) {
 	s.previewJobs[r.Count] = c
 	s.running.Go(func() {
 		if err := s.countAll(ctx, r, c); err != nil {
-			c.add(nil, draftError(err))
+			c.report(nil, draftError(err))
 		}
 	})
 	return c, nil
@@ -177,16 +175,16 @@ func (s *services) countAll(ctx context.Context, r *previewRequest, c *previewJo
 	if err != nil {
 		return err
 	}
-	for p := range s.node.installation.Partitions {
-		if err := s.previewer.slot.acquire(ctx); err != nil {
-			return err
-		}
-		f, err := preview.Count(ctx, p)
-		s.previewer.slot.release()
-		if err != nil {
-			return err
-		}
-		c.add(f, nil)
+	var limit time.Duration
+	if r.Quick {
+		limit = quickCountMax
 	}
-	return nil
+	count := func(ctx context.Context, p int) (*recorded.Forecast, error) {
+		if err := s.previewer.slot.acquire(ctx); err != nil {
+			return nil, err
+		}
+		defer s.previewer.slot.release()
+		return preview.Count(ctx, p)
+	}
+	return preview.Total(ctx, limit, count, func(all *recorded.Forecast) { c.report(all, nil) })
 }

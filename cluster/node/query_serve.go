@@ -42,6 +42,7 @@ type services struct {
 	previewer   previewer
 	doctorCache doctorCache
 	erasures    erasureJobs
+	erased      erasedEvents
 	transfers   transferCheck
 	flagNames   atomic.Pointer[flagNames]
 

@@ -86,6 +86,8 @@ type Question struct {
 	Draft string `json:"draft,omitempty"`
 	// Set is the compiled Draft, or nil.
 	Set *rules.RuleSet `json:"-"`
+	// Histories replace the logged transfers of merged ids, which lack the state of Set's conditions. They are by sequence.
+	Histories map[uint64][]byte `json:"-"`
 }
 
 // Plain reports whether the query asks only about the present.
@@ -174,10 +176,14 @@ func (r *Reader) beginAt(p *cachedUser, known *actors.Known) (err error) {
 }
 
 func (r *Reader) then(ctx context.Context, q *Question, p *cachedUser, now *actors.Inspection) (*membership.Explanation, error) {
+	resumed := p.own.Reached() > 0
 	if err := r.read(ctx, p, journal.Trail{Since: now.RecentSince, At: now.Recent, Read: now.Read}); err != nil {
 		return nil, err
 	}
-	x, err := r.replay(ctx, q, p)
+	if own := p.own; resumed && !own.Whole && (p.known != nil || len(own.Messages) > 0 && own.Messages[0].Sequence < own.First) {
+		return nil, errNeedsFullLog // messages in between were purged
+	}
+	x, err := r.replay(ctx, q, p, now)
 	if errors.Is(err, actors.ErrAudience) && p.own.Begins > q.At {
 		err = fmt.Errorf("%w; the user's retained log starts at %s", err, membership.FormatTime(p.own.Begins))
 	}
@@ -306,13 +312,39 @@ func (r *Reader) newRun(ctx context.Context, q *Question, p *cachedUser, hear fu
 	return run, nil
 }
 
+// seed starts a user who is older than the log from their stored traits. It returns nil for any other user.
+func (r *Reader) seed(run *dryrun.Run, q *Question, own *journal.Own, now *actors.Inspection) *rules.Baseline {
+	older := now.RecentSince > 0 || len(now.Recent) > 0 && now.Recent[0] < own.First
+	if own.Whole || !older || now.Baseline == nil {
+		return nil
+	}
+	horizon := rules.Horizon{Partition: own.Partition, At: own.Begins, Seq: own.First}
+	if own.Begins == 0 || q.At < own.Begins {
+		horizon.At, horizon.Seq = q.At+1, 0
+	}
+	var merges []*rules.Transfer
+	for i := range own.Messages {
+		if m := &own.Messages[i]; m.Kind == subject.KindTransfers && m.Recalled == 0 {
+			if t, err := run.Rules().DecodeTransfer(m.Body); err == nil && t.MovesTraits() {
+				merges = append(merges, t)
+			}
+		}
+	}
+	baseline, s := *now.Baseline, session.New(q.Key, run.Rules(), r.config)
+	baseline.Rewind(q.Key, horizon, merges)
+	s.Seed(rules.NewEvaluator(), &baseline, horizon)
+	run.Restore(s)
+	return &baseline
+}
+
 // replay applies a user's messages up to q.At, and explains that time.
-func (r *Reader) replay(ctx context.Context, q *Question, p *cachedUser) (*membership.Explanation, error) {
+func (r *Reader) replay(ctx context.Context, q *Question, p *cachedUser, now *actors.Inspection) (*membership.Explanation, error) {
 	own, a := p.own, &explainer{question: q, config: r.config}
 	var err error
 	if a.run, err = r.newRun(ctx, q, p, a.onTransition); err != nil {
 		return nil, err
 	}
+	a.baseline = r.seed(a.run, q, own, now)
 	if q.From > 0 {
 		a.course = dryrun.NewCourse(a.run, q.Key, q.Audience, q.From)
 	}
@@ -326,10 +358,13 @@ func (r *Reader) replay(ctx context.Context, q *Question, p *cachedUser) (*membe
 		if m.Kind == subject.KindRules && q.Set != nil {
 			continue
 		}
-		err := a.do(m.At, func() error { return r.applyMessage(ctx, a.run, own, i) })
+		err := a.do(m.At, func() error { return r.applyMessage(ctx, a.run, q, own, i) })
 		var unusable *membership.Rejection
 		if err != nil && !errors.As(err, &unusable) { // a live partition also rejects the message and continues
 			return nil, err
+		}
+		if a.baseline != nil {
+			a.run.Session(q.Key).Report(a.baseline)
 		}
 	}
 	if err := a.do(q.At, func() error { return nil }); err != nil {
@@ -360,10 +395,14 @@ func messageOf(m *journal.Message) dryrun.Message {
 }
 
 // applyMessage applies own's message i to a run.
-func (r *Reader) applyMessage(ctx context.Context, run *dryrun.Run, own *journal.Own, i int) error {
+func (r *Reader) applyMessage(ctx context.Context, run *dryrun.Run, q *Question, own *journal.Own, i int) error {
 	m := &own.Messages[i]
 	if m.Kind != subject.KindRules {
-		return run.Apply(messageOf(m))
+		in := messageOf(m)
+		if history := q.Histories[m.Sequence]; history != nil {
+			in.Body = history
+		}
+		return run.Apply(in)
 	}
 	revision, err := partition.DecodeRules(m.Body)
 	if err != nil || revision <= run.Rules().Revision() {
@@ -392,7 +431,8 @@ type explainer struct {
 	question   *Question
 	config     session.Config
 	run        *dryrun.Run
-	course     *dryrun.Course // nil unless the query has From
+	course     *dryrun.Course  // nil unless the query has From
+	baseline   *rules.Baseline // nil unless the user is older than the replay
 	projecting bool
 	ahead      []membership.Ahead
 }
@@ -430,6 +470,10 @@ func (a *explainer) explain(at int64, last uint64) (*membership.Explanation, err
 	x, ok := a.run.Explain(q.Key, at, q.Audience)
 	if !ok {
 		return nil, actors.Absent(a.run.Rules(), q.Key, q.Audience)
+	}
+	if a.baseline != nil {
+		a.run.Session(q.Key).Report(a.baseline)
+		a.baseline.MarkUnknown(a.run.Rules(), &x)
 	}
 	if q.Would {
 		var err error

@@ -1,9 +1,11 @@
 package recorded
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/rules"
@@ -23,6 +25,8 @@ type Hindsight struct {
 	Changes Pair    `json:"changes"` // entries and exits
 	New     []Late  `json:"new"`     // examples of Entered, the latest first
 	Begins  int64   `json:"begins"`  // the start of the log; nothing earlier is known
+	// Unknown has the conditions that make the result incomplete.
+	Unknown []Unknown `json:"unknown,omitempty"`
 }
 
 // Pair is a count under the active definition and under the draft.
@@ -55,43 +59,22 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 	for i := range int64(pointsMax) {
 		h.out.At = append(h.out.At, since+(until-since)*i/(pointsMax-1))
 	}
-	h.with, h.without = newSide(), newSide()
+	h.with, h.without = newSide(h.out.At), newSide(h.out.At)
 	if now := defs[draft.Audience]; now != nil {
-		if err := r.addRun(ctx, h, h.without, now, defs, p); err != nil {
+		if err := r.playSide(ctx, h, h.without, now, defs, p); err != nil {
 			return nil, err
 		}
 	}
-	if err := r.addRun(ctx, h, h.with, draft, defs, p); err != nil {
-		return nil, err
-	}
-	err = r.Log(ctx, p, func(m *Message) error {
-		if m.At > until {
-			return ErrEnough
-		}
-		if h.out.Begins == 0 {
-			h.out.Begins = m.At
-		}
-		if err := h.advance(m.At); err != nil {
-			return err
-		}
-		for _, run := range h.runs {
-			_ = run.Apply(m.Message) // a rejected message has no effect
-		}
-		return ctx.Err()
-	})
-	if err != nil && err != ErrEnough { //nolint:errorlint // compares identity
-		return nil, err
-	}
-	if err := h.advance(until + 1); err != nil {
+	if err := r.playSide(ctx, h, h.with, draft, defs, p); err != nil {
 		return nil, err
 	}
 	h.conclude()
 	return &Forecast{At: until, Done: 1, Of: r.Settings.Partitions, Past: h.out}, nil
 }
 
-// addRun adds the run of one side of a backtest: a definition and those that it refers to.
-// Each side has its own run, because both may need the audience's real key.
-func (r *Installation) addRun(ctx context.Context, h *backtest, s *backtestSide, d *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, p int) error {
+// playSide replays one side of a backtest: a definition and those that it refers to.
+// Each side has its own replay, because both may need the audience's real key.
+func (r *Installation) playSide(ctx context.Context, h *backtest, s *backtestSide, d *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, p int) error {
 	key := backtested // recorded merges then bring none of the live audience's memberships
 	if d.Holdout != nil || len(capsOf(defs)[d.Audience]) > 0 {
 		key = d.Audience // the split depends on it, and caps list it
@@ -100,13 +83,32 @@ func (r *Installation) addRun(ctx context.Context, h *backtest, s *backtestSide,
 	if err != nil {
 		return err
 	}
-	silent := func(membership.Position, []byte) {} // the log already has the transfers
-	h.runs = append(h.runs, dryrun.NewPart(set, SessionConfig(&r.Settings), r.Part(p, silent), func(t *membership.Published) {
+	replay, since, until := r.newReplay(set, 0), s.at[0], s.at[pointsMax-1]
+	if err := replay.prepare(ctx, p, p+1); err != nil {
+		return err
+	}
+	observe := func(t *membership.Published) {
 		if t.Audience == key {
 			h.onTransition(s, t)
 		}
-	}))
-	return nil
+	}
+	run, err := replay.Play(ctx, p, Observer{Member: observe, Transition: observe, Before: func(run *dryrun.Run, m *Message) error {
+		if m.At > until {
+			return ErrEnough
+		}
+		h.out.Begins = cmp.Or(h.out.Begins, m.At)
+		return s.advance(run, m.At)
+	}})
+	if err != nil {
+		return err
+	}
+	for _, u := range replay.Unknown(key, since) {
+		u.Condition = strings.ReplaceAll(u.Condition, string(backtested), string(d.Audience))
+		if !slices.Contains(h.out.Unknown, u) {
+			h.out.Unknown = append(h.out.Unknown, u)
+		}
+	}
+	return s.advance(run, until+1)
 }
 
 // Alone compiles a draft with the definitions that it depends on, and nothing else.
@@ -200,41 +202,37 @@ type backtestSide struct {
 	now     map[membership.UserKey]bool
 	ever    map[membership.UserKey]bool // during the reported period
 	changes int
+	at      []int64 // the points
+	sizes   []int   // at each point
+	passed  int     // points
 }
 
-func newSide() *backtestSide {
-	return &backtestSide{now: make(map[membership.UserKey]bool), ever: make(map[membership.UserKey]bool)}
+func newSide(at []int64) *backtestSide {
+	return &backtestSide{at: at, sizes: make([]int, len(at)), now: make(map[membership.UserKey]bool), ever: make(map[membership.UserKey]bool)}
 }
 
 type backtest struct {
 	out           *Hindsight
 	with, without *backtestSide
-	runs          []*dryrun.Run
 	entries       []Late // under the draft, during the reported period
 }
 
-// advance moves the runs forward to a time, and records the sizes at the points on the way.
-func (h *backtest) advance(to int64) error {
-	for next := len(h.out.With); next < pointsMax && h.out.At[next] < to; next++ {
-		for _, run := range h.runs {
-			if err := run.Advance(h.out.At[next]); err != nil {
-				return err
-			}
+// advance moves a run forward to a time, and records the sizes at the points on the way.
+func (s *backtestSide) advance(run *dryrun.Run, to int64) error {
+	for ; s.passed < len(s.at) && s.at[s.passed] < to; s.passed++ {
+		if err := run.Advance(s.at[s.passed]); err != nil {
+			return err
 		}
-		if next == 0 {
-			for _, s := range []*backtestSide{h.with, h.without} {
-				for key := range s.now {
-					s.ever[key] = true
-				}
-			}
+		if s.passed == 0 {
+			maps.Copy(s.ever, s.now)
 		}
-		h.out.With, h.out.Without = append(h.out.With, len(h.with.now)), append(h.out.Without, len(h.without.now))
+		s.sizes[s.passed] = len(s.now)
 	}
 	return nil
 }
 
 func (h *backtest) onTransition(s *backtestSide, t *membership.Published) {
-	within := len(h.out.With) > 0 && t.Position.At >= h.out.At[0]
+	within := s.passed > 0 && t.Position.At >= h.out.At[0]
 	if within {
 		s.changes++
 	}
@@ -254,6 +252,7 @@ func (h *backtest) onTransition(s *backtestSide, t *membership.Published) {
 
 func (h *backtest) conclude() {
 	out := h.out
+	out.With, out.Without = h.with.sizes, h.without.sizes
 	out.People, out.Changes = Pair{len(h.without.ever), len(h.with.ever)}, Pair{h.without.changes, h.with.changes}
 	for key := range h.with.ever {
 		if !h.without.ever[key] {

@@ -80,9 +80,9 @@ func (r *Installation) latest(ctx context.Context) ([]dryrun.Message, error) {
 	var all []dryrun.Message
 	share := uint64(max(1, costEventsMax/r.Settings.Partitions))
 	for p := range r.Settings.Partitions {
-		stream, err := r.streams.Stream(ctx, subject.LogStream(p))
+		stream, err := r.stream(ctx, subject.LogStream(p))
 		if err != nil {
-			return nil, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
+			return nil, err
 		}
 		last := stream.CachedInfo().State.LastSeq
 		part := streamRange{

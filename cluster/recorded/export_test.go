@@ -6,3 +6,6 @@ import "context"
 func (v *Preview) Sample(ctx context.Context, p, most int) (*Forecast, error) {
 	return v.forecastWith(ctx, p, func(ctx context.Context, p int) error { return v.sample(ctx, p, most) })
 }
+
+// TreatAsLarge makes every installation too large for a quick count.
+func (v *Preview) TreatAsLarge() { v.exactMax = 0 }

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -61,51 +62,78 @@ func (r *Installation) LogFrom(ctx context.Context, p int, from int64, each func
 }
 
 func (r *Installation) messages(ctx context.Context, p int, part streamRange, each func(*Message) error) error {
-	taken := make(map[int]membership.Position) // each sender's last transfer, to skip duplicates
 	gone, err := r.erasures(ctx, p)
 	if err != nil {
 		return err
 	}
-	erased := func(t *partition.Transfer) bool { return gone.dropsTransfer(t.Payload) }
+	d := decoder{gone: gone, taken: make(map[int]membership.Position)}
+	for i := range part.earlier {
+		if err := each(d.decode(&part.earlier[i])); err != nil {
+			return err
+		}
+	}
 	return r.read(ctx, subject.LogStream(p), part, func(m jetstream.Msg, meta *jetstream.MsgMetadata) error {
 		_, kind, ok := subject.ParseLog(m.Subject())
 		if !ok {
 			return nil
 		}
-		in := &Message{Message: dryrun.Message{At: meta.Timestamp.UnixMilli(), Seq: meta.Sequence.Stream, Body: m.Data()}}
-		switch kind {
-		case subject.KindEvents:
-			in.Kind = rules.EventInput
-		case subject.KindTraits:
-			in.Kind = rules.TraitsInput
-		case subject.KindRules:
-			in.Kind = rules.TickInput
-			in.Revision, _ = partition.DecodeRules(m.Data()) // an unreadable message has no effect, as in a live partition
-		case subject.KindTransfers:
-			in.Kind = rules.TickInput
-			t, err := partition.DecodeTransfer(m.Data())
-			if err == nil && t.Recalled() > 0 && !erased(t) {
-				in.Kind, in.Body, in.Recalled, in.Span = rules.TransferInput, t.Payload, t.Recalled(), t.Position.Order
-				break
-			}
-			if err != nil || t.Position.Compare(taken[t.Sender]) <= 0 {
-				break
-			}
-			if taken[t.Sender] = t.Position; erased(t) {
-				break
-			}
-			in.Kind, in.Body, in.Given = rules.TransferInput, t.Payload, Gift{t.Sender, t.Position}
-		default:
-			in.Kind = rules.TickInput
-		}
+		stored := journal.Message{Kind: kind, At: meta.Timestamp.UnixMilli(), Sequence: meta.Sequence.Stream, Body: m.Data()}
 		if strings.HasPrefix(m.Headers().Get("Content-Type"), "application/msgpack") {
-			in.Encoding = membership.MessagePack
+			stored.Encoding = membership.MessagePack
 		}
-		if gone.list.Drops(&partition.Message{Seq: in.Seq, Kind: kind, Encoding: in.Encoding, Payload: m.Data()}) {
-			in.Kind, in.Body = rules.TickInput, nil
-		}
-		return each(in)
+		return each(d.decode(&stored))
 	})
+}
+
+// decoder reads a log's messages in order. As in a live partition, one that is unreadable, repeated or erased only
+// advances time.
+type decoder struct {
+	gone  erasures
+	taken map[int]membership.Position // each sender's last transfer
+}
+
+func (d *decoder) decode(m *journal.Message) *Message {
+	in := &Message{Message: dryrun.Message{Kind: rules.TickInput, At: m.At, Seq: m.Sequence, Encoding: m.Encoding, Body: m.Body}}
+	switch m.Kind {
+	case subject.KindEvents:
+		in.Kind = rules.EventInput
+	case subject.KindTraits:
+		in.Kind = rules.TraitsInput
+	case subject.KindRules:
+		in.Revision, _ = partition.DecodeRules(m.Body) // 0 if it is unreadable
+	case subject.KindTransfers:
+		d.decodeTransfer(in)
+	default:
+	}
+	if d.gone.list.Drops(&partition.Message{Seq: in.Seq, Kind: m.Kind, Encoding: in.Encoding, Payload: m.Body}) {
+		in.Kind, in.Body = rules.TickInput, nil
+	}
+	return in
+}
+
+func (d *decoder) decodeTransfer(in *Message) {
+	t, err := partition.DecodeTransfer(in.Body)
+	if err != nil || d.gone.dropsTransfer(t.Payload) {
+		return
+	}
+	switch {
+	case t.Recalled() > 0:
+		in.Recalled, in.Span = t.Recalled(), t.Position.Order
+	case t.Position.Compare(d.taken[t.Sender]) > 0:
+		d.taken[t.Sender] = t.Position
+		in.Given = Gift{t.Sender, t.Position}
+	default:
+		return
+	}
+	in.Kind, in.Body = rules.TransferInput, t.Payload
+}
+
+func (r *Installation) stream(ctx context.Context, name string) (jetstream.Stream, error) {
+	stream, err := r.streams.Stream(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("look up %s: %w", name, err)
+	}
+	return stream, nil
 }
 
 // Transitions calls each for the stored transitions of the given audiences.
@@ -131,14 +159,18 @@ var ErrEnough = errors.New("enough is read")
 type streamRange struct {
 	filters []string // subjects; empty means all
 	from    int64    // Unix milliseconds; 0 is the beginning
-	after   uint64   // a sequence, if not 0
+	after   uint64   // a sequence, if not 0; it overrides from
 	newest  bool     // only the newest message of each subject
+
+	// For a [source]:
+	earlier []journal.Message // precede the others
+	last    uint64            // a sequence, if not 0
 }
 
 // read calls each for the selected messages that a stream has now, in order.
 func (r *Installation) read(ctx context.Context, stream string, part streamRange, each func(jetstream.Msg, *jetstream.MsgMetadata) error) error {
 	config := jetstream.OrderedConsumerConfig{FilterSubjects: part.filters}
-	if part.from > 0 {
+	if part.from > 0 && part.after == 0 {
 		from := time.UnixMilli(part.from)
 		config.DeliverPolicy, config.OptStartTime = jetstream.DeliverByStartTimePolicy, &from
 	}

@@ -2,16 +2,11 @@ package recorded
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -60,33 +55,15 @@ func (r *Installation) loggedKeyIn(ctx context.Context, p int, scopes membership
 }
 
 func (r *Installation) storedKeyIn(ctx context.Context, p int, scopes membership.Scopes, found map[string]membership.UserKey) error {
-	layout := r.Settings.Snapshots()
-	stream, err := r.streams.Stream(ctx, layout.Stream(p))
-	if err != nil {
-		return err
-	}
-	listing, cancel := context.WithTimeout(ctx, listingTimeout)
-	defer cancel()
-	info, err := stream.Info(listing, jetstream.WithSubjectFilter(layout.Prefix(p)+"*"))
-	if err != nil {
-		return err
-	}
-	for _, name := range slices.Sorted(maps.Keys(info.State.Subjects)) {
-		key, _ := subject.FromBucketKey(strings.TrimPrefix(name, layout.Prefix(p))) // empty for a marker
-		scope := scopes.Of(membership.UserKey(key))
-		if scope == "" || found[scope] != "" {
-			continue
-		}
-		m, err := stream.GetLastMsgForSubject(ctx, name)
-		if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
-			return err
-		}
-		if err == nil && len(m.Data) > 0 && m.Header.Get("KV-Operation") == "" {
-			found[scope] = membership.UserKey(key)
+	keys, err := r.storedKeys(ctx, p)
+	slices.Sort(keys)
+	for _, key := range keys {
+		if scope := scopes.Of(key); err == nil && scope != "" && found[scope] == "" {
+			_, err = r.snapshots(ctx, p, keySet{key: true}, func(membership.UserKey, *partition.Snapshot) error {
+				found[scope] = key
+				return nil
+			})
 		}
 	}
-	return nil
+	return err
 }
-
-// listingTimeout replaces the client's default of five seconds, which listing a large partition can outlast.
-const listingTimeout = 2 * time.Minute

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -35,6 +34,8 @@ type Preview struct {
 	scoped       bool                            // a draft has an entity's scope
 	carrying     map[membership.AudienceKey]bool // the drafts that carry fields
 	spread       *distribution                   // nil unless a distribution was requested
+	dormant      *rules.Replay                   // the backfill of a change that moves only the users whom it finds; else nil
+	exactMax     uint64                          // exactCountMax; tests lower it
 	// recalled holds the backfills of anonymous history, by revision and partition. It stays empty if there
 	// are no identity merges.
 	recalled map[uint64][][]dryrun.Message
@@ -52,19 +53,26 @@ func (r *Installation) Preview(ctx context.Context, drafts []*audience.Definitio
 }
 
 func (r *Installation) preview(ctx context.Context, drafts []*audience.Definition, prune bool, more ...*audience.Definition) (*Preview, error) {
+	if len(drafts) != 1 || !drafts[0].IsAudience() {
+		return r.newPreview(ctx, drafts, prune, nil)
+	}
+	probes := probesOf(drafts[0])
+	v, err := r.newPreview(ctx, drafts, prune, slices.Concat(probes, more))
+	if err == nil {
+		v.named, v.probes = drafts[0].Audience, len(probes)
+	}
+	return v, err
+}
+
+func (r *Installation) newPreview(ctx context.Context, drafts []*audience.Definition, prune bool, probes []*audience.Definition) (*Preview, error) {
 	h, err := r.History(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	v := &Preview{installation: r, history: h, sessions: r.conn.OpenSessions(ctx), recalled: make(map[uint64][][]dryrun.Message)}
+	v := &Preview{installation: r, history: h, exactMax: exactCountMax, sessions: r.conn.OpenSessions(ctx), recalled: make(map[uint64][][]dryrun.Message)}
 	v.carrying = carrying(drafts)
 	v.scoped = slices.ContainsFunc(drafts, func(d *audience.Definition) bool { return d.Scope != "" })
-	if len(drafts) == 1 && drafts[0].IsAudience() {
-		probes := probesOf(drafts[0])
-		v.named, v.probes = drafts[0].Audience, len(probes)
-		drafts = slices.Concat(probes, more, drafts)
-	}
-	v.next, err = h.after(ctx, drafts, prune)
+	v.next, err = h.after(ctx, slices.Concat(probes, drafts), prune)
 	return v, err
 }
 
@@ -103,11 +111,11 @@ func (v *Preview) Count(ctx context.Context, p int) (*Forecast, error) {
 // Estimate is a faster Count. It omits anonymous history unless that has already been read, and samples the
 // users of a large partition. Either marks the result as rough.
 func (v *Preview) Estimate(ctx context.Context, p int) (*Forecast, error) {
-	large, err := v.isLarge(ctx, p)
+	size, err := v.size(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	if large && !v.scoped { // a sample would have few of an entity's keys, and none of their copies
+	if size > v.exactMax && !v.scoped { // a sample would have few of an entity's keys, and none of their copies
 		return v.forecastWith(ctx, p, func(ctx context.Context, p int) error { return v.sample(ctx, p, sampleUsersMax) })
 	}
 	return v.forecastWith(ctx, p, v.count)
@@ -135,13 +143,27 @@ func (v *Preview) forecastWith(ctx context.Context, p int, try func(context.Cont
 }
 
 func (v *Preview) count(ctx context.Context, p int) error {
-	run, last, err := v.currentState(ctx, p)
+	pl, c, err := v.atCheckpoint(ctx, p)
 	if err != nil {
 		return err
 	}
-	v.forecast.Messages = []uint64{last}
+	keys, err := v.affected(ctx, p, c)
+	if err == nil && c.Seq > 0 {
+		v.forecast.Large, err = v.installation.snapshots(ctx, p, keys, func(key membership.UserKey, stored *partition.Snapshot) error {
+			return v.restoreOne(ctx, pl.run, key, stored)
+		})
+	}
+	if err != nil {
+		return err
+	}
+	pl.past = v.installation.source(p, streamRange{}, keys.filter())
+	last, err := v.catchUp(ctx, pl, p, streamRange{after: c.Seq}, keys.filter())
+	if err != nil {
+		return err
+	}
+	v.forecast.Messages, v.forecast.Partial = []uint64{last}, keys != nil
 	return v.applyDrafts(ctx, &ruleChanger{
-		run: run, p: p, at: last, past: v.history.past(ctx, p, last+1), recalled: v.recalled[v.next.Revision()] != nil,
+		run: pl.run, p: p, at: last, past: pl.past.below(ctx, last+1), recalled: v.recalled[v.next.Revision()] != nil,
 	})
 }
 
@@ -180,7 +202,7 @@ func (v *Preview) applyDrafts(ctx context.Context, r *ruleChanger) (err error) {
 			waited[s.Key()] = keys
 		}
 		for _, m := range s.Memberships() {
-			if !m.Shadow {
+			if !m.Shadow && !v.forecast.Partial {
 				v.forecast.of(m.Audience).Members++
 			}
 		}
@@ -215,93 +237,49 @@ func (v *Preview) replace(r *ruleChanger, set *rules.RuleSet) error {
 }
 
 func (v *Preview) changeTo(set *rules.RuleSet, p int, at int64, seq uint64, keep audience.Millis) dryrun.Change {
-	reach := rules.Reach{Until: at, Keep: keep, Fixed: true, Sessions: v.sessions.In(p, v.installation.Settings.Partitions)}
+	reach := v.reach(p, at, keep)
 	return dryrun.Change{At: at, Seq: seq, Rules: set, Reach: func(int64) rules.Reach { return reach }}
 }
 
-// currentState returns a run with all users of a partition, as of the end of its log.
-func (v *Preview) currentState(ctx context.Context, p int) (run *dryrun.Run, last uint64, err error) {
+func (v *Preview) reach(p int, at int64, keep audience.Millis) rules.Reach {
+	return rules.Reach{Until: at, Keep: keep, Fixed: true, Sessions: v.sessions.In(p, v.installation.Settings.Partitions)}
+}
+
+// atCheckpoint returns a partition's checkpoint, which is zero if it has none, and a player without users there.
+func (v *Preview) atCheckpoint(ctx context.Context, p int) (*player, *partition.Checkpoint, error) {
 	c, err := v.installation.conn.Checkpoint(ctx, p)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
-	silent := func(membership.Position, []byte) {}
+	var set *rules.RuleSet
 	if c == nil {
 		c = &partition.Checkpoint{}
-		run, err = v.history.Run(ctx, p, v.countTransition, silent)
+		set, err = v.history.first(ctx, p)
 	} else {
-		var set *rules.RuleSet
-		if set, err = v.history.At(ctx, c.Revision); err == nil {
-			run = dryrun.NewPart(set, SessionConfig(&v.installation.Settings), v.installation.Part(p, silent), v.countTransition)
-			err = v.restore(ctx, p, run)
-		}
+		set, err = v.history.At(ctx, c.Revision)
 	}
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
-	last = c.Seq
-	err = v.installation.LogFrom(ctx, p, c.Time/int64(time.Millisecond), func(m *Message) error {
-		if m.Seq <= c.Seq {
-			return nil
-		}
+	pl := v.installation.newPlayer(p, set, Observer{Transition: v.countTransition})
+	pl.history = v.history
+	return pl, c, nil
+}
+
+// catchUp brings the wanted users from the checkpoint to the present, and returns the last sequence that it applied.
+func (v *Preview) catchUp(ctx context.Context, pl *player, p int, tail streamRange, wanted func(membership.UserKey) bool) (uint64, error) {
+	last := tail.after
+	pl.Before = func(_ *dryrun.Run, m *Message) error {
 		last = m.Seq
-		if m.Revision > 0 {
-			return v.history.Replace(ctx, run, p, m)
+		if wanted != nil && !wanted(m.key()) {
+			m.Kind = rules.TickInput
 		}
-		_ = run.Apply(m.Message) // a rejected message has no effect
 		return nil
-	})
-	if err == nil {
-		err = run.Advance(v.forecast.At)
 	}
-	return run, last, err
-}
-
-// restore loads a partition's snapshots into a run.
-func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
-	snapshots, prefix := v.installation.Settings.Snapshots().Stream(p), v.installation.Settings.Snapshots().Prefix(p)
-	part := streamRange{filters: []string{prefix + "*"}, newest: true}
-	erased, err := v.installation.conn.ErasureList(ctx, p)
-	if err != nil {
-		return err
+	if err := pl.play(ctx, v.installation.source(p, tail, nil)); err != nil {
+		return 0, err
 	}
-	return v.installation.read(ctx, snapshots, part, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
-		name, unnamed := subject.FromBucketKey(strings.TrimPrefix(m.Subject(), prefix))
-		if unnamed != nil || len(m.Data()) == 0 || m.Headers().Get("KV-Operation") != "" {
-			return nil //nolint:nilerr // not a user's snapshot
-		}
-		if _, gone := erased.Covers(membership.UserKey(name), m.Data()); gone {
-			return nil
-		}
-		data, err := v.joinParts(ctx, snapshots, m)
-		if err != nil {
-			return err
-		}
-		stored, unusable := partition.DecodeSnapshot(data)
-		if unusable != nil {
-			return nil //nolint:nilerr // the nodes report an unusable snapshot
-		}
-		return v.restoreOne(ctx, run, membership.UserKey(name), stored)
-	})
-}
-
-// joinParts returns a snapshot's data, including any further parts of a large one.
-func (v *Preview) joinParts(ctx context.Context, snapshots string, m jetstream.Msg) ([]byte, error) {
-	id, parts, inParts := strings.Cut(m.Headers().Get("Usher-Parts"), " ")
-	if !inParts {
-		return m.Data(), nil
-	}
-	data, n := slices.Clone(m.Data()), 0
-	rest := streamRange{filters: []string{m.Subject() + "." + id + ".*"}}
-	err := v.installation.read(ctx, snapshots, rest, func(part jetstream.Msg, _ *jetstream.MsgMetadata) error {
-		data = append(data, part.Data()...)
-		n++
-		return nil
-	})
-	if err == nil && strconv.Itoa(n) != parts {
-		v.forecast.Large++
-	}
-	return data, err
+	return last, pl.run.Advance(v.forecast.At)
 }
 
 // restoreOne loads one snapshot into a run that is at the checkpoint, unless its state cannot be decoded. The
@@ -350,9 +328,9 @@ func (v *Preview) countDelayed(s *session.Session, waited []membership.AudienceK
 
 // retention returns the log's promised retention, which its rules messages state.
 func (v *Preview) retention(ctx context.Context, p int) (audience.Millis, error) {
-	stream, err := v.installation.streams.Stream(ctx, subject.LogStream(p))
+	stream, err := v.installation.stream(ctx, subject.LogStream(p))
 	if err != nil {
-		return 0, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
+		return 0, err
 	}
 	m, err := stream.GetLastMsgForSubject(ctx, subject.Log(p, subject.KindRules))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {

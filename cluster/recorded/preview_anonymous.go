@@ -13,7 +13,6 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // loadAnonymousHistory computes, once per rule change, the backfills of anonymous history. They come from the
@@ -45,9 +44,8 @@ func (v *Preview) loadAnonymousHistoryFrom(ctx context.Context, p int, from, to 
 	if err != nil {
 		return err
 	}
-	part := v.installation.Part(p, func(membership.Position, []byte) {})
-	run := dryrun.NewPart(from, SessionConfig(&v.installation.Settings), part, func(*membership.Published) {})
-	given, err := run.Recall(v.changeTo(to, p, time.Now().UnixMilli(), math.MaxUint64, keep), v.history.past(ctx, p, math.MaxUint64))
+	pl := v.installation.newPlayer(p, from, Observer{})
+	given, err := pl.run.Recall(v.changeTo(to, p, time.Now().UnixMilli(), math.MaxUint64, keep), pl.past.below(ctx, math.MaxUint64))
 	for _, g := range given {
 		token, err := subject.Encode(string(g.To))
 		if err != nil {
@@ -74,9 +72,9 @@ func (v *Preview) hasMerges(ctx context.Context) (bool, error) {
 // hasMerges reports whether the retained logs have any identity merge.
 func (r *Installation) hasMerges(ctx context.Context) (bool, error) {
 	for p := range r.Settings.Partitions {
-		stream, err := r.streams.Stream(ctx, subject.LogStream(p))
+		stream, err := r.stream(ctx, subject.LogStream(p))
 		if err != nil {
-			return false, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
+			return false, err
 		}
 		_, err = stream.GetLastMsgForSubject(ctx, subject.Log(p, subject.KindTransfers))
 		if err == nil || !errors.Is(err, jetstream.ErrMsgNotFound) {

@@ -1,5 +1,17 @@
 package recorded
 
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
 // Moves is [Installation.Preview] for a caller that needs only the audiences that the change moves. Its forecasts
 // have no conditions, and may be [Forecast.Partial].
 func (r *Installation) Moves(ctx context.Context, drafts []*audience.Definition, prune bool) (*Preview, error) {

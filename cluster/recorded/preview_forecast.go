@@ -20,6 +20,8 @@ type Forecast struct {
 	Of   int   `json:"of"`
 	// Audiences has each audience that has or would have members.
 	Audiences map[membership.AudienceKey]*Moves `json:"audiences"`
+	// Partial is set if only the users whom the change can move were read. Audiences then counts only the new ones in full.
+	Partial bool `json:"partial,omitempty"`
 	// Conditions has, for a single draft, the number of users who meet each condition. They are in source
 	// order, with a group before its children.
 	Conditions []int `json:"conditions"`
@@ -34,8 +36,8 @@ type Forecast struct {
 	// Pending is the newest revision, if some partition had not activated it yet. The forecast includes its
 	// effects.
 	Pending uint64 `json:"pending,omitempty"`
-	// Rough is set if the forecast omits anonymous history, or is extrapolated from a sample of Sampled
-	// users.
+	// Rough is set if the forecast omits anonymous history, or is extrapolated from some partitions or from a
+	// sample of Sampled users.
 	Rough   bool `json:"rough,omitempty"`
 	Sampled int  `json:"sampled,omitempty"`
 	// Spread is the requested distribution of one condition's value, among one partition's users for whom
@@ -89,6 +91,9 @@ func (f *Forecast) scale(by float64) {
 	for i, m := range f.Missing {
 		f.Missing[i].Members, f.Missing[i].Public = all(m.Members), all(m.Public)
 	}
+	for i, n := range f.Conditions {
+		f.Conditions[i] = all(n)
+	}
 	for i := range f.Spread {
 		f.Spread[i][1] *= by
 	}
@@ -107,6 +112,7 @@ func (f *Forecast) Add(other *Forecast) {
 	f.At, f.Of = max(f.At, other.At), other.Of
 	f.Done, f.Large = f.Done+other.Done, f.Large+other.Large
 	f.Messages, f.Pending = append(f.Messages, other.Messages...), max(f.Pending, other.Pending)
+	f.Partial = f.Partial || other.Partial
 	if f.Audiences == nil {
 		f.Audiences, f.People = make(map[membership.AudienceKey]*Moves), []Mover{}
 	}

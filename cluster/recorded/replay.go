@@ -1,5 +1,21 @@
 package recorded
 
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
 // Observer follows a replay of one partition. Every field is optional.
 type Observer struct {
 	// Member is called for each membership of the starting state, which has no transition.

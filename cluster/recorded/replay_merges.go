@@ -1,5 +1,14 @@
 package recorded
 
+import (
+	"context"
+	"slices"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
 // A logged identity merge carries only the state of the conditions that were active. So a replay of drafts first
 // replays the merged ids alone, and puts the histories that they send in the place of the logged ones.
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -147,34 +146,14 @@ func (h *History) Run(ctx context.Context, p int, emit func(*membership.Publishe
 
 // Replace activates the revision that a rules message of a partition's log names.
 func (h *History) Replace(ctx context.Context, run *dryrun.Run, p int, m *Message) error {
-	change, err := h.change(ctx, m)
+	return h.replace(ctx, run, m, h.installation.source(p, streamRange{}, nil))
+}
+
+func (h *History) replace(ctx context.Context, run *dryrun.Run, m *Message, past source) error {
+	set, err := h.At(ctx, m.Revision)
 	if err != nil {
 		return err
 	}
-	return run.Replace(change, h.past(ctx, p, m.Seq))
-}
-
-func (h *History) change(ctx context.Context, m *Message) (dryrun.Change, error) {
-	set, err := h.At(ctx, m.Revision)
-	body := slices.Clone(m.Body)
-	return dryrun.Change{At: m.At, Seq: m.Seq, Rules: set, Reach: func(at int64) rules.Reach {
-		return partition.DecodeReach(body, at)
-	}}, err
-}
-
-// past reads a partition's log below a sequence.
-func (h *History) past(ctx context.Context, p int, below uint64) dryrun.Past {
-	return func(since int64, each func(dryrun.Message)) error {
-		err := h.installation.LogFrom(ctx, p, max(since, 0), func(past *Message) error {
-			if past.Seq >= below {
-				return ErrEnough
-			}
-			each(past.Message)
-			return nil
-		})
-		if errors.Is(err, ErrEnough) {
-			return nil
-		}
-		return err
-	}
+	reach := func(at int64) rules.Reach { return partition.DecodeReach(m.Body, at) }
+	return run.Replace(dryrun.Change{At: m.At, Seq: m.Seq, Rules: set, Reach: reach}, past.below(ctx, m.Seq))
 }

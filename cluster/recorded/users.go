@@ -1,5 +1,26 @@
 package recorded
 
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/synadia-io/orbit.go/jetstreamext"
+
+	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus/journal"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
 const (
 	// scannedPerLookup is the assumed cost of reading one message by its sequence, in messages of a scan.
 	scannedPerLookup = 8

@@ -30,6 +30,8 @@ type applyFlags struct {
 	count  bool
 	asJSON bool
 	wait   waitLimit
+
+	estimate bool // a slow preview may end with an estimate
 }
 
 func newApply(term *terminal) *cobra.Command {
@@ -57,6 +59,10 @@ are stored. Meanwhile it shows the progress and the remaining time. Unless you
 set --wait, only time without progress counts toward that limit. To cancel a
 backfill, delete the audience or apply its active version again.
 
+If counting takes over 4 seconds, the preview is an estimate from a sample, and
+apply asks before it changes or deletes any definition. It is exact with --count,
+and for such a change if there is neither a terminal nor --yes.
+
 A new condition knows only the retained log. apply reports those whose window
 reaches further back; see usher import. If the missing events would put users
 into an audience, it asks on a terminal, and otherwise only warns. So it does if
@@ -66,7 +72,7 @@ With --json, each line has the counts members (before the change), enter and
 leave. They are null with --count=false, for an unchanged audience, and for an
 installation's first audiences. delayed, if present, is the part of enter that
 must wait first. Lines for anything but an audience have kind and name in place
-of audience.
+of audience. estimated is true if the counts are estimates.
 
 Likely mistakes are reported as warnings, as by usher validate, including
 conditions that no recent event satisfies.`,
@@ -76,6 +82,7 @@ conditions that no recent event satisfies.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.wait.renewed = !cmd.Flags().Changed("wait")
+			flags.estimate = !cmd.Flags().Changed("count")
 			return planFiles(cmd.Context(), term, &flags, args, reportApplied)
 		},
 	}
@@ -83,7 +90,7 @@ conditions that no recent event satisfies.`,
 	f := cmd.Flags()
 	f.BoolVar(&flags.dryRun, "dry-run", false, "preview the change without applying it")
 	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
-	f.BoolVar(&flags.count, "count", true, "preview entries and exits first; --count=false skips the preview")
+	f.BoolVar(&flags.count, "count", true, "preview entries and exits first; --count never estimates, and --count=false skips the preview")
 	f.BoolVar(&flags.prune, "prune", false, "delete audiences that the given files do not define")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per audience")
 	f.DurationVar(&flags.wait.Duration, "wait", time.Hour, "how long to wait until the change is active and its transitions are stored; 0 does not wait")
@@ -183,10 +190,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 		return err
 	}
 	r.reviewDestinations(ctx, plan)
-	if len(emptying) > 0 {
-		concerns = append(concerns, "more than a tenth of the members of "+listed(emptying)+" would exit")
-	}
-	return r.ask(ctx, concerns)
+	return r.ask(ctx, append(concerns, exitConcerns(plan, r.forecast, emptying)...))
 }
 
 func sayPlanWarnings(term *terminal, warnings []admin.Warning) {
@@ -281,6 +285,8 @@ type changeLine struct {
 	Enter   *int `json:"enter"`
 	Leave   *int `json:"leave"`
 	Delayed int  `json:"delayed,omitempty"` // the part of Enter that must wait first
+	// Estimated is set if the counts come from a sample.
+	Estimated bool `json:"estimated,omitempty"`
 }
 
 func newChangeLine(item control.Item, revision uint64, counted *recorded.Forecast) changeLine {
@@ -289,7 +295,9 @@ func newChangeLine(item control.Item, revision uint64, counted *recorded.Forecas
 		line.Kind, line.Name = item.Kind, item.Name
 		return line
 	}
-	if line.Audience = item.Name; counted != nil {
+	line.Audience = item.Name
+	if counted != nil && (!counted.Partial || item.Change != control.Unchanged) {
+		line.Estimated = counted.Rough
 		f := counted.Moves(membership.AudienceKey(item.Name))
 		line.Members, line.Enter, line.Leave, line.Delayed = &f.Members, &f.Enter, &f.Leave, f.Delayed
 	}

@@ -56,7 +56,7 @@ func (r *applyReview) previewAddressed(ctx context.Context, plan *admin.Plan) (*
 		}
 		drafts.definitions = slices.Concat(drafts.definitions, stored)
 	}
-	return previewImpact(ctx, r.term, r.in, &drafts, r.flags.prune)
+	return r.previewImpact(ctx, &drafts, plan)
 }
 
 func missingAddress(destination string, m recorded.Missing, moves recorded.Moves) string {

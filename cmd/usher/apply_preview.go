@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -19,10 +20,11 @@ import (
 // previewRequestMax bounds the bytes of the definitions in a preview request, which is one NATS message.
 const previewRequestMax = 512 << 10
 
-// previewImpact counts the users that would enter and exit if the definitions were applied now. With prune,
+// previewImpact counts the users that would enter and exit if the definitions were applied now. With --prune,
 // all other definitions count as deleted. The nodes compute it. If none responds, or the definitions are too
 // large for a request, one process computes it from the same data.
-func previewImpact(ctx context.Context, term *terminal, in admin.Installation, d *documents, prune bool) (*recorded.Forecast, error) {
+func (r *applyReview) previewImpact(ctx context.Context, d *documents, plan *admin.Plan) (*recorded.Forecast, error) {
+	term, in, prune := r.term, r.in, r.flags.prune
 	var counted *recorded.Forecast
 	said := time.Now()
 	progress := func(f *recorded.Forecast) {
@@ -33,7 +35,7 @@ func previewImpact(ctx context.Context, term *terminal, in admin.Installation, d
 	}
 	if text := admin.Text(d.definitions); len(text) < previewRequestMax {
 		silent := time.AfterFunc(3*time.Second, func() { term.say("waiting for a node to preview entries and exits") })
-		err := in.Preview(ctx, node.Draft{Definitions: text, Prune: prune}, func(f *recorded.Forecast) {
+		err := in.Preview(ctx, node.Draft{Definitions: text, Prune: prune, MovesOnly: true, Quick: r.mayEstimate(plan)}, func(f *recorded.Forecast) {
 			silent.Stop()
 			progress(f)
 		})
@@ -52,6 +54,28 @@ func previewImpact(ctx context.Context, term *terminal, in admin.Installation, d
 	return all, nil
 }
 
+// mayEstimate reports whether a slow preview may end with an estimate. That of an edit needs confirmation, so a script
+// that cannot give it gets the exact count.
+func (r *applyReview) mayEstimate(plan *admin.Plan) bool {
+	return r.flags.estimate && (r.flags.yes || r.flags.dryRun || r.term.interactive() || len(edited(plan)) == 0)
+}
+
+// edited returns the stored definitions that a plan changes or deletes.
+func edited(plan *admin.Plan) []membership.AudienceKey {
+	return slices.DeleteFunc(plan.Definitions(), func(key membership.AudienceKey) bool { return plan.Has(control.RefOf(key), control.Added) })
+}
+
+// exitConcerns returns the reasons to ask that a preview gives. A sample can miss all members of a small audience.
+func exitConcerns(plan *admin.Plan, f *recorded.Forecast, emptying []membership.AudienceKey) []string {
+	if len(emptying) > 0 {
+		return []string{"more than a tenth of the members of " + listed(emptying) + " would exit"}
+	}
+	if keys := edited(plan); f != nil && f.Rough && len(keys) > 0 {
+		return []string{"an estimate cannot rule out that the change to " + listed(keys) + " removes many members"}
+	}
+	return nil
+}
+
 // impact previews a change. A pause or deletion is urgent, so it uses the member counts where those suffice, or
 // where a preview would repeat the backfill that the change is to pass.
 func (r *applyReview) impact(ctx context.Context, plan *admin.Plan) (*recorded.Forecast, error) {
@@ -63,7 +87,7 @@ func (r *applyReview) impact(ctx context.Context, plan *admin.Plan) (*recorded.F
 			return leaving, nil
 		}
 	}
-	return previewImpact(ctx, r.term, r.in, r.documents, r.flags.prune)
+	return r.previewImpact(ctx, r.documents, plan)
 }
 
 // countMembers returns the forecast that all members of some audiences exit. It reads no user state, and so
@@ -93,7 +117,11 @@ func sayForecast(term *terminal, f *recorded.Forecast, changed []membership.Audi
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
 		m := f.Moves(key)
-		sayMoves(term, key, m)
+		if f.Rough {
+			term.say("%s (estimate): %s", key, formatMoves(m))
+		} else {
+			sayMoves(term, key, m)
+		}
 		if 10*m.Leave > m.Members {
 			emptying = append(emptying, key)
 		}
@@ -110,7 +138,9 @@ func sayForecastBasis(term *terminal, f *recorded.Forecast) {
 	if f.Pending > 0 {
 		term.say("the preview includes revision %d, which is not active everywhere yet", f.Pending)
 	}
-	if f.At != 0 { // otherwise it is from countMembers
+	if f.Rough {
+		term.say("estimated from a sample of users, because counting all takes longer; --count counts them")
+	} else if f.At != 0 { // otherwise it is from countMembers
 		term.say("as of %s, %s", membership.FormatTime(f.At), formatPosition(f))
 	}
 }

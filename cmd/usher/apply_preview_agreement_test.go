@@ -7,9 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/ops/aged"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // foretoldText are audiences whose edits match different events than before.
@@ -138,18 +141,22 @@ func publishCrowd(t *testing.T, client *usher.Client) {
 	}
 }
 
-// awaitSame waits until the live transitions equal those simulated from the logs.
+// awaitSame waits until the live transitions equal those simulated from the logs. They are also equal while both lack
+// a transfer that is still on its way, so it first waits for those.
 func awaitSame(t *testing.T, i *installation) {
 	t.Helper()
-	for began := time.Now(); ; {
-		same := runWith(t, "", "simulate", "--from", "1h", "--diff", "--nats", i.url)
-		if same.code == exitOK {
-			return
+	nc, err := nats.Connect(i.url)
+	testutil.Must(t, err)
+	defer nc.Close()
+	testutil.Eventually(t, func() error {
+		if err := aged.Evaluated(t.Context(), nc); err != nil {
+			return err
 		}
-		if time.Since(began) > waitMax {
-			t.Fatalf("the live audiences did not do what follows from the logs:\n%s%s", same.out, same.err)
+		if same := runWith(t, "", "simulate", "--from", "1h", "--diff", "--nats", i.url); same.code != exitOK {
+			return fmt.Errorf("the live transitions differ from those of the logs:\n%s%s", same.out, same.err)
 		}
-	}
+		return nil
+	})
 }
 
 // liveMembers are an audience's, each with the number of the transition by which it entered.

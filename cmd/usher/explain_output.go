@@ -20,7 +20,16 @@ func printExplanation(term *terminal, x *membership.Explanation) {
 	if x.Since != nil {
 		since = " since " + instant(*x.Since)
 	}
+	if x.Since != nil && x.Begins != nil && *x.Since < *x.Begins {
+		since = " since before the retained log"
+	}
+	if len(x.Unknown) > 0 {
+		is, since = "may or may not be a member", ""
+	}
 	term.print("%s %s of %s%s", x.Key, is, x.Audience, since)
+	for _, why := range x.Unknown {
+		term.print("unknown: %s", why)
+	}
 	term.print("at %s, version %d%s%s", instant(x.At), x.Version, formatStatus(x.Status), formatSession(x))
 	if x.SignedInAs != "" {
 		term.print("merged into %s, which now has this id's history: query %s instead", x.SignedInAs, x.SignedInAs)
@@ -103,10 +112,14 @@ const occurredShown = 5
 
 func printExplained(term *terminal, x *membership.Explained, now int64, depth int) {
 	indent := strings.Repeat("    ", depth)
+	result := mark(x.True)
+	if x.Unknown != "" {
+		result = "?"
+	}
 	if x.Group != "" && x.Group != "held" && x.Group != "audience" {
-		term.print("%s[%s] %s: %s of %d true, needs %s", indent, mark(x.True), x.Condition, formatValue(x.Observed), len(x.Of), x.Needs)
+		term.print("%s[%s] %s: %s of %d true, needs %s", indent, result, x.Condition, formatValue(x.Observed), len(x.Of), x.Needs)
 	} else {
-		term.print("%s[%s] %s", indent, mark(x.True), formatExplained(x, now))
+		term.print("%s[%s] %s", indent, result, formatExplained(x, now))
 	}
 	if counted := formatCounted(x); counted != "" {
 		term.print("%s    counted: %s", indent, counted)
@@ -121,6 +134,9 @@ func printExplained(term *terminal, x *membership.Explained, now int64, depth in
 // formatExplained describes one condition: the observed value, the shortfall and the time left, as in "event
 // A within 10m: 2, needs >= 3 (1 more, 4m left)".
 func formatExplained(x *membership.Explained, now int64) string {
+	if x.Unknown != "" {
+		return fmt.Sprintf("%s: unknown, because %s", x.Condition, x.Unknown)
+	}
 	text := fmt.Sprintf("%s: %s", x.Condition, formatValue(x.Observed))
 	if x.Needs != "" {
 		text += ", needs " + x.Needs
@@ -209,7 +225,7 @@ func printSteps(term *terminal, x *membership.Explained, now int64, indent strin
 // missingLines returns one line for each condition that must change for x to become true. The alternatives of
 // an any or at_least share the prefix choice.
 func missingLines(x *membership.Explained, now int64, choice string) []string {
-	if x.True {
+	if x.True || x.Unknown != "" {
 		return nil
 	}
 	switch x.Group {

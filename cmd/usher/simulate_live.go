@@ -50,6 +50,7 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 	}
 	term.say("%s of %s, %s rejected, %s of rules; log since %s", count(l.Messages, "message"),
 		count(l.Users, "user"), count(l.Rejected, "message"), count(l.RuleChanges(), "change"), formatSince(l.First))
+	sayStart(term, l)
 	out, finish, err := openResult(term, flags.out)
 	if err != nil {
 		return err
@@ -67,6 +68,9 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 	if d.Omitted > 0 {
 		term.say("%s omitted: the live transitions of that time are no longer retained", count(d.Omitted, "simulated transition"))
 	}
+	if d.Unknown > 0 {
+		term.say("%s on one side only not counted: the result depends on data from before the log", count(d.Unknown, "transition"))
+	}
 	writeTransitions(out, "live", d.OnlyLive)
 	writeTransitions(out, "simulated", d.OnlySimulated)
 	if err := finish(); err != nil {
@@ -81,6 +85,18 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 		return &mismatchError{"the simulated transitions differ from the live ones"}
 	}
 	return nil
+}
+
+// sayStart reports what a simulation knows of the time before the log, and what it does not.
+func sayStart(term *terminal, l *backtest.Live) {
+	for _, key := range l.Audiences() {
+		if n := l.Initial[key]; n > 0 {
+			term.say("%s starts with %s from before the log", key, count(n, "member"))
+		}
+		for _, u := range l.Unknown(key) {
+			term.say("%s is incomplete: %s is unknown for %s, because %s", key, u.Condition, count(u.Users, "user"), u.Reason)
+		}
+	}
 }
 
 func sayComparison(term *terminal, d *backtest.Diff, from time.Time) {

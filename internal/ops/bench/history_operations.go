@@ -42,6 +42,9 @@ func (in *installation) historyOperations() []operation {
 	return []operation{
 		{name: "idle", title: "Only the live events (baseline)", run: in.baseline},
 		row("diff", "diff of a 10-minute audience", in.inspecting(viewers("draft", 20, "count: 2, within: 10m"), "diff")),
+		row("simulate", "simulate --from 1h", in.inspecting(proViewers, "simulate", "--from", "1h", "--audiences")),
+		row("validate", "validate --from 1h", in.inspecting(proViewers, "validate", "--from", "1h")),
+		row("explain", "explain --at", in.explainPast),
 		row("10m", "New audience, within 10 minutes", in.adding(viewers("recent", 20, "count: 2, within: 10m"))),
 		row("session", "New audience, open session", in.adding(viewers("browsing", 21, "count: 2"))),
 		row("delete", "Deleting an audience of 1%", in.deleteSmall),
@@ -70,6 +73,14 @@ func (in *installation) inspecting(draft string, args ...string) func(*Row) erro
 	return func(row *Row) error {
 		return timed(row, func() error { return in.operate(append(args, in.definitions(draft))...) })
 	}
+}
+
+// proViewers combines a trait that is older than the log with recent events.
+const proViewers = `{audience: draft, when: {all: [{trait: plan, eq: pro}, {event: Product Viewed, within: 1h}]}}`
+
+func (in *installation) explainPast(row *Row) error {
+	at := time.Now().Add(-time.Minute).UTC().Format(time.RFC3339)
+	return timed(row, func() error { return in.operate("explain", "pro-shopper", workload.CustomerID(0), "--at", at) })
 }
 
 func (in *installation) adding(definition string) func(*Row) error {

@@ -1,10 +1,8 @@
 package backtest
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -23,16 +21,18 @@ type Live struct {
 	Messages int
 	Rejected int
 	Users    int
+	// Initial counts the members that each audience has at the start of the logs. They have no entry.
+	Initial map[membership.AudienceKey]int
 
 	installation *recorded.Installation
 	history      *recorded.History
+	replay       *recorded.Replay
+	set          *rules.RuleSet           // the last one
 	audiences    []membership.AudienceKey // nil selects all
 	from, until  int64                    // Unix milliseconds, inclusive
 
-	purged    bool // some partition's log is incomplete
 	complete  []bool
-	revisions map[uint64]bool          // the revisions found in the logs; every partition has each
-	transfers map[recorded.Gift][]byte // the merge transfers that the simulated audiences produce
+	revisions map[uint64]bool // the revisions found in the logs; every partition has each
 	copies    *copyLog
 
 	liveMembers, simulatedMembers map[recordKey]bool // final memberships, live and simulated
@@ -43,102 +43,110 @@ type Live struct {
 func NewLive(r *recorded.Installation, h *recorded.History, audiences []membership.AudienceKey, from, until time.Time) *Live {
 	return &Live{
 		installation: r, history: h, audiences: audiences, from: from.UnixMilli(), until: until.UnixMilli(),
-		revisions: make(map[uint64]bool), transfers: make(map[recorded.Gift][]byte), copies: newCopyLog(),
+		revisions: make(map[uint64]bool), copies: newCopyLog(),
 	}
 }
 
 // RuleChanges returns how many changes of the rules [Live.Run] found in the logs.
 func (l *Live) RuleChanges() int { return len(l.revisions) }
 
-// passesMax bounds the passes over the logs. An identity merge needs two, and each further merge in a chain
-// needs one more.
-const passesMax = 8
-
-// Run returns the simulated transitions, ordered by position and key. A recorded identity
-// merge carries only the state of the live audiences, and the simulated ones may need more,
-// so Run repeats the logs until the merged states are stable.
-func (l *Live) Run(ctx context.Context) ([]membership.Published, error) {
-	for pass := 1; ; pass++ {
-		before := maps.Clone(l.transfers)
-		all, err := l.pass(ctx)
-		if err != nil || l.audiences == nil || pass == passesMax {
-			return all, err
-		}
-		if !l.copies.findMissing(len(l.complete)) && maps.EqualFunc(before, l.transfers, bytes.Equal) {
-			return all, nil
-		}
+// Run returns the simulated transitions, ordered by position and key. If the drafts copy events to entities that the
+// logs lack, it reads the logs twice.
+func (l *Live) Run(ctx context.Context) (all []membership.Published, err error) {
+	if l.set, err = l.history.At(ctx, l.history.Newest); err != nil {
+		return nil, err
 	}
+	if l.replay, err = l.history.Replay(ctx); err != nil {
+		return nil, err
+	}
+	all, err = l.pass(ctx)
+	if err == nil && l.audiences != nil && l.copies.findMissing(len(l.complete)) {
+		return l.pass(ctx)
+	}
+	return all, err
 }
 
 func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 	var all []membership.Published
 	l.Messages, l.Rejected, l.Users = 0, 0, 0
 	l.complete = make([]bool, l.installation.Settings.Partitions)
-	l.simulatedMembers = make(map[recordKey]bool)
+	l.simulatedMembers, l.Initial = make(map[recordKey]bool), make(map[membership.AudienceKey]int)
 	for p := range l.complete {
-		run, err := l.history.Run(ctx, p, func(t *membership.Published) {
+		err := l.play(ctx, p, func(t *membership.Published) {
 			l.note(l.simulatedMembers, t)
 			if l.wanted(t) {
 				all = append(all, t.Clone())
 			}
-		}, func(at membership.Position, payload []byte) { l.give(p, at, payload) })
-		if err == nil {
-			err = l.play(ctx, p, run)
-		}
-		if err == nil {
-			err = run.Advance(l.until)
-		}
+		})
 		if err != nil {
 			return nil, err
 		}
-		l.Users += run.Users()
 	}
 	sortTransitions(all)
 	return all, nil
 }
 
-// give keeps a transfer that a simulated key of a partition sends.
-func (l *Live) give(p int, at membership.Position, payload []byte) {
-	if id, isCopy := idOfCopy(p, at, payload); isCopy {
-		l.copies.sent[id] = dryrun.Message{Kind: rules.TransferInput, At: at.At, Body: payload}
-	} else {
-		l.transfers[recorded.Gift{Sender: p, At: at}] = payload
+// play runs one partition's log.
+func (l *Live) play(ctx context.Context, p int, emit func(*membership.Published)) error {
+	firstSeq, missing := uint64(0), l.copies.missing[p]
+	run, err := l.replay.Play(ctx, p, recorded.Observer{
+		Transition: emit,
+		Member: func(t *membership.Published) {
+			l.note(l.simulatedMembers, t)
+			l.Initial[t.Audience]++
+		},
+		Give: func(at membership.Position, payload []byte) {
+			if id, isCopy := idOfCopy(p, at, payload); isCopy {
+				l.copies.sent[id] = dryrun.Message{Kind: rules.TransferInput, At: at.At, Body: payload}
+			}
+		},
+		Before: func(run *dryrun.Run, m *recorded.Message) error {
+			missing = deliver(run, missing, m.At)
+			firstSeq = cmp.Or(firstSeq, m.Seq)
+			l.First = min(cmp.Or(l.First, m.At), m.At)
+			if m.Revision > 0 {
+				l.revisions[m.Revision] = true
+			}
+			return nil
+		},
+		After: l.count,
+	})
+	if err != nil {
+		return err
+	}
+	deliver(run, missing, membership.Never)
+	l.complete[p] = firstSeq <= 1
+	l.Users += run.Users()
+	return run.Advance(l.until)
+}
+
+func (l *Live) count(m *recorded.Message, rejected error) {
+	l.Messages++
+	if rejected != nil {
+		l.Rejected++
+	}
+	if m.Kind != rules.TransferInput {
+		return
+	}
+	if id, isCopy := idOfCopy(m.Given.Sender, m.Given.At, m.Body); isCopy {
+		l.copies.logged[id] = true
 	}
 }
 
-// play runs one partition's log.
-func (l *Live) play(ctx context.Context, p int, run *dryrun.Run) error {
-	l.complete[p] = true
-	firstSeq, missing := uint64(0), l.copies.missing[p]
-	err := l.installation.Log(ctx, p, func(m *recorded.Message) error {
-		missing = deliver(run, missing, m.At)
-		if firstSeq == 0 {
-			firstSeq = m.Seq
-			l.complete[p] = m.Seq == 1
-			l.purged = l.purged || m.Seq > 1
-		}
-		if l.First == 0 || m.At < l.First {
-			l.First = m.At
-		}
-		if m.Revision > 0 {
-			l.revisions[m.Revision] = true
-			return l.history.Replace(ctx, run, p, m)
-		}
-		l.Messages++
-		if m.Kind == rules.TransferInput && l.audiences != nil {
-			if id, isCopy := idOfCopy(m.Given.Sender, m.Given.At, m.Body); isCopy {
-				l.copies.logged[id] = true
-			} else if payload, ok := l.transfers[m.Given]; ok {
-				m.Body = payload
-			}
-		}
-		if run.Apply(m.Message) != nil {
-			l.Rejected++
-		}
-		return nil
-	})
-	deliver(run, missing, membership.Never)
-	return err
+// Audiences returns the selected audiences. Call it after [Live.Run].
+func (l *Live) Audiences() (keys []membership.AudienceKey) {
+	if l.audiences != nil {
+		return l.audiences
+	}
+	for _, d := range l.set.Definitions() {
+		keys = append(keys, d.Audience)
+	}
+	return keys
+}
+
+// Unknown returns the conditions that make an audience's result incomplete. Call it after [Live.Run].
+func (l *Live) Unknown(key membership.AudienceKey) []recorded.Unknown {
+	return l.replay.Unknown(key, l.from)
 }
 
 // note tracks the memberships of the selected audiences.
@@ -148,7 +156,7 @@ func (l *Live) note(members map[recordKey]bool, t *membership.Published) {
 	}
 }
 
-// Moves counts, for each selected audience, the users who would enter and exit. Call it
+// Moves counts, for each selected audience, the users who are known to enter and exit. Call it
 // after [Live.Compare].
 func (l *Live) Moves() map[membership.AudienceKey]*recorded.Moves {
 	moves := make(map[membership.AudienceKey]*recorded.Moves)
@@ -159,12 +167,12 @@ func (l *Live) Moves() map[membership.AudienceKey]*recorded.Moves {
 		if in {
 			moves[r.audience].Members++
 		}
-		if in && !l.simulatedMembers[r] {
+		if in && !l.simulatedMembers[r] && l.replay.Knows(r.audience, r.key, l.until) {
 			moves[r.audience].Leave++
 		}
 	}
 	for r, in := range l.simulatedMembers {
-		if in && !l.liveMembers[r] {
+		if in && !l.liveMembers[r] && l.replay.Knows(r.audience, r.key, l.until) {
 			moves[r.audience].Enter++
 		}
 	}
@@ -220,14 +228,10 @@ func Preview(ctx context.Context, conn *bus.Conn, definitions []*audience.Defini
 	if err != nil {
 		return nil, err
 	}
-	all := &recorded.Forecast{}
-	for p := range installation.Settings.Partitions {
-		f, err := preview.Count(ctx, p)
-		if err != nil {
-			return nil, err
-		}
-		all.Add(f)
-		progress(all)
-	}
-	return all, nil
+	var all *recorded.Forecast
+	err = preview.Total(ctx, 0, preview.Count, func(f *recorded.Forecast) {
+		all = f
+		progress(f)
+	})
+	return all, err
 }

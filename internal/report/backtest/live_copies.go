@@ -41,12 +41,8 @@ func idOfCopy(partition int, at membership.Position, payload []byte) (copyID, bo
 	return copyID{partition, at.Seq, t.To}, true
 }
 
-// findMissing lists the missing copies after the first pass, and reports whether there are any. Later passes
-// send the same copies.
+// findMissing lists the missing copies after the first pass, and reports whether there are any.
 func (c *copyLog) findMissing(partitions int) bool {
-	if c.missing != nil {
-		return false
-	}
 	var ids []copyID
 	for id := range c.sent { // sorted below
 		if !c.logged[id] {

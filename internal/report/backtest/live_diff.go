@@ -2,6 +2,7 @@ package backtest
 
 import (
 	"context"
+	"slices"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -32,6 +33,7 @@ type Diff struct {
 	OnlyLive, OnlySimulated []membership.Published
 	Both                    int  // transitions on both sides
 	Omitted                 int  // simulated transitions whose live counterparts are no longer retained
+	Unknown                 int  // transitions on one side that depend on data from before the log; they are not listed
 	Uncounted               bool // a log is incomplete, so n was not compared everywhere
 }
 
@@ -102,6 +104,11 @@ func (l *Live) Compare(ctx context.Context, simulated []membership.Published) (D
 		return Diff{}, err
 	}
 	d := differences(stored, kept, l.complete)
-	d.Both, d.Omitted, d.Uncounted = len(kept)-len(d.OnlySimulated), len(simulated)-len(kept), d.Uncounted || l.purged
+	d.Both, d.Omitted, d.Uncounted = len(kept)-len(d.OnlySimulated), len(simulated)-len(kept), d.Uncounted || slices.Contains(l.complete, false)
+	unknown := func(t membership.Published) bool { return !l.replay.Knows(t.Audience, t.Key, t.Position.At) }
+	differing := len(d.OnlyLive) + len(d.OnlySimulated)
+	d.OnlyLive = slices.DeleteFunc(d.OnlyLive, unknown)
+	d.OnlySimulated = slices.DeleteFunc(d.OnlySimulated, unknown)
+	d.Unknown = differing - len(d.OnlyLive) - len(d.OnlySimulated)
 	return d, nil
 }

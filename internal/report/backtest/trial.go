@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"time"
 
@@ -30,7 +31,7 @@ type Trial struct {
 	definitions []*audience.Definition
 	set         *rules.RuleSet
 	sessions    session.Config
-	run         *dryrun.Run // of the current file or partition
+	run         *dryrun.Run // of a file
 	sightings   *rules.Sightings
 	transitions map[membership.AudienceKey]int
 }
@@ -72,36 +73,42 @@ func (t *Trial) Read(source *eventlog.Reader) error {
 
 // ReadRecorded processes an installation's logs from a time in Unix milliseconds.
 func (t *Trial) ReadRecorded(ctx context.Context, r *recorded.Installation, from int64) error {
+	replay, err := r.Replay(ctx, t.set, from)
+	if err != nil {
+		return err
+	}
+	var failed error
+	observer := recorded.Observer{Transition: t.count, After: func(m *recorded.Message, err error) {
+		if err == nil {
+			err = t.sight(m.Message, m.At)
+		}
+		var unusable *membership.Rejection
+		if errors.As(err, &unusable) {
+			t.Bad++
+		} else if failed == nil {
+			failed = err
+		}
+	}}
 	for p := range r.Settings.Partitions {
-		t.run = dryrun.NewPart(t.set, t.sessions, r.Part(p, func(membership.Position, []byte) {}), t.count) // the log already has the merge transfers
-		err := r.LogFrom(ctx, p, from, func(m *recorded.Message) error {
-			err := t.take(m.Message)
-			var unusable *membership.Rejection
-			if errors.As(err, &unusable) {
-				t.Bad++
-				return nil
-			}
-			return err
-		})
-		if err != nil {
-			return err
+		if _, err := replay.Play(ctx, p, observer); err != nil || failed != nil {
+			return errors.Join(err, failed)
 		}
 	}
-	return nil
+	return r.CheckStored(ctx, t.sightings, math.MaxInt)
 }
 
 func (t *Trial) take(m dryrun.Message) error {
 	if err := t.run.Apply(m); err != nil {
 		return err
 	}
-	return t.sight(m)
+	return t.sight(m, t.run.Now())
 }
 
-func (t *Trial) sight(m dryrun.Message) error {
+func (t *Trial) sight(m dryrun.Message, now int64) error {
 	if m.Kind == rules.EventInput {
 		t.Events++
 	}
-	return sight(t.sightings, t.set, m, t.run.Now(), nil)
+	return sight(t.sightings, t.set, m, now, nil)
 }
 
 // sight adds a message that was applied at now to the sightings. Routed, if not nil, rejects a key that does
@@ -182,9 +189,11 @@ const (
 	RecentWindow = 6 * time.Hour
 	// recentTimeout bounds its reading, because a user is waiting.
 	recentTimeout = 2 * time.Second
+	// storedMax bounds the stored users whose traits it reads.
+	storedMax = 50_000
 )
 
-// CheckRecent reports conditions that no recent event satisfies, and values that cannot be
+// CheckRecent reports conditions that no recent event or stored trait satisfies, and values that cannot be
 // compared. It reads one partition after another until its time is up, and returns how many
 // events it read.
 func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (found audience.Diagnostics, events int, err error) {
@@ -217,6 +226,9 @@ func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 	}
 	if events == 0 {
 		return nil, 0, nil // without events, every finding would be spurious
+	}
+	if err := r.CheckStored(ctx, s, storedMax); err != nil {
+		return nil, 0, err
 	}
 	return s.Findings(), events, nil
 }

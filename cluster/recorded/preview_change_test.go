@@ -1,0 +1,75 @@
+package recorded_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/ops/aged"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testnode"
+)
+
+// storedViewers returns an installation of two partitions whose users have snapshots.
+func storedViewers(t *testing.T) *recorded.Installation {
+	t.Helper()
+	n := testnode.Start(t, node.Config{Audiences: parsed(t, "{audience: viewers, when: {event: Viewed, within: lifetime}}")})
+	view(t, n.Node, 0, people)
+	testutil.Eventually(t, func() error { return aged.Evaluated(t.Context(), n.Conn().NATS()) })
+	n.Restart()
+	r, err := recorded.Of(t.Context(), n.Conn())
+	testutil.Must(t, err)
+	return r
+}
+
+func TestOnlyADormantChangeSkipsUsers(t *testing.T) {
+	t.Parallel()
+	r := storedViewers(t)
+	for draft, partial := range map[string]bool{
+		"{audience: new, when: {event: Viewed, count: 2, within: 1h}}":                       true,
+		"{audience: new, when: {all: [{audience: viewers}, {event: 'V*', within: 1h}]}}":     true,
+		"{audience: new, when: {any: [{audience: viewers}, {event: Liked, within: 1h}]}}":    false,
+		"{audience: viewers, when: {event: Viewed, count: 2, within: 1h}}":                   false,
+		"{audience: viewers, description: Renamed, when: {event: Viewed, within: lifetime}}": false,
+	} {
+		count := func(v *recorded.Preview, err error) *recorded.Forecast {
+			testutil.Must(t, err)
+			f, err := v.Count(t.Context(), 0)
+			testutil.Must(t, err)
+			return f
+		}
+		drafts := parsed(t, draft)
+		got, want := count(r.Moves(t.Context(), drafts, false)), count(r.Preview(t.Context(), drafts, false))
+		if key := drafts[0].Audience; got.Partial != partial || got.Moves(key) != want.Moves(key) {
+			t.Errorf("%s: got %+v, partial %v; want %+v, partial %v", draft, got.Moves(key), got.Partial, want.Moves(key), partial)
+		}
+	}
+}
+
+func TestSlowCountEndsWithAnEstimate(t *testing.T) {
+	t.Parallel()
+	v, err := storedViewers(t).Moves(t.Context(), parsed(t, "{audience: viewers, when: {event: Liked, within: 1h}}"), false)
+	testutil.Must(t, err)
+	var got *recorded.Forecast
+	report := func(f *recorded.Forecast) { got = f }
+	testutil.Must(t, v.Total(t.Context(), time.Nanosecond, v.Count, report))
+	if got.Rough || got.Moves("viewers").Leave != people {
+		t.Errorf("small installation: got %+v, rough %v; want exactly %d exits", got.Moves("viewers"), got.Rough, people)
+	}
+	v.TreatAsLarge()
+	for counted := range 2 {
+		count := func(ctx context.Context, p int) (*recorded.Forecast, error) {
+			if p < counted {
+				return v.Count(t.Context(), p)
+			}
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		testutil.Must(t, v.Total(t.Context(), time.Nanosecond, count, report))
+		if leave := got.Moves("viewers").Leave; !got.Rough || got.Done != got.Of || leave < people*9/10 || leave > people*11/10 {
+			t.Errorf("after %d partitions: got %d exits in %+v, want a final estimate of about %d", counted, leave, got, people)
+		}
+	}
+}

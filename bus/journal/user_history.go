@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/synadia-io/orbit.go/jetstreamext"
@@ -69,6 +70,8 @@ type Trail struct {
 	Since uint64   // the trail is complete from this sequence on
 	At    []uint64 // the latest last
 	Read  uint64   // the sequence up to which the owner had read the log
+	// Merged says that other ids were merged into the user. The trail lacks the history that they send for a backfill.
+	Merged bool
 }
 
 // Follow adds the messages of a trail to a history, without reading those in between. It does nothing unless
@@ -83,7 +86,10 @@ func (j *Journal) Follow(ctx context.Context, o *Own, t Trail) error {
 	if t.Since > from || t.Read < from {
 		return nil
 	}
-	found, err := j.ruleChanges(ctx, o.Partition, from, t.Read)
+	found, err := j.ofKind(ctx, o, subject.KindRules, jetstreamext.GetBatchSeq(from), t.Read)
+	if err == nil && t.Merged {
+		found, err = j.withBackfills(ctx, o, found)
+	}
 	if err != nil {
 		return err
 	}
@@ -105,12 +111,33 @@ func (j *Journal) Follow(ctx context.Context, o *Own, t Trail) error {
 	return nil
 }
 
-// ruleChanges reads a log's rule changes within a range.
-func (j *Journal) ruleChanges(ctx context.Context, p int, from, to uint64) ([]*jetstream.RawStreamMsg, error) {
+// clockSkewMax is how far the clock that dates the definitions may be ahead of a log's.
+const clockSkewMax = 5 * time.Minute
+
+// withBackfills adds to some rule changes the user's transfers since each one's definitions were stored.
+func (j *Journal) withBackfills(ctx context.Context, o *Own, changes []*jetstream.RawStreamMsg) ([]*jetstream.RawStreamMsg, error) {
+	all := slices.Clone(changes)
+	for i, m := range changes {
+		stored := time.UnixMilli(partition.DecodeReach(m.Data, m.Time.UnixMilli()).Until).Add(-clockSkewMax)
+		start := jetstreamext.GetBatchStartTime(stored)
+		if i > 0 && changes[i-1].Time.After(stored) {
+			start = jetstreamext.GetBatchSeq(changes[i-1].Sequence)
+		}
+		transfers, err := j.ofKind(ctx, o, subject.KindTransfers, start, m.Sequence)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, transfers...)
+	}
+	return all, nil
+}
+
+// ofKind reads a log's rule changes, or its messages of another kind that may be the user's, up to a sequence.
+func (j *Journal) ofKind(ctx context.Context, o *Own, kind subject.Kind, start jetstreamext.GetBatchOpt, to uint64) ([]*jetstream.RawStreamMsg, error) {
 	var all []*jetstream.RawStreamMsg
-	for from <= to {
-		messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(p), batchMax,
-			jetstreamext.GetBatchSubject(subject.Log(p, subject.KindRules)), jetstreamext.GetBatchSeq(from))
+	may, filter := mayMention(o.Key), jetstreamext.GetBatchSubject(subject.Log(o.Partition, kind))
+	for last := uint64(0); last < to; start = jetstreamext.GetBatchSeq(last + 1) {
+		messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(o.Partition), batchMax, filter, start)
 		if err != nil {
 			return nil, err
 		}
@@ -118,8 +145,12 @@ func (j *Journal) ruleChanges(ctx context.Context, p int, from, to uint64) ([]*j
 		if err != nil || len(some) == 0 {
 			return all, err
 		}
-		from = some[len(some)-1].Sequence + 1
-		all = append(all, slices.DeleteFunc(some, func(m *jetstream.RawStreamMsg) bool { return m.Sequence > to })...)
+		for _, m := range some {
+			last = m.Sequence
+			if last <= to && (kind == subject.KindRules || may(m.Data)) {
+				all = append(all, m)
+			}
+		}
 	}
 	return all, ctx.Err()
 }

@@ -176,12 +176,16 @@ func (r *Reader) beginAt(p *cachedUser, known *actors.Known) (err error) {
 }
 
 func (r *Reader) then(ctx context.Context, q *Question, p *cachedUser, now *actors.Inspection) (*membership.Explanation, error) {
-	resumed := p.own.Reached() > 0
-	if err := r.read(ctx, p, journal.Trail{Since: now.RecentSince, At: now.Recent, Read: now.Read}); err != nil {
+	resumed, cached, merged := p.own.Reached() > 0, len(p.own.Messages), len(now.Linked) > 0
+	if err := r.read(ctx, p, journal.Trail{Since: now.RecentSince, At: now.Recent, Read: now.Read, Merged: merged}); err != nil {
 		return nil, err
 	}
 	if own := p.own; resumed && !own.Whole && (p.known != nil || len(own.Messages) > 0 && own.Messages[0].Sequence < own.First) {
 		return nil, errNeedsFullLog // messages in between were purged
+	}
+	isChange := func(m journal.Message) bool { return m.Kind == subject.KindRules }
+	if resumed && merged && p.known == nil && slices.ContainsFunc(p.own.Messages[cached:], isChange) {
+		return nil, errNeedsFullLog // its backfill may have begun in the cached part
 	}
 	x, err := r.replay(ctx, q, p, now)
 	if errors.Is(err, actors.ErrAudience) && p.own.Begins > q.At {

@@ -28,7 +28,7 @@ func TestOnlyADormantChangeSkipsUsers(t *testing.T) {
 	t.Parallel()
 	r := storedViewers(t)
 	for draft, partial := range map[string]bool{
-		"{audience: new, when: {event: Viewed, count: 2, within: 1h}}":                       true,
+		"{audience: new, when: {event: 'V*', count: 2, within: 1h}}":                         true,
 		"{audience: new, when: {all: [{audience: viewers}, {event: 'V*', within: 1h}]}}":     true,
 		"{audience: new, when: {any: [{audience: viewers}, {event: Liked, within: 1h}]}}":    false,
 		"{audience: viewers, when: {event: Viewed, count: 2, within: 1h}}":                   false,

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/ops/aged"
 	"github.com/usher-audiences/usher/internal/ops/workload"
 	"github.com/usher-audiences/usher/internal/retry"
@@ -42,6 +44,7 @@ func (in *installation) historyOperations() []operation {
 	return []operation{
 		{name: "idle", title: "Only the live events (baseline)", run: in.baseline},
 		row("diff", "diff of a 10-minute audience", in.inspecting(viewers("draft", 20, "count: 2, within: 10m"), "diff")),
+		row("backtest", "The console's backtest", in.backtest),
 		row("simulate", "simulate --from 1h", in.inspecting(proViewers, "simulate", "--from", "1h", "--audiences")),
 		row("validate", "validate --from 1h", in.inspecting(proViewers, "validate", "--from", "1h")),
 		row("explain", "explain --at", in.explainPast),
@@ -77,6 +80,26 @@ func (in *installation) inspecting(draft string, args ...string) func(*Row) erro
 
 // proViewers combines a trait that is older than the log with recent events.
 const proViewers = `{audience: draft, when: {all: [{trait: plan, eq: pro}, {event: Product Viewed, within: 1h}]}}`
+
+// backtest requests one partition after another, as the console does.
+func (in *installation) backtest(row *Row) error {
+	const request = `{"definitions":%q,"partition":%d,"since":%d,"until":%d}`
+	now := time.Now()
+	return timed(row, func() error {
+		for p, partitions := 0, 1; p < partitions; p++ {
+			m, err := in.operator.RequestWithContext(in.ctx, subject.RequestPreview, fmt.Appendf(nil, request, proViewers, p, now.Add(-time.Hour).UnixMilli(), now.UnixMilli()))
+			if err != nil {
+				return err
+			}
+			var f recorded.Forecast
+			if json.Unmarshal(m.Data, &f) != nil || f.Past == nil {
+				return fmt.Errorf("partition %d: expected a backtest, got %s %v", p, m.Data, m.Header)
+			}
+			partitions = f.Of
+		}
+		return nil
+	})
+}
 
 func (in *installation) explainPast(row *Row) error {
 	at := time.Now().Add(-time.Minute).UTC().Format(time.RFC3339)

@@ -1796,7 +1796,11 @@ components:
       properties:
         definitions:
           type: string
+        movesOnly:
+          type: boolean
         prune:
+          type: boolean
+        quick:
           type: boolean
       required:
         - definitions
@@ -3252,6 +3256,8 @@ components:
           type: array
         "true":
           type: boolean
+        unknown:
+          type: string
         unread:
           type: string
         unwanted:
@@ -3361,6 +3367,10 @@ components:
             - "null"
         status:
           type: string
+        unknown:
+          items:
+            type: string
+          type: array
         version:
           format: int64
           minimum: 0
@@ -3860,6 +3870,8 @@ components:
         of:
           format: int64
           type: integer
+        partial:
+          type: boolean
         past:
           $ref: "#/components/schemas/RecordedHindsight"
         pending:
@@ -3922,6 +3934,10 @@ components:
           type: array
         people:
           $ref: "#/components/schemas/RecordedPair"
+        unknown:
+          items:
+            $ref: "#/components/schemas/RecordedUnknown"
+          type: array
         with:
           items:
             format: int64
@@ -4037,6 +4053,21 @@ components:
       required:
         - without
         - with
+      type: object
+    RecordedUnknown:
+      additionalProperties: false
+      properties:
+        condition:
+          type: string
+        reason:
+          type: string
+        users:
+          format: int64
+          type: integer
+      required:
+        - condition
+        - reason
+        - users
       type: object
     Resource:
       additionalProperties: false
@@ -9230,10 +9261,14 @@ paths:
                   type: integer
                 estimate:
                   type: boolean
+                movesOnly:
+                  type: boolean
                 partition:
                   format: int64
                   type: integer
                 prune:
+                  type: boolean
+                quick:
                   type: boolean
                 since:
                   format: int64

@@ -148,7 +148,7 @@ func (v *Preview) count(ctx context.Context, p int) error {
 		return err
 	}
 	keys, err := v.affected(ctx, p, c)
-	if err == nil && c.Seq > 0 {
+	if checkpointed := c.Seq > 0 || c.Revision > 0; err == nil && checkpointed {
 		v.forecast.Large, err = v.installation.snapshots(ctx, p, keys, func(key membership.UserKey, stored *partition.Snapshot) error {
 			return v.restoreOne(ctx, pl.run, key, stored)
 		})

@@ -60,8 +60,8 @@ set --wait, only time without progress counts toward that limit. To cancel a
 backfill, delete the audience or apply its active version again.
 
 If counting takes over 4 seconds, the preview is an estimate from a sample, and
-apply asks before it changes or deletes any definition. It is exact with --count,
-and for such a change if there is neither a terminal nor --yes.
+apply asks before it changes or deletes any definition. It is exact with
+--count, and for such a change if there is neither a terminal nor --yes.
 
 A new condition knows only the retained log. apply reports those whose window
 reaches further back; see usher import. If the missing events would put users

@@ -25,7 +25,9 @@
 <div class="why">
   <div>
     <p class="sentence">
-      {#if why.member}
+      {#if why.unknown}
+        Membership in <b>{live.nameOf(why.audience)}</b> is unknown at this time ({why.unknown.join('; ')}).
+      {:else if why.member}
         In <b>{live.nameOf(why.audience)}</b> since {when(why.since ?? why.at, now)}.
         {#if next}Exits in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else}No exit is scheduled.{/if}
       {:else}

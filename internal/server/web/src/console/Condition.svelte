@@ -16,10 +16,12 @@
 </script>
 
 <li class:true={x.true} class:unwanted={x.unwanted}>
-  <span class="mark" aria-hidden="true">{x.true ? '✓' : x.changes ? '◷' : '–'}</span>
+  <span class="mark" aria-hidden="true">{x.unknown ? '?' : x.true ? '✓' : x.changes ? '◷' : '–'}</span>
   <div>
-    <p class="title"><span class="unseen">{x.true ? 'True: ' : 'False: '}</span>{title}</p>
-    {#if !joined}
+    <p class="title"><span class="unseen">{x.unknown ? 'Unknown: ' : x.true ? 'True: ' : 'False: '}</span>{title}</p>
+    {#if x.unknown}
+      <p class="quiet">unknown, because {x.unknown}</p>
+    {:else if !joined}
       <p class="quiet">
         {seen}{#if x.steps?.length}{' '}of {needed(x.needs)}{:else if x.needs}, requires {needed(x.needs)}{/if}{#if x.missing}: <b>{x.missing}</b>{/if}{#if x.unwanted}; must be false{/if}
       </p>

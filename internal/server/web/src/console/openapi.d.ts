@@ -2377,7 +2377,9 @@ export interface components {
         };
         Draft: {
             definitions: string;
+            movesOnly?: boolean;
             prune?: boolean;
+            quick?: boolean;
         };
         EraseRequest: {
             /** @description The keys are e-mail addresses or phone numbers. Erase the users to whom a server or a sync gave them. */
@@ -3165,6 +3167,7 @@ export interface components {
             ][];
             steps?: components["schemas"]["MembershipExplainedStep"][];
             true: boolean;
+            unknown?: string;
             unread?: string;
             unwanted?: boolean;
         };
@@ -3212,6 +3215,7 @@ export interface components {
             /** Format: int64 */
             since: number | null;
             status: string;
+            unknown?: string[];
             /** Format: int64 */
             version: number;
             /** @description Parts of the request that were ignored. */
@@ -3427,6 +3431,7 @@ export interface components {
             missing?: components["schemas"]["RecordedMissing"][];
             /** Format: int64 */
             of: number;
+            partial?: boolean;
             past?: components["schemas"]["RecordedHindsight"];
             /** Format: int64 */
             pending?: number;
@@ -3452,6 +3457,7 @@ export interface components {
             leftOut: number;
             new: components["schemas"]["RecordedLate"][];
             people: components["schemas"]["RecordedPair"];
+            unknown?: components["schemas"]["RecordedUnknown"][];
             with: number[];
             without: number[];
         };
@@ -3493,6 +3499,12 @@ export interface components {
             with: number;
             /** Format: int64 */
             without: number;
+        };
+        RecordedUnknown: {
+            condition: string;
+            reason: string;
+            /** Format: int64 */
+            users: number;
         };
         Resource: {
             by?: string;
@@ -9293,9 +9305,11 @@ export interface operations {
                     /** Format: int64 */
                     done?: number;
                     estimate?: boolean;
+                    movesOnly?: boolean;
                     /** Format: int64 */
                     partition?: number;
                     prune?: boolean;
+                    quick?: boolean;
                     /** Format: int64 */
                     since?: number;
                     /** Format: int64 */

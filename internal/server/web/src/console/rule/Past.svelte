@@ -48,6 +48,9 @@
     </dl>
     <Chart at={past.at} lines={[...(there ? [{ values: past.without.map(all), words: 'current' }] : []), { values: past.with.map(all), draft: true, words: 'draft' }]} />
     {#if past.begins >= past.at[0]!}<p class="quiet">The event log starts at {when(past.begins, until)}.</p>{/if}
+    {#each past.unknown ?? [] as u, i (i)}
+      <p>Incomplete: <b>{u.condition}</b> is unknown for some {many}, because {u.reason}.</p>
+    {/each}
     {#if past.new.length}
       <h3>{capitalized(many)} the draft would have added <span class="quiet">newest first</span></h3>
       <ul>

@@ -219,5 +219,6 @@ function joined(a: Hindsight, b: Hindsight): Hindsight {
     changes: pair(a.changes, b.changes),
     new: [...a.new, ...b.new].sort((x, y) => y.at - x.at).slice(0, peopleMax),
     begins: Math.max(a.begins, b.begins),
+    unknown: [...new Map([...(a.unknown ?? []), ...(b.unknown ?? [])].map((u) => [u.condition + u.reason, u])).values()],
   }
 }

@@ -3,13 +3,11 @@ package recorded
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Moves is [Installation.Preview] for a caller that needs only the audiences that the change moves. Its forecasts
@@ -49,18 +47,13 @@ func (v *Preview) affected(ctx context.Context, p int, c *partition.Checkpoint) 
 	if now-since > int64(keep)/2 {
 		return nil, nil
 	}
-	keys := make(keySet)
+	keys, err := v.installation.active(ctx, p, since)
 	if recalled := v.recalled[v.next.Revision()]; recalled != nil {
 		for _, m := range recalled[p] {
 			keys[(&Message{Message: m}).key()] = true
 		}
 	}
-	return keys, v.installation.LogFrom(ctx, p, since, func(m *Message) error {
-		if key := m.key(); key != "" && m.At > reach.Since(v.dormant.Limit(reach, key)) {
-			keys[membership.UserKey(strings.Clone(string(key)))] = true
-		}
-		return nil
-	})
+	return keys, err
 }
 
 // Total counts all partitions with count, which calls [Preview.Count], and reports the running total. If a limit

@@ -104,7 +104,8 @@ func (h *History) Replay(ctx context.Context) (*Replay, error) {
 	return re, re.prepare(ctx, 0, h.installation.Settings.Partitions)
 }
 
-// Replay prepares a replay of all partitions under one rule set, from a time in Unix milliseconds.
+// Replay prepares a replay of all partitions under one rule set, from a time in Unix milliseconds. Unless that is 0,
+// it has only the users with a message since then.
 func (r *Installation) Replay(ctx context.Context, set *rules.RuleSet, from int64) (*Replay, error) {
 	re := r.newReplay(set, from)
 	return re, re.prepare(ctx, 0, r.Settings.Partitions)
@@ -151,12 +152,16 @@ func (re *Replay) start(ctx context.Context, p int, keys keySet, o Observer) (*p
 		return pl, nil
 	}
 	checkpoint, err := r.conn.Checkpoint(ctx, p) // first: the snapshots cover at least this much
+	needed := keys
+	if err == nil && keys == nil && re.from > 0 {
+		needed, err = r.active(ctx, p, re.from)
+	}
 	if err != nil {
 		return nil, err
 	}
 	var trails []uint64
 	traceable, ev := keys != nil && checkpoint != nil && checkpoint.Seq > horizon.Seq, rules.NewEvaluator()
-	_, err = r.snapshots(ctx, p, keys, func(key membership.UserKey, stored *partition.Snapshot) error {
+	_, err = r.snapshots(ctx, p, needed, func(key membership.UserKey, stored *partition.Snapshot) error {
 		trail, since := actors.Trail(stored.Trail), actors.TrailSince(stored.Trail)
 		lost, _ := slices.BinarySearch(trail, horizon.Seq)
 		if horizon.Seq > 1 && (since > 0 || lost > 0) {

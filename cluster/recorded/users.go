@@ -65,6 +65,17 @@ func (m *Message) key() (key membership.UserKey) {
 	return key
 }
 
+// active returns the users who have a message in a partition's log since a time, in Unix milliseconds.
+func (r *Installation) active(ctx context.Context, p int, since int64) (keySet, error) {
+	keys := make(keySet)
+	return keys, r.LogFrom(ctx, p, since, func(m *Message) error {
+		if key := m.key(); key != "" && !keys[key] {
+			keys[membership.UserKey(strings.Clone(string(key)))] = true // it shares memory with the message
+		}
+		return nil
+	})
+}
+
 // source reads messages of one log in order, until each returns an error; [ErrEnough] is a success. It may skip
 // those before since, in Unix milliseconds.
 type source func(ctx context.Context, since int64, each func(*Message) error) error

@@ -189,6 +189,8 @@ const (
 	RecentWindow = 6 * time.Hour
 	// recentTimeout bounds its reading, because a user is waiting.
 	recentTimeout = 2 * time.Second
+	// recentEnough is the number of events after which it stops early, if it has nothing to report.
+	recentEnough = 10_000
 	// storedMax bounds the stored users whose traits it reads.
 	storedMax = 50_000
 )
@@ -222,6 +224,9 @@ func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 		}
 		if err != nil {
 			return nil, 0, err
+		}
+		if events >= recentEnough && len(s.Findings()) == 0 {
+			break
 		}
 	}
 	if events == 0 {

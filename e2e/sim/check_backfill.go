@@ -55,11 +55,11 @@ func (w *world) notePrepared(o *owner, e partition.AppendRules) {
 // checkLiveWait checks that live messages never wait for history (rule 20). While a rules message blocks reading,
 // its backfill may read only a few messages from before the partition was ready for it, however long the log is.
 // That does not hold for an owner whom the checkpoint has passed, since another serves the partition, nor after
-// a loss or an upgrade.
+// a loss or an upgrade. A disabled rule must show in the results.
 func (w *world) checkLiveWait(o *owner, e partition.ReadRange) {
 	s := o.machine.Status().Replay
 	rebuild := e.Since == 0
-	if s.Revision == 0 || s.Ahead || rebuild || w.cfg.Loss == LoseLogTail || w.cfg.Upgrade != 0 {
+	if s.Revision == 0 || s.Ahead || rebuild || w.cfg.Loss == LoseLogTail || w.cfg.Upgrade != 0 || w.cfg.Without != 0 {
 		return
 	}
 	var passed bool

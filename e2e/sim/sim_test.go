@@ -337,7 +337,7 @@ func rulesThatMatter() map[string]Config {
 		"21 promised":          {Without: partition.RuleBackfill, Seed: 2},
 		"21 recorded":          {Without: partition.RuleRecall, SignIns: true, Seed: 46},
 		"22 definitions first": {Without: partition.RuleRulesFirst | partition.RuleTogether, SignIns: true, Seed: 5},
-		"23 together":          {Without: partition.RuleTogether, SignIns: true, Seed: 39},
+		"23 together":          {Without: partition.RuleTogether, SignIns: true, Seed: 5},
 		"24 heirs":             {WithoutLinks: session.RuleHeirs, Seed: 11},
 		"24 overtaken":         {WithoutLinks: session.RuleOvertaken, SignIns: true, Seed: 21},
 		"25 reconciling":       {Without: partition.RuleReconcile, Loss: LoseTransitionsTail, Seed: 1},

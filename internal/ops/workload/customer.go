@@ -30,6 +30,6 @@ func CustomerTraits(i int) []byte {
 
 // Product draws the properties of a product's event, as a JSON object.
 func Product(r *rand.Rand) string {
-	return fmt.Sprintf(`{"product_id":"%d","brand":%q,"category":"%s","price":%.2f}`,
+	return fmt.Sprintf(`{"product_id":"%d","brand":%q,"category":%q,"price":%.2f}`,
 		1000+r.IntN(5000), skewed(r, brands), skewed(r, categories), 10*(1+r.ExpFloat64()*20))
 }

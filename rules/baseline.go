@@ -254,6 +254,6 @@ func (b *Baseline) mark(w *gapWalk, x *membership.Explained, at int64) {
 
 // settled reports whether further events in a condition's window could not change its result.
 func (c *condition) settled(result bool) bool {
-	l, counts := c.leaf.(*countLeaf)
-	return counts && len(l.flips) == 1 && result != c.emptyResult && len(zoneTraits(l)) == 0
+	l, ok := c.leaf.(monotonicLeaf)
+	return ok && l.monotonic() && result != c.emptyResult && len(zoneTraits(c.leaf)) == 0
 }

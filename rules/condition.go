@@ -154,6 +154,11 @@ type scopedLeaf interface {
 	scoped() bool
 }
 
+// monotonicLeaf is a leaf whose result may flip only once as events are added.
+type monotonicLeaf interface {
+	monotonic() bool
+}
+
 // zonedLeaf is a leaf that may depend on time zones. It is touched when a trait that names one
 // of them changes.
 type zonedLeaf interface {

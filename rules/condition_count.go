@@ -214,3 +214,5 @@ func (l *countLeaf) retainsEnoughFor(successor leaf) bool {
 func (l *countLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
 	w.add(c, c.admitsEmpty(negated) || len(l.flips) > 1) // a range is also reached from above
 }
+
+func (l *countLeaf) monotonic() bool { return len(l.flips) == 1 }

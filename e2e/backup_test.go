@@ -1,18 +1,24 @@
 package e2e_test
 
 import (
+	"bytes"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestBackup writes a backup under a load with identity merges, restores it, and runs a node on the result.
@@ -32,8 +38,9 @@ func TestBackup(t *testing.T) {
 	k.start()
 	k.awaitReady()
 	publishing := make(chan error, 1)
-	k.load.allow(math.MaxInt64)
 	go func() { publishing <- k.load.publish(t.Context(), k.url()) }()
+	k.awaitMerges(plan.transitions / 10)
+	k.load.allow(math.MaxInt64)
 	<-k.load.reached(int64(plan.events / 4))
 
 	file := filepath.Join(t.TempDir(), "backup.zip")
@@ -60,6 +67,28 @@ func TestBackup(t *testing.T) {
 	}
 	plan.transitions, plan.byTime = plan.transitions/4, plan.byTime/4
 	auditKill(t, plan, restored.data)
+}
+
+// awaitMerges lets the load advance slowly until identity merges have caused n transitions. A node that lags behind
+// the full load merges ids only after their short windows have ended.
+func (k *killing) awaitMerges(n int) {
+	nc, err := nats.Connect(k.url())
+	testutil.Must(k.t, err)
+	defer nc.Close()
+	var merges atomic.Int64
+	_, err = nc.Subscribe("audiences.>", func(m *nats.Msg) {
+		if bytes.Contains(m.Data, []byte(`"cause":"merge"`)) {
+			merges.Add(1)
+		}
+	})
+	testutil.Must(k.t, err)
+	testutil.Eventually(k.t, func() error {
+		k.load.allow(k.load.sent.Load() + 25)
+		if got := merges.Load(); got < int64(n) {
+			return fmt.Errorf("transitions by a merge: got %d, want at least %d", got, n)
+		}
+		return nil
+	})
 }
 
 // TestRestoreOnServers moves an installation between external servers with the users of deploy/nats: an

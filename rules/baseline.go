@@ -31,22 +31,30 @@ type Baseline struct {
 	Heard      int64 // no message that the replay lacks is later
 	Known      bool  // see [State.Known]
 	Identified bool  // the key is a user id
+	Merged     bool  // the key may have been merged into another before the horizon
 	Idle       audience.Millis
 
-	start      int64            // the horizon's time
-	sessionEnd int64            // of the session that may have begun before the horizon
-	replaced   map[string]int64 // by trait: the time from which the replay has its value
+	start         int64            // the horizon's time
+	sessionEnd    int64            // of the session that may have begun before the horizon
+	replaced      map[string]int64 // by trait: the time from which the replay has its value
+	movedAt       int64            // of the last link that may have taken traits which the replay has not seen
+	contextAt     int64            // the time from which the replay has the latest event's context
+	forwardsUntil int64            // Never if a link from before the horizon may cover a replayed message
 }
 
-// Rewind takes the baseline of a key back to a horizon. merges are the histories that the key has sent and received
-// since then, which have moved traits.
+// Rewind takes the baseline of a key back to a horizon. merges are the links that the key has received since then,
+// and the responses that it has sent and received, as far as they were read.
 func (b *Baseline) Rewind(key membership.UserKey, h Horizon, merges []*Transfer) {
 	stored := b.Traits
 	var received Traits
 	for _, t := range merges {
-		if t.From == key {
+		responds := func(r *Transfer) bool { return r.Kind != LinkTransfer && r.From == key && r.Link.At == t.Link.At }
+		switch {
+		case t.Kind == LinkTransfer && !slices.ContainsFunc(merges, responds):
+			b.movedAt = max(b.movedAt, t.Link.At)
+		case t.MovesTraits() && t.From == key:
 			stored, _ = stored.join(t.history.Traits)
-		} else {
+		case t.MovesTraits():
 			received = append(received, t.history.Traits...)
 		}
 	}
@@ -69,6 +77,24 @@ func (b *Baseline) Rewind(key membership.UserKey, h Horizon, merges []*Transfer)
 	}
 	b.start, b.Heard = h.At, min(b.Heard, h.At-1)
 	b.sessionEnd = later(b.Heard, b.Idle)
+	b.contextAt = membership.Never
+}
+
+// Inherit adds what the history of a merged id lacks.
+func (b *Baseline) Inherit(sender *Baseline) {
+	b.Idle = sender.Idle
+	b.Heard = max(b.Heard, sender.Heard)
+	b.start = max(b.start, sender.start)
+	b.sessionEnd = max(b.sessionEnd, sender.sessionEnd)
+	b.forwardsUntil = max(b.forwardsUntil, sender.forwardsUntil)
+}
+
+// ObserveMerged notes an event or trait update of a key that is [Baseline.Merged]. A live partition forwards a late
+// one, and all of a renamed user id.
+func (b *Baseline) ObserveMerged(timestamp int64) {
+	if b.Identified || timestamp < b.start {
+		b.forwardsUntil = membership.Never
+	}
 }
 
 // MovesTraits reports whether a decoded transfer is a history with traits.
@@ -92,6 +118,9 @@ func (b *Baseline) Observe(st *State, at int64) {
 			b.replaced[name] = min(since, at)
 		}
 	}
+	if st.latest != (position{}) && st.latest.at >= b.Heard {
+		b.contextAt = min(b.contextAt, at)
+	}
 	for i := range st.sessions {
 		if v := &st.sessions[i]; v.begin < b.sessionEnd {
 			b.sessionEnd = max(b.sessionEnd, later(v.last, b.Idle))
@@ -108,10 +137,12 @@ type Gap struct {
 
 // The reasons of gaps.
 const (
-	gapTrait   = "the trait was set later, and any earlier value is no longer stored"
+	gapTrait   = "the trait was set or merged later, and any earlier value is no longer stored"
 	gapWindow  = "its window reaches before the log"
 	gapSession = "the session may have begun before the log"
 	gapEntries = "entries and waits from before the log are not replayed"
+	gapContext = "the latest event may precede the log"
+	gapLinks   = "a merge from before the log may have moved later messages to another user"
 )
 
 // Gaps returns the gaps of an audience, including those of the audiences and attributes that it refers to.
@@ -119,9 +150,41 @@ func (rs *RuleSet) Gaps(key membership.AudienceKey) []Gap {
 	if _, defined := rs.defs[key]; !defined {
 		return nil
 	}
-	w := gapWalk{set: rs}
+	return rs.walkGaps(key).found
+}
+
+func (rs *RuleSet) walkGaps(key membership.AudienceKey) *gapWalk {
+	w := &gapWalk{set: rs}
+	w.add("the identity", gapLinks, 0, func(b *Baseline) int64 { return b.forwardsUntil })
 	w.decision(rs.decisionByName[string(key)], 0)
-	return w.found
+	return w
+}
+
+// Recency returns how long after their last message a user can be a member of an audience, at most. It is
+// [Everything] or more if there is no bound, and for any other definition.
+func (rs *RuleSet) Recency(key membership.AudienceKey) audience.Millis {
+	d, defined := rs.defs[key]
+	if !defined || d.Scope != "" {
+		return Everything
+	}
+	return rs.recency(&rs.decisions[rs.decisionByName[string(key)]].root) + d.Linger
+}
+
+func (rs *RuleSet) recency(n *node) audience.Millis {
+	if n.kind == leafNode {
+		if c := &rs.conds[n.cond]; c.spans.window > 0 && !c.emptyResult && !c.onDemand {
+			return max(c.spans.window, c.spans.retention)
+		}
+	}
+	if n.kind != atLeastNode || n.need < 1 || n.need > len(n.kids) {
+		return Everything
+	}
+	bounds := make([]audience.Millis, len(n.kids))
+	for i := range n.kids {
+		bounds[i] = rs.recency(&n.kids[i])
+	}
+	slices.Sort(bounds)
+	return bounds[len(bounds)-n.need]
 }
 
 // gapWalk collects gaps. A delay is how long the enclosing decisions remember a condition's result.
@@ -188,13 +251,15 @@ func (w *gapWalk) condition(i condIndex, delay audience.Millis) {
 		held := delay + w.set.decisions[l.decision].held
 		w.add(c.label, gapWindow, held, baselineStart)
 		w.decision(l.decision, held)
+	case *contextLeaf:
+		w.add(c.label, gapContext, delay, func(b *Baseline) int64 { return b.contextAt })
 	case *sessionLeaf:
 		if l.property == sessionNumber {
 			lookback = Everything
 		}
 	}
 	for _, t := range traits {
-		w.add(c.label, gapTrait, delay, func(b *Baseline) int64 { return max(b.replaced[t.name], b.replaced[t.path]) })
+		w.add(c.label, gapTrait, delay, func(b *Baseline) int64 { return max(b.replaced[t.name], b.replaced[t.path], b.movedAt) })
 	}
 	if lookback > 0 {
 		w.add(c.label, gapWindow, delay+lookback, func(b *Baseline) int64 { return b.Heard })
@@ -203,28 +268,55 @@ func (w *gapWalk) condition(i condIndex, delay audience.Millis) {
 	}
 }
 
-// MarkUnknown marks the results of a replayed explanation that depend on what the baseline lacks.
-func (b *Baseline) MarkUnknown(rs *RuleSet, x *membership.Explanation) {
-	w, d := gapWalk{set: rs}, rs.decisionByName[string(x.Audience)]
-	w.decision(d, 0)
-	b.mark(&w, &x.When, x.At)
-	dec := &rs.decisions[d]
-	remembers := w.memory(dec) > 0 && (x.When.True || dec.audience.Linger > 0)
-	if dec.paused() || x.When.Unknown == "" && !remembers {
-		return
-	}
+// open describes the gaps on which a replay depends at an instant.
+func (w *gapWalk) open(b *Baseline, at int64) (texts []string) {
 	for _, g := range w.found {
-		if text := g.Condition + ": " + g.Reason; x.At < g.Until(b) && !slices.Contains(x.Unknown, text) {
-			x.Unknown = append(x.Unknown, text)
+		if text := g.Condition + ": " + g.Reason; at < g.Until(b) && !slices.Contains(texts, text) {
+			texts = append(texts, text)
 		}
 	}
+	return texts
 }
 
-func (b *Baseline) mark(w *gapWalk, x *membership.Explained, at int64) {
+// MarkUnknown marks the results of a replayed explanation that depend on what the baseline lacks, and removes such
+// details.
+func (b *Baseline) MarkUnknown(rs *RuleSet, x *membership.Explanation) {
+	w, dec := rs.walkGaps(x.Audience), &rs.decisions[rs.decisionByName[string(x.Audience)]]
+	open, forwards := w.open(b, x.At), x.At < b.forwardsUntil
+	partial := b.mark(w, &x.When, x.At)
+	remembers := len(open) > 0 && w.memory(dec) > 0 && (x.When.True || dec.audience.Linger > 0)
+	x.UnknownFields = make(map[string]string)
+	if !dec.paused() && (x.When.Unknown != "" || remembers || forwards) {
+		x.Unknown, x.Gates = open, x.Gates[:0]
+	}
+	if !dec.paused() && (partial || remembers || forwards) {
+		x.UnknownFields["changes"] = strings.Join(open, "; ")
+		x.Changes, x.Would = nil, nil
+	}
+	if x.Since != nil {
+		if before := w.open(b, *x.Since-1); len(before) > 0 || *x.Since < b.start {
+			x.UnknownFields["since"] = cmp.Or(strings.Join(before, "; "), gapEntries)
+			x.Since = nil
+		}
+	}
+	if x.At < b.sessionEnd {
+		x.UnknownFields["session"] = gapSession
+		x.Session, x.Ends = nil, nil
+	}
+	x.Ahead = slices.DeleteFunc(x.Ahead, func(a membership.Ahead) bool {
+		if a.Audience == x.Audience {
+			return x.UnknownFields["changes"] != ""
+		}
+		return len(rs.walkGaps(a.Audience).open(b, a.At-1)) > 0
+	})
+}
+
+// mark marks the unknown conditions of a tree, and reports whether it has any.
+func (b *Baseline) mark(w *gapWalk, x *membership.Explained, at int64) (partial bool) {
 	certain, possible := 0, 0 // true members
 	for i := range x.Of {
 		kid := &x.Of[i]
-		b.mark(w, kid, at)
+		partial = b.mark(w, kid, at) || partial
 		if kid.Unknown != "" {
 			possible++
 		} else if kid.True {
@@ -239,17 +331,23 @@ func (b *Baseline) mark(w *gapWalk, x *membership.Explained, at int64) {
 		x.Unknown = "it depends on an unknown condition"
 	}
 	for _, i := range w.seen {
-		if c := &w.set.conds[i]; c.label != x.Condition || c.settled(x.True) {
-			continue
+		c, own := &w.set.conds[i], gapWalk{set: w.set}
+		if c.label == x.Condition {
+			own.condition(i, 0)
 		}
-		own := gapWalk{set: w.set}
-		own.condition(i, 0)
 		for _, g := range own.found {
-			if at < g.Until(b) {
+			if at < g.Until(b) && c.settled(x.True) {
+				x.Inexact = true // its value may be higher
+			} else if at < g.Until(b) {
 				x.Unknown, x.Missing = g.Reason, ""
 			}
 		}
 	}
+	partial = partial || x.Unknown != ""
+	if partial {
+		x.Changes, x.Gates = nil, nil
+	}
+	return partial
 }
 
 // settled reports whether further events in a condition's window could not change its result.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -106,7 +107,7 @@ func (j *Journal) received(p int, m *jetstream.RawStreamMsg) *Event {
 // event decodes a log message. It returns nil for an invalid one, and for any that is neither an event nor a
 // trait update.
 func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
-	logged := messageOf(m)
+	logged := replay.Logged(m)
 	kind, encoding := logged.Kind, logged.Encoding
 	out := &Event{Partition: partition, Sequence: m.Sequence, At: m.Time.UnixMilli()}
 	var occurred int64 // Never without a timestamp

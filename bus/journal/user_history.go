@@ -4,15 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/synadia-io/orbit.go/jetstreamext"
 
+	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -44,9 +46,10 @@ type Own struct {
 	After     uint64 // messages up to this sequence are not wanted
 	Size      int    // of the bodies, in bytes
 
-	read         uint64 // sequence
-	now          int64  // ingestion time at read
-	lastTransfer map[int]membership.Position
+	read    uint64 // sequence
+	now     int64  // ingestion time at read
+	decoder replay.Decoder
+	decoded []replay.Message // as Messages
 }
 
 // NewOwn returns an empty history of a user. It will hold the messages after the sequence after, whose
@@ -58,12 +61,35 @@ func (j *Journal) NewOwn(key membership.UserKey, after uint64, at int64) (*Own, 
 	}
 	return &Own{
 		Key: key, Partition: subject.Partition(token, j.partitions), After: after, Whole: after > 0,
-		read: after, now: at, lastTransfer: make(map[int]membership.Position),
+		read: after, now: at,
 	}, nil
 }
 
 // Reached returns the sequence up to which the log has been read.
 func (o *Own) Reached() uint64 { return o.read }
+
+// Each is the history as a source for a replay.
+func (o *Own) Each(_ context.Context, _ int64, each func(*replay.Message) error) error {
+	for _, m := range o.decoded {
+		if err := each(&m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Horizon returns the start of a partition's log. An empty log starts now.
+func (j *Journal) Horizon(ctx context.Context, p int) (rules.Horizon, error) {
+	stream, err := j.streams.Stream(ctx, subject.LogStream(p))
+	if err != nil {
+		return rules.Horizon{}, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
+	}
+	log := stream.CachedInfo().State
+	if log.Msgs == 0 {
+		return rules.Horizon{Partition: p, At: time.Now().UnixMilli(), Seq: log.LastSeq + 1}, nil
+	}
+	return rules.Horizon{Partition: p, At: log.FirstTime.UnixMilli(), Seq: log.FirstSeq}, nil
+}
 
 // Trail lists the log sequences of a user's latest messages, as their user state records them.
 type Trail struct {
@@ -199,23 +225,30 @@ func (o *Own) add(j *Journal, m *jetstream.RawStreamMsg, may func([]byte) bool) 
 	if o.Begins == 0 {
 		o.Begins = o.now
 	}
-	out := messageOf(m)
-	if out.Kind != subject.KindRules && !may(m.Data) {
+	logged := replay.Logged(m)
+	if logged.Kind != subject.KindRules && !may(m.Data) {
 		return
 	}
-	out.At = o.now
-	if o.owns(j, &out) {
-		o.Messages, o.Size = append(o.Messages, out), o.Size+len(out.Body)
+	in := o.decoder.Decode(logged)
+	in.At = o.now
+	var parsed dryrun.Decoded
+	parsed.Decode(j.decoder, in.Message)
+	key, event := parsed.Key(), parsed.Event()
+	if in.Kind == rules.TransferInput {
+		if t, err := j.decoder.DecodeRecorded(in.Body, 0, 0); err == nil {
+			key, event = t.To, t.Event
+		}
 	}
-}
-
-func messageOf(m *jetstream.RawStreamMsg) Message {
-	_, kind, _ := subject.ParseLog(m.Subject)
-	out := Message{Kind: kind, At: m.Time.UnixMilli(), Sequence: m.Sequence, Body: m.Data}
-	if strings.HasPrefix(m.Header.Get("Content-Type"), "application/msgpack") {
-		out.Encoding = membership.MessagePack
+	if logged.Kind != subject.KindRules && key != o.Key {
+		return
 	}
-	return out
+	out := Message{Kind: logged.Kind, At: in.At, Sequence: in.Seq, Encoding: in.Encoding, Body: in.Body, Recalled: in.Recalled, Span: in.Span}
+	if event != nil {
+		out.Name, out.MessageID = event.Name, event.MessageID
+	}
+	o.Messages = append(o.Messages, out)
+	o.decoded = append(o.decoded, *in)
+	o.Size += len(out.Body)
 }
 
 // Single returns the messages at the given sequences of a partition's log, in that order. It omits deleted
@@ -228,44 +261,10 @@ func (j *Journal) Single(ctx context.Context, p int, at []uint64) ([]Message, er
 	found, err := j.messages(ctx, stream, at)
 	all := make([]Message, len(found))
 	for i, m := range found {
-		all[i] = messageOf(m)
+		logged := replay.Logged(m)
+		all[i] = Message{Kind: logged.Kind, At: m.Time.UnixMilli(), Sequence: m.Sequence, Encoding: logged.Encoding, Body: m.Data}
 	}
 	return all, err
-}
-
-// owns reports whether a message is the user's or a rule change.
-func (o *Own) owns(j *Journal, m *Message) bool {
-	switch m.Kind {
-	case subject.KindRules:
-		return true
-	case subject.KindEvents:
-		ev, err := j.decoder.DecodeEvent(m.Body, m.Encoding)
-		if err != nil || ev.Key != o.Key {
-			return false
-		}
-		m.Name, m.MessageID = ev.Name, ev.MessageID
-		return true
-	case subject.KindTraits:
-		u, err := rules.DecodeTraits(m.Body, m.Encoding)
-		return err == nil && u.Key == o.Key
-	case subject.KindTransfers:
-		t, err := partition.DecodeTransfer(m.Body)
-		if err != nil || t.Recalled() == 0 && t.Position.Compare(o.lastTransfer[t.Sender]) <= 0 {
-			return false // a transfer may be stored twice
-		}
-		if m.Recalled = t.Recalled(); m.Recalled > 0 {
-			m.Span = t.Position.Order
-		} else {
-			o.lastTransfer[t.Sender] = t.Position
-		}
-		given, err := j.decoder.DecodeRecorded(t.Payload, 0, 0)
-		if m.Body = t.Payload; err == nil && given.Event != nil {
-			m.Name, m.MessageID = given.Event.Name, given.Event.MessageID
-		}
-		return err == nil && given.To == o.Key
-	default:
-		return false
-	}
 }
 
 // Name fills in the names and message ids of an explanation's events, as far as the logs still have them. The

@@ -95,7 +95,7 @@ func (s *services) explain(ctx context.Context, n *actors.Node, q *past.Question
 	}
 }
 
-// compileDraft sets q.Set and q.Histories if the query has a draft.
+// compileDraft sets q.Set and q.PlayMerged if the query has a draft.
 func (s *services) compileDraft(ctx context.Context, q *past.Question) error {
 	if q.Draft == "" {
 		return nil
@@ -109,9 +109,7 @@ func (s *services) compileDraft(ctx context.Context, q *past.Question) error {
 		return err
 	}
 	q.Audience = draft.Audience
-	if q.Set, err = installation.Alone(ctx, draft); err != nil {
-		return draftError(err)
-	}
-	q.Histories, err = installation.Histories(ctx, q.Set, q.Key)
-	return err
+	q.PlayMerged = installation.PlayMerged
+	q.Set, err = installation.Alone(ctx, draft)
+	return draftError(err)
 }

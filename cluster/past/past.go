@@ -3,11 +3,12 @@
 //
 // A past state is recomputed by replaying the user's messages from their partition's log under the rules that
 // were active then. The user's trail has the positions of the latest messages, and periodic states if there
-// are many, so a recent time needs no scan of the log. For an earlier time the log is scanned once. The
-// user's messages are then cached, and later queries read only the new part of the log.
+// are many, so the cost does not grow with other users' messages. If the trail is too short and the log too long to
+// scan, the replay starts with the trail, and what it lacks is unknown.
 package past
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,21 +18,19 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/dryrun"
-	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/journal"
-	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const (
-	// usersMax and sizeMax bound the cache of users' messages, and setsMax that of rule sets.
-	usersMax = 16
-	sizeMax  = 4 << 20 // bytes per user
-	setsMax  = 16
+	// setsMax bounds the cache of rule sets.
+	setsMax = 16
+	// scanMax bounds the messages of a log that is scanned for those before a user's trail.
+	scanMax = 50_000
 	// readingMax bounds the concurrent reads of logs.
 	readingMax = 2
 )
@@ -45,17 +44,8 @@ type Reader struct {
 
 	reading chan struct{}
 
-	mu    sync.Mutex
-	users []*cachedUser // most recently used last
-	sets  []*rules.RuleSet
-}
-
-type cachedUser struct {
-	key    membership.UserKey
-	mu     sync.Mutex
-	own    *journal.Own
-	known  *actors.Known // the state that precedes own; nil for the start of the log
-	erased int64         // [actors.Inspection.Erased] when own was started
+	mu   sync.Mutex
+	sets []*rules.RuleSet
 }
 
 // New returns a Reader of an installation's logs. inForce saves compilation: it returns the rule set of an
@@ -86,8 +76,8 @@ type Question struct {
 	Draft string `json:"draft,omitempty"`
 	// Set is the compiled Draft, or nil.
 	Set *rules.RuleSet `json:"-"`
-	// Histories replace the logged transfers of merged ids, which lack the state of Set's conditions. They are by sequence.
-	Histories map[uint64][]byte `json:"-"`
+	// PlayMerged, if set, replays the user's merged ids, whose logged histories lack the state of Set's conditions.
+	PlayMerged func(context.Context, *rules.RuleSet, *replay.Shared, map[membership.UserKey]bool) error `json:"-"`
 }
 
 // Plain reports whether the query asks only about the present.
@@ -123,124 +113,140 @@ func discardTransfer(membership.Position, []byte) {}
 
 // Then explains a past time by replaying the log. The trail in now saves most of the reading.
 func (r *Reader) Then(ctx context.Context, q *Question, now *actors.Inspection) (*membership.Explanation, error) {
-	p, err := r.user(q.Key)
-	if err != nil {
-		return nil, err
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err := r.begin(p, q, now); err != nil {
-		return nil, err
-	}
-	x, err := r.then(ctx, q, p, now)
-	if errors.Is(err, errNeedsFullLog) {
-		if err = r.beginAt(p, nil); err == nil {
-			x, err = r.then(ctx, q, p, now)
-		}
-	}
-	return x, err
-}
-
-// errNeedsFullLog is returned when a replay needs messages from before the state that it started with.
-var errNeedsFullLog = errors.New("the time is outside the retained history")
-
-// begin restarts a user's cached messages at the latest saved state that precedes all requested times, unless
-// the cache already suffices.
-func (r *Reader) begin(p *cachedUser, q *Question, now *actors.Inspection) error {
-	asked := q.At
-	if q.From > 0 {
-		asked = min(asked, q.From)
-	}
-	var known *actors.Known
-	for i := range now.Known {
-		if k := &now.Known[i]; k.At <= asked && k.Evaluation == rules.EvaluationVersion && q.Set == nil {
-			known = k
-		}
-	}
-	fits := p.erased == now.Erased && (p.known == nil || p.known.At <= asked && q.Set == nil)
-	if p.own.Reached() > 0 && fits && (known == nil || p.own.Reached()+1 >= now.RecentSince) {
-		return nil
-	}
-	p.erased = now.Erased
-	return r.beginAt(p, known)
-}
-
-func (r *Reader) beginAt(p *cachedUser, known *actors.Known) (err error) {
-	after, at := uint64(0), int64(0)
-	if known != nil {
-		after, at = known.Seq, known.At
-	}
-	p.known = known
-	p.own, err = r.logs.NewOwn(p.key, after, at)
-	return err
-}
-
-func (r *Reader) then(ctx context.Context, q *Question, p *cachedUser, now *actors.Inspection) (*membership.Explanation, error) {
-	resumed, cached, merged := p.own.Reached() > 0, len(p.own.Messages), len(now.Linked) > 0
-	if err := r.read(ctx, p, journal.Trail{Since: now.RecentSince, At: now.Recent, Read: now.Read, Merged: merged}); err != nil {
-		return nil, err
-	}
-	if own := p.own; resumed && !own.Whole && (p.known != nil || len(own.Messages) > 0 && own.Messages[0].Sequence < own.First) {
-		return nil, errNeedsFullLog // messages in between were purged
-	}
-	isChange := func(m journal.Message) bool { return m.Kind == subject.KindRules }
-	if resumed && merged && p.known == nil && slices.ContainsFunc(p.own.Messages[cached:], isChange) {
-		return nil, errNeedsFullLog // its backfill may have begun in the cached part
-	}
-	x, err := r.replay(ctx, q, p, now)
-	if errors.Is(err, actors.ErrAudience) && p.own.Begins > q.At {
-		err = fmt.Errorf("%w; the user's retained log starts at %s", err, membership.FormatTime(p.own.Begins))
-	}
-	if err != nil {
-		return nil, err
-	}
-	x.Partition = p.own.Partition
-	if p.own.Begins > 0 && !p.own.Whole {
-		x.Begins = &p.own.Begins
-	}
-	return x, r.logs.Name(ctx, p.own, x)
-}
-
-// read adds the log's new messages to the cache. Concurrent reads are limited to protect the server, and a
-// user with more than sizeMax bytes is dropped from the cache.
-func (r *Reader) read(ctx context.Context, p *cachedUser, trail journal.Trail) error {
 	select {
 	case r.reading <- struct{}{}:
 		defer func() { <-r.reading }()
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
-	err := r.logs.Follow(ctx, p.own, trail)
-	if err == nil {
-		err = r.logs.Read(ctx, p.own)
-	}
-	if p.own.Size > sizeMax {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.users = slices.DeleteFunc(r.users, func(other *cachedUser) bool { return other == p })
-	}
-	return err
-}
-
-// user returns a user's cache entry, which it creates if needed.
-func (r *Reader) user(key membership.UserKey) (*cachedUser, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if i := slices.IndexFunc(r.users, func(p *cachedUser) bool { return p.key == key }); i >= 0 {
-		p := r.users[i]
-		r.users = append(slices.Delete(r.users, i, i+1), p)
-		return p, nil
-	}
-	own, err := r.logs.NewOwn(key, 0, 0)
+	horizon, err := r.logs.Horizon(ctx, now.Partition)
 	if err != nil {
 		return nil, err
 	}
-	if len(r.users) == usersMax {
-		r.users = slices.Delete(r.users, 0, 1)
+	asked := min(q.At, cmp.Or(q.From, q.At))
+	for _, saved := range slices.Backward(now.Known) {
+		followed := saved.Seq+1 >= max(horizon.Seq, now.RecentSince) // by the log and the trail
+		if q.Set == nil && saved.At <= asked && saved.Evaluation == rules.EvaluationVersion && followed {
+			if x, err := r.fromSaved(ctx, q, now, &saved); !errors.Is(err, errSavedState) {
+				return x, err
+			}
+			break
+		}
 	}
-	p := &cachedUser{key: key, own: own}
-	r.users = append(r.users, p)
-	return p, nil
+	return r.fromHorizon(ctx, q, now, horizon)
+}
+
+// errSavedState is returned if a saved state is unusable, or a later rule change needs earlier messages.
+var errSavedState = errors.New("the replay cannot start from the saved state")
+
+// read returns a user's messages after a sequence.
+func (r *Reader) read(ctx context.Context, key membership.UserKey, now *actors.Inspection, after uint64) (*journal.Own, error) {
+	own, err := r.logs.NewOwn(key, after, 0)
+	if err == nil {
+		err = r.logs.Follow(ctx, own, journal.Trail{Since: now.RecentSince, At: now.Recent, Read: now.Read, Merged: len(now.Linked) > 0})
+	}
+	if err == nil {
+		err = r.logs.Read(ctx, own)
+	}
+	return own, err
+}
+
+func (r *Reader) fromSaved(ctx context.Context, q *Question, now *actors.Inspection, saved *actors.Known) (*membership.Explanation, error) {
+	own, err := r.read(ctx, q.Key, now, saved.Seq)
+	if err != nil {
+		return nil, err
+	}
+	set, err := r.ruleSet(ctx, saved.Revision)
+	if err != nil {
+		return nil, err
+	}
+	s, err := session.Decode(q.Key, saved.State, set, r.config)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errSavedState, err)
+	}
+	pl := replay.NewShared(false).NewPlayer(set, r.config, dryrun.Part{Number: own.Partition}, replay.Observer{})
+	pl.Run.Restore(s)
+	pl.Past = func(context.Context, int64, func(*replay.Message) error) error { return errSavedState }
+	return r.play(ctx, q, pl, own)
+}
+
+func (r *Reader) fromHorizon(ctx context.Context, q *Question, now *actors.Inspection, horizon rules.Horizon) (*membership.Explanation, error) {
+	after := uint64(0)
+	if now.RecentSince > horizon.Seq && now.Read > horizon.Seq+scanMax {
+		after = now.RecentSince - 1
+	}
+	own, err := r.read(ctx, q.Key, now, after)
+	if err != nil {
+		return nil, err
+	}
+	if after > 0 {
+		horizon.At, horizon.Seq = cmp.Or(own.Begins, now.At+1), after+1
+	}
+	shared := replay.NewShared(q.Set != nil)
+	set, err := r.prepare(ctx, q, shared, own.Each)
+	if err != nil {
+		return nil, err
+	}
+	pl := shared.NewPlayer(set, r.config, dryrun.Part{Number: own.Partition}, replay.Observer{})
+	pl.Past = own.Each
+	if now.Baseline != nil && replay.Older(now.RecentSince, now.Recent, horizon) {
+		baseline, start := *now.Baseline, horizon
+		baseline.Merged = len(now.Links) > 0 && now.Links[0].At < horizon.At
+		if q.At < start.At {
+			start.At, start.Seq = q.At+1, 0
+		}
+		pl.Seed(q.Key, &baseline, start)
+	}
+	x, err := r.play(ctx, q, pl, own)
+	if errors.Is(err, actors.ErrAudience) && horizon.At > q.At {
+		err = fmt.Errorf("%w; the user's retained log starts at %s", err, membership.FormatTime(horizon.At))
+	}
+	if err != nil {
+		return nil, err
+	}
+	if horizon.Seq > 1 {
+		x.Begins = &horizon.At
+	}
+	if baseline := shared.Baselines[q.Key]; baseline != nil {
+		baseline.MarkUnknown(pl.Run.Rules(), x)
+		addStored(q, x, now, horizon)
+	}
+	return x, nil
+}
+
+// addStored adds what the replay lacks but the user's present state has: an earlier link, and the start of a
+// membership that has lasted.
+func addStored(q *Question, x *membership.Explanation, now *actors.Inspection, horizon rules.Horizon) {
+	for _, link := range slices.Backward(now.Links) {
+		if x.SignedInAs == "" && link.At <= min(horizon.At, q.At) {
+			x.SignedInAs = link.User
+		}
+	}
+	for _, m := range now.Memberships {
+		if x.Member && q.Set == nil && m.Audience == q.Audience && m.Since <= q.At {
+			x.Since = &m.Since
+			delete(x.UnknownFields, "since")
+		}
+	}
+}
+
+// prepare reads a user's identity merges, and returns the rule set that precedes their messages.
+func (r *Reader) prepare(ctx context.Context, q *Question, shared *replay.Shared, messages replay.Source) (set *rules.RuleSet, err error) {
+	set = q.Set
+	if set == nil {
+		if set, err = r.firstRuleSet(ctx, messages); err != nil {
+			return nil, err
+		}
+	}
+	responses, err := shared.ReadMerges(ctx, set, messages)
+	if err != nil || q.PlayMerged == nil {
+		return set, err
+	}
+	senders := make(map[membership.UserKey]bool)
+	for _, t := range responses {
+		senders[t.From] = true
+	}
+	return set, q.PlayMerged(ctx, set, shared, senders)
 }
 
 // ruleSet returns the rule set of a revision.
@@ -253,19 +259,10 @@ func (r *Reader) ruleSet(ctx context.Context, revision uint64) (*rules.RuleSet, 
 	if i := slices.IndexFunc(r.sets, func(s *rules.RuleSet) bool { return s.Revision() == revision }); i >= 0 {
 		return r.sets[i], nil
 	}
-	manifest, definitions, err := r.definitions.Revision(ctx, revision)
+	_, set, err := r.definitions.RuleSet(ctx, revision)
 	if err != nil {
 		return nil, err
 	}
-	versioned := make([]audience.Versioned, len(definitions))
-	for i, d := range definitions {
-		versioned[i] = audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version}
-	}
-	set, err := rules.Compile(revision, versioned)
-	if err != nil {
-		return nil, fmt.Errorf("revision %d: %w", revision, err)
-	}
-	set = manifest.Configure(set)
 	if len(r.sets) == setsMax {
 		r.sets = slices.Delete(r.sets, 0, 1)
 	}
@@ -273,161 +270,50 @@ func (r *Reader) ruleSet(ctx context.Context, revision uint64) (*rules.RuleSet, 
 	return set, nil
 }
 
-// firstRuleSet returns the rule set that was active at the start of the log. The first change in the log
-// names it.
-func (r *Reader) firstRuleSet(ctx context.Context, own *journal.Own) (*rules.RuleSet, error) {
-	for i := range own.Messages {
-		if own.Messages[i].Kind == subject.KindRules {
-			if revision, ok := partition.RevisionBefore(own.Messages[i].Body); ok {
-				return r.ruleSet(ctx, revision)
-			}
-		}
+func (r *Reader) firstRuleSet(ctx context.Context, messages replay.Source) (*rules.RuleSet, error) {
+	revision, err := r.definitions.Newest(ctx)
+	if err == nil {
+		revision, err = messages.FirstRevision(ctx, revision)
 	}
-	manifest, _, err := r.definitions.Current(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return r.ruleSet(ctx, manifest.Revision)
+	return r.ruleSet(ctx, revision)
 }
 
-// newRun returns a dry run in the state that precedes a user's cached messages.
-func (r *Reader) newRun(ctx context.Context, q *Question, p *cachedUser, hear func(*membership.Published)) (*dryrun.Run, error) {
-	part := dryrun.Part{Number: p.own.Partition, Give: discardTransfer}
-	if q.Set != nil {
-		return dryrun.NewPart(q.Set, r.config, part, hear), nil
-	}
-	if p.known == nil {
-		set, err := r.firstRuleSet(ctx, p.own)
-		if err != nil {
-			return nil, err
-		}
-		return dryrun.NewPart(set, r.config, part, hear), nil
-	}
-	set, err := r.ruleSet(ctx, p.known.Revision)
-	if err != nil {
-		return nil, err
-	}
-	s, err := session.Decode(p.key, p.known.State, set, r.config)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errNeedsFullLog, err)
-	}
-	run := dryrun.NewPart(set, r.config, part, hear)
-	run.Restore(s)
-	return run, nil
-}
-
-// seed starts a user who is older than the log from their stored traits. It returns nil for any other user.
-func (r *Reader) seed(run *dryrun.Run, q *Question, own *journal.Own, now *actors.Inspection) *rules.Baseline {
-	older := now.RecentSince > 0 || len(now.Recent) > 0 && now.Recent[0] < own.First
-	if own.Whole || !older || now.Baseline == nil {
-		return nil
-	}
-	horizon := rules.Horizon{Partition: own.Partition, At: own.Begins, Seq: own.First}
-	if own.Begins == 0 || q.At < own.Begins {
-		horizon.At, horizon.Seq = q.At+1, 0
-	}
-	var merges []*rules.Transfer
-	for i := range own.Messages {
-		if m := &own.Messages[i]; m.Kind == subject.KindTransfers && m.Recalled == 0 {
-			if t, err := run.Rules().DecodeTransfer(m.Body); err == nil && t.MovesTraits() {
-				merges = append(merges, t)
-			}
-		}
-	}
-	baseline, s := *now.Baseline, session.New(q.Key, run.Rules(), r.config)
-	baseline.Rewind(q.Key, horizon, merges)
-	s.Seed(rules.NewEvaluator(), &baseline, horizon)
-	run.Restore(s)
-	return &baseline
-}
-
-// replay applies a user's messages up to q.At, and explains that time.
-func (r *Reader) replay(ctx context.Context, q *Question, p *cachedUser, now *actors.Inspection) (*membership.Explanation, error) {
-	own, a := p.own, &explainer{question: q, config: r.config}
-	var err error
-	if a.run, err = r.newRun(ctx, q, p, a.onTransition); err != nil {
-		return nil, err
-	}
-	a.baseline = r.seed(a.run, q, own, now)
+// play applies a user's messages up to q.At, and explains that time.
+func (r *Reader) play(ctx context.Context, q *Question, pl *replay.Player, own *journal.Own) (*membership.Explanation, error) {
+	a, last := &explainer{question: q, config: r.config, run: pl.Run}, own.After
 	if q.From > 0 {
 		a.course = dryrun.NewCourse(a.run, q.Key, q.Audience, q.From)
 	}
-	last := own.After
-	for i := range own.Messages {
-		m := &own.Messages[i]
+	if q.Set == nil {
+		pl.RuleSets = r.ruleSet
+	}
+	pl.Transition = a.onTransition
+	pl.Before = func(_ *dryrun.Run, m *replay.Message) error {
 		if m.At > q.At {
-			break
+			return replay.ErrEnough
 		}
-		last = m.Sequence
-		if m.Kind == subject.KindRules && q.Set != nil {
-			continue
+		last = m.Seq
+		return a.advance(m.At)
+	}
+	pl.After = func(_ *replay.Message, err error) error {
+		if errors.As(err, new(*membership.Rejection)) { // a live partition also continues
+			return nil
 		}
-		err := a.do(m.At, func() error { return r.applyMessage(ctx, a.run, q, own, i) })
-		var unusable *membership.Rejection
-		if err != nil && !errors.As(err, &unusable) { // a live partition also rejects the message and continues
-			return nil, err
-		}
-		if a.baseline != nil {
-			a.run.Session(q.Key).Report(a.baseline)
-		}
-	}
-	if err := a.do(q.At, func() error { return nil }); err != nil {
-		return nil, err
-	}
-	return a.explain(q.At, last)
-}
-
-func kindOf(k subject.Kind) rules.InputKind {
-	switch k {
-	case subject.KindEvents:
-		return rules.EventInput
-	case subject.KindTraits:
-		return rules.TraitsInput
-	case subject.KindRules:
-		return rules.TickInput
-	default:
-		return rules.TransferInput
-	}
-}
-
-func messageOf(m *journal.Message) dryrun.Message {
-	out := dryrun.Message{Kind: kindOf(m.Kind), At: m.At, Seq: m.Sequence, Encoding: m.Encoding, Body: m.Body, Recalled: m.Recalled, Span: m.Span}
-	if m.Kind == subject.KindRules {
-		out.Revision, _ = partition.DecodeRules(m.Body) // an unreadable message has no effect, as in a live partition
-	}
-	return out
-}
-
-// applyMessage applies own's message i to a run.
-func (r *Reader) applyMessage(ctx context.Context, run *dryrun.Run, q *Question, own *journal.Own, i int) error {
-	m := &own.Messages[i]
-	if m.Kind != subject.KindRules {
-		in := messageOf(m)
-		if history := q.Histories[m.Sequence]; history != nil {
-			in.Body = history
-		}
-		return run.Apply(in)
-	}
-	revision, err := partition.DecodeRules(m.Body)
-	if err != nil || revision <= run.Rules().Revision() {
-		return nil //nolint:nilerr // an unreadable message has no effect, as in a live partition
-	}
-	set, err := r.ruleSet(ctx, revision)
-	if err != nil {
 		return err
 	}
-	if own.After > 0 && rules.NewReplay(run.Rules(), set) != nil {
-		return errNeedsFullLog // new conditions are backfilled from the whole log
+	if err := errors.Join(pl.Play(ctx, own.Each), a.advance(q.At)); err != nil {
+		return nil, err
 	}
-	reach := func(at int64) rules.Reach { return partition.DecodeReach(m.Body, at) }
-	return run.Replace(dryrun.Change{At: m.At, Seq: m.Sequence, Rules: set, Reach: reach}, func(since int64, each func(dryrun.Message)) error {
-		for i := range own.Messages[:i] {
-			if before := &own.Messages[i]; before.At >= since {
-				each(messageOf(before))
-			}
-		}
-		return nil
-	})
+	a.baseline = pl.Baselines[q.Key]
+	x, err := a.explain(q.At, last)
+	if err != nil {
+		return nil, err
+	}
+	x.Partition = own.Partition
+	return x, r.logs.Name(ctx, own, x)
 }
 
 // explainer builds an explanation from a dry run.
@@ -447,14 +333,11 @@ func (a *explainer) onTransition(t *membership.Published) {
 	}
 }
 
-func (a *explainer) do(at int64, happens func() error) error {
+func (a *explainer) advance(to int64) error {
 	if a.course != nil {
-		return a.course.Do(at, happens)
+		return a.course.Pass(to)
 	}
-	if err := a.run.Advance(at); err != nil {
-		return err
-	}
-	return happens()
+	return a.run.Advance(to)
 }
 
 // explain explains the state at a time, after the message with sequence last, and adds the requested
@@ -467,17 +350,16 @@ func (a *explainer) explain(at int64, last uint64) (*membership.Explanation, err
 			return nil, err
 		}
 		m.At, m.Seq = at, last+1
-		if err := a.do(at, func() error { return a.run.Apply(m) }); err != nil {
+		if err := a.run.Apply(m); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrThen, err)
+		}
+		if a.baseline != nil {
+			a.run.Session(q.Key).Report(a.baseline)
 		}
 	}
 	x, ok := a.run.Explain(q.Key, at, q.Audience)
 	if !ok {
 		return nil, actors.Absent(a.run.Rules(), q.Key, q.Audience)
-	}
-	if a.baseline != nil {
-		a.run.Session(q.Key).Report(a.baseline)
-		a.baseline.MarkUnknown(a.run.Rules(), &x)
 	}
 	if q.Would {
 		var err error

@@ -1,13 +1,13 @@
 package recorded
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -83,8 +83,8 @@ func (r *Installation) playSide(ctx context.Context, h *backtest, s *backtestSid
 	if err != nil {
 		return err
 	}
-	replay, since, until := r.newReplay(set, 0), s.at[0], s.at[pointsMax-1]
-	if err := replay.prepare(ctx, p, p+1); err != nil {
+	re, since, until := &Replay{installation: r, set: set}, s.at[0], s.at[pointsMax-1]
+	if err := re.prepare(ctx, p, p+1, since-int64(set.Recency(key))); err != nil {
 		return err
 	}
 	observe := func(t *membership.Published) {
@@ -92,17 +92,17 @@ func (r *Installation) playSide(ctx context.Context, h *backtest, s *backtestSid
 			h.onTransition(s, t)
 		}
 	}
-	run, err := replay.Play(ctx, p, Observer{Member: observe, Transition: observe, Before: func(run *dryrun.Run, m *Message) error {
+	run, err := re.Play(ctx, p, replay.Observer{Member: observe, Transition: observe, Before: func(run *dryrun.Run, m *replay.Message) error {
 		if m.At > until {
 			return ErrEnough
 		}
-		h.out.Begins = cmp.Or(h.out.Begins, m.At)
 		return s.advance(run, m.At)
 	}})
 	if err != nil {
 		return err
 	}
-	for _, u := range replay.Unknown(key, since) {
+	h.out.Begins = re.Horizons[p].At
+	for _, u := range re.Unknown(key, since) {
 		u.Condition = strings.ReplaceAll(u.Condition, string(backtested), string(d.Audience))
 		if !slices.Contains(h.out.Unknown, u) {
 			h.out.Unknown = append(h.out.Unknown, u)

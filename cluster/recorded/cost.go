@@ -10,7 +10,9 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -85,11 +87,11 @@ func (r *Installation) latest(ctx context.Context) ([]dryrun.Message, error) {
 			return nil, err
 		}
 		last := stream.CachedInfo().State.LastSeq
-		part := streamRange{
-			filters: []string{subject.Log(p, subject.KindEvents), subject.Log(p, subject.KindTraits)},
-			after:   last - min(last, share),
+		part := bus.Range{
+			Filters: []string{subject.Log(p, subject.KindEvents), subject.Log(p, subject.KindTraits)},
+			After:   last - min(last, share),
 		}
-		err = r.messages(ctx, p, part, func(m *Message) error {
+		err = r.source(p, part).Read(ctx, 0, func(m *replay.Message) error {
 			all = append(all, m.Message)
 			return nil
 		})

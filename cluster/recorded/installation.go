@@ -1,11 +1,9 @@
 package recorded
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"math"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -16,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -27,6 +26,7 @@ type Installation struct {
 	InForce func(revision uint64) *rules.RuleSet
 	conn    *bus.Conn
 	streams jetstream.JetStream
+	logs    *journal.Journal
 }
 
 // Of returns a reader of conn's installation. The caller closes conn.
@@ -35,6 +35,9 @@ func Of(ctx context.Context, conn *bus.Conn) (*Installation, error) {
 	var err error
 	if r.Settings, err = conn.Installation(ctx); err == nil {
 		r.streams, err = jetstream.New(conn.NATS())
+	}
+	if err == nil {
+		r.logs, err = journal.New(conn.NATS(), r.Settings.Partitions)
 	}
 	return r, err
 }
@@ -58,74 +61,50 @@ func (r *Installation) Log(ctx context.Context, p int, each func(*Message) error
 
 // LogFrom is [Installation.Log] for the messages stored at or after from, in Unix milliseconds.
 func (r *Installation) LogFrom(ctx context.Context, p int, from int64, each func(*Message) error) error {
-	return r.messages(ctx, p, streamRange{from: from}, each)
+	return r.source(p, bus.Range{})(ctx, from, func(m *replay.Message) error { return each(&Message{m.Message, Gift(m.Origin)}) })
 }
 
-func (r *Installation) messages(ctx context.Context, p int, part streamRange, each func(*Message) error) error {
-	gone, err := r.erasures(ctx, p)
-	if err != nil {
-		return err
-	}
-	d := decoder{gone: gone, taken: make(map[int]membership.Position)}
-	for i := range part.earlier {
-		if err := each(d.decode(&part.earlier[i])); err != nil {
+// source reads a part of a partition's log, after some earlier messages.
+func (r *Installation) source(p int, part bus.Range, earlier ...journal.Message) replay.Source {
+	return func(ctx context.Context, since int64, each func(*replay.Message) error) error {
+		d, err := r.decoder(ctx, p)
+		if err != nil {
 			return err
 		}
-	}
-	return r.read(ctx, subject.LogStream(p), part, func(m jetstream.Msg, meta *jetstream.MsgMetadata) error {
-		_, kind, ok := subject.ParseLog(m.Subject())
-		if !ok {
-			return nil
+		for _, m := range earlier {
+			logged := partition.Message{Kind: m.Kind, Time: time.UnixMilli(m.At).UnixNano(), Seq: m.Sequence, Encoding: m.Encoding, Payload: m.Body}
+			if err := each(d.Decode(logged)); err != nil {
+				return err
+			}
 		}
-		stored := journal.Message{Kind: kind, At: meta.Timestamp.UnixMilli(), Sequence: meta.Sequence.Stream, Body: m.Data()}
-		if strings.HasPrefix(m.Headers().Get("Content-Type"), "application/msgpack") {
-			stored.Encoding = membership.MessagePack
-		}
-		return each(d.decode(&stored))
-	})
+		part.Since = since
+		return r.conn.Scan(ctx, subject.LogStream(p), part, func(m *jetstream.RawStreamMsg) error { return each(d.Decode(replay.Logged(m))) })
+	}
 }
 
-// decoder reads a log's messages in order. As in a live partition, one that is unreadable, repeated or erased only
-// advances time.
-type decoder struct {
-	gone  erasures
-	taken map[int]membership.Position // each sender's last transfer
+// ofKinds reads a partition's messages of some kinds, or all without any.
+func (r *Installation) ofKinds(p int, kinds ...subject.Kind) replay.Source {
+	var part bus.Range
+	for _, kind := range kinds {
+		part.Filters = append(part.Filters, subject.Log(p, kind))
+	}
+	return r.source(p, part)
 }
 
-func (d *decoder) decode(m *journal.Message) *Message {
-	in := &Message{Message: dryrun.Message{Kind: rules.TickInput, At: m.At, Seq: m.Sequence, Encoding: m.Encoding, Body: m.Body}}
-	switch m.Kind {
-	case subject.KindEvents:
-		in.Kind = rules.EventInput
-	case subject.KindTraits:
-		in.Kind = rules.TraitsInput
-	case subject.KindRules:
-		in.Revision, _ = partition.DecodeRules(m.Body) // 0 if it is unreadable
-	case subject.KindTransfers:
-		d.decodeTransfer(in)
-	default:
+// decoder returns a decoder that knows a partition's erasures.
+func (r *Installation) decoder(ctx context.Context, p int) (*replay.Decoder, error) {
+	checkpoint, err := r.checkpoint(ctx, p)
+	if err != nil {
+		return nil, err
 	}
-	if d.gone.list.Drops(&partition.Message{Seq: in.Seq, Kind: m.Kind, Encoding: in.Encoding, Payload: m.Body}) {
-		in.Kind, in.Body = rules.TickInput, nil
-	}
-	return in
+	erased, err := r.conn.ErasureList(ctx, p)
+	return &replay.Decoder{Erased: erased, Legacy: checkpoint.Nobody}, err
 }
 
-func (d *decoder) decodeTransfer(in *Message) {
-	t, err := partition.DecodeTransfer(in.Body)
-	if err != nil || d.gone.dropsTransfer(t.Payload) {
-		return
-	}
-	switch {
-	case t.Recalled() > 0:
-		in.Recalled, in.Span = t.Recalled(), t.Position.Order
-	case t.Position.Compare(d.taken[t.Sender]) > 0:
-		d.taken[t.Sender] = t.Position
-		in.Given = Gift{t.Sender, t.Position}
-	default:
-		return
-	}
-	in.Kind, in.Body = rules.TransferInput, t.Payload
+// checkpoint returns a partition's checkpoint, which is zero if it has none.
+func (r *Installation) checkpoint(ctx context.Context, p int) (*partition.Checkpoint, error) {
+	c, err := r.conn.Checkpoint(ctx, p)
+	return cmp.Or(c, &partition.Checkpoint{}), err
 }
 
 func (r *Installation) stream(ctx context.Context, name string) (jetstream.Stream, error) {
@@ -142,10 +121,10 @@ func (r *Installation) Transitions(ctx context.Context, audiences []membership.A
 	for _, a := range audiences {
 		filters = append(filters, subject.Transitions(string(a)), subject.ShadowTransitions(string(a)))
 	}
-	return r.read(ctx, subject.StreamTransitions, streamRange{filters: filters}, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
+	return r.conn.Scan(ctx, subject.StreamTransitions, bus.Range{Filters: filters}, func(m *jetstream.RawStreamMsg) error {
 		var p membership.Published
-		if err := p.UnmarshalJSON(m.Data()); err != nil {
-			return fmt.Errorf("%s: %w", m.Subject(), err)
+		if err := p.UnmarshalJSON(m.Data); err != nil {
+			return fmt.Errorf("%s: %w", m.Subject, err)
 		}
 		each(&p)
 		return nil
@@ -153,89 +132,4 @@ func (r *Installation) Transitions(ctx context.Context, audiences []membership.A
 }
 
 // ErrEnough is returned by a callback to stop reading a stream.
-var ErrEnough = errors.New("enough is read")
-
-// streamRange selects the messages to read from a stream.
-type streamRange struct {
-	filters []string // subjects; empty means all
-	from    int64    // Unix milliseconds; 0 is the beginning
-	after   uint64   // a sequence, if not 0; it overrides from
-	newest  bool     // only the newest message of each subject
-
-	// For a [source]:
-	earlier []journal.Message // precede the others
-	last    uint64            // a sequence, if not 0
-}
-
-// read calls each for the selected messages that a stream has now, in order.
-func (r *Installation) read(ctx context.Context, stream string, part streamRange, each func(jetstream.Msg, *jetstream.MsgMetadata) error) error {
-	config := jetstream.OrderedConsumerConfig{FilterSubjects: part.filters}
-	if part.from > 0 && part.after == 0 {
-		from := time.UnixMilli(part.from)
-		config.DeliverPolicy, config.OptStartTime = jetstream.DeliverByStartTimePolicy, &from
-	}
-	if part.after > 0 {
-		config.DeliverPolicy, config.OptStartSeq = jetstream.DeliverByStartSequencePolicy, part.after+1
-	}
-	if part.newest {
-		config.DeliverPolicy = jetstream.DeliverLastPerSubjectPolicy
-	}
-	consumer, err := r.streams.OrderedConsumer(ctx, stream, config)
-	if err != nil {
-		return fmt.Errorf("read %s: %w", stream, err)
-	}
-	defer r.release(consumer)
-	if consumer.CachedInfo().NumPending == 0 {
-		return nil
-	}
-	messages, err := consumer.Messages()
-	if err != nil {
-		return fmt.Errorf("read %s: %w", stream, err)
-	}
-	defer messages.Stop()
-	for {
-		m, err := messages.Next(jetstream.NextContext(ctx))
-		if err != nil {
-			return errors.Join(context.Cause(ctx), fmt.Errorf("read %s: %w", stream, err))
-		}
-		meta, err := m.Metadata()
-		if err == nil {
-			err = each(m, meta)
-		}
-		if err != nil || meta.NumPending == 0 {
-			return err
-		}
-	}
-}
-
-// release deletes a consumer without waiting. The client library leaves it on the server for five minutes, where it
-// counts against the stream's limit.
-func (r *Installation) release(consumer jetstream.Consumer) {
-	if info := consumer.CachedInfo(); info != nil {
-		_ = r.conn.NATS().Publish(jetstream.DefaultAPIPrefix+"CONSUMER.DELETE."+info.Stream+"."+info.Name, nil) // otherwise it expires
-	}
-}
-
-// erasures are the users who were erased from one partition.
-type erasures struct {
-	list   *partition.ErasureList
-	legacy []partition.Nobody // erased by a release without the list
-}
-
-func (r *Installation) erasures(ctx context.Context, p int) (gone erasures, err error) {
-	checkpoint, err := r.conn.Checkpoint(ctx, p)
-	if err != nil {
-		return gone, err
-	}
-	if checkpoint != nil {
-		gone.legacy = checkpoint.Nobody
-	}
-	gone.list, err = r.conn.ErasureList(ctx, p)
-	return gone, err
-}
-
-// dropsTransfer reports whether a transfer's recipient has been erased since its link.
-func (e erasures) dropsTransfer(payload []byte) bool {
-	t, err := rules.DecodeHead(payload)
-	return err == nil && (t.Link.At <= partition.ErasedAt(e.legacy, t.To) || e.list.DropsTransfer(t, math.MaxUint64))
-}
+var ErrEnough = replay.ErrEnough

@@ -28,15 +28,11 @@ func (r *Installation) KeyIn(ctx context.Context, scopes membership.Scopes) (map
 }
 
 func (r *Installation) loggedKeyIn(ctx context.Context, p int, scopes membership.Scopes, found map[string]membership.UserKey) error {
-	c, err := r.conn.Checkpoint(ctx, p)
+	c, err := r.checkpoint(ctx, p)
 	if err != nil {
 		return err
 	}
-	var from int64
-	if c != nil {
-		from = c.Time / int64(time.Millisecond)
-	}
-	return r.LogFrom(ctx, p, from, func(m *Message) error {
+	return r.LogFrom(ctx, p, c.Time/int64(time.Millisecond), func(m *Message) error {
 		var key membership.UserKey
 		switch m.Kind {
 		case rules.EventInput, rules.TraitsInput:

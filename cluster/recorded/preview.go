@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -147,24 +149,23 @@ func (v *Preview) count(ctx context.Context, p int) error {
 	if err != nil {
 		return err
 	}
-	keys, err := v.affected(ctx, p, c)
+	keys, err := v.affected(ctx, p)
 	if checkpointed := c.Seq > 0 || c.Revision > 0; err == nil && checkpointed {
 		v.forecast.Large, err = v.installation.snapshots(ctx, p, keys, func(key membership.UserKey, stored *partition.Snapshot) error {
-			return v.restoreOne(ctx, pl.run, key, stored)
+			return v.restoreOne(ctx, pl.Run, key, stored)
 		})
 	}
 	if err != nil {
 		return err
 	}
-	pl.past = v.installation.source(p, streamRange{}, keys.filter())
-	last, err := v.catchUp(ctx, pl, p, streamRange{after: c.Seq}, keys.filter())
+	pl.Past = v.installation.source(p, bus.Range{})
+	r, err := v.catchUp(ctx, pl, p, c.Seq, math.MaxUint64, keys.filter())
 	if err != nil {
 		return err
 	}
-	v.forecast.Messages, v.forecast.Partial = []uint64{last}, keys != nil
-	return v.applyDrafts(ctx, &ruleChanger{
-		run: pl.run, p: p, at: last, past: pl.past.below(ctx, last+1), recalled: v.recalled[v.next.Revision()] != nil,
-	})
+	v.forecast.Messages, v.forecast.Partial = []uint64{r.at}, keys != nil
+	r.recalled = v.recalled[v.next.Revision()] != nil
+	return v.applyDrafts(ctx, r)
 }
 
 // ruleChanger applies one or more rule changes to a partition's users after the end of its log.
@@ -246,7 +247,7 @@ func (v *Preview) reach(p int, at int64, keep audience.Millis) rules.Reach {
 }
 
 // atCheckpoint returns a partition's checkpoint, which is zero if it has none, and a player without users there.
-func (v *Preview) atCheckpoint(ctx context.Context, p int) (*player, *partition.Checkpoint, error) {
+func (v *Preview) atCheckpoint(ctx context.Context, p int) (*replay.Player, *partition.Checkpoint, error) {
 	c, err := v.installation.conn.Checkpoint(ctx, p)
 	if err != nil {
 		return nil, nil, err
@@ -261,25 +262,30 @@ func (v *Preview) atCheckpoint(ctx context.Context, p int) (*player, *partition.
 	if err != nil {
 		return nil, nil, err
 	}
-	pl := v.installation.newPlayer(p, set, Observer{Transition: v.countTransition})
-	pl.history = v.history
+	r := v.installation
+	pl := replay.NewShared(false).NewPlayer(set, SessionConfig(&r.Settings), r.Part(p, nil), replay.Observer{Transition: v.countTransition})
+	pl.RuleSets = v.history.At
 	return pl, c, nil
 }
 
-// catchUp brings the wanted users from the checkpoint to the present, and returns the last sequence that it applied.
-func (v *Preview) catchUp(ctx context.Context, pl *player, p int, tail streamRange, wanted func(membership.UserKey) bool) (uint64, error) {
-	last := tail.after
-	pl.Before = func(_ *dryrun.Run, m *Message) error {
+// catchUp brings the wanted users from the checkpoint to the present, with the log up to the sequence end.
+func (v *Preview) catchUp(ctx context.Context, pl *replay.Player, p int, checkpoint, end uint64, wanted func(membership.UserKey) bool) (*ruleChanger, error) {
+	last := checkpoint
+	pl.Past = pl.Past.Of(wanted)
+	pl.Before = func(_ *dryrun.Run, m *replay.Message) error {
+		if m.Seq > end {
+			return ErrEnough
+		}
 		last = m.Seq
-		if wanted != nil && !wanted(m.key()) {
+		if wanted != nil && !wanted(m.Key()) {
 			m.Kind = rules.TickInput
 		}
 		return nil
 	}
-	if err := pl.play(ctx, v.installation.source(p, tail, nil)); err != nil {
-		return 0, err
+	if err := pl.Play(ctx, v.installation.source(p, bus.Range{After: checkpoint})); err != nil {
+		return nil, err
 	}
-	return last, pl.run.Advance(v.forecast.At)
+	return &ruleChanger{run: pl.Run, p: p, at: last, past: pl.Past.Below(ctx, last+1)}, pl.Run.Advance(v.forecast.At)
 }
 
 // restoreOne loads one snapshot into a run that is at the checkpoint, unless its state cannot be decoded. The

@@ -11,7 +11,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -29,11 +31,11 @@ func (v *Preview) loadAnonymousHistory(ctx context.Context, from, to *rules.Rule
 		}
 	}
 	for p := range recalled {
-		gone, err := v.installation.erasures(ctx, p)
+		decoder, err := v.installation.decoder(ctx, p)
 		if err != nil {
 			return err
 		}
-		recalled[p] = slices.DeleteFunc(recalled[p], func(m dryrun.Message) bool { return gone.dropsTransfer(m.Body) })
+		recalled[p] = slices.DeleteFunc(recalled[p], func(m dryrun.Message) bool { return decoder.DropsTransfer(m.Body) })
 	}
 	v.recalled[to.Revision()] = recalled
 	return nil
@@ -44,8 +46,18 @@ func (v *Preview) loadAnonymousHistoryFrom(ctx context.Context, p int, from, to 
 	if err != nil {
 		return err
 	}
-	pl := v.installation.newPlayer(p, from, Observer{})
-	given, err := pl.run.Recall(v.changeTo(to, p, time.Now().UnixMilli(), math.MaxUint64, keep), pl.past.below(ctx, math.MaxUint64))
+	r, now := v.installation, time.Now().UnixMilli()
+	plan := rules.NewReplay(from, to)
+	if plan == nil {
+		return nil
+	}
+	linked, err := active(ctx, r.ofKinds(p, subject.KindTransfers), plan.Before(v.reach(p, now, keep))) // only they send any
+	if err != nil || len(linked.keys) == 0 {
+		return err
+	}
+	run := replay.NewShared(false).NewPlayer(from, SessionConfig(&r.Settings), r.Part(p, nil), replay.Observer{}).Run
+	past := r.source(p, bus.Range{}).Of(linked.keys.filter())
+	given, err := run.Recall(v.changeTo(to, p, now, math.MaxUint64, keep), past.Below(ctx, math.MaxUint64))
 	for _, g := range given {
 		token, err := subject.Encode(string(g.To))
 		if err != nil {

@@ -5,7 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -31,29 +32,33 @@ func (r *Installation) Moves(ctx context.Context, drafts []*audience.Definition,
 	return v, nil
 }
 
-// affected returns the users of a partition whom a dormant change can move: those with a message that its backfill
+// affected returns the users of a partition whom a dormant change can move: those with an event that its backfill
 // counts. It returns nil for another change, or if finding them would take much of the log.
-func (v *Preview) affected(ctx context.Context, p int, c *partition.Checkpoint) (keySet, error) {
-	if v.dormant == nil || c.Revision != v.history.Newest {
+func (v *Preview) affected(ctx context.Context, p int) (keySet, error) {
+	if v.dormant == nil {
 		return nil, nil
 	}
 	keep, err := v.retention(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	now := v.forecast.At
+	now := time.Now().UnixMilli()
 	reach := v.reach(p, now, keep)
 	since := v.dormant.Before(reach) + int64(rules.Margin(keep))
 	if now-since > int64(keep)/2 {
 		return nil, nil
 	}
-	keys, err := v.installation.active(ctx, p, since)
+	kinds := []subject.Kind{subject.KindEvents}
+	if v.scoped {
+		kinds = append(kinds, subject.KindTransfers) // the copies
+	}
+	users, err := active(ctx, v.installation.ofKinds(p, kinds...), since)
 	if recalled := v.recalled[v.next.Revision()]; recalled != nil {
 		for _, m := range recalled[p] {
-			keys[(&Message{Message: m}).key()] = true
+			users.keys[(&replay.Message{Message: m}).Key()] = true
 		}
 	}
-	return keys, err
+	return users.keys, err
 }
 
 // Total counts all partitions with count, which calls [Preview.Count], and reports the running total. If a limit

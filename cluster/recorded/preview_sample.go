@@ -59,21 +59,18 @@ func (v *Preview) sample(ctx context.Context, p, most int) error {
 	if c.Seq == 0 { // there are no snapshots yet
 		return v.count(ctx, p)
 	}
-	s, err := v.pick(ctx, p, most, pl.run)
+	s, err := v.pick(ctx, p, most, pl.Run)
 	if err != nil {
 		return err
 	}
-	traced, err := v.installation.traced(ctx, p, s.trails, c.Seq)
+	if pl.Past, err = v.installation.traced(ctx, p, s.trails, c.Seq, v.installation.ofKinds(p, subject.KindRules)); err != nil {
+		return err
+	}
+	r, err := v.catchUp(ctx, pl, p, c.Seq, c.Seq+tracesMax, s.has)
 	if err != nil {
 		return err
 	}
-	traced.last = c.Seq + tracesMax
-	pl.past = v.installation.source(p, traced, s.has)
-	last, err := v.catchUp(ctx, pl, p, streamRange{after: c.Seq, last: traced.last}, s.has)
-	if err != nil {
-		return err
-	}
-	if err := v.applyDrafts(ctx, &ruleChanger{run: pl.run, p: p, at: last, past: pl.past.below(ctx, last+1)}); err != nil {
+	if err := v.applyDrafts(ctx, r); err != nil {
 		return err
 	}
 	v.forecast.Rough, v.forecast.Sampled = true, s.users

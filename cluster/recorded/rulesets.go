@@ -2,14 +2,12 @@ package recorded
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/usher-audiences/usher/actors/dryrun"
-	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -121,15 +119,8 @@ func (h *History) successor(ctx context.Context, revision uint64) (*rules.RuleSe
 // first returns the rule set that was active at the start of a partition's log. The first change in the log
 // names it.
 func (h *History) first(ctx context.Context, p int) (*rules.RuleSet, error) {
-	revision := h.Newest
-	err := h.installation.read(ctx, subject.LogStream(p), streamRange{filters: []string{subject.Log(p, subject.KindRules)}},
-		func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
-			if before, ok := partition.RevisionBefore(m.Data()); ok {
-				revision = before
-			}
-			return ErrEnough
-		})
-	if err != nil && !errors.Is(err, ErrEnough) {
+	revision, err := h.installation.ofKinds(p, subject.KindRules).FirstRevision(ctx, h.Newest)
+	if err != nil {
 		return nil, err
 	}
 	return h.At(ctx, revision)
@@ -146,14 +137,5 @@ func (h *History) Run(ctx context.Context, p int, emit func(*membership.Publishe
 
 // Replace activates the revision that a rules message of a partition's log names.
 func (h *History) Replace(ctx context.Context, run *dryrun.Run, p int, m *Message) error {
-	return h.replace(ctx, run, m, h.installation.source(p, streamRange{}, nil))
-}
-
-func (h *History) replace(ctx context.Context, run *dryrun.Run, m *Message, past source) error {
-	set, err := h.At(ctx, m.Revision)
-	if err != nil {
-		return err
-	}
-	reach := func(at int64) rules.Reach { return partition.DecodeReach(m.Body, at) }
-	return run.Replace(dryrun.Change{At: m.At, Seq: m.Seq, Rules: set, Reach: reach}, past.below(ctx, m.Seq))
+	return replay.RuleSets(h.At).Replace(ctx, run, m.Message, h.installation.source(p, bus.Range{}))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,11 +13,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/synadia-io/orbit.go/jetstreamext"
 
-	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/bus/journal"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -51,87 +52,42 @@ func (keys keySet) byPartition(partitions int) map[int]keySet {
 	return all
 }
 
-// key returns the user to whom a message is addressed, or "".
-func (m *Message) key() (key membership.UserKey) {
-	switch m.Kind {
-	case rules.EventInput, rules.TraitsInput:
-		key, _ = rules.SenderOf(m.Body)
-	case rules.TransferInput:
-		if t, err := rules.DecodeHead(m.Body); err == nil {
-			key = t.To
-		}
-	default:
-	}
-	return key
+// selection is the users of a partition whom a replay needs.
+type selection struct {
+	keys keySet
+	// after is a sequence after which the log has mostly their messages, so that a scan is cheaper than their trails.
+	after uint64
 }
 
-// active returns the users who have a message in a partition's log since a time, in Unix milliseconds.
-func (r *Installation) active(ctx context.Context, p int, since int64) (keySet, error) {
-	keys := make(keySet)
-	return keys, r.LogFrom(ctx, p, since, func(m *Message) error {
-		if key := m.key(); key != "" && !keys[key] {
-			keys[membership.UserKey(strings.Clone(string(key)))] = true // it shares memory with the message
+// active selects the users who have a message in a source since a time, in Unix milliseconds.
+func active(ctx context.Context, messages replay.Source, since int64) (selection, error) {
+	s := selection{make(keySet), math.MaxUint64}
+	err := messages.Read(ctx, since, func(m *replay.Message) error {
+		s.after = min(s.after, m.Seq-1)
+		if key := m.Key(); key != "" && !s.keys[key] {
+			s.keys[membership.UserKey(strings.Clone(string(key)))] = true // it shares memory with the message
 		}
 		return nil
 	})
+	return s, err
 }
 
-// source reads messages of one log in order, until each returns an error; [ErrEnough] is a success. It may skip
-// those before since, in Unix milliseconds.
-type source func(ctx context.Context, since int64, each func(*Message) error) error
-
-// source selects the rule changes in a part of a log, and the messages of the wanted users. Nil wants everything.
-func (r *Installation) source(p int, part streamRange, wanted func(membership.UserKey) bool) source {
-	return func(ctx context.Context, since int64, each func(*Message) error) error {
-		rest := part
-		rest.from = max(part.from, since)
-		err := r.messages(ctx, p, rest, func(m *Message) error {
-			if part.last > 0 && m.Seq > part.last {
-				return ErrEnough
-			}
-			if wanted == nil || m.Revision > 0 || wanted(m.key()) {
-				return each(m)
-			}
-			return nil
-		})
-		if errors.Is(err, ErrEnough) {
-			return nil
+// traced reads the messages of some trails up to a sequence, and everything after it. It adds the rule changes and
+// their backfills, which trails lack, from changes.
+func (r *Installation) traced(ctx context.Context, p int, trails []uint64, after uint64, changes replay.Source) (replay.Source, error) {
+	err := changes.Read(ctx, 0, func(m *replay.Message) error {
+		if m.Revision > 0 || m.Recalled > 0 {
+			trails = append(trails, m.Seq)
 		}
-		return err
-	}
-}
-
-// below returns the messages below a sequence, for a backfill.
-func (s source) below(ctx context.Context, seq uint64) dryrun.Past {
-	return func(since int64, each func(dryrun.Message)) error {
-		return s(ctx, since, func(m *Message) error {
-			if m.Seq >= seq {
-				return ErrEnough
-			}
-			each(m.Message)
-			return nil
-		})
-	}
-}
-
-// traced selects the messages of some trails and the rule changes up to a checkpoint, and everything after it.
-func (r *Installation) traced(ctx context.Context, p int, trails []uint64, checkpoint uint64) (streamRange, error) {
-	changes := streamRange{filters: []string{subject.Log(p, subject.KindRules)}}
-	err := r.read(ctx, subject.LogStream(p), changes, func(_ jetstream.Msg, meta *jetstream.MsgMetadata) error {
-		trails = append(trails, meta.Sequence.Stream)
 		return nil
 	})
 	if err != nil {
-		return streamRange{}, err
-	}
-	logs, err := journal.New(r.conn.NATS(), r.Settings.Partitions)
-	if err != nil {
-		return streamRange{}, err
+		return nil, err
 	}
 	slices.Sort(trails)
-	covered, _ := slices.BinarySearch(trails, checkpoint+1)
-	earlier, err := logs.Single(ctx, p, trails[:covered])
-	return streamRange{earlier: earlier, after: checkpoint}, err
+	covered, _ := slices.BinarySearch(trails, after+1)
+	earlier, err := r.logs.Single(ctx, p, slices.Compact(trails[:covered]))
+	return r.source(p, bus.Range{After: after}, earlier...), err
 }
 
 // snapshots calls each for the usable snapshots of some users of a partition. It returns how many it has omitted,
@@ -141,11 +97,11 @@ func (r *Installation) snapshots(ctx context.Context, p int, keys keySet, each f
 	if err != nil {
 		return 0, err
 	}
-	layout := r.Settings.Snapshots()
+	layout, seen := r.Settings.Snapshots(), make(keySet) // a scan meets a snapshot again if it is replaced meanwhile
 	err = r.records(ctx, p, keys, func(m *jetstream.RawStreamMsg) error {
 		name, named := layout.Key(m.Subject)
 		key := membership.UserKey(name)
-		if !named || len(m.Data) == 0 || keys != nil && !keys[key] {
+		if !named || len(m.Data) == 0 || seen[key] || keys != nil && !keys[key] {
 			return nil
 		}
 		if _, gone := erased.Covers(key, m.Data); gone {
@@ -157,6 +113,7 @@ func (r *Installation) snapshots(ctx context.Context, p int, keys keySet, each f
 			return err
 		}
 		if stored, unusable := partition.DecodeSnapshot(data); unusable == nil { // the nodes report the others
+			seen[key] = true
 			return each(key, stored)
 		}
 		return nil
@@ -168,9 +125,7 @@ func (r *Installation) snapshots(ctx context.Context, p int, keys keySet, each f
 func (r *Installation) records(ctx context.Context, p int, keys keySet, each func(*jetstream.RawStreamMsg) error) error {
 	stream, prefix := r.Settings.Snapshots().Stream(p), r.Settings.Snapshots().Prefix(p)
 	if keys == nil || len(keys) > lookupsMax {
-		return r.read(ctx, stream, streamRange{filters: []string{prefix + "*"}, newest: true}, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
-			return each(&jetstream.RawStreamMsg{Subject: m.Subject(), Header: m.Headers(), Data: m.Data()})
-		})
+		return r.conn.Scan(ctx, stream, bus.Range{Filters: []string{prefix + "*"}}, each)
 	}
 	var subjects []string
 	for key := range keys {
@@ -205,8 +160,8 @@ func (r *Installation) joinParts(ctx context.Context, stream string, m *jetstrea
 		return m.Data, true, nil
 	}
 	data, n := slices.Clone(m.Data), 0
-	err = r.read(ctx, stream, streamRange{filters: []string{m.Subject + "." + id + ".*"}}, func(part jetstream.Msg, _ *jetstream.MsgMetadata) error {
-		data = append(data, part.Data()...)
+	err = r.conn.Scan(ctx, stream, bus.Range{Filters: []string{m.Subject + "." + id + ".*"}}, func(part *jetstream.RawStreamMsg) error {
+		data = append(data, part.Data...)
 		n++
 		return nil
 	})

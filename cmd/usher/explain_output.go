@@ -20,8 +20,8 @@ func printExplanation(term *terminal, x *membership.Explanation) {
 	if x.Since != nil {
 		since = " since " + instant(*x.Since)
 	}
-	if x.Since != nil && x.Begins != nil && *x.Since < *x.Begins {
-		since = " since before the retained log"
+	if why := x.UnknownFields["since"]; why != "" {
+		since = " since an unknown time (" + why + ")"
 	}
 	if len(x.Unknown) > 0 {
 		is, since = "may or may not be a member", ""
@@ -47,6 +47,8 @@ func printExplanation(term *terminal, x *membership.Explanation) {
 	switch i := slices.IndexFunc(x.Ahead, func(a membership.Ahead) bool { return a.Audience == x.Audience }); {
 	case i >= 0:
 		term.print("without further events, the next transition is \"%s\"%s", x.Ahead[i].Type, formatUntil(" at", &x.Ahead[i].At, x.At))
+	case x.UnknownFields["changes"] != "":
+		term.print("the next time-based change is unknown (%s)", x.UnknownFields["changes"])
 	case x.Changes == nil:
 		term.print("no time-based change is pending")
 	default:
@@ -77,6 +79,9 @@ func formatStatus(status string) string {
 }
 
 func formatSession(x *membership.Explanation) string {
+	if why := x.UnknownFields["session"]; why != "" {
+		return "; session unknown, because " + why
+	}
 	if x.Session == nil {
 		return "; no session is open"
 	}

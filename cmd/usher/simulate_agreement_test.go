@@ -4,12 +4,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
@@ -19,10 +21,14 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/aged/agedtest"
 	"github.com/usher-audiences/usher/internal/ops/workload"
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testnode"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const proPricing = `{audience: pro-pricing, when: {all: [{trait: plan, eq: pro}, {event: Pricing Viewed, within: 1h}]}}`
+
+// erasedReader is the last customer to sign in, who would be in each audience of users.
+func erasedReader() string { return workload.CustomerID(100 + 20*workload.ProEvery) }
 
 // agedTools puts questions to the tools of an aged installation.
 type agedTools struct {
@@ -34,7 +40,7 @@ func TestToolsAgreeWithAnAgedInstallation(t *testing.T) {
 	t.Parallel()
 	in := agedtest.Start(t, agedtest.Config{Seed: 1, Definitions: "- " + proPricing})
 	a := agedTools{in, t}
-	for n := range 20 {
+	for n := range 21 {
 		visitor, customer := fmt.Sprintf("visitor-%d", n), workload.CustomerID(100+n*workload.ProEvery)
 		a.publish(usher.Event{AnonymousID: visitor, Event: "Docs Viewed"})
 		a.publish(usher.Event{AnonymousID: visitor, Event: "Docs Viewed"})
@@ -48,6 +54,7 @@ func TestToolsAgreeWithAnAgedInstallation(t *testing.T) {
 		}
 	}
 	in.AwaitEvaluated()
+	testutil.Must(t, node.Forget(t.Context(), in.Node.Conn().NATS(), membership.UserKey(erasedReader())))
 	for _, c := range []struct {
 		name, draft string
 		members     int
@@ -60,6 +67,7 @@ func TestToolsAgreeWithAnAgedInstallation(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) { agedTools{in, t}.agree(c.name, c.draft, c.members) })
 	}
 	t.Run("members without events", func(t *testing.T) { agedTools{in, t}.startsWithMembers() })
+	t.Run("inactive users", func(t *testing.T) { agedTools{in, t}.skippedUsersChangeNothing() })
 	t.Run("window before the log", func(t *testing.T) { agedTools{in, t}.longWindowIsUnknown() })
 	t.Run("replaced trait", func(t *testing.T) { agedTools{in, t}.replacedTraitIsUnknown() })
 	t.Run("erased user", func(t *testing.T) { agedTools{in, t}.droppedUpdateIsHidden() })
@@ -78,6 +86,22 @@ func (a agedTools) says(want string, args ...string) string {
 		a.t.Errorf("%v: got\n%s%swant %q", args, out, said, want)
 	}
 	return out + said
+}
+
+// differs runs a command that must find a difference, and matches its output with a pattern.
+func (a agedTools) differs(pattern string, args ...string) {
+	a.t.Helper()
+	got := runWith(a.t, "", append(args, "--nats", a.URL)...)
+	if got.code != exitDifference || !regexp.MustCompile(pattern).MatchString(got.out+got.err) {
+		a.t.Errorf("%v: got exit code %d and\n%s%swant %d and %q", args, got.code, got.out, got.err, exitDifference, pattern)
+	}
+}
+
+// preview counts all users, as the console does.
+func (a agedTools) preview(draft string) (all *recorded.Forecast) {
+	a.t.Helper()
+	testutil.Must(a.t, node.Preview(a.t.Context(), a.Node.Conn().NATS(), node.Draft{Definitions: draft}, func(f *recorded.Forecast) { all = f }))
+	return all
 }
 
 // backtest returns the final size in the console's backtest of the last hour, and its unknown conditions.
@@ -101,6 +125,9 @@ func (a agedTools) backtest(draft string) (size int, unknown []recorded.Unknown)
 // agree compares each tool's answer for a draft with the live audience that it then becomes.
 func (a agedTools) agree(name, draft string, want int) {
 	t, path := a.t, write(a.t, "draft.yaml", draft)
+	if f := a.preview(draft).Moves(membership.AudienceKey(name)); f.Members+f.Enter != want || f.Leave > 0 {
+		t.Errorf("the console's preview: got %+v, want %d members afterwards", f, want)
+	}
 	if size, unknown := a.backtest(draft); size != want || len(unknown) > 0 {
 		t.Errorf("backtest: got %d members and unknown %v, want %d", size, unknown, want)
 	}
@@ -118,21 +145,32 @@ func (a agedTools) agree(name, draft string, want int) {
 	if draft == proPricing {
 		preview = "unchanged"
 		a.says("20 members; 0 enter, 0 leave", "simulate", "--audiences", path, "--from", "1h", "--diff")
+	} else {
+		a.differs(preview, "diff", path)
 	}
 	advice += a.says(preview, "apply", path)
-	if strings.Contains(advice, "the trait plan") {
-		t.Errorf("validate and apply: got\n%swant no warning about the stored trait", advice)
+	if strings.Contains(advice, "the trait plan") || strings.Contains(advice, "is incomplete:") {
+		t.Errorf("validate and apply: got\n%swant no warning about the stored trait or an unknown condition", advice)
 	}
 	a.AwaitEvaluated()
 	if live := slices.Sorted(maps.Keys(liveMembers(t, a.Client, name))); !slices.Equal(simulated, live) {
 		t.Errorf("simulate: got %q, want the live members %q", simulated, live)
 	}
 	a.says("is a member of "+name, "explain", name, simulated[0], "--at", time.Now().Format(time.RFC3339Nano))
+	erased := erasedReader()
+	if strings.Contains(draft, "scope: order") {
+		erased = aged.ErasedOrder
+	}
+	a.says("is not a member of "+name, "explain", name, erased, "--at", time.Now().Format(time.RFC3339Nano))
+	if draft != proPricing {
+		compared := fmt.Sprintf("(?s)%d members; 0 enter, 0 leave.*%s was added or changed at", want, name)
+		a.differs(compared, "simulate", "--audiences", path, "--from", "1h", "--diff")
+	}
 }
 
 func (a agedTools) startsWithMembers() {
 	const draft = `{audience: customers, when: {trait: plan, in: [free, pro]}}`
-	want := a.Shop.Customers() - 1 // one is erased
+	want := a.Shop.Customers() - 2 // two are erased
 	if size, unknown := a.backtest(draft); size != want || len(unknown) > 0 {
 		a.t.Errorf("backtest: got %d members and unknown %v, want %d", size, unknown, want)
 	}
@@ -141,11 +179,25 @@ func (a agedTools) startsWithMembers() {
 	a.says(`did you mean "plan"`, "validate", write(a.t, "typo.yaml", `{audience: typo, when: {trait: plann, eq: pro}}`), "--from", "1h")
 }
 
+// skippedUsersChangeNothing compares a replay of the recently active users with one of all, which a condition that
+// needs no event forces.
+func (a agedTools) skippedUsersChangeNothing() {
+	const recent = `{at_least: 2, of: [{event: Product Viewed, within: 10m}, {event: "Product *", within: 3h}, {trait: plan, eq: pro}]}`
+	var sizes [2]int
+	for i, when := range []string{recent, `{any: [` + recent + `, {trait: absent, eq: 1}]}`} {
+		sizes[i], _ = a.backtest(`{audience: recent, linger: 6h, when: ` + when + `}`)
+	}
+	if sizes[0] != sizes[1] || sizes[0] == 0 {
+		a.t.Errorf("got %d members, want %d and more than 0", sizes[0], sizes[1])
+	}
+}
+
 func (a agedTools) longWindowIsUnknown() {
 	const draft = `{audience: monthly, when: {event: Pricing Viewed, within: 30d}}`
 	if _, unknown := a.backtest(draft); len(unknown) == 0 || !strings.Contains(unknown[0].Condition, "Pricing Viewed") {
 		a.t.Errorf("backtest: got unknown %v, want the event's condition", unknown)
 	}
+	a.says("monthly is incomplete: event", "validate", write(a.t, "draft.yaml", draft), "--from", "1h")
 	// An event in the log decides the condition, and a visitor is younger than the log.
 	for key, want := range map[string]int{workload.CustomerID(100): 0, "visitor-0": 0, workload.CustomerID(400): 1} {
 		x, err := node.ExplainMore(a.t.Context(), a.Node.Conn().NATS(), past.Question{Key: membership.UserKey(key), Draft: draft, At: time.Now().UnixMilli()})
@@ -178,9 +230,42 @@ func (a agedTools) droppedUpdateIsHidden() {
 		_, err := nc.Request("traits."+key, fmt.Appendf(nil, `{"userId":%q,"traits":{"city":"Atlantis"}}`, key), testutil.Timeout)
 		testutil.Must(a.t, err)
 	}
-	latest, err := node.Events(a.t.Context(), nc, journal.Wanted{Text: "Atlantis"})
-	testutil.Must(a.t, err)
-	if len(latest.Events) != 1 || latest.Events[0].Key != "other" {
-		a.t.Errorf("got %d events, want only the other user's", len(latest.Events))
+	// This is the query of /v1/events.
+	for _, c := range []struct {
+		query  journal.Wanted
+		events int
+	}{
+		{journal.Wanted{Text: "Atlantis"}, 1},
+		{journal.Wanted{Event: "Docs Viewed", Text: "customer-"}, 20},
+		{journal.Wanted{Key: "visitor-0"}, 2},
+		{journal.Wanted{Key: "order:o-4"}, 1},
+		{journal.Wanted{Key: aged.Erased}, 0},
+		{journal.Wanted{Key: aged.ErasedOrder}, 0},
+	} {
+		latest, err := node.Events(a.t.Context(), nc, c.query)
+		testutil.Must(a.t, err)
+		if len(latest.Events) != c.events {
+			a.t.Errorf("%+v: got %d events, want %d", c.query, len(latest.Events), c.events)
+		}
+	}
+}
+
+func TestSimulationOmitsAnOwnerFromBeforeTheLog(t *testing.T) {
+	t.Parallel()
+	n := testnode.Start(t, node.Config{Installation: bus.Installation{Partitions: 1}})
+	n.Apply(aged.Definitions)
+	order := func(user, id string) {
+		event := fmt.Appendf(nil, `{"userId":%q,"event":"Order Completed","properties":{"order_id":%q}}`, user, id)
+		_, err := n.Conn().NATS().Request("events."+user, event, testutil.Timeout)
+		testutil.Must(t, err)
+		testutil.Eventually(t, func() error { return aged.Evaluated(t.Context(), n.Conn().NATS()) })
+	}
+	order("ann", "1")
+	order("ann", "2") // the log keeps its last message
+	n.Age()
+	order("ben", "1")
+	out, said := mustRun(t, "simulate", "--from", "1h", "--nats", n.URL())
+	if !strings.Contains(out, "order:1") || strings.Contains(out, `"ben"`) || !strings.Contains(said, "the owner is unknown") {
+		t.Errorf("got\n%s%swant an entry of order:1 with an unknown owner", out, said)
 	}
 }

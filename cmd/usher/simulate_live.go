@@ -61,6 +61,11 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 		sayByAudience(term, simulated)
 		return finish()
 	}
+	return compareLive(ctx, term, l, simulated, from, out, finish)
+}
+
+// compareLive writes the transitions that differ from the live ones to out, calls finish, and summarizes them.
+func compareLive(ctx context.Context, term *terminal, l *backtest.Live, simulated []membership.Published, from time.Time, out *bufio.Writer, finish func() error) error {
 	d, err := l.Compare(ctx, simulated)
 	if err != nil {
 		return err
@@ -77,14 +82,22 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 		return err
 	}
 	moves := l.Moves()
-	for _, key := range keys {
+	for _, key := range slices.Sorted(maps.Keys(moves)) {
 		sayMoves(term, key, *moves[key])
 	}
 	sayComparison(term, &d, from)
-	if len(d.OnlyLive)+len(d.OnlySimulated) > 0 {
-		return &mismatchError{"the simulated transitions differ from the live ones"}
+	if len(d.OnlyLive)+len(d.OnlySimulated) == 0 {
+		return nil
 	}
-	return nil
+	edited, err := l.Edited(ctx)
+	if err != nil {
+		return err
+	}
+	for _, key := range slices.Sorted(maps.Keys(edited)) {
+		term.say("%s was added or changed at %s, but its draft counts as always active, so they can differ until then; a shorter --from compares the time since",
+			key, membership.FormatTime(edited[key]))
+	}
+	return &mismatchError{"the simulated transitions differ from the live ones"}
 }
 
 // sayStart reports what a simulation knows of the time before the log, and what it does not.
@@ -94,7 +107,7 @@ func sayStart(term *terminal, l *backtest.Live) {
 			term.say("%s starts with %s from before the log", key, count(n, "member"))
 		}
 		for _, u := range l.Unknown(key) {
-			term.say("%s is incomplete: %s is unknown for %s, because %s", key, u.Condition, count(u.Users, "user"), u.Reason)
+			term.say("%s", backtest.Incomplete(key, u))
 		}
 	}
 }

@@ -36,6 +36,9 @@ type Explanation struct {
 	// Unknown is set if Member may be wrong, because it depends on data from before the retained log. Each item
 	// names a condition and the reason.
 	Unknown []string `json:"unknown,omitempty"`
+	// UnknownFields says why a field is null although it may have a value: "since", "session", which includes Ends,
+	// or "changes", which includes Would and the audience's part of Ahead.
+	UnknownFields map[string]string `json:"unknownFields,omitempty"`
 }
 
 // AheadMax bounds the transitions in [Explanation.Ahead].

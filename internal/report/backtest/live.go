@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -32,7 +33,8 @@ type Live struct {
 	from, until  int64                    // Unix milliseconds, inclusive
 
 	complete  []bool
-	revisions map[uint64]bool // the revisions found in the logs; every partition has each
+	revisions map[uint64]dryrun.Message // the changes found in the logs; every partition has each
+	ownerless map[recordKey]bool        // owned entities that are older than the log, and have a transition
 	copies    *copyLog
 
 	liveMembers, simulatedMembers map[recordKey]bool // final memberships, live and simulated
@@ -43,7 +45,7 @@ type Live struct {
 func NewLive(r *recorded.Installation, h *recorded.History, audiences []membership.AudienceKey, from, until time.Time) *Live {
 	return &Live{
 		installation: r, history: h, audiences: audiences, from: from.UnixMilli(), until: until.UnixMilli(),
-		revisions: make(map[uint64]bool), copies: newCopyLog(),
+		revisions: make(map[uint64]dryrun.Message), ownerless: make(map[recordKey]bool), copies: newCopyLog(),
 	}
 }
 
@@ -56,7 +58,7 @@ func (l *Live) Run(ctx context.Context) (all []membership.Published, err error) 
 	if l.set, err = l.history.At(ctx, l.history.Newest); err != nil {
 		return nil, err
 	}
-	if l.replay, err = l.history.Replay(ctx); err != nil {
+	if l.replay, err = l.history.Replay(ctx, l.from); err != nil {
 		return nil, err
 	}
 	all, err = l.pass(ctx)
@@ -75,7 +77,7 @@ func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 		err := l.play(ctx, p, func(t *membership.Published) {
 			l.note(l.simulatedMembers, t)
 			if l.wanted(t) {
-				all = append(all, t.Clone())
+				all = append(all, l.withKnownOwner(t.Clone()))
 			}
 		})
 		if err != nil {
@@ -86,10 +88,19 @@ func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 	return all, nil
 }
 
+// withKnownOwner removes the ids of an entity's owner if an event from before the log may have named another.
+func (l *Live) withKnownOwner(t membership.Published) membership.Published {
+	if entity := l.set.EntityOf(t.Key); entity != nil && entity.Owned && l.replay.Older(t.Key) {
+		t.UserID, t.AnonymousID = "", ""
+		l.ownerless[recordOf(&t)] = true
+	}
+	return t
+}
+
 // play runs one partition's log.
 func (l *Live) play(ctx context.Context, p int, emit func(*membership.Published)) error {
-	firstSeq, missing := uint64(0), l.copies.missing[p]
-	run, err := l.replay.Play(ctx, p, recorded.Observer{
+	horizon, missing := l.replay.Horizons[p], l.copies.missing[p]
+	run, err := l.replay.Play(ctx, p, replay.Observer{
 		Transition: emit,
 		Member: func(t *membership.Published) {
 			l.note(l.simulatedMembers, t)
@@ -100,12 +111,11 @@ func (l *Live) play(ctx context.Context, p int, emit func(*membership.Published)
 				l.copies.sent[id] = dryrun.Message{Kind: rules.TransferInput, At: at.At, Body: payload}
 			}
 		},
-		Before: func(run *dryrun.Run, m *recorded.Message) error {
+		Before: func(run *dryrun.Run, m *replay.Message) error {
 			missing = deliver(run, missing, m.At)
-			firstSeq = cmp.Or(firstSeq, m.Seq)
-			l.First = min(cmp.Or(l.First, m.At), m.At)
+			l.First = min(cmp.Or(l.First, horizon.At), horizon.At)
 			if m.Revision > 0 {
-				l.revisions[m.Revision] = true
+				l.revisions[m.Revision] = m.Message
 			}
 			return nil
 		},
@@ -115,22 +125,23 @@ func (l *Live) play(ctx context.Context, p int, emit func(*membership.Published)
 		return err
 	}
 	deliver(run, missing, membership.Never)
-	l.complete[p] = firstSeq <= 1
+	l.complete[p] = horizon.Seq == 1
 	l.Users += run.Users()
 	return run.Advance(l.until)
 }
 
-func (l *Live) count(m *recorded.Message, rejected error) {
+func (l *Live) count(m *replay.Message, rejected error) error {
 	l.Messages++
 	if rejected != nil {
 		l.Rejected++
 	}
 	if m.Kind != rules.TransferInput {
-		return
+		return nil
 	}
-	if id, isCopy := idOfCopy(m.Given.Sender, m.Given.At, m.Body); isCopy {
+	if id, isCopy := idOfCopy(m.Origin.Sender, m.Origin.At, m.Body); isCopy {
 		l.copies.logged[id] = true
 	}
+	return nil
 }
 
 // Audiences returns the selected audiences. Call it after [Live.Run].
@@ -146,7 +157,17 @@ func (l *Live) Audiences() (keys []membership.AudienceKey) {
 
 // Unknown returns the conditions that make an audience's result incomplete. Call it after [Live.Run].
 func (l *Live) Unknown(key membership.AudienceKey) []recorded.Unknown {
-	return l.replay.Unknown(key, l.from)
+	owner := recorded.Unknown{Condition: "the owner", Reason: "the entity is older than the log"}
+	for r := range l.ownerless { // a count; the order does not matter
+		if r.audience == key {
+			owner.Users++
+		}
+	}
+	all := l.replay.Unknown(key, l.from)
+	if owner.Users > 0 {
+		all = append(all, owner)
+	}
+	return all
 }
 
 // note tracks the memberships of the selected audiences.

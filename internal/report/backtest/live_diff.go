@@ -2,8 +2,10 @@ package backtest
 
 import (
 	"context"
+	"errors"
 	"slices"
 
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -111,4 +113,31 @@ func (l *Live) Compare(ctx context.Context, simulated []membership.Published) (D
 	d.OnlySimulated = slices.DeleteFunc(d.OnlySimulated, unknown)
 	d.Unknown = differing - len(d.OnlyLive) - len(d.OnlySimulated)
 	return d, nil
+}
+
+// Edited returns when each selected audience was last added or changed in the installation, if that was within the
+// period. A draft counts as always active, so it differs until then. Call it after [Live.Run].
+func (l *Live) Edited(ctx context.Context) (map[membership.AudienceKey]int64, error) {
+	live, err := l.installation.History(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	edited := make(map[membership.AudienceKey]int64)
+	for revision, m := range l.revisions { // a maximum; the order does not matter
+		previous, _ := partition.RevisionBefore(m.Body)
+		before, errBefore := live.At(ctx, previous)
+		after, errAfter := live.At(ctx, revision)
+		if err := errors.Join(errBefore, errAfter); err != nil {
+			return nil, err
+		}
+		for _, key := range l.audiences {
+			was, existed := before.Definition(key)
+			is, exists := after.Definition(key)
+			changed := exists && (!existed || is.Digest() != was.Digest())
+			if changed && m.At >= l.from {
+				edited[key] = max(edited[key], m.At)
+			}
+		}
+	}
+	return edited, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -34,6 +35,7 @@ type Trial struct {
 	run         *dryrun.Run // of a file
 	sightings   *rules.Sightings
 	transitions map[membership.AudienceKey]int
+	incomplete  audience.Diagnostics
 }
 
 // NewTrial returns a trial of definitions that are part of set.
@@ -73,28 +75,50 @@ func (t *Trial) Read(source *eventlog.Reader) error {
 
 // ReadRecorded processes an installation's logs from a time in Unix milliseconds.
 func (t *Trial) ReadRecorded(ctx context.Context, r *recorded.Installation, from int64) error {
-	replay, err := r.Replay(ctx, t.set, from)
+	re, err := r.Replay(ctx, t.set, from)
 	if err != nil {
 		return err
 	}
-	var failed error
-	observer := recorded.Observer{Transition: t.count, After: func(m *recorded.Message, err error) {
-		if err == nil {
-			err = t.sight(m.Message, m.At)
-		}
-		var unusable *membership.Rejection
-		if errors.As(err, &unusable) {
-			t.Bad++
-		} else if failed == nil {
-			failed = err
-		}
-	}}
+	observer := replay.Observer{
+		Transition: func(p *membership.Published) {
+			if p.Position.At >= from {
+				t.count(p)
+			}
+		},
+		After: func(m *replay.Message, err error) error {
+			if m.At < from {
+				return nil
+			}
+			if err == nil {
+				err = t.sight(m.Message, m.At)
+			}
+			if errors.As(err, new(*membership.Rejection)) {
+				t.Bad++
+				return nil
+			}
+			return err
+		},
+	}
 	for p := range r.Settings.Partitions {
-		if _, err := replay.Play(ctx, p, observer); err != nil || failed != nil {
-			return errors.Join(err, failed)
+		if _, err := re.Play(ctx, p, observer); err != nil {
+			return err
+		}
+	}
+	for _, d := range t.definitions {
+		for _, u := range re.Unknown(d.Audience, from) {
+			t.incomplete = append(t.incomplete, audience.Diagnostic{Place: d.Place, Note: true, Message: Incomplete(d.Audience, u)})
 		}
 	}
 	return r.CheckStored(ctx, t.sightings, math.MaxInt)
+}
+
+// Incomplete describes a condition that makes an audience's result incomplete.
+func Incomplete(key membership.AudienceKey, u recorded.Unknown) string {
+	users := fmt.Sprintf("%d users", u.Users)
+	if u.Users == 1 {
+		users = "1 user"
+	}
+	return fmt.Sprintf("%s is incomplete: %s is unknown for %s, because %s", key, u.Condition, users, u.Reason)
 }
 
 func (t *Trial) take(m dryrun.Message) error {
@@ -140,9 +164,9 @@ func sight(s *rules.Sightings, set *rules.RuleSet, m dryrun.Message, now int64, 
 	return nil
 }
 
-// Findings returns the warnings. Budget is the maximum transitions per event of one audience.
+// Findings returns the warnings, and notes on incomplete results. Budget is the maximum transitions per event of one audience.
 func (t *Trial) Findings(budget float64) audience.Diagnostics {
-	found := t.sightings.Findings()
+	found := append(t.sightings.Findings(), t.incomplete...)
 	ignored := audience.GroupTraitsIgnored(audience.Place{})
 	if t.sightings.IgnoresGroupTraits() && len(t.definitions) > 0 && !slices.ContainsFunc(found, func(d audience.Diagnostic) bool { return d.Message == ignored.Message }) {
 		ignored.File = t.definitions[0].Place.File
@@ -216,6 +240,9 @@ func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 			}
 			if sight(s, set, m.Message, m.At, routed) == nil && m.Kind == rules.EventInput { // skip invalid messages
 				events++
+				if events%recentEnough == 0 && len(s.Findings()) == 0 {
+					return recorded.ErrEnough
+				}
 			}
 			return nil
 		})
@@ -224,9 +251,6 @@ func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 		}
 		if err != nil {
 			return nil, 0, err
-		}
-		if events >= recentEnough && len(s.Findings()) == 0 {
-			break
 		}
 	}
 	if events == 0 {

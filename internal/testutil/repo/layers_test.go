@@ -42,6 +42,7 @@ func layers() [][]string {
 		{"internal/control"},
 		{"cluster/past", "cluster/recorded"},
 		{".", "actors", "bus", "cluster"},
+		{"internal/replay"},
 		{"actors/dryrun"},
 		{"actors/session", "actors/partition"},
 		{"internal/wire"},

@@ -28,11 +28,11 @@
       {#if why.unknown}
         Membership in <b>{live.nameOf(why.audience)}</b> is unknown at this time ({why.unknown.join('; ')}).
       {:else if why.member}
-        In <b>{live.nameOf(why.audience)}</b> since {when(why.since ?? why.at, now)}.
-        {#if next}Exits in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else}No exit is scheduled.{/if}
+        In <b>{live.nameOf(why.audience)}</b> since {why.unknownFields?.since ? `an unknown time (${why.unknownFields.since})` : when(why.since ?? why.at, now)}.
+        {#if next}Exits in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else if why.unknownFields?.changes}The next change is unknown ({why.unknownFields.changes}).{:else}No exit is scheduled.{/if}
       {:else}
         Not in <b>{live.nameOf(why.audience)}</b>{why.status === 'paused' ? ', which is paused' : next ? ' yet' : ''}.
-        {#if next}Enters in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else}No entry is scheduled.{/if}
+        {#if next}Enters in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else if why.unknownFields?.changes}The next change is unknown ({why.unknownFields.changes}).{:else}No entry is scheduled.{/if}
       {/if}
     </p>
     {#if why.begins}<p class="quiet">The event log starts at {when(why.begins, now)}. This explanation excludes earlier events.</p>{/if}

@@ -276,18 +276,26 @@
     {#if restarts}<p>Changing the holdout or the goal discards the results so far. Read the <a class="link" href="#/lift/{key}">lift report</a> first; your draft is kept.</p>{/if}
     {#each draft.discarding as f, i (i)}<p>{inWords({ message: `Warning: ${f.message}`, remedy: `To load them again, ${f.remedy}` })}</p>{/each}
     {#each admitting as f, i (i)}<p>{inWords({ message: f.message, remedy: `To correct this, ${f.remedy}` })}</p>{/each}
-    {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members, of)} would exit <code>{of}</code>.</p>{/each}
+    {@render exits()}
     {#if !draft.counted}<p role="status">The impact is still being calculated.</p>{/if}
   </Ask>
 {:else if asks === 'apply' && !draft.counted}
   <Ask title="Calculating the impact" yes="Apply without waiting" act={apply} cancel={() => (asks = undefined)}>
     <p role="status">{draft.forecast ? `${draft.forecast.done} of ${draft.forecast.of} partitions done.` : 'Starting.'} The draft is applied afterwards, unless more than 10% of an audience would exit.</p>
+    {@render exits()}
   </Ask>
 {:else if asks === 'apply' && emptied.length}
   <Ask title="Many members would exit" yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
-    {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members, of)} would exit <code>{of}</code>.</p>{/each}
+    {@render exits()}
   </Ask>
 {/if}
+
+{#snippet exits()}
+  {@const share = draft.forecast ? draft.forecast.of / draft.forecast.done : 1}
+  {#each emptied as [of, m] (of)}
+    <p>{draft.counted ? '' : 'Estimate: '}{number(Math.round(m.leave * share))} of {people(Math.round(m.members * share), of)} would exit <code>{of}</code>.</p>
+  {/each}
+{/snippet}
 
 <style>
   .head {

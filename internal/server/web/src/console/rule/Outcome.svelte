@@ -14,14 +14,14 @@
   const f = $derived(draft.forecast)
   const moves = $derived(f?.audiences[draft.key] ?? { members: 0, enter: 0, leave: 0 })
   const share = $derived(f ? f.of / f.done : 1)
-  const about = (n: number) => (share > 1 && n > 0 ? '≈ ' : '') + number(Math.round(n * share))
+  const about = (n: number) => (!draft.counted && n > 0 ? '≈ ' : '') + number(Math.round(n * share))
   const because = (p: { because: Observed[] }) => p.because.map((b) => observation(b.condition, b.observed)).join(', ')
   const others = $derived(Object.entries(f?.audiences ?? {}).filter(([key, m]) => key !== draft.key && m.enter + m.leave > 0))
 </script>
 
 {#if f}
   <section class="card" aria-label="Impact preview">
-    <h2>Impact preview <span class="quiet" role="status">{f.done < f.of ? `estimated from ${f.done} of ${count(f.of, 'partition')}` : `all ${many} evaluated`}</span></h2>
+    <h2>Impact preview <span class="quiet" role="status">{f.rough ? 'estimated from a sample' : f.done < f.of ? `estimated from ${f.done} of ${count(f.of, 'partition')}` : `all ${many} evaluated`}</span></h2>
     <dl>
       <div><dt>{many} would enter</dt><dd class="figure new">{moves.enter ? '+' : ''}{about(moves.enter)}</dd></div>
       <div><dt>{many} would exit</dt><dd class="figure">{moves.leave ? '−' : ''}{about(moves.leave)}</dd></div>
@@ -31,7 +31,7 @@
       <p class="also">{about(moves.delayed)} of the entries follow after a wait, if the {many} still qualify. They fire no trigger.</p>
     {/if}
     {#if others.length}
-      <p class="also">Dependent audiences also change: {others.slice(0, 5).map(([key, m]) => `${key} +${number(m.enter)} −${number(m.leave)}`).join(', ')}</p>
+      <p class="also">Dependent audiences also change: {others.slice(0, 5).map(([key, m]) => `${key} +${about(m.enter)} −${about(m.leave)}`).join(', ')}</p>
     {/if}
     <ul>
       {#each f.people.slice(0, whole ? undefined : few) as p (p.key)}

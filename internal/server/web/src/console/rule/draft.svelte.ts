@@ -61,7 +61,7 @@ export class Draft {
   readonly changed = $derived(this.text !== this.stored.yaml)
   /** The impact preview. It exists only while the draft and the stored version are those that it was computed for. */
   readonly forecast = $derived(this.changed && this.#preview?.text === this.text && this.#preview.version === this.stored.version ? this.#preview.forecast : undefined)
-  readonly counted = $derived(this.forecast !== undefined && this.forecast.done === this.forecast.of)
+  readonly counted = $derived(this.forecast !== undefined && !this.forecast.rough && this.forecast.done === this.forecast.of)
   readonly discarding = $derived(this.checked?.findings.filter((f) => f.discards) ?? [])
   #before: string[] = []
 
@@ -185,7 +185,7 @@ export class Draft {
 export async function parts(body: QueryRequest<'preview'>, signal: AbortSignal, tell: (so: Forecast) => void): Promise<void> {
   const of = (partition: number, estimate = false) => question('preview', { ...body, partition, estimate }, signal)
   const first = await of(0, true)
-  if (!first.rough || first.of > 1) tell(first)
+  tell(first)
   let all = first.rough ? await of(0) : first
   for (let partition = 1; partition <= all.of; partition++) {
     tell(all)

@@ -182,7 +182,7 @@ func (a agedTools) startsWithMembers() {
 // skippedUsersChangeNothing compares a replay of the recently active users with one of all, which a condition that
 // needs no event forces.
 func (a agedTools) skippedUsersChangeNothing() {
-	const recent = `{at_least: 2, of: [{event: Product Viewed, within: 10m}, {event: "Product *", within: 3h}, {trait: plan, eq: pro}]}`
+	const recent = `{at_least: {n: 2, of: [{event: Product Viewed, within: 10m}, {event: "Product *", within: 3h}, {trait: plan, eq: pro}]}}`
 	var sizes [2]int
 	for i, when := range []string{recent, `{any: [` + recent + `, {trait: absent, eq: 1}]}`} {
 		sizes[i], _ = a.backtest(`{audience: recent, linger: 6h, when: ` + when + `}`)

@@ -3371,6 +3371,10 @@ components:
           items:
             type: string
           type: array
+        unknownFields:
+          additionalProperties:
+            type: string
+          type: object
         version:
           format: int64
           minimum: 0

@@ -3216,6 +3216,9 @@ export interface components {
             since: number | null;
             status: string;
             unknown?: string[];
+            unknownFields?: {
+                [key: string]: string;
+            };
             /** Format: int64 */
             version: number;
             /** @description Parts of the request that were ignored. */

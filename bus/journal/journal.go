@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -69,17 +70,13 @@ func (j *Journal) read(ctx context.Context, stream string, from, to uint64, each
 	if err != nil {
 		return err
 	}
-	for m, err := range messages {
-		switch {
-		case errors.Is(err, jetstreamext.ErrNoMessages):
-			return nil
-		case err != nil:
-			return err
-		case m.Sequence <= to: // later ones are already in flight, and are drained
+	all, err := collect(messages)
+	for _, m := range all {
+		if m.Sequence <= to {
 			each(m)
 		}
 	}
-	return ctx.Err()
+	return cmp.Or(err, ctx.Err())
 }
 
 // CopiedEvent returns the JSON of the event that a transfer copies to an entity, or nil for any other transfer.

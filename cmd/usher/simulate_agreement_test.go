@@ -1,9 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -71,6 +74,7 @@ func TestToolsAgreeWithAnAgedInstallation(t *testing.T) {
 	t.Run("window before the log", func(t *testing.T) { agedTools{in, t}.longWindowIsUnknown() })
 	t.Run("replaced trait", func(t *testing.T) { agedTools{in, t}.replacedTraitIsUnknown() })
 	t.Run("erased user", func(t *testing.T) { agedTools{in, t}.droppedUpdateIsHidden() })
+	t.Run("events", func(t *testing.T) { agedTools{in, t}.eventsOverHTTP() })
 }
 
 func (a agedTools) publish(e usher.Event) {
@@ -230,7 +234,17 @@ func (a agedTools) droppedUpdateIsHidden() {
 		_, err := nc.Request("traits."+key, fmt.Appendf(nil, `{"userId":%q,"traits":{"city":"Atlantis"}}`, key), testutil.Timeout)
 		testutil.Must(a.t, err)
 	}
-	// This is the query of /v1/events.
+	latest, err := node.Events(a.t.Context(), nc, journal.Wanted{Text: "Atlantis"})
+	testutil.Must(a.t, err)
+	if len(latest.Events) != 1 || latest.Events[0].Key != "other" {
+		a.t.Errorf("got %d events, want only the other user's", len(latest.Events))
+	}
+}
+
+// eventsOverHTTP replaces the node with one of `usher serve`.
+func (a agedTools) eventsOverHTTP() {
+	a.Stop()
+	url := strings.TrimSuffix(serveOn(a.t, a.Data).http, "/") + "/v1/events"
 	for _, c := range []struct {
 		query  journal.Wanted
 		events int
@@ -242,10 +256,14 @@ func (a agedTools) droppedUpdateIsHidden() {
 		{journal.Wanted{Key: aged.Erased}, 0},
 		{journal.Wanted{Key: aged.ErasedOrder}, 0},
 	} {
-		latest, err := node.Events(a.t.Context(), nc, c.query)
+		body, err := json.Marshal(c.query)
 		testutil.Must(a.t, err)
-		if len(latest.Events) != c.events {
-			a.t.Errorf("%+v: got %d events, want %d", c.query, len(latest.Events), c.events)
+		response, err := http.Post(url, "application/json", bytes.NewReader(body))
+		testutil.Must(a.t, err)
+		var latest journal.Latest
+		testutil.Must(a.t, errors.Join(json.NewDecoder(response.Body).Decode(&latest), response.Body.Close()))
+		if response.StatusCode != http.StatusOK || len(latest.Events) != c.events {
+			a.t.Errorf("%s: got %s with %d events, want %d", body, response.Status, len(latest.Events), c.events)
 		}
 	}
 }

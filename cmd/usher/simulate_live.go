@@ -61,11 +61,6 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 		sayByAudience(term, simulated)
 		return finish()
 	}
-	return compareLive(ctx, term, l, simulated, from, out, finish)
-}
-
-// compareLive writes the transitions that differ from the live ones to out, calls finish, and summarizes them.
-func compareLive(ctx context.Context, term *terminal, l *backtest.Live, simulated []membership.Published, from time.Time, out *bufio.Writer, finish func() error) error {
 	d, err := l.Compare(ctx, simulated)
 	if err != nil {
 		return err
@@ -82,13 +77,18 @@ func compareLive(ctx context.Context, term *terminal, l *backtest.Live, simulate
 		return err
 	}
 	moves := l.Moves()
-	for _, key := range slices.Sorted(maps.Keys(moves)) {
+	for _, key := range keys {
 		sayMoves(term, key, *moves[key])
 	}
 	sayComparison(term, &d, from)
 	if len(d.OnlyLive)+len(d.OnlySimulated) == 0 {
 		return nil
 	}
+	return explainMismatch(ctx, term, l)
+}
+
+// explainMismatch names the live edits that can account for differences, and returns the command's error.
+func explainMismatch(ctx context.Context, term *terminal, l *backtest.Live) error {
 	edited, err := l.Edited(ctx)
 	if err != nil {
 		return err

@@ -305,3 +305,17 @@ test('who may do what', async ({ page, request }) => {
   node.run('accounts', 'remove', 'ann')
   await expect(page.getByRole('button', { name: 'Sign in' })).toBeVisible() // by itself
 })
+
+test('a slow count shows its estimate, and asks', async ({ page }) => {
+  await using node = await new Node().start()
+  node.apply(bigCart)
+  const estimate = { at: Date.now(), done: 1, of: 4, rough: true, conditions: [], people: [], audiences: { 'big-cart': { members: 50, enter: 0, leave: 25 } } }
+  await page.route('**/preview', async (route) => {
+    if (route.request().postDataJSON().estimate) await route.fulfill({ json: estimate }) // the exact count never ends
+  })
+  await page.goto(node.console + '#/edit/big-cart')
+  await page.getByLabel('Name', { exact: true }).fill('Renamed')
+  await expect(page.getByRole('region', { name: 'Impact preview' })).toContainText('estimated from a sample')
+  await apply(page).click()
+  await expect(page.getByRole('dialog')).toContainText('Estimate: 100 of 200 users would exit')
+})

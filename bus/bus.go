@@ -8,12 +8,14 @@ import (
 	"math/bits"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/worker"
 )
 
 // Bus is a [partition.Bus] on NATS. It stops calling back once the context passed to [Conn.Open] ends.
@@ -30,9 +32,10 @@ type Bus struct {
 	// restoring says that a restore uses the bus, while the logs accept no messages.
 	restoring bool
 
-	ctx   context.Context //nolint:containedctx // the methods take none, so this bounds their work
-	stop  context.CancelFunc
-	tasks sync.WaitGroup
+	ctx     context.Context //nolint:containedctx // the methods take none, so this bounds their work
+	stop    context.CancelFunc
+	tasks   sync.WaitGroup
+	workers worker.Pool
 
 	revisions       sync.Map // by partition, the newest revision that its log is known to have
 	logThrottle     logThrottle
@@ -42,7 +45,9 @@ type Bus struct {
 	scanning        chan struct{} // semaphore of the snapshot scans
 	inParts         sync.Map      // the subjects of snapshots that had parts when last seen
 	erasers         sync.Map      // *eraser, by partition
-	searching       sync.Mutex    // held while a stream is searched for erased keys
+	searches        atomic.Int64  // the logs that are being searched for erased keys
+	// overwriting is held while a message is erased. The server rewrites its file, and its stream stores nothing meanwhile.
+	overwriting sync.Mutex
 }
 
 // Open returns the installation's bus, which runs until ctx ends or Close is called. The error wraps
@@ -54,6 +59,7 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	}
 	b := &Bus{Conn: c, inst: inst, sets: newRuleSetCache(c.Definitions()), scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	b.saves = newSaveScheduler(runtime.GOMAXPROCS(0))
+	b.workers = worker.NewPool()
 	b.ctx, b.stop = context.WithCancel(ctx)
 	return b, nil
 }
@@ -67,7 +73,11 @@ func (b *Bus) Close() {
 // start runs f on a goroutine that Close waits for. f must return soon after the bus's context ends.
 func (b *Bus) start(f func()) {
 	if b.ctx.Err() == nil {
-		b.tasks.Go(f)
+		b.tasks.Add(1)
+		b.workers.Go(func() {
+			defer b.tasks.Done()
+			f()
+		})
 	}
 }
 

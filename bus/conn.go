@@ -94,6 +94,7 @@ type Conn struct {
 
 	definitions definitionCache
 	limiters    limiters
+	pacedScans  atomic.Int64 // that are running
 	mu          sync.Mutex
 	pulls       map[*pull]struct{} // reset after a reconnect
 }

@@ -154,6 +154,8 @@ func (b *Bus) eraseState(ctx context.Context, p int, batch []*pendingErasure) er
 }
 
 func (b *Bus) eraseLog(ctx context.Context, p int, batch []*pendingErasure) error {
+	b.searches.Add(1)
+	defer b.searches.Add(-1)
 	byKey, latest := make(erasureBatch, len(batch)), uint64(0)
 	for _, e := range batch {
 		byKey[e.Key], latest = append(byKey[e.Key], e), max(latest, e.Before.Seq)
@@ -197,44 +199,21 @@ func (es erasureBatch) coversRejected(p int, latest uint64, m *nats.Msg, meta me
 }
 
 func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, match func(*nats.Msg, metadata) bool) error {
-	found, err := b.searchPaced(ctx, stream, match)
+	found, err := b.findAll(inBackground(ctx), stream, nil, match)
 	if err != nil {
 		return fmt.Errorf("erase from %s: %w", stream, err)
 	}
 	return b.eraseMessages(ctx, p, stream, found)
 }
 
-const (
-	// searchBatchMax bounds the messages of a search that live events can queue behind on the connection.
-	searchBatchMax = 1000
-	// searchPauseMax keeps the pause after a slow batch far below the consumer's timeouts.
-	searchPauseMax = 50 * time.Millisecond
-)
-
-// searchPaced returns the sequences of a stream's messages that match. Searches take turns, and pause after each
-// batch for a quarter of the time that it took, to leave processors to live events.
-func (b *Bus) searchPaced(ctx context.Context, stream string, match func(*nats.Msg, metadata) bool) ([]uint64, error) {
-	b.searching.Lock()
-	defer b.searching.Unlock()
-	state, err := b.streamState(ctx, stream)
-	if err != nil {
-		return nil, err
-	}
-	began := time.Now()
-	return b.find(ctx, stream, consumerConfig{Deliver: deliverAll, Want: searchBatchMax}, state.Last, func(m *nats.Msg, meta metadata) bool {
-		if meta.delivery%searchBatchMax == 0 {
-			time.Sleep(min(time.Since(began)/4, searchPauseMax))
-			began = time.Now()
-		}
-		return match(m, meta)
-	})
-}
-
 func (b *Bus) eraseMessages(ctx context.Context, p int, stream string, seqs []uint64) error {
 	x := b.eraser(p)
 	x.left.Add(int64(len(seqs)))
 	for i, seq := range seqs {
-		if err := b.eraseMessage(ctx, stream, seq); err != nil {
+		b.overwriting.Lock()
+		err := b.eraseMessage(ctx, stream, seq)
+		b.overwriting.Unlock()
+		if err != nil {
 			x.left.Add(int64(i - len(seqs)))
 			return fmt.Errorf("erase from %s: %w", stream, err)
 		}

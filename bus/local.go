@@ -311,13 +311,13 @@ func (b *Bus) FillLocalCopy(ctx context.Context) {
 const followRest = 2
 
 // keepFollowing lets the shards catch up, one at a time, until the bus stops. A takeover then has little left
-// to read.
+// to read. It rests during erasures, each of which discards a file.
 func (c *localCopy) keepFollowing() {
-	for ctx := c.bus.ctx; retry.Sleep(ctx, copyCheckEvery) == nil; {
+	for ctx := inBackground(c.bus.ctx); retry.Sleep(ctx, copyCheckEvery) == nil; {
 		c.noteWanted()
 		for _, s := range c.shards {
 			begun := time.Now()
-			if !s.due(ctx) {
+			if c.bus.searches.Load() > 0 || !s.due(ctx) {
 				continue
 			}
 			if err := s.catchUp(ctx, nil); err != nil && ctx.Err() == nil {

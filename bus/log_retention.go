@@ -89,6 +89,7 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	if err := r.validate(&b.inst); err != nil {
 		return fmt.Errorf("retention: %w", err)
 	}
+	ctx = inBackground(ctx)
 	var compacting sync.WaitGroup
 	compacting.Go(func() { b.runCompactions(ctx, func() bool { return r.Owns(0) }) })
 	defer compacting.Wait()

@@ -57,7 +57,6 @@ const (
 	deliverAll   = "all"
 	deliverFrom  = "by_start_sequence"
 	deliverAfter = "by_start_time"
-	deliverLast  = "last_per_subject"
 )
 
 // metadata is JetStream's metadata of a delivered message.

@@ -26,6 +26,12 @@ const sweepAttemptsMax = 5
 //
 // In a cluster, a new consumer may be unreachable. It is replaced if it has delivered nothing.
 func (c *Conn) sweep(ctx context.Context, stream string, cfg consumerConfig, end uint64, each func(*nats.Msg, metadata) error) error {
+	if ctx.Value(backgroundKey{}) != nil {
+		c.pacedScans.Add(1)
+		defer c.pacedScans.Add(-1)
+		cfg.Want = pacedBatch
+		each = c.paced(each)
+	}
 	for attempts := 1; ; attempts++ {
 		delivered := false
 		err := c.sweepOnce(ctx, stream, cfg, end, func(m *nats.Msg, meta metadata) error {

@@ -54,7 +54,8 @@ func (b *Bus) readTail(ctx context.Context, p int) error {
 	if c == nil {
 		c = &partition.Checkpoint{}
 	}
-	if log, err := b.streamState(ctx, subject.LogStream(p)); err != nil || log.Last-min(log.Last, c.Seq) < tailMin {
+	done := max(c.Seq, c.Beyond.Seq)
+	if log, err := b.streamState(ctx, subject.LogStream(p)); err != nil || log.Last-min(log.Last, done) < tailMin {
 		return err
 	}
 	t := &b.transitionCache

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -73,39 +74,47 @@ func (b *Bus) forgetExpiredExits(ctx context.Context, r *Retention) (int, error)
 }
 
 func (b *Bus) forgetExits(ctx context.Context, cutoffs exitCutoffs) (forgotten int, err error) {
-	for {
-		exits, err := b.findExits(ctx, cutoffs)
-		if err != nil {
+	for from := uint64(1); from > 0; {
+		var exits map[recordID]uint64
+		if exits, from, err = b.findExits(ctx, cutoffs, from); err != nil {
 			return forgotten, fmt.Errorf("look for exits: %w", err)
 		}
 		if err := b.deleteRecords(ctx, exits); err != nil {
 			return forgotten, fmt.Errorf("delete exits: %w", err)
 		}
-		if forgotten += len(exits); len(exits) < exitsMax {
-			return forgotten, nil
-		}
+		forgotten += len(exits)
 	}
+	return forgotten, nil
 }
 
-// findExits returns the sequences of the oldest expired exits that end their records.
-func (b *Bus) findExits(ctx context.Context, cutoffs exitCutoffs) (map[recordID]uint64, error) {
+// findExits returns the sequences of the oldest expired exits that end their records, from a sequence on. If there
+// are too many, next is where to continue.
+//
+// It reads every transition. To find each subject's last one itself, the server would store nothing for seconds.
+func (b *Bus) findExits(ctx context.Context, cutoffs exitCutoffs, from uint64) (exits map[recordID]uint64, next uint64, err error) {
 	state, err := b.streamState(ctx, subject.StreamTransitions)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	exits := make(map[recordID]uint64)
-	cfg := consumerConfig{Deliver: deliverLast, Filters: []string{subject.TransitionsAll, subject.ShadowAll}, Long: true}
+	exits = make(map[recordID]uint64)
+	removals := strings.TrimSuffix(subject.RemovalsAll, ">")
+	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: from}
 	err = b.sweep(ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
-		stored := time.Unix(0, meta.time)
-		if cutoffs.expired(m.Data, stored) {
-			exits[recordIDOf(m.Subject)] = meta.seq
-		}
-		if len(exits) == exitsMax || stored.After(cutoffs.anonymous) {
+		record, stored := recordIDOf(m.Subject), time.Unix(0, meta.time)
+		delete(exits, record)
+		collecting := next == 0 && stored.Before(cutoffs.anonymous)
+		if meta.seq > state.Last || !collecting && len(exits) == 0 {
 			return errEnough
+		}
+		if collecting && !strings.HasPrefix(m.Subject, removals) && cutoffs.expired(m.Data, stored) {
+			exits[record] = meta.seq
+			if len(exits) == exitsMax {
+				next = meta.seq + 1
+			}
 		}
 		return nil
 	})
-	return exits, err
+	return exits, next, err
 }
 
 // deleteRecords deletes exits and the earlier messages of their records. The exits go last,

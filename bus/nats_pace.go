@@ -1,0 +1,36 @@
+package bus
+
+import (
+	"context"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+const (
+	// pacedBatch bounds the messages of a background scan that live events can queue behind on the connection.
+	pacedBatch = 250
+	// pacedPauseMax keeps the pause after a slow batch far below the consumer's timeouts.
+	pacedPauseMax = 100 * time.Millisecond
+)
+
+type backgroundKey struct{}
+
+// inBackground returns a context whose scans leave processors to live events.
+func inBackground(ctx context.Context) context.Context {
+	return context.WithValue(ctx, backgroundKey{}, true)
+}
+
+// paced adds a pause after each batch of a background scan. It is long enough for a batch of each other such scan,
+// and half a batch more, so that together they never keep the connection busy.
+func (c *Conn) paced(each func(*nats.Msg, metadata) error) func(*nats.Msg, metadata) error {
+	began := time.Now()
+	return func(m *nats.Msg, meta metadata) error {
+		if meta.delivery%pacedBatch == 0 {
+			took, others := time.Since(began), c.pacedScans.Load()-1
+			time.Sleep(min(took*time.Duration(others)+took/2, pacedPauseMax))
+			began = time.Now()
+		}
+		return each(m, meta)
+	}
+}

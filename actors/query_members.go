@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -125,6 +126,21 @@ func (r *memberIndex) move(m partition.Move) {
 		c.Exited++
 	}
 	a.moves[m.Audience] = c
+}
+
+// emptied reports whether a revision is active, and only its active audiences have members.
+func (r *memberIndex) emptied(revision uint64) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if !r.complete || r.set == nil || r.set.Revision() != revision {
+		return false
+	}
+	for key := range r.live.members {
+		if d, defined := r.set.Definition(key); !defined || d.Status != audience.Active {
+			return false
+		}
+	}
+	return true
 }
 
 // membersOf returns an audience's members. A shadow audience has none unless shadows is set.

@@ -70,6 +70,8 @@ type PartitionStatus struct {
 	Timers    int `json:"-"`
 	SavedKeys int `json:"-"`
 
+	// Emptied says, while a revision is being applied, that its paused and deleted audiences have no members left.
+	Emptied bool `json:"emptied,omitempty"`
 	// Stuck lists the partitions whose logs reject writes, and so block this partition's identity merges.
 	Stuck []int `json:"stuck,omitempty"`
 	// Stalled is true while the partition's own log rejects writes, for example
@@ -116,10 +118,10 @@ type UpgradeStatus struct {
 // ReplayStatus is the progress of a backfill, which rereads the log for a definition change.
 type ReplayStatus struct {
 	Revision uint64  `json:"revision"` // the revision being backfilled
-	Seq      uint64  `json:"seq"`      // last message reread in this pass
-	Below    uint64  `json:"below"`    // the sequence before which the pass ends
+	Seq      uint64  `json:"seq"`      // last message reread
+	Below    uint64  `json:"below"`    // the sequence before which it ends
 	Ahead    bool    `json:"ahead"`    // it runs ahead of the change; otherwise live messages wait for it
-	Keys     float64 `json:"keys"`     // fraction of the keys done, 0 to 1; they are read in slices
+	Keys     float64 `json:"keys"`     // always 0; see ChangeStatus
 }
 
 // PartitionCounts holds the gauges and counters that can be summed over partitions.
@@ -306,6 +308,7 @@ func (g *partitionStats) status(number int, owner string) PartitionStatus {
 	}
 	if m.Applying > 0 && m.Applied < s.Revision {
 		s.Applying = m.Applied + 1
+		s.Emptied = g.members.emptied(m.Revision)
 	}
 	if u := m.Upgrade; u.UnderWay {
 		s.Upgrade = &UpgradeStatus{Keys: u.Keys, Left: u.Left}

@@ -3572,6 +3572,8 @@ components:
           format: int64
           minimum: 0
           type: integer
+        emptied:
+          type: boolean
         end:
           format: int64
           minimum: 0

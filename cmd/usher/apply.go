@@ -139,7 +139,7 @@ func reportApplied(ctx context.Context, r *applyReview, plan *admin.Plan) error 
 		r.term.say("dry run: nothing was changed")
 		return nil
 	}
-	return awaitRevision(ctx, r.term, r.in, plan.Stored(), r.flags.wait)
+	return awaitRevision(ctx, r.term, r.in, plan.Stored(), r.flags.wait.of(plan))
 }
 
 // applyReview shows a plan's effect, and asks for confirmation before a risky plan is stored.

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/server/admin"
 )
 
@@ -20,6 +22,43 @@ const progressEvery = 5 * time.Second
 type waitLimit struct {
 	time.Duration
 	renewed bool // it starts again whenever a change makes progress
+	stops   bool // the change only pauses or deletes audiences, so their members' exits end the wait
+}
+
+// Such a wait looks for remaining members every exitsEvery. It includes the update of the other users if that takes
+// less than sweepWait.
+const exitsEvery, sweepWait = 50 * time.Millisecond, time.Second
+
+// of returns the limit for a plan's change.
+func (l waitLimit) of(plan *admin.Plan) waitLimit {
+	l.stops = len(plan.Stops) > 0 && !plan.Referred
+	return l
+}
+
+// awaitChange waits until a change is applied, or has no transitions left to store.
+func (l waitLimit) awaitChange(ctx context.Context, in admin.Installation, change *bus.Change) (*node.ClusterStatus, error) {
+	if !l.stops {
+		return in.AwaitChange(ctx, change)
+	}
+	hasMembers := func(p node.OwnedPartition) bool {
+		return p.Applying > 0 && (p.Applying < change.Revision || !p.Emptied)
+	}
+	for {
+		status, err := in.Status(ctx)
+		if err != nil {
+			return in.AwaitChange(ctx, change)
+		}
+		if _, applied := status.Reached(change); applied {
+			return status, nil
+		}
+		slow := status.Change != nil && status.Change.Elapsed >= sweepWait.Milliseconds()
+		if slow && status.InForce(change.Revision) && !slices.ContainsFunc(status.Partitions, hasMembers) {
+			return status, nil
+		}
+		if err := retry.Sleep(ctx, exitsEvery); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // awaitApplied is [node.AwaitChange] with periodic messages about what it waits for.
@@ -31,7 +70,7 @@ func awaitApplied(ctx context.Context, term *terminal, in admin.Installation, ch
 	done := -1.0
 	for {
 		attempt, cancel := context.WithTimeout(ctx, progressEvery)
-		status, err := in.AwaitChange(attempt, change)
+		status, err := limit.awaitChange(attempt, in, change)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return status, err

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/server/admin"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // slowBackfill is an installation whose backfill takes a minute, unless it is stuck.
@@ -42,9 +43,33 @@ func TestDefaultWaitLastsWhileBackfillProgresses(t *testing.T) {
 	for _, c := range []struct{ renewed, stuck, timesOut bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			in := &slowBackfill{began: time.Now(), stuck: c.stuck}
-			err := awaitRevision(t.Context(), &terminal{err: io.Discard}, in, &bus.Change{Revision: 2}, waitLimit{10 * time.Second, c.renewed})
+			err := awaitRevision(t.Context(), &terminal{err: io.Discard}, in, &bus.Change{Revision: 2}, waitLimit{Duration: 10 * time.Second, renewed: c.renewed})
 			if (err != nil) != c.timesOut {
 				t.Errorf("got error %v, want %+v", err, c)
+			}
+		})
+	}
+}
+
+// slowSweep is an installation whose members have exited after three seconds, and whose sweep takes a minute.
+type slowSweep struct{ slowBackfill }
+
+func (s *slowSweep) Status(context.Context) (*node.ClusterStatus, error) {
+	elapsed := time.Since(s.began)
+	p := node.OwnedPartition{PartitionStatus: actors.PartitionStatus{Revision: 2, Applying: 2, Emptied: elapsed >= 3*time.Second}}
+	c := &node.ChangeProgress{ChangeStatus: actors.ChangeStatus{Revision: 2, Stage: actors.StageSweep, Elapsed: elapsed.Milliseconds()}}
+	return &node.ClusterStatus{Ready: true, Change: c, Partitions: []node.OwnedPartition{p}}, nil
+}
+
+func TestStopWaitsOnlyForExits(t *testing.T) {
+	t.Parallel()
+	for referred, want := range map[bool]time.Duration{false: 3 * time.Second, true: time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			in := &slowSweep{slowBackfill{began: time.Now()}}
+			limit := waitLimit{Duration: time.Hour}.of(&admin.Plan{Stops: []membership.AudienceKey{"sale"}, Referred: referred})
+			err := awaitRevision(t.Context(), &terminal{err: io.Discard}, in, &bus.Change{Revision: 2}, limit)
+			if got := time.Since(in.began); err != nil || got != want {
+				t.Errorf("referred %v: got %v, %v; want %v", referred, got, err, want)
 			}
 		})
 	}

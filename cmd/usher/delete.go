@@ -79,7 +79,7 @@ func deleteNamed(ctx context.Context, term *terminal, in admin.Installation, fla
 	if err := printChange(term, plan, leaving, flags.asJSON); err != nil || len(plan.Definitions()) == 0 {
 		return err
 	}
-	return awaitRevision(ctx, term, in, plan.Stored(), flags.wait)
+	return awaitRevision(ctx, term, in, plan.Stored(), flags.wait.of(plan))
 }
 
 // confirmDelete reports how many members would exit, and asks for confirmation unless there are none and no

@@ -124,7 +124,7 @@ func (in *installation) addWeekly(row *Row) error {
 	})
 }
 
-// deleteSmall answers the command's question, and lets it wait for longer. Neither changes its work.
+// deleteSmall answers the command's question, and lets an earlier release wait for longer. Neither changes its work.
 func (in *installation) deleteSmall(row *Row) error {
 	in.members["segment-7"] = 0
 	return in.edit(row, "delete", "segment-7", "--yes", "--wait", "1h")

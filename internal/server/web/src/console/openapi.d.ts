@@ -3305,6 +3305,7 @@ export interface components {
             doubts: number;
             /** Format: int64 */
             duplicates: number;
+            emptied?: boolean;
             /** Format: int64 */
             end: number;
             /** Format: int64 */

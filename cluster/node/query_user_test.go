@@ -213,8 +213,10 @@ func testThen(t *testing.T, nc *nats.Conn) {
 	if err != nil || len(x.Would) != 2 || !x.Would[0].Member || *x.Would[0].Changes <= x.At || x.Would[1].Member || x.Would[1].Changes != nil {
 		t.Errorf("viewing again, and without a plan: %+v, %v", x, err)
 	}
-	if _, err := ask("keen", `{"type": "nonsense"}`); !errors.Is(err, past.ErrThen) {
-		t.Errorf("got %v, want that it cannot be used", err)
+	for _, then := range []string{`{"type": "nonsense"}`, "null"} {
+		if _, err := ask("keen", then); !errors.Is(err, past.ErrThen) {
+			t.Errorf("%s: got %v, want that it cannot be used", then, err)
+		}
 	}
 	if x, err := ask("keen", ""); err != nil || !x.Member {
 		t.Errorf("got %+v, %v; want that she is in it still", x, err)

@@ -389,6 +389,9 @@ func (q *Question) event() (dryrun.Message, error) {
 	if err := json.Unmarshal(q.Then, &body); err != nil {
 		return dryrun.Message{}, fmt.Errorf("%w: %w", ErrThen, err)
 	}
+	if body == nil {
+		return dryrun.Message{}, fmt.Errorf("%w: want an object, got null", ErrThen)
+	}
 	delete(body, "anonymousId")
 	body["userId"] = q.Key
 	m := dryrun.Message{Kind: rules.EventInput}

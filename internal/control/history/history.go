@@ -41,7 +41,18 @@ type conditionsRecord struct {
 	Conditions map[uint64]coverage `json:"conditions"`
 	Imports    []pastImport        `json:"imports,omitempty"` // oldest first
 	Copying    map[string]copying  `json:"copying,omitempty"` // by entity
+	// Dropped has the conditions that recent revisions have removed, which cancelling such an edit brings back.
+	Dropped map[uint64]dropped `json:"dropped,omitempty"`
 }
+
+type dropped struct {
+	coverage
+	By uint64 `json:"by"` // the revision that removed it
+}
+
+// droppedKept is the number of revisions that a cancellation can pass. Beyond droppedMax conditions none is kept, so
+// that the record stays small enough to store.
+const droppedKept, droppedMax = 64, 1000
 
 // History is the coverage of one revision's conditions.
 type History struct {
@@ -90,6 +101,11 @@ func (h *History) next(ctx context.Context, d *bus.Definitions) (*History, error
 		return h.After(set, m.StoredAt().UnixMilli()), nil
 	}
 	interim := set
+	successor, err := d.Next(ctx, m.Interim.Follows)
+	if err != nil {
+		return nil, err
+	}
+	follows := m.Interim.Follows
 	if m, set, err = d.RuleSet(ctx, m.Revision+1); err != nil {
 		return nil, err
 	}
@@ -102,8 +118,40 @@ func (h *History) next(ctx context.Context, d *bus.Definitions) (*History, error
 			h.record.Conditions[o.ID] = c
 		}
 	}
+	if successor == interim.Revision() {
+		h.restoreSkipped(interim, follows)
+	}
 	h.limitToCopies()
 	return h, nil
+}
+
+// restoreSkipped undoes the removals of the revisions that the logs have skipped after an active one.
+func (h *History) restoreSkipped(interim *rules.RuleSet, active uint64) {
+	for _, l := range interim.Lookbacks() {
+		d := h.record.Dropped[l.ID]
+		if _, back := h.record.Conditions[l.ID]; back && d.Revision <= active && d.By > active {
+			h.record.Conditions[l.ID] = d.coverage
+		}
+	}
+}
+
+// droppedAfter returns Dropped for a revision that has some conditions.
+func (r *conditionsRecord) droppedAfter(revision uint64, conditions map[uint64]coverage) map[uint64]dropped {
+	all := make(map[uint64]dropped)
+	for id, d := range r.Dropped {
+		if d.By+droppedKept > revision {
+			all[id] = d
+		}
+	}
+	for id, c := range r.Conditions {
+		if _, kept := conditions[id]; !kept {
+			all[id] = dropped{c, revision}
+		}
+	}
+	if len(all) > droppedMax {
+		return nil
+	}
+	return all
 }
 
 // Save stores the history, so that later readers need not apply its revisions again.
@@ -148,7 +196,7 @@ func (h *History) After(set *rules.RuleSet, at int64) *History {
 		}
 		conditions[o.ID] = c
 	}
-	record := conditionsRecord{set.Revision(), conditions, h.record.Imports, copyingAfter(h.record.Copying, set, at)}
+	record := conditionsRecord{set.Revision(), conditions, h.record.Imports, copyingAfter(h.record.Copying, set, at), h.record.droppedAfter(set.Revision(), conditions)}
 	next := &History{set: set, log: h.log, record: record, stored: h.stored, applied: h.applied + 1}
 	next.limitToCopies()
 	return next

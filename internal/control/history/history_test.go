@@ -283,3 +283,26 @@ func TestInterimRevision(t *testing.T) {
 		t.Errorf("ahead %t, revision %d: the coverage is %+v, want %+v", stop.Ahead, after.Rules().Revision(), after.record.Conditions, before.record.Conditions)
 	}
 }
+
+func TestCancelledEditKeepsImportedHistory(t *testing.T) {
+	t.Parallel()
+	ctx, conn := t.Context(), connect(t)
+	_, err := conn.Install(ctx, bus.Installation{Partitions: 1})
+	testutil.Must(t, errors.Join(err, NoteRetention(ctx, conn, 0)))
+	store := func(event string) *History {
+		_, err := conn.Definitions().Apply(ctx, parse(t, "audience: a\nwhen: {within: lifetime, event: "+event+"}"), bus.ApplyOptions{})
+		testutil.Must(t, err)
+		h, err := Load(ctx, conn)
+		testutil.Must(t, err)
+		return h
+	}
+	active := store("A")
+	_, err = conn.Records("after").Swap(ctx, "0", []byte("1"), 0) // as a node does before it appends the revision
+	testutil.Must(t, err)
+	l := active.Rules().Lookbacks()[0]
+	testutil.Must(t, active.RecordImport(ctx, conn, &Import{Covers: []Imported{{l.ID, l.Events[0], Always}}}))
+	testutil.Must(t, store("B").Save(ctx, conn))
+	if got := store("A").Conditions(time.Now(), "a"); len(got) != 1 || !got[0].Complete {
+		t.Errorf("got %+v, want a complete history", got)
+	}
+}

@@ -58,6 +58,7 @@ type plan struct {
 	stops    []membership.AudienceKey // the audiences that it pauses or deletes, if it does nothing else
 	referred bool                     // other definitions refer to them
 	interim  *plan                    // the revision before next that activates the stop at once, or nil
+	undone   int                      // of an interim revision: how many pending edits its change undoes
 }
 
 // Empty reports whether nothing changed.

@@ -179,17 +179,19 @@ type stop struct {
 	next            Manifest        // of to
 }
 
-// undoes reports whether the change deletes a definition that base lacks, or restores one that it has.
-func (st *stop) undoes(base *Manifest) bool {
-	added := func(e ManifestEntry) bool {
-		_, found := base.entry(e.Key)
-		return !found
+// undone counts the definitions that the change deletes and base lacks, or that it restores to their form in base.
+func (st *stop) undone(base *Manifest) (n int) {
+	for _, e := range st.removed {
+		if _, active := base.entry(e.Key); !active {
+			n++
+		}
 	}
-	restored := func(e ManifestEntry) bool {
-		active, _ := base.entry(e.Key)
-		return active.Digest == e.Digest
+	for _, e := range st.changed {
+		if active, _ := base.entry(e.Key); active.Digest == e.Digest {
+			n++
+		}
 	}
-	return slices.ContainsFunc(st.removed, added) || slices.ContainsFunc(st.changed, restored)
+	return n
 }
 
 // planInterim returns the interim revision for a stop of the newest revision. It returns nil if there is no
@@ -200,7 +202,8 @@ func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, st *sto
 		return nil, err
 	}
 	base := all[0]
-	rollback := st.edits && st.undoes(&base)
+	undone := st.undone(&base)
+	rollback := st.edits && undone > 0
 	if len(st.paused)+len(st.removed) == 0 && !rollback {
 		return nil, nil //nolint:nilnil // an ordinary edit
 	}
@@ -223,7 +226,7 @@ func (d *Definitions) planInterim(ctx context.Context, newest *Manifest, st *sto
 	if m.Interim = (&Interim{Follows: base.Revision, Pending: base.Revision + 1}); base.Interim != nil {
 		m.Interim.Pending = base.Interim.Pending
 	}
-	return &plan{next: m, docs: set.changed()}, set.check(m)
+	return &plan{next: m, docs: set.changed(), undone: undone}, set.check(m)
 }
 
 // pauseAll pauses a stop's audiences, and reports whether the set is then a useful interim revision.
@@ -338,6 +341,14 @@ func (c *Change) Stops() (keys []membership.AudienceKey, referred bool) {
 		return nil, false
 	}
 	return c.planned.stops, c.planned.referred
+}
+
+// Cancels reports whether a dry run's change only undoes edits that are still being backfilled, and so moves nobody.
+func (c *Change) Cancels() bool {
+	if c.planned == nil || c.planned.interim == nil || c.Placeholders || c.ForgetAnonymous {
+		return false
+	}
+	return c.planned.interim.undone == len(c.Added)+len(c.Changed)+len(c.Removed)
 }
 
 // NextRevision returns the revision that a dry run's change will have, or Revision if it is empty or stored.

@@ -246,6 +246,27 @@ func TestUndoingAnEditCancelsItsBackfill(t *testing.T) {
 	}
 }
 
+func TestChangeCancelsIfItOnlyUndoesPendingEdits(t *testing.T) {
+	t.Parallel()
+	_, d := pendingEdit(t)
+	restored := definition(t, "b", "Y")
+	for name, test := range map[string]struct {
+		docs []*audience.Definition
+		want bool
+	}{
+		"a rollback":               {[]*audience.Definition{restored}, true},
+		"another edit":             {[]*audience.Definition{definition(t, "b", "W")}, false},
+		"a pause":                  {paused(definition(t, "a", "X")), false},
+		"a rollback and an edit":   {[]*audience.Definition{restored, definition(t, "a", "W")}, false},
+		"a rollback and a new one": {[]*audience.Definition{restored, definition(t, "d", "W")}, false},
+	} {
+		change, err := d.Apply(t.Context(), test.docs, bus.ApplyOptions{DryRun: true})
+		if got := change.Cancels(); err != nil || got != test.want {
+			t.Errorf("%s: got %v, %v; want %v", name, got, err, test.want)
+		}
+	}
+}
+
 // backfillsBetween counts the backfills on the logs' path from one revision to a later one.
 func backfillsBetween(t *testing.T, d *bus.Definitions, from, to uint64) (n int) {
 	t.Helper()

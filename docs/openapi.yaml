@@ -501,6 +501,9 @@ components:
         ahead:
           description: The change only pauses or deletes, and takes effect before a running backfill ends.
           type: boolean
+        cancels:
+          description: The change only undoes edits that are still being backfilled.
+          type: boolean
         concurrent:
           description: The changes by others since the revision in since.
           items:

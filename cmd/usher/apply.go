@@ -246,6 +246,10 @@ func (r *applyReview) preview(ctx context.Context, plan *admin.Plan) ([]membersh
 	if len(changed) == 0 || plan.Revision == 0 { // before the first revision there are no members
 		return nil, nil
 	}
+	if plan.Cancels {
+		r.term.say("this cancels the edit of %s, which is still being backfilled", listed(changed))
+		return nil, nil
+	}
 	forecast, err := r.impact(ctx, plan)
 	if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, context.DeadlineExceeded) {
 		r.term.say("cannot preview entries and exits: %v", err)
@@ -338,6 +342,9 @@ func awaitRevision(ctx context.Context, term *terminal, in admin.Installation, c
 	case err == nil:
 		term.say("revision %d active on %s after %s", revision,
 			count(len(status.Partitions), "partition"), shortDuration(time.Since(start)))
+		if status.InForce(revision + 1) {
+			term.say("a later change is active too, and may have cancelled this one; `usher get` lists the current versions")
+		}
 		return nil
 	case errors.Is(err, node.ErrNobody):
 		term.say("revision %d is stored; no node is running, so it takes effect when one starts", revision)

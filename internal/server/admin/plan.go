@@ -74,6 +74,7 @@ type Plan struct {
 
 	Stops    []membership.AudienceKey `json:"stops,omitempty" doc:"The audiences that the change pauses or deletes, if it does nothing else."`
 	Referred bool                     `json:"referred,omitempty" doc:"Other definitions refer to the audiences in stops."`
+	Cancels  bool                     `json:"cancels,omitempty" doc:"The change only undoes edits that are still being backfilled."`
 
 	Reactivates      []membership.AudienceKey `json:"reactivates,omitempty" doc:"The paused audiences that become active."`
 	Unpruned         []control.Item           `json:"unpruned,omitempty" doc:"The resources that prune leaves, because the files have none of their kind."`
@@ -136,14 +137,17 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 		plan.TakenPrefixes = append(plan.TakenPrefixes, TakenPrefix(taken))
 	}
 	plan.Stops, plan.Referred = planned.Definitions.Stops()
+	plan.Cancels = planned.Definitions.Cancels()
 	var err error
-	if plan.Incomplete, plan.DiscardsImports, err = d.svc.ReviewHistory(ctx, planned); err != nil {
-		plan.HistoryError = err.Error()
+	if !plan.Cancels { // otherwise the active conditions keep their history
+		if plan.Incomplete, plan.DiscardsImports, err = d.svc.ReviewHistory(ctx, planned); err != nil {
+			plan.HistoryError = err.Error()
+		}
 	}
 	if r.Documents == nil {
 		return plan, ctx.Err()
 	}
-	if len(plan.Stops) == 0 && len(r.Documents.Definitions) > 0 { // a large log takes seconds, and a stop must not wait
+	if len(plan.Stops) == 0 && !plan.Cancels && len(r.Documents.Definitions) > 0 { // a large log takes seconds, and a stop must not wait
 		d.checkLog(ctx, r.Documents, plan)
 	}
 	d.checkFit(ctx, r.Documents, planned, plan)

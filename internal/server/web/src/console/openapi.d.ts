@@ -1714,6 +1714,8 @@ export interface components {
             addresses?: components["schemas"]["ControlAddress"][];
             /** @description The change only pauses or deletes, and takes effect before a running backfill ends. */
             ahead?: boolean;
+            /** @description The change only undoes edits that are still being backfilled. */
+            cancels?: boolean;
             /** @description The changes by others since the revision in since. */
             concurrent?: components["schemas"]["ControlItem"][];
             /** @description The changed fields, if they were requested. */

@@ -19,6 +19,7 @@ type Range struct {
 	Filters []string // subjects
 	Since   int64    // Unix milliseconds
 	After   uint64   // a sequence, which overrides Since
+	Headers bool     // omit the data
 }
 
 func (r Range) consumer() consumerConfig {
@@ -26,6 +27,7 @@ func (r Range) consumer() consumerConfig {
 	if r.After == 0 && r.Since > 0 {
 		cfg = consumerConfig{Deliver: deliverAfter, Start: new(time.UnixMilli(r.Since).UTC()), Filters: r.Filters}
 	}
+	cfg.Headers = r.Headers
 	cfg.Long = slices.ContainsFunc(r.Filters, func(filter string) bool { return strings.ContainsAny(filter, "*>") })
 	return cfg
 }

@@ -3,7 +3,6 @@ package recorded
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -52,7 +51,6 @@ func (r *Installation) loggedKeyIn(ctx context.Context, p int, scopes membership
 
 func (r *Installation) storedKeyIn(ctx context.Context, p int, scopes membership.Scopes, found map[string]membership.UserKey) error {
 	keys, err := r.storedKeys(ctx, p)
-	slices.Sort(keys)
 	for _, key := range keys {
 		if scope := scopes.Of(key); err == nil && scope != "" && found[scope] == "" {
 			_, err = r.snapshots(ctx, p, keySet{key: true}, func(membership.UserKey, *partition.Snapshot) error {

@@ -117,7 +117,11 @@ func (v *Preview) Estimate(ctx context.Context, p int) (*Forecast, error) {
 	if err != nil {
 		return nil, err
 	}
-	if size > v.exactMax && !v.scoped { // a sample would have few of an entity's keys, and none of their copies
+	_, share, err := v.affectedSince(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if share*float64(size) > float64(v.exactMax) && !v.scoped { // a sample would have few of an entity's keys, and none of their copies
 		return v.forecastWith(ctx, p, func(ctx context.Context, p int) error { return v.sample(ctx, p, sampleUsersMax) })
 	}
 	return v.forecastWith(ctx, p, v.count)

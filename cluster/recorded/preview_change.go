@@ -35,18 +35,9 @@ func (r *Installation) Moves(ctx context.Context, drafts []*audience.Definition,
 // affected returns the users of a partition whom a dormant change can move: those with an event that its backfill
 // counts. It returns nil for another change, or if finding them would take much of the log.
 func (v *Preview) affected(ctx context.Context, p int) (keySet, error) {
-	if v.dormant == nil {
-		return nil, nil
-	}
-	keep, err := v.retention(ctx, p)
-	if err != nil {
+	since, share, err := v.affectedSince(ctx, p)
+	if err != nil || share == 1 {
 		return nil, err
-	}
-	now := time.Now().UnixMilli()
-	reach := v.reach(p, now, keep)
-	since := v.dormant.Before(reach) + int64(rules.Margin(keep))
-	if now-since > int64(keep)/2 {
-		return nil, nil
 	}
 	kinds := []subject.Kind{subject.KindEvents}
 	if v.scoped {
@@ -59,6 +50,21 @@ func (v *Preview) affected(ctx context.Context, p int) (keySet, error) {
 		}
 	}
 	return users.keys, err
+}
+
+// affectedSince returns the time since which the affected users have an event, and that period's share of the
+// retention. The share is 1 if all users are counted.
+func (v *Preview) affectedSince(ctx context.Context, p int) (since int64, share float64, err error) {
+	if v.dormant == nil {
+		return 0, 1, nil
+	}
+	keep, err := v.retention(ctx, p)
+	now := time.Now().UnixMilli()
+	since = v.dormant.Before(v.reach(p, now, keep)) + int64(rules.Margin(keep))
+	if err != nil || now-since > int64(keep)/2 {
+		return 0, 1, err
+	}
+	return since, float64(now-since) / float64(keep), nil
 }
 
 // Total counts all partitions with count, which calls [Preview.Count], and reports the running total. If a limit

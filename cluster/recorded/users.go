@@ -168,28 +168,18 @@ func (r *Installation) joinParts(ctx context.Context, stream string, m *jetstrea
 	return data, strconv.Itoa(n) == parts, err
 }
 
-// listingTimeout replaces the client's default of five seconds, which listing a large partition can outlast.
-const listingTimeout = 2 * time.Minute
-
-// storedKeys lists the keys of a partition's snapshots, in any order. Some may be deleted.
+// storedKeys lists the keys of a partition's snapshots, in order. Some may be deleted. It scans them, because a list of
+// subjects from the server would block the shard, and then the connection that live events share.
 func (r *Installation) storedKeys(ctx context.Context, p int) (keys []membership.UserKey, err error) {
 	layout := r.Settings.Snapshots()
-	stream, err := r.stream(ctx, layout.Stream(p))
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
-	defer cancel()
-	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(layout.Prefix(p)+"*"))
-	if err != nil {
-		return nil, fmt.Errorf("list the users of partition %d: %w", p, err)
-	}
-	for name := range info.State.Subjects {
-		if key, named := layout.Key(name); named {
+	err = r.conn.Scan(ctx, layout.Stream(p), bus.Range{Filters: []string{layout.Prefix(p) + "*"}, Headers: true}, func(m *jetstream.RawStreamMsg) error {
+		if key, named := layout.Key(m.Subject); named {
 			keys = append(keys, membership.UserKey(key))
 		}
-	}
-	return keys, nil
+		return nil
+	})
+	slices.Sort(keys)
+	return slices.Compact(keys), err
 }
 
 // CheckStored shows a linter the traits of stored users until it lacks none, or has seen limit users.

@@ -50,6 +50,7 @@ const stopMax = 10 * time.Second
 // Node runs the partitions that the cluster assigns to this process. It is safe for concurrent use.
 type Node struct {
 	pacer      pacer // of the batches of background work
+	sweepTurns turns
 	scanStarts pacer // of the starts of background scans
 	config     Config
 	log        *slog.Logger
@@ -98,7 +99,7 @@ func newNode(c Config) *Node {
 		config: c, log: c.Logger, props: userProps(),
 		stats:  make([]partitionStats, c.Partitions),
 		alarms: newCounterMap[partition.AlarmKind](), rejects: newCounterMap[string](),
-		failure: make(chan error, 1), stopped: make(chan struct{}),
+		failure: make(chan error, 1), stopped: make(chan struct{}), sweepTurns: newTurns(),
 	}
 }
 

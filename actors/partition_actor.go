@@ -60,6 +60,7 @@ type partitionActor struct {
 
 	backfill  *session.Replay // the running backfill, or nil
 	batchCost time.Duration   // estimated CPU cost of the last batch of background work
+	endTurn   func()          // ends the sweep's turn, if it has one
 
 	published int // transitions
 
@@ -90,6 +91,7 @@ func newPartitionActor(n *Node, number int, d *dispatcher) *partitionActor {
 		pending:     make(map[uint64]pendingQuery),
 		inbox:       newInbox(n.config.MailboxMax),
 		dispatcher:  d,
+		endTurn:     func() {},
 	}
 }
 
@@ -178,6 +180,9 @@ func (a *partitionActor) publishStatus() {
 	s := a.machine.Status()
 	if s.Replay.Revision == 0 {
 		a.backfill = nil // it may have been cancelled
+	}
+	if s.Sweeps == 0 {
+		a.endTurn()
 	}
 	a.stats.setMachineStatus(s, len(a.users))
 	a.stats.members.setRules(s.Counted, a.machine.Rules())

@@ -47,7 +47,12 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 		a.backfill.Tell(a.shared.evaluator)
 		a.backfill = nil
 	case partition.Rest:
-		a.postPaced(partition.Rested{})
+		if e.Turn {
+			a.endTurn()
+			a.endTurn = a.node.sweepTurns.await(func() { a.post(partition.Rested{}) })
+		} else {
+			a.postPaced(partition.Rested{})
+		}
 	case partition.Superseded:
 		a.superseded(ctx)
 	default:

@@ -75,3 +75,27 @@ func (p *pacer) after(cost time.Duration, begin func()) {
 		begin()
 	})
 }
+
+// turns lets one partition per processor load stored users for a sweep. A live event queues behind their saves and
+// transitions, and would wait many times longer if all partitions swept at once.
+type turns chan struct{}
+
+// turnMax ends the turn of a partition that is stalled or has stopped.
+const turnMax = 250 * time.Millisecond
+
+func newTurns() turns { return make(turns, runtime.GOMAXPROCS(0)) }
+
+// await calls begin on another goroutine, once it is the caller's turn.
+func (t turns) await(begin func()) (end func()) {
+	ended := make(chan struct{})
+	go func() {
+		t <- struct{}{}
+		begin()
+		select {
+		case <-ended:
+		case <-time.After(turnMax):
+		}
+		<-t
+	}()
+	return sync.OnceFunc(func() { close(ended) })
+}

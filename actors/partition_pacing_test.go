@@ -2,6 +2,7 @@ package actors
 
 import (
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,5 +33,27 @@ func TestPace(t *testing.T) {
 		if got := pause(); got > 2*time.Millisecond {
 			t.Errorf("on time again: %v", got)
 		}
+	})
+}
+
+func TestTurnPassesWhenItEndsOrTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var begun atomic.Int32
+		expect := func(when string, want int32) {
+			synctest.Wait()
+			if got := begun.Load(); got != want {
+				t.Errorf("%s: got %d turns, want %d", when, got, want)
+			}
+		}
+		sweeps, begin := make(turns, 1), func() { begun.Add(1) }
+		endFirst := sweeps.await(begin)
+		expect("alone", 1)
+		defer sweeps.await(begin)()
+		defer sweeps.await(begin)()
+		expect("during the first", 1)
+		endFirst()
+		expect("after the first", 2)
+		<-time.After(turnMax)
+		expect("after a stalled one", 3)
 	})
 }

@@ -47,6 +47,7 @@ type sweep struct {
 	fetching bool          // the first of them is being read
 
 	probed, loaded int // users so far
+	turnBegan      int // loaded at the last [Rested]
 
 	from   *rules.RuleSet                             // the rule set before the change, if stored states are probed
 	packed map[membership.UserKey]membership.Position // see [sweptRevisions]
@@ -164,7 +165,7 @@ func (sw *sweeper) pump() {
 		s.resting = true
 		sw.m.emit(Rest{})
 	}
-	for sw.hasNext(s) && sw.m.cache.hasSpareCapacity() {
+	for sw.hasNext(s) && sw.m.cache.hasSpareCapacity() && sw.hasTurn(s) {
 		s.loaded++
 		key := membership.UserKey(s.keys.Pop())
 		e := sw.m.cache.entries[key]
@@ -182,6 +183,21 @@ func (sw *sweeper) pump() {
 		sw.m.log.release(s.change.f)
 		sw.pump()
 	}
+}
+
+// loadsPerTurn is the number of users that a sweep loads before it yields to the node's other partitions.
+const loadsPerTurn = 128
+
+// hasTurn reports whether the sweep may load another user, and otherwise asks for its next turn.
+func (sw *sweeper) hasTurn(s *sweep) bool {
+	if s.loaded < s.turnBegan+loadsPerTurn {
+		return true
+	}
+	if !s.resting {
+		s.resting = true
+		sw.m.emit(Rest{Turn: true})
+	}
+	return false
 }
 
 // hasNext reports whether the sweep knows another user to load.
@@ -221,13 +237,14 @@ const (
 	behindAudiencesMax = 10_000
 )
 
-// onRested delivers the change to the next few deferred users.
+// onRested begins a turn, and delivers the change to the next few deferred users.
 func (sw *sweeper) onRested() {
 	if len(sw.queue) == 0 || !sw.queue[0].resting {
 		return
 	}
 	s := sw.queue[0]
 	s.resting = false
+	s.turnBegan = s.loaded
 	most := min(behindMax, behindAudiencesMax/(len(s.change.rules.Audiences())+1))
 	n := min(len(s.behind), max(1, most))
 	for _, e := range s.behind[:n] {

@@ -173,7 +173,10 @@ type ReadRange struct {
 
 // Rest yields to other inputs: [Rested] follows once they have had their turn. Background work proceeds in
 // small steps between rests.
-type Rest struct{}
+type Rest struct {
+	// Turn asks instead for the partition's next turn to load stored users.
+	Turn bool
+}
 
 // ReplayBegin starts a backfill with empty temporary states, which are separate from the users' actors. It
 // drops those of an earlier backfill.

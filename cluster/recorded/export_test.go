@@ -9,3 +9,6 @@ func (v *Preview) Sample(ctx context.Context, p, most int) (*Forecast, error) {
 
 // TreatAsLarge makes every installation too large for a quick count.
 func (v *Preview) TreatAsLarge() { v.exactMax = 0 }
+
+// CountUpTo sets how many messages of a partition an estimate may count.
+func (v *Preview) CountUpTo(messages uint64) { v.exactMax = messages }

@@ -73,3 +73,19 @@ func TestSlowCountEndsWithAnEstimate(t *testing.T) {
 		}
 	}
 }
+
+// A sample of all users would miss the few who are active in a short window.
+func TestEstimateCountsAShortWindow(t *testing.T) {
+	t.Parallel()
+	r := storedViewers(t)
+	for within, sampled := range map[string]bool{"10m": false, "7d": true} {
+		v, err := r.Moves(t.Context(), parsed(t, "{audience: new, when: {event: 'V*', within: "+within+"}}"), false)
+		testutil.Must(t, err)
+		v.CountUpTo(people / 10)
+		f, err := v.Estimate(t.Context(), 0)
+		testutil.Must(t, err)
+		if got := f.Sampled > 0; got != sampled {
+			t.Errorf("within %s: got sampled %v, want %v", within, got, sampled)
+		}
+	}
+}

@@ -8,7 +8,6 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/usher-audiences/usher/actors/partition"
-	"github.com/usher-audiences/usher/internal/worker"
 )
 
 // inbox is the bounded queue between the log reader and the partition actor. The actor is notified once and
@@ -160,10 +159,8 @@ func (a *partitionActor) scanThrottled(e partition.ScanSnapshots) {
 
 // dispatcher is a partition actor's dispatcher. A mailbox run that the log reader triggers executes on the
 // reader's own goroutine, which is otherwise idle; waking another would add to the event's latency. Every
-// other run gets another goroutine, because its sender also serves other partitions.
+// other run gets a new goroutine, because its sender also serves other partitions.
 type dispatcher struct {
-	workers worker.Pool
-
 	mu        sync.Mutex
 	reading   bool   // the reader is sending to the actor
 	scheduled func() // the run that was scheduled meanwhile
@@ -183,7 +180,7 @@ func (d *dispatcher) Schedule(run func()) {
 		d.scheduled = run
 		return
 	}
-	d.workers.Go(run)
+	go run()
 }
 
 // runInline calls send, and then executes the mailbox run that it scheduled, if any, on the caller's goroutine.

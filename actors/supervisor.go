@@ -12,7 +12,6 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/retry"
-	"github.com/usher-audiences/usher/internal/worker"
 )
 
 // supervisorName is the supervisor's actor id. It is the same on every node.
@@ -200,7 +199,7 @@ func (s *supervisor) spawn(ctx actor.Context, p *supervised) {
 	p.generation++
 	p.failure, p.stopping = "", false
 	s.node.stats[p.number].begin()
-	t := &dispatcher{workers: worker.NewPool()}
+	t := new(dispatcher)
 	props := actor.PropsFromProducer(func() actor.Actor { return newPartitionActor(s.node, p.number, t) }, actor.WithDispatcher(t))
 	pid, err := ctx.SpawnNamed(props, strconv.Itoa(p.number)+"-"+strconv.Itoa(p.generation))
 	if err != nil {

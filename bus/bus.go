@@ -15,7 +15,6 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/internal/retry"
-	"github.com/usher-audiences/usher/internal/worker"
 )
 
 // Bus is a [partition.Bus] on NATS. It stops calling back once the context passed to [Conn.Open] ends.
@@ -32,10 +31,9 @@ type Bus struct {
 	// restoring says that a restore uses the bus, while the logs accept no messages.
 	restoring bool
 
-	ctx     context.Context //nolint:containedctx // the methods take none, so this bounds their work
-	stop    context.CancelFunc
-	tasks   sync.WaitGroup
-	workers worker.Pool
+	ctx   context.Context //nolint:containedctx // the methods take none, so this bounds their work
+	stop  context.CancelFunc
+	tasks sync.WaitGroup
 
 	revisions       sync.Map // by partition, the newest revision that its log is known to have
 	logThrottle     logThrottle
@@ -59,7 +57,6 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	}
 	b := &Bus{Conn: c, inst: inst, sets: newRuleSetCache(c.Definitions()), scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	b.saves = newSaveScheduler(runtime.GOMAXPROCS(0))
-	b.workers = worker.NewPool()
 	b.ctx, b.stop = context.WithCancel(ctx)
 	return b, nil
 }
@@ -73,11 +70,7 @@ func (b *Bus) Close() {
 // start runs f on a goroutine that Close waits for. f must return soon after the bus's context ends.
 func (b *Bus) start(f func()) {
 	if b.ctx.Err() == nil {
-		b.tasks.Add(1)
-		b.workers.Go(func() {
-			defer b.tasks.Done()
-			f()
-		})
+		b.tasks.Go(f)
 	}
 }
 

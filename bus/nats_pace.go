@@ -22,7 +22,7 @@ func inBackground(ctx context.Context) context.Context {
 }
 
 // paced adds a pause after each batch of a background scan. It is long enough for a batch of each other such scan,
-// and half a batch more, so that together they never keep the connection busy.
+// and half a batch more, up to pacedPauseMax.
 func (c *Conn) paced(each func(*nats.Msg, metadata) error) func(*nats.Msg, metadata) error {
 	began := time.Now()
 	return func(m *nats.Msg, meta metadata) error {

@@ -207,7 +207,7 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	var key [1]any
 	for n, s := range samples {
 		if l.key != nil && (n == 0 || s.key != samples[n-1].key) {
-			key[0] = e.state.ownKey(c, s.key)
+			key[0] = e.state.ownKey(c, s.key, n < fewOccurrences)
 		}
 		l.join(e, c, i, newOccurrence(&e.position, s.bits), key[:e.set.conds[c].width])
 	}
@@ -225,29 +225,26 @@ func (s *State) clearTruncated(c condIndex, instant int64) {
 	}
 }
 
-// ownKey returns a group key that does not keep the event's body alive. It shares the
-// memory of an equal recent key.
-func (s *State) ownKey(c condIndex, key string) any {
+// ownKey returns a group key that does not keep the event's body alive. With share, it uses the memory of an equal
+// recent key. That is pointless once all recent keys are the event's own.
+func (s *State) ownKey(c condIndex, key string, share bool) any {
 	values := s.valuesOf(c)
-	for _, known := range values[max(0, len(values)-fewOccurrences):] {
-		if text, ok := known.(string); ok && text == key {
-			return known
+	for at := max(0, len(values)-fewOccurrences); share && at < len(values); at++ {
+		if text, ok := values[at].(string); ok && text == key {
+			return values[at]
 		}
 	}
 	return strings.Clone(key)
 }
 
-// keyText returns the group key among an occurrence's values; a calendar period has none.
-func keyText(values []any) string {
-	if len(values) == 0 {
+// keyAt returns the group key of the at-th occurrence among values; a calendar period has none.
+func keyAt(values []any, at int) string {
+	if at >= len(values) {
 		return ""
 	}
-	text, _ := values[0].(string)
+	text, _ := values[at].(string)
 	return text
 }
-
-// keyAt returns the group key of a record's at-th occurrence.
-func keyAt(values []any, at int) string { return keyText(values[min(at, len(values)):]) }
 
 // upToKey returns how many occurrences of the i-th record are not after a moment and key,
 // and whether the last of these has both.
@@ -259,12 +256,15 @@ func (s *State) upToKey(i int, m *moment, key string) (n int, found bool) {
 		}
 		return strings.Compare(keyAt(values, at), key)
 	}
-	n = sort.Search(len(refs), func(at int) bool { return compare(at) > 0 })
+	n = len(refs)
+	if n > 0 && compare(n-1) > 0 { // most occurrences are the latest
+		n = sort.Search(n, func(at int) bool { return compare(at) > 0 })
+	}
 	return n, n > 0 && compare(n-1) == 0
 }
 
 func (l *groupLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
-	key := keyText(values)
+	key := keyAt(values, 0)
 	at, found := e.state.upToKey(i, &o.moment, key)
 	switch {
 	case at < sinceOffset(e.state.referencesOf(i)):
@@ -290,6 +290,9 @@ func (l *groupLeaf) dropSurplus(e *Evaluator, i int, at int64, key string) bool 
 	if len(refs) > e.unindexedMax {
 		ix := l.index(e, i)
 		moments := ix.groups[ix.bucketOf(at, key)].moments
+		if len(moments) <= l.perGroup {
+			return false
+		}
 		oldest, _ = st.upToKey(i, &moments[0], key)
 		oldest, n = oldest-1, len(moments)
 	} else {
@@ -372,13 +375,13 @@ func (l *groupLeaf) samples(e *Evaluator) (samples []groupSample, complete bool)
 				l.sample(e, &rowKey, &rowValue)
 			}
 		}
+		slices.SortStableFunc(g.samples, func(a, b groupSample) int { return strings.Compare(a.key, b.key) })
 	} else if key.kind != missingValue {
 		if l.of != nil {
 			source = l.of.source(e)
 		}
 		l.sample(e, key, source)
 	}
-	slices.SortStableFunc(g.samples, func(a, b groupSample) int { return strings.Compare(a.key, b.key) })
 	return g.samples, g.complete
 }
 

@@ -137,7 +137,7 @@ func (ix *groupIndex) newGroup() *group {
 
 func (ix *groupIndex) added(_ *Evaluator, o occurrence, values []any) {
 	if !o.since {
-		ix.add(o, keyText(values))
+		ix.add(o, keyAt(values, 0))
 	}
 }
 
@@ -156,7 +156,7 @@ func (ix *groupIndex) removed(o occurrence, values []any) {
 	if o.since {
 		return
 	}
-	text := keyText(values)
+	text := keyAt(values, 0)
 	ix.keyBytes -= len(text)
 	g := ix.touch(ix.groupOf(o.at, text))
 	if g.remove(o.moment); o.at >= ix.from {

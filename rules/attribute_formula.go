@@ -68,7 +68,8 @@ func (x *expression) compileFormula(compiler *celCompiler, formula string) audie
 	if refused != nil {
 		return refused
 	}
-	if mixesIntegers(checked.NativeRep()) {
+	untyped := func(e ast.Expr) bool { return checked.NativeRep().GetType(e.ID()).Kind() == types.DynKind }
+	if slices.ContainsFunc(besideIntegers(checked.NativeRep()), untyped) { // CEL allows it, but no attribute is an integer
 		return audience.Diagnostics{{Message: "formula: arithmetic on an attribute and an integer always fails", Remedy: doublesRemedy}}
 	}
 	switch out := checked.OutputType(); out.Kind() {
@@ -90,19 +91,18 @@ func (x *expression) compileFormula(compiler *celCompiler, formula string) audie
 
 const doublesRemedy = "numbers in attributes are doubles: write 2.0 for 2"
 
-// mixesIntegers reports whether a formula calculates with an integer and a value of unknown
-// type. The type checker allows that, but no attribute is ever an integer.
-func mixesIntegers(checked *ast.AST) (mixes bool) {
+// besideIntegers returns the operands of arithmetic whose other operand is an integer.
+func besideIntegers(checked *ast.AST) (operands []ast.Expr) {
 	arithmetic := []string{operators.Add, operators.Subtract, operators.Multiply, operators.Divide, operators.Modulo}
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		if e.Kind() != ast.CallKind || !slices.Contains(arithmetic, e.AsCall().FunctionName()) {
-			return
+		args := e.AsCall().Args() // none unless it is a call
+		for i, arg := range args {
+			if slices.Contains(arithmetic, e.AsCall().FunctionName()) && checked.GetType(arg.ID()).Kind() == types.IntKind {
+				operands = append(operands, args[1-i])
+			}
 		}
-		args := e.AsCall().Args()
-		kinds := []types.Kind{checked.GetType(args[0].ID()).Kind(), checked.GetType(args[1].ID()).Kind()}
-		mixes = mixes || slices.Contains(kinds, types.DynKind) && slices.Contains(kinds, types.IntKind)
 	}))
-	return mixes
+	return operands
 }
 
 // formulaDiagnostic rewords a diagnostic of the CEL compiler, whose messages are written for where.

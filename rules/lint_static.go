@@ -6,7 +6,6 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
-	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -97,19 +96,11 @@ func (j *celLinter) possibleResults(checked *cel.Ast) audience.Expression {
 // celMixed returns a path that the expression uses in arithmetic with an integer. That always fails: an
 // event's numbers are doubles, and CEL does not mix the two.
 func celMixed(checked *ast.AST) (path string) {
-	arithmetic := []string{operators.Add, operators.Subtract, operators.Multiply, operators.Divide, operators.Modulo}
-	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		if e.Kind() != ast.CallKind || !slices.Contains(arithmetic, e.AsCall().FunctionName()) {
-			return
+	for _, operand := range besideIntegers(checked) {
+		if found, ok := celPath(operand); ok {
+			path = found
 		}
-		args := e.AsCall().Args()
-		for i, whole := range args {
-			found, ok := celPath(args[len(args)-1-i])
-			if ok && checked.GetType(whole.ID()).IsExactType(types.IntType) {
-				path = found
-			}
-		}
-	}))
+	}
 	return path
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -59,9 +60,17 @@ func lookup(id, path, summary string) api.Route {
 	return api.Route{ID: id, Method: http.MethodGet, Path: path, Summary: summary, Scope: auth.Lookup, Errors: []int{http.StatusNotFound}, Lenient: true}
 }
 
-// forHTTP makes a handler wait while partitions move, which a NATS client does itself.
+// forHTTP makes a handler wait while partitions move, which a NATS client does itself. It checks the patterns of
+// drafts here, because a node to which the query is forwarded does not know the caller.
 func forHTTP(handle api.Handler) api.Handler {
 	return func(ctx context.Context, body []byte) (any, error) {
+		var r struct{ Definitions, Draft string }
+		_ = json.Unmarshal(body, &r) // the handler reports a malformed request
+		if r.Definitions != "" || r.Draft != "" {
+			if err := control.CheckPatterns(ctx, map[string][]byte{"definitions": []byte(r.Definitions), "draft": []byte(r.Draft)}); err != nil {
+				return nil, httpError(draftError(err))
+			}
+		}
 		found, err := withRetries(ctx, body, handle)
 		if err != nil {
 			return nil, httpError(err)

@@ -153,10 +153,7 @@ func (s *sizeScanner) blank(at int) bool {
 }
 
 func (s *sizeScanner) skipBlanks(at int) int {
-	for at < len(s.src) && s.blank(at) {
-		at++
-	}
-	return at
+	return len(s.src) - len(strings.TrimLeft(s.src[at:], " \t\n\r"))
 }
 
 // skipTo returns the offset of the first of some characters after an offset, or the end.
@@ -165,4 +162,24 @@ func (s *sizeScanner) skipTo(at int, ends string) int {
 		at++
 	}
 	return at
+}
+
+// EachField visits the entries of all mappings in a file; text is empty unless the value is a scalar. It lets a
+// caller refuse a file before [Parse] compiles anything. Syntax errors are left to Parse.
+func EachField(file string, src []byte, visit func(at Place, key, text string)) {
+	var walk func(n *parserNode)
+	walk = func(n *parserNode) {
+		for _, item := range n.items {
+			walk(item)
+		}
+		for _, f := range n.fields {
+			visit(f.value.Place, f.name, f.value.text)
+			walk(f.value)
+		}
+	}
+	p := &parser{file: file, src: strings.TrimPrefix(string(src), byteOrderMark)}
+	p.cursor.src = p.src
+	for document := range p.documents() {
+		walk(document)
+	}
 }

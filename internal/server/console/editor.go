@@ -92,6 +92,9 @@ func (con *Console) check(r *http.Request) (any, error) {
 	if err != nil || len(text) > draftMax {
 		return nil, fmt.Errorf("%w: a draft must not exceed %d bytes", errInvalid, draftMax)
 	}
+	if err := control.CheckPatterns(r.Context(), map[string][]byte{"": text}); err != nil {
+		return nil, fmt.Errorf("%w: %w", errInvalid, err)
+	}
 	out := checkResponse{Findings: []finding{}}
 	drafts, err := rules.Parse("", text)
 	if err == nil && len(drafts) == 0 {

@@ -41,13 +41,6 @@ func (r *controlRoutes) addChanges() {
 
 func (c *call) direct() *admin.Direct { return admin.NewDirect(c.Service, c.actor) }
 
-func sizeOf(change *admin.Change) (size int) {
-	for _, text := range change.Files {
-		size += len(text)
-	}
-	return size
-}
-
 func (c *call) request(change *admin.Change) (r *admin.Request, err error) {
 	r = &admin.Request{Delete: change.Delete, Prune: change.Prune}
 	if len(change.Files) > 0 {
@@ -62,7 +55,7 @@ func (c *call) request(change *admin.Change) (r *admin.Request, err error) {
 }
 
 func (c *call) planChange(ctx context.Context, in *struct{ Body admin.PlanRequest }) (*admin.Plan, error) {
-	release, err := c.admit(ctx, sizeOf(&in.Body.Change))
+	release, err := c.admit(ctx, 0, in.Body.Files)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +78,7 @@ func (c *call) planChange(ctx context.Context, in *struct{ Body admin.PlanReques
 }
 
 func (c *call) previewChange(ctx context.Context, in *struct{ Body node.Draft }) (*recorded.Forecast, error) {
-	release, err := c.admit(ctx, largeText+1) // it loads every user, whatever the text's size
+	release, err := c.admit(ctx, largeText+1, map[string][]byte{"": []byte(in.Body.Definitions)}) // it loads every user, whatever the text's size
 	if err != nil {
 		return nil, err
 	}

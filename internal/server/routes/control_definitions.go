@@ -272,21 +272,29 @@ type validateResult struct {
 }
 
 // admit lets large texts in one at a time. Each needs many times its size in memory, and any
-// token may send them.
-func (c *call) admit(ctx context.Context, size int) (release func(), err error) {
-	if size <= largeText {
-		return func() {}, nil
+// token may send them. It then checks their patterns. size is what the request counts for besides its files.
+func (c *call) admit(ctx context.Context, size int, files map[string][]byte) (release func(), err error) {
+	for _, text := range files {
+		size += len(text)
 	}
-	select {
-	case c.largeTexts <- struct{}{}:
-		return func() { <-c.largeTexts }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	release = func() {}
+	if size > largeText {
+		select {
+		case c.largeTexts <- struct{}{}:
+			release = func() { <-c.largeTexts }
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
+	if err := control.CheckPatterns(ctx, files); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
 }
 
 func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest }) (*validateResult, error) {
-	release, err := c.admit(ctx, len(in.Body.Text))
+	release, err := c.admit(ctx, 0, map[string][]byte{"text": []byte(in.Body.Text)})
 	if err != nil {
 		return nil, err
 	}

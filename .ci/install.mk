@@ -56,7 +56,7 @@ bin/installed/python:
 bin/installed/node:
 	npm install --silent --no-audit --no-save --prefix bin/node @nats-io/transport-node@3.4.0 @nats-io/jetstream@3.4.0
 	npm install --silent --no-audit --no-save --prefix bin/events @segment/analytics-node@3.1.0 @rudderstack/rudder-sdk-node@3.1.1 \
-		@segment/analytics-next@1.84.3 @rudderstack/analytics-js@3.34.1 playwright-core@1.66.0 \
+		@segment/analytics-next@1.84.3 @rudderstack/analytics-js@3.34.1 @jitsu/js@1.11.0 playwright-core@1.66.0 \
 		@openfeature/core@1.12.0 @openfeature/server-sdk@1.23.0 @openfeature/web-sdk@1.10.0 \
 		@openfeature/ofrep-core@0.1.4 @openfeature/ofrep-provider@0.1.3 @openfeature/ofrep-web-provider@0.4.3
 	@touch $@

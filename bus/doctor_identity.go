@@ -32,8 +32,8 @@ const (
 	idsNamedMax = 5
 )
 
-// identities looks for ids in recent traffic that merge unrelated users, and for logins that
-// cause no identity merge.
+// identities looks for ids in recent traffic that merge unrelated users, for logins that
+// cause no identity merge, and for events without their entity's id.
 func (e *examination) identities(ctx context.Context) {
 	if slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Severity == Failure && f.Check == checkPermissions }) {
 		return
@@ -68,6 +68,12 @@ func (e *examination) identityFindings(s *identitySample) {
 		e.add(Warning, checkIdentity, "link-calls", fmt.Sprintf("%d of %d visitors who logged in %s did so without an identify or alias call, so their anonymous history was not merged", unmerged, logins, among),
 			"call identify with both ids at login, or create the installation with `usher serve --link-calls`")
 	}
+	for _, entity := range s.decoder.Entities() {
+		if lacking, all := s.withoutID[entity.Name], s.taken[entity.Name]; 2*lacking > all {
+			e.add(Warning, checkIdentity, "entity:"+entity.Name, fmt.Sprintf("%d of %d events for entity %s %s have no valid id, so they do not count for it", lacking, all, entity.Name, among),
+				"send "+entity.ID+" with each event; a group call alone does not assign later events (docs/audiences.md)")
+		}
+	}
 	if len(e.findings) == before {
 		e.add(Fine, checkIdentity, "", "no placeholder id, implausible link or missed identity merge "+among, "")
 	}
@@ -98,6 +104,8 @@ type identitySample struct {
 	placeholders map[string]int
 	anonymous    map[string]int64 // when each id last sent an event without a user id
 	pairs        map[idPair]*pairSighting
+	taken        map[string]int // by entity, the events that it lists
+	withoutID    map[string]int // those of them that lack a valid id
 }
 
 // idPair is a user id and another id in the same event.
@@ -107,14 +115,6 @@ type pairSighting struct {
 	merged bool
 	// covered is the time since which the sample has all of the user's events, in Unix nanoseconds.
 	covered int64
-}
-
-func newIdentitySample(list membership.Placeholders, linkCalls bool) (*identitySample, error) {
-	decoder, err := rules.Compile(0, nil)
-	return &identitySample{
-		decoder: decoder, list: list, linkCalls: linkCalls,
-		placeholders: make(map[string]int), anonymous: make(map[string]int64), pairs: make(map[idPair]*pairSighting),
-	}, err
 }
 
 func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (*identitySample, error) {
@@ -127,11 +127,15 @@ func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (*ide
 	if err != nil {
 		return nil, err
 	}
-	s, err := newIdentitySample(manifest.Placeholders(), inst.LinkCalls)
+	_, set, err := conn.Definitions().RuleSet(ctx, manifest.Revision)
 	if err != nil {
 		return nil, err
 	}
-	s.forgetAnonymous = manifest.ForgetAnonymous
+	s := &identitySample{
+		decoder: set, list: manifest.Placeholders(), linkCalls: inst.LinkCalls, forgetAnonymous: manifest.ForgetAnonymous,
+		placeholders: make(map[string]int), anonymous: make(map[string]int64), pairs: make(map[idPair]*pairSighting),
+		taken: make(map[string]int), withoutID: make(map[string]int),
+	}
 	for p := 0; p < inst.Partitions && err == nil; p++ {
 		err = s.read(ctx, conn, subject.LogStream(p), uint64(identitySampleMax/inst.Partitions))
 	}
@@ -176,6 +180,14 @@ func (s *identitySample) add(m *partition.Message, covered int64) {
 	s.count(m, ev.UserID, ev.AnonymousID, ev.PreviousID)
 	if ev.UserID == "" {
 		s.anonymous[strings.Clone(ev.AnonymousID)] = m.Time
+	}
+	if ev.Call != audience.GroupCall { // these have an id even if no other event does
+		for _, c := range s.decoder.Copies(ev, 0) {
+			s.taken[c.Entity.Name]++
+			if c.Key == "" {
+				s.withoutID[c.Entity.Name]++
+			}
+		}
 	}
 	others, _ := ev.Others()
 	for _, other := range others {

@@ -48,11 +48,17 @@ func Takes(e *audience.Entity, call audience.CallType, name string) bool {
 	return call == audience.GroupCall && e.Groups || call <= audience.Screen && Names(e.Events).Has(name)
 }
 
-// keyIn returns the entity's key that an event names, or "" if it has no id.
+// keyIn returns the entity's key that an event names, or "" if it has no id. The event's own groupId, which
+// Jitsu's SDK sends, stands in for a missing context.groupId.
 func (rs *RuleSet) keyIn(ev *Event, e entity) (membership.UserKey, *membership.Rejection) {
 	var v value
+	if ev.Call != audience.GroupCall {
+		if i := slices.IndexFunc(ev.values, func(v value) bool { return v.slot == e.id.slot }); i >= 0 {
+			v = ev.values[i]
+		}
+	}
 	path := e.ID
-	if ev.Call == audience.GroupCall {
+	if ev.Call == audience.GroupCall || path == "context.groupId" && v.kind == missingValue {
 		path = "groupId"
 		eachMember(ev.body, func(name, _, text string) {
 			if name == path {
@@ -61,8 +67,6 @@ func (rs *RuleSet) keyIn(ev *Event, e entity) (membership.UserKey, *membership.R
 				sc.value(&v)
 			}
 		})
-	} else if i := slices.IndexFunc(ev.values, func(v value) bool { return v.slot == e.id.slot }); i >= 0 {
-		v = ev.values[i]
 	}
 	id, _ := v.asText()
 	key := membership.EntityKey(e.Name, id)

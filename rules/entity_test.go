@@ -106,6 +106,7 @@ func TestScopeWarnings(t *testing.T) {
 		in + "when: {trait: a, eq: 1}, tests: [{traits: {a: 1}, timeline: [], expect: []}]}": "a test's traits are its user's",
 		"- {audience: a, when: {type: group}}":                                               "a group call's traits are ignored",
 		"- {audience: a, when: {type: group}}\n- {entity: account, groups: true}":            "",
+		"- {entity: company, groups: true}\n- {entity: project, groups: true}":               "both company and project",
 		"- {entity: account, id: groupId, events: A}":                                        "reads a property of that name",
 	} {
 		defs, err := Parse("a.yaml", []byte("- {entity: order, id: id, events: Task Paid}\n"+text))
@@ -140,6 +141,10 @@ func TestCopyKeys(t *testing.T) {
 		task + `"` + strings.Repeat("x", 248) + `"}`:                            "account:" + strings.Repeat("x", 248),
 		`"userId":"u","event":"Task Paid","properties":{"order":{"id":"A"}}`:    "no id, order:A",
 		`"userId":"u","type":"page","name":"Pricing","context":{"groupId":"a"}`: "account:a",
+		`"userId":"u","event":"Task Paid","groupId":"b"`:                        "account:b, no id",
+		task + `"a"},"groupId":"b"`:                                             "account:a",
+		task + `null},"groupId":"b"`:                                            "account:b",
+		task + `""},"groupId":"b"`:                                              "no id",
 		`"userId":"u","type":"group","groupId" : 7`:                             "account:7",
 		`"userId":"u","type":"group","context":{"groupId":"a"}`:                 "no id",
 		`"userId":"u","event":"Other","context":{"groupId":"a"}`:                "",

@@ -45,6 +45,9 @@ func (tl *timeline) copiesOf(s *step) (copies []*body, invalid bool) {
 		case audience.Track, audience.Page, audience.Screen:
 			if len(entity.Events) > 0 && named(b.name, entity.Events) {
 				id = (&entry{body: b}).field(entity.ID)
+				if id == missing && entity.ID == "context.groupId" {
+					id = b.groupID
+				}
 			}
 		}
 		if id == missing || id == "" {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/bus/gateway"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/ushertest"
 )
@@ -29,27 +28,13 @@ carry:
   context: {context: device.token, trusted_only: true}
 `)
 	key := &bus.WriteKey{Name: "app", Public: true}
-	sent, err := i.Node.Conn().WriteKeys().Create(t.Context(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	keys, err := gateway.NewStoredKeys(i.Node.Conn())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer keys.Close()
-	g, err := gateway.New(gateway.Config{Log: i.Node.Conn(), Keys: keys})
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewServer(g)
-	defer server.Close()
+	g, url, sent := serveGateway(t, i, key)
 	for _, user := range []usher.UserKey{"segment-node", "rudder-node", "segment-browser", "rudder-browser"} {
 		token, err := usher.SignVisitor(key.Secret, user, time.Now().Add(time.Hour))
 		if err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.Command("node", "testdata/visitor-token.cjs", server.URL, sent, string(user), token)
+		cmd := exec.Command("node", "testdata/visitor-token.cjs", url, sent, string(user), token)
 		cmd.Env = []string{"NODE_PATH=../../bin/events/node_modules"}
 		if sdk := program.Start(t, cmd); sdk.End(t) != 0 {
 			t.Fatalf("%s failed:\n%s%s", user, sdk.Out, sdk.Err)

@@ -39,7 +39,7 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 	for _, d := range defs {
 		switch {
 		case d.Entity != nil:
-			l.entity(d)
+			l.entity(d, defs)
 		case d.Cap != nil:
 			l.capOfOwned(d)
 		case !d.IsDeclaration():

@@ -16,8 +16,14 @@ func JudgeScope(d *Definition, others map[membership.AudienceKey]*Definition) Di
 	return l.found
 }
 
-// entity warns about an id that names a member of the call, which a path cannot reach.
-func (l *linter) entity(d *Definition) {
+// entity warns about an id that names a member of the call, which a path cannot reach, and about a second
+// entity that takes group calls, which do not say what kind of group they describe.
+func (l *linter) entity(d *Definition, all []*Definition) {
+	first := slices.IndexFunc(all, func(other *Definition) bool { return other.Entity != nil && other.Entity.Groups })
+	if d.Entity.Groups && all[first] != d {
+		l.report(d.Place, fmt.Sprintf("every group call sets the traits of both %s and %s", all[first].Entity.Name, d.Entity.Name),
+			"keep groups: true on one entity, and send the traits of others under their own keys, NAME:ID")
+	}
 	switch id := d.Entity.ID; id {
 	case "groupId":
 		l.report(d.Place, "id: groupId reads a property of that name", "for the group of a track or page call write id: context.groupId; groups: true covers group calls")

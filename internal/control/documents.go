@@ -214,7 +214,7 @@ func CheckPatterns(ctx context.Context, files map[string][]byte) error {
 	if caller, _ := auth.PrincipalFrom(ctx); caller.Scope.Includes(auth.Edit) {
 		return nil
 	}
-	env, err := cel.NewEnv(cel.OptionalTypes()) // the syntax of definitions and of destinations
+	env, err := cel.NewEnv(cel.OptionalTypes(), cel.ClearMacros()) // the syntax of definitions and of destinations
 	var cost patternCost
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		audience.EachField(file, files[file], func(at audience.Place, key, text string) {
@@ -240,7 +240,7 @@ type patternCost int
 
 // addLiterals adds a CEL expression, any of whose literals may be a pattern.
 func (c *patternCost) addLiterals(env *cel.Env, expression string) {
-	*c += patternCost(len(expression))
+	*c += patternCost(4 * len(expression))
 	if parsed, issues := env.Parse(expression); issues.Err() == nil {
 		for _, e := range ast.MatchDescendants(ast.NavigateAST(parsed.NativeRep()), ast.KindMatcher(ast.LiteralKind)) {
 			c.add(fmt.Sprint(e.AsLiteral()))
@@ -252,7 +252,7 @@ func (c *patternCost) addLiterals(env *cel.Env, expression string) {
 func (c *patternCost) add(pattern string) {
 	tables := strings.Count(strings.ToLower(pattern), `\p`)
 	optional := strings.Count(pattern, "?") + strings.Count(pattern, "*") // they are compared in pairs
-	*c += patternCost(len(pattern) + 500*tables + optional*optional)
+	*c += patternCost(len(pattern) + 500*tables + 4*optional*optional)
 	// Ignoring case visits each character of a range, at most up to U+1FFFF.
 	*c += patternCost(strings.Count(pattern, `-\x{`) * 0x1ffff / 16)
 	for at, end := range pattern {
@@ -277,5 +277,5 @@ func instructions(re *syntax.Regexp) int {
 	for _, sub := range re.Sub {
 		n += instructions(sub)
 	}
-	return n * max(1, re.Min, re.Max)
+	return min(n*max(1, re.Min, re.Max), patternCostMax) // nesting could overflow
 }

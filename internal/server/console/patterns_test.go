@@ -49,6 +49,8 @@ func costlyConditions() map[string]string {
 		"ranges":         matching("[B-\U0001e900]"),
 		"escaped ranges": matching(`[B-\x{1e900}]`),
 		"optional parts": matching(optional + "$"),
+		"nested":         matching(strings.Repeat("((", 7) + "a" + strings.Repeat("){0}){1000}", 7)),
+		"long where":     `{event: A, where: '` + strings.Repeat("event==event||", 70) + `event.matches("#")'}`,
 		"where":          `{event: A, where: 'event.matches("#a\x7b1000}")'}`,
 		"formula":        `{sum: {formula: 'matches(event, "#a{1000}") ? 1 : 0'}, of: A, gt: 1}`,
 	}

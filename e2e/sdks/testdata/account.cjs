@@ -10,6 +10,7 @@ const load = {
 
 async function main() {
   const { page, close } = await open('<script src="/sdk/@segment/analytics-next/dist/umd/index.js"></script>')
+  page.on('pageerror', () => (process.exitCode = 1))
   await page.evaluate(`(async () => {
     ${load[sdk]}
     ${setup}

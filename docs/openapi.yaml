@@ -2015,9 +2015,15 @@ components:
         lift:
           $ref: "#/components/schemas/MeasureReport"
           description: Absent without a holdout and a goal.
+        mode:
+          description: Trigger if the audience has one, because a mirror beside it sends no message. Absent without a destination.
+          enum:
+            - trigger
+            - mirror
+          type: string
         overall:
           $ref: "#/components/schemas/FunnelStages"
-          description: Each user at the destination where they came furthest.
+          description: Each user at the destination of that mode where they came furthest.
         scope:
           description: The entity whose keys are counted in place of users.
           type: string
@@ -2896,6 +2902,28 @@ components:
         - revenue
         - revenuePerPerson
       type: object
+    MeasureDelivery:
+      additionalProperties: false
+      properties:
+        delivered:
+          description: Treated users with a delivery before their goal window closed.
+          format: int64
+          type: integer
+        missed:
+          description: Treated users whose entries preceded the destination, were skipped, failed or were not delivered in time.
+          format: int64
+          type: integer
+        mode:
+          description: "The destinations that count: the triggers or, without any, the mirrors."
+          enum:
+            - trigger
+            - mirror
+          type: string
+      required:
+        - mode
+        - delivered
+        - missed
+      type: object
     MeasureGoal:
       additionalProperties: false
       properties:
@@ -2954,6 +2982,12 @@ components:
           type: string
         audience:
           type: string
+        delivery:
+          $ref: "#/components/schemas/MeasureDelivery"
+          description: Absent without a stored destination, or with more entries than a funnel reads.
+        diluted:
+          description: "The comparison includes treated users who got nothing: delivery.missed or, without delivery, unreached."
+          type: boolean
         goal:
           $ref: "#/components/schemas/MeasureGoal"
         heldOut:
@@ -2970,7 +3004,7 @@ components:
           $ref: "#/components/schemas/MeasureInterval"
           description: Treated minus held out, with the 95% Newcombe interval.
         reached:
-          description: Treated users who entered in a way that a trigger sends, before their goal window closed. It does not show delivery.
+          description: Treated users who entered in a way that a trigger sends, before their goal window closed. For what was sent, see delivery.
           format: int64
           type: integer
         revenueDifference:
@@ -2984,7 +3018,7 @@ components:
           format: date-time
           type: string
         summary:
-          description: The result in one sentence, and a second if unreached users dilute it.
+          description: The result in one sentence, and a second if it is diluted.
           type: string
         treated:
           $ref: "#/components/schemas/MeasureArm"
@@ -5738,7 +5772,7 @@ paths:
       x-scope: read
   /v1/audiences/{audience}/funnel:
     get:
-      description: Reads the audience's stored transitions and, with a holdout or a goal, every user's saved state. An audience with too many entries gives the code `too_many_entries`.
+      description: Reads the audience's stored transitions and, with a holdout, a goal or anonymous users who have exited, every user's saved state. An audience with too many entries gives the code `too_many_entries`.
       operationId: get-funnel
       parameters:
         - in: path
@@ -5808,7 +5842,7 @@ paths:
       x-scope: read
   /v1/audiences/{audience}/lift:
     get:
-      description: Reads every user's saved state. An audience without a holdout and a goal gives the code `not_measured`.
+      description: Reads every user's saved state and the audience's stored transitions. An audience without a holdout and a goal gives the code `not_measured`.
       operationId: get-lift
       parameters:
         - in: path

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
 	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -52,7 +53,7 @@ func lift(ctx context.Context, term *terminal, flags *connFlags, key membership.
 	if ended {
 		return printEndedLift(ctx, term, conn, key, asJSON)
 	}
-	report, err := measure.Read(ctx, conn, key, liftProgress(term))
+	report, err := funnel.Lift(ctx, conn, key, liftProgress(term))
 	switch {
 	case errors.Is(err, bus.ErrUnknownAudience):
 		return &remedyError{err, "`usher get` lists the audiences"}

@@ -43,11 +43,8 @@ type outcomeIndex struct {
 
 // pageOf returns the position in Starts of a sequence's page, or -1 if that was dropped.
 func (x *outcomeIndex) pageOf(seq uint64) int {
-	i, found := slices.BinarySearch(x.Starts, seq)
-	if found {
-		return i
-	}
-	return i - 1
+	next, _ := slices.BinarySearch(x.Starts, seq+1)
+	return next - 1
 }
 
 func (x *outcomeIndex) slot(i int) string { return strconv.Itoa((x.First + i) % pagesMax) }

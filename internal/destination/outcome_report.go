@@ -16,7 +16,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// The outcomes that only [Service.EntryOutcomes] reports.
+// The outcomes that only [Outcomes.Each] reports.
 const (
 	// OutcomeEarlier is that of an entry from before the destination.
 	OutcomeEarlier Outcome = "earlier"
@@ -32,43 +32,51 @@ type Entry struct {
 	Current    bool  // it is the last transition of its membership record
 }
 
-// EntryOutcomes calls each for every stored destination of an audience, in order of name. The function that each
-// returns gets the outcome of every entry that concerns the destination, with the reason of a skip.
-// The entries must be in order of sequence.
-func (s *Service) EntryOutcomes(ctx context.Context, of *audience.Definition, entries []Entry, each func(name string) func(entry int, o Outcome, skip Skip)) error {
+// EntryOutcome is what became of an [Entry] at one destination.
+type EntryOutcome struct {
+	Outcome Outcome
+	Skip    Skip
+	Settled int64 // Unix milliseconds, of a delivery or a failure
+}
+
+// Outcomes reads the outcomes of one stored destination.
+type Outcomes struct {
+	Name string
+	Mode preset.Mode
+
+	log *outcomeLog
+	at  position
+}
+
+// OutcomesOf returns the outcomes of each stored destination of an audience, in order of name.
+func (s *Service) OutcomesOf(ctx context.Context, of *audience.Definition) ([]Outcomes, error) {
 	all, err := s.all(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(d *stored) bool {
 		return d.invalid != nil || !d.follows(of.Audience) || of.Scope != "" && d.Destination.Audience == usher.AllAudiences
 	})
 	js, err := jetstream.New(s.conn.NATS())
 	if err != nil {
-		return err
+		return nil, err
 	}
-	positions, wait := make([]position, len(all)), time.Duration(0)
+	outcomes, wait := make([]Outcomes, len(all)), time.Duration(0)
 	for i, d := range all {
-		if positions[i], err = positionOf(ctx, js, d); err != nil {
-			return fmt.Errorf("destination %s: %w", d.Destination.Name, err)
+		at, err := positionOf(ctx, js, d)
+		if err != nil {
+			return nil, fmt.Errorf("destination %s: %w", d.Destination.Name, err)
 		}
-		wait = max(wait, 2*flushEvery-max(0, s.conn.Now().Sub(positions[i].lastAck)))
+		outcomes[i] = Outcomes{Name: d.Destination.Name, Mode: cmp.Or(d.Destination.Mode, preset.Mirror), log: s.outcomeLog(d.durable()), at: at}
+		wait = max(wait, 2*flushEvery-max(0, s.conn.Now().Sub(at.lastAck)))
 	}
 	// An outcome is stored shortly after its acknowledgement, and would look unrecorded until then.
-	if err := retry.Sleep(ctx, wait); err != nil {
-		return err
-	}
-	for i, d := range all {
-		if err := s.entryOutcomesAt(ctx, d, positions[i], entries, each(d.Destination.Name)); err != nil {
-			return fmt.Errorf("destination %s: %w", d.Destination.Name, err)
-		}
-	}
-	return nil
+	return outcomes, retry.Sleep(ctx, wait)
 }
 
-func (s *Service) entryOutcomesAt(ctx context.Context, d *stored, at position, entries []Entry, visit func(int, Outcome, Skip)) error {
-	log := s.outcomeLog(d.durable())
-	index, _, err := log.readIndex(ctx)
+// Each visits the outcome of every entry that concerns the destination. The entries must be in order of sequence.
+func (o *Outcomes) Each(ctx context.Context, entries []Entry, visit func(entry int, outcome EntryOutcome)) error {
+	index, _, err := o.log.readIndex(ctx)
 	if err != nil {
 		return err
 	}
@@ -76,7 +84,7 @@ func (s *Service) entryOutcomesAt(ctx context.Context, d *stored, at position, e
 	loaded := -1
 	for i, e := range entries {
 		if p := index.pageOf(e.Seq); p != loaded {
-			if page, _, err = log.readPage(ctx, index, p); err != nil && !errors.Is(err, errPageDamaged) {
+			if page, _, err = o.log.readPage(ctx, index, p); err != nil && !errors.Is(err, errPageDamaged) {
 				return err
 			}
 			loaded = p
@@ -84,16 +92,16 @@ func (s *Service) entryOutcomesAt(ctx context.Context, d *stored, at position, e
 		j, found := slices.BinarySearchFunc(page, logEntry{seq: e.Seq}, bySequence)
 		switch found = found && page[j].at == e.At; {
 		case found && page[j].Outcome == OutcomeSkipped:
-			visit(i, OutcomeSkipped, Skip(page[j].Reason))
+			visit(i, EntryOutcome{Outcome: OutcomeSkipped, Skip: Skip(page[j].Reason)})
 		case found:
-			visit(i, page[j].Outcome, "")
-		case e.Changed && d.Destination.Mode == preset.Trigger:
-		case e.Stored < at.since.UnixMilli() && (!at.fromMembers || !e.Current):
-			visit(i, OutcomeEarlier, "")
-		case e.Seq > at.settled:
-			visit(i, OutcomePending, "")
+			visit(i, EntryOutcome{Outcome: page[j].Outcome, Settled: page[j].settled})
+		case e.Changed && o.Mode == preset.Trigger:
+		case e.Stored < o.at.since.UnixMilli() && (!o.at.fromMembers || !e.Current):
+			visit(i, EntryOutcome{Outcome: OutcomeEarlier})
+		case e.Seq > o.at.settled:
+			visit(i, EntryOutcome{Outcome: OutcomePending})
 		default:
-			visit(i, OutcomeUnrecorded, "")
+			visit(i, EntryOutcome{Outcome: OutcomeUnrecorded})
 		}
 	}
 	return nil

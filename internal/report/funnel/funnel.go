@@ -4,16 +4,19 @@
 // A funnel keeps no counters, which a crash or a retry would put out of step. [Read] joins three
 // stored sources: the audience's transitions, the enrollments in the users' snapshots, and the
 // destinations' outcomes. It then puts each user into exactly one stage, so the stages add up.
+// [Lift] uses the same join to say how many treated users got a delivery.
 package funnel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/report/measure"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -26,10 +29,11 @@ type Report struct {
 	From     *time.Time             `json:"from,omitempty" doc:"The measurement's first enrollment, or else the oldest stored entry. Users who had exited before it, and erased ones, are left out."`
 	To       time.Time              `json:"to" doc:"Entries are counted up to this time. Held-out users and conversions are complete only up to the lift report's asOf."`
 
-	Entered      int      `json:"entered" doc:"The held-out users, and those of all stages."`
-	HeldOut      int      `json:"heldOut"`
-	Overall      Stages   `json:"overall" doc:"Each user at the destination where they came furthest."`
-	Destinations []Stages `json:"destinations" nullable:"false" doc:"The same users at each stored destination of the audience, by name."`
+	Entered      int         `json:"entered" doc:"The held-out users, and those of all stages."`
+	HeldOut      int         `json:"heldOut"`
+	Mode         preset.Mode `json:"mode,omitempty" enum:"trigger,mirror" doc:"Trigger if the audience has one, because a mirror beside it sends no message. Absent without a destination."`
+	Overall      Stages      `json:"overall" doc:"Each user at the destination of that mode where they came furthest."`
+	Destinations []Stages    `json:"destinations" nullable:"false" doc:"The same users at each stored destination of the audience, by name."`
 
 	ConvertedTreated int             `json:"convertedTreated" doc:"Treated users who have converted, also if their goal window is open or nothing was delivered."`
 	ConvertedHeldOut int             `json:"convertedHeldOut"`
@@ -72,24 +76,24 @@ type result struct {
 	skip  destination.Skip
 }
 
-func resultOf(o destination.Outcome, skip destination.Skip) result {
+func resultOf(o destination.EntryOutcome) result {
 	switch {
-	case o == destination.OutcomeDelivered:
+	case o.Outcome == destination.OutcomeDelivered:
 		return result{stage: delivered}
-	case o == destination.OutcomePending:
+	case o.Outcome == destination.OutcomePending:
 		return result{stage: pending}
-	case o == destination.OutcomeFailed:
+	case o.Outcome == destination.OutcomeFailed:
 		return result{stage: failed}
-	case o == destination.OutcomeUnrecorded:
+	case o.Outcome == destination.OutcomeUnrecorded:
 		return result{stage: unrecorded}
-	case o == destination.OutcomeEarlier:
+	case o.Outcome == destination.OutcomeEarlier:
 		return result{stage: earlier}
-	case skip == destination.SkipNoAddress:
+	case o.Skip == destination.SkipNoAddress:
 		return result{stage: noAddress}
-	case skip == destination.SkipMerged:
-		return result{merged, skip}
+	case o.Skip == destination.SkipMerged:
+		return result{merged, o.Skip}
 	}
-	return result{skipped, skip}
+	return result{skipped, o.Skip}
 }
 
 func (r *result) improve(other result) {
@@ -101,30 +105,50 @@ func (r *result) improve(other result) {
 // Read returns an audience's funnel. The error wraps [bus.ErrUnknownAudience] if there is no such
 // audience, and [ErrTooLarge] if it has too many entries.
 func Read(ctx context.Context, conn *bus.Conn, destinations *destination.Service, key membership.AudienceKey) (*Report, error) {
-	_, definitions, err := conn.Definitions().Current(ctx)
+	d, err := measure.FindAudience(ctx, conn, key)
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(definitions, func(d *audience.Definition) bool { return d.Audience == key && d.IsAudience() })
-	if i < 0 {
-		return nil, fmt.Errorf("%w: %q", bus.ErrUnknownAudience, audience.ClipWord(string(key)))
-	}
-	d := definitions[i]
-	r := &Report{Audience: key, Scope: d.Scope, To: conn.Now().UTC().Truncate(time.Millisecond), Destinations: []Stages{}}
-	p, err := readPopulation(ctx, conn, key)
+	return read(ctx, conn, destinations, d, nil)
+}
+
+// Lift is [measure.Read] with the report's deliveries, unless the audience is too large for a funnel.
+func Lift(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, progress func(measure.Progress)) (*measure.Report, error) {
+	d, err := measure.Find(ctx, conn, key)
 	if err != nil {
 		return nil, err
 	}
-	if d.Measured() {
-		all, err := measure.Collect(ctx, conn, d, p.has, nil)
+	r, err := read(ctx, conn, destination.NewService(conn, destination.ServiceConfig{}), d, progress)
+	switch {
+	case errors.Is(err, ErrTooLarge):
+		return measure.Read(ctx, conn, key, progress)
+	case err != nil:
+		return nil, err
+	}
+	return r.Lift, nil
+}
+
+func read(ctx context.Context, conn *bus.Conn, destinations *destination.Service, d *audience.Definition, progress func(measure.Progress)) (*Report, error) {
+	r := &Report{Audience: d.Audience, Scope: d.Scope, To: conn.Now().UTC().Truncate(time.Millisecond), Destinations: []Stages{}}
+	p, err := readPopulation(ctx, conn, d.Audience)
+	if err != nil {
+		return nil, err
+	}
+	if d.Measured() || d.Scope == "" && slices.ContainsFunc(p.users, user.mayHaveSignedIn) {
+		all, err := measure.Collect(ctx, conn, d, p.has, progress)
 		if err != nil {
 			return nil, err
 		}
-		r.Lift, r.From = all.Report, all.Report.Started
-		for key, into := range all.Merged { // an ID that had exited has no transition for its merge
-			p.merge(key, into)
+		for key, into := range all.Merged {
+			// A device's next visitor is told apart by an enrollment, or else by being a member.
+			if d.Measured() || p.users[p.byKey[key]].mayHaveSignedIn() {
+				p.merge(key, into)
+			}
 		}
-		p.enroll(all, r)
+		if d.Measured() {
+			r.Lift, r.From = all.Report, all.Report.Started
+			p.enroll(all, r)
+		}
 	}
 	if r.From == nil && len(p.entries) > 0 {
 		r.From = new(time.UnixMilli(p.oldest()).UTC())
@@ -136,33 +160,74 @@ func Read(ctx context.Context, conn *bus.Conn, destinations *destination.Service
 }
 
 func (r *Report) addStages(ctx context.Context, destinations *destination.Service, d *audience.Definition, p *population) error {
-	treated, withoutEntry := p.treated()
-	overall, own := make([]result, len(p.users)), make([]result, len(p.users))
-	var current *Stages
-	finish := func() {
-		if current != nil {
-			current.count(p, treated, own, withoutEntry)
-			r.Overall.Deliveries += current.Deliveries
-			r.Destinations = append(r.Destinations, *current)
-			clear(own)
+	all, err := destinations.OutcomesOf(ctx, d)
+	if err != nil {
+		return err
+	}
+	for _, outcomes := range all {
+		if r.Mode != preset.Trigger {
+			r.Mode = outcomes.Mode
 		}
 	}
-	err := destinations.EntryOutcomes(ctx, d, p.entries, func(name string) func(int, destination.Outcome, destination.Skip) {
-		finish()
-		current = &Stages{Destination: name}
-		return func(entry int, o destination.Outcome, skip destination.Skip) {
-			user, outcome := p.userOf(entry), resultOf(o, skip)
-			own[user].improve(outcome)
-			overall[user].improve(outcome)
+	treated, withoutEntry := p.treated()
+	overall, own := make([]result, len(p.users)), make([]result, len(p.users))
+	timely := make([]stage, len(p.users)) // as overall, of the outcomes that bear on the lift
+	for _, outcomes := range all {
+		stages, counts := Stages{Destination: outcomes.Name}, outcomes.Mode == r.Mode
+		clear(own)
+		err := outcomes.Each(ctx, p.entries, func(entry int, o destination.EntryOutcome) {
+			u, outcome := p.userOf(entry), resultOf(o)
+			own[u].improve(outcome)
 			if outcome.stage == delivered {
-				current.Deliveries++
+				stages.Deliveries++
 			}
+			if counts {
+				overall[u].improve(outcome)
+			}
+			if counts && r.inWindow(p.users[u], p.entries[entry], o) {
+				timely[u] = max(timely[u], outcome.stage)
+			}
+		})
+		if err != nil {
+			return fmt.Errorf("destination %s: %w", outcomes.Name, err)
 		}
-	})
-	finish()
+		stages.count(p, treated, own, withoutEntry)
+		r.Destinations = append(r.Destinations, stages)
+		if counts {
+			r.Overall.Deliveries += stages.Deliveries
+		}
+	}
 	r.Overall.count(p, treated, overall, withoutEntry)
 	r.Entered = r.HeldOut + len(treated) + withoutEntry
-	return err
+	if r.Lift != nil && len(all) > 0 {
+		r.addDelivery(p, treated, timely)
+	}
+	return nil
+}
+
+// inWindow reports whether an entry's delivery can affect the user's measured conversion. A mirror's copy
+// of a membership lasts, so it may precede the enrollment.
+func (r *Report) inWindow(u user, e destination.Entry, o destination.EntryOutcome) bool {
+	if !u.enrolled || r.Mode == preset.Trigger && e.At < u.enrolledAt {
+		return false
+	}
+	earliest := max(e.At, o.Settled)
+	if o.Outcome == destination.OutcomePending {
+		earliest = r.To.UnixMilli()
+	}
+	return r.Lift.Goal == nil || earliest < u.enrolledAt+r.Lift.Goal.Within
+}
+
+func (r *Report) addDelivery(p *population, treated []int32, timely []stage) {
+	d := &measure.Delivery{Mode: string(r.Mode)}
+	for _, u := range treated {
+		if timely[u] == delivered {
+			d.Delivered++
+		} else if p.users[u].enrolled && timely[u] != pending && timely[u] != unrecorded {
+			d.Missed++
+		}
+	}
+	r.Lift.SetDelivery(d)
 }
 
 // count adds some users by their results, and others of whom nothing is recorded.

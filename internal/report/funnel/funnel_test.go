@@ -86,14 +86,16 @@ type campaign struct {
 	t *testing.T
 }
 
+func configure(c *node.Config, data string) {
+	c.Server.Data, c.CheckpointEvery, c.Kinds = data, 10*time.Millisecond, control.Kinds{catalog.Resource()}
+	c.OpenDestination = func(cfg preset.Config) (preset.Sender, error) {
+		return catalog.Open(cfg, outbound.Policy{AllowPrivate: true})
+	}
+}
+
 func start(t *testing.T, data string) *campaign {
 	t.Helper()
-	return &campaign{ushertest.Start(t, func(c *node.Config) {
-		c.Server.Data, c.CheckpointEvery, c.Kinds = data, 10*time.Millisecond, control.Kinds{catalog.Resource()}
-		c.OpenDestination = func(cfg preset.Config) (preset.Sender, error) {
-			return catalog.Open(cfg, outbound.Policy{AllowPrivate: true})
-		}
-	}), t}
+	return &campaign{ushertest.Start(t, func(c *node.Config) { configure(c, data) }), t}
 }
 
 func (c *campaign) must(err error) {
@@ -282,4 +284,20 @@ func TestHoldoutAndConversions(t *testing.T) {
 	if r.Entered != visitors+1 || r.ConvertedHeldOut != r.Lift.HeldOut.Enrolled {
 		t.Errorf("got %+v", r)
 	}
+}
+
+func TestVisitorWhoExitsAndSignsInCountsOnce(t *testing.T) {
+	t.Parallel()
+	c := start(t, t.TempDir())
+	c.Apply(cart)
+	c.enter("ann", "")
+	c.publish(usher.Event{AnonymousID: "device", Event: "Added"})
+	c.publish(usher.Event{AnonymousID: "device", Event: "Bought"})
+	c.Await(usher.Exited, "cart", "device")
+	c.expect(funnel.Stages{Earlier: 2})
+	c.publish(usher.Event{Type: usher.Identify, AnonymousID: "device", UserID: "ann"})
+	c.expect(funnel.Stages{Earlier: 1})
+
+	c.publish(usher.Event{AnonymousID: "device", Event: "Added"}) // the device's next visitor
+	c.expect(funnel.Stages{Earlier: 2})
 }

@@ -47,7 +47,9 @@ type user struct {
 	membership int32 // the current one
 	entry      int32 // the last transition, if that is an entry
 
-	enrolled, heldOut, converted bool
+	enrolledAt int64
+
+	anonymous, enrolled, heldOut, converted bool
 }
 
 // transition is the part of a stored transition that a funnel needs.
@@ -100,6 +102,11 @@ func (p *population) has(key membership.UserKey) bool {
 	return found
 }
 
+// mayHaveSignedIn reports whether u is a visitor who has exited, so that no transition would record a merge.
+func (u user) mayHaveSignedIn() bool {
+	return u.anonymous && u.membership == none && u.mergedInto == none
+}
+
 // index returns a key's user, and adds one if there is none.
 func (p *population) index(key membership.UserKey) int32 {
 	i, found := p.byKey[key]
@@ -113,6 +120,7 @@ func (p *population) index(key membership.UserKey) int32 {
 func (p *population) add(t *transition, seq uint64, stored time.Time) {
 	i := p.index(t.Key)
 	u, changed := &p.users[i], t.Cause == membership.CauseChanged
+	u.anonymous = t.UserID == ""
 	if u.entry != none {
 		p.entries[u.entry].Current, u.entry = false, none
 	}
@@ -180,6 +188,7 @@ func (p *population) enroll(all enrollments, r *Report) {
 			count(e, -1)
 		default:
 			p.users[i].enrolled, p.users[i].heldOut, p.users[i].converted = true, e.HeldOut, e.Converted
+			p.users[i].enrolledAt = e.At
 		}
 	}
 	for e := range all.All() {

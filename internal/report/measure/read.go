@@ -25,35 +25,35 @@ import (
 // ErrNotMeasured is wrapped by the error for an audience without a holdout and a goal.
 var ErrNotMeasured = errors.New("neither a holdout nor a goal")
 
-// Find returns the current definition of a measured audience. The error wraps
-// [bus.ErrUnknownAudience] or [ErrNotMeasured] if there is none.
-func Find(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (*audience.Definition, error) {
+// FindAudience returns an audience's current definition. The error wraps [bus.ErrUnknownAudience] if there is none.
+func FindAudience(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (*audience.Definition, error) {
 	_, definitions, err := conn.Definitions().Current(ctx)
 	if err != nil {
 		return nil, err
 	}
 	i := slices.IndexFunc(definitions, func(d *audience.Definition) bool { return d.Audience == key && d.IsAudience() })
-	switch {
-	case i < 0:
+	if i < 0 {
 		return nil, fmt.Errorf("%w: %q", bus.ErrUnknownAudience, audience.ClipWord(string(key)))
-	case !definitions[i].Measured():
-		return nil, fmt.Errorf("audience %q has %w", key, ErrNotMeasured)
 	}
 	return definitions[i], nil
 }
 
-// Read reports on an audience's current measurement. Progress may be nil; it is called from
-// another goroutine, and not after Read returns. The errors are those of [Find] and [Scan].
+// Find is [FindAudience] for a measured audience. For any other, the error wraps [ErrNotMeasured].
+func Find(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (*audience.Definition, error) {
+	d, err := FindAudience(ctx, conn, key)
+	if err == nil && !d.Measured() {
+		return nil, fmt.Errorf("audience %q has %w", key, ErrNotMeasured)
+	}
+	return d, err
+}
+
+// Read reports on an audience's current measurement, without its [Delivery]. Progress may be nil; it is called from
+// another goroutine, and not after Read returns. The errors are those of [Find] and [Collect].
 func Read(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, progress func(Progress)) (*Report, error) {
 	d, err := Find(ctx, conn, key)
 	if err != nil {
 		return nil, err
 	}
-	return Scan(ctx, conn, d, progress)
-}
-
-// Scan is [Read] for a definition that [Find] returned. It fails if the measurement ends meanwhile.
-func Scan(ctx context.Context, conn *bus.Conn, d *audience.Definition, progress func(Progress)) (*Report, error) {
 	all, err := Collect(ctx, conn, d, nil, progress)
 	if err != nil {
 		return nil, err
@@ -63,27 +63,22 @@ func Scan(ctx context.Context, conn *bus.Conn, d *audience.Definition, progress 
 
 // Enrollments are the users of a measurement.
 type Enrollments struct {
+	*collector
 	Report *Report
-	// Merged maps each traced key that has no enrollment to the user into whom it was merged, if any.
-	Merged map[membership.UserKey]membership.UserKey
-
-	collected *collector
 }
 
 // Of returns a key's enrollment.
-func (all *Enrollments) Of(key membership.UserKey) (e rules.Enrollment, enrolled bool) {
-	i, seen := all.collected.index[all.collected.hash(key)]
+func (c *collector) Of(key membership.UserKey) (e rules.Enrollment, enrolled bool) {
+	i, seen := c.index[c.hash(key)]
 	if !seen {
 		return e, false
 	}
-	e = all.collected.enrollments[i]
+	e = c.enrollments[i]
 	return e, e.At != membership.Never
 }
 
-// All returns every enrollment.
-func (all *Enrollments) All() iter.Seq[rules.Enrollment] { return all.collected.current() }
-
-// Collect is [Scan], but keeps the enrollments. Traced selects the keys of [Enrollments.Merged], and may be nil.
+// Collect reads an audience's enrollments, of which an unmeasured one has none. It fails if the measurement
+// changes meanwhile. Traced selects the keys of Merged, and may be nil.
 func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced func(membership.UserKey) bool, progress func(Progress)) (*Enrollments, error) {
 	asOf, err := conn.SavedUntil(ctx, conn.Now())
 	if err != nil {
@@ -98,23 +93,25 @@ func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced
 	if c.firstRevision, err = unsavedStart(ctx, conn, d); err != nil {
 		return nil, err
 	}
-	m := startMeter(total, progress)
+	var scanned atomic.Uint64
+	stopMeter := startMeter(&scanned, total, progress)
 	err = conn.FollowSnapshots(ctx, last, func(key membership.UserKey, data []byte) error {
 		c.addRecord(key, data)
-		m.scanned.Add(1)
+		scanned.Add(1)
 		return nil
 	})
-	if m.stop(); err != nil {
+	stopMeter()
+	if err != nil {
 		return nil, err
 	}
-	now, err := Find(ctx, conn, d.Audience)
+	now, err := FindAudience(ctx, conn, d.Audience)
 	if err != nil {
 		return nil, err
 	}
 	if now.Measurement() != d.Measurement() {
 		return nil, fmt.Errorf("the holdout or goal of %q was edited during the report: retry", d.Audience)
 	}
-	return &Enrollments{Report: c.report(asOf), Merged: c.merged, collected: c}, nil
+	return &Enrollments{Report: c.report(asOf), collector: c}, nil
 }
 
 // collector keeps the latest enrollment of each key. Keys are held as 128-bit hashes.
@@ -131,14 +128,15 @@ type collector struct {
 	unreadable  int
 
 	traced func(membership.UserKey) bool // nil for none
-	merged map[membership.UserKey]membership.UserKey
+	// Merged maps each traced key that has no enrollment to the user into whom it was merged, if any.
+	Merged map[membership.UserKey]membership.UserKey
 }
 
 func newCollector(d *audience.Definition) *collector {
 	c := &collector{
 		definition: d, measurement: rules.MeasurementID(d),
 		seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, index: make(map[[2]uint64]int),
-		merged: make(map[membership.UserKey]membership.UserKey),
+		Merged: make(map[membership.UserKey]membership.UserKey),
 	}
 	if d.Goal != nil {
 		c.within = d.Goal.Within
@@ -170,7 +168,7 @@ func (c *collector) add(key membership.UserKey, state []byte) {
 	}
 	if !enrolled && c.traced != nil && c.traced(key) {
 		if user, _ := session.DecodeMergedInto(state); user != "" { // the state was just read without an error
-			c.merged[key] = user
+			c.Merged[key] = user
 		}
 	}
 	hash := c.hash(key)
@@ -189,8 +187,8 @@ func (c *collector) hash(key membership.UserKey) [2]uint64 {
 	return [2]uint64{maphash.String(c.seeds[0], string(key)), maphash.String(c.seeds[1], string(key))}
 }
 
-// current leaves out the enrollments that were lost.
-func (c *collector) current() iter.Seq[rules.Enrollment] {
+// All returns the enrollments, except those that were lost.
+func (c *collector) All() iter.Seq[rules.Enrollment] {
 	return func(yield func(rules.Enrollment) bool) {
 		for _, e := range c.enrollments {
 			if e.At != membership.Never && !yield(e) {
@@ -201,7 +199,7 @@ func (c *collector) current() iter.Seq[rules.Enrollment] {
 }
 
 func (c *collector) report(asOf time.Time) *Report {
-	r := newReport(c.definition, slices.AppendSeq(make([]rules.Enrollment, 0, len(c.enrollments)), c.current()), asOf)
+	r := newReport(c.definition, slices.AppendSeq(make([]rules.Enrollment, 0, len(c.enrollments)), c.All()), asOf)
 	r.Unreadable = c.unreadable
 	return r
 }
@@ -259,38 +257,31 @@ type Progress struct {
 // progressEvery is the time between two calls of a progress function.
 const progressEvery = 250 * time.Millisecond
 
-// meter reports progress from its own goroutine, so that a slow reader does not stall the scan.
-type meter struct {
-	scanned atomic.Uint64
-	done    chan struct{}
-	running sync.WaitGroup
-}
-
-// startMeter reports at once, and then periodically until it is stopped. Progress may be nil.
-func startMeter(total uint64, progress func(Progress)) *meter {
-	m := &meter{done: make(chan struct{})}
+// startMeter reports at once, and then periodically until it is stopped. It has its own goroutine, so that
+// a slow reader does not stall the scan. Progress may be nil.
+func startMeter(count *atomic.Uint64, total uint64, progress func(Progress)) (stop func()) {
 	if progress == nil {
-		return m
+		return func() {}
 	}
-	m.running.Go(func() {
+	done := make(chan struct{})
+	var running sync.WaitGroup
+	running.Go(func() {
 		ticker := time.NewTicker(progressEvery)
 		defer ticker.Stop()
 		for {
-			scanned := m.scanned.Load()
+			scanned := count.Load()
 			progress(Progress{scanned, max(scanned, total)})
 			select {
 			case <-ticker.C:
-			case <-m.done:
+			case <-done:
 				return
 			}
 		}
 	})
-	return m
-}
-
-func (m *meter) stop() {
-	close(m.done)
-	m.running.Wait()
+	return func() {
+		close(done)
+		running.Wait()
+	}
 }
 
 // endedKind is the kind of the records AUDIENCE_REVISION, each the last report of a measurement.

@@ -139,7 +139,7 @@ func TestReadOddSnapshots(t *testing.T) {
 	if err != nil || r.Unreadable != 1 || r.Treated.Enrolled+r.HeldOut.Enrolled != 1 || r.Treated.Converted+r.HeldOut.Converted != 1 || last.Total < 3 {
 		t.Errorf("%+v, %+v, %v", r, last, err)
 	}
-	if _, err := Scan(t.Context(), s.conn, parse(t, strings.Replace(stored, "7d", "8d", 1))[0], nil); err == nil {
+	if _, err := Collect(t.Context(), s.conn, parse(t, strings.Replace(stored, "7d", "8d", 1))[0], nil, nil); err == nil {
 		t.Error("a measurement that has ended got a report")
 	}
 	canceled, cancel := context.WithCancel(t.Context())

@@ -6,6 +6,7 @@
 package measure
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/usher-audiences/usher/rules"
@@ -43,7 +44,7 @@ type Report struct {
 	Started        *time.Time             `json:"started,omitempty" doc:"The first enrollment."`
 	Treated        Arm                    `json:"treated"`
 	HeldOut        Arm                    `json:"heldOut"`
-	Reached        int                    `json:"reached" doc:"Treated users who entered in a way that a trigger sends, before their goal window closed. It does not show delivery."`
+	Reached        int                    `json:"reached" doc:"Treated users who entered in a way that a trigger sends, before their goal window closed. For what was sent, see delivery."`
 	Unreached      int                    `json:"unreached" doc:"Treated users who were members already, or entered by an edit or an import. Those enrolled before this was recorded are in neither count."`
 	Mixed          int                    `json:"mixed" doc:"Enrolled users whose merged ids were in both groups. Each counts in the group of its first enrollment."`
 	Unreadable     int                    `json:"unreadable" doc:"Damaged snapshots, whose users are left out."`
@@ -51,7 +52,30 @@ type Report struct {
 	RateDifference    *Interval `json:"rateDifference,omitempty" doc:"Treated minus held out, with the 95% Newcombe interval."`
 	RevenueDifference *Interval `json:"revenueDifference,omitempty" doc:"Revenue per user, treated minus held out, with the 95% normal interval. Absent until each group has 10 conversions."`
 	Verdict           Verdict   `json:"verdict" enum:"too_early,higher,lower,inconclusive,no_holdout,no_goal"`
-	Summary           string    `json:"summary" doc:"The result in one sentence, and a second if unreached users dilute it."`
+	Summary           string    `json:"summary" doc:"The result in one sentence, and a second if it is diluted."`
+	Diluted           bool      `json:"diluted,omitempty" doc:"The comparison includes treated users who got nothing: delivery.missed or, without delivery, unreached."`
+	Delivery          *Delivery `json:"delivery,omitempty" doc:"Absent without a stored destination, or with more entries than a funnel reads."`
+}
+
+// Delivery divides the treated users by what receivers accepted. For the rest, it is pending or no longer recorded.
+type Delivery struct {
+	Mode      string `json:"mode" enum:"trigger,mirror" doc:"The destinations that count: the triggers or, without any, the mirrors."`
+	Delivered int    `json:"delivered" doc:"Treated users with a delivery before their goal window closed."`
+	Missed    int    `json:"missed" doc:"Treated users whose entries preceded the destination, were skipped, failed or were not delivered in time."`
+}
+
+// SetDelivery records what was delivered, or nil if that is unknown, and writes the summary accordingly.
+func (r *Report) SetDelivery(d *Delivery) {
+	missed, why := r.Unreached, "were members already or entered by an edit or an import, which a trigger skips"
+	if d != nil {
+		missed, why = d.Missed, "got nothing from a "+d.Mode+" in time"
+	}
+	r.Delivery = d
+	r.Diluted = missed > 0 && r.HoldoutPercent > 0
+	r.Summary = r.sentence()
+	if r.Diluted {
+		r.Summary += fmt.Sprintf(" The result is diluted, and understates the effect of a delivery: %d of the %d treated users %s.", missed, r.Treated.Enrolled, why)
+	}
 }
 
 // Goal describes an audience's goal.
@@ -128,7 +152,7 @@ func newReport(d *audience.Definition, enrollments []rules.Enrollment, asOf time
 		r.Started = new(time.UnixMilli(first).UTC())
 	}
 	r.compare(&treated, &heldOut)
-	r.Summary = r.sentence() + r.caveat()
+	r.SetDelivery(nil)
 	return r
 }
 

@@ -114,8 +114,8 @@ func TestReportsSayWhoWasReached(t *testing.T) {
 		line, summary string
 	}{
 		{[]rules.Enrollment{{Reached: true}, {Reached: true}}, ": 2 of 2\n", ""},
-		{[]rules.Enrollment{{Reached: true}, {Unreached: true}, {Unreached: true}}, ": 1 of 3\n", "nothing to 2 of the 3 treated"},
-		{[]rules.Enrollment{{Reached: true}, {}}, ": 1 of 2 (not recorded for 1)\n", ""},
+		{[]rules.Enrollment{{Reached: true}, {Unreached: true}, {Unreached: true}}, ": 1 of 3\n", "2 of the 3 treated"},
+		{[]rules.Enrollment{{Reached: true}, {}}, ": 1 of 2 (pending or not recorded for 1)\n", ""},
 	} {
 		r := newReport(d, append(c.treated, rules.Enrollment{HeldOut: true}), time.UnixMilli(2000))
 		var text strings.Builder

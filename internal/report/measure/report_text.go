@@ -45,13 +45,17 @@ func (r *Report) sentence() string {
 		direction, percent(h.Rate), percent(t.Rate), percent(near), percent(far))
 }
 
-// caveat warns that a trigger's effect is diluted by treated users whom it skipped.
-func (r *Report) caveat() string {
-	if r.Unreached == 0 || r.HoldoutPercent == 0 {
-		return ""
+// reach says how many treated users the campaign reached, as far as that is known.
+func (r *Report) reach() string {
+	how, reached, missed := "with an entry that a trigger would send (deliveries are unknown)", r.Reached, r.Unreached
+	if d := r.Delivery; d != nil {
+		how, reached, missed = "reached by a "+d.Mode+"'s delivery", d.Delivered, d.Missed
 	}
-	return fmt.Sprintf(" A trigger sent nothing to %d of the %d treated users, who were members already or entered by an edit or an import, so this understates its effect.",
-		r.Unreached, r.Treated.Enrolled)
+	line := fmt.Sprintf("treated users %s: %d of %d", how, reached, r.Treated.Enrolled)
+	if rest := r.Treated.Enrolled - reached - missed; rest > 0 {
+		line += fmt.Sprintf(" (pending or not recorded for %d)", rest)
+	}
+	return line
 }
 
 // lacks says why a report is too early.
@@ -127,12 +131,8 @@ func (r *Report) WriteText(to io.Writer) error {
 	if d := r.RevenueDifference; d != nil {
 		fmt.Fprintf(&b, "revenue per user: %s (95%% interval %s to %s)\n", signedAmount(d.Estimate), signedAmount(d.Low), signedAmount(d.High))
 	}
-	if known := r.Reached + r.Unreached; r.Treated.Enrolled > 0 {
-		fmt.Fprintf(&b, "treated users reached, by an entry that a trigger sends: %d of %d", r.Reached, r.Treated.Enrolled)
-		if known < r.Treated.Enrolled {
-			fmt.Fprintf(&b, " (not recorded for %d)", r.Treated.Enrolled-known)
-		}
-		b.WriteString("\n")
+	if r.Treated.Enrolled > 0 {
+		fmt.Fprintln(&b, r.reach())
 	}
 	if r.Mixed > 0 {
 		fmt.Fprintf(&b, "users with ids in both groups, counted in their first: %d\n", r.Mixed)

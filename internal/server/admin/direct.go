@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/internal/bulk/export"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/report/backtest"
+	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -130,5 +131,5 @@ func (d *Direct) Status(ctx context.Context) (*node.ClusterStatus, error) {
 
 // Lift implements [Installation].
 func (d *Direct) Lift(ctx context.Context, key membership.AudienceKey, progress func(measure.Progress)) (*measure.Report, error) {
-	return measure.Read(ctx, d.conn, key, progress)
+	return funnel.Lift(ctx, d.conn, key, progress)
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -47,7 +46,7 @@ func addLift(a *api.API, n *node.Node) {
 	route := api.Route{
 		ID: "get-lift", Method: http.MethodGet, Path: "/v1/audiences/{audience}/lift", Scope: auth.Read, Errors: []int{http.StatusNotFound, http.StatusConflict},
 		Summary:     "Compare an audience's treated and held-out users",
-		Description: "Reads every user's saved state. An audience without a holdout and a goal gives the code `" + codeNotMeasured + "`.",
+		Description: "Reads every user's saved state and the audience's stored transitions. An audience without a holdout and a goal gives the code `" + codeNotMeasured + "`.",
 		Responses: map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{
 			"application/json": {Schema: schemas.Schema(reflect.TypeFor[measure.Report](), true, "")},
 			jsonLinesType:      {Schema: schemas.Schema(reflect.TypeFor[liftLine](), true, "")},
@@ -56,8 +55,7 @@ func addLift(a *api.API, n *node.Node) {
 	running := make(chan struct{}, liftsMax)
 	addFunnel(a, n, running)
 	api.Register(a, route, func(ctx context.Context, in *liftInput) (*huma.StreamResponse, error) {
-		d, err := measure.Find(ctx, n.Conn(), in.Audience)
-		if err != nil {
+		if _, err := measure.Find(ctx, n.Conn(), in.Audience); err != nil {
 			return nil, liftError(err)
 		}
 		return &huma.StreamResponse{Body: func(ctx huma.Context) {
@@ -65,7 +63,7 @@ func addLift(a *api.API, n *node.Node) {
 			select {
 			case running <- struct{}{}:
 				defer func() { <-running }()
-				writeLift(request.Context(), w, n.Conn(), d, in.Progress)
+				writeLift(request.Context(), w, n.Conn(), in.Audience, in.Progress)
 			default:
 				api.WriteError(w, tooManyReports())
 			}
@@ -86,7 +84,7 @@ func addFunnel(a *api.API, n *node.Node, running chan struct{}) {
 	route := api.Route{
 		ID: "get-funnel", Method: http.MethodGet, Path: "/v1/audiences/{audience}/funnel", Scope: auth.Read, Errors: []int{http.StatusNotFound, http.StatusConflict},
 		Summary: "Account for every user who entered an audience",
-		Description: "Reads the audience's stored transitions and, with a holdout or a goal, every user's saved state. " +
+		Description: "Reads the audience's stored transitions and, with a holdout, a goal or anonymous users who have exited, every user's saved state. " +
 			"An audience with too many entries gives the code `" + codeTooLarge + "`.",
 	}
 	api.Register(a, route, func(ctx context.Context, in *funnelInput) (*struct{ Body *funnel.Report }, error) {
@@ -118,12 +116,12 @@ func liftError(err error) *api.Error {
 }
 
 // writeLift scans and responds. A failed write means that the client is gone, which cancels ctx.
-func writeLift(ctx context.Context, w http.ResponseWriter, conn *bus.Conn, d *audience.Definition, withProgress bool) {
+func writeLift(ctx context.Context, w http.ResponseWriter, conn *bus.Conn, key membership.AudienceKey, withProgress bool) {
 	out := &stallWriter{w, http.NewResponseController(w)}
 	defer func() { _ = out.control.SetWriteDeadline(time.Time{}) }() // the connection may serve other requests
 	encoder := json.NewEncoder(out)
 	if !withProgress {
-		report, err := measure.Scan(ctx, conn, d, nil)
+		report, err := funnel.Lift(ctx, conn, key, nil)
 		if err != nil {
 			api.WriteError(w, liftError(err))
 			return
@@ -134,7 +132,7 @@ func writeLift(ctx context.Context, w http.ResponseWriter, conn *bus.Conn, d *au
 	}
 	w.Header().Set("Content-Type", jsonLinesType)
 	w.Header().Set("X-Accel-Buffering", "no") // or nginx holds the progress back
-	report, err := measure.Scan(ctx, conn, d, func(p measure.Progress) {
+	report, err := funnel.Lift(ctx, conn, key, func(p measure.Progress) {
 		_ = encoder.Encode(liftLine{Progress: &p})
 		_ = out.control.Flush()
 	})

@@ -90,6 +90,9 @@ test("among 100,000 synced customers, a campaign's funnel adds up to the vendor'
   await field(page, 'Send to').selectOption('klaviyo')
   await field(page, 'URL').fill(`http://${vendor.host}`)
   await operate.storeSecret(page, vendorKey)
+  await button(page, 'Create destination').click() // refused until a mode is chosen
+  await expect(field(page, 'Mode')).toBeFocused()
+  await expect(field(page, 'Mode')).toHaveValue('')
   await field(page, 'Mode').selectOption('trigger')
   await page.getByLabel('Skip anonymous users').check()
   await button(page, 'Add field').click()
@@ -151,5 +154,12 @@ test("among 100,000 synced customers, a campaign's funnel adds up to the vendor'
   })
   await inspect('campaign')
   await reportInteractions()
+
+  const enrolled = treated.size - earlier.length
+  await link(page, 'Lift report').click()
+  await expect(page.getByRole('region', { name: 'Arms' })).toContainText(`${stages.Delivered} of ${enrolled} treated`)
+  await expect(page.getByRole('region', { name: 'Result' })).toContainText(
+    new RegExp(`diluted.* ${enrolled - stages.Delivered} of the ${enrolled} treated`),
+  )
   expect(errors).toEqual([])
 })

@@ -127,6 +127,7 @@ test('a destination is mapped, tested, paused and redriven, and a user shows its
   node.apply(`${kept[0]}\ndestination: crm\nurl: http://${host}/\n${kept[1]}\nmap: {"a.b": ${kept[2]}}\n`)
   await steps.openDestination(page, 'crm')
   await link(page, 'Edit').click()
+  await expect(field(page, 'Mode')).toHaveValue('mirror')
   await button(page, 'Add field').click()
   await field(page, 'Field 2 name').fill('user')
   await button(page, 'Save').click()

@@ -186,7 +186,7 @@ export interface paths {
         };
         /**
          * Account for every user who entered an audience
-         * @description Reads the audience's stored transitions and, with a holdout or a goal, every user's saved state. An audience with too many entries gives the code `too_many_entries`.
+         * @description Reads the audience's stored transitions and, with a holdout, a goal or anonymous users who have exited, every user's saved state. An audience with too many entries gives the code `too_many_entries`.
          */
         get: operations["get-funnel"];
         put?: never;
@@ -206,7 +206,7 @@ export interface paths {
         };
         /**
          * Compare an audience's treated and held-out users
-         * @description Reads every user's saved state. An audience without a holdout and a goal gives the code `not_measured`.
+         * @description Reads every user's saved state and the audience's stored transitions. An audience without a holdout and a goal gives the code `not_measured`.
          */
         get: operations["get-lift"];
         put?: never;
@@ -2502,7 +2502,12 @@ export interface components {
             heldOut: number;
             /** @description Absent without a holdout and a goal. */
             lift?: components["schemas"]["MeasureReport"];
-            /** @description Each user at the destination where they came furthest. */
+            /**
+             * @description Trigger if the audience has one, because a mirror beside it sends no message. Absent without a destination.
+             * @enum {string}
+             */
+            mode?: "trigger" | "mirror";
+            /** @description Each user at the destination of that mode where they came furthest. */
             overall: components["schemas"]["FunnelStages"];
             /** @description The entity whose keys are counted in place of users. */
             scope?: string;
@@ -2977,6 +2982,23 @@ export interface components {
             /** Format: double */
             revenuePerPerson: number;
         };
+        MeasureDelivery: {
+            /**
+             * Format: int64
+             * @description Treated users with a delivery before their goal window closed.
+             */
+            delivered: number;
+            /**
+             * Format: int64
+             * @description Treated users whose entries preceded the destination, were skipped, failed or were not delivered in time.
+             */
+            missed: number;
+            /**
+             * @description The destinations that count: the triggers or, without any, the mirrors.
+             * @enum {string}
+             */
+            mode: "trigger" | "mirror";
+        };
         MeasureGoal: {
             /** @description The goal's events, in words. */
             event: string;
@@ -3009,6 +3031,10 @@ export interface components {
              */
             asOf: string;
             audience: string;
+            /** @description Absent without a stored destination, or with more entries than a funnel reads. */
+            delivery?: components["schemas"]["MeasureDelivery"];
+            /** @description The comparison includes treated users who got nothing: delivery.missed or, without delivery, unreached. */
+            diluted?: boolean;
             goal?: components["schemas"]["MeasureGoal"];
             heldOut: components["schemas"]["MeasureArm"];
             /**
@@ -3025,7 +3051,7 @@ export interface components {
             rateDifference?: components["schemas"]["MeasureInterval"];
             /**
              * Format: int64
-             * @description Treated users who entered in a way that a trigger sends, before their goal window closed. It does not show delivery.
+             * @description Treated users who entered in a way that a trigger sends, before their goal window closed. For what was sent, see delivery.
              */
             reached: number;
             /** @description Revenue per user, treated minus held out, with the 95% normal interval. Absent until each group has 10 conversions. */
@@ -3037,7 +3063,7 @@ export interface components {
              * @description The first enrollment.
              */
             started?: string;
-            /** @description The result in one sentence, and a second if unreached users dilute it. */
+            /** @description The result in one sentence, and a second if it is diluted. */
             summary: string;
             treated: components["schemas"]["MeasureArm"];
             /**

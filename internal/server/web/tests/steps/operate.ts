@@ -53,7 +53,7 @@ export async function draftDestination(page: Page, d: Destination) {
   await field(page, 'URL').fill(d.url)
   if (d.secret) await storeSecret(page, d.secret)
   await field(page, 'Audience').fill(d.audience)
-  if (d.trigger) await field(page, 'Mode').selectOption('trigger')
+  await field(page, 'Mode').selectOption(d.trigger ? 'trigger' : 'mirror')
   for (const [i, [name, label]] of Object.entries(d.fields ?? {}).entries()) {
     await button(page, 'Add field').click()
     await field(page, `Field ${i + 1} name`).fill(name)

@@ -69,7 +69,7 @@
     <div class="actions">
       {#if report && report.destinations.length > 1}
         <select aria-label="Destination" bind:value={destination}>
-          <option value="">Any destination</option>
+          <option value="">Any {report.mode}</option>
           {#each report.destinations as d (d.destination)}<option>{d.destination}</option>{/each}
         </select>
       {/if}

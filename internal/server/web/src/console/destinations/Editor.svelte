@@ -24,7 +24,9 @@
   let { stored }: { stored?: Resource } = $props()
 
   const original = untrack(() => stored?.text ?? '')
-  const before = formOf(original ? readFields(original) : { audience: route.query.get('audience') })
+  const before = original
+    ? formOf(readFields(original))
+    : { ...formOf({ audience: route.query.get('audience') }), mode: '' }
   let form = $state(structuredClone(before))
   let member = $state('')
   let protects = $state(!original)
@@ -191,10 +193,9 @@
         />
         <SelectField
           label="Mode"
-          hint={form.mode === 'trigger'
-            ? 'For messages. Skipped if the user leaves before it is sent.'
-            : 'Keeps a copy of the membership in the other tool.'}
+          hint="A trigger sends a message, unless the user has left by then. A mirror keeps a copy of the membership."
           bind:value={form.mode}
+          required
           options={[
             ['mirror', 'Mirror: entries and exits'],
             ['trigger', 'Trigger: new entries only'],
@@ -223,7 +224,7 @@
           </datalist>
         {/if}
       </div>
-      <Warnings {warnings} control="mode" />
+      {#if form.mode}<Warnings {warnings} control="mode" />{/if}
       <datalist id="audience-keys">
         {#each (live.rows ?? []).slice(0, 200) as row (row.key)}<option value={row.key}>{row.name}</option>{/each}
       </datalist>

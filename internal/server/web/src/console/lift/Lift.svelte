@@ -9,7 +9,7 @@
 
   const key = route.of
   // A report scans every user, so it refreshes itself only while it is quick and too early to tell.
-  const quickMax = 1000
+  const quickMax = 2000
   const refreshAfter = 5000
   const closed = new AbortController()
 
@@ -143,8 +143,10 @@
         </tbody>
       </table>
       <p class="notes quiet">
-        {#if report.reached + report.unreached}Reached, by an entry that a trigger sends: {number(report.reached)} of
-          {count(report.reached + report.unreached, 'treated user')}.{/if}
+        {#if report.delivery}
+          Reached by a {report.delivery.mode}'s delivery: {number(report.delivery.delivered)} of
+          {count(report.treated.enrolled, 'treated user')}.
+        {:else}Deliveries are unknown.{/if}
         {#if report.goal}Conversions and revenue count only users whose goal window has closed.{/if}
         {#if report.mixed}{count(report.mixed, 'user')} had been in both arms before signing in; the earlier enrollment counts.{/if}
         {#if report.unreadable}The state of {count(report.unreadable, 'user')} could not be read and is left out.{/if}

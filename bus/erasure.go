@@ -104,7 +104,7 @@ func (b *Bus) eraseWaiting(p int, x *eraser) {
 	b.retryInBackground("erase a key", func(ctx context.Context) error { return b.eraseState(ctx, p, batch) }, func() {
 		b.transitionCache.invalidate()
 		for _, e := range batch {
-			b.local.erased(p, e.Key)
+			b.local.purged(p, e.Key)
 			e.done(partition.Erased{Key: e.Key, Found: e.found})
 		}
 		b.eraseWaiting(p, x)
@@ -156,6 +156,9 @@ func (b *Bus) eraseState(ctx context.Context, p int, batch []*pendingErasure) er
 func (b *Bus) eraseLog(ctx context.Context, p int, batch []*pendingErasure) error {
 	b.searches.Add(1)
 	defer b.searches.Add(-1)
+	if err := b.local.erase(ctx, p, batch); err != nil {
+		return fmt.Errorf("erase from the local copy: %w", err)
+	}
 	byKey, latest := make(erasureBatch, len(batch)), uint64(0)
 	for _, e := range batch {
 		byKey[e.Key], latest = append(byKey[e.Key], e), max(latest, e.Before.Seq)

@@ -40,6 +40,8 @@ const (
 	// compactRest is the pause after a compaction, as a multiple of its duration, so that many erasures do
 	// not keep the servers busy.
 	compactRest = 20
+	// searchWaitMax bounds the wait for erasures in progress, which one compaction can then cover too.
+	searchWaitMax = 10 * time.Minute
 	// checkpointWaitMax bounds the wait for checkpoints to drop finished erasures.
 	checkpointWaitMax = 10 * time.Second
 )
@@ -75,6 +77,11 @@ func (b *Bus) runCompactions(ctx context.Context, responsible func() bool) {
 			finished = finishedErasures{}
 		} else if err := b.finishErasuresIfDue(ctx, &finished); err != nil && ctx.Err() == nil && b.ctx.Err() == nil {
 			b.logRetry(1, err, "finish erasures")
+		}
+		for waited := time.Duration(0); b.searches.Load() > 0 && waited < searchWaitMax; waited += compactEvery {
+			if retry.Sleep(ctx, compactEvery) != nil {
+				return
+			}
 		}
 		begun := time.Now()
 		if responsible() {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,8 +27,8 @@ import (
 // snapshots on its own disk (rule 26). This file has the directory and its upkeep, local_access.go the
 // reads and writes of a partition's owner, and local_follow.go how a copy catches up with its stream.
 //
-// A copy is never repaired. Whenever it may be wrong or hold an erased user, its file is deleted and filled
-// again, and NATS answers meanwhile.
+// A copy is never repaired. Whenever it may be wrong, its file is deleted and filled again, and NATS answers
+// meanwhile. That is too slow for every erasure, so an open file is rewritten without the erased users instead.
 
 // LocalCopyDir is the default directory of the local copy, below an embedded server's data directory.
 const LocalCopyDir = "local-copy"
@@ -68,17 +69,18 @@ type localCopy struct {
 type localPartition struct {
 	p       int
 	shard   *localShard
-	listing sync.Mutex // held while the revision of the erasure list is read and noted
+	listing sync.Mutex // held while the erasure list is applied, and during a compaction
 
 	path     string // of the file; empty if there is none
-	erasures uint64 // the revision of the erasure list when the file was created
+	erasures uint64 // the revision of the erasure list that the file obeys
 	wantedAt time.Time
 
 	file *recordfile.File       // nil unless it is open
 	list *partition.ErasureList // at least as new as erasures; set with file
 
 	scans   int                         // counts the owner's scans
-	current bool                        // the file has caught up since the last scan began, and may serve reads
+	current bool                        // the file has caught up since the last scan began
+	serving bool                        // it has since the owner's first scan began, so it may serve reads
 	bypass  map[membership.UserKey]bool // keys whose record in the stream may differ from the file's
 }
 
@@ -192,7 +194,7 @@ func (c *localCopy) keepErased() {
 	}
 }
 
-// discardErased deletes each file whose partition's erasure list has changed since the file was created.
+// discardErased removes newly erased users from all files.
 func (c *localCopy) discardErased(ctx context.Context) error {
 	state, err := c.bus.streamState(ctx, erasuresStream())
 	if err != nil || state.Last == c.checked {
@@ -213,7 +215,7 @@ func (c *localCopy) discardErased(ctx context.Context) error {
 	return nil
 }
 
-// checkErasures notes the revision of the partition's erasure list, and deletes a file of another.
+// checkErasures notes the revision of the partition's erasure list. A file of another is scrubbed or deleted.
 func (pc *localPartition) checkErasures(ctx context.Context) error {
 	pc.listing.Lock()
 	defer pc.listing.Unlock()
@@ -225,11 +227,11 @@ func (pc *localPartition) checkErasures(ctx context.Context) error {
 	if last != nil {
 		revision = last.Seq
 	}
-	pc.shard.mu.Lock()
-	defer pc.shard.mu.Unlock()
-	if revision == pc.erasures {
+	if revision == pc.erasures || pc.scrub(ctx, revision) {
 		return nil
 	}
+	pc.shard.mu.Lock()
+	defer pc.shard.mu.Unlock()
 	if err := pc.remove(); err != nil {
 		return err
 	}
@@ -237,15 +239,56 @@ func (pc *localPartition) checkErasures(ctx context.Context) error {
 	return nil
 }
 
+// scrub makes the open file obey a later revision of the erasure list, and reports whether that succeeded. The file
+// serves reads meanwhile.
+func (pc *localPartition) scrub(ctx context.Context, revision uint64) bool {
+	s := pc.shard
+	s.mu.Lock()
+	file := pc.file
+	s.mu.Unlock()
+	if file == nil || revision < pc.erasures {
+		return false
+	}
+	list, err := s.bus.ErasureList(ctx, pc.p)
+	if err != nil {
+		return false
+	}
+	s.mu.Lock()
+	pc.list = list
+	s.mu.Unlock()
+
+	var withheld []string
+	s.bus.overwriting.Lock()
+	file.Rewrite(func(next *recordfile.File, r recordfile.Record) {
+		if withholds(list, r) {
+			withheld = append(withheld, r.Key)
+			r = recordfile.Record{Kind: recordfile.Withheld, Seq: r.Seq}
+		}
+		next.Put(r)
+	})
+	s.bus.overwriting.Unlock()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	path := filepath.Join(s.Dir, fmt.Sprintf(copyName, pc.p, revision))
+	if slices.ContainsFunc(withheld, file.Has) || file.Rename(path) != nil { // a concurrent put may have kept a key
+		return false
+	}
+	pc.path, pc.erasures = path, revision
+	s.end = 0 // makes a round due, which commits the new file
+	return true
+}
+
 // withholds reports whether a snapshot must stay off the disk: its key was erased, and it is not from after
 // the user's return.
-func (pc *localPartition) withholds(key membership.UserKey, data []byte) bool {
-	t, erased := pc.list.Find(key, math.MaxUint64)
+func withholds(list *partition.ErasureList, r recordfile.Record) bool {
+	key := membership.UserKey(r.Key)
+	t, erased := list.Find(key, math.MaxUint64)
 	if !erased {
 		return false
 	}
-	h, err := partition.DecodeSnapshotHead(data)
-	_, covered := pc.list.Covers(key, data)
+	h, err := partition.DecodeSnapshotHead(r.Data)
+	_, covered := list.Covers(key, r.Data)
 	return err != nil || covered || !t.Open || h.Applied.Seq < t.Seq
 }
 
@@ -254,7 +297,8 @@ func (pc *localPartition) closeFile() {
 	if pc.file != nil {
 		pc.file.Close()
 	}
-	pc.file, pc.list, pc.current = nil, nil, false
+	pc.file, pc.list = nil, nil
+	pc.current, pc.serving = false, false
 }
 
 func (pc *localPartition) remove() error {
@@ -311,13 +355,13 @@ func (b *Bus) FillLocalCopy(ctx context.Context) {
 const followRest = 2
 
 // keepFollowing lets the shards catch up, one at a time, until the bus stops. A takeover then has little left
-// to read. It rests during erasures, each of which discards a file.
+// to read.
 func (c *localCopy) keepFollowing() {
 	for ctx := inBackground(c.bus.ctx); retry.Sleep(ctx, copyCheckEvery) == nil; {
 		c.noteWanted()
 		for _, s := range c.shards {
 			begun := time.Now()
-			if c.bus.searches.Load() > 0 || !s.due(ctx) {
+			if !s.due(ctx) {
 				continue
 			}
 			if err := s.catchUp(ctx, nil); err != nil && ctx.Err() == nil {

@@ -22,7 +22,7 @@ func (c *localCopy) fileFor(p int, key membership.UserKey) *recordfile.File {
 	pc := c.partitions[p]
 	pc.shard.mu.Lock()
 	defer pc.shard.mu.Unlock()
-	if !pc.current || pc.bypass[key] || !pc.file.Has(string(key)) {
+	if !pc.serving || pc.bypass[key] || !pc.file.Has(string(key)) {
 		return nil
 	}
 	return pc.file
@@ -31,7 +31,7 @@ func (c *localCopy) fileFor(p int, key membership.UserKey) *recordfile.File {
 // put stores a record in the open file, and returns the key's sequence there. Of a withheld snapshot it
 // stores only the sequence, unless that would leave an older version current.
 func (pc *localPartition) put(r recordfile.Record) uint64 {
-	if pc.withholds(membership.UserKey(r.Key), r.Data) && !pc.file.Has(r.Key) {
+	if withholds(pc.list, r) && !pc.file.Has(r.Key) {
 		r = recordfile.Record{Kind: recordfile.Withheld, Seq: r.Seq}
 	}
 	return pc.file.Put(r)
@@ -94,22 +94,39 @@ func (c *localCopy) saving(p int, key membership.UserKey, data []byte, done func
 	}
 }
 
-// erased removes a key whose snapshot has been purged. Usually its tombstone has already done that.
-func (c *localCopy) erased(p int, key membership.UserKey) {
+// purged stops the reads of a key whose snapshot has been purged.
+func (c *localCopy) purged(p int, key membership.UserKey) {
 	if c == nil {
 		return
 	}
 	pc := c.partitions[p]
 	pc.shard.mu.Lock()
 	defer pc.shard.mu.Unlock()
-	delete(pc.bypass, key)
-	if _, listed := pc.list.Find(key, math.MaxUint64); !listed || pc.file.Has(string(key)) {
-		pc.discard()
-	}
+	pc.bypass[key] = true
 }
 
-// beginScan stops the reads of a partition's copy until it has caught up: the scan may be a new owner's.
-func (c *localCopy) beginScan(p int) {
+// erase removes purged keys from the disk. Usually their tombstones have already done that.
+func (c *localCopy) erase(ctx context.Context, p int, batch []*pendingErasure) error {
+	if c == nil {
+		return nil
+	}
+	pc := c.partitions[p]
+	if err := pc.checkErasures(ctx); err != nil {
+		return err
+	}
+	pc.shard.mu.Lock()
+	defer pc.shard.mu.Unlock()
+	for _, e := range batch {
+		if _, listed := pc.list.Find(e.Key, math.MaxUint64); !listed || pc.file == nil || pc.file.Has(string(e.Key)) {
+			pc.discard()
+		}
+		delete(pc.bypass, e.Key)
+	}
+	return nil
+}
+
+// beginScan makes a partition's copy catch up. A new owner does not read it until then.
+func (c *localCopy) beginScan(p int, newOwner bool) {
 	if c == nil {
 		return
 	}
@@ -117,6 +134,7 @@ func (c *localCopy) beginScan(p int) {
 	pc.shard.mu.Lock()
 	defer pc.shard.mu.Unlock()
 	pc.scans, pc.current, pc.wantedAt = pc.scans+1, false, time.Now()
+	pc.serving = pc.serving && !newOwner
 }
 
 // caughtUp returns a partition's file once it has every save that was acknowledged before beginScan. It

@@ -261,7 +261,7 @@ func (s *localShard) runRound(ctx context.Context) error {
 	s.end, s.endedAt = end, time.Now()
 	for _, f := range all {
 		if f.checkFile(); complete && f.file == f.opened && f.scans == f.scan {
-			f.current = true
+			f.current, f.serving = true, true
 		}
 	}
 	return nil
@@ -272,11 +272,13 @@ func (s *localShard) runRound(ctx context.Context) error {
 func (s *localShard) commit(ctx context.Context, all []follower, cursor uint64, replaced []string) (uint64, error) {
 	token := rand.Text()
 	for _, f := range all {
+		f.listing.Lock()
 		if f.expiry.seq > 0 {
 			f.opened.Delete(f.expiry.covers)
 		}
 		f.opened.Compact()
 		f.opened.Commit(recordfile.Commit{Seq: cursor, Token: token})
+		f.listing.Unlock()
 	}
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

@@ -246,6 +246,13 @@ func TestErasureReachesEveryCopy(t *testing.T) {
 	if <-done; owner.holds(key) || readSnapshot(owner.Bus, key).Data != nil {
 		t.Error("the owner still has the erased user")
 	}
+	stream, err := s.js.Stream(t.Context(), subject.SnapshotLayout(1).Stream(0))
+	owner.must(err)
+	owner.must(stream.Purge(t.Context(), jetstream.WithPurgeSubject(subject.SnapshotLayout(1).Prefix(0)+"Ym9i")))
+	if readSnapshot(owner.Bus, "bob").Data == nil {
+		t.Error("after the erasure another user was read from NATS, want the local copy")
+	}
+	saveSnapshot(t, s.bus, "bob", 2, []byte("his address"))
 	for poll, end := time.Tick(10*time.Millisecond), time.Now().Add(time.Minute); standby.holds(key); <-poll {
 		if time.Now().After(end) {
 			t.Fatal("the standby keeps the erased user")

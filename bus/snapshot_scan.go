@@ -40,7 +40,7 @@ const (
 // At most GOMAXPROCS scans run at once. More would be no faster, and would delay the reading of the logs,
 // which users wait for.
 func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
-	b.local.beginScan(p)
+	b.local.beginScan(p, s.Scan <= 1) // an owner numbers its scans from 1
 	b.start(func() {
 		copied := b.local.caughtUp(b.ctx, p)
 		select {

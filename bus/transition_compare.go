@@ -109,7 +109,7 @@ func (b *Bus) compareAll(batch []*comparison) error {
 
 // compareSnapshots reads a partition's snapshots. The main record suffices for a snapshot in parts.
 func (b *Bus) compareSnapshots(c *comparison) error {
-	b.local.beginScan(c.p)
+	b.local.beginScan(c.p, false)
 	if file := b.local.caughtUp(b.ctx, c.p); file != nil {
 		return b.eachCopied(c.p, file, c.compare.Snapshot)
 	}

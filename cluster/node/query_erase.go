@@ -26,7 +26,7 @@ import (
 const (
 	// EraseBatchMax is how many keys [Erase] takes at once.
 	EraseBatchMax = 250
-	// jobsMax bounds a node's running jobs, and so the keys that a checkpoint names.
+	// jobsMax bounds a partition's running jobs, and so the keys that a checkpoint names.
 	jobsMax = 8
 	// jobMax ends a job whose partition never answers.
 	jobMax = 24 * time.Hour
@@ -141,12 +141,13 @@ type erasureJobs struct {
 
 // erasureJob is one batch of keys. Its fields are guarded by erasureJobs.mu.
 type erasureJob struct {
-	before  uint64                      // messages deleted when it began
-	found   map[membership.UserKey]bool // of the keys that are done
-	running chan struct{}               // closed when the current attempt ends; nil between attempts
-	err     error                       // of the last attempt
-	ended   time.Time
-	audited bool // its record is in the audit log
+	partition int
+	before    uint64                      // messages deleted when it began
+	found     map[membership.UserKey]bool // of the keys that are done
+	running   chan struct{}               // closed when the current attempt ends; nil between attempts
+	err       error                       // of the last attempt
+	ended     time.Time
+	audited   bool // its record is in the audit log
 }
 
 // erase starts or resumes a job, and waits briefly for it.
@@ -157,7 +158,7 @@ func (s *services) erase(ctx context.Context, n *actors.Node, r *erasureRequest)
 	}
 	p := s.partition(ownerQuery{key: r.Erase[0]})
 	deleted, _ := m.bus.ErasureProgress(p)
-	job, running := s.resume(n, r, deleted)
+	job, running := s.resume(n, r, p, deleted)
 	select {
 	case <-running:
 	case <-time.After(progressEvery):
@@ -187,21 +188,21 @@ func (j *erasureJob) pending(r *erasureRequest) []membership.UserKey {
 
 // resume begins an attempt at a job's pending keys, unless one is running or too many jobs
 // are. The channel is closed when there is news, and nil if the job has to wait.
-func (s *services) resume(n *actors.Node, r *erasureRequest, deleted uint64) (*erasureJob, <-chan struct{}) {
+func (s *services) resume(n *actors.Node, r *erasureRequest, p int, deleted uint64) (*erasureJob, <-chan struct{}) {
 	jobs := &s.erasures
 	jobs.mu.Lock()
 	defer jobs.mu.Unlock()
 	busy := 0
 	for id, job := range jobs.byID {
-		if job.running != nil {
+		if job.running != nil && job.partition == p {
 			busy++
-		} else if time.Since(job.ended) > jobKept {
+		} else if job.running == nil && time.Since(job.ended) > jobKept {
 			delete(jobs.byID, id)
 		}
 	}
 	job := jobs.byID[r.Job]
 	if job == nil {
-		job = &erasureJob{before: deleted, found: make(map[membership.UserKey]bool), ended: time.Now()}
+		job = &erasureJob{partition: p, before: deleted, found: make(map[membership.UserKey]bool), ended: time.Now()}
 		jobs.byID[r.Job] = job
 	}
 	if job.running != nil || busy >= jobsMax {

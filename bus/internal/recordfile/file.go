@@ -274,7 +274,7 @@ func (f *File) Compact() {
 	due := f.garbage >= max(garbageMin, f.written/2)
 	f.mu.Unlock()
 	if due {
-		f.rewrite(func(Record) bool { return false })
+		f.Rewrite(func(next *File, r Record) { next.Put(r) })
 	}
 }
 
@@ -288,27 +288,31 @@ func (f *File) Delete(unwanted func(Record) bool) {
 		return nil
 	})
 	if errors.Is(err, errFound) { // any other error has failed the file
-		f.rewrite(unwanted)
+		f.Rewrite(func(next *File, r Record) {
+			if !unwanted(r) {
+				next.Put(r)
+			}
+		})
 	}
 }
 
 var errFound = errors.New("found")
 
-func (f *File) rewrite(unwanted func(Record) bool) {
+// Rewrite is a compaction in which keep decides what the new file gets of each current record, and of each that is
+// stored meanwhile. keep must not use f.
+func (f *File) Rewrite(keep func(next *File, r Record)) {
 	next := f.beginCompaction()
 	if next == nil {
 		return
 	}
 	end, err := f.each(func(r Record) error {
-		if !unwanted(r) {
-			next.Put(r)
-		}
+		keep(next, r)
 		return nil
 	})
 	f.mu.Lock()
 	unused := f.file
 	if err == nil && f.flush() {
-		err = f.replaceWith(next, end)
+		err = f.replaceWith(next, end, keep)
 	}
 	if err != nil || f.err != nil {
 		f.fail(err)
@@ -332,14 +336,14 @@ func (f *File) beginCompaction() *File {
 }
 
 // replaceWith copies the records from an offset on to next, and continues with that file.
-func (f *File) replaceWith(next *File, from int64) error {
+func (f *File) replaceWith(next *File, from int64, keep func(*File, Record)) error {
 	for in := newReader(f.file, from, f.written, readAhead); in.at < f.written; {
 		r, err := in.next()
 		if err != nil {
 			return err
 		}
 		if r.Kind != commit {
-			next.Put(r)
+			keep(next, r)
 		}
 	}
 	if !next.flush() {
@@ -350,6 +354,20 @@ func (f *File) replaceWith(next *File, from int64) error {
 		return err
 	}
 	f.file, f.index, f.written, f.garbage = next.file, next.index, next.written, next.garbage
+	return nil
+}
+
+// Rename moves the file. No compaction may be running.
+func (f *File) Rename(path string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.err != nil {
+		return f.err
+	}
+	if err := os.Rename(f.path, path); err != nil {
+		return err
+	}
+	f.path = path
 	return nil
 }
 

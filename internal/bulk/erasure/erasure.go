@@ -17,8 +17,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// partitionsAtOnce is how many partitions erase at the same time.
-const partitionsAtOnce = 4
+// partitionsAtOnce is how many partitions erase at the same time. Each group of them causes a search of the other
+// logs, for its users' entities.
+const partitionsAtOnce = 64
 
 // Request names the users to erase. Its functions may be nil, and are never called concurrently.
 type Request struct {

@@ -72,15 +72,12 @@ func (n *Node) applyDefinitions(ctx context.Context) error {
 	return nil
 }
 
-// applyAtStart applies documents without a confirmation prompt, so it spares uploaded lists and
-// saves the result of each measurement that it ends.
+// applyAtStart applies documents without a confirmation prompt, so it saves the result of each
+// measurement that it ends.
 func (n *Node) applyAtStart(ctx context.Context, documents *control.Documents) (*control.Plan, error) {
 	svc, actor := n.Control(), control.Actor{Name: n.config.Name, Kind: "node", Via: control.ViaServe}
 	for attempt := 1; ; attempt++ {
 		r := &control.Request{Documents: documents, Prune: n.config.Prune, Confirm: n.reviewAtStart}
-		if err := svc.SpareLists(ctx, r); err != nil {
-			return nil, err
-		}
 		plan, err := svc.Apply(ctx, actor, r)
 		if control.CodeOf(err) != control.CodeConflict || attempt == startAttemptsMax {
 			return plan, err

@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/replay"
+	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -29,6 +30,7 @@ import (
 type Preview struct {
 	installation *Installation
 	history      *History
+	drafts       []*audience.Definition
 	next         *rules.RuleSet
 	sessions     rules.OpenSessions
 	named        membership.AudienceKey // the audience for which example users are listed; empty for none
@@ -49,7 +51,7 @@ type Preview struct {
 }
 
 // Preview compiles the rule set that would result from applying drafts. With prune, all other audiences would
-// be deleted. Mistakes in the drafts are returned as [audience.Diagnostics].
+// be deleted, except uploaded lists. Mistakes in the drafts are returned as [audience.Diagnostics].
 func (r *Installation) Preview(ctx context.Context, drafts []*audience.Definition, prune bool) (*Preview, error) {
 	return r.preview(ctx, drafts, prune)
 }
@@ -71,7 +73,10 @@ func (r *Installation) newPreview(ctx context.Context, drafts []*audience.Defini
 	if err != nil {
 		return nil, err
 	}
-	v := &Preview{installation: r, history: h, exactMax: exactCountMax, sessions: r.conn.OpenSessions(ctx), recalled: make(map[uint64][][]dryrun.Message)}
+	if drafts, err = listdef.Resolve(h.current, drafts, prune); err != nil {
+		return nil, err
+	}
+	v := &Preview{installation: r, history: h, drafts: drafts, exactMax: exactCountMax, sessions: r.conn.OpenSessions(ctx), recalled: make(map[uint64][][]dryrun.Message)}
 	v.carrying = carrying(drafts)
 	v.scoped = slices.ContainsFunc(drafts, func(d *audience.Definition) bool { return d.Scope != "" })
 	v.next, err = h.after(ctx, slices.Concat(probes, drafts), prune)

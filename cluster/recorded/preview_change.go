@@ -22,7 +22,7 @@ func (r *Installation) Moves(ctx context.Context, drafts []*audience.Definition,
 	if err != nil {
 		return nil, err
 	}
-	needsMembers := slices.ContainsFunc(drafts, func(d *audience.Definition) bool {
+	needsMembers := slices.ContainsFunc(v.drafts, func(d *audience.Definition) bool {
 		stored := v.history.current[d.Audience]
 		return stored != nil && (len(d.Carry) > 0 || stored.Digest() != d.Digest())
 	})

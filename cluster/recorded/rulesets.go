@@ -8,6 +8,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/replay"
+	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -33,11 +34,14 @@ func (r *Installation) History(ctx context.Context, drafts []*audience.Definitio
 		return nil, err
 	}
 	h := &History{
-		installation: r, drafts: drafts, Newest: manifest.Revision,
+		installation: r, Newest: manifest.Revision,
 		sets: make(map[uint64]*rules.RuleSet), current: make(map[membership.AudienceKey]*audience.Definition, len(defs)),
 	}
 	for _, definition := range defs {
 		h.current[definition.Audience] = definition
+	}
+	if h.drafts, err = listdef.Resolve(h.current, drafts, false); err != nil {
+		return nil, err
 	}
 	twice := make(map[membership.AudienceKey]bool, len(drafts))
 	for _, d := range drafts {

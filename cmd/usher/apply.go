@@ -91,7 +91,7 @@ conditions that no recent event satisfies.`,
 	f.BoolVar(&flags.dryRun, "dry-run", false, "preview the change without applying it")
 	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&flags.count, "count", true, "preview entries and exits first; --count never estimates, and --count=false skips the preview")
-	f.BoolVar(&flags.prune, "prune", false, "delete audiences that the given files do not define")
+	f.BoolVar(&flags.prune, "prune", false, "delete audiences that the given files do not define, except uploaded lists")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per audience")
 	f.DurationVar(&flags.wait.Duration, "wait", time.Hour, "how long to wait until the change is active and its transitions are stored; 0 does not wait")
 	return cmd

@@ -244,8 +244,8 @@ func TestCIGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(blocks) != 4 {
-		t.Fatalf("got %d code blocks, want the tokens, the review, its output and the deploy", len(blocks))
+	if len(blocks) != 5 {
+		t.Fatalf("got %d code blocks, want the tokens, the review, its output, the deploy and a list", len(blocks))
 	}
 	const tests = "tests:\n  - name: an empty cart\n    timeline: [{at: 0s, track: Viewed}]\n    expect: []\n"
 	i := serveForTest(t)
@@ -271,6 +271,7 @@ func TestCIGuide(t *testing.T) {
 	if got := script(1, job(tokens[0]))[2]; got != blocks[2][1] {
 		t.Errorf("got the diff\n%s, want\n%s", got, blocks[2][1])
 	}
+	mustRun(t, "validate", write(t, "list.yaml", blocks[4][1]), "--strict")
 	script(3, job(tokens[1]))
 	if members := runIn(t, job(tokens[1]), "members", "big-cart"); strings.Contains(members, "ann") || !strings.Contains(members, "bob") {
 		t.Errorf("got the members\n%s, want bob", members)

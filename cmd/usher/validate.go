@@ -3,12 +3,14 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/report/backtest"
+	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -202,6 +204,6 @@ func (d *documents) trialOfLive(ctx context.Context, flags *validateFlags) (*bac
 	if err != nil {
 		return nil, err
 	}
-	t := backtest.NewTrial(d.definitions, set, recorded.SessionConfig(&r.Settings))
+	t := backtest.NewTrial(slices.DeleteFunc(slices.Clone(d.definitions), listdef.IsReference), set, recorded.SessionConfig(&r.Settings))
 	return t, t.ReadRecorded(ctx, r, time.Now().Add(-flags.from).UnixMilli())
 }

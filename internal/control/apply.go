@@ -36,8 +36,10 @@ type Request struct {
 	// Documents are added, or replace those of the same name.
 	Documents *Documents
 	// Prune also deletes the definitions that Documents lack, and likewise the resources
-	// of each kind of which Documents have at least one.
+	// of each kind of which Documents have at least one. It leaves uploaded lists.
 	Prune bool
+	// Upload marks the upload of a list. No other request changes a list's condition.
+	Upload bool
 	// ReservePrefixes allows a plan with [Plan.TakenPrefixes], which is otherwise refused with [CodeInUse].
 	ReservePrefixes bool
 	// Delete lists the audiences and resources to delete. If one does not exist, none is deleted.

@@ -288,7 +288,7 @@ func TestReviewFindsHeldOutNonMembersInEitherOrder(t *testing.T) {
 		r := f.request(step.text)
 		plan, err := f.Apply(t.Context(), ann(), r)
 		f.must(err)
-		review, err := f.Review(t.Context(), r.Documents, plan)
+		review, err := f.Review(t.Context(), plan)
 		if f.must(err); len(review.Warnings) != step.want {
 			t.Errorf("%s: got %v, want %d warnings", step.text, review.Warnings, step.want)
 		}

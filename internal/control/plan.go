@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -16,6 +17,8 @@ import (
 
 // Plan describes the changes that a [Request] would make or, after it was stored, has made.
 type Plan struct {
+	// Documents are the request's, after [listdef.Resolve]. They are nil for a deletion.
+	Documents *Documents
 	// Definitions lists as unchanged only those that the request names. Its revision is
 	// the new one once the plan is stored.
 	Definitions bus.Change
@@ -108,7 +111,7 @@ func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
 	if (r.Documents == nil) == (len(r.Delete) == 0) {
 		return nil, Refusef(CodeInvalid, "give either documents to apply or names to delete")
 	}
-	change, err := s.planDefinitions(ctx, r)
+	r, change, err := s.planKeepingLists(ctx, r)
 	if errors.Is(err, bus.ErrUnknownAudience) && len(r.Delete) == 1 {
 		err = cmp.Or(r.checkVersion(r.Delete[0], 0), err) // a conflict, if the caller has seen it
 	}
@@ -118,7 +121,7 @@ func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
 	if err := r.checkExpected(&change); err != nil {
 		return nil, err
 	}
-	plan := &Plan{Definitions: change}
+	plan := &Plan{Documents: r.Documents, Definitions: change}
 	if plan.EndsMeasurements, err = s.endedMeasurements(ctx, r, &change); err != nil {
 		return nil, err
 	}
@@ -133,6 +136,32 @@ func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
 	}
 	plan.Definitions.Unchanged = slices.DeleteFunc(change.Unchanged, func(e bus.ManifestEntry) bool { return !named[e.Key] })
 	return plan, nil
+}
+
+// planKeepingLists plans the definitions so that uploaded lists keep their members. It also returns the request
+// that has this effect.
+func (s *Service) planKeepingLists(ctx context.Context, r *Request) (*Request, bus.Change, error) {
+	if r.Documents == nil || r.Upload {
+		change, err := s.planDefinitions(ctx, r)
+		return r, change, err
+	}
+	resolved := *r
+	resolved.Documents = new(*r.Documents)
+	for range attemptsMax {
+		manifest, stored, err := s.conn.Definitions().Current(ctx)
+		if err != nil {
+			return r, bus.Change{}, err
+		}
+		resolved.Documents.Definitions, err = listdef.Resolve(byKey(stored), r.Documents.Definitions, r.Prune)
+		if err != nil {
+			return r, bus.Change{}, Refusef(CodeInUse, "%w", r.Documents.Locate(err))
+		}
+		change, err := s.planDefinitions(ctx, &resolved)
+		if err != nil || change.Revision == manifest.Revision { // otherwise an upload may have come between
+			return &resolved, change, err
+		}
+	}
+	return r, bus.Change{}, bus.ErrConflict
 }
 
 func (s *Service) planDefinitions(ctx context.Context, r *Request) (bus.Change, error) {

@@ -39,9 +39,10 @@ type Review struct {
 }
 
 // Review compares resources, and references to holdouts and entities, with the definitions that would follow
-// a plan, whichever side the documents change. It leaves out the warnings that [Documents.Warnings] has. The result
+// a plan, whichever side its documents change. It leaves out the warnings that [Documents.Warnings] has. The result
 // is incomplete, not nil, after an error.
-func (s *Service) Review(ctx context.Context, d *Documents, plan *Plan) (*Review, error) {
+func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
+	d := plan.Documents
 	docs, definitions, err := s.readers(ctx, d, plan)
 	review := &Review{Fit: Fit{Warnings: s.recreationWarnings(d, plan)}, Definitions: definitions}
 	if definitions == nil {

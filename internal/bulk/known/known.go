@@ -13,7 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -63,7 +63,7 @@ func Users(ctx context.Context, nc *nats.Conn, keys []membership.UserKey) (Count
 // would make any id known from its second upload on.
 func exists(v *session.View) bool {
 	for name, value := range v.Traits {
-		if value != nil && !control.IsListTag(name, value) {
+		if value != nil && !listdef.IsTag(name, value) {
 			return true
 		}
 	}

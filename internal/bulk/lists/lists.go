@@ -22,6 +22,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -74,7 +75,7 @@ type list struct {
 	definitions []*audience.Definition // all that are stored
 }
 
-func (l *list) trait() string { return control.ListTrait(l.key) }
+func (l *list) trait() string { return listdef.Trait(l.key) }
 
 // keyOf returns the key that a row names. An export of an entity's audience has whole keys.
 func (l *list) keyOf(id string) (usher.UserKey, error) {
@@ -267,7 +268,7 @@ func (u *upload) define(ctx context.Context, tags []string, dryRun bool) (revisi
 		return 0, err
 	}
 	plan, err := u.svc.Apply(ctx, u.actor, &control.Request{
-		Documents: documents, DryRun: dryRun, Versions: map[control.Ref]uint64{control.RefOf(u.key): u.version},
+		Documents: documents, Upload: true, DryRun: dryRun, Versions: map[control.Ref]uint64{control.RefOf(u.key): u.version},
 	})
 	if err != nil || dryRun {
 		return 0, err

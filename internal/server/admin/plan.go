@@ -148,10 +148,10 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 		return plan, ctx.Err()
 	}
 	if len(plan.Stops) == 0 && !plan.Cancels && len(r.Documents.Definitions) > 0 { // a large log takes seconds, and a stop must not wait
-		d.checkLog(ctx, r.Documents, plan)
+		d.checkLog(ctx, planned.Documents, plan)
 	}
-	d.checkFit(ctx, r.Documents, planned, plan)
-	if err := d.compare(ctx, r, plan); err != nil {
+	d.checkFit(ctx, planned, plan)
+	if err := d.compare(ctx, r, planned.Documents.Definitions, plan); err != nil {
 		return nil, err
 	}
 	if r.Prune {
@@ -171,8 +171,8 @@ func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, pla
 	}
 }
 
-func (d *Direct) checkFit(ctx context.Context, documents *control.Documents, planned *control.Plan, plan *Plan) {
-	review, err := d.svc.Review(ctx, documents, planned)
+func (d *Direct) checkFit(ctx context.Context, planned *control.Plan, plan *Plan) {
+	review, err := d.svc.Review(ctx, planned)
 	if err != nil {
 		plan.FitError = err.Error()
 		return
@@ -185,7 +185,7 @@ func (d *Direct) checkFit(ctx context.Context, documents *control.Documents, pla
 	})
 	var stored []*audience.Definition
 	for _, a := range plan.Addresses {
-		if def := review.Definitions[a.Audience]; !slices.Contains(documents.Definitions, def) && !slices.Contains(stored, def) {
+		if def := review.Definitions[a.Audience]; !slices.Contains(planned.Documents.Definitions, def) && !slices.Contains(stored, def) {
 			stored = append(stored, def)
 		}
 	}

@@ -30,7 +30,7 @@ type Field struct {
 }
 
 // compare sets the parts of a plan that need the stored documents.
-func (d *Direct) compare(ctx context.Context, r *Request, plan *Plan) error {
+func (d *Direct) compare(ctx context.Context, r *Request, definitions []*audience.Definition, plan *Plan) error {
 	changes := plan.Changes()
 	if !r.Fields {
 		changes = slices.DeleteFunc(changes, func(item control.Item) bool {
@@ -44,7 +44,7 @@ func (d *Direct) compare(ctx context.Context, r *Request, plan *Plan) error {
 	if err != nil {
 		return err
 	}
-	before, after := byRef(stored), byRef(r.Documents.Definitions)
+	before, after := byRef(stored), byRef(definitions)
 	for _, item := range changes {
 		ref := item.Ref()
 		old, next := before[ref], after[ref]

@@ -140,7 +140,7 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 	for _, l := range losses {
 		out.Findings = append(out.Findings, finding{Severity: "warning", Message: l.Problem, Remedy: l.Remedy, Discards: true})
 	}
-	if review, err := svc.Review(ctx, documents, plan); err == nil {
+	if review, err := svc.Review(ctx, plan); err == nil {
 		out.add("warning", review.Warnings)
 	}
 	switch {

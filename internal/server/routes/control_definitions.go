@@ -207,7 +207,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 		}
 		gaps, losses, _ = c.ReviewHistory(ctx, plan) // advice must not prevent a change
 		if request.Documents != nil {
-			review, _ = c.Review(ctx, request.Documents, plan)
+			review, _ = c.Review(ctx, plan)
 		}
 		return nil
 	}
@@ -311,7 +311,7 @@ func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest })
 	if err != nil {
 		return nil, err
 	}
-	review, err := c.Review(ctx, documents, plan)
+	review, err := c.Review(ctx, plan)
 	if err != nil {
 		return nil, err
 	}

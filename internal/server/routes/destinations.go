@@ -94,7 +94,7 @@ func (c *call) previewDestination(ctx context.Context, in *struct{ Body previewD
 	}
 	warnings := spec.Warnings
 	if plan, err := c.Apply(ctx, c.actor, &control.Request{Documents: d, DryRun: true}); err == nil { // the audience need not exist yet
-		review, _ := c.Review(ctx, d, plan) // advice must not prevent the preview
+		review, _ := c.Review(ctx, plan) // advice must not prevent the preview
 		warnings = append(warnings, review.Warnings...)
 	}
 	return &destinationPreview{*result, findings("warning", warnings)}, nil

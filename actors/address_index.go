@@ -2,6 +2,7 @@ package actors
 
 import (
 	"hash/crc32"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,7 +25,7 @@ type addressIndex struct {
 	traits *[]string // the node's list when the index was created
 
 	mu       sync.Mutex
-	hashes   []keyindex.Map // an addressEntry by key, for each trait
+	hashes   []keyindex.Map // an addressEntry by key, for each trait, and last for the IDs that are addresses
 	building bool
 	newer    keyindex.Map // while building: the keys for which the scan may be out of date
 	closed   bool
@@ -41,7 +42,24 @@ func addressHash(normal string) uint32 {
 	if normal == "" {
 		return 0
 	}
-	return max(crc32.ChecksumIEEE([]byte(normal)), 1)
+	base, _ := address.CutExtension(normal)
+	return max(crc32.ChecksumIEEE([]byte(base)), 1)
+}
+
+// addressInID returns the e-mail address that a key is, or "". An ID of digits is rarely a phone number.
+func addressInID(key membership.UserKey) string {
+	if !strings.Contains(string(key), "@") {
+		return ""
+	}
+	return address.Of(string(key))
+}
+
+// idAddress is [addressInID] for a user who exists. A query also creates an actor for one who does not.
+func (a *userActor) idAddress() string {
+	if a.state.Heard() == 0 {
+		return ""
+	}
+	return addressInID(a.state.Key())
 }
 
 // addressesAt returns the address that a server set in a trait, and the current one if it differs.
@@ -53,8 +71,8 @@ func addressesAt(traits rules.Traits, path string) (trusted, untrusted string) {
 	return trusted, untrusted
 }
 
-// update replaces a user's entries; nil traits remove them. It does nothing on a nil index.
-func (x *addressIndex) update(key membership.UserKey, traits rules.Traits) {
+// update replaces a user's entries; without an address in the ID or traits, it removes them. It does nothing on a nil index.
+func (x *addressIndex) update(key membership.UserKey, inID string, traits rules.Traits) {
 	if x == nil {
 		return
 	}
@@ -63,10 +81,15 @@ func (x *addressIndex) update(key membership.UserKey, traits rules.Traits) {
 	if x.building {
 		x.newer.Set(string(key), 0)
 	}
-	x.set(key, traits)
+	x.set(key, inID, traits)
 }
 
-func (x *addressIndex) set(key membership.UserKey, traits rules.Traits) {
+func (x *addressIndex) set(key membership.UserKey, inID string, traits rules.Traits) {
+	if ids := &x.hashes[len(*x.traits)]; inID == "" {
+		ids.Delete(string(key))
+	} else {
+		ids.Set(string(key), int64(addressHash(inID)))
+	}
 	for i, path := range *x.traits {
 		if trusted, untrusted := addressesAt(traits, path); trusted == "" && untrusted == "" {
 			x.hashes[i].Delete(string(key))
@@ -90,7 +113,7 @@ func (x *addressIndex) addStored(h *partition.SnapshotHead) {
 	case err != nil:
 		x.hashes[0].Set(string(h.Key), unreadEntry)
 	default:
-		x.set(h.Key, traits)
+		x.set(h.Key, addressInID(h.Key), traits)
 	}
 }
 
@@ -131,7 +154,7 @@ type indexUser struct{}
 
 func (a *userActor) indexAddresses() {
 	if x := a.shared.addresses; x != nil {
-		x.update(a.state.Key(), a.state.UserTraits(0))
+		x.update(a.state.Key(), a.idAddress(), a.state.UserTraits(0))
 	}
 }
 
@@ -161,7 +184,7 @@ func (a *partitionActor) followAddressTraits(ctx actor.Context) {
 	if traits == nil || a.shared.addresses != nil || a.stopped || !a.machine.Status().Counted {
 		return
 	}
-	x := &addressIndex{traits: traits, hashes: make([]keyindex.Map, len(*traits)), building: true}
+	x := &addressIndex{traits: traits, hashes: make([]keyindex.Map, len(*traits)+1), building: true}
 	a.shared.addresses = x
 	for _, u := range a.users { // their snapshots may be behind
 		if u.transient != nil {

@@ -11,8 +11,8 @@ import (
 // unreadable snapshot stays a candidate, and an unfinished index cannot be searched.
 func TestAddressScanAfterErasure(t *testing.T) {
 	t.Parallel()
-	x := &addressIndex{traits: &[]string{"email"}, hashes: make([]keyindex.Map, 1), building: true}
-	x.update("erased", nil)
+	x := &addressIndex{traits: &[]string{"email"}, hashes: make([]keyindex.Map, 2), building: true}
+	x.update("erased", "", nil)
 	x.addStored(&partition.SnapshotHead{Key: "erased"})
 	x.addStored(&partition.SnapshotHead{Key: "unread"})
 	if x.snapshot() != nil {

@@ -135,7 +135,7 @@ func (a *partitionActor) onStorage(e partition.Effect) bool {
 	case partition.CompareRegisters:
 		bus.CompareRegisters(p, e, a.callbacks.compared)
 	case partition.Erase:
-		a.shared.addresses.update(e.Key, nil)
+		a.shared.addresses.update(e.Key, "", nil)
 		bus.Erase(p, e, a.callbacks.erased)
 	default:
 		return false
@@ -221,7 +221,7 @@ func (a *partitionActor) onErasureList(e partition.Effect) bool {
 	case partition.StoreTombstones:
 		bus.StoreTombstones(a.number, e, func(in partition.TombstonesStored) { a.post(in) })
 	case partition.EraseState:
-		a.shared.addresses.update(e.Key, nil)
+		a.shared.addresses.update(e.Key, "", nil)
 		bus.(partition.StagedErasureBus).EraseState(a.number, e, a.callbacks.erased)
 	case partition.EraseLog:
 		bus.(partition.StagedErasureBus).EraseLog(a.number, e, func(in partition.LogErased) { a.post(in) })

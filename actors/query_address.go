@@ -101,7 +101,7 @@ type addressQuery struct {
 	now    int64
 }
 
-// Addresses returns the addresses that a user now has in some traits. The errors are those of [Node.Inspect].
+// Addresses returns the addresses that a user now has in some traits, or as their ID. The errors are those of [Node.Inspect].
 func (n *Node) Addresses(ctx context.Context, key membership.UserKey, traits []string) ([]Address, error) {
 	q := &userQuery{key: key, addresses: &addressQuery{traits, n.config.Now().UnixMilli()}}
 	found, err := responseAs[[]Address](n.queryUser(ctx, q))
@@ -123,6 +123,9 @@ func (a *userActor) addresses(q *addressQuery) (found []Address) {
 		if untrusted != "" {
 			found = append(found, Address{path, untrusted, false})
 		}
+	}
+	if id := a.idAddress(); id != "" {
+		found = append(found, Address{"userId", id, false}) // nothing records whether a server chose the ID
 	}
 	return found
 }

@@ -129,6 +129,7 @@ func (a *userActor) step(in rules.Input) {
 	case rules.TraitsInput, rules.TransferInput:
 		a.addToTrail(in.At, in.Seq)
 	}
+	isNew := a.state.Heard() == 0
 	out, err := a.state.Step(a.shared.evaluator, in)
 	if in.Kind == rules.RulesInput && !out.Skipped && err == nil && len(a.trail.known) > 0 {
 		a.saveToTrail(in.At, in.Seq+1) // a backfill may have used messages from before the trail
@@ -140,7 +141,7 @@ func (a *userActor) step(in rules.Input) {
 	if out.Anew && in.Kind == rules.TickInput { // the user has expired, and the snapshot may stay for an enrollment
 		a.trail = trail{since: in.Seq + 1}
 	}
-	if a.shared.addresses != nil && (maySetTraits(&in) || out.Anew || out.Expired != 0) { // also if skipped: another owner may have applied it after the scan
+	if a.shared.addresses != nil && (maySetTraits(&in) || isNew || out.Skipped || out.Anew || out.Expired != 0) { // another owner may have applied a skipped input after the scan
 		a.indexAddresses()
 	}
 	if out.Duplicate {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -32,7 +33,7 @@ const (
 	ErrorNotIndexed = "not_indexed"
 
 	findBatchMax = 500 // addresses in a request
-	// MatchesMax bounds the trusted users that a search returns for an address, and separately the others.
+	// MatchesMax bounds the trusted users that a search returns for one spelling of an address, and separately the others.
 	MatchesMax  = 20
 	checksMax   = 32 // concurrent checks of candidates
 	findTimeout = time.Minute
@@ -107,6 +108,20 @@ type candidatesRequest struct {
 	Consistent bool     `json:"consistent"`
 }
 
+// addressSearch collects the result for one address of a request.
+type addressSearch struct {
+	*AddressResult
+	extension string
+}
+
+// add lists a user once. Two extensions of one number belong to different people.
+func (s addressSearch) add(match AddressMatch, extension string) {
+	same := extension == s.extension || extension == "" || s.extension == ""
+	if same && !slices.ContainsFunc(s.Users, func(m AddressMatch) bool { return m.Key == match.Key }) {
+		s.Users = append(s.Users, match)
+	}
+}
+
 func (s *services) find(ctx context.Context, r *findRequest) (*findResponse, error) {
 	traits, err := s.node.readAddressTraits(ctx)
 	if err != nil {
@@ -116,15 +131,25 @@ func (s *services) find(ctx context.Context, r *findRequest) (*findResponse, err
 		return nil, api.Errorf(http.StatusUnprocessableEntity, ErrorNotIndexed,
 			"no trait is indexed: name the traits that hold addresses on the console's Users page, or with `usher find --index email,phone`")
 	}
-	results, normal := make([]AddressResult, len(r.Addresses)), make([]string, len(r.Addresses))
-	request, byAddress := candidatesRequest{Traits: traits, Consistent: r.Consistent}, make(map[string]*AddressResult)
+	region, err := s.node.Control().PhoneRegion(ctx)
+	if err != nil {
+		return nil, &statusError{statusUnavailable, "cannot read the region of phone numbers: " + err.Error()}
+	}
+	results := make([]AddressResult, len(r.Addresses))
+	bySpelling := make(map[string][]addressSearch)
 	for i, text := range r.Addresses {
-		if normal[i], err = address.Normalize(text); err != nil {
-			results[i] = AddressResult{Users: []AddressMatch{}, Problem: err.Error()}
-		} else if byAddress[normal[i]] == nil {
-			request.Addresses, byAddress[normal[i]] = append(request.Addresses, normal[i]), &AddressResult{Users: []AddressMatch{}}
+		results[i].Users = []AddressMatch{}
+		normal, err := address.Normalize(text)
+		if err != nil {
+			results[i].Problem = err.Error()
+			continue
+		}
+		base, extension := address.CutExtension(normal)
+		for _, spelling := range address.Spellings(base, region) {
+			bySpelling[spelling] = append(bySpelling[spelling], addressSearch{&results[i], extension})
 		}
 	}
+	request := candidatesRequest{Traits: traits, Addresses: slices.Sorted(maps.Keys(bySpelling)), Consistent: r.Consistent}
 	parts, err := askOwners(ctx, s, func(ctx context.Context, m *memberTerm, id string, partitions []int) (*[]actors.Candidate, error) {
 		own := request
 		own.Partitions = partitions
@@ -133,20 +158,15 @@ func (s *services) find(ctx context.Context, r *findRequest) (*findResponse, err
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkCandidates(ctx, selectCandidates(parts, request.Addresses, byAddress), traits, byAddress); err != nil {
+	if err := s.checkCandidates(ctx, selectCandidates(parts, request.Addresses, bySpelling), traits, bySpelling); err != nil {
 		return nil, err
-	}
-	for i := range results {
-		if found := byAddress[normal[i]]; found != nil {
-			results[i] = *found
-		}
 	}
 	return &findResponse{results}, nil
 }
 
 // selectCandidates returns the distinct keys to check, and marks the results that have too many. Untrusted
 // candidates are counted separately, so that visitors cannot displace a customer.
-func selectCandidates(parts []*[]actors.Candidate, addresses []string, results map[string]*AddressResult) (keys []membership.UserKey) {
+func selectCandidates(parts []*[]actors.Candidate, addresses []string, searches map[string][]addressSearch) (keys []membership.UserKey) {
 	var all []actors.Candidate
 	for _, part := range parts {
 		all = append(all, *part...)
@@ -159,20 +179,21 @@ func selectCandidates(parts []*[]actors.Candidate, addresses []string, results m
 		}
 		kind := actors.Candidate{Address: c.Address, Trusted: c.Trusted}
 		seen[c] = true
-		switch counts[kind]++; {
-		case c.Address < 0 || counts[kind] <= MatchesMax:
+		counts[kind]++
+		if c.Address < 0 || counts[kind] <= MatchesMax {
 			keys = append(keys, c.Key)
-		case c.Trusted:
-			results[addresses[c.Address]].More = true
-		default:
-			results[addresses[c.Address]].MoreUntrusted = true
+			continue
+		}
+		for _, search := range searches[addresses[c.Address]] {
+			search.More = search.More || c.Trusted
+			search.MoreUntrusted = search.MoreUntrusted || !c.Trusted
 		}
 	}
 	return slices.Compact(keys)
 }
 
 // checkCandidates adds each user to the results of the addresses that their state has.
-func (s *services) checkCandidates(ctx context.Context, keys []membership.UserKey, traits []string, results map[string]*AddressResult) error {
+func (s *services) checkCandidates(ctx context.Context, keys []membership.UserKey, traits []string, searches map[string][]addressSearch) error {
 	owned := make([][]actors.Address, len(keys))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(checksMax)
@@ -191,9 +212,11 @@ func (s *services) checkCandidates(ctx context.Context, keys []membership.UserKe
 	for _, trusted := range [...]bool{true, false} {
 		for i, key := range keys {
 			for _, a := range owned[i] {
-				r := results[a.Address]
-				if r != nil && a.Trusted == trusted && !slices.ContainsFunc(r.Users, func(m AddressMatch) bool { return m.Key == key }) {
-					r.Users = append(r.Users, AddressMatch{key, a.Trait, trusted})
+				base, extension := address.CutExtension(a.Address)
+				for _, search := range searches[base] {
+					if a.Trusted == trusted {
+						search.add(AddressMatch{key, a.Trait, trusted}, extension)
+					}
 				}
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -106,9 +107,11 @@ func TestFindExisting(t *testing.T) {
 		}
 		return startFindTest(t, func(c *Config) { c.Server.Data, c.CheckpointEvery = data, time.Hour })
 	}
+	token, _ := subject.Encode("Cy@example.com")
 	f := restart(nil)
 	f.set("ann", `{"email": " Ann@Example.com", "contact": {"phone": "+1 (415) 555-0100"}}`)
 	f.set("bob", `{"email": "old@example.com", "contact.phone": 4155550100}`)
+	f.send("events."+token, `{"event": "Email Opened", "userId": "Cy@example.com"}`)
 	f = restart(f)
 	if _, err := Find(t.Context(), f.nc, []string{"ann@example.com"}, false); ErrorCode(err) != ErrorNotIndexed {
 		t.Errorf("without an index: %v", err)
@@ -127,6 +130,7 @@ func TestFindExisting(t *testing.T) {
 		f.want("ann@EXAMPLE.com ", "ann")
 		f.want("bob@example.com", "bob")
 		f.want("old@example.com", "")
+		f.want("cy@example.com", "Cy@example.com?")
 		f.want("+1 415 555 0100", "ann")
 		f.want("415-555-0100", "bob")
 		f.want("14155550100", "")

@@ -16,6 +16,7 @@ import (
 type findFlags struct {
 	connFlags
 	index  []string
+	region string
 	asJSON bool
 }
 
@@ -27,10 +28,11 @@ func newFind(term *terminal) *cobra.Command {
 		Long: `Print the key of each user who has an ADDRESS in an indexed trait, and exit with
 1 if nobody has one of them. Without ADDRESS, print the indexed traits.
 
-Case is ignored, as are the spaces and punctuation of a phone number. Its
-country code must be written as it is stored. A match is untrusted if the
-address came through a public key.`,
-		Example: `  usher find --index email,phone
+Case is ignored, as are the spaces and punctuation of a phone number. One
+without a country code matches its international form only if a --region is set.
+A match is untrusted if the address came through a public key, or is only the
+user's ID.`,
+		Example: `  usher find --index email,phone --region US
   usher find ann@example.com '+1 (415) 555-0100'`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -40,6 +42,11 @@ address came through a public key.`,
 				}
 			}
 			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
+				if cmd.Flags().Changed("region") {
+					if err := svc.SetPhoneRegion(cmd.Context(), cliActor(), strings.ToUpper(flags.region)); err != nil {
+						return err
+					}
+				}
 				if cmd.Flags().Changed("index") {
 					if _, err := svc.SetAddressIndex(cmd.Context(), cliActor(), flags.index); err != nil {
 						return err
@@ -54,6 +61,7 @@ address came through a public key.`,
 	}
 	flags.addClientFlags(cmd)
 	cmd.Flags().StringSliceVar(&flags.index, "index", nil, "replace the installation's indexed `TRAITS`, comma-separated; '' turns the index off")
+	cmd.Flags().StringVar(&flags.region, "region", "", "set the installation's country `CODE` for national phone numbers, such as US; '' removes it")
 	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print one JSON object per address")
 	return cmd
 }
@@ -70,7 +78,11 @@ func printAddressIndex(ctx context.Context, term *terminal, svc *control.Service
 	default:
 		term.print("indexed traits: %s", strings.Join(index.Traits, ", "))
 	}
-	return nil
+	region, err := svc.PhoneRegion(ctx)
+	if region != "" {
+		term.print("region of national phone numbers: %s", region)
+	}
+	return err
 }
 
 func findUsers(ctx context.Context, term *terminal, svc *control.Service, addresses []string, asJSON bool) error {

@@ -51,3 +51,51 @@ func TestByAddress(t *testing.T) {
 	e.usher("find", "--index", "")
 	fails("no trait is indexed", "find", "ann@example.com")
 }
+
+func TestListByAddressMatchesEverySpellingOfANumber(t *testing.T) {
+	t.Parallel()
+	e := connectForErasure(t, serveForTest(t))
+	for key, phone := range map[string]string{
+		"ann": "+44 (0)20 7946 0958", "bob": "14155550100", "cy": "+1 415 555 0199 x12", "dee": "+1 415 555 0199 x13", "maine": "207 946 0958",
+	} {
+		e.send("traits."+key, `{"userId": %q, "traits": {"phone": %q}}`, key, phone)
+	}
+	for _, c := range []struct{ region, phone, want string }{
+		{"", "+442079460958", `["ann"]`},
+		{"", "+14155550100", `[]`},
+		{"us", "+14155550100", `["bob"]`},
+		{"us", "+442079460958", `["ann"]`},
+		{"us", "415 555 0199 ext. 12", `["cy"]`},
+		{"", "+14155550199", `["cy","dee"]`},
+	} {
+		e.usher("find", "--index", "phone", "--region", c.region)
+		got := e.usher("upload", "stop", write(t, "a.txt", c.phone), "--by-address", "--dry-run", "--json")
+		if !strings.Contains(got, `"sample":`+c.want) {
+			t.Errorf("%s in region %q: got %s, want %s", c.phone, c.region, got, c.want)
+		}
+	}
+	if code, _, said := usherRun(t, "find", "--region", "UK", "--nats", e.url); code == exitOK || !strings.Contains(said, "GB") {
+		t.Errorf("an unknown region: got %d and %q, want a refusal with examples", code, said)
+	}
+}
+
+func TestErasureByAddressNamesAUserWithThatID(t *testing.T) {
+	t.Parallel()
+	e := connectForErasure(t, serveForTest(t))
+	e.usher("find", "--index", "email")
+	e.send("traits.u1", `{"userId": "u1", "traits": {"email": "ann@example.com"}}`)
+	e.inspect("u1")
+	e.usher("find", "ann@example.com") // waits for the index
+	e.usher("publish", "Ann@example.com", `{"event": "Email Opened"}`)
+	forget := func(want string) {
+		t.Helper()
+		code, _, said := usherRun(t, "forget", "--by-address", "ann@example.com", "--nats", e.url)
+		if code == exitOK || !strings.Contains(said, want) {
+			t.Errorf("got %d and %q, want a failure with %q", code, said, want)
+		}
+	}
+	forget(`["Ann@example.com"] were not erased`)
+	e.wantTraits("u1")
+	e.forget("Ann@example.com")
+	forget("no user has ann@example.com")
+}

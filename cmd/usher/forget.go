@@ -104,7 +104,7 @@ func forgetByAddress(ctx context.Context, term *terminal, svc *control.Service, 
 		spared += " and others"
 	}
 	return &remedyError{
-		fmt.Errorf("%s were not erased: their address came through a public key, so it may be another person's", spared),
+		fmt.Errorf("%s were not erased: their address came through a public key or is only their ID, so it may be another person's", spared),
 		"check them with `usher inspect`, and erase them by key",
 	}
 }
@@ -117,7 +117,7 @@ func unmatchedError(unmatched, all int) error {
 	}
 	return &remedyError{
 		fmt.Errorf("nobody was erased for %d of the %d given", unmatched, all),
-		"`usher find` lists the indexed traits; a phone number's country code must be written as it is stored",
+		"`usher find` lists the indexed traits; for phone numbers without a country code, set its --region",
 	}
 }
 

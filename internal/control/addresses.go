@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -17,6 +18,7 @@ const (
 	addressTraitMax  = 256 // bytes of a name
 
 	settingRecords, addressSetting = "setting", "addresses"
+	regionSetting                  = "phone-region"
 )
 
 // AddressIndex names the traits by which users can be found.
@@ -59,6 +61,28 @@ func (s *Service) SetAddressIndex(ctx context.Context, actor Actor, traits []str
 		if errors.Is(err, bus.ErrRecordChanged) {
 			return Refusef(CodeConflict, "the indexed traits were changed meanwhile: check them, and try again")
 		}
+		return err
+	})
+}
+
+// PhoneRegion returns the region in which a search reads phone numbers without a country code, or "".
+func (s *Service) PhoneRegion(ctx context.Context) (region string, err error) {
+	_, err = s.conn.Records(settingRecords).GetJSON(ctx, regionSetting, &region)
+	return region, err
+}
+
+// SetPhoneRegion replaces the region, from the next search on.
+func (s *Service) SetPhoneRegion(ctx context.Context, actor Actor, region string) error {
+	if region != "" && !address.IsRegion(region) {
+		return Refusef(CodeInvalid, "%q is not a region: give a country's ISO 3166 code, such as US or GB", audience.ClipWord(region))
+	}
+	records, before := s.conn.Records(settingRecords), ""
+	stored, err := records.GetJSON(ctx, regionSetting, &before)
+	if err != nil || before == region {
+		return err
+	}
+	return s.Audited(ctx, actor, &Entry{Action: "addresses.edit", Detail: "region: [" + region + "]"}, func() error {
+		_, err := records.SwapJSON(ctx, regionSetting, region, stored.Revision)
 		return err
 	})
 }

@@ -4,9 +4,13 @@ package address
 import (
 	"encoding/json"
 	"errors"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
+
+	"golang.org/x/net/idna"
+	"golang.org/x/text/unicode/norm"
 )
 
 const (
@@ -17,10 +21,13 @@ const (
 // ErrInvalid is returned for text that is no address. It does not repeat the text, which may be personal data.
 var ErrInvalid = errors.New("this is not an e-mail address or a phone number")
 
-// Normalize returns an e-mail address in lower case, or a phone number as its digits and leading plus sign.
-// It adds and removes no country code or trunk prefix, because that could name another person.
+var withExtension = regexp.MustCompile(`^([^a-z#,;]+)[,; ]*(?:extension|ext|x|#)[.:= ]*(\d{1,10})$`)
+
+// Normalize returns an e-mail address in lower case and NFC, with its domain in Unicode. It returns a phone number as
+// its leading plus sign, its digits, and any extension after an x. It runs for live events, so it leaves country
+// codes and trunk prefixes to [Spellings].
 func Normalize(text string) (string, error) {
-	text = unwrap(strings.ToLower(strings.TrimFunc(text, isBlank)))
+	text = unwrap(strings.ToLower(norm.NFC.String(strings.TrimFunc(text, isBlank))))
 	at := strings.LastIndexByte(text, '@')
 	if at < 0 {
 		return phone(text)
@@ -29,7 +36,19 @@ func Normalize(text string) (string, error) {
 	if at == 0 || len(text) > emailMax || strings.ContainsFunc(text, isBlank) || strings.ContainsAny(text[:at], "<>,;:@") || !isDomain(text[at+1:]) {
 		return "", ErrInvalid
 	}
+	if domain, err := idna.ToUnicode(text[at+1:]); err == nil && domain != text[at+1:] {
+		text = text[:at+1] + domain
+	}
 	return text, nil
+}
+
+// CutExtension separates a normalized address from its extension, if it is a phone number with one.
+func CutExtension(normal string) (base, extension string) {
+	if strings.Contains(normal, "@") {
+		return normal, ""
+	}
+	base, extension, _ = strings.Cut(normal, "x")
+	return base, extension
 }
 
 // unwrap removes what surrounds an address that was copied from a mail header or a link.
@@ -58,6 +77,12 @@ func withoutZeroFraction(text string) string {
 func isBlank(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
 
 func phone(text string) (string, error) {
+	extension := ""
+	if strings.ContainsAny(text, "x#") {
+		if parts := withExtension.FindStringSubmatch(text); parts != nil {
+			text, extension = parts[1], "x"+parts[2]
+		}
+	}
 	number, digits := make([]byte, 0, digitsMax+1), 0
 	for _, r := range withoutZeroFraction(text) {
 		switch {
@@ -72,7 +97,7 @@ func phone(text string) (string, error) {
 	if digits < digitsMin || digits > digitsMax {
 		return "", ErrInvalid
 	}
-	return string(number), nil
+	return string(number) + extension, nil
 }
 
 // Of returns the normalized address in a trait's value, or "" if it holds none. A whole number counts as a

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/address"
 )
 
 const (
@@ -77,6 +78,11 @@ func encode(m *outbound.Message) ([]byte, error) {
 	metric, _ := event["metric"].(string)
 	profile, _ = event["profile"].(map[string]any)
 	properties, ok := event["properties"].(map[string]any)
+	if number := profile["phone_number"]; number != nil { // Klaviyo refuses the whole event unless it is E.164
+		location, _ := profile["location"].(map[string]any)
+		country, _ := location["country"].(string)
+		profile["phone_number"] = address.E164(address.Of(number), strings.ToUpper(country))
+	}
 	maps.DeleteFunc(profile, func(_ string, value any) bool { return value == nil || value == "" })
 	id := profile["id"]
 	switch {
@@ -89,7 +95,7 @@ func encode(m *outbound.Message) ([]byte, error) {
 	case hasLongText(event):
 		return nil, fmt.Errorf("a text has more than %d bytes, which is Klaviyo's limit", textMax)
 	case !slices.ContainsFunc(identifiers(), func(name string) bool { return profile[name] != nil }):
-		return nil, fmt.Errorf("%w has no Klaviyo identifier: set `users: known`, or map profile.email, profile.phone_number or profile.anonymous_id", outbound.ErrAnonymous)
+		return nil, fmt.Errorf("%w has no Klaviyo identifier: set `users: known`, or map profile.email, profile.phone_number with its country code, or profile.anonymous_id", outbound.ErrAnonymous)
 	}
 	delete(profile, "id")
 	person := resource("profile", profile)

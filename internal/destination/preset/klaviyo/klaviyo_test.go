@@ -2,6 +2,7 @@ package klaviyo_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/destination/preset/conformance"
 	"github.com/usher-audiences/usher/internal/destination/preset/klaviyo"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const apiKey = "pk_test_0123456789"
@@ -161,4 +163,32 @@ func TestRefusal(t *testing.T) {
 		r.Refuse(`{"errors": [{"code": "invalid", "detail": "555 0100 is invalid", "source": {"pointer": "`+pointer+`"}}]}`, want)
 	}
 	r.Refuse(`{"errors": "ann"}`, "")
+}
+
+func TestPhoneNumberIsE164OrLeftOut(t *testing.T) {
+	t.Parallel()
+	r := subject(map[string]any{"profile": map[string]any{
+		"phone_number": preset.Formula("data.phone"), "location": map[string]any{"country": preset.Formula("data.country")},
+	}}).Start(t)
+	for _, c := range []struct{ phone, country, want any }{
+		{"+44 (0)20 7946 0958", "US", "+442079460958"},
+		{"+1 415 555 0101 x12", "", "+14155550101"},
+		{"(415) 555-0101", "us", "+14155550101"},
+		{4155550101, "US", "+14155550101"},
+		{"(415) 555-0101", "", nil},
+		{"n/a", "US", nil},
+	} {
+		data := map[string]any{"phone": c.phone, "country": c.country}
+		item, err := r.Encode("id", conformance.Transition(t, usher.Entered, "ann", data))
+		testutil.Must(t, err)
+		var sent resource[event]
+		testutil.Must(t, json.Unmarshal(item.Body, &sent))
+		if got := sent.Data.Attributes.Profile.Data.Attributes["phone_number"]; got != c.want {
+			t.Errorf("%v: got %v, want %v", data, got, c.want)
+		}
+		_, err = r.Encode("id", conformance.Transition(t, usher.Entered, "anon-1", data))
+		if got, want := errors.Is(err, preset.ErrNoAddress), c.want == nil; got != want {
+			t.Errorf("%v is skipped without another identifier: got %t, want %t", data, got, want)
+		}
+	}
 }

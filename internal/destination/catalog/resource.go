@@ -8,6 +8,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -55,11 +56,38 @@ func warnings(cfg *preset.Config, canonical []byte, at audience.Place) audience.
 	if cfg.To == "fcm" && cfg.Mode == preset.Mirror {
 		warn("a mirror also sends a push message when a user exits", "add mode: trigger")
 	}
+	if field := sameOnExit(cfg); field != "" {
+		warn("a mirror also sends exits, and "+field+" makes them look like entries",
+			"add mode: trigger to send only entries, or tell them apart with a formula that reads entered")
+	}
 	identified := regexp.MustCompile(`"(external_id|user_alias|braze_id|email|phone|phone_number|profile)":`).Match(canonical)
 	if (cfg.To == "braze" || cfg.To == "klaviyo") && !cfg.KnownOnly && !identified {
 		warn("the transitions of anonymous users will become dead letters", "add users: known, or map an identifier")
 	}
 	return found
+}
+
+// sameOnExit returns the field that replaces a preset's sign of an exit, if no formula of the mirror supplies another.
+func sameOnExit(cfg *preset.Config) string {
+	encoder, _ := Encoder(*cfg) // Parse has reported any error
+	if cfg.Mode != preset.Mirror || slices.ContainsFunc(encoder.Formulas(), func(f mapping.Formula) bool { return f.ReadsType }) {
+		return ""
+	}
+	var name string
+	switch {
+	case cfg.To == "klaviyo":
+		name = "metric"
+	case cfg.To == "braze" && cfg.Body == "event":
+		name = "name"
+	case cfg.To == "segment" && cfg.Body != "identify", cfg.Body == "segment":
+		name = "event"
+	case cfg.To == "http" && len(cfg.Map) > 0:
+		return "map"
+	}
+	if cfg.Map[name] == nil {
+		return ""
+	}
+	return "map." + name
 }
 
 // YAML writes a destination's canonical JSON as a person would.

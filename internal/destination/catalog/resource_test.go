@@ -55,6 +55,36 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
+func TestMirrorWhoseExitsLookLikeEntriesIsReported(t *testing.T) {
+	t.Parallel()
+	const vendor = "credentials: ${KEY}\nusers: known\nto: "
+	for _, c := range []struct{ fields, want string }{
+		{vendor + "klaviyo\nmap: {metric: Cart Abandoned}", "map.metric"},
+		{vendor + "klaviyo\nmap: {metric: {formula: audience}}", "map.metric"},
+		{vendor + "klaviyo\nmap: {metric: Cart Abandoned}\nmode: trigger", ""},
+		{vendor + "klaviyo\nmap: {metric: {formula: \"entered ? 'In' : 'Out'\"}}", ""},
+		{vendor + "klaviyo\nmap: {value: 1}", ""},
+		{vendor + "braze\nbody: event\nmap: {name: Cart Abandoned}", "map.name"},
+		{vendor + "braze\nmap: {name: Ann}", ""},
+		{vendor + "segment\nmap: {event: Cart Abandoned}", "map.event"},
+		{"body: segment\nmap: {event: Cart Abandoned}", "map.event"},
+		{"body: segment\nmap: {properties: {a: 1}}", ""},
+		{"map: {user: {formula: key}}", "map"},
+		{"map: {user: {formula: key}}\nheaders: {X-Type: {formula: transition.type}}", ""},
+		{"map: {all: {formula: transition}}", ""},
+		{"", ""},
+	} {
+		docs, err := parseFile(cart + "url: https://crm.example\n" + c.fields)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := docs.Resources[0].Spec.Warnings
+		if len(got) != min(len(c.want), 1) || len(got) > 0 && !strings.Contains(got[0].Message, c.want+" makes") {
+			t.Errorf("%q: got %v, want a warning only about %q", c.fields, got, c.want)
+		}
+	}
+}
+
 // TestSchema keeps the editors' schema in step with the parser.
 func TestSchema(t *testing.T) {
 	t.Parallel()
@@ -116,7 +146,7 @@ func TestMapAgainstCarry(t *testing.T) {
 		}
 		var got []string
 		for _, w := range docs.Warnings(audience.SessionIdle) {
-			if strings.HasPrefix(w.Message, "destination crm: ") {
+			if strings.HasPrefix(w.Message, "destination crm: ") && !strings.Contains(w.Message, "look like entries") {
 				got = append(got, w.Message+"; "+w.Remedy)
 			}
 		}

@@ -70,6 +70,7 @@ func describe(f *formula, checked *ast.AST) Formula {
 		}
 	}))
 	out.ReadsUser = out.ReadsUser || checked.Expr().AsIdent() == "transition"
+	out.ReadsType = out.ReadsType || checked.Expr().AsIdent() == "transition"
 	out.Reads, out.Attributes = sortedReads(data), sortedReads(attributes)
 	f.attributes = out.Attributes
 	return out

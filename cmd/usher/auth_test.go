@@ -67,3 +67,12 @@ func TestOIDCFlags(t *testing.T) {
 		{complete + " --oidc-client-secret-file " + write(t, "utf16", "\xff\xfea\x00"), exitUsage, "one line"},
 	})
 }
+
+func TestEmailAsGroupsClaimStartsWithAWarning(t *testing.T) {
+	t.Parallel()
+	i := serveForTest(t, "--oidc-issuer", "http://127.0.0.1:1", "--oidc-client-id", "usher", "--oidc-console-url", "http://127.0.0.1:2",
+		"--oidc-client-secret-file", write(t, "secret", "secret"), "--oidc-groups-claim", "email", "--oidc-admin-group", "ada@example.com")
+	if got, want := i.err.String(), "use --oidc-ROLE-email"; !strings.Contains(got, want) {
+		t.Errorf("got the log %q, want a warning with %q", got, want)
+	}
+}

@@ -72,7 +72,7 @@ func serve(ctx context.Context, term *terminal, flags serveFlags) error {
 	defer s.tuner.Restore()
 	// Read all files first, so that a mistake in one starts nothing.
 	var err error
-	if s.oidc, err = flags.oidc.client(term); err != nil {
+	if s.oidc, err = flags.oidc.client(term, s.log); err != nil {
 		return err
 	}
 	if flags.audiences != "" {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -39,7 +40,7 @@ func (o *oidcFlags) add(f *pflag.FlagSet) {
 }
 
 // client returns nil if single sign-on is not configured.
-func (o *oidcFlags) client(term *terminal) (*sso.Client, error) {
+func (o *oidcFlags) client(term *terminal, log *slog.Logger) (*sso.Client, error) {
 	cfg := o.config
 	if cfg.Issuer == "" {
 		if cfg.ClientID+cfg.ConsoleURL+o.secretFile != "" || len(slices.Concat(o.readers, o.editors, o.admins, o.readerEmails, o.editorEmails, o.adminEmails)) > 0 {
@@ -67,6 +68,10 @@ func (o *oidcFlags) client(term *terminal) (*sso.Client, error) {
 			"it needs --oidc-issuer, --oidc-client-id, --oidc-console-url, a secret (" + oidcSecretVariable +
 				" or --oidc-client-secret-file) and a role, such as --oidc-reader-group or --oidc-reader-email (docs/security.md)",
 		}}
+	}
+	if cfg.GroupsClaim == "email" { // refusing would lock out the users of a provider that never sends email_verified
+		log.Warn("--oidc-groups-claim email gives roles to addresses that the provider may not have verified",
+			"remedy", "use --oidc-ROLE-email, which requires a verified address; with Microsoft Entra, use app roles (docs/security.md)")
 	}
 	return client, nil
 }

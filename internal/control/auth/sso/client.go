@@ -144,7 +144,8 @@ func (c *Client) addUserInfo(ctx context.Context, provider *oidc.Provider, token
 	lacksEmail := user.text("email") == ""
 	required := count(c.cfg.Groups) > 0 && user.find(c.cfg.GroupsClaim) == nil ||
 		count(c.cfg.Emails) > 0 && (lacksEmail || user["email_verified"] == nil)
-	if !required && !lacksEmail || provider.UserInfoEndpoint() == "" {
+	wanted := lacksEmail || c.cfg.GroupsClaim == "email" && user["email_verified"] == nil
+	if !required && !wanted || provider.UserInfoEndpoint() == "" {
 		return nil
 	}
 	var more claims

@@ -40,7 +40,7 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 
 // startProvider serves a provider whose authorization code is "CHALLENGE ID_TOKEN". Its
 // UserInfo endpoint always describes bob, who is on the staff.
-func startProvider(t *testing.T, key *ecdsa.PrivateKey) string {
+func startProvider(t *testing.T, key *ecdsa.PrivateKey, userInfo ...claims) string {
 	t.Helper()
 	mux := http.NewServeMux()
 	server := httptest.NewServer(mux)
@@ -58,7 +58,11 @@ func startProvider(t *testing.T, key *ecdsa.PrivateKey) string {
 		})
 	})
 	mux.HandleFunc("/me", func(w http.ResponseWriter, _ *http.Request) {
-		respond(w, claims{"sub": "bob", "groups": "staff", "email": "bob@example.com", "email_verified": true})
+		info := claims{"sub": "bob", "groups": "staff", "email": "bob@example.com", "email_verified": true}
+		for _, more := range userInfo {
+			maps.Copy(info, more)
+		}
+		respond(w, info)
 	})
 	mux.HandleFunc("/token", func(w http.ResponseWriter, r *http.Request) {
 		challenge, idToken, _ := strings.Cut(r.FormValue("code"), " ")
@@ -194,6 +198,8 @@ func TestUnverifiedAddressConfersNothing(t *testing.T) {
 	byEmail := testConfig(startProvider(t, key))
 	asGroup := byEmail
 	byEmail.Groups, byEmail.Emails, asGroup.Groups, asGroup.GroupsClaim = nil, admins, admins, "email"
+	denied := asGroup
+	denied.Issuer = startProvider(t, key, claims{"email_verified": false})
 	for name, tt := range map[string]struct {
 		cfg    Config
 		claims claims
@@ -203,6 +209,8 @@ func TestUnverifiedAddressConfersNothing(t *testing.T) {
 		"verified in UserInfo":         {byEmail, claims{"sub": "bob", "email": "bob@example.com"}, nil},
 		"another verified in UserInfo": {byEmail, claims{"sub": "bob"}, ErrNoRole},
 		"verified, as a group":         {asGroup, claims{"email_verified": true}, nil},
+		"unstated, as a group":         {asGroup, claims{}, nil},
+		"unverified in UserInfo":       {denied, claims{"sub": "bob", "email": "bob@example.com"}, ErrNoRole},
 		"unverified, as a group":       {asGroup, claims{"email_verified": false}, ErrNoRole},
 	} {
 		user, err := (&attempt{key: key, claims: tt.claims}).run(t, tt.cfg)

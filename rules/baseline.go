@@ -53,7 +53,7 @@ func (b *Baseline) Rewind(key membership.UserKey, h Horizon, merges []*Transfer)
 		case t.Kind == LinkTransfer && !slices.ContainsFunc(merges, responds):
 			b.movedAt = max(b.movedAt, t.Link.At)
 		case t.MovesTraits() && t.From == key:
-			stored, _ = stored.join(t.history.Traits)
+			stored, _ = stored.join(t.history.Traits, nil)
 		case t.MovesTraits():
 			received = append(received, t.history.Traits...)
 		}
@@ -105,7 +105,7 @@ func (e *Evaluator) Seed(b *Baseline) {
 	if b.Known || len(b.Traits) > 0 {
 		e.Greet()
 	}
-	e.state.Traits, b.Traits = b.Traits, nil
+	e.state.Traits, b.Traits = b.Traits.under(e.consents()), nil
 	for i := range e.state.Traits {
 		e.set.traits.changed(e, e.state.Traits[i].name, nil, e.state.Traits)
 	}

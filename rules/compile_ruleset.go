@@ -30,6 +30,7 @@ type RuleSet struct {
 	declarations []audience.Versioned // by key
 	entities     []entity             // by name
 	scopes       membership.Scopes    // their names
+	consents     consents
 
 	placeholders    membership.Placeholders
 	forgetAnonymous audience.Millis

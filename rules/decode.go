@@ -28,6 +28,7 @@ type extractor struct {
 	pageName     string      // the name member
 	timestamp    string
 	imported     bool // the imported member of a trait update is true
+	initialAt    int  // where its initial member begins, 0 if none
 	badTimestamp bool // timestamp is there, but neither text nor a number
 }
 
@@ -50,6 +51,7 @@ func (rs *RuleSet) decodeInto(ev *Event, body string) *membership.Rejection {
 	if !x.topLevel() || !x.finishKey() || !x.finishCall() || !x.finishTimestamp() {
 		return x.sc.err
 	}
+	ev.Withdrawal = ev.Withdrawal && ev.Call == audience.Identify && ev.Import == nil
 	if ev.SetsTraits() {
 		x.finishTraits()
 	}
@@ -114,6 +116,9 @@ func (x *extractor) eventField(name string) bool {
 		return x.readID(&x.ev.MessageID)
 	case "dedupId":
 		return x.readID(&x.ev.DedupID)
+	case "withdrawal":
+		x.ev.Withdrawal = x.sc.peek() == 't'
+		return x.sc.skip()
 	case "verified":
 		x.ev.Verified = x.sc.peek() == 't'
 		return x.sc.skip()
@@ -128,6 +133,9 @@ func (x *extractor) traitsField(name string) bool {
 	case "traits":
 		x.sc.peek()
 		x.traitsAt = x.sc.i
+	case "initial":
+		x.sc.peek()
+		x.initialAt = x.sc.i
 	case "imported":
 		x.imported = x.sc.peek() == 't'
 	default:

@@ -40,6 +40,9 @@ type Event struct {
 	Public      bool           // it was sent with a public write key
 	Verified    bool           // it is public, and a gateway has checked a visitor token for its userId
 	Import      *Import        // set for a message of type [ImportType], which is no event itself
+	// Withdrawal marks what a gateway keeps of an identify call that lacks consent. It counts as a trait update, and
+	// only for a key that is already stored.
+	Withdrawal bool
 
 	noID string // the name of a secondary id that is neither text nor a number
 	// values holds the extracted values, one per path of the rule set from. body is kept to extract them
@@ -54,7 +57,7 @@ type Event struct {
 func (ev *Event) reset(rs *RuleSet, body string) {
 	ev.UserID, ev.AnonymousID, ev.PreviousID, ev.MessageID = "", "", "", ""
 	ev.SessionID, ev.Name, ev.Traits, ev.Public, ev.Import = "", "", nil, false, nil
-	ev.Verified, ev.DedupID = false, ""
+	ev.Verified, ev.Withdrawal, ev.DedupID = false, false, ""
 	ev.noID, ev.values, ev.from, ev.body = "", ev.values[:0], rs, body
 }
 
@@ -173,6 +176,10 @@ func decodeTraits(payload []byte, enc membership.Encoding, scratch *Event, value
 		}
 		sc := scanner{s: body, i: x.traitsAt}
 		traits = sc.plain()
+	}
+	if x.initialAt > 0 {
+		sc := scanner{s: body, i: x.initialAt}
+		u.initial, _ = sc.plain().([]any)
 	}
 	switch traits := traits.(type) {
 	case map[string]any:

@@ -56,6 +56,9 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if diff.from.evaluation < archiveEvaluation && rs.evaluation >= archiveEvaluation {
 		e.inferSessions()
 	}
+	if diff.from.evaluation != rs.evaluation || !slices.Equal(diff.from.consents, rs.consents) {
+		e.applyConsents()
+	}
 	if b != nil {
 		e.applyBackfill(b, inherited)
 	}

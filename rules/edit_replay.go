@@ -135,12 +135,11 @@ func (w *replayPlanner) set() *RuleSet {
 	return set.WithPlaceholders(w.to.placeholders)
 }
 
-// definitions returns the definitions that need a backfill, their dependencies, and all entities, which decide
-// the scope of each key.
+// definitions returns the definitions that need a backfill, their dependencies, and the global ones.
 func (w *replayPlanner) definitions() []audience.Versioned {
 	var defs []audience.Versioned
 	for _, d := range w.to.declarations {
-		if d.Entity != nil {
+		if d.IsGlobal() {
 			defs = append(defs, d)
 		}
 	}

@@ -32,7 +32,7 @@ func ScopeOf(from, to *RuleSet) EditScope {
 func (diff *ruleDiff) keepsRecords() bool {
 	from, to := diff.from, diff.to
 	if from.evaluation != to.evaluation || from.forgetAnonymous != to.forgetAnonymous || !slices.Equal(from.scopes, to.scopes) ||
-		len(diff.migrations)+len(diff.held) > 0 {
+		!slices.Equal(from.consents, to.consents) || len(diff.migrations)+len(diff.held) > 0 {
 		return false
 	}
 	for _, c := range diff.added {
@@ -211,11 +211,12 @@ func (f *TraitFilter) read(r *SnapshotReader) Traits {
 	return f.traits
 }
 
-// skip skips the next trait if neither rule set reads it and it has no optional field, and reports whether it did.
+// skip skips the next trait if neither rule set reads or declares it and it has no optional field, and reports whether it did.
 func (f *TraitFilter) skip(r *SnapshotReader) bool {
 	start := r.at
 	fields, name := r.List(), r.Binary()
-	if r.err == nil && (fields != traitFields || f.from.traits.byName[string(name)] != nil || f.to.traits.byName[string(name)] != nil) {
+	if r.err == nil && (fields != traitFields || f.from.traits.byName[string(name)] != nil || f.to.traits.byName[string(name)] != nil ||
+		f.to.consents.has(string(name))) {
 		r.at = start
 		return false
 	}

@@ -45,8 +45,8 @@ func (rs *RuleSet) EntityOf(key membership.UserKey) *audience.Entity {
 	return nil
 }
 
-// Declarations returns the definitions of all entities and caps, sorted by key. The caller must not change the
-// slice.
+// Declarations returns the definitions of all entities, caps and consents, sorted by key. The caller must not
+// change the slice.
 func (rs *RuleSet) Declarations() []audience.Versioned { return rs.declarations }
 
 // CheckScope returns an error if a key cannot be a member of an audience, because their scopes differ. It
@@ -67,6 +67,9 @@ func (c *compiler) draftDeclarations(defs []audience.Versioned) []audience.Versi
 	for _, d := range defs {
 		if d.IsDeclaration() {
 			c.rs.declarations = append(c.rs.declarations, d)
+		}
+		if name := d.Consent(); name != "" {
+			c.rs.consents = append(c.rs.consents, name)
 		}
 		if d.Entity == nil {
 			continue

@@ -65,6 +65,7 @@ type Evaluator struct {
 
 	valueScratch valueScratch
 	traitBuffers traitBuffers
+	ignored      []string // see Ignored
 	waits        waitTracker
 
 	touched   []condIndex         // conditions to recompute
@@ -93,6 +94,7 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.ledger, e.liveCopy = nil, nil
 	e.save()
 	e.traitBuffers.begin()
+	e.ignored = e.ignored[:0]
 	e.sessionEnded, e.valueScratch.publicTouched = false, false
 	e.waits.cause, e.waits.direct = OwnWait, false
 	e.occurrenceBuffer = e.occurrenceBuffer[:0]
@@ -301,24 +303,30 @@ func (e *Evaluator) eventValue(slot int32) *value {
 // Merge applies a trait update with event time at; seq and partition are as for [Evaluator.Count]. For each
 // name the latest value wins, but a public value never overrides one that a server set.
 func (e *Evaluator) Merge(update map[string]any, public bool, at int64, seq uint64, partition int) *membership.Rejection {
-	return e.merge(update, setBy{public: public, untrusted: public}, at, seq, partition)
+	return e.Update(&TraitUpdate{Traits: update, Public: public}, at, seq, partition)
+}
+
+// Update is [Evaluator.Merge] for a decoded update, which may say that its values did not just change.
+func (e *Evaluator) Update(u *TraitUpdate, at int64, seq uint64, partition int) *membership.Rejection {
+	return e.merge(u, setBy{public: u.Public, untrusted: u.Public}, at, seq, partition)
 }
 
 // Identify is [Evaluator.Merge] for the traits of an identify call, which may be verified.
 func (e *Evaluator) Identify(ev *Event, at int64, seq uint64, partition int) *membership.Rejection {
-	return e.merge(ev.Traits, setBy{public: ev.Public, untrusted: !ev.trusted()}, at, seq, partition)
+	return e.merge(&TraitUpdate{Traits: ev.Traits}, setBy{public: ev.Public, untrusted: !ev.trusted()}, at, seq, partition)
 }
 
-func (e *Evaluator) merge(update map[string]any, by setBy, at int64, seq uint64, partition int) *membership.Rejection {
-	if len(update) == 0 {
+func (e *Evaluator) merge(u *TraitUpdate, by setBy, at int64, seq uint64, partition int) *membership.Rejection {
+	if len(u.Traits) == 0 {
 		return nil
 	}
 	before := e.state.Traits
-	evicted, rejection := e.mergeTraits(update, position{at: at, ingested: e.now, seq: seq, part: uint16(partition)}, by)
+	evicted, rejection := e.mergeTraits(u, position{at: at, ingested: e.now, seq: seq, part: uint16(partition)}, by)
 	if rejection != nil {
 		return rejection
 	}
-	for name := range update { // marks only; their order does not matter
+	for name, sent := range u.Traits { // marks only; their order does not matter
+		e.noteIgnored(name, sent, by.public)
 		e.set.traits.changed(e, name, before, e.state.Traits)
 	}
 	for _, name := range evicted {
@@ -392,6 +400,8 @@ type TraitUpdate struct {
 	Traits      map[string]any // merged at the top level; nil deletes
 	Public      bool           // see Event.Public
 	Imported    bool           // the values were loaded in bulk, and did not just change
+
+	initial []any // the names of single values that may not have just changed
 }
 
 // heap is a binary min-heap.

@@ -138,7 +138,7 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	st, before := e.state, e.state.Traits
 	e.joinDedup(history)
 	e.Greet()
-	traits, left := st.Traits.join(history.Traits)
+	traits, left := st.Traits.join(history.Traits, e.consents())
 	if st.Traits = traits; !t.Recalled && !t.Late {
 		e.joinLingers(history, before)
 	}

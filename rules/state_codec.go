@@ -274,14 +274,18 @@ func (p *position) read(r *SnapshotReader) {
 }
 
 // A stored trait has four fields. A fifth says whether it is untrusted, if that does not follow
-// from its key, and a sixth is the value that it hides.
+// from its key, or if more follow: its consent mark, and the value that it hides, each if it has one.
 const traitFields = 4
 
 func (t *trait) writeTrait(w *SnapshotWriter) {
 	fields := traitFields
+	if t.mark != unmarked {
+		fields++
+	}
 	if t.hidden != nil {
-		fields += 2
-	} else if t.untrusted != t.public {
+		fields++
+	}
+	if fields > traitFields || t.untrusted != t.public {
 		fields++
 	}
 	w.List(fields)
@@ -292,26 +296,35 @@ func (t *trait) writeTrait(w *SnapshotWriter) {
 	if fields > traitFields {
 		w.Bool(t.untrusted)
 	}
+	if t.mark != unmarked {
+		w.Uint(uint64(t.mark))
+	}
 	if t.hidden != nil {
 		t.hidden.writeTrait(w)
 	}
 }
 
 func readTrait(r *SnapshotReader, mayHide bool) trait {
-	optional := r.List() - traitFields
-	if optional < 0 || optional > 2 || optional == 2 && !mayHide {
-		r.Fail("a trait of %d fields", traitFields+optional)
-		return trait{}
-	}
+	fields := r.List()
+	optional := fields - traitFields
 	t := trait{name: r.Text()}
 	t.value, t.public = r.Plain(depthMax), r.Bool()
 	t.read(r)
 	if t.untrusted = t.public; optional > 0 {
 		t.untrusted = r.Bool()
+		optional--
 	}
-	if optional > 1 {
+	if optional > 0 && !r.listFollows() {
+		t.mark = consentMark(r.Count(int64(loadedValue)))
+		optional--
+	}
+	if optional > 0 && mayHide {
 		hidden := readTrait(r, false)
 		t.hidden = &hidden
+		optional--
+	}
+	if optional != 0 {
+		r.Fail("a trait of %d fields", fields)
 	}
 	return t
 }

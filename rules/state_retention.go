@@ -48,7 +48,7 @@ func (s *State) HasServerTraits() bool {
 	return slices.ContainsFunc(s.Traits, func(t trait) bool { return t.fromServer() })
 }
 
-func (t *trait) fromServer() bool { return !t.public && t.value != nil }
+func (t *trait) fromServer() bool { return !t.public && t.value != nil && t.mark != pageWithdrawal }
 
 // Dismiss returns an exit for each membership, in the order of evaluation. The exits have
 // no reasons. The caller reads their data, and then calls [Evaluator.Forget].

@@ -31,15 +31,32 @@ type setBy struct {
 	// untrusted is set if it is public without a visitor token, or if a merge by a public key
 	// brought it to the user.
 	untrusted bool
+	mark      consentMark
 }
 
-// overriddenBy reports whether a value set at a position replaces the trait. A public value never replaces
-// one that a server set.
-func (t *trait) overriddenBy(p *position, public bool) bool {
-	if t.public != public {
-		return t.public
+// The authority of a value's source.
+const (
+	pageAuthority  = iota
+	guestAuthority // a server set it for an id that a public key has merged
+	serverAuthority
+)
+
+func (by setBy) authority() int {
+	switch {
+	case by.public:
+		return pageAuthority
+	case by.untrusted:
+		return guestAuthority
 	}
-	return !p.before(&t.position)
+	return serverAuthority
+}
+
+// overriddenBy reports whether a value replaces the trait: the higher authority wins, and then the later value.
+func (t *trait) overriddenBy(next *trait) bool {
+	if t.authority() != next.authority() {
+		return t.authority() < next.authority()
+	}
+	return !next.before(&t.position)
 }
 
 // evictable reports whether a trait may be dropped to make room for an update.
@@ -72,19 +89,31 @@ func (ts Traits) search(name string) (int, bool) {
 // the latest value wins, or the latest from a server if there is one. The result shares no memory with the
 // update.
 func (ts Traits) merge(update map[string]any, p position, by setBy) (Traits, *membership.Rejection) {
-	out, _, rejection := ts.mergeInto(make(Traits, 0, len(ts)+len(update)), update, p, by)
+	out, _, rejection := ts.mergeInto(make(Traits, 0, len(ts)+len(update)), &TraitUpdate{Traits: update}, p, by, nil)
 	return out, rejection
 }
 
 // mergeInto is merge into an empty buffer. It also returns the names that were evicted.
-func (ts Traits) mergeInto(out Traits, update map[string]any, p position, by setBy) (Traits, []string, *membership.Rejection) {
-	names := slices.AppendSeq(make([]string, 0, len(update)), maps.Keys(update))
+func (ts Traits) mergeInto(out Traits, u *TraitUpdate, p position, by setBy, declared consents) (Traits, []string, *membership.Rejection) {
+	names := slices.AppendSeq(make([]string, 0, len(u.Traits)), maps.Keys(u.Traits))
 	slices.Sort(names)
 	for _, name := range names {
 		i, known := ts.search(name)
 		out, ts = append(out, ts[:i]...), ts[i:]
-		t := trait{name: strings.Clone(name), value: clonePlain(update[name]), position: p, setBy: by}
-		if known {
+		t := trait{name: strings.Clone(name), value: clonePlain(u.Traits[name]), position: p, setBy: by}
+		consent := declared.has(name)
+		if consent {
+			if u.Imported || slices.Contains(u.initial, any(name)) {
+				t.mark = loadedValue
+			}
+			var counts bool
+			if t, counts = t.asConsent(); !counts {
+				continue
+			}
+		}
+		if known && consent {
+			t, ts = ts[0].updatedConsent(t, false), ts[1:]
+		} else if known {
 			t, ts = ts[0].updated(t), ts[1:]
 		}
 		out = append(out, t)
@@ -100,8 +129,8 @@ func (ts Traits) mergeInto(out Traits, update map[string]any, p position, by set
 // join merges the traits of another key: first those of servers, then the public ones, each newest first. It
 // returns the quoted names of those that do not fit. Any holder of a public key can cause a merge of
 // thousands, so it copies the list twice, not once per trait.
-func (ts Traits) join(others Traits) (joined Traits, left []string) {
-	others = slices.Clone(others)
+func (ts Traits) join(others Traits, declared consents) (joined Traits, left []string) {
+	others = others.under(declared)
 	slices.SortStableFunc(others, func(a, b trait) int { return comparePositions(&b.position, &a.position) })
 	for _, public := range [...]bool{false, true} {
 		if !slices.ContainsFunc(others, func(t trait) bool { return t.public == public }) {
@@ -119,7 +148,9 @@ func (ts Traits) join(others Traits) (joined Traits, left []string) {
 			}
 			at, found := ts.search(others[i].name)
 			next, without := others[i].detached(), size
-			if found {
+			if found && declared.has(next.name) {
+				next, without = ts[at].updatedConsent(next, true), size-ts[at].pinnedSize(public)
+			} else if found {
 				next, without = ts[at].updated(next), size-ts[at].pinnedSize(public)
 			}
 			if hidden := others[i].hidden; hidden != nil {
@@ -238,9 +269,9 @@ func (b *traitBuffers) begin() {
 }
 
 // mergeTraits applies [Traits.mergeInto] to the current state.
-func (e *Evaluator) mergeTraits(update map[string]any, p position, by setBy) (evicted []string, rejection *membership.Rejection) {
+func (e *Evaluator) mergeTraits(u *TraitUpdate, p position, by setBy) (evicted []string, rejection *membership.Rejection) {
 	st, b := e.state, &e.traitBuffers
-	n, long := len(st.Traits)+len(update), len(st.Traits)/8 > e.unindexedMax
+	n, long := len(st.Traits)+len(u.Traits), len(st.Traits)/8 > e.unindexedMax
 	var out Traits
 	if !long {
 		out = make(Traits, 0, n)
@@ -248,7 +279,7 @@ func (e *Evaluator) mergeTraits(update map[string]any, p position, by setBy) (ev
 		out = make(Traits, 0, n+n/8)
 		b.free = out
 	}
-	if out, evicted, rejection = st.Traits.mergeInto(out, update, p, by); rejection != nil {
+	if out, evicted, rejection = st.Traits.mergeInto(out, u, p, by, e.consents()); rejection != nil {
 		return nil, rejection
 	}
 	if long {

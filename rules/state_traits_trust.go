@@ -10,12 +10,12 @@ import (
 // trait account. Merging keeps both, name by name, so that the result does not depend
 // on the order of updates or identity merges. Reading resolves the conflict: a trait
 // from a server, null included, owns its name and every path below it, and traits
-// that came with a public key are ignored there.
+// of a lower authority are ignored there.
 
-// serverOwns reports whether a server has set the path or one above it.
-func (ts Traits) serverOwns(path string) bool {
+// ownedAbove reports whether a source of more than an authority has set the path or one above it.
+func (ts Traits) ownedAbove(path string, authority int) bool {
 	for end := len(path); end >= 0; end = strings.LastIndexByte(path[:end], '.') {
-		if i, ok := ts.search(path[:end]); ok && !ts[i].public {
+		if i, ok := ts.search(path[:end]); ok && ts[i].authority() > authority {
 			return true
 		}
 	}
@@ -26,7 +26,7 @@ func (ts Traits) serverOwns(path string) bool {
 // is missing or a server overrides it there.
 func (ts Traits) valueFor(name, path string) any {
 	i, ok := ts.search(name)
-	if !ok || ts[i].public && ts.serverOwns(path) {
+	if !ok || ts[i].authority() < serverAuthority && ts.ownedAbove(path, ts[i].authority()) {
 		return nil
 	}
 	return ts[i].value
@@ -44,7 +44,7 @@ func (ts Traits) Map() map[string]any {
 	for i := range ts {
 		name := ts[i].name
 		for end := strings.LastIndexByte(name, '.'); end >= 0 && !ts[i].public; end = strings.LastIndexByte(name[:end], '.') {
-			if above, ok := ts.search(name[:end]); ok && ts[above].public && out[name[:end]] != nil {
+			if above, ok := ts.search(name[:end]); ok && ts[above].authority() < ts[i].authority() && out[name[:end]] != nil {
 				out[name[:end]] = withoutPath(out[name[:end]], name[end+1:])
 			}
 		}
@@ -79,13 +79,13 @@ func (t *trait) trusted() *trait {
 // order of updates.
 func (t *trait) updated(next trait) trait {
 	winner, trusted := *t, t.trusted()
-	if t.overriddenBy(&next.position, next.public) {
+	if t.overriddenBy(&next) {
 		winner = next
 	}
 	if !winner.untrusted {
 		return winner
 	}
-	if !next.untrusted && (trusted == nil || trusted.overriddenBy(&next.position, next.public)) {
+	if !next.untrusted && (trusted == nil || trusted.overriddenBy(&next)) {
 		trusted = &next
 	}
 	if winner.hidden = nil; trusted != nil {
@@ -100,7 +100,7 @@ func (ts Traits) carried(trustedOnly bool) Traits {
 	out := make(Traits, 0, len(ts))
 	for i := range ts {
 		t := &ts[i]
-		if t.public || trustedOnly {
+		if t.public || t.hidden != nil || trustedOnly {
 			t = t.trusted()
 		}
 		if t != nil {

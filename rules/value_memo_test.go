@@ -216,10 +216,10 @@ func TestLongTraitListsMatchAModel(t *testing.T) {
 func modelMerge(ts Traits, update map[string]any, p position, public bool) Traits {
 	ts = slices.Clone(ts)
 	for name, x := range update {
-		t := trait{name: name, value: x, position: p, setBy: setBy{public, public}}
+		t := trait{name: name, value: x, position: p, setBy: setBy{public: public, untrusted: public}}
 		if i, known := ts.search(name); !known {
 			ts = slices.Insert(ts, i, t)
-		} else if ts[i].overriddenBy(&p, public) {
+		} else if ts[i].overriddenBy(&t) {
 			ts[i] = t
 		}
 	}

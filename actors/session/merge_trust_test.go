@@ -123,7 +123,7 @@ func TestOnlyAServersMergeBringsTrustedValues(t *testing.T) {
 		user.at = guest.at
 		user.deliver(guest.deliver(user.exchange(origin + `"type":"identify","userId":"u","anonymousId":"a"`)))
 		user.restart()
-		if got, want := user.send(`"event":"A"`)[0].Data, addresses(trusted, membership.Values{"plain": "merged"}); !reflect.DeepEqual(got, want) {
+		if got, want := user.send(`"event":"A"`)[0].Data, addresses(trusted, membership.Values{"plain": trusted}); !reflect.DeepEqual(got, want) {
 			t.Errorf("merged with %q: got %v, want %v", origin, got, want)
 		}
 	}

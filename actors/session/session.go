@@ -56,6 +56,8 @@ type Output struct {
 	Expired   int64 // when an anonymous visitor expired before the input; 0 if none did
 	Uncopied  int   // entities that got no copy of the event, because it lacks their id
 	Erase     bool  // the key is an entity whose owner was erased, and must be erased too
+	// Ignored describes the trait values that their source may not set, or is nil. The input was valid.
+	Ignored *membership.Rejection
 }
 
 // Session is the state of one user, and its state machine. It is not safe for concurrent use.

@@ -69,7 +69,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	m.transitions, m.reasons = st.out, st.reasons
 	return Output{
 		Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: cmp.Or(st.rejected, st.refused), Order: st.order, Next: s.next,
-		Duplicate: st.duplicate, Anew: st.wasReset, Expired: st.expired, Uncopied: st.uncopied, Erase: s.erasing(),
+		Duplicate: st.duplicate, Anew: st.wasReset, Expired: st.expired, Uncopied: st.uncopied, Erase: s.erasing(), Ignored: ev.Ignored(),
 	}, nil
 }
 
@@ -175,6 +175,9 @@ func (st *step) apply() *membership.Rejection {
 	}
 	switch st.in.Kind {
 	case rules.EventInput:
+		if st.in.Event.Withdrawal {
+			return st.applyWithdrawal(st.in.Event)
+		}
 		st.s.lastMessageAt = st.in.At
 		if st.in.Event.Import != nil {
 			st.claimImported(st.in.Event.Import.Owner)
@@ -198,6 +201,15 @@ func (st *step) apply() *membership.Rejection {
 	return nil
 }
 
+// applyWithdrawal applies a [rules.Event.Withdrawal]. It creates no user, since its sender refuses to be tracked.
+func (st *step) applyWithdrawal(e *rules.Event) *membership.Rejection {
+	if !st.s.state.Known() && st.s.SignedInAs() == "" {
+		return nil
+	}
+	st.s.lastMessageAt = st.in.At
+	return st.applyTraits(&rules.TraitUpdate{UserID: e.UserID, AnonymousID: e.AnonymousID, Timestamp: e.Timestamp, Traits: e.Traits, Public: e.Public})
+}
+
 func (st *step) applyTraits(u *rules.TraitUpdate) *membership.Rejection {
 	eventTime := min(u.Timestamp, st.in.At)
 	if u.UserID != "" {
@@ -210,12 +222,12 @@ func (st *step) applyTraits(u *rules.TraitUpdate) *membership.Rejection {
 		st.ev.Direct()
 	}
 	var refused *membership.Rejection
-	if st.forwardLate(eventTime, "", nil, func() { refused = st.mergeTraits(u.Traits, u.Public, eventTime) }) {
+	if st.forwardLate(eventTime, "", nil, func() { refused = st.mergeTraits(u, eventTime) }) {
 		return refused
 	}
 	st.ev.Greet()
 	st.s.recordIDs(u.UserID, u.AnonymousID)
-	if rejection := st.mergeTraits(u.Traits, u.Public, eventTime); rejection != nil {
+	if rejection := st.mergeTraits(u, eventTime); rejection != nil {
 		return rejection
 	}
 	st.evaluate(st.onMessage(membership.CauseTraits))
@@ -315,8 +327,8 @@ func (st *step) countEvent(e *rules.Event, eventTime int64, active bool) (began 
 	return began, rejection
 }
 
-func (st *step) mergeTraits(update map[string]any, public bool, eventTime int64) *membership.Rejection {
-	return st.ev.Merge(update, public, eventTime, st.in.Seq, st.in.Partition)
+func (st *step) mergeTraits(u *rules.TraitUpdate, eventTime int64) *membership.Rejection {
+	return st.ev.Update(u, eventTime, st.in.Seq, st.in.Partition)
 }
 
 // evaluation is the position and cause of one evaluation.

@@ -19,6 +19,7 @@ type ruleSet struct {
 	defs       map[membership.AudienceKey]audience.Versioned
 	order      []membership.AudienceKey // of evaluation
 	caps       []*audience.Definition   // also in defs: see lowerCaps
+	consents   []string                 // the declared traits
 
 	// from is the revision since which a condition counts events, in every log. identity is its canonical
 	// form.
@@ -51,6 +52,7 @@ func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audien
 		distinct: make(map[string]audience.Condition),
 		read:     make(map[string]uint64),
 	}
+	f.consents, defs = splitConsents(defs)
 	for _, d := range f.values.lower(lowerCaps(defs)) {
 		if f.defs[d.Audience] = d; d.Cap != nil {
 			f.caps = append(f.caps, d.Definition)

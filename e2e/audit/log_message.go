@@ -80,6 +80,8 @@ type body struct {
 	context     map[string]any
 	traits      map[string]any
 	loaded      bool        // a trait update that says it is imported
+	initial     []any       // the traits of an update that a sync sends first, or again
+	withdrawal  bool        // an identify call that counts as a trait update of a stored key
 	public      bool        // sent with a public key, and so untrusted
 	verified    bool        // an event with a valid visitor token
 	imports     *importBody // of an import message, which is no event
@@ -119,10 +121,14 @@ func decode(m *Message, partition, partitions int) (*body, error) {
 	if b.update = m.Kind == subject.KindTraits; b.update && !isMap {
 		return nil, rejection(membership.ReasonNotJSON)
 	}
-	if !b.update {
-		if err := b.event(doc); err != nil {
-			return nil, err
-		}
+	if b.update {
+		b.initial, _ = doc["initial"].([]any)
+	} else if err := b.event(doc); err != nil {
+		return nil, err
+	}
+	if !b.update && b.call == audience.Identify && doc["withdrawal"] == true {
+		b.update, b.withdrawal, b.verified = true, true, false
+		b.messageID, b.dedupID = "", ""
 	}
 	if stamp := doc["timestamp"]; stamp != nil && stamp != "" {
 		at, isInstant := parseTimestamp(stamp)

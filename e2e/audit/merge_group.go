@@ -276,7 +276,9 @@ func (f *identityGroup) key(key membership.UserKey, log int, s *step) *keyAudit 
 		k = k.recreate(tl.cfg, tl.ruleSets[k.current], s.at, s.message.Seq)
 		k.refused = &f.refused
 	}
-	k.lastMessageAt = s.at
+	if !k.ignores(s.body) {
+		k.lastMessageAt = s.at
+	}
 	f.keys[key] = k
 	return k
 }

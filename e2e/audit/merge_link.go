@@ -434,12 +434,8 @@ func (p *linkedHistory) assignLifecycles(parts []*linkedHistory, given *keyAudit
 func (k *keyAudit) mergeState(p *linkedHistory) {
 	k.expireActivity()
 	k.joinFirsts(p.firsts)
-	all := k.list
-	for _, e := range p.entries {
-		all = all.with(e)
-	}
 	own := k.events
-	k.reset(all)
+	k.reset(k.list.joined(p.entries, k.rules.consents, true))
 	k.markCounted()
 	if k.reachesBack(own, k.expiredBefore) || k.reachesBack(p.entries, p.expiredBefore) {
 		k.markInexact(map[string]bool{inexactSessions: true})
@@ -478,6 +474,9 @@ func (k *keyAudit) joinLate(from membership.UserKey, p *linkedHistory) []transfe
 		}}}
 	}
 	k.checkRuleChange(p, list{p.late}, false)
+	if slices.ContainsFunc(p.late.declared, func(name string) bool { return !slices.Contains(k.rules.consents, name) }) {
+		k.markInexact(map[string]bool{inexactTraits: true}) // only its sender knew the declaration
+	}
 	k.mergeState(&linkedHistory{firsts: p.firsts, entries: list{p.late}, goals: p.goals, inexact: p.inexact, at: p.at})
 	k.evaluate(cause{word: membership.CauseEvent, with: from})
 	return nil

@@ -53,11 +53,7 @@ func (k *keyAudit) mayOnlyCount(at int64) bool {
 
 // joinedWith returns a scratch user with both the key's history and a transferred one.
 func (k *keyAudit) joinedWith(p *linkedHistory) *keyAudit {
-	all := slices.Clone(k.list)
-	for _, e := range p.entries {
-		all = all.with(e)
-	}
-	return k.withHistory(all, nil)
+	return k.withHistory(k.list.joined(p.entries, k.rules.consents, true), nil)
 }
 
 // checkSessionNumber marks the session number as inexact if a merge joins sessions that are only counted. It
@@ -147,12 +143,12 @@ func (k *keyAudit) splitState(entries list, part func(*entry) int) map[string]bo
 	return out
 }
 
-// overruled reports whether a remaining public trait was overridden by a transferred server trait, so that
+// overruled reports whether a remaining trait was overridden by a transferred one of a higher standing, so that
 // the engine has not retained it.
 func overruled(left, gone list) bool {
 	by := gone.setters()
 	for name, e := range left.setters() {
-		if e.public && by[name] != nil && !by[name].public {
+		if by[name] != nil && by[name].standing() > e.standing() {
 			return true
 		}
 	}

@@ -42,8 +42,8 @@ func (k *keyAudit) expiryBounds(from int64) (earliest, latest int64) {
 }
 
 func (k *keyAudit) isAnonymous() bool {
-	for _, value := range k.serverTraits {
-		if value != nil {
+	for name, e := range k.setBy {
+		if !e.public && !e.fromPage && e.traits[name] != nil {
 			return false
 		}
 	}

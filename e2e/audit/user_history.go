@@ -23,12 +23,17 @@ type entry struct {
 	revision       uint64 // of the definitions that were active in its log
 	untrustedMerge bool   // a merge by a public key brought it
 	countOnly      bool   // a state may have reduced its session to a count
+
+	declared []string // the consents that were declared at its ingestion
+	struck   []string // the traits of its message that it no longer sets
+	consent  string   // the trait, if the entry is only the value of a consent
+	fromPage bool     // that value is a public key's withdrawal
 }
 
 // compare orders entries by event time, then by log position.
 func (e *entry) compare(other *entry) int {
 	return cmp.Or(cmp.Compare(e.o, other.o), cmp.Compare(e.at, other.at),
-		cmp.Compare(e.partition, other.partition), cmp.Compare(e.seq, other.seq))
+		cmp.Compare(e.partition, other.partition), cmp.Compare(e.seq, other.seq), cmp.Compare(e.consent, other.consent))
 }
 
 // list is sorted entries without duplicates.
@@ -73,11 +78,10 @@ type history struct {
 	list       list // events and trait updates
 	events     list // the events in list
 	sessions   []session
-	traits     map[string]any
 	messageIDs []string
 	firsts     firsts
 
-	serverTraits map[string]any // the traits that no public key has set
+	setBy map[string]*entry // of each trait
 
 	userID, anonymousID string // the latest that a message carried
 }
@@ -127,21 +131,34 @@ func (l list) traits() map[string]any {
 	return out
 }
 
-// setters returns the entry that set each trait. A public key's value counts only if no server has ever set
-// that trait.
+// setters returns the entry that set each trait. A value counts only if no source of a higher standing has ever
+// set that trait.
 func (l list) setters() map[string]*entry {
 	out := make(map[string]*entry)
-	for _, public := range []bool{true, false} {
+	for standing := range 3 {
 		for _, e := range l {
-			if e.public != public || !e.setsTraits() {
+			if e.standing() != standing || !e.setsTraits() {
 				continue
 			}
 			for name := range e.traits {
-				out[name] = e
+				if e.sets(name) {
+					out[name] = e
+				}
 			}
 		}
 	}
 	return out
+}
+
+// standing is 0 for a public key's entry, 1 for a server's that a public key's merge brought, and otherwise 2.
+func (e *entry) standing() int {
+	switch {
+	case e.public:
+		return 0
+	case e.untrustedMerge:
+		return 1
+	}
+	return 2
 }
 
 // isActivity reports whether an event starts or extends a session.
@@ -251,25 +268,26 @@ func (e *entry) page(name string) any {
 	return missing
 }
 
-// trait returns the trait at a path. Public values are ignored at or below a name that a server has set.
+// trait returns the trait at a path. Values are ignored at or below a name that a higher standing has set.
 func (h *history) trait(path string) any {
-	for name := range h.serverTraits {
-		if strings.HasPrefix(path+".", name+".") {
-			return at(h.serverTraits, path)
+	highest := 0
+	for name, e := range h.setBy {
+		if strings.HasPrefix(path, name) && (path == name || path[len(name)] == '.') {
+			highest = max(highest, e.standing())
 		}
 	}
-	return at(h.traits, path)
+	counted := make(map[string]any)
+	first, _, _ := strings.Cut(path, ".")
+	for _, name := range []string{path, first} {
+		if e := h.setBy[name]; e != nil && e.standing() == highest {
+			counted[name] = e.traits[name]
+		}
+	}
+	return at(counted, path)
 }
 
-// readTraits finds all traits, and those that servers have set.
-func (h *history) readTraits() {
-	h.traits, h.serverTraits = h.list.traits(), make(map[string]any)
-	for name, e := range h.list.setters() {
-		if !e.public {
-			h.serverTraits[name] = e.traits[name]
-		}
-	}
-}
+// readTraits finds the entry that set each trait.
+func (h *history) readTraits() { h.setBy = h.list.setters() }
 
 // firsts are the events that counted for each dedupId. The auditor does not model their limit.
 type firsts map[string]*entry

@@ -161,6 +161,9 @@ func (k *keyAudit) place(at int64, seq uint64) {
 // that link instead.
 func (k *keyAudit) apply(s step) []transfer {
 	k.advanceTo(s.at)
+	if k.ignores(s.body) {
+		return nil
+	}
 	if k.ownsUntil = max(k.ownsUntil, s.body.ownsUntil); s.body.ownedAlong != nil {
 		return k.receiveOwned(&s)
 	}
@@ -171,8 +174,9 @@ func (k *keyAudit) apply(s step) []transfer {
 	}
 	e := &entry{
 		body: s.body, o: eventTime(s.body.timestamp, s.at, s.message.Time/1_000_000), at: s.at,
-		partition: k.partition, seq: s.message.Seq, revision: k.rules.revision,
+		partition: k.partition, seq: s.message.Seq, revision: k.rules.revision, declared: k.rules.consents,
 	}
+	e = e.withoutUntrustedGrants()
 	if o := e.origin; o != nil { // its sender has checked the messageId, and corrected the time
 		if e.o = min(e.timestamp, s.at); o.owned {
 			k.claim(s.body)
@@ -256,7 +260,11 @@ func (k *keyAudit) record(e *entry) {
 		k.noteInput(oldEvent)
 	}
 	wasOpen := k.openSession(k.now) != nil
-	k.insert(e)
+	if slices.ContainsFunc(k.rules.consents, e.sets) {
+		k.reset(k.list.joined(list{e}, k.rules.consents, false))
+	} else {
+		k.insert(e)
+	}
 	k.markCounted()
 	k.addGoals(k.goalsOf(e))
 	if !e.update {
@@ -292,6 +300,9 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	k.position.Order = max(k.position.Order, rules.firstOrder)
 	k.noteInput(membership.CauseRuleChanged)
 	before, left := k.rules, k.collectInherited(rules)
+	if !slices.Equal(before.consents, rules.consents) {
+		k.reset(k.list.joined(nil, rules.consents, false))
+	}
 	k.adopt(rules)
 	for _, l := range rules.remoteLinks[k.key] {
 		if l.at > rules.plan.until-rules.plan.longest {

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -55,6 +56,7 @@ func (e *entry) trusted() bool { return (!e.public || e.verified) && !e.untruste
 func (h *history) carriedTrait(path string, trustedOnly bool) any {
 	read := history{list: slices.DeleteFunc(slices.Clone(h.list), func(e *entry) bool { return !e.trusted() && (e.public || trustedOnly) })}
 	read.readTraits()
+	maps.Copy(read.setBy, slices.DeleteFunc(read.list, func(e *entry) bool { return !e.trusted() }).setters())
 	return read.trait(path)
 }
 

@@ -12,10 +12,13 @@ const (
 	KindAttribute = "attribute"
 	KindEntity    = "entity"
 	KindCap       = "cap"
+	KindConsent   = "consent"
 )
 
 // DefinitionKinds returns the kinds of [Definition].
-func DefinitionKinds() []string { return []string{KindAudience, KindAttribute, KindEntity, KindCap} }
+func DefinitionKinds() []string {
+	return []string{KindAudience, KindAttribute, KindEntity, KindCap, KindConsent}
+}
 
 // JoinKey returns the key under which a definition is stored, listed and deleted: an audience's own key,
 // which has no colon, and otherwise "KIND:NAME".
@@ -29,7 +32,7 @@ func JoinKey(kind, name string) membership.AudienceKey {
 // SplitKey is the inverse of [JoinKey].
 func SplitKey(key membership.AudienceKey) (kind, name string) {
 	kind, name, prefixed := strings.Cut(string(key), ":")
-	if prefixed && name != "" && (kind == KindAttribute || kind == KindEntity || kind == KindCap) {
+	if prefixed && name != "" && (kind == KindAttribute || kind == KindEntity || kind == KindCap || kind == KindConsent) {
 		return kind, name
 	}
 	return KindAudience, string(key)
@@ -44,10 +47,10 @@ func (d *Definition) Kind() string {
 // IsAudience reports whether d defines an audience.
 func (d *Definition) IsAudience() bool { return d.Kind() == KindAudience }
 
-// IsDeclaration reports whether d declares an entity or a cap. Its When is then nil.
+// IsDeclaration reports whether d declares an entity, a cap or a consent. Its When is then nil.
 func (d *Definition) IsDeclaration() bool {
 	kind := d.Kind()
-	return kind == KindEntity || kind == KindCap
+	return kind == KindEntity || kind == KindCap || kind == KindConsent
 }
 
 // declaration reads a document if it is a declaration, and otherwise returns nil.
@@ -59,6 +62,8 @@ func (p *parser) declaration(m parserMapping) *Definition {
 		return p.entityDefinition(m)
 	case m.get(KindCap) != nil:
 		return p.capDefinition(m)
+	case m.get(KindConsent) != nil:
+		return p.consentDefinition(m)
 	default:
 		return nil
 	}
@@ -68,6 +73,9 @@ func (p *parser) declaration(m parserMapping) *Definition {
 func (d *Definition) canonicalDeclaration() canonicalObject {
 	if _, name := SplitKey(d.Audience); d.Cap != nil {
 		return d.Cap.canonical(name)
+	}
+	if name := d.Consent(); name != "" {
+		return canonicalObject{{KindConsent, canonicalText(name)}}
 	}
 	return d.Entity.canonical()
 }

@@ -28,7 +28,7 @@ func schemaRoot() schema {
 	return schema{
 		"$schema":     "http://json-schema.org/draft-07/schema#",
 		"title":       "Usher audience",
-		"description": "One audience, attribute, entity, cap, destination or sync, or a list of them. SPEC.md, docs/destinations.md and docs/sync.md define each keyword.",
+		"description": "One audience, attribute, entity, cap, consent, destination or sync, or a list of them. SPEC.md, docs/destinations.md and docs/sync.md define each keyword.",
 		"if":          schema{"type": "array"},
 		"then":        schema{"items": schemaRef("document")},
 		"else":        schemaRef("document"),
@@ -37,10 +37,11 @@ func schemaRoot() schema {
 }
 
 func schemaDefinitions() schema {
-	capOrAudience := schema{"if": schema{"required": []string{"cap"}}, "then": schemaCap(), "else": schemaDefinition()}
+	consentOrAudience := schema{"if": schema{"required": []string{"consent"}}, "then": schemaConsent(), "else": schemaDefinition()}
+	capOrOther := schema{"if": schema{"required": []string{"cap"}}, "then": schemaCap(), "else": consentOrAudience}
 	defs := schema{
 		"definition":  schema{"if": schema{"required": []string{"attribute"}}, "then": schemaAttribute(), "else": schemaRef("declaration")},
-		"declaration": schema{"if": schema{"required": []string{"entity"}}, "then": schemaEntity(), "else": capOrAudience},
+		"declaration": schema{"if": schema{"required": []string{"entity"}}, "then": schemaEntity(), "else": capOrOther},
 		"condition":   schemaCondition(),
 		"conditions":  schema{"type": "array", "items": schemaRef("condition"), "minItems": 1},
 		"key":         schema{"type": "string", "pattern": "^[a-z0-9-]+$", "maxLength": KeyMax},

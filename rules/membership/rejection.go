@@ -38,6 +38,8 @@ const (
 	// ReasonOwnedLimit marks an event that was not copied to an owned entity, because its user has too many. The
 	// event still counts for the user.
 	ReasonOwnedLimit = "owned_limit"
+	// ReasonTraitIgnored marks a message with a trait value that its source may not set. The rest still applies.
+	ReasonTraitIgnored = "trait_ignored"
 )
 
 // Rejection is the error of a message that cannot be used. It is stored in

@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// withConsent adds a consent trait to the messages, its audiences to every revision, and its declaration to most.
+func (c *twinCase) withConsent(t *testing.T, seed uint64) *twinCase {
+	t.Helper()
+	defs, err := rules.Parse("consent.yaml", []byte(generate.ConsentDefinitions))
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := generate.New(seed, 55)
+	for revision := range uint64(len(c.revisions)) {
+		for _, d := range defs {
+			if d.IsAudience() || source.Declares() {
+				c.revisions[revision+1] = append(slices.Clip(c.revisions[revision+1]), audience.Versioned{Definition: d, Version: 1})
+			}
+		}
+	}
+	for i := range c.log {
+		if m := &c.log[i]; m.Kind == subject.KindEvents || m.Kind == subject.KindTraits {
+			m.Payload = source.WithConsent(m.Payload)
+		}
+	}
+	return c
+}
+
+// The logs have late events, merges, and edits that add and remove the declaration, in one partition and in several.
+func TestConsentsAgreeWithTheAuditor(t *testing.T) {
+	t.Parallel()
+	first, last := valueCases()
+	failed := 0
+	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
+		c := drawTwin(seed, generate.Whole).withConsent(t, seed)
+		diffs, _, err := c.compare(seed)
+		if err == nil && len(diffs) == 0 {
+			var apart partitionedResult
+			apart, err = c.comparePartitioned(seed)
+			diffs = apart.diffs
+		}
+		if err != nil || len(diffs) > 0 {
+			failed++
+			t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
+		}
+		if len(diffs) > 0 && *caseFlag >= 0 {
+			t.Log(c)
+		}
+	}
+}

@@ -50,6 +50,7 @@ nav:
       - Entities: docs/entities.md
       - docs/measurement.md
       - docs/identity.md
+      - docs/consent.md
       - docs/console.md
       - docs/ci.md
   - Data in:

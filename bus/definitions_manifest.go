@@ -50,9 +50,11 @@ func (m *Manifest) fixesReach() bool {
 }
 
 // Scopes returns the names of the revision's entities.
-func (m *Manifest) Scopes() (names membership.Scopes) {
+func (m *Manifest) Scopes() membership.Scopes { return m.namesOf(audience.KindEntity) }
+
+func (m *Manifest) namesOf(wanted string) (names []string) {
 	for _, e := range m.Audiences {
-		if kind, name := audience.SplitKey(e.Key); kind == audience.KindEntity {
+		if kind, name := audience.SplitKey(e.Key); kind == wanted {
 			names = append(names, name)
 		}
 	}

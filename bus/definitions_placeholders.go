@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/leader"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -32,6 +33,8 @@ type placeholdersRecord struct {
 	IDs      []string `json:"ids,omitzero"` // as [Manifest.PlaceholderIDs]
 	// Entities lets a gateway report the events that a node will reject for their reserved key.
 	Entities membership.Scopes `json:"entities,omitempty"`
+	// Consents lets a gateway pass on the withdrawals in the calls that it drops.
+	Consents []string `json:"consents,omitempty"`
 }
 
 // Placeholders returns the revision's placeholder ids.
@@ -90,12 +93,14 @@ func (d *Definitions) EditPlaceholders(ctx context.Context, edit func(membership
 // one. An equal list is rewritten only if the revision has just changed it, so that a
 // slower writer of an earlier revision cannot overwrite it.
 func (d *Definitions) copyPlaceholders(ctx context.Context, m *Manifest, changed bool) error {
+	next := &placeholdersRecord{m.Revision, m.PlaceholderIDs, m.Scopes(), m.namesOf(audience.KindConsent)}
 	return d.retry(ctx, "store the placeholder ids for gateways", func() error {
 		return updateJSON(ctx, d.conn, subject.BucketKeys, placeholdersKey, func(have placeholdersRecord) (*placeholdersRecord, error) {
-			if have.Revision >= m.Revision || !changed && sameIDs(have.IDs, m.PlaceholderIDs) && slices.Equal(have.Entities, m.Scopes()) {
+			same := sameIDs(have.IDs, next.IDs) && slices.Equal(have.Entities, next.Entities) && slices.Equal(have.Consents, next.Consents)
+			if have.Revision >= m.Revision || !changed && same {
 				return nil, nil
 			}
-			return &placeholdersRecord{m.Revision, m.PlaceholderIDs, m.Scopes()}, nil
+			return next, nil
 		})
 	})
 }
@@ -134,7 +139,7 @@ type PlaceholderFollower struct {
 	conn    *Conn
 	log     *slog.Logger
 	current atomic.Pointer[membership.Placeholders]
-	scopes  atomic.Pointer[membership.Scopes]
+	record  atomic.Pointer[placeholdersRecord]
 	stop    func()
 }
 
@@ -144,7 +149,7 @@ type PlaceholderFollower struct {
 func (c *Conn) FollowPlaceholders() (*PlaceholderFollower, error) {
 	f := &PlaceholderFollower{conn: c, log: c.log}
 	f.current.Store(new(membership.Placeholders))
-	f.scopes.Store(new(membership.Scopes))
+	f.record.Store(new(placeholdersRecord))
 	changed, done := make(chan struct{}, 1), make(chan struct{})
 	unwatch, err := c.WriteKeys().Watch(func(name string) {
 		if name == placeholdersKey {
@@ -189,11 +194,14 @@ func (f *PlaceholderFollower) read(ctx context.Context) {
 		return
 	}
 	f.current.Store(&p)
-	f.scopes.Store(&r.Entities)
+	f.record.Store(&r)
 }
 
 // Scopes returns the names of the entities that were read last.
-func (f *PlaceholderFollower) Scopes() membership.Scopes { return *f.scopes.Load() }
+func (f *PlaceholderFollower) Scopes() membership.Scopes { return f.record.Load().Entities }
+
+// Consents returns the names of the consent traits that were read last.
+func (f *PlaceholderFollower) Consents() []string { return f.record.Load().Consents }
 
 // Placeholders returns the list that was read last.
 func (f *PlaceholderFollower) Placeholders() membership.Placeholders { return *f.current.Load() }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/usher-audiences/usher/bus"
@@ -56,6 +57,8 @@ type intake struct {
 	decoded rules.Event
 	token   checkedToken // the latest: the events of a batch usually share one
 
+	consents []string // the declared traits
+
 	events   []bus.Event
 	order    ordering
 	response accepted
@@ -70,6 +73,9 @@ func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
 	in := &intake{key: key, src: src, decoder: decoder, agents: &g.agents, response: accepted{Success: true}, outcomes: make(map[Outcome]int)}
 	if follower, ok := g.cfg.Placeholders.(interface{ Scopes() membership.Scopes }); ok {
 		in.scopes = follower.Scopes()
+	}
+	if follower, ok := g.cfg.Placeholders.(interface{ Consents() []string }); ok {
+		in.consents = follower.Consents()
 	}
 	return in
 }
@@ -102,6 +108,7 @@ func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
 	e.Normalize(in.src)
 	for _, category := range in.key.Consent {
 		if !e.Consents(category) {
+			in.addWithdrawals(e)
 			return Dropped, &membership.Rejection{Reason: reasonConsent, Detail: "this write key requires consent to the category " + strconv.Quote(category)}
 		}
 	}
@@ -130,6 +137,24 @@ func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
 		_, why = ev.Others()
 	}
 	return Accepted, cmp.Or(why, untrusted)
+}
+
+// addWithdrawals keeps the withdrawals of a call that is dropped for lack of consent: see [rules.Event.Withdrawal].
+func (in *intake) addWithdrawals(e *sdkevent.Event) {
+	if len(in.consents) == 0 {
+		return
+	}
+	message, why := in.decode(e.JSON())
+	ev := &in.decoded
+	if why != nil || ev.Call != audience.Identify {
+		return
+	}
+	withdrawn := slices.DeleteFunc(slices.Clone(in.consents), func(name string) bool { return !rules.Withdraws(ev.Traits[name]) })
+	if len(withdrawn) > 0 {
+		message.Payload = e.Withdrawal(ev.UserID != "", withdrawn)
+		in.events = append(in.events, message)
+		in.order.note(len(in.events)-1, ev)
+	}
 }
 
 // deduplicate applies the key's DeduplicateBy. A placeholder, such as "undefined", identifies nothing.

@@ -134,6 +134,31 @@ type placeholderList struct{ list membership.Placeholders }
 
 func (p placeholderList) Placeholders() membership.Placeholders { return p.list }
 
+type declaredConsents struct{ placeholderList }
+
+func (declaredConsents) Consents() []string { return []string{"news", "sms"} }
+
+func TestDroppedCallsKeepOnlyTheirWithdrawals(t *testing.T) {
+	t.Parallel()
+	const traits = `"anonymousId": "a", "traits": {"news": "false", "sms": true, "paid": false, "email": "a@example.com"}`
+	for call, want := range map[string]string{
+		`"type": "identify", "userId": "u", ` + traits:                `{"type":"identify","origin":"public","userId":"u","traits":{"news":false},"withdrawal":true}`,
+		`"type": "identify", "userId": "null", ` + traits:             `{"type":"identify","origin":"public","anonymousId":"a","traits":{"news":false},"withdrawal":true}`,
+		`"type": "group", "userId": "u", ` + traits:                   "",
+		`"type": "identify", "userId": "u", "traits": {"news": true}`: "",
+	} {
+		log := &store{}
+		g := newGateway(t, gateway.Config{Log: log, Keys: fixedKey{Public: true, Consent: []string{"Ads"}}, Placeholders: declaredConsents{}})
+		reason, got := dropReason(t, post(t, g, "/v1/batch", "{"+call+"}")), ""
+		for _, e := range log.events {
+			got += string(e.Payload)
+		}
+		if reason != "no_consent" || got != want {
+			t.Errorf("%s: got %q and the log %s, want no_consent and %s", call, reason, got, want)
+		}
+	}
+}
+
 func TestPlaceholdersAreMissingBeforeRouting(t *testing.T) {
 	t.Parallel()
 	custom, err := membership.NewPlaceholders("guest")

@@ -193,7 +193,7 @@ func rejectReasons() []string {
 		membership.ReasonNotJSON, membership.ReasonNoKey, membership.ReasonMisrouted, membership.ReasonTooLarge, membership.ReasonTooDeep,
 		membership.ReasonBadTimestamp, membership.ReasonBadNumber, membership.ReasonUnknownType, membership.ReasonPanic, membership.ReasonBadSubject, membership.ReasonSignIn,
 		membership.ReasonPlaceholder, membership.ReasonImportOverlap, membership.ReasonEntityID, membership.ReasonReservedKey, membership.ReasonOwnedLimit,
-		string(partition.SnapshotUnusable),
+		membership.ReasonTraitIgnored, string(partition.SnapshotUnusable),
 	}
 }
 

@@ -164,7 +164,7 @@ func describe(t *membership.Published) string {
 }
 
 // CompareRejected checks that every invalid message was rejected at least once, with the right reason, and
-// that no other message was.
+// that no other message was. It does not check the reports of ignored traits, whose messages are valid.
 func CompareRejected(expected, actual []Rejected) []Difference {
 	wanted := make(map[uint64]string)
 	for _, r := range expected {
@@ -173,6 +173,9 @@ func CompareRejected(expected, actual []Rejected) []Difference {
 	var out []Difference
 	found := make(map[uint64]bool)
 	for _, r := range actual {
+		if r.Reason == membership.ReasonTraitIgnored {
+			continue
+		}
 		reason, known := wanted[r.Seq]
 		switch {
 		case !known:

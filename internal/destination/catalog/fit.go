@@ -41,6 +41,7 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 		return f.fit
 	}
 	f.checkScopes()
+	f.checkConsents(cfg.Require, map[usher.AudienceKey]bool{})
 	for _, formula := range f.encoder.Formulas() {
 		for _, read := range formula.Reads {
 			f.checkRead(&formula, read)

@@ -64,6 +64,10 @@ func (con *Console) remove(w http.ResponseWriter, r *http.Request) {
 func (con *Console) change(w http.ResponseWriter, r *http.Request, key membership.AudienceKey, seen uint64, request *control.Request) {
 	request.Versions = map[control.Ref]uint64{control.RefOf(key): seen}
 	principal, _ := auth.PrincipalFrom(r.Context()) // set by the guard
+	if control.RefOf(key).Kind == audience.KindConsent && !principal.Scope.Includes(auth.Admin) {
+		writeError(w, http.StatusForbidden, "changing a consent requires an administrator")
+		return
+	}
 	plan, err := con.node.Control().Apply(r.Context(), control.ActorOf(principal), request)
 	if control.CodeOf(err) == control.CodeConflict {
 		var theirs *definition

@@ -150,3 +150,14 @@ func TestLegacyMode(t *testing.T) {
 	}
 	nobody.await(t, "GET /v1/audiences", http.StatusUnauthorized)
 }
+
+func TestEditorsCannotDeclareAConsent(t *testing.T) {
+	t.Parallel()
+	nobody := serveConsole(t, console.Config{Node: startInstallation(t), Open: true, Loopback: true})
+	for scope, want := range map[auth.Scope]int{auth.Edit: http.StatusForbidden, auth.Admin: http.StatusOK} {
+		response := nobody.withToken(t, scope).send(t, "POST /console/change/apply", `{"text": "consent: news"}`)
+		if text := response.text(t); response.StatusCode != want {
+			t.Errorf("%s: got %d %s, want %d", scope, response.StatusCode, text, want)
+		}
+	}
+}

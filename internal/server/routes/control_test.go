@@ -246,3 +246,18 @@ func TestAddresses(t *testing.T) {
 	m.expect("POST /v1/erasures", fields{"keys": []string{"ann"}, "byAddress": true}, 422, "nobody was erased")
 	m.expectAudit("api addresses.edit")
 }
+
+func TestOnlyAnAdministratorChangesAConsent(t *testing.T) {
+	t.Parallel()
+	m := newManager(t)
+	const buyers = "{audience: buyers, when: {event: Order Completed}}"
+	m.expect("POST /v1/definitions", fields{"text": "consent: smsOptIn"}, 200, `"kind":"consent"`)
+	m.scope = auth.Edit
+	m.expect("GET /v1/definitions/consent:smsOptIn", nil, 200, `"consent":"smsOptIn"`)
+	m.expect("POST /v1/definitions", fields{"text": "consent: smsOptIn\n---\n" + buyers}, 200)
+	m.expect("POST /v1/definitions", fields{"text": "consent: paid"}, 403)
+	m.expect("POST /v1/definitions", fields{"text": buyers, "prune": true}, 403)
+	m.expect("DELETE /v1/definitions/consent:smsOptIn", nil, 403)
+	m.scope = auth.Admin
+	m.expect("DELETE /v1/definitions/consent:smsOptIn", nil, 200)
+}

@@ -1,6 +1,7 @@
 package traitsync
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -107,9 +108,31 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry) change {
 	}
 	if len(send) > 0 {
 		one.imported = d.imports(send, before)
-		one.payload = message(key, send, at, one.imported)
+		var initial []string
+		if !one.imported {
+			initial = initialGrants(send, was)
+		}
+		one.payload = message(key, send, at, one.imported, initial)
+		if len(one.payload) > usher.MessageMax { // the names do not fit, so the whole update is marked
+			one.imported = true
+			one.payload = message(key, send, at, true, nil)
+		}
 	}
 	return one
+}
+
+// initialGrants names the cells that could grant a consent, but may not have changed in the source: they are sent
+// for the first time, or again after an interruption or after they were missing.
+func initialGrants(send []cell, before cellDigests) (names []string) {
+	for _, c := range send {
+		if !rules.Grants(string(bytes.Trim(c.value, `"`))) { // a scalar reads like its text
+			continue
+		}
+		if was := before.of(c.name); was == neverSet || was == cleared || was == inDoubt {
+			names = append(names, c.name)
+		}
+	}
+	return names
 }
 
 // imports reports whether an update follows from an operator's action, rather than from a changed row.
@@ -134,7 +157,7 @@ func (r *reading) usableCells(p *userRows, names []string) ([]cell, error) {
 	}
 	cells, err := p.cells(r.listNames(), names)
 	if err == nil {
-		_, err = rules.DecodeTraits(message(p.key, cells, time.Time{}, true), membership.JSON) // as a node will
+		_, err = rules.DecodeTraits(message(p.key, cells, time.Time{}, true, nil), membership.JSON) // as a node will
 	}
 	return cells, err
 }

@@ -96,3 +96,16 @@ func TestStoredSyncImports(t *testing.T) {
 	s.job.Spec, s.job.Version = bytes.Replace(s.job.Spec, []byte(`"id"`), []byte(`"user"`), 1), 2
 	expect("an edit that selects other users", "user,plan\na,3\nb,1\nc,1\nd,1\n", syncs.RunOptions{}, "a d*")
 }
+
+func TestGrantsThatMayBeOldAreMarked(t *testing.T) {
+	t.Parallel()
+	cells, err := rowCells([]byte(`{"first":true,"resent":"t","back":1,"changed":true,"refused":false}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := ledgerEntry{cells: cellDigests{cellsFormat}.with("resent", inDoubt).with("back", cleared).with("changed", digestMin)}
+	d := differ{reading: &reading{}, shape: &shape{}}
+	if got, want := string(d.update([]byte("u"), cells, &before).payload), `"initial":["first","resent","back"],`; !strings.Contains(got, want) {
+		t.Errorf("got %s, want it with %s", got, want)
+	}
+}

@@ -127,13 +127,20 @@ func (p *userRows) hash(seed uint64) hash {
 }
 
 // message returns the trait update that sets the cells. A zero time leaves it undated.
-func message(key []byte, cells []cell, at time.Time, imported bool) []byte {
+func message(key []byte, cells []cell, at time.Time, imported bool, initial []string) []byte {
 	m := appendString([]byte(`{"userId":`), string(key))
 	if !at.IsZero() {
 		m = appendString(append(m, `,"timestamp":`...), at.UTC().Format(time.RFC3339Nano))
 	}
 	if imported {
 		m = append(m, `,"imported":true`...)
+	}
+	if len(initial) > 0 {
+		m = append(m, `,"initial":[`...)
+		for _, name := range initial {
+			m = append(appendString(m, name), ',')
+		}
+		m[len(m)-1] = ']'
 	}
 	m = append(m, `,"traits":{`...)
 	for i, c := range cells {

@@ -243,6 +243,24 @@ func (e *Event) Consents(category string) bool {
 	return listed("allowedConsentIds") && !listed("deniedConsentIds")
 }
 
+// Withdrawal returns the JSON of an identify call that only withdraws some consents. Its one id is the userId if
+// identified is set, and otherwise the anonymousId.
+func (e *Event) Withdrawal(identified bool, consents []string) []byte {
+	var traits object
+	for _, name := range consents {
+		traits.add(name, []byte("false"))
+	}
+	kept := Event{kind: e.kind, origin: e.origin, timestamp: e.timestamp, traits: traits.close()}
+	if identified {
+		kept.userID = e.userID
+	} else {
+		kept.anonymousID = e.anonymousID
+	}
+	o := kept.members()
+	o.add("withdrawal", []byte("true"))
+	return o.close()
+}
+
 // JSON returns the event as Usher stores it.
 func (e *Event) JSON() []byte {
 	if e.notObject != nil {

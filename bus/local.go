@@ -253,8 +253,12 @@ func (pc *localPartition) scrub(ctx context.Context, revision uint64) bool {
 	if err != nil {
 		return false
 	}
+	forSaves, err := s.bus.ErasureList(ctx, pc.p) // a list is not safe for concurrent use
+	if err != nil {
+		return false
+	}
 	s.mu.Lock()
-	pc.list = list
+	pc.list = forSaves
 	s.mu.Unlock()
 
 	var withheld []string

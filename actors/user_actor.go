@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -154,7 +155,7 @@ func (a *userActor) step(in rules.Input) {
 		a.shared.stats.copies.Add(1)
 	}
 	result := a.shared.stepped.next()
-	*result = partition.Stepped{Key: a.state.Key(), Skipped: out.Skipped, Transitions: out.Transitions, Transfers: out.Transfers, Left: out.Left, Next: out.Next, Erase: out.Erase}
+	*result = partition.Stepped{Key: a.state.Key(), Skipped: out.Skipped, Transitions: out.Transitions, Transfers: out.Transfers, Left: cmp.Or(out.Left, out.Ignored), Next: out.Next, Erase: out.Erase}
 	result.Extent = a.state.Extent(&in)
 	if err != nil {
 		if !errors.As(err, &result.Rejection) {

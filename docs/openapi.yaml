@@ -1420,6 +1420,7 @@ components:
             - attribute
             - entity
             - cap
+            - consent
           type: string
         name:
           description: The display name.

@@ -170,7 +170,7 @@ func capsOf(defs map[membership.AudienceKey]*audience.Definition) map[membership
 	return caps
 }
 
-// closure returns a definition, followed by its transitive dependencies and all entities. An audience also depends on the given
+// closure returns a definition, followed by its transitive dependencies and the global ones. An audience also depends on the given
 // caps, and so on the audiences that compete for their slots.
 func closure(first *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, caps map[membership.AudienceKey][]membership.AudienceKey) []audience.Versioned {
 	wanted, has := []*audience.Definition{first}, map[membership.AudienceKey]bool{first.Audience: true}
@@ -182,7 +182,7 @@ func closure(first *audience.Definition, defs map[membership.AudienceKey]*audien
 		}
 	}
 	for key, d := range defs { // rules.Compile sorts them
-		if d.Entity != nil && !has[key] { // its keys would otherwise count as users
+		if d.IsGlobal() && !has[key] {
 			wanted = append(wanted, d)
 		}
 	}

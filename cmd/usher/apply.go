@@ -213,7 +213,8 @@ func sayUnintended(term *terminal, plan *admin.Plan) {
 	}
 }
 
-// entityConcerns warns about the entities that a plan deletes or lays over users, and returns the reasons to ask.
+// entityConcerns warns about the entities that a plan deletes or lays over users, and returns the reasons to ask,
+// which include deleted consents.
 func entityConcerns(term *terminal, plan *admin.Plan) (concerns []string) {
 	for _, taken := range plan.TakenPrefixes {
 		term.say("warning: %s", control.TakenPrefix(taken))
@@ -222,6 +223,9 @@ func entityConcerns(term *terminal, plan *admin.Plan) (concerns []string) {
 	for _, item := range plan.Items {
 		if item.Kind == control.KindEntity && item.Change == control.Removed {
 			concerns = append(concerns, "the traits and history of entity "+item.Name+" would be deleted")
+		}
+		if item.Kind == audience.KindConsent && item.Change == control.Removed {
+			concerns = append(concerns, "pages could no longer withdraw the consent "+item.Name)
 		}
 	}
 	return concerns

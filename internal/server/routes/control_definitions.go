@@ -54,7 +54,7 @@ func (r *controlRoutes) addDefinitions() {
 
 type definitionSummary struct {
 	Key     string `json:"key" doc:"An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME."`
-	Kind    string `json:"kind" enum:"audience,attribute,entity,cap"`
+	Kind    string `json:"kind" enum:"audience,attribute,entity,cap,consent"`
 	Name    string `json:"name,omitempty" doc:"The display name."`
 	Scope   string `json:"scope,omitempty" doc:"The entity to which an audience or attribute applies. Absent for users."`
 	Version uint64 `json:"version"`
@@ -185,11 +185,15 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 	return c.change(ctx, request, in.Body.Wait)
 }
 
-// checkScope refuses a plan that changes a resource which the caller may not change.
+// checkScope refuses a plan that changes a resource or a consent which the caller may not change.
 func (c *call) checkScope(plan *control.Plan) error {
-	for _, item := range plan.Resources {
-		kind, err := c.Kinds().Find(item.Kind)
-		if err != nil || kind.Admin && item.Change != control.Unchanged && !c.scope.Includes(auth.Admin) {
+	for _, item := range plan.Changes() {
+		restricted := item.Kind == audience.KindConsent
+		if _, isDefinition := item.Ref().Key(); !isDefinition {
+			kind, err := c.Kinds().Find(item.Kind)
+			restricted = err != nil || kind.Admin
+		}
+		if restricted && !c.scope.Includes(auth.Admin) {
 			return api.Errorf(http.StatusForbidden, api.CodeForbidden, "changing a %s requires the scope %s, and %s would be %s", item.Kind, auth.Admin, item.Ref(), item.Change)
 		}
 	}

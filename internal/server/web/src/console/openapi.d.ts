@@ -2158,7 +2158,7 @@ export interface components {
             /** @description An audience's key, or KIND:NAME, such as attribute:NAME or entity:NAME. */
             key: string;
             /** @enum {string} */
-            kind: "audience" | "attribute" | "entity" | "cap";
+            kind: "audience" | "attribute" | "entity" | "cap" | "consent";
             /** @description The display name. */
             name?: string;
             /** @description The entity to which an audience or attribute applies. Absent for users. */

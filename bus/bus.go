@@ -46,6 +46,7 @@ type Bus struct {
 	searches        atomic.Int64  // the logs that are being searched for erased keys
 	// overwriting is held while a message is erased. The server rewrites its file, and its stream stores nothing meanwhile.
 	overwriting sync.Mutex
+	copies      copyEraser
 }
 
 // Open returns the installation's bus, which runs until ctx ends or Close is called. The error wraps

@@ -68,7 +68,7 @@ func (b *Bus) EraseLog(p int, e partition.EraseLog, done func(partition.LogErase
 	for i := range batch {
 		batch[i] = &pendingErasure{Erase: e.Erasures[i]}
 	}
-	b.retryInBackground("erase keys from a log", func(ctx context.Context) error { return b.eraseLog(ctx, p, batch) }, func() {
+	b.retryInBackground("erase keys from a log", func(ctx context.Context) error { return b.eraseLog(ctx, p, batch, true) }, func() {
 		var in partition.LogErased
 		for _, e := range batch {
 			if e.found {
@@ -128,7 +128,7 @@ func (es erasureBatch) covers(key membership.UserKey, before func(membership.Pos
 // erase carries out both stages for erasures that no checkpoint names. The state goes last, since it is what
 // a later search for unfinished erasures would find.
 func (b *Bus) erase(ctx context.Context, p int, batch []*pendingErasure) error {
-	if err := b.eraseLog(ctx, p, batch); err != nil {
+	if err := b.eraseLog(ctx, p, batch, false); err != nil {
 		return err
 	}
 	if err := b.eraseState(ctx, p, batch); err != nil {
@@ -153,7 +153,7 @@ func (b *Bus) eraseState(ctx context.Context, p int, batch []*pendingErasure) er
 	return nil
 }
 
-func (b *Bus) eraseLog(ctx context.Context, p int, batch []*pendingErasure) error {
+func (b *Bus) eraseLog(ctx context.Context, p int, batch []*pendingErasure, running bool) error {
 	b.searches.Add(1)
 	defer b.searches.Add(-1)
 	if err := b.local.erase(ctx, p, batch); err != nil {
@@ -176,6 +176,9 @@ func (b *Bus) eraseLog(ctx context.Context, p int, batch []*pendingErasure) erro
 	}
 	if err := b.eraseBackfills(ctx, p, byKey); err != nil {
 		return fmt.Errorf("erase from the stored backfills: %w", err)
+	}
+	if err := b.eraseCopies(ctx, batch, running); err != nil {
+		return fmt.Errorf("erase the copies for shared entities: %w", err)
 	}
 	if err := b.eraseSynced(ctx, batch); err != nil {
 		return err

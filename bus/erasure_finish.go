@@ -64,7 +64,7 @@ func (b *Bus) finishErasuresIfDue(ctx context.Context, last *finishedErasures) e
 			b.log.Warn("deleted data of erased users that a crash had left or restored", "users", users)
 		}
 		if err == nil && all {
-			err = b.eraseOrphans(ctx, erased)
+			_, err = b.eraseOrphans(ctx)
 		}
 		if err == nil && all {
 			err = b.storeWithRetry(ctx, &nats.Msg{Subject: record, Data: now.searched.AppendFormat(nil, time.RFC3339)})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
@@ -56,13 +57,13 @@ type orphans struct {
 	found  map[rules.OwnedKey]int64 // when the owner was erased
 }
 
-// note adds an entity if its owner was erased after the claim.
+// note adds an entity if its owner was erased after the claim, or has not returned.
 func (o *orphans) note(entity membership.UserKey, owner rules.Owner) {
 	key := owner.Key()
 	if key == "" || key == entity {
 		return
 	}
-	if t, listed := o.erased.listOf(key).Find(key, math.MaxUint64); listed && owner.At <= t.LogTime {
+	if t, listed := o.erased.listOf(key).Find(key, math.MaxUint64); listed && (owner.At <= t.LogTime || !t.Open) {
 		o.found[rules.OwnedKey{Key: membership.UserKey(strings.Clone(string(entity))), Writer: session.WriterHash(key)}] = t.LogTime
 	}
 }
@@ -87,18 +88,40 @@ func (b *Bus) requestOrphanSearch(ctx context.Context) error {
 	return b.storeWithRetry(ctx, &nats.Msg{Subject: bucketSubject(subject.BucketInstallation, searchedKey), Data: time.Time{}.AppendFormat(nil, time.RFC3339)})
 }
 
-// eraseOrphans searches all snapshots and transitions for orphans, and erases them. It does nothing unless an
-// entity is declared.
-func (b *Bus) eraseOrphans(ctx context.Context, erased *BlockedKeys) error {
+// EraseUnlisted notifies the entities of erased owners that no list names, once all are stored, and returns their keys.
+func (b *Bus) EraseUnlisted(ctx context.Context) ([]membership.UserKey, error) {
+	var saved errgroup.Group
+	for p := range b.inst.Partitions {
+		saved.Go(func() error {
+			log, err := b.streamState(ctx, subject.LogStream(p))
+			if err == nil {
+				_, err = b.awaitCheckpoint(ctx, p, log.Last, true)
+			}
+			return err
+		})
+	}
+	if err := saved.Wait(); err != nil {
+		return nil, err
+	}
+	return b.eraseOrphans(ctx)
+}
+
+// eraseOrphans searches all snapshots and transitions for the entities of erased owners. It notifies them, and returns
+// their keys.
+func (b *Bus) eraseOrphans(ctx context.Context) (keys []membership.UserKey, err error) {
+	ctx = inBackground(ctx)
 	manifest, err := b.sets.defs.Manifest(ctx)
 	scopes := manifest.Scopes()
 	if err != nil || len(scopes) == 0 {
-		return err
+		return nil, err
 	}
-	o := &orphans{erased, make(map[rules.OwnedKey]int64)}
+	o := &orphans{b.BlockedKeys(), make(map[rules.OwnedKey]int64)}
+	if err := o.erased.Refresh(ctx); err != nil {
+		return nil, err
+	}
 	_, ends, err := b.CountSnapshots(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	err = b.FollowSnapshots(ctx, ends, func(key membership.UserKey, data []byte) error {
 		if scopes.Of(key) != "" {
@@ -108,7 +131,7 @@ func (b *Bus) eraseOrphans(ctx context.Context, erased *BlockedKeys) error {
 		return nil
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	_, err = b.findAll(ctx, subject.StreamTransitions, []string{subject.TransitionsAll, subject.ShadowAll}, func(m *nats.Msg, _ metadata) bool {
 		o.noteTransition(m)
@@ -117,7 +140,8 @@ func (b *Bus) eraseOrphans(ctx context.Context, erased *BlockedKeys) error {
 	for entry, at := range o.found { // the order does not matter
 		if err == nil {
 			err = b.eraseOwned(ctx, []rules.OwnedKey{entry}, at)
+			keys = append(keys, entry.Key)
 		}
 	}
-	return err
+	return keys, err
 }

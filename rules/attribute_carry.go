@@ -17,8 +17,7 @@ type Watched struct {
 	Values membership.Values
 }
 
-// ChangesTraits reports whether an input can change the traits of its key. Only traits can
-// have on_change, so other inputs need no [Evaluator.Watch].
+// ChangesTraits reports whether an input can change the traits of its key.
 func (in *Input) ChangesTraits() bool {
 	return in.Kind == TraitsInput || in.Kind == TransferInput || in.Kind == EventInput && (in.Event.SetsTraits() || in.Event.Import != nil)
 }

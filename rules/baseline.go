@@ -33,6 +33,7 @@ type Baseline struct {
 	Identified bool  // the key is a user id
 	Merged     bool  // the key may have been merged into another before the horizon
 	Idle       audience.Millis
+	Owner      Owner // of an entity
 
 	start         int64            // the horizon's time
 	sessionEnd    int64            // of the session that may have begun before the horizon

@@ -16,20 +16,21 @@ type extractor struct {
 	paths *pathSet // nil for a trait update
 	found []value  // each path at most once
 
-	seen         [3]bool     // whether properties, context and traits have occurred
-	propertiesAt int         // where the last properties member begins, 0 if none
-	contextAt    int         // where the last context member begins, 0 if none
-	traitsAt     int         // where the last traits member begins, 0 if none
-	flat         []*pathNode // of values in found whose member is named like a whole dotted path
-	badUserID    bool        // userId is there, but neither text nor a number
-	callName     string      // the type member
-	typed        bool        // the type member is present and not null
-	eventName    string      // the event member
-	pageName     string      // the name member
-	timestamp    string
-	imported     bool // the imported member of a trait update is true
-	initialAt    int  // where its initial member begins, 0 if none
-	badTimestamp bool // timestamp is there, but neither text nor a number
+	seen               [3]bool     // whether properties, context and traits have occurred
+	propertiesAt       int         // where the last properties member begins, 0 if none
+	contextAt          int         // where the last context member begins, 0 if none
+	traitsAt           int         // where the last traits member begins, 0 if none
+	flat               []*pathNode // of values in found whose member is named like a whole dotted path
+	badUserID          bool        // userId is there, but neither text nor a number
+	callName           string      // the type member
+	typed              bool        // the type member is present and not null
+	eventName          string      // the event member
+	pageName           string      // the name member
+	timestamp          string
+	imported           bool // the imported member of a trait update is true
+	initialAt          int  // where its initial member begins, 0 if none
+	ownerAt, changedAt int  // likewise its members owner and changedAfter
+	badTimestamp       bool // timestamp is there, but neither text nor a number
 }
 
 // decodeBody reads an event from JSON text.
@@ -127,6 +128,16 @@ func (x *extractor) eventField(name string) bool {
 	}
 }
 
+// textAt returns the text of the scalar that begins at an offset, or "" for the offset 0.
+func (x *extractor) textAt(at int) string {
+	var v value
+	if sc := (scanner{s: x.sc.s, i: at}); at > 0 {
+		sc.value(&v)
+	}
+	text, _ := v.asText()
+	return text
+}
+
 // traitsField reads one top-level member of a trait update.
 func (x *extractor) traitsField(name string) bool {
 	switch name {
@@ -136,6 +147,12 @@ func (x *extractor) traitsField(name string) bool {
 	case "initial":
 		x.sc.peek()
 		x.initialAt = x.sc.i
+	case "owner":
+		x.sc.peek()
+		x.ownerAt = x.sc.i
+	case "changedAfter":
+		x.sc.peek()
+		x.changedAt = x.sc.i
 	case "imported":
 		x.imported = x.sc.peek() == 't'
 	default:

@@ -169,6 +169,10 @@ func decodeTraits(payload []byte, enc membership.Encoding, scratch *Event, value
 		return nil, x.sc.err
 	}
 	u := &TraitUpdate{Key: x.ev.Key, UserID: x.ev.UserID, AnonymousID: x.ev.AnonymousID, Timestamp: x.ev.Timestamp, Public: x.ev.Public, Imported: x.imported}
+	u.Owner = x.textAt(x.ownerAt)
+	if x.changedAt > 0 {
+		u.changedAfter, _ = strconv.ParseInt(x.textAt(x.changedAt), 10, 64) // 0 if it is no number
+	}
 	var traits any
 	if x.traitsAt > 0 {
 		if !values && body[x.traitsAt] == '{' {

@@ -18,6 +18,8 @@ type Backfill struct {
 	// Rank is the highest rank of the links by which the replay found other keys' histories. The same
 	// histories may still be in transit to the key, and must be forwarded like the ones found.
 	Rank int64
+	// Claimants are the hashes of the keys that the replay took for an entity's owner because of a page's event.
+	Claimants []uint64
 }
 
 // backfillSpan is the replayed state of one span.

@@ -31,7 +31,7 @@ func ScopeOf(from, to *RuleSet) EditScope {
 // [Evaluator.RecordTraits] supplies the new ones.
 func (diff *ruleDiff) keepsRecords() bool {
 	from, to := diff.from, diff.to
-	if from.evaluation != to.evaluation || from.forgetAnonymous != to.forgetAnonymous || !slices.Equal(from.scopes, to.scopes) ||
+	if from.evaluation != to.evaluation || from.forgetAnonymous != to.forgetAnonymous || !slices.EqualFunc(from.entities, to.entities, sameRetention) ||
 		!slices.Equal(from.consents, to.consents) || len(diff.migrations)+len(diff.held) > 0 {
 		return false
 	}

@@ -20,6 +20,8 @@ type entity struct {
 	*audience.Entity
 	id     *pathNode       // nil without events
 	window audience.Millis // see [RuleSet.LongestWindow]
+	// lookback is how far back its conditions read at most, and wait is its longest hold_for or held.
+	lookback, wait audience.Millis
 }
 
 // Scopes returns the names of the entities. The caller must not change the slice.
@@ -78,9 +80,44 @@ func (c *compiler) draftDeclarations(defs []audience.Versioned) []audience.Versi
 		if e.ID != "" {
 			e.id = c.rs.paths.add(e.ID)
 		}
+		e.wait = longestWait(defs, e.Name)
 		c.rs.entities, c.rs.scopes = append(c.rs.entities, e), append(c.rs.scopes, e.Name)
 	}
 	return slices.DeleteFunc(defs, func(d audience.Versioned) bool { return d.IsDeclaration() })
+}
+
+func longestWait(defs []audience.Versioned, scope string) (wait audience.Millis) {
+	for _, d := range defs {
+		if d.Scope != scope {
+			continue
+		}
+		wait = max(wait, d.HoldFor)
+		audience.Walk(d.When, func(c audience.Condition) {
+			if held, ok := c.(*audience.Held); ok {
+				wait = max(wait, d.HoldFor+held.For)
+			}
+		})
+	}
+	return wait
+}
+
+func sameRetention(a, b entity) bool {
+	return a.Name == b.Name && a.lookback+a.wait == b.lookback+b.wait
+}
+
+// Creates reports whether the sender of an event can become the owner of an entity that takes it.
+func Creates(e *audience.Entity, ev *Event) bool {
+	return e.Owned && (len(e.CreatedBy) == 0 || Names(e.CreatedBy).Has(ev.Name))
+}
+
+// Retract discards an entity's events between two event times, inclusive, and its progress in audiences.
+func (e *Evaluator) Retract(from, to int64) {
+	traits := e.state.Traits
+	e.Cut(from-1, to)
+	remaining := e.state.Traits
+	e.state.Traits, e.state.dedup = traits, nil
+	e.Greet()
+	e.touchAfterMerge(remaining)
 }
 
 // scopeNamed returns the index of a definition's scope, which [audience.CheckSet] has found.

@@ -68,6 +68,7 @@ func ReadOwned(r *SnapshotReader) (owned []OwnedKey) {
 // NewCopy returns the transfer of an event's copy to its entity. Only an owned entity learns the sender's ids.
 func NewCopy(c *Copy, ev *Event, eventTime int64) *Transfer {
 	t := &Transfer{Kind: CopyTransfer, To: c.Key, Link: Link{At: eventTime, Public: !ev.trusted()}, body: string(c.Body)}
+	t.SignedIn = ev.UserID != ""
 	if c.Entity.Owned {
 		t.Sender, t.dedupID = Owner{ev.UserID, ev.AnonymousID, eventTime}, ev.DedupID
 	}
@@ -80,16 +81,21 @@ func EncodeErasure(entity membership.UserKey, writers []uint64, at int64) []byte
 	return new(RuleSet).AppendTransfer(nil, &Transfer{Kind: ErasureTransfer, To: entity, Link: Link{At: at}, Counted: writers})
 }
 
+// The number of fields of a copy's body, now and in evaluation 17.
+const copyFields, copyFields17 = 6, 4
+
 // writeBody writes a transfer's last field.
 func (t *Transfer) writeBody(w *SnapshotWriter, rs *RuleSet) {
 	switch {
 	case t.history != nil:
 		t.history.Write(w, rs)
 	case t.Kind == CopyTransfer:
-		w.List(4)
+		w.List(copyFields)
 		for _, text := range [...]string{t.body, t.Sender.UserID, t.Sender.AnonymousID, t.dedupID} {
 			w.Text(text)
 		}
+		w.Int(t.Ingested)
+		w.Bool(t.SignedIn)
 	case t.Kind == OwnedTransfer:
 		WriteOwned(w, t.Owned)
 	default:
@@ -104,8 +110,13 @@ func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
 		t.history = &State{}
 		t.history.Read(r, rs)
 	case CopyTransfer:
-		r.Fields(4)
+		fields := r.List()
 		t.body, t.Sender, t.dedupID = r.Text(), Owner{r.Text(), r.Text(), t.Link.At}, r.Text()
+		if fields == copyFields {
+			t.Ingested, t.SignedIn = r.Int(), r.Bool()
+		} else if fields != copyFields17 {
+			r.Fail("a copy of %d fields", fields)
+		}
 		t.Event = new(Event)
 		if rejection := rs.decodeInto(t.Event, t.body); rejection != nil {
 			r.Fail("the copied event: %v", rejection)
@@ -135,7 +146,14 @@ func (rs *RuleSet) widenWindow(c *condition) {
 	if c.scope > 0 {
 		e := &rs.entities[c.scope-1]
 		e.window = max(e.window, c.spans.retention)
+		e.lookback = max(e.lookback, c.spans.retention, c.spans.lookback)
 	}
+}
+
+// Outlasts reports whether the definitions of an entity's key read or wait for as long as anonymous visitors are kept.
+func (rs *RuleSet) Outlasts(key membership.UserKey) bool {
+	i := rs.scopes.Index(key)
+	return i >= 0 && rs.entities[i].lookback+rs.entities[i].wait >= rs.forgetAnonymous
 }
 
 // Awaited returns the state's last deadline up to limit, or 0 if it has none. It ignores those of the time of

@@ -97,6 +97,7 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.ignored = e.ignored[:0]
 	e.sessionEnded, e.valueScratch.publicTouched = false, false
 	e.waits.cause, e.waits.direct = OwnWait, false
+	clear(e.waits.restoring)
 	e.occurrenceBuffer = e.occurrenceBuffer[:0]
 	e.beforeCut = e.beforeCut[:0]
 	e.changes = e.changes[:0]
@@ -400,8 +401,10 @@ type TraitUpdate struct {
 	Traits      map[string]any // merged at the top level; nil deletes
 	Public      bool           // see Event.Public
 	Imported    bool           // the values were loaded in bulk, and did not just change
+	Owner       string         // the user id that claims the key, if that is an owned entity
 
-	initial []any // the names of single values that may not have just changed
+	initial      []any // the names of single values that may not have just changed
+	changedAfter int64 // the other values changed at an unknown time after this; 0 if they did at Timestamp
 }
 
 // heap is a binary min-heap.

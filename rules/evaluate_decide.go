@@ -100,7 +100,7 @@ func (e *Evaluator) record(d decisionIndex) membershipState {
 func (e *Evaluator) storeRecord(rec membershipState) {
 	st := e.state
 	i, ok := searchMember(st.members, rec.decision)
-	idle := !rec.raw && !rec.member && rec.wake == membership.Never && rec.waitCause == OwnWait
+	idle := !rec.raw && !rec.member && rec.wake == membership.Never && rec.waitCause == OwnWait && !rec.interrupted
 	switch {
 	case ok && idle:
 		st.members = slices.Delete(st.members, i, i+1)
@@ -156,7 +156,10 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 		rec.raw, rec.wake = e.evaluateRoot(dec)
 	}
 	if e.waits.direct && rec.raw && !was.raw {
-		rec.waitCause = OwnWait
+		rec.waitCause, rec.interrupted = OwnWait, false
+	}
+	if e.replaced != nil && was.member && was.raw && !rec.raw {
+		rec.interrupted = true
 	}
 	life := e.lifecycle(d, rec.raw != was.raw)
 	due := membership.Never

@@ -50,6 +50,8 @@ type waitTracker struct {
 	direct bool      // see [Evaluator.Direct]
 	bulk   bool      // see [Evaluator.Bulk]
 	before []waiting // sorted by decision; valid unless cause is OwnWait
+	// restoring holds, for interrupted memberships, the result of restoresAt before the current message.
+	restoring map[decisionIndex]int64
 
 	outlooks map[outlookKey]outlook
 	visited  map[decisionIndex]bool
@@ -63,7 +65,49 @@ func (e *Evaluator) Attribute(cause WaitCause) {
 
 // Direct says that the next evaluation is for the user's own, current message. A condition
 // that it makes true owes nothing to an earlier wait.
-func (e *Evaluator) Direct() { e.waits.direct = true }
+func (e *Evaluator) Direct() {
+	e.waits.direct = true
+	e.noteInterrupted()
+}
+
+// restoresAt returns the earliest instant at which time alone makes an audience's rule true.
+func (e *Evaluator) restoresAt(d decisionIndex) int64 {
+	if holds, next := e.set.decisions[d].root.turns(e); !holds {
+		return next
+	}
+	return e.now
+}
+
+// noteInterrupted prepares endInterruptions before a message is applied.
+func (e *Evaluator) noteInterrupted() {
+	for _, rec := range e.state.members {
+		if !rec.interrupted {
+			continue
+		}
+		if e.waits.restoring == nil {
+			e.waits.restoring = make(map[decisionIndex]int64)
+		}
+		e.waits.restoring[rec.decision] = e.restoresAt(rec.decision)
+	}
+}
+
+// endInterruptions forgets an edit's exit once the membership is restored, time cannot restore it, or a message has
+// postponed that.
+func (e *Evaluator) endInterruptions() {
+	for i := len(e.state.members) - 1; i >= 0; i-- { // a record may be deleted
+		rec := e.state.members[i]
+		if !rec.interrupted {
+			continue
+		}
+		at := e.restoresAt(rec.decision)
+		before, noted := e.waits.restoring[rec.decision]
+		if rec.member && rec.raw || at == membership.Never || noted && at > before {
+			rec.interrupted = false
+			e.storeRecord(rec)
+		}
+	}
+	clear(e.waits.restoring)
+}
 
 // remap renumbers the waits for another rule set. One in a shadow audience does not count for
 // the active audience.
@@ -78,6 +122,9 @@ func compareWaiting(a, b waiting) int { return int(a.decision) - int(b.decision)
 func (w *waitTracker) entryCause(rec membershipState) WaitCause {
 	if rec.waitCause != OwnWait {
 		return rec.waitCause
+	}
+	if rec.interrupted && w.cause == OwnWait {
+		return RuleChangeWait
 	}
 	return w.cause
 }
@@ -102,6 +149,7 @@ func (e *Evaluator) trackWaits() {
 		}
 	}
 	e.endClockWaits()
+	e.endInterruptions()
 	w.cause, w.direct = OwnWait, false
 }
 

@@ -8,9 +8,7 @@ import (
 
 // joinLifecycles merges the progress of another id's audiences and held conditions.
 func (e *Evaluator) joinLifecycles(history *State) {
-	for i := range history.lifecycles {
-		e.joinLimits(&history.lifecycles[i])
-	}
+	limits := &State{lifecycles: slices.Clone(history.lifecycles)}
 	for _, theirs := range history.members {
 		st := e.state
 		i, ok := searchMember(st.members, theirs.decision)
@@ -28,8 +26,44 @@ func (e *Evaluator) joinLifecycles(history *State) {
 		if j, ok := searchLifecycle(history.lifecycles, theirs.decision); ok {
 			turned = history.lifecycles[j].flippedAt
 		}
+		ended := e.set.decisions[own.decision].exitsWithSession() && e.openSession() == nil
+		if (theirs.member || theirs.grant) && !own.member && !own.grant && !ended && e.moveEntry(&theirs, limits) {
+			own.grant, own.since = true, theirs.since
+		}
 		e.joinMembership(own, &theirs, turned)
 	}
+	for i := range limits.lifecycles {
+		e.joinLimits(&limits.lifecycles[i])
+	}
+}
+
+// moveEntry reports whether the key's own cooldown, max_entries and caps allow another id's membership. It takes the
+// entry that began it out of that id's limits, and counts it for the key if they do. Otherwise the key's own entry
+// will count. An entry that used no slot of a cap needs none.
+func (e *Evaluator) moveEntry(theirs *membershipState, limits *State) bool {
+	dec, life := &e.set.decisions[theirs.decision], e.lifecycle(theirs.decision, false)
+	allowed := !life.exited || later(life.exitAt, dec.audience.Cooldown) <= e.now
+	var counted []decisionIndex
+	for _, of := range append(slices.Clip(dec.caps), theirs.decision) {
+		at := -1
+		i, ok := searchLifecycle(limits.lifecycles, of)
+		if ok && e.set.decisions[of].limit != nil {
+			at = slices.Index(limits.lifecycles[i].entries, theirs.since)
+		}
+		if at >= 0 {
+			limits.lifecycles[i].entries = slices.Delete(slices.Clone(limits.lifecycles[i].entries), at, at+1)
+			counted = append(counted, of)
+		}
+		if at >= 0 || of == theirs.decision {
+			allowed = allowed && e.limitEnd(&e.set.decisions[of], e.lifecycle(of, false).entries) <= e.now
+		}
+	}
+	for _, of := range counted {
+		if allowed {
+			e.joinLimits(&lifecycleRecord{decision: of, entries: []int64{theirs.since}})
+		}
+	}
+	return allowed
 }
 
 // joinLimits adds another id's last exit and entries, for cooldown, max_entries and caps.
@@ -48,10 +82,7 @@ func (e *Evaluator) joinLimits(theirs *lifecycleRecord) {
 // starts or extends a linger: a rule that was true of the id alone may never have been true of the user.
 // [Evaluator.joinLingers] takes over a running one.
 func (e *Evaluator) joinMembership(own, theirs *membershipState, turned int64) {
-	ended := e.set.decisions[own.decision].exitsWithSession() && e.openSession() == nil
-	if (theirs.member || theirs.grant) && !own.member && !own.grant && !ended {
-		own.grant, own.since = true, theirs.since
-	}
+	own.interrupted = own.interrupted || theirs.interrupted
 	own.awaitsSlot = own.awaitsSlot || theirs.awaitsSlot
 	if lingers := own.member && !own.raw; lingers || !theirs.raw {
 		return

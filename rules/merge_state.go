@@ -136,6 +136,7 @@ func (e *Evaluator) touchAfterMerge(before Traits) {
 func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	history := t.history
 	st, before := e.state, e.state.Traits
+	e.noteInterrupted()
 	e.joinDedup(history)
 	e.Greet()
 	traits, left := st.Traits.join(history.Traits, e.consents())

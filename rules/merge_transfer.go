@@ -79,12 +79,16 @@ type Transfer struct {
 	// key learned of the transfer at that change, or on arrival if that was later.
 	Change uint64
 
-	// Counted holds the hashes of the messageIds that the sender has counted.
+	// Counted holds the hashes of the messageIds that the sender has counted. In a copy, it holds the
+	// [OwnedKey.Writer] of the sender's entries for the entity.
 	Counted []uint64
 
 	// Event is a decoded copy, which has no ids. Sender is set if its entity is owned.
 	Event  *Event
 	Sender Owner
+	// Ingested is a copy's time in its sender's log, or 0 before evaluation 18. SignedIn says that the sender has a user id.
+	Ingested int64
+	SignedIn bool
 	// Owned are the keys of an OwnedTransfer.
 	Owned []OwnedKey
 

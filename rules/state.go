@@ -68,13 +68,14 @@ type membershipState struct {
 	raw      bool // the result of when
 	member   bool
 	// grant is set from the merge of an id that was a member until the next decision. If the
-	// rule is true then, or the id's linger goes on, the key enters regardless of hold_for,
-	// cooldown and max_entries.
+	// rule is true then, or the id's linger goes on, the key enters at once.
 	grant bool
 	// heldOut is set for a member in the control group: only the lifecycle sees the membership.
 	heldOut bool
 	// awaitsSlot is set once a cap has blocked the entry, until the key enters or the rule turns false.
 	awaitsSlot bool
+	// interrupted is set while time alone may restore a membership that an edit has ended.
+	interrupted bool
 	// waitCause is the cause of the wait for an audience's next entry.
 	waitCause WaitCause
 	since     int64 // when member last changed; for a held condition, when raw did
@@ -144,7 +145,7 @@ func (s *State) dependsOnSessionEnd(rs *RuleSet) bool {
 	for i := range s.members {
 		rec := &s.members[i]
 		exits := rec.member && rs.decisions[rec.decision].exitsWithSession()
-		if exits || rec.waitCause != OwnWait { // the wait may end with the session: see Evaluator.barred
+		if exits || rec.interrupted || rec.waitCause != OwnWait { // the wait may end with the session: see Evaluator.barred
 			return true
 		}
 	}

@@ -58,8 +58,9 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 const (
 	grantFlag = 1 << iota
 	heldOutFlag
-	waitCauseUnit  // the next two bits hold the WaitCause
-	awaitsSlotFlag = 4 * waitCauseUnit
+	waitCauseUnit   // the next two bits hold the WaitCause
+	awaitsSlotFlag  = 4 * waitCauseUnit
+	interruptedFlag = 2 * awaitsSlotFlag
 )
 
 func (r membershipState) flags() (flags uint64) {
@@ -71,6 +72,9 @@ func (r membershipState) flags() (flags uint64) {
 	}
 	if r.awaitsSlot {
 		flags |= awaitsSlotFlag
+	}
+	if r.interrupted {
+		flags |= interruptedFlag
 	}
 	return flags | uint64(r.waitCause)*waitCauseUnit
 }
@@ -525,7 +529,8 @@ func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 		d, known := readDecision(r, rs, last)
 		rec := membershipState{decision: d, raw: r.Bool(), member: r.Bool(), since: r.Int(), wake: r.Int()}
 		if fields == 6 {
-			flags := r.Count(2*awaitsSlotFlag - 1)
+			flags := r.Count(2*interruptedFlag - 1)
+			rec.interrupted = flags&interruptedFlag != 0
 			rec.grant, rec.heldOut = flags&grantFlag != 0, flags&heldOutFlag != 0
 			rec.waitCause, rec.awaitsSlot = WaitCause(flags%awaitsSlotFlag/waitCauseUnit), flags&awaitsSlotFlag != 0
 		} else if fields != 5 {

@@ -103,7 +103,8 @@ func (ts Traits) mergeInto(out Traits, u *TraitUpdate, p position, by setBy, dec
 		t := trait{name: strings.Clone(name), value: clonePlain(u.Traits[name]), position: p, setBy: by}
 		consent := declared.has(name)
 		if consent {
-			if u.Imported || slices.Contains(u.initial, any(name)) {
+			mayBeOlder := known && ts[0].mark == pageWithdrawal && u.changedAfter > 0 && u.changedAfter <= ts[0].ingested
+			if u.Imported || mayBeOlder || slices.Contains(u.initial, any(name)) {
 				t.mark = loadedValue
 			}
 			var counts bool

@@ -169,12 +169,13 @@ func (l *ErasureList) dropsDated(msg *Message, key membership.UserKey, timestamp
 }
 
 // DropsTransfer reports whether a transfer at a log sequence follows a link from before its recipient was
-// erased, or brings a history to a blocked one. A new identity merge ends the block first; history forwarded
+// erased, or brings a history or a synced entity to a blocked one. A new identity merge ends the block first; history forwarded
 // by a renamed id does not.
 func (l *ErasureList) DropsTransfer(given *rules.Transfer, seq uint64) bool {
 	t, erased := l.Find(given.To, seq)
 	history := given.Kind == rules.PastTransfer || given.Kind == rules.AnswerTransfer // the latter is an empty one
-	return erased && (given.Link.At <= t.LogTime || history && !t.Open)
+	synced := given.Kind == rules.OwnedTransfer && given.From == ""
+	return erased && (given.Link.At <= t.LogTime || (history || synced) && !t.Open)
 }
 
 // Drops reports whether a log message belongs to an erased key and must not count: an

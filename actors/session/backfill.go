@@ -261,12 +261,20 @@ func (r *Replay) finish(k *backfillKey) *rules.Backfill {
 	r.applyPending(k)
 	sessions := k.sessions
 	states, links := make([]*rules.State, len(sessions)), make([][]rules.Link, len(sessions))
+	var claimants []uint64
 	for i, s := range sessions {
 		if s != nil {
+			if o := s.owning(); len(o.owners) > 0 && !o.trusted {
+				claimants = append(claimants, o.owners[0])
+			}
 			_, _ = s.Step(r.ev, rules.Input{Kind: rules.TickInput, At: r.at, Seq: r.seq - 1}) // a panic leaves the state unchanged
 			states[i], links[i] = &s.state, s.links().known
 		}
 	}
 	k.sessions = nil
-	return r.plan.NewBackfill(states, links, k.rank)
+	b := r.plan.NewBackfill(states, links, k.rank)
+	if b != nil {
+		b.Claimants = claimants
+	}
+	return b
 }

@@ -9,7 +9,9 @@ import (
 
 // Baseline returns the part of the state from which a replay can start. Later steps do not change it.
 func (s *Session) Baseline() *rules.Baseline {
-	return &rules.Baseline{Traits: slices.Clone(s.state.Traits), Heard: s.lastMessageAt, Known: s.state.Known(), Identified: s.Identified(), Idle: s.idle}
+	return &rules.Baseline{
+		Traits: slices.Clone(s.state.Traits), Heard: s.lastMessageAt, Known: s.state.Known(), Identified: s.Identified(), Idle: s.idle, Owner: s.owner(),
+	}
 }
 
 // DecodeBaseline is [Session.Baseline] of a snapshot. It needs no rule set, and reads only the snapshot's start.
@@ -26,6 +28,9 @@ func (s *Session) Seed(ev *rules.Evaluator, b *rules.Baseline, h rules.Horizon) 
 	s.at, s.lastMessageAt = h.At-1, b.Heard
 	if b.Identified {
 		s.userID = string(s.key)
+	}
+	if declaresOwner(s.Entity()) && b.Owner.At < h.At {
+		s.claim(b.Owner, true)
 	}
 	ev.Begin(&s.state, s.key, s.set, s.idle)
 	ev.At(s.at)

@@ -37,6 +37,9 @@ func (st *step) admitScoped() *membership.Rejection {
 		u.UserID, u.AnonymousID = "", ""
 		in.Traits, public = &u, u.Public
 	}
+	if in.Kind == rules.EventInput || in.Kind == rules.TraitsInput {
+		st.s.setTransient(false)
+	}
 	if public {
 		return &membership.Rejection{Reason: membership.ReasonReservedKey, Detail: fmt.Sprintf(
 			"the key %q belongs to the entity %s: a public write key cannot send as one", st.s.key, entity)}
@@ -84,8 +87,13 @@ func (st *step) sendCopies(e *rules.Event) {
 			st.refused = cmp.Or(st.refused, c.Rejection)
 		case c.Key == "":
 			st.uncopied++
-		case !c.Entity.Owned || st.listWritten(c.Key, e, eventTime):
-			st.send(rules.NewCopy(c, e, eventTime))
+		default:
+			t := rules.NewCopy(c, e, eventTime)
+			t.Ingested = st.in.At
+			if c.Entity.Owned {
+				t.Counted = st.listWritten(c, e, eventTime)
+			}
+			st.send(t)
 		}
 	}
 }
@@ -115,13 +123,29 @@ func (st *step) routeTransfer(t *rules.Transfer) *membership.Rejection {
 // applyCopy counts the copy of a user's event. Its messageId is not checked: the sender has done that, and two
 // senders may use the same one.
 func (st *step) applyCopy(t *rules.Transfer, entity *audience.Entity) *membership.Rejection {
-	if entity.Owned {
-		st.s.claim(t.Sender, !t.Link.Public)
+	s := st.s
+	transient := t.Event.Public && !t.SignedIn && t.Ingested > 0 && (!s.state.Known() || s.owning().transient)
+	if declaresOwner(entity) {
+		if !st.admitDeclared(t, rules.Creates(entity, t.Event)) {
+			return nil
+		}
+	} else if entity.Owned {
+		s.claim(t.Sender, !t.Link.Public)
 	}
+	s.lastMessageAt = st.in.At
+	s.setTransient(transient)
 	if st.duplicate = st.ev.Deduplicate(t.Event, st.in.Seq, st.in.Partition); st.duplicate {
 		return nil
 	}
 	return st.applyNewEvent(t.Event)
+}
+
+func (s *Session) setTransient(transient bool) {
+	if s.owning().transient != transient {
+		o := s.owning()
+		o.transient = transient
+		s.ownership = &o
+	}
 }
 
 // changeScope evaluates a key that a rule change has turned into an entity, or back. Its exits have its old ids,

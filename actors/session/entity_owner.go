@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules"
@@ -19,7 +20,14 @@ type ownership struct {
 	owners  []uint64 // hashes of the keys that are or were its owner, whose ids its transitions may hold
 	erasing bool     // an owner was erased
 	retired bool     // the entity's declaration was deleted
+
+	ingested           int64 // when the owner's log received a claim under created_by; 0 for any other
+	wroteFrom, wroteTo int64 // the event times of an untrusted owner's events under created_by
+	transient          bool  // only anonymous visitors have written to it, with public keys
 }
+
+// keyMax bounds a key, in bytes.
+const keyMax = 256
 
 // erasureRetry is how often an entity whose owner was erased requests its own erasure, in milliseconds.
 const erasureRetry = 10_000
@@ -58,130 +66,93 @@ func (s *Session) claim(sender rules.Owner, trusted bool) {
 	s.ownership = &ownership{since: sender.At, trusted: trusted, owners: append(slices.Clip(o.owners), hashID(string(sender.Key()))), erasing: o.erasing}
 }
 
-// claimImported gives an owned entity the owner that an import names, and has that user list it.
+func declaresOwner(e *audience.Entity) bool { return e != nil && len(e.CreatedBy) > 0 }
+
+// admitDeclared applies the claim of a copy to an entity with created_by, and reports whether the copy counts. Here a
+// verified visitor is a page like any other: the token says who sends, but not whose the entity is.
+func (st *step) admitDeclared(t *rules.Transfer, creates bool) bool {
+	s, o, fromServer := st.s, st.s.owning(), !t.Event.Public
+	outranks := fromServer && !o.trusted || fromServer == o.trusted && t.Ingested < o.ingested
+	created := !fromServer && len(t.Counted) > 0 // with an event that is in transit, or precedes a backfill
+	switch {
+	case s.sentByOwner(t):
+		if creates && fromServer {
+			s.claim(t.Sender, true)
+		}
+	case len(o.owners) == 0 && (creates || created), creates && outranks:
+		st.replaceOwner(t)
+	default:
+		return fromServer || t.Ingested == 0
+	}
+	next := s.owning()
+	next.ingested = o.ingested
+	if len(o.owners) == 0 || creates && outranks {
+		next.ingested = t.Ingested
+	}
+	if !fromServer && !next.trusted {
+		at := min(t.Link.At, st.in.At)
+		next.wroteFrom = min(cmp.Or(next.wroteFrom, at), at)
+		next.wroteTo = max(next.wroteTo, at)
+	}
+	s.ownership = &next
+	return true
+}
+
+// sentByOwner reports whether a copy is from the owner's user id or device, or from a user into whom the owner was merged.
+func (s *Session) sentByOwner(t *rules.Transfer) bool {
+	same := t.Sender.AnonymousID != "" && t.Sender.AnonymousID == s.anonymousID
+	if t.Sender.UserID != "" && s.userID != "" {
+		same = t.Sender.UserID == s.userID
+	}
+	return same || slices.ContainsFunc(t.Counted, s.isOwner)
+}
+
+func (s *Session) isOwner(writer uint64) bool { return slices.Contains(s.owning().owners, writer) }
+
+// replaceOwner makes a copy's sender the only owner, and retracts what an untrusted predecessor wrote.
+func (st *step) replaceOwner(t *rules.Transfer) {
+	s, o := st.s, st.s.owning()
+	s.userID, s.anonymousID = "", ""
+	s.recordIDs(t.Sender.UserID, t.Sender.AnonymousID)
+	owners := slices.Compact(append(slices.Clone(t.Counted), WriterHash(t.Sender.Key())))
+	s.ownership = &ownership{since: t.Sender.At, trusted: !t.Event.Public, owners: owners, erasing: o.erasing}
+	if !o.trusted && o.wroteFrom != 0 {
+		st.ev.Retract(o.wroteFrom, o.wroteTo)
+		st.evaluate(st.onMessage(membership.CauseEvent))
+	}
+}
+
+// hasOtherOwner reports whether a backfill has counted a stranger's events, because the owner's claim precedes its span.
+func (s *Session) hasOtherOwner(rs *rules.RuleSet, b *rules.Backfill) bool {
+	stranger := func(writer uint64) bool { return !s.isOwner(writer) && writer != hashID(s.anonymousID) }
+	return declaresOwner(rs.EntityOf(s.key)) && len(s.owning().owners) > 0 && slices.ContainsFunc(b.Claimants, stranger)
+}
+
+// owner returns an entity's owner, or the zero value.
+func (s *Session) owner() rules.Owner {
+	if o := s.owning(); len(o.owners) > 0 {
+		return rules.Owner{UserID: s.userID, AnonymousID: s.anonymousID, At: o.since}
+	}
+	return rules.Owner{}
+}
+
+// claimImported gives an owned entity the owner that an import or a sync names, and has that user list it.
 func (st *step) claimImported(owner *rules.Owner) {
 	s := st.s
 	if entity := s.Entity(); owner == nil || entity == nil || !entity.Owned || s.inBackfill || s.set.ScopeOf(owner.Key()) != "" {
 		return
 	}
+	if key := owner.Key(); len(key) > keyMax || s.set.Placeholders().Has(string(key)) {
+		st.refuse(membership.ReasonEntityID, "the owner %q is no user id", audience.ClipWord(string(key)))
+		return
+	}
 	claim := *owner
 	claim.At = min(claim.At, st.in.At)
 	if s.claim(claim, true); claim.Key() != "" {
-		entry := rules.OwnedKey{Key: s.key, Writer: hashID(string(claim.Key())), Until: st.expiryOf(s.key)}
+		entry := rules.OwnedKey{Key: s.key, Writer: hashID(string(claim.Key())), Until: st.expiryOf(s.key, false)}
 		link := rules.Link{User: membership.UserKey(claim.UserID), At: claim.At}
 		st.send(&rules.Transfer{Kind: rules.OwnedTransfer, To: claim.Key(), Link: link, Owned: []rules.OwnedKey{entry}})
 	}
-}
-
-// expiryOf returns when an entity expires if this input is its last.
-func (st *step) expiryOf(entity membership.UserKey) int64 {
-	retention := st.s.set.ForgetAnonymous()
-	if retention == 0 {
-		retention = st.s.retention
-	}
-	if retention == 0 {
-		return membership.Never
-	}
-	return st.in.At + int64(max(retention, st.s.set.LongestWindow(entity)))
-}
-
-// listWritten lists an owned entity to which the key writes, and reports whether there was room. The first write
-// decides to which user of a shared device the entity belongs.
-func (st *step) listWritten(entity membership.UserKey, e *rules.Event, eventTime int64) bool {
-	entry := rules.OwnedKey{Key: entity, Writer: hashID(string(st.s.key)), At: eventTime, Until: st.expiryOf(entity), Untrusted: e.Public && !e.Verified}
-	owned := st.s.owning().owned
-	if i := indexOwned(owned, entry); i >= 0 && owned[i].Until > st.in.At {
-		entry.At, entry.Forwarded = owned[i].At, owned[i].Forwarded
-	}
-	return st.list(entry)
-}
-
-func indexOwned(owned []rules.OwnedKey, entry rules.OwnedKey) int {
-	return slices.IndexFunc(owned, func(o rules.OwnedKey) bool { return o.Key == entry.Key && o.Writer == entry.Writer })
-}
-
-// list adds an owned key to the user's list or renews it, and reports whether there was room. An entry makes
-// room if it has expired or another user lists it too. An untrusted one also does for a trusted one, so that a
-// stranger cannot fill the list.
-func (st *step) list(entry rules.OwnedKey) bool {
-	o := st.s.owning()
-	drop := indexOwned(o.owned, entry)
-	switch {
-	case drop >= 0:
-		entry.Until, entry.Untrusted = max(entry.Until, o.owned[drop].Until), entry.Untrusted && o.owned[drop].Untrusted
-	case len(o.owned) == rules.OwnedMax:
-		drop = slices.IndexFunc(o.owned, func(old rules.OwnedKey) bool { return old.Forwarded || old.Until <= st.in.At })
-		if drop < 0 && !entry.Untrusted {
-			drop = slices.IndexFunc(o.owned, func(old rules.OwnedKey) bool { return old.Untrusted })
-		}
-		if drop < 0 {
-			st.refuse(membership.ReasonOwnedLimit, "%q is left out: the user has reached the limit of %d unexpired owned entities", entry.Key, rules.OwnedMax)
-			return false
-		}
-	}
-	if drop < 0 {
-		o.owned = append(slices.Clip(o.owned), entry)
-	} else {
-		o.owned = slices.Concat(o.owned[:drop], o.owned[drop+1:], []rules.OwnedKey{entry})
-	}
-	st.s.ownership = &o
-	return true
-}
-
-// forwardOwned sends the owned keys that one of the key's links covers to that link's user, by the route that
-// history takes (rule 17). The key keeps them too, because that user may be erased before they arrive.
-func (st *step) forwardOwned() {
-	s, in := st.s, &st.in
-	if s.ownership == nil || len(s.links().known) == 0 || in.Kind == rules.TickInput || in.Kind == rules.RulesInput {
-		return
-	}
-	var incoming route
-	if t := in.Transfer; in.Kind == rules.TransferInput && t.Kind == rules.OwnedTransfer {
-		incoming = route{t.Link.Rank, append(slices.Clip(t.Passed), t.From)}
-	}
-	o := *s.ownership
-	o.owned = slices.Clone(o.owned)
-	var transfers []*rules.Transfer
-	for i, entry := range o.owned {
-		l, outgoing, covered := s.linked.follow(s.key, entry.At, incoming)
-		if !covered || entry.Forwarded {
-			continue
-		}
-		at := slices.IndexFunc(transfers, func(t *rules.Transfer) bool { return t.Link == l })
-		if at < 0 {
-			at = len(transfers)
-			transfers = append(transfers, &rules.Transfer{Kind: rules.OwnedTransfer, To: l.User, From: s.key, Link: l, Passed: outgoing.passed[:len(outgoing.passed)-1]})
-		}
-		transfers[at].Owned, o.owned[i].Forwarded = append(transfers[at].Owned, entry), true
-	}
-	for _, t := range transfers {
-		s.ownership = &o
-		st.send(t)
-	}
-}
-
-// joinOwned adds the owned keys of a merged id or an import to the user's list.
-func (st *step) joinOwned(t *rules.Transfer) {
-	if st.s.inBackfill {
-		return
-	}
-	if t.Link.User != "" { // otherwise an import names an anonymous owner
-		st.s.dropPublicLinks()
-		st.s.recordIDs(string(st.s.key), "")
-		st.forwardRenamed(t.Link.At, t.Link.At)
-	}
-	for _, entry := range t.Owned {
-		entry.At = t.Link.At
-		st.list(entry)
-	}
-}
-
-// listedUntil returns when the last of the user's owned entities expires, or 0. The user must not expire first.
-func (s *Session) listedUntil() (until int64) {
-	for _, entry := range s.owning().owned {
-		until = max(until, entry.Until)
-	}
-	return until
 }
 
 // applyErasure marks an entity for erasure if the erased user is or was its owner. An entity that has expired or
@@ -217,15 +188,6 @@ func (s *Session) forgetOwnership() {
 	}
 }
 
-// ownedKeys returns the distinct keys on the user's list, sorted.
-func (s *Session) ownedKeys() (keys []membership.UserKey) {
-	for _, entry := range s.owning().owned {
-		keys = append(keys, entry.Key)
-	}
-	slices.Sort(keys)
-	return slices.Compact(keys)
-}
-
 // WriterHash returns the hash by which [rules.OwnedKey] names a key.
 func WriterHash(key membership.UserKey) uint64 { return hashID(string(key)) }
 
@@ -235,15 +197,14 @@ func DecodeOwnership(state []byte) (owned []rules.OwnedKey, owner rules.Owner, e
 	var s Session
 	r := rules.NewSnapshotReader(state)
 	s.readHead(r)
-	o := s.owning()
-	if len(o.owners) > 0 {
-		owner = rules.Owner{UserID: s.userID, AnonymousID: s.anonymousID, At: o.since}
-	}
-	return o.owned, owner, r.Err()
+	return s.owning().owned, s.owner(), r.Err()
 }
 
+// The number of stored fields, now and in evaluation 17.
+const ownershipFields, ownershipFields17 = 10, 6
+
 func (o *ownership) write(w *rules.SnapshotWriter) {
-	w.List(6)
+	w.List(ownershipFields)
 	rules.WriteOwned(w, o.owned)
 	w.Int(o.since)
 	w.Bool(o.trusted)
@@ -253,13 +214,22 @@ func (o *ownership) write(w *rules.SnapshotWriter) {
 	for _, hash := range o.owners {
 		w.Uint(hash)
 	}
+	w.Int(o.ingested)
+	w.Int(o.wroteFrom)
+	w.Int(o.wroteTo)
+	w.Bool(o.transient)
 }
 
 func readOwnership(r *rules.SnapshotReader) *ownership {
-	r.Fields(6)
+	fields := r.List()
 	o := &ownership{owned: rules.ReadOwned(r), since: r.Int(), trusted: r.Bool(), erasing: r.Bool(), retired: r.Bool()}
 	for range r.List() {
 		o.owners = append(o.owners, r.Uint())
+	}
+	if fields == ownershipFields {
+		o.ingested, o.wroteFrom, o.wroteTo, o.transient = r.Int(), r.Int(), r.Int(), r.Bool()
+	} else if fields != ownershipFields17 {
+		r.Fail("an ownership of %d fields", fields)
 	}
 	return o
 }

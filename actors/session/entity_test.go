@@ -242,7 +242,9 @@ func TestErasureReachesOwnedEntities(t *testing.T) {
 	r.wantErased("anna", "order:1", "order:3", "order:4", "order:5")
 
 	r.send(`"type":"import","userId":"order:6","import":{"owner":{"userId":"bob","at":1},"events":[]}`)
-	r.pass(31) // the entities expire, but their transitions may remain
+	r.at += 300 * oneDay
+	r.send(`"userId":"bob","event":"Return"`)
+	r.pass(100) // the entities expire, but their transitions may remain
 	r.wantErased("bob", "order:2", "order:6")
 }
 
@@ -283,27 +285,154 @@ func TestOwnedKeysAreBounded(t *testing.T) {
 	r.want()
 	r.send(`"userId":"ann"`, ofOrder("Placed", "more"))
 	r.send(`"userId":"ann"`, ofOrder("Placed", 0))
-	r.want(membership.ReasonOwnedLimit, "order:0 entered placed ann/")
-	r.at += 31 * oneDay
-	r.send(`"userId":"ann"`, ofOrder("Placed", "more"))
-	r.want("order:more entered placed ann/")
+	r.send(`"userId":"ann","origin":"public"`, ofOrder("Placed", "page"))
+	r.want("order:more entered placed ann/", "order:0 entered placed ann/", "order:page entered placed ann/")
+	v := r.load("ann").View()
+	for key, want := range map[membership.UserKey]bool{"order:forged": false, "order:1": false, "order:2": true, "order:more": true, "order:page": false} {
+		if got := slices.Contains(v.Owned, key); got != want || !v.OwnedFull {
+			t.Errorf("%s is listed: got %t, want %t; the list is full: %t", key, got, want, v.OwnedFull)
+		}
+	}
 }
 
-func TestEntitiesExpire(t *testing.T) {
+func TestEntitiesExpireLikeTheirSenders(t *testing.T) {
 	t.Parallel()
+	const visitor = `"anonymousId":"a","origin":"public"`
+	for _, tt := range []struct {
+		sender, when string
+		kept         bool
+	}{
+		{visitor, "{event: Task, within: 7d}", false},
+		{`"anonymousId":"a"`, "{event: Task, within: 7d}", true},
+		{`"userId":"ann","origin":"public"`, "{event: Task, within: 7d}", true},
+		{visitor, "{event: Task, within: lifetime, count: 2}", true},
+		{visitor, "{event: Task, within: 30d, count: 0}", true},
+		{visitor, "{held: {event: Task, within: 1d, count: 0}, for: 29d}", true},
+	} {
+		r := newEntityRun(t)
+		r.rs = compileYAML(t, 1, entityRules+"- {audience: more, scope: account, when: "+tt.when+"}")
+		r.send(tt.sender, task)
+		r.at += 100 * oneDay
+		if kept := !r.step("account:acme", rules.Input{Kind: rules.TickInput}).Anew; kept != tt.kept {
+			t.Errorf("%s, %s: kept for 100 days: got %t, want %t", tt.sender, tt.when, kept, tt.kept)
+		}
+	}
+}
+
+func declaredRules() string {
+	return strings.Replace(entityRules, "owned: true", "owned: true, created_by: Order Placed", 1)
+}
+
+func newDeclaredRun(t *testing.T) *entityRun {
+	t.Helper()
 	r := newEntityRun(t)
-	r.send(`"userId":"ann"`, ofOrder("Placed", 1))
-	r.send(`"userId":"ann","event":"Order Booked","properties":{"order_id":2,"due":"` + membership.FormatTime(r.at+60*oneDay) + `"}`)
-	r.pass(29)
-	r.want("order:1 entered placed ann/")
-	r.pass(2)
-	r.want("order:1 exited placed ann/")
-	r.pass(27)
-	r.want("order:2 entered remind ann/")
-	r.pass(3)
-	r.want("order:2 exited remind ann/")
-	if v := r.load("order:2").View(); v.UserID != "" {
-		t.Errorf("the entity did not expire after its last deadline: %+v", v)
+	r.rs = compileYAML(t, 1, declaredRules())
+	return r
+}
+
+const fromPage = `"origin":"public"`
+
+func TestOnlyTheCreatorOwnsAnOrder(t *testing.T) {
+	t.Parallel()
+	r := newDeclaredRun(t)
+	r.send(`"userId":"clerk"`, ofOrder("Paid", 1))
+	r.send(`"anonymousId":"guest"`, fromPage, ofOrder("Placed", 1))
+	r.send(`"userId":"eve","verified":true`, fromPage, ofOrder("Placed", 1))
+	r.send(`"userId":"eve","verified":true`, fromPage, ofOrder("Paid", 1))
+	r.want("order:1 entered placed /guest")
+	r.send(`"type":"identify","userId":"ann","anonymousId":"guest"`, fromPage)
+	r.send(`"userId":"ann","anonymousId":"phone"`, fromPage, ofOrder("Paid", 1))
+	r.want("order:1 entered twice /guest")
+	r.wantErased("clerk")
+	r.wantErased("eve")
+	r.wantErased("ann", "order:1")
+}
+
+func TestFirstIngestedClaimWinsInAnyOrder(t *testing.T) {
+	t.Parallel()
+	r := newDeclaredRun(t)
+	first := r.send(`"userId":"ann"`, ofOrder("Placed", 1)).Transfers[0].Payload
+	second := r.send(`"userId":"bob","timestamp":"2020-01-01T00:00:00Z"`, ofOrder("Placed", 1)).Transfers[0].Payload
+	for i, order := range [][2][]byte{{first, second}, {second, first}} {
+		delete(r.stored, "order:1")
+		r.deliver(order[0])
+		r.deliver(order[1])
+		if got := r.load("order:1").View().UserID; got != "ann" {
+			t.Errorf("order %d: the owner is %q, want ann", i, got)
+		}
+	}
+}
+
+func TestServersClaimRetractsAStrangersEvents(t *testing.T) {
+	t.Parallel()
+	r := newDeclaredRun(t)
+	r.send(`"userId":"clerk"`, ofOrder("Paid", 1))
+	r.send(`"userId":"eve","dedupId":"1"`, fromPage, ofOrder("Placed", 1))
+	r.send(`"userId":"eve"`, fromPage, ofOrder("Paid", 1))
+	r.want("order:1 entered placed eve/", "order:1 entered twice eve/")
+	r.send(`"userId":"ann","dedupId":"1"`, ofOrder("Placed", 1))
+	r.want("order:1 exited placed ann/", "order:1 exited twice ann/", "order:1 entered placed ann/")
+	r.send(`"userId":"clerk"`, ofOrder("Paid", 1))
+	r.want("order:1 entered twice ann/")
+	r.wantErased("eve")
+}
+
+func TestBackfillTellsTheOwnerOfAnOldOrder(t *testing.T) {
+	t.Parallel()
+	for user, want := range map[string][]string{"ann": {"order:1 entered seen ann/"}, "eve": nil, "forger": nil} {
+		r := newDeclaredRun(t)
+		r.send(`"userId":"ann"`, ofOrder("Placed", 1))
+		r.send(`"userId":"forger"`, fromPage, ofOrder("Placed", 1))
+		r.log, r.outcomes = nil, nil
+		r.send(`"userId":"`+user+`"`, fromPage, ofOrder("Seen", 1))
+		r.change("order:1", declaredRules()+"- {audience: seen, scope: order, when: {event: Order Seen, within: 1d}}")
+		r.want(want...)
+	}
+}
+
+func TestMergeRespectsTheUsersLimits(t *testing.T) {
+	t.Parallel()
+	const offer = "- {audience: offer, when: {event: Ask, since: Done, within: 30d}"
+	for _, text := range []string{
+		offer + ", cooldown: 2d}",
+		offer + ", max_entries: {count: 1, within: 2d}}",
+		offer + "}\n- {cap: mail, audiences: [offer], max_entries: {count: 1, within: 2d}}",
+	} {
+		r := newEntityRun(t)
+		r.rs = compileYAML(t, 1, text)
+		r.send(`"userId":"ann","event":"Ask"`)
+		r.send(`"userId":"ann","event":"Done"`)
+		r.pass(1)
+		r.outcomes = nil
+		r.send(`"anonymousId":"a","event":"Ask"`)
+		r.send(`"type":"identify","userId":"ann","anonymousId":"a"`)
+		r.want("a entered offer /a", "a exited offer /a")
+		r.pass(1)
+		r.want("ann entered offer ann/a")
+	}
+}
+
+func TestLongerWaitRemindsNobodyTwice(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		"{audience: remind, when: {sequence: [{event: Ask}, {absent: Done, for: %dd}], within: lifetime, lasts: 9d}}",
+		"{audience: remind, when: {all: [{event: Ask, within: 20d}, {event: Ask, within: %dd, count: 0}]}}",
+	} {
+		for between, want := range map[string]membership.Cause{"": membership.CauseRuleChanged, "Browse": membership.CauseRuleChanged, "Done Ask": membership.CauseWindow} {
+			r := newEntityRun(t)
+			r.rs = compileYAML(t, 1, fmt.Sprintf(text, 1))
+			r.send(`"userId":"ann","event":"Ask"`)
+			r.pass(2)
+			r.change("ann", fmt.Sprintf(text, 3))
+			r.want("ann entered remind ann/", "ann exited remind ann/")
+			for event := range strings.FieldsSeq(between) {
+				r.send(`"userId":"ann","event":"` + event + `"`)
+			}
+			r.at += 4 * oneDay
+			if got := r.step("ann", rules.Input{Kind: rules.TickInput}).Transitions; len(got) != 1 || got[0].Cause != want {
+				t.Errorf("%s, with %q in between: got %+v, want one entry with cause %s", text, between, got, want)
+			}
+		}
 	}
 }
 
@@ -312,7 +441,7 @@ func TestOwnerOutlivesItsEntities(t *testing.T) {
 	r := newEntityRun(t)
 	r.rs = compileYAML(t, 1, entityRules+"- {audience: seen, scope: order, when: {event: Order Seen, within: 90d}}")
 	r.send(`"anonymousId":"a"`, ofOrder("Seen", 1))
-	r.pass(89)
+	r.pass(364)
 	r.wantErased("a", "order:1")
 	r.pass(2)
 	r.wantErased("a")

@@ -95,10 +95,13 @@ func (s *Session) withExpiry(next int64) int64 {
 
 // anonymous reports whether the key is subject to the retention of anonymous visitors. An id that
 // was merged into a user is not: its links and messageIds route and deduplicate late events.
-// An entity is, whoever owns it.
+// An entity is only while it is transient, unless its definitions need it for longer.
 func (s *Session) anonymous() bool {
-	if s.set.ForgetAnonymous() == 0 || s.userID != "" && s.Entity() == nil || s.lastMessageAt == 0 || s.wait != nil {
+	if s.set.ForgetAnonymous() == 0 || s.userID != "" || s.lastMessageAt == 0 || s.wait != nil {
 		return false
+	}
+	if s.Entity() != nil {
+		return s.owning().transient && !s.set.Outlasts(s.key)
 	}
 	return len(s.links().known) == 0 && !s.state.HasServerTraits()
 }

@@ -146,7 +146,8 @@ func (st *step) fireDeadlines() {
 // stays a member, the key exits with the old value and enters with the new one. Only the
 // membership record sees this: the state, and so every other audience, is as without it.
 func (st *step) applyWatching() *membership.Rejection {
-	if !st.in.ChangesTraits() {
+	st.ev.At(st.in.At)
+	if st.in.Kind == rules.TickInput || st.in.Kind == rules.RulesInput {
 		return st.apply()
 	}
 	watched, before := st.ev.Watch(), len(st.out)
@@ -169,7 +170,6 @@ func (st *step) applyWatching() *membership.Rejection {
 
 // apply applies the input at its ingestion time.
 func (st *step) apply() *membership.Rejection {
-	st.ev.At(st.in.At)
 	if rejection := st.admitScoped(); rejection != nil {
 		return rejection
 	}
@@ -186,11 +186,14 @@ func (st *step) apply() *membership.Rejection {
 		return st.applyEvent(st.in.Event)
 	case rules.TraitsInput:
 		st.s.lastMessageAt = st.in.At
+		if owner := st.in.Traits.Owner; owner != "" {
+			st.claimImported(&rules.Owner{UserID: owner, At: st.in.At})
+		}
 		return st.applyTraits(st.in.Traits)
 	case rules.RulesInput:
 		st.applyRules(st.in.Rules, st.in.Backfill)
 	case rules.TransferInput:
-		if !st.in.Transfer.Recalled && st.in.Transfer.Kind != rules.ErasureTransfer { // neither renews the retention
+		if t := st.in.Transfer; !t.Recalled && t.Kind != rules.ErasureTransfer && t.Kind != rules.CopyTransfer { // see applyCopy
 			st.s.lastMessageAt = st.in.At
 		}
 		if st.in.Transfer.Imported {
@@ -243,7 +246,7 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 	case rs.Revision() == st.s.set.Revision() && rs.Evaluation() == st.s.set.Evaluation():
 		b = nil
 	}
-	if b != nil && st.s.retiredUnder(rs) {
+	if b != nil && (st.s.retiredUnder(rs) || st.s.hasOtherOwner(rs, b)) {
 		b = nil
 	}
 	if b != nil {

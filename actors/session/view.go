@@ -38,8 +38,9 @@ type View struct {
 	Entity  string `json:"entity,omitempty"`
 	OwnedAt int64  `json:"ownedAt,omitempty"`
 	Erasing bool   `json:"erasing,omitempty"`
-	// Owned are the owned entities to which a user has written.
-	Owned []membership.UserKey `json:"owned,omitempty"`
+	// Owned are the owned entities that a user has claimed. OwnedFull says that the list may have dropped some.
+	Owned     []membership.UserKey `json:"owned,omitempty"`
+	OwnedFull bool                 `json:"ownedFull,omitempty"`
 }
 
 // OpenSession is the open session of a View.
@@ -102,6 +103,7 @@ func (s *Session) ViewAt(now int64) View {
 		OwnedAt:     s.owning().since,
 		Erasing:     s.erasing(),
 		Owned:       s.ownedKeys(),
+		OwnedFull:   len(s.owning().owned) == rules.OwnedMax,
 	}
 	if visit, open := seen.Visit, seen.Open; open {
 		v.Session = &OpenSession{

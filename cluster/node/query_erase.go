@@ -255,6 +255,11 @@ func (s *services) eraseUsers(ctx context.Context, n *actors.Node, keys []member
 				}
 			}
 			found[i], errs[i] = n.Erase(ctx, key)
+			if user.OwnedFull && errs[i] == nil {
+				var unlisted []membership.UserKey
+				unlisted, errs[i] = s.eraseUnlisted(ctx)
+				user.Owned = append(user.Owned, unlisted...)
+			}
 			for _, entity := range user.Owned {
 				if errs[i] == nil {
 					errs[i] = s.awaitOwnedErasure(ctx, entity)
@@ -264,6 +269,14 @@ func (s *services) eraseUsers(ctx context.Context, n *actors.Node, keys []member
 	}
 	all.Wait()
 	return found, errs
+}
+
+func (s *services) eraseUnlisted(ctx context.Context) ([]membership.UserKey, error) {
+	m := s.node.term.Load()
+	if m == nil {
+		return nil, errNoMember
+	}
+	return m.bus.EraseUnlisted(ctx)
 }
 
 // awaitOwnedErasure waits until an entity has learned of a user's erasure, and is erased if the user owned it.

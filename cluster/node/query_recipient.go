@@ -58,6 +58,9 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 		return nil, "", err
 	}
 	first := membership.UserKey(cmp.Or(entity.UserID, entity.AnonymousID))
+	if first == "" && r.Ownerless {
+		return new(actors.Contact), "", nil
+	}
 	if first == "" {
 		return nil, destination.SkipNoAddress, nil
 	}

@@ -44,17 +44,18 @@ func (s *services) entityQuery() api.Query {
 	return api.NewQuery(api.Spec{Subject: syncs.SubjectEntity}, func(ctx context.Context, r *syncs.EntityRequest) (*syncs.EntityRequest, error) {
 		ctx, cancel := context.WithTimeout(ctx, syncs.EntityTimeout)
 		defer cancel()
-		manifest, _, err := s.node.conn.Definitions().Current(ctx)
+		manifest, defs, err := s.node.conn.Definitions().Current(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if !slices.Contains(manifest.Scopes(), r.Name) {
+		i := slices.IndexFunc(defs, func(d *audience.Definition) bool { return d.Entity != nil && d.Entity.Name == r.Name })
+		if i < 0 {
 			return nil, api.Errorf(http.StatusNotFound, "not_found", "there is no entity %q: apply its declaration first", audience.ClipWord(r.Name))
 		}
 		if _, err := AwaitRevision(ctx, s.nc, manifest.Revision); err != nil {
 			return nil, fmt.Errorf("revision %d is not active in every partition yet: %w", manifest.Revision, err)
 		}
-		return r, nil
+		return &syncs.EntityRequest{Name: r.Name, Owned: defs[i].Entity.Owned}, nil
 	})
 }
 

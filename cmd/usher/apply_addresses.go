@@ -19,6 +19,12 @@ func (r *applyReview) reviewDestinations(ctx context.Context, plan *admin.Plan) 
 		return
 	}
 	sayPlanWarnings(r.term, plan.FitWarnings)
+	for _, t := range plan.Triggers {
+		if r.forecast != nil && r.forecast.Moves(t.Audience).Enter > 0 {
+			r.term.say("warning: the trigger %s will skip the %d who enter %s with this change, even if their message was still ahead",
+				t.Destination, r.forecast.Moves(t.Audience).Enter, t.Audience)
+		}
+	}
 	addresses := plan.Addresses
 	if !r.flags.count || len(addresses) == 0 || plan.Revision == 0 {
 		return

@@ -68,6 +68,28 @@ func TestForgetErasesOwnedEntities(t *testing.T) {
 	}
 }
 
+func TestForgetErasesSyncedOrdersAndSharedCopies(t *testing.T) {
+	t.Parallel()
+	e := connectForErasure(t, serveForTest(t))
+	e.usher("apply", write(t, "a.yaml", strings.Replace(ordersText, "owned: true", "owned: true, created_by: Order Made", 1)))
+	e.usher("import", "--entity", "order", "--partial", write(t, "old.csv",
+		"user_id,event,timestamp,order_id\nclerk,Order Placed,2026-01-01T00:00:00Z,old\nann-id,Order Made,2026-01-02T00:00:00Z,old\n"))
+	e.until("the imported order has its owner", func() bool { return e.inspect("order:old").UserID == "ann-id" })
+	rows := "id,customer,street\n1,ann-id,ann-street\n2,bob-id,bob-street\n"
+	sync := []string{"sync", write(t, "orders.csv", rows), "--entity", "order", "--key", "id", "--state", t.TempDir()}
+	e.steps(t, step{sync, exitOK, `warning: .*--owner`}, step{append(sync, "--owner", "customer"), exitOK, `2 updated`})
+	for _, user := range []string{"bob", "ann"} {
+		e.send("events."+user+"-id", `{"userId": "%s-id", "event": "Order Placed", "context": {"groupId": "acme", "device": {"token": "%[1]s-token"}}}`, user)
+	}
+	e.until("the customer lists both orders", func() bool { return len(e.inspect("ann-id").Owned) == 2 })
+	e.forget("ann-id")
+	for text, want := range map[string]bool{"ann-street": false, "ann-token": false, "order:old": false, "bob-street": true, "bob-token": true} {
+		if got := e.stored(text) > 0; got != want {
+			t.Errorf("%s is stored: got %t, want %t", text, got, want)
+		}
+	}
+}
+
 // setLastSearch records when the daily search for erased users' data last ran.
 func (e *erasureTest) setLastSearch(at time.Time) {
 	e.Helper()

@@ -23,7 +23,7 @@ type syncFlags struct {
 	placeholders placeholderList
 
 	table, query, key string
-	entity            string
+	entity, owner     string
 	columns           []string
 	unset             bool
 	every             string
@@ -87,6 +87,7 @@ no triggers. A row that is added or changes later does, so keep the state.`,
 	f.StringVar(&flags.query, "query", "", "`SELECT` statement to read instead of a table")
 	f.StringVar(&flags.key, "key", "", "`COLUMN` that holds the user id")
 	f.StringVar(&flags.entity, "entity", "", "`NAME` of the entity that the rows describe (default: users)")
+	f.StringVar(&flags.owner, "owner", "", "with --entity: `COLUMN` with the user id of each row's owner")
 	f.StringSliceVar(&flags.columns, "columns", nil, "comma-separated `NAMES` of the columns to sync")
 	f.BoolVar(&flags.unset, "unset-removed", false, "unset the synced traits of a user whose row was deleted")
 	f.StringVar(&flags.every, "every", "", "repeat after this `DURATION`, or on a cron schedule such as \"0 3 * * *\"")
@@ -154,6 +155,7 @@ func (f *syncFlags) newJob(term *terminal, source string) (*syncJob, error) {
 		s.Unset = f.unset
 	}
 	s.Entity = cmp.Or(f.entity, s.Entity)
+	s.Owner = cmp.Or(f.owner, s.Owner)
 	f.applyTo(&s.People, term)
 	piped := 0
 	traitsync.EditTables(&s.Feed, func(t *table.Table) {

@@ -32,7 +32,7 @@ type syncResult struct {
 
 func (s *syncJob) run(ctx context.Context, to *usher.Client) error {
 	if s.Entity != "" {
-		if err := syncs.AwaitEntity(ctx, to.Conn(), s.Entity); err != nil {
+		if err := syncs.AwaitEntity(ctx, to.Conn(), s.Entity, s.Owner, func(message string) { s.term.say("warning: %s", message) }); err != nil {
 			return fmt.Errorf("nothing was sent: %w", err)
 		}
 	}

@@ -99,7 +99,7 @@ groups:
           description: '{{ $labels.instance }} serves the stored definitions instead of its files. Its log names the obstacle.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherApplyBlocked'
       - alert: UsherRejecting
-        expr: 'sum by (job) (rate(usher_rejected_total[10m])) > 0.01 * sum by (job) (rate(usher_messages_total[10m]))'
+        expr: 'sum by (job) (rate(usher_rejected_total{reason!="trait_ignored"}[10m])) > 0.01 * sum by (job) (rate(usher_messages_total[10m]))'
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -127,7 +127,7 @@ type timeline struct {
 	late        map[membership.UserKey][]lateBackfill    // backfills that arrived after their rule change
 	scopes      map[string]*timeline                     // by entity
 	scoped      []step                                   // the entities' messages and copies, which order lacks
-	copies      map[source]membership.UserKey            // the recipients of the transfers that concern entities
+	copies      map[source]*head                         // the recipients of the transfers that concern entities
 	exprs       expressions
 	verdict     Verdict
 }

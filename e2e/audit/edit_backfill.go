@@ -57,7 +57,9 @@ func (k *keyAudit) backfillConditions(cfg *Config, f *ruleSet, steps []step) {
 	replays := make(map[int64]*keyAudit)
 	replay := func(span int64) *keyAudit {
 		if replays[span] == nil {
-			replays[span] = k.replay(cfg, f, steps, span)
+			r := k.replay(cfg, f, steps, span)
+			stranger := len(f.createdBy) > 0 && r.claimant != nil && !r.claimTrusted && !slices.Contains(k.owners, r.owners[0])
+			replays[span], k.retracted = r, k.retracted || r.retracted || stranger
 		}
 		return replays[span]
 	}

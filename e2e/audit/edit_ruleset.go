@@ -12,8 +12,9 @@ type ruleSet struct {
 	revision   uint64
 	seq        uint64 // of the message that activated it; 0 for the first
 	at         int64
-	scope      string                        // the entity, or "" for users
-	undeclared bool                          // this revision lacks that entity
+	scope      string // the entity, or "" for users
+	undeclared bool   // this revision lacks that entity
+	createdBy  []string
 	firstOrder int                           // order of the first transition that it causes
 	knew       func(membership.UserKey) bool // Upgrade.Knew
 	defs       map[membership.AudienceKey]audience.Versioned

@@ -16,10 +16,11 @@ import (
 
 // origin is the sender's side of a copy.
 type origin struct {
-	event *body
-	seq   uint64 // in the sender's log
-	at    int64  // log time there
-	owned bool
+	event   *body
+	seq     uint64 // in the sender's log
+	at      int64  // log time there
+	owned   bool
+	writers []uint64 // see head
 }
 
 // copyID identifies the copy of one event for one entity.
@@ -125,7 +126,7 @@ func matchCopies(logs []*timeline, usersAudited bool) (out []Difference) {
 			if s.source == nil {
 				continue
 			}
-			id := copyID{s.source.partition, s.source.position.Seq, tl.copies[*s.source]}
+			id := copyID{s.source.partition, s.source.position.Seq, tl.copies[*s.source].to}
 			switch c := derived[id]; {
 			case c == nil:
 				differ(Unexpected, id, "the message has no such copy")
@@ -134,6 +135,7 @@ func matchCopies(logs []*timeline, usersAudited bool) (out []Difference) {
 			case c.origin.event.duplicate && usersAudited:
 				differ(Doubled, id, "the message is a duplicate")
 			default:
+				c.origin.writers = tl.copies[*s.source].writers
 				stored[id], s.body, s.source = true, c, nil
 				tl.verdict.Copies++
 			}

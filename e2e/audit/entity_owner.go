@@ -1,6 +1,9 @@
 package audit
 
 import (
+	"hash/fnv"
+	"slices"
+
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -34,8 +37,67 @@ func (k *keyAudit) claim(c *body) {
 			return
 		}
 	}
-	k.claimant, k.claimTrusted = sender, trusted
+	k.claimant, k.claimTrusted, k.claimedAt = sender, trusted, 0
+	k.owners = append(k.owners, writerOf(sender.key))
 	k.claims = append(k.claims, Claim{Entity: k.key, Owner: sender.key, Seq: o.seq, At: o.at, EventTime: c.timestamp, First: owner == nil})
+}
+
+func writerOf(key membership.UserKey) uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(key)) // cannot fail
+	return h.Sum64()
+}
+
+func (k *keyAudit) fromOwner(o *origin) bool {
+	sender, owner := o.event, k.claimant
+	switch {
+	case owner == nil:
+		return false
+	case slices.ContainsFunc(o.writers, func(w uint64) bool { return slices.Contains(k.owners, w) }):
+		return true
+	case sender.userID != "" && owner.userID != "":
+		return sender.userID == owner.userID
+	}
+	return sender.anonymousID != "" && sender.anonymousID == owner.anonymousID
+}
+
+// bestClaim reports whether a copy has the best claim so far to an entity with created_by.
+func (k *keyAudit) bestClaim(c *body) bool {
+	creates := named(c.name, k.rules.createdBy)
+	switch {
+	case k.claimant == nil:
+		return creates || c.public && len(c.origin.writers) > 0
+	case c.public == k.claimTrusted:
+		return creates && !c.public
+	}
+	return creates && c.origin.at < k.claimedAt
+}
+
+// fromStranger reports whether a message is a page's copy that does not count under created_by.
+func (k *keyAudit) fromStranger(c *body) bool {
+	return c.origin != nil && len(k.rules.createdBy) > 0 && c.public && !k.fromOwner(c.origin) && !k.bestClaim(c)
+}
+
+// claimDeclared is claim under created_by. The retraction of a replaced page's events is not modelled.
+func (k *keyAudit) claimDeclared(c *body) {
+	o, at, best := c.origin, k.claimedAt, k.bestClaim(c)
+	if k.fromOwner(o) {
+		if !c.public && named(c.name, k.rules.createdBy) {
+			k.claim(c)
+		}
+	} else if best {
+		if k.claimant != nil && !k.claimTrusted {
+			k.retracted = true
+			k.markAllUncertain()
+		}
+		k.claimant, k.claims, k.owners = nil, nil, slices.Clone(o.writers)
+		k.claim(c)
+		k.claimTrusted = !c.public
+	}
+	k.claimedAt = at
+	if best {
+		k.claimedAt = o.at
+	}
 }
 
 // receiveOwned applies a transfer that lists a merged id's owned entities. Like a history, it shows that its

@@ -61,7 +61,7 @@ func inScope(revisions map[uint64][]audience.Versioned, name string) map[uint64]
 
 // addScopes adds a timeline for each entity that any revision declares.
 func (tl *timeline) addScopes() {
-	tl.scopes, tl.copies = make(map[string]*timeline), make(map[source]membership.UserKey)
+	tl.scopes, tl.copies = make(map[string]*timeline), make(map[source]*head)
 	for _, defs := range tl.cfg.Revisions {
 		for _, entity := range entitiesOf(defs) {
 			if tl.scopes[entity.Name] == nil {
@@ -104,6 +104,14 @@ func (tl *timeline) addScopedRules(m *Message) error {
 		}
 		rules := scope.ruleSets[len(scope.ruleSets)-1]
 		rules.scope, rules.undeclared = name, !tl.declares(rules.revision, name)
+		for _, entity := range entitiesOf(tl.cfg.Revisions[rules.revision]) {
+			if entity.Name == name {
+				rules.createdBy = entity.CreatedBy
+			}
+		}
+		if rules.plan.fresh != nil {
+			rules.plan.fresh.createdBy = rules.createdBy
+		}
 		all = append(all, rules)
 	}
 	var longest int64
@@ -137,7 +145,7 @@ func (tl *timeline) addScopedTransfer(s step, from source, h *head) {
 	if _, again := tl.copies[from]; again || h.kind == erasureKind {
 		return
 	}
-	if tl.copies[from] = h.to; h.kind == copyKind {
+	if tl.copies[from] = h; h.kind == copyKind {
 		s.source = &from
 		tl.scoped = append(tl.scoped, s)
 		return

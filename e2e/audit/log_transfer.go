@@ -22,6 +22,7 @@ type head struct {
 	along    link
 	response bool
 	kind     int
+	writers  []uint64 // of a copy: the hashes of the keys under which its sender lists the entity
 }
 
 // responseKind is the second field of a transfer that is a response.
@@ -79,8 +80,15 @@ func decodeHead(payload string) (h head, err error) {
 			err = d.Skip()
 		}
 	}
+	var writers []uint64
+	if kind == copyKind && err == nil {
+		var fields []msgpack.RawMessage
+		if err = msgpack.Unmarshal([]byte(payload), &fields); err == nil {
+			err = msgpack.Unmarshal(fields[len(fields)-3], &writers)
+		}
+	}
 	if err != nil {
 		return head{}, fmt.Errorf("whose transfer it is: %w", err)
 	}
-	return head{membership.UserKey(name), membership.UserKey(giver), along, kind == responseKind, kind}, nil
+	return head{membership.UserKey(name), membership.UserKey(giver), along, kind == responseKind, kind, writers}, nil
 }

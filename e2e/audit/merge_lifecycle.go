@@ -187,6 +187,7 @@ func appendZoneTraits(paths []string, c *audience.Comparison) []string {
 
 // merge takes over another id's lifecycles and evaluates every audience once on the joined list.
 func (k *keyAudit) merge(from membership.UserKey, at int64, others map[membership.AudienceKey]*lifecycle) {
+	others = k.offer(others)
 	for _, key := range k.rules.order {
 		a, d, other := k.audiences[key], k.rules.defs[key], others[key]
 		if other == nil {
@@ -197,16 +198,50 @@ func (k *keyAudit) merge(from membership.UserKey, at int64, others map[membershi
 		if other.uncertain {
 			k.markUncertain(key)
 		}
+		if other.interrupted != 0 {
+			a.interrupted = -1
+		}
 		if !k.rules.active(key) {
 			continue
-		}
-		if !a.member && (d.OnSessionEnd != audience.ExitOnSessionEnd || k.openSession(k.now) != nil) {
-			a.offered = a.offered || other.member || other.offered
 		}
 		a.mergeHoldFor(other, k.now)
 		a.waitCause, a.queued = cmp.Or(a.waitCause, other.waitCause), a.queued || other.queued
 	}
 	k.evaluate(cause{word: membership.CauseMerge, with: from, old: k.now-at > importedAfter})
+}
+
+// offer moves the memberships that the key's own limits allow, with the entries that began them. It returns the other
+// id's lifecycles without those entries.
+func (k *keyAudit) offer(others map[membership.AudienceKey]*lifecycle) map[membership.AudienceKey]*lifecycle {
+	rest := make(map[membership.AudienceKey]*lifecycle)
+	for key, other := range others {
+		rest[key] = new(*other)
+		rest[key].entries = slices.Clone(other.entries)
+	}
+	for _, key := range k.rules.order {
+		a, d, other := k.audiences[key], k.rules.defs[key].Definition, rest[key]
+		away := d.OnSessionEnd == audience.ExitOnSessionEnd && k.openSession(k.now) == nil
+		if other == nil || !other.member && !other.offered || a.member || a.offered || away {
+			continue
+		}
+		full := func(of *audience.Definition) bool {
+			return of.MaxEntries != nil && k.audiences[of.Audience].entriesSince(k.periodBegin(of.MaxEntries)) >= of.MaxEntries.Count
+		}
+		used := slices.DeleteFunc(append(k.rules.capsOf(key), d), func(of *audience.Definition) bool {
+			return rest[of.Audience] == nil || !slices.Contains(rest[of.Audience].entries, other.enteredAt)
+		})
+		blocked := a.exited && k.now < a.lastExit+int64(d.Cooldown) || full(d) || slices.ContainsFunc(used, full)
+		for _, of := range used {
+			theirs := rest[of.Audience]
+			i := slices.Index(theirs.entries, other.enteredAt)
+			theirs.entries = slices.Delete(theirs.entries, i, i+1)
+			if !blocked {
+				k.audiences[of.Audience].count(of.MaxEntries, other.enteredAt)
+			}
+		}
+		a.offered, a.enteredAt = !blocked && k.rules.active(key), other.enteredAt
+	}
+	return rest
 }
 
 // addLimits counts another id's exits and entries with the key's own.

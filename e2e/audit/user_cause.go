@@ -164,3 +164,18 @@ func (c cause) delayed(wait membership.Cause) cause {
 	}
 	return c
 }
+
+// restoredCause returns the cause of an entry whose previous membership an edit may have ended. Whether a later input
+// has postponed the entry is not modelled.
+func (k *keyAudit) restoredCause(key membership.AudienceKey) membership.Cause {
+	switch a := k.audiences[key]; {
+	case a.interrupted == 0 || k.input.cause != "":
+		return ""
+	case a.interrupted != k.applied:
+		k.markInexact(map[string]bool{inexactLinger: true})
+		k.markUncertain(key)
+		k.markDependents()
+		k.spreadThroughCaps()
+	}
+	return membership.CauseRuleChanged
+}

@@ -137,5 +137,5 @@ func (l list) joined(more list, declared []string, merged bool) list {
 
 // ignores reports whether a message is a dropped call's withdrawal for a key that is not stored.
 func (k *keyAudit) ignores(b *body) bool {
-	return b != nil && b.withdrawal && len(k.list) == 0 && len(k.links) == 0
+	return b != nil && (b.withdrawal && len(k.list) == 0 && len(k.links) == 0 || k.fromStranger(b))
 }

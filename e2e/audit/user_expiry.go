@@ -35,13 +35,16 @@ func (k *keyAudit) expiryBounds(from int64) (earliest, latest int64) {
 			earliest, latest = max(earliest, sure), max(latest, possible)
 		})
 	}
-	if k.rules.scope != "" { // an entity may wait for a deadline
-		latest = max(latest, k.lastMessageAt+int64(k.cfg.Forget)+1)
+	if k.rules.scope != "" { // its definitions may need it for as long as a user
+		return max(floor, earliest+linger), membership.Never
 	}
 	return max(floor, earliest+linger), max(floor, latest+linger, k.ownsUntil)
 }
 
 func (k *keyAudit) isAnonymous() bool {
+	if k.rules.scope != "" {
+		return !k.durable || k.rules.undeclared
+	}
 	for name, e := range k.setBy {
 		if !e.public && !e.fromPage && e.traits[name] != nil {
 			return false

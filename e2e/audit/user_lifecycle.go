@@ -25,6 +25,9 @@ type lifecycle struct {
 	lingers    bool    // while offered: that id's linger goes on from falseSince
 	// waitCause began the wait for the next entry; empty for the user or time.
 	waitCause membership.Cause
+	// interrupted is keyAudit.applied when an edit made the rule false for a member, -1 if that was a merged id, or 0.
+	interrupted int
+	enteredAt   int64
 
 	enrollment *enrollment // nil unless the key is enrolled
 	withheld   bool        // the member is held out
@@ -96,7 +99,7 @@ func (a *lifecycle) entriesSince(begin int64) int {
 
 // enter begins a membership.
 func (a *lifecycle) enter(d *audience.Definition, now int64) {
-	a.member = true
+	a.member, a.enteredAt = true, now
 	a.count(d.MaxEntries, now)
 }
 

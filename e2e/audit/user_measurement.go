@@ -59,6 +59,9 @@ func (k *keyAudit) move(key membership.AudienceKey, why cause, flipped bool) {
 	}
 	if a.shadow != shadow || a.withheld != withheld {
 		k.emit(key, a, membership.Exited, d.Version, why, flipped)
+		if a.withheld != withheld {
+			a.enteredAt = k.now
+		}
 		a.shadow, a.withheld = shadow, withheld
 		k.emit(key, a, membership.Entered, d.Version, why, flipped)
 	}

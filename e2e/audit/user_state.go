@@ -27,6 +27,7 @@ type keyAudit struct {
 	loggedLinks   []loggedLink // all links, in log order
 	wait          *wait        // nil unless the key waits for another id's history
 	input         attribution
+	revising      bool
 	backfill      bool // it is a replay for a change of rules, which never waits
 	// renamedTo is the key's new id, if it was the previousId of the latest alias call that
 	// named it; aliasAt is when that happened.
@@ -52,6 +53,10 @@ type keyAudit struct {
 	claimant     *body // the event whose sender owns the entity
 	claimTrusted bool
 	claims       []Claim
+	claimedAt    int64 // log time in the owner's log, under created_by
+	owners       []uint64
+	retracted    bool  // the entity's history is uncertain: see claimDeclared
+	durable      bool  // a server or a signed-in user has written to the entity
 	ownsUntil    int64 // the user's owned entities have expired by then
 
 	goals     goals
@@ -178,10 +183,15 @@ func (k *keyAudit) apply(s step) []transfer {
 	}
 	e = e.withoutUntrustedGrants()
 	if o := e.origin; o != nil { // its sender has checked the messageId, and corrected the time
-		if e.o = min(e.timestamp, s.at); o.owned {
+		e.o = min(e.timestamp, s.at)
+		if len(k.rules.createdBy) > 0 {
+			k.place(s.at, s.message.Seq)
+			k.claimDeclared(s.body)
+		} else if o.owned {
 			k.claim(s.body)
 		}
 	}
+	k.durable = k.durable || !e.public || e.origin != nil && e.origin.event.userID != ""
 	if e.origin == nil && k.seen(s.body.messageID) || k.repeatsID(e) {
 		e.duplicate = e.duplicate || !k.backfill
 		k.duplicates = k.duplicates.with(e)
@@ -318,6 +328,9 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	}
 	k.backfillConditions(cfg, rules, steps)
 	k.inherit(left)
+	if k.retracted {
+		k.markAllUncertain()
+	}
 	for key, a := range k.audiences {
 		if d, kept := rules.defs[key]; kept {
 			a.carry(before.defs[key].Definition, d.Definition, k.now)
@@ -334,6 +347,8 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 // revise evaluates every audience under the new rules. Deleted audiences are included, and take their place
 // in the order by key.
 func (k *keyAudit) revise(before *ruleSet) {
+	k.revising = true
+	defer func() { k.revising = false }()
 	all := maps.Clone(k.rules.defs)
 	for key, d := range before.defs {
 		if _, stays := all[key]; !stays {
@@ -368,6 +383,9 @@ func (k *keyAudit) deactivate(key membership.AudienceKey, version uint64) {
 		return
 	}
 	if a.member {
+		if a.truth {
+			a.interrupted = k.applied
+		}
 		a.leave(d.Definition, k.now)
 	}
 	a.flip(false, k.now)
@@ -403,12 +421,17 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	}
 	flipped := a.flip(truth, k.now)
 	if flipped && truth && why.direct {
-		a.waitCause = ""
+		a.waitCause, a.interrupted = "", 0
+	}
+	if flipped && !truth && a.member && k.revising {
+		a.interrupted = k.applied
 	}
 	was, is := a.member, a.decide(d.Definition, k, why.ended != nil || why.noSession)
 	carried, wait := a.carried(), a.waitCause
 	if a.offered {
 		wait = ""
+	} else if is && !was && wait == "" {
+		wait = k.restoredCause(key)
 	}
 	a.offered = false
 	sent := !carried && why.delayed(wait).triggers()
@@ -416,6 +439,9 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 		is = k.passCaps(a, d.Definition, sent)
 	}
 	a.queued = a.queued && !carried
+	if is && truth {
+		a.interrupted = 0
+	}
 	switch {
 	case is && !was:
 		a.shadow, a.withheld = d.Status == audience.Shadow, k.withholds(a, d.Definition, sent)

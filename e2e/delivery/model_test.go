@@ -72,6 +72,7 @@ type model struct {
 	versions []campaign
 	trigger  *receiver
 	mirror   *receiver
+	mail     *receiver // see shop
 
 	mu      sync.Mutex
 	doing   string
@@ -113,6 +114,7 @@ func newModel(t *testing.T) *model {
 	m.must(err)
 	t.Cleanup(func() { m.must(os.RemoveAll(filepath.Dir(m.binary))) })
 	m.trigger, m.mirror = receive(t, m.judge), receive(t, always(http.StatusOK))
+	m.mail = receive(t, always(http.StatusOK))
 	m.startServer()
 	m.serve()
 	m.connect()
@@ -393,7 +395,13 @@ func (m *model) command(args ...string) *program.Program {
 // run returns the output of a command that must succeed.
 func (m *model) run(args ...string) string {
 	m.Helper()
-	p := m.command(args...)
+	return m.output(append(args, "--nats", m.url, "--user", "usher", "--password", "usher")...)
+}
+
+// output is run for an offline command.
+func (m *model) output(args ...string) string {
+	m.Helper()
+	p := program.Start(m.t, exec.Command(m.binary, args...))
 	if code := p.End(m.t); code != 0 {
 		m.Fatalf("%s: usher %v: exit code %d\n%s", m.doing, args, code, p.Err)
 	}
@@ -419,7 +427,7 @@ func (m *model) connect() {
 
 func (m *model) serve() {
 	m.Helper()
-	m.serving = m.command("serve", "--partitions", "2", "--http", "",
+	m.serving = m.command("serve", "--partitions", "2", "--http", "", "--destination-allow-private", m.mail.Listener.Addr().String(),
 		"--destination-allow-private", m.trigger.Listener.Addr().String(), "--destination-allow-private", m.mirror.Listener.Addr().String())
 	m.serving.Await(m.t, m.serving.Err, "usher is ready")
 }

@@ -161,6 +161,9 @@ func (v *Values) carry() []audience.Carried {
 		case *audience.Count, *audience.Aggregate, *audience.ContextProperty:
 			fields[i].TrustedOnly = v.editor.chance(40)
 		}
+		if last, is := fields[i].Value.Of.(*audience.Aggregate); is && last.Kind == audience.Last {
+			fields[i].OnChange = fields[i].OnExit
+		}
 	}
 	return fields
 }

@@ -99,6 +99,10 @@ func (e *Entities) edit(s *scope) {
 	if s.version == 0 || e.chance(25) {
 		s.version++
 		s.Events = pick(e.Source, []string{"Bought", "Home", "Product *"}, []string{"Bought", "Heartbeat", "Left", "Pricing", "Product *", "Tab *"}, []string{"Left", "Product Viewed"})
+		s.CreatedBy = nil
+		if s.Owned && !slices.Contains(s.Events, "Home") {
+			s.CreatedBy = s.Events[:1]
+		}
 	}
 	switch {
 	case s.defs == nil:

@@ -19,6 +19,13 @@ type Fit struct {
 	// Errors refuse a change. Like Warnings they have no place; the service gives them one.
 	Errors, Warnings audience.Diagnostics
 	Addresses        []Address
+	Triggers         []Trigger
+}
+
+// Trigger is a destination that sends an audience's new entries, and so skips those that an edit causes.
+type Trigger struct {
+	Destination string                 `json:"destination"`
+	Audience    membership.AudienceKey `json:"audience"`
 }
 
 // Address is a carried field from which a destination takes the recipient's address.
@@ -57,6 +64,7 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 		fit := doc.fit(review.Definitions)
 		review.Warnings = append(review.Warnings, slices.DeleteFunc(fit.Warnings, func(w audience.Diagnostic) bool { return said[w.Message] })...)
 		review.Addresses = append(review.Addresses, fit.Addresses...)
+		review.Triggers = append(review.Triggers, fit.Triggers...)
 	}
 	review.Warnings = d.Sorted(review.Warnings)
 	return review, nil

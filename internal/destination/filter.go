@@ -31,6 +31,7 @@ type filter struct {
 	// recipient reads the state of the user whom a trigger reaches, with their attributes if the map reads them.
 	recipient  func(context.Context, RecipientRequest) (*Recipient, error)
 	attributes bool
+	outcomes   *outcomeLog // nil for a webhook
 
 	readDenied atomic.Bool
 	skipUntil  atomic.Int64 // a trigger drops the entries up to it, in Unix milliseconds; 0 for none

@@ -14,7 +14,7 @@ import (
 //
 // The trigger of a moved membership is always its original entry. If that is
 // still undelivered at the merge, the user's entry is sent in its place, and
-// otherwise the user's entry is skipped. So no list of delivered IDs is needed.
+// otherwise the user's entry is skipped, unless the original could reach nobody.
 
 const (
 	// mergeWindow is the most time between the storing of an exit and of the entry
@@ -91,13 +91,34 @@ func (f *filter) mergeEntry(ctx context.Context, d *delivery) (verdict, error) {
 		return await(d, mergeWait, send), nil
 	case exit == nil:
 		return await(d, entryWait, send), nil
-	case !f.cfg.KnownOnly || exit.UserID != "":
+	case exit.UserID != "" || !f.cfg.KnownOnly && f.outcomes == nil:
 		return verdict{skip: SkipMerged}, nil
 	}
-	// The original entry was skipped as anonymous, so this one takes its place.
+	return f.afterGuest(ctx, d, exit)
+}
+
+// afterGuest lets a user's entry take the place of a guest's that was skipped as anonymous, or for lack of an address
+// or consent.
+func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (verdict, error) {
+	send, merged := verdict{send: d.record}, verdict{skip: SkipMerged}
 	original, err := f.read(ctx, query{Seq: exit.predecessor})
-	if err != nil || original == nil {
-		return send, err
+	for original != nil && original.Cause == usher.CauseChanged {
+		original, err = f.read(ctx, query{Seq: original.predecessor})
+	}
+	switch {
+	case err != nil || original == nil && !f.cfg.KnownOnly:
+		return merged, err
+	case original == nil:
+		return send, nil
+	case !f.cfg.KnownOnly:
+		found, err := f.outcomes.find(ctx, []*record{original})
+		ended, known := found[original.seq]
+		if err != nil || !known { // the outcome is about to be stored, or the original is pending and sends this entry
+			return await(d, mergeWait, merged), err
+		}
+		if skip := Skip(ended.Reason); skip != SkipNoAddress && skip != SkipNotRequiredMember {
+			return merged, nil
+		}
 	}
 	if skip := f.ineligible(original); skip != "" {
 		return verdict{skip: skip}, nil

@@ -25,6 +25,8 @@ type RecipientRequest struct {
 	Key usher.UserKey `json:"key"`
 	// Entity says that Key was an entity's at its entry.
 	Entity bool `json:"entity,omitempty"`
+	// Ownerless says that the entry can be sent if that entity has no owner.
+	Ownerless bool `json:"ownerless,omitempty"`
 	// Require names an audience of users whose membership is checked.
 	Require usher.AudienceKey `json:"require,omitempty"`
 	// Attributes asks for the recipient's attributes.
@@ -64,8 +66,8 @@ func readsUser(sender any) bool {
 // recipientRequest returns the request for an entry's recipient, and whether the destination needs it.
 func recipientRequest(cfg *preset.Config, attributes bool, entry *summary) (RecipientRequest, bool) {
 	r := RecipientRequest{Key: entry.Key, Entity: entry.Scope != "", Require: cfg.Require, Attributes: attributes}
-	owned := r.Entity && entry.UserID+entry.AnonymousID != ""
-	return r, cfg.Mode == preset.Trigger && (owned || r.Require != "" || attributes)
+	r.Ownerless = entry.UserID+entry.AnonymousID == "" && r.Require == "" && !attributes // the creating event may have arrived since
+	return r, cfg.Mode == preset.Trigger && (r.Entity || r.Require != "" || attributes)
 }
 
 // addressed decides on an entry that is still current, by the state of its recipient.

@@ -232,6 +232,7 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 	}
 	if e, err = New(s.conn.NATS(), cfg); err == nil {
 		e.outcomes = s.outcomeLog(e.durable)
+		e.filter.outcomes = e.outcomes
 		e.names = newRenamer(s.history, &cfg)
 		e.filter.read = e.names.reader(e.filter.read)
 	}

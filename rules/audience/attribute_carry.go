@@ -12,7 +12,7 @@ type Carried struct {
 	Value *Value
 	// OnExit puts the field into exits as well as entries.
 	OnExit bool
-	// OnChange makes a member exit and enter again when the value changes. The value is a trait.
+	// OnChange makes a member exit and enter again when the value changes. The value is a trait, a last value or an attribute.
 	OnChange bool
 	// FromPages lets the field read traits that were set with a public key.
 	FromPages bool
@@ -55,8 +55,8 @@ func (p *parser) carried(name string, m parserMapping) Carried {
 	}
 	if n := m.get("on_change"); n != nil {
 		c.OnChange = p.boolean(n, "on_change")
-		if _, isTrait := c.Value.Of.(*Trait); c.OnChange && !isTrait {
-			p.report(n.Place, "on_change applies only to a trait", "send the value as a trait, and carry it as in {trait: email, on_change: true}")
+		if c.OnChange && !isWatchable(c.Value.Of) {
+			p.report(n.Place, "on_change applies only to a trait, a last value or an attribute", "carry the value as in {trait: email, on_change: true}")
 		}
 	}
 	if n := m.get("from_pages"); n != nil {
@@ -73,6 +73,16 @@ func (p *parser) carried(name string, m parserMapping) Carried {
 		}
 	}
 	return c
+}
+
+func isWatchable(of Condition) bool {
+	switch of := of.(type) {
+	case *Trait, *AttributeRef:
+		return true
+	case *Aggregate:
+		return of.Kind == Last
+	}
+	return false
 }
 
 func canonicalCarry(fields []Carried) string {
@@ -162,7 +172,7 @@ func (l *linter) sessionScoped(v *Value) bool {
 func schemaField() schema {
 	return schemaValue(schema{
 		"on_exit":      schema{"type": "boolean", "description": "true puts the field into exits too."},
-		"on_change":    schema{"type": "boolean", "description": "true makes a member exit with the old value of a trait and enter with the new one."},
+		"on_change":    schema{"type": "boolean", "description": "true makes a member exit with the old value and enter with the new one."},
 		"from_pages":   schema{"type": "boolean", "description": "true lets the field read traits that were set with a public key."},
 		"trusted_only": schema{"type": "boolean", "description": "true ignores events that came with a public key and no visitor token. Set it for addresses."},
 	})

@@ -32,6 +32,8 @@ type Entity struct {
 	Owned bool
 	// Groups says that group calls are copied too, and set traits. Their groupId is the id.
 	Groups bool
+	// CreatedBy are the names or patterns of the events whose sender becomes the owner. Without them, any event's can.
+	CreatedBy []string
 }
 
 // EntityKey returns the key under which an entity's declaration is stored, listed and deleted: "entity:NAME".
@@ -47,7 +49,7 @@ func (p *parser) entityDefinition(m parserMapping) *Definition {
 		p.report(m.get("entity").Place, `"user" is the default scope, and cannot be declared`, "choose another name")
 	}
 	d := &Definition{Place: m.Place, Audience: EntityKey(e.Name), Entity: e}
-	p.only(m, "an entity", []string{"entity", "name", "description", "id", "events", "owned", "groups"})
+	p.only(m, "an entity", []string{"entity", "name", "description", "id", "events", "owned", "created_by", "groups"})
 	for _, f := range m.fields {
 		switch f.name {
 		case "id":
@@ -56,6 +58,8 @@ func (p *parser) entityDefinition(m parserMapping) *Definition {
 			e.Events = p.entityEvents(f.value)
 		case "owned":
 			e.Owned = p.boolean(f.value, "owned")
+		case "created_by":
+			e.CreatedBy = slices.Sorted(slices.Values(p.names(f.value, "created_by")))
 		case "groups":
 			e.Groups = p.boolean(f.value, "groups")
 		case "name", "description":
@@ -67,6 +71,13 @@ func (p *parser) entityDefinition(m parserMapping) *Definition {
 		p.report(m.Place, `the entity has no key "id"`, "add the path of the id in its events, for example id: order_id")
 	case id && !events, e.Owned && !events:
 		p.report(m.Place, `the entity has no key "events"`, "list the events to copy to it, for example events: [Order Completed]")
+	}
+	for _, name := range e.CreatedBy {
+		if at := m.get("created_by").Place; !e.Owned {
+			p.report(at, "created_by names an owner, but the entity is shared", "add owned: true")
+		} else if !slices.ContainsFunc(e.Events, func(copied string) bool { return NameCovers(copied, name) }) {
+			p.report(at, fmt.Sprintf("%q is not copied to the entity", name), "add it to events")
+		}
 	}
 	return d
 }
@@ -140,6 +151,9 @@ func (e *Entity) canonical() canonicalObject {
 	canonicalSet(&out, "id", e.ID)
 	if len(e.Events) > 0 {
 		out.set("events", canonicalArray(canonicalTexts(e.Events)))
+	}
+	if len(e.CreatedBy) > 0 {
+		out.set("created_by", canonicalArray(canonicalTexts(e.CreatedBy)))
 	}
 	canonicalSet(&out, "owned", e.Owned)
 	canonicalSet(&out, "groups", e.Groups)
@@ -221,6 +235,7 @@ func schemaEntity() schema {
 		"id":          schemaDescribed(schemaRef("path"), "The path of the id in an event, as in where."),
 		"events":      schemaDescribed(events, "The names or prefixes of the events that are copied to the entity."),
 		"owned":       schema{"type": "boolean", "description": "true makes each key belong to one user, whom its transitions name."},
+		"created_by":  schemaDescribed(events, "The events whose sender becomes the owner."),
 		"groups":      schema{"type": "boolean", "description": "true makes group calls set the entity's traits; their groupId is the id."},
 	}, "entity")
 }

@@ -16,13 +16,20 @@ func JudgeScope(d *Definition, others map[membership.AudienceKey]*Definition) Di
 	return l.found
 }
 
-// entity warns about an id that names a member of the call, which a path cannot reach, and about a second
+// entity warns about an id that names a member of the call, which a path cannot reach, about who can own it, and about a second
 // entity that takes group calls, which do not say what kind of group they describe.
 func (l *linter) entity(d *Definition, all []*Definition) {
 	first := slices.IndexFunc(all, func(other *Definition) bool { return other.Entity != nil && other.Entity.Groups })
 	if d.Entity.Groups && all[first] != d {
 		l.report(d.Place, fmt.Sprintf("every group call sets the traits of both %s and %s", all[first].Entity.Name, d.Entity.Name),
 			"keep groups: true on one entity, and send the traits of others under their own keys, NAME:ID")
+	}
+	if e := d.Entity; len(e.CreatedBy) > 0 {
+		l.note(d.Place, fmt.Sprintf("a page that guesses the id of a new %s can claim it", e.Name),
+			fmt.Sprintf("if the ids are guessable, send %q from a server, and name it in --server-only of each public key", e.CreatedBy[0]))
+	} else if e.Owned {
+		l.report(d.Place, fmt.Sprintf("whoever first names the id of one %s owns it and gets its messages, even a clerk or a stranger", e.Name),
+			"add created_by with the event that the owner sends, for example created_by: Order Completed")
 	}
 	switch id := d.Entity.ID; id {
 	case "groupId":

@@ -35,8 +35,7 @@ const (
 	ReasonEntityID = "bad_entity_id"
 	// ReasonReservedKey marks a message that was sent with a public write key under an entity's key.
 	ReasonReservedKey = "reserved_key"
-	// ReasonOwnedLimit marks an event that was not copied to an owned entity, because its user has too many. The
-	// event still counts for the user.
+	// ReasonOwnedLimit marks an event that evaluation 17 did not copy to an owned entity, because its user had too many.
 	ReasonOwnedLimit = "owned_limit"
 	// ReasonTraitIgnored marks a message with a trait value that its source may not set. The rest still applies.
 	ReasonTraitIgnored = "trait_ignored"

@@ -140,6 +140,7 @@ type Batch struct {
 	erasures  []*partition.ErasureList // by partition; only for an entity
 	withoutID int                      // events that the entity would take if they had its id
 	withID    int
+	claims    int              // events that name an owner
 	ids       *source.KeyCheck // of the entity's ids; may be nil
 
 	users, anonymous spool
@@ -229,6 +230,9 @@ func (b *Batch) Add(line []byte) error {
 		return err
 	case wanted:
 		return b.spoolOf(ev).add(&r)
+	case sender != "":
+		b.Counts.Unused++
+		return b.users.add(&record{key: r.key, at: r.at, call: claimOnly, sender: sender})
 	case signsIn:
 		b.Counts.SignIns++
 	default:

@@ -20,6 +20,9 @@ import (
 // An import for an entity replaces each event of the source with its copy, as a node does for a live event.
 // It fills only that entity's conditions and sends nothing to users, so nothing counts twice for them.
 
+// claimOnly is the call of a record that only names an entity's owner. No such call is copied.
+const claimOnly = audience.Alias
+
 // checkScope refuses an unknown entity, and definitions that the import could not fill.
 func (o *Options) checkScope(set *rules.RuleSet) error {
 	if o.Entity != "" && !slices.Contains(set.Scopes(), o.Entity) {
@@ -65,8 +68,8 @@ func (b *Batch) erased(ev *rules.Event) bool {
 	return erased && ev.Timestamp <= max(t.Time, t.LogTime)
 }
 
-// scoped returns an event as the import's scope receives it, or nil if that does not take it. For an owned
-// entity it also returns the sender, as the JSON of a [rules.Owner].
+// scoped returns an event as the import's scope receives it, or nil if that does not take it. If it can
+// claim an entity, it also returns the sender, as the JSON of a [rules.Owner].
 func (b *Batch) scoped(ev *rules.Event, body []byte) (_ *rules.Event, _ []byte, sender string, err error) {
 	set := b.history.Rules()
 	switch scope := set.ScopeOf(ev.Key); {
@@ -87,7 +90,8 @@ func (b *Batch) scoped(ev *rules.Event, body []byte) (_ *rules.Event, _ []byte, 
 		case c.Key == "":
 			b.withoutID++
 			continue
-		case c.Entity.Owned:
+		case rules.Creates(c.Entity, ev):
+			b.claims++
 			text, _ := json.Marshal(rules.Owner{UserID: ev.UserID, AnonymousID: ev.AnonymousID, At: ev.Timestamp}) // text and a number
 			sender = string(text)
 		}

@@ -71,7 +71,7 @@ func (b *Batch) match(records []record) *matching {
 		switch {
 		case again && !key.logged:
 			m.duplicates++
-		case again:
+		case again, r.call == claimOnly && r.sender != "":
 		case key.logged:
 			logged = append(logged, r)
 		default:

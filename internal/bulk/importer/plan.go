@@ -156,6 +156,9 @@ func (b *Batch) check() ([]Warning, error) {
 	if unchecked := b.unchecked(); unchecked != "" {
 		warn("unchecked", "%s", unchecked)
 	}
+	if e := b.history.Rules().EntityOf(membership.EntityKey(b.options.Entity, "id")); e != nil && e.Owned && b.claims == 0 {
+		warn("no_owner", "no event names an owner, so new keys of %s outlive their customer's erasure: include the creating events, with the customer as their user", e.Name)
+	}
 	return warnings, err
 }
 

@@ -41,6 +41,12 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 		return f.fit
 	}
 	f.checkScopes()
+	if cfg.Mode == preset.Trigger {
+		for _, d := range f.audiences {
+			f.fit.Triggers = append(f.fit.Triggers, control.Trigger{Destination: cfg.Name, Audience: d.Audience})
+			f.checkDates(d)
+		}
+	}
 	f.checkConsents(cfg.Require, map[usher.AudienceKey]bool{})
 	for _, formula := range f.encoder.Formulas() {
 		for _, read := range formula.Reads {
@@ -81,6 +87,21 @@ func (f *fitter) checkScopes() {
 	if !declared.Entity.Owned && (f.cfg.Require != "" || f.cfg.KnownOnly || f.encoder.ReadsAttributes()) {
 		f.errorf("require, user and users: known describe an owner, and the entity %s has none: remove them, and carry the values that the receiver needs", scope)
 	}
+}
+
+// checkDates warns of a reminder that carries its upcoming date as of the entry.
+func (f *fitter) checkDates(d *audience.Definition) {
+	audience.Walk(d.When, func(c audience.Condition) {
+		date, ok := c.(*audience.AttributeRef)
+		if !ok || !slices.ContainsFunc(date.Operators, func(o audience.Operator) bool { return o.Op == audience.OpWithinNext }) {
+			return
+		}
+		for _, field := range d.Carry {
+			if ref, ok := field.Value.Of.(*audience.AttributeRef); ok && ref.Path == date.Path && !field.OnChange {
+				f.warnf("add on_change: true to the carried field", "a pending reminder names the old data.%s after that date has moved", field.Name)
+			}
+		}
+	})
 }
 
 func (f *fitter) errorf(format string, args ...any) {

@@ -91,6 +91,7 @@ type Plan struct {
 
 	FitWarnings []Warning         `json:"fitWarnings,omitempty" doc:"Disagreements with stored definitions and resources."`
 	Addresses   []control.Address `json:"addresses,omitempty" doc:"The required addresses of the changed audiences and destinations."`
+	Triggers    []control.Trigger `json:"triggers,omitempty" doc:"The triggers that skip the entries which the change causes."`
 	Addressed   string            `json:"addressed,omitempty" doc:"As YAML, the stored audiences of addresses that the files lack."`
 	FitError    string            `json:"fitError,omitempty" doc:"Why fitWarnings and addresses are unknown."`
 }
@@ -178,6 +179,7 @@ func (d *Direct) checkFit(ctx context.Context, planned *control.Plan, plan *Plan
 		return
 	}
 	plan.FitWarnings = warnings(review.Warnings)
+	plan.Triggers = review.Triggers
 	changed, changes := plan.Definitions(), plan.Changes()
 	plan.Addresses = slices.DeleteFunc(review.Addresses, func(a control.Address) bool {
 		return !a.Required || !slices.Contains(changed, a.Audience) &&

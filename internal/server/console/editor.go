@@ -80,8 +80,9 @@ type finding struct {
 // checkResponse is the result of checking a draft. Changes is the effect of applying it: added, changed or
 // unchanged. It is empty if the draft cannot be applied.
 type checkResponse struct {
-	Findings []finding `json:"findings"`
-	Changes  string    `json:"changes,omitempty"`
+	Findings []finding         `json:"findings"`
+	Changes  string            `json:"changes,omitempty"`
+	Triggers []control.Trigger `json:"triggers,omitempty"`
 }
 
 const draftMax = 256 << 10
@@ -142,6 +143,7 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 	}
 	if review, err := svc.Review(ctx, plan); err == nil {
 		out.add("warning", review.Warnings)
+		out.Triggers = review.Triggers
 	}
 	switch {
 	case len(plan.Definitions.Added) > 0:

@@ -21,20 +21,32 @@ const EntityTimeout = 10 * time.Second
 
 // EntityRequest is a request on [SubjectEntity].
 type EntityRequest struct {
-	Name string `json:"name"`
+	Owned bool   `json:"owned,omitempty"` // set in the response
+	Name  string `json:"name"`
 }
 
-// AwaitEntity returns nil once every partition knows an entity. Before that, each row would create a user.
-func AwaitEntity(ctx context.Context, nc *nats.Conn, name string) error {
+// AwaitEntity returns nil once every partition knows an entity. Before that, each row would create a user. owner is the
+// sync's owner column.
+func AwaitEntity(ctx context.Context, nc *nats.Conn, name, owner string, warn func(string)) error {
 	ctx, cancel := context.WithTimeout(ctx, EntityTimeout+time.Second)
 	defer cancel()
-	request, _ := json.Marshal(EntityRequest{name}) // text always encodes
+	request, _ := json.Marshal(EntityRequest{Name: name}) // text always encodes
 	m, err := nc.RequestWithContext(ctx, SubjectEntity, request)
 	switch {
 	case err != nil:
 		return fmt.Errorf("ask a node whether the entity %s is declared: %w", name, err)
 	case m.Header.Get(micro.ErrorCodeHeader) != "":
 		return errors.New(m.Header.Get(micro.ErrorHeader))
+	}
+	var entity EntityRequest
+	if err := json.Unmarshal(m.Data, &entity); err != nil {
+		return err
+	}
+	if !entity.Owned && owner != "" {
+		return fmt.Errorf("the entity %s is shared, so it has no owner", name)
+	}
+	if entity.Owned && owner == "" {
+		warn("rows of " + name + " that no event has claimed get no message, and outlive their customer's erasure: name the column with the user id as the owner (--owner)")
 	}
 	return nil
 }

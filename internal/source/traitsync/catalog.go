@@ -196,7 +196,7 @@ func (c *Catalog) table(ctx context.Context, t *storedTable) (table source.Table
 
 // feed returns the tables of a document. The caller passes it to closeRoots, also after an error.
 func (c *Catalog) feed(ctx context.Context, s *spec) (f Feed, err error) {
-	f = Feed{Entity: s.Entity, Unset: s.Removed == "unset", Lists: make(map[string]source.Table)}
+	f = Feed{Entity: s.Entity, Owner: s.Owner, Unset: s.Removed == "unset", Lists: make(map[string]source.Table)}
 	f.People, err = c.table(ctx, &s.storedTable)
 	for _, name := range slices.Sorted(maps.Keys(s.Lists)) {
 		if err == nil {

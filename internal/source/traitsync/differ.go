@@ -3,6 +3,7 @@ package traitsync
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -54,6 +55,9 @@ func newDiffer(r *reading, s *shape, out recorder) differ {
 // supersededCell is recorded among a user's cells while their newest row replaces one without a cursor value.
 // Every incremental run reads that older row, also once the newest is below the overlap.
 const supersededCell = "\x00superseded"
+
+// ownerCell precedes an entity's cells, and is sent as its owner.
+const ownerCell = "\x00owner"
 
 // compareUser sends the cells that changed. Before is nil for a user who was never sent.
 func (d *differ) compareUser(ctx context.Context, p *userRows, before *ledgerEntry) error {
@@ -108,11 +112,11 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry) change {
 	}
 	if len(send) > 0 {
 		one.imported = d.imports(send, before)
-		var initial []string
+		var marks []byte
 		if !one.imported {
-			initial = initialGrants(send, was)
+			marks = d.grantMarks(send, was)
 		}
-		one.payload = message(key, send, at, one.imported, initial)
+		one.payload = message(key, send, at, one.imported, marks)
 		if len(one.payload) > usher.MessageMax { // the names do not fit, so the whole update is marked
 			one.imported = true
 			one.payload = message(key, send, at, true, nil)
@@ -121,18 +125,25 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry) change {
 	return one
 }
 
-// initialGrants names the cells that could grant a consent, but may not have changed in the source: they are sent
-// for the first time, or again after an interruption or after they were missing.
-func initialGrants(send []cell, before cellDigests) (names []string) {
+// grantMarks returns the members of an update that keep its cells from undoing a later opt-out. A cell that is sent for
+// the first time, or again, may not have changed in the source. Any other did at some time since the last run.
+func (d *differ) grantMarks(send []cell, before cellDigests) (marks []byte) {
+	var initial []string
 	for _, c := range send {
 		if !rules.Grants(string(bytes.Trim(c.value, `"`))) { // a scalar reads like its text
 			continue
 		}
-		if was := before.of(c.name); was == neverSet || was == cleared || was == inDoubt {
-			names = append(names, c.name)
+		if before.of(c.name) < digestMin || d.shape.LastRun.IsZero() {
+			initial = append(initial, c.name)
+		} else {
+			marks = fmt.Appendf(nil, `,"changedAfter":%d`, d.shape.LastRun.UnixMilli())
 		}
 	}
-	return names
+	if len(initial) > 0 {
+		names, _ := json.Marshal(initial) // text always encodes
+		marks = fmt.Appendf(marks, `,"initial":%s`, names)
+	}
+	return marks
 }
 
 // imports reports whether an update follows from an operator's action, rather than from a changed row.
@@ -156,6 +167,9 @@ func (r *reading) usableCells(p *userRows, names []string) ([]cell, error) {
 			"a stored sync with a cursor takes the newest row", p.rows, r.People)
 	}
 	cells, err := p.cells(r.listNames(), names)
+	if i := slices.IndexFunc(cells, func(c cell) bool { return c.name == r.Owner }); i >= 0 && r.Owner != "" && cells[i].value != nil {
+		cells = slices.Insert(cells, 0, cell{ownerCell, cells[i].value, cells[i].digest})
+	}
 	if err == nil {
 		_, err = rules.DecodeTraits(message(p.key, cells, time.Time{}, true, nil), membership.JSON) // as a node will
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/usher-audiences/usher"
 	table "github.com/usher-audiences/usher/internal/source"
@@ -23,6 +24,8 @@ type Feed struct {
 	Lists map[string]table.Table
 	// Entity, if set, names the entity that the rows describe. Their keys are then its ids.
 	Entity string
+	// Owner, if set, names the trait that holds the user id of an entity's owner.
+	Owner string
 	// Unset removes the traits of a user whose row was deleted. By default they stay.
 	Unset bool
 	// Dir holds the ledger and, during a run, temporary files.
@@ -83,6 +86,9 @@ func (f Feed) Validate() error {
 	if err := f.People.Validate(); err != nil {
 		return err
 	}
+	if f.Owner != "" && f.Entity == "" {
+		return errors.New("only the rows of an entity have an owner: name the entity")
+	}
 	if len(f.Lists) > listsMax {
 		return fmt.Errorf("%d lists, at most %d", len(f.Lists), listsMax)
 	}
@@ -117,6 +123,7 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 	defer func() { err = errors.Join(err, l.close()) }()
 	r := &reading{Feed: f, options: options, result: &result, rows: extsort.New(f.Dir, extsort.Memory)}
 	defer r.rows.Close()
+	began := time.Now()
 	found, err := r.read(ctx)
 	if err != nil {
 		return result, err
@@ -134,6 +141,7 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 		return result, err
 	}
 	now.finish()
+	now.LastRun = began
 	return result, l.setShape(now)
 }
 

@@ -27,6 +27,7 @@ type fileDocument struct {
 	fileTable `yaml:",inline"`
 	Lists     map[string]fileTable `yaml:"lists"`
 	Entity    string               `yaml:"entity"`
+	Owner     string               `yaml:"owner"`
 	Removed   string               `yaml:"removed"`
 	Every     string               `yaml:"every"`
 	StateName string               `yaml:"state_name"`
@@ -96,7 +97,7 @@ func ReadFile(path string, env Env) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: from: %w", path, err)
 	}
-	feed := Feed{People: d.at(main), Entity: d.Entity, Unset: d.Removed == "unset", Lists: make(map[string]source.Table)}
+	feed := Feed{People: d.at(main), Entity: d.Entity, Owner: d.Owner, Unset: d.Removed == "unset", Lists: make(map[string]source.Table)}
 	for name := range d.Lists {
 		list := d.Lists[name]
 		from, err := resolve(path, list.From, env)

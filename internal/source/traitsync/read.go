@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -72,7 +73,7 @@ type tally struct {
 
 func (r *reading) read(ctx context.Context) (shape, error) {
 	found := shape{
-		Format: shapeFormat, Entity: r.Entity, Rows: make(map[string]int64), Usable: make(map[string]int64),
+		Format: shapeFormat, Entity: r.Entity, Owner: r.Owner, Rows: make(map[string]int64), Usable: make(map[string]int64),
 		Columns: make(map[string][]string), Absent: make(map[string][]string), Filled: make(map[string]int64),
 		Parts: make(map[string]parts),
 	}
@@ -109,6 +110,9 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 		}
 	}
 	slices.Sort(found.Names)
+	if r.Owner != "" && found.Usable[""] > 0 && !slices.Contains(found.Names, r.Owner) {
+		return found, fmt.Errorf("the owner %q is not among the synced columns of %s: %s", r.Owner, r.People, strings.Join(found.Names, ", "))
+	}
 	return found, nil
 }
 

@@ -21,6 +21,9 @@ type shape struct {
 	Gone   []string         `json:"gone,omitempty"`   // removed columns, whose traits some users may still have
 	Rows   map[string]int64 `json:"rows"`
 	Entity string           `json:"entity,omitempty"` // see [Feed.Entity]
+	Owner  string           `json:"owner,omitempty"`  // see [Feed.Owner]
+	// LastRun is when the last finished run began.
+	LastRun time.Time `json:"lastRun,omitzero"`
 	// Usable counts the rows that could be read and had a key.
 	Usable map[string]int64 `json:"usable,omitempty"`
 	// Columns are those of each list.
@@ -53,8 +56,8 @@ type parts struct {
 	removes bool
 }
 
-// seed makes the hash of a row depend on the names of the traits.
-func (s shape) seed() uint64 { return xxhash.Sum64String(strings.Join(s.Names, "\x00")) }
+// seed makes the hash of a row depend on the names of the traits, and on the owner's.
+func (s shape) seed() uint64 { return xxhash.Sum64String(strings.Join(s.Names, "\x00") + s.Owner) }
 
 func (l *ledger) shape() (shape, error) {
 	var s shape
@@ -109,6 +112,7 @@ func (s shape) next(found shape, accept bool) (shape, error) {
 	found.Gone = missingFrom(found.Names, append(lost, s.Gone...))
 	slices.Sort(found.Gone)
 	found.Gone = slices.Compact(found.Gone)
+	found.LastRun = s.LastRun
 	found.NewRows = s.NewRows || s.Entity != found.Entity || s.Rows == nil && s.LegacyRun.IsZero()
 	if s.Rows != nil {
 		found.NewNames = missingFrom(missingFrom(s.NewNames, s.Names), found.Names)

@@ -36,6 +36,7 @@ type spec struct {
 	Name        string `json:"sync"`
 	Description string `json:"description,omitempty"`
 	Entity      string `json:"entity,omitempty"`
+	Owner       string `json:"owner,omitempty"`
 	storedTable
 	Lists       map[string]*storedTable `json:"lists,omitempty"`
 	Cursor      string                  `json:"cursor,omitempty"`

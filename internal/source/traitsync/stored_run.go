@@ -67,7 +67,7 @@ func (c *Catalog) runTo(ctx context.Context, conn *bus.Conn, to Publisher, job *
 		err = r.spec.check(true) // an operator's NATS client can store any document
 	}
 	if err == nil && r.spec.Entity != "" {
-		err = syncs.AwaitEntity(ctx, conn.NATS(), r.spec.Entity)
+		err = syncs.AwaitEntity(ctx, conn.NATS(), r.spec.Entity, r.spec.Owner, func(message string) { job.Log.Warn("a sync names no owner", "detail", message) })
 	}
 	if err != nil {
 		return err
@@ -141,6 +141,7 @@ func (r *storedRun) pass(ctx context.Context, from source.Position, out *syncs.R
 		head.Shape.finish()
 		head.Version, head.LastFull = r.job.Version, mark.began
 	}
+	head.Shape.LastRun = mark.began
 	head.Watermark = mark.highest.String()
 	return r.store.saveHead(ctx)
 }

@@ -127,7 +127,7 @@ func (p *userRows) hash(seed uint64) hash {
 }
 
 // message returns the trait update that sets the cells. A zero time leaves it undated.
-func message(key []byte, cells []cell, at time.Time, imported bool, initial []string) []byte {
+func message(key []byte, cells []cell, at time.Time, imported bool, marks []byte) []byte {
 	m := appendString([]byte(`{"userId":`), string(key))
 	if !at.IsZero() {
 		m = appendString(append(m, `,"timestamp":`...), at.UTC().Format(time.RFC3339Nano))
@@ -135,12 +135,10 @@ func message(key []byte, cells []cell, at time.Time, imported bool, initial []st
 	if imported {
 		m = append(m, `,"imported":true`...)
 	}
-	if len(initial) > 0 {
-		m = append(m, `,"initial":[`...)
-		for _, name := range initial {
-			m = append(appendString(m, name), ',')
-		}
-		m[len(m)-1] = ']'
+	m = append(m, marks...)
+	if len(cells) > 0 && cells[0].name == ownerCell {
+		m = append(append(m, `,"owner":`...), cells[0].value...)
+		cells = cells[1:]
 	}
 	m = append(m, `,"traits":{`...)
 	for i, c := range cells {

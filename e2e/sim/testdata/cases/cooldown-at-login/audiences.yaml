@@ -1,4 +1,4 @@
-# Who was in as a visitor is in as a user, whatever the user's cooldown says.
+# A visitor's membership does not move to a user whose cooldown is running.
 audience: c
 when: {event: Cart, within: 5m}
 cooldown: 1h

@@ -142,6 +142,8 @@ func (e *Entities) address(doc map[string]any, user int, now int64) {
 	account := invalid(pick[any](e.Source, "acme", "acme", "acme", 7, "7", "ü. x"))
 	if word, _ := doc["type"].(string); strings.EqualFold(word, "group") {
 		doc["groupId"], doc["traits"] = account, e.direct.traits(now)
+	} else if user%3 == 0 {
+		doc["groupId"] = account
 	}
 	if context, has := doc["context"].(map[string]any); has && e.chance(70) {
 		context["groupId"], context["ip"], context["actor"] = account, "192.0.2.1", "forged"

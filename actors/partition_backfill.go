@@ -37,6 +37,9 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 			a.raiseAlarm(partition.Alarm{Kind: partition.BackfillShort, Key: e.Key, Detail: err.Error()})
 		}
 	case partition.ReadBackfill:
+		if r := a.machine.Status().Replay; r.Revision > 0 && !r.Ahead {
+			a.node.pacer.hold()
+		}
 		a.node.config.Bus.(partition.BackfillBus).ReadBackfill(a.number, e, func(in partition.BackfillResponse) { a.post(in) })
 	case partition.SaveBackfill:
 		a.node.config.Bus.(partition.BackfillBus).SaveBackfill(a.number, e, func(in partition.BackfillResponse) { a.post(in) })
@@ -47,11 +50,12 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 		a.backfill.Tell(a.shared.evaluator)
 		a.backfill = nil
 	case partition.Rest:
+		rested := func() { a.post(partition.Rested{}) }
 		if e.Turn {
 			a.endTurn()
-			a.endTurn = a.node.sweepTurns.await(func() { a.post(partition.Rested{}) })
+			a.endTurn = a.node.sweepTurns.await(func() { a.node.pacer.afterHold(rested) })
 		} else {
-			a.postPaced(partition.Rested{})
+			a.afterPause(0, rested)
 		}
 	case partition.Superseded:
 		a.superseded(ctx)
@@ -117,7 +121,7 @@ func (a *partitionActor) scan(e partition.ScanSnapshots) {
 // scan that keeps every processor busy delays each hop of a live event by a time slice.
 func (a *partitionActor) feedScanned(ctx actor.Context, in partition.SnapshotsScanned) {
 	if s := a.machine.Status(); scanIsUrgent(&s) {
-		a.inbox.scanTaken()
+		a.node.pacer.afterHold(a.inbox.scanTaken)
 		a.feed(ctx, in)
 		return
 	}

@@ -15,6 +15,7 @@ type pacer struct {
 	mu   sync.Mutex
 	next time.Time     // earliest start of the next batch
 	late time.Duration // moving average of the batches' start delay
+	held time.Time     // until then, urgent scans and sweeps wait too
 }
 
 const (
@@ -42,6 +43,29 @@ func (p *pacer) charge(took time.Duration) time.Duration {
 	share := paceShare + (lateShare-paceShare)*float64(p.late)/float64(delayMax)
 	p.next = p.next.Add(time.Duration(float64(took) * share / float64(runtime.GOMAXPROCS(0))))
 	return p.next.Sub(now)
+}
+
+// holdFor is how long background work pauses after each request of a backfill that live messages wait for.
+const holdFor = 250 * time.Millisecond
+
+// hold pauses scans and sweeps. A successor continues a backfill with dozens of requests in a row, each of which
+// would queue behind the takeover's scans.
+func (p *pacer) hold() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.held = time.Now().Add(holdFor)
+}
+
+// afterHold calls begin at once, or when the current hold ends.
+func (p *pacer) afterHold(begin func()) {
+	p.mu.Lock()
+	wait := time.Until(p.held)
+	p.mu.Unlock()
+	if wait <= 0 {
+		begin()
+		return
+	}
+	time.AfterFunc(wait, begin)
 }
 
 // recordDelay records how late a batch started.

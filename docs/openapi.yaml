@@ -113,6 +113,8 @@ components:
         ownedAt:
           format: int64
           type: integer
+        ownedFull:
+          type: boolean
         partition:
           format: int64
           type: integer
@@ -588,6 +590,11 @@ components:
           description: The added entities whose prefix existing users have.
           items:
             $ref: "#/components/schemas/AdminTakenPrefix"
+          type: array
+        triggers:
+          description: The triggers that skip the entries which the change causes.
+          items:
+            $ref: "#/components/schemas/ControlTrigger"
           type: array
         unpruned:
           description: The resources that prune leaves, because the files have none of their kind.
@@ -1211,6 +1218,17 @@ components:
         reset:
           description: Start from the default list.
           type: boolean
+      type: object
+    ControlTrigger:
+      additionalProperties: false
+      properties:
+        audience:
+          type: string
+        destination:
+          type: string
+      required:
+        - destination
+        - audience
       type: object
     CreateKeyRequest:
       additionalProperties: false

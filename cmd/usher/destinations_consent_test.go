@@ -22,7 +22,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-const offerAudiences = `- {audience: subscribed, when: {trait: newsletter, eq: true}}
+const offerAudiences = `- {audience: subscribed, when: {trait: offers, eq: true}}
 - {audience: offer, when: {event: Offer Earned, within: 1h}}
 - {attribute: mailbox, value: {trait: mailbox}}
 `
@@ -59,7 +59,7 @@ func (s *mailShop) connect() *nats.Conn {
 func (s *mailShop) checkReplays(subscribed map[string]bool) {
 	s.t.Helper()
 	for user, want := range subscribed {
-		q := past.Question{Key: membership.UserKey(user), Draft: "{audience: draft, when: {trait: newsletter, eq: true}}", At: time.Now().UnixMilli()}
+		q := past.Question{Key: membership.UserKey(user), Draft: "{audience: draft, when: {trait: offers, eq: true}}", At: time.Now().UnixMilli()}
 		if x, err := node.ExplainMore(s.t.Context(), s.connect(), q); err != nil || x.Member != want {
 			s.t.Errorf("the replay of %s: got %+v, %v; want member %v", user, x, err, want)
 		}
@@ -92,15 +92,15 @@ func TestNoMailAfterMyOptOutOrToAGuestsAddress(t *testing.T) {
 		id[name] = workload.CustomerID(100 + n)
 		s.run("publish", id[name], "--traits", fmt.Sprintf(`{"mailbox": "%s@example.com"}`, name))
 		if consent, stated := consents[name]; stated {
-			s.run("publish", id[name], "--traits", fmt.Sprintf(`{"newsletter": %v}`, consent))
+			s.run("publish", id[name], "--traits", fmt.Sprintf(`{"offers": %v}`, consent))
 		}
 	}
-	const grant, withdrawal = `"traits": {"newsletter": true}`, `"traits": {"newsletter": false}`
+	const grant, withdrawal = `"traits": {"offers": true}`, `"traits": {"offers": false}`
 	s.identify(page, id["forged-before"], grant)
 	s.awaitEvaluated()
 	s.steps(t,
-		step{[]string{"apply", write(t, "mail.yaml", fmt.Sprintf(offerMail, mail.URL))}, exitOK, `consent: newsletter`},
-		step{[]string{"apply", "--yes", write(t, "consent.yaml", "consent: newsletter")}, exitOK, `subscribed: 5 members; 0 enter, 1 leave`},
+		step{[]string{"apply", write(t, "mail.yaml", fmt.Sprintf(offerMail, mail.URL))}, exitOK, `consent: offers`},
+		step{[]string{"apply", "--yes", write(t, "consent.yaml", "consent: offers")}, exitOK, `subscribed: 5 members; 0 enter, 1 leave`},
 		step{words("destinations pause mail"), exitOK, ``},
 	)
 	s.until(t, `"state":"paused"`, "destinations", "list", "--json")
@@ -119,7 +119,7 @@ func TestNoMailAfterMyOptOutOrToAGuestsAddress(t *testing.T) {
 		return nil
 	})
 	for _, name := range []string{"stays", "refused"} {
-		s.run("publish", "guest-"+name, `{"type": "identify", "anonymousId": "guest-`+name+`", "traits": {"newsletter": true, "mailbox": "guest@example.com"}}`)
+		s.run("publish", "guest-"+name, `{"type": "identify", "anonymousId": "guest-`+name+`", "traits": {"offers": true, "mailbox": "guest@example.com"}}`)
 		s.identify(page, id[name], `"anonymousId": "guest-`+name+`"`)
 		s.until(t, id[name], "inspect", "guest-"+name)
 	}
@@ -127,8 +127,8 @@ func TestNoMailAfterMyOptOutOrToAGuestsAddress(t *testing.T) {
 	s.end(t)
 
 	s.installation = serveOn(t, old.Data, flags...)
-	s.run("sync", write(t, "crm.csv", "id,newsletter\n"+id["leaves"]+",true\n"), "--key", "id", "--state", t.TempDir())
-	s.run("publish", id["returns"], "--traits", `{"newsletter": true}`)
+	s.run("sync", write(t, "crm.csv", "id,offers\n"+id["leaves"]+",true\n"), "--key", "id", "--state", t.TempDir())
+	s.run("publish", id["returns"], "--traits", `{"offers": true}`)
 	s.awaitEvaluated()
 	s.run("destinations", "resume", "mail")
 	s.until(t, `"delivered":2,.*"not_required_member":5`, "destinations", "list", "--json")
@@ -136,6 +136,6 @@ func TestNoMailAfterMyOptOutOrToAGuestsAddress(t *testing.T) {
 	if sent := slices.Sorted(slices.Values(strings.Fields(got.String()))); !slices.Equal(sent, want) {
 		t.Errorf("mail: got %v, want %v", sent, want)
 	}
-	s.until(t, `trait_ignored.*newsletter`, "doctor")
+	s.until(t, `trait_ignored.*offers`, "doctor")
 	s.checkReplays(map[string]bool{id["stays"]: true, id["leaves"]: false, id["untracked"]: false, id["forged-before"]: false})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -222,25 +221,14 @@ func (e *examination) withTimeout(ctx context.Context, do func(context.Context) 
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
 	defer cancel()
 	before := e.nc.LastError()
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		tick := time.NewTicker(denialPoll)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
-			if after := e.nc.LastError(); after != before && errors.Is(after, nats.ErrPermissionViolation) { //nolint:errorlint // whether it is another one
-				refuse(after)
-				return
-			}
+	stop := retry.Every(denialPoll, func(time.Time) {
+		if after := e.nc.LastError(); after != before && errors.Is(after, nats.ErrPermissionViolation) { //nolint:errorlint // whether it is another one
+			refuse(after)
 		}
 	})
 	err := do(ctx)
 	cancel()
-	watching.Wait()
+	stop()
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, nats.ErrPermissionViolation) {
 		return cause
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -22,15 +23,8 @@ func (c *Conn) Ahead() time.Duration { return time.Duration(c.offset.Load()) }
 
 // KeepTime updates the clock offset every few seconds, until ctx ends.
 func (c *Conn) KeepTime(ctx context.Context) {
-	tick := time.NewTicker(clockEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			c.ReadClock(ctx)
-		}
+	for range retry.Ticks(ctx, clockEvery) {
+		c.ReadClock(ctx)
 	}
 }
 

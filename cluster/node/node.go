@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -330,25 +331,10 @@ func evicted(err error) bool {
 // logDraining logs the remaining work every second until stop is called.
 func (n *Node) logDraining() (stop func()) {
 	n.log.Info("draining", "partitions", len(n.Status().Partitions))
-	ctx, cancel := context.WithCancel(context.Background())
-	var logging sync.WaitGroup
-	logging.Go(func() {
-		ticker := time.NewTicker(time.Second)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-ticker.C:
-				s := n.Status()
-				n.log.Info("still draining", "partitions", len(s.Partitions), "sessions", s.Total.Sessions, "held", s.Total.Held, "unacknowledged", s.Total.Unacknowledged)
-			}
-		}
+	return retry.Every(time.Second, func(time.Time) {
+		s := n.Status()
+		n.log.Info("still draining", "partitions", len(s.Partitions), "sessions", s.Total.Sessions, "held", s.Total.Held, "unacknowledged", s.Total.Unacknowledged)
 	})
-	return func() {
-		cancel()
-		logging.Wait()
-	}
 }
 
 // actorsFailed delivers the failure of the current membership's actors.

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -28,14 +29,8 @@ const (
 // watchStreams fails the node when the installation has lost a stream. Writers would otherwise retry forever,
 // and only a restart recreates the streams for which that is safe.
 func (n *Node) watchStreams(ctx context.Context) {
-	poll := time.NewTicker(streamCheckEvery)
-	defer poll.Stop()
-	for missed := 0; missed < missedMax; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-poll.C:
-		}
+	missed := 0
+	for range retry.Ticks(ctx, streamCheckEvery) {
 		err := n.conn.CheckWhole(ctx, n.installation)
 		if !errors.Is(err, bus.ErrIncomplete) { // other users of the connection report the other errors
 			missed = 0
@@ -43,6 +38,7 @@ func (n *Node) watchStreams(ctx context.Context) {
 		}
 		if missed++; missed == missedMax {
 			n.fail(err)
+			return
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // ratesEvery is the sampling interval of the counters, and ratesOver the number of samples that a rate spans.
@@ -17,8 +18,7 @@ const (
 type rates struct {
 	mu      sync.Mutex
 	samples []rateSample // the oldest first
-	end     chan struct{}
-	running sync.WaitGroup
+	stop    func()
 }
 
 type rateSample struct {
@@ -33,21 +33,12 @@ type Rates struct {
 }
 
 func startRates(counts func() actors.PartitionCounts, waits ...*latencyWindow) *rates {
-	r := &rates{end: make(chan struct{})}
+	r := new(rates)
 	r.record(rateSample{time.Now(), counts()})
-	r.running.Go(func() {
-		ticker := time.NewTicker(ratesEvery)
-		defer ticker.Stop()
-		for {
-			select {
-			case now := <-ticker.C:
-				r.record(rateSample{now, counts()})
-				for _, w := range waits {
-					w.record(now)
-				}
-			case <-r.end:
-				return
-			}
+	r.stop = retry.Every(ratesEvery, func(now time.Time) {
+		r.record(rateSample{now, counts()})
+		for _, w := range waits {
+			w.record(now)
 		}
 	})
 	return r
@@ -80,9 +71,4 @@ func (r *rates) perSecond() Rates {
 		Messages:    float64(last.counts.Messages-first.counts.Messages) / seconds,
 		Transitions: float64(last.counts.Transitions-first.counts.Transitions) / seconds,
 	}
-}
-
-func (r *rates) stop() {
-	close(r.end)
-	r.running.Wait()
 }

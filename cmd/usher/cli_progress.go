@@ -9,6 +9,7 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 )
 
@@ -116,6 +117,13 @@ func reportBadLines(p progress, strict bool) func(*eventlog.BadLine) error {
 // still running. It returns as soon as ctx ends, without waiting for work. So work must have no side effects,
 // or ctx must be one that no signal ends.
 func withProgress[T any](ctx context.Context, term *terminal, doing string, work func() (T, error)) (T, error) {
+	stop := retry.Every(progressEvery, func(time.Time) { term.say("still %s", doing) })
+	defer stop()
+	return interruptibly(ctx, work)
+}
+
+// interruptibly returns the result of work, or abandons it as soon as ctx ends.
+func interruptibly[T any](ctx context.Context, work func() (T, error)) (T, error) {
 	type result struct {
 		value T
 		err   error
@@ -125,17 +133,11 @@ func withProgress[T any](ctx context.Context, term *terminal, doing string, work
 		value, err := work()
 		done <- result{value, err}
 	}()
-	still := time.NewTicker(progressEvery)
-	defer still.Stop()
-	for {
-		select {
-		case r := <-done:
-			return r.value, r.err
-		case <-still.C:
-			term.say("still %s", doing)
-		case <-ctx.Done():
-			var none T
-			return none, context.Cause(ctx)
-		}
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-ctx.Done():
+		var none T
+		return none, context.Cause(ctx)
 	}
 }

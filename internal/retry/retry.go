@@ -1,8 +1,10 @@
-// Package retry has the waits between attempts: exponential backoff, and a sleep that a context interrupts.
+// Package retry has the waits between attempts: exponential backoff, and a sleep and ticks that a context interrupts.
 package retry
 
 import (
 	"context"
+	"iter"
+	"sync"
 	"time"
 )
 
@@ -24,4 +26,35 @@ func Sleep(ctx context.Context, d time.Duration) error {
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// Ticks yields the time at each interval until the context ends. Like a [time.Ticker], it drops ticks for a slow loop.
+func Ticks(ctx context.Context, interval time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		for tick := time.Tick(interval); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-tick:
+				if !yield(now) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Every calls do at each interval, in a goroutine. The returned function stops it, and waits for a running call.
+func Every(interval time.Duration, do func(now time.Time)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for now := range Ticks(ctx, interval) {
+			do(now)
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }

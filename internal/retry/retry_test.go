@@ -3,6 +3,7 @@ package retry_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,4 +36,17 @@ func TestBackoff(t *testing.T) {
 			t.Errorf("retry %d: got %d, want %d", n, got, want)
 		}
 	}
+}
+
+func TestEveryCallsAtEachIntervalUntilStopped(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		start, calls := time.Now(), make(chan time.Duration)
+		stop := retry.Every(time.Minute, func(time.Time) { calls <- time.Since(start) })
+		defer stop() // synctest fails if the goroutine remains
+		got, want := []time.Duration{<-calls, <-calls}, []time.Duration{time.Minute, 2 * time.Minute}
+		if !slices.Equal(got, want) {
+			t.Errorf("times of the calls: got %v, want %v", got, want)
+		}
+	})
 }

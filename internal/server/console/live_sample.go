@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -108,8 +109,6 @@ func (s *sampler) take() (sample, bool) {
 
 // sampleTransitions broadcasts samples until ctx ends. It subscribes only while a page is open.
 func (mon *monitor) sampleTransitions(ctx context.Context) {
-	tick := time.NewTicker(sampleEvery)
-	defer tick.Stop()
 	var h *sampler
 	var subs []*nats.Subscription
 	stop := func() {
@@ -119,12 +118,7 @@ func (mon *monitor) sampleTransitions(ctx context.Context) {
 		h, subs = nil, nil
 	}
 	defer stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range retry.Ticks(ctx, sampleEvery) {
 		switch watched := mon.watched(); {
 		case !watched:
 			stop()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"io"
@@ -30,14 +31,8 @@ shared by all nodes, and passwords are stored as hashes.`,
   usher accounts create wall-display
   usher accounts list
   usher accounts remove ann`,
-		Args: noCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newAccountsCreate(term), newAccountsList(term), newAccountsRemove(term)} {
-		sub.Args = asUsage(sub.Args)
-		cmd.AddCommand(sub)
-	}
-	return cmd
+	return withSubcommands(cmd, newAccountsCreate(term), newAccountsList(term), newAccountsRemove(term))
 }
 
 func newAccountsCreate(term *terminal) *cobra.Command {
@@ -88,36 +83,20 @@ its password and role are replaced and its console sessions end.`,
 }
 
 func newAccountsList(term *terminal) *cobra.Command {
-	var flags connFlags
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List accounts and their roles",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				all, err := auth.NewAccounts(svc.Conn()).List(cmd.Context())
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return term.object(map[string]any{"accounts": append([]auth.Account{}, all...)})
-				}
-				term.say("%s", count(len(all), "account"))
-				for i := range all {
-					term.print("%-24s %-6s  %s", oneLine(all[i].Name), all[i].Role, all[i].Created.Format("2006-01-02"))
-				}
-				return nil
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
-	return cmd
+	list := func(ctx context.Context, svc *control.Service) ([]auth.Account, error) {
+		return auth.NewAccounts(svc.Conn()).List(ctx)
+	}
+	return listCommand(term, cmd, "account", list, func(a *auth.Account) {
+		term.print("%-24s %-6s  %s", oneLine(a.Name), a.Role, a.Created.Format("2006-01-02"))
+	})
 }
 
 func newAccountsRemove(term *terminal) *cobra.Command {
-	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove an account",
@@ -125,19 +104,15 @@ func newAccountsRemove(term *terminal) *cobra.Command {
 account reopens the console to local requests only in the legacy mode of
 "usher auth mode", and never with --require-auth or single sign-on.`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				err := svc.RemoveAccount(cmd.Context(), cliActor(), args[0])
-				if errors.Is(err, bus.ErrNoAccount) {
-					return &remedyError{err, "`usher accounts list` shows the existing accounts"}
-				}
-				if err == nil {
-					term.say("removed")
-				}
-				return err
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		err := svc.RemoveAccount(ctx, cliActor(), args[0])
+		if errors.Is(err, bus.ErrNoAccount) {
+			return &remedyError{err, "`usher accounts list` shows the existing accounts"}
+		}
+		if err == nil {
+			term.say("removed")
+		}
+		return err
+	})
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -26,14 +27,8 @@ is signed out.`,
 		Example: `  usher auth mode
   usher auth sessions
   usher auth sign-out ada`,
-		Args: noCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newAuthMode(term), newAuthSessions(term), newAuthSignOut(term)} {
-		sub.Args = asUsage(sub.Args)
-		cmd.AddCommand(sub)
-	}
-	return cmd
+	return withSubcommands(cmd, newAuthMode(term), newAuthSessions(term), newAuthSignOut(term))
 }
 
 func newAuthMode(term *terminal) *cobra.Command {
@@ -91,8 +86,6 @@ func printAuthMode(term *terminal, policy auth.Policy) {
 }
 
 func newAuthSessions(term *terminal) *cobra.Command {
-	var flags connFlags
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "sessions",
 		Short: "List who is signed in to the console",
@@ -100,32 +93,17 @@ func newAuthSessions(term *terminal) *cobra.Command {
 the expiry and a single sign-on user's other names.`,
 		Example: `  usher auth sessions`,
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				all, err := auth.NewSessions(svc.Conn()).List(cmd.Context())
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return term.object(map[string]any{"sessions": all})
-				}
-				term.say("%s", count(len(all), "session"))
-				for i := range all {
-					s := &all[i]
-					line := fmt.Sprintf("%-32s %-7s  %-6s  until %s  %s", oneLine(s.Name), s.Kind, s.Role, s.Expires.Format(time.RFC3339), oneLine(strings.Join(s.Aliases, ", ")))
-					term.print("%s", strings.TrimRight(line, " "))
-				}
-				return nil
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
-	return cmd
+	list := func(ctx context.Context, svc *control.Service) ([]auth.Session, error) {
+		return auth.NewSessions(svc.Conn()).List(ctx)
+	}
+	return listCommand(term, cmd, "session", list, func(s *auth.Session) {
+		line := fmt.Sprintf("%-32s %-7s  %-6s  until %s  %s", oneLine(s.Name), s.Kind, s.Role, s.Expires.Format(time.RFC3339), oneLine(strings.Join(s.Aliases, ", ")))
+		term.print("%s", strings.TrimRight(line, " "))
+	})
 }
 
 func newAuthSignOut(term *terminal) *cobra.Command {
-	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "sign-out NAME",
 		Short: "End a user's console sessions on all nodes",
@@ -137,19 +115,15 @@ For single sign-on, NAME is the email address, the user name or the subject. The
 command fails if no session or account has that name.`,
 		Example: `  usher auth sign-out ann@example.com`,
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				ended, err := svc.SignOut(cmd.Context(), cliActor(), args[0])
-				if control.CodeOf(err) == control.CodeNotFound {
-					return &remedyError{err, "`usher auth sessions` lists who is signed in, and under which names"}
-				}
-				if err == nil {
-					term.say("ended %s", count(ended, "session"))
-				}
-				return err
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		ended, err := svc.SignOut(ctx, cliActor(), args[0])
+		if control.CodeOf(err) == control.CodeNotFound {
+			return &remedyError{err, "`usher auth sessions` lists who is signed in, and under which names"}
+		}
+		if err == nil {
+			term.say("ended %s", count(ended, "session"))
+		}
+		return err
+	})
 }

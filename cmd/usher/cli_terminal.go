@@ -65,17 +65,10 @@ func (c *terminal) object(v any) error {
 
 // readYes reads the answer to a yes-or-no prompt. It returns early if ctx ends.
 func (c *terminal) readYes(ctx context.Context) (yes bool, err error) {
-	line := make(chan string, 1)
-	go func() {
-		text, _ := bufio.NewReader(c.in).ReadString('\n') // end of input counts as no
-		line <- strings.ToLower(strings.TrimSpace(text))
-	}()
-	select {
-	case text := <-line:
-		return text == "y" || text == "yes", ctx.Err()
-	case <-ctx.Done():
-		return false, ctx.Err()
-	}
+	read := func() (string, error) { return bufio.NewReader(c.in).ReadString('\n') }
+	line, _ := interruptibly(ctx, read) // end of input counts as no
+	text := strings.ToLower(strings.TrimSpace(line))
+	return text == "y" || text == "yes", ctx.Err()
 }
 
 // interactive reports whether a person sees a question and can answer it.

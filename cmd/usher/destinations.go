@@ -31,16 +31,11 @@ docs/destinations.md.`,
 		Example: `  usher destinations list
   usher destinations test reminder --carry '{"total": 12.5}'
   usher destinations redrive reminder`,
-		Args: noCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range append(destinationChanges(term),
+	subcommands := append(destinationChanges(term),
 		newDestinationsList(term), newDestinationsTest(term), newDestinationsRedrive(term), newDestinationsReceive(term),
-	) {
-		sub.Args = asUsage(sub.Args)
-		cmd.AddCommand(sub)
-	}
-	return cmd
+	)
+	return withSubcommands(cmd, subcommands...)
 }
 
 func (a *connFlags) withDestinations(ctx context.Context, term *terminal, do func(*destination.Service, *bus.Conn) error) error {

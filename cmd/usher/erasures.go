@@ -25,14 +25,8 @@ erased. It keeps resent events and synced traits from bringing the user back.
 docs/privacy.md has the whole procedure.`,
 		Example: `  usher erasures export erasures.json
   usher erasures unblock u_42`,
-		Args: noCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newErasuresExport(term), newErasuresImport(term), newErasuresLift(term)} {
-		sub.Args = asUsage(sub.Args)
-		cmd.AddCommand(sub)
-	}
-	return cmd
+	return withSubcommands(cmd, newErasuresExport(term), newErasuresImport(term), newErasuresLift(term))
 }
 
 // erasuresTarget is a running server, or the directory of a stopped embedded one.

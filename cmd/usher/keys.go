@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,14 +32,8 @@ keys and must stay secret.`,
   usher keys update shop --drop-crawlers --server-only "Order Completed"
   usher keys list
   usher keys revoke shop`,
-		Args: noCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newKeysCreate(term), newKeysUpdate(term), newKeysList(term), newKeysRevoke(term)} {
-		sub.Args = asUsage(sub.Args)
-		cmd.AddCommand(sub)
-	}
-	return cmd
+	return withSubcommands(cmd, newKeysCreate(term), newKeysUpdate(term), newKeysList(term), newKeysRevoke(term))
 }
 
 func newKeysCreate(term *terminal) *cobra.Command {
@@ -89,7 +84,6 @@ func addKeyOptions(f *pflag.FlagSet, key *bus.WriteKey) {
 }
 
 func newKeysUpdate(term *terminal) *cobra.Command {
-	var flags connFlags
 	var given bus.WriteKey
 	cmd := &cobra.Command{
 		Use:   "update NAME",
@@ -102,22 +96,18 @@ whole list; an empty value clears it.`,
 		Example: `  usher keys update shop --parse-user-agent --require-consent Advertising
   usher keys update shop --drop-crawlers=false --require-consent ''`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				key, err := svc.UpdateKey(cmd.Context(), cliActor(), args[0], func(key *bus.WriteKey) { copyKeyOptions(cmd.Flags(), key, &given) })
-				if errors.Is(err, bus.ErrNoKey) {
-					return &remedyError{err, keysListed}
-				}
-				if err == nil {
-					term.print("%s", formatKey(key))
-				}
-				return err
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
 	addKeyOptions(cmd.Flags(), &given)
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		key, err := svc.UpdateKey(ctx, cliActor(), args[0], func(key *bus.WriteKey) { copyKeyOptions(cmd.Flags(), key, &given) })
+		if errors.Is(err, bus.ErrNoKey) {
+			return &remedyError{err, keysListed}
+		}
+		if err == nil {
+			term.print("%s", formatKey(key))
+		}
+		return err
+	})
 }
 
 const keysListed = "`usher keys list` shows the existing keys"
@@ -167,32 +157,27 @@ func printKey(term *terminal, key *bus.WriteKey, sent string, asJSON bool) error
 }
 
 func newKeysList(term *terminal) *cobra.Command {
-	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List write keys and their options",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				all, err := svc.Conn().WriteKeys().List(cmd.Context())
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return term.object(map[string]any{"keys": routes.DescribeKeys(all)})
-				}
-				term.say("%s", count(len(all), "write key"))
-				for i := range all {
-					term.print("%s", formatKey(&all[i]))
-				}
-				return nil
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, without the keys and their secrets")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
+		all, err := svc.Conn().WriteKeys().List(ctx)
+		if err != nil {
+			return err
+		}
+		if asJSON {
+			return term.object(map[string]any{"keys": routes.DescribeKeys(all)})
+		}
+		term.say("%s", count(len(all), "write key"))
+		for i := range all {
+			term.print("%s", formatKey(&all[i]))
+		}
+		return nil
+	})
 }
 
 // formatKey describes a key and its options on one line.
@@ -227,25 +212,20 @@ func formatKey(key *bus.WriteKey) string {
 }
 
 func newKeysRevoke(term *terminal) *cobra.Command {
-	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "revoke NAME",
 		Short: "Revoke a write key",
 		Long:  "Revoke a write key, given by its name or its value. Every gateway rejects it from then on.",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				err := svc.RevokeKey(cmd.Context(), cliActor(), args[0])
-				if errors.Is(err, bus.ErrNoKey) {
-					return &remedyError{err, keysListed}
-				}
-				if err == nil {
-					term.say("revoked")
-				}
-				return err
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		err := svc.RevokeKey(ctx, cliActor(), args[0])
+		if errors.Is(err, bus.ErrNoKey) {
+			return &remedyError{err, keysListed}
+		}
+		if err == nil {
+			term.say("revoked")
+		}
+		return err
+	})
 }

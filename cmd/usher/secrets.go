@@ -27,14 +27,8 @@ encrypt its value, send it only to its hosts, and never show it again. A change
 needs no restart. See docs/security.md for the key.`,
 		Example: `  usher secrets set klaviyo --host a.klaviyo.com
   usher secrets list`,
-		Args: noCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newSecretsSet(term), newSecretsList(term), newSecretsDelete(term)} {
-		sub.Args = asUsage(sub.Args)
-		cmd.AddCommand(sub)
-	}
-	return cmd
+	return withSubcommands(cmd, newSecretsSet(term), newSecretsList(term), newSecretsDelete(term))
 }
 
 func newSecretsSet(term *terminal) *cobra.Command {
@@ -92,71 +86,39 @@ func readSecretValue(ctx context.Context, term *terminal) (string, error) {
 		fmt.Fprint(term.err, "Value (one line, not shown): ")
 		read = func() ([]byte, error) { return xterm.ReadPassword(int(file.Fd())) }
 	}
-	var value []byte
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		value, err = read()
-		done <- err
-	}()
-	select {
-	case <-ctx.Done():
-		return "", ctx.Err()
-	case err := <-done:
-		if err == nil && (len(value) > secret.ValueMax || strings.TrimSpace(string(value)) == "" || !utf8.Valid(value)) {
-			err = usagef("expected a value of 1 to %d bytes of UTF-8 text on standard input", secret.ValueMax)
-		}
-		return string(value), err
+	value, err := interruptibly(ctx, read)
+	if err == nil && (len(value) > secret.ValueMax || strings.TrimSpace(string(value)) == "" || !utf8.Valid(value)) {
+		err = usagef("expected a value of 1 to %d bytes of UTF-8 text on standard input", secret.ValueMax)
 	}
+	return string(value), err
 }
 
 func newSecretsList(term *terminal) *cobra.Command {
-	var flags connFlags
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List secrets with their hosts and what uses them",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				all, err := svc.Secrets(cmd.Context())
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return term.object(map[string]any{"secrets": all})
-				}
-				term.say("%s", count(len(all), "secret"))
-				for i := range all {
-					s := &all[i]
-					term.print("%-24s %-11s  %s  key %s  for %s; used by %s", s.Name, s.Type, s.Updated.Format(time.DateOnly), s.KeyID,
-						strings.Join(s.Hosts, ", "), cmp.Or(strings.Join(s.UsedBy, ", "), "nothing"))
-				}
-				return nil
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
-	return cmd
+	list := func(ctx context.Context, svc *control.Service) ([]control.Secret, error) {
+		return svc.Secrets(ctx)
+	}
+	return listCommand(term, cmd, "secret", list, func(s *control.Secret) {
+		term.print("%-24s %-11s  %s  key %s  for %s; used by %s", s.Name, s.Type, s.Updated.Format(time.DateOnly), s.KeyID,
+			strings.Join(s.Hosts, ", "), cmp.Or(strings.Join(s.UsedBy, ", "), "nothing"))
+	})
 }
 
 func newSecretsDelete(term *terminal) *cobra.Command {
-	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a secret that nothing uses",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				err := svc.DeleteSecret(cmd.Context(), cliActor(), args[0])
-				if err == nil {
-					term.say("deleted")
-				}
-				return err
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		err := svc.DeleteSecret(ctx, cliActor(), args[0])
+		if err == nil {
+			term.say("deleted")
+		}
+		return err
+	})
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -29,14 +30,8 @@ which authenticates this command to NATS.`,
   usher tokens create deploy --scope edit --expires 30d
   usher tokens list
   usher tokens revoke checkout`,
-		Args: noCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newTokensCreate(term), newTokensList(term), newTokensRevoke(term)} {
-		sub.Args = asUsage(sub.Args)
-		cmd.AddCommand(sub)
-	}
-	return cmd
+	return withSubcommands(cmd, newTokensCreate(term), newTokensList(term), newTokensRevoke(term))
 }
 
 func newTokensCreate(term *terminal) *cobra.Command {
@@ -82,32 +77,17 @@ func newTokensCreate(term *terminal) *cobra.Command {
 }
 
 func newTokensList(term *terminal) *cobra.Command {
-	var flags connFlags
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List tokens with their scope and expiry",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				all, err := auth.NewTokens(svc.Conn()).List(cmd.Context())
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return term.object(map[string]any{"tokens": all})
-				}
-				term.say("%s", count(len(all), "token"))
-				for _, t := range all {
-					term.print("%-24s %-6s  %s  %s", t.Name, t.Scope, t.Created.Format(time.DateOnly), describeExpiry(&t))
-				}
-				return nil
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
-	return cmd
+	list := func(ctx context.Context, svc *control.Service) ([]auth.Token, error) {
+		return auth.NewTokens(svc.Conn()).List(ctx)
+	}
+	return listCommand(term, cmd, "token", list, func(t *auth.Token) {
+		term.print("%-24s %-6s  %s  %s", t.Name, t.Scope, t.Created.Format(time.DateOnly), describeExpiry(t))
+	})
 }
 
 func describeExpiry(t *auth.Token) string {
@@ -122,24 +102,19 @@ func describeExpiry(t *auth.Token) string {
 }
 
 func newTokensRevoke(term *terminal) *cobra.Command {
-	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "revoke NAME|TOKEN",
 		Short: "Revoke a token on all nodes within " + auth.CacheTTL.String(),
 		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				err := svc.RevokeToken(cmd.Context(), cliActor(), args[0])
-				if errors.Is(err, auth.ErrNotFound) {
-					return &remedyError{err, "`usher tokens list` shows the existing tokens"}
-				}
-				if err == nil {
-					term.say("revoked")
-				}
-				return err
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		err := svc.RevokeToken(ctx, cliActor(), args[0])
+		if errors.Is(err, auth.ErrNotFound) {
+			return &remedyError{err, "`usher tokens list` shows the existing tokens"}
+		}
+		if err == nil {
+			term.say("revoked")
+		}
+		return err
+	})
 }

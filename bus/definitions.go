@@ -188,25 +188,16 @@ func (d *Definitions) Current(ctx context.Context) (Manifest, []*audience.Defini
 	if err != nil {
 		return Manifest{}, nil, err
 	}
-	m, err := d.manifest(ctx, head.revision)
-	if err != nil {
-		return Manifest{}, nil, err
-	}
-	defs, err := d.load(ctx, m.Audiences)
-	return m, defs, err
+	return d.Revision(ctx, head.revision)
 }
 
 // Since returns the changes from a revision to the newest.
 func (d *Definitions) Since(ctx context.Context, revision uint64) (Change, error) {
-	head, err := d.head(ctx)
+	now, err := d.Manifest(ctx)
 	if err != nil {
 		return Change{}, err
 	}
 	before, err := d.manifest(ctx, revision)
-	if err != nil {
-		return Change{}, err
-	}
-	now, err := d.manifest(ctx, head.revision)
 	if err != nil {
 		return Change{}, err
 	}
@@ -234,11 +225,7 @@ func (d *Definitions) change(ctx context.Context, opts ApplyOptions, edit func(*
 		if err != nil {
 			return Change{}, err
 		}
-		now, err := d.manifest(ctx, head.revision)
-		if err != nil {
-			return Change{}, err
-		}
-		defs, err := d.load(ctx, now.Audiences)
+		now, defs, err := d.Revision(ctx, head.revision)
 		if err != nil {
 			return Change{}, err
 		}

@@ -91,10 +91,8 @@ func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Ma
 		reading.Go(func() { all[i], failed[i] = d.manifest(ctx, revision-1-uint64(i)) })
 	}
 	reading.Wait()
-	for _, err := range failed {
-		if err != nil {
-			return nil, err
-		}
+	if err := cmp.Or(failed...); err != nil {
+		return nil, err
 	}
 	return slices.DeleteFunc(all, func(m Manifest) bool { return m.Interim != nil }), nil
 }

@@ -54,11 +54,7 @@ func sameIDs(a, b []string) bool { return (a == nil) == (b == nil) && slices.Equ
 
 // Placeholders returns the placeholder ids of the newest revision.
 func (d *Definitions) Placeholders(ctx context.Context) (membership.Placeholders, error) {
-	head, err := d.head(ctx)
-	if err != nil {
-		return membership.Placeholders{}, err
-	}
-	m, err := d.manifest(ctx, head.revision)
+	m, err := d.Manifest(ctx)
 	return m.Placeholders(), err
 }
 

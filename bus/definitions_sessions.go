@@ -46,9 +46,7 @@ func (c *Conn) readOpenSessions(ctx context.Context) (rules.OpenSessions, error)
 		}
 		stored = cmp.Or(stored, &partition.Checkpoint{})
 		all[p], covered = stored.Sessions, max(covered, stored.Time)
-		next, err := await(ctx, func(done func(*storedMessage, error)) {
-			c.getMessage(subject.LogStream(p), getQuery{Seq: stored.Seq + 1, Next: ">"}, done)
-		})
+		next, err := c.getMessageWait(ctx, subject.LogStream(p), getQuery{Seq: stored.Seq + 1, Next: ">"})
 		if err != nil {
 			return rules.OpenSessions{}, fmt.Errorf("read %s: %w", subject.LogStream(p), err)
 		}

@@ -104,13 +104,14 @@ func (c *Conn) checkRemains(ctx context.Context, want Installation) (Installatio
 	if err != nil {
 		return want, err
 	}
-	left, err := c.anyEssentialStream(ctx, existing)
-	if left == nil || err != nil {
+	found, err := c.anyEssentialStream(ctx, existing)
+	if found == nil || err != nil {
 		return want, err
 	}
 	if _, err := c.Installation(ctx); !errors.Is(err, ErrNotInstalled) {
 		return want, err // nil: another node has created one meanwhile
 	}
+	left := &found.Config
 	if err := checkCompatible(left, left); err != nil {
 		return want, err // not Usher's stream
 	}
@@ -135,32 +136,32 @@ func (c *Conn) checkRemains(ctx context.Context, want Installation) (Installatio
 }
 
 // anyEssentialStream returns the configuration of any existing stream with irreplaceable data, or nil.
-func (c *Conn) anyEssentialStream(ctx context.Context, existing []string) (*jetstream.StreamConfig, error) {
+func (c *Conn) anyEssentialStream(ctx context.Context, existing []string) (*jetstream.StreamInfo, error) {
 	for _, name := range append(essentialStreams(largestInstallation()), subject.Unsharded.Stream(0)) {
 		if !slices.Contains(existing, name) {
 			continue
 		}
-		if config, err := c.listedConfig(ctx, name); config != nil || err != nil {
-			return config, err
+		if info, err := c.streamInfo(ctx, name); info != nil || err != nil {
+			return info, err
 		}
 	}
 	return nil, nil
 }
 
-// listedConfig returns the settings of a listed stream, or nil if it is gone. A cluster may still
+// streamInfo returns the settings and state of a stream, or nil if it is gone. A cluster may still
 // list a stream that is being deleted, and drop a request for it, so the request is retried.
-func (c *Conn) listedConfig(ctx context.Context, name string) (config *jetstream.StreamConfig, err error) {
+func (c *Conn) streamInfo(ctx context.Context, name string) (info *jetstream.StreamInfo, err error) {
 	err = c.retry(ctx, c.cfg.Patience, "look up stream "+name, func() error {
 		s, err := c.js.Stream(ctx, name)
 		if err == nil {
-			config = &s.CachedInfo().Config
+			info = s.CachedInfo()
 		}
 		return err
 	})
 	if err != nil && !isMissing(err) {
 		return nil, fmt.Errorf("look up stream %s: %w", name, err)
 	}
-	return config, nil
+	return info, nil
 }
 
 // Partitions returns the installation's partition count, even if its record is lost. It returns 0 if there is
@@ -254,14 +255,14 @@ func (c *Conn) Parts(ctx context.Context) ([]string, error) {
 		if want.Name == record || !slices.Contains(existing, want.Name) {
 			continue
 		}
-		config, err := c.listedConfig(ctx, want.Name)
+		info, err := c.streamInfo(ctx, want.Name)
 		if err != nil {
 			return nil, err
 		}
-		if config == nil {
+		if info == nil {
 			continue
 		}
-		have := config.Subjects
+		have := info.Config.Subjects
 		if slices.Equal(have, want.Subjects) || slices.Equal(have, c.Restoration().PausedSubjects(want.Name)) { // else the stream is not Usher's
 			parts = append(parts, want.Name)
 		}

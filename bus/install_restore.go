@@ -85,11 +85,8 @@ func (r *Restoration) Clear(ctx context.Context) error {
 		if !slices.Contains(existing, name) {
 			continue
 		}
-		err := r.retry(ctx, "look up stream "+name, func() error {
-			_, err := r.conn.js.Stream(ctx, name)
-			return err
-		})
-		if isMissing(err) {
+		info, err := r.conn.streamInfo(ctx, name)
+		if info == nil && err == nil {
 			err = r.DeleteStream(ctx, name)
 		}
 		if err != nil {

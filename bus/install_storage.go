@@ -80,18 +80,14 @@ func (c *Conn) resizeStreams(ctx context.Context, before, wanted Installation) e
 	}
 	var all []resize
 	for _, want := range streamConfigs(&i) {
-		var s jetstream.Stream
-		err := c.retry(ctx, c.cfg.Patience, "look up stream "+want.Name, func() (err error) {
-			s, err = c.js.Stream(ctx, want.Name)
+		info, err := c.streamInfo(ctx, want.Name)
+		if err != nil {
 			return err
-		})
-		if isMissing(err) {
+		}
+		if info == nil {
 			continue
 		}
-		if err != nil {
-			return fmt.Errorf("look up stream %s: %w", want.Name, err)
-		}
-		have, used := s.CachedInfo().Config, s.CachedInfo().State.Bytes
+		have, used := info.Config, info.State.Bytes
 		if err := checkCompatible(&have, &want); err != nil {
 			return err
 		}

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -143,24 +143,18 @@ const streamsAtOnceMax = 8
 
 // ensureStreams calls ensureStream for each configuration.
 func (c *Conn) ensureStreams(ctx context.Context, want []jetstream.StreamConfig) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	free := make(chan struct{}, streamsAtOnceMax)
-	var all sync.WaitGroup
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(streamsAtOnceMax)
 	for _, cfg := range want {
-		free <- struct{}{}
-		all.Go(func() {
-			defer func() { <-free }()
-			if ctx.Err() != nil {
-				return
+		group.Go(func() error {
+			if err := running.Err(); err != nil {
+				return err
 			}
-			if err := c.ensureStream(ctx, cfg); err != nil {
-				cancel(err) // the first error is returned
-			}
+			return c.ensureStream(running, cfg)
 		})
 	}
-	all.Wait()
-	return context.Cause(ctx)
+	err := group.Wait()
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // ensureStream creates or updates a stream, with retries. It leaves the settings that Usher does not manage

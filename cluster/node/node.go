@@ -60,12 +60,11 @@ type Node struct {
 
 	cancel   context.CancelFunc // cancels run
 	running  sync.WaitGroup
-	sending  sync.WaitGroup // the destinations and syncs, whose last requests must not delay the handover
-	ready    chan struct{}  // closed when the node first becomes ready
-	dataLost chan struct{}  // signals that stored data is missing; capacity 1
-	failure  chan struct{}  // closed when the node has failed
-	failOnce sync.Once
-	cause    error // set before failure is closed
+	sending  sync.WaitGroup  // the destinations and syncs, whose last requests must not delay the handover
+	ready    chan struct{}   // closed when the node first becomes ready
+	dataLost chan struct{}   // signals that stored data is missing; capacity 1
+	failure  context.Context // ends with the first error that the node cannot survive
+	fail     context.CancelCauseFunc
 
 	stopOnce sync.Once
 	stopErr  error
@@ -82,8 +81,9 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 	c = c.withDefaults()
 	n := &Node{
 		config: c, log: c.Logger, started: time.Now(), instruments: newInstruments(c.Tracer), trend: newTrend(),
-		cancel: func() {}, ready: make(chan struct{}), dataLost: make(chan struct{}, 1), failure: make(chan struct{}),
+		cancel: func() {}, ready: make(chan struct{}), dataLost: make(chan struct{}, 1),
 	}
+	n.failure, n.fail = context.WithCancelCause(context.Background())
 	if err := n.start(ctx); err != nil {
 		return nil, errors.Join(err, n.Stop(ctx))
 	}
@@ -199,14 +199,6 @@ func (n *Node) run(ctx context.Context) {
 	}
 }
 
-// fail marks the node as failed. The first cause is kept.
-func (n *Node) fail(err error) {
-	n.failOnce.Do(func() {
-		n.cause = err
-		close(n.failure)
-	})
-}
-
 func (n *Node) logRecovery() {
 	s, serving, upgrade := n.Status(), 0, actors.UpgradeStatus{}
 	for _, p := range s.Partitions {
@@ -250,8 +242,8 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 	select {
 	case <-n.ready:
 		return nil
-	case <-n.failure:
-		return n.cause
+	case <-n.Failed():
+		return n.Err()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -260,17 +252,10 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 // Failed returns a channel that is closed when the node cannot continue: a partition failed too often, the
 // embedded server stopped storing data ([ErrStorage]), or the installation lost a stream
 // ([bus.ErrIncomplete]). [Node.Err] has the cause. The caller must then stop the node.
-func (n *Node) Failed() <-chan struct{} { return n.failure }
+func (n *Node) Failed() <-chan struct{} { return n.failure.Done() }
 
 // Err returns nil until the node has failed.
-func (n *Node) Err() error {
-	select {
-	case <-n.failure:
-		return n.cause
-	default:
-		return nil
-	}
-}
+func (n *Node) Err() error { return context.Cause(n.failure) }
 
 // Stop hands over the partitions within ctx and shuts the node down. No data is lost if ctx ends first: the
 // error wraps [actors.ErrNotDrained], and the next owner replays the unsaved messages. Further calls wait for

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/recorded"
@@ -69,8 +70,8 @@ func Preview(ctx context.Context, nc *nats.Conn, d Draft, tell func(*recorded.Fo
 // previewer allows one partition to be counted at a time, because that loads all of its users. It caches the
 // last compiled draft.
 type previewer struct {
-	slot         semaphore
-	backtestSlot semaphore // a separate slot for backtests, which read a whole log and must not delay an apply
+	slot         *semaphore.Weighted
+	backtestSlot *semaphore.Weighted // a separate slot for backtests, which read a whole log and must not delay an apply
 	draft        Draft
 	spread       int               // the requested condition; -1 for none
 	preview      *recorded.Preview // nil until the first request
@@ -98,10 +99,10 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 		return s.backtest(ctx, drafts, &r)
 	}
 	f := &s.previewer
-	if err := f.slot.acquire(ctx); err != nil {
+	if err := f.slot.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer f.slot.release()
+	defer f.slot.Release(1)
 	newest, err := s.node.conn.Definitions().Newest(ctx)
 	if err != nil {
 		return nil, err
@@ -158,10 +159,10 @@ func (s *services) backtest(ctx context.Context, drafts []*audience.Definition, 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.previewer.backtestSlot.acquire(ctx); err != nil {
+	if err := s.previewer.backtestSlot.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer s.previewer.backtestSlot.release()
+	defer s.previewer.backtestSlot.Release(1)
 	installation, err := s.recorded(ctx)
 	if err != nil {
 		return nil, err
@@ -227,10 +228,10 @@ func (s *services) cost(ctx context.Context, body []byte) (any, error) {
 		}
 	}
 	f := &s.previewer
-	if err := f.slot.acquire(ctx); err != nil {
+	if err := f.slot.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer f.slot.release()
+	defer f.slot.Release(1)
 	installation, err := s.recorded(ctx)
 	if err != nil {
 		return nil, err

@@ -180,10 +180,10 @@ func (s *services) countAll(ctx context.Context, r *previewRequest, c *previewJo
 		limit = quickCountMax
 	}
 	count := func(ctx context.Context, p int) (*recorded.Forecast, error) {
-		if err := s.previewer.slot.acquire(ctx); err != nil {
+		if err := s.previewer.slot.Acquire(ctx, 1); err != nil {
 			return nil, err
 		}
-		defer s.previewer.slot.release()
+		defer s.previewer.slot.Release(1)
 		return preview.Count(ctx, p)
 	}
 	return preview.Total(ctx, limit, count, func(all *recorded.Forecast) { c.report(all, nil) })

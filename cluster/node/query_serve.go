@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -49,24 +50,10 @@ type services struct {
 	stopping    sync.Mutex             // keeps new work from starting while stop waits
 	previewJobs map[string]*previewJob // by the client's job name; guarded by stopping
 
-	slots          semaphore // limits requests from clients
-	forwardedSlots semaphore // limits forwarded requests separately, so that two nodes cannot deadlock
+	slots          *semaphore.Weighted // limits requests from clients
+	forwardedSlots *semaphore.Weighted // limits forwarded requests separately, so that two nodes cannot deadlock
 	running        sync.WaitGroup
 }
-
-// semaphore limits concurrent work to its capacity.
-type semaphore chan struct{}
-
-func (s semaphore) acquire(ctx context.Context) error {
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func (s semaphore) release() { <-s }
 
 // handler decodes a request's body and returns the response.
 type handler = api.Handler
@@ -76,9 +63,9 @@ func startServices(n *Node) (*services, error) {
 	nc := n.conn.NATS()
 	s := &services{
 		node: n, nc: nc, log: n.log,
-		slots: make(semaphore, requestsMax), forwardedSlots: make(semaphore, requestsMax), previewJobs: make(map[string]*previewJob),
+		slots: semaphore.NewWeighted(requestsMax), forwardedSlots: semaphore.NewWeighted(requestsMax), previewJobs: make(map[string]*previewJob),
 		erasures:  erasureJobs{byID: make(map[string]*erasureJob)},
-		previewer: previewer{slot: make(semaphore, 1), backtestSlot: make(semaphore, 1)}, doctorCache: doctorCache{slot: make(semaphore, 1)},
+		previewer: previewer{slot: semaphore.NewWeighted(1), backtestSlot: semaphore.NewWeighted(1)}, doctorCache: doctorCache{slot: semaphore.NewWeighted(1)},
 	}
 	var err error
 	if s.logs, err = journal.New(nc, n.installation.Partitions); err != nil {
@@ -124,7 +111,7 @@ func (s *services) concurrently(answer handler) nats.MsgHandler {
 }
 
 // begin runs a request once a slot is free. After stop, it runs the request at once with a cancelled context.
-func (s *services) begin(slots semaphore, run func(context.Context)) {
+func (s *services) begin(slots *semaphore.Weighted, run func(context.Context)) {
 	s.stopping.Lock()
 	if s.ctx.Err() != nil {
 		s.stopping.Unlock()
@@ -133,14 +120,14 @@ func (s *services) begin(slots semaphore, run func(context.Context)) {
 	}
 	s.running.Add(1)
 	s.stopping.Unlock()
-	if slots.acquire(s.ctx) != nil {
+	if slots.Acquire(s.ctx, 1) != nil {
 		defer s.running.Done()
 		run(s.ctx)
 		return
 	}
 	go func() {
 		defer s.running.Done()
-		defer slots.release()
+		defer slots.Release(1)
 		ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 		defer cancel()
 		run(ctx)

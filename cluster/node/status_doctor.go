@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -34,7 +35,7 @@ const doctorCacheFor = 2 * time.Second
 
 // doctorCache holds the last examination, and allows one to run at a time.
 type doctorCache struct {
-	slot semaphore
+	slot *semaphore.Weighted
 	last Examination
 }
 
@@ -45,10 +46,10 @@ func Doctor(ctx context.Context, nc *nats.Conn) (*Examination, error) {
 
 func (s *services) doctor(ctx context.Context, _ []byte) (any, error) {
 	e := &s.doctorCache
-	if err := e.slot.acquire(ctx); err != nil {
+	if err := e.slot.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer e.slot.release()
+	defer e.slot.Release(1)
 	if time.Since(e.last.At) > doctorCacheFor {
 		findings := s.node.Examine(ctx)
 		if err := ctx.Err(); err != nil {

@@ -1,9 +1,10 @@
 package demo
 
 import (
-	"container/heap"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher"
@@ -25,7 +26,7 @@ const visitorsMax = 100
 // actions at the same offsets.
 type Shop struct {
 	random  *rand.Rand
-	visits  visitHeap
+	visits  []*visit // in order of arrival, which breaks ties
 	people  []*person
 	absent  []*person // the users who are not visiting, next first
 	counter int       // of message ids
@@ -45,15 +46,14 @@ func NewShop(seed uint64) *Shop {
 
 // Next returns the next action. At never decreases.
 func (s *Shop) Next() Action {
-	v := s.visits[0]
+	v := slices.MinFunc(s.visits, func(a, b *visit) int { return cmp.Compare(a.due, b.due) })
 	act := v.plan[0]
 	at := v.due
 	v.plan = v.plan[1:]
 	if len(v.plan) > 0 {
 		v.due += v.plan[0].after
-		heap.Fix(&s.visits, 0)
 	} else {
-		heap.Pop(&s.visits)
+		s.visits = slices.DeleteFunc(s.visits, func(other *visit) bool { return other == v })
 		s.leave(v, at)
 	}
 	return s.action(v, act, at)
@@ -72,8 +72,7 @@ func (s *Shop) arrive(at time.Duration) {
 	who.visits++
 	v := &visit{who: who, number: who.visits, plan: s.plan(who)}
 	v.due = at + v.plan[0].after
-	v.order = s.counter // settles ties by arrival
-	heap.Push(&s.visits, v)
+	s.visits = append(s.visits, v)
 }
 
 func (s *Shop) action(v *visit, a act, at time.Duration) Action {
@@ -106,7 +105,6 @@ type visit struct {
 	number int
 	plan   []act         // the remaining steps
 	due    time.Duration // of the next step
-	order  int
 }
 
 // act is one step of a visit.
@@ -117,24 +115,4 @@ type act struct {
 	properties map[string]any
 	traits     map[string]any // of an identify call
 	update     map[string]any // a trait update instead of an event
-}
-
-// visitHeap orders visits by their next step.
-type visitHeap []*visit
-
-func (h visitHeap) Len() int { return len(h) }
-func (h visitHeap) Less(i, j int) bool {
-	return h[i].due < h[j].due || h[i].due == h[j].due && h[i].order < h[j].order
-}
-func (h visitHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-
-// Push is for package heap.
-func (h *visitHeap) Push(v any) { *h = append(*h, v.(*visit)) }
-
-// Pop is for package heap.
-func (h *visitHeap) Pop() any {
-	last := len(*h) - 1
-	v := (*h)[last]
-	*h = (*h)[:last]
-	return v
 }

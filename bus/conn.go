@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -48,21 +49,11 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if c.URL == "" {
-		c.URL = nats.DefaultURL
-	}
-	if c.Name == "" {
-		c.Name = "usher"
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	if c.RequestTimeout == 0 {
-		c.RequestTimeout = 5 * time.Second
-	}
-	if c.Patience == 0 {
-		c.Patience = 30 * time.Second
-	}
+	c.URL = cmp.Or(c.URL, nats.DefaultURL)
+	c.Name = cmp.Or(c.Name, "usher")
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.RequestTimeout = cmp.Or(c.RequestTimeout, 5*time.Second)
+	c.Patience = cmp.Or(c.Patience, 30*time.Second)
 	if c.RequestTimeout < 0 || c.Patience < 0 || c.ConnectPatience < 0 {
 		return fmt.Errorf("request timeout %v, retry timeouts %v and %v: must not be negative", c.RequestTimeout, c.Patience, c.ConnectPatience)
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,15 +48,11 @@ func (c Config) validate() (Config, error) {
 	if len(c.Name) > subject.KeyMax {
 		return c, errors.New("cluster: Config.Name is too long")
 	}
-	if c.Cluster == "" {
-		c.Cluster = "usher"
-	}
+	c.Cluster = cmp.Or(c.Cluster, "usher")
 	if c.Source == nil {
 		c.Source = Alone{}
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c, nil
 }
 

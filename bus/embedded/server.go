@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -83,18 +84,12 @@ func (c *Config) validate() error {
 	if c.Data == "" {
 		return errors.New("no data directory is set")
 	}
-	if c.Partitions == 0 {
-		c.Partitions = 16
-	}
+	c.Partitions = cmp.Or(c.Partitions, 16)
 	if c.Partitions < 0 || c.Partitions > subject.PartitionsMax {
 		return fmt.Errorf("%d partitions: expected 1 to %d", c.Partitions, subject.PartitionsMax)
 	}
-	if c.PayloadMax == 0 {
-		c.PayloadMax = payloadMax
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.PayloadMax = cmp.Or(c.PayloadMax, payloadMax)
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if (c.TLSCert == "") != (c.TLSKey == "") {
 		return errors.New("TLS needs both a certificate and its key")
 	}

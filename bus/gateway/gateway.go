@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -60,9 +61,7 @@ func New(cfg Config) (*Gateway, error) {
 	if cfg.Keys == nil {
 		cfg.Keys = NewAnyKey()
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	decoder, err := rules.Compile(0, nil)
 	if err != nil {
 		return nil, err

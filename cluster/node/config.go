@@ -82,21 +82,11 @@ func (c Config) withDefaults() Config {
 	if c.Name == "" {
 		c.Name = InventName()
 	}
-	if c.Server.Data == "" {
-		c.Server.Data = "usher-data"
-	}
-	if c.Server.Listen == "" {
-		c.Server.Listen = "127.0.0.1:4222"
-	}
-	if c.Server.Partitions == 0 {
-		c.Server.Partitions = c.Installation.Partitions
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	if c.Server.Logger == nil {
-		c.Server.Logger = c.Logger
-	}
+	c.Server.Data = cmp.Or(c.Server.Data, "usher-data")
+	c.Server.Listen = cmp.Or(c.Server.Listen, "127.0.0.1:4222")
+	c.Server.Partitions = cmp.Or(c.Server.Partitions, c.Installation.Partitions)
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	c.Server.Logger = cmp.Or(c.Server.Logger, c.Logger)
 	return c
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -89,14 +90,8 @@ func (o *fileFlags) applyTo(t *readers.Table, term *terminal) {
 	if len(o.Types) > 0 {
 		t.Types = o.Types
 	}
-	if o.Format != "" {
-		t.Format = o.Format
-	}
-	if o.Encoding != "" {
-		t.Encoding = o.Encoding
-	}
-	if o.Sheet != "" {
-		t.Sheet = o.Sheet
-	}
+	t.Format = cmp.Or(o.Format, t.Format)
+	t.Encoding = cmp.Or(o.Encoding, t.Encoding)
+	t.Sheet = cmp.Or(o.Sheet, t.Sheet)
 	t.Stdin, t.Env = term.in, term.env
 }

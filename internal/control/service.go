@@ -12,6 +12,7 @@
 package control
 
 import (
+	"cmp"
 	"log/slog"
 
 	"github.com/usher-audiences/usher/bus"
@@ -54,9 +55,7 @@ type Service struct {
 
 // New returns the service for the installation behind conn.
 func New(conn *bus.Conn, cfg Config) *Service {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Service{conn: conn, kinds: cfg.Kinds, log: cfg.Logger}
 }
 

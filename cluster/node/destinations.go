@@ -94,11 +94,7 @@ func (c *destinationCollector) Collect(to chan<- prometheus.Metric) {
 			send(number.desc, number.kind, number.value(s))
 		}
 		for _, state := range destination.States() {
-			value := 0.0
-			if state == s.State {
-				value = 1
-			}
-			send(c.state, prometheus.GaugeValue, value, string(state))
+			send(c.state, prometheus.GaugeValue, oneIf(state == s.State), string(state))
 		}
 		for _, reason := range destination.Skips() {
 			send(c.skipped, prometheus.CounterValue, float64(s.Skipped[reason]), string(reason))

@@ -260,11 +260,7 @@ func askNode[A any](ctx context.Context, s *services, m *memberTerm, id, name st
 		if err != nil {
 			return nil, err
 		}
-		own, ok := answer.(A)
-		if !ok {
-			return nil, fmt.Errorf("%s: unexpected response %T", name, answer)
-		}
-		return &own, nil
+		return typed[A](answer)
 	}
 	reply, err := s.nc.RequestWithContext(ctx, subject.NodeRequest(id, name), body)
 	if err == nil {

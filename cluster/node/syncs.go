@@ -95,11 +95,7 @@ func (c *syncCollector) Collect(to chan<- prometheus.Metric) {
 			}
 		}
 		for _, state := range syncs.States() {
-			value := 0.0
-			if state == s.State {
-				value = 1
-			}
-			send(c.state, value, string(state))
+			send(c.state, oneIf(state == s.State), string(state))
 		}
 		if !s.LastSuccess.IsZero() {
 			send(c.success, float64(s.LastSuccess.Unix()))

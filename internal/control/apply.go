@@ -256,9 +256,6 @@ func (s *Service) alreadyStored(ctx context.Context, want *storedResource) bool 
 
 // sign stores the author that an audience's version history shows.
 func (s *Service) sign(ctx context.Context, actor Actor, revision uint64) {
-	if actor.Name == "" {
-		return
-	}
 	if err := s.conn.Definitions().Sign(ctx, revision, actor.Name); err != nil {
 		s.log.Warn("the revision is stored, but not its author", "revision", revision, "err", err)
 	}

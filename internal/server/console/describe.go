@@ -237,9 +237,5 @@ func describePer(per *audience.Per) string {
 	if per.Calendar == "" {
 		return " for " + n + " value" + plural + " of " + per.Path
 	}
-	text := " in " + n + " calendar " + string(per.Calendar) + plural
-	if per.Zone != (audience.TimeZone{}) {
-		text += " in " + per.Zone.String()
-	}
-	return text
+	return " in " + n + " calendar " + string(per.Calendar) + plural + describeZone(per.Zone)
 }

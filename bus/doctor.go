@@ -92,7 +92,6 @@ type examination struct {
 
 	nc         *nats.Conn
 	js         jetstream.JetStream
-	account    *jetstream.AccountInfo
 	inst       Installation
 	statistics []serverStatistics // empty without permission to read them
 }
@@ -255,7 +254,6 @@ func (e *examination) jetStream(ctx context.Context) bool {
 		e.add(Failure, checkJetStream, "", err.Error(), remedy)
 		return false
 	}
-	e.account = info
 	l := info.Limits
 	e.add(Fine, checkJetStream, "account", fmt.Sprintf("%d streams, %s stored; limits: storage %s, streams %s, consumers %s",
 		info.Streams, formatBytes(info.Store), formatLimit(l.MaxStore, formatBytes[int64]), formatLimit(int64(l.MaxStreams), formatCount), formatLimit(int64(l.MaxConsumers), formatCount)), "")

@@ -74,8 +74,6 @@ type Options struct {
 	Similar Similar
 	// Force allows a source that conflicts with an earlier import.
 	Force bool
-	// TempDir holds the temporary files. The default is the system's.
-	TempDir string
 }
 
 // Counts classifies the source's events by outcome.
@@ -165,7 +163,6 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 	}
 	b := &Batch{options: o, history: h, now: now.UnixMilli(), usages: map[eventName]*usage{}, decoder: decoder, resolution: day, logBegins: membership.Never}
 	b.oldest = membership.Never
-	b.users.dir, b.anonymous.dir, b.unlinked.dir, b.merged.dir = o.TempDir, o.TempDir, o.TempDir, o.TempDir
 	wanted := map[uint64]bool{}
 	for _, key := range o.For {
 		if !slices.Contains(h.Keys(), key) {

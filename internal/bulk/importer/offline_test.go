@@ -97,7 +97,6 @@ func (o *offline) edit(at int64, text string) {
 // plan returns a planned batch, which the caller closes.
 func (o *offline) plan(now int64, lines []string) *Batch {
 	o.t.Helper()
-	o.options.TempDir = o.t.TempDir()
 	b, err := NewBatch(o, time.UnixMilli(now), o.options)
 	must(o.t, err)
 	b.earlier = o.summaries
@@ -287,7 +286,7 @@ func TestInterruptedUserIsEvaluatedAndCompleted(t *testing.T) {
 func TestBadInput(t *testing.T) {
 	t.Parallel()
 	o := newOffline(t, compile(t, 1, spent))
-	b, err := NewBatch(o, time.UnixMilli(cutoff), Options{TempDir: t.TempDir()})
+	b, err := NewBatch(o, time.UnixMilli(cutoff), Options{})
 	must(t, err)
 	defer func() { must(t, b.Close()) }()
 	good := order("userId", "u", cutoff-day, 1)

@@ -23,7 +23,7 @@ func orders(t testing.TB, in *ushertest.Installation, now time.Time, users, each
 	t.Helper()
 	h, err := history.Load(t.Context(), in.Node.Conn())
 	must(t, err)
-	b, err := NewBatch(h, time.Now(), Options{CoversFrom: history.Always, TempDir: t.TempDir()})
+	b, err := NewBatch(h, time.Now(), Options{CoversFrom: history.Always})
 	must(t, err)
 	t.Cleanup(func() { _ = b.Close() })
 	for i := range users * each {

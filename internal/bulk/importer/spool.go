@@ -52,7 +52,6 @@ func hash(at int64, texts ...string) uint64 {
 
 // spool groups records by key in temporary files.
 type spool struct {
-	dir     string
 	files   [buckets]*os.File
 	writers [buckets]*bufio.Writer
 	counts  [buckets]int
@@ -62,7 +61,7 @@ type spool struct {
 func (s *spool) add(r *record) error {
 	i := hash(0, r.key) >> 32 % buckets
 	if s.files[i] == nil {
-		file, err := os.CreateTemp(s.dir, "usher-import-*")
+		file, err := os.CreateTemp("", "usher-import-*")
 		if err != nil {
 			return fmt.Errorf("create a temporary file: %w", err)
 		}

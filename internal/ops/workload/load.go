@@ -42,7 +42,6 @@ func Index(id string) (index int, ok bool) {
 type Load struct {
 	random *rand.Rand
 	users  []visitor
-	there  []visitor // the users that are sending events now
 	n      int
 }
 
@@ -77,14 +76,7 @@ func NewLoad(seed uint64, users int) *Load {
 	for i := range l.users {
 		l.users[i] = newVisitor(fmt.Sprintf("visitor-%06d", i))
 	}
-	l.there = l.users
 	return l
-}
-
-// Visit has only some of the users send events from now on: the given part of all, from 0 to 1.
-func (l *Load) Visit(from, to float64) {
-	all := float64(len(l.users))
-	l.there = l.users[int(all*max(0, from)):int(all*min(1, to))]
 }
 
 // Draw returns the next events, so that they are encoded before a measurement starts.
@@ -97,7 +89,7 @@ func (l *Load) Draw(count int) []Event {
 }
 
 // Next returns the next event.
-func (l *Load) Next() Event { return l.eventOf(l.there[l.random.IntN(len(l.there))], true) }
+func (l *Load) Next() Event { return l.eventOf(l.users[l.random.IntN(len(l.users))], true) }
 
 // Visits returns the interleaved events of one visit by each user. A visit begins with a product view.
 func (l *Load) Visits(userIDs []string, length int) []Event {

@@ -38,6 +38,9 @@ const (
 	// tailMin is the shortest replay for which the cache is filled, and tailMax how many of the newest
 	// transitions are read.
 	tailMin, tailMax = 1000, 500_000
+	// tailGapMax is how many transitions the cache may lack at either end. Reading them would make partitions that are
+	// acquired together start one after another.
+	tailGapMax = 200
 	// tailEarlier allows for clock skew between servers.
 	tailEarlier = time.Second
 	// tailKept is how long the cache is kept without use.
@@ -58,9 +61,6 @@ func (b *Bus) readTail(ctx context.Context, p int) error {
 	if log, err := b.streamState(ctx, subject.LogStream(p)); err != nil || log.Last-min(log.Last, done) < tailMin {
 		return err
 	}
-	t := &b.transitionCache
-	t.reading.Lock()
-	defer t.reading.Unlock()
 	state, err := b.streamState(ctx, subject.StreamTransitions)
 	if err != nil || state.Messages == 0 {
 		return err
@@ -71,7 +71,13 @@ func (b *Bus) readTail(ctx context.Context, p int) error {
 		return err
 	}
 	after := max(c.Transition.Sequence, first-min(first, 1), state.Last-min(state.Last, tailMax))
+	t := &b.transitionCache
+	t.reading.Lock()
+	defer t.reading.Unlock()
 	t.begin(min(after, state.Last), b.dropTail)
+	if t.from < t.to && after+tailGapMax > t.from && t.to+tailGapMax > state.Last {
+		return nil
+	}
 	if after < t.from {
 		if err := b.readTailBetween(ctx, after, t.from); err != nil {
 			return err

@@ -2403,6 +2403,8 @@ components:
         body:
           additionalProperties: true
           type: object
+        ignored:
+          type: string
         key:
           type: string
         messageId:

@@ -60,6 +60,8 @@ type Event struct {
 	Name      string             `json:"name,omitempty"`
 	MessageID string             `json:"messageId,omitempty"`
 	Body      json.RawMessage    `json:"body" raw:"object"` // as received, with MessagePack converted to JSON
+	// Ignored says, in a timeline, which of its traits did not count.
+	Ignored string `json:"ignored,omitempty"`
 }
 
 // read passes a stream's messages from one sequence up to another to each, at most [batchMax] of them. It

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -80,7 +81,30 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 	if before > first {
 		t.Next = before
 	}
-	return t, nil
+	return t, j.markIgnored(ctx, t)
+}
+
+// markIgnored looks for each trait update among the rejections that its partition stored next.
+func (j *Journal) markIgnored(ctx context.Context, t *Timeline) error {
+	const followingMax = 32
+	return forEach(len(t.Events), singlesAtOnce, func(i int) error {
+		ev := t.Events[i]
+		if ev.Type != "identify" && ev.Type != "traits" {
+			return nil
+		}
+		batch, err := jetstreamext.GetBatch(ctx, j.streams, subject.StreamRejected, followingMax,
+			jetstreamext.GetBatchSubject(subject.Rejected(t.Partition)), jetstreamext.GetBatchStartTime(time.UnixMilli(ev.At)))
+		if err != nil {
+			return err
+		}
+		rejected, err := collect(batch)
+		for _, m := range rejected {
+			if strings.HasSuffix(m.Header.Get(jetstream.MsgIDHeader), fmt.Sprint("-", ev.Sequence)) && m.Header.Get(subject.HeaderReason) == membership.ReasonTraitIgnored {
+				ev.Ignored = m.Header.Get(subject.HeaderDetail)
+			}
+		}
+		return err
+	})
 }
 
 // Recent returns a user's latest events from a trail. Next says where to continue if the trail does not reach
@@ -112,7 +136,7 @@ func (j *Journal) Recent(ctx context.Context, key membership.UserKey, trail Trai
 		}
 		t.Events, t.Since = append(t.Events, ev), ev.At
 	}
-	return t, err
+	return t, cmp.Or(err, j.markIgnored(ctx, t))
 }
 
 // Among returns up to limit of a key's latest events from a trail that satisfy wanted. It returns fewer if

@@ -7,6 +7,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
 )
 
@@ -95,7 +96,10 @@ func (n *Node) reviewAtStart(ctx context.Context, plan *control.Plan) error {
 
 func (n *Node) saveEndedMeasurements(ctx context.Context, plan *control.Plan) error {
 	for _, key := range plan.EndsMeasurements {
-		report, err := measure.SaveEnded(ctx, n.conn, key, plan.Definitions.Revision)
+		report, err := funnel.Lift(ctx, n.conn, key, nil)
+		if err == nil {
+			err = measure.SaveEnded(ctx, n.conn, report, plan.Definitions.Revision)
+		}
 		if err == nil {
 			n.log.Warn("the start-up definitions end a measurement; `usher lift --ended` shows its result", "audience", key, "result", report.Summary)
 			continue

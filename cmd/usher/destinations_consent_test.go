@@ -137,5 +137,9 @@ func TestNoMailAfterMyOptOutOrToAGuestsAddress(t *testing.T) {
 		t.Errorf("mail: got %v, want %v", sent, want)
 	}
 	s.until(t, `trait_ignored.*offers`, "doctor")
+	line, err := node.Timeline(t.Context(), s.connect(), membership.UserKey(id["forged-after"]), 0, 1)
+	if err != nil || !strings.Contains(line.Events[0].Ignored, "offers") {
+		t.Errorf("the timeline of a forged grant: got %+v, %v; want it marked as ignored", line, err)
+	}
 	s.checkReplays(map[string]bool{id["stays"]: true, id["leaves"]: false, id["untracked"]: false, id["forged-before"]: false})
 }

@@ -82,6 +82,13 @@ func printAddressIndex(ctx context.Context, term *terminal, svc *control.Service
 	if region != "" {
 		term.print("region of national phone numbers: %s", region)
 	}
+	if err != nil || len(index.Traits) == 0 {
+		return err
+	}
+	unindexed, err := known.Unindexed(ctx, svc.Conn(), index.Traits)
+	if unindexed > 0 {
+		term.say("warning: no address can be read from %s of these traits, so no search or list finds their users", count(unindexed, "saved value"))
+	}
 	return err
 }
 

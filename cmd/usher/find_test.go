@@ -99,3 +99,14 @@ func TestErasureByAddressNamesAUserWithThatID(t *testing.T) {
 	e.forget("Ann@example.com")
 	forget("no user has ann@example.com")
 }
+
+func TestFindCountsValuesThatAreNoAddress(t *testing.T) {
+	t.Parallel()
+	i := serveForTest(t)
+	for user, email := range map[string]string{"ann": "ann@example.com", "bob": "bob at example", "cy": ""} {
+		mustRun(t, "publish", user, "--traits", `{"email": "`+email+`"}`, "--nats", i.url)
+		i.until(t, "email", "inspect", user)
+	}
+	interrupt(t, i.call) // saves the users
+	serveOn(t, i.data).steps(t, step{words("find --index email"), exitOK, `from 1 saved value `})
+}

@@ -170,6 +170,9 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 	if err := errors.Join(err, finish()); err != nil {
 		return err
 	}
+	if flags.forgetAnonymous.duration == 0 && s.Elapsed() >= int64(rules.ForgetAnonymousDefault) {
+		term.say("note: nothing expired in this run; by default an installation forgets silent visitors, as --forget-anonymous %s shows", rules.ForgetAnonymousDefault)
+	}
 	took := time.Since(start).Seconds()
 	term.say("%s of %s, %s rejected; %s; %.1f s, %.0f lines/s", count(s.Used, "line"),
 		count(s.Users(), "user"), count(s.Bad, "line"), count(s.Transitions, "transition"), took, float64(s.Used+s.Bad)/took)

@@ -11,8 +11,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -69,4 +72,23 @@ func exists(v *session.View) bool {
 	}
 	counted := func(c session.ConditionCount) bool { n, _ := c.Observed.(float64); return n != 0 }
 	return v.Sessions > 0 || v.SignedInAs != "" || len(v.Linked) > 0 || slices.ContainsFunc(v.Conditions, counted)
+}
+
+// Unindexed counts the values of some traits in the stored snapshots that are neither empty nor an address.
+func Unindexed(ctx context.Context, conn *bus.Conn, traits []string) (n int, err error) {
+	_, ends, err := conn.CountSnapshots(ctx)
+	if err != nil {
+		return 0, err
+	}
+	err = conn.FollowSnapshots(ctx, ends, func(_ membership.UserKey, data []byte) error {
+		state, _ := partition.DecodeSnapshotState(data) // a damaged snapshot has no traits
+		stored, _ := session.StoredTraits(state)
+		for _, path := range traits {
+			if value, _ := stored.Lookup(path); value != nil && value != "" && address.Of(value) == "" {
+				n++
+			}
+		}
+		return nil
+	})
+	return n, err
 }

@@ -59,6 +59,9 @@ func NewSimulation(log *eventlog.Reader, out *bufio.Writer, cfg Config) *Simulat
 // Now returns the simulated time in Unix milliseconds.
 func (s *Simulation) Now() int64 { return s.run.now }
 
+// Elapsed returns the simulated time since the first line, in milliseconds.
+func (s *Simulation) Elapsed() int64 { return s.run.now - s.run.began }
+
 // Users returns how many users have had a message.
 func (s *Simulation) Users() int { return s.run.users() }
 

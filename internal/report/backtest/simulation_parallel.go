@@ -23,6 +23,7 @@ type parallelRun struct {
 	shards []*shard
 	groups map[membership.UserKey]*mergeGroup // only for merged ids
 	seed   maphash.Seed
+	began  int64 // the first ingestion time
 	now    int64 // the latest ingestion time so far
 }
 
@@ -179,6 +180,9 @@ func (p *parallelRun) take(b *batch) []lineError {
 	for i := range b.decoded {
 		d := &b.decoded[i]
 		p.now = d.Pass(p.now)
+		if p.began <= 0 {
+			p.began = p.now
+		}
 		if err := d.Err(); err != nil {
 			bad = append(bad, lineError{i, err})
 			continue

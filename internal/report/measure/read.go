@@ -288,16 +288,12 @@ func startMeter(count *atomic.Uint64, total uint64, progress func(Progress)) (st
 const endedKind = "lift"
 
 // SaveEnded stores the report of a measurement that the change after a revision is about to end.
-func SaveEnded(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, revision uint64) (*Report, error) {
-	report, err := Read(ctx, conn, key, nil)
-	if err != nil {
-		return nil, err
-	}
+func SaveEnded(ctx context.Context, conn *bus.Conn, report *Report, revision uint64) error {
 	data, err := json.Marshal(report)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return report, conn.Records(endedKind).Put(ctx, string(key)+"_"+strconv.FormatUint(revision, 10), data)
+	return conn.Records(endedKind).Put(ctx, string(report.Audience)+"_"+strconv.FormatUint(revision, 10), data)
 }
 
 // Ended returns the reports that [SaveEnded] has stored for an audience, oldest first.

@@ -152,3 +152,20 @@ test('the demo shows every page', async ({ page }) => {
     await demo.stop()
   }
 })
+
+test('an owned entity gets its creating event', async ({ page }) => {
+  await using node = await new Node().start()
+  node.run('publish', 'ann', '{"event": "Order Completed"}')
+  await page.goto(node.console + '#/audiences')
+  await page.getByRole('link', { name: 'New entity' }).click()
+  await page.getByRole('textbox', { name: 'Name' }).fill('order')
+  await page.getByLabel('Event', { exact: true }).fill('Order Completed')
+  await click(page, 'Add event')
+  await page.getByLabel('Identified by').fill('order_id')
+  await page.getByLabel('Belongs to').selectOption('owner')
+  await expect(page.getByLabel('Created by')).toHaveValue('Order Completed')
+  await inspector(page)('entity-owned')
+  await page.getByRole('button', { name: 'Apply' }).click()
+  await expect(page).toHaveURL(/entities\/order$/)
+  expect(await stored(page, node, 'entity:order')).toMatchObject({ owned: true, created_by: ['Order Completed'] })
+})

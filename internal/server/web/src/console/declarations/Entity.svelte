@@ -22,6 +22,11 @@
     draft.edit((text) => (empty ? remove(text, [key]) : set(text, [key], value)))
   }
 
+  function setOwned(draft: Draft, owned: boolean) {
+    put(draft, 'owned', owned)
+    put(draft, 'created_by', owned && (eventsOf(draft).find((event) => !event.endsWith('*')) ?? ''))
+  }
+
   function add(event: SubmitEvent, draft: Draft) {
     event.preventDefault()
     if (typed.trim()) put(draft, 'events', [...new Set([...eventsOf(draft), typed.trim()])])
@@ -69,13 +74,21 @@
           <SelectField
             label="Belongs to"
             hint="Messages about an owned {one} reach its owner. This cannot change later."
-            bind:value={() => (plain(draft.doc, ['owned']) ? 'owner' : ''), (to) => put(draft, 'owned', to !== '')}
+            bind:value={() => (plain(draft.doc, ['owned']) ? 'owner' : ''), (to) => setOwned(draft, to !== '')}
             options={[
               ['', 'Several users, like an account'],
               ['owner', 'One user, like an order'],
             ]}
             disabled={stored}
           />
+          {#if plain(draft.doc, ['owned'])}
+            <TextField
+              label="Created by"
+              hint="The event whose sender owns the {one}."
+              bind:value={() => String(plain(draft.doc, ['created_by']) ?? ''), (to) => put(draft, 'created_by', to)}
+              list="entity-events"
+            />
+          {/if}
         </div>
         <datalist id="entity-ids">
           {#each idsOf(events) as id (id)}<option value={id}></option>{/each}

@@ -30,6 +30,10 @@
     {#if moves.delayed}
       <p class="also">{about(moves.delayed)} of the entries follow after a wait, if the {many} still qualify. They fire no trigger.</p>
     {/if}
+    {#each draft.checked?.triggers ?? [] as { destination, audience } (destination + audience)}
+      {@const skipped = f.audiences[audience]?.enter}
+      {#if skipped}<p class="also">The trigger {destination} will skip the {about(skipped)} who enter, even if their message was still ahead.</p>{/if}
+    {/each}
     {#if others.length}
       <p class="also">Dependent audiences also change: {others.slice(0, 5).map(([key, m]) => `${key} +${about(m.enter)} −${about(m.leave)}`).join(', ')}</p>
     {/if}

@@ -25,6 +25,7 @@ export interface Finding {
 export interface Checked {
   findings: Finding[]
   changes?: 'added' | 'changed' | 'unchanged'
+  triggers?: Schemas['ControlTrigger'][]
 }
 
 export type Observed = Schemas['RecordedObserved']

@@ -163,6 +163,9 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 	}
 	if progress := q.query.progress; progress != nil {
 		progress.erased = e.Erased
+		if e.Blocked { // a sync may still name them as an owner
+			progress.erased = membership.Never
+		}
 		a.userProgress(ctx, e.Key, q.caller, progress)
 		return
 	}

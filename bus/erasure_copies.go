@@ -48,7 +48,9 @@ func (b *Bus) eraseCopies(ctx context.Context, batch []*pendingErasure, running 
 		}
 	}
 	for _, e := range byActor {
-		b.copies.pending.Delete(e)
+		if running { // otherwise some copies may remain
+			b.copies.pending.Delete(e)
+		}
 	}
 	return nil
 }

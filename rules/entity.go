@@ -110,10 +110,13 @@ func Creates(e *audience.Entity, ev *Event) bool {
 	return e.Owned && (len(e.CreatedBy) == 0 || Names(e.CreatedBy).Has(ev.Name))
 }
 
-// Retract discards an entity's events between two event times, inclusive, and its progress in audiences.
-func (e *Evaluator) Retract(from, to int64) {
-	traits := e.state.Traits
-	e.Cut(from-1, to)
+// Retract discards an entity's events of some event times, and its progress in audiences.
+func (e *Evaluator) Retract(times []int64) {
+	traits, members := e.state.Traits, slices.Clone(e.state.members)
+	for _, at := range times {
+		e.Cut(at-1, at)
+	}
+	e.beforeCut = members
 	remaining := e.state.Traits
 	e.state.Traits, e.state.dedup = traits, nil
 	e.Greet()

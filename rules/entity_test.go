@@ -113,7 +113,7 @@ func TestScopeWarnings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := Judge(defs, audience.SessionIdle); len(got) != min(1, len(want)) || want != "" && !strings.Contains(got[0].Message, want) {
+		if got := Judge(defs, audience.SessionIdle); len(got) != min(1, len(want))+strings.Count(text, "owned: true") || want != "" && !strings.Contains(got[0].Message, want) {
 			t.Errorf("%s: got %v, want %q", text, got, want)
 		}
 	}

@@ -103,8 +103,8 @@ func (ts Traits) mergeInto(out Traits, u *TraitUpdate, p position, by setBy, dec
 		t := trait{name: strings.Clone(name), value: clonePlain(u.Traits[name]), position: p, setBy: by}
 		consent := declared.has(name)
 		if consent {
-			mayBeOlder := known && ts[0].mark == pageWithdrawal && u.changedAfter > 0 && u.changedAfter <= ts[0].ingested
-			if u.Imported || mayBeOlder || slices.Contains(u.initial, any(name)) {
+			overtaken := known && Withdraws(ts[0].value) && ts[0].mark != loadedValue && u.changedAfter <= ts[0].ingested
+			if u.Imported || u.changedAfter > 0 && (overtaken || Withdraws(t.value)) || slices.Contains(u.initial, any(name)) {
 				t.mark = loadedValue
 			}
 			var counts bool

@@ -207,6 +207,6 @@ func (l *ErasureList) validEvent(msg *Message) bool {
 	if l.plain == nil {
 		l.plain, _ = rules.Compile(0, nil) // cannot fail: no definitions
 	}
-	_, err := l.plain.DecodeEvent(msg.Payload, msg.Encoding)
-	return err == nil
+	ev, err := l.plain.DecodeEvent(msg.Payload, msg.Encoding)
+	return err == nil && !ev.Withdrawal // which counts as a trait update
 }

@@ -109,7 +109,7 @@ func (er *eraser) admits(ev *rules.Event, f *flight) bool {
 	if !erased {
 		return true
 	}
-	if t.drops(EventMessage, ev.Timestamp) {
+	if t.drops(EventMessage, ev.Timestamp) || ev.Withdrawal && !t.Open {
 		return false
 	}
 	er.unblock(ev.Key, ev.Name, f)

@@ -210,7 +210,8 @@ func (mg *merger) receive(f *flight) {
 	if erased || mg.m.eraser.followsErasedLink(given, f.at.logTime) {
 		return
 	}
-	if given.Kind == rules.CopyTransfer {
+	unclaimed := given.Sender.Key() != "" && given.Ingested > 0 && len(given.Counted) == 0 // a clerk or a stranger
+	if given.Kind == rules.CopyTransfer && !unclaimed {
 		mg.m.eraser.unblock(given.To, given.Event.Name, f)
 	}
 	mg.m.cache.deliver(given.To, rules.Input{Kind: rules.TransferInput, At: f.at.logTime, Seq: f.at.seq, Partition: mg.m.cfg.Partition, Transfer: given}, f)

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules"
@@ -21,10 +20,13 @@ type ownership struct {
 	erasing bool     // an owner was erased
 	retired bool     // the entity's declaration was deleted
 
-	ingested           int64 // when the owner's log received a claim under created_by; 0 for any other
-	wroteFrom, wroteTo int64 // the event times of an untrusted owner's events under created_by
-	transient          bool  // only anonymous visitors have written to it, with public keys
+	ingested  int64   // when the owner's log received a claim under created_by; 0 for any other
+	wrote     []int64 // the event times of an untrusted owner's latest events under created_by
+	transient bool    // only anonymous visitors have written to it, with public keys
 }
+
+// wroteMax bounds the events that can be retracted.
+const wroteMax = 1024
 
 // keyMax bounds a key, in bytes.
 const keyMax = 256
@@ -90,9 +92,8 @@ func (st *step) admitDeclared(t *rules.Transfer, creates bool) bool {
 		next.ingested = t.Ingested
 	}
 	if !fromServer && !next.trusted {
-		at := min(t.Link.At, st.in.At)
-		next.wroteFrom = min(cmp.Or(next.wroteFrom, at), at)
-		next.wroteTo = max(next.wroteTo, at)
+		kept := next.wrote[max(0, len(next.wrote)-wroteMax+1):]
+		next.wrote = append(slices.Clip(kept), min(t.Link.At, st.in.At))
 	}
 	s.ownership = &next
 	return true
@@ -116,8 +117,8 @@ func (st *step) replaceOwner(t *rules.Transfer) {
 	s.recordIDs(t.Sender.UserID, t.Sender.AnonymousID)
 	owners := slices.Compact(append(slices.Clone(t.Counted), WriterHash(t.Sender.Key())))
 	s.ownership = &ownership{since: t.Sender.At, trusted: !t.Event.Public, owners: owners, erasing: o.erasing}
-	if !o.trusted && o.wroteFrom != 0 {
-		st.ev.Retract(o.wroteFrom, o.wroteTo)
+	if !o.trusted && len(o.wrote) > 0 {
+		st.ev.Retract(o.wrote)
 		st.evaluate(st.onMessage(membership.CauseEvent))
 	}
 }
@@ -148,6 +149,10 @@ func (st *step) claimImported(owner *rules.Owner) {
 	}
 	claim := *owner
 	claim.At = min(claim.At, st.in.At)
+	if o := s.owning(); declaresOwner(s.Entity()) && !o.trusted && claim.Key() != "" && claim.Key() != s.owner().Key() {
+		s.ownership = &ownership{erasing: o.erasing} // the page's events stay, since they may be the entity's only ones
+		s.userID, s.anonymousID = "", ""
+	}
 	if s.claim(claim, true); claim.Key() != "" {
 		entry := rules.OwnedKey{Key: s.key, Writer: hashID(string(claim.Key())), Until: st.expiryOf(s.key, false)}
 		link := rules.Link{User: membership.UserKey(claim.UserID), At: claim.At}
@@ -201,7 +206,7 @@ func DecodeOwnership(state []byte) (owned []rules.OwnedKey, owner rules.Owner, e
 }
 
 // The number of stored fields, now and in evaluation 17.
-const ownershipFields, ownershipFields17 = 10, 6
+const ownershipFields, ownershipFields17 = 9, 6
 
 func (o *ownership) write(w *rules.SnapshotWriter) {
 	w.List(ownershipFields)
@@ -215,9 +220,11 @@ func (o *ownership) write(w *rules.SnapshotWriter) {
 		w.Uint(hash)
 	}
 	w.Int(o.ingested)
-	w.Int(o.wroteFrom)
-	w.Int(o.wroteTo)
 	w.Bool(o.transient)
+	w.List(len(o.wrote))
+	for _, at := range o.wrote {
+		w.Int(at)
+	}
 }
 
 func readOwnership(r *rules.SnapshotReader) *ownership {
@@ -227,7 +234,10 @@ func readOwnership(r *rules.SnapshotReader) *ownership {
 		o.owners = append(o.owners, r.Uint())
 	}
 	if fields == ownershipFields {
-		o.ingested, o.wroteFrom, o.wroteTo, o.transient = r.Int(), r.Int(), r.Int(), r.Bool()
+		o.ingested, o.transient = r.Int(), r.Bool()
+		for range r.List() {
+			o.wrote = append(o.wrote, r.Int())
+		}
 	} else if fields != ownershipFields17 {
 		r.Fail("an ownership of %d fields", fields)
 	}

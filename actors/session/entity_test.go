@@ -366,15 +366,18 @@ func TestFirstIngestedClaimWinsInAnyOrder(t *testing.T) {
 func TestServersClaimRetractsAStrangersEvents(t *testing.T) {
 	t.Parallel()
 	r := newDeclaredRun(t)
-	r.send(`"userId":"clerk"`, ofOrder("Paid", 1))
 	r.send(`"userId":"eve","dedupId":"1"`, fromPage, ofOrder("Placed", 1))
+	r.send(`"userId":"clerk"`, ofOrder("Paid", 1))
 	r.send(`"userId":"eve"`, fromPage, ofOrder("Paid", 1))
 	r.want("order:1 entered placed eve/", "order:1 entered twice eve/")
 	r.send(`"userId":"ann","dedupId":"1"`, ofOrder("Placed", 1))
 	r.want("order:1 exited placed ann/", "order:1 exited twice ann/", "order:1 entered placed ann/")
 	r.send(`"userId":"clerk"`, ofOrder("Paid", 1))
 	r.want("order:1 entered twice ann/")
+	r.send(`"userId":"eve"`, fromPage, ofOrder("Placed", 2))
+	r.step("order:2", rules.Input{Kind: rules.TraitsInput, Traits: &rules.TraitUpdate{Key: "order:2", Owner: "ann"}})
 	r.wantErased("eve")
+	r.wantErased("ann", "order:1", "order:2")
 }
 
 func TestBackfillTellsTheOwnerOfAnOldOrder(t *testing.T) {

@@ -111,7 +111,7 @@ func TestFindExisting(t *testing.T) {
 	f := restart(nil)
 	f.set("ann", `{"email": " Ann@Example.com", "contact": {"phone": "+1 (415) 555-0100"}}`)
 	f.set("bob", `{"email": "old@example.com", "contact.phone": 4155550100}`)
-	f.send("events."+token, `{"event": "Email Opened", "userId": "Cy@example.com"}`)
+	f.send(subject.Events(token), `{"event": "Email Opened", "userId": "Cy@example.com"}`)
 	f = restart(f)
 	if _, err := Find(t.Context(), f.nc, []string{"ann@example.com"}, false); ErrorCode(err) != ErrorNotIndexed {
 		t.Errorf("without an index: %v", err)

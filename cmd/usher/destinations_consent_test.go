@@ -66,6 +66,14 @@ func (s *mailShop) checkReplays(subscribed map[string]bool) {
 	}
 }
 
+func (s *mailShop) checkIgnored(user string) {
+	s.t.Helper()
+	line, err := node.Timeline(s.t.Context(), s.connect(), membership.UserKey(user), 0, 1)
+	if err != nil || !strings.Contains(line.Events[0].Ignored, "offers") {
+		s.t.Errorf("the timeline of a forged grant: got %+v, %v; want it marked as ignored", line, err)
+	}
+}
+
 func (s *mailShop) awaitEvaluated() {
 	s.t.Helper()
 	nc := s.connect()
@@ -137,9 +145,6 @@ func TestNoMailAfterMyOptOutOrToAGuestsAddress(t *testing.T) {
 		t.Errorf("mail: got %v, want %v", sent, want)
 	}
 	s.until(t, `trait_ignored.*offers`, "doctor")
-	line, err := node.Timeline(t.Context(), s.connect(), membership.UserKey(id["forged-after"]), 0, 1)
-	if err != nil || !strings.Contains(line.Events[0].Ignored, "offers") {
-		t.Errorf("the timeline of a forged grant: got %+v, %v; want it marked as ignored", line, err)
-	}
+	s.checkIgnored(id["forged-after"])
 	s.checkReplays(map[string]bool{id["stays"]: true, id["leaves"]: false, id["untracked"]: false, id["forged-before"]: false})
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/ops/aged"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -86,6 +88,14 @@ func TestForgetErasesSyncedOrdersAndSharedCopies(t *testing.T) {
 	for text, want := range map[string]bool{"ann-street": false, "ann-token": false, "order:old": false, "bob-street": true, "bob-token": true} {
 		if got := e.stored(text) > 0; got != want {
 			t.Errorf("%s is stored: got %t, want %t", text, got, want)
+		}
+	}
+	e.send("events.ann-id", `{"type": "identify", "userId": "ann-id", "withdrawal": true, "traits": {"newsletter": false}}`)
+	e.order("userId", "clerk", "Order Placed", 1)
+	testutil.Eventually(t, func() error { return aged.Evaluated(t.Context(), e.nc) })
+	for _, key := range []string{"ann-id", "order:1"} {
+		if !e.inspect(key).TraitsBlocked {
+			t.Errorf("%s accepts syncs again after a withdrawal or a clerk's event, want it blocked", key)
 		}
 	}
 }

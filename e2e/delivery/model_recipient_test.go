@@ -165,18 +165,19 @@ func (s *shop) uploadAndDeploy() {
 
 // optOut withdraws while the message waits, and after a grant that a sync has yet to send.
 func (s *shop) optOut() {
-	leaves, returns := s.subscriber(), s.subscriber()
-	sync := func(first, second bool) {
-		rows := fmt.Sprintf("id,newsletter\n%s,%t\n%s,%t\n", leaves, first, returns, second)
+	leaves, calls, returns := s.subscriber(), s.subscriber(), s.subscriber()
+	sync := func(granted bool) {
+		rows := fmt.Sprintf("id,newsletter\n%s,%[4]t\n%[2]s,%[4]t\n%[3]s,%[4]t\n", leaves, calls, returns, granted)
 		s.run("sync", s.write("consents.csv", rows), "--key", "id", "--state", s.dir)
 	}
 	s.send(returns, byPage, traits(`"newsletter": false`))
-	sync(false, false)
+	sync(false)
 	s.expect(returns, "coupon")
 	s.whilePaused("coupon", func() {
-		s.ask(leaves, returns)
+		s.ask(leaves, calls, returns)
 		s.send(leaves, byPage, traits(`"newsletter": false`))
-		sync(true, true)
+		s.send(calls, traits(`"newsletter": false`))
+		sync(true)
 	})
 }
 
@@ -262,8 +263,9 @@ func (s *shop) redirect() {
 	s.expect(buyer, "order:"+order+" at work")
 	s.whilePaused("review", func() {
 		s.send(buyer, ofOrder("Placed", order, ""))
-		s.send("clerk", ofOrder("Delivered", order, "home"))
-		s.send("clerk", ofOrder("Delivered", order, "work"))
+		for _, street := range append(names("depot", 10), "work") {
+			s.send("clerk", ofOrder("Delivered", order, street))
+		}
 	})
 }
 

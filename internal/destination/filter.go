@@ -154,7 +154,7 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 		}
 	}
 	entry := d.record
-	for range mergeChainMax {
+	for range mergeChainMax + recordTransitionsMax { // each merge and each changed value is a step
 		if err := f.barrier(ctx, CaughtUpRequest{Key: entry.Key, Anonymous: entry.UserID == "" || entry.Scope != ""}); err != nil {
 			return verdict{}, err
 		}

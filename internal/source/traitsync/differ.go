@@ -112,9 +112,12 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry) change {
 	}
 	if len(send) > 0 {
 		one.imported = d.imports(send, before)
+		if cells[0].name == ownerCell && send[0].name != ownerCell { // the entity may have expired
+			send = slices.Insert(send, 0, cells[0])
+		}
 		var marks []byte
 		if !one.imported {
-			marks = d.grantMarks(send, was)
+			marks = d.consentMarks(send, was)
 		}
 		one.payload = message(key, send, at, one.imported, marks)
 		if len(one.payload) > usher.MessageMax { // the names do not fit, so the whole update is marked
@@ -125,12 +128,12 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry) change {
 	return one
 }
 
-// grantMarks returns the members of an update that keep its cells from undoing a later opt-out. A cell that is sent for
+// consentMarks returns the members of an update that keep its cells from undoing a later opt-out. A cell that is sent for
 // the first time, or again, may not have changed in the source. Any other did at some time since the last run.
-func (d *differ) grantMarks(send []cell, before cellDigests) (marks []byte) {
+func (d *differ) consentMarks(send []cell, before cellDigests) (marks []byte) {
 	var initial []string
 	for _, c := range send {
-		if !rules.Grants(string(bytes.Trim(c.value, `"`))) { // a scalar reads like its text
+		if text := string(bytes.Trim(c.value, `"`)); !rules.Grants(text) && !rules.Withdraws(text) { // a scalar reads like its text
 			continue
 		}
 		if before.of(c.name) < digestMin || d.shape.LastRun.IsZero() {

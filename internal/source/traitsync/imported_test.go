@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/source/syncs"
@@ -104,8 +105,8 @@ func TestGrantsThatMayBeOldAreMarked(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := ledgerEntry{cells: cellDigests{cellsFormat}.with("resent", inDoubt).with("back", cleared).with("changed", digestMin)}
-	d := differ{reading: &reading{}, shape: &shape{}}
-	if got, want := string(d.update([]byte("u"), cells, &before).payload), `"initial":["first","resent","back"],`; !strings.Contains(got, want) {
+	d := differ{reading: &reading{}, shape: &shape{LastRun: time.UnixMilli(5)}}
+	if got, want := string(d.update([]byte("u"), cells, &before).payload), `"changedAfter":5,"initial":["first","resent","back","refused"],`; !strings.Contains(got, want) {
 		t.Errorf("got %s, want it with %s", got, want)
 	}
 }

@@ -1550,6 +1550,7 @@ export interface components {
             owned?: string[];
             /** Format: int64 */
             ownedAt?: number;
+            ownedFull?: boolean;
             /** Format: int64 */
             partition: number;
             profile?: components["schemas"]["MembershipAttributes"];
@@ -1759,6 +1760,8 @@ export interface components {
             stops?: string[];
             /** @description The added entities whose prefix existing users have. */
             takenPrefixes?: components["schemas"]["AdminTakenPrefix"][];
+            /** @description The triggers that skip the entries which the change causes. */
+            triggers?: components["schemas"]["ControlTrigger"][];
             /** @description The resources that prune leaves, because the files have none of their kind. */
             unpruned?: components["schemas"]["ControlItem"][];
         };
@@ -2062,6 +2065,10 @@ export interface components {
             remove?: string[];
             /** @description Start from the default list. */
             reset?: boolean;
+        };
+        ControlTrigger: {
+            audience: string;
+            destination: string;
         };
         CreateKeyRequest: {
             /** @description Consent categories that each event must grant. */
@@ -2716,6 +2723,7 @@ export interface components {
             body: {
                 [key: string]: unknown;
             };
+            ignored?: string;
             key: string;
             messageId?: string;
             name?: string;

@@ -102,7 +102,7 @@ func (st *step) admitDeclared(t *rules.Transfer, creates bool) bool {
 // sentByOwner reports whether a copy is from the owner's user id or device, or from a user into whom the owner was merged.
 func (s *Session) sentByOwner(t *rules.Transfer) bool {
 	same := t.Sender.AnonymousID != "" && t.Sender.AnonymousID == s.anonymousID
-	if t.Sender.UserID != "" && s.userID != "" {
+	if t.Sender.UserID != "" && (s.userID != "" || t.Event.Public) { // the device may be shared
 		same = t.Sender.UserID == s.userID
 	}
 	return same || slices.ContainsFunc(t.Counted, s.isOwner)

@@ -111,6 +111,9 @@ func printTimeline(term *terminal, t *journal.Timeline) error {
 				continue
 			}
 		}
+		if ev.Ignored != "" {
+			as += " (" + oneLine(ev.Ignored) + ")"
+		}
 		lines = append(lines, line{ev.At, 0, fmt.Sprintf("%s  %-*s %s%s", instant(ev.At), audienceWidth, eventName(ev), formatEventDetails(ev), as)})
 	}
 	for i, wire := range slices.Concat(t.Changes, t.Shadows) {

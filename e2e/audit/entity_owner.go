@@ -55,7 +55,7 @@ func (k *keyAudit) fromOwner(o *origin) bool {
 		return false
 	case slices.ContainsFunc(o.writers, func(w uint64) bool { return slices.Contains(k.owners, w) }):
 		return true
-	case sender.userID != "" && owner.userID != "":
+	case sender.userID != "" && (owner.userID != "" || sender.public):
 		return sender.userID == owner.userID
 	}
 	return sender.anonymousID != "" && sender.anonymousID == owner.anonymousID

@@ -65,7 +65,7 @@ func TestRecipientsGetWhatTheyExpect(t *testing.T) {
 	operations := map[string]func(){
 		"upload and deploy": s.uploadAndDeploy, "opt-out": s.optOut, "forged consent": s.forgeConsent, "clerk": s.clerk, "refunds": s.refundAll,
 		"stranger": s.stranger, "guest": s.guestSignsIn, "shared device": s.shareDevice, "redirected": s.redirect, "quiet months": s.quietMonths,
-		"restart": func() { s.stop(); s.serve() },
+		"late server": s.lateServer,
 	}
 	order := slices.Repeat(slices.Sorted(maps.Keys(operations)), *modelRounds)
 	s.random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
@@ -148,11 +148,10 @@ func (s *shop) ask(ids ...string) {
 	}
 }
 
-func (s *shop) whilePaused(trigger string, do func()) {
-	s.run("destinations", "pause", trigger)
-	s.await(trigger, is(destination.StatePaused))
+func (s *shop) inOutage(do func()) {
+	s.stop()
 	do()
-	s.run("destinations", "resume", trigger)
+	s.serve()
 }
 
 func (s *shop) uploadAndDeploy() {
@@ -168,12 +167,12 @@ func (s *shop) optOut() {
 	leaves, calls, returns := s.subscriber(), s.subscriber(), s.subscriber()
 	sync := func(granted bool) {
 		rows := fmt.Sprintf("id,newsletter\n%s,%[4]t\n%[2]s,%[4]t\n%[3]s,%[4]t\n", leaves, calls, returns, granted)
-		s.run("sync", s.write("consents.csv", rows), "--key", "id", "--state", s.dir)
+		s.run("sync", s.write("consents.csv", rows), "--key", "id", "--state", s.dir, "--state-name", "consents")
 	}
 	s.send(returns, byPage, traits(`"newsletter": false`))
 	sync(false)
 	s.expect(returns, "coupon")
-	s.whilePaused("coupon", func() {
+	s.inOutage(func() {
 		s.ask(leaves, calls, returns)
 		s.send(leaves, byPage, traits(`"newsletter": false`))
 		s.send(calls, traits(`"newsletter": false`))
@@ -205,7 +204,7 @@ func (s *shop) clerk() {
 
 func (s *shop) refundAll() {
 	clerk := s.id("clerk")
-	s.whilePaused("review", func() {
+	s.inOutage(func() {
 		for range rules.OwnedMax + 10 {
 			buyer, order := s.id("customer"), s.id("o")
 			s.send(buyer, ofOrder("Placed", order, ""))
@@ -253,15 +252,30 @@ func (s *shop) shareDevice() {
 		s.outlastHold() // so that the next order is not of the sign-in's millisecond
 	}
 	for order, buyer := range buyers {
+		s.send("next", byPage, `"anonymousId": "`+kiosk+`"`, ofOrder("Refunded", order, ""))
 		s.expect(buyer, "order:"+order+" at home")
 		s.send("clerk", ofOrder("Delivered", order, "home"))
 	}
 }
 
+// lateServer sends a new customer's consent after their sign-up, and an order's creation after its delivery.
+func (s *shop) lateServer() {
+	customer, guest, order := s.id("customer"), s.id("guest"), s.id("o")
+	s.ask(guest)
+	s.awaitMail()
+	s.expect(customer, "coupon")
+	s.expect(customer, "order:"+order+" at home")
+	s.send("clerk", ofOrder("Delivered", order, "home"))
+	s.signIn(guest, customer)
+	s.outlastHold()
+	s.send(customer, traits(`"email": %q, "newsletter": true`, customer))
+	s.send(customer, ofOrder("Placed", order, ""))
+}
+
 func (s *shop) redirect() {
 	buyer, order := s.id("customer"), s.id("o")
 	s.expect(buyer, "order:"+order+" at work")
-	s.whilePaused("review", func() {
+	s.inOutage(func() {
 		s.send(buyer, ofOrder("Placed", order, ""))
 		for _, street := range append(names("depot", 10), "work") {
 			s.send("clerk", ofOrder("Delivered", order, street))

@@ -86,7 +86,7 @@ func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 	for i, v := range s.check(ctx, batch) {
 		d := batch[i]
 		if v.send == nil && v.skip != "" {
-			p.settled = append(p.settled, outcome{delivery: d, skip: v.skip})
+			s.skip(&p, d, v.skip)
 			continue
 		}
 		if v.send != nil {
@@ -109,6 +109,21 @@ func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 		p.later = append(p.later, d)
 	}
 	return p
+}
+
+// recipientWait is how long a trigger waits for a server's message that usually comes with its entry: the address and
+// consent of a user who signs up, or the event that gives an entity its owner.
+const recipientWait = 10 * time.Second
+
+func (s *scheduler) skip(p *plan, d *delivery, why Skip) {
+	unreachable := why == SkipNoAddress || why == SkipNotRequiredMember || why == SkipAnonymous
+	incomplete := d.MergedWith != "" || d.UserID+d.AnonymousID == ""
+	if s.filter.cfg.Mode == preset.Trigger && unreachable && incomplete && time.Since(d.stored).Abs() < recipientWait {
+		d.due = time.Now().Add(retryWaitMin)
+		p.later = append(p.later, d)
+		return
+	}
+	p.settled = append(p.settled, outcome{delivery: d, skip: why})
 }
 
 func (s *scheduler) check(ctx context.Context, batch []*delivery) []verdict {
@@ -194,7 +209,7 @@ func (s *scheduler) unencoded(ctx context.Context, p *plan, d *delivery, send *r
 			p.later = append(p.later, d)
 			return
 		case name == "" || d.initial:
-			p.settled = append(p.settled, outcome{delivery: d, skip: SkipNoAddress})
+			s.skip(p, d, SkipNoAddress)
 			return
 		}
 		err = fmt.Errorf("the address reads data.%s, which version %d of %s does not carry: correct the map, then redrive",

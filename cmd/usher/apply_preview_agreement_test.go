@@ -105,6 +105,7 @@ func TestForetoldOnTop(t *testing.T) {
 	mustRun(t, "apply", nobody, "--nats", i.url)
 	publishCrowd(t, client)
 	mustRun(t, "apply", write(t, "on-top.yaml", fmt.Sprintf(foretoldText, 1, 1, "Cart Viewed")), "--yes", "--wait", "0", "--nats", i.url)
+	nobody = write(t, "on-top.yaml", fmt.Sprintf(foretoldText, 20_000, 9, "Cart Shared")) // the first text would cancel the edit
 	_, said := mustRun(t, "apply", nobody, "--dry-run", "--nats", i.url)
 	for _, audience := range []string{"lookers", "undecided"} {
 		var members, enter, leave int

@@ -69,9 +69,9 @@ func (k *keyAudit) checkSessionNumber(p *linkedHistory) {
 	}
 }
 
-// AtMergeLimit reports whether a merge reached one of the specification's limits. Only the transitions that
-// [Verdict.Certain] returns are then binding.
-func (v *Verdict) AtMergeLimit() bool {
+// atLimit reports whether a merge reached one of the specification's limits, or an entry's cause is not modelled. Only
+// the transitions that [Verdict.Certain] returns are then binding.
+func (v *Verdict) atLimit() bool {
 	for _, registers := range v.uncertainties {
 		for _, ds := range registers {
 			if slices.ContainsFunc(ds, func(d uncertainty) bool { return d.atLimit }) {
@@ -80,6 +80,15 @@ func (v *Verdict) AtMergeLimit() bool {
 		}
 	}
 	return false
+}
+
+// Compare compares all transitions, or only the certain ones if they differ at a limit.
+func (v *Verdict) Compare(stored []membership.Published) []Difference {
+	diffs := Compare(v.Transitions, stored)
+	if len(diffs) > 0 && v.atLimit() {
+		return Compare(v.Certain(stored))
+	}
+	return diffs
 }
 
 // joinedIdles is for how many idle timeouts a state retains activity that a merge may join into sessions.

@@ -80,7 +80,7 @@ func (w *world) verify(r *Report) error {
 		r.Differences = append(r.Differences, weak...)
 		kept, rejected, weak = w.excludeUnverifiable(p, log, &verdict, kept, rejected)
 		r.Differences = append(r.Differences, weak...)
-		r.Differences = append(r.Differences, audit.Compare(verdict.Transitions, kept)...)
+		r.Differences = append(r.Differences, verdict.Compare(kept)...)
 		r.Differences = append(r.Differences, audit.CompareRejected(verdict.Rejected, rejected)...)
 	}
 	r.Differences = append(r.Differences, w.checkMemberships()...)

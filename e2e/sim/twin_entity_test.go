@@ -78,13 +78,13 @@ func TestTwinRekeyed(t *testing.T) {
 	}
 }
 
-// withoutGroupCalls removes what a sender cannot imitate in one message: group calls that set traits, and the
-// events that are sent to an entity itself, whose messageIds the copies do not share.
+// withoutGroupCalls removes what a sender cannot imitate in one message: group calls that set traits, created_by,
+// and the events that are sent to an entity itself, whose messageIds the copies do not share.
 func (c *twinCase) withoutGroupCalls() *twinCase {
 	for _, defs := range c.revisions {
 		for _, d := range defs {
 			if d.Entity != nil {
-				d.Entity.Groups = false
+				d.Entity.Groups, d.Entity.CreatedBy = false, nil
 			}
 		}
 	}
@@ -171,7 +171,9 @@ func rekey(doc map[string]any, entity *audience.Entity) bool {
 	properties, _ := doc["properties"].(map[string]any)
 	id := properties[entity.ID]
 	if name, inContext := strings.CutPrefix(entity.ID, "context."); inContext {
-		id = context[name]
+		if id = context[name]; id == nil {
+			id = doc[name]
+		}
 	}
 	name := fmt.Sprint(cmp.Or(doc["event"], doc["name"]))
 	listed := slices.ContainsFunc(entity.Events, func(pattern string) bool {
@@ -182,6 +184,10 @@ func rekey(doc map[string]any, entity *audience.Entity) bool {
 	key := fmt.Sprint(entity.Name, ":", id)
 	if !listed || !slices.Contains([]string{"track", "page", "screen"}, call) || !slices.Contains(new(generate.Entities).Keys(), key) {
 		return false
+	}
+	if context == nil {
+		context = make(map[string]any)
+		doc["context"] = context
 	}
 	context["actor"] = audit.Pseudonym(senderIn(doc))
 	maps.DeleteFunc(context, func(name string, _ any) bool { return name == "ip" || name == "traits" || name == "sessionId" })

@@ -166,8 +166,8 @@ func (c *twinCase) compare(seed uint64) ([]audit.Difference, audit.Verdict, erro
 			return nil, verdict, err
 		}
 	}
-	diffs := audit.Compare(verdict.Transitions, d.transitions)
-	if len(diffs) > 0 && (len(d.remote) > 0 || verdict.AtMergeLimit()) { // it is uncertain how much the engine retained
+	diffs := verdict.Compare(d.transitions)
+	if len(diffs) > 0 && len(d.remote) > 0 { // it is uncertain how much the engine retained
 		diffs = audit.Compare(verdict.Certain(d.transitions))
 	}
 	diffs = append(diffs, d.compareMeasurements(&verdict)...)

@@ -44,7 +44,7 @@ func TestTwinVaried(t *testing.T) {
 				t.Fatalf("case %d: %v", seed, err)
 			}
 		}
-		if diffs := append(audit.Compare(verdict.Transitions, d.transitions), audit.CompareRejected(verdict.Rejected, d.rejected)...); len(diffs) > 0 {
+		if diffs := append(verdict.Compare(d.transitions), audit.CompareRejected(verdict.Rejected, d.rejected)...); len(diffs) > 0 {
 			t.Fatalf("case %d:\n%s%s", seed, lines(diffs), c)
 		}
 		rejected += len(slices.DeleteFunc(d.rejected, func(r audit.Rejected) bool { return r.Reason != membership.ReasonPlaceholder }))

@@ -38,7 +38,7 @@ func listCommand[T any](term *terminal, cmd *cobra.Command, noun string, list fu
 			return err
 		}
 		if *asJSON {
-			return term.object(map[string]any{noun + "s": all})
+			return term.object(map[string]any{noun + "s": append([]T{}, all...)})
 		}
 		term.say("%s", count(len(all), noun))
 		for i := range all {

@@ -45,6 +45,7 @@ nav:
       - docs/campaigns.md
       - docs/builder.md
       - docs/audiences.md
+      - docs/recipes.md
       - docs/backtests.md
       - docs/attributes.md
       - Entities: docs/entities.md

@@ -71,7 +71,7 @@ func (e *examination) identityFindings(s *identitySample) {
 	for _, entity := range s.decoder.Entities() {
 		if lacking, all := s.withoutID[entity.Name], s.taken[entity.Name]; 2*lacking > all {
 			e.add(Warning, checkIdentity, "entity:"+entity.Name, fmt.Sprintf("%d of %d events for entity %s %s have no valid id, so they do not count for it", lacking, all, entity.Name, among),
-				"send "+entity.ID+" with each event; a group call alone does not assign later events (docs/audiences.md)")
+				"send "+entity.ID+" with each event; a group call alone does not assign later events (docs/recipes.md)")
 		}
 	}
 	if len(e.findings) == before {

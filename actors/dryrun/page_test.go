@@ -14,7 +14,8 @@ import (
 // TestPage runs every example in the guide to writing audiences. Each must have tests, pass them and raise no
 // warning.
 func TestPage(t *testing.T) {
-	runPage(t, "audiences.md", 20)
+	runPage(t, "audiences.md", 2)
+	runPage(t, "recipes.md", 20)
 	runPage(t, "attributes.md", 3)
 	runPage(t, "measurement.md", 1)
 	runPage(t, "entities.md", 1)
@@ -40,7 +41,7 @@ func runPage(t *testing.T, name string, examplesMin int) {
 			continue
 		}
 		examples++
-		if strings.Contains(before, "(audiences.md#abandoned-checkout)") {
+		if strings.Contains(before, "(recipes.md#abandoned-checkout)") {
 			source = abandonedCheckout(t) + source
 		}
 		t.Run(heading, func(t *testing.T) { runExample(t, source) })
@@ -53,7 +54,7 @@ func runPage(t *testing.T, name string, examplesMin int) {
 // abandonedCheckout returns the recipe that other pages extend, without its tests.
 func abandonedCheckout(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/audiences.md")
+	text, err := os.ReadFile("../../docs/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

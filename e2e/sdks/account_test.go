@@ -19,11 +19,11 @@ import (
 // accountRecipe returns the recipe's block of code in a language.
 func accountRecipe(t *testing.T, language string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/audiences.md")
+	page, err := os.ReadFile("../../docs/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "### Three people of an account active this week")
+	_, section, _ := strings.Cut(string(page), "## Three people of an account active this week")
 	_, rest, _ := strings.Cut(section, "```"+language+"\n")
 	code, _, found := strings.Cut(rest, "```")
 	if !found {

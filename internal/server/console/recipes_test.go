@@ -16,13 +16,12 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the recipes")
 // TestRecipes: the console's templates are the recipes of the documentation.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/audiences.md")
+	page, err := os.ReadFile("../../../docs/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## Recipes\n")
 	var want []recipe
-	for _, part := range strings.Split(section, "\n### ")[1:] {
+	for _, part := range strings.Split(string(page), "\n## ")[1:] {
 		name, rest, _ := strings.Cut(part, "\n")
 		_, rest, _ = strings.Cut(rest, "```yaml\n")
 		text, _, _ := strings.Cut(rest, "```")
@@ -49,6 +48,6 @@ func TestRecipes(t *testing.T) {
 		}
 	}
 	if len(want) < 10 || !*rewrite && !bytes.Equal(written.Bytes(), recipes) {
-		t.Errorf("%d recipes, and recipes.json is not what docs/audiences.md says: go test ./internal/server/console -run Recipes -rewrite", len(want))
+		t.Errorf("%d recipes, and recipes.json is not what docs/recipes.md says: go test ./internal/server/console -run Recipes -rewrite", len(want))
 	}
 }

@@ -25,6 +25,9 @@ type preparation struct {
 	revision uint64
 }
 
+// backfillSave says how far an owner had read its log when it saved the backfill of a revision.
+type backfillSave struct{ revision, seq uint64 }
+
 // headOf decodes the header of a transfer.
 func headOf(payload []byte) *rules.Transfer {
 	t, err := rules.DecodeHead(payload)
@@ -40,6 +43,9 @@ func (w *world) notePrepared(o *owner, e partition.AppendRules) {
 	of := preparation{o.p, e.Revision}
 	if _, known := w.ready[of]; !known {
 		w.ready[of] = s.Seq
+		if o.saves[0].revision == e.Revision && o.saves[1].seq == s.Seq { // what arrived during a save is not history
+			w.ready[of] = o.saves[0].seq
+		}
 	}
 	changed := func(m partition.Message) bool {
 		revision, _ := partition.DecodeRules(m.Payload)

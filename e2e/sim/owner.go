@@ -28,8 +28,9 @@ type owner struct {
 	mail       map[membership.UserKey][]partition.Effect
 	mailed     []membership.UserKey // the keys with mail
 	replay     *session.Replay
-	ahead      bool // the replay prepares a rule change that is not logged yet
-	dropped    bool // the replay has dropped an erased key
+	ahead      bool            // the replay prepares a rule change that is not logged yet
+	dropped    bool            // the replay has dropped an erased key
+	saves      [2]backfillSave // the last two
 	armed      int64
 	reader     partition.Reader
 	unwatch    func()
@@ -190,6 +191,9 @@ func (o *owner) execute(e partition.Effect) {
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
 	case partition.ReadRange:
 		o.w.checkLiveWait(o, e)
+		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
+	case partition.SaveBackfill:
+		o.saves = [2]backfillSave{o.saves[1], {e.Revision, o.machine.Status().Seq}}
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
 	case partition.AppendRules:
 		o.w.notePrepared(o, e)

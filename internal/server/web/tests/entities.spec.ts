@@ -167,5 +167,5 @@ test('an owned entity gets its creating event', async ({ page }) => {
   await inspector(page)('entity-owned')
   await page.getByRole('button', { name: 'Apply' }).click()
   await expect(page).toHaveURL(/entities\/order$/)
-  expect(await stored(page, node, 'entity:order')).toMatchObject({ owned: true, created_by: ['Order Completed'] })
+  expect(await stored(page, node, 'entity:order')).toMatchObject({ owned: true, created_by: 'Order Completed' })
 })

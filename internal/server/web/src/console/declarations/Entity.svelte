@@ -27,6 +27,11 @@
     put(draft, 'created_by', owned && (eventsOf(draft).find((event) => !event.endsWith('*')) ?? ''))
   }
 
+  /** A list of events is shown with commas, and stays a list. */
+  function setCreatedBy(draft: Draft, text: string) {
+    put(draft, 'created_by', text && Array.isArray(plain(draft.doc, ['created_by'])) ? text.split(',') : text)
+  }
+
   function add(event: SubmitEvent, draft: Draft) {
     event.preventDefault()
     if (typed.trim()) put(draft, 'events', [...new Set([...eventsOf(draft), typed.trim()])])
@@ -85,7 +90,7 @@
             <TextField
               label="Created by"
               hint="The event whose sender owns the {one}."
-              bind:value={() => String(plain(draft.doc, ['created_by']) ?? ''), (to) => put(draft, 'created_by', to)}
+              bind:value={() => String(plain(draft.doc, ['created_by']) ?? ''), (to) => setCreatedBy(draft, to)}
               list="entity-events"
             />
           {/if}

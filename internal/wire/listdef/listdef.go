@@ -50,7 +50,7 @@ func IsReference(d *audience.Definition) bool { return slices.Equal(tags(d), []a
 // takes the stored condition. With prune, the lists that the drafts omit are added. The error is an
 // [audience.Diagnostics].
 func Resolve(stored map[membership.AudienceKey]*audience.Definition, drafts []*audience.Definition, prune bool) ([]*audience.Definition, error) {
-	resolved := make([]*audience.Definition, len(drafts))
+	resolved := slices.Clone(drafts)
 	omitted := maps.Clone(stored)
 	for i, draft := range drafts {
 		var err error

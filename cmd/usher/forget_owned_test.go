@@ -80,6 +80,8 @@ func TestForgetErasesSyncedOrdersAndSharedCopies(t *testing.T) {
 	rows := "id,customer,street\n1,ann-id,ann-street\n2,bob-id,bob-street\n"
 	sync := []string{"sync", write(t, "orders.csv", rows), "--entity", "order", "--key", "id", "--state", t.TempDir()}
 	e.steps(t, step{sync, exitOK, `warning: .*--owner`}, step{append(sync, "--owner", "customer"), exitOK, `2 updated`})
+	sync[1] = write(t, "floats.csv", "id,customer,street\n1,42.0,x\n2,,x\n")
+	e.steps(t, step{append(sync, "--owner", "customer", "--dry-run"), exitOK, `"42.0" looks like an id .* customer=number`})
 	for _, user := range []string{"bob", "ann"} {
 		e.send("events."+user+"-id", `{"userId": "%s-id", "event": "Order Placed", "context": {"groupId": "acme", "device": {"token": "%[1]s-token"}}}`, user)
 	}

@@ -34,6 +34,7 @@ type reading struct {
 	rank      []byte
 
 	prefixed bool // an id that starts with its entity's prefix was reported
+	owners   *table.KeyCheck
 }
 
 const (
@@ -72,6 +73,7 @@ type tally struct {
 }
 
 func (r *reading) read(ctx context.Context) (shape, error) {
+	r.owners = r.People.KeyCheck()
 	found := shape{
 		Format: shapeFormat, Entity: r.Entity, Owner: r.Owner, Rows: make(map[string]int64), Usable: make(map[string]int64),
 		Columns: make(map[string][]string), Absent: make(map[string][]string), Filled: make(map[string]int64),

@@ -41,7 +41,7 @@ func runPage(t *testing.T, name string, examplesMin int) {
 			continue
 		}
 		examples++
-		if strings.Contains(before, "(recipes.md#abandoned-checkout)") {
+		if strings.Contains(before, "(recipes.md#abandoned-checkout)") && !strings.HasPrefix(source, "audience:") {
 			source = abandonedCheckout(t) + source
 		}
 		t.Run(heading, func(t *testing.T) { runExample(t, source) })

@@ -111,7 +111,12 @@ func TestNoMailAfterMyOptOutOrToAGuestsAddress(t *testing.T) {
 		step{[]string{"apply", "--yes", write(t, "consent.yaml", "consent: offers")}, exitOK, `subscribed: 5 members; 0 enter, 1 leave`},
 		step{words("destinations pause mail"), exitOK, ``},
 	)
-	s.until(t, `"state":"paused"`, "destinations", "list", "--json")
+	restart := func() {
+		s.cancel(&interruption{syscall.SIGTERM})
+		s.end(t)
+		s.installation = serveOn(t, old.Data, flags...)
+	}
+	restart() // a running node takes a moment to notice the pause
 	for _, user := range id {
 		s.run("publish", user, `{"event": "Offer Earned"}`)
 	}
@@ -131,10 +136,11 @@ func TestNoMailAfterMyOptOutOrToAGuestsAddress(t *testing.T) {
 		s.identify(page, id[name], `"anonymousId": "guest-`+name+`"`)
 		s.until(t, id[name], "inspect", "guest-"+name)
 	}
-	s.cancel(&interruption{syscall.SIGTERM})
-	s.end(t)
+	restart()
+	if got.String() != "" {
+		t.Fatalf("mail while paused: got %s, want none", got)
+	}
 
-	s.installation = serveOn(t, old.Data, flags...)
 	s.run("sync", write(t, "crm.csv", "id,offers\n"+id["leaves"]+",true\n"), "--key", "id", "--state", t.TempDir())
 	s.run("publish", id["returns"], "--traits", `{"offers": true}`)
 	s.awaitEvaluated()

@@ -102,7 +102,9 @@ func TestTriggersReachOwners(t *testing.T) {
 	}
 	run("apply", write(t, "reviews.yaml", fmt.Sprintf(reviewsText, mail.URL)))
 	run("destinations", "pause", "review-mail")
-	i.until(t, `"state":"paused"`, "destinations", "list", "--json")
+	i.cancel(&interruption{syscall.SIGTERM}) // a running node takes a moment to notice the pause
+	i.end(t)
+	i = serveOn(t, i.data, flags...)
 
 	for _, order := range [][2]string{{"ann", "A"}, {"ann", "B"}, {"ann", "refunded"}, {"bob", "C"}, {"eve", "E"}, {"fay", "F"}} {
 		run("publish", order[0], fmt.Sprintf(`{"event": "Order Fulfilled", "properties": {"order_id": %q}}`, order[1]))

@@ -102,9 +102,7 @@ func TestTriggersReachOwners(t *testing.T) {
 	}
 	run("apply", write(t, "reviews.yaml", fmt.Sprintf(reviewsText, mail.URL)))
 	run("destinations", "pause", "review-mail")
-	i.cancel(&interruption{syscall.SIGTERM}) // a running node takes a moment to notice the pause
-	i.end(t)
-	i = serveOn(t, i.data, flags...)
+	i = i.restarted(t, flags) // a running node takes a moment to notice the pause
 
 	for _, order := range [][2]string{{"ann", "A"}, {"ann", "B"}, {"ann", "refunded"}, {"bob", "C"}, {"eve", "E"}, {"fay", "F"}} {
 		run("publish", order[0], fmt.Sprintf(`{"event": "Order Fulfilled", "properties": {"order_id": %q}}`, order[1]))

@@ -96,7 +96,7 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	c := &Conn{cfg: cfg, log: cfg.Logger, limiters: newLimiters(), pulls: make(map[*pull]struct{})}
+	c := &Conn{cfg: cfg, log: cfg.Logger, limiters: newLimiters(cfg.RequestTimeout), pulls: make(map[*pull]struct{})}
 	err := c.retry(ctx, cfg.ConnectPatience, "connect to NATS", func() (err error) {
 		c.nc, err = nats.Connect(cfg.URL, c.options()...)
 		return err

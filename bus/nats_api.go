@@ -128,7 +128,7 @@ func (c *Conn) getLimited(l *limiter, stream string, q getQuery, done func(*stor
 
 // getMessageWait is the blocking form of getMessage.
 func (c *Conn) getMessageWait(ctx context.Context, stream string, q getQuery) (*storedMessage, error) {
-	return c.getLimitedWait(ctx, &c.limiters.api, stream, q)
+	return c.getLimitedWait(ctx, &c.limiters.reads, stream, q)
 }
 
 // getLast reads the last message of a bucket's key from the leader, or nil. It may be a deletion marker.
@@ -182,7 +182,7 @@ type streamState struct {
 }
 
 func (c *Conn) streamState(ctx context.Context, stream string) (streamState, error) {
-	return c.streamStateLimited(ctx, &c.limiters.api, stream)
+	return c.streamStateLimited(ctx, &c.limiters.reads, stream)
 }
 
 func (c *Conn) streamStateLimited(ctx context.Context, l *limiter, stream string) (streamState, error) {

@@ -35,14 +35,17 @@ const compactMin = 1024
 
 // limiters holds a connection's concurrency limits, by kind of request.
 type limiters struct {
-	api, direct, records, transitions, snapshots, appends, long, parts limiter
+	api, reads, direct, records, transitions, snapshots, appends, long, parts limiter
 }
 
-func newLimiters() limiters {
+// newLimiters returns the limiters for a [Config.RequestTimeout]. The adaptive timeout is as short as a second, so it
+// suits only callers that retry. Blocking reads, on which commands wait, are resent instead.
+func newLimiters(timeout time.Duration) limiters {
 	large := requestPolicy{limit: longLimit, resend: true}
 	return limiters{
 		api: limiter{free: apiMax}, transitions: limiter{free: transitionsMax},
 		snapshots: limiter{free: snapshotsMax}, appends: limiter{free: appendsMax},
+		reads:  limiter{free: apiMax, policy: requestPolicy{limit: 2 * timeout, resend: true}},
 		long:   limiter{free: longMax, policy: requestPolicy{limit: longLimit}},
 		direct: limiter{free: directMax, policy: large}, records: limiter{free: recordsMax, policy: large}, parts: limiter{free: partsMax, policy: large},
 	}

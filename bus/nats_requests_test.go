@@ -188,3 +188,25 @@ func TestSubjectsNeedALeader(t *testing.T) {
 		}
 	}
 }
+
+func TestBlockingReadSurvivesALostResponse(t *testing.T) {
+	t.Parallel()
+	c := withResponder(t)
+	const stream = "unknown.to.the.server"
+	seen := make(map[string]bool)
+	_, err := c.nc.Subscribe("$JS.API.STREAM.>", func(m *nats.Msg) {
+		if seen[m.Subject] {
+			_ = m.Respond([]byte(`{"message":{"seq":7},"state":{"last_seq":7}}`)) // the requester notices a failure
+		}
+		seen[m.Subject] = true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if m, err := c.getMessageWait(t.Context(), stream, getQuery{Seq: 7}); err != nil || m.Seq != 7 {
+		t.Errorf("message: got %v, %v; want sequence 7", m, err)
+	}
+	if state, err := c.streamState(t.Context(), stream); err != nil || state.Last != 7 {
+		t.Errorf("state: got %v, %v; want last sequence 7", state, err)
+	}
+}

@@ -38,7 +38,8 @@ func (c *Conn) sweep(ctx context.Context, stream string, cfg consumerConfig, end
 			delivered = true
 			return each(m, meta)
 		})
-		if delivered || !errors.Is(err, errConsumerGone) || attempts == sweepAttemptsMax {
+		unreachable := errors.Is(err, errConsumerGone) || errors.Is(err, errTimeout)
+		if delivered || !unreachable || attempts == sweepAttemptsMax {
 			return err
 		}
 		if err := retry.Sleep(ctx, backoff(attempts)); err != nil {
@@ -131,7 +132,7 @@ func (c *Conn) anyBetween(ctx context.Context, cfg *consumerConfig, stream strin
 		filters = []string{">"}
 	}
 	for _, filter := range filters {
-		m, err := c.getLimitedWait(ctx, cmp.Or(cfg.limiter, &c.limiters.api), stream, getQuery{Seq: after + 1, Next: filter})
+		m, err := c.getLimitedWait(ctx, cmp.Or(cfg.limiter, &c.limiters.reads), stream, getQuery{Seq: after + 1, Next: filter})
 		if err != nil || m != nil && m.Seq <= end {
 			return true, err
 		}

@@ -61,6 +61,7 @@ type partitionActor struct {
 	backfill  *session.Replay // the running backfill, or nil
 	batchCost time.Duration   // estimated CPU cost of the last batch of background work
 	endTurn   func()          // ends the sweep's turn, if it has one
+	endHold   func()          // ends the takeover's hold on background work
 
 	published int // transitions
 
@@ -92,6 +93,7 @@ func newPartitionActor(n *Node, number int, d *dispatcher) *partitionActor {
 		inbox:       newInbox(n.config.MailboxMax),
 		dispatcher:  d,
 		endTurn:     func() {},
+		endHold:     n.pacer.hold(),
 	}
 }
 
@@ -180,6 +182,9 @@ func (a *partitionActor) publishStatus() {
 	s := a.machine.Status()
 	if s.Replay.Revision == 0 {
 		a.backfill = nil // it may have been cancelled
+	}
+	if s.Caught || s.Upgrade.UnderWay { // an upgrade needs its scan to catch up
+		a.endHold()
 	}
 	if s.Sweeps == 0 {
 		a.endTurn()
@@ -347,6 +352,7 @@ func (a *partitionActor) superseded(ctx actor.Context) {
 // stop stops the reader and the timers, and fails the pending queries. It is idempotent.
 func (a *partitionActor) stop() {
 	a.stopped = true
+	a.endHold()
 	for _, q := range a.pending {
 		a.root.Send(q.caller, unavailable{})
 	}

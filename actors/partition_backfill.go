@@ -37,9 +37,6 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 			a.raiseAlarm(partition.Alarm{Kind: partition.BackfillShort, Key: e.Key, Detail: err.Error()})
 		}
 	case partition.ReadBackfill:
-		if r := a.machine.Status().Replay; r.Revision > 0 && !r.Ahead {
-			a.node.pacer.hold()
-		}
 		a.node.config.Bus.(partition.BackfillBus).ReadBackfill(a.number, e, func(in partition.BackfillResponse) { a.post(in) })
 	case partition.SaveBackfill:
 		a.node.config.Bus.(partition.BackfillBus).SaveBackfill(a.number, e, func(in partition.BackfillResponse) { a.post(in) })

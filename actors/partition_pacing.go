@@ -15,7 +15,9 @@ type pacer struct {
 	mu   sync.Mutex
 	next time.Time     // earliest start of the next batch
 	late time.Duration // moving average of the batches' start delay
-	held time.Time     // until then, urgent scans and sweeps wait too
+
+	holds int      // takeovers in progress
+	held  []func() // the batches that wait for them
 }
 
 const (
@@ -45,27 +47,39 @@ func (p *pacer) charge(took time.Duration) time.Duration {
 	return p.next.Sub(now)
 }
 
-// holdFor is how long background work pauses after each request of a backfill that live messages wait for.
-const holdFor = 250 * time.Millisecond
+// holdMax ends the hold of a takeover that is stalled, or has a long backlog.
+const holdMax = 2 * time.Second
 
-// hold pauses scans and sweeps. A successor continues a backfill with dozens of requests in a row, each of which
-// would queue behind the takeover's scans.
-func (p *pacer) hold() {
+// hold pauses all scans, sweeps and backfills. Live events wait for a takeover, which makes dozens of requests in a
+// row, and each would queue behind that work.
+func (p *pacer) hold() (release func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.held = time.Now().Add(holdFor)
+	p.holds++
+	release = sync.OnceFunc(func() {
+		p.mu.Lock()
+		held := p.held
+		p.held = nil
+		p.holds--
+		p.mu.Unlock()
+		for _, begin := range held {
+			p.afterHold(begin)
+		}
+	})
+	time.AfterFunc(holdMax, release)
+	return release
 }
 
-// afterHold calls begin at once, or when the current hold ends.
+// afterHold calls begin at once, or when all holds have ended.
 func (p *pacer) afterHold(begin func()) {
 	p.mu.Lock()
-	wait := time.Until(p.held)
-	p.mu.Unlock()
-	if wait <= 0 {
-		begin()
+	if p.holds > 0 {
+		p.held = append(p.held, begin)
+		p.mu.Unlock()
 		return
 	}
-	time.AfterFunc(wait, begin)
+	p.mu.Unlock()
+	begin()
 }
 
 // recordDelay records how late a batch started.
@@ -90,13 +104,13 @@ func (a *partitionActor) afterPause(cost time.Duration, begin func()) {
 func (p *pacer) after(cost time.Duration, begin func()) {
 	wait := p.charge(cost)
 	if wait <= 0 {
-		begin()
+		p.afterHold(begin)
 		return
 	}
 	due := time.Now().Add(wait)
 	time.AfterFunc(wait, func() {
 		p.recordDelay(time.Since(due))
-		begin()
+		p.afterHold(begin)
 	})
 }
 

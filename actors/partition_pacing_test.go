@@ -57,3 +57,22 @@ func TestTurnPassesWhenItEndsOrTimesOut(t *testing.T) {
 		expect("after a stalled one", 3)
 	})
 }
+
+func TestBackgroundWorkWaitsForEveryTakeover(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var p pacer
+		began := make(chan time.Time, 1)
+		for _, cost := range []time.Duration{0, time.Millisecond} {
+			for _, slowest := range []time.Duration{holdMax / 2, time.Hour} {
+				start := time.Now()
+				time.AfterFunc(holdMax/4, p.hold())
+				time.AfterFunc(slowest, p.hold())
+				p.after(cost, func() { began <- time.Now() })
+				if got, want := (<-began).Sub(start), min(slowest, holdMax); got != want {
+					t.Errorf("a batch of %v beside a takeover of %v: began after %v, want %v", cost, slowest, got, want)
+				}
+			}
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,7 +70,8 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 		return e.findings
 	}
 	defer e.nc.Close()
-	e.servers(ctx)
+	e.servers()
+	e.clocks(ctx)
 	if !e.jetStream(ctx) {
 		return e.findings
 	}
@@ -77,12 +79,39 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 	if !e.installation(ctx) {
 		return e.findings
 	}
-	e.mapping(ctx)
-	e.streams(ctx)
-	e.nodes(ctx)
+	streams, status := e.health(ctx)
+	for _, stream := range streams {
+		e.consumers(ctx, stream)
+	}
+	e.balance(streams)
+	if status != nil {
+		e.alarms(status.Alarms)
+		e.rejected(ctx, status.RejectedBy)
+	}
 	e.identities(ctx)
 	e.authMode(ctx)
 	return e.findings
+}
+
+// Health runs those checks of [Examine] that describe a present fault, on this connection. It leaves out
+// advice and past events, and reads no event or snapshot.
+func (c *Conn) Health(ctx context.Context) []Finding {
+	e := &examination{cfg: c.cfg, nc: c.nc, js: c.js}
+	if err := c.Connected(); err != nil {
+		e.unreachable("", err, 1)
+		return e.findings
+	}
+	e.servers()
+	if e.jetStream(ctx) && e.installation(ctx) {
+		e.health(ctx)
+	}
+	return e.findings
+}
+
+// health checks the installation. It returns the streams that respond, and the nodes' status or nil.
+func (e *examination) health(ctx context.Context) ([]jetstream.Stream, *statusResponse) {
+	e.mapping(ctx)
+	return e.streams(ctx), e.nodes(ctx)
 }
 
 // examination is one run of Examine.
@@ -101,6 +130,11 @@ func (e *examination) add(s Severity, check, about, found, remedy string) {
 		remedy = ""
 	}
 	e.findings = append(e.findings, Finding{Severity: s, Check: check, About: about, Found: found, Remedy: remedy})
+}
+
+// failed reports whether a check has found an error.
+func (e *examination) failed(check string) bool {
+	return slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Severity == Failure && f.Check == check })
 }
 
 // options returns the options of a connection that neither reconnects nor logs.
@@ -234,6 +268,10 @@ func (e *examination) withTimeout(ctx context.Context, do func(context.Context) 
 	return err
 }
 
+// enableJetStream is the remedy for a server without JetStream. A client cannot tell the two causes apart.
+const enableJetStream = "a server turns JetStream off when its disk is full: see its log, free space and restart it (docs/operations.md#a-full-disk). " +
+	"A new server needs `jetstream {}` in its configuration, and `jetstream: enabled` in the account's"
+
 // jetStream checks the account's JetStream limits.
 func (e *examination) jetStream(ctx context.Context) bool {
 	var info *jetstream.AccountInfo
@@ -247,9 +285,9 @@ func (e *examination) jetStream(ctx context.Context) bool {
 		return false
 	}
 	if err != nil {
-		remedy := "check that these credentials can publish on $JS.API.INFO, and that a majority of the servers is up"
+		remedy := "a majority of the servers must be up and have free disk space (docs/operations.md#a-lost-server)"
 		if wrapped := jetStreamError(&e.cfg, err); errors.Is(wrapped, ErrNoJetStream) {
-			err, remedy = ErrNoJetStream, "add `jetstream {}` to the server's configuration, and `jetstream: enabled` to the account's"
+			err, remedy = ErrNoJetStream, enableJetStream
 		}
 		e.add(Failure, checkJetStream, "", err.Error(), remedy)
 		return false
@@ -257,7 +295,7 @@ func (e *examination) jetStream(ctx context.Context) bool {
 	l := info.Limits
 	e.add(Fine, checkJetStream, "account", fmt.Sprintf("%d streams, %s stored; limits: storage %s, streams %s, consumers %s",
 		info.Streams, formatBytes(info.Store), formatLimit(l.MaxStore, formatBytes[int64]), formatLimit(int64(l.MaxStreams), formatCount), formatLimit(int64(l.MaxConsumers), formatCount)), "")
-	e.storageUsage("account", info.Store, l.MaxStore, "raise the account's storage limit, or lower --retention")
+	e.storageUsage(Fine, "account", info.Store, l.MaxStore, "raise the account's storage limit, or lower --retention")
 	if m := e.nc.MaxPayload(); m < payloadNeeded {
 		e.add(Warning, checkJetStream, "max_payload", fmt.Sprintf("max_payload is %s, but a busy user's snapshot can reach %s", formatBytes(m), formatBytes(int64(payloadNeeded))),
 			"set max_payload: 1MB in every server's configuration")
@@ -307,14 +345,14 @@ func (e *examination) installation(ctx context.Context) bool {
 	return true
 }
 
-// storageUsage reports how full a store is. A limit of 0 or less means no limit.
-func (e *examination) storageUsage(about string, used uint64, limit int64, remedy string) {
+// storageUsage reports how full a store is, with the given severity while it has room. A limit of 0 or less
+// means no limit.
+func (e *examination) storageUsage(severity Severity, about string, used uint64, limit int64, remedy string) {
 	if limit <= 0 {
 		return
 	}
 	const warnPercent, failPercent = 80, 95
 	percent := float64(used) / float64(limit) * 100
-	severity := Fine
 	switch {
 	case percent >= failPercent:
 		severity = Failure

@@ -35,7 +35,7 @@ const (
 // identities looks for ids in recent traffic that merge unrelated users, for logins that
 // cause no identity merge, and for events without their entity's id.
 func (e *examination) identities(ctx context.Context) {
-	if slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Severity == Failure && f.Check == checkPermissions }) {
+	if e.failed(checkPermissions) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*examineMax)

@@ -24,7 +24,7 @@ func (e *examination) mapping(ctx context.Context) {
 	}
 	for _, token := range tokens {
 		for _, from := range []string{subject.Events(token), subject.Traits(token)} {
-			stream, err := e.probe(from)
+			stream, err := e.probe(ctx, from)
 			if err != nil {
 				e.probeFailed(from, err)
 				return
@@ -123,7 +123,10 @@ func mappedPartitions(reached map[subject.Token]string, installed int) int {
 }
 
 // probe returns the stream that stores messages published on subj, or "" if none does.
-func (e *examination) probe(subj string) (string, error) {
+func (e *examination) probe(ctx context.Context, subj string) (string, error) {
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
 	m := nats.NewMsg(subj)
 	m.Header.Set(nats.ExpectedStreamHdr, probeStream)
 	response, err := e.request(m)
@@ -146,7 +149,7 @@ func (e *examination) probeFailed(subj string, err error) {
 			"producers and operators must import and be allowed to publish on events.* and traits.*, as in deploy/nats/users.conf")
 		return
 	}
-	e.add(Failure, checkMapping, subj, "a publish on this subject got no response: "+err.Error(), "see the streams check, and make sure that these credentials can subscribe to "+subject.InboxPrefix+".>?")
+	e.add(Failure, checkMapping, subj, "a publish on this subject got no response: "+err.Error(), "see the streams check, and make sure that these credentials can subscribe to "+subject.InboxPrefix+".>")
 }
 
 func formatStream(name string) string {

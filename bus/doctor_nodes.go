@@ -8,61 +8,65 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules"
 )
 
-// nodes checks the recorded nodes and partition owners.
-func (e *examination) nodes(ctx context.Context) {
-	members, err := e.records(ctx, subject.BucketMembers)
-	var owners []nodeRecord
-	if err == nil {
-		owners, err = e.records(ctx, subject.BucketPartitions)
+// alarmSecret is a state rather than a count of past events: it clears with its cause.
+const alarmSecret = "secret_unreadable"
+
+// nodes checks the nodes by their own reports, because a dead node's records outlast it. It returns their
+// status, or nil.
+func (e *examination) nodes(ctx context.Context) *statusResponse {
+	status, err := e.awaitStatus(ctx)
+	switch {
+	case errors.Is(err, nats.ErrPermissionViolation):
+		e.add(Warning, checkMembers, subject.RequestStatus, "these credentials cannot query the nodes' status", "grant this permission to operators, as in deploy/nats/users.conf")
+		return nil
+	case errors.Is(err, nats.ErrNoResponders):
+		e.add(Failure, checkMembers, "", "no node is running: events are stored but not evaluated", "start one: `usher serve --nats ...`")
+		return nil
+	case err != nil:
+		e.add(Failure, checkMembers, "", "the nodes do not serve: "+err.Error(), "see their logs; they need a majority of the servers, with free disk space (docs/operations.md#UsherLeaseExpired)")
+		return nil
 	}
-	if err != nil {
-		e.add(Note, checkMembers, "", "cannot read the node records: "+err.Error(), "check that these credentials can publish on $JS.API.STREAM.INFO.*, $JS.API.STREAM.MSG.GET.* and $JS.API.DIRECT.GET.>, and see the streams check")
+	e.evaluations(status.Members)
+	e.serving(status)
+	for _, m := range status.Members {
+		e.disk(m.Name, m.DiskUsed, m.DiskFree)
+	}
+	if status.Alarms[alarmSecret] > 0 {
+		e.add(Failure, checkMembers, alarmSecret, "a node lacks the key of a stored secret; its log names the secret and the key",
+			"give it the key, or store the secret again (docs/security.md#stored-secrets)")
+	}
+	return status
+}
+
+// disk reports how full the disk of a node's embedded server is, if it has one.
+func (e *examination) disk(node string, used, free uint64) {
+	if used+free == 0 {
 		return
 	}
-	if len(members) == 0 {
-		// A node with an embedded server runs alone and writes no record.
-		if status, err := e.queryStatus(); err == nil {
-			e.add(Fine, checkMembers, "", "a node responds", "")
-			e.alarms(status.Alarms)
-			e.rejected(ctx, status.RejectedBy)
-			return
-		}
-		e.add(Warning, checkMembers, "", "no node is running: events are stored but not evaluated", "start one: `usher serve --nats ...`")
-		return
+	const warnPercent, failFree = 90, 1 << 30
+	percent := 100 * used / (used + free)
+	severity := Fine
+	switch {
+	case percent >= warnPercent && free < failFree:
+		severity = Failure
+	case percent >= warnPercent:
+		severity = Warning
 	}
-	alive := make(map[string]bool)
-	var names []string
-	for _, m := range members {
-		alive[m.ID] = true
-		names = append(names, m.Name)
-	}
-	slices.Sort(names)
-	e.evaluations(members)
-	without := e.inst.Partitions
-	for _, o := range owners {
-		if alive[o.ID] {
-			without--
-		}
-	}
-	if without > 0 {
-		e.add(Warning, checkMembers, "", fmt.Sprintf("%d of %d partitions have no live owner; nodes: %s", without, e.inst.Partitions, strings.Join(names, ", ")),
-			"this clears within seconds after a node starts or stops; otherwise check `usher status` and the nodes' logs")
-		return
-	}
-	e.add(Fine, checkMembers, "", fmt.Sprintf("all %d partitions are owned, by %s", e.inst.Partitions, strings.Join(names, ", ")), "")
-	e.nodeStatus(ctx)
+	e.add(severity, checkStorage, node, fmt.Sprintf("its disk is %d %% full, with %s free", percent, formatBytes(free)),
+		"free space or lower --retention: the node exits when the disk is full (docs/operations.md#a-full-disk)")
 }
 
 // evaluations checks that the nodes and this command have one evaluation version.
-func (e *examination) evaluations(members []nodeRecord) {
+func (e *examination) evaluations(members []memberResponse) {
 	names := make(map[int][]string)
 	for _, m := range members {
 		names[m.Evaluation] = append(names[m.Evaluation], m.Name)
@@ -82,12 +86,19 @@ func (e *examination) evaluations(members []nodeRecord) {
 	}
 }
 
+// memberResponse is one node of a statusResponse.
+type memberResponse struct {
+	Name       string `json:"name"`
+	Answers    bool   `json:"answers"`
+	Leased     bool   `json:"leased"`
+	Evaluation int    `json:"evaluation"`
+	DiskUsed   uint64 `json:"diskUsedBytes"`
+	DiskFree   uint64 `json:"diskFreeBytes"`
+}
+
 // statusResponse holds the fields of the response on usher.status that the checks use.
 type statusResponse struct {
-	Members []struct {
-		Name    string `json:"name"`
-		Answers bool   `json:"answers"`
-	} `json:"members"`
+	Members    []memberResponse `json:"members"`
 	Partitions []struct {
 		Owner string `json:"owner"`
 		State string `json:"state"`
@@ -104,28 +115,37 @@ func (e *examination) queryStatus() (*statusResponse, error) {
 		return nil, err
 	}
 	status := new(statusResponse)
-	return status, json.Unmarshal(response.Data, status)
+	if err := json.Unmarshal(response.Data, status); err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(status.Members, func(m memberResponse) bool { return m.Leased }) {
+		return nil, errors.New("none has a valid lease")
+	}
+	return status, nil
 }
 
-// nodeStatus checks that the nodes respond and serve their partitions.
-func (e *examination) nodeStatus(ctx context.Context) {
-	const remedy = "this clears within seconds after a node starts or stops; otherwise check `usher status` and that node's log"
-	status, err := e.queryStatus()
-	if errors.Is(err, nats.ErrTimeout) { // the request may have reached a frozen node
-		status, err = e.queryStatus()
+// awaitStatus retries for the time of an election. A request may also reach a frozen or rejoining node.
+func (e *examination) awaitStatus(ctx context.Context) (*statusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*examineMax)
+	defer cancel()
+	for {
+		status, err := e.queryStatus()
+		final := err == nil || errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrPermissionViolation)
+		if final || retry.Sleep(ctx, time.Second) != nil {
+			return status, err
+		}
 	}
-	if errors.Is(err, nats.ErrPermissionViolation) {
-		e.add(Note, checkMembers, subject.RequestStatus, "these credentials cannot query the nodes' status", "grant this permission to operators, as in deploy/nats/users.conf")
-		return
-	}
-	if err != nil {
-		e.add(Warning, checkMembers, "", "the nodes do not respond: "+err.Error(), remedy)
-		return
-	}
-	var wrong []string
+}
+
+// serving checks that the nodes respond and serve their partitions.
+func (e *examination) serving(status *statusResponse) {
+	var names, wrong []string
 	for _, m := range status.Members {
+		names = append(names, m.Name)
 		if !m.Answers {
 			wrong = append(wrong, m.Name+" does not respond")
+		} else if !m.Leased {
+			wrong = append(wrong, m.Name+" has no valid lease")
 		}
 	}
 	states, unserved, upgrading := make(map[string]int), 0, 0
@@ -146,66 +166,21 @@ func (e *examination) nodeStatus(ctx context.Context) {
 		wrong = append(wrong, fmt.Sprintf("%d of %d partitions are not served: %s", unserved, len(status.Partitions), strings.Join(words, ", ")))
 	}
 	if len(wrong) > 0 {
-		e.add(Warning, checkMembers, "", strings.Join(wrong, "; "), remedy)
+		e.add(Warning, checkMembers, "", strings.Join(wrong, "; "), "this clears within seconds after a node starts or stops; otherwise check `usher status` and that node's log")
+	} else {
+		e.add(Fine, checkMembers, "", fmt.Sprintf("all %d partitions are owned, by %s", len(status.Partitions), strings.Join(names, ", ")), "")
 	}
 	if upgrading > 0 {
 		e.add(Note, checkMembers, "evaluation", fmt.Sprintf("an upgrade is in progress: %d users are still to be re-evaluated; active users go first", upgrading),
 			"it continues automatically, even after a restart; `usher status` shows the progress")
 	}
-	e.alarms(status.Alarms)
-	e.rejected(ctx, status.RejectedBy)
 }
 
 // alarms reports the faults that the nodes have detected and survived.
 func (e *examination) alarms(by map[string]uint64) {
 	for _, kind := range slices.Sorted(maps.Keys(by)) {
-		found := fmt.Sprintf("%d alarms since the nodes joined; see their logs", by[kind])
-		if kind == "secret_unreadable" { // a state, not a count of events
-			found = "a node lacks the key of a stored secret; its log names the secret and the key"
-		}
-		if by[kind] > 0 {
-			e.add(Failure, checkMembers, kind, found, "docs/operations.md#"+kind+" explains the cause and the remedy")
+		if by[kind] > 0 && kind != alarmSecret {
+			e.add(Failure, checkMembers, kind, fmt.Sprintf("%d alarms since the nodes joined; see their logs", by[kind]), "docs/operations.md#"+kind+" explains the cause and the remedy")
 		}
 	}
-}
-
-// nodeRecord holds the fields shared by the records of nodes and of partition owners.
-type nodeRecord struct {
-	ID         string `json:"id"`
-	Name       string `json:"name"`
-	Evaluation int    `json:"evaluation"` // only in a node's record
-}
-
-// records reads a bucket's current records.
-func (e *examination) records(ctx context.Context, bucket string) ([]nodeRecord, error) {
-	var all []nodeRecord
-	err := e.withTimeout(ctx, func(ctx context.Context) error {
-		stream, err := e.js.Stream(ctx, bucketStream(bucket))
-		if err != nil {
-			return err
-		}
-		info, err := stream.Info(ctx, jetstream.WithSubjectFilter(bucketSubject(bucket, ">")))
-		if err != nil {
-			return err
-		}
-		for subj := range info.State.Subjects {
-			m, err := stream.GetLastMsgForSubject(ctx, subj)
-			if errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && len(m.Data) == 0 {
-				continue // deleted, or a deletion marker
-			}
-			var r nodeRecord
-			if err == nil {
-				err = json.Unmarshal(m.Data, &r)
-			}
-			if err != nil {
-				return fmt.Errorf("record %s: %w", subj, err)
-			}
-			all = append(all, r)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("bucket %s: %w", bucket, err)
-	}
-	return all, nil
 }

@@ -81,7 +81,7 @@ const checkAuth = "auth"
 
 // authMode advises installations in legacy mode to switch.
 func (e *examination) authMode(ctx context.Context) {
-	if slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Severity == Failure && f.Check == checkPermissions }) {
+	if e.failed(checkPermissions) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, examineMax)

@@ -51,13 +51,12 @@ type serverStatistics struct {
 }
 
 // servers checks each server of the cluster or, without permission for that, only the connected one.
-func (e *examination) servers(ctx context.Context) {
+func (e *examination) servers() {
 	e.statistics = e.queryServers()
 	if len(e.statistics) == 0 {
 		e.version(e.nc.ConnectedServerName(), e.nc.ConnectedServerVersion())
-		e.add(Note, checkVersion, subject.Servers, "no server responds on this subject, so only the connected server is checked, without clocks and disks",
+		e.add(Note, checkVersion, subject.Servers, "no server responds on this subject, so only the connected server is checked, without clocks and storage limits",
 			"import it from the system account and allow it for operators, as in deploy/nats/users.conf")
-		e.clockOfStream(ctx)
 		return
 	}
 	versions := make(map[string]bool)
@@ -68,19 +67,19 @@ func (e *examination) servers(ctx context.Context) {
 		js := s.Statistics.JetStream
 		switch {
 		case js == nil:
-			e.add(Warning, checkJetStream, s.Server.Name, "JetStream is disabled on this server", "add `jetstream {}` to its configuration")
+			e.add(Warning, checkJetStream, s.Server.Name, "JetStream is disabled on this server", enableJetStream)
 		case js.Config.MaxStore > 0 && js.Config.MaxStore < rejectedBytesMax:
 			e.add(Failure, checkStorage, s.Server.Name, fmt.Sprintf("its storage limit is %s, but the stream %s alone reserves %s",
 				formatBytes(js.Config.MaxStore), subject.StreamRejected, formatBytes(int64(rejectedBytesMax))), "raise max_file_store")
 		default:
-			e.storageUsage(strings.TrimSpace(s.Server.Name+" "+js.Config.StoreDir), max(js.Stats.Store, js.Stats.Reserved), js.Config.MaxStore,
-				"raise max_file_store, add disk space or lower --retention: a full server refuses producers")
+			e.storageUsage(Note, strings.TrimSpace(s.Server.Name+" "+js.Config.StoreDir), max(js.Stats.Store, js.Stats.Reserved), js.Config.MaxStore,
+				"this is max_file_store, not the disk, whose free space NATS does not report: check that with df. "+
+					"Before either is full, add space or lower --retention (docs/operations.md#a-full-disk)")
 		}
 	}
 	if len(versions) > 1 {
 		e.add(Warning, checkVersion, "cluster", "the servers run different versions", "upgrade them to one version, one server at a time")
 	}
-	e.clocks()
 }
 
 // queryServers returns the statistics of every responding server, sorted by name.
@@ -145,7 +144,10 @@ func atLeast(version string, major, minor int) bool {
 }
 
 // clocks compares each server's clock with this machine's, and so with the other servers'.
-func (e *examination) clocks() {
+func (e *examination) clocks(ctx context.Context) {
+	if len(e.statistics) == 0 {
+		e.clockOfStream(ctx)
+	}
 	var least, most time.Duration
 	for i := range e.statistics {
 		s := &e.statistics[i]

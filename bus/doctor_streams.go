@@ -28,11 +28,13 @@ const (
 	idleConsumerAge = 7 * 24 * time.Hour
 )
 
-// streams compares every stream with its expected configuration.
-func (e *examination) streams(ctx context.Context) {
-	leaders := make(map[string]int)
-	good, perfect := 0, true
-	var infos []*jetstream.StreamInfo
+// streams compares every stream with its expected configuration, and returns those that respond.
+func (e *examination) streams(ctx context.Context) (found []jetstream.Stream) {
+	if e.nc.ConnectedClusterName() != "" && e.inst.Replicas == 1 {
+		e.add(Failure, checkReplicas, "installation", "data has only one replica in this cluster, and is unavailable while its server is down",
+			"start a node with --replicas 3 to update every stream")
+	}
+	before := len(e.findings)
 	for _, want := range streamConfigs(&e.inst) {
 		var stream jetstream.Stream
 		err := e.withTimeout(ctx, func(ctx context.Context) (err error) {
@@ -41,27 +43,37 @@ func (e *examination) streams(ctx context.Context) {
 		})
 		if err != nil {
 			e.noStream(want.Name, err)
-			perfect = false
 			continue
 		}
+		found = append(found, stream)
 		info := stream.CachedInfo()
-		infos = append(infos, info)
-		before := len(e.findings)
 		e.settings(&info.Config, &want)
 		e.replicas(info, want.Replicas)
 		if info.Config.MaxBytes > 0 && want.Discard == jetstream.DiscardNew {
 			e.fullStream(info)
 		}
-		e.consumers(ctx, stream)
+	}
+	if !slices.ContainsFunc(e.findings[before:], func(f Finding) bool { return f.Severity != Note }) {
+		e.add(Fine, checkStreams, "", fmt.Sprintf("%d of %[1]d streams are healthy, none is missing", len(found)), "")
+	}
+	return found
+}
+
+// balance checks the spread of leaders and shards. It gives no advice while a replica is missing, because a
+// move would then take a healthy one away.
+func (e *examination) balance(streams []jetstream.Stream) {
+	if e.failed(checkReplicas) {
+		e.add(Note, checkShards, "", "the balance of shards and leaders is not checked", "correct the replicas first")
+		return
+	}
+	leaders := make(map[string]int)
+	var infos []*jetstream.StreamInfo
+	for _, stream := range streams {
+		info := stream.CachedInfo()
+		infos = append(infos, info)
 		if info.Cluster != nil && info.Cluster.Leader != "" {
 			leaders[info.Cluster.Leader]++
 		}
-		if len(e.findings) == before {
-			good++
-		}
-	}
-	if perfect && good > 0 {
-		e.add(Fine, checkStreams, "", fmt.Sprintf("%d of %d streams are healthy, none is missing", good, len(streamConfigs(&e.inst))), "")
 	}
 	e.spread(leaders)
 	e.shards(infos)
@@ -121,16 +133,20 @@ func (e *examination) replicas(info *jetstream.StreamInfo, want int) {
 		e.add(Failure, checkReplicas, name, "the stream has no leader and cannot be read or written", "a majority of its servers must be up and connected to each other")
 		return
 	}
+	if held := len(info.Cluster.Replicas) + 1; held < info.Config.Replicas {
+		e.add(Failure, checkReplicas, name, fmt.Sprintf("only %d of its %d replicas have a server", held, info.Config.Replicas), "add a server (docs/operations.md#a-lost-server)")
+	}
 	for _, r := range info.Cluster.Replicas {
+		lost := "start " + r.Name + ", or check its routes and its disk; if it was replaced under a new name, remove it from the cluster " +
+			"(docs/operations.md#a-lost-server). One more failure may stop the stream"
 		answers := slices.ContainsFunc(e.statistics, func(s serverStatistics) bool { return s.Server.Name == r.Name })
 		switch {
 		case len(e.statistics) > 0 && !answers:
-			e.add(Failure, checkReplicas, name, "its replica on "+r.Name+" is on a server that does not respond", "start "+r.Name+", or check its routes; one more failure may stop the stream")
+			e.add(Failure, checkReplicas, name, "its replica on "+r.Name+" is on a server that does not respond", lost)
 		case r.Offline:
-			e.add(Failure, checkReplicas, name, "its replica on "+r.Name+" is offline", "start "+r.Name+"; one more failure may stop the stream")
+			e.add(Failure, checkReplicas, name, "its replica on "+r.Name+" is offline", lost)
 		case !r.Current && r.Active > silentMax:
-			e.add(Failure, checkReplicas, name, fmt.Sprintf("its replica on %s has been silent for %v", r.Name, r.Active.Round(time.Second)),
-				"does "+r.Name+" run, and are the servers connected to each other? One more failure may stop the stream")
+			e.add(Failure, checkReplicas, name, fmt.Sprintf("its replica on %s has been silent for %v", r.Name, r.Active.Round(time.Second)), lost)
 		case !r.Current && r.Lag > lagMax:
 			e.add(Warning, checkReplicas, name, fmt.Sprintf("its replica on %s is %d operations behind", r.Name, r.Lag), "is the disk of "+r.Name+" or its network slow? If it does not catch up, restart it")
 		case !r.Current:
@@ -145,18 +161,13 @@ func (e *examination) fullStream(info *jetstream.StreamInfo) {
 		remedy = "raise --max-storage or this stream's max_bytes, or for a log lower --retention: a full stream refuses writes"
 	}
 	if used := info.State.Bytes; used >= uint64(info.Config.MaxBytes)/100*fullPercent {
-		e.storageUsage(info.Config.Name, used, info.Config.MaxBytes, remedy)
+		e.storageUsage(Warning, info.Config.Name, used, info.Config.MaxBytes, remedy)
 	}
 }
 
-// spread reports unreplicated data in a cluster, and unevenly distributed stream leaders.
+// spread reports unevenly distributed stream leaders.
 func (e *examination) spread(leaders map[string]int) {
 	servers := max(len(e.statistics), len(leaders))
-	if e.nc.ConnectedClusterName() != "" && e.inst.Replicas == 1 {
-		e.add(Failure, checkReplicas, "installation", "data has only one replica in this cluster, and is unavailable while its server is down",
-			"start a node with --replicas 3 to update every stream")
-		return
-	}
 	total := 0
 	for _, n := range leaders {
 		total += n

@@ -42,6 +42,27 @@ func TestAlarmFindings(t *testing.T) {
 	}
 }
 
+func TestDiskIsAnErrorOnlyWithLittleSpaceLeft(t *testing.T) {
+	t.Parallel()
+	const mb = 1 << 20
+	for _, tt := range []struct {
+		used, free uint64
+		want       []Severity
+	}{
+		{0, 0, nil}, // unknown
+		{100, 900, []Severity{Fine}},
+		{980_000, 20_000, []Severity{Warning}},
+		{9800, 200, []Severity{Failure}},
+		{10_000, 0, []Severity{Failure}},
+	} {
+		e := &examination{}
+		e.disk("a", tt.used*mb, tt.free*mb)
+		if !slices.EqualFunc(e.findings, tt.want, func(f Finding, want Severity) bool { return f.Severity == want }) {
+			t.Errorf("%d MB used, %d MB free: got %+v, want %v", tt.used, tt.free, e.findings, tt.want)
+		}
+	}
+}
+
 func TestClockFindings(t *testing.T) {
 	t.Parallel()
 	sent := time.Unix(1000, 0)
@@ -62,7 +83,7 @@ func TestClockFindings(t *testing.T) {
 		e.statistics[i].sent, e.statistics[i].received = sent, heard
 		e.statistics[i].Server.Time = sent.Add(time.Duration(i)*180*time.Millisecond - 80*time.Millisecond)
 	}
-	e.clocks()
+	e.clocks(t.Context())
 	if last := e.findings[len(e.findings)-1]; len(e.findings) != 3 || last.Severity != Warning || last.About != "servers" {
 		t.Errorf("two clocks that are 180 ms apart: %+v", e.findings)
 	}

@@ -3117,6 +3117,14 @@ components:
       properties:
         answers:
           type: boolean
+        diskFreeBytes:
+          format: int64
+          minimum: 0
+          type: integer
+        diskUsedBytes:
+          format: int64
+          minimum: 0
+          type: integer
         evaluation:
           format: int64
           type: integer

@@ -53,6 +53,7 @@ func (n *Node) scrapeStatus() nodeStatus {
 		Status: n.Status(), partitions: n.installation.Partitions,
 		connected: nc.IsConnected(), reconnects: nc.Stats().Reconnects, ahead: n.conn.Ahead(), fences: n.rejoins.Load(),
 	}
+	s.Ready = n.Ready() == nil
 	m := n.term.Load()
 	if m == nil {
 		return s
@@ -133,7 +134,7 @@ func nodeMetrics() []metricOf[nodeStatus] {
 		return metricOf[nodeStatus]{describe(name, help), prometheus.CounterValue, value}
 	}
 	return []metricOf[nodeStatus]{
-		gauge("ready", "1 while every partition of the node is caught up with its log.", func(s s) float64 { return oneIf(s.Ready) }),
+		gauge("ready", "1 while the node has a valid lease and serves all of its partitions, as /readyz reports.", func(s s) float64 { return oneIf(s.Ready) }),
 		gauge("nats_connected", "1 while the node is connected to NATS.", func(s s) float64 { return oneIf(s.connected) }),
 		counter("nats_reconnects_total", "Reconnections to NATS.", func(s s) float64 { return float64(s.reconnects) }),
 		gauge("nats_clock_ahead_seconds", "Offset of the NATS servers' clock from this machine's; positive if NATS is ahead.", func(s s) float64 { return s.ahead.Seconds() }),

@@ -29,6 +29,13 @@ func labelsOf(t *testing.T, r *prometheus.Registry) map[string][]string {
 		t.Fatal(err)
 	}
 	known := map[string][]string{"up": {"job", "instance"}}
+	for name, label := range map[string]string{ // of other exporters, and of the process on Linux
+		"node_filesystem_avail_bytes": "mountpoint", "node_filesystem_size_bytes": "mountpoint",
+		"kubelet_volume_stats_available_bytes": "persistentvolumeclaim", "kubelet_volume_stats_capacity_bytes": "persistentvolumeclaim",
+		"process_start_time_seconds": "instance",
+	} {
+		known[name] = []string{label}
+	}
 	for _, f := range families {
 		labels := []string{"job", "instance"} // Prometheus adds them
 		for _, l := range f.GetMetric()[0].GetLabel() {

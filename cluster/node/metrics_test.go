@@ -18,6 +18,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/source/syncs"
@@ -273,6 +274,9 @@ func registryWithDestination() *prometheus.Registry {
 	}), newSyncCollector(func(context.Context) []syncs.Status {
 		return []syncs.Status{{Name: "crm", LastSuccess: time.Unix(1, 0), StaleAt: time.Unix(2, 0), LastRun: &syncs.Run{Code: syncs.CodeFailed}}}
 	}), batchedCounter(new(ingest.Receiver)))
+	health := newHealthCollector()
+	health.record([]bus.Finding{{Check: "streams", Severity: bus.Fine}})
+	r.MustRegister(health)
 	return r
 }
 

@@ -387,10 +387,13 @@ func (n *Node) Status() actors.Status {
 	return s
 }
 
-// Ready returns nil if all of the node's partitions are being served, and otherwise the reason.
+// Ready returns nil if the node has a valid lease and serves all of its partitions, and otherwise the reason.
 func (n *Node) Ready() error {
 	if err := n.caughtUp(); err != nil {
 		return err
+	}
+	if m := n.term.Load(); m == nil || !m.member.Leased() {
+		return errors.New("the lease has expired: NATS does not store this node's heartbeats")
 	}
 	for _, p := range n.Status().Partitions {
 		if p.Stalled {

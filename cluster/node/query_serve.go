@@ -85,6 +85,9 @@ func startServices(n *Node) (*services, error) {
 	// reconnection sends them.
 	_ = nc.FlushTimeout(queryTimeout)
 	s.running.Go(func() { n.conn.RejectStrays(s.ctx, n.installation.Partitions, func() { n.strays.Add(1) }) })
+	health := newHealthCollector()
+	n.metrics.MustRegister(health)
+	s.running.Go(func() { health.run(s.ctx, n.health) })
 	return s, nil
 }
 

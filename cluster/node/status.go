@@ -21,13 +21,15 @@ import (
 // nodeReport is one node's status, as it sends it to another node.
 type nodeReport struct {
 	Build
-	ID      string        `json:"id"`            // of the membership
-	Uptime  int64         `json:"uptimeSeconds"` // of the process
-	Leased  bool          `json:"leased"`
-	Rejoins uint64        `json:"rejoins"` // the number of lost memberships
-	Rates   Rates         `json:"rates"`
-	Waits   latencyReport `json:"waits"`
-	Late    latencyReport `json:"late"`
+	ID       string        `json:"id"`            // of the membership
+	Uptime   int64         `json:"uptimeSeconds"` // of the process
+	Leased   bool          `json:"leased"`
+	Rejoins  uint64        `json:"rejoins"` // the number of lost memberships
+	Rates    Rates         `json:"rates"`
+	Waits    latencyReport `json:"waits"`
+	Late     latencyReport `json:"late"`
+	DiskUsed uint64        `json:"diskUsedBytes,omitempty"`
+	DiskFree uint64        `json:"diskFreeBytes,omitempty"`
 	actors.Status
 }
 
@@ -67,6 +69,8 @@ type MemberStatus struct {
 	Sessions   int              `json:"sessions"`
 	Rates      Rates            `json:"rates"`
 	HandOver   *actors.HandOver `json:"lastHandOver,omitempty"`
+	DiskUsed   uint64           `json:"diskUsedBytes,omitempty"` // on the disk of its embedded server, if it has one
+	DiskFree   uint64           `json:"diskFreeBytes,omitempty"`
 }
 
 // State summarizes the node's status in a word or two.
@@ -154,6 +158,9 @@ func (s *services) ownReport() nodeReport {
 	}
 	if m := n.term.Load(); m != nil {
 		own.ID, own.Leased = m.member.ID(), m.member.Leased()
+	}
+	if n.server != nil {
+		own.DiskUsed, own.DiskFree = diskUsage(n.config.Server.Data)
 	}
 	return own
 }
@@ -280,6 +287,7 @@ func memberOf(p *cluster.Peer, report *nodeReport, records []cluster.Ownership) 
 	m.Answers, m.Ready, m.Leased, m.Rejoins = true, report.Ready, report.Leased, report.Rejoins
 	m.Version, m.Evaluation, m.Uptime = report.Version, report.Evaluation, report.Uptime
 	m.Partitions, m.Sessions, m.Rates, m.HandOver = len(report.Partitions), report.Total.Sessions, report.Rates, report.LastHandOver
+	m.DiskUsed, m.DiskFree = report.DiskUsed, report.DiskFree
 	return m
 }
 

@@ -24,7 +24,7 @@ The command is read-only.
   reachability   connection and credentials of every server in --nats
   version        supported and matching server versions
   jetstream      JetStream, its limits and max_payload
-  storage        free space of disks, the account and the logs
+  storage        limits of servers, account and logs; an embedded server's disk
   clock          clock skew between the servers and this machine
   permissions    publish and subscribe permissions, account isolation
   installation   settings fixed at installation

@@ -16,14 +16,14 @@ import (
 // broken ones.
 func TestDoctor(t *testing.T) {
 	t.Parallel()
-	i := serveForTest(t)
+	i := serveForTest(t, "--lease", "1m")
 	out, _ := mustRun(t, "doctor", "--nats", i.url)
 	for _, want := range []string{
 		`(?m)^ok +reachability +usher: nats://`,
 		`(?m)^ok +mapping +.*mapped to 2 partitions`,
 		`(?m)^ok +streams +15 of 15 streams`,
 		`(?m)^note +permissions +the server does not require authentication\n +-> configure accounts`,
-		`(?m)^0 errors, 0 warnings$`,
+		`(?ms)^0 errors, 0 warnings$|^warning +storage +\S+ its disk.*^0 errors, 1 warning$`, // this machine's may be nearly full
 	} {
 		if !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("no %s in:\n%s", want, out)

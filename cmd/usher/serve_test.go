@@ -144,7 +144,7 @@ func TestServeRefusesWrongDefinitions(t *testing.T) {
 // TestOperators requests the health checks and metrics.
 func TestOperators(t *testing.T) {
 	t.Parallel()
-	i := serveForTest(t)
+	i := serveForTest(t, "--lease", "1m") // readiness must outlast a busy machine
 	for path, want := range map[string]string{
 		"/healthz": "ok\n", "/readyz": "ok\n", "/metrics": "usher_ready 1\n",
 	} {

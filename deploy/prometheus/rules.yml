@@ -1,25 +1,88 @@
 # Alert rules. Each runbook_url explains the cause and the remedy. Test them with:
 #
 #   promtool test rules deploy/prometheus/rules_test.yml
+#
+# A job's name starts with "usher". That of separate gateways also ends with "-gateway".
 groups:
   - name: usher
     rules:
+      - alert: UsherDoctorError
+        expr: 'max by (job, check, name) (usher_doctor_findings{severity="error", check!="syncs"})'
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A health check finds an error'
+          description: 'Check {{ $labels.check }}{{ with $labels.name }}, {{ . }}{{ end }}: `usher doctor` gives the cause and the remedy.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorError'
+      # A failed sync is retried, and its traits keep their values meanwhile.
+      - alert: UsherDoctorWarning
+        expr: 'max by (job, check, name) (usher_doctor_findings{severity="warning"} or usher_doctor_findings{severity="error", check="syncs"})'
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A health check finds a problem'
+          description: 'Check {{ $labels.check }}{{ with $labels.name }}, {{ . }}{{ end }}: `usher doctor` gives the cause and the remedy.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorWarning'
+      - alert: UsherDoctorStale
+        expr: 'usher_doctor_age_seconds > 300 or (usher_ready unless usher_doctor_age_seconds)'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A node does not check its health'
+          description: '{{ $labels.instance }} has no recent result, so faults may go unnoticed.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorStale'
+      - alert: UsherLeaseExpired
+        expr: 'usher_lease_remaining_seconds == 0'
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A node cannot write to NATS'
+          description: '{{ $labels.instance }} has had no lease for a minute: NATS is unreachable, full or without a majority.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherLeaseExpired'
+      # NATS does not report free disk space. Adapt the selectors to the volumes of your servers.
+      - alert: UsherDiskFilling
+        expr: 'node_filesystem_avail_bytes{mountpoint=~".*nats.*"} / node_filesystem_size_bytes < 0.1
+          or kubelet_volume_stats_available_bytes{persistentvolumeclaim=~".*nats.*"} / kubelet_volume_stats_capacity_bytes < 0.1'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The disk of a NATS server is nearly full'
+          description: '{{ $labels.mountpoint }}{{ $labels.persistentvolumeclaim }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} free.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDiskFilling'
       - alert: UsherDown
-        expr: 'up{job=~"usher.*"} == 0'
+        expr: 'up{job=~"usher.*", job!~".*-gateway"} == 0'
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: 'A node is down'
           description: 'Node {{ $labels.instance }} has not responded to scrapes for a minute. Any other nodes have taken over its partitions.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDown'
+      # A target that has left service discovery has no series. After a day, the alert loses its job label.
       - alert: UsherAllDown
-        expr: 'sum by (job) (up{job=~"usher.*"}) == 0'
+        expr: '(group by (job) (up{job=~"usher.*", job!~".*-gateway"} == 0 or last_over_time(usher_ready[1d])) unless on (job) usher_ready)
+          or (absent_over_time(usher_ready[1d]) unless on () up{job=~"usher.*", job!~".*-gateway"} == 0)'
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: 'All nodes are down'
           description: 'Events are stored while NATS runs, but not evaluated. Partition alerts cannot fire.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllDown'
+      - alert: UsherGatewayDown
+        expr: 'up{job=~"usher.*-gateway"} == 0'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A gateway is down'
+          description: 'Gateway {{ $labels.instance }} has not responded to scrapes for a minute.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherGatewayDown'
+      - alert: UsherAllGatewaysDown
+        expr: 'group by (job) (last_over_time(up{job=~"usher.*-gateway"}[1d])) unless on (job) up == 1'
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: 'All gateways are down'
+          description: 'Events over HTTP are not accepted.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllGatewaysDown'
       - alert: UsherPartitionWithoutOwner
         expr: 'sum by (job, partition) (usher_partition_owned) == 0'
         for: 30s
@@ -84,8 +147,11 @@ groups:
           summary: 'A partition has a stale checkpoint'
           description: 'Partition {{ $labels.partition }} on {{ $labels.instance }} was saved {{ $value | humanizeDuration }} ago and has unsaved changes: a failover would be slow.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherCheckpointOld'
+      # increase() misses an alarm that precedes the first scrape of a new series or a restarted process.
       - alert: UsherAlarm
-        expr: 'increase(usher_alarms_total{kind!="apply_blocked"}[15m]) > 0'
+        expr: 'increase(usher_alarms_total{kind!~"apply_blocked|secret_unreadable"}[15m]) > 0
+          or (usher_alarms_total{kind!~"apply_blocked|secret_unreadable"} > 0 unless
+          (last_over_time(usher_alarms_total[1h] offset 15m) unless on (job, instance) time() - process_start_time_seconds < 900))'
         labels: {severity: critical}
         annotations:
           summary: 'A partition raised an alarm'
@@ -135,16 +201,9 @@ groups:
           summary: 'Nodes disagree about cluster membership'
           description: 'A node cannot read the node records, or has joined another installation.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherMembersDisagree'
-      - alert: UsherNATSDisconnected
-        expr: 'usher_nats_connected == 0'
-        for: 30s
-        labels: {severity: critical}
-        annotations:
-          summary: 'A node has no connection to NATS'
-          description: 'Node {{ $labels.instance }} can neither read nor publish.'
-          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherNATSDisconnected'
+      # A rolling restart of five servers can reconnect a node five times.
       - alert: UsherNATSFlapping
-        expr: 'increase(usher_nats_reconnects_total[15m]) > 3'
+        expr: 'increase(usher_nats_reconnects_total[15m]) > 6'
         labels: {severity: warning}
         annotations:
           summary: 'A NATS connection is flapping'
@@ -166,44 +225,3 @@ groups:
           summary: 'Nodes run different builds'
           description: 'Nodes of {{ $value }} builds have run side by side for an hour: an upgrade was not finished.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherBuildsDisagree'
-      - alert: UsherDestinationFailing
-        expr: 'max by (job, destination, kind, audience, state) (usher_destination_state{state=~"blocked|disabled|stopped"}) == 1'
-        for: 5m
-        labels: {severity: critical}
-        annotations:
-          summary: 'A destination has stopped sending'
-          description: 'Destination {{ $labels.destination }} is {{ $labels.state }}. Its transitions are kept.'
-          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDestinationFailing'
-      - alert: UsherDestinationLagging
-        expr: 'max by (job, destination, kind, audience) (usher_destination_lag_seconds) > 1800
-          unless max by (job, destination, kind, audience) (usher_destination_state{state="paused"}) == 1'
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: 'A destination is behind'
-          description: 'A transition has waited over 30 minutes for {{ $labels.destination }}.'
-          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDestinationLagging'
-      - alert: UsherDeadLetters
-        expr: 'max by (job, destination, kind, audience) (usher_destination_dead_letters) > 0'
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: 'A destination has dead letters'
-          description: 'Destination {{ $labels.destination }} has {{ $value }} dead letters.'
-          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDeadLetters'
-      - alert: UsherSyncFailing
-        expr: 'max by (job, sync) (usher_sync_consecutive_failures) > 0'
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: 'A stored sync is failing'
-          description: 'Failed runs of sync {{ $labels.sync }} in a row: {{ $value }}. Its traits are going stale.'
-          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncFailing'
-      - alert: UsherSyncStale
-        expr: 'time() - max by (job, sync) (usher_sync_stale_timestamp_seconds) > 0'
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: 'A stored sync is stale'
-          description: 'The last success of sync {{ $labels.sync }} is {{ $value | humanizeDuration }} older than its schedule allows.'
-          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncStale'

@@ -9,6 +9,7 @@ tests:
     input_series:
       - {series: 'up{job="usher", instance="a"}', values: '1 1 1 0x20'}
       - {series: 'up{job="usher", instance="b"}', values: '1x11 0x12'}
+      - {series: 'usher_ready{job="usher", instance="b"}', values: '1x11 stale'}
     alert_rule_test:
       - {alertname: UsherAllDown, eval_time: 110s, exp_alerts: []}
       - alertname: UsherAllDown
@@ -134,75 +135,155 @@ tests:
               description: A node cannot read the node records, or has joined another installation.
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherMembersDisagree
 
-  - name: destinations alert once for all nodes, and a paused one does not lag
+  - name: a finding alerts once for all nodes, a brief one does not, and a sync is never critical
     interval: 1m
     input_series:
-      - {series: 'usher_destination_state{job="usher", instance="a", destination="crm", kind="stored", audience="cart", state="blocked"}', values: '1x10'}
-      - {series: 'usher_destination_state{job="usher", instance="b", destination="crm", kind="stored", audience="cart", state="blocked"}', values: '1x10'}
-      - {series: 'usher_destination_state{job="usher", instance="a", destination="crm", kind="stored", audience="cart", state="paused"}', values: '0x10'}
-      - {series: 'usher_destination_state{job="usher", instance="a", destination="mail", kind="stored", audience="cart", state="blocked"}', values: '0x10'}
-      - {series: 'usher_destination_state{job="usher", instance="a", destination="mail", kind="stored", audience="cart", state="paused"}', values: '1x10'}
-      - {series: 'usher_destination_lag_seconds{job="usher", instance="a", destination="crm", kind="stored", audience="cart"}', values: '2000x10'}
-      - {series: 'usher_destination_lag_seconds{job="usher", instance="a", destination="mail", kind="stored", audience="cart"}', values: '2000x10'}
-      - {series: 'usher_destination_dead_letters{job="usher", instance="a", destination="crm", kind="stored", audience="cart"}', values: '3000x10'}
-      - {series: 'usher_destination_dead_letters{job="usher", instance="b", destination="crm", kind="stored", audience="cart"}', values: '3000x10'}
-      - {series: 'usher_destination_dead_letters{job="usher", instance="a", destination="mail", kind="stored", audience="cart"}', values: '0x10'}
+      - {series: 'usher_doctor_findings{job="usher", instance="a", check="destinations", name="crm", severity="error"}', values: '1x20'}
+      - {series: 'usher_doctor_findings{job="usher", instance="b", check="destinations", name="crm", severity="error"}', values: '1x20'}
+      - {series: 'usher_doctor_findings{job="usher", instance="a", check="replicas", severity="error"}', values: '_x2 83x3 stale'}
+      - {series: 'usher_doctor_findings{job="usher", instance="a", check="syncs", name="plans", severity="error"}', values: '1x20'}
+      - {series: 'usher_doctor_findings{job="usher", instance="a", check="storage", severity="warning"}', values: '2x20'}
+      - {series: 'usher_doctor_findings{job="usher", instance="a", check="version", severity="note"}', values: '1x20'}
     alert_rule_test:
-      - alertname: UsherDestinationFailing
-        eval_time: 6m
+      - alertname: UsherDoctorError
+        eval_time: 5m30s
         exp_alerts:
-          - exp_labels: {severity: critical, job: usher, destination: crm, kind: stored, audience: cart, state: blocked}
+          - exp_labels: {severity: critical, job: usher, check: destinations, name: crm}
             exp_annotations:
-              summary: A destination has stopped sending
-              description: Destination crm is blocked. Its transitions are kept.
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDestinationFailing
-      - alertname: UsherDestinationLagging
-        eval_time: 6m
-        exp_alerts:
-          - exp_labels: {severity: warning, job: usher, destination: crm, kind: stored, audience: cart}
-            exp_annotations:
-              summary: A destination is behind
-              description: A transition has waited over 30 minutes for crm.
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDestinationLagging
-      - alertname: UsherDeadLetters
-        eval_time: 6m
-        exp_alerts:
-          - exp_labels: {severity: warning, job: usher, destination: crm, kind: stored, audience: cart}
-            exp_annotations:
-              summary: A destination has dead letters
-              description: Destination crm has 3000 dead letters.
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDeadLetters
-
-  - name: a sync alerts once for all nodes, and not if it recovers
-    interval: 1m
-    input_series:
-      - {series: 'usher_sync_consecutive_failures{job="usher", instance="a", sync="crm", code="failed"}', values: '2x20'}
-      - {series: 'usher_sync_consecutive_failures{job="usher", instance="b", sync="crm", code="failed"}', values: '2x20'}
-      - {series: 'usher_sync_consecutive_failures{job="usher", instance="a", sync="plans", code="failed"}', values: '1x5 stale'}
-      - {series: 'usher_sync_consecutive_failures{job="usher", instance="a", sync="plans"}', values: '_x6 0x14'}
-    alert_rule_test:
-      - alertname: UsherSyncFailing
+              summary: A health check finds an error
+              description: 'Check destinations, crm: `usher doctor` gives the cause and the remedy.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorError
+      - {alertname: UsherDoctorWarning, eval_time: 14m, exp_alerts: []}
+      - alertname: UsherDoctorWarning
         eval_time: 16m
         exp_alerts:
-          - exp_labels: {severity: warning, job: usher, sync: crm}
+          - exp_labels: {severity: warning, job: usher, check: syncs, name: plans}
             exp_annotations:
-              summary: A stored sync is failing
-              description: 'Failed runs of sync crm in a row: 2. Its traits are going stale.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncFailing
+              summary: A health check finds a problem
+              description: 'Check syncs, plans: `usher doctor` gives the cause and the remedy.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorWarning
+          - exp_labels: {severity: warning, job: usher, check: storage}
+            exp_annotations:
+              summary: A health check finds a problem
+              description: 'Check storage: `usher doctor` gives the cause and the remedy.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorWarning
 
-  - name: a sync without a recent success alerts, although no run has failed
+  - name: a check that hangs, or that a build lacks, is stale
     interval: 1m
     input_series:
-      - {series: 'usher_sync_stale_timestamp_seconds{job="usher", instance="a", sync="crm"}', values: '1800x40'}
-      - {series: 'usher_sync_stale_timestamp_seconds{job="usher", instance="b", sync="crm"}', values: '1800x40'}
-      - {series: 'usher_sync_stale_timestamp_seconds{job="usher", instance="a", sync="plans"}', values: '1800+60x40'}
+      - {series: 'usher_doctor_age_seconds{job="usher", instance="a"}', values: '0+60x20'}
+      - {series: 'usher_ready{job="usher", instance="b"}', values: '1x20'}
+      - {series: 'usher_ready{job="usher", instance="c"}', values: '1x20'}
+      - {series: 'usher_doctor_age_seconds{job="usher", instance="c"}', values: '60x20'}
     alert_rule_test:
-      - {alertname: UsherSyncStale, eval_time: 30m, exp_alerts: []}
-      - alertname: UsherSyncStale
-        eval_time: 40m
+      - alertname: UsherDoctorStale
+        eval_time: 12m
         exp_alerts:
-          - exp_labels: {severity: warning, job: usher, sync: crm}
+          - exp_labels: {severity: warning, job: usher, instance: a}
             exp_annotations:
-              summary: A stored sync is stale
-              description: The last success of sync crm is 10m 0s older than its schedule allows.
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncStale
+              summary: A node does not check its health
+              description: 'a has no recent result, so faults may go unnoticed.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorStale
+          - exp_labels: {severity: warning, job: usher, instance: b}
+            exp_annotations:
+              summary: A node does not check its health
+              description: 'b has no recent result, so faults may go unnoticed.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorStale
+
+  - name: nodes that leave service discovery are down, beside gateways and another installation
+    interval: 1m
+    input_series:
+      - {series: 'up{job="usher", instance="a"}', values: '1x5 stale'}
+      - {series: 'usher_ready{job="usher", instance="a"}', values: '1x5 stale'}
+      - {series: 'up{job="usher-gateway", instance="g"}', values: '1x20'}
+      - {series: 'usher_ready{job="usher-staging", instance="s"}', values: '1x20'}
+    alert_rule_test:
+      - {alertname: UsherAllDown, eval_time: 5m, exp_alerts: []}
+      - alertname: UsherAllDown
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: usher}
+            exp_annotations:
+              summary: All nodes are down
+              description: 'Events are stored while NATS runs, but not evaluated. Partition alerts cannot fire.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllDown
+
+  - name: nodes that were never discovered are down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="usher-gateway", instance="g"}', values: '1x5'}
+    alert_rule_test:
+      - alertname: UsherAllDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: All nodes are down
+              description: 'Events are stored while NATS runs, but not evaluated. Partition alerts cannot fire.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllDown
+
+  - name: gateways are not nodes
+    interval: 1m
+    input_series:
+      - {series: 'usher_ready{job="usher", instance="a"}', values: '1x5'}
+      - {series: 'up{job="usher-gateway", instance="g"}', values: '0x5'}
+    alert_rule_test:
+      - {alertname: UsherAllDown, eval_time: 3m, exp_alerts: []}
+      - {alertname: UsherDown, eval_time: 3m, exp_alerts: []}
+      - alertname: UsherAllGatewaysDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: usher-gateway}
+            exp_annotations:
+              summary: All gateways are down
+              description: 'Events over HTTP are not accepted.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllGatewaysDown
+
+  - name: the alarm of a new series fires for 15 minutes
+    interval: 1m
+    input_series:
+      - {series: 'usher_alarms_total{job="usher", instance="a", kind="log_tail_lost"}', values: '_x5 1x30'}
+    alert_rule_test:
+      - alertname: UsherAlarm
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: usher, instance: a, kind: log_tail_lost}
+            exp_annotations:
+              summary: A partition raised an alarm
+              description: 'Alarm log_tail_lost on a. The node log names the partition and the user.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#log_tail_lost
+      - {alertname: UsherAlarm, eval_time: 22m, exp_alerts: []}
+
+  - name: an alarm that a restarted node repeats fires again
+    interval: 1m
+    input_series:
+      - {series: 'usher_alarms_total{job="usher", instance="a", kind="log_tail_lost"}', values: '1x60'}
+      - {series: 'process_start_time_seconds{job="usher", instance="a"}', values: '0x29 1800x30'}
+    alert_rule_test:
+      - {alertname: UsherAlarm, eval_time: 29m, exp_alerts: []}
+      - alertname: UsherAlarm
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: usher, instance: a, kind: log_tail_lost}
+            exp_annotations:
+              summary: A partition raised an alarm
+              description: 'Alarm log_tail_lost on a. The node log names the partition and the user.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#log_tail_lost
+      - {alertname: UsherAlarm, eval_time: 46m, exp_alerts: []}
+
+  - name: only the volumes of NATS are watched
+    interval: 1m
+    input_series:
+      - {series: 'kubelet_volume_stats_available_bytes{instance="k", persistentvolumeclaim="nats-js-nats-0"}', values: '2x9'}
+      - {series: 'kubelet_volume_stats_capacity_bytes{instance="k", persistentvolumeclaim="nats-js-nats-0"}', values: '100x9'}
+      - {series: 'kubelet_volume_stats_available_bytes{instance="k", persistentvolumeclaim="other"}', values: '2x9'}
+      - {series: 'kubelet_volume_stats_capacity_bytes{instance="k", persistentvolumeclaim="other"}', values: '100x9'}
+    alert_rule_test:
+      - alertname: UsherDiskFilling
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: k, persistentvolumeclaim: nats-js-nats-0}
+            exp_annotations:
+              summary: The disk of a NATS server is nearly full
+              description: 'nats-js-nats-0 on k has 2% free.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDiskFilling

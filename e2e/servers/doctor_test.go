@@ -47,11 +47,14 @@ func (e examination) has(severity bus.Severity, check, about, words string) bool
 	})
 }
 
-// free checks that no finding is a failure.
+// isFault reports whether a finding is a failure of the servers. These tests run no node.
+func isFault(f bus.Finding) bool { return f.Severity == bus.Failure && f.Check != "members" }
+
+// free checks that no finding is a fault.
 func (e examination) free(t *testing.T) {
 	t.Helper()
 	for _, f := range e {
-		if f.Severity == bus.Failure {
+		if isFault(f) {
 			t.Errorf("found %+v", f)
 		}
 	}
@@ -107,7 +110,7 @@ func TestDoctorOnCluster(t *testing.T) {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		well.expect(t, bus.Fine, "reachability", name, "with TLS")
 		well.expect(t, bus.Fine, "version", name, "2.15")
-		well.expect(t, bus.Fine, "storage", name, "used")
+		well.expect(t, bus.Note, "storage", name, "used")
 		well.expect(t, bus.Fine, "clock", name, "this machine's")
 	}
 	well.expect(t, bus.Fine, "installation", "", "2 partitions, 3 replicas")
@@ -116,7 +119,7 @@ func TestDoctorOnCluster(t *testing.T) {
 	well.expect(t, bus.Fine, "permissions", "accounts", "isolated")
 	well.expect(t, bus.Fine, "streams", "", "15 of 15 streams")
 	well.expect(t, bus.Fine, "replicas", "leaders", "stream leaders")
-	well.expect(t, bus.Warning, "members", "", "no node is running")
+	well.expect(t, bus.Failure, "members", "", "no node is running")
 
 	mustPersist(t, "spoil the transitions' stream", func(ctx context.Context) error {
 		stream, err := js.Stream(ctx, subject.StreamTransitions)
@@ -153,14 +156,14 @@ func TestDoctorOnCluster(t *testing.T) {
 	killed.expect(t, bus.Failure, "replicas", "", "its replica on n2 is on a server that does not respond")
 }
 
-// awaitWell waits until doctor finds no failure and every replica has caught up.
+// awaitWell waits until doctor finds no fault and every replica has caught up.
 func awaitWell(t *testing.T, c *servers.Cluster) {
 	t.Helper()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(waitMax); ; <-tick.C {
 		e := examine(t, c, "operator")
-		if !e.has(bus.Note, "replicas", "", "") && !slices.ContainsFunc(e, func(f bus.Finding) bool { return f.Severity == bus.Failure }) {
+		if !e.has(bus.Note, "replicas", "", "") && !slices.ContainsFunc(e, isFault) {
 			return
 		}
 		if time.Now().After(end) {
@@ -230,7 +233,7 @@ func TestDoctorOnConfiguration(t *testing.T) {
 			"may not look at streams", servers.Config{Edit: permit(`"$JS.API.STREAM.INFO.*"`, `"$JS.API.STREAM.INFO.KV_usher_installation"`)},
 			"operator", bus.Failure, "streams", "LOG_0", "ermissions", "users.conf",
 		},
-		{"may not read members", servers.Config{Edit: permit(`"$JS.API.STREAM.INFO.*"`, `"$JS.API.STREAM.INFO.KV_usher_installation"`)}, "operator", bus.Note, "members", "", "ermissions", "STREAM.INFO"},
+		{"may not query the nodes", servers.Config{Edit: permit(`"usher.status"`, ``)}, "operator", bus.Warning, "members", "usher.status", "cannot query", "users.conf"},
 		{"not an operator", servers.Config{}, "producer", bus.Failure, "permissions", "", "cannot use JetStream", "operator"},
 		{"nobody", servers.Config{}, "stranger", bus.Failure, "reachability", "", "Authorization", "users.conf"},
 		{
@@ -301,23 +304,21 @@ func TestDoctorOnNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	member := func(name string, evaluation int) {
-		t.Helper()
-		put(subject.BucketMembers, name, fmt.Sprintf(`{"id": %q, "name": %q, "evaluation": %d}`, "id-"+name, name, evaluation))
-	}
-	member("a", rules.EvaluationVersion+1)
+	put(subject.BucketMembers, "a", `{"id": "id-a", "name": "a"}`)
 	for p := range 16 {
 		put(subject.BucketPartitions, strconv.Itoa(p), `{"id": "id-a", "owner": "a"}`)
 	}
-	alone := examine(t, c, "operator")
-	alone.expect(t, bus.Fine, "members", "", "all 16 partitions are owned, by a")
-	alone.expect(t, bus.Warning, "members", "evaluation", "the nodes have evaluation")
-	alone.expect(t, bus.Warning, "members", "", "the nodes do not respond")
+	dead := examine(t, c, "operator")
+	dead.expect(t, bus.Failure, "members", "", "no node is running")
+	if dead.has(bus.Fine, "members", "", "") {
+		t.Errorf("a dead node: got an ok of the members, want none:\n%s", dead)
+	}
 
-	member("b", rules.EvaluationVersion)
 	nc := c.Connect(t, "usher")
 	if _, err := nc.Subscribe(subject.RequestStatus, func(m *nats.Msg) {
-		if err := m.Respond([]byte(`{"members": [{"name": "a", "answers": true}, {"name": "b"}], "partitions": [{"owner": "a", "state": "serving"}, {"state": "unowned"}, {"owner": "b", "state": "silent"}, {"owner": "b", "state": "silent"}]}`)); err != nil {
+		if err := m.Respond(fmt.Appendf(nil, `{"members": [{"name": "a", "answers": true, "leased": true, "evaluation": %d}, {"name": "b", "evaluation": %d}],
+			"partitions": [{"owner": "a", "state": "serving"}, {"state": "unowned"}, {"owner": "b", "state": "silent"}, {"owner": "b", "state": "silent"}]}`,
+			rules.EvaluationVersion+1, rules.EvaluationVersion)); err != nil {
 			t.Error(err)
 		}
 	}); err != nil {

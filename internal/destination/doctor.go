@@ -13,6 +13,10 @@ const (
 	checkName = "destinations"
 	// lagWarning is the lag from which doctor warns.
 	lagWarning = 5 * time.Minute
+	// stoppedLagMax is the lag from which a stopped destination is an error. A restart takes less.
+	stoppedLagMax = time.Minute
+
+	consumerAdvice = "start a node if none is running; otherwise NATS refuses the consumer, as the nodes' logs show: raise max_consumers, or delete unused consumers"
 )
 
 // Examine returns doctor's findings about the stored destinations and webhooks.
@@ -21,7 +25,7 @@ func (s *Service) Examine(ctx context.Context) []bus.Finding {
 	defer cancel()
 	all, err := s.Statuses(ctx)
 	if err != nil {
-		return []bus.Finding{{Severity: bus.Note, Check: checkName, Found: "not checked: " + err.Error(), Remedy: "use an operator's credentials"}}
+		return []bus.Finding{{Severity: bus.Warning, Check: checkName, Found: "not checked: " + err.Error(), Remedy: "see the other checks, and use an operator's credentials"}}
 	}
 	var findings []bus.Finding
 	for i := range all {
@@ -50,6 +54,9 @@ func (s *Status) findings() []bus.Finding {
 	}
 	found := fmt.Sprintf("%s: %d pending, lag %v; %d delivered, %d skipped, %d failed requests",
 		s.State, s.Pending, s.Lag(), s.Delivered, s.SkippedTotal(), s.Failures)
+	if s.noConsumer {
+		found, start = string(s.State)+": it has no consumer, so its pending transitions are not counted", consumerAdvice
+	}
 	if s.LastError != "" {
 		found += fmt.Sprintf("; last failure at %s: %s", s.LastErrorAt.Format(time.RFC3339), s.LastError)
 	}
@@ -58,8 +65,8 @@ func (s *Status) findings() []bus.Finding {
 		findings = append(findings, bus.Finding{Severity: severity, Check: checkName, About: s.Name, Found: found, Remedy: remedy})
 	}
 	switch {
-	case s.State == StateStopped && s.Problem != "":
-		add(bus.Failure, found, s.Problem)
+	case s.State == StateStopped && (s.Problem != "" || s.Lag() >= stoppedLagMax):
+		add(bus.Failure, found, cmp.Or(s.Problem, start))
 	case s.State == StateStopped:
 		add(bus.Warning, found, start)
 	case s.State == StateBlocked:

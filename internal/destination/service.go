@@ -179,7 +179,9 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 		s.Problem = d.invalid.Error()
 		return s, nil //nolint:nilerr // the status reports it
 	}
-	if info := in.consumers[d.durable()]; info != nil {
+	info := in.consumers[d.durable()]
+	s.noConsumer = info == nil
+	if info != nil {
 		if err := in.fill(ctx, &s, info); err != nil {
 			return s, err
 		}
@@ -194,8 +196,7 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 			s.State = StateRunning
 		}
 	} else if in.now.Sub(d.updated) > 2*restartWaitMax {
-		s.Problem = fmt.Sprintf("no node has created its consumer: none is running, or %s, which has %d consumers, is at a limit of NATS; see the nodes' logs",
-			subject.StreamTransitions, in.count)
+		s.Problem = fmt.Sprintf("%s has %d consumers, but none for this destination: %s", subject.StreamTransitions, in.count, consumerAdvice)
 	}
 	if d.paused {
 		s.State = StatePaused

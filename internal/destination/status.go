@@ -40,6 +40,8 @@ type Status struct {
 	LagSeconds  float64 `json:"lagSeconds" doc:"The age of the oldest pending transition."`
 	DeadLetters uint64  `json:"deadLetters" doc:"Dead letters that wait for a redrive."`
 	Counts
+
+	noConsumer bool // so the figures are unknown
 }
 
 // States returns every state.

@@ -22,14 +22,14 @@ func Examine(ctx context.Context, cfg bus.Config) []bus.Finding {
 	}
 	conn, err := bus.Connect(ctx, cfg)
 	if err != nil {
-		return append(findings, bus.Finding{Severity: bus.Note, Check: "destinations", Found: "not checked: " + err.Error()})
+		return append(findings, bus.Finding{Severity: bus.Warning, Check: "destinations", Found: "not checked: " + err.Error()})
 	}
 	defer conn.Close()
 	return append(findings, ExamineProduct(ctx, conn, destination.NewService(conn, destination.ServiceConfig{}))...)
 }
 
 // ExamineProduct runs the checks that follow [bus.Examine], for the command and for a node.
-// Add a new check here.
+// Add a new check here, and to the node's health check if it should alert.
 func ExamineProduct(ctx context.Context, conn *bus.Conn, destinations *destination.Service) []bus.Finding {
 	return slices.Concat(destinations.Examine(ctx), syncs.NewService(conn, syncs.Config{}).Examine(ctx), history.Examine(ctx, conn))
 }

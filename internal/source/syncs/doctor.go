@@ -19,7 +19,7 @@ func (s *Service) Examine(ctx context.Context) []bus.Finding {
 	defer cancel()
 	all, err := s.Statuses(ctx)
 	if err != nil {
-		return []bus.Finding{{Severity: bus.Note, Check: checkName, Found: "not checked: " + err.Error(), Remedy: "use an operator's credentials"}}
+		return []bus.Finding{{Severity: bus.Warning, Check: checkName, Found: "not checked: " + err.Error(), Remedy: "see the other checks, and use an operator's credentials"}}
 	}
 	findings := make([]bus.Finding, len(all))
 	for i := range all {

@@ -3112,6 +3112,10 @@ export interface components {
         MemberStatus: {
             answers: boolean;
             /** Format: int64 */
+            diskFreeBytes?: number;
+            /** Format: int64 */
+            diskUsedBytes?: number;
+            /** Format: int64 */
             evaluation: number;
             id: string;
             lastHandOver?: components["schemas"]["ActorsHandOver"];

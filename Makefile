@@ -94,8 +94,12 @@ test-rest: ## linter, race detector, chaos, browsers, SDKs, databases; installs 
 	@$(LANES) 'stage-e2e stage-static stage-clients stage-race'
 
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds
-	@RELEASES=all SEEDS=1000 $(LANES) build 'compat | idle: sim' race-all
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds, live alerts
+	@RELEASES=all SEEDS=1000 $(LANES) build 'compat | idle: sim' race-all alerts-live
+
+.PHONY: alerts-live
+alerts-live: bin/prometheus bin/prometheus-node-exporter ## real faults under a real Prometheus; needs root for a tmpfs; SPEEDUP=1 keeps the rules' delays
+	$(TEST) ./e2e/alerts -- -tags alerts -parallel 6 -timeout 1h $(if $(SPEEDUP),-speedup=$(SPEEDUP))
 
 # The stages of test-rest. Each is also a job of .github/workflows/ci.yml, so it must work on a new clone.
 # A stage pairs suites that mostly wait with work that needs CPU.

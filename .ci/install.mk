@@ -90,12 +90,12 @@ bin/installed/sdk: sdk/js/package-lock.json
 bin/events/segment-go: $(wildcard e2e/sdks/testdata/segment-go/*)
 	$(GO) build -C e2e/sdks/testdata/segment-go -o $(CURDIR)/$@ .
 
-# Debian ships promtool in the package of the Prometheus server, so the one file is unpacked.
-bin/promtool:
-	@if command -v promtool >/dev/null; then ln -sf "$$(command -v promtool)" $@; exit; fi; \
-	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; chmod 777 "$$dir"; \
-	(cd "$$dir"; apt-get download -qq prometheus 2>/dev/null || { apt-get update -qq; apt-get download -qq prometheus; }); \
-	dpkg-deb -x "$$dir"/prometheus_*.deb "$$dir"/files; mv "$$dir"/files/usr/bin/promtool $@
+# One file of each Debian package is unpacked, because installing it would add a service.
+bin/promtool bin/prometheus bin/prometheus-node-exporter: | bin/installed
+	@if command -v $(@F) >/dev/null; then ln -sf "$$(command -v $(@F))" $@; exit; fi; \
+	package=$(subst promtool,prometheus,$(@F)); dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; chmod 777 "$$dir"; \
+	(cd "$$dir"; apt-get download -qq $$package 2>/dev/null || { apt-get update -qq; apt-get download -qq $$package; }); \
+	dpkg-deb -x "$$dir"/*.deb "$$dir"/files; mv "$$dir"/files/usr/bin/$(@F) $@
 
 # SeaweedFS is the S3 server of the source tests.
 bin/weed:

@@ -70,6 +70,18 @@ func (s *Server) Start() {
 	}
 }
 
+// Replace kills the server, deletes its data and starts it under a name, which may be its old one.
+func (s *Server) Replace(name string) {
+	s.t.Helper()
+	s.Kill()
+	if err := os.RemoveAll(s.Store); err != nil {
+		s.t.Fatal(err)
+	}
+	s.Name = name
+	s.env = append(s.env, "USHER_NATS_NAME="+name) // the last value counts
+	s.Start()
+}
+
 // Stop shuts the server down gracefully (SIGTERM) and waits.
 func (s *Server) Stop() { s.end(syscall.SIGTERM) }
 

@@ -262,16 +262,18 @@ properties: ## property tests of the evaluator, and that the simulation detects 
 race-all: ## the race detector on every test outside e2e and the pure packages
 	@$(TEST) $(IMPURE) -- -race -p 2 -parallel 4 -timeout 30m
 
-.PHONY: twin
-twin: ## differential test against the auditor, on random audiences and logs: CASES=100000
+.PHONY: differential twin
+twin: differential
+differential: ## differential test against the auditor, on random audiences and logs: CASES=100000
 	GOGC=1000 $(GO) test -count=1 -v -timeout 4h ./e2e/sim -run '^TestTwin' -cases=$(CASES) -lives=$(CASES)
 
 .PHONY: entities
 entities: ## entities in the simulation, against the auditor, and against re-keyed events: SEEDS=5000 CASES=100000
 	GOGC=400 $(GO) test -count=1 -v -timeout 8h ./e2e/sim -run '^Test(Entities|TwinEntities|TwinRekeyed)$$' -entities=$(SEEDS) -cases=$(CASES)
 
-.PHONY: laws
-laws: ## property tests of the evaluator and the auditor: CASES=100000
+.PHONY: properties-long laws
+laws: properties-long
+properties-long: ## property tests of the evaluator and the auditor: CASES=100000
 	GOGC=1000 $(GO) test -count=1 -v -timeout 12h ./e2e/sim -run '^TestLaw' -laws=$(CASES)
 
 .PHONY: campaigns

@@ -71,6 +71,7 @@ nav:
       - deploy/README.md
       - docs/operations.md
       - docs/backup.md
+      - docs/move.md
       - docs/upgrade.md
       - docs/upgrade-older.md
       - docs/security.md

@@ -53,6 +53,9 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 		if (head.revision > 0 || head.evaluation > 0) && head.evaluation < rules.EvaluationOldest {
 			return 0, errTooOld()
 		}
+		if err := d.conn.Restoration().convertPauses(ctx, head.evaluation); err != nil {
+			return 0, fmt.Errorf("keep the restored triggers paused: %w", err)
+		}
 		m, err := d.manifest(ctx, head.revision)
 		if err != nil {
 			return 0, err

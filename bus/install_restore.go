@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/pause"
 )
 
 var (
@@ -195,6 +196,8 @@ const (
 const (
 	restoreRecords, lastRestoreKey = "restore", "last"
 	destinationRecords             = "resource-destination"
+	// recordPausesEvaluation is the only evaluation version in which the record of a restore pauses triggers.
+	recordPausesEvaluation = 17
 )
 
 // LastRestore is the latest restore of an installation. The zero value means none.
@@ -204,16 +207,16 @@ type LastRestore struct {
 	Revision uint64 `json:"-"`
 }
 
-// PauseTriggers records a restore, which pauses the destinations in trigger mode: a backup does not know
-// which users have been messaged since. No node may be running. The time of the backup guards against a local
-// clock that is behind.
+// PauseTriggers records a restore and pauses every destination, mirrors included: a backup does not know
+// which users have been messaged or have left since. No node may be running. The time of the backup guards
+// against a local clock that is behind.
 func (r *Restoration) PauseTriggers(ctx context.Context, backup time.Time) error {
 	last := LastRestore{At: time.Now().UTC()}
 	if backup.After(last.At) {
 		last.At = backup
 	}
-	destinations, err := r.conn.Records(destinationRecords).Latest(ctx)
-	if err == nil && destinations > 0 {
+	paused, err := r.pauseStored(ctx, last.At, func(*storedDestination) bool { return true })
+	if err == nil && paused > 0 {
 		data, _ := json.Marshal(last) // it has no value that can fail
 		err = r.conn.Records(restoreRecords).Put(ctx, lastRestoreKey, data)
 	}
@@ -221,21 +224,76 @@ func (r *Restoration) PauseTriggers(ctx context.Context, backup time.Time) error
 		err = r.markWebhooks(ctx, last.At)
 	}
 	if err != nil {
-		return fmt.Errorf("pause the triggers: %w", err)
+		return fmt.Errorf("pause the destinations: %w", err)
 	}
 	return nil
 }
 
+// storedDestination is the part of a destination's record that a pause depends on.
+type storedDestination struct {
+	Created time.Time
+	Deleted bool
+	Spec    struct{ Mode string }
+
+	switched uint64 // the revision of its switch
+}
+
+// pauseStored sets the switches of the selected destinations, and returns their number.
+func (r *Restoration) pauseStored(ctx context.Context, at time.Time, selected func(*storedDestination) bool) (paused int, err error) {
+	switches := r.conn.Records(pause.Records)
+	err = r.conn.Records(destinationRecords).Each(ctx, func(name string, data []byte) error {
+		var before pause.Switch
+		record, err := switches.GetJSON(ctx, name, &before)
+		if err != nil {
+			return err
+		}
+		d := storedDestination{switched: record.Revision}
+		if err := json.Unmarshal(data, &d); err != nil || d.Deleted || !selected(&d) {
+			return err
+		}
+		next := pause.Switch{Created: d.Created, Paused: true, Restored: true, At: at}
+		if before.Created.Equal(d.Created) {
+			next.SkipUntil = before.SkipUntil
+		}
+		paused++
+		_, err = switches.SwapJSON(ctx, name, next, record.Revision)
+		if errors.Is(err, ErrRecordChanged) { // by an operator, or by another node that converts the same pause
+			return nil
+		}
+		return err
+	})
+	return paused, err
+}
+
+// convertPauses sets the switches of the triggers that a build of the given evaluation version kept paused
+// by the record of a restore alone. It is idempotent.
+func (r *Restoration) convertPauses(ctx context.Context, evaluation int) error {
+	last, err := r.Last(ctx)
+	if err != nil || evaluation != recordPausesEvaluation {
+		return err
+	}
+	_, err = r.pauseStored(ctx, last.At, func(d *storedDestination) bool {
+		return d.Spec.Mode == "trigger" && d.switched < last.Revision && !d.Created.After(last.At)
+	})
+	return err
+}
+
+// markWebhooks also sets the state in each webhook's report, which a runner that ignores the mark overwrites.
 func (r *Restoration) markWebhooks(ctx context.Context, at time.Time) error {
 	consumers, err := r.conn.Durables(ctx, subject.StreamTransitions)
 	if err != nil {
 		return err
 	}
 	for _, c := range consumers {
-		if c.Config.Metadata[DestinationKey] == "" || strings.HasPrefix(c.Name, StoredDestinationPrefix) {
+		var report map[string]json.RawMessage
+		_ = json.Unmarshal([]byte(c.Config.Metadata[DestinationKey]), &report) // other consumers have none
+		if report == nil || strings.HasPrefix(c.Name, StoredDestinationPrefix) {
 			continue
 		}
-		c.Config.Metadata[RestoredKey] = at.Format(time.RFC3339)
+		report["state"] = json.RawMessage(`"paused"`)
+		data, _ := json.Marshal(report) // it was decoded
+		c.Config.Metadata[DestinationKey] = string(data)
+		c.Config.Metadata[RestoredKey] = at.Format(time.RFC3339Nano)
 		err := r.retry(ctx, "update consumer "+c.Name, func() error {
 			_, err := r.conn.js.UpdateConsumer(ctx, subject.StreamTransitions, c.Config)
 			return err
@@ -249,12 +307,7 @@ func (r *Restoration) markWebhooks(ctx context.Context, at time.Time) error {
 
 // Last returns the latest restore that found a stored destination.
 func (r *Restoration) Last(ctx context.Context) (last LastRestore, err error) {
-	record, err := r.conn.Records(restoreRecords).Get(ctx, lastRestoreKey)
-	if err == nil && record.Data != nil {
-		last.Revision, err = record.Revision, json.Unmarshal(record.Data, &last)
-	}
-	if err != nil {
-		return last, fmt.Errorf("read whether the installation was restored: %w", err)
-	}
-	return last, nil
+	record, err := r.conn.Records(restoreRecords).GetJSON(ctx, lastRestoreKey, &last)
+	last.Revision = record.Revision
+	return last, err
 }

@@ -1718,7 +1718,7 @@ components:
           description: Why it is stopped or paused, or a setting without effect.
           type: string
         restored:
-          description: A restore has paused this trigger. Skip or resume it.
+          description: A restore has paused it. Resume it, or skip a trigger's entries.
           type: boolean
         skipped:
           additionalProperties:

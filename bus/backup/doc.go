@@ -1,4 +1,4 @@
-// Package backup writes a running installation to a file and restores it, on the
+// Package backup writes an installation to a file and restores it, on the
 // same servers or on others.
 //
 // The file is a zip archive with one entry per stream, in the archive format of

@@ -12,6 +12,9 @@ import (
 // File is an open backup.
 type File struct {
 	Manifest Manifest
+	// Moved states that the installation has not run since the backup and never will, so that a restore
+	// pauses no destination. It needs [Manifest.Stopped].
+	Moved bool
 
 	zip *zip.ReadCloser
 }
@@ -91,6 +94,8 @@ type Manifest struct {
 	Streams    []Stream  `json:"streams"` // in the order in which they were read
 	// Partial marks the safety copy of an installation that already lacked streams.
 	Partial bool `json:"partial,omitempty"`
+	// Stopped marks a backup by [WriteStopped].
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // Stream is one stream of a backup.

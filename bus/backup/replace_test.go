@@ -2,6 +2,7 @@ package backup_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -348,5 +349,25 @@ func TestTrialDeliversNothing(t *testing.T) {
 		if meta, err := m.Metadata(); err != nil || meta.Stream != subject.StreamTransitions {
 			t.Fatalf("delivered from %+v, %v", meta, err)
 		}
+	}
+}
+
+// TestStoppedBackupExceedsServersWindow has more transitions than the server sends without a response.
+func TestStoppedBackupExceedsServersWindow(t *testing.T) {
+	t.Parallel()
+	const messages = 24
+	s, data := newSite(t, roomy), make([]byte, 512<<10)
+	for range messages {
+		rand.Read(data)
+		_, err := s.js.Publish(t.Context(), subject.Transition("vip", "ann"), data)
+		must(t, err)
+	}
+	out, err := os.Create(filepath.Join(t.TempDir(), "backup.zip"))
+	must(t, err)
+	_, err = backup.WriteStopped(t.Context(), s.conn, out, func(backup.Progress) {})
+	must(t, errors.Join(err, out.Close()))
+	must(t, s.replace(t.Context(), open(t, out.Name()), nil))
+	if got, err := s.conn.StreamState(t.Context(), subject.StreamTransitions); err != nil || got.Messages != messages {
+		t.Errorf("transitions: got %d, %v, want %d", got.Messages, err, messages)
 	}
 }

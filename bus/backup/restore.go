@@ -13,7 +13,7 @@ import (
 )
 
 // Restore restores the backup onto servers that have no installation and reports its
-// progress. It needs a node's credentials. Destinations in trigger mode come back paused.
+// progress. It needs a node's credentials. Destinations come back paused, unless [File.Moved] is set.
 //
 // The error wraps [ErrUnchanged] with a cause such as [ErrNotEmpty], [bus.ErrMapping],
 // [bus.ErrServerVersion] or nats.ErrPermissionViolation, or else [ErrUnfinished].
@@ -62,6 +62,9 @@ func newRestorer(f *File, conn *bus.Conn, progress func(Progress)) *restorer {
 
 // inspect makes the checks that write nothing and returns the installation's streams.
 func (r *restorer) inspect(ctx context.Context) (parts []string, err error) {
+	if r.file.Moved && !r.file.Manifest.Stopped {
+		return nil, errors.New("a move needs a backup by `usher backup --stopped DIR`, because a running node may have sent more since")
+	}
 	if err := checkPermission(r.conn.NATS()); err != nil {
 		return nil, err
 	}
@@ -88,7 +91,7 @@ func (r *restorer) restoreEmpty(ctx context.Context) error {
 	return r.commit(context.WithoutCancel(ctx))
 }
 
-// load restores the file's streams, pauses their triggers and applies the erasure lists.
+// load restores the file's streams, pauses their destinations and applies the erasure lists.
 func (r *restorer) load(ctx context.Context) error {
 	if list := r.erasures.List; list != nil {
 		if err := r.conn.Restoration().KeepErasures(ctx, list); err != nil {
@@ -98,8 +101,10 @@ func (r *restorer) load(ctx context.Context) error {
 	if err := r.overwrite(ctx, r.file, Restoring); err != nil || r.file.Manifest.Partial {
 		return err
 	}
-	if err := r.conn.Restoration().PauseTriggers(ctx, r.file.Manifest.Ended); err != nil {
-		return err
+	if !r.file.Moved {
+		if err := r.conn.Restoration().PauseTriggers(ctx, r.file.Manifest.Ended); err != nil {
+			return err
+		}
 	}
 	if err := r.conn.Restoration().DiscardLocalCopies(ctx); err != nil {
 		return err

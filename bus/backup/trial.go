@@ -11,8 +11,6 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server/archive"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/usher-audiences/usher/bus/subject"
 )
 
 // trialPrefix begins the names of the temporary streams of a trial restore.
@@ -63,7 +61,7 @@ func (r *restorer) trialStream(ctx context.Context, s *Stream, credit *footprint
 	config["subjects"], config["max_bytes"] = r.conn.Restoration().PausedSubjects(name), -1
 	delete(config, "republish")
 	produce := func(to io.Writer) error {
-		if s.Name == subject.StreamTransitions || s.Name == subject.StreamParked {
+		if hasConsumers(s.Name) {
 			return r.read(r.file, s, Verifying, to, copyMuted)
 		}
 		return r.read(r.file, s, Verifying, to, copyRaw)

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	apiRestore = "$JS.API.STREAM.RESTORE."
+	apiRestore  = "$JS.API.STREAM.RESTORE."
+	apiSnapshot = "$JS.API.STREAM.SNAPSHOT."
 	// chunkMax fits the default max_payload of 1 MB.
 	chunkMax = 512 << 10
 	// requestTimeout bounds the response to a chunk. finishTimeout bounds the last
@@ -107,6 +108,31 @@ func upload(ctx context.Context, nc *nats.Conn, name string, config streamConfig
 		_, _ = request(uncancelled, nc, to, nil, requestTimeout) // aborts: the server reports a truncated archive
 	}
 	return err
+}
+
+// download writes the server's own archive of a stream, which is complete only if nothing writes meanwhile.
+func download(ctx context.Context, nc *nats.Conn, name string, to io.Writer) error {
+	chunks, err := nc.SubscribeSync(nc.NewInbox())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = chunks.Unsubscribe() }() // it fails only with the connection
+	if _, err := request(ctx, nc, apiSnapshot+name, fmt.Appendf(nil, `{"deliver_subject": %q}`, chunks.Subject), requestTimeout); err != nil {
+		return err
+	}
+	for {
+		m, err := chunks.NextMsgWithContext(ctx)
+		if err != nil {
+			return err
+		}
+		if status := m.Header.Get("Status"); status != "" && status != "204" {
+			return fmt.Errorf("the server ended its snapshot: %s %s", status, m.Header.Get("Description"))
+		}
+		if _, err := to.Write(m.Data); err != nil || len(m.Data) == 0 {
+			return err
+		}
+		_ = m.Respond(nil) // the last chunk expects no response, and the server reports a missing one
+	}
 }
 
 // chunker is a writer that passes its input on in pieces of at most chunkMax.

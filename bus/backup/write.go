@@ -22,11 +22,21 @@ import (
 // Write writes a backup of a running installation and reports its progress. It only
 // reads streams, so an operator's credentials are enough.
 func Write(ctx context.Context, conn *bus.Conn, to io.Writer, progress func(Progress)) (*Manifest, error) {
+	return writeInstallation(ctx, conn, to, &Manifest{}, progress)
+}
+
+// WriteStopped is [Write] for a single server that no other client uses. It also keeps which messages each
+// consumer has acknowledged beyond its oldest pending one, so that none is delivered again.
+func WriteStopped(ctx context.Context, conn *bus.Conn, to io.Writer, progress func(Progress)) (*Manifest, error) {
+	return writeInstallation(ctx, conn, to, &Manifest{Stopped: true}, progress)
+}
+
+func writeInstallation(ctx context.Context, conn *bus.Conn, to io.Writer, m *Manifest, progress func(Progress)) (*Manifest, error) {
 	inst, err := conn.Installation(ctx)
 	if err != nil {
 		return nil, err
 	}
-	m := &Manifest{Partitions: inst.Partitions}
+	m.Partitions = inst.Partitions
 	if err := write(ctx, conn, to, m, inst.Streams(), progress); err != nil {
 		return nil, err
 	}
@@ -53,7 +63,7 @@ func write(ctx context.Context, conn *bus.Conn, to io.Writer, m *Manifest, names
 				return err
 			}
 		}
-		s, err := w.stream(ctx, name)
+		s, err := w.stream(ctx, name, m.Stopped)
 		if err != nil {
 			return fmt.Errorf("back up %s: %w", name, err)
 		}
@@ -99,7 +109,12 @@ func isLog(stream string) bool {
 	return strings.HasPrefix(stream, strings.TrimSuffix(subject.LogStream(0), "0"))
 }
 
-func (w *writer) stream(ctx context.Context, name string) (Stream, error) {
+// hasConsumers reports whether a stream's durable consumers are part of a backup.
+func hasConsumers(stream string) bool {
+	return stream == subject.StreamTransitions || stream == subject.StreamParked
+}
+
+func (w *writer) stream(ctx context.Context, name string, stopped bool) (Stream, error) {
 	state, noted := w.ends[name]
 	if !noted {
 		var err error
@@ -113,6 +128,11 @@ func (w *writer) stream(ctx context.Context, name string) (Stream, error) {
 		return out, err
 	}
 	counted := &counter{to: file}
+	if stopped && hasConsumers(name) {
+		err := download(ctx, w.conn.NATS(), name, counted)
+		out.Messages, out.Bytes = state.Messages, counted.n
+		return out, err
+	}
 	packed := s2.NewWriter(counted)
 	a := &archiveWriter{archive: archive.NewWriter(packed)}
 	if err := w.head(ctx, a, name, state); err != nil {
@@ -158,7 +178,7 @@ type consumerState struct {
 // head writes the stream's state and its durable consumers, which resume at their ack floor.
 func (w *writer) head(ctx context.Context, a *archiveWriter, name string, state bus.StreamState) error {
 	var consumers []*jetstream.ConsumerInfo
-	if name == subject.StreamTransitions || name == subject.StreamParked {
+	if hasConsumers(name) {
 		var err error
 		if consumers, err = w.conn.Durables(ctx, name); err != nil {
 			return err

@@ -6,20 +6,24 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
+	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/ops/backupfile"
+	"github.com/usher-audiences/usher/internal/ops/datadir"
 )
 
 func newBackup(term *terminal) *cobra.Command {
 	var flags connFlags
+	var stopped string
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Back up a running installation to one file",
+		Short: "Back up an installation to one file",
 		Long: `Write the whole installation to FILE: events, user state, memberships,
 definitions, write keys, accounts and the positions of durable consumers. Nodes
 and producers keep running. 'usher restore' reads the file.
@@ -28,19 +32,47 @@ The backup is crash-consistent as of the moment the logs are read. FILE appears
 only when it is complete. It contains personal data, including that of users
 who are erased later, so only its owner can read it.
 
-On external NATS servers, an operator's credentials are enough.`,
+On external NATS servers, an operator's credentials are enough.
+
+--stopped reads the data directory of a stopped 'usher serve' instead, as when
+you move to a cluster (docs/move.md).`,
 		Example: `  usher backup usher-monday.zip
   usher backup --nats nats://n1:4222 --user operator --password "$PASSWORD" usher-monday.zip`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withRemedy(writeBackup(cmd.Context(), term, flags, args[0]))
+			ctx := cmd.Context()
+			write := func(conn *bus.Conn) error { return writeBackup(ctx, term, conn, args[0], stopped != "") }
+			if stopped == "" {
+				return flags.withBus(ctx, write)
+			}
+			if cmd.Flags().Changed("nats") {
+				return usagef("give --stopped or --nats, not both")
+			}
+			if err := checkDataDir(stopped); err != nil {
+				return err
+			}
+			err := datadir.Read(ctx, stopped, newLogger(term, "text"), write)
+			if errors.Is(err, embedded.ErrInUse) {
+				return &remedyError{embedded.ErrInUse, "stop the node and wait until it exits, or omit --stopped"}
+			}
+			return err
 		},
 	}
 	flags.addClientFlags(cmd)
+	// It is not named --data, because a running node's environment may have USHER_DATA.
+	cmd.Flags().StringVar(&stopped, "stopped", "", "data `DIR` of a stopped 'usher serve', instead of --nats")
+	markAlternatives(cmd.Flags(), []string{"nats"}, []string{"stopped"})
 	return cmd
 }
 
-func writeBackup(ctx context.Context, term *terminal, flags connFlags, path string) error {
+func checkDataDir(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, "jetstream")); err != nil {
+		return usagef("%s is not a data directory of `usher serve`", dir)
+	}
+	return nil
+}
+
+func writeBackup(ctx context.Context, term *terminal, conn *bus.Conn, path string, stopped bool) error {
 	_, err := os.Stat(path)
 	if err == nil {
 		return &remedyError{fmt.Errorf("%s already exists", path), "choose another name: a backup never overwrites a file"}
@@ -48,13 +80,8 @@ func writeBackup(ctx context.Context, term *terminal, flags connFlags, path stri
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	conn, err := flags.bus(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
 	begun := time.Now()
-	m, err := backupfile.Write(ctx, conn, path, newBackupProgress(term))
+	m, err := backupfile.Write(ctx, conn, path, stopped, newBackupProgress(term))
 	if bus.Passes(err) {
 		return &remedyError{err, "the servers did not respond in time, perhaps during a failover: try again (the partial file was removed)"}
 	}

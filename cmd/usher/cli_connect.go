@@ -258,12 +258,17 @@ func resourceKinds() control.Kinds { return nodeconfig.Kinds() }
 
 // withControl connects, and passes the installation's write path to do.
 func (a *connFlags) withControl(ctx context.Context, term *terminal, do func(*control.Service) error) error {
+	return a.withBus(ctx, func(conn *bus.Conn) error { return asFlagError(do(control.New(conn, controlConfig(term)))) })
+}
+
+// withBus connects for the duration of do.
+func (a *connFlags) withBus(ctx context.Context, do func(*bus.Conn) error) error {
 	conn, err := a.bus(ctx)
 	if err != nil {
 		return a.withRemedy(err)
 	}
 	defer conn.Close()
-	return a.withRemedy(asFlagError(do(control.New(conn, controlConfig(term)))))
+	return a.withRemedy(do(conn))
 }
 
 func controlConfig(term *terminal) control.Config {

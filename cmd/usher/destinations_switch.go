@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/wire/pause"
 )
 
 // destinationStatus returns a stored destination's status, or an empty one if there is none.
@@ -93,7 +95,7 @@ func destinationChanges(term *terminal) []*cobra.Command {
 				if !s.Restored {
 					return ""
 				}
-				return s.Name + " has " + count(s.Pending, "pending transition") + ", and sends those that are entries of current members; " +
+				return s.Name + " has " + count(s.Pending, "pending transition") + ", and sends the entries of current members; " +
 					"they may have had the message, or left, since the backup"
 			},
 			run: func(ctx context.Context, svc *destination.Service, _ *bus.Conn, name string) error {
@@ -136,30 +138,21 @@ func sayDiscarded(term *terminal, name string, result *destination.Discarded) er
 	return nil
 }
 
-// reportTriggers names the triggers that a restore has paused, and says how to continue.
-func reportTriggers(ctx context.Context, term *terminal, conn *bus.Conn) {
+// reportPaused names the destinations that a restore has paused, and says how to continue.
+func reportPaused(ctx context.Context, term *terminal, conn *bus.Conn) {
 	all, err := destination.NewService(conn, destination.ServiceConfig{}).Statuses(ctx)
-	if err != nil {
-		term.say("any triggers are paused; `usher destinations list` names them, and says how to resume or skip")
+	if err == nil && len(all) == 0 {
 		return
 	}
-	stored := slices.DeleteFunc(slices.Clone(all), func(s destination.Status) bool { return s.Kind != destination.KindStored || !s.Restored })
-	if len(stored) > 0 {
-		term.say("these triggers are paused, because their users may have had the message, or left, since the backup:")
-		for i := range stored {
-			term.say("  %s: %d pending, and more once the nodes notice past deadlines", stored[i].Name, stored[i].Pending)
-		}
-		term.say("start the nodes and resend any lost events; then run one of these for each (in a drill, neither):")
-		term.say("  usher destinations skip NAME     drop the entries up to then, and send later ones")
-		term.say("  usher destinations resume NAME   send them all")
+	term.say("the destinations are paused, because their users may have had the message, or left, since the backup")
+	for i := range all {
+		term.say("  %-7s  %s: %d pending", cmp.Or(string(all[i].Mode), string(all[i].Kind)), all[i].Name, all[i].Pending)
 	}
-	if slices.ContainsFunc(all, func(s destination.Status) bool { return s.Kind == destination.KindWebhook }) {
-		term.say("webhooks with `mode: trigger` are paused until `usher webhooks FILE --skip` drops their entries up to then, or `--resume` sends them")
-	}
-	if slices.ContainsFunc(all, func(s destination.Status) bool {
-		return s.Kind == destination.KindStored && s.State != destination.StatePaused
-	}) {
-		term.say("mirrors continue when the nodes start; in a drill, give the nodes no --destination flags and no route to the receivers")
-		term.say("a mirror's receiver keeps what it got after the backup: unless you resend all lost events, empty it, delete the mirror, and apply it again with `from: members`")
+	term.say(`start the nodes and resend any lost events; then continue each, except in a drill (docs/backup.md):
+  usher destinations resume NAME   send what is pending; a mirror then adds users whose exit was not resent
+  usher destinations skip NAME     for a trigger: drop the entries up to then, and send later ones
+  usher webhooks FILE --resume     or --skip: the same for webhooks`)
+	if evaluation, err := conn.Definitions().Evaluation(ctx); err == nil && evaluation < pause.SkipEvaluation {
+		term.say("warning: a build before 0.3.0 cannot skip, and its webhooks ignore the pause: read docs/upgrade.md before you start one")
 	}
 }

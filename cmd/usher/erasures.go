@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -44,18 +43,13 @@ func (t *erasuresTarget) addFlags(cmd *cobra.Command) {
 func (t *erasuresTarget) use(cmd *cobra.Command, term *terminal, do func(*bus.Conn) error) error {
 	ctx := cmd.Context()
 	if t.data == "" {
-		conn, err := t.bus(ctx)
-		if err != nil {
-			return t.withRemedy(err)
-		}
-		defer conn.Close()
-		return t.withRemedy(do(conn))
+		return t.withBus(ctx, do)
 	}
 	if cmd.Flags().Changed("nats") {
 		return usagef("give --data or --nats, not both")
 	}
-	if _, err := os.Stat(filepath.Join(t.data, "jetstream")); err != nil {
-		return usagef("%s is not a data directory of `usher serve`", t.data)
+	if err := checkDataDir(t.data); err != nil {
+		return err
 	}
 	return datadir.Use(ctx, t.data, newLogger(term, "text"), do)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -22,6 +21,7 @@ type restoreFlags struct {
 	data     string
 	replace  bool
 	copied   bool
+	moved    bool
 	save     string
 	erasures string
 }
@@ -39,9 +39,10 @@ Everything stored after the backup is lost, and credentials revoked or accounts
 removed since then work again. Producers can resend events: those already in the
 backup are deduplicated by messageId. Overdue exits are published at once.
 
-Triggers come back paused, because the backup does not know who has had a
-message since. 'usher destinations skip' or 'resume' continues each. To start
-from a copy of a data directory instead of a FILE, first pass it with --copied.
+Destinations come back paused, because the backup does not know who has had a
+message, or left, since. 'usher destinations resume' or 'skip' continues each.
+--moved leaves them running (docs/move.md). To start from a copy of a data
+directory instead of a FILE, first pass it with --copied.
 
 --replace overwrites an existing installation; stop all nodes first. It verifies
 that the servers accept the backup, saves the current installation to a file,
@@ -54,7 +55,7 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if flags.copied {
-				if flags.data != "" || flags.replace || flags.save != "" || flags.erasures != "" || cmd.Flags().Changed("nats") {
+				if flags.data != "" || flags.replace || flags.moved || flags.save != "" || flags.erasures != "" || cmd.Flags().Changed("nats") {
 					return usagef("--copied takes only the directory: usher restore --copied DIR")
 				}
 				return restoreCopy(cmd.Context(), term, args[0])
@@ -75,12 +76,13 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 	f := cmd.Flags()
 	f.Lookup("nats").DefValue = "" // either this or --data is required
 	f.BoolVar(&flags.replace, "replace", false, "with --nats: replace the existing installation and all of its data")
-	f.BoolVar(&flags.copied, "copied", false, "the argument is a copy of a data directory: pause its triggers, in place")
+	f.BoolVar(&flags.copied, "copied", false, "the argument is a copy of a data directory: pause its destinations, in place")
+	f.BoolVar(&flags.moved, "moved", false, "FILE is from 'usher backup --stopped', and that node never runs again: pause nothing")
 	f.StringVar(&flags.save, "save", "", "with --replace: new `FILE` for the safety copy; by default next to the backup")
 	f.StringVar(&flags.data, "data", "", "new `DIR` for the embedded server of 'usher serve'")
 	f.StringVar(&flags.erasures, "erasures", "", "`FILE` from 'usher erasures export': erase its users again")
 	markAlternatives(f, []string{"nats", "replace", "save"}, []string{"data"})
-	markAlternatives(f, []string{"nats", "replace", "save", "data", "erasures"}, []string{"copied"})
+	markAlternatives(f, []string{"nats", "replace", "save", "data", "erasures", "moved"}, []string{"copied"})
 	return cmd
 }
 
@@ -96,6 +98,7 @@ func restore(ctx context.Context, term *terminal, flags restoreFlags, path strin
 		return err
 	}
 	defer func() { _ = file.Close() }() // read only
+	file.Moved = flags.moved
 	erasures, err := erasureOptions(term, flags.erasures, file)
 	if err != nil {
 		return err
@@ -165,8 +168,9 @@ func restoreOn(ctx context.Context, term *terminal, file *backup.File, flags res
 		return err
 	}
 	ctx = context.WithoutCancel(ctx) // the restore has succeeded
-	reportCredentials(ctx, term, conn)
-	reportTriggers(ctx, term, conn)
+	if !file.Moved {
+		reportRestored(ctx, term, conn)
+	}
 	if inst, err := conn.Installation(ctx); err == nil && inst.Replicas == 1 && conn.NATS().ConnectedClusterName() != "" {
 		term.say("the backup has one replica, so each stream is on one server only: start a node with --replicas 3 to replicate them")
 	}
@@ -194,8 +198,8 @@ func replace(ctx context.Context, term *terminal, conn *bus.Conn, file *backup.F
 	return err
 }
 
-// reportCredentials warns that write keys and accounts are those of the backup, and names them.
-func reportCredentials(ctx context.Context, term *terminal, conn *bus.Conn) {
+// reportRestored names what has returned to an earlier state: write keys, accounts and destinations.
+func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 	term.say("credentials are as they were in the backup: write keys and look-up tokens revoked since then work again, and so do removed accounts and old passwords")
 	if keys, err := conn.WriteKeys().List(ctx); err == nil {
 		for i := range keys {
@@ -208,28 +212,31 @@ func reportCredentials(ctx context.Context, term *terminal, conn *bus.Conn) {
 		}
 	}
 	term.say("review them with `usher keys`, `usher tokens` and `usher accounts`")
+	reportPaused(ctx, term, conn)
 }
 
 // restoreInto restores into a new data directory, through an embedded server.
 func restoreInto(ctx context.Context, term *terminal, file *backup.File, data string, erasures backup.ErasureOptions) error {
 	return datadir.Restore(ctx, data, file.Manifest.Partitions, newLogger(term, "text"), func(conn *bus.Conn) error {
-		if err := file.RestoreWith(ctx, conn, newBackupProgress(term), erasures); err != nil {
+		if err := file.RestoreWith(ctx, conn, newBackupProgress(term), erasures); err != nil || file.Moved {
 			return err
 		}
-		reportCredentials(context.WithoutCancel(ctx), term, conn)
-		reportTriggers(context.WithoutCancel(ctx), term, conn)
+		reportRestored(context.WithoutCancel(ctx), term, conn)
 		return nil
 	})
 }
 
 // restoreCopy prepares a copy of a stopped node's data directory.
 func restoreCopy(ctx context.Context, term *terminal, dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, "jetstream")); err != nil {
-		return usagef("%s is not a data directory of `usher serve`", dir)
+	if err := checkDataDir(dir); err != nil {
+		return err
 	}
-	return datadir.MarkRestored(ctx, dir, newLogger(term, "text"), func(conn *bus.Conn) {
-		reportCredentials(ctx, term, conn)
-		reportTriggers(ctx, term, conn)
+	return datadir.Use(ctx, dir, newLogger(term, "text"), func(conn *bus.Conn) error {
+		if err := conn.Restoration().PauseTriggers(ctx, time.Time{}); err != nil {
+			return err
+		}
+		reportRestored(ctx, term, conn)
 		term.print("%s is ready for `usher serve --data`", dir)
+		return nil
 	})
 }

@@ -153,3 +153,15 @@ func spoil(t *testing.T, from, to, stream string) {
 		t.Fatal(err)
 	}
 }
+
+func TestMoveNeedsAStoppedNode(t *testing.T) {
+	t.Parallel()
+	i, file := serveForTest(t), filepath.Join(t.TempDir(), "backup.zip")
+	wantNamed(t, []nonsense{
+		{"backup " + file + " --stopped " + i.data, exitFailed, "stop the node"},
+		{"backup " + file + " --stopped " + t.TempDir(), exitUsage, "not a data directory"},
+		{"backup " + file + " --stopped " + i.data + " --nats " + i.url, exitUsage, "not both"},
+	})
+	mustRun(t, "backup", file, "--nats", i.url)
+	wantNamed(t, []nonsense{{"restore " + file + " --moved --nats " + natsForTest(t, 2), exitFailed, "--stopped"}})
+}

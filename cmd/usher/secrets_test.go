@@ -66,6 +66,7 @@ func TestStoredSecretFromSetToRestore(t *testing.T) {
 	mustRun(t, "restore", backup, "--data", r.dir)
 	restored := serveOn(t, r.dir, "--destination-allow-private", r.receiver)
 	r.url = restored.url
+	r.run(exitOK, "", "destinations", "resume", "crm")
 	enter("eve")
 	r.await(func(s *destination.Status) bool { return s.Pending > 0 && strings.Contains(s.Problem, "secrets.key") })
 	restored.err.await(t, "alarm=secret_unreadable secret=CRM_KEY")

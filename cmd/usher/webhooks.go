@@ -44,7 +44,7 @@ func newWebhooks(term *terminal) *cobra.Command {
 Delivery is at-least-once, and resumes after a restart. Run several copies with
 the same file for failover. A failed delivery is retried with exponential
 backoff and then becomes a dead letter, which --parked redrives. After a
-restore, triggers wait for --skip or --resume. See docs/destinations.md.`,
+restore, webhooks wait for --resume or --skip. See docs/destinations.md.`,
 		Example: `  usher webhooks webhooks.yaml
   usher webhooks webhooks.yaml --parked`,
 		Args: cobra.ExactArgs(1),
@@ -74,7 +74,7 @@ restore, triggers wait for --skip or --resume. See docs/destinations.md.`,
 	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&flags.parked, "parked", false, "redrive dead letters, then exit")
 	cmd.Flags().BoolVar(&flags.discard, "discard", false, "delete dead letters without sending them, then exit")
-	cmd.Flags().BoolVar(&flags.resume, "resume", false, "let triggers that a restore paused send what is pending, then exit")
+	cmd.Flags().BoolVar(&flags.resume, "resume", false, "let webhooks that a restore paused send what is pending, then exit")
 	cmd.Flags().BoolVar(&flags.skip, "skip", false, "let triggers continue without their entries up to now, then exit")
 	cmd.Flags().BoolVar(&flags.private, "allow-private", false, "allow destinations on loopback and private networks")
 	cmd.Flags().StringVar(&flags.logFormat, "log-format", "text", "log format: text or json")
@@ -173,9 +173,10 @@ func changeWebhook(ctx context.Context, term *terminal, engine *destination.Engi
 	}
 	pending, err := engine.Resume(ctx, flags.skip)
 	switch {
+	case errors.Is(err, control.ErrUnchanged) && flags.skip:
+		term.print("%s: unchanged; it is a mirror, which only --resume continues", name)
 	case errors.Is(err, control.ErrUnchanged):
-		term.print("%s: unchanged; it is not a paused trigger", name)
-		return nil
+		term.print("%s: unchanged; it is not paused", name)
 	case err != nil:
 		return err
 	case flags.skip:

@@ -119,9 +119,11 @@ func (r *receiver) populate(t *testing.T, n *node) {
 // verify checks that the retry and the dead letter are sent, and nothing else.
 func (r *receiver) verify(t *testing.T, n *node, restored bool) {
 	t.Helper()
-	if restored { // a restore pauses triggers, also those of an earlier release
-		wantStatus(t, n, "[{name: trigger, state: paused, pending: 1, deadLetters: 1}]")
-		n.run(t, "destinations", "resume", "trigger")
+	if restored { // a restore pauses destinations, also those of an earlier release
+		awaitStatus(t, n, "state: paused, pending: 1, deadLetters: 1")
+		for _, name := range destinations {
+			n.run(t, "destinations", "resume", name)
+		}
 	}
 	r.await(t, "stuck")
 	awaitStatus(t, n, "delivered: 2, deadLetters: 1, pending: 0")

@@ -59,9 +59,11 @@ func (s *site) listed(r *receiver, want ...string) {
 func (s *site) pause(name string) {
 	s.Helper()
 	s.must(s.service.Pause(s.Context(), name))
-	s.awaitConsumer(name, func(c *jetstream.ConsumerInfo) bool {
-		return c.NumWaiting == 0 && (len(c.PriorityGroups) == 0 || c.PriorityGroups[0].PinnedClientID == "")
-	})
+	s.awaitConsumer(name, isUnused)
+}
+
+func isUnused(c *jetstream.ConsumerInfo) bool {
+	return c.NumWaiting == 0 && (len(c.PriorityGroups) == 0 || c.PriorityGroups[0].PinnedClientID == "")
 }
 
 // awaitConsumer waits until the nodes have applied a change to a destination's consumer.

@@ -324,6 +324,7 @@ func (m *model) restore() {
 	m.order(paid) // the shop resends the events that the backup lacks
 	m.awaitMembers()
 	m.run("destinations", "skip", "trigger")
+	m.run("destinations", "resume", "mirror")
 }
 
 func (m *model) wanted() (keys []string) {

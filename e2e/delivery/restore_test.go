@@ -8,9 +8,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/preset"
@@ -51,14 +54,15 @@ func TestRestorePausesTriggers(t *testing.T) {
 				return s.State == destination.StatePaused && s.Restored && s.Pending == 1
 			})
 		}
+		s.must(s.service.Resume(t.Context(), "mirror"))
 		s.await("mirror", func(s *destination.Status) bool { return s.Delivered == 1 })
 		return s, e, stop
 	}
 	s, e, stop := start()
-	if err := s.service.Skip(t.Context(), "mirror"); control.CodeOf(err) != control.CodeInvalid {
+	if err := s.service.SkipAs(t.Context(), control.Actor{Name: "test"}, "mirror"); control.CodeOf(err) != control.CodeInvalid {
 		t.Errorf("skipping for a mirror returned %v", err)
 	}
-	s.must(s.service.Skip(t.Context(), "push"))
+	s.must(s.service.SkipAs(t.Context(), control.Actor{Name: "test"}, "push"))
 	s.must(s.service.Pause(t.Context(), "push")) // pausing and resuming must not undo the skip
 	s.must(s.service.Resume(t.Context(), "push"))
 	_, err := e.Resume(t.Context(), true)
@@ -101,12 +105,94 @@ func TestSkipCoversUnnoticedDeadlines(t *testing.T) {
 	s.must(err)
 	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: server.InProcess()})
 	s.must(err)
-	err = destination.NewService(conn, destination.ServiceConfig{}).Skip(t.Context(), "push")
+	err = destination.NewService(conn, destination.ServiceConfig{}).SkipAs(t.Context(), control.Actor{Name: "test"}, "push")
 	conn.Close()
 	s.must(errors.Join(err, server.Shutdown()))
 	s = startSite(t, data)
 	s.await("push", func(s *destination.Status) bool { return s.Skipped[destination.SkipDiscarded] == 1 })
 	if r.count() != 1 {
 		t.Errorf("the receiver got %v", r.got())
+	}
+}
+
+// TestRestoredMirrorAddsNobodyWhoLeft restores 21 pending entries, and resends the exits of 20.
+func TestRestoredMirrorAddsNobodyWhoLeft(t *testing.T) {
+	t.Parallel()
+	list, hook := receive(t, always(http.StatusServiceUnavailable)), receive(t, always(http.StatusOK))
+	s, leavers := startSite(t, t.TempDir()), names("u", 20)
+	s.applyCart()
+	s.add("earlier") // than the mirrors, which therefore never send it
+	s.members(1)
+	s.apply("{destination: list, audience: cart, url: '%s'}", list.URL)
+	s.webhook(s.client, preset.Config{URL: hook.URL})
+	s.add(leavers...)
+	s.add("stays")
+	s.await("list", func(s *destination.Status) bool { return s.Pending == 21 })
+	file := s.backup()
+	s.stop()
+
+	list.set(always(http.StatusOK))
+	s = startSite(t, restore(s.site, file))
+	e := s.webhook(s.client, preset.Config{URL: hook.URL})
+	s.background(e.Run)
+	if _, err := e.Resume(t.Context(), true); !errors.Is(err, control.ErrUnchanged) {
+		t.Errorf("skipping for a mirror: got %v, want %v", err, control.ErrUnchanged)
+	}
+	s.pay(leavers...)
+	for _, name := range []string{"list", "crm"} {
+		s.await(name, func(s *destination.Status) bool { return s.Restored && s.Pending == 41 })
+		found := s.service.Examine(t.Context())
+		if !slices.ContainsFunc(found, func(f bus.Finding) bool { return f.About == name && f.Severity == bus.Warning }) {
+			t.Errorf("doctor: got %v, want a warning about %s", found, name)
+		}
+	}
+	s.must(s.service.Resume(t.Context(), "list"))
+	_, err := e.Resume(t.Context(), false)
+	s.must(err)
+	want := []string{"stays entered"}
+	for _, user := range leavers {
+		want = append(want, user+" exited")
+	}
+	slices.Sort(want)
+	for name, r := range map[string]*receiver{"list": list, "crm": hook} {
+		s.await(name, func(s *destination.Status) bool { return !s.Restored && s.Pending == 0 })
+		if got := slices.Sorted(slices.Values(r.got())); !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+}
+
+// TestOldMarkDoesNotPauseRunningMirror gives a webhook the mark that 0.3.0 never removes from a mirror.
+func TestOldMarkDoesNotPauseRunningMirror(t *testing.T) {
+	t.Parallel()
+	s, r := start(t), receive(t, always(http.StatusOK))
+	e := s.webhook(s.client, preset.Config{URL: r.URL})
+	js, err := jetstream.New(s.client.Conn())
+	s.must(err)
+	consumer, err := js.Consumer(t.Context(), subject.StreamTransitions, "crm_cart")
+	s.must(err)
+	config := consumer.CachedInfo().Config
+	config.Metadata[bus.RestoredKey] = "2026-01-01T00:00:00Z"
+	_, err = js.UpdateConsumer(t.Context(), subject.StreamTransitions, config)
+	s.must(err)
+	s.background(e.Run)
+	s.add("ann")
+	s.await("crm", func(s *destination.Status) bool { return s.Delivered == 1 })
+}
+
+func TestTriggerSendsNothingOncePauseReturns(t *testing.T) {
+	t.Parallel()
+	s, r := start(t), receive(t, always(http.StatusOK))
+	s.apply("{destination: push, audience: cart, mode: trigger, url: '%s'}", r.URL)
+	s.add("first")
+	for i, user := range names("u", 3) {
+		s.until("the earlier entries are sent", func() bool { return r.count() == i+1 })
+		s.must(s.service.Pause(t.Context(), "push"))
+		s.add(user)
+		s.awaitConsumer("push", isUnused)
+		if got := r.count(); got != i+1 {
+			t.Fatalf("requests: got %d, want %d", got, i+1)
+		}
+		s.must(s.service.Resume(t.Context(), "push"))
 	}
 }

@@ -207,8 +207,11 @@ func TestRestartAndRestore(t *testing.T) {
 
 	r.set(always(http.StatusOK))
 	want := r.got()
-	for _, data := range []string{data, restore(s.site, file)} {
-		s = startSite(t, data)
+	for _, dir := range []string{data, restore(s.site, file)} {
+		s = startSite(t, dir)
+		if dir != data {
+			s.must(s.service.Resume(t.Context(), "crm"))
+		}
 		s.await("crm", func(s *destination.Status) bool { return s.Delivered == 2 && s.DeadLetters == 1 && s.Pending == 0 })
 		_, err := s.service.Redrive(t.Context(), "crm")
 		if want = append(want, "held entered", "parked entered"); err != nil || !slices.Equal(r.got(), want) {

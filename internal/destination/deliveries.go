@@ -67,13 +67,9 @@ func (s *Service) Deliveries(ctx context.Context, keys []usher.UserKey) ([]Deliv
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(d *stored) bool { return d.invalid != nil })
-	js, err := jetstream.New(s.conn.NATS())
-	if err != nil {
-		return nil, err
-	}
 	var transitions []*record
 	for _, key := range keys {
-		own, err := transitionsOf(ctx, js, key, all)
+		own, err := transitionsOf(ctx, s.js, key, all)
 		if err != nil {
 			return nil, err
 		}
@@ -82,7 +78,7 @@ func (s *Service) Deliveries(ctx context.Context, keys []usher.UserKey) ([]Deliv
 	slices.SortFunc(transitions, newestFirst)
 	found := []Delivery{}
 	for _, d := range all {
-		own, err := s.deliveriesTo(ctx, js, d, transitions)
+		own, err := s.deliveriesTo(ctx, d, transitions)
 		if err != nil {
 			return nil, fmt.Errorf("destination %s: %w", d.Destination.Name, err)
 		}
@@ -151,12 +147,12 @@ func collectRecords(messages iter.Seq2[*jetstream.RawStreamMsg, error], err erro
 
 // deliveriesTo leaves out the transitions that are neither recorded nor pending: those
 // from before the destination, and those whose outcome is no longer kept.
-func (s *Service) deliveriesTo(ctx context.Context, js jetstream.JetStream, d *stored, transitions []*record) ([]Delivery, error) {
+func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*record) ([]Delivery, error) {
 	own := slices.DeleteFunc(slices.Clone(transitions), func(r *record) bool { return !d.follows(r.Audience) })
 	if own = own[:min(len(own), deliveriesMax)]; len(own) == 0 {
 		return nil, nil
 	}
-	at, err := positionOf(ctx, js, d)
+	at, err := positionOf(ctx, s.js, d)
 	if err != nil {
 		return nil, err
 	}

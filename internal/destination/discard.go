@@ -45,19 +45,3 @@ func (e *Engine) Discard(ctx context.Context) (Discarded, error) {
 	}
 	return result, nil
 }
-
-// Discard calls [Engine.Discard] for a stored destination. It needs none of its secrets.
-func (s *Service) Discard(ctx context.Context, name string) (Discarded, error) {
-	d, err := s.find(ctx, name)
-	if err != nil {
-		return Discarded{}, err
-	}
-	if d.invalid != nil {
-		return Discarded{}, d.invalid
-	}
-	e, err := New(s.conn.NATS(), d.Config)
-	if err != nil {
-		return Discarded{}, err
-	}
-	return e.Discard(ctx)
-}

@@ -63,8 +63,7 @@ type Config struct {
 	Revision string
 	Logger   *slog.Logger // default: none
 
-	skipUntil time.Time // see Service.Skip
-	host      *host     // nil for a webhook
+	host *host // nil for a webhook
 }
 
 // Engine delivers to one destination.
@@ -103,9 +102,6 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 	e.filter.barrier = newBarrier(nc, e.log).pass
 	e.filter.recipient = func(ctx context.Context, r RecipientRequest) (*Recipient, error) { return askRecipient(ctx, nc, r) }
 	e.filter.attributes = readsUser(cfg.Sender)
-	if !cfg.skipUntil.IsZero() {
-		e.filter.skipUntil.Store(cfg.skipUntil.UnixMilli())
-	}
 	if cfg.Sender != nil {
 		e.filter.joins = cfg.Sender.Limits().JoinsIdentities
 	}
@@ -251,7 +247,7 @@ func (e *Engine) Run(ctx context.Context) error {
 			e.log.Warn("existing members are not sent", "reason", lateInitialSync)
 		}
 		if e.readSwitch(consumer.CachedInfo()) {
-			e.log.Warn("the trigger is paused", "reason", restoreAdvice(e.cfg.Destination.Name, KindWebhook))
+			e.log.Warn("the webhook is paused", "reason", restoreAdvice(e.cfg.Destination.Name, KindWebhook, e.cfg.Destination.Mode))
 		}
 		defer e.outcomes.start(ctx)()
 		err = newSubscription(e, consumer).run(ctx)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/pause"
 )
 
 const (
@@ -32,9 +33,11 @@ type filter struct {
 	recipient  func(context.Context, RecipientRequest) (*Recipient, error)
 	attributes bool
 	outcomes   *outcomeLog // nil for a webhook
+	// readSwitch lets a trigger obey a pause that its node has yet to notice. It is nil for a webhook and a redrive.
+	readSwitch func(context.Context) (pause.Switch, error)
 
 	readDenied atomic.Bool
-	skipUntil  atomic.Int64 // a trigger drops the entries up to it, in Unix milliseconds; 0 for none
+	skipUntil  atomic.Int64 // the switch's SkipUntil in Unix milliseconds; 0 or less for none
 }
 
 // verdict has one of send, skip and wait set.
@@ -70,7 +73,7 @@ func (f *filter) ineligible(entry *record) Skip {
 		return SkipReconciled
 	case entry.Imported:
 		return SkipImported
-	case f.skipUntil.Load() > 0 && entry.At.UnixMilli() <= f.skipUntil.Load():
+	case f.precedesSkip(entry):
 		return SkipDiscarded
 	case f.cfg.MaxAge > 0 && time.Since(entry.At) > f.cfg.MaxAge:
 		return SkipExpired
@@ -78,12 +81,17 @@ func (f *filter) ineligible(entry *record) Skip {
 	return ""
 }
 
+func (f *filter) precedesSkip(r *record) bool {
+	until := f.skipUntil.Load()
+	return until > 0 && r.Type == usher.Entered && r.At.UnixMilli() <= until
+}
+
 // needsRead reports whether beforeAttempt would read the stream.
 func (f *filter) needsRead(d *delivery) bool {
 	if f.cfg.Mode == preset.Trigger || d.onlyCurrent || f.joins && d.isMerge(usher.Exited) {
 		return true
 	}
-	if !f.readDenied.Load() && (f.cfg.RemoveErased || f.isKeyedExit(d)) {
+	if !f.readDenied.Load() && (f.cfg.RemoveErased || f.isKeyedExit(d) || f.precedesSkip(d.record)) {
 		return true
 	}
 	return (d.failures > 0 || time.Since(d.arrived) >= freshFor) && !f.readDenied.Load()
@@ -95,6 +103,11 @@ func (f *filter) beforeAttempt(ctx context.Context, d *delivery) (verdict, error
 		v, err := f.trigger(ctx, d)
 		if errors.Is(err, errBehind) {
 			return verdict{wait: min(max(time.Since(d.arrived)/4, recheckAfter/4), retryWaitMin)}, nil
+		}
+		if v.send != nil && f.readSwitch != nil {
+			if state, err := f.readSwitch(ctx); err != nil || state.Paused {
+				return verdict{wait: retryWaitMin}, err
+			}
 		}
 		return v, err
 	}
@@ -116,7 +129,7 @@ func (f *filter) mirror(ctx context.Context, d *delivery) (verdict, error) {
 		return verdict{skip: SkipErased}, err
 	case f.isKeyedExit(d):
 		return f.keyedExit(ctx, d, last)
-	case last.seq != d.seq && d.onlyCurrent:
+	case last.seq != d.seq && (d.onlyCurrent || f.precedesSkip(d.record)):
 		return verdict{skip: SkipSuperseded}, nil
 	case f.joins && d.isMerge(usher.Exited):
 		return f.mergeExit(ctx, d)

@@ -1,6 +1,7 @@
 package destination
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -20,36 +21,41 @@ const (
 // redriveTimeout bounds one audited redrive. The caller repeats it for the rest.
 const redriveTimeout = 20 * time.Second
 
-func (s *Service) audited(ctx context.Context, actor control.Actor, action, name string, change func() error) error {
-	if _, err := s.resource(ctx, name); err != nil {
+func (s *Service) audited(ctx context.Context, actor control.Actor, action, name string, change func(*stored) error) error {
+	d, err := s.find(ctx, name)
+	if err != nil {
 		return err
 	}
 	entry := &control.Entry{Action: "destinations." + action, Items: []control.Item{{Kind: catalog.Kind, Name: name}}}
-	return s.control.Audited(ctx, actor, entry, change)
+	return s.control.Audited(ctx, actor, entry, func() error { return change(d) })
 }
 
 // PauseAs is [Service.Pause] with an audit record. Pausing twice is no error.
 func (s *Service) PauseAs(ctx context.Context, actor control.Actor, name string) error {
-	return s.audited(ctx, actor, "pause", name, func() error { return s.Pause(ctx, name) })
+	return s.audited(ctx, actor, "pause", name, func(*stored) error { return s.Pause(ctx, name) })
 }
 
 // ResumeAs is [Service.Resume] with an audit record. Resuming twice is no error.
 func (s *Service) ResumeAs(ctx context.Context, actor control.Actor, name string) error {
-	return s.audited(ctx, actor, "resume", name, func() error { return s.Resume(ctx, name) })
+	return s.audited(ctx, actor, "resume", name, func(*stored) error { return s.Resume(ctx, name) })
 }
 
-// SkipAs is [Service.Skip] with an audit record.
+// SkipAs resumes a trigger without the entries up to now, with an audit record.
 func (s *Service) SkipAs(ctx context.Context, actor control.Actor, name string) error {
-	return s.audited(ctx, actor, "skip", name, func() error { return s.Skip(ctx, name) })
+	return s.audited(ctx, actor, "skip", name, func(d *stored) error { return s.skip(ctx, d) })
 }
 
-// DiscardAs is [Service.Discard] with an audit record, for at most 20 seconds.
+// DiscardAs is [Engine.Discard] with an audit record, for at most 20 seconds. It needs no secret.
 func (s *Service) DiscardAs(ctx context.Context, actor control.Actor, name string) (*Discarded, error) {
 	var result Discarded
-	err := s.audited(ctx, actor, "discard", name, func() (err error) {
+	err := s.audited(ctx, actor, "discard", name, func(d *stored) error {
+		e, err := New(s.conn.NATS(), d.Config)
+		if err := cmp.Or(d.invalid, err); err != nil {
+			return err
+		}
 		ctx, cancel := context.WithTimeout(ctx, redriveTimeout)
 		defer cancel()
-		result, err = s.Discard(ctx, name)
+		result, err = e.Discard(ctx)
 		return err
 	})
 	return &result, err
@@ -58,7 +64,7 @@ func (s *Service) DiscardAs(ctx context.Context, actor control.Actor, name strin
 // RedriveAs is [Service.Redrive] with an audit record, for at most 20 seconds.
 func (s *Service) RedriveAs(ctx context.Context, actor control.Actor, name string) (*Redriven, error) {
 	var result Redriven
-	err := s.audited(ctx, actor, "redrive", name, func() (err error) {
+	err := s.audited(ctx, actor, "redrive", name, func(*stored) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, redriveTimeout)
 		defer cancel()
 		result, err = s.Redrive(ctx, name)

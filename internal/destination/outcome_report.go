@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/retry"
@@ -57,13 +55,9 @@ func (s *Service) OutcomesOf(ctx context.Context, of *audience.Definition) ([]Ou
 	all = slices.DeleteFunc(all, func(d *stored) bool {
 		return d.invalid != nil || !d.follows(of.Audience) || of.Scope != "" && d.Destination.Audience == usher.AllAudiences
 	})
-	js, err := jetstream.New(s.conn.NATS())
-	if err != nil {
-		return nil, err
-	}
 	outcomes, wait := make([]Outcomes, len(all)), time.Duration(0)
 	for i, d := range all {
-		at, err := positionOf(ctx, js, d)
+		at, err := positionOf(ctx, s.js, d)
 		if err != nil {
 			return nil, fmt.Errorf("destination %s: %w", d.Destination.Name, err)
 		}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher"
@@ -87,11 +86,7 @@ func (e *Engine) deleteRemovals(ctx context.Context, outcomes []outcome) {
 }
 
 // sweepRemovals overwrites the removals that are acknowledged, expired, or no longer asked for.
-func sweepRemovals(ctx context.Context, nc *nats.Conn) error {
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return err
-	}
+func sweepRemovals(ctx context.Context, js jetstream.JetStream) error {
 	stream, err := js.Stream(ctx, subject.StreamTransitions)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/wire/pause"
 )
 
 const (
@@ -70,7 +71,7 @@ func (s *Service) Run(ctx context.Context) {
 		}
 		r.noticeChanges()
 		if len(r.workers) > 0 {
-			if latest, err := s.conn.Records(switchRecords).Latest(ctx); err == nil && latest != switched {
+			if latest, err := s.conn.Records(pause.Records).Latest(ctx); err == nil && latest != switched {
 				switched, stale = latest, true
 			}
 		}
@@ -151,7 +152,7 @@ func (s *Service) runOnce(ctx context.Context, d *stored, refused bool) error {
 	// The consumer comes first, so that transitions are kept and counted while the
 	// destination is paused or lacks a secret.
 	bare, consumer, err := s.prepare(ctx, d)
-	if err != nil || d.paused {
+	if err != nil || d.state.Paused {
 		return err
 	}
 	if refused {
@@ -163,6 +164,7 @@ func (s *Service) runOnce(ctx context.Context, d *stored, refused bool) error {
 	}
 	if err == nil {
 		defer e.Close()
+		e.filter.readSwitch = func(ctx context.Context) (pause.Switch, error) { return s.loadSwitch(ctx, d) }
 		return e.Run(ctx)
 	}
 	if info := consumer.CachedInfo(); info.NumWaiting == 0 && pinOf(info) == "" { // no other node runs it either
@@ -228,14 +230,14 @@ func byGeneration(all []*stored) map[string]*stored {
 func (r *runner) sweep(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
-	in, err := inspect(ctx, r.conn.NATS())
+	in, err := inspect(ctx, r.js)
 	if err == nil && len(in.consumers) > 0 {
 		var parked jetstream.Stream
 		if parked, err = in.js.Stream(ctx, subject.StreamParked); err == nil {
 			err = errors.Join(r.sweepConsumers(ctx, in, parked), r.sweepDeadLetters(ctx, parked))
 		}
 	}
-	if err = errors.Join(err, r.sweepOutcomes(ctx), sweepRemovals(ctx, r.conn.NATS())); err != nil {
+	if err = errors.Join(err, r.sweepOutcomes(ctx), sweepRemovals(ctx, r.js)); err != nil {
 		r.log.Debug("destinations were not swept", "err", err)
 	}
 }

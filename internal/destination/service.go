@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -21,6 +23,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/pause"
 )
 
 // ServiceConfig describes a Service. The zero value allows no secret and no
@@ -39,6 +42,7 @@ type ServiceConfig struct {
 // also work on an operator's connection; Run and Redrive are for nodes.
 type Service struct {
 	conn    *bus.Conn
+	js      jetstream.JetStream
 	control *control.Service
 	open    func(preset.Config) (preset.Sender, error)
 	peers   func() []string
@@ -52,6 +56,7 @@ type Service struct {
 // NewService returns a service. It starts nothing.
 func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 	s := &Service{conn: conn, peers: cfg.Peers, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
+	s.js, _ = jetstream.New(conn.NATS()) // only an option can fail
 	s.control = control.New(conn, control.Config{Logger: s.log})
 	s.history = &history{definitions: conn.Definitions(), versions: make(map[usher.AudienceKey][]*version)}
 	if s.peers == nil {
@@ -70,37 +75,26 @@ func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 // stored is a stored destination.
 type stored struct {
 	Config
-	updated  time.Time
-	paused   bool
-	restored bool  // a restore has paused it
-	invalid  error // this build cannot read the document
+	updated time.Time
+	state   pause.Switch
+	invalid error // this build cannot read the document
 }
 
-func (s *Service) load(ctx context.Context, r *control.Resource, last bus.LastRestore) (*stored, error) {
-	d := &stored{Config: Config{host: s.host}, updated: r.Updated}
+func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
+	d = &stored{Config: Config{host: s.host}, updated: r.Updated}
 	d.Destination, d.invalid = s.parsed.parse(r)
 	d.Destination.Name, d.Created, d.Since, d.Logger = r.Name, r.Created, r.Created, s.log
 	if !r.Start.IsZero() && d.Destination.Mode != preset.Trigger {
 		d.Since = r.Start
 	}
-	return d, s.loadSwitch(ctx, d, r.Version, last)
+	d.state, err = s.loadSwitch(ctx, d)
+	d.Revision = fmt.Sprintf("%d-%d", r.Version, d.state.At.UnixNano())
+	return d, err
 }
 
-func (s *Service) find(ctx context.Context, name string) (*stored, error) {
-	r, err := s.resource(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	last, err := s.conn.Restoration().Last(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return s.load(ctx, r, last)
-}
-
-// resource returns a stored destination. Statuses also lists webhooks, so the
+// find returns a stored destination. Statuses also lists webhooks, so the
 // error for a webhook's name says how to manage it.
-func (s *Service) resource(ctx context.Context, name string) (*control.Resource, error) {
+func (s *Service) find(ctx context.Context, name string) (*stored, error) {
 	r, err := s.control.Resource(ctx, catalog.Kind, name)
 	if control.CodeOf(err) == control.CodeNotFound {
 		webhooks, _ := Webhooks(ctx, s.conn.NATS()) // only for the hint
@@ -109,13 +103,15 @@ func (s *Service) resource(ctx context.Context, name string) (*control.Resource,
 				"%s is a webhook, not a stored destination: stop or start `usher webhooks FILE`, and redrive with its --parked", name)
 		}
 	}
-	return r, err
+	if err != nil {
+		return nil, err
+	}
+	return s.load(ctx, r)
 }
 
-// listing is the stored destinations as of some revisions: of their documents, their
-// switches and the last restore.
+// listing is the stored destinations as of some revisions: of their documents and their switches.
 type listing struct {
-	revisions [3]uint64
+	revisions [2]uint64
 	all       []*stored
 }
 
@@ -125,15 +121,11 @@ func (s *Service) all(ctx context.Context) ([]*stored, error) {
 	if err != nil || documents == 0 {
 		return nil, err
 	}
-	switches, err := s.conn.Records(switchRecords).Latest(ctx)
+	switches, err := s.conn.Records(pause.Records).Latest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	last, err := s.conn.Restoration().Last(ctx)
-	if err != nil {
-		return nil, err
-	}
-	now := &listing{revisions: [3]uint64{documents, switches, last.Revision}}
+	now := &listing{revisions: [2]uint64{documents, switches}}
 	if before := s.listed.Load(); before != nil && before.revisions == now.revisions {
 		return slices.Clone(before.all), nil
 	}
@@ -144,7 +136,7 @@ func (s *Service) all(ctx context.Context) ([]*stored, error) {
 	s.parsed.retain(resources)
 	now.all = make([]*stored, len(resources))
 	for i := range resources {
-		if now.all[i], err = s.load(ctx, &resources[i], last); err != nil {
+		if now.all[i], err = s.load(ctx, &resources[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -154,7 +146,7 @@ func (s *Service) all(ctx context.Context) ([]*stored, error) {
 
 // Statuses returns the stored destinations and then the webhooks, each by name.
 func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
-	in, err := inspect(ctx, s.conn.NATS())
+	in, err := inspect(ctx, s.js)
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +166,7 @@ func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
 
 func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 	cfg := &d.Destination
-	s := Status{Name: cfg.Name, Kind: KindStored, Audience: cfg.Audience, To: cfg.To, Mode: cfg.Mode, State: StateStopped}
+	s := Status{Name: cfg.Name, Kind: KindStored, Audience: cfg.Audience, To: cfg.To, Mode: cfg.Mode, State: StateStopped, Restored: d.state.Restored}
 	if d.invalid != nil {
 		s.Problem = d.invalid.Error()
 		return s, nil //nolint:nilerr // the status reports it
@@ -198,11 +190,11 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 	} else if in.now.Sub(d.updated) > 2*restartWaitMax {
 		s.Problem = fmt.Sprintf("%s has %d consumers, but none for this destination: %s", subject.StreamTransitions, in.count, consumerAdvice)
 	}
-	if d.paused {
+	if d.state.Paused {
 		s.State = StatePaused
 	}
-	if s.Restored = d.restored; s.Restored {
-		s.Problem = restoreAdvice(s.Name, s.Kind)
+	if s.Restored {
+		s.Problem = restoreAdvice(s.Name, s.Kind, s.Mode)
 	}
 	return s, nil
 }
@@ -234,6 +226,7 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 	if e, err = New(s.conn.NATS(), cfg); err == nil {
 		e.outcomes = s.outcomeLog(e.durable)
 		e.filter.outcomes = e.outcomes
+		e.filter.skipUntil.Store(d.state.SkipUntil.UnixMilli())
 		e.names = newRenamer(s.history, &cfg)
 		e.filter.read = e.names.reader(e.filter.read)
 	}

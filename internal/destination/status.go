@@ -34,7 +34,7 @@ type Status struct {
 	Mode     preset.Mode       `json:"mode,omitempty"`
 	State    State             `json:"state" enum:"running,throttled,outage,blocked,disabled,paused,stopped"`
 	Problem  string            `json:"problem,omitempty" doc:"Why it is stopped or paused, or a setting without effect."`
-	Restored bool              `json:"restored,omitempty" doc:"A restore has paused this trigger. Skip or resume it."`
+	Restored bool              `json:"restored,omitempty" doc:"A restore has paused it. Resume it, or skip a trigger's entries."`
 
 	Pending     uint64  `json:"pending" doc:"Transitions that are not yet delivered, skipped or dead-lettered."`
 	LagSeconds  float64 `json:"lagSeconds" doc:"The age of the oldest pending transition."`
@@ -51,7 +51,6 @@ func States() []State {
 
 // inspector reads statuses. It needs an operator's permissions.
 type inspector struct {
-	nc        *nats.Conn
 	js        jetstream.JetStream
 	consumers map[string]*jetstream.ConsumerInfo // of the transitions, by name
 	count     int                                // of all consumers of the transitions
@@ -59,16 +58,12 @@ type inspector struct {
 	parked    jetstream.Stream                   // nil until it is needed
 }
 
-func inspect(ctx context.Context, nc *nats.Conn) (*inspector, error) {
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return nil, err
-	}
+func inspect(ctx context.Context, js jetstream.JetStream) (*inspector, error) {
 	stream, err := js.Stream(ctx, subject.StreamTransitions)
 	if err != nil {
 		return nil, fmt.Errorf("open the transitions: %w", err)
 	}
-	in := &inspector{nc: nc, js: js, consumers: make(map[string]*jetstream.ConsumerInfo)}
+	in := &inspector{js: js, consumers: make(map[string]*jetstream.ConsumerInfo)}
 	if in.count, in.now = stream.CachedInfo().State.Consumers, stream.CachedInfo().TimeStamp; in.count == 0 {
 		return in, nil
 	}
@@ -87,7 +82,8 @@ func inspect(ctx context.Context, nc *nats.Conn) (*inspector, error) {
 // Webhooks returns the status of the destinations of webhooks files, by name. It
 // needs an operator's permissions.
 func Webhooks(ctx context.Context, nc *nats.Conn) ([]Status, error) {
-	in, err := inspect(ctx, nc)
+	js, _ := jetstream.New(nc) // only an option can fail
+	in, err := inspect(ctx, js)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +102,7 @@ func (in *inspector) webhooks(ctx context.Context) ([]Status, error) {
 			return nil, err
 		}
 		if s.Restored = s.State == StatePaused; s.Restored {
-			s.Problem = restoreAdvice(name, KindWebhook)
+			s.Problem = restoreAdvice(name, KindWebhook, s.Mode)
 		}
 		all = append(all, s)
 	}
@@ -133,7 +129,7 @@ func (in *inspector) fill(ctx context.Context, s *Status, info *jetstream.Consum
 			from = info.Delivered.Stream
 		}
 		for _, filter := range filters {
-			oldest, err := streamReader(in.nc)(ctx, query{Seq: from + 1, Next: filter})
+			oldest, err := streamReader(in.js.Conn())(ctx, query{Seq: from + 1, Next: filter})
 			if err != nil {
 				return err
 			}

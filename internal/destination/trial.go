@@ -59,7 +59,7 @@ func (s *Service) Test(ctx context.Context, actor control.Actor, name string, o 
 	if err != nil || o.DryRun {
 		return result, err
 	}
-	err = s.audited(ctx, actor, "test", name, func() error {
+	err = s.audited(ctx, actor, "test", name, func(*stored) error {
 		elsewhere, err := s.delegate(ctx, d, batch)
 		if elsewhere != nil {
 			result.Response = elsewhere.Response

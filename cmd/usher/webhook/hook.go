@@ -50,7 +50,8 @@ func New(cfg Config) (*Hook, error) {
 	return &Hook{&destination.Config{Destination: d, Sender: sender, Logger: cfg.Logger}}, nil
 }
 
-// Run delivers from the stored position until ctx ends.
+// Run delivers from the stored position until ctx ends. After a restore it waits for
+// `usher webhooks FILE --resume`, with a file that has the same name and audience.
 func (h *Hook) Run(ctx context.Context, client *usher.Client) error {
 	engine, err := destination.New(client.Conn(), *h.cfg)
 	if err != nil {

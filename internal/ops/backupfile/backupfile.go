@@ -13,14 +13,18 @@ import (
 )
 
 // Write backs up an installation to path. The file appears only when it is complete, and
-// only its owner can read it.
-func Write(ctx context.Context, conn *bus.Conn, path string, progress func(backup.Progress)) (*backup.Manifest, error) {
+// only its owner can read it. Stopped selects [backup.WriteStopped].
+func Write(ctx context.Context, conn *bus.Conn, path string, stopped bool, progress func(backup.Progress)) (*backup.Manifest, error) {
 	part := path + ".part"
 	file, err := os.OpenFile(part, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	m, err := backup.Write(ctx, conn, file, progress)
+	write := backup.Write
+	if stopped {
+		write = backup.WriteStopped
+	}
+	m, err := write(ctx, conn, file, progress)
 	if err == nil {
 		err = file.Sync()
 	}

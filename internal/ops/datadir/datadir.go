@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
@@ -19,27 +18,22 @@ import (
 // ErrNotEmpty is wrapped by the error of a restore into a directory that has other files.
 var ErrNotEmpty = errors.New("not empty")
 
-// Use runs an embedded server on the directory, without a listener, until do returns.
-func Use(ctx context.Context, dir string, log *slog.Logger, do func(*bus.Conn) error) error {
+// Read runs an embedded server on the directory, without a listener, until do returns.
+func Read(ctx context.Context, dir string, log *slog.Logger, do func(*bus.Conn) error) error {
 	server, err := embedded.Start(embedded.Config{Data: dir, Partitions: 1, Logger: log}) // nothing is published to a user's subject
 	if err != nil {
 		return err
 	}
-	if err = bus.RemoveLocalCopy(filepath.Join(dir, bus.LocalCopyDir)); err == nil { // do may erase users
-		err = connect(ctx, server, log, do)
-	}
-	return errors.Join(err, server.Shutdown())
+	return errors.Join(connect(ctx, server, log, do), server.Shutdown())
 }
 
-// MarkRestored pauses the triggers in a copy of a data directory, as a restore does, and
-// then calls report.
-func MarkRestored(ctx context.Context, dir string, log *slog.Logger, report func(*bus.Conn)) error {
-	return Use(ctx, dir, log, func(conn *bus.Conn) error {
-		err := conn.Restoration().PauseTriggers(ctx, time.Time{})
-		if err == nil {
-			report(conn)
+// Use is [Read] for a function that may erase users, so it removes the local copy first.
+func Use(ctx context.Context, dir string, log *slog.Logger, do func(*bus.Conn) error) error {
+	return Read(ctx, dir, log, func(conn *bus.Conn) error {
+		if err := bus.RemoveLocalCopy(filepath.Join(dir, bus.LocalCopyDir)); err != nil {
+			return err
 		}
-		return err
+		return do(conn)
 	})
 }
 

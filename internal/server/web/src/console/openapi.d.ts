@@ -2337,7 +2337,7 @@ export interface components {
             pending: number;
             /** @description Why it is stopped or paused, or a setting without effect. */
             problem?: string;
-            /** @description A restore has paused this trigger. Skip or resume it. */
+            /** @description A restore has paused it. Resume it, or skip a trigger's entries. */
             restored?: boolean;
             /** @description Transitions that were not sent, by reason. */
             skipped?: {

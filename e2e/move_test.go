@@ -1,0 +1,186 @@
+package e2e_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	ushernode "github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/ops/aged/agedtest"
+	"github.com/usher-audiences/usher/internal/testutil"
+)
+
+const movedDefinitions = `{audience: moved, when: {any: [{event: Joined, within: 1d}, {event: Half, count: 2, within: 1d}]}}
+---
+{destination: mirror, audience: moved, url: '%s/mirror', headers: {Authorization: '${secret:key}'}}
+---
+{destination: trigger, audience: moved, mode: trigger, url: '%[1]s/trigger', headers: {Authorization: '${secret:key}'}}
+`
+
+// TestMoveToClusterAsDocumented follows docs/move.md on an aged installation. At the stop, each destination
+// has a dead letter, and a retry that is older than its last delivery.
+func TestMoveToClusterAsDocumented(t *testing.T) {
+	t.Parallel()
+	page, got := readMovePage(t), newMoveReceiver(t)
+	aged := agedtest.Start(t, agedtest.Config{Node: func(c *ushernode.Config) { c.Installation.Partitions = 16 }})
+	aged.Stop()
+	data, allow := filepath.Join(page.dir, "usher-data"), "--destination-allow-private="+got.Listener.Addr().String()
+	testutil.Must(t, os.CopyFS(data, os.DirFS(aged.Data)))
+	old := serveAt(t, "127.0.0.1:0", data, allow)
+	set := page.command(t, "secrets", "set", "key", "--host", got.URL, "--nats", old.url)
+	set.Stdin = strings.NewReader(moveSecret)
+	wantSuccess(t, program.Start(t, set))
+	mustRun(t, "apply", write(t, "moved.yaml", fmt.Sprintf(movedDefinitions, got.URL)), "--nats", old.url)
+	mustRun(t, "publish", "half", `{"event": "Half"}`, "--nats", old.url)
+	for i, user := range []string{"refused", "stuck", "served"} {
+		mustRun(t, "publish", user, `{"event": "Joined"}`, "--nats", old.url)
+		awaitBothDestinations(t, []string{`"deadLetters":1`, `"pending":1`, `"delivered":1`}[i], "--nats", old.url)
+	}
+	cluster := servers.Start(t, servers.Config{Servers: 3, Edit: page.edit})
+
+	old.Signal(t, syscall.SIGTERM)
+	wantSuccess(t, old.Program)
+	got.recovered.Store(true)
+	for _, args := range page.commands(t, cluster.URL()) {
+		switch args[0] {
+		case "serve":
+			n := program.Start(t, page.command(t, append(args, "--http=", "--lease=10s", allow)...))
+			n.Await(t, n.Err, "usher is ready")
+		case "doctor":
+			testutil.Eventually(t, func() error {
+				if code, out, said := run(t, args...); code != 0 || strings.Contains(out, "catching up") {
+					return fmt.Errorf("doctor: got exit code %d, want 0 and current replicas\n%s%s", code, out, said)
+				}
+				return nil
+			})
+		default:
+			wantSuccess(t, program.Start(t, page.command(t, args...)))
+		}
+	}
+
+	operator := []string{"--nats", cluster.URL(), "--user", "operator", "--password", "operator"}
+	mustRun(t, append([]string{"publish", "half", `{"event": "Half"}`}, operator...)...)
+	got.await(t, "half served stuck")
+	for _, name := range []string{"mirror", "trigger"} {
+		mustRun(t, append([]string{"destinations", "redrive", name}, operator...)...)
+	}
+	awaitBothDestinations(t, `"pending":0`, operator...)
+	got.await(t, "half refused served stuck")
+}
+
+func wantSuccess(t *testing.T, p *program.Program) {
+	t.Helper()
+	if code := p.End(t); code != 0 {
+		t.Fatalf("exit code: got %d, want 0\n%s%s", code, p.Out, p.Err)
+	}
+}
+
+func awaitBothDestinations(t *testing.T, field string, login ...string) {
+	t.Helper()
+	testutil.Eventually(t, func() error {
+		if _, got, said := run(t, append([]string{"destinations", "list", "--json"}, login...)...); strings.Count(got, field) != 2 {
+			return fmt.Errorf("destinations: got %s%s, want %s in both", got, said, field)
+		}
+		return nil
+	})
+}
+
+// movePage is the text of docs/move.md, and the directory in which its commands run.
+type movePage struct{ text, dir string }
+
+func readMovePage(t *testing.T) movePage {
+	t.Helper()
+	text, err := os.ReadFile("../docs/move.md")
+	testutil.Must(t, err)
+	return movePage{text: strings.ReplaceAll(string(text), "\\\n", ""), dir: t.TempDir()}
+}
+
+// edit makes the page's changes to a server's file.
+func (p movePage) edit(name, text string) string {
+	if m := regexp.MustCompile("`" + name + "` \\| Replace `(.+?)` with `(.+?)`").FindStringSubmatch(p.text); m != nil {
+		return strings.ReplaceAll(text, m[1], m[2])
+	}
+	return text
+}
+
+// commands returns the arguments of the page's commands.
+func (p movePage) commands(t *testing.T, urls string) (all [][]string) {
+	t.Helper()
+	variables := strings.NewReplacer(`"$SERVERS"`, urls, `"$USHER_NODE_PASSWORD"`, "usher", `"$USHER_OPERATOR_PASSWORD"`, "operator")
+	for _, m := range regexp.MustCompile(`(?m)^ +usher (.*)`).FindAllStringSubmatch(p.text, -1) {
+		all = append(all, strings.Fields(variables.Replace(m[1])))
+	}
+	if len(all) != 4 {
+		t.Fatalf("commands after the stop: got %q, want 4", all)
+	}
+	return all
+}
+
+func (p movePage) command(t *testing.T, args ...string) *exec.Cmd {
+	t.Helper()
+	path, err := build()
+	testutil.Must(t, err)
+	cmd := exec.Command(path, args...)
+	cmd.Dir = p.dir
+	return cmd
+}
+
+const moveSecret = "the-receivers-key"
+
+// moveReceiver refuses one user and fails for another, until it has recovered.
+type moveReceiver struct {
+	*httptest.Server
+	recovered atomic.Bool
+
+	mu       sync.Mutex
+	accepted map[string][]string // users by path
+}
+
+func newMoveReceiver(t *testing.T) *moveReceiver {
+	t.Helper()
+	r := &moveReceiver{accepted: make(map[string][]string)}
+	failures := map[string]int{"refused": http.StatusBadRequest, "stuck": http.StatusServiceUnavailable}
+	r.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		var body struct{ Key string }
+		if err := json.NewDecoder(req.Body).Decode(&body); err != nil || req.Header.Get("Authorization") != moveSecret {
+			t.Errorf("request: got %v and the headers %v, want JSON and the secret", err, req.Header)
+		}
+		if status := failures[body.Key]; status != 0 && !r.recovered.Load() {
+			w.WriteHeader(status)
+			return
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.accepted[req.URL.Path] = append(r.accepted[req.URL.Path], body.Key)
+	}))
+	t.Cleanup(r.Close)
+	return r
+}
+
+// await waits until each destination has delivered exactly these users, each once.
+func (r *moveReceiver) await(t *testing.T, want string) {
+	t.Helper()
+	testutil.Eventually(t, func() error {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for _, path := range []string{"/mirror", "/trigger"} {
+			if got := strings.Join(slices.Sorted(slices.Values(r.accepted[path])), " "); got != want {
+				return fmt.Errorf("%s: got %q, want %q", path, got, want)
+			}
+		}
+		return nil
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -106,11 +107,10 @@ const (
 
 // Catalog summarizes the events received since an instant.
 func (j *Journal) Catalog(ctx context.Context, from time.Time) (*Catalog, error) {
-	unlock, err := j.census.lock(ctx)
-	if err != nil {
+	if err := j.census.turn.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer unlock()
+	defer j.census.turn.Release(1)
 	spans, scale, err := j.count(ctx, from)
 	if err != nil {
 		return nil, err
@@ -209,22 +209,17 @@ func (j *Journal) eventsAt(ctx context.Context, places []place) ([]*Event, error
 	for p := range streams {
 		streams[p] = sync.OnceValues(func() (jetstream.Stream, error) { return j.streams.Stream(ctx, subject.LogStream(p)) })
 	}
-	events := make([]*Event, len(places))
-	errs := make([]error, len(places))
-	_ = forEach(len(places), singlesAtOnce, func(i int) error { // it would repeat one error thousands of times
+	return parallel.Map(len(places), singlesAtOnce, func(i int) (*Event, error) {
 		stream, err := streams[places[i].partition]()
-		var m *jetstream.RawStreamMsg
-		if err == nil {
-			m, err = stream.GetMsg(ctx, places[i].seq)
+		if err != nil {
+			return nil, err
 		}
-		if err == nil {
-			events[i] = j.event(places[i].partition, m)
-		} else if !errors.Is(err, jetstream.ErrMsgNotFound) {
-			errs[i] = err
+		m, err := getMessage(ctx, stream, places[i].seq)
+		if m == nil {
+			return nil, err
 		}
-		return nil
+		return j.event(places[i].partition, m), nil
 	})
-	return events, cmp.Or(errs...)
 }
 
 // fit keeps the response within one message. The rarest names lose their properties and their

@@ -11,8 +11,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/synadia-io/orbit.go/jetstreamext"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/parallel"
 )
 
 const (
@@ -70,30 +72,16 @@ func (s *span) size() uint64 { return s.to - s.from + 1 }
 
 // census caches the names of recent events, so that each message is read once.
 type census struct {
-	turn   chan struct{} // held by the request that uses blocks
+	turn   *semaphore.Weighted // held by the request that uses blocks
 	blocks map[blockID]*block
 }
 
-func newCensus() *census { return &census{turn: make(chan struct{}, 1)} }
-
-// lock waits until no other request uses the census.
-func (c *census) lock(ctx context.Context) (unlock func(), err error) {
-	select {
-	case c.turn <- struct{}{}:
-		return func() { <-c.turn }, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-}
+func newCensus() *census { return &census{turn: semaphore.NewWeighted(1)} }
 
 // count returns the spans that were counted since from, and the number of messages that each
-// counted message stands for, which is 1 if none was left out. The caller holds the lock.
+// counted message stands for, which is 1 if none was left out. The caller holds the turn.
 func (j *Journal) count(ctx context.Context, from time.Time) (counted []*span, scale float64, err error) {
-	byLog := make([][]*span, j.partitions)
-	err = forEach(j.partitions, atOnce, func(p int) (err error) {
-		byLog[p], err = j.spans(ctx, p, from)
-		return err
-	})
+	byLog, err := parallel.Map(j.partitions, atOnce, func(p int) ([]*span, error) { return j.spans(ctx, p, from) })
 	if err != nil {
 		return nil, 0, err
 	}
@@ -119,11 +107,7 @@ func messagesIn(spans []*span) (n uint64) {
 
 // spans divides a log, from an instant to its last event, into blocks.
 func (j *Journal) spans(ctx context.Context, p int, from time.Time) ([]*span, error) {
-	messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(p), 1, jetstreamext.GetBatchStartTime(from))
-	if err != nil {
-		return nil, err
-	}
-	first, err := collect(messages)
+	first, err := collect(jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(p), 1, jetstreamext.GetBatchStartTime(from)))
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
@@ -169,7 +153,7 @@ func (j *Journal) fill(ctx context.Context, spans []*span) error {
 		}
 	}
 	deadline := time.Now().Add(censusReadTime)
-	return forEach(len(unread), atOnce, func(i int) error {
+	return parallel.Each(len(unread), atOnce, func(i int) error {
 		if i >= required && time.Now().After(deadline) {
 			return nil
 		}

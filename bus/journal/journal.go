@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -68,11 +67,7 @@ type Event struct {
 // skips deleted ones.
 func (j *Journal) read(ctx context.Context, stream string, from, to uint64, each func(*jetstream.RawStreamMsg)) error {
 	most := min(batchMax, to-from+1)
-	messages, err := jetstreamext.GetBatch(ctx, j.streams, stream, int(most), jetstreamext.GetBatchSeq(from))
-	if err != nil {
-		return err
-	}
-	all, err := collect(messages)
+	all, err := collect(jetstreamext.GetBatch(ctx, j.streams, stream, int(most), jetstreamext.GetBatchSeq(from)))
 	for _, m := range all {
 		if m.Sequence <= to {
 			each(m)
@@ -143,11 +138,7 @@ func (j *Journal) last(ctx context.Context, partition int, copies bool) (uint64,
 	if copies {
 		subjects = append(subjects, subject.Log(partition, subject.KindTransfers))
 	}
-	messages, err := jetstreamext.GetLastMsgsFor(ctx, j.streams, subject.LogStream(partition), subjects)
-	if err != nil {
-		return 0, err
-	}
-	all, err := collect(messages)
+	all, err := collect(jetstreamext.GetLastMsgsFor(ctx, j.streams, subject.LogStream(partition), subjects))
 	last := uint64(0)
 	for _, m := range all {
 		last = max(last, m.Sequence)
@@ -155,8 +146,11 @@ func (j *Journal) last(ctx context.Context, partition int, copies bool) (uint64,
 	return last, errors.Join(err, ctx.Err())
 }
 
-// collect gathers a batch's messages. An empty batch is no error.
-func collect(messages iter.Seq2[*jetstream.RawStreamMsg, error]) ([]*jetstream.RawStreamMsg, error) {
+// collect gathers the messages from the results of a batch request. An empty batch is no error.
+func collect(messages iter.Seq2[*jetstream.RawStreamMsg, error], err error) ([]*jetstream.RawStreamMsg, error) {
+	if err != nil {
+		return nil, err
+	}
 	var all []*jetstream.RawStreamMsg
 	for m, err := range messages {
 		if errors.Is(err, jetstreamext.ErrNoMessages) {
@@ -173,19 +167,3 @@ func collect(messages iter.Seq2[*jetstream.RawStreamMsg, error]) ([]*jetstream.R
 // atOnce is how many logs or membership records are read concurrently, and singlesAtOnce how many single
 // messages. With fewer of those in flight, round trips would dominate.
 const atOnce, singlesAtOnce = 8, 128
-
-// forEach calls each with 0 to n-1, at most atOnce at a time, and joins the errors.
-func forEach(n, atOnce int, each func(i int) error) error {
-	var reading sync.WaitGroup
-	errs := make([]error, n)
-	slots := make(chan struct{}, atOnce)
-	for i := range n {
-		slots <- struct{}{}
-		reading.Go(func() {
-			defer func() { <-slots }()
-			errs[i] = each(i)
-		})
-	}
-	reading.Wait()
-	return errors.Join(errs...)
-}

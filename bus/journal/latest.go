@@ -5,11 +5,11 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -48,11 +48,7 @@ func (j *Journal) Latest(ctx context.Context, w Wanted) (*Latest, error) {
 		w.Limit = limitDefault
 	}
 	w.Limit, w.Text = min(w.Limit, limitMax), strings.ToLower(w.Text)
-	logs := make([]*unread, j.partitions)
-	err := forEach(j.partitions, atOnce, func(p int) (err error) {
-		logs[p], err = j.unread(ctx, p, w)
-		return err
-	})
+	logs, err := parallel.Map(j.partitions, atOnce, func(p int) (*unread, error) { return j.unread(ctx, p, w) })
 	if err != nil {
 		return nil, err
 	}
@@ -61,19 +57,15 @@ func (j *Journal) Latest(ctx context.Context, w Wanted) (*Latest, error) {
 		all += l.to - l.after
 	}
 	out := &Latest{Events: []*Event{}}
-	var mu sync.Mutex
-	err = forEach(j.partitions, atOnce, func(p int) error {
+	found, err := parallel.Map(j.partitions, atOnce, func(p int) ([]*Event, error) {
 		l := logs[p]
 		if n := l.to - l.after; all > scanMax {
 			share := max(1, n*scanMax/all)
 			l.passed = n - min(n, share)
 		}
-		found, err := j.since(ctx, p, l, w)
-		mu.Lock()
-		defer mu.Unlock()
-		out.Events = append(out.Events, found...)
-		return err
+		return j.since(ctx, p, l, w)
 	})
+	out.Events = append(out.Events, slices.Concat(found...)...)
 	for _, l := range logs {
 		out.Next = append(out.Next, l.to)
 		if len(w.After) > 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -163,11 +164,7 @@ func (j *Journal) ofKind(ctx context.Context, o *Own, kind subject.Kind, start j
 	var all []*jetstream.RawStreamMsg
 	may, filter := mayMention(o.Key), jetstreamext.GetBatchSubject(subject.Log(o.Partition, kind))
 	for last := uint64(0); last < to; start = jetstreamext.GetBatchSeq(last + 1) {
-		messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(o.Partition), batchMax, filter, start)
-		if err != nil {
-			return nil, err
-		}
-		some, err := collect(messages)
+		some, err := collect(jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(o.Partition), batchMax, filter, start))
 		if err != nil || len(some) == 0 {
 			return all, err
 		}
@@ -183,15 +180,17 @@ func (j *Journal) ofKind(ctx context.Context, o *Own, kind subject.Kind, start j
 
 // messages reads single messages of a log, and omits deleted ones.
 func (j *Journal) messages(ctx context.Context, stream jetstream.Stream, at []uint64) ([]*jetstream.RawStreamMsg, error) {
-	found := make([]*jetstream.RawStreamMsg, len(at))
-	err := forEach(len(at), singlesAtOnce, func(i int) (err error) {
-		found[i], err = stream.GetMsg(ctx, at[i])
-		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			return nil
-		}
-		return err
-	})
+	found, err := parallel.Map(len(at), singlesAtOnce, func(i int) (*jetstream.RawStreamMsg, error) { return getMessage(ctx, stream, at[i]) })
 	return slices.DeleteFunc(found, func(m *jetstream.RawStreamMsg) bool { return m == nil }), err
+}
+
+// getMessage reads one message of a log. It returns nil for a deleted one.
+func getMessage(ctx context.Context, stream jetstream.Stream, seq uint64) (*jetstream.RawStreamMsg, error) {
+	m, err := stream.GetMsg(ctx, seq)
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return nil, nil
+	}
+	return m, err
 }
 
 // Read extends a history to the end of the log.
@@ -276,7 +275,7 @@ func (j *Journal) Name(ctx context.Context, o *Own, x *membership.Explanation) e
 		return nil
 	})
 	// Concurrently: an explanation of the present has one second, however many events it lists.
-	err := forEach(len(events), singlesAtOnce, func(n int) error {
+	err := parallel.Each(len(events), singlesAtOnce, func(n int) error {
 		ev := events[n]
 		if ev.Partition < 0 { // imported
 			return nil

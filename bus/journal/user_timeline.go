@@ -9,13 +9,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/synadia-io/orbit.go/jetstreamext"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -87,17 +87,13 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 // markIgnored looks for each trait update among the rejections that its partition stored next.
 func (j *Journal) markIgnored(ctx context.Context, t *Timeline) error {
 	const followingMax = 32
-	return forEach(len(t.Events), singlesAtOnce, func(i int) error {
+	return parallel.Each(len(t.Events), singlesAtOnce, func(i int) error {
 		ev := t.Events[i]
 		if ev.Type != "identify" && ev.Type != "traits" {
 			return nil
 		}
-		batch, err := jetstreamext.GetBatch(ctx, j.streams, subject.StreamRejected, followingMax,
-			jetstreamext.GetBatchSubject(subject.Rejected(t.Partition)), jetstreamext.GetBatchStartTime(time.UnixMilli(ev.At)))
-		if err != nil {
-			return err
-		}
-		rejected, err := collect(batch)
+		rejected, err := collect(jetstreamext.GetBatch(ctx, j.streams, subject.StreamRejected, followingMax,
+			jetstreamext.GetBatchSubject(subject.Rejected(t.Partition)), jetstreamext.GetBatchStartTime(time.UnixMilli(ev.At))))
 		for _, m := range rejected {
 			if strings.HasSuffix(m.Header.Get(jetstream.MsgIDHeader), fmt.Sprint("-", ev.Sequence)) && m.Header.Get(subject.HeaderReason) == membership.ReasonTraitIgnored {
 				ev.Ignored = m.Header.Get(subject.HeaderDetail)
@@ -211,53 +207,26 @@ func (j *Journal) Changes(ctx context.Context, t *Timeline) error {
 	if err != nil {
 		return err
 	}
-	for _, of := range []struct {
-		pattern string
-		into    *[]json.RawMessage
-	}{{subject.UserTransitions(token), &t.Changes}, {subject.UserShadow(token), &t.Shadows}} {
-		registers, err := j.registers(ctx, of.pattern)
-		if err != nil {
-			return err
-		}
-		if *of.into, err = j.transitions(ctx, registers); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// registers lists the subjects of a user's membership records, most recently changed first.
-func (j *Journal) registers(ctx context.Context, pattern string) ([]string, error) {
-	messages, err := jetstreamext.GetLastMsgsFor(ctx, j.streams, subject.StreamTransitions, []string{pattern})
-	if err != nil {
-		return nil, err
-	}
-	all, err := collect(messages)
-	if err != nil {
-		return nil, err
-	}
-	slices.SortFunc(all, func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(b.Sequence, a.Sequence) })
-	var subjects []string
-	for _, m := range all[:min(len(all), registersMax)] {
-		subjects = append(subjects, m.Subject)
-	}
-	return subjects, ctx.Err()
-}
-
-// transitions reads the transitions of membership records, latest first.
-func (j *Journal) transitions(ctx context.Context, registers []string) ([]json.RawMessage, error) {
-	var (
-		mu  sync.Mutex
-		all []*jetstream.RawStreamMsg
-	)
-	failed := forEach(len(registers), atOnce, func(i int) error {
-		found, err := j.register(ctx, registers[i])
-		mu.Lock()
-		defer mu.Unlock()
-		all = append(all, found...)
+	if t.Changes, err = j.transitions(ctx, subject.UserTransitions(token)); err != nil {
 		return err
+	}
+	t.Shadows, err = j.transitions(ctx, subject.UserShadow(token))
+	return err
+}
+
+// transitions reads the transitions of a user's most recently changed membership records, latest first.
+func (j *Journal) transitions(ctx context.Context, pattern string) ([]json.RawMessage, error) {
+	last, err := collect(jetstreamext.GetLastMsgsFor(ctx, j.streams, subject.StreamTransitions, []string{pattern}))
+	if err != nil {
+		return nil, err
+	}
+	latestFirst := func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(b.Sequence, a.Sequence) }
+	slices.SortFunc(last, latestFirst)
+	records, failed := parallel.Map(min(len(last), registersMax), atOnce, func(i int) ([]*jetstream.RawStreamMsg, error) {
+		return j.register(ctx, last[i].Subject)
 	})
-	slices.SortFunc(all, func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(b.Sequence, a.Sequence) })
+	all := slices.Concat(records...)
+	slices.SortFunc(all, latestFirst)
 	var bodies []json.RawMessage
 	size := 0
 	for _, m := range all {
@@ -278,9 +247,5 @@ func (j *Journal) register(ctx context.Context, register string) ([]*jetstream.R
 	if err := leader.Index(ctx, j.streams.Conn(), subject.StreamTransitions, register); err != nil {
 		return nil, err
 	}
-	messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.StreamTransitions, registerMax, jetstreamext.GetBatchSubject(register))
-	if err != nil {
-		return nil, err
-	}
-	return collect(messages)
+	return collect(jetstreamext.GetBatch(ctx, j.streams, subject.StreamTransitions, registerMax, jetstreamext.GetBatchSubject(register)))
 }

@@ -49,7 +49,7 @@ func layers() [][]string {
 		{"rules"},
 		{"rules/audience"},
 		{"rules/membership", "bus/subject", "cluster/placement", "actors/internal", "deploy"},
-		{"internal/retry", "internal/testutil", "internal/wire/wallclock"},
+		{"internal/parallel", "internal/retry", "internal/testutil", "internal/wire/wallclock"},
 	}
 }
 

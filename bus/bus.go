@@ -56,7 +56,7 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)
 	}
-	b := &Bus{Conn: c, inst: inst, sets: newRuleSetCache(c.Definitions()), scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	b := &Bus{Conn: c, inst: inst, sets: &ruleSetCache{defs: c.Definitions()}, scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	b.saves = newSaveScheduler(runtime.GOMAXPROCS(0))
 	b.ctx, b.stop = context.WithCancel(ctx)
 	return b, nil

@@ -355,12 +355,8 @@ func (s *definitionSet) manifest(revision uint64) Manifest {
 // difference compares two manifests, both sorted by key.
 func difference(before, after Manifest) Change {
 	c := Change{Placeholders: !sameIDs(before.PlaceholderIDs, after.PlaceholderIDs), ForgetAnonymous: before.ForgetAnonymous != after.ForgetAnonymous}
-	old := make(map[membership.AudienceKey]ManifestEntry, len(before.Audiences))
-	for _, e := range before.Audiences {
-		old[e.Key] = e
-	}
 	for _, e := range after.Audiences {
-		was, ok := old[e.Key]
+		was, ok := before.entry(e.Key)
 		switch {
 		case !ok:
 			c.Added = append(c.Added, e)
@@ -369,10 +365,9 @@ func difference(before, after Manifest) Change {
 		default:
 			c.Unchanged = append(c.Unchanged, e)
 		}
-		delete(old, e.Key)
 	}
 	for _, e := range before.Audiences {
-		if _, gone := old[e.Key]; gone {
+		if _, kept := after.entry(e.Key); !kept {
 			c.Removed = append(c.Removed, e)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -38,17 +39,13 @@ func (b *Bus) awaitBarrier(p int, r partition.AppendRules) error {
 	if err := b.sets.defs.overwrite(b.ctx, preparedKey+strconv.Itoa(p), []byte(strconv.FormatUint(revision, 10))); err != nil {
 		return err
 	}
-	poll := time.NewTicker(barrierPoll)
-	defer poll.Stop()
 	for began := time.Now(); time.Since(began) < barrierTimeout; {
 		all, err := b.barrier.allReady(b, revision)
 		if all || err != nil {
 			return err
 		}
-		select {
-		case <-poll.C:
-		case <-b.ctx.Done():
-			return b.ctx.Err()
+		if err := retry.Sleep(b.ctx, barrierPoll); err != nil {
+			return err
 		}
 	}
 	if backfills, err := b.backfills(r); backfills || err != nil {

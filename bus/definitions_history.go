@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -85,13 +85,9 @@ func (d *Definitions) Versions(ctx context.Context, key membership.AudienceKey, 
 // manifestsBelow reads a batch of the revisions before one, latest first, without interim ones. The last may
 // be revision 0.
 func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Manifest, error) {
-	all, failed := make([]Manifest, min(manifestsAtOnce, revision)), make([]error, min(manifestsAtOnce, revision))
-	var reading sync.WaitGroup
-	for i := range all {
-		reading.Go(func() { all[i], failed[i] = d.manifest(ctx, revision-1-uint64(i)) })
-	}
-	reading.Wait()
-	if err := cmp.Or(failed...); err != nil {
+	count := int(min(manifestsAtOnce, revision))
+	all, err := parallel.Map(count, count, func(i int) (Manifest, error) { return d.manifest(ctx, revision-1-uint64(i)) })
+	if err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(all, func(m Manifest) bool { return m.Interim != nil }), nil
@@ -127,12 +123,11 @@ func (d *Definitions) describe(ctx context.Context, key membership.AudienceKey, 
 	if !there {
 		e, _ = before.entry(key)
 	}
-	var err error
-	if v.By, err = d.author(ctx, v.Revision); err != nil {
+	if _, err := (&Records{d, authorKey}).GetJSON(ctx, strconv.FormatUint(v.Revision, 10), &v.By); err != nil {
 		return err
 	}
-	written, kept, err := d.written(ctx, e.Digest)
-	if err != nil || kept {
+	var written Written
+	if r, err := (&Records{d, writtenKey}).GetJSON(ctx, e.Digest, &written); err != nil || r.Data != nil {
 		v.YAML = written.Text
 		return err
 	}
@@ -156,14 +151,6 @@ func (d *Definitions) Sign(ctx context.Context, revision uint64, by string) erro
 		return fmt.Errorf("revision %d: %w", revision, err)
 	}
 	return d.overwrite(ctx, authorKey+strconv.FormatUint(revision, 10), data)
-}
-
-func (d *Definitions) author(ctx context.Context, revision uint64) (by string, err error) {
-	m, err := d.get(ctx, authorKey+strconv.FormatUint(revision, 10))
-	if err == nil && m != nil {
-		err = json.Unmarshal(m.Data, &by)
-	}
-	return by, err
 }
 
 // Newest returns the newest revision; 0 is before the first.
@@ -257,17 +244,9 @@ func (d *Definitions) Keep(ctx context.Context, def *audience.Definition, w Writ
 
 // Written returns a definition's source text, or false if none is stored.
 func (d *Definitions) Written(ctx context.Context, def *audience.Definition) (w Written, kept bool, err error) {
-	if w, kept, err = d.written(ctx, def.Digest()); err != nil {
+	r, err := (&Records{d, writtenKey}).GetJSON(ctx, def.Digest(), &w)
+	if err != nil {
 		err = fmt.Errorf("the text of %s: %w", def.Audience, err)
 	}
-	return w, kept, err
-}
-
-func (d *Definitions) written(ctx context.Context, digest string) (w Written, kept bool, err error) {
-	m, err := d.get(ctx, writtenKey+digest)
-	if err != nil || m == nil {
-		return w, false, err
-	}
-	err = json.Unmarshal(m.Data, &w)
-	return w, err == nil, err
+	return w, r.Data != nil, err
 }

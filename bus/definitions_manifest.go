@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -198,8 +199,12 @@ func (d *Definitions) publish(ctx context.Context, from headState, planned *plan
 	if err != nil {
 		return false, fmt.Errorf("encode revision %d: %w", planned.next.Revision, err)
 	}
-	if err := d.putContent(ctx, content); err != nil {
-		return false, err
+	var writes []*nats.Msg
+	for key, value := range content {
+		writes = append(writes, expecting(definitionSubject(key), value, 0)) // a refusal means that the record exists
+	}
+	if err := d.conn.storeAll(ctx, &d.conn.limiters.appends, writes); err != nil {
+		return false, fmt.Errorf("store the definitions: %w", err)
 	}
 	if err := d.hideAhead(ctx, planned); err != nil {
 		return false, err
@@ -239,41 +244,6 @@ func (p *plan) encode(content map[string][]byte, then []byte) (*manifestRecord, 
 // retry is [Conn.retry] with the default timeout. try must be idempotent.
 func (d *Definitions) retry(ctx context.Context, what string, try func() error) error {
 	return d.conn.retry(ctx, d.conn.cfg.Patience, what, try)
-}
-
-// putContent stores content-addressed records.
-func (d *Definitions) putContent(ctx context.Context, content map[string][]byte) error {
-	return d.retry(ctx, "store the definitions", func() error { return d.putOnce(ctx, content) })
-}
-
-// putOnce tries to store each record once, and removes the stored ones from content. It returns the first
-// error.
-func (d *Definitions) putOnce(ctx context.Context, content map[string][]byte) error {
-	type result struct {
-		key string
-		err error
-	}
-	ends := make(chan result, len(content))
-	for key, data := range content {
-		d.conn.request(&d.conn.limiters.appends, expecting(definitionSubject(key), data, 0), func(m *nats.Msg, err error) {
-			_, err = readSwapReply(m, err) // a refusal means that the record exists
-			ends <- result{key, err}
-		})
-	}
-	var first error
-	for range len(content) {
-		select {
-		case end := <-ends:
-			if end.err == nil {
-				delete(content, end.key)
-			} else if first == nil {
-				first = fmt.Errorf("store the definitions: %w", end.err)
-			}
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	return first
 }
 
 // create stores a record unless its key exists, and reports whether it did. After a lost acknowledgement it
@@ -394,40 +364,21 @@ func (d *Definitions) readInto(ctx context.Context, into map[string]*audience.De
 
 // getContent reads records by their digests, in that order.
 func (d *Definitions) getContent(ctx context.Context, prefix string, digests []string) (content [][]byte, err error) {
+	get := func(i int) ([]byte, error) {
+		m, err := d.conn.getLast(ctx, subject.BucketDefinitions, prefix+digests[i])
+		if err != nil {
+			return nil, fmt.Errorf("read the definitions: %w", err)
+		}
+		if m == nil {
+			return nil, fmt.Errorf("read %s%s: not found", prefix, digests[i])
+		}
+		return m.Data, nil
+	}
 	err = d.retry(ctx, "read definitions", func() (err error) {
-		content, err = d.getOnce(ctx, prefix, digests)
+		content, err = parallel.Map(len(digests), apiMax, get)
 		return err
 	})
 	return content, err
-}
-
-func (d *Definitions) getOnce(ctx context.Context, prefix string, digests []string) ([][]byte, error) {
-	type answer struct {
-		i   int
-		m   *storedMessage
-		err error
-	}
-	ch := make(chan answer, len(digests))
-	for i, digest := range digests {
-		q := getQuery{Last: definitionSubject(prefix + digest)}
-		d.conn.getMessage(bucketStream(subject.BucketDefinitions), q, func(m *storedMessage, err error) { ch <- answer{i, m, err} })
-	}
-	out := make([][]byte, len(digests))
-	for range digests {
-		select {
-		case a := <-ch:
-			if a.err == nil && a.m == nil {
-				a.err = errors.New("not found")
-			}
-			if a.err != nil {
-				return nil, fmt.Errorf("read %s%s: %w", prefix, digests[a.i], a.err)
-			}
-			out[a.i] = a.m.Data
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
-	return out, nil
 }
 
 func (d *Definitions) get(ctx context.Context, key string) (*storedMessage, error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -26,8 +27,7 @@ type ruleSetCache struct {
 	defs *Definitions
 
 	mu    sync.Mutex
-	slots map[ruleSetKey]*ruleSetSlot
-	uses  uint64
+	slots []*ruleSetSlot // the most recently used last
 }
 
 // ruleSetKey identifies a revision compiled for an evaluation version.
@@ -37,36 +37,24 @@ type ruleSetKey struct {
 }
 
 type ruleSetSlot struct {
+	key      ruleSetKey
 	loading  sync.Mutex // held while the revision is read and compiled
 	compiled *rules.RuleSet
 	manifest *Manifest
-	used     uint64 // under ruleSetCache.mu
-}
-
-func newRuleSetCache(d *Definitions) *ruleSetCache {
-	return &ruleSetCache{defs: d, slots: make(map[ruleSetKey]*ruleSetSlot)}
 }
 
 // slot returns a revision's slot, and evicts the least recently used one.
-func (s *ruleSetCache) slot(name ruleSetKey) *ruleSetSlot {
+func (s *ruleSetCache) slot(key ruleSetKey) *ruleSetSlot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.uses++
-	slot := s.slots[name]
-	if slot == nil {
-		slot = &ruleSetSlot{}
-		s.slots[name] = slot
+	slot := &ruleSetSlot{key: key}
+	if i := slices.IndexFunc(s.slots, func(cached *ruleSetSlot) bool { return cached.key == key }); i >= 0 {
+		slot = s.slots[i]
+		s.slots = slices.Delete(s.slots, i, i+1)
+	} else if len(s.slots) == ruleSetsMax {
+		s.slots = slices.Delete(s.slots, 0, 1)
 	}
-	slot.used = s.uses
-	if len(s.slots) > ruleSetsMax {
-		oldest := name
-		for r, c := range s.slots {
-			if c.used < s.slots[oldest].used {
-				oldest = r
-			}
-		}
-		delete(s.slots, oldest)
-	}
+	s.slots = append(s.slots, slot)
 	return slot
 }
 

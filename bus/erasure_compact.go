@@ -1,7 +1,6 @@
 package bus
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -208,18 +207,9 @@ func (b *Bus) rewriteRecords(ctx context.Context, stream, prefix string, tokens 
 		return err
 	}
 	r := rewriter{bus: b, stream: stream, dots: strings.Count(prefix, ".") + tokens - 1, end: state.Last}
-	for read := uint64(0); read < r.end; {
-		before := read
-		err := b.sweepPart(ctx, stream, &read, r.end, func(m *nats.Msg, meta metadata) error {
-			r.failed = r.add(ctx, m, meta.seq)
-			return r.failed
-		})
-		if r.failed != nil || err != nil && (read == before || !Passes(err)) { // otherwise another consumer resumes
-			return fmt.Errorf("rewrite %s: %w", stream, cmp.Or(r.failed, err))
-		}
-		if read == before {
-			break
-		}
+	err = b.readThrough(ctx, stream, r.end, func(m *nats.Msg, meta metadata) error { return r.add(ctx, m, meta.seq) })
+	if err != nil {
+		return fmt.Errorf("rewrite %s: %w", stream, err)
 	}
 	return r.flush(ctx)
 }
@@ -231,8 +221,7 @@ type rewriter struct {
 	dots   int    // in the subject of a record
 	end    uint64 // the stream's last sequence when the rewrite began
 	batch  []*nats.Msg
-	bytes  int   // of the batch's data
-	failed error // of a write
+	bytes  int // of the batch's data
 }
 
 // add rewrites a message that was read at seq, now or with its batch.
@@ -257,35 +246,11 @@ func (r *rewriter) add(ctx context.Context, m *nats.Msg, seq uint64) error {
 	return r.flush(ctx)
 }
 
-// flush sends the batch's writes together, and then retries those in doubt. A refusal counts as success: the
-// record was replaced or deleted.
+// flush stores the batch. A refusal counts as success: the record was replaced or deleted.
 func (r *rewriter) flush(ctx context.Context) error {
 	batch := r.batch
 	r.batch, r.bytes = nil, 0
-	inDoubt := make(chan *nats.Msg, len(batch)) // nil for a write that is done
-	for _, m := range batch {
-		r.bus.request(&r.bus.limiters.snapshots, m, func(response *nats.Msg, err error) {
-			if _, err := readSwapReply(response, err); err != nil {
-				inDoubt <- m
-				return
-			}
-			inDoubt <- nil
-		})
-	}
-	for range batch {
-		select {
-		case m := <-inDoubt:
-			if m == nil {
-				continue
-			}
-			if err := r.bus.storeWithRetry(ctx, m); err != nil {
-				return err
-			}
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	return nil
+	return r.bus.storeAll(ctx, &r.bus.limiters.snapshots, batch)
 }
 
 // rewriteWithParts saves a large snapshot again and removes its old parts, which are at or before last. One

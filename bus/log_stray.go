@@ -162,10 +162,7 @@ func (s *strayRejecter) reject(ctx context.Context, id string, m *nats.Msg) (det
 	stored := rejectedMessage(p, &r, int(s.conn.nc.MaxPayload()))
 	stored.Header.Set(nats.MsgIdHdr, id)
 	err = s.conn.retry(ctx, s.conn.cfg.Patience, "store a message with an invalid subject", func() error {
-		reply, err := s.conn.storeWait(ctx, stored)
-		if err == nil && reply.Error != nil {
-			return reply.Error
-		}
+		reply, err := s.conn.compareAndSet(ctx, stored)
 		duplicate = reply.Duplicate
 		return err
 	})

@@ -8,18 +8,18 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
 // The JetStream API subjects that this package calls directly, because the client library has only blocking
 // calls for them.
 const (
-	apiMessageGet     = "$JS.API.STREAM.MSG.GET."
+	apiMessageGet     = leader.Prefix
 	apiMessageDelete  = "$JS.API.STREAM.MSG.DELETE."
 	apiStreamInfo     = "$JS.API.STREAM.INFO."
 	apiStreamPurge    = "$JS.API.STREAM.PURGE."
@@ -66,13 +66,7 @@ func isAPIError(err error) bool {
 }
 
 // storedMessage is a message as the stream's leader returns it.
-type storedMessage struct {
-	Subject string    `json:"subject"`
-	Seq     uint64    `json:"seq"`
-	Headers []byte    `json:"hdrs"`
-	Data    []byte    `json:"data"`
-	Time    time.Time `json:"time"`
-}
+type storedMessage leader.Message
 
 func (m *storedMessage) header() (nats.Header, error) {
 	if len(m.Headers) == 0 {
@@ -88,11 +82,7 @@ type getReply struct {
 
 // getQuery selects one message: by sequence, the last on a subject, or the first on a subject from a sequence
 // on.
-type getQuery struct {
-	Seq  uint64 `json:"seq,omitempty"`
-	Last string `json:"last_by_subj,omitempty"`
-	Next string `json:"next_by_subj,omitempty"`
-}
+type getQuery = leader.Query
 
 // getMessage reads one message from the stream's leader. It passes nil to done if there is none.
 func (c *Conn) getMessage(stream string, q getQuery, done func(*storedMessage, error)) {
@@ -215,27 +205,6 @@ func (c *Conn) subjectsOf(ctx context.Context, stream, filter string) (subjects 
 			return subjects, err
 		}
 	}
-}
-
-// lastSequence asynchronously reads the last sequence that a stream has assigned, even if that message has
-// been deleted.
-func (c *Conn) lastSequence(stream string, done func(uint64, error)) {
-	c.request(&c.limiters.api, &nats.Msg{Subject: apiStreamInfo + stream}, func(m *nats.Msg, err error) {
-		var r struct {
-			Error *apiError   `json:"error"`
-			State streamState `json:"state"`
-		}
-		if err == nil {
-			err = json.Unmarshal(m.Data, &r)
-		}
-		if err == nil && r.Error != nil {
-			err = r.Error
-		}
-		if err != nil {
-			err = fmt.Errorf("state of %s: %w", stream, err)
-		}
-		done(r.State.Last, err)
-	})
 }
 
 // purge removes the messages on subj (on all subjects if it is empty) below seq (without limit if it is 0),

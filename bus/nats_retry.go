@@ -124,18 +124,11 @@ func allPeersFull(err error) bool {
 
 // errorCodes extracts JetStream's error code and status from this package's or the client library's errors.
 func errorCodes(err error) (code, status int, ok bool) {
-	var ours *apiError
-	if errors.As(err, &ours) {
+	if ours, ok := errors.AsType[*apiError](err); ok {
 		return ours.ErrCode, ours.Code, true
 	}
-	var library jetstream.JetStreamError
-	if errors.As(err, &library) && library.APIError() != nil {
-		e := library.APIError()
-		return int(e.ErrorCode), e.Code, true
-	}
-	var bare *jetstream.APIError
-	if errors.As(err, &bare) {
-		return int(bare.ErrorCode), bare.Code, true
+	if library, ok := errors.AsType[*jetstream.APIError](err); ok {
+		return int(library.ErrorCode), library.Code, true
 	}
 	return 0, 0, false
 }

@@ -50,20 +50,7 @@ func expecting(subj string, data []byte, last uint64) *nats.Msg {
 	}}
 }
 
-// storeWait publishes m and waits for the acknowledgement or refusal.
-func (c *Conn) storeWait(ctx context.Context, m *nats.Msg) (pubReply, error) {
-	return c.storeLimited(ctx, &c.limiters.appends, m)
-}
-
-func (c *Conn) storeLimited(ctx context.Context, l *limiter, m *nats.Msg) (pubReply, error) {
-	response, err := c.requestWait(ctx, l, m)
-	if err != nil {
-		return pubReply{}, err
-	}
-	return readPubReply(response.Data)
-}
-
-// compareAndSet stores a message from [expecting]. A refusal is not an error: the reply reports it.
+// compareAndSet stores a message, unless it is from [expecting] and is refused. That is not an error: the reply reports it.
 func (c *Conn) compareAndSet(ctx context.Context, m *nats.Msg) (pubReply, error) {
 	return readSwapReply(c.requestWait(ctx, &c.limiters.appends, m))
 }
@@ -88,6 +75,34 @@ func (c *Conn) storeWithRetry(ctx context.Context, m *nats.Msg) error {
 		_, err := c.compareAndSet(ctx, m)
 		return err
 	})
+}
+
+// storeAll is storeWithRetry for independent messages. It sends them together, and then retries those in doubt.
+func (c *Conn) storeAll(ctx context.Context, l *limiter, messages []*nats.Msg) error {
+	inDoubt := make(chan *nats.Msg, len(messages)) // nil for a write that is done
+	for _, m := range messages {
+		c.request(l, m, func(response *nats.Msg, err error) {
+			if _, err := readSwapReply(response, err); err != nil {
+				inDoubt <- m
+				return
+			}
+			inDoubt <- nil
+		})
+	}
+	for range messages {
+		select {
+		case m := <-inDoubt:
+			if m == nil {
+				continue
+			}
+			if err := c.storeWithRetry(ctx, m); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
 }
 
 // parsePlainAck reads an acknowledgement of the usual form, {"stream":"S","seq":1} with or

@@ -156,14 +156,12 @@ func (c *Conn) putChecked(ctx context.Context, stream, prefix, key string, check
 		}
 		m := expecting(prefix+key, data, latest)
 		m.Header.Set(jetstream.ExpectedLastSubjSeqSubjHeader, prefix+"*")
-		reply, err := c.storeWait(ctx, m)
+		reply, err := c.compareAndSet(ctx, m)
 		switch {
-		case err != nil:
+		case err != nil && !isCode(err, codeConflict):
 			return fmt.Errorf("store the record: %w", err)
 		case reply.Error == nil:
 			return nil
-		case !reply.refused() && reply.Error.ErrCode != codeConflict:
-			return fmt.Errorf("store the record: %w", reply.Error)
 		}
 	}
 }

@@ -83,28 +83,15 @@ func (a *Accounts) Upsert(ctx context.Context, account *Account, password string
 // Remove deletes an account, which ends its login sessions. The error wraps [ErrNoAccount] if it does not
 // exist.
 func (a *Accounts) Remove(ctx context.Context, name string) error {
-	all, err := a.List(ctx)
+	account, err := a.Find(ctx, name)
 	if err != nil {
 		return err
 	}
-	for i := range all {
-		if all[i].Name != name {
-			continue
-		}
-		key, err := subject.BucketKey(name)
-		if err != nil {
-			return fmt.Errorf("account %q: %w", name, err)
-		}
-		kv, err := a.defs.conn.js.KeyValue(ctx, subject.BucketDefinitions)
-		if err == nil {
-			err = kv.Delete(ctx, accountKey+key)
-		}
-		if err != nil {
-			return fmt.Errorf("remove account %q: %w", name, notInstalled(err))
-		}
-		return nil
+	if account == nil {
+		return fmt.Errorf("%w: %q", ErrNoAccount, name)
 	}
-	return fmt.Errorf("%w: %q", ErrNoAccount, name)
+	key, _ := subject.BucketKey(name) // valid, since the account exists
+	return (&Records{a.defs, accountKey}).Delete(ctx, key)
 }
 
 // Find returns the account with a name, or nil if there is none.

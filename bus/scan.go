@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,4 +63,21 @@ func (c *Conn) Scan(ctx context.Context, stream string, r Range, each func(*jets
 			return fmt.Errorf("read %s: %w", stream, err)
 		}
 	}
+}
+
+// readThrough visits a stream's messages up to a sequence, in order and once each, until visit fails. If a
+// consumer is lost after some progress, another resumes.
+func (c *Conn) readThrough(ctx context.Context, stream string, end uint64, visit func(*nats.Msg, metadata) error) error {
+	for read := uint64(0); read < end; {
+		var failed error // of visit
+		before := read
+		err := c.sweepPart(ctx, stream, &read, end, func(m *nats.Msg, meta metadata) error {
+			failed = visit(m, meta)
+			return failed
+		})
+		if failed != nil || read == before || err != nil && !Passes(err) {
+			return cmp.Or(failed, err)
+		}
+	}
+	return nil
 }

@@ -117,7 +117,7 @@ func (c *shardCopy) copy(ctx context.Context) error {
 	w := &copyWriter{conn: c.Conn, fail: fail, window: semaphore.NewWeighted(copyBytesMax), limiter: limiter{free: math.MaxInt, policy: requestPolicy{limit: copyTimeout}}}
 	var read atomic.Uint64
 	c.lease.report("copied", &read, source.Messages)
-	err = c.readThrough(ctx, old, source.Last, func(m *nats.Msg) error {
+	err = c.readThrough(ctx, old, source.Last, func(m *nats.Msg, _ metadata) error {
 		read.Add(1)
 		return c.copyRecord(ctx, w, m)
 	})
@@ -165,28 +165,6 @@ func (c *shardCopy) copyRecord(ctx context.Context, w *copyWriter, m *nats.Msg) 
 	return c.reached("write")
 }
 
-// readThrough visits a stream's messages up to a sequence, in order and once each.
-func (c *Conn) readThrough(ctx context.Context, stream string, end uint64, visit func(*nats.Msg) error) error {
-	for seen := uint64(0); seen < end; {
-		before := seen
-		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: seen + 1}
-		err := c.sweep(ctx, stream, cfg, end, func(m *nats.Msg, meta metadata) error {
-			if meta.seq > end {
-				return errEnough
-			}
-			if err := visit(m); err != nil {
-				return err
-			}
-			seen = meta.seq
-			return nil
-		})
-		if err == nil || ctx.Err() != nil || seen == before || !Passes(err) {
-			return err
-		}
-	}
-	return nil
-}
-
 // copyWriter publishes in order without waiting for each acknowledgement.
 type copyWriter struct {
 	conn    *Conn
@@ -226,7 +204,7 @@ func (c *shardCopy) verify(ctx context.Context) error {
 			t, found := &c.targets[i], recordDigest{hash: xxhash.New()}
 			state, err := c.streamState(reading, t.stream)
 			if err == nil {
-				err = c.readThrough(reading, t.stream, state.Last, func(m *nats.Msg) error {
+				err = c.readThrough(reading, t.stream, state.Last, func(m *nats.Msg, _ metadata) error {
 					read.Add(1)
 					found.add(m.Subject, m.Header.Get(headerParts), m.Data)
 					return nil

@@ -65,7 +65,7 @@ func (l *migrationLease) try(ctx context.Context, do func() error) (ran bool, er
 		for l.logged = (time.Time{}); retry.Sleep(holding, l.expiry/leaseRenewals) == nil; {
 			progress := l.describe()
 			l.log("migrating the snapshots to shards", progress)
-			_, _ = l.conn.storeWait(holding, &nats.Msg{Subject: subj, Data: []byte(progress)}) // at worst another node takes over
+			_, _ = l.conn.compareAndSet(holding, &nats.Msg{Subject: subj, Data: []byte(progress)}) // at worst another node takes over
 		}
 	})
 	return true, do()

@@ -179,7 +179,7 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 // Checkpoint reads a partition's stored checkpoint, nil if there is none.
 func (c *Conn) Checkpoint(ctx context.Context, p int) (*partition.Checkpoint, error) {
 	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketCheckpoints), getQuery{Last: checkpointSubject(p)})
-	if err != nil || m == nil {
+	if err != nil || m == nil || len(m.Data) == 0 { // a deletion marker is empty
 		return nil, err
 	}
 	return decodeCheckpoint(m.Data)

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -149,17 +151,10 @@ func (c *Conn) SavedUntil(ctx context.Context, now time.Time) (time.Time, error)
 
 // firstUnsaved returns the message after a partition's checkpoint, or nil if there is none.
 func (c *Conn) firstUnsaved(ctx context.Context, p int) (*storedMessage, error) {
-	stored, err := c.getMessageWait(ctx, bucketStream(subject.BucketCheckpoints), getQuery{Last: checkpointSubject(p)})
+	stored, err := c.Checkpoint(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	saved := uint64(0)
-	if stored != nil && len(stored.Data) > 0 {
-		checkpoint, err := decodeCheckpoint(stored.Data)
-		if err != nil {
-			return nil, err
-		}
-		saved = checkpoint.Seq
-	}
+	saved := cmp.Or(stored, &partition.Checkpoint{}).Seq
 	return c.getMessageWait(ctx, subject.LogStream(p), getQuery{Seq: saved + 1, Next: ">"})
 }

@@ -84,10 +84,7 @@ type snapshotScan struct {
 func (s *snapshotScan) run(p int) error {
 	stream, prefix := s.bus.inst.Snapshots().Stream(p), s.bus.inst.Snapshots().Prefix(p)
 	if s.marker == 0 {
-		r, err := s.bus.storeLimited(s.bus.ctx, s.limiter, &nats.Msg{Subject: prefix + scanMarker})
-		if err == nil && r.Error != nil {
-			err = r.Error
-		}
+		r, err := readSwapReply(s.bus.requestWait(s.bus.ctx, s.limiter, &nats.Msg{Subject: prefix + scanMarker}))
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,9 @@
 package bus
 
 import (
+	"cmp"
+	"strings"
+
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -26,34 +29,19 @@ func (b *Bus) readTrace(p int, m partition.Message, h nats.Header) *partition.Tr
 	if b.cfg.Tracer == nil {
 		return nil
 	}
-	parent := header(h, subject.HeaderTraceParent, "Traceparent")
+	// NATS headers are case-sensitive, and HTTP libraries capitalize the names.
+	parent := cmp.Or(h.Get(subject.HeaderTraceParent), h.Get("Traceparent"))
 	if !sampled(parent) {
 		return nil
 	}
-	return b.cfg.Tracer.Read(p, m, partition.Trace{Parent: parent, State: header(h, subject.HeaderTraceState, "Tracestate")})
-}
-
-// header accepts both spellings: NATS headers are case-sensitive, and HTTP libraries capitalize the name.
-func header(h nats.Header, name, spelledForHTTP string) string {
-	if v := h.Get(name); v != "" {
-		return v
-	}
-	return h.Get(spelledForHTTP)
+	return b.cfg.Tracer.Read(p, m, partition.Trace{Parent: parent, State: cmp.Or(h.Get(subject.HeaderTraceState), h.Get("Tracestate"))})
 }
 
 // sampled reports whether a traceparent, such as 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01, has
 // the sampled flag, its lowest bit. The tracer validates the rest.
 func sampled(parent string) bool {
 	const flags = len("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-0")
-	if len(parent) <= flags {
-		return false
-	}
-	switch parent[flags] {
-	case '1', '3', '5', '7', '9', 'b', 'd', 'f':
-		return true
-	default:
-		return false
-	}
+	return len(parent) > flags && strings.ContainsRune("13579bdf", rune(parent[flags]))
 }
 
 // publishTrace starts the span of a publish and sets its headers. It returns done, wrapped to end the span.

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -44,24 +45,13 @@ func (b *Bus) CompareRegisters(p int, c partition.CompareRegisters, each func(pa
 
 // compareWaiting runs batches until the queue is empty.
 func (b *Bus) compareWaiting() {
-	for {
-		b.comparisons.mu.Lock()
-		batch := b.comparisons.waiting
-		b.comparisons.waiting = nil
-		b.comparisons.reading = len(batch) > 0
-		b.comparisons.mu.Unlock()
-		if len(batch) == 0 {
-			return
-		}
-		for attempts := 1; ; attempts++ {
-			err := b.compareAll(batch)
-			if err == nil {
-				break
-			}
-			if !b.awaitRetry(attempts, err, "compare memberships with snapshots") {
-				return
-			}
-		}
+	b.comparisons.mu.Lock()
+	defer b.comparisons.mu.Unlock()
+	batch := b.comparisons.waiting
+	b.comparisons.waiting = nil
+	b.comparisons.reading = len(batch) > 0
+	if len(batch) > 0 {
+		b.retryInBackground("compare memberships with snapshots", func(context.Context) error { return b.compareAll(batch) }, b.compareWaiting)
 	}
 }
 

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -40,12 +41,7 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 	w, published := newWrite(subj, p.Expected), membership.Published{Transition: *p.Transition, N: p.N}
 	w.body = appendTransition(w.body[:0], &published)
 	if limit := int(b.nc.MaxPayload()) - transitionHeadersMax; len(w.body) > limit {
-		var err error
-		if w.body, err = encodeTransition(&published, limit); err != nil {
-			b.log.Error("a transition cannot be encoded", "audience", p.Register.Audience, "key", p.Register.Key, "err", err)
-			done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Doubt})
-			return
-		}
+		w.body = shortenTransition(&published, limit)
 	}
 	w.msg.Data = w.body
 	w.setHeader(subject.HeaderPosition, p.Transition.Position.String())
@@ -78,38 +74,27 @@ const (
 	observedMax = 1024
 )
 
-// encodeTransition encodes observed values as text if JSON cannot represent one, such as an infinite sum. A
-// transition must not be refused for its size, so above limit bytes its reasons are truncated or omitted.
-func encodeTransition(t *membership.Published, limit int) ([]byte, error) {
-	body, err := t.MarshalJSON()
-	if err != nil {
-		t.Because = slices.Clone(t.Because)
-		for i := range t.Because {
-			t.Because[i].Observed = fmt.Sprint(t.Because[i].Observed)
-		}
-		body, err = t.MarshalJSON()
-	}
-	if err != nil || len(body) <= limit {
-		return body, err
-	}
+// shortenTransition encodes a transition that exceeds limit bytes. It must not be refused for its size, so its
+// reasons are truncated or omitted.
+func shortenTransition(t *membership.Published, limit int) []byte {
 	t.Because = slices.Clone(t.Because)
 	for i := range t.Because {
 		if text := fmt.Sprint(t.Because[i].Observed); len(text) > observedMax {
 			t.Because[i].Observed = strings.ToValidUTF8(text[:observedMax], "") + "..."
 		}
 	}
-	if body, err = t.MarshalJSON(); err != nil || len(body) <= limit {
-		return body, err
+	if body := t.AppendJSON(nil); len(body) <= limit {
+		return body
 	}
 	t.Because = nil
-	if body, err = t.MarshalJSON(); err != nil || len(body) <= limit {
-		return body, err
+	if body := t.AppendJSON(nil); len(body) <= limit {
+		return body
 	}
 	// The server's max_payload is below the default. The membership must be stored nevertheless.
 	t.Omitted = slices.AppendSeq(slices.Clone(t.Omitted), maps.Keys(t.Data))
 	slices.Sort(t.Omitted)
 	t.Data = nil
-	return t.MarshalJSON()
+	return t.AppendJSON(nil)
 }
 
 // ReadRegister reads a membership record's last transition from the stream's leader.
@@ -154,21 +139,17 @@ func (b *Bus) CheckTransition(c partition.CheckTransition, done func(partition.T
 		done(partition.TransitionChecked{Intact: true})
 		return
 	}
-	b.retryAsync("check the last transition", func(end func(error)) {
-		b.getMessage(subject.StreamTransitions, getQuery{Seq: want.Sequence}, func(m *storedMessage, err error) {
-			if err != nil || b.ctx.Err() != nil || m != nil {
-				if end(err); err == nil && b.ctx.Err() == nil {
-					done(partition.TransitionChecked{Intact: isTransition(m, &want)})
-				}
-				return
-			}
-			b.lastSequence(subject.StreamTransitions, func(last uint64, err error) {
-				if end(err); err == nil && b.ctx.Err() == nil {
-					done(partition.TransitionChecked{Removed: want.Sequence <= last})
-				}
-			})
-		})
-	})
+	var in partition.TransitionChecked
+	b.retryInBackground("check the last transition", func(ctx context.Context) error {
+		m, err := b.getMessageWait(ctx, subject.StreamTransitions, getQuery{Seq: want.Sequence})
+		if err != nil || m != nil {
+			in = partition.TransitionChecked{Intact: isTransition(m, &want)}
+			return err
+		}
+		state, err := b.streamState(ctx, subject.StreamTransitions)
+		in = partition.TransitionChecked{Removed: want.Sequence <= state.Last}
+		return err
+	}, func() { done(in) })
 }
 
 func isTransition(m *storedMessage, want *partition.StoredTransition) bool {

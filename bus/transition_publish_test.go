@@ -16,11 +16,9 @@ func TestTransitionBeyondMaxPayloadLosesItsData(t *testing.T) {
 		Kind: membership.Entered, Audience: "a", Key: "u", Cause: membership.CauseEvent,
 		Data: membership.Values{"cart": strings.Repeat("x", most)}, Omitted: []string{"photos"},
 	}}
-	body, err := encodeTransition(&published, most)
+	body := shortenTransition(&published, most)
 	var read membership.Published
-	if err == nil {
-		err = json.Unmarshal(body, &read)
-	}
+	err := json.Unmarshal(body, &read)
 	if want := []string{"cart", "photos"}; err != nil || len(body) > most || !slices.Equal(read.Omitted, want) {
 		t.Errorf("got %d bytes that omit %v, %v; want at most %d that omit %v", len(body), read.Omitted, err, most, want)
 	}

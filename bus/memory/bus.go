@@ -3,6 +3,7 @@ package memory
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules"
@@ -192,15 +193,5 @@ func (b *Bus) Watch(each func(partition.RevisionAvailable)) (stop func()) {
 	w := &watch{each: each}
 	b.watches = append(b.watches, w)
 	each(partition.RevisionAvailable{Revision: uint64(len(b.stored.definitions))})
-	return func() { b.watches = without(b.watches, w) }
-}
-
-func without[T comparable](list []T, gone T) []T {
-	var out []T
-	for _, member := range list {
-		if member != gone {
-			out = append(out, member)
-		}
-	}
-	return out
+	return func() { b.watches = slices.DeleteFunc(b.watches, func(other *watch) bool { return other == w }) }
 }

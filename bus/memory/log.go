@@ -1,6 +1,8 @@
 package memory
 
 import (
+	"cmp"
+	"maps"
 	"math"
 	"slices"
 
@@ -52,15 +54,7 @@ func (l *logStream) holds(c partition.Cursor) bool {
 
 // after is the index of the first message after a sequence.
 func (l *logStream) after(seq uint64) int {
-	i, found := slices.BinarySearchFunc(l.messages, seq, func(m partition.Message, seq uint64) int {
-		switch {
-		case m.Seq < seq:
-			return -1
-		case m.Seq > seq:
-			return 1
-		}
-		return 0
-	})
+	i, found := slices.BinarySearchFunc(l.messages, seq, func(m partition.Message, seq uint64) int { return cmp.Compare(m.Seq, seq) })
 	if found {
 		i++
 	}
@@ -211,17 +205,7 @@ func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored
 
 // Rejected returns p's rejected messages, by sequence.
 func (b *Bus) Rejected(p int) []partition.Reject {
-	var out []partition.Reject
-	for _, r := range b.stored.rejected[p] {
-		out = append(out, r)
-	}
-	slices.SortFunc(out, func(x, y partition.Reject) int {
-		if x.Seq < y.Seq {
-			return -1
-		}
-		return 1
-	})
-	return out
+	return slices.SortedFunc(maps.Values(b.stored.rejected[p]), func(x, y partition.Reject) int { return cmp.Compare(x.Seq, y.Seq) })
 }
 
 // Log returns the messages of p's log. The caller must not modify them.
@@ -332,5 +316,5 @@ func (r *reader) End() uint64 { return r.bus.stored.logs[r.p].last }
 // Stop stops the reader.
 func (r *reader) Stop() {
 	r.paused = true
-	r.bus.readers = without(r.bus.readers, r)
+	r.bus.readers = slices.DeleteFunc(r.bus.readers, func(other *reader) bool { return other == r })
 }

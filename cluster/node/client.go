@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -84,26 +85,17 @@ func Reconcile(ctx context.Context, nc *nats.Conn) (ended int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	type outcome struct {
-		answer *reconcileAnswer
-		err    error
-	}
-	outcomes := make(chan outcome, len(s.Partitions))
-	for _, p := range s.Partitions { // concurrently, so that they share one read of the records
-		go func() {
-			answer, err := ask[reconcileAnswer](ctx, nc, subject.RequestReconcile, partitionRequest{p.Partition},
-				timeouts{attempt: reconcileTimeout + 2*time.Second, total: 3 * reconcileTimeout})
-			outcomes <- outcome{answer, err}
-		}()
-	}
-	var failed error
-	for range s.Partitions {
-		o := <-outcomes
-		if failed = errors.Join(failed, o.err); o.err == nil {
-			ended += o.answer.Ended
+	// All at once, so that they share one read of the records.
+	answers, err := parallel.Map(len(s.Partitions), len(s.Partitions), func(p int) (*reconcileAnswer, error) {
+		return ask[reconcileAnswer](ctx, nc, subject.RequestReconcile, partitionRequest{s.Partitions[p].Partition},
+			timeouts{attempt: reconcileTimeout + 2*time.Second, total: 3 * reconcileTimeout})
+	})
+	for _, answer := range answers {
+		if answer != nil {
+			ended += answer.Ended
 		}
 	}
-	return ended, failed
+	return ended, err
 }
 
 // Status returns the status of the installation's nodes and partitions.
@@ -294,4 +286,7 @@ func Ask[Resp any](ctx context.Context, nc *nats.Conn, subj string, request any,
 }
 
 // ErrorCode returns the code of a query's error, such as "audience_not_found".
-func ErrorCode(err error) string { return errorCode(err) }
+func ErrorCode(err error) string {
+	_, code := classify(err)
+	return code
+}

@@ -20,7 +20,7 @@ func TestBetweenMemberships(t *testing.T) {
 	t.Parallel()
 	s := &services{node: &Node{config: Config{Name: "a"}}}
 	_, err := s.status(t.Context(), nil)
-	if err == nil || errorStatus(err) != statusUnavailable || !strings.Contains(err.Error(), "not a member") {
+	if status, _ := classify(err); status != statusUnavailable || !strings.Contains(err.Error(), "not a member") {
 		t.Errorf("got %v, want %s", err, statusUnavailable)
 	}
 }

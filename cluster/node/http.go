@@ -131,15 +131,7 @@ func withRetries(ctx context.Context, body []byte, answer handler) (any, error) 
 
 // queryMembers serves a request on usher.members for an HTTP route.
 func queryMembers[A any](ctx context.Context, n *Node, r membersRequest) (*api.Response[A], error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, err
-	}
-	found, err := forHTTP(n.services.members)(ctx, body)
-	if err != nil {
-		return nil, err
-	}
-	a, err := typed[A](found)
+	a, err := call[A](ctx, forHTTP(n.services.members), r)
 	if err != nil {
 		return nil, err
 	}
@@ -148,11 +140,12 @@ func queryMembers[A any](ctx context.Context, n *Node, r membersRequest) (*api.R
 
 // httpError converts an error for an HTTP response.
 func httpError(err error) error {
-	status, invalid := strconv.Atoi(errorStatus(err))
+	text, code := classify(err)
+	status, invalid := strconv.Atoi(text)
 	if invalid != nil {
 		return err
 	}
-	return api.Errorf(status, errorCode(err), "%v", err)
+	return api.Errorf(status, code, "%v", err)
 }
 
 // Operators returns the handler for load balancers and Prometheus: GET /healthz, /readyz and /metrics, and

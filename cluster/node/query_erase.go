@@ -85,19 +85,16 @@ func Lift(ctx context.Context, nc *nats.Conn, key membership.UserKey) (lifted bo
 
 // erasureRoute reads every form of request on usher.forget.
 func (s *services) erasureRoute() ownerRoute {
-	single := s.forgetRoute()
-	return ownerRoute{single.name, single.timeout, func(body []byte) (ownerQuery, error) {
+	return ownerRoute{"forget", eraseTimeout, func(body []byte) (ownerQuery, error) {
 		var r erasureRequest
 		switch err := json.Unmarshal(body, &r); {
 		case err != nil || r.Lift == "" && len(r.Erase) == 0:
-			q, err := single.decode(body)
-			return ownerQuery{key: q.key, serve: func(ctx context.Context, n *actors.Node) (any, error) {
-				answer, err := q.serve(ctx, n)
-				if err == nil {
-					err = s.recordDirect(ctx, &r, control.ErasureEntry(1))
+			return keyRoute("forget", requestedKey, func(ctx context.Context, n *actors.Node, user *keyRequest) (any, error) {
+				if _, errs := s.eraseUsers(ctx, n, []membership.UserKey{user.Key}); errs[0] != nil {
+					return nil, errs[0]
 				}
-				return answer, err
-			}}, err
+				return struct{}{}, s.recordDirect(ctx, &r, control.ErasureEntry(1))
+			}).decode(body)
 		case r.Lift == "":
 			return ownerQuery{key: r.Erase[0], serve: func(ctx context.Context, n *actors.Node) (any, error) { return s.erase(ctx, n, &r) }}, s.checkBatch(&r)
 		case len(r.Erase) > 0:
@@ -302,14 +299,4 @@ func (s *services) recordDirect(ctx context.Context, r *erasureRequest, entry *c
 		return nil
 	}
 	return s.node.Control().Record(ctx, control.Actor{Via: control.ViaNATS}, entry)
-}
-
-func (s *services) forgetRoute() ownerRoute {
-	return ownerRoute{"forget", eraseTimeout, func(body []byte) (ownerQuery, error) {
-		request, err := readKey(body)
-		return ownerQuery{key: request.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) {
-			_, errs := s.eraseUsers(ctx, n, []membership.UserKey{request.Key})
-			return struct{}{}, errs[0]
-		}}, err
-	}}
 }

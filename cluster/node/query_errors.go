@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -43,41 +44,48 @@ func sentinelErrors() map[string]error {
 
 // setError writes err into the headers of a response.
 func setError(h nats.Header, err error) {
-	h.Set(micro.ErrorCodeHeader, errorStatus(err))
+	status, code := classify(err)
+	h.Set(micro.ErrorCodeHeader, status)
 	h.Set(micro.ErrorHeader, err.Error())
-	h.Set(errorCodeHeader, errorCode(err))
+	h.Set(errorCodeHeader, code)
 }
 
-// errorCode returns the code of err. A forwarded error keeps its code, even
+// classify returns the status and the code of err. A forwarded error keeps its code, even
 // one that this version does not know.
-func errorCode(err error) string {
-	var coded *codedError
+func classify(err error) (status, code string) {
 	var declared *api.Error
-	status := errorStatus(err)
+	var known *statusError
 	switch {
 	case errors.As(err, &declared):
-		return declared.Code
-	case errors.As(err, &coded):
-		return coded.errorCode
+		return strconv.Itoa(declared.Status), declared.Code
+	case errors.As(err, &known):
+		return known.status, known.code
 	case errors.Is(err, actors.ErrAudience):
-		return errorAudienceNotFound
+		return statusNotFound, errorAudienceNotFound
 	case errors.Is(err, past.ErrThen):
-		return errorInvalidWhatIf
+		return statusBadRequest, errorInvalidWhatIf
 	case errors.Is(err, actors.ErrScope):
-		return errorWrongScope
-	case status == statusBadRequest:
-		return errorInvalidRequest
-	case status == statusUnavailable:
-		return errorUnavailable
+		return statusBadRequest, errorWrongScope
+	case errors.Is(err, errRequest), errors.Is(err, subject.ErrNoKey), errors.Is(err, subject.ErrKeyTooLong):
+		return statusBadRequest, errorInvalidRequest
+	case retryable(err):
+		return statusUnavailable, errorUnavailable
 	default:
-		return errorInternal
+		return "500", errorInternal
 	}
 }
 
-// codedError is an error that was read from a response.
-type codedError struct {
-	statusError
-	errorCode string
+// statusError is an error as a response has it.
+type statusError struct{ status, code, text string }
+
+func (r *statusError) Error() string { return r.text }
+
+// Unwrap returns the sentinel error of the code, if there is one.
+func (r *statusError) Unwrap() error { return sentinelErrors()[r.code] }
+
+// unavailableError returns an error after which the client retries.
+func unavailableError(text string) error {
+	return &statusError{statusUnavailable, errorUnavailable, text}
 }
 
 // responseError returns the error in a response, or nil if it has none.
@@ -86,32 +94,25 @@ func responseError(m *nats.Msg) error {
 	if status == "" {
 		return nil
 	}
-	r := &codedError{statusError{status, m.Header.Get(micro.ErrorHeader)}, m.Header.Get(errorCodeHeader)}
-	if r.errorCode == "" {
-		r.errorCode = legacyErrorCode(&r.statusError)
-	}
-	return r
+	text := m.Header.Get(micro.ErrorHeader)
+	return &statusError{status, cmp.Or(m.Header.Get(errorCodeHeader), legacyErrorCode(status, text)), text}
 }
 
 // legacyErrorCode derives the code for a node that predates errorCodeHeader.
 // Clients of that age match the same two texts, so the texts must not change.
-func legacyErrorCode(r *statusError) string {
+func legacyErrorCode(status, text string) string {
 	switch {
-	case strings.Contains(r.text, actors.ErrAudience.Error()):
+	case strings.Contains(text, actors.ErrAudience.Error()):
 		return errorAudienceNotFound
-	case strings.Contains(r.text, past.ErrThen.Error()):
+	case strings.Contains(text, past.ErrThen.Error()):
 		return errorInvalidWhatIf
+	case status == statusBadRequest:
+		return errorInvalidRequest
+	case status == statusUnavailable:
+		return errorUnavailable
 	default:
-		return errorCode(r)
+		return errorInternal
 	}
-}
-
-// Unwrap returns the statusError and the sentinel error of the code, if there is one.
-func (r *codedError) Unwrap() []error {
-	if sentinel := sentinelErrors()[r.errorCode]; sentinel != nil {
-		return []error{&r.statusError, sentinel}
-	}
-	return []error{&r.statusError}
 }
 
 // retryable reports whether a retry of the query may succeed.
@@ -124,30 +125,5 @@ func retryable(err error) bool {
 		errors.Is(err, nats.ErrNoResponders) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-func errorStatus(err error) string {
-	var refused *statusError
-	var declared *api.Error
-	switch {
-	case errors.As(err, &declared):
-		return strconv.Itoa(declared.Status)
-	case errors.As(err, &refused):
-		return refused.status
-	case errors.Is(err, actors.ErrAudience):
-		return statusNotFound
-	case errors.Is(err, errRequest), errors.Is(err, past.ErrThen), errors.Is(err, actors.ErrScope),
-		errors.Is(err, subject.ErrNoKey), errors.Is(err, subject.ErrKeyTooLong):
-		return statusBadRequest
-	case retryable(err):
-		return statusUnavailable
-	default:
-		return "500"
-	}
-}
-
 // errRequest is returned for an invalid request.
 var errRequest = errors.New("invalid request")
-
-// statusError is an error with an HTTP-like status.
-type statusError struct{ status, text string }
-
-func (r *statusError) Error() string { return r.text }

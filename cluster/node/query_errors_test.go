@@ -25,7 +25,7 @@ func TestErrorCodes(t *testing.T) {
 		{fmt.Errorf("%w: %q", past.ErrThen, "no such audience"), "400", "invalid_what_if", past.ErrThen},
 		{fmt.Errorf("%w: %q", errRequest, "no such audience"), "400", "invalid_request", nil},
 		{actors.ErrUnavailable, "503", "unavailable", nil},
-		{&statusError{statusUnavailable, "failover"}, "503", "unavailable", nil},
+		{unavailableError("failover"), "503", "unavailable", nil},
 		{errors.New("disk full"), "500", "internal", nil},
 	} {
 		err := tt.err
@@ -60,8 +60,9 @@ func TestErrorsOfOtherVersions(t *testing.T) {
 		{"400", "x", "newer_code", "newer_code"},
 	} {
 		m := &nats.Msg{Header: nats.Header{micro.ErrorCodeHeader: {tt.status}, micro.ErrorHeader: {tt.text}, errorCodeHeader: {tt.sent}}}
-		if err := responseError(m); errorCode(err) != tt.want || errorStatus(err) != tt.status || err.Error() != tt.text {
-			t.Errorf("%+v: got %s %s %q", tt, errorStatus(err), errorCode(err), err)
+		err := responseError(m)
+		if status, code := classify(err); code != tt.want || status != tt.status || err.Error() != tt.text {
+			t.Errorf("%+v: got %s %s %q", tt, status, code, err)
 		}
 	}
 }

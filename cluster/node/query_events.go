@@ -116,11 +116,7 @@ func (s *services) timeline(ctx context.Context, body []byte) (any, error) {
 		return s.logs.Person(ctx, r.Key, r.Before, r.Limit)
 	}
 	// The user's owner knows the position of their last message, so the log after it need not be read.
-	found, err := s.inspectUser(ctx, body)
-	if err != nil {
-		return nil, err
-	}
-	known, err := typed[actors.Inspection](found)
+	known, err := call[actors.Inspection](ctx, s.routed(inspectRoute()), keyRequest{r.Key})
 	if err != nil {
 		return nil, err
 	}

@@ -3,13 +3,10 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -19,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -133,7 +131,7 @@ func (s *services) find(ctx context.Context, r *findRequest) (*findResponse, err
 	}
 	region, err := s.node.Control().PhoneRegion(ctx)
 	if err != nil {
-		return nil, &statusError{statusUnavailable, "cannot read the region of phone numbers: " + err.Error()}
+		return nil, unavailableError("cannot read the region of phone numbers: " + err.Error())
 	}
 	results := make([]AddressResult, len(r.Addresses))
 	bySpelling := make(map[string][]addressSearch)
@@ -199,7 +197,7 @@ func (s *services) checkCandidates(ctx context.Context, keys []membership.UserKe
 	group.SetLimit(checksMax)
 	for i, key := range keys {
 		group.Go(func() error {
-			found, err := routedTo[addressesRequest, []actors.Address](s, addressesRoute())(ctx, &addressesRequest{key, traits})
+			found, err := call[[]actors.Address](ctx, s.routed(addressesRoute()), &addressesRequest{key, traits})
 			if err == nil {
 				owned[i] = *found
 			}
@@ -230,43 +228,25 @@ type addressesRequest struct {
 }
 
 func addressesRoute() ownerRoute {
-	return ownerRoute{"addresses", queryTimeout, func(body []byte) (ownerQuery, error) {
-		var r addressesRequest
-		if err := json.Unmarshal(body, &r); err != nil {
-			return ownerQuery{}, fmt.Errorf("%w: %w", errRequest, err)
-		}
-		_, err := subject.Encode(string(r.Key))
-		return ownerQuery{key: r.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) { return n.Addresses(ctx, r.Key, r.Traits) }}, err
-	}}
+	keyOf := func(r *addressesRequest) membership.UserKey { return r.Key }
+	return keyRoute("addresses", keyOf, func(ctx context.Context, n *actors.Node, r *addressesRequest) (any, error) {
+		return n.Addresses(ctx, r.Key, r.Traits)
+	})
 }
 
 // candidatesHandler searches this node's partitions.
 func (s *services) candidatesHandler(m *memberTerm) handler {
-	return func(ctx context.Context, body []byte) (any, error) {
-		var r candidatesRequest
-		if err := json.Unmarshal(body, &r); err != nil {
-			return nil, fmt.Errorf("%w: %w", errRequest, err)
-		}
+	return decoding(func(ctx context.Context, r *candidatesRequest) (any, error) {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		if err := s.node.indexAddresses(ctx, m, r.Traits); err != nil {
 			return nil, err
 		}
-		var mu sync.Mutex
-		var all []actors.Candidate
-		var group errgroup.Group
-		for _, p := range r.Partitions {
-			group.Go(func() error {
-				found, err := s.partitionCandidates(ctx, m.actors, p, &r)
-				mu.Lock()
-				defer mu.Unlock()
-				all = append(all, found...)
-				return err
-			})
-		}
-		err := group.Wait()
-		return all, err
-	}
+		found, err := parallel.Map(len(r.Partitions), len(r.Partitions), func(i int) ([]actors.Candidate, error) {
+			return s.partitionCandidates(ctx, m.actors, r.Partitions[i], r)
+		})
+		return slices.Concat(found...), err
+	})
 }
 
 func (s *services) partitionCandidates(ctx context.Context, n *actors.Node, p int, r *candidatesRequest) ([]actors.Candidate, error) {
@@ -277,7 +257,7 @@ func (s *services) partitionCandidates(ctx context.Context, n *actors.Node, p in
 			return nil, err
 		}
 		if *progress != actors.CaughtUp {
-			return nil, &statusError{statusUnavailable, "recent messages are still being processed: retry, and check `usher status`"}
+			return nil, unavailableError("recent messages are still being processed: retry, and check `usher status`")
 		}
 	}
 	for {
@@ -286,7 +266,7 @@ func (s *services) partitionCandidates(ctx context.Context, n *actors.Node, p in
 			return found, err
 		}
 		if time.Now().After(giveUp) || retry.Sleep(ctx, retryDelay) != nil {
-			return nil, &statusError{statusUnavailable, err.Error() + ", as after a restart or a change of its traits: retry shortly"}
+			return nil, unavailableError(err.Error() + ", as after a restart or a change of its traits: retry shortly")
 		}
 	}
 }
@@ -295,7 +275,7 @@ func (s *services) partitionCandidates(ctx context.Context, n *actors.Node, p in
 func (n *Node) readAddressTraits(ctx context.Context) ([]string, error) {
 	index, err := n.Control().AddressIndex(ctx)
 	if err != nil {
-		return nil, &statusError{statusUnavailable, "cannot read which traits are indexed: " + err.Error()}
+		return nil, unavailableError("cannot read which traits are indexed: " + err.Error())
 	}
 	return index.Traits, nil
 }
@@ -315,7 +295,7 @@ func (n *Node) indexAddresses(ctx context.Context, m *memberTerm, expected []str
 	m.indexed = traits
 	m.actors.IndexAddresses(traits)
 	if expected != nil && !slices.Equal(expected, traits) {
-		return &statusError{statusUnavailable, "the indexed traits have just changed: retry"}
+		return unavailableError("the indexed traits have just changed: retry")
 	}
 	return nil
 }

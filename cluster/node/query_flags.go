@@ -15,8 +15,6 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func publicProfileRoute() ownerRoute { return profileRoute("public-profile", true) }
-
 func (s *services) publicProfileQuery() api.Query {
 	return api.NewQuery(api.Spec{
 		Subject: subject.RequestPublicProfile, Scope: auth.Lookup, Route: "GET /v1/profiles/{key}/public", ID: "ask-public-profile",
@@ -43,11 +41,7 @@ func (n *Node) Flags(ctx context.Context, key membership.UserKey) (*ofrep.Flags,
 }
 
 func (s *services) flags(ctx context.Context, r *keyRequest, public bool) (*ofrep.Flags, error) {
-	request := profileRoute("profile", false)
-	if public {
-		request = publicProfileRoute()
-	}
-	p, err := routedTo[keyRequest, membership.Profile](s, request)(ctx, r)
+	p, err := call[membership.Profile](ctx, s.routed(profileRoute(public)), r)
 	if err != nil {
 		return nil, err
 	}

@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -87,19 +87,12 @@ func (s *services) members(ctx context.Context, body []byte) (any, error) {
 }
 
 func memberRoute() ownerRoute {
-	return ownerRoute{"member", queryTimeout, func(body []byte) (ownerQuery, error) {
-		var r membersRequest
-		if err := json.Unmarshal(body, &r); err != nil {
-			return ownerQuery{}, fmt.Errorf("%w: %w", errRequest, err)
-		}
-		_, err := subject.Encode(string(r.Key))
-		return ownerQuery{key: r.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) { return member(ctx, n, &r) }}, err
-	}}
+	return keyRoute("member", func(r *membersRequest) membership.UserKey { return r.Key }, member)
 }
 
 // member checks a membership in the owner's index. For a non-member it also reads the user's state, to report
 // an identity merge.
-func member(ctx context.Context, n *actors.Node, r *membersRequest) (*MemberAnswer, error) {
+func member(ctx context.Context, n *actors.Node, r *membersRequest) (any, error) {
 	answer := &MemberAnswer{Audience: r.Audience, Key: r.Key}
 	since, err := n.Member(r.Audience, r.Key)
 	if err != nil {
@@ -178,21 +171,12 @@ type partialPage struct {
 
 // memberHandlers returns, by request name, the handlers that report on a node's own partitions.
 func memberHandlers(n *actors.Node) map[string]handler {
-	read := func(answer func(r membersRequest) (any, error)) handler {
-		return func(_ context.Context, body []byte) (any, error) {
-			var r membersRequest
-			if err := json.Unmarshal(body, &r); err != nil {
-				return nil, fmt.Errorf("%w: %w", errRequest, err)
-			}
-			return answer(r)
-		}
-	}
 	return map[string]handler{
-		"page": read(func(r membersRequest) (any, error) {
+		"page": decoding(func(_ context.Context, r *membersRequest) (any, error) {
 			count, page, err := n.Page(r.Partitions, actors.Whom{Audience: r.Audience, Except: r.Except, Shadows: r.Shadows}, r.After, r.Limit)
 			return partialPage{count, page}, err
 		}),
-		"counts": read(func(r membersRequest) (any, error) { return n.Counts(r.Partitions, r.Shadows) }),
+		"counts": decoding(func(_ context.Context, r *membersRequest) (any, error) { return n.Counts(r.Partitions, r.Shadows) }),
 	}
 }
 
@@ -220,26 +204,10 @@ func askOwners[A any](ctx context.Context, s *services, ask func(ctx context.Con
 		}
 		owned[o.ID] = append(owned[o.ID], p)
 	}
-	var (
-		wg      sync.WaitGroup
-		mu      sync.Mutex
-		answers []*A
-		failed  error
-	)
-	for id, partitions := range owned {
-		wg.Go(func() {
-			answer, err := ask(ctx, m, id, partitions)
-			mu.Lock()
-			defer mu.Unlock()
-			answers = append(answers, answer)
-			if err != nil && (failed == nil || failed.Error() != err.Error()) { // owners often fail with the same error
-				failed = errors.Join(failed, err)
-			}
-		})
-	}
-	wg.Wait()
-	if failed != nil {
-		return nil, failed
+	ids := slices.Collect(maps.Keys(owned))
+	answers, err := parallel.Map(len(ids), len(ids), func(i int) (*A, error) { return ask(ctx, m, ids[i], owned[ids[i]]) })
+	if err != nil {
+		return nil, err
 	}
 	for p, o := range m.member.Records() {
 		if o.ID != before[p].ID || o.Epoch != before[p].Epoch {
@@ -251,16 +219,12 @@ func askOwners[A any](ctx context.Context, s *services, ask func(ctx context.Con
 
 // askNode sends a request to a node, or to the local handler if that is this one.
 func askNode[A any](ctx context.Context, s *services, m *memberTerm, id, name string, r any, local handler) (*A, error) {
+	if id == m.member.ID() {
+		return call[A](ctx, local, r)
+	}
 	body, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
-	}
-	if id == m.member.ID() {
-		answer, err := local(ctx, body)
-		if err != nil {
-			return nil, err
-		}
-		return typed[A](answer)
 	}
 	reply, err := s.nc.RequestWithContext(ctx, subject.NodeRequest(id, name), body)
 	if err == nil {

@@ -82,22 +82,11 @@ func (s *services) holder(ctx context.Context, q ownerQuery) (membership.UserKey
 
 // inspect fetches a user's state from the partition's owner.
 func (s *services) inspect(ctx context.Context, key membership.UserKey) (*actors.Inspection, error) {
-	body, err := json.Marshal(keyRequest{key})
-	if err != nil {
-		return nil, err
-	}
 	route := inspectRoute()
-	query, err := route.decode(body)
-	if err != nil {
-		return nil, err
+	attempt := func(ctx context.Context, q ownerQuery, body []byte) (any, error) {
+		return s.attempt(ctx, route, q, body)
 	}
-	ctx, cancel := context.WithTimeout(ctx, route.timeout)
-	defer cancel()
-	found, err := s.attempt(ctx, route, query, body)
-	if err != nil {
-		return nil, err
-	}
-	return typed[actors.Inspection](found)
+	return call[actors.Inspection](ctx, route.handler(attempt), keyRequest{key})
 }
 
 // linkedMax bounds the merged ids in a timeline. The most recently merged are used.

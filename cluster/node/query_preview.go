@@ -83,7 +83,7 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 		return nil, fmt.Errorf("%w: want {\"definitions\": \"audience: ...\", \"partition\": 0}: %w", errRequest, err)
 	}
 	if r.Count != "" {
-		return s.routePoll(ctx, r.Count, body)
+		return s.routePoll(ctx, &r, body)
 	}
 	if r.Since > 0 && r.Until <= r.Since {
 		return nil, fmt.Errorf("%w: until must be after since", errRequest)

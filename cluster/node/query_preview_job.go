@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync"
 	"time"
@@ -59,14 +58,14 @@ func (c *previewJob) progress() (all *recorded.Forecast, more <-chan struct{}, e
 }
 
 // routePoll sends a poll to the node that runs the named job.
-func (s *services) routePoll(ctx context.Context, name string, body []byte) (any, error) {
+func (s *services) routePoll(ctx context.Context, r *previewRequest, body []byte) (any, error) {
 	m := s.node.term.Load()
 	if m == nil {
 		return nil, errNoMember
 	}
-	by := jobOwner(m.member.Peers(), name)
+	by := jobOwner(m.member.Peers(), r.Count)
 	if by.ID == m.member.ID() || by.ID == "" {
-		return s.pollJob(ctx, body)
+		return s.pollJob(ctx, r)
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -88,12 +87,8 @@ func jobOwner(peers []cluster.Peer, name string) cluster.Peer {
 
 // pollJob returns the progress of the named job, which the first poll starts. It responds once more
 // partitions are done than the client knows of, or after a short wait.
-func (s *services) pollJob(ctx context.Context, body []byte) (any, error) {
-	var r previewRequest
-	if err := json.Unmarshal(body, &r); err != nil {
-		return nil, fmt.Errorf("%w: %w", errRequest, err)
-	}
-	c, err := s.findOrStartJob(&r)
+func (s *services) pollJob(ctx context.Context, r *previewRequest) (any, error) {
+	c, err := s.findOrStartJob(r)
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (s *services) caughtUp(ctx context.Context, r *destination.CaughtUpRequest)
 	if r.Anonymous && !s.allTransferred(ctx) {
 		return response, nil
 	}
-	progress, err := routedTo[keyRequest, actors.Progress](s, s.userProgressRoute())(ctx, &keyRequest{r.Key})
+	progress, err := call[actors.Progress](ctx, s.routed(s.userProgressRoute()), &keyRequest{r.Key})
 	switch {
 	case err != nil && !retryable(err):
 		return nil, err
@@ -75,7 +75,7 @@ func (s *services) allTransferred(ctx context.Context) bool {
 	var all sync.WaitGroup
 	for p := range behind {
 		all.Go(func() {
-			progress, err := routedTo[partitionRequest, actors.Progress](s, s.transferProgressRoute())(ctx, &partitionRequest{p})
+			progress, err := call[actors.Progress](ctx, s.routed(s.transferProgressRoute()), &partitionRequest{p})
 			behind[p] = err != nil || *progress != actors.CaughtUp
 		})
 	}
@@ -88,15 +88,10 @@ func (s *services) allTransferred(ctx context.Context) bool {
 }
 
 func (s *services) userProgressRoute() ownerRoute {
-	return ownerRoute{"user-progress", queryTimeout, func(body []byte) (ownerQuery, error) {
-		r, err := readKey(body)
-		q := ownerQuery{key: r.Key}
-		q.serve = func(ctx context.Context, n *actors.Node) (any, error) {
-			now := s.node.conn.Now().UnixMilli()
-			return s.awaitLogEnd(ctx, s.partition(q), func(seq uint64) (actors.Progress, error) { return n.UserProgress(ctx, r.Key, seq, now) })
-		}
-		return q, err
-	}}
+	return keyRoute("user-progress", requestedKey, func(ctx context.Context, n *actors.Node, r *keyRequest) (any, error) {
+		now := s.node.conn.Now().UnixMilli()
+		return s.awaitLogEnd(ctx, s.partition(ownerQuery{key: r.Key}), func(seq uint64) (actors.Progress, error) { return n.UserProgress(ctx, r.Key, seq, now) })
+	})
 }
 
 func (s *services) transferProgressRoute() ownerRoute {
@@ -157,7 +152,9 @@ func Unsaved(ctx context.Context, nc *nats.Conn, number int) (*partition.Unsaved
 }
 
 func (s *services) unsavedQuery() api.Query {
-	return api.NewQuery(api.Spec{Subject: unsavedSubject}, routedTo[partitionRequest, partition.Unsaved](s, s.unsavedRoute()))
+	return api.NewQuery(api.Spec{Subject: unsavedSubject}, func(ctx context.Context, r *partitionRequest) (*partition.Unsaved, error) {
+		return call[partition.Unsaved](ctx, s.routed(s.unsavedRoute()), r)
+	})
 }
 
 func (s *services) unsavedRoute() ownerRoute {

@@ -3,13 +3,10 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/rules"
@@ -90,7 +87,7 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 // contact fetches the part of a key's state that a request needs. It returns errBehind if that is not current.
 func (s *services) contact(ctx context.Context, r *destination.RecipientRequest, key membership.UserKey) (*actors.Contact, error) {
 	request := &destination.RecipientRequest{Key: key, Require: r.Require, Attributes: r.Attributes}
-	found, err := routedTo[destination.RecipientRequest, actors.Contact](s, s.contactRoute())(ctx, request)
+	found, err := call[actors.Contact](ctx, s.routed(s.contactRoute()), request)
 	if err == nil && found.Progress != actors.CaughtUp {
 		err = errBehind
 	}
@@ -98,22 +95,14 @@ func (s *services) contact(ctx context.Context, r *destination.RecipientRequest,
 }
 
 func (s *services) contactRoute() ownerRoute {
-	return ownerRoute{"contact", queryTimeout, func(body []byte) (ownerQuery, error) {
-		var r destination.RecipientRequest
-		if err := json.Unmarshal(body, &r); err != nil {
-			return ownerQuery{}, fmt.Errorf("%w: %w", errRequest, err)
-		}
-		_, err := subject.Encode(string(r.Key))
-		q := ownerQuery{key: r.Key}
-		q.serve = func(ctx context.Context, n *actors.Node) (any, error) {
-			var found actors.Contact
-			now := s.node.conn.Now().UnixMilli()
-			_, err := s.awaitLogEnd(ctx, s.partition(q), func(seq uint64) (_ actors.Progress, err error) {
-				found, err = n.Contact(ctx, r.Key, seq, now, session.ContactQuery{Audience: r.Require, Attributes: r.Attributes})
-				return found.Progress, err
-			})
-			return &found, err
-		}
-		return q, err
-	}}
+	keyOf := func(r *destination.RecipientRequest) membership.UserKey { return r.Key }
+	return keyRoute("contact", keyOf, func(ctx context.Context, n *actors.Node, r *destination.RecipientRequest) (any, error) {
+		var found actors.Contact
+		now := s.node.conn.Now().UnixMilli()
+		_, err := s.awaitLogEnd(ctx, s.partition(ownerQuery{key: r.Key}), func(seq uint64) (_ actors.Progress, err error) {
+			found, err = n.Contact(ctx, r.Key, seq, now, session.ContactQuery{Audience: r.Require, Attributes: r.Attributes})
+			return found.Progress, err
+		})
+		return &found, err
+	})
 }

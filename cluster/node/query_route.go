@@ -46,17 +46,22 @@ type ownerQuery struct {
 	serve     func(context.Context, *actors.Node) (any, error)
 }
 
-func readKey(body []byte) (keyRequest, error) {
-	var request keyRequest
-	if err := json.Unmarshal(body, &request); err != nil {
-		return request, fmt.Errorf("%w: want {\"key\": ...}: %w", errRequest, err)
-	}
-	_, err := subject.Encode(string(request.Key))
-	return request, err
+// keyRoute returns a route for requests about one key.
+func keyRoute[R any](name string, keyOf func(*R) membership.UserKey, serve func(context.Context, *actors.Node, *R) (any, error)) ownerRoute {
+	return ownerRoute{name, queryTimeout, func(body []byte) (ownerQuery, error) {
+		var r R
+		if err := json.Unmarshal(body, &r); err != nil {
+			return ownerQuery{}, fmt.Errorf("%w: want {\"key\": ...}: %w", errRequest, err)
+		}
+		_, err := subject.Encode(string(keyOf(&r)))
+		return ownerQuery{key: keyOf(&r), serve: func(ctx context.Context, n *actors.Node) (any, error) { return serve(ctx, n, &r) }}, err
+	}}
 }
 
-// routed returns a handler that sends a route's requests to the partition's owner.
-func (s *services) routed(route ownerRoute) handler {
+func requestedKey(r *keyRequest) membership.UserKey { return r.Key }
+
+// handler returns a handler that decodes a request, and calls serve within the route's timeout.
+func (route ownerRoute) handler(serve func(ctx context.Context, q ownerQuery, body []byte) (any, error)) handler {
 	return func(ctx context.Context, body []byte) (any, error) {
 		q, err := route.decode(body)
 		if err != nil {
@@ -64,6 +69,14 @@ func (s *services) routed(route ownerRoute) handler {
 		}
 		ctx, cancel := context.WithTimeout(ctx, cmp.Or(q.timeout, route.timeout))
 		defer cancel()
+		return serve(ctx, q, body)
+	}
+}
+
+// routed returns a handler that sends a route's requests to the partition's owner, which must list the route in
+// [services.listen].
+func (s *services) routed(route ownerRoute) handler {
+	return route.handler(func(ctx context.Context, q ownerQuery, body []byte) (any, error) {
 		answer, err := s.attempt(ctx, route, q, body)
 		if err == nil {
 			answer, err = s.resolveMerge(ctx, q, answer)
@@ -72,7 +85,7 @@ func (s *services) routed(route ownerRoute) handler {
 			err = s.unavailable(q, err)
 		}
 		return answer, err
-	}
+	})
 }
 
 // attempt sends a query to its partition's current owner, once.
@@ -145,31 +158,23 @@ func (s *services) unavailable(q ownerQuery, err error) error {
 	if q.key != "" {
 		message += "; a request also waits while `usher forget` erases its user"
 	}
-	return &statusError{statusUnavailable, message}
+	return unavailableError(message)
 }
 
 // listen serves the requests that other nodes address to this membership.
 func (s *services) listen(m *memberTerm) error {
 	answers := map[string]handler{
 		"status":     func(context.Context, []byte) (any, error) { return s.ownReport(), nil },
-		"count":      s.pollJob,
+		"count":      decoding(s.pollJob),
 		"candidates": s.candidatesHandler(m),
 		"pace":       func(ctx context.Context, _ []byte) (any, error) { return awaitBacklog(ctx, m.actors), nil },
 	}
 	maps.Copy(answers, memberHandlers(m.actors))
 	for _, route := range []ownerRoute{
 		inspectRoute(), s.explainRoute(), s.erasureRoute(), memberRoute(), reconcileRoute(), s.unsavedRoute(),
-		profileRoute("profile", false), publicProfileRoute(), s.userProgressRoute(), s.transferProgressRoute(), s.contactRoute(), addressesRoute(),
+		profileRoute(false), profileRoute(true), s.userProgressRoute(), s.transferProgressRoute(), s.contactRoute(), addressesRoute(),
 	} {
-		answers[route.name] = func(ctx context.Context, body []byte) (any, error) {
-			q, err := route.decode(body)
-			if err != nil {
-				return nil, err
-			}
-			ctx, cancel := context.WithTimeout(ctx, cmp.Or(q.timeout, route.timeout))
-			defer cancel()
-			return s.local(ctx, m, q)
-		}
+		answers[route.name] = route.handler(func(ctx context.Context, q ownerQuery, _ []byte) (any, error) { return s.local(ctx, m, q) })
 	}
 	var err error
 	m.requests, err = s.nc.Subscribe(subject.NodeRequest(m.member.ID(), "*"), func(r *nats.Msg) {
@@ -197,20 +202,28 @@ func respond(ctx context.Context, r *nats.Msg, answer handler) error {
 	return bus.Answer(r, reply)
 }
 
-// routedTo adapts a request about one key, which its partition's owner answers, to
-// [api.NewQuery]. The owner must list route in [services.listen].
-func routedTo[Req, Resp any](s *services, route ownerRoute) func(context.Context, *Req) (*Resp, error) {
-	return func(ctx context.Context, request *Req) (*Resp, error) {
-		body, err := json.Marshal(request)
-		if err != nil {
-			return nil, err
+// decoding returns a handler that passes the decoded request to serve.
+func decoding[R any](serve func(context.Context, *R) (any, error)) handler {
+	return func(ctx context.Context, body []byte) (any, error) {
+		var r R
+		if err := json.Unmarshal(body, &r); err != nil {
+			return nil, fmt.Errorf("%w: %w", errRequest, err)
 		}
-		found, err := s.routed(route)(ctx, body)
-		if err != nil {
-			return nil, err
-		}
-		return typed[Resp](found)
+		return serve(ctx, &r)
 	}
+}
+
+// call sends a request to a handler, and returns its response.
+func call[A any](ctx context.Context, handle handler, request any) (*A, error) {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return nil, err
+	}
+	found, err := handle(ctx, body)
+	if err != nil {
+		return nil, err
+	}
+	return typed[A](found)
 }
 
 // typed converts a response, which is JSON if it came from another node.

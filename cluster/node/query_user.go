@@ -19,17 +19,20 @@ func (s *services) profileQuery() api.Query {
 		Subject: subject.RequestProfile, Scope: auth.Lookup, Route: "GET /v1/profiles/{key}",
 		Summary:     "Get a user's attributes and memberships",
 		Description: "Values are as of the time of the request. An unknown user has the values of an empty history.",
-	}, routedTo[keyRequest, membership.Profile](s, profileRoute("profile", false)))
+	}, func(ctx context.Context, r *keyRequest) (*membership.Profile, error) {
+		return call[membership.Profile](ctx, s.routed(profileRoute(false)), r)
+	})
 }
 
 // profileRoute asks a key's owner for its profile, or for the public part of it.
-func profileRoute(name string, public bool) ownerRoute {
-	return ownerRoute{name, queryTimeout, func(body []byte) (ownerQuery, error) {
-		request, err := readKey(body)
-		return ownerQuery{key: request.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) {
-			return n.Profile(ctx, request.Key, public)
-		}}, err
-	}}
+func profileRoute(public bool) ownerRoute {
+	name := "profile"
+	if public {
+		name = "public-profile"
+	}
+	return keyRoute(name, requestedKey, func(ctx context.Context, n *actors.Node, r *keyRequest) (any, error) {
+		return n.Profile(ctx, r.Key, public)
+	})
 }
 
 // inspectUser serves usher.session, and explainUser serves usher.explain.
@@ -42,12 +45,9 @@ func (s *services) explainUser(ctx context.Context, body []byte) (any, error) {
 }
 
 func inspectRoute() ownerRoute {
-	return ownerRoute{"session", queryTimeout, func(body []byte) (ownerQuery, error) {
-		request, err := readKey(body)
-		return ownerQuery{key: request.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) {
-			return n.Inspect(ctx, request.Key)
-		}}, err
-	}}
+	return keyRoute("session", requestedKey, func(ctx context.Context, n *actors.Node, r *keyRequest) (any, error) {
+		return n.Inspect(ctx, r.Key)
+	})
 }
 
 func (s *services) explainRoute() ownerRoute {

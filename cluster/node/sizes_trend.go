@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/report/sizes"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -293,14 +294,8 @@ func (n *Node) sampleSizes(ctx context.Context) {
 	if data, err := definitions.Sizes(ctx); err == nil && data != nil {
 		n.trend.restore(data)
 	}
-	next, saved := time.NewTimer(0), time.Now()
-	defer next.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-next.C:
-		}
+	saved := time.Now()
+	for ctx.Err() == nil {
 		counts, err := n.RecordedCounts(ctx)
 		status, statusErr := n.services.nodesStatus(ctx)
 		if err == nil && statusErr == nil {
@@ -315,7 +310,7 @@ func (n *Node) sampleSizes(ctx context.Context) {
 				}
 			}
 		}
-		next.Reset(max(stepMin, time.Until(n.trend.due())))
+		_ = retry.Sleep(ctx, max(stepMin, time.Until(n.trend.due()))) // the loop checks ctx
 	}
 }
 

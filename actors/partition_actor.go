@@ -125,14 +125,8 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 		a.timers.checkpointIn(a.node.config.CheckpointEvery)
 	case *userQuery:
 		a.handleQuery(ctx, m)
-	case *reconcile:
-		a.startReconcile(ctx)
-	case *progressQuery:
-		a.transferProgress(ctx, m)
-	case *listUnsaved:
-		a.listUnsaved(ctx)
-	case *readAddressIndex:
-		a.readAddressIndex(ctx)
+	case *partitionQuery:
+		m.serve(a, ctx)
 	case drainDue:
 		a.drainStart = time.Now()
 		a.drain(ctx)

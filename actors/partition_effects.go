@@ -11,40 +11,26 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// busCallbacks holds the callbacks for the bus. They are created once, so that a request allocates no closure.
+// busCallbacks holds the callbacks for frequent requests. They are created once, so that those allocate no closure.
 type busCallbacks struct {
-	checkpoint      func(partition.CheckpointRead)
-	transition      func(partition.TransitionChecked)
-	rules           func(partition.RuleSetRead)
-	snapshot        func(partition.SnapshotRead)
-	snapshotSaved   func(partition.SnapshotSaved)
-	published       func(partition.Published)
-	register        func(partition.RegisterRead)
-	rejected        func(partition.RejectStored)
-	tick            func(partition.TickAppended)
-	transfer        func(partition.TransferStored)
-	rulesAppended   func(partition.RulesAppended)
-	checkpointSaved func(partition.CheckpointSaved)
-	erased          func(partition.Erased)
-	compared        func(partition.RegistersCompared)
+	snapshot      func(partition.SnapshotRead)
+	snapshotSaved func(partition.SnapshotSaved)
+	published     func(partition.Published)
+	register      func(partition.RegisterRead)
+	rejected      func(partition.RejectStored)
+	tick          func(partition.TickAppended)
+	transfer      func(partition.TransferStored)
 }
 
 func (a *partitionActor) newCallbacks() busCallbacks {
 	return busCallbacks{
-		checkpoint:      func(in partition.CheckpointRead) { a.post(in) },
-		transition:      func(in partition.TransitionChecked) { a.post(in) },
-		rules:           func(in partition.RuleSetRead) { a.post(in) },
-		snapshot:        func(in partition.SnapshotRead) { a.post(in) },
-		snapshotSaved:   func(in partition.SnapshotSaved) { a.post(in) },
-		published:       func(in partition.Published) { a.post(in) },
-		register:        func(in partition.RegisterRead) { a.post(in) },
-		rejected:        func(in partition.RejectStored) { a.post(in) },
-		tick:            func(in partition.TickAppended) { a.post(in) },
-		transfer:        func(in partition.TransferStored) { a.post(in) },
-		rulesAppended:   func(in partition.RulesAppended) { a.post(in) },
-		checkpointSaved: func(in partition.CheckpointSaved) { a.post(in) },
-		erased:          func(in partition.Erased) { a.post(in) },
-		compared:        func(in partition.RegistersCompared) { a.post(in) },
+		snapshot:      func(in partition.SnapshotRead) { a.post(in) },
+		snapshotSaved: func(in partition.SnapshotSaved) { a.post(in) },
+		published:     func(in partition.Published) { a.post(in) },
+		register:      func(in partition.RegisterRead) { a.post(in) },
+		rejected:      func(in partition.RejectStored) { a.post(in) },
+		tick:          func(in partition.TickAppended) { a.post(in) },
+		transfer:      func(in partition.TransferStored) { a.post(in) },
 	}
 }
 
@@ -121,22 +107,22 @@ func (a *partitionActor) onStorage(e partition.Effect) bool {
 	case partition.AppendTransfer:
 		bus.AppendTransfer(e, a.callbacks.transfer)
 	case partition.SaveCheckpoint:
-		bus.SaveCheckpoint(p, e, a.callbacks.checkpointSaved)
+		bus.SaveCheckpoint(p, e, func(in partition.CheckpointSaved) { a.post(in) })
 	case partition.AppendRules:
-		bus.AppendRules(p, e, a.callbacks.rulesAppended)
+		bus.AppendRules(p, e, func(in partition.RulesAppended) { a.post(in) })
 	case partition.ReadCheckpoint:
-		bus.ReadCheckpoint(p, a.callbacks.checkpoint)
+		bus.ReadCheckpoint(p, func(in partition.CheckpointRead) { a.post(in) })
 	case partition.CheckTransition:
-		bus.CheckTransition(e, a.callbacks.transition)
+		bus.CheckTransition(e, func(in partition.TransitionChecked) { a.post(in) })
 	case partition.ReadRuleSet:
-		bus.ReadRuleSet(e, a.callbacks.rules)
+		bus.ReadRuleSet(e, func(in partition.RuleSetRead) { a.post(in) })
 	case partition.ScanSnapshots:
 		a.scan(e)
 	case partition.CompareRegisters:
-		bus.CompareRegisters(p, e, a.callbacks.compared)
+		bus.CompareRegisters(p, e, func(in partition.RegistersCompared) { a.post(in) })
 	case partition.Erase:
 		a.shared.addresses.update(e.Key, "", nil)
-		bus.Erase(p, e, a.callbacks.erased)
+		bus.Erase(p, e, func(in partition.Erased) { a.post(in) })
 	default:
 		return false
 	}
@@ -162,9 +148,9 @@ func (a *partitionActor) onSelf(ctx actor.Context, e partition.Effect) bool {
 	case partition.LossNoticed:
 		a.node.config.Lost()
 	case partition.Forgotten:
-		a.respondErased(ctx, e)
+		a.respond(ctx, e.ID, erasedUser{e.Found}, e.Unavailable)
 	case partition.Reconciled:
-		a.respondReconciled(ctx, e)
+		a.respond(ctx, e.ID, reconciled{e.Ended}, e.Unavailable)
 	case partition.Drained:
 		a.drained(ctx)
 	default:
@@ -222,7 +208,7 @@ func (a *partitionActor) onErasureList(e partition.Effect) bool {
 		bus.StoreTombstones(a.number, e, func(in partition.TombstonesStored) { a.post(in) })
 	case partition.EraseState:
 		a.shared.addresses.update(e.Key, "", nil)
-		bus.(partition.StagedErasureBus).EraseState(a.number, e, a.callbacks.erased)
+		bus.(partition.StagedErasureBus).EraseState(a.number, e, func(in partition.Erased) { a.post(in) })
 	case partition.EraseLog:
 		bus.(partition.StagedErasureBus).EraseLog(a.number, e, func(in partition.LogErased) { a.post(in) })
 	case partition.DeleteDropped:

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"slices"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -56,10 +57,7 @@ func (t *pendingTraces) take(in rules.Input) *partition.Trace {
 	}
 	for i, w := range t.waiting {
 		if w.seq == in.Seq {
-			last := len(t.waiting) - 1
-			copy(t.waiting[i:], t.waiting[i+1:])
-			t.waiting[last] = tracedMessage{}
-			t.waiting = t.waiting[:last]
+			t.waiting = slices.Delete(t.waiting, i, i+1)
 			return w.trace
 		}
 	}

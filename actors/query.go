@@ -11,22 +11,25 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// reconcile asks a partition to compare its membership records with its users' state.
-type reconcile struct{ partition int }
+// partitionQuery is a request about a partition. Its actor calls serve, which responds now or later.
+type partitionQuery struct {
+	partition int
+	serve     func(*partitionActor, actor.Context)
+}
 
-// reconciled is the response to reconcile, with the number of records that differed.
+// reconciled is the response to a reconciliation, with the number of records that differed.
 type reconciled struct{ repaired int }
 
 // userQuery is a request about one user. It goes from the owning node's supervisor to the user's partition.
-// Unless it is an erasure, it continues to the user's actor, which is activated if necessary. At most one of
-// the fields after key is set; with none, it is an inspection.
+// Unless it is an erasure, it continues to the user's actor, which is activated if necessary.
 type userQuery struct {
-	key       membership.UserKey
-	erase     bool
-	explain   *explainQuery
-	profile   *profileQuery
-	progress  *progressQuery
-	addresses *addressQuery
+	key        membership.UserKey
+	erase      bool
+	background bool // see [partition.Query]
+	// upTo, if set, is a log sequence. The response is a [Progress] until the stored transitions reflect it.
+	upTo *uint64
+	// read runs in the user's actor, and returns the response.
+	read func(*userActor, *inspectUser) any
 }
 
 // unavailable is the response of a partition that is not being served.
@@ -55,7 +58,7 @@ func (n *Node) Erase(ctx context.Context, key membership.UserKey) (found bool, e
 // Reconcile compares a partition's membership records with its users' state. It returns the number of records
 // that differed and were repaired by a transition. The errors are those of [Node.Inspect].
 func (n *Node) Reconcile(ctx context.Context, number int) (repaired int, err error) {
-	r, err := responseAs[reconciled](n.request(ctx, n.supervisor, &reconcile{number}))
+	r, err := responseAs[reconciled](n.request(ctx, n.supervisor, &partitionQuery{number, (*partitionActor).startReconcile}))
 	if err != nil {
 		return 0, fmt.Errorf("reconcile partition %d: %w", number, err)
 	}
@@ -136,7 +139,7 @@ func (a *partitionActor) handleQuery(ctx actor.Context, q *userQuery) {
 		ctx.Respond(unavailable{})
 		return
 	}
-	if q.progress != nil && !a.machine.HasRead(q.progress.seq) {
+	if q.upTo != nil && !a.machine.HasRead(*q.upTo) {
 		ctx.Respond(PartitionBehind)
 		return
 	}
@@ -147,44 +150,27 @@ func (a *partitionActor) handleQuery(ctx actor.Context, q *userQuery) {
 		a.feed(ctx, partition.Forget{Key: q.key, ID: a.lastQueryID})
 		return
 	}
-	a.feed(ctx, partition.Query{Key: q.key, ID: a.lastQueryID, Background: q.progress != nil || q.addresses != nil})
+	a.feed(ctx, partition.Query{Key: q.key, ID: a.lastQueryID, Background: q.background})
 }
 
 // inspect passes a pending query to the user's actor, which responds to the caller directly.
 func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
-	q := a.takePending(e.ID)
-	if e.Unavailable {
+	switch q := a.takePending(e.ID); {
+	case e.Unavailable:
 		ctx.Send(q.caller, unavailable{})
-		return
+	case q.query.upTo != nil && a.machine.Busy(e.Key):
+		ctx.Send(q.caller, UserBehind)
+	default:
+		a.sendToUser(ctx, e.Key, &actor.MessageEnvelope{Message: &inspectUser{e, q, a.number}, Sender: q.caller})
 	}
-	if addresses := q.query.addresses; addresses != nil {
-		a.sendToUser(ctx, e.Key, &actor.MessageEnvelope{Message: addresses, Sender: q.caller})
-		return
-	}
-	if progress := q.query.progress; progress != nil {
-		progress.erased = e.Erased
-		if e.Blocked { // a sync may still name them as an owner
-			progress.erased = membership.Never
-		}
-		a.userProgress(ctx, e.Key, q.caller, progress)
-		return
-	}
-	a.sendToUser(ctx, e.Key, &actor.MessageEnvelope{
-		Message: &inspectUser{
-			partition: a.number, node: a.node.config.Cluster.Name(), active: q.active,
-			read: q.read, registers: e.Registers, erased: e.Erased, blocked: e.Blocked, erasing: e.Erasing,
-			explain: q.query.explain, profile: q.query.profile, now: a.node.config.Now().UnixMilli(),
-		},
-		Sender: q.caller,
-	})
 }
 
-func (a *partitionActor) respondErased(ctx actor.Context, e partition.Forgotten) {
-	if e.Unavailable {
-		ctx.Send(a.takePending(e.ID).caller, unavailable{})
-		return
+// respond ends a pending query that the machine has completed or refused.
+func (a *partitionActor) respond(ctx actor.Context, id uint64, response any, refused bool) {
+	if refused {
+		response = unavailable{}
 	}
-	ctx.Send(a.takePending(e.ID).caller, erasedUser{e.Found})
+	ctx.Send(a.takePending(id).caller, response)
 }
 
 // startReconcile starts a reconciliation.
@@ -196,14 +182,6 @@ func (a *partitionActor) startReconcile(ctx actor.Context) {
 	a.lastQueryID++
 	a.pending[a.lastQueryID] = pendingQuery{caller: ctx.Sender()}
 	a.feed(ctx, partition.Reconcile{ID: a.lastQueryID})
-}
-
-func (a *partitionActor) respondReconciled(ctx actor.Context, e partition.Reconciled) {
-	if e.Unavailable {
-		ctx.Send(a.takePending(e.ID).caller, unavailable{})
-		return
-	}
-	ctx.Send(a.takePending(e.ID).caller, reconciled{e.Ended})
 }
 
 // pendingQuery is a query that awaits the machine's effect.
@@ -220,13 +198,10 @@ func (a *partitionActor) takePending(id uint64) pendingQuery {
 	return q
 }
 
-// listUnsaved asks a partition for its [partition.Unsaved].
-type listUnsaved struct{ partition int }
-
 // Unsaved returns the keys of a partition whose stored snapshots may be out of date.
 // The errors are those of [Node.Inspect].
 func (n *Node) Unsaved(ctx context.Context, number int) (*partition.Unsaved, error) {
-	u, err := responseAs[*partition.Unsaved](n.request(ctx, n.supervisor, &listUnsaved{number}))
+	u, err := responseAs[*partition.Unsaved](n.request(ctx, n.supervisor, &partitionQuery{number, (*partitionActor).listUnsaved}))
 	if err != nil {
 		return nil, fmt.Errorf("list the unsaved users of partition %d: %w", number, err)
 	}

@@ -27,9 +27,7 @@ func (n *Node) IndexAddresses(traits []string) {
 	}
 }
 
-// readAddressIndex asks a partition for a snapshot of its address index.
-type readAddressIndex struct{ partition int }
-
+// readAddressIndex responds with a snapshot of the address index.
 func (a *partitionActor) readAddressIndex(ctx actor.Context) {
 	a.followAddressTraits(ctx)
 	var hashes []*keyindex.Map
@@ -51,7 +49,7 @@ type Candidate struct {
 // each address and trait, at most limit trusted and limit untrusted ones. [Node.Addresses] tells whether they
 // do. The errors are [ErrIndexing] and those of [Node.Inspect].
 func (n *Node) Candidates(ctx context.Context, number int, addresses []string, limit int) ([]Candidate, error) {
-	index, err := responseAs[[]*keyindex.Map](n.request(ctx, n.supervisor, &readAddressIndex{number}))
+	index, err := responseAs[[]*keyindex.Map](n.request(ctx, n.supervisor, &partitionQuery{number, (*partitionActor).readAddressIndex}))
 	if err != nil {
 		return nil, err
 	}
@@ -95,15 +93,10 @@ type Address struct {
 	Trusted bool `json:"trusted"`
 }
 
-// addressQuery asks for a user's addresses.
-type addressQuery struct {
-	traits []string
-	now    int64
-}
-
 // Addresses returns the addresses that a user now has in some traits, or as their ID. The errors are those of [Node.Inspect].
 func (n *Node) Addresses(ctx context.Context, key membership.UserKey, traits []string) ([]Address, error) {
-	q := &userQuery{key: key, addresses: &addressQuery{traits, n.config.Now().UnixMilli()}}
+	now := n.config.Now().UnixMilli()
+	q := &userQuery{key: key, background: true, read: func(a *userActor, _ *inspectUser) any { return a.addresses(traits, now) }}
 	found, err := responseAs[[]Address](n.queryUser(ctx, q))
 	if err != nil {
 		return nil, fmt.Errorf("read a user's addresses: %w", err) // without the key, which may be one
@@ -111,11 +104,11 @@ func (n *Node) Addresses(ctx context.Context, key membership.UserKey, traits []s
 	return found, nil
 }
 
-func (a *userActor) addresses(q *addressQuery) (found []Address) {
-	traits := a.state.UserTraits(q.now)
+func (a *userActor) addresses(paths []string, now int64) (found []Address) {
+	traits := a.state.UserTraits(now)
 	// Nothing else reports a purged snapshot. An expired state stays indexed, since a backlog may still renew it.
 	a.indexAddresses()
-	for _, path := range q.traits {
+	for _, path := range paths {
 		trusted, untrusted := addressesAt(traits, path)
 		if trusted != "" {
 			found = append(found, Address{path, trusted, true})

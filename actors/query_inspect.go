@@ -3,6 +3,7 @@ package actors
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
@@ -55,20 +56,26 @@ type RegisterView struct {
 // The error is [ErrUnavailable] while the partition is not being served, and [ErrElsewhere] if another node
 // owns it. Give ctx a deadline: a partition that is stopped meanwhile may never respond.
 func (n *Node) Inspect(ctx context.Context, key membership.UserKey) (*Inspection, error) {
-	in, err := responseAs[*Inspection](n.queryUser(ctx, &userQuery{key: key}))
+	in, err := responseAs[*Inspection](n.queryUser(ctx, &userQuery{key: key, read: n.inspection}))
 	if err != nil {
 		return nil, fmt.Errorf("inspect %q: %w", key, err)
 	}
 	return in, nil
 }
 
-func inspection(v session.View, m *inspectUser) *Inspection {
+func (n *Node) inspection(a *userActor, m *inspectUser) any {
+	now := n.config.Now().UnixMilli()
 	in := &Inspection{
-		Partition: m.partition, Node: m.node, Active: m.active, View: v,
-		Registers: make([]RegisterView, len(m.registers)), Erased: m.erased, TraitsBlocked: m.blocked,
+		Partition: m.partition, Node: n.config.Cluster.Name(), Active: m.active, View: a.state.ViewAt(now),
+		Registers: make([]RegisterView, len(m.Registers)), Erased: m.Erased, TraitsBlocked: m.Blocked,
+		Recent: a.trail.all(), RecentSince: a.trail.since, Read: m.read, Known: slices.Clone(a.trail.known),
 	}
-	in.Erasing = in.Erasing || m.erasing
-	for i, r := range m.registers {
+	if len(a.state.Rules().Attributes()) > 0 {
+		in.Profile = &a.profile(now, false).Attributes
+	}
+	in.Baseline = a.state.Baseline()
+	in.Erasing = in.Erasing || m.Erasing
+	for i, r := range m.Registers {
 		in.Registers[i] = registerView(r)
 	}
 	return in

@@ -9,13 +9,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// profileQuery asks for a key's profile.
-type profileQuery struct{ public bool }
-
 // Profile returns a user's current attributes and memberships, after every message that their partition has
 // read. A public profile has only the data that a browser may see. The errors are those of [Node.Inspect].
 func (n *Node) Profile(ctx context.Context, key membership.UserKey, public bool) (*membership.Profile, error) {
-	profile, err := responseAs[*membership.Profile](n.queryUser(ctx, &userQuery{key: key, profile: &profileQuery{public}}))
+	read := func(a *userActor, _ *inspectUser) any { return a.profile(n.config.Now().UnixMilli(), public) }
+	profile, err := responseAs[*membership.Profile](n.queryUser(ctx, &userQuery{key: key, read: read}))
 	if err != nil {
 		return nil, fmt.Errorf("profile of %q: %w", key, err)
 	}

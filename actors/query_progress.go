@@ -24,21 +24,11 @@ const (
 	CaughtUp
 )
 
-// progressQuery asks for the [Progress] of a log up to a sequence.
-type progressQuery struct {
-	partition int // only if no user is named
-	seq       uint64
-	now       int64 // deadlines up to this instant must have fired
-	// contact, if set, asks for a [Contact] in place of [CaughtUp].
-	contact *session.ContactQuery
-	erased  int64 // see [Inspection.Erased]; the partition sets it
-}
-
 // UserProgress reports whether a user's stored transitions reflect their partition's log
 // up to seq, and their deadlines up to now, in Unix milliseconds. It does not wait for
 // either. The errors are those of [Node.Inspect].
 func (n *Node) UserProgress(ctx context.Context, key membership.UserKey, seq uint64, now int64) (Progress, error) {
-	return responseAs[Progress](n.queryUser(ctx, &userQuery{key: key, progress: &progressQuery{seq: seq, now: now}}))
+	return responseAs[Progress](n.queryCaughtUp(ctx, key, seq, now, func(*userActor, *inspectUser) any { return CaughtUp }))
 }
 
 // Contact is a key's contact data. Only Progress is set unless it is [CaughtUp].
@@ -51,12 +41,22 @@ type Contact struct {
 // Contact is [Node.UserProgress] that also reads the key's state, in the same step. The errors are those
 // of [Node.Explain].
 func (n *Node) Contact(ctx context.Context, key membership.UserKey, seq uint64, now int64, q session.ContactQuery) (Contact, error) {
-	response, err := n.queryUser(ctx, &userQuery{key: key, progress: &progressQuery{seq: seq, now: now, contact: &q}})
+	response, err := n.queryCaughtUp(ctx, key, seq, now, func(a *userActor, m *inspectUser) any {
+		contact, ok := a.state.Contact(a.shared.evaluator, now, q)
+		if !ok {
+			return fmt.Errorf("%w: %q", ErrAudience, q.Audience)
+		}
+		found := Contact{Progress: CaughtUp, Contact: contact, Erased: m.Erased}
+		if m.Blocked { // a sync may still name them as an owner
+			found.Erased = membership.Never
+		}
+		return found
+	})
 	switch response := response.(type) {
 	case Progress:
 		return Contact{Progress: response}, nil
-	case noAudience:
-		return Contact{}, fmt.Errorf("%w: %q", ErrAudience, q.Audience)
+	case error:
+		return Contact{}, response
 	}
 	return responseAs[Contact](response, err)
 }
@@ -64,36 +64,22 @@ func (n *Node) Contact(ctx context.Context, key membership.UserKey, seq uint64, 
 // TransferProgress reports whether a partition has read its log up to seq, and has stored
 // the resulting transfers in other logs. The errors are those of [Node.Inspect].
 func (n *Node) TransferProgress(ctx context.Context, number int, seq uint64) (Progress, error) {
-	return responseAs[Progress](n.request(ctx, n.supervisor, &progressQuery{partition: number, seq: seq}))
+	serve := func(a *partitionActor, ctx actor.Context) {
+		if !a.stopped && a.machine.HasTransferred(seq) {
+			ctx.Respond(CaughtUp)
+			return
+		}
+		ctx.Respond(PartitionBehind)
+	}
+	return responseAs[Progress](n.request(ctx, n.supervisor, &partitionQuery{number, serve}))
 }
 
-func (a *partitionActor) transferProgress(ctx actor.Context, q *progressQuery) {
-	if !a.stopped && a.machine.HasTransferred(q.seq) {
-		ctx.Respond(CaughtUp)
-		return
-	}
-	ctx.Respond(PartitionBehind)
-}
-
-// userProgress is called once the user is active and has been given their inputs.
-func (a *partitionActor) userProgress(ctx actor.Context, key membership.UserKey, caller *actor.PID, q *progressQuery) {
-	if a.machine.Busy(key) {
-		ctx.Send(caller, UserBehind)
-		return
-	}
-	a.sendToUser(ctx, key, &actor.MessageEnvelope{Message: q, Sender: caller})
-}
-
-func (a *userActor) progress(q *progressQuery) any {
-	if a.state.Waiting() || a.state.Next() <= q.now {
-		return UserBehind
-	}
-	if q.contact == nil {
-		return CaughtUp
-	}
-	contact, ok := a.state.Contact(a.shared.evaluator, q.now, *q.contact)
-	if !ok {
-		return noAudience{}
-	}
-	return Contact{Progress: CaughtUp, Contact: contact, Erased: q.erased}
+// queryCaughtUp is queryUser for a read that needs a user who has caught up. Otherwise the response is a [Progress].
+func (n *Node) queryCaughtUp(ctx context.Context, key membership.UserKey, seq uint64, now int64, read func(*userActor, *inspectUser) any) (any, error) {
+	return n.queryUser(ctx, &userQuery{key: key, background: true, upTo: &seq, read: func(a *userActor, m *inspectUser) any {
+		if a.state.Waiting() || a.state.Next() <= now {
+			return UserBehind
+		}
+		return read(a, m)
+	}})
 }

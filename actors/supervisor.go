@@ -70,13 +70,7 @@ func (s *supervisor) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *userQuery:
 		s.routeQuery(ctx, m)
-	case *reconcile:
-		s.forward(ctx, m.partition)
-	case *progressQuery:
-		s.forward(ctx, m.partition)
-	case *listUnsaved:
-		s.forward(ctx, m.partition)
-	case *readAddressIndex:
+	case *partitionQuery:
 		s.forward(ctx, m.partition)
 	case partition.RevisionAvailable:
 		s.broadcastRevision(ctx, m)

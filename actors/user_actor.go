@@ -70,17 +70,9 @@ type (
 	stepUser    struct{ input rules.Input }
 	captureUser struct{ memberships bool }
 	inspectUser struct {
+		partition.Inspect
+		pendingQuery
 		partition int
-		node      string
-		active    bool
-		read      uint64 // the partition's position when the query arrived
-		registers []partition.Register
-		erased    int64
-		blocked   bool
-		erasing   bool
-		explain   *explainQuery // set for an explanation
-		profile   *profileQuery // set for a profile; with neither, the query is an inspection
-		now       int64         // by the servers' clock
 	}
 )
 
@@ -94,28 +86,10 @@ func (a *userActor) Receive(ctx actor.Context) {
 		*a = userActor(*m)
 	case *captureUser:
 		a.capture(m.memberships)
-	case *progressQuery:
-		ctx.Respond(a.progress(m))
-	case *addressQuery:
-		ctx.Respond(a.addresses(m))
 	case indexUser:
 		a.indexAddresses()
 	case *inspectUser:
-		if m.explain != nil {
-			ctx.Respond(explanation(a.state, m, a.shared.evaluator))
-			return
-		}
-		if m.profile != nil {
-			ctx.Respond(a.profile(m.now, m.profile.public))
-			return
-		}
-		in := inspection(a.state.ViewAt(m.now), m)
-		if len(a.state.Rules().Attributes()) > 0 {
-			in.Profile = &a.profile(m.now, false).Attributes
-		}
-		in.Recent, in.RecentSince, in.Read, in.Known = a.trail.all(), a.trail.since, m.read, slices.Clone(a.trail.known)
-		in.Baseline = a.state.Baseline()
-		ctx.Respond(in)
+		ctx.Respond(m.query.read(a, m))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/usher-audiences/usher/actors/session"
@@ -155,9 +156,7 @@ func (c *check) until() audience.Millis {
 
 func inputBody(in *audience.TestInput) (rules.InputKind, map[string]any) {
 	body := make(map[string]any, len(in.Event)+2)
-	for name, value := range in.Event {
-		body[name] = value
-	}
+	maps.Copy(body, in.Event)
 	if in.Call == "traits" {
 		return rules.TraitsInput, body
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -180,10 +182,4 @@ func (c headerCarrier) Get(key string) string { return nats.Header(c).Get(key) }
 
 func (c headerCarrier) Set(key, value string) { nats.Header(c).Set(key, value) }
 
-func (c headerCarrier) Keys() []string {
-	keys := make([]string, 0, len(c))
-	for k := range c {
-		keys = append(keys, k)
-	}
-	return keys
-}
+func (c headerCarrier) Keys() []string { return slices.Collect(maps.Keys(c)) }

@@ -442,10 +442,8 @@ func (c *dispatcher) handleWithRetries(ctx context.Context, d *delivery) error {
 
 // sleep waits for d. It returns false if shutdown begins first.
 func (c *dispatcher) sleep(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 		return true
 	case <-c.stopping:
 		return false
@@ -501,14 +499,7 @@ func (c *dispatcher) dequeue(d *delivery) {
 
 // heartbeat periodically extends the ack wait of all pending transitions.
 func (c *dispatcher) heartbeat(ctx context.Context) {
-	tick := time.NewTicker(c.cfg.takeover / 3)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range retry.Ticks(ctx, c.cfg.takeover/3) {
 		c.mu.Lock()
 		for _, d := range c.bySeq {
 			_ = d.msg.InProgress() // on failure, the server may redeliver it

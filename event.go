@@ -1,6 +1,7 @@
 package usher
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
@@ -65,10 +66,7 @@ type Event struct {
 // Key returns the event's user key: UserID if it is set, else AnonymousID. It returns [ErrNoKey] if that id
 // is empty or too long.
 func (e Event) Key() (UserKey, error) {
-	key := e.UserID
-	if key == "" {
-		key = e.AnonymousID
-	}
+	key := cmp.Or(e.UserID, e.AnonymousID)
 	if _, err := subject.Encode(key); err != nil {
 		return "", fmt.Errorf("%w: %w", ErrNoKey, err)
 	}

@@ -12,7 +12,7 @@ const onTheWire = `{"type":"exited","audience":"high-intent","version":3,"key":"
 	`"because":[{"condition":"event Pricing Viewed","observed":3,"needs":">= 3","true":true}]}`
 
 func TestTransitionFromTheWire(t *testing.T) {
-	got, err := decode("audiences.high-intent.u_42", []byte(onTheWire))
+	got, err := new(Client).decode("audiences.high-intent.u_42", []byte(onTheWire), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestTransitionFromTheWire(t *testing.T) {
 
 func TestUnreadableTransition(t *testing.T) {
 	for _, data := range []string{"", "{", `{"type":"moved"}`, `{"type":"entered","position":"x"}`} {
-		if got, err := decode("audiences.a.u", []byte(data)); !errors.Is(err, ErrUnreadable) {
+		if got, err := new(Client).decode("audiences.a.u", []byte(data), nil); !errors.Is(err, ErrUnreadable) {
 			t.Errorf("decode(%q) = %+v, %v; want %v", data, got, err, ErrUnreadable)
 		}
 	}

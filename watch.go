@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -138,22 +140,16 @@ func (c *Client) watchCore(ctx context.Context, audience AudienceKey) (*Watcher,
 	return &Watcher{next: next, stop: stop}, nil
 }
 
-// decode decodes a transition without its trace.
-func decode(subject string, data []byte) (Transition, error) {
+// decode decodes a transition, and keeps its trace headers if the client has a propagator.
+func (c *Client) decode(subject string, data []byte, header nats.Header) (Transition, error) {
 	var t Transition
 	if err := json.Unmarshal(data, &t); err != nil {
 		return Transition{}, fmt.Errorf("%s: %w: %w", subject, ErrUnreadable, err)
 	}
-	return t, nil
-}
-
-// decode decodes a transition, and keeps its trace headers if the client has a propagator.
-func (c *Client) decode(subject string, data []byte, header nats.Header) (Transition, error) {
-	t, err := decode(subject, data)
-	if err == nil && c.propagator != nil {
+	if c.propagator != nil {
 		t.propagator, t.header = c.propagator, header
 	}
-	return t, err
+	return t, nil
 }
 
 // validAudience reports whether a is a well-formed audience key, and so safe to use in a subject.
@@ -207,11 +203,7 @@ func (c *Client) currentEntries(ctx context.Context, pattern string) ([]Transiti
 			delete(open, at)
 		}
 	}
-	members := make([]Transition, 0, len(open))
-	for _, t := range open {
-		members = append(members, t)
-	}
-	return members, nil
+	return slices.AppendSeq([]Transition{}, maps.Values(open)), nil
 }
 
 // recordReader reads the last transition of each membership record, and then all later transitions.

@@ -140,11 +140,8 @@ func (s *services) page(ctx context.Context, r membersRequest) (*MembersPage, er
 // Counts is [Counts] for the program that runs the node, including shadows. Only other nodes' counts travel
 // over NATS, so the result may exceed the size of a message.
 func (n *Node) Counts(ctx context.Context) (*AllCounts, error) {
-	found, err := withRetries(ctx, nil, func(ctx context.Context, _ []byte) (any, error) { return n.services.counts(ctx, true) })
-	if err != nil {
-		return nil, err
-	}
-	return typed[AllCounts](found)
+	count := func(ctx context.Context, _ []byte) (any, error) { return n.services.counts(ctx, true) }
+	return typed[AllCounts](withRetries(ctx, nil, count))
 }
 
 func (s *services) counts(ctx context.Context, shadows bool) (*AllCounts, error) {

@@ -219,15 +219,14 @@ func call[A any](ctx context.Context, handle handler, request any) (*A, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := handle(ctx, body)
+	return typed[A](handle(ctx, body))
+}
+
+// typed converts a handler's response, which is JSON if it came from another node.
+func typed[A any](found any, err error) (*A, error) {
 	if err != nil {
 		return nil, err
 	}
-	return typed[A](found)
-}
-
-// typed converts a response, which is JSON if it came from another node.
-func typed[A any](found any) (*A, error) {
 	switch found := found.(type) {
 	case json.RawMessage:
 		a := new(A)

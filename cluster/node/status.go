@@ -216,11 +216,7 @@ func (s *services) nodesStatus(ctx context.Context) (*ClusterStatus, error) {
 
 // Cluster is [Status] for the program that runs the node.
 func (n *Node) Cluster(ctx context.Context) (*ClusterStatus, error) {
-	found, err := withRetries(ctx, nil, n.services.status)
-	if err != nil {
-		return nil, err
-	}
-	return typed[ClusterStatus](found)
+	return typed[ClusterStatus](withRetries(ctx, nil, n.services.status))
 }
 
 // fetchReport returns nil if the node does not respond in time.

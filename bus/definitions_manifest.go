@@ -168,23 +168,25 @@ func (d *Definitions) advancePast(ctx context.Context, from headState, r *manife
 			return err
 		}
 	}
-	return d.advance(ctx, from, m)
+	_, err = d.advance(ctx, from, m) // after a conflict, the other writer has moved it at least as far
+	return err
 }
 
-// advance moves the head record to m. A conflict is harmless: the other writer moved it at least as far.
-func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) error {
+// advance moves the head record to m, unless it has changed.
+func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) (moved bool, err error) {
 	data, err := json.Marshal(headRecord{Revision: m.Revision, Digest: m.Digest, Evaluation: max(m.Evaluation, from.evaluation)})
 	if err != nil {
-		return fmt.Errorf("encode the definitions' head: %w", err)
+		return false, fmt.Errorf("encode the definitions' head: %w", err)
 	}
 	err = d.retry(ctx, "move the definitions' head", func() error {
-		_, err := d.conn.compareAndSet(ctx, expecting(definitionSubject(headKey), data, from.seq))
+		r, err := d.conn.compareAndSet(ctx, expecting(definitionSubject(headKey), data, from.seq))
+		moved = !r.refused()
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("move the definitions' head to revision %d: %w", m.Revision, err)
+		return false, fmt.Errorf("move the definitions' head to revision %d: %w", m.Revision, err)
 	}
-	return nil
+	return moved, nil
 }
 
 // publish stores the documents, and then the manifest if its revision number is free. It reports whether it

@@ -60,16 +60,8 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		data, err := json.Marshal(headRecord{Revision: head.revision, Digest: m.Digest, Evaluation: rules.EvaluationVersion})
-		if err != nil {
-			return 0, fmt.Errorf("encode the definitions' head: %w", err)
-		}
-		var r pubReply
-		err = d.retry(ctx, "upgrade the definitions", func() error {
-			r, err = d.conn.compareAndSet(ctx, expecting(definitionSubject(headKey), data, head.seq))
-			return err
-		})
-		if err != nil || r.Error == nil {
+		m.Evaluation = rules.EvaluationVersion
+		if moved, err := d.advance(ctx, head, m); err != nil || moved {
 			return head.evaluation, err
 		}
 	}

@@ -69,6 +69,7 @@ nav:
       - docs/any-language.md
   - Operate:
       - deploy/README.md
+      - docs/existing-nats.md
       - docs/operations.md
       - docs/backup.md
       - docs/move.md

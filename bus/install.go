@@ -20,7 +20,7 @@ import (
 // Installation holds the settings that are chosen when Usher is first set up on a server.
 type Installation struct {
 	// Partitions is the number of logs, and the unit of ownership. It can
-	// never change. Default 16.
+	// never change. Default: that of the server's subject mapping.
 	Partitions int `json:"partitions"`
 	// Idle is the inactivity timeout of a session. It can never change, because a replay would then give
 	// different results. Default 30 minutes.
@@ -96,64 +96,107 @@ func (i *Installation) validate() error {
 	return nil
 }
 
-// Install creates missing streams, updates their settings and checks the server's subject mapping. It is
+// Install checks the server and the account, then creates missing streams and updates their settings. It is
 // idempotent. A zero field keeps the current value, or takes the default in a new installation.
 //
 // A lost stream that held events, user state or memberships is recreated only with [Installation.Recreate].
 //
 // The error wraps [ErrFixed], [ErrIncomplete], [ErrNoDefinitions], [ErrNoRecord],
-// [ErrIncompatible], [ErrMapping] or [ErrRestoreIncomplete].
+// [ErrIncompatible], [ErrMapping], [ErrServerVersion] or [ErrRestoreIncomplete].
 func (c *Conn) Install(ctx context.Context, want Installation) (Installation, error) {
-	if err := c.Restoration().Check(ctx); err != nil {
+	p, err := c.PlanInstall(ctx, want)
+	if err != nil {
 		return Installation{}, err
 	}
-	want.NoActivity = slices.Compact(slices.Sorted(slices.Values(want.NoActivity)))
-	want.SnapshotShards = shardsMax
-	have, err := c.Installation(ctx)
-	switch {
-	case errors.Is(err, ErrNotInstalled):
-		if want, err = c.checkRemains(ctx, want); err != nil {
-			return Installation{}, err
-		}
-		if want.Replicas == 0 && c.nc.ConnectedClusterName() != "" {
-			want.Replicas = replicasInCluster
-		}
-		record := bucketConfig(subject.BucketInstallation, max(want.Replicas, 1))
-		if want.StorageBytesMax != 0 {
-			record.MaxBytes = smallBucketBytes
-		}
-		err = c.ensureStream(ctx, record)
-		if err == nil {
-			err = c.markStrictAuth(ctx)
-		}
-	case err == nil:
-		err = c.checkLostStreams(ctx, &have, want.Recreate)
+	return p.Apply(ctx)
+}
+
+// Apply makes the change. It stores the settings only after the servers have accepted every stream, so a
+// refusal or a crash fixes none.
+func (p *InstallPlan) Apply(ctx context.Context) (inst Installation, err error) {
+	c := p.conn
+	if !reflect.DeepEqual(p.Before, p.After) {
+		err = p.changeStreams(ctx)
 	}
-	if err == nil && want.StorageBytesMax != 0 && want.StorageBytesMax != have.StorageBytesMax {
-		err = c.resizeStreams(ctx, have, want)
+	if code, _, refused := errorCodes(err); refused && (!Passes(err) || code == codeNoPeers) {
+		err = errors.Join(err, p.undo(ctx))
 	}
 	if err != nil {
 		return Installation{}, err
 	}
-	var inst Installation
 	err = c.retryCreated(ctx, "store the installation", func() (err error) {
-		inst, err = c.updateInstallation(ctx, func(have Installation) (Installation, error) { return mergeSettings(have, want) })
+		if err := c.markComplete(ctx); err != nil {
+			return err
+		}
+		inst, err = c.replaceInstallation(ctx, p.abandoned, func(have Installation) (Installation, error) { return c.mergeSettings(have, p.want) })
 		return err
 	})
+	if err == nil { // this repairs streams, also after a concurrent start with other settings
+		err = c.ensureStreams(ctx, streamConfigs(&inst))
+	}
 	if err != nil {
-		return Installation{}, err
-	}
-	if err := c.ensureStreams(ctx, streamConfigs(&inst)); err != nil {
-		return Installation{}, err
-	}
-	if err := c.CheckMapping(ctx, inst.Partitions); err != nil {
 		return Installation{}, err
 	}
 	c.balanceNewShards(ctx, &inst)
-	if have.Partitions == 0 && !want.Recreate {
+	if p.isNew() && !p.want.Recreate {
 		c.log.Info("creating a new installation", "partitions", inst.Partitions)
 	}
-	return inst, c.retryCreated(ctx, "complete the installation", func() error { return c.markComplete(ctx) })
+	return inst, nil
+}
+
+// changeStreams gives the streams the new settings. The record's bucket comes first: without it, the others
+// would look like the remains of a lost installation.
+func (p *InstallPlan) changeStreams(ctx context.Context) error {
+	c, configs := p.conn, streamConfigs(&p.After)
+	for name, info := range p.own { // an unfinished first start may have had more partitions
+		wanted := slices.ContainsFunc(configs, func(want jetstream.StreamConfig) bool { return want.Name == name })
+		if p.isNew() && !wanted && info.State.Msgs == 0 {
+			if err := c.Restoration().DeleteStream(ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	if p.After.StorageBytesMax != p.Before.StorageBytesMax {
+		if err := p.resizeStreams(ctx); err != nil {
+			return err
+		}
+	}
+	err := c.ensureStreams(ctx, p.After.limited(bucketConfig(subject.BucketInstallation, p.After.Replicas)))
+	if err == nil && p.isNew() {
+		err = errors.Join(c.markStrictAuth(ctx), c.checkPulls(ctx))
+	}
+	if err != nil {
+		return err
+	}
+	return c.ensureStreams(ctx, configs)
+}
+
+// undo reverts changeStreams after the servers have refused a stream. It deletes no event, and does nothing if
+// another node has stored settings meanwhile.
+func (p *InstallPlan) undo(ctx context.Context) error {
+	c := p.conn
+	now, revision, err := c.readInstallation(ctx)
+	overtaken := revision != p.abandoned && !reflect.DeepEqual(now, p.Before)
+	if overtaken || err != nil && !errors.Is(err, ErrNotInstalled) {
+		return err
+	}
+	own, _, err := c.surveyStreams(ctx)
+	var changed []jetstream.StreamConfig
+	deleting := p.isNew()
+	for _, name := range recordLast(own) {
+		before, info := p.own[name], own[name]
+		switch {
+		case before != nil:
+			if !reflect.DeepEqual(before.Config, info.Config) && fitsLimit(info, before.Config.MaxBytes) {
+				changed = append(changed, before.Config)
+			}
+		case info.State.Msgs > 0 && name != bucketStream(subject.BucketInstallation):
+			deleting = false // the next start continues with the remaining streams
+		case deleting && err == nil:
+			err = c.Restoration().DeleteStream(ctx, name)
+		}
+	}
+	return errors.Join(err, c.updateStreams(ctx, own, changed))
 }
 
 // Installation returns the stored settings. The error wraps [ErrNotInstalled] if there is no installation.
@@ -168,10 +211,18 @@ func (c *Conn) Installation(ctx context.Context) (Installation, error) {
 
 // updateInstallation stores a change by compare-and-set. Without a record, have is zero.
 func (c *Conn) updateInstallation(ctx context.Context, change func(have Installation) (Installation, error)) (Installation, error) {
+	return c.replaceInstallation(ctx, 0, change)
+}
+
+// replaceInstallation is updateInstallation that ignores the record if it has the abandoned revision.
+func (c *Conn) replaceInstallation(ctx context.Context, abandoned uint64, change func(have Installation) (Installation, error)) (Installation, error) {
 	for {
 		have, revision, err := c.readInstallation(ctx)
 		if err != nil && !errors.Is(err, ErrNotInstalled) {
 			return Installation{}, err
+		}
+		if revision == abandoned {
+			have = Installation{}
 		}
 		inst, err := change(have)
 		if err != nil || reflect.DeepEqual(inst, have) {
@@ -196,9 +247,12 @@ func (c *Conn) updateInstallation(ctx context.Context, change func(have Installa
 }
 
 // mergeSettings applies the requested settings to the stored ones. A zero have means a new installation.
-func mergeSettings(have, want Installation) (Installation, error) {
+func (c *Conn) mergeSettings(have, want Installation) (Installation, error) {
 	if have.Partitions == 0 {
 		have = Installation{Partitions: partitionsDefault, Idle: idleDefault, Replicas: 1}
+		if c.nc.ConnectedClusterName() != "" {
+			have.Replicas = replicasInCluster
+		}
 		have.Partitions, have.Idle = cmp.Or(want.Partitions, have.Partitions), cmp.Or(want.Idle, have.Idle)
 		have.NoActivity, have.LinkCalls = want.NoActivity, want.LinkCalls
 		have.SnapshotShards = min(want.SnapshotShards, have.Partitions)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -13,18 +14,14 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// completeKey is stored in the installation's bucket once all streams exist. Without it, the next start
-// continues an interrupted first one.
+// completeKey is stored in the installation's bucket once all streams exist, just before the settings. Older
+// builds store the settings first, so a record without it is from a first start that failed.
 const completeKey = "complete"
 
 // checkLostStreams refuses an installation that has lost a stream with irreplaceable data. With recreate it
 // accepts any loss except the definitions: checkpoints and logs refer to their revisions, so nothing can be
 // evaluated without them. It logs the streams that will be recreated.
 func (c *Conn) checkLostStreams(ctx context.Context, have *Installation, recreate bool) error {
-	m, err := c.getLast(ctx, subject.BucketInstallation, completeKey)
-	if err != nil || m == nil {
-		return err
-	}
 	existing, err := c.streamNames(ctx)
 	if err != nil {
 		return err
@@ -99,19 +96,13 @@ func (c *Conn) Transitions(ctx context.Context) (*Extent, error) {
 
 // checkRemains refuses to create an installation over the remains of another, unless want asks to recreate
 // that one. It then returns want with the settings that the streams reveal.
-func (c *Conn) checkRemains(ctx context.Context, want Installation) (Installation, error) {
-	existing, err := c.streamNames(ctx)
-	if err != nil {
-		return want, err
+func (c *Conn) checkRemains(ctx context.Context, want Installation, own map[string]*jetstream.StreamInfo) (Installation, error) {
+	essential := append(essentialStreams(largestInstallation()), subject.Unsharded.Stream(0))
+	found := slices.IndexFunc(essential, func(name string) bool { return own[name] != nil })
+	if found < 0 {
+		return want, nil
 	}
-	found, err := c.anyEssentialStream(ctx, existing)
-	if found == nil || err != nil {
-		return want, err
-	}
-	if _, err := c.Installation(ctx); !errors.Is(err, ErrNotInstalled) {
-		return want, err // nil: another node has created one meanwhile
-	}
-	left := &found.Config
+	left, existing := &own[essential[found]].Config, recordLast(own)
 	if err := checkCompatible(left, left); err != nil {
 		return want, err // not Usher's stream
 	}
@@ -133,19 +124,6 @@ func (c *Conn) checkRemains(ctx context.Context, want Installation) (Installatio
 		return want, fmt.Errorf("the bucket %s, which holds the installation's settings: %w; %s exists", subject.BucketInstallation, ErrNoRecord, left.Name)
 	}
 	return want, nil
-}
-
-// anyEssentialStream returns the configuration of any existing stream with irreplaceable data, or nil.
-func (c *Conn) anyEssentialStream(ctx context.Context, existing []string) (*jetstream.StreamInfo, error) {
-	for _, name := range append(essentialStreams(largestInstallation()), subject.Unsharded.Stream(0)) {
-		if !slices.Contains(existing, name) {
-			continue
-		}
-		if info, err := c.streamInfo(ctx, name); info != nil || err != nil {
-			return info, err
-		}
-	}
-	return nil, nil
 }
 
 // streamInfo returns the settings and state of a stream, or nil if it is gone. A cluster may still
@@ -196,8 +174,8 @@ func (c *Conn) inferPartitions(ctx context.Context, existing []string) (int, err
 	return 0, nil
 }
 
-func (c *Conn) streamNames(ctx context.Context) ([]string, error) {
-	lister := c.js.StreamNames(ctx)
+func (c *Conn) streamNames(ctx context.Context, filter ...jetstream.StreamListOpt) ([]string, error) {
+	lister := c.js.StreamNames(ctx, filter...)
 	var existing []string
 	for name := range lister.Name() {
 		existing = append(existing, name)
@@ -245,32 +223,45 @@ func (c *Conn) Recover(ctx context.Context, names []string) (created int, err er
 // Parts returns an installation's streams, or those that remain without its record, as after an interrupted
 // restore. The record's stream comes last.
 func (c *Conn) Parts(ctx context.Context) ([]string, error) {
-	existing, err := c.streamNames(ctx)
-	if err != nil {
-		return nil, err
+	own, _, err := c.surveyStreams(ctx)
+	return recordLast(own), err
+}
+
+// surveyStreams divides the account's streams into Usher's and the others. Besides its name, a stream of Usher's
+// has its first subject, which is the same in every release.
+func (c *Conn) surveyStreams(ctx context.Context) (own map[string]*jetstream.StreamInfo, foreign []string, err error) {
+	if foreign, err = c.Restoration().StreamNames(ctx); err != nil {
+		return nil, nil, err
 	}
-	record := bucketStream(subject.BucketInstallation)
-	var parts []string
+	own = make(map[string]*jetstream.StreamInfo)
 	for _, want := range possibleStreamConfigs() {
-		if want.Name == record || !slices.Contains(existing, want.Name) {
+		at := slices.Index(foreign, want.Name)
+		if at < 0 {
 			continue
 		}
 		info, err := c.streamInfo(ctx, want.Name)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if info == nil {
-			continue
+		if info != nil {
+			have := info.Config.Subjects
+			if !slices.Contains(have, want.Subjects[0]) && !slices.Equal(have, c.Restoration().PausedSubjects(want.Name)) {
+				continue
+			}
+			own[want.Name] = info
 		}
-		have := info.Config.Subjects
-		if slices.Equal(have, want.Subjects) || slices.Equal(have, c.Restoration().PausedSubjects(want.Name)) { // else the stream is not Usher's
-			parts = append(parts, want.Name)
-		}
+		foreign = slices.Delete(foreign, at, at+1)
 	}
-	if slices.Contains(existing, record) {
-		parts = append(parts, record)
+	return own, foreign, nil
+}
+
+// recordLast returns the streams' names, with that of the installation's record last.
+func recordLast(streams map[string]*jetstream.StreamInfo) []string {
+	names, record := slices.Sorted(maps.Keys(streams)), bucketStream(subject.BucketInstallation)
+	if at := slices.Index(names, record); at >= 0 {
+		return append(slices.Delete(names, at, at+1), record)
 	}
-	return parts, nil
+	return names
 }
 
 // Uninstall deletes an installation with all its data. The record goes last, so that an interrupted call can

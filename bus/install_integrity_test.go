@@ -28,7 +28,7 @@ func TestDroppedLookupOfDeletedStreamIsRetried(t *testing.T) {
 	t.Parallel()
 	cluster := &deletingCluster{}
 	c := &Conn{js: cluster, cfg: Config{Patience: time.Minute}, log: slog.New(slog.DiscardHandler)}
-	left, err := c.anyEssentialStream(t.Context(), []string{subject.StreamTransitions})
+	left, err := c.streamInfo(t.Context(), subject.StreamTransitions)
 	if left != nil || err != nil || cluster.lookups != 2 {
 		t.Errorf("got %v, %v after %d look-ups; want no stream after 2", left, err, cluster.lookups)
 	}

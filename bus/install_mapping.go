@@ -24,14 +24,14 @@ const headerProbe = "Usher-Probe"
 // many partitions. The logs need not exist yet. It needs a node's credentials. The error wraps [ErrMapping]
 // and includes the required configuration lines.
 func (c *Conn) CheckMapping(ctx context.Context, partitions int) error {
-	var routes map[string]string
-	err := c.retry(ctx, c.cfg.Patience, "check the mapping", func() (err error) {
-		routes, err = c.followProbes(ctx)
-		return err
-	})
+	routes, err := c.followProbes(ctx)
 	if err != nil {
-		return fmt.Errorf("check the mapping of %s: %w", subject.EventsAll, err)
+		return err
 	}
+	return checkRoutes(routes, partitions)
+}
+
+func checkRoutes(routes map[string]string, partitions int) error {
 	var wrong string
 	switch found := partitionsOf(routes); {
 	case found == partitions:
@@ -41,7 +41,7 @@ func (c *Conn) CheckMapping(ctx context.Context, partitions int) error {
 	case len(routes) > 0:
 		wrong = "the mapping does not match Usher's partitioning; change the mappings in the server's configuration to these lines"
 	default:
-		wrong = "there is no mapping; add these lines to the server's configuration (with accounts: to the account's block)"
+		wrong = "there is no mapping. " + ownAccount + "; add these lines to the server's configuration (with accounts: to the account's block)"
 	}
 	return fmt.Errorf("%w: %s and reload it:\n\n%s", ErrMapping, wrong, MappingLines(partitions))
 }
@@ -57,7 +57,18 @@ func probes() []subject.Token {
 
 // followProbes publishes on producers' subjects, and returns the log subject that the server maps each one
 // to. Unmapped subjects are omitted.
-func (c *Conn) followProbes(ctx context.Context) (map[string]string, error) {
+func (c *Conn) followProbes(ctx context.Context) (routes map[string]string, err error) {
+	err = c.retry(ctx, c.cfg.Patience, "check the mapping", func() (err error) {
+		routes, err = c.followProbesOnce(ctx)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("check the mapping of %s: %w", subject.EventsAll, err)
+	}
+	return routes, nil
+}
+
+func (c *Conn) followProbesOnce(ctx context.Context) (map[string]string, error) {
 	sub, err := c.nc.SubscribeSync(subject.LogsAll)
 	if err != nil {
 		return nil, err

@@ -69,49 +69,46 @@ func (i *Installation) limited(configs ...jetstream.StreamConfig) []jetstream.St
 // resizeStreams gives the existing streams their shares of a new StorageBytesMax. The server deletes the
 // oldest messages of a stream that exceeds a lowered limit, so nothing changes unless all of them fit, with
 // room for the writes of running nodes.
-func (c *Conn) resizeStreams(ctx context.Context, before, wanted Installation) error {
-	i, err := mergeSettings(before, wanted)
-	if err != nil {
-		return err
-	}
-	type resize struct {
-		config jetstream.StreamConfig
-		growth int64
-	}
-	var all []resize
-	for _, want := range streamConfigs(&i) {
-		info, err := c.streamInfo(ctx, want.Name)
-		if err != nil {
-			return err
-		}
+func (p *InstallPlan) resizeStreams(ctx context.Context) error {
+	var all []jetstream.StreamConfig
+	for _, want := range streamConfigs(&p.After) {
+		info := p.own[want.Name]
 		if info == nil {
 			continue
 		}
 		have, used := info.Config, info.State.Bytes
-		if err := checkCompatible(&have, &want); err != nil {
-			return err
-		}
-		lowered := have.MaxBytes <= 0 || want.MaxBytes < have.MaxBytes
 		expendable := want.Name == subject.StreamRejected || want.Name == subject.StreamStrays
-		if lowered && !expendable && used > uint64(want.MaxBytes)/100*fullPercent {
+		if !expendable && !fitsLimit(info, want.MaxBytes) {
 			return fmt.Errorf("stream %s holds %s, and its share of %s would be only %s: raise --max-storage; nothing was changed",
-				want.Name, formatBytes(used), formatBytes(i.StorageBytesMax), formatBytes(want.MaxBytes))
+				want.Name, formatBytes(used), formatBytes(p.After.StorageBytesMax), formatBytes(want.MaxBytes))
 		}
-		growth := want.MaxBytes - have.MaxBytes
 		have.MaxBytes, have.Discard = want.MaxBytes, want.Discard
-		all = append(all, resize{have, growth})
+		all = append(all, have)
 	}
-	slices.SortStableFunc(all, func(a, b resize) int { return cmp.Compare(a.growth, b.growth) }) // free storage first
-	for _, r := range all {
-		err := c.retry(ctx, c.cfg.Patience, "resize stream "+r.config.Name, func() error {
-			_, err := c.js.UpdateStream(ctx, r.config)
+	return p.conn.updateStreams(ctx, p.own, all)
+}
+
+// updateStreams replaces the configurations of streams, first of those that free storage.
+func (c *Conn) updateStreams(ctx context.Context, have map[string]*jetstream.StreamInfo, configs []jetstream.StreamConfig) error {
+	slices.SortStableFunc(configs, func(a, b jetstream.StreamConfig) int {
+		return cmp.Compare(a.MaxBytes-have[a.Name].Config.MaxBytes, b.MaxBytes-have[b.Name].Config.MaxBytes)
+	})
+	for _, config := range configs {
+		err := c.retry(ctx, c.cfg.Patience, "resize stream "+config.Name, func() error {
+			_, err := c.js.UpdateStream(ctx, config)
 			return err
 		})
 		if err != nil {
-			return c.placementError(fmt.Errorf("resize stream %s: %w", r.config.Name, err), &r.config, true)
+			return c.placementError(fmt.Errorf("resize stream %s: %w", config.Name, err), &config, true)
 		}
 	}
 	return nil
+}
+
+// fitsLimit reports whether a stream can get a size limit without losing messages.
+func fitsLimit(info *jetstream.StreamInfo, limit int64) bool {
+	lowered := limit > 0 && (info.Config.MaxBytes <= 0 || limit < info.Config.MaxBytes)
+	return !lowered || info.State.Bytes <= uint64(limit)/100*fullPercent
 }
 
 // ensureStreamWithin is ensureStream for a stream that has a size limit only if the account requires one.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -150,7 +151,7 @@ func (c *Conn) ensureStreams(ctx context.Context, want []jetstream.StreamConfig)
 			if err := running.Err(); err != nil {
 				return err
 			}
-			return c.ensureStream(running, cfg)
+			return c.ensureStream(ctx, cfg) // an abandoned request could still create its stream
 		})
 	}
 	err := group.Wait()
@@ -193,6 +194,22 @@ func (c *Conn) createOrUpdateStream(ctx context.Context, want jetstream.StreamCo
 	}
 	c.log.Info("stream updated", "stream", want.Name)
 	return nil
+}
+
+// RepairTransitions restores the settings of the stream of transitions after an older build, which rewrites
+// them before it is refused, has removed the subject that erasures need.
+func (c *Conn) RepairTransitions(ctx context.Context) error {
+	s, err := c.js.Stream(ctx, subject.StreamTransitions)
+	if err != nil || slices.Contains(s.CachedInfo().Config.Subjects, subject.RemovalsAll) {
+		return err
+	}
+	inst, err := c.Installation(ctx)
+	if err != nil {
+		return err
+	}
+	inst.Replicas = s.CachedInfo().Config.Replicas
+	c.log.Warn("repairing a stream that an older build has changed; stop that build", "stream", subject.StreamTransitions)
+	return c.ensureStreams(ctx, inst.limited(transitionsConfig(&inst)))
 }
 
 // checkCompatible checks the settings that the server cannot change.

@@ -40,6 +40,7 @@ type Retention struct {
 const KeepDefault = 72 * time.Hour
 
 const (
+	forgetExitsDefault = 90 * 24 * time.Hour
 	// ownerPauseMax is the longest pause after which a partition's owner may continue with its state.
 	ownerPauseMax = 24 * time.Hour
 	// expiryBatchMax is how many of a partition's expired users are purged in one pass.
@@ -47,7 +48,7 @@ const (
 )
 
 func (r *Retention) validate(inst *Installation) error {
-	r.Keep, r.ForgetExits = cmp.Or(r.Keep, KeepDefault), cmp.Or(r.ForgetExits, 90*24*time.Hour)
+	r.Keep, r.ForgetExits = cmp.Or(r.Keep, KeepDefault), cmp.Or(r.ForgetExits, forgetExitsDefault)
 	r.Every, r.OwnerPause = cmp.Or(r.Every, time.Hour), cmp.Or(r.OwnerPause, ownerPauseMax)
 	if r.Owns == nil {
 		r.Owns = func(int) bool { return true }
@@ -68,6 +69,15 @@ func (r *Retention) validate(inst *Installation) error {
 	return nil
 }
 
+// Inherit fills in a missing Keep and ForgetExits from stored, or with the defaults. An inherited ForgetExits
+// grows with Keep.
+func (r Retention) Inherit(stored Retention) Retention {
+	r.Keep = cmp.Or(r.Keep, stored.Keep, KeepDefault)
+	exits := cmp.Or(stored.ForgetExits, forgetExitsDefault)
+	r.ForgetExits = cmp.Or(r.ForgetExits, max(exits, r.Keep+2*cmp.Or(r.OwnerPause, ownerPauseMax)))
+	return r
+}
+
 // Check returns an error if the settings conflict with each other or with the installation.
 func (r Retention) Check(inst Installation) error { return r.validate(&inst) }
 
@@ -85,6 +95,8 @@ func (r Retention) CheckAnonymous(retention audience.Millis) error {
 
 // Retain enforces the retention until ctx or the bus ends. Each node runs it for its own partitions; an
 // overlap is harmless. It also removes the old copies of erased data from disk.
+//
+// A longer stored retention overrides r. A shorter one does not, because the node promises r to its backfills.
 func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	if err := r.validate(&b.inst); err != nil {
 		return fmt.Errorf("retention: %w", err)
@@ -96,20 +108,27 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	t := time.NewTicker(r.Every)
 	defer t.Stop()
 	swept := make([]time.Time, b.inst.Partitions)
-	for {
-		b.purgeLogs(ctx, r)
+	for first := true; ; first = false {
+		stored, _, err := b.Retention(ctx)
+		if err == nil {
+			longest := r
+			longest.Keep, longest.ForgetExits = max(r.Keep, stored.Keep), max(r.ForgetExits, stored.ForgetExits)
+			b.purgeLogs(ctx, longest)
+			for p := range swept { // not at startup, when a node has more urgent reads
+				if !first && r.Owns(p) && time.Since(swept[p]) >= r.OwnerPause {
+					swept[p] = time.Now()
+					b.purgeExpired(ctx, longest, p)
+				}
+			}
+		} else if ctx.Err() == nil {
+			b.log.Error("could not read the retention; will retry", "err", err)
+		}
 		select {
 		case <-t.C:
 		case <-ctx.Done():
 			return nil
 		case <-b.ctx.Done():
 			return nil
-		}
-		for p := range swept { // not at startup, when a node has more urgent reads
-			if r.Owns(p) && time.Since(swept[p]) >= r.OwnerPause {
-				swept[p] = time.Now()
-				b.purgeExpired(ctx, r, p)
-			}
 		}
 	}
 }

@@ -39,6 +39,9 @@ type Config struct {
 
 	// Installation has the settings of a new installation. An existing one must match its non-zero fields.
 	Installation bus.Installation
+	// InstallationName makes the node refuse an installation with another name. One without a name gets this
+	// one, unless other nodes are running. Default: any installation.
+	InstallationName string
 	// Audiences are applied before the node becomes ready. Without Prune, the installation's other audiences
 	// stay. Uploaded lists always keep their members.
 	Audiences []*audience.Definition
@@ -53,7 +56,7 @@ type Config struct {
 	CheckpointEvery time.Duration
 	Lease           time.Duration // how long after its last heartbeat the node is considered dead. Default 1 s
 	SessionsMax     int           // users cached in memory, most of them compressed. Default 500,000
-	Retention       bus.Retention // when stored data expires. The node sets Owns
+	Retention       bus.Retention // when stored data expires. Default: the installation's. The node sets Owns
 	// ForgetAnonymous is the retention of anonymous visitors, which the node stores in a revision if
 	// it differs. Negative means none. Default: unchanged, and 30 days in a new installation.
 	ForgetAnonymous time.Duration
@@ -81,6 +84,9 @@ type Tracer interface {
 func (c Config) withDefaults() Config {
 	if c.Name == "" {
 		c.Name = InventName()
+	}
+	if c.Documents == nil && c.Audiences != nil {
+		c.Documents = &control.Documents{Definitions: c.Audiences}
 	}
 	c.Server.Data = cmp.Or(c.Server.Data, "usher-data")
 	c.Server.Listen = cmp.Or(c.Server.Listen, "127.0.0.1:4222")

@@ -16,12 +16,10 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster"
-	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/source/syncs"
-	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -96,10 +94,6 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 }
 
 func (n *Node) start(ctx context.Context) error {
-	want := n.config.wantedInstallation()
-	if err := n.config.Retention.CheckAnonymous(max(want.ForgetAnonymous, 0)); err != nil { // before anything is stored
-		return err
-	}
 	keys := n.config.secretKeys()
 	if err := keys.Check(); err != nil {
 		return err
@@ -111,24 +105,10 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.connect(ctx); err != nil {
 		return err
 	}
-	err := n.conn.Definitions().CheckAge(ctx)
-	if errors.Is(err, bus.ErrTooOld) { // Install reports or retries the others
+	upgrade, err := n.install(ctx)
+	if err != nil {
 		return err
 	}
-	if n.installation, err = n.conn.Install(ctx, want); err != nil {
-		return err
-	}
-	if err := n.config.Retention.Check(n.installation); err != nil {
-		return err
-	}
-	evaluation, err := n.conn.Definitions().Evaluation(ctx)
-	if errors.Is(err, bus.ErrEvaluation) {
-		return err
-	}
-	if err := history.NoteRetention(ctx, n.conn, n.config.Retention.Keep); err != nil {
-		n.log.Warn("the retention was not recorded, so reports of history may be wrong", "err", err)
-	}
-	upgrade := evaluation != 0 && evaluation != rules.EvaluationVersion
 	if !upgrade {
 		if err := n.applyDefinitions(ctx); err != nil {
 			return err

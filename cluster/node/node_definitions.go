@@ -45,6 +45,19 @@ func (n *Node) ChangeActivated(ctx context.Context, change *bus.Change) bool {
 	return active
 }
 
+// checkDefinitions finds the mistakes for which applyDefinitions would refuse the start.
+func (n *Node) checkDefinitions(ctx context.Context) error {
+	documents := n.config.Documents
+	if documents == nil {
+		return nil
+	}
+	_, err := n.Control().Apply(ctx, n.actor(), &control.Request{Documents: documents, Prune: n.config.Prune, DryRun: true})
+	if code := control.CodeOf(err); (code == control.CodeDefinition || code == control.CodeLimit) && !n.blockedByStored(ctx, documents, err) {
+		return err
+	}
+	return nil
+}
+
 // applyDefinitions applies the start-up settings and definitions, if there are any.
 func (n *Node) applyDefinitions(ctx context.Context) error {
 	if err := n.settleForgetAnonymous(ctx); err != nil {
@@ -52,10 +65,7 @@ func (n *Node) applyDefinitions(ctx context.Context) error {
 	}
 	documents := n.config.Documents
 	if documents == nil {
-		if n.config.Audiences == nil {
-			return nil
-		}
-		documents = &control.Documents{Definitions: n.config.Audiences}
+		return nil
 	}
 	plan, err := n.applyAtStart(ctx, documents)
 	if err != nil && n.blockedByStored(ctx, documents, err) {
@@ -76,7 +86,7 @@ func (n *Node) applyDefinitions(ctx context.Context) error {
 // applyAtStart applies documents without a confirmation prompt, so it saves the result of each
 // measurement that it ends.
 func (n *Node) applyAtStart(ctx context.Context, documents *control.Documents) (*control.Plan, error) {
-	svc, actor := n.Control(), control.Actor{Name: n.config.Name, Kind: "node", Via: control.ViaServe}
+	svc, actor := n.Control(), n.actor()
 	for attempt := 1; ; attempt++ {
 		r := &control.Request{Documents: documents, Prune: n.config.Prune, Confirm: n.reviewAtStart}
 		plan, err := svc.Apply(ctx, actor, r)
@@ -130,17 +140,13 @@ func (n *Node) blockedByStored(ctx context.Context, documents *control.Documents
 }
 
 // settleForgetAnonymous stores the configured retention of anonymous visitors if it differs from
-// the installation's. Without one, it checks the installation's against the retention of the logs.
+// the installation's.
 func (n *Node) settleForgetAnonymous(ctx context.Context) error {
 	if n.config.ForgetAnonymous == 0 {
-		manifest, err := n.conn.Definitions().Manifest(ctx)
-		if err != nil {
-			return err
-		}
-		return n.config.Retention.CheckAnonymous(manifest.ForgetAnonymous)
+		return nil
 	}
 	retention := max(n.config.forgetAnonymous(), 0)
-	change, err := n.Control().SetForgetAnonymous(ctx, control.Actor{Name: n.config.Name, Kind: "node", Via: control.ViaServe}, retention)
+	change, err := n.Control().SetForgetAnonymous(ctx, n.actor(), retention)
 	if err == nil && !change.Empty() {
 		n.revision = change.Revision
 		n.log.Info("retention of anonymous visitors changed", "retention", retention.String(), "revision", change.Revision)

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,7 +75,7 @@ func (n *Node) startTerm(ctx context.Context, m *memberTerm) error {
 	}
 	m.actors, err = actors.Start(ctx, actors.Config{
 		Bus: m.bus, Cluster: m.member, Partitions: n.installation.Partitions,
-		SessionsMax: n.config.SessionsMax, Keep: cmp.Or(n.config.Retention.Keep, bus.KeepDefault),
+		SessionsMax: n.config.SessionsMax, Keep: n.config.Retention.Keep,
 		Session:   recorded.SessionConfig(&n.installation),
 		Reconcile: n.server != nil && (!n.intact || n.joined), Now: n.conn.Now, Joined: func(ctx context.Context) error { return n.prepare(ctx, m) }, Lost: n.noteDataLoss,
 		Logger: n.log, Tracer: n.instruments.tracer, Observer: n.instruments, PublishAttributes: n.publishAttributes, PublishHeldOut: n.publishHeldOut,

@@ -28,7 +28,9 @@ type targetFlags struct {
 }
 
 // natsOnlyFlags are the connection flags that --api replaces. Those for TLS apply to both.
-func natsOnlyFlags() []string { return []string{"nats", "token", "user", "password", "creds"} }
+func natsOnlyFlags() []string {
+	return []string{"nats", "installation", "token", "user", "password", "creds"}
+}
 
 func (t *targetFlags) addTargetFlags(cmd *cobra.Command) {
 	t.addClientFlags(cmd)

@@ -30,6 +30,9 @@ import (
 
 const defaultURL = "nats://127.0.0.1:4222"
 
+// nameTimeout bounds the check of --installation.
+const nameTimeout = 15 * time.Second
+
 // connFlags hold the address of a NATS server and the credentials for it.
 type connFlags struct {
 	url      string
@@ -40,6 +43,8 @@ type connFlags struct {
 	tlsCA    string
 	tlsCert  string
 	tlsKey   string
+
+	installation string // the expected name, if any
 }
 
 // addClientFlags adds the flags of a command that needs a running
@@ -47,6 +52,7 @@ type connFlags struct {
 func (a *connFlags) addClientFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&a.url, "nats", defaultURL, "`URL` of the NATS server")
+	f.StringVar(&a.installation, "installation", "", "refuse an installation without this `NAME`; needs operator permissions")
 	f.StringVar(&a.token, "token", "", "token to authenticate with")
 	f.StringVar(&a.user, "user", "", "user to authenticate as")
 	f.StringVar(&a.password, "password", "", "password of the user")
@@ -155,7 +161,8 @@ func (a *connFlags) validate() error {
 }
 
 func (a *connFlags) natsOptions() ([]nats.Option, error) {
-	if err := a.validate(); err != nil {
+	cfg, err := a.busConfig()
+	if err != nil {
 		return nil, err
 	}
 	options := []nats.Option{nats.Name("usher"), nats.Timeout(5 * time.Second)}
@@ -168,11 +175,10 @@ func (a *connFlags) natsOptions() ([]nats.Option, error) {
 	if a.creds != "" {
 		options = append(options, nats.UserCredentials(a.creds))
 	}
-	config, err := a.tlsConfig()
-	if err != nil || config == nil {
-		return options, err
+	if cfg.TLS != nil {
+		options = append(options, nats.Secure(cfg.TLS))
 	}
-	return append(options, nats.Secure(config)), nil
+	return options, nil
 }
 
 // tlsConfig returns nil if no flag asks for TLS. A tls:// URL then still uses TLS, with the system's
@@ -244,13 +250,29 @@ func (a *connFlags) bus(ctx context.Context) (*bus.Conn, error) {
 	return bus.Connect(ctx, cfg)
 }
 
-// busConfig returns the settings for connecting without the SDK.
+// busConfig returns the settings for connecting without the SDK. Every connection begins here, so it also
+// checks --installation.
 func (a *connFlags) busConfig() (bus.Config, error) {
 	if err := a.validate(); err != nil {
 		return bus.Config{}, err
 	}
 	tls, err := a.tlsConfig()
-	return bus.Config{URL: a.url, User: a.user, Password: a.password, Token: a.token, Credentials: a.creds, TLS: tls}, err
+	cfg := bus.Config{URL: a.url, User: a.user, Password: a.password, Token: a.token, Credentials: a.creds, TLS: tls}
+	if err != nil || a.installation == "" {
+		return cfg, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), nameTimeout)
+	defer cancel()
+	conn, err := bus.Connect(ctx, cfg)
+	if err == nil {
+		defer conn.Close()
+		_, err = conn.CheckName(ctx, a.installation)
+		err = errors.Join(err, conn.NATS().LastError()) // a denied request only times out
+	}
+	if err != nil && !errors.Is(err, bus.ErrNotInstalled) { // a restore needs no installation
+		return cfg, a.withRemedy(fmt.Errorf("--installation: %w", err))
+	}
+	return cfg, nil
 }
 
 // resourceKinds are the kinds of stored resource that definition files may hold.

@@ -61,8 +61,10 @@ type serveFlags struct {
 	subscriber      string
 	gatewayUser     string
 
-	// Whether the flag was given. The installation's stored setting must then match it.
-	external, partitionsGiven, idleGiven, forgetKeysGiven bool
+	installationName string
+
+	external bool
+	given    func(flag string) bool // a setting whose flag is not given is inherited from the installation
 }
 
 func (s *serveFlags) add(cmd *cobra.Command) {
@@ -75,7 +77,8 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.BoolVar(&s.requireAuth, "require-auth", false, "require a token or console account for all data on --http, even from this machine; use it behind a reverse proxy")
 	f.StringVar(&s.data, "data", "./usher-data", "data `DIR` of the embedded server")
 	f.StringVar(&s.localCopy, "local-copy", "", "`DIR` for this node's disposable copy of the snapshots, or off (default: local-copy in --data; off with --nats)")
-	f.IntVar(&s.partitions, "partitions", 16, "number of partitions; fixed at installation")
+	f.IntVar(&s.partitions, "partitions", 16, "number of partitions; with --nats, that of the server's mapping if omitted; fixed at installation")
+	f.StringVar(&s.installationName, "installation", "", "refuse an installation with another `NAME`; one without a name gets it if no other node is running")
 	f.StringVar(&s.name, "name", "", "unique, stable name of this node (default: generated)")
 	f.DurationVar(&s.lease, "lease", time.Second, "time without a heartbeat after which a node is considered failed")
 	f.DurationVar(&s.drain, "drain-timeout", drainMax, "time limit for a graceful shutdown; the next owner finishes the rest")
@@ -97,8 +100,8 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.StringVar(&s.tlsKey, "tls-key", "", "private key `FILE` of the certificate")
 	f.StringVar(&s.tlsCA, "tls-ca", "", "CA `FILE` for verifying clients; with --nats, for verifying the server")
 	f.StringVar(&s.sync, "sync", "interval", "always: fsync before acknowledging; interval: a power loss can cost the last second")
-	daysVar(f, &s.keep, "keep", 72*time.Hour, "how long events are retained in the logs")
-	daysVar(f, &s.forgetExits, "forget-exits", 90*24*time.Hour, "how long exits are retained")
+	daysVar(f, &s.keep, "keep", 72*time.Hour, "how long events are retained in the logs; stored for all nodes, and unchanged if omitted")
+	daysVar(f, &s.forgetExits, "forget-exits", 90*24*time.Hour, "how long exits are retained; stored for all nodes, and unchanged if omitted")
 	daysVar(f, &s.forgetKeys, "forget-keys", 365*24*time.Hour, "idle time after which a user without memberships expires; fixed at installation")
 	f.Var(&s.forgetAnonymous, "forget-anonymous", forgetAnonymousUsage+"; a change is stored as a revision (default: unchanged; for a new installation, 30d)")
 	f.DurationVar(&s.idle, "idle", 30*time.Minute, idleUsage+"; fixed at installation")
@@ -127,7 +130,7 @@ const (
 func (s *serveFlags) check(cmd *cobra.Command) error {
 	f := cmd.Flags()
 	s.external = f.Changed("nats")
-	s.partitionsGiven, s.idleGiven, s.forgetKeysGiven = f.Changed("partitions"), f.Changed("idle"), f.Changed("forget-keys")
+	s.given = f.Changed
 	switch {
 	case s.partitions < 1 || s.partitions > subject.PartitionsMax:
 		return usagef("--partitions %d: expected 1 to %d", s.partitions, subject.PartitionsMax)
@@ -155,9 +158,9 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 		return usagef("--session-timeout (--idle) %v: expected at least 1ms", s.idle)
 	case s.keep < time.Minute:
 		return usagef("--retention (--keep) %v: expected at least 1m", s.keep)
-	case s.forgetExits < s.keep+48*time.Hour:
+	case s.given("forget-exits") && s.forgetExits < s.keep+48*time.Hour:
 		return usagef("--forget-exits %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired exit", s.forgetExits, s.keep)
-	case s.forgetKeys < s.keep+48*time.Hour:
+	case s.given("forget-keys") && s.forgetKeys < s.keep+48*time.Hour:
 		return usagef("--forget-keys %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired user", s.forgetKeys, s.keep)
 	case s.forgetAnonymous.duration > 0 && s.forgetAnonymous.duration < s.keep+48*time.Hour:
 		return usagef("--forget-anonymous %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired visitor", &s.forgetAnonymous, s.keep)
@@ -231,19 +234,25 @@ func isLoopback(host string) bool {
 func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 	cfg := node.Config{
 		Name: cmp.Or(s.name, node.InventName()), Lease: s.lease, SessionsMax: s.sessionsMax, LocalCopy: s.localCopy, Logger: log,
-		Retention:    bus.Retention{Keep: s.keep, ForgetExits: s.forgetExits},
-		Installation: bus.Installation{Replicas: s.replicas, StorageBytesMax: int64(s.maxStorage)},
+		InstallationName: s.installationName,
+		Installation:     bus.Installation{Replicas: s.replicas, StorageBytesMax: int64(s.maxStorage)},
 
 		ForgetAnonymous: s.forgetAnonymous.duration, SecretsKeyFile: s.secretsKeyFile,
 	}
-	if s.partitionsGiven {
+	if s.given("keep") {
+		cfg.Retention.Keep = s.keep
+	}
+	if s.given("forget-exits") {
+		cfg.Retention.ForgetExits = s.forgetExits
+	}
+	if s.given("partitions") {
 		cfg.Installation.Partitions = s.partitions
 	}
-	if s.idleGiven {
+	if s.given("idle") {
 		cfg.Installation.Idle = audience.Millis(s.idle.Milliseconds())
 	}
 	cfg.Installation.NoActivity, cfg.Installation.LinkCalls, cfg.Installation.Recreate = s.noActivity, s.linkCalls, s.recreate
-	if s.forgetKeysGiven {
+	if s.given("forget-keys") {
 		cfg.Installation.ForgetKeys = audience.Millis(s.forgetKeys.Milliseconds())
 	}
 	if !s.external {

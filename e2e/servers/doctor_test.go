@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -85,15 +86,31 @@ func installOn(t *testing.T, cfg bus.Config, want bus.Installation) jetstream.Je
 	if err := conn.OfferConsumers(); err != nil {
 		t.Fatal(err)
 	}
-	_, err = conn.Install(t.Context(), want)
-	if err != nil && !strings.Contains(err.Error(), bus.ErrMapping.Error()) {
-		t.Fatal(err)
-	}
 	js, err := jetstream.New(conn.NATS())
-	if err != nil {
-		t.Fatal(err)
+	testutil.Must(t, err)
+	_, err = conn.Install(t.Context(), want)
+	if errors.Is(err, bus.ErrMapping) {
+		copyInstallation(t, js, want)
+		return js
 	}
+	testutil.Must(t, err)
 	return js
+}
+
+// copyInstallation installs elsewhere and copies the result, as if the mapping had been broken later.
+func copyInstallation(t *testing.T, to jetstream.JetStream, want bus.Installation) {
+	t.Helper()
+	from := install(t, servers.Start(t, servers.Config{Partitions: want.Partitions}), want)
+	for info := range from.ListStreams(t.Context()).Info() {
+		_, err := to.CreateStream(t.Context(), info.Config)
+		testutil.Must(t, err)
+	}
+	bucket, err := from.KeyValue(t.Context(), subject.BucketInstallation)
+	testutil.Must(t, err)
+	record, err := bucket.Get(t.Context(), "installation")
+	testutil.Must(t, err)
+	_, err = to.Publish(t.Context(), "$KV."+record.Bucket()+"."+record.Key(), record.Value())
+	testutil.Must(t, err)
 }
 
 // TestDoctorOnCluster examines a healthy cluster, and then breaks it.

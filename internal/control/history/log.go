@@ -52,6 +52,15 @@ func NoteRetention(ctx context.Context, conn *bus.Conn, keep time.Duration) erro
 	}
 }
 
+// Retentions returns the retentions with which nodes have started.
+func Retentions(ctx context.Context, conn *bus.Conn) (all []time.Duration, err error) {
+	log, _, err := readLog(ctx, conn)
+	for _, r := range log.Retentions {
+		all = append(all, time.Duration(r.Keep)*time.Millisecond)
+	}
+	return all, err
+}
+
 func readLog(ctx context.Context, conn *bus.Conn) (*logRecord, uint64, error) {
 	log := &logRecord{}
 	record, err := conn.Records(recordKind).GetJSON(ctx, logKey, log)

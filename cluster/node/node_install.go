@@ -1,0 +1,197 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/cluster"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/rules"
+)
+
+const (
+	// A conflicting node has admissionLeases to stop, and at least admissionWaitMin, as in package cluster.
+	admissionLeases    = 10
+	admissionWaitMin   = 10 * time.Second
+	admissionPollEvery = 250 * time.Millisecond
+	// admissionTimeout bounds the wait for the running nodes' status.
+	admissionTimeout = 2 * time.Second
+)
+
+// install checks everything that can refuse the node, and only then creates or changes the installation. It
+// reports whether the installation has an older evaluation version.
+func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
+	if err := n.conn.Definitions().CheckAge(ctx); errors.Is(err, bus.ErrTooOld) { // the next read reports or retries the others
+		return false, err
+	}
+	evaluation, err := n.conn.Definitions().Evaluation(ctx)
+	if err != nil && !errors.Is(err, bus.ErrNotInstalled) {
+		return false, err
+	}
+	if err := n.checkAdmission(ctx); err != nil {
+		return false, err
+	}
+	plan, err := n.conn.PlanInstall(ctx, n.config.wantedInstallation())
+	if err != nil {
+		return false, err
+	}
+	existing := evaluation != 0
+	upgrade = existing && evaluation != rules.EvaluationVersion
+	if _, err := n.planRetention(ctx, plan); err != nil {
+		return false, err
+	}
+	if existing && !upgrade {
+		if err := n.checkDefinitions(ctx); err != nil {
+			return false, err
+		}
+	}
+	if n.installation, err = plan.Apply(ctx); err != nil {
+		return false, err
+	}
+	return upgrade, n.storeSettings(ctx, plan, existing)
+}
+
+// checkAdmission refuses another installation, and a node that the running ones would not admit. Joining
+// decides about nodes that do not respond.
+func (n *Node) checkAdmission(ctx context.Context) error {
+	deadline := time.Now().Add(max(admissionWaitMin, admissionLeases*n.config.Lease))
+	alone, conflict := n.findConflict(ctx)
+	if n.config.InstallationName != "" { // read second, because a node stores the name before it responds
+		named, err := n.conn.CheckName(ctx, n.config.InstallationName)
+		mayName := errors.Is(err, bus.ErrNotInstalled) || errors.Is(err, bus.ErrOtherInstallation) && !named && alone
+		if err != nil && !mayName {
+			return err
+		}
+	}
+	for conflict != nil && time.Now().Before(deadline) && retry.Sleep(ctx, admissionPollEvery) == nil {
+		_, conflict = n.findConflict(ctx)
+	}
+	return conflict
+}
+
+// findConflict looks for a running node with this one's name, or with another evaluation version.
+func (n *Node) findConflict(ctx context.Context) (alone bool, conflict error) {
+	ctx, cancel := context.WithTimeout(ctx, admissionTimeout)
+	defer cancel()
+	status, err := Status(ctx, n.conn.NATS())
+	if err != nil {
+		return errors.Is(err, ErrNobody), nil
+	}
+	for _, m := range status.Members {
+		if m.Answers && m.Evaluation != rules.EvaluationVersion {
+			return false, fmt.Errorf("%w: this build has evaluation %d, but node %q has %d; stop all nodes of the other version first",
+				cluster.ErrEvaluation, rules.EvaluationVersion, m.Name, m.Evaluation)
+		}
+		if m.Answers && m.Name == n.config.Name {
+			return false, fmt.Errorf("%w: %q; stop the other node, or choose another name with --name", cluster.ErrNameTaken, m.Name)
+		}
+	}
+	return false, nil
+}
+
+// retentionChange is the installation's retention without and with the node's configuration.
+type retentionChange struct {
+	before, after bus.Retention
+	revision      uint64 // of the stored retention; 0 if there is none
+}
+
+// planRetention completes the configured retention with the installation's, and checks it.
+func (n *Node) planRetention(ctx context.Context, plan *bus.InstallPlan) (retentionChange, error) {
+	manifest, err := n.conn.Definitions().Manifest(ctx)
+	if errors.Is(err, bus.ErrNotInstalled) || err == nil && manifest.Revision == 0 {
+		manifest.ForgetAnonymous = plan.After.ForgetAnonymous
+	} else if err != nil {
+		return retentionChange{}, err
+	}
+	anonymous := max(cmp.Or(n.config.forgetAnonymous(), manifest.ForgetAnonymous), 0)
+	check := func(r bus.Retention) error { return cmp.Or(r.Check(plan.After), r.CheckAnonymous(anonymous)) }
+
+	stored, revision, err := n.conn.Retention(ctx)
+	if err != nil && !errors.Is(err, bus.ErrNotInstalled) {
+		return retentionChange{}, err
+	}
+	if stored.Keep == 0 && plan.Before.Partitions > 0 {
+		// Each node of an older release had its own retention. Take the longest that can still be in use.
+		started, startedErr := history.Retentions(ctx, n.conn)
+		logged, loggedErr := plan.LoggedRetentions(ctx)
+		if err := errors.Join(startedErr, loggedErr); err != nil {
+			return retentionChange{}, err
+		}
+		for _, keep := range append(started, logged...) {
+			if n.config.Retention.Keep == 0 {
+				keep = max(keep, bus.KeepDefault) // which this node had
+			}
+			if check(n.config.Retention.Inherit(bus.Retention{Keep: keep})) == nil {
+				stored.Keep = max(stored.Keep, keep)
+			}
+		}
+	}
+	change := retentionChange{bus.Retention{}.Inherit(stored), n.config.Retention.Inherit(stored), revision}
+	return change, check(change.after)
+}
+
+// storeRetention stores the retention, and makes it the node's.
+func (n *Node) storeRetention(ctx context.Context, plan *bus.InstallPlan) (retentionChange, error) {
+	for {
+		r, err := n.planRetention(ctx, plan)
+		changed := r.after.Keep != r.before.Keep || r.after.ForgetExits != r.before.ForgetExits
+		if err == nil && (changed || r.revision == 0) {
+			err = n.conn.SwapRetention(ctx, r.after, r.revision)
+		}
+		if !errors.Is(err, bus.ErrRecordChanged) {
+			n.config.Retention = r.after
+			return r, err
+		}
+	}
+}
+
+// storeSettings stores the name and the retention, and audits the changes to an existing installation.
+func (n *Node) storeSettings(ctx context.Context, plan *bus.InstallPlan, existing bool) error {
+	audit := func(flag string, before, after any) {
+		if !existing || before == after {
+			return
+		}
+		// After the change, because a full audit log must not prevent a larger --max-storage.
+		entry := &control.Entry{Action: "settings.edit", Detail: fmt.Sprintf("--%s %v, before %v", flag, after, before)}
+		if err := n.Control().Record(ctx, n.actor(), entry); err != nil {
+			n.log.Warn("a changed setting was not audited", "detail", entry.Detail, "err", err)
+		}
+	}
+	audit("replicas", plan.Before.Replicas, plan.After.Replicas)
+	audit("max-storage", plan.Before.StorageBytesMax, plan.After.StorageBytesMax)
+	if name := n.config.InstallationName; name != "" {
+		stored, err := n.conn.SetName(ctx, name)
+		if err != nil {
+			return err
+		}
+		if stored {
+			audit("installation", "no name", name)
+		}
+	}
+	r, err := n.storeRetention(ctx, plan)
+	if err != nil {
+		return err
+	}
+	audit("retention", r.before.Keep, r.after.Keep)
+	if r.revision > 0 { // older releases did not record it
+		audit("forget-exits", r.before.ForgetExits, r.after.ForgetExits)
+	} else if existing {
+		n.log.Warn("the retention now applies to all nodes; if it is wrong, restart with --retention and --forget-exits",
+			"retention", r.after.Keep.String(), "exits", r.after.ForgetExits.String())
+	}
+	if err := history.NoteRetention(ctx, n.conn, r.after.Keep); err != nil {
+		n.log.Warn("the retention was not recorded, so reports of history may be wrong", "err", err)
+	}
+	return nil
+}
+
+// actor is the node in the audit log.
+func (n *Node) actor() control.Actor {
+	return control.Actor{Name: n.config.Name, Kind: "node", Via: control.ViaServe}
+}

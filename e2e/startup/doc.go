@@ -1,0 +1,3 @@
+// Package startup tests that a starting node inherits the installation's settings, and that a refused one
+// changes nothing.
+package startup

@@ -1,0 +1,129 @@
+package startup
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/testutil"
+)
+
+const buyers = "{audience: buyers, when: {event: Bought}}"
+
+func TestRetentionIsInheritedAndItsChangeAudited(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, account(""))
+	s.start(node.Config{Retention: bus.Retention{Keep: 20 * day, ForgetExits: 200 * day}})
+	s.start(node.Config{})
+	s.wantRetention(20*day, 200*day)
+	n := s.start(node.Config{Retention: bus.Retention{Keep: day}})
+	s.wantRetention(day, 200*day)
+	page, err := n.Control().Audit(t.Context(), &control.AuditQuery{Limit: 10})
+	testutil.Must(t, err)
+	if want := "--retention 24h0m0s, before 480h0m0s"; len(page.Records) != 1 || page.Records[0].Detail != want {
+		t.Errorf("audit log: got %+v, want only %q", page.Records, want)
+	}
+}
+
+func TestUpgradeKeepsTheLongestRetention(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, account(""))
+	n := s.start(node.Config{Retention: bus.Retention{Keep: 10 * day}})
+	n.Apply(buyers)
+	n.Stop()
+	upgrade := func(started ...time.Duration) {
+		testutil.Must(t, s.conn.Records("settings").Purge(t.Context(), "retention"))
+		testutil.Must(t, s.conn.Records("history").Purge(t.Context(), "log"))
+		for _, keep := range started {
+			testutil.Must(t, history.NoteRetention(t.Context(), s.conn, keep))
+		}
+		s.start(node.Config{}).Stop()
+	}
+	upgrade() // the first release states it only in the logs
+	s.wantRetention(10*day, 90*day)
+	upgrade(50*day, 20*day, 3*day) // anonymous visitors expire too early for 50 days
+	s.wantRetention(20*day, 90*day)
+}
+
+func TestPurgeRespectsLongerStoredRetention(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, account(""))
+	n := s.start(node.Config{})
+	n.Apply(buyers)
+	for _, name := range []string{"Bought", "Left"} {
+		_, err := s.js.Publish(t.Context(), "events.ann", fmt.Appendf(nil, `{"type":"track","userId":"ann","event":%q}`, name))
+		testutil.Must(t, err)
+	}
+	n.Apply("{audience: buyers, when: {event: Never}}") // ann exits
+	n.Stop()
+	b, err := s.conn.Open(t.Context())
+	testutil.Must(t, err)
+	var passes atomic.Int64
+	short := bus.Retention{Keep: 1, OwnerPause: 1, ForgetExits: 3, Every: 10 * time.Millisecond, Owns: func(p int) bool {
+		passes.Add(int64(p))
+		return true
+	}}
+	done := make(chan error)
+	go func() { done <- b.Retain(t.Context(), short) }()
+	testutil.Eventually(t, func() error {
+		if got := passes.Load(); got < 6 {
+			return fmt.Errorf("got %d passes over partition 1, want 6", got)
+		}
+		return nil
+	})
+	b.Close()
+	testutil.Must(t, <-done)
+	if got, err := s.conn.Transitions(t.Context()); err != nil || got.Messages != 2 {
+		t.Errorf("transitions: got %+v, %v; want the entry and the exit", got, err)
+	}
+}
+
+func TestRunningNodeRepairsTransitions(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, account(""))
+	s.start(node.Config{Installation: bus.Installation{StorageBytesMax: 1 << 30}})
+	want := s.streams(false)
+	stream, err := s.js.Stream(t.Context(), subject.StreamTransitions)
+	testutil.Must(t, err)
+	older := stream.CachedInfo().Config
+	older.Subjects, older.Discard = older.Subjects[:2], 0
+	_, err = s.js.UpdateStream(t.Context(), older)
+	testutil.Must(t, err)
+	testutil.Eventually(t, func() error {
+		if got := s.streams(false); got != want {
+			return fmt.Errorf("streams: got\n%swant\n%s", got, want)
+		}
+		return nil
+	})
+}
+
+func TestDocumentedAccountLeavesTheApplicationAlone(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/existing-nats.md")
+	testutil.Must(t, err)
+	config := strings.TrimPrefix(strings.Split(string(page), "```")[1], "text")
+	s := newSite(t, strings.NewReplacer("$USHER_NODE_PASSWORD", "usher", "$SHOP_PASSWORD", "shop", "(16,", "(2,").Replace(config))
+	shop := connect(t, bus.Config{InProcess: s.access.InProcess, User: "shop", Password: "shop"})
+	shop.addStream("REJECTED", "events.>")
+	s.start(node.Config{InstallationName: "production"}).Apply(buyers)
+	entries, err := shop.conn.NATS().SubscribeSync("usher.audiences.buyers.ann")
+	testutil.Must(t, err)
+	for to, want := range map[string]string{"events.ann": "REJECTED", "usher.events.ann": "LOG_", "usher.traits.bob": "LOG_"} {
+		ack, err := shop.js.Publish(t.Context(), to, []byte(`{"type":"track","userId":"ann","event":"Bought"}`))
+		if err != nil || !strings.HasPrefix(ack.Stream, want) {
+			t.Fatalf("%s: got %+v, %v; want stream %s", to, ack, err, want)
+		}
+	}
+	_, err = entries.NextMsg(testutil.Timeout)
+	testutil.Must(t, err)
+	_, err = node.Counts(t.Context(), shop.conn.NATS())
+	testutil.Must(t, err)
+}

@@ -4652,6 +4652,9 @@ components:
         updated:
           format: int64
           type: integer
+        warning:
+          description: Columns that the definitions spell differently.
+          type: string
       required:
         - started
         - seconds

@@ -20,6 +20,7 @@
 //   - usher.lookup.recipient {key, entity, require, attributes}, for triggers: the recipient's userId and
 //     attributes, or skip, or behind.
 //   - usher.import.entity {name}, for syncs: responds once every partition knows the entity.
+//   - usher.import.columns {entity, paths}, for syncs: a warning about traits that definitions spell differently.
 //   - usher.import.pace, which a bulk load sends after each burst: responds once no node has a backlog, or
 //     after 250 ms.
 package node

@@ -9,6 +9,7 @@ import (
 
 	readers "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
+	"github.com/usher-audiences/usher/rules"
 )
 
 // logFlags say how an event log is read.
@@ -32,7 +33,7 @@ func addColumnFlags(cmd *cobra.Command, c *readers.EventColumns) {
 	f.StringVar(&c.UserID, "key", "", "`COLUMN` that holds the user id, or a path such as user.id (default: user_id)")
 	f.StringVar(&c.AnonymousID, "anonymous-id", "", "`COLUMN` that holds the anonymous id (default: anonymous_id)")
 	f.StringVar(&c.Timestamp, "time", "", "`COLUMN` that holds the event time (default: timestamp)")
-	f.StringVar(&c.MessageID, "id", "", "`COLUMN` that holds the messageId (default: message_id or id)")
+	f.StringVar(&c.MessageID, "id", "", "`COLUMN` that holds the messageId, or - for none (default: message_id, event_id or id)")
 	f.StringVar(&c.Event, "event-column", "", "`COLUMN` that holds the event name (default: event_text or event)")
 	f.StringVar(&c.Name, "event", "", "`NAME` of every row's event")
 	f.StringVar(&c.Properties, "properties", "", "`COLUMN` that holds an object of properties (default: properties and event_properties)")
@@ -47,9 +48,13 @@ func columnFlagNames() []string {
 // recordingWanted is the remedy for an input that is not an event log.
 const recordingWanted = "pass a JSON Lines file, optionally gzipped, an event table, a folder of those, or - for standard input"
 
-// openSource opens an event log with the default options. For paths, see [readers.EventFormat].
-func openSource(term *terminal, name string, paths func() []string) (*eventlog.Reader, error) {
-	return openLog(context.Background(), term, name, &logFlags{events: readers.EventFormat{Paths: paths}})
+// openSource opens an event log with the default options. The rule set may be nil.
+func openSource(term *terminal, name string, set *rules.RuleSet) (*eventlog.Reader, error) {
+	var flags logFlags
+	if set != nil {
+		flags.events.Paths, flags.events.Entities = set.ReadPaths, set.Entities
+	}
+	return openLog(context.Background(), term, name, &flags)
 }
 
 // openLog opens a file, a folder, an S3 prefix, or standard input for "-".

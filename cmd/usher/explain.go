@@ -155,7 +155,7 @@ func explainFile(ctx context.Context, term *terminal, flags *explainFlags, name 
 		}
 	}
 	open := func() (*eventlog.Reader, error) {
-		log, err := openSource(&terminal{in: bytes.NewReader(input), out: term.out, err: term.err}, flags.log, set.ReadPaths)
+		log, err := openSource(&terminal{in: bytes.NewReader(input), out: term.out, err: term.err}, flags.log, set)
 		if err != nil {
 			return nil, &usageError{err: err}
 		}

@@ -198,9 +198,9 @@ func importEvents(ctx context.Context, term *terminal, flags *importFlags, svc *
 	cfg.Actor = cliActor()
 	cfg.Warn = func(w importer.Warning) { term.say("warning: %s", w.Message) }
 	cfg.Confirm = func(r *importer.Report) error { return confirmImport(ctx, term, flags, r) }
-	cfg.Invalid = func(row, invalid int, why error) {
+	cfg.Invalid = func(place string, invalid int, why error) {
 		if invalid <= badLinesShown {
-			term.say("row %d: %v", row, why)
+			term.say("%s: %v", place, why)
 		}
 	}
 	cfg.Progress = func(stage importer.Stage, done, total int) {

@@ -24,7 +24,7 @@ when:
 	rows := fmt.Sprintf("id,Customer,placed_at,total\n1,ann,%s,10\n2,ann,%s,20\n2,ann,%[2]s,20\n3,bob,%s,30\n4,,%[3]s,5\n", ago(90), ago(60), ago(7))
 	args := on("import", write(t, "orders.csv", rows), "--event", "Order Completed", "--key", "customer", "--time", "placed_at")
 
-	if code, _, said := usherRun(t, args...); code == exitOK || !strings.Contains(said, "row 5:") {
+	if code, _, said := usherRun(t, args...); code == exitOK || !strings.Contains(said, "orders.csv:6:") {
 		t.Fatalf("with a row without a user: exit code %d\n%s", code, said)
 	}
 	args = append(args, "--skip-invalid", "--json")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,8 @@ import (
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/ops/tuning"
 	"github.com/usher-audiences/usher/internal/source/replay"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 type replayFlags struct {
@@ -80,7 +83,9 @@ func replayFile(ctx context.Context, term *terminal, flags replayFlags, file str
 	defer tuning.ForProducer(os.Getenv)()
 	var unspelled atomic.Bool
 	flags.events.Untimed = true // such an event counts when it arrives
-	flags.events.Paths = func() []string { return installedPaths(ctx, &flags.connFlags, &unspelled) }
+	installed := sync.OnceValue(func() *rules.RuleSet { return installedRules(ctx, &flags.connFlags, &unspelled) })
+	flags.events.Paths = func() []string { return installed().ReadPaths() }
+	flags.events.Entities = func() []*audience.Entity { return installed().Entities() }
 	source, err := openLog(ctx, term, file, &flags.logFlags)
 	if err != nil {
 		return err
@@ -123,9 +128,9 @@ func replayFile(ctx context.Context, term *terminal, flags replayFlags, file str
 	}
 }
 
-// installedPaths returns the paths that the installation's conditions read. A producer may not
-// read the definitions: then it sets failed.
-func installedPaths(ctx context.Context, flags *connFlags, failed *atomic.Bool) []string {
+// installedRules returns the installation's rule set. A producer may not
+// read the definitions: then it sets failed, and returns an empty one.
+func installedRules(ctx context.Context, flags *connFlags, failed *atomic.Bool) *rules.RuleSet {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // a denied request gets no reply
 	defer cancel()
 	conn, err := flags.bus(ctx)
@@ -133,11 +138,11 @@ func installedPaths(ctx context.Context, flags *connFlags, failed *atomic.Bool) 
 		defer conn.Close()
 		var h *history.History
 		if h, err = history.Load(ctx, conn); err == nil {
-			return h.Rules().ReadPaths()
+			return h.Rules()
 		}
 	}
 	failed.Store(true)
-	return nil
+	return new(rules.RuleSet)
 }
 
 func printReplay(term *terminal, r replay.Result, asJSON bool) {

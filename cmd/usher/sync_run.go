@@ -11,6 +11,7 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/cluster/node"
 	table "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/source/traitsync"
@@ -60,6 +61,14 @@ func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func
 	bad := 0
 	result, err := s.Run(ctx, to, traitsync.Options{
 		Accept: s.flags.accept, Again: s.flags.again, Preview: preview, Progress: &p, Placeholders: s.flags.placeholders.Placeholders,
+		OnTraits: func(entity string, paths []string) {
+			switch compared, err := s.compareColumns(ctx, &syncs.Columns{Entity: entity, Paths: paths}); {
+			case err != nil:
+				shown.say("note: no node compared the columns with the definitions, which must spell them exactly alike")
+			case compared.Warning != "":
+				shown.say("warning: " + compared.Warning)
+			}
+		},
 		Bad: func(err error) {
 			if bad++; bad <= badLinesShown {
 				shown.say(err.Error())
@@ -82,6 +91,16 @@ func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func
 	}
 	took := time.Since(start).Seconds()
 	return syncResult{Result: result, Seconds: took, Rate: float64(result.Rows) / took}, explainSync(err)
+}
+
+// compareColumns asks a node on a connection of its own, because a dry run has none.
+func (s *syncJob) compareColumns(ctx context.Context, request *syncs.Columns) (*syncs.Columns, error) {
+	nc, err := s.flags.conn()
+	if err != nil {
+		return nil, err
+	}
+	defer nc.Close()
+	return node.Ask[syncs.Columns](ctx, nc, syncs.SubjectColumns, request, syncs.EntityTimeout)
 }
 
 // syncProgress controls the goroutine that shows a run's progress.

@@ -181,7 +181,7 @@ func (d *documents) trialOfFile(term *terminal, flags *validateFlags) (*backtest
 	if err != nil {
 		return nil, err
 	}
-	source, err := openSource(term, flags.log, set.ReadPaths)
+	source, err := openSource(term, flags.log, set)
 	if err != nil {
 		return nil, &usageError{err: err}
 	}

@@ -1,10 +1,12 @@
 package source
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/text/unicode/norm"
@@ -60,20 +62,59 @@ func isNullMarker(text string) bool {
 	return false
 }
 
-func (c *check) inspect(in *input, text string) {
-	if c.done {
+// inspect checks one JSON value.
+func (c *check) inspect(t *Table, at Place, value jsontext.Value) {
+	if c.dated && !c.done {
+		c.inspectDigits(bytes.Trim(value, `"`))
+	}
+	if c.done || value[0] != '"' || len(value) <= len(`""`) || c.other && isOrdinary(value[1:len(value)-1]) {
 		return
 	}
-	c.inspectDigits(text)
+	text := string(unquoted(value))
 	if !c.other {
 		_, isBoolean := parseBoolean(text)
 		c.yesNo, c.other = text, !isBoolean || !strings.ContainsAny(text[:1], "yYnN")
 	}
 	if what, remedy := c.doubt(text); what != "" {
 		c.done = true
-		c.warn(in, text, what, remedy)
+		c.warn(t, at, text, what, remedy)
 	}
 }
+
+// isOrdinary cheaply recognizes most of the cells that raise no doubt: words, codes, plain numbers and
+// ISO dates. The text is not empty, and may have JSON escapes.
+func isOrdinary(text []byte) bool {
+	if len(text) >= len(time.DateOnly) && text[4] == '-' && text[7] == '-' && text[len(text)-1] != ' ' {
+		_, ok := membership.ParseDate(string(text))
+		return ok
+	}
+	digits, letters, points, spaces, colons := 0, 0, 0, 0, 0
+	for _, b := range text {
+		switch {
+		case isLetter(b):
+			letters++
+		case b >= '0' && b <= '9':
+			digits++
+		case b == '.':
+			points++
+		case b == ' ':
+			spaces++
+		case b == ':':
+			colons++
+		case b < ' ' || b == '\\' || b >= utf8.RuneSelf:
+			return false
+		}
+	}
+	first, last := text[0], text[len(text)-1]
+	if isLetter(first) {
+		return (spaces == 0 || digits == 0 && last != ' ') && !isNullMarker(string(text))
+	}
+	const unitMax, uuidMin = 6, 32 // "months" is the longest unit, and a date without a time ends in its year
+	isStreetOrUUID := letters > unitMax && colons == 0 && (isLetter(last) || spaces == 0 && len(text) >= uuidMin)
+	return first >= '0' && first <= '9' && (isStreetOrUUID || digits+min(points, 1) == len(text))
+}
+
+func isLetter(b byte) bool { return b >= 'a' && b <= 'z' || b >= 'A' && b <= 'Z' }
 
 // namesDate reports whether a column is named like signup_date, createdAt or "Member Since".
 func namesDate(column string) bool {
@@ -83,14 +124,14 @@ func namesDate(column string) bool {
 
 // inspectDigits watches a column that is named like a date for dates that are only digits. They
 // are valid numbers or codes too, so one number that is no date clears the column.
-func (c *check) inspectDigits(text string) {
+func (c *check) inspectDigits(text []byte) {
 	switch {
-	case !c.dated || len(text) >= len(time.DateOnly) && text[4] == '-':
-	case bareDate.MatchString(text):
-		if c.bare == "" && (!c.timed || !compactDate.MatchString(text)) {
-			c.bare = strings.Clone(text)
+	case len(text) == 0 || text[0] > '9' || len(text) >= len(time.DateOnly) && text[4] == '-':
+	case bareDate.Match(text):
+		if c.bare == "" && (!c.timed || !compactDate.Match(text)) {
+			c.bare = string(text)
 		}
-	case text != "0" && strings.Trim(text, "0123456789.") == "":
+	case string(text) != "0" && len(bytes.Trim(text, "0123456789.")) == 0:
 		c.dated = false
 	}
 }
@@ -200,7 +241,7 @@ func mayBeLocal(text string) bool {
 			digits++
 		case b == '.':
 			points++
-		case b >= 'A' && b <= 'Z' || b >= 'a' && b <= 'z':
+		case isLetter(b):
 			afterDigit := i > 0 && text[i-1] <= '9' && text[i-1] >= '0'
 			return afterDigit && (b == 'e' || b == 'E' || b == 'T') || startsDateWord(text[i:]) || strings.Contains(text[:i], ":")
 		case b == '_' || b == '@' || b == '+' && i == 0 && !isSigned(text):
@@ -225,26 +266,26 @@ func startsDateWord(text string) bool {
 	return false
 }
 
-func (c *check) finish(in *input) {
+func (c *check) finish(t *Table) {
 	if !c.done && !c.other && c.yesNo != "" {
-		c.warn(in, c.yesNo, "a boolean", typeBoolean)
+		c.warn(t, Place{}, c.yesNo, "a boolean", typeBoolean)
 	}
 	if !c.done && c.dated && c.bare != "" {
 		keep := typeText
 		if isNumber(c.bare, false) {
 			keep = typeNumber
 		}
-		in.warn("column "+c.column, "column %s: %s is not read as a date; if it is %s; to keep it, declare --column-type %s=%s",
+		t.warn("column "+c.column, "column %s: %s is not read as a date; if it is %s; to keep it, declare --column-type %s=%s",
 			c.column, c.bare, asISODate, flagName(c.column), keep)
 	}
 }
 
-func (c *check) warn(in *input, text, what, remedy string) {
+func (c *check) warn(t *Table, at Place, text, what, remedy string) {
 	advice := ", " + declaration(c.column, remedy)
 	if remedy == "" {
 		advice = "; to keep it, declare --column-type " + flagName(c.column) + "=" + typeText
 	}
-	in.warn("column "+c.column, "column %s: %q is read as text as it stands; if it is %s%s", c.column, clip(text), what, advice)
+	t.warnAt(at, "column "+c.column, "column %s: %q is read as text as it stands; if it is %s%s", c.column, clip(text), what, advice)
 }
 
 // clip shortens a cell for a message.
@@ -260,7 +301,7 @@ func clip(text string) string {
 func (t Table) checkCase(names []string) {
 	all := strings.Join(names, ",")
 	lower := strings.ToLower(all)
-	if t.Warn != nil && t.Key != "" && len(t.Columns) == 0 && !t.Database() && all == strings.ToUpper(all) && all != lower {
-		t.Warn(fmt.Sprintf("%s: the names stay in upper case, and conditions in lower case do not match them; --columns %s reads them in lower case", t, flagName(lower)))
+	if t.Key != "" && len(t.Columns) == 0 && !t.Database() && all == strings.ToUpper(all) && all != lower {
+		t.warn("case", "the names stay in upper case, and conditions in lower case do not match them; --columns %s reads them in lower case", flagName(lower))
 	}
 }

@@ -226,6 +226,7 @@ func (in *input) readCSV(ctx context.Context, tabs bool, each func(Row) error) (
 	}
 	for ctx.Err() == nil {
 		record, err := s.next()
+		in.at.line = s.start
 		if len(record) != g.width && len(record) == s.usual && extent(record) <= g.width {
 			record = append(record, make([]string, max(0, g.width-len(record)))...)[:g.width]
 		}
@@ -242,9 +243,9 @@ func (in *input) readCSV(ctx context.Context, tabs bool, each func(Row) error) (
 			err = each(Row{Bad: err})
 		case blank(record):
 		case len(record) != g.width:
-			err = each(Row{Bad: &csv.ParseError{StartLine: s.start, Line: s.start, Column: 1, Err: csv.ErrFieldCount}})
+			err = each(Row{Bad: fmt.Errorf("%w: %d, and the header has %d", csv.ErrFieldCount, len(record), g.width)})
 		case s.line > s.start && slices.ContainsFunc(record, func(field string) bool { return holdsRows(field, s.comma, g.width) }):
-			err = each(Row{Bad: fmt.Errorf("line %d: a quoted field contains whole rows; is its quote closed?", s.start)})
+			err = each(Row{Bad: errors.New("a quoted field contains whole rows; is its quote closed?")})
 		default:
 			err = g.add(record, nil)
 		}

@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Cursor selects rows by a column that grows when a row changes.
@@ -115,7 +113,7 @@ func withCursor(read reader) reader {
 			case isKey:
 				row.Cursor = ParsePosition(string(row.Key))
 			default:
-				row.Object, row.Cursor, row.Bad = f.take(row.Object)
+				row.Object, row.Cursor = f.take(row.Object)
 			}
 			if from.Kind != 0 && row.Cursor.Kind == from.Kind && row.Cursor.Value < from.Value {
 				return nil
@@ -128,37 +126,25 @@ func withCursor(read reader) reader {
 
 // cursorField finds the cursor's value in the objects of rows.
 type cursorField struct {
-	name    string
-	decoder jsontext.Decoder
-	buffer  []byte
+	name   string
+	buffer []byte
 }
 
 // take returns the value, and the object without the field if that is cursorLabel.
-func (f *cursorField) take(object []byte) ([]byte, Position, error) {
-	d := &f.decoder
-	d.Reset(bytes.NewBuffer(object))
-	_, err := d.ReadToken()
-	for err == nil && d.PeekKind() == '"' {
-		start := d.InputOffset() // before any comma
-		var name jsontext.Token
-		if name, err = d.ReadToken(); err != nil {
-			break
+func (f *cursorField) take(object []byte) (rest []byte, at Position) {
+	f.buffer = append(f.buffer[:0], '{')
+	for name, value := range Members(object) {
+		switch {
+		case bytes.EqualFold(name, []byte(f.name)):
+			if at = ParsePosition(string(bytes.Trim(value, `"`))); f.name != cursorLabel {
+				return object, at
+			}
+		case f.name == cursorLabel:
+			f.buffer = append(append(append(appendText(f.buffer, name), ':'), value...), ',')
 		}
-		found := strings.EqualFold(name.String(), f.name)
-		var value jsontext.Value
-		if value, err = d.ReadValue(); err != nil || !found {
-			continue
-		}
-		at := ParsePosition(string(bytes.Trim(value, `"`)))
-		if f.name != cursorLabel {
-			return object, at, nil
-		}
-		rest := object[d.InputOffset():]
-		if start == 1 {
-			rest = bytes.TrimPrefix(rest, []byte(","))
-		}
-		f.buffer = append(append(f.buffer[:0], object[:start]...), rest...)
-		return f.buffer, at, nil
 	}
-	return object, Position{}, err
+	if f.name != cursorLabel {
+		return object, at
+	}
+	return append(bytes.TrimSuffix(f.buffer, []byte(",")), '}'), at
 }

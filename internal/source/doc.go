@@ -4,4 +4,7 @@
 // Rows are streamed in source order and none is retained. Numbers keep all their
 // digits, instants become RFC 3339 in UTC, JSON keeps its structure, and a value
 // of unknown type is text.
+//
+// A reader only decodes its format. One binding then applies the declared types to the rows of any
+// source and checks their values, and one event stream turns rows into events for every command.
 package source

@@ -13,9 +13,12 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/internal/source/naming"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// eventField says which columns supply a field of an event, by their [plainName].
+// eventField says which columns supply a field of an event, by their [naming.Plain] names.
 type eventField struct {
 	name    string
 	columns []string // best first
@@ -55,12 +58,28 @@ type members = map[string]jsontext.Value
 // EventColumns names the columns of an event table. An empty field takes the conventional
 // ones. A name with dots may be a path into a column that holds an object.
 type EventColumns struct {
-	UserID, AnonymousID, Timestamp, MessageID, Event, Properties string
+	UserID, AnonymousID, Timestamp, Event, Properties string
+	// MessageID is "-" if no column identifies an event.
+	MessageID string
 	// Name makes every row a track call of that name.
 	Name string
 	// Items joins the rows of one user, name and id into one event, and names the property
 	// that lists them.
 	Items string
+}
+
+// noColumn is the [EventColumns.MessageID] of a table without ids.
+const noColumn = "-"
+
+// timeColumn returns the column that dates the rows, or "".
+func (c *EventColumns) timeColumn(columns []string) string {
+	field := timeField()
+	for _, name := range slices.Concat([]string{c.Timestamp}, field.columns, field.guesses) {
+		if i := naming.Index(columns, name); i >= 0 {
+			return columns[i]
+		}
+	}
+	return ""
 }
 
 // EventFormat says how the rows of a source become events.
@@ -70,15 +89,21 @@ type EventFormat struct {
 	// differs from one only in case and separators takes its spelling. Paths is called at
 	// most once, when a row needs it, and may be nil.
 	Paths func() []string
+	// Entities returns those whose ids are checked like keys. It is called like Paths.
+	Entities func() []*audience.Entity
 	// Untimed accepts rows without a time.
 	Untimed bool
 }
 
 // event is a line of an event log, with the details that checks across rows need.
 type event struct {
-	line []byte
-	ids  [3]eventID // by [idFields]
-	item lineItem
+	line     []byte
+	ids      [3]eventID // by [idFields]
+	bad      error      // why the row is no event
+	isRow    bool       // it was no call. Only a row has the next three
+	kind     string     // the value of the column type in lower case, if the row also has an event name
+	item     lineItem
+	identity identity
 	// untimed is set if it has no time, but columns that may hold one.
 	untimed bool
 }
@@ -92,8 +117,10 @@ type eventID struct {
 // eventConverter turns rows into events. It is safe for concurrent use.
 type eventConverter struct {
 	EventFormat
-	fields    [11]eventField
-	spellings func() map[string][]string // the names that conditions read, by their plain names
+	fields [11]eventField
+	// typeIsProperty is set if the column type holds no call types. It is decided before any concurrent use.
+	typeIsProperty bool
+	spellings      func() map[string][]string // the names that conditions read, by their plain names
 }
 
 func newEventConverter(f EventFormat) *eventConverter {
@@ -118,7 +145,7 @@ func (f EventFormat) spellingsOfPaths() map[string][]string {
 		top, _, _ := strings.Cut(path, ".")
 		for _, name := range []string{top, path} {
 			// Exporters flatten properties.product.price to that name, or to product_price.
-			plain := plainName(name)
+			plain := naming.Plain(name)
 			for _, column := range []string{plain, strings.ReplaceAll(plain, ".", ""), "properties." + plain} {
 				if !slices.Contains(spellings[column], name) {
 					spellings[column] = append(spellings[column], name)
@@ -132,12 +159,12 @@ func (f EventFormat) spellingsOfPaths() map[string][]string {
 // isConventional reports whether [setContext] alone restores a context path from its column.
 func isConventional(path string) bool {
 	parent, name, _ := strings.Cut(path, ".")
-	return isContextGroup(parent) && name == plainName(name) && !strings.Contains(name, ".")
+	return isContextGroup(parent) && name == naming.Plain(name) && !strings.Contains(name, ".")
 }
 
 // contextName returns the key of a context path's spellings. No plain name has its space.
 func contextName(path string) string {
-	return "context " + strings.ReplaceAll(plainName(path), ".", "")
+	return "context " + strings.ReplaceAll(naming.Plain(path), ".", "")
 }
 
 // eventRow is a row on its way to an event.
@@ -160,11 +187,11 @@ func (c *eventConverter) row(object []byte) (event, error) {
 	if err := c.takeNamed(&r); err != nil {
 		return event{}, err
 	}
+	e := event{isRow: true, kind: c.takeType(&r)}
 	c.takeFields(&r)
 	if err := c.checkFields(r.fields); err != nil {
 		return event{}, fmt.Errorf("%w; the row has %s", err, columnList(memberNames(object)))
 	}
-	var e event
 	for i, field := range idFields() {
 		e.ids[i] = eventID{r.from[i], r.fields[field]}
 	}
@@ -180,6 +207,7 @@ func (c *eventConverter) row(object []byte) (event, error) {
 	if err := c.takeRest(&r); err != nil {
 		return event{}, err
 	}
+	e.identity = c.identity(&r)
 	e.line = encodeMembers(r.fields)
 	return e, nil
 }
@@ -219,7 +247,8 @@ func (c *eventConverter) takeNamed(r *eventRow) error {
 		}
 		value, column := findMember(r.columns, path)
 		switch isID := i < 2; {
-		case value == nil && isID && c.UserID != "" && c.AnonymousID != "": // JSON rows leave out the id that they lack
+		case field == "messageId" && path == noColumn,
+			value == nil && isID && c.UserID != "" && c.AnonymousID != "": // JSON rows leave out the id that they lack
 			value = jsontext.Value("null")
 		case value == nil:
 			return fmt.Errorf("no column %q; the row has %s", path, columnList(slices.Collect(maps.Keys(r.columns))))
@@ -264,15 +293,32 @@ func objectOf(value jsontext.Value) (object members) {
 
 func isNull(value jsontext.Value) bool { return value.Kind() == 'n' || string(value) == `"\\N"` }
 
-// takeFields moves the conventional columns to the fields that are not named, and drops the nulls.
-func (c *eventConverter) takeFields(r *eventRow) {
+func isCallType(kind string) bool {
+	return slices.Contains([]string{"track", "page", "screen", "identify", "group", "alias"}, kind)
+}
+
+// takeType indexes a row, decides its call type, and returns its [event.kind].
+func (c *eventConverter) takeType(r *eventRow) (kind string) {
 	r.index()
-	kind := strings.ToLower(string(unquoted(r.columns[r.names["type"]])))
-	if r.fields["type"] == nil && slices.Contains([]string{"track", "page", "screen", "identify", "group", "alias"}, kind) {
-		r.columns[r.names["type"]] = appendText(nil, []byte(kind))
-	} else {
-		r.fields["type"] = jsontext.Value(`"track"`) // a column of that name is a property
+	if r.fields["type"] != nil {
+		return ""
 	}
+	value := strings.ToLower(string(unquoted(r.columns[r.names["type"]])))
+	if value != "" && (hasValue(r.fields["event"]) || r.first("eventtext", "event", "eventname", "eventtype") != nil) {
+		kind = value
+	}
+	if isCallType(value) && (kind == "" || !c.typeIsProperty) { // a row without an event name cannot be a track call
+		r.columns[r.names["type"]] = appendText(nil, []byte(value))
+	} else {
+		r.fields["type"] = jsontext.Value(`"track"`)
+	}
+	return kind
+}
+
+func hasValue(v jsontext.Value) bool { return v != nil && !isNull(v) && string(v) != `""` }
+
+// takeFields moves the conventional columns to the fields that are not named.
+func (c *eventConverter) takeFields(r *eventRow) {
 	for i := range c.fields {
 		field := &c.fields[i]
 		if value := r.fields[field.name]; value != nil {
@@ -291,7 +337,7 @@ func (c *eventConverter) takeFields(r *eventRow) {
 func (r *eventRow) index() {
 	r.names = make(map[string]string, len(r.columns))
 	for name, value := range r.columns {
-		plain := plainName(name)
+		plain := naming.Plain(name)
 		if isNull(value) {
 			delete(r.columns, name)
 			name = ""
@@ -453,7 +499,7 @@ func (c *eventConverter) respell(r *eventRow, properties members) {
 		renamed := false
 		for _, name := range wanted {
 			// Of two columns that fit a name, such as a.b and a_b, the more similar one is taken.
-			if own := plainName(name); properties[name] == nil && (own == plain || r.names[own] == "") {
+			if own := naming.Plain(name); properties[name] == nil && (own == plain || r.names[own] == "") {
 				properties[name], renamed = r.columns[column], true
 			}
 		}

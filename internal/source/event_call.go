@@ -3,6 +3,8 @@ package source
 import (
 	"bytes"
 	"cmp"
+	"iter"
+	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -24,7 +26,7 @@ type shape struct {
 
 func shapeOf(line []byte) (s shape) {
 	var hasT, hasKind bool
-	eachMember(line, func(name, value []byte) {
+	for name, value := range Members(line) {
 		switch string(name) {
 		case "userId":
 			s.ids[0] = value
@@ -53,27 +55,35 @@ func shapeOf(line []byte) (s shape) {
 			s.own, s.custom = true, true
 			s.exported = s.exported || string(name) == "event_properties" || string(name) == "eventProperties"
 		}
-	})
+	}
 	s.enveloped = hasT && hasKind
 	return s
 }
 
-// eachMember calls visit with the top-level members of a JSON object; their values are not
-// empty. It does not validate, so that a log of calls passes at a fraction of a decoder's cost.
-func eachMember(object []byte, visit func(name, value []byte)) {
+// Members yields the names and values of a JSON object; the values are not empty. It does not
+// validate, and so takes a fraction of a decoder's time.
+func Members(object []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(name, value []byte) bool) { eachMember(object, yield) }
+}
+
+func eachMember(object []byte, yield func(name, value []byte) bool) {
 	var name []byte
 	depth, value := 0, 0 // value is where the current member's value begins, or 0
 	for i := 0; i < len(object); i++ {
 		switch b := object[i]; b {
 		case '"':
-			start := i + 1
+			start, hasEscape := i+1, false
 			for i = start; i < len(object) && object[i] != '"'; i++ {
 				if object[i] == '\\' {
+					hasEscape = true
 					i++
 				}
 			}
 			if value == 0 && i < len(object) {
 				name = object[start:i]
+				if hasEscape {
+					name = unquoted(object[start-1 : i+1])
+				}
 			}
 		case ':':
 			value = cmp.Or(value, i+1)
@@ -81,8 +91,8 @@ func eachMember(object []byte, visit func(name, value []byte)) {
 			depth++
 		case ',', '}', ']':
 			if depth == 1 && value > 0 {
-				if text := bytes.TrimSpace(object[value:i]); len(text) > 0 {
-					visit(name, text)
+				if text := bytes.TrimSpace(object[value:i]); len(text) > 0 && !yield(name, text) {
+					return
 				}
 				value = 0
 			}
@@ -91,6 +101,20 @@ func eachMember(object []byte, visit func(name, value []byte)) {
 			}
 		}
 	}
+}
+
+// valueAt returns the value at a path, or nil. A member's name may have dots itself.
+func valueAt(object []byte, path string) jsontext.Value {
+	for name, value := range Members(object) {
+		rest, ok := strings.CutPrefix(path, string(name))
+		switch {
+		case ok && rest == "":
+			return value
+		case ok && rest[0] == '.':
+			return valueAt(value, rest[1:])
+		}
+	}
+	return nil
 }
 
 // isCall reports whether a line is a Segment-spec call, and no row of a table. In a recording,

@@ -2,14 +2,13 @@ package source
 
 import (
 	"bytes"
-	"encoding/binary"
+	"cmp"
 	"errors"
 	"fmt"
-	"hash/fnv"
-	"io"
 	"slices"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher/internal/source/extsort"
@@ -18,6 +17,7 @@ import (
 // lineItem identifies the order of which a row may be one item.
 type lineItem struct {
 	order   string // the same for all rows of an order; "" if nothing suggests one
+	hasID   bool   // the row has an order's id or a messageId
 	content uint64 // a hash of the row if it has a messageId, and so may be repeated
 }
 
@@ -28,7 +28,7 @@ func (c *eventConverter) lineItem(r *eventRow) (lineItem, error) {
 		return lineItem{}, nil
 	}
 	var id, at jsontext.Value
-	if c.MessageID != "" {
+	if c.MessageID != "" && c.MessageID != noColumn {
 		id = r.fields["messageId"]
 	} else if id = r.first("orderid", "ordernumber", "orderno", "invoiceid", "invoicenumber", "invoiceno", "transactionid"); id != nil && c.Items == "" {
 		at = r.fields["timestamp"] // an order may be updated or shipped twice
@@ -37,7 +37,7 @@ func (c *eventConverter) lineItem(r *eventRow) (lineItem, error) {
 	case id != nil:
 	case c.Items != "":
 		return lineItem{}, errors.New("it has no order id, by which --items joins rows (--id names its column)")
-	case r.fields["messageId"] != nil:
+	case hasValue(r.fields["messageId"]):
 		id = r.fields["messageId"]
 	case r.first("quantity", "qty", "sku", "lineitemquantity", "lineitemsku") != nil:
 		at = r.fields["timestamp"]
@@ -45,11 +45,7 @@ func (c *eventConverter) lineItem(r *eventRow) (lineItem, error) {
 	if id == nil && at == nil {
 		return lineItem{}, nil
 	}
-	key := r.fields["userId"]
-	if key == nil {
-		key = r.fields["anonymousId"]
-	}
-	item := lineItem{order: string(bytes.Join([][]byte{key, r.fields["event"], id, at}, []byte{0}))}
+	item := lineItem{order: string(bytes.Join([][]byte{r.key(), r.fields["event"], id, at}, []byte{0})), hasID: hasValue(id)}
 	if messageID := r.fields["messageId"]; messageID != nil {
 		item.content = hashOf(messageID) + hashOf(r.fields["properties"])
 		for name, value := range r.columns {
@@ -59,6 +55,38 @@ func (c *eventConverter) lineItem(r *eventRow) (lineItem, error) {
 		}
 	}
 	return item, nil
+}
+
+func (r *eventRow) key() jsontext.Value {
+	if key := r.fields["userId"]; key != nil {
+		return key
+	}
+	return r.fields["anonymousId"]
+}
+
+// identity holds the hashes by which a row is compared with others.
+type identity struct {
+	occurrence
+	id uint64 // of the key and the messageId; 0 without a messageId
+	// guessed is the messageId's column, if its name often means something else.
+	guessed string
+}
+
+type occurrence struct {
+	name uint64 // of the key, the call type and the event's name
+	time uint64
+}
+
+func (c *eventConverter) identity(r *eventRow) (i identity) {
+	key := r.key()
+	i.occurrence = occurrence{hashOf(key, r.fields["type"], r.fields["event"], r.fields["name"]), hashOf(r.fields["timestamp"])}
+	if id := r.fields["messageId"]; hasValue(id) {
+		i.id = hashOf(key, id)
+	}
+	if c.MessageID == "" && r.names["messageid"] == "" {
+		i.guessed = cmp.Or(r.names["eventid"], r.names["id"])
+	}
+	return i
 }
 
 // first returns the value of the first of some columns that has one, or nil.
@@ -72,42 +100,62 @@ func (r *eventRow) first(plainNames ...string) jsontext.Value {
 }
 
 func hashOf(parts ...[]byte) uint64 {
-	h := fnv.New64a()
+	h := xxhash.New()
 	for _, part := range parts {
 		_, _ = h.Write(part) // does not fail
 	}
 	return h.Sum64()
 }
 
-// ordersMax bounds the orders that a row is compared with.
-const ordersMax = 1 << 17
+// recentMax bounds the ids and orders that a row is compared with.
+const recentMax = 1 << 17
 
-// itemCheck finds two rows that may be items of one order.
-type itemCheck struct {
-	seen  map[uint64]seenItem // by the hash of the order
-	found bool
+// remember returns the value of the first recent row with a hash, and whether that is an earlier row.
+func remember[T any](recent map[uint64]T, hash uint64, value T) (first T, again bool) {
+	if first, again = recent[hash]; again {
+		return first, true
+	}
+	if len(recent) == recentMax {
+		clear(recent)
+	}
+	recent[hash] = value
+	return value, false
 }
 
-type seenItem struct {
-	row     int
-	content uint64
+// checkID reports whether a row's id is doubtful, because an earlier row has it with another time or name.
+// Rows that differ only in time still count once: so do retries, and an import cannot be undone.
+func (s *eventStream) checkID(at Place, e *event) bool {
+	own := &e.identity
+	if own.id == 0 {
+		return false
+	}
+	first, _ := remember(s.ids, own.id, own.occurrence)
+	if s.isLog && first.name != own.name { // an import compares the names too, but a node only the ids
+		call := objectOf(e.line)
+		call["messageId"] = fmt.Appendf(nil, `"%x-%x"`, own.id, own.name)
+		e.line = encodeMembers(call)
+	}
+	if first == own.occurrence || own.guessed == "" || s.joiner != nil {
+		return false
+	}
+	s.table.warnAt(at, "id", "an earlier row of this user has the same %s with another time or name, and rows with the same user, name and id count once; "+
+		"pass --id - if the column does not identify an event, and --id %s if it does", own.guessed, flagName(own.guessed))
+	return true
 }
 
-// add returns the number of an earlier row of the same order, once for the whole source, or 0.
-func (c *itemCheck) add(row int, item lineItem) int {
-	if c.found || item.order == "" {
-		return 0
+// checkItem warns of a row that may be an item of an earlier row's order.
+func (s *eventStream) checkItem(at Place, e *event) {
+	// Some shops export an order's id only with its first item.
+	isItem := !e.untimed && e.identity.occurrence == s.previous && e.item.hasID != s.previousHadID
+	s.previous, s.previousHadID = e.identity.occurrence, e.item.hasID
+	if e.item.order != "" && !s.table.warned["items"] {
+		content, again := remember(s.orders, xxhash.Sum64String(e.item.order), e.item.content)
+		isItem = isItem || again && (content == 0 || content != e.item.content)
 	}
-	if c.seen == nil || len(c.seen) == ordersMax {
-		c.seen = make(map[uint64]seenItem)
+	if isItem {
+		s.table.warnAt(at, "items", "this row and an earlier one may be line items of one order, but each row is read as an event, and only one of those with the same id counts; "+
+			"--items products joins the rows of an order into one event with the list products, and --id names the column that they share")
 	}
-	order := hashOf([]byte(item.order))
-	if other, ok := c.seen[order]; ok && (item.content == 0 || item.content != other.content) {
-		c.found, c.seen = true, nil
-		return other.row
-	}
-	c.seen[order] = seenItem{row, item.content}
-	return 0
 }
 
 // itemJoiner makes one event of the rows of each order, wherever they are in the source.
@@ -116,13 +164,9 @@ type itemJoiner struct {
 	rows *extsort.Sorter
 }
 
-func (j *itemJoiner) add(row int, e *event) error {
-	return j.rows.Add([]byte(e.item.order), binary.BigEndian.AppendUint64(nil, uint64(row)), e.line)
-}
-
 // order is the rows of one order.
 type order struct {
-	row   int       // the number of the first
+	at    Place     // of the first
 	event members   // the first
 	items []members // the properties of each
 	size  int       // of all rows; items is cut short once that is over rowMax
@@ -131,7 +175,7 @@ type order struct {
 // each emits the events. The list has every column. A column is also a property of the event
 // unless it differs within some order of the source, so that a condition on an item's column
 // cannot match only the orders with a single item.
-func (j *itemJoiner) each(emit func(row int, line []byte, bad error) error) error {
+func (j *itemJoiner) each(emit func(at Place, line []byte, bad error) error) error {
 	ofItems := map[string]bool{}
 	err := j.eachOrder(func(o *order) error {
 		o.shared(ofItems)
@@ -142,7 +186,7 @@ func (j *itemJoiner) each(emit func(row int, line []byte, bad error) error) erro
 	}
 	return j.eachOrder(func(o *order) error {
 		if o.size > rowMax {
-			return emit(o.row, nil, fmt.Errorf("the rows of its order have over %d bytes; does --id name the order's id?", rowMax))
+			return emit(o.at, nil, fmt.Errorf("the rows of its order have over %d bytes; does --id name the order's id?", rowMax))
 		}
 		properties := o.shared(ofItems)
 		list := []byte{'['}
@@ -152,7 +196,7 @@ func (j *itemJoiner) each(emit func(row int, line []byte, bad error) error) erro
 		list[len(list)-1] = ']'
 		properties[j.list] = list
 		o.event["properties"] = encodeMembers(properties)
-		return emit(o.row, encodeMembers(o.event), nil)
+		return emit(o.at, encodeMembers(o.event), nil)
 	})
 }
 
@@ -173,32 +217,24 @@ func (o *order) shared(ofItems map[string]bool) members {
 }
 
 func (j *itemJoiner) eachOrder(visit func(*order) error) error {
-	rows, err := j.rows.Sorted()
-	if err != nil {
-		return err
-	}
 	var o *order
 	var current []byte
-	for {
-		key, value, err := rows.Next()
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err
-		}
-		if o != nil && (err != nil || !bytes.Equal(key, current)) {
-			if err := visit(o); err != nil {
-				return err
+	err := j.rows.Each(func(key, value []byte) (err error) {
+		at, line := cutPlace(value)
+		row := objectOf(line)
+		if !bytes.Equal(key, current) {
+			if o != nil {
+				err = visit(o)
 			}
-			o = nil
+			o, current = &order{at: at, event: row}, slices.Clone(key)
 		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		row := objectOf(value[8:])
-		if o == nil {
-			o, current = &order{row: int(binary.BigEndian.Uint64(value)), event: row}, slices.Clone(key)
-		}
-		if o.size += len(value); o.size <= rowMax {
+		if o.size += len(line); o.size <= rowMax {
 			o.items = append(o.items, objectOf(row["properties"]))
 		}
+		return err
+	})
+	if err != nil || o == nil {
+		return err
 	}
+	return visit(o)
 }

@@ -3,17 +3,20 @@ package source
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"maps"
 	"strings"
 	"sync"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/usher-audiences/usher/internal/source/extsort"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // table returns t with the settings that the named columns imply.
 func (f EventFormat) table(t Table) Table {
-	t.UserColumn, t.timeName = f.UserID, f.Timestamp
+	t.UserColumn, t.events = f.UserID, &f.EventColumns
+	t.warned = make(map[string]bool)
 	if f.Properties != "" && !strings.Contains(f.Properties, ".") && t.typeOf(f.Properties) == "" {
 		types := map[string]string{f.Properties: typeJSON}
 		maps.Copy(types, t.Types)
@@ -22,76 +25,41 @@ func (f EventFormat) table(t Table) Table {
 	return t
 }
 
-// eventStream passes on the events of a source, and makes the checks that span rows.
+// eventStream turns the rows of a source into events, and makes the checks that span rows. It holds the first
+// chunk back, to decide what the columns mean.
 type eventStream struct {
 	*eventConverter
-	table Table
-	emit  func(row int, line []byte, bad error) error
-	rows  int
+	table   Table
+	columns *binding
+	emit    func(at Place, line []byte, bad error) error
+	isLog   bool // the events are evaluated like live ones
+	ahead   int  // how many chunks are converted on other cores
 
-	keys    *KeyCheck
-	items   itemCheck
-	joiner  *itemJoiner // nil without [EventColumns.Items]
-	untimed bool        // it has warned of a missing time
-	hasID   [3]bool     // by [idFields]
+	rows    int
+	decided bool
+	next    *chunk
+	pending []*chunk
+
+	entities            func() []*audience.Entity
+	joiner              *itemJoiner // nil without [EventColumns.Items]
+	hasID               [3]bool     // by [idFields]
+	ids                 map[uint64]occurrence
+	orders              map[uint64]uint64 // the content of each order's first row
+	previous            occurrence
+	previousHadID       bool
+	callKind, otherKind string // an [event.kind] that is a call type besides track, and one that is none
 }
 
-func newEventStream(t Table, f EventFormat, emit func(row int, line []byte, bad error) error) *eventStream {
-	s := &eventStream{eventConverter: newEventConverter(f), table: t, emit: emit, keys: t.KeyCheck()}
+func newEventStream(t Table, f EventFormat, emit func(at Place, line []byte, bad error) error) *eventStream {
+	t = f.table(t)
+	s := &eventStream{
+		eventConverter: newEventConverter(f), table: t, columns: newBinding(t), emit: emit, next: &chunk{},
+		entities: sync.OnceValue(f.Entities), ids: make(map[uint64]occurrence), orders: make(map[uint64]uint64),
+	}
 	if f.Items != "" {
 		s.joiner = &itemJoiner{list: f.Items, rows: extsort.New("", extsort.Memory)}
 	}
 	return s
-}
-
-func (s *eventStream) warn(format string, args ...any) {
-	if s.table.Warn != nil {
-		s.table.Warn(s.table.String() + ": " + fmt.Sprintf(format, args...))
-	}
-}
-
-// add takes the event of the next row, or the reason why the row has none.
-func (s *eventStream) add(e *event, bad error) error {
-	if s.rows++; bad != nil {
-		return s.emit(s.rows, nil, bad)
-	}
-	for i, id := range e.ids {
-		s.hasID[i] = s.hasID[i] || id.value != nil
-		if id.value.Kind() == '"' { // the number 1042.0 is the key 1042
-			s.keys.Inspect(id.column, string(unquoted(id.value)))
-		}
-	}
-	if e.untimed && !s.untimed {
-		s.untimed = true
-		s.warn("row %d has no timestamp; if a column holds the time, name it with --time", s.rows)
-	}
-	if s.joiner != nil && e.item.order != "" {
-		return s.joiner.add(s.rows, e)
-	}
-	if other := s.items.add(s.rows, e.item); other > 0 {
-		s.warn("rows %d and %d may be line items of one order, but each row is read as an event, and only one of those with the same id counts; "+
-			"--items products joins the rows of an order into one event with the list products", other, s.rows)
-	}
-	return s.emit(s.rows, e.line, nil)
-}
-
-// finish emits the events that were held back.
-func (s *eventStream) finish() error {
-	for i, column := range [...]string{s.UserID, s.AnonymousID} {
-		if column != "" && !s.hasID[i] && s.hasID[1-i] {
-			s.warn("no row has a value for %s", column)
-		}
-	}
-	if s.joiner == nil {
-		return nil
-	}
-	return s.joiner.each(s.emit)
-}
-
-func (s *eventStream) close() {
-	if s.joiner != nil {
-		s.joiner.rows.Close()
-	}
 }
 
 // Rows are converted in chunks of at most so many rows or bytes, of which chunksMax are under way.
@@ -109,57 +77,179 @@ type chunk struct {
 	converted sync.WaitGroup
 }
 
-func (ch *chunk) convert(c *eventConverter) {
+// add takes the next row.
+func (s *eventStream) add(row Row) error {
+	s.rows++
+	if s.decided && s.ahead == 0 {
+		e := s.eventOf(&row)
+		return s.deliver(&row, &e)
+	}
+	row.Object = bytes.Clone(row.Object) // the reader reuses it
+	s.next.rows = append(s.next.rows, row)
+	s.next.size += len(row.Object)
+	if len(s.next.rows) < chunkRowsMax && s.next.size < chunkBytesMax {
+		return nil
+	}
+	return s.advance(s.ahead)
+}
+
+// advance starts to convert the next chunk, and delivers all but the last few.
+func (s *eventStream) advance(keep int) error {
+	ch := s.next
+	if !s.decided && len(ch.rows) > 0 {
+		s.decideType(ch.rows)
+	}
 	ch.events = make([]event, len(ch.rows))
-	for i := range ch.rows {
-		if row := &ch.rows[i]; row.Bad == nil {
-			ch.events[i], row.Bad = c.line(row.Object, false)
+	ch.converted.Go(func() {
+		for i := range ch.rows {
+			ch.events[i] = s.eventOf(&ch.rows[i])
 		}
+	})
+	s.pending, s.next = append(s.pending, ch), &chunk{}
+	for len(s.pending) > keep {
+		oldest := s.pending[0]
+		s.pending = s.pending[1:]
+		oldest.converted.Wait()
+		for i := range oldest.rows {
+			if err := s.deliver(&oldest.rows[i], &oldest.events[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// decideType takes the column type for a property if values that are no call type are at least as frequent as track.
+func (s *eventStream) decideType(first []Row) {
+	others, tracks := 0, 0
+	for i := range first {
+		switch kind := s.eventOf(&first[i]).kind; {
+		case kind == "track":
+			tracks++
+		case kind != "" && !isCallType(kind):
+			others++
+		}
+	}
+	s.typeIsProperty, s.decided = others > 0 && others >= tracks, true
+}
+
+func (s *eventStream) eventOf(row *Row) (e event) {
+	err := row.Bad
+	switch {
+	case err != nil:
+	case !row.fromJSON && (s.isLog || s.typeIsProperty):
+		e, err = s.row(row.Object)
+	default:
+		e, err = s.line(row.Object, s.isLog)
+	}
+	e.bad = err
+	return e
+}
+
+func (s *eventStream) deliver(row *Row, e *event) error {
+	at := row.Place
+	if e.bad != nil {
+		return s.emit(at, nil, e.bad)
+	}
+	if e.isRow || !row.fromJSON { // a call is judged as it would be live
+		s.columns.inspect(row)
+	}
+	s.checkKeys(e)
+	s.checkKind(at, e.kind)
+	if e.untimed {
+		s.table.warnAt(at, "time", "the row has no timestamp; if a column holds the time, name it with --time")
+	}
+	doubtful := s.checkID(at, e)
+	if s.joiner != nil && e.item.order != "" {
+		return s.joiner.rows.Add([]byte(e.item.order), at.appendTo(nil), e.line)
+	}
+	if !doubtful {
+		s.checkItem(at, e)
+	}
+	return s.emit(at, e.line, nil)
+}
+
+// checkKeys inspects the ids of users and entities that are text. The number 1042.0 is the key 1042.
+func (s *eventStream) checkKeys(e *event) {
+	inspect := func(column string, id jsontext.Value) {
+		if id.Kind() == '"' {
+			s.columns.keys.Inspect(column, unquoted(id))
+		}
+	}
+	for i, id := range e.ids {
+		s.hasID[i] = s.hasID[i] || id.value != nil
+		inspect(id.column, id.value)
+	}
+	if s.Entities == nil || s.isLog && !e.isRow { // a replay of calls needs no definitions
+		return
+	}
+	for _, entity := range s.entities() {
+		path := entity.ID
+		if entity.Groups || path == "context.groupId" {
+			inspect("group_id", valueAt(e.line, "groupId"))
+		}
+		if !strings.HasPrefix(path, "context.") && !strings.HasPrefix(path, "traits.") {
+			path = "properties." + path
+		}
+		inspect(strings.ReplaceAll(entity.ID, ".", "_"), valueAt(e.line, path))
+	}
+}
+
+// checkKind warns of a column type that holds both call types and other values.
+func (s *eventStream) checkKind(at Place, kind string) {
+	switch {
+	case kind == "" || kind == "track":
+		return
+	case isCallType(kind):
+		s.callKind = kind
+	default:
+		s.otherKind = kind
+	}
+	switch {
+	case s.callKind == "" || s.otherKind == "":
+	case s.typeIsProperty:
+		s.table.warnAt(at, "type", "column type has values such as %q, so it is read as a property, and rows with %q are track calls too", clip(s.otherKind), s.callKind)
+	default:
+		s.table.warnAt(at, "type", "column type has values such as %q, but rows with %q are read as calls of that type; if it is a property, rename it", clip(s.otherKind), s.callKind)
+	}
+}
+
+// finish emits the events that were held back.
+func (s *eventStream) finish() error {
+	if err := s.advance(0); err != nil {
+		return err
+	}
+	s.columns.finish()
+	for i, column := range [...]string{s.UserID, s.AnonymousID} {
+		if column != "" && !s.hasID[i] && s.hasID[1-i] {
+			s.table.warn("no id", "no row has a value for %s", column)
+		}
+	}
+	if s.joiner == nil {
+		return nil
+	}
+	return s.joiner.each(s.emit)
+}
+
+func (s *eventStream) close() {
+	for _, ch := range s.pending {
+		ch.converted.Wait()
+	}
+	if s.joiner != nil {
+		s.joiner.rows.Close()
 	}
 }
 
 // ReadEvents calls visit with each event of a table as a line of an event log, or with the
-// reason why a row is none. Rows are numbered from 1. The conversion is half the cost of
-// reading, so with parallel it runs ahead on other cores.
-func (t Table) ReadEvents(ctx context.Context, f EventFormat, parallel bool, visit func(row int, line []byte, bad error) error) error {
-	t = f.table(t)
+// reason why a row is none. The conversion is half the cost of reading, so with parallel it
+// runs ahead on other cores.
+func (t Table) ReadEvents(ctx context.Context, f EventFormat, parallel bool, visit func(at Place, line []byte, bad error) error) error {
 	events := newEventStream(t, f, visit)
 	defer events.close()
-	var pending []*chunk
-	defer func() {
-		for _, ch := range pending {
-			ch.converted.Wait()
-		}
-	}()
-	next, ahead := &chunk{}, 0
 	if parallel {
-		ahead = chunksMax
+		events.ahead = chunksMax
 	}
-	advance := func(keep int) error {
-		ch := next
-		ch.converted.Go(func() { ch.convert(events.eventConverter) })
-		for pending, next = append(pending, ch), (&chunk{}); len(pending) > keep; pending = pending[1:] {
-			pending[0].converted.Wait()
-			for i, row := range pending[0].rows {
-				if err := events.add(&pending[0].events[i], row.Bad); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	}
-	_, err := t.Read(ctx, func(row Row) error {
-		row.Object = bytes.Clone(row.Object) // the reader reuses it
-		next.rows, next.size = append(next.rows, row), next.size+len(row.Object)
-		if len(next.rows) < chunkRowsMax && next.size < chunkBytesMax {
-			return nil
-		}
-		return advance(ahead)
-	})
-	if err == nil {
-		err = advance(0)
-	}
-	if err != nil {
+	if _, err := events.table.Read(ctx, events.add); err != nil {
 		return err
 	}
 	return events.finish()

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -42,7 +43,7 @@ func TestEventColumns(t *testing.T) {
 func readEvents(t *testing.T, name, text string, f EventFormat) (lines []string, warnings string) {
 	t.Helper()
 	table := Table{From: file(t, name, []byte(text)), Warn: func(message string) { warnings += message + "\n" }}
-	err := table.ReadEvents(t.Context(), f, true, func(_ int, line []byte, bad error) error {
+	err := table.ReadEvents(t.Context(), f, true, func(_ Place, line []byte, bad error) error {
 		if bad != nil {
 			line = []byte(BadRowPrefix + bad.Error())
 		}
@@ -59,11 +60,14 @@ func readEvents(t *testing.T, name, text string, f EventFormat) (lines []string,
 		t.Fatal(err)
 	}
 	defer log.Close()
-	all, err := io.ReadAll(log)
-	if err != nil {
-		t.Fatal(err)
+	var got []string
+	for line, err := log.Next(); !errors.Is(err, io.EOF); line, err = log.Next() {
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, string(line))
 	}
-	if got := strings.Split(strings.TrimSpace(string(all)), "\n"); !slices.Equal(got, lines) || warnings != imported {
+	if !slices.Equal(got, lines) || warnings != imported {
 		t.Errorf("%s\nthe log has %s\n%sthe import has %s\n%s", text, got, warnings, lines, imported)
 	}
 	return lines, warnings
@@ -196,7 +200,9 @@ func FuzzEachMember(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, line string) {
 		got := members{}
-		eachMember([]byte(line), func(name, value []byte) { got[string(unquoted([]byte(`"`+string(name)+`"`)))] = value })
+		for name, value := range Members([]byte(line)) {
+			got[string(name)] = value
+		}
 		if want := objectOf([]byte(line)); want != nil && line[0] == '{' && string(encodeMembers(got)) != string(encodeMembers(want)) {
 			t.Errorf("%s: got %s", line, got)
 		}

@@ -3,6 +3,7 @@ package source
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -13,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/usher-audiences/usher/internal/source/extsort"
 )
 
 // rowMax bounds one row of a file, in bytes, so that an unclosed quote cannot take the
@@ -67,10 +70,7 @@ func formatOf(name string) string {
 // Schemaless reports whether the rows may name their own fields, as JSON objects do, so
 // that a selected column can be absent without an error.
 func (t Table) Schemaless() bool {
-	format := t.Format
-	if format == "" {
-		format = formatOf(t.From)
-	}
+	format := cmp.Or(t.Format, formatOf(t.From))
 	return !t.Database() && (format == "" || format == formatLines || format == formatJSON)
 }
 
@@ -104,19 +104,12 @@ type input struct {
 	constants []constant        // columns that the file's path supplies
 	// unverified is set for a part of a folder that has no completion marker.
 	unverified bool
-	warned     map[string]bool // shared by the parts of a folder
+	// at is the place of the next row. A reader sets its line, unless it is one more than the previous.
+	at Place
 }
 
 // constant is a column with one value for a whole file.
 type constant struct{ name, value string }
-
-// warn reports a message once for each subject.
-func (in *input) warn(subject, format string, args ...any) {
-	if in.Warn != nil && !in.warned[subject] {
-		in.warned[subject] = true
-		in.Warn(in.String() + ": " + fmt.Sprintf(format, args...))
-	}
-}
 
 func readFiles(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
 	var fixed []string // the columns of the first part that declares them
@@ -147,7 +140,7 @@ func readFiles(ctx context.Context, t Table, each func(Row) error) (names []stri
 
 // eachFile opens the files of the source one after another.
 func (t Table) eachFile(ctx context.Context, read func(*input) error) error {
-	in := &input{Table: t, name: t.From, warned: make(map[string]bool)}
+	in := &input{Table: t, name: t.From, at: Place{line: 1}}
 	switch {
 	case t.From == "-":
 		in.bytes = t.Stdin
@@ -240,10 +233,7 @@ func (in *input) detect() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	format := in.Format
-	if format == "" {
-		format = formatOf(in.name)
-	}
+	format := cmp.Or(in.Format, formatOf(in.name))
 	switch {
 	case format == formatParquet || format == "" && bytes.HasPrefix(start, []byte("PAR1")):
 		return formatParquet, nil
@@ -272,7 +262,14 @@ func (in *input) detect() (string, error) {
 	}
 }
 
-func (in *input) rows(ctx context.Context, format string, each func(Row) error) ([]string, error) {
+func (in *input) rows(ctx context.Context, format string, deliver func(Row) error) ([]string, error) {
+	each := func(row Row) error {
+		if row.Place.line == 0 {
+			row.Place = in.at
+			in.at.line++
+		}
+		return deliver(row)
+	}
 	if in.Sheet != "" && format != formatXLSX {
 		return nil, errSheet
 	}
@@ -285,11 +282,11 @@ func (in *input) rows(ctx context.Context, format string, each func(Row) error) 
 		return in.readJSON(ctx, each)
 	}
 	if in.random == nil { // both remaining formats keep their index at the end
-		file, err := newTemporary()
+		file, err := extsort.NewTemporary("")
 		if err != nil {
 			return nil, err
 		}
-		defer file.discard()
+		defer file.Discard()
 		size, err := io.Copy(file, in.bytes)
 		if err != nil {
 			return nil, err
@@ -300,20 +297,4 @@ func (in *input) rows(ctx context.Context, format string, each func(Row) error) 
 		return in.readXLSX(ctx, each)
 	}
 	return in.readParquet(ctx, each)
-}
-
-// temporary is a file that does not outlive the process, where the system allows that.
-type temporary struct{ *os.File }
-
-func newTemporary() (temporary, error) {
-	file, err := os.CreateTemp("", "usher-source-*")
-	if err == nil {
-		_ = os.Remove(file.Name()) // where this fails, discard does it
-	}
-	return temporary{file}, err
-}
-
-func (t temporary) discard() {
-	_ = t.Close()
-	_ = os.Remove(t.Name())
 }

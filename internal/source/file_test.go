@@ -226,7 +226,7 @@ func TestDatesOfOnlyDigits(t *testing.T) {
 	if _, warnings := readWarned(t, Table{From: file(t, "a.xlsx", []byte(book)), Key: "id"}); !strings.Contains(warnings, "renewal_date=number") {
 		t.Errorf("a cell without a date format: warnings %q", warnings)
 	}
-	_, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte("user_id,timestamp,ship_date\nu,20270131,20270202"))})
+	_, warnings := readEvents(t, "a.csv", "user_id,event,timestamp,ship_date\nu,A,20270131,20270202", EventFormat{})
 	if strings.Contains(warnings, "column timestamp") || !strings.Contains(warnings, "column ship_date") {
 		t.Errorf("an event table: warnings %q", warnings)
 	}

@@ -3,11 +3,11 @@ package source
 import (
 	"bytes"
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/usher-audiences/usher/internal/source/formula"
+	"github.com/usher-audiences/usher/internal/source/naming"
 )
 
 // titlesMax is how many rows are searched for the header.
@@ -41,11 +41,11 @@ func extent(record []string) int {
 func (in *input) findHeader(records [][]string) int {
 	names := []string{"userid", "anonymousid", "timestamp"}
 	if key := cmp.Or(in.Key, in.UserColumn); key != "" {
-		names = []string{plainName(key)}
+		names = []string{naming.Plain(key)}
 	}
 	header, widest := -1, 0
 	for i, record := range records {
-		named := slices.ContainsFunc(record, func(field string) bool { return slices.Contains(names, plainName(field)) })
+		named := slices.ContainsFunc(record, func(field string) bool { return slices.Contains(names, naming.Plain(field)) })
 		if named && extent(record) > widest {
 			header = i
 		}
@@ -72,17 +72,13 @@ type grid struct {
 	header  []string
 	width   int      // of the file's own records
 	extra   []string // the values of constant columns
-	checks  []check
-	escaped []int  // the columns whose cells lose an export's apostrophe
-	export  bool   // the file is an audience's export, which has no total
-	user    int    // the column of the key or the user id, or -1
-	total   *Row   // held back until it is known whether it is the last row
-	totalAs string // its label
+	escaped []int    // the columns whose cells lose an export's apostrophe
+	export  bool     // the file is an audience's export, which has no total
+	user    int      // the column of the key or the user id, or -1
+	total   *Row     // held back until it is known whether it is the last row
+	totalAs string   // its label
 	scratch []byte
 }
-
-// holdsObject matches the columns of an event table whose JSON text is read without a declared type.
-var holdsObject = regexp.MustCompile(`(?i)(properties|context|traits|params)$`)
 
 func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 	g := &grid{in: in, each: each, width: len(header), export: isExport(header)}
@@ -97,18 +93,11 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 	if g.layout, err = in.layout(g.header); err != nil {
 		return nil, err
 	}
-	if g.user = indexOf(g.header, cmp.Or(in.Key, in.UserColumn)); in.Key == "" && in.UserColumn == "" {
-		g.user = slices.IndexFunc(g.header, func(name string) bool { return plainName(name) == "userid" })
+	if g.user = naming.Index(g.header, cmp.Or(in.Key, in.UserColumn)); in.Key == "" && in.UserColumn == "" {
+		g.user = slices.IndexFunc(g.header, func(name string) bool { return naming.Plain(name) == "userid" })
 	}
-	timed := in.timeColumn(g.header)
-	g.checks = make([]check, len(g.header))
 	for i, name := range g.header {
 		kind := in.typeAmong(g.header, name)
-		g.checks[i] = check{
-			column: name, done: g.labels[i] == nil || in.Warn == nil || kind != "" || i == g.user && in.Key == "",
-			parsed: in.Key == "" && holdsObject.MatchString(name), exact: g.export,
-			dated: namesDate(name), timed: i == timed,
-		}
 		// Other programs escape ids in the same way, but elsewhere an apostrophe may be the user's text.
 		if (g.export || i == g.user) && kind != typeText && kind != typeEscaped {
 			g.escaped = append(g.escaped, i)
@@ -117,25 +106,11 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 	return g, nil
 }
 
-// timeColumn returns the column that dates the rows of an event table, or -1.
-func (in *input) timeColumn(header []string) int {
-	if in.Key != "" || in.timeName != "" {
-		return indexOf(header, in.timeName)
-	}
-	field := timeField()
-	for _, name := range slices.Concat(field.columns, field.guesses) {
-		if i := indexOf(header, name); i >= 0 {
-			return i
-		}
-	}
-	return -1
-}
-
 // withConstants appends the constant columns that a file does not have itself, and
 // returns their values.
 func (in *input) withConstants(columns []string) (all, values []string) {
 	for _, c := range in.constants {
-		if !hasColumn(columns, c.name) {
+		if !naming.Has(columns, c.name) {
 			columns, values = append(columns, c.name), append(values, c.value)
 		}
 	}
@@ -160,13 +135,12 @@ func (g *grid) add(record []string, literal []bool) error {
 		case record[i] == "":
 			return appendNull(to)
 		case i < len(literal) && literal[i]:
-			g.checks[i].inspectDigits(record[i])
 			return append(to, record[i]...)
 		}
-		g.checks[i].inspect(g.in, record[i])
 		g.scratch = append(g.scratch[:0], g.in.legacyText(record[i])...)
 		return appendText(to, g.scratch)
 	})
+	row.unescaped = g.export
 	if held := g.total; held != nil {
 		g.total = nil
 		g.in.warn("subtotal", "the row with the key %q may be a total, but it is not the last row and is read", g.totalAs)
@@ -175,7 +149,7 @@ func (g *grid) add(record []string, literal []bool) error {
 		}
 	}
 	if row.Bad == nil && g.user >= 0 && !g.export && isTotal(record[g.user]) {
-		g.total, g.totalAs = &Row{Key: row.Key, Object: bytes.Clone(row.Object)}, strings.Clone(record[g.user])
+		g.total, g.totalAs = &Row{Key: row.Key, Object: bytes.Clone(row.Object), Place: g.in.at}, strings.Clone(record[g.user])
 		return nil
 	}
 	return g.each(row)
@@ -191,9 +165,6 @@ func isTotal(key string) bool {
 func (g *grid) finish() []string {
 	if g.total != nil {
 		g.in.warn("total", "the last row, %q, is a total and is skipped", g.totalAs)
-	}
-	for i := range g.checks {
-		g.checks[i].finish(g.in)
 	}
 	return g.names
 }

@@ -11,11 +11,12 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/source/formula"
+	"github.com/usher-audiences/usher/internal/source/naming"
 )
 
 // ID is one entry of a list of user ids.
 type ID struct {
-	Row  int // from 1. In CSV the header is row 1, and blank lines are not counted
+	Row  int // the line of the file, from 1
 	Text string
 	Bad  error // why the entry cannot be used
 }
@@ -58,7 +59,7 @@ func (l IDList) Read(ctx context.Context, each func(ID) error) error {
 			id.Bad = l.check(id.Text)
 		}
 		if id.Bad == nil && !export {
-			keys.Inspect("", id.Text)
+			keys.Inspect("", []byte(id.Text))
 		}
 		return each(id)
 	}
@@ -70,11 +71,7 @@ func (l IDList) Read(ctx context.Context, each func(ID) error) error {
 		return readIDLines(text, deliver)
 	}
 	t.Key, t.Columns, t.Types = column, []Column{{column, "id"}}, map[string]string{column: typeText}
-	row := 1
-	_, err = t.Read(ctx, func(r Row) error {
-		row++
-		return deliver(ID{row, string(r.Key), r.Bad})
-	})
+	_, err = t.Read(ctx, func(r Row) error { return deliver(ID{r.Place.line, string(r.Key), r.Bad}) })
 	if failed, ok := errors.AsType[*ReadError](err); ok {
 		return failed.err
 	}
@@ -118,7 +115,7 @@ func readIDLines(text string, each func(ID) error) error {
 			continue
 		case strings.ContainsAny(id.Text, ",;\t\""):
 			id.Bad = errDelimiter
-		case first && slices.Contains(headers, plainName(id.Text)):
+		case first && slices.Contains(headers, naming.Plain(id.Text)):
 			id.Bad = ErrHeader
 		}
 		first = false

@@ -9,10 +9,13 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/internal/source/naming"
 )
 
 // namesMax bounds the distinct field names of all rows together.
@@ -47,7 +50,7 @@ func (in *input) readLines(ctx context.Context, each func(Row) error) ([]string,
 		}
 		row := o.row(line)
 		whole = row.Bad == nil || jsontext.Value(line).IsValid()
-		if err := o.deliver(row, "line", number+1); err != nil {
+		if err := o.deliver(row, number+1); err != nil {
 			return nil, err
 		}
 	}
@@ -62,8 +65,9 @@ func (in *input) readLines(ctx context.Context, each func(Row) error) ([]string,
 
 // limitedReader fails when one row takes too much input.
 type limitedReader struct {
-	from io.Reader
-	read int // since the previous row
+	from  io.Reader
+	read  int // since the previous row
+	lines int // line feeds in all that was read
 }
 
 func (l *limitedReader) Read(p []byte) (int, error) {
@@ -72,15 +76,18 @@ func (l *limitedReader) Read(p []byte) (int, error) {
 	}
 	n, err := l.from.Read(p[:min(len(p), sampleSize)])
 	l.read += n
+	l.lines += countLines(p[:n])
 	return n, err
 }
+
+func countLines(text []byte) int { return bytes.Count(text, []byte("\n")) }
 
 // readJSON streams an array of objects, or a sequence of indented objects.
 func (in *input) readJSON(ctx context.Context, each func(Row) error) ([]string, error) {
 	o := objects{in: in, names: make(map[string]bool), each: each}
 	held := &limitedReader{from: in.bytes}
 	d := jsontext.NewDecoder(held, jsontext.AllowDuplicateNames(true)) // o.row refuses such a row alone
-	for number := 1; ctx.Err() == nil; {
+	for ctx.Err() == nil {
 		held.read = 0
 		if kind := d.PeekKind(); kind == ']' || kind == '[' && d.StackDepth() == 0 {
 			if _, err := d.ReadToken(); err != nil {
@@ -92,13 +99,13 @@ func (in *input) readJSON(ctx context.Context, each func(Row) error) ([]string, 
 		if errors.Is(err, io.EOF) && d.StackDepth() == 0 {
 			return slices.Sorted(maps.Keys(o.names)), nil
 		}
+		line := 1 + held.lines - countLines(d.UnreadBuffer()) - countLines(value)
 		if err != nil {
-			return nil, fmt.Errorf("element %d: %w", number, err)
+			return nil, fmt.Errorf("from line %d: %w", line, err)
 		}
-		if err := o.deliver(o.row(value), "element", number); err != nil {
+		if err := o.deliver(o.row(value), line); err != nil {
 			return nil, err
 		}
-		number++
 	}
 	return nil, context.Cause(ctx)
 }
@@ -112,23 +119,22 @@ type objects struct {
 	buffer []byte
 }
 
-func (o *objects) deliver(row Row, unit string, number int) error {
-	if row.Bad != nil {
-		row.Bad = fmt.Errorf("%s %d: %w", unit, number, row.Bad)
-	}
+func (o *objects) deliver(row Row, line int) error {
+	o.in.at.line = line
+	row.fromJSON = true
 	if len(o.names) > namesMax {
 		return fmt.Errorf("the rows have more than %d different field names: select some with --columns", namesMax)
 	}
 	return o.each(row)
 }
 
-// memberName returns the name under which an object has a column; see indexOf.
+// memberName returns the name under which an object has a column; see naming.Index.
 func memberName(members map[string]jsontext.Value, column string) string {
 	if _, ok := members[column]; ok {
 		return column
 	}
 	names := slices.Collect(maps.Keys(members))
-	if i := indexOf(names, column); i >= 0 {
+	if i := naming.Index(names, column); i >= 0 {
 		return names[i]
 	}
 	return column
@@ -156,7 +162,7 @@ func (o *objects) row(line []byte) Row {
 	case len(key) == 0 || key.Kind() == 'n':
 		return Row{Bad: ErrNoKey}
 	case key.Kind() == '"':
-		key, _ = jsontext.AppendUnquote(nil, key) // it was read as JSON a moment ago
+		key = unquoted(key)
 	case key.Kind() != '0':
 		return Row{Bad: fmt.Errorf("the key is neither text nor a number: %s", key)}
 	}
@@ -166,11 +172,13 @@ func (o *objects) row(line []byte) Row {
 func (o *objects) assemble(key []byte, members map[string]jsontext.Value, keyName string) Row {
 	wanted := o.in.Columns
 	if len(wanted) == 0 {
-		for _, name := range slices.Sorted(maps.Keys(members)) {
+		wanted = make([]Column, 0, len(members))
+		for name := range members {
 			if name != keyName {
 				wanted = append(wanted, Column{name, name})
 			}
 		}
+		slices.SortFunc(wanted, func(a, b Column) int { return strings.Compare(a.Name, b.Name) })
 	}
 	b := o.buffer[:0]
 	b = append(b, '{')
@@ -179,12 +187,17 @@ func (o *objects) assemble(key []byte, members map[string]jsontext.Value, keyNam
 			b = append(b, ',')
 		}
 		b = append(appendText(b, []byte(c.As)), ':')
-		if v := members[memberName(members, c.Name)]; len(v) > 0 {
-			o.names[c.As] = true
-			b = appendJSON(b, v)
-		} else {
+		v := members[memberName(members, c.Name)]
+		switch v.Kind() {
+		case 0:
 			b = appendNull(b)
+			continue
+		case '{', '[':
+			b = appendJSON(b, v)
+		default:
+			b = append(b, v...)
 		}
+		o.names[c.As] = true
 	}
 	b = append(b, '}')
 	o.buffer = b

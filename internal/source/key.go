@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 var (
@@ -25,7 +23,6 @@ type keyFault struct {
 // faultOf returns the zero value for an id that looks intact.
 func faultOf(key string) keyFault {
 	switch {
-	case key == "":
 	case len(strings.TrimSpace(key)) < len(key):
 		return keyFault{"has spaces around it", typeTrimmed}
 	case isNullMarker(key):
@@ -64,7 +61,11 @@ func (t Table) KeyCheck() *KeyCheck { return &KeyCheck{t, make(map[keyFault]bool
 
 // Inspect checks the text of an id, unless its column has a declared type. The column is ""
 // where types cannot be declared.
-func (c *KeyCheck) Inspect(column, key string) {
+func (c *KeyCheck) Inspect(column string, id []byte) {
+	if len(id) == 0 || isOrdinary(id) && (isLetter(id[0]) || bytes.IndexByte(id, '.') < 0) {
+		return
+	}
+	key := string(id)
 	fault := faultOf(key)
 	if fault.problem == "" || c.seen[fault] || c.table.Warn == nil || c.table.typeOf(column) != "" {
 		return
@@ -86,13 +87,8 @@ func typedKey(key []byte, kind string) ([]byte, error) {
 	if !ok {
 		return nil, fmt.Errorf("the key %q is not of type %s", key, kind)
 	}
-	if value[0] == '"' {
-		value, _ = jsontext.AppendUnquote(nil, value) // convert wrote it
-	} else if string(value) == "null" {
-		value = nil
-	}
-	if len(value) == 0 {
+	if string(value) == "null" || string(value) == `""` {
 		return nil, ErrNoKey
 	}
-	return value, nil
+	return unquoted(value), nil
 }

@@ -16,8 +16,8 @@ func TestKeyCheck(t *testing.T) {
 		var warnings []string
 		table := Table{From: "a.csv", Warn: func(message string) { warnings = append(warnings, message) }}
 		check := table.KeyCheck()
-		check.Inspect("User ID", key)
-		check.Inspect("User ID", key)
+		check.Inspect("User ID", []byte(key))
+		check.Inspect("User ID", []byte(key))
 		if got := strings.Join(warnings, "\n"); len(warnings) != min(1, len(remedy)) || !strings.Contains(got, remedy) {
 			t.Errorf("%q: got warnings %q, want one with %q", key, got, remedy)
 		}

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/internal/source/naming"
 )
 
 // layout maps a table's columns to the key and the fields of a row.
@@ -20,7 +20,7 @@ type layout struct {
 }
 
 func (t Table) layout(columns []string) (layout, error) {
-	l := layout{key: indexOf(columns, t.Key), labels: make([][]byte, len(columns))}
+	l := layout{key: naming.Index(columns, t.Key), labels: make([][]byte, len(columns))}
 	if l.key < 0 && t.Key != "" {
 		return l, missing(t.Key, columns)
 	}
@@ -33,7 +33,7 @@ func (t Table) layout(columns []string) (layout, error) {
 		}
 	}
 	for _, c := range wanted {
-		i := indexOf(columns, c.Name)
+		i := naming.Index(columns, c.Name)
 		if i < 0 {
 			return l, missing(c.Name, columns)
 		}
@@ -42,6 +42,11 @@ func (t Table) layout(columns []string) (layout, error) {
 		}
 		l.labels[i] = append(appendText(nil, []byte(c.As)), ':')
 		l.names = append(l.names, c.As)
+	}
+	for i, name := range columns {
+		if (i == l.key || l.labels[i] != nil) && slices.Contains(columns[i+1:], name) {
+			t.warn("twice "+name, "column %q appears twice, and only the first is read: rename one of them", name)
+		}
 	}
 	return l, nil
 }
@@ -85,50 +90,14 @@ func keyOf[T any](l *layout, values []T) (key T) {
 	return key
 }
 
-// plainName returns a column's name in lower case and without separators, so that user_id,
-// userId and "User ID" are the same.
-func plainName(name string) string {
-	return strings.Map(func(r rune) rune {
-		if r == '_' || r == '-' || unicode.IsSpace(r) {
-			return -1
-		}
-		return unicode.ToLower(r)
-	}, name)
-}
-
-// indexOf finds a column by its exact name or, failing that, by the only name that differs
-// from it in case, or else in case and separators. It returns -1 if there is none.
-func indexOf(columns []string, name string) int {
-	if name == "" {
-		return -1
-	}
-	if i := slices.Index(columns, name); i >= 0 {
-		return i
-	}
-	alike := func(column string) bool { return strings.EqualFold(column, name) }
-	if plain := plainName(name); plain != "" && !hasColumn(columns, name) {
-		alike = func(column string) bool { return plainName(column) == plain }
-	}
-	i := slices.IndexFunc(columns, alike)
-	if slices.ContainsFunc(columns[i+1:], alike) {
-		return -1
-	}
-	return i
-}
-
-// hasColumn reports whether a column has the name, in any case.
-func hasColumn(columns []string, name string) bool {
-	return slices.ContainsFunc(columns, func(column string) bool { return strings.EqualFold(column, name) })
-}
-
 // appendText appends a JSON string. Text that is not UTF-8 is written in hexadecimal, because such columns
 // hold binary identifiers.
 func appendText(to, text []byte) []byte {
-	if !utf8.Valid(text) {
+	quoted, err := jsontext.AppendQuote(to, text)
+	if err != nil {
 		return append(hex.AppendEncode(append(to, '"'), text), '"')
 	}
-	to, _ = jsontext.AppendQuote(to, text) // fails only for invalid UTF-8
-	return to
+	return quoted
 }
 
 func appendNull(to []byte) []byte { return append(to, "null"...) }

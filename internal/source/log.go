@@ -3,6 +3,7 @@ package source
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -13,6 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/usher-audiences/usher/internal/source/extsort"
+	"github.com/usher-audiences/usher/internal/source/naming"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Log is recorded events as JSON Lines, read from a file source of any format.
@@ -22,8 +25,19 @@ type Log struct {
 	// Consumed counts the bytes read from the source.
 	Consumed atomic.Int64
 
-	pipe   *io.PipeReader
-	cancel context.CancelFunc
+	// The channel has no buffer, so once a batch is received, the memory of the previous one is free.
+	batches chan []logLine
+	err     error // set before batches is closed
+	current logLine
+	unread  []logLine
+	cancel  context.CancelFunc
+}
+
+// logLine is one line of a [Log].
+type logLine struct {
+	number int
+	at     Place
+	text   []byte
 }
 
 // LogOrder says how to sort a log.
@@ -35,10 +49,10 @@ type LogOrder struct {
 	Always bool
 }
 
-// OpenLog starts to read a file, folder, S3 prefix or standard input as an event log. An
-// unsorted JSON Lines file keeps its line numbers. The caller must close the log.
+// OpenLog starts to read a file, folder, S3 prefix or standard input as an event log.
+// The caller must close the log.
 func OpenLog(ctx context.Context, t Table, f EventFormat, order LogOrder) (*Log, error) {
-	l := &Log{}
+	l := &Log{batches: make(chan []logLine)}
 	if t.Database() {
 		return nil, errors.New("an event log is a file, a folder, an s3:// prefix or standard input")
 	}
@@ -58,19 +72,68 @@ func OpenLog(ctx context.Context, t Table, f EventFormat, order LogOrder) (*Log,
 			}
 		}
 	}
-	var out *io.PipeWriter
-	l.pipe, out = io.Pipe()
 	ctx, l.cancel = context.WithCancel(ctx)
-	go func() { _ = out.CloseWithError(l.write(ctx, f.table(t), f, order, out)) }()
+	go func() {
+		l.err = cmp.Or(l.write(ctx, t, f, order), io.EOF)
+		close(l.batches)
+	}()
 	return l, nil
 }
 
-func (l *Log) Read(p []byte) (int, error) { return l.pipe.Read(p) }
+// Next returns the next line that is not blank, or io.EOF. The line is valid until the next call. For one
+// that is too long, the error is a *[membership.Rejection] and reading can continue.
+func (l *Log) Next() ([]byte, error) {
+	for len(l.unread) == 0 {
+		batch, more := <-l.batches
+		if !more {
+			return nil, l.err
+		}
+		l.unread = batch
+	}
+	l.current, l.unread = l.unread[0], l.unread[1:]
+	if len(l.current.text) >= rowMax {
+		return nil, &membership.Rejection{Reason: membership.ReasonTooLarge, Detail: fmt.Sprintf("longer than %d bytes", rowMax)}
+	}
+	return bytes.TrimSpace(l.current.text), nil
+}
+
+// Number returns the position of the current line in the log, from 1. In an unsorted file, that is its line.
+func (l *Log) Number() int { return l.current.number }
+
+// Place returns where the source has the current line.
+func (l *Log) Place() Place { return l.current.at }
 
 // Close stops reading the source.
-func (l *Log) Close() error {
-	l.cancel()
-	return l.pipe.Close()
+func (l *Log) Close() { l.cancel() }
+
+// logWriter passes lines to the reader of a [Log], in two batches that take turns.
+type logWriter struct {
+	to         chan<- []logLine
+	next, sent struct {
+		lines []logLine
+		text  []byte
+	}
+}
+
+func (w *logWriter) add(ctx context.Context, number int, at Place, line []byte) error {
+	b := &w.next
+	b.text = append(b.text, line...)
+	b.lines = append(b.lines, logLine{number, at, b.text[len(b.text)-len(line):]})
+	if len(b.text) < sampleSize {
+		return nil
+	}
+	return w.flush(ctx)
+}
+
+func (w *logWriter) flush(ctx context.Context) error {
+	select {
+	case w.to <- w.next.lines:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	w.next, w.sent = w.sent, w.next
+	w.next.lines, w.next.text = w.next.lines[:0], w.next.text[:0]
+	return nil
 }
 
 type countingReader struct {
@@ -84,29 +147,32 @@ func (c countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (l *Log) write(ctx context.Context, t Table, f EventFormat, order LogOrder, to io.Writer) error {
-	out := bufio.NewWriterSize(to, sampleSize)
+func (l *Log) write(ctx context.Context, t Table, f EventFormat, order LogOrder) error {
+	out := &logWriter{to: l.batches}
 	sorted := &lineSorter{Sorter: extsort.New("", extsort.Memory), time: order.Time}
 	defer sorted.Close()
 	write := sorted.add
-	events := newEventStream(t, f, func(_ int, line []byte, bad error) error {
+	events := newEventStream(t, f, func(at Place, line []byte, bad error) error {
 		if bad != nil { // no decoder accepts this line, so it is counted as invalid
 			line = fmt.Appendf(nil, "%s%v", BadRowPrefix, strings.ReplaceAll(bad.Error(), "\n", " "))
 		}
-		return write(line)
+		return write(at, line)
 	})
 	defer events.close()
+	events.isLog = true
+	idle := func() error { return nil }
 	growable := false // JSON Lines may grow while it is read
-	err := t.eachFile(ctx, func(in *input) error {
+	err := events.table.eachFile(ctx, func(in *input) error {
 		in.bytes = countingReader{in.bytes, &l.Consumed}
 		format, err := in.logFormat()
 		if err != nil {
 			return err
 		}
 		if growable = format == formatLines; growable && !order.Always && in.name == t.From && f.Items == "" {
-			write = func(line []byte) error { return writeLine(out, line) }
+			write = func(at Place, line []byte) error { return out.add(ctx, at.line, at, line) }
+			idle = func() error { return cmp.Or(events.advance(0), out.flush(ctx)) }
 		}
-		return in.readLog(ctx, format, events, out.Flush)
+		return in.readLog(ctx, format, events, idle)
 	})
 	if errors.Is(err, ErrChanged) && l.Size > 0 && growable {
 		err = nil
@@ -115,35 +181,25 @@ func (l *Log) write(ctx context.Context, t Table, f EventFormat, order LogOrder,
 		err = events.finish()
 	}
 	if err == nil {
-		err = sorted.each(func(line []byte) error { return writeLine(out, line) })
+		number := 0
+		err = sorted.Each(func(_, record []byte) error {
+			number++
+			at, line := cutPlace(record)
+			return out.add(ctx, number, at, line)
+		})
 	}
-	return errors.Join(err, out.Flush())
+	return cmp.Or(err, idle(), out.flush(ctx))
 }
 
 // readLog adds the rows of one file to events. It calls idle before it waits for JSON Lines.
 func (in *input) readLog(ctx context.Context, format string, events *eventStream, idle func() error) error {
-	convert := events.row
-	if format == formatLines || format == formatJSON {
-		convert = func(line []byte) (event, error) { return events.line(line, true) }
-	}
-	read := typed(func(ctx context.Context, _ Table, each func(Row) error) ([]string, error) {
+	read := bound(func(ctx context.Context, _ Table, each func(Row) error) ([]string, error) {
 		if format != formatLines {
 			return in.rows(ctx, format, each)
 		}
-		return nil, copyLines(ctx, in.bytes, func(line []byte) error {
-			if len(bytes.TrimSpace(line)) == 0 {
-				return events.add(&event{line: line}, nil) // it has a line number
-			}
-			return each(Row{Object: bytes.TrimPrefix(line, []byte(byteOrderMark))})
-		}, idle)
+		return nil, in.copyLines(ctx, each, idle)
 	})
-	_, err := read(ctx, in.Table, func(row Row) error {
-		var e event
-		if row.Bad == nil {
-			e, row.Bad = convert(row.Object)
-		}
-		return events.add(&e, row.Bad)
-	})
+	_, err := read(ctx, in.Table, events.add)
 	if err == nil && events.rows == 0 && format != formatLines && in.name == in.From {
 		return errors.New("it has no events: expected JSON Lines, or a table with a row for each event")
 	}
@@ -171,7 +227,7 @@ func (in *input) logFormat() (string, error) {
 	header, _, _ := bytes.Cut(start, []byte("{")) // a table has its header before any JSON
 	lines := strings.SplitN(strings.NewReplacer("_", "", " ", "", "-", "").Replace(strings.ToLower(string(header))), "\n", titlesMax+1)
 	isHeader := func(line string) bool {
-		return strings.ContainsAny(line, ",;|\t") && slices.ContainsFunc([]string{"timestamp", "userid", "anonymousid", plainName(in.UserColumn)},
+		return strings.ContainsAny(line, ",;|\t") && slices.ContainsFunc([]string{"timestamp", "userid", "anonymousid", naming.Plain(in.UserColumn)},
 			func(column string) bool { return column != "" && strings.Contains(line, column) })
 	}
 	if !slices.ContainsFunc(lines[:min(len(lines), titlesMax)], isHeader) {
@@ -183,17 +239,12 @@ func (in *input) logFormat() (string, error) {
 // BadRowPrefix starts the line of a [Log] that stands for an unreadable row. The reason follows.
 const BadRowPrefix = "unreadable row: "
 
-func writeLine(out *bufio.Writer, line []byte) error {
-	_, _ = out.Write(line) // the next write repeats an error
-	return out.WriteByte('\n')
-}
-
-// copyLines passes on each line, and calls idle before it waits for input. A line over
+// copyLines passes on each line that is not blank, and calls idle before it waits for input. A line over
 // the limit is cut to a length that is still over it.
-func copyLines(ctx context.Context, from io.Reader, each func([]byte) error, idle func() error) error {
-	lines := bufio.NewReaderSize(from, rowMax+16)
+func (in *input) copyLines(ctx context.Context, each func(Row) error, idle func() error) error {
+	lines := bufio.NewReaderSize(in.bytes, rowMax+16)
 	for cut := false; ctx.Err() == nil; {
-		if unread, _ := lines.Peek(lines.Buffered()); bytes.IndexByte(unread, '\n') < 0 { // cannot fail
+		if unread, _ := lines.Peek(lines.Buffered()); in.random == nil && bytes.IndexByte(unread, '\n') < 0 { // cannot fail
 			if err := idle(); err != nil {
 				return err
 			}
@@ -203,10 +254,14 @@ func copyLines(ctx context.Context, from io.Reader, each func([]byte) error, idl
 		if err != nil && !full && !errors.Is(err, io.EOF) {
 			return err
 		}
-		if !cut && len(line) > 0 {
-			if err := each(bytes.TrimSuffix(line, []byte("\n"))); err != nil {
+		line = bytes.TrimSuffix(bytes.TrimPrefix(line, []byte(byteOrderMark)), []byte("\n"))
+		if !cut && len(bytes.TrimSpace(line)) > 0 {
+			if err := each(Row{Object: line, Place: in.at, fromJSON: true}); err != nil {
 				return err
 			}
+		}
+		if !full {
+			in.at.line++
 		}
 		if cut = full; errors.Is(err, io.EOF) {
 			return nil
@@ -222,26 +277,11 @@ type lineSorter struct {
 	last int64
 }
 
-func (s *lineSorter) add(line []byte) error {
-	if at, ok := s.time(line); ok {
-		s.last = at
+func (s *lineSorter) add(at Place, line []byte) error {
+	if ms, ok := s.time(line); ok {
+		s.last = ms
 	}
 	var key [8]byte
 	binary.BigEndian.PutUint64(key[:], uint64(s.last)^1<<63) // the flipped sign bit puts negative times first
-	return s.Add(key[:], line)
-}
-
-// each calls emit with every line, in order.
-func (s *lineSorter) each(emit func([]byte) error) error {
-	lines, err := s.Sorted()
-	for err == nil {
-		var line []byte
-		if _, line, err = lines.Next(); errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err == nil {
-			err = emit(line)
-		}
-	}
-	return err
+	return s.Add(key[:], at.appendTo(nil), line)
 }

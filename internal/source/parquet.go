@@ -1,6 +1,7 @@
 package source
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -226,11 +227,15 @@ func appendSorted(to []byte, value any) ([]byte, error) {
 	return append(to, text...), err
 }
 
-// unquoted returns the text of a JSON string, and any other value as it is written.
+// unquoted returns the text of a JSON string, and any other value as it is written. It may share their memory.
 func unquoted(value []byte) []byte {
-	if len(value) > 0 && value[0] == '"' {
-		value, _ = jsontext.AppendUnquote(nil, value) // callers pass valid JSON
+	switch {
+	case len(value) < len(`""`) || value[0] != '"':
+		return value
+	case bytes.IndexByte(value, '\\') < 0:
+		return slices.Clip(value[1 : len(value)-1])
 	}
+	value, _ = jsontext.AppendUnquote(nil, value) // callers pass valid JSON
 	return value
 }
 

@@ -49,6 +49,9 @@ func (f *field) appendScalar(to []byte, v parquet.Value) []byte {
 }
 
 func appendFloat[T float32 | float64](to []byte, f T) []byte {
+	if double, ok := any(f).(float64); ok && double >= 1e-6 && double < 1e21 { // JSON has no exponent there
+		return strconv.AppendFloat(to, double, 'f', -1, 64)
+	}
 	text, err := json.Marshal(f)
 	if err != nil { // NaN or an infinity
 		return appendNull(to)

@@ -62,6 +62,7 @@ func readParts(ctx context.Context, s store, base *input, read func(*input) erro
 		}
 		in := *base
 		in.name, in.constants, in.unverified = part.name, partitionColumns(part.name), !marked
+		in.at.part = part.name
 		if err := s.with(ctx, part, &in, read); err != nil {
 			return fmt.Errorf("%s: %w", part.name, err)
 		}

@@ -135,7 +135,7 @@ func TestSortIsStable(t *testing.T) {
 		var got, want []string
 		for i := range 200 {
 			want = append(want, fmt.Sprintf("%d %d", random.IntN(30)-10, i))
-			if err := s.add([]byte(want[i])); err != nil {
+			if err := s.add(Place{}, []byte(want[i])); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -144,7 +144,12 @@ func TestSortIsStable(t *testing.T) {
 			y, _ := leadingNumber([]byte(b))
 			return cmp.Compare(x, y)
 		})
-		if err := s.each(func(line []byte) error { got = append(got, string(line)); return nil }); err != nil {
+		err := s.Each(func(_, record []byte) error {
+			_, line := cutPlace(record)
+			got = append(got, string(line))
+			return nil
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 		s.Close()

@@ -4,7 +4,6 @@ import (
 	"database/sql/driver"
 	"encoding/hex"
 	"fmt"
-	"math/big"
 	"regexp"
 	"slices"
 	"strconv"
@@ -71,19 +70,14 @@ func appendSnowflakeText(to []byte, kind, text string) ([]byte, error) {
 	return textCell(to, text)
 }
 
-var smallExponent = regexp.MustCompile(`e-?[0-3]?\d$`)
+var smallExponent = regexp.MustCompile(`^-?\d+(\.\d+)?e-?[0-3]?\d$`)
 
 // withoutExponent expands a number of ordinary size: the driver writes the key 42 as 4.2e1.
 func withoutExponent(text string) string {
-	if !smallExponent.MatchString(text) {
-		return text
+	if smallExponent.MatchString(text) {
+		return decimalOf(text)
 	}
-	n, ok := new(big.Rat).SetString(text)
-	if !ok {
-		return text
-	}
-	digits, _ := n.FloatPrec() // exact for every decimal
-	return n.FloatString(digits)
+	return text
 }
 
 // beyondJSON matches a string, or a word that Snowflake adds to JSON. An SQL NULL in an

@@ -1,7 +1,9 @@
 package source
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -59,7 +61,20 @@ type Table struct {
 	// host's name, and no proxy is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	timeName string // the column that is named as the time of an event table
+	events *EventColumns   // set for an event table
+	warned map[string]bool // the subjects of one read's warnings
+}
+
+// warn reports a message once for each subject.
+func (t *Table) warn(subject, format string, args ...any) {
+	t.warnAt(Place{}, subject, format, args...)
+}
+
+func (t *Table) warnAt(at Place, subject, format string, args ...any) {
+	if t.Warn != nil && !t.warned[subject] {
+		t.warned[subject] = true
+		t.Warn(at.In(t) + ": " + fmt.Sprintf(format, args...))
+	}
 }
 
 // route makes an HTTP transport connect with Table.Dial.
@@ -83,6 +98,41 @@ type Row struct {
 	Bad error
 	// Cursor is the value of the column that Table.Cursor names.
 	Cursor Position
+	// Place is where the row begins.
+	Place Place
+
+	fromJSON  bool // it may be a call instead of a table's row
+	unescaped bool // its cells have lost an export's apostrophes
+}
+
+// Place is where a row is in its source.
+type Place struct {
+	part string // the file, in a folder
+	line int    // of text; elsewhere, the number of the row
+}
+
+// In names the place for a message. The zero value is the whole table.
+func (p Place) In(t *Table) string {
+	switch {
+	case p.line == 0:
+		return t.String()
+	case t.Database():
+		return fmt.Sprintf("%s, row %d", t, p.line)
+	case p.part != "":
+		return fmt.Sprintf("%s/%s:%d", strings.TrimSuffix(t.String(), "/"), p.part, p.line)
+	}
+	return fmt.Sprintf("%s:%d", t, p.line)
+}
+
+// appendTo encodes the place, so that it stays with a row that is sorted. [cutPlace] decodes it.
+func (p Place) appendTo(to []byte) []byte {
+	return append(append(binary.AppendUvarint(to, uint64(p.line)), p.part...), 0)
+}
+
+func cutPlace(record []byte) (at Place, rest []byte) {
+	line, size := binary.Uvarint(record)
+	part, rest, _ := bytes.Cut(record[size:], []byte{0})
+	return Place{string(part), int(line)}, rest
 }
 
 var (
@@ -130,7 +180,7 @@ func Open(t Table) (Reader, error) {
 	if err := errors.Join(t.checkTypes(), t.checkCursor()); err != nil {
 		return nil, err
 	}
-	return tableReader{t, withCursor(typed(withIdleTimeout(read)))}, nil
+	return tableReader{t, withCursor(bound(withIdleTimeout(read)))}, nil
 }
 
 // reader is the implementation of one kind of source.
@@ -142,6 +192,7 @@ type tableReader struct {
 }
 
 func (r tableReader) Read(ctx context.Context, each func(Row) error) ([]string, error) {
+	r.table.warned = make(map[string]bool)
 	names, err := r.read(ctx, r.table, each)
 	if err != nil {
 		return nil, &ReadError{r.table.String(), err}

@@ -55,7 +55,7 @@ func TestCSV(t *testing.T) {
 	w.Close()
 	want := []string{
 		`u1 {"plan":"pro","a note":"two\nlines"}`, "bad: the key is empty", `u2 {"plan":null,"a note":"007"}`,
-		"bad: record on line 6: wrong number of fields", `bad: parse error on line 7, column 6: extraneous or missing " in quoted-field`, `u5 {"plan":"ff01","a note":null}`,
+		"bad: wrong number of fields: 2, and the header has 3", `bad: parse error on line 7, column 6: extraneous or missing " in quoted-field`, `u5 {"plan":"ff01","a note":null}`,
 	}
 	for _, path := range []string{file(t, "a.csv", []byte(text)), file(t, "a.csv.gz", zipped.Bytes()), file(t, "a.tsv", []byte(strings.ReplaceAll(text, ",", "\t")))} {
 		rows, names := all(t, Table{From: path, Key: "id"})
@@ -74,7 +74,7 @@ func TestCSV(t *testing.T) {
 		wantRows(t, rows, []string{`u {"plan":"pro","mrr":"1,5"}`})
 	}
 	shifted, _ := all(t, Table{From: file(t, "a.csv", []byte("id,name,note\nu,Lee, Ann,\nv,Bo,\n")), Key: "id"})
-	wantRows(t, shifted, []string{"bad: record on line 2: wrong number of fields", `v {"name":"Bo","note":null}`})
+	wantRows(t, shifted, []string{"bad: wrong number of fields: 4, and the header has 3", `v {"name":"Bo","note":null}`})
 	rows, _ := all(t, Table{From: file(t, "a.csv", []byte("id,plan,x\nu,pro,1\n")), Key: "id", Columns: []Column{{"x", "seats"}, {"id", "id"}}})
 	wantRows(t, rows, []string{`u {"id":"u","seats":"1"}`})
 }
@@ -87,8 +87,8 @@ func TestLines(t *testing.T) {
 		rows[i], _, _ = strings.Cut(row, ": json: ")
 	}
 	wantRows(t, rows, []string{
-		`u1 {"a":{"b":[1,null]},"z":1.50}`, `12345678901234567890 {}`, "bad: line 4: not a JSON object",
-		"bad: line 5: the key is empty", "bad: line 6: the key is neither text nor a number: {}", "é\n {\"a\":null}",
+		`u1 {"a":{"b":[1,null]},"z":1.50}`, `12345678901234567890 {}`, "bad: not a JSON object",
+		"bad: the key is empty", "bad: the key is neither text nor a number: {}", "é\n {\"a\":null}",
 	})
 	wantRows(t, names, []string{"a", "z"})
 	rows, _ = all(t, Table{From: path, Key: "id", Columns: []Column{{"z", "y"}}})

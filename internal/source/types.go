@@ -1,8 +1,6 @@
 package source
 
 import (
-	"bytes"
-	"context"
 	"fmt"
 	"maps"
 	"math/big"
@@ -11,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher/internal/source/formula"
+	"github.com/usher-audiences/usher/internal/source/naming"
 )
 
 // The types that Table.Types can declare.
@@ -44,7 +42,7 @@ func (t Table) checkTypes() error {
 // typeOf returns the declared type of a column, or "".
 func (t Table) typeOf(column string) string {
 	columns := slices.Sorted(maps.Keys(t.Types))
-	if i := indexOf(columns, column); i >= 0 {
+	if i := naming.Index(columns, column); i >= 0 {
 		return t.Types[columns[i]]
 	}
 	return ""
@@ -54,15 +52,11 @@ func (t Table) typeOf(column string) string {
 // exactly does not apply to a column that only resembles it, such as ab for a_b.
 func (t Table) typeAmong(columns []string, column string) string {
 	t.Types = maps.Clone(t.Types)
-	maps.DeleteFunc(t.Types, func(name, _ string) bool { return !strings.EqualFold(name, column) && hasColumn(columns, name) })
+	maps.DeleteFunc(t.Types, func(name, _ string) bool { return !strings.EqualFold(name, column) && naming.Has(columns, name) })
 	return t.typeOf(column)
 }
 
-func memberNames(object []byte) []string {
-	var all map[string]jsontext.Value
-	_ = json.Unmarshal(object, &all) // the caller reports an invalid object
-	return slices.Collect(maps.Keys(all))
-}
+func memberNames(object []byte) []string { return slices.Collect(maps.Keys(objectOf(object))) }
 
 // flagName returns a name that matches a column and needs no quotes in a shell.
 func flagName(column string) string { return strings.ReplaceAll(column, " ", "_") }
@@ -72,106 +66,11 @@ func declaration(column, kind string) string {
 	return fmt.Sprintf("declare --column-type %s=%s (%[1]s=%[3]s keeps it)", flagName(column), kind, typeText)
 }
 
-// typed adds declared types and key checks to a reader of any kind.
-func typed(read reader) reader {
-	return func(ctx context.Context, t Table, each func(Row) error) ([]string, error) {
-		c := converter{table: t, keyType: t.typeOf(t.Key), keys: t.KeyCheck(), types: make(map[string]string)}
-		selected := []string{t.Key}
-		for _, column := range t.Columns {
-			selected = append(selected, column.Name)
-		}
-		for _, column := range t.Columns {
-			c.types[column.As] = t.typeAmong(selected, column.Name)
-		}
-		names, err := read(ctx, t, func(row Row) error {
-			if row.Bad == nil && t.Key != "" {
-				row.Key, row.Bad = c.key(row.Key)
-			}
-			if row.Bad == nil && len(t.Types) > 0 {
-				row.Object, row.Bad = c.object(row.Object)
-			}
-			return each(row)
-		})
-		if err != nil {
-			return nil, err
-		}
-		t.checkCase(names)
-		columns := slices.Concat(names, selected)
-		for _, column := range slices.Sorted(maps.Keys(t.Types)) {
-			if len(names) > 0 && !slices.ContainsFunc(columns, func(name string) bool { return plainName(name) == plainName(column) }) {
-				return nil, fmt.Errorf("a type is declared for a column that is not read: %w", missing(column, names))
-			}
-		}
-		return names, nil
-	}
-}
-
-type converter struct {
-	table   Table
-	keyType string
-	types   map[string]string // by the name in the object
-	keys    *KeyCheck
-	decoder jsontext.Decoder
-	buffer  []byte
-}
-
-// key applies the key's declared type. Without one the key stays as written.
-func (c *converter) key(key []byte) ([]byte, error) {
-	switch {
-	case len(key) == 0:
-		return nil, ErrNoKey
-	case c.keyType != "":
-		return typedKey(key, c.keyType)
-	}
-	c.keys.Inspect(c.table.Key, string(key))
-	return key, nil
-}
-
-func (c *converter) object(object []byte) ([]byte, error) {
-	d := &c.decoder
-	d.Reset(bytes.NewBuffer(object))
-	if _, err := d.ReadToken(); err != nil {
-		return nil, err
-	}
-	b := c.buffer[:0]
-	b = append(b, '{')
-	for d.PeekKind() == '"' {
-		token, err := d.ReadToken()
-		if err != nil {
-			return nil, err
-		}
-		name := token.String()
-		value, err := d.ReadValue()
-		if err != nil {
-			return nil, err
-		}
-		kind, known := c.types[name]
-		if !known {
-			kind = c.table.typeAmong(memberNames(object), name)
-			c.types[name] = kind
-		}
-		if len(b) > 1 {
-			b = append(b, ',')
-		}
-		b = append(appendText(b, []byte(name)), ':')
-		var ok bool
-		if b, ok = convertValue(b, value, kind); !ok {
-			return nil, fmt.Errorf("column %s: %.60s is not of type %s", name, value, kind)
-		}
-	}
-	b = append(b, '}')
-	c.buffer = b
-	return b, nil
-}
-
 func convertValue(to []byte, value jsontext.Value, kind string) ([]byte, bool) {
-	switch {
-	case kind == "" || value.Kind() == 'n' || value.Kind() == '0' && (kind == typeNumber || kind == typeDecimalComma):
+	if kind == "" || value.Kind() == 'n' || value.Kind() == '0' && (kind == typeNumber || kind == typeDecimalComma) {
 		return append(to, value...), true
-	case value.Kind() == '"':
-		value, _ = jsontext.AppendUnquote(nil, value) // it was read as JSON a moment ago
 	}
-	return convert(to, string(value), kind)
+	return convert(to, string(unquoted(value)), kind)
 }
 
 // convert appends text as a JSON value of a declared type.

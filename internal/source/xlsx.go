@@ -327,6 +327,7 @@ func (w *workbook) number(n float64, format string) (text string, literal bool) 
 
 // sheetRow is the cells of one row, by column.
 type sheetRow struct {
+	number  int
 	text    []string
 	literal []bool
 	faults  []cellFault
@@ -378,6 +379,7 @@ func (s *sheetReader) add(r sheetRow) error {
 		}
 		return s.start()
 	}
+	s.in.at.line = r.number
 	width := s.grid.width // cells to the right of the header have no column
 	record := slices.Concat(r.text, make([]string, max(0, width-len(r.text))))[:width]
 	for _, f := range r.faults {
@@ -420,11 +422,14 @@ func (in *input) readXLSX(ctx context.Context, each func(Row) error) ([]string, 
 		return nil, err
 	}
 	type row struct {
-		Cells []cell `xml:"c"`
+		Number int    `xml:"r,attr"` // optional
+		Cells  []cell `xml:"c"`
 	}
-	s := sheetReader{in: in, each: each}
+	s, number := sheetReader{in: in, each: each}, 0
 	err = elements(w, w.sheet.path, "row", func(stored row) error {
 		r, err := w.row(stored.Cells)
+		number = max(number+1, stored.Number)
+		r.number = number
 		if err == nil {
 			err = s.add(r)
 		}

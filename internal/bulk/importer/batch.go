@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -10,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/partition"
@@ -132,14 +129,12 @@ type Batch struct {
 	newest     int64
 	resolution int64 // of the timestamps, in milliseconds
 	decoder    *rules.RuleSet
-	event      rules.Event      // the latest that was decoded
-	members    jsontext.Decoder // for strip
+	event      rules.Event // the latest that was decoded
 
 	erasures  []*partition.ErasureList // by partition; only for an entity
 	withoutID int                      // events that the entity would take if they had its id
 	withID    int
-	claims    int              // events that name an owner
-	ids       *source.KeyCheck // of the entity's ids; may be nil
+	claims    int // events that name an owner
 
 	users, anonymous spool
 	unlinked         spool // anonymous events that no sign-in of the source assigns
@@ -181,8 +176,14 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 }
 
 // Close deletes the temporary files.
-func (b *Batch) Close() error {
-	return errors.Join(b.users.close(), b.anonymous.close(), b.unlinked.close(), b.merged.close())
+func (b *Batch) Close() {
+	for _, s := range []*spool{&b.users, &b.anonymous, &b.unlinked, &b.merged} {
+		for _, file := range s.files {
+			if file.File != nil {
+				file.Discard()
+			}
+		}
+	}
 }
 
 // Reject counts a row that is no event, and returns an error that wraps [ErrInvalid].
@@ -211,7 +212,7 @@ func (b *Batch) Add(line []byte) error {
 	r := record{key: string(ev.Key), at: ev.Timestamp, call: ev.Call, name: ev.Name, messageID: ev.MessageID, sender: sender}
 	wanted := u != nil && r.at >= u.from
 	if wanted { // those after the cutoff are compared with the log
-		if r.body, err = b.strip(body, r.at); err != nil && r.at < u.before {
+		if r.body, err = strip(body, r.at); err != nil && r.at < u.before {
 			return b.Reject(err)
 		}
 	}
@@ -330,25 +331,11 @@ func (b *Batch) usage(ev *rules.Event) *usage {
 	return u
 }
 
-// strip returns the members of an event that conditions read.
-func (b *Batch) strip(body []byte, at int64) (string, error) {
-	d := &b.members
-	d.Reset(bytes.NewBuffer(body), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	if _, err := d.ReadToken(); err != nil {
-		return "", err
-	}
+// strip returns the members of a valid event that conditions read.
+func strip(body []byte, at int64) (string, error) {
 	out := fmt.Appendf(make([]byte, 0, len(body)+64), `{"timestamp":"%s"`, membership.FormatTime(at))
-	for d.PeekKind() != '}' {
-		token, err := d.ReadToken()
-		if err != nil {
-			return "", err
-		}
-		name := token.String()
-		value, err := d.ReadValue()
-		if err != nil {
-			return "", err
-		}
-		switch name {
+	for name, value := range source.Members(body) {
+		switch string(name) {
 		case "type", "event", "name", "properties", "context", "traits", "origin", "verified":
 			out = append(append(append(append(out, `,"`...), name...), `":`...), value...)
 		}

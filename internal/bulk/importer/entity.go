@@ -95,9 +95,7 @@ func (b *Batch) scoped(ev *rules.Event, body []byte) (_ *rules.Event, _ []byte, 
 			text, _ := json.Marshal(rules.Owner{UserID: ev.UserID, AnonymousID: ev.AnonymousID, At: ev.Timestamp}) // text and a number
 			sender = string(text)
 		}
-		if b.withID++; b.ids != nil {
-			b.ids.Inspect(strings.ReplaceAll(c.Entity.ID, ".", "_"), string(c.Key[len(c.Entity.Name)+len(":"):]))
-		}
+		b.withID++
 		copied := new(rules.Event)
 		return copied, c.Body, sender, b.decoder.DecodeCopy(copied, c.Body)
 	}

@@ -118,7 +118,7 @@ func (o *offline) plan(now int64, lines []string) *Batch {
 func (o *offline) check(now int64, lines []string) string {
 	o.t.Helper()
 	b := o.plan(now, lines)
-	defer func() { must(o.t, b.Close()) }()
+	defer b.Close()
 	warnings, err := b.check()
 	var refusal *Refusal
 	if errors.As(err, &refusal) {
@@ -134,7 +134,7 @@ func (o *offline) check(now int64, lines []string) string {
 func (o *offline) messages(now int64, lines []string) (all []message) {
 	o.t.Helper()
 	b := o.plan(now, lines)
-	defer func() { must(o.t, b.Close()) }()
+	defer b.Close()
 	o.summaries = b.addSummaries(o.summaries, true)
 	cutoffs, err := b.cutoffs()
 	must(o.t, err)
@@ -288,7 +288,7 @@ func TestBadInput(t *testing.T) {
 	o := newOffline(t, compile(t, 1, spent))
 	b, err := NewBatch(o, time.UnixMilli(cutoff), Options{})
 	must(t, err)
-	defer func() { must(t, b.Close()) }()
+	defer b.Close()
 	good := order("userId", "u", cutoff-day, 1)
 	for _, line := range []string{
 		`{"userId":"u","event":"Order"}`, `{"event":"Order","timestamp":"2024-01-01T00:00:00Z"}`, "[", order("userId", "null", cutoff-day, 1),

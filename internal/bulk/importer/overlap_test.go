@@ -148,7 +148,8 @@ func TestRepeatedEventsAreCounted(t *testing.T) {
 	expect := func(name string, source []string, repeated, overlapping int) {
 		t.Helper()
 		b := o.plan(cutoff+hour, source)
-		if must(t, b.Close()); b.Counts.Usable != len(source) || b.Counts.Repeated != repeated || b.Counts.Overlapping != overlapping {
+		b.Close()
+		if b.Counts.Usable != len(source) || b.Counts.Repeated != repeated || b.Counts.Overlapping != overlapping {
 			t.Errorf("%s: got %+v", name, b.Counts)
 		}
 	}

@@ -46,8 +46,8 @@ type Config struct {
 
 	// Progress is called for each item of a stage. The total is 0 unless it is known.
 	Progress func(stage Stage, done, total int)
-	// Invalid is called for each invalid row, with its number and how many there have been.
-	Invalid func(row, invalid int, why error)
+	// Invalid is called for each invalid row, with its file and line and how many there have been.
+	Invalid func(place string, invalid int, why error)
 	// Warn is called for each of [Report.Warnings], before sending if it is known by then.
 	Warn func(Warning)
 	// Confirm is called once everything is checked and before anything is stored, also in a
@@ -85,7 +85,7 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = b.Close() }() // only temporary files
+	defer b.Close()
 	if b.earlier, _, err = readSummaries(ctx, conn); err != nil {
 		return nil, err
 	}
@@ -134,10 +134,10 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
 	counts, table := &b.Counts, c.Source
 	table.Warn = func(message string) { c.warn(report, Warning{codeSource, message}) }
-	b.ids = table.KeyCheck()
 	format := source.EventFormat{EventColumns: c.Columns, Paths: b.history.Rules().ReadPaths}
+	format.Entities = b.history.Rules().Entities
 	parallel := c.Rate == 0 // a throttled import may share its cores with a node
-	err := table.ReadEvents(ctx, format, parallel, func(row int, line []byte, err error) error {
+	err := table.ReadEvents(ctx, format, parallel, func(at source.Place, line []byte, err error) error {
 		if err != nil {
 			err = b.Reject(err)
 		} else if err = b.Add(line); !errors.Is(err, ErrInvalid) {
@@ -145,7 +145,7 @@ func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
 			return err
 		}
 		if c.Invalid != nil {
-			c.Invalid(row, counts.Invalid, err)
+			c.Invalid(at.In(&table), counts.Invalid, err)
 		}
 		return ctx.Err()
 	})

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -200,10 +198,6 @@ func (s *sending) busy(backlog uint64, took time.Duration) bool {
 // awaitNodes waits until the nodes have read the logs up to their current ends, and then briefly for the
 // transitions. Under live traffic, some are always in flight.
 func (s *sending) awaitNodes(ctx context.Context) error {
-	streams, err := jetstream.New(s.Conn.NATS())
-	if err != nil {
-		return err
-	}
 	ends := map[int]uint64{}
 	for patience := 20; ; {
 		status, err := node.Status(ctx, s.Conn.NATS())
@@ -214,11 +208,11 @@ func (s *sending) awaitNodes(ctx context.Context) error {
 		for i := range status.Partitions {
 			p := &status.Partitions[i]
 			if _, known := ends[p.Partition]; !known {
-				stream, err := streams.Stream(ctx, subject.LogStream(p.Partition))
+				stream, err := s.Conn.StreamState(ctx, subject.LogStream(p.Partition))
 				if err != nil {
 					return err
 				}
-				ends[p.Partition] = stream.CachedInfo().State.LastSeq
+				ends[p.Partition] = stream.Last
 			}
 			read = read && p.Seq >= ends[p.Partition]
 		}

@@ -25,7 +25,7 @@ func orders(t testing.TB, in *ushertest.Installation, now time.Time, users, each
 	must(t, err)
 	b, err := NewBatch(h, time.Now(), Options{CoversFrom: history.Always})
 	must(t, err)
-	t.Cleanup(func() { _ = b.Close() })
+	t.Cleanup(b.Close)
 	for i := range users * each {
 		at := now.Add(-time.Duration(1+i/users) * time.Hour).Format(time.RFC3339)
 		must(t, b.Add(fmt.Appendf(nil, `{"messageId":"%d","userId":"u%d","event":"Order","timestamp":%q,"properties":{"total":1}}`, i, i%users, at)))

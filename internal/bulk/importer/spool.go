@@ -4,14 +4,13 @@ import (
 	"bufio"
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/fnv"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/source/extsort"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -52,7 +51,7 @@ func hash(at int64, texts ...string) uint64 {
 
 // spool groups records by key in temporary files.
 type spool struct {
-	files   [buckets]*os.File
+	files   [buckets]extsort.Temporary
 	writers [buckets]*bufio.Writer
 	counts  [buckets]int
 	buffer  []byte
@@ -60,12 +59,11 @@ type spool struct {
 
 func (s *spool) add(r *record) error {
 	i := hash(0, r.key) >> 32 % buckets
-	if s.files[i] == nil {
-		file, err := os.CreateTemp("", "usher-import-*")
+	if s.writers[i] == nil {
+		file, err := extsort.NewTemporary("")
 		if err != nil {
 			return fmt.Errorf("create a temporary file: %w", err)
 		}
-		_ = os.Remove(file.Name()) // so that a kill leaves no events behind; close tries again
 		s.files[i], s.writers[i] = file, bufio.NewWriterSize(file, 32<<10)
 	}
 	b := append(binary.AppendVarint(binary.AppendVarint(s.buffer[:0], r.ingested), r.at), byte(r.call))
@@ -100,7 +98,7 @@ func (s *spool) each(bucket int, visit func([]record) error) error {
 
 func (s *spool) load(bucket int) ([]record, error) {
 	file := s.files[bucket]
-	if file == nil {
+	if file.File == nil {
 		return nil, nil
 	}
 	if err := s.writers[bucket].Flush(); err != nil {
@@ -128,14 +126,4 @@ func (s *spool) load(bucket int) ([]record, error) {
 		all = append(all, r)
 	}
 	return all, nil
-}
-
-func (s *spool) close() (err error) {
-	for _, file := range s.files {
-		if file != nil {
-			err = errors.Join(err, file.Close())
-			_ = os.Remove(file.Name()) // usually gone already
-		}
-	}
-	return err
 }

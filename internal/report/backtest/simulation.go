@@ -115,16 +115,16 @@ func (s *Simulation) take(b *batch) error {
 	s.Transitions += s.run.write(s.out, last)
 	s.Used += len(b.lines) - len(bad)
 	for _, x := range bad {
+		place := s.source.Describe(b.lines[x.line].at)
 		var unusable *membership.Rejection
 		if !errors.As(x.err, &unusable) {
-			return fmt.Errorf("%s:%d: %w", s.source.Name, b.lines[x.line].number, x.err)
+			return fmt.Errorf("%s: %w", place, x.err)
 		}
 		why, isRow := strings.CutPrefix(b.line(x.line), source.BadRowPrefix)
 		if !isRow {
 			why = unusable.Error()
 		}
 		s.Bad++
-		place := fmt.Sprintf("%s:%d", s.source.Name, b.lines[x.line].number)
 		if err := s.cfg.Invalid(&eventlog.BadLine{Place: place, Why: why}); err != nil {
 			return err
 		}

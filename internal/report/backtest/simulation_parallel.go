@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -121,6 +122,7 @@ type batch struct {
 // lineEnd is a line's number, and its end in the text. A line that is too long has an error and no text.
 type lineEnd struct {
 	number, end int
+	at          source.Place
 	err         error
 }
 
@@ -128,7 +130,7 @@ type lineEnd struct {
 const batchMax = 1024
 
 // read reads the next lines, and reuses the batch's memory.
-func (b *batch) read(from *dryrun.Lines) {
+func (b *batch) read(from *source.Log) {
 	b.buffer, b.lines, b.err = b.buffer[:0], b.lines[:0], nil
 	defer func() { b.text = string(b.buffer) }()
 	for len(b.lines) < batchMax {
@@ -139,7 +141,7 @@ func (b *batch) read(from *dryrun.Lines) {
 			return
 		}
 		b.buffer = append(b.buffer, line...)
-		b.lines = append(b.lines, lineEnd{from.Number(), len(b.buffer), err})
+		b.lines = append(b.lines, lineEnd{from.Number(), len(b.buffer), from.Place(), err})
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -59,7 +59,12 @@ func simulatedOn(t *testing.T, cores int, log string) string {
 	}
 	p := newParallelRun(set, session.Config{Idle: 8000}, cores)
 	var out bytes.Buffer
-	lines, b := dryrun.NewLines(strings.NewReader(log)), new(batch)
+	lines, err := source.OpenLog(t.Context(), source.Table{From: "-", Stdin: strings.NewReader(log), Format: "jsonl"}, source.EventFormat{}, source.LogOrder{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lines.Close()
+	b := new(batch)
 	for b.err == nil {
 		b.read(lines)
 		for _, x := range p.take(b) {

@@ -3,7 +3,6 @@
 package eventlog
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -20,10 +19,6 @@ import (
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
-
-// lineMax bounds one line of a recording. It is more than an event may have,
-// so that a long one is named as too large and not cut.
-const lineMax = 1 << 20
 
 // Line is one event or trait update.
 type Line struct {
@@ -47,24 +42,20 @@ type Reader struct {
 	Size         int64                   // bytes of the file, compressed or not; 0 if unknown
 	Placeholders membership.Placeholders // ids that Next treats as missing
 
-	number int // of the line read last
-	lines  *bufio.Reader
-	log    *source.Log
-	order  disorder
-	warn   func(string)
+	table source.Table
+	log   *source.Log
+	order disorder
+	warn  func(string)
 
 	mu       sync.Mutex
 	warnings []string
 }
 
-// bufferSize is less than one read of dryrun.Lines, so that its reads bypass the buffer.
-const bufferSize = 1 << 14
-
 // Open opens a file, a folder, an S3 prefix, or standard input for "-". With sorted, it
 // sorts the events by time first. Warnings are held back, so that they do not disturb a
 // progress bar, and passed to warn by [Reader.FlushWarnings] and [Reader.Close].
 func Open(ctx context.Context, t source.Table, format source.EventFormat, sorted bool, warn func(string)) (*Reader, error) {
-	s := &Reader{warn: warn}
+	s := &Reader{Name: t.String(), table: t, warn: warn}
 	t.Warn = func(message string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -74,13 +65,13 @@ func Open(ctx context.Context, t source.Table, format source.EventFormat, sorted
 	if err != nil {
 		return nil, err
 	}
-	s.Name, s.Size, s.log, s.lines = t.String(), log.Size, log, bufio.NewReaderSize(log, bufferSize)
+	s.Size, s.log = log.Size, log
 	return s, nil
 }
 
 // Close closes the log and flushes the warnings.
 func (s *Reader) Close() {
-	_ = s.log.Close() // it was only read
+	s.log.Close()
 	s.FlushWarnings()
 }
 
@@ -88,7 +79,7 @@ func (s *Reader) Close() {
 func (s *Reader) Consumed() int64 { return s.log.Consumed.Load() }
 
 // Lines returns the undecoded lines.
-func (s *Reader) Lines() *dryrun.Lines { return dryrun.NewLines(s.lines) }
+func (s *Reader) Lines() *source.Log { return s.log }
 
 // ObserveTime records the time of an event from [Reader.Lines], for the warning about
 // events that are out of order.
@@ -108,7 +99,10 @@ func (s *Reader) FlushWarnings() {
 }
 
 // Place returns the file and number of the line that Next read last.
-func (s *Reader) Place() string { return fmt.Sprintf("%s:%d", s.Name, s.number) }
+func (s *Reader) Place() string { return s.Describe(s.log.Place()) }
+
+// Describe returns the file and line of a place.
+func (s *Reader) Describe(at source.Place) string { return at.In(&s.table) }
 
 func (s *Reader) bad(format string, args ...any) error {
 	return &BadLine{s.Place(), fmt.Sprintf(format, args...)}
@@ -118,49 +112,25 @@ func (s *Reader) bad(format string, args ...any) error {
 // *[BadLine], after which reading can continue. It skips empty lines and ticks.
 func (s *Reader) Next() (Line, error) {
 	for {
-		line, err := s.line()
-		if err != nil {
-			return Line{}, err
-		}
-		if len(bytes.TrimSpace(line)) == 0 {
-			continue
+		line, err := s.log.Next()
+		var long *membership.Rejection
+		switch {
+		case errors.Is(err, io.EOF):
+			return Line{}, io.EOF
+		case errors.As(err, &long):
+			return Line{}, s.bad("longer than 1 MB")
+		case err != nil:
+			return Line{}, fmt.Errorf("%s: %w", s.Name, err)
 		}
 		if why, ok := bytes.CutPrefix(line, []byte(source.BadRowPrefix)); ok {
 			return Line{}, s.bad("%s", why)
 		}
-		m, err := dryrun.ReadLine(line, s.Placeholders)
+		m, err := dryrun.ReadLine(bytes.Clone(line), s.Placeholders)
 		switch {
 		case err != nil:
 			return Line{}, s.bad("%v", err)
 		case m.Kind != rules.TickInput:
 			return s.parse(m)
-		}
-	}
-}
-
-// line returns one line, in memory of its own.
-func (s *Reader) line() ([]byte, error) {
-	var line []byte
-	s.number++
-	for {
-		part, err := s.lines.ReadSlice('\n')
-		if len(line) <= lineMax {
-			line = append(line, part...)
-		}
-		switch {
-		case errors.Is(err, bufio.ErrBufferFull):
-			continue
-		case errors.Is(err, io.EOF) && len(line) == 0:
-			return nil, io.EOF
-		case err != nil && !errors.Is(err, io.EOF):
-			return nil, fmt.Errorf("%s: %w", s.Place(), err)
-		case len(line) > lineMax:
-			return nil, s.bad("longer than 1 MB")
-		case s.number == 1:
-			line = bytes.TrimPrefix(line, []byte("\ufeff")) // a byte order mark
-			fallthrough
-		default:
-			return bytes.TrimRight(line, "\r\n"), nil
 		}
 	}
 }

@@ -75,7 +75,7 @@ func readSource(t *testing.T, s *Reader) []string {
 		case errors.Is(err, io.EOF):
 			return got
 		case errors.As(err, &bad):
-			got = append(got, fmt.Sprintf("bad:%d", s.number))
+			got = append(got, "bad"+strings.TrimPrefix(bad.Place, s.Name))
 		case err != nil:
 			t.Fatal(err)
 		default:
@@ -132,7 +132,7 @@ func TestLogForms(t *testing.T) {
 		{path: write(t, "a.jsonl", newestFirst), want: "a b c", sort: true},
 		{path: filepath.Dir(write(t, "0.gz", string(gzipped(t, newestFirst)))), want: "a b c"},
 		{path: write(t, "a.json", "["+line("b", 11)+","+line("a", 10)+"]"), want: "a b"},
-		{path: write(t, "a.csv", "user_id,event,timestamp\nb,A,2026-11-23 11:00:00 UTC\na,A,2026-11-23 10:00:00 UTC\nc,A\n"), want: "a bad:2 b"},
+		{path: write(t, "a.csv", "user_id,event,timestamp\nb,A,2026-11-23 11:00:00 UTC\na,A,2026-11-23 10:00:00 UTC\nc,A\n"), want: "a bad:4 b"},
 	} {
 		var said strings.Builder
 		s, err := Open(t.Context(), source.Table{From: c.path}, source.EventFormat{}, c.sort, func(warning string) { said.WriteString(warning) })

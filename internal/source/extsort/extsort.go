@@ -21,7 +21,7 @@ type Sorter struct {
 	memory int
 	arena  []byte
 	spans  []span
-	files  []*os.File // one sorted run each
+	files  []Temporary // one sorted run each
 }
 
 // span locates a record in the arena.
@@ -63,11 +63,10 @@ func (s *Sorter) spill() error {
 		return nil
 	}
 	s.sortBuffer()
-	file, err := os.CreateTemp(s.dir, "sort-*")
+	file, err := NewTemporary(s.dir)
 	if err != nil {
 		return err
 	}
-	_ = os.Remove(file.Name()) // where an open file cannot be removed, Close removes it
 	s.files = append(s.files, file)
 	out := bufio.NewWriterSize(file, 1<<18)
 	var buffer []byte
@@ -110,10 +109,42 @@ func (s *Sorter) Sorted() (*Iterator, error) {
 // Close removes the temporary files.
 func (s *Sorter) Close() {
 	for _, file := range s.files {
-		_ = file.Close() // its contents are no longer needed
-		_ = os.Remove(file.Name())
+		file.Discard()
 	}
 	s.files = nil
+}
+
+// Temporary is a file that does not outlive the process, where an open file can be removed.
+type Temporary struct{ *os.File }
+
+// NewTemporary creates a file in dir, or in the system's temporary directory. The caller must discard it.
+func NewTemporary(dir string) (Temporary, error) {
+	file, err := os.CreateTemp(dir, "usher-*")
+	if err == nil {
+		_ = os.Remove(file.Name()) // where this fails, Discard does it
+	}
+	return Temporary{file}, err
+}
+
+// Discard closes and removes the file.
+func (t Temporary) Discard() {
+	_ = t.Close() // its contents are no longer needed
+	_ = os.Remove(t.Name())
+}
+
+// Each calls visit with every record, in order; see [Sorter.Sorted].
+func (s *Sorter) Each(visit func(key, value []byte) error) error {
+	records, err := s.Sorted()
+	for err == nil {
+		var key, value []byte
+		if key, value, err = records.Next(); errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err == nil {
+			err = visit(key, value)
+		}
+	}
+	return err
 }
 
 // Iterator yields sorted records, either from the sorter's buffer or by merging its runs.

@@ -44,6 +44,9 @@ func (s *Status) finding(now time.Time) bus.Finding {
 	case stale:
 		f.Found += "; its run is overdue"
 		f.Severity, f.Remedy = bus.Failure, fmt.Sprintf("start a node, or see what occupies them with `usher schedules list`: each runs %d syncs at a time", runsMax)
+	case s.LastRun != nil && s.LastRun.Warning != "":
+		f.Found += "; " + s.LastRun.Warning
+		f.Severity, f.Remedy = bus.Warning, "after that edit, run `usher schedules run "+s.Name+" --accept`"
 	case s.LastRun != nil && s.LastRun.Bad > 0:
 		f.Found += fmt.Sprintf("; bad rows in the last run: %d", s.LastRun.Bad)
 		f.Severity, f.Remedy = bus.Warning, "those users keep their old traits; the log of "+s.LastRun.Node+" lists the first rows"

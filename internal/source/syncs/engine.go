@@ -43,6 +43,8 @@ type Job struct {
 	State   string // the id of its [bus.SyncState]
 	Options RunOptions
 	Log     *slog.Logger
+	// OnTraits, if set, receives the entity and the paths of the traits before anything is sent.
+	OnTraits func(entity string, paths []string)
 }
 
 // RunError is a failure with a known cause.

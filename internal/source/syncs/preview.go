@@ -50,6 +50,7 @@ type Preview struct {
 	Rows     []PreviewRow `json:"rows"     nullable:"false"`
 	More     bool         `json:"more"     doc:"The table has further rows."`
 	Warnings []string     `json:"warnings" nullable:"false"`
+	Entity   string       `json:"-"` // that the rows describe
 }
 
 // PreviewRow is one row as it would be synced.
@@ -82,7 +83,14 @@ func (s *Service) Preview(ctx context.Context, actor control.Actor, r *PreviewRe
 		defer recovered(&err)
 		preview, err = s.config.Engine.Preview(ctx, text, cmp.Or(r.Limit, previewRows))
 	}()
-	if err == nil || control.CodeOf(err) != "" {
+	if err == nil {
+		warning, err := CompareColumns(ctx, s.control, preview.Entity, preview.Columns)
+		if warning != "" {
+			preview.Warnings = append(preview.Warnings, warning)
+		}
+		return preview, err
+	}
+	if control.CodeOf(err) != "" {
 		return preview, err
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {

@@ -79,6 +79,12 @@ func (l *leasedRun) perform(ctx context.Context) {
 			return fmt.Errorf("%d nodes in a row stopped responding during this run", takeoversMax)
 		}
 		defer recovered(&err)
+		job.OnTraits = func(entity string, paths []string) {
+			var err error
+			if result.Warning, err = CompareColumns(ctx, l.control, entity, paths); err != nil {
+				log.Warn("the columns of a sync were not compared with the definitions", "err", err)
+			}
+		}
 		return l.config.Engine.Run(ctx, l.conn, job, result)
 	})
 	result.Seconds = time.Since(begun).Round(time.Millisecond).Seconds()

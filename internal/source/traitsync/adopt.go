@@ -36,7 +36,7 @@ func (r *reading) adopt(l *ledger, found shape) (a adoption, err error) {
 	if err != nil {
 		return a, err
 	}
-	defer func() { err = errors.Join(err, old.close()) }()
+	defer func() { err = errors.Join(err, old.lock.Close()) }()
 	before, err := old.shape()
 	if err != nil || before.Format != 0 {
 		return a, err // a named sync owns it
@@ -103,7 +103,7 @@ func (r *reading) overlap(l *ledger, each func(key []byte, s ledgerEntry, p *use
 	for {
 		p, err := users.next()
 		if errors.Is(err, io.EOF) {
-			return entries.rest(absent)
+			return entries.upTo(nil, absent)
 		}
 		if err == nil {
 			err = entries.upTo(p.key, absent)

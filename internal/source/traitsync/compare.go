@@ -38,8 +38,7 @@ func (c *comparison) run(ctx context.Context) error {
 	if err := c.send(ctx); err != nil || !c.dirty || c.options.Preview != nil {
 		return err
 	}
-	// The new file includes the journal's entries.
-	return errors.Join(c.next.commit(), c.ledger.journal.Truncate(0))
+	return c.next.replace(old)
 }
 
 func (c *comparison) compareAll(ctx context.Context, users *userIterator, old *ledgerReader) error {
@@ -47,7 +46,7 @@ func (c *comparison) compareAll(ctx context.Context, users *userIterator, old *l
 	for ctx.Err() == nil {
 		p, err := users.next()
 		if errors.Is(err, io.EOF) {
-			return old.rest(gone)
+			return old.upTo(nil, gone)
 		}
 		if err != nil {
 			return err

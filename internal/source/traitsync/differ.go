@@ -171,7 +171,7 @@ func (r *reading) usableCells(p *userRows, names []string) ([]cell, error) {
 	}
 	cells, err := p.cells(r.listNames(), names)
 	if i := slices.IndexFunc(cells, func(c cell) bool { return c.name == r.Owner }); i >= 0 && r.Owner != "" && cells[i].value != nil {
-		r.owners.Inspect(r.Owner, string(bytes.Trim(cells[i].value, `"`)))
+		r.owners.Inspect(r.Owner, bytes.Trim(cells[i].value, `"`))
 		cells = slices.Insert(cells, 0, cell{ownerCell, cells[i].value, cells[i].digest})
 	}
 	if err == nil {

@@ -52,6 +52,8 @@ type Options struct {
 	Preview func(payload []byte) error
 	// Bad, if set, receives the error of each unusable row or user. Their traits stay as last sent.
 	Bad func(error)
+	// OnTraits, if set, receives the entity and the paths of the traits before anything is sent.
+	OnTraits func(entity string, paths []string)
 	// Progress, if set, is updated during the run.
 	Progress *Progress
 	// Placeholders are ids that are no key: a row with one is bad.
@@ -120,7 +122,7 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 	if err != nil {
 		return result, err
 	}
-	defer func() { err = errors.Join(err, l.close()) }()
+	defer func() { err = errors.Join(err, l.lock.Close()) }()
 	r := &reading{Feed: f, options: options, result: &result, rows: extsort.New(f.Dir, extsort.Memory)}
 	defer r.rows.Close()
 	began := time.Now()

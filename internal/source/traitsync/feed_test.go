@@ -199,7 +199,7 @@ func TestBadRows(t *testing.T) {
 	if want := (Result{Rows: 47, People: 4, Updated: 1, Bad: 4, Orphans: 1}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	for i, want := range []string{"line 4: not a JSON object", "a: 2 rows of", "b: the message is larger", "c: too_large"} {
+	for i, want := range []string{".jsonl:4: not a JSON object", "a: 2 rows of", "b: the message is larger", "c: too_large"} {
 		if i >= len(said) || !strings.Contains(said[i], want) {
 			t.Errorf("said %q, want %q at %d", said, want, i)
 		}
@@ -247,7 +247,7 @@ func TestInUse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = held.close() }()
+	defer func() { _ = held.lock.Close() }()
 	if _, err := s.Run(t.Context(), newLog(), Options{}); !errors.Is(err, ErrInUse) {
 		t.Errorf("got %v, want ErrInUse", err)
 	}

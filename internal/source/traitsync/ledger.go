@@ -38,12 +38,12 @@ const (
 	lockFile    = "lock"
 )
 
-// ledger records, in a directory, the values last sent for each key.
+// ledger records, in a directory, the values last sent for each key. It closes a file before it replaces or
+// truncates it, as Windows requires.
 type ledger struct {
-	dir     string
-	lock    *os.File
-	journal *os.File
-	buffer  []byte
+	dir    string
+	lock   *os.File
+	buffer []byte
 }
 
 // openLedger locks the directory, and merges the journal into the sorted file.
@@ -56,44 +56,38 @@ func openLedger(dir string) (*ledger, error) {
 		return nil, err
 	}
 	l := &ledger{dir: dir, lock: lock}
-	l.journal, err = os.OpenFile(l.path(journalFile), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o640)
-	if err == nil {
-		err = l.compact()
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("sync state in %s: %w", dir, err), l.close())
+	if err := l.compact(); err != nil {
+		return nil, errors.Join(fmt.Errorf("sync state in %s: %w", dir, err), lock.Close())
 	}
 	return l, nil
 }
 
 func (l *ledger) path(name string) string { return filepath.Join(l.dir, name) }
 
-func (l *ledger) close() error {
-	var failed error
-	if l.journal != nil {
-		failed = l.journal.Close()
-	}
-	return errors.Join(failed, l.lock.Close())
-}
-
 // markInDoubt records that changes are about to be sent, and returns once that is on disk.
 func (l *ledger) markInDoubt(changes []change) error {
-	return errors.Join(l.note(changes, func(c change) ledgerEntry { return ledgerEntry{hashInDoubt, c.pending} }), l.journal.Sync())
+	return l.note(changes, true, func(c change) ledgerEntry { return ledgerEntry{hashInDoubt, c.pending} })
 }
 
 // settle records that the log has stored the changes. It does not sync: if a power cut loses the record, they
 // are in doubt again.
 func (l *ledger) settle(changes []change) error {
-	return l.note(changes, func(c change) ledgerEntry { return c.settled })
+	return l.note(changes, false, func(c change) ledgerEntry { return c.settled })
 }
 
-func (l *ledger) note(changes []change, as func(change) ledgerEntry) error {
+func (l *ledger) note(changes []change, durable bool, as func(change) ledgerEntry) error {
 	l.buffer = l.buffer[:0]
 	for _, c := range changes {
 		l.buffer = extsort.AppendRecord(l.buffer, []byte(c.key), encodeEntry([]byte(c.key), as(c)))
 	}
-	_, err := l.journal.Write(l.buffer)
-	return err
+	journal, err := os.OpenFile(l.path(journalFile), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	if _, err = journal.Write(l.buffer); err == nil && durable {
+		err = journal.Sync()
+	}
+	return errors.Join(err, journal.Close())
 }
 
 // encodeEntry returns a record's value: the hash, the cells, and a checksum that also covers the key.
@@ -113,13 +107,17 @@ func decodeEntry(key, value []byte) (ledgerEntry, error) {
 
 // compact merges the journal into the sorted file. A crash leaves the journal, which is then merged again.
 func (l *ledger) compact() error {
-	info, err := l.journal.Stat()
-	if err != nil || info.Size() == 0 {
+	journal, err := os.OpenFile(l.path(journalFile), os.O_RDWR|os.O_CREATE, 0o640)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = journal.Close() }() // it was only read
+	if info, err := journal.Stat(); err != nil || info.Size() == 0 {
 		return err
 	}
 	s := extsort.New(l.dir, extsort.Memory)
 	defer s.Close()
-	for r := extsort.NewReader(l.journal); ; {
+	for r := extsort.NewReader(journal); ; {
 		err := r.Next()
 		if unreadable := new(os.PathError); errors.As(err, &unreadable) {
 			return err
@@ -135,13 +133,10 @@ func (l *ledger) compact() error {
 		}
 	}
 	news, err := s.Sorted()
-	if err != nil {
+	if err := errors.Join(err, journal.Close()); err != nil {
 		return err
 	}
-	if err := l.merge(news); err != nil {
-		return err
-	}
-	return l.journal.Truncate(0)
+	return l.merge(news)
 }
 
 func (l *ledger) merge(news *extsort.Iterator) error {
@@ -175,10 +170,10 @@ func (l *ledger) merge(news *extsort.Iterator) error {
 	if !errors.Is(err, io.EOF) {
 		return err
 	}
-	if err := old.rest(next.add); err != nil {
+	if err := old.upTo(nil, next.add); err != nil {
 		return err
 	}
-	return next.commit()
+	return next.replace(old)
 }
 
 // ledgerReader reads the sorted file.
@@ -226,19 +221,9 @@ func (e *ledgerReader) advance() {
 
 func (e *ledgerReader) at(key []byte) bool { return !e.done && e.err == nil && bytes.Equal(e.Key, key) }
 
-// upTo calls each for the entries before a key, and stops at the first later or equal one.
+// upTo calls each for the entries before a key, and stops at the first later or equal one. A nil key is the end.
 func (e *ledgerReader) upTo(key []byte, each func([]byte, ledgerEntry) error) error {
-	for !e.done && e.err == nil && bytes.Compare(e.Key, key) < 0 {
-		if err := each(e.Key, e.entry); err != nil {
-			return err
-		}
-		e.advance()
-	}
-	return e.err
-}
-
-func (e *ledgerReader) rest(each func([]byte, ledgerEntry) error) error {
-	for !e.done && e.err == nil {
+	for !e.done && e.err == nil && (key == nil || bytes.Compare(e.Key, key) < 0) {
 		if err := each(e.Key, e.entry); err != nil {
 			return err
 		}
@@ -283,6 +268,15 @@ func (w *ledgerWriter) write(key []byte, s ledgerEntry) error {
 	w.buffer = extsort.AppendRecord(w.buffer[:0], key, encodeEntry(key, s))
 	_, err := w.out.Write(w.buffer)
 	return err
+}
+
+// replace commits a file that has the entries of the old one and of the journal, and then empties the journal.
+func (w *ledgerWriter) replace(old *ledgerReader) error {
+	old.close()
+	if err := w.commit(); err != nil {
+		return err
+	}
+	return os.Truncate(w.ledger.path(journalFile), 0)
 }
 
 func (w *ledgerWriter) commit() error {

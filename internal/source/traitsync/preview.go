@@ -34,7 +34,7 @@ func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.P
 	if err != nil {
 		return nil, err
 	}
-	p := &previewer{Preview: syncs.Preview{Columns: []string{}, Rows: []syncs.PreviewRow{}, Warnings: []string{}}, limit: limit, entity: s.Entity}
+	p := &previewer{Preview: syncs.Preview{Columns: []string{}, Rows: []syncs.PreviewRow{}, Warnings: []string{}, Entity: s.Entity}, limit: limit, table: &f.People}
 	f.People.Warn = func(message string) { p.Warnings = append(p.Warnings, message) }
 	if s.Cursor != "" {
 		f.People.Cursor = &source.Cursor{Column: s.Cursor}
@@ -52,7 +52,7 @@ func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.P
 
 type previewer struct {
 	syncs.Preview
-	entity       string
+	table        *source.Table
 	limit, bytes int
 	positioned   bool // a row had a cursor value
 }
@@ -65,15 +65,15 @@ func (p *previewer) add(row source.Row) error {
 		return errEnough
 	}
 	out := syncs.PreviewRow{Key: string(row.Key), Traits: make(map[string]json.RawMessage)}
-	if p.entity != "" && out.Key != "" {
-		out.Key = string(membership.EntityKey(p.entity, out.Key))
+	if p.Entity != "" && out.Key != "" {
+		out.Key = string(membership.EntityKey(p.Entity, out.Key))
 	}
 	var cells []cell
 	if row.Bad == nil {
 		cells, row.Bad = rowCells(row.Object)
 	}
 	if row.Bad != nil {
-		out.Error = row.Bad.Error()
+		out.Error = row.Place.In(p.table) + ": " + row.Bad.Error()
 	}
 	for _, c := range cells {
 		out.Traits[c.name] = c.value

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	table "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/extsort"
+	"github.com/usher-audiences/usher/internal/source/naming"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -75,7 +76,7 @@ type tally struct {
 func (r *reading) read(ctx context.Context) (shape, error) {
 	r.owners = r.People.KeyCheck()
 	found := shape{
-		Format: shapeFormat, Entity: r.Entity, Owner: r.Owner, Rows: make(map[string]int64), Usable: make(map[string]int64),
+		Format: shapeFormat, Entity: r.Entity, Rows: make(map[string]int64), Usable: make(map[string]int64),
 		Columns: make(map[string][]string), Absent: make(map[string][]string), Filled: make(map[string]int64),
 		Parts: make(map[string]parts),
 	}
@@ -112,8 +113,14 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 		}
 	}
 	slices.Sort(found.Names)
-	if r.Owner != "" && found.Usable[""] > 0 && !slices.Contains(found.Names, r.Owner) {
+	if i := naming.Index(found.Names, r.Owner); i >= 0 {
+		r.Owner = found.Names[i]
+	} else if r.Owner != "" && found.Usable[""] > 0 {
 		return found, fmt.Errorf("the owner %q is not among the synced columns of %s: %s", r.Owner, r.People, strings.Join(found.Names, ", "))
+	}
+	found.Owner = r.Owner
+	if r.options.OnTraits != nil {
+		r.options.OnTraits(r.Entity, found.paths())
 	}
 	return found, nil
 }
@@ -155,7 +162,7 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 			row.Key, err = r.key(&t, row.Key)
 		}
 		if err != nil {
-			r.bad(fmt.Errorf("%s, row %d: %w", t, n.rows, err))
+			r.bad(fmt.Errorf("%s: %w", row.Place.In(&t), err))
 			return nil
 		}
 		n.usable++

@@ -43,6 +43,17 @@ type shape struct {
 	NewNames []string `json:"newNames,omitempty"`
 }
 
+// paths returns the names of the traits, and the columns of the lists as LIST.COLUMN.
+func (s shape) paths() []string {
+	paths := slices.Clone(s.Names)
+	for _, name := range s.Names {
+		for _, column := range s.Columns[name] {
+			paths = append(paths, name+"."+column)
+		}
+	}
+	return paths
+}
+
 // finish records that a full run has sent everything.
 func (s *shape) finish() { s.Gone, s.NewRows, s.NewNames = nil, false, nil }
 

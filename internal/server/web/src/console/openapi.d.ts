@@ -3812,6 +3812,8 @@ export interface components {
             unchanged: number;
             /** Format: int64 */
             updated: number;
+            /** @description Columns that the definitions spell differently. */
+            warning?: string;
         };
         SyncsRunOptions: {
             /** @description Proceed although a table lost a column or most of its rows. */

@@ -103,11 +103,20 @@ func restore(ctx context.Context, term *terminal, flags restoreFlags, path strin
 	if err != nil {
 		return err
 	}
+	if flags.replace && flags.save == "" {
+		flags.save = backupfile.SafetyPath(path)
+	}
 	begun := time.Now()
+	load := func(conn *bus.Conn) error { return restoreOn(ctx, term, conn, file, flags, erasures) }
 	if flags.data != "" {
-		err = restoreInto(ctx, term, file, flags.data, erasures)
+		err = datadir.Restore(ctx, flags.data, file.Manifest.Partitions, newLogger(term, "text"), load)
 	} else {
-		err = restoreOn(ctx, term, file, flags, path, erasures)
+		var conn *bus.Conn
+		if conn, err = flags.bus(ctx); err != nil {
+			return flags.withRemedy(err)
+		}
+		defer conn.Close()
+		err = load(conn)
 	}
 	if err != nil {
 		err = explainRestore(err)
@@ -149,17 +158,9 @@ func explainRestore(err error) error {
 	}
 }
 
-// restoreOn restores onto external servers.
-func restoreOn(ctx context.Context, term *terminal, file *backup.File, flags restoreFlags, path string, erasures backup.ErasureOptions) error {
-	conn, err := flags.bus(ctx)
-	if err != nil {
-		return flags.withRemedy(err)
-	}
-	defer conn.Close()
+// restoreOn restores onto external servers or an embedded one.
+func restoreOn(ctx context.Context, term *terminal, conn *bus.Conn, file *backup.File, flags restoreFlags, erasures backup.ErasureOptions) (err error) {
 	if flags.replace {
-		if flags.save == "" {
-			flags.save = backupfile.SafetyPath(path)
-		}
 		err = replace(ctx, term, conn, file, flags.save, erasures)
 	} else {
 		err = file.RestoreWith(ctx, conn, newBackupProgress(term), erasures)
@@ -213,17 +214,6 @@ func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 	}
 	term.say("review them with `usher keys`, `usher tokens` and `usher accounts`")
 	reportPaused(ctx, term, conn)
-}
-
-// restoreInto restores into a new data directory, through an embedded server.
-func restoreInto(ctx context.Context, term *terminal, file *backup.File, data string, erasures backup.ErasureOptions) error {
-	return datadir.Restore(ctx, data, file.Manifest.Partitions, newLogger(term, "text"), func(conn *bus.Conn) error {
-		if err := file.RestoreWith(ctx, conn, newBackupProgress(term), erasures); err != nil || file.Moved {
-			return err
-		}
-		reportRestored(context.WithoutCancel(ctx), term, conn)
-		return nil
-	})
 }
 
 // restoreCopy prepares a copy of a stopped node's data directory.

@@ -49,7 +49,8 @@ restore, webhooks wait for --resume or --skip. See docs/destinations.md.`,
   usher webhooks webhooks.yaml --parked`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if chosen := slices.DeleteFunc([]bool{flags.parked, flags.discard, flags.resume, flags.skip}, func(on bool) bool { return !on }); len(chosen) > 1 {
+			chosen := slices.DeleteFunc([]bool{flags.parked, flags.discard, flags.resume, flags.skip}, func(on bool) bool { return !on })
+			if len(chosen) > 1 {
 				return usagef("give only one of --parked, --discard, --resume and --skip")
 			}
 			log := newLogger(term, flags.logFormat)
@@ -62,10 +63,7 @@ restore, webhooks wait for --resume or --skip. See docs/destinations.md.`,
 				return err
 			}
 			defer client.Close()
-			switch {
-			case flags.parked:
-				return flags.withRemedy(redriveWebhooks(cmd.Context(), term, client.Conn(), hooks))
-			case flags.discard || flags.resume || flags.skip:
+			if len(chosen) > 0 {
 				return flags.withRemedy(changeWebhooks(cmd.Context(), term, client.Conn(), hooks, &flags))
 			}
 			return flags.withRemedy(runWebhooks(cmd.Context(), term, client.Conn(), hooks))
@@ -130,24 +128,7 @@ func runWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []des
 	return endedBySignal(ctx)
 }
 
-func redriveWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []destination.Config) error {
-	var failed error
-	for i := range hooks {
-		name := hooks[i].Destination.Name
-		var result destination.Redriven
-		engine, err := destination.New(nc, hooks[i])
-		if err == nil {
-			result, err = engine.Redrive(ctx)
-		}
-		term.print("%s: %s sent%s", name, count(result.Sent, "parked transition"), result.Unsent())
-		if err = cmp.Or(err, result.Err, context.Cause(ctx)); err != nil {
-			failed = errors.Join(failed, fmt.Errorf("webhook %s: %w", name, err))
-		}
-	}
-	return failed
-}
-
-// changeWebhooks carries out --discard, --resume or --skip.
+// changeWebhooks carries out --parked, --discard, --resume or --skip.
 func changeWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []destination.Config, flags *webhooksFlags) error {
 	var failed error
 	for i := range hooks {
@@ -164,6 +145,11 @@ func changeWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []
 }
 
 func changeWebhook(ctx context.Context, term *terminal, engine *destination.Engine, name string, flags *webhooksFlags) error {
+	if flags.parked {
+		result, err := engine.Redrive(ctx)
+		term.print("%s: %s sent%s", name, count(result.Sent, "parked transition"), result.Unsent())
+		return cmp.Or(err, result.Err, context.Cause(ctx))
+	}
 	if flags.discard {
 		result, err := engine.Discard(ctx)
 		if err != nil {

@@ -352,6 +352,24 @@ func TestTrialDeliversNothing(t *testing.T) {
 	}
 }
 
+// TestReplaceAfterOlderReleaseStarted gives the transitions the subjects that 0.2.0 sets at each start.
+func TestReplaceAfterOlderReleaseStarted(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, roomy, "kept")
+	f := s.backup()
+	stream, err := s.js.Stream(t.Context(), subject.StreamTransitions)
+	must(t, err)
+	config := stream.CachedInfo().Config
+	config.Subjects = []string{subject.TransitionsAll, subject.ShadowAll}
+	_, err = s.js.UpdateStream(t.Context(), config)
+	must(t, err)
+	must(t, s.replace(t.Context(), f, nil))
+	s.wantUsable("kept")
+	if open(t, s.save).Manifest.Partial {
+		t.Error("safety copy: got a partial one, want all streams")
+	}
+}
+
 // TestStoppedBackupExceedsServersWindow has more transitions than the server sends without a response.
 func TestStoppedBackupExceedsServersWindow(t *testing.T) {
 	t.Parallel()

@@ -88,7 +88,7 @@ func TestTypeColumnIsDecidedOnce(t *testing.T) {
 
 func TestDeclaredTypeRepairsNoCutLine(t *testing.T) {
 	t.Parallel()
-	table := Table{From: file(t, "a.jsonl", []byte(`{"userId":"u","event":"A","x":"1","y`)), Types: map[string]string{"x": typeNumber}}
+	table := Table{From: file(t, "a.jsonl", []byte(`{"userId":"u","event":"A","timestamp":"t","x":"1","y`)), Types: map[string]string{"x": typeNumber}}
 	log, err := OpenLog(t.Context(), table, EventFormat{}, LogOrder{})
 	if err != nil {
 		t.Fatal(err)

@@ -69,6 +69,7 @@ type serveFlags struct {
 
 func (s *serveFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
+	s.given = f.Changed
 	f.StringVar(&s.url, "nats", "", "`URL` of an external NATS server to use instead of the embedded one")
 	f.DurationVar(&s.wait, "wait", time.Minute, "with --nats: how long to wait at start for a server and a cluster leader")
 	f.StringVar(&s.listen, "listen", "127.0.0.1:4222", "listen `ADDRESS` of the embedded server; port 0 picks a free port")
@@ -130,7 +131,6 @@ const (
 func (s *serveFlags) check(cmd *cobra.Command) error {
 	f := cmd.Flags()
 	s.external = f.Changed("nats")
-	s.given = f.Changed
 	switch {
 	case s.partitions < 1 || s.partitions > subject.PartitionsMax:
 		return usagef("--partitions %d: expected 1 to %d", s.partitions, subject.PartitionsMax)

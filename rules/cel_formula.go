@@ -60,7 +60,7 @@ func (c *celConverter) plain(v ref.Val, depth int) any {
 		return float64(v)
 	case types.Double:
 		if x := float64(v); !math.IsNaN(x) && !math.IsInf(x, 0) {
-			return roundDecimal(x) + 0 // the sum turns -0 into 0
+			return roundComputed(x) + 0 // the sum turns -0 into 0
 		}
 	case types.String:
 		c.left -= len(v)

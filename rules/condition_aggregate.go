@@ -166,22 +166,7 @@ func (l *aggregateLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next in
 		holds = e.memoizedTruth(l, l.compare, &v)
 		return holds, l.nextChange(e, live.refs, holds, without)
 	}
-	if sum, ok := l.runningSum(e, c); ok {
-		return l.slidingSum(e, &live, sum)
-	}
-	n, blank := len(live.refs), l.blank()
-	e.truths = append(e.truths[:0], make([]bool, n+1)...)
-	e.truths[n] = l.compare.holds(&blank, e.now)
-	l.sumResults(e, live.bits)
-	return e.truths[0], l.nextChange(e, live.refs, e.truths[0], func(gone int) bool { return e.truths[gone] })
-}
-
-// blank returns the aggregate of no events.
-func (l *aggregateLeaf) blank() value {
-	if l.kind == audience.Sum || l.kind == audience.Distinct {
-		return valueOf(0)
-	}
-	return value{}
+	return l.slidingSum(e, &live, l.sum(e, c, &live))
 }
 
 // of returns the aggregate of the occurrences, including a sum's folded total.
@@ -189,22 +174,12 @@ func (l *aggregateLeaf) of(e *Evaluator, c condIndex, live *liveOccurrences) val
 	if !l.summed() {
 		return l.without(live, 0)
 	}
-	e.partials = e.partials[:0]
-	n := len(live.bits)
+	sum, n := l.sum(e, c, live), len(live.bits)
 	if i, ok := searchSum(e.state.sums, c); ok {
-		e.partials = append(e.partials, e.state.sums[i].partials...)
+		sum = sum.plus(e.state.sums[i].total)
 		n += int(e.state.sums[i].n)
 	}
-	if sum, ok := l.runningSum(e, c); ok && (len(e.partials) == 0 || math.Abs(e.partials[len(e.partials)-1]) < hugeFrom) {
-		for _, x := range sum {
-			e.partials = addExact(e.partials, x)
-		}
-		return l.mean(e.partials, n)
-	}
-	for _, bits := range live.bits {
-		e.partials = addExact(e.partials, math.Float64frombits(bits))
-	}
-	return l.mean(e.partials, n)
+	return l.mean(sum, n)
 }
 
 // without returns the aggregate after the oldest gone occurrences have left the window. It is not for sums
@@ -224,14 +199,14 @@ func (l *aggregateLeaf) without(live *liveOccurrences, gone int) value {
 }
 
 // mean returns the value of a sum or an average, given the exact sum of n numbers.
-func (l *aggregateLeaf) mean(partials []float64, n int) value {
+func (l *aggregateLeaf) mean(sum decimal, n int) value {
 	switch {
 	case l.kind == audience.Sum:
-		return valueOf(roundDecimal(roundExact(partials)))
+		return valueOf(roundDecimal(sum.over(1)))
 	case n == 0:
 		return value{}
 	default:
-		return valueOf(roundDecimal(meanExact(partials, n)))
+		return valueOf(roundDecimal(sum.over(n)))
 	}
 }
 
@@ -240,26 +215,6 @@ func (l *aggregateLeaf) better(a, b float64) float64 {
 		return min(a, b)
 	}
 	return max(a, b)
-}
-
-// sumResults sets e.truths[i] to the result of a sum or an average of numbers[i:], which remain once the
-// earlier ones have left the window. It adds exactly only where the rounded sum is inconclusive.
-func (l *aggregateLeaf) sumResults(e *Evaluator, numbers []uint64) {
-	var sum roundedSum
-	e.partials = e.partials[:0]
-	exact := len(numbers) // e.partials is the sum of numbers[exact:]
-	for i := len(numbers) - 1; i >= 0; i-- {
-		sum.add(math.Float64frombits(numbers[i]))
-		holds, settled := l.settles(&sum, sum.n)
-		if !settled {
-			for ; exact > i; exact-- {
-				e.partials = addExact(e.partials, math.Float64frombits(numbers[exact-1]))
-			}
-			v := l.mean(e.partials, sum.n)
-			holds = l.compare.holds(&v, e.now)
-		}
-		e.truths[i] = holds
-	}
 }
 
 // settles compares a rounded sum of n numbers, or its average. settled is false if the rounding error could
@@ -272,35 +227,32 @@ func (l *aggregateLeaf) settles(sum *roundedSum, n int) (holds, settled bool) {
 	return l.sides.truth(about, off)
 }
 
-// runningSum returns the exact sum of the occurrences that count at e.now. It is not ok
-// if they have to be added one by one.
-func (l *aggregateLeaf) runningSum(e *Evaluator, c condIndex) (partials []float64, ok bool) {
+// sum returns the sum of the live occurrences.
+func (l *aggregateLeaf) sum(e *Evaluator, c condIndex, live *liveOccurrences) decimal {
 	st := e.state
 	i, known := st.search(c)
 	if !known || int(st.records[i].n) <= e.unindexedMax {
-		return nil, false
+		return decimal{}.plusAll(live.bits, 1)
 	}
 	s := e.summaryOf(i, func() summary { return &runningSum{from: membership.Never} }).(*runningSum)
 	first := sinceOffset(st.referencesOf(i))
 	refs, bits, from := st.referencesOf(i)[first:], st.bitsOf(c)[first:], l.from(e)
 	was, is := st.before(refs, s.from), st.before(refs, from)
-	for ; was < is; was++ {
-		s.add(bits[was], -1)
-	}
-	for ; was > is; was-- {
-		s.add(bits[was-1], 1)
+	if was < is {
+		s.total = s.total.plusAll(bits[was:is], -1)
+	} else {
+		s.total = s.total.plusAll(bits[is:was], 1)
 	}
 	s.from = from
-	return s.partials, s.huge == 0
+	return s.total
 }
 
 // slidingSum evaluates a sum or an average over a sliding window, given the exact sum of its occurrences. It
 // subtracts exactly only where the rounded sum is inconclusive.
-func (l *aggregateLeaf) slidingSum(e *Evaluator, live *liveOccurrences, sum []float64) (holds bool, next int64) {
+func (l *aggregateLeaf) slidingSum(e *Evaluator, live *liveOccurrences, sum decimal) (holds bool, next int64) {
 	var rounded roundedSum
-	rounded.add(roundExact(sum))
-	e.partials = append(e.partials[:0], sum...)
-	subtracted := 0 // from e.partials
+	rounded.add(sum.over(1))
+	subtracted := 0 // from sum
 	without := func(gone int) bool {
 		for rounded.n <= gone { // its first number is the whole sum
 			rounded.add(-math.Float64frombits(live.bits[rounded.n-1]))
@@ -309,10 +261,9 @@ func (l *aggregateLeaf) slidingSum(e *Evaluator, live *liveOccurrences, sum []fl
 		if holds, settled := l.settles(&rounded, left); settled && left > 0 {
 			return holds
 		}
-		for ; subtracted < gone; subtracted++ {
-			e.partials = addExact(e.partials, -math.Float64frombits(live.bits[subtracted]))
-		}
-		v := l.mean(e.partials, left)
+		sum = sum.plusAll(live.bits[subtracted:gone], -1)
+		subtracted = gone
+		v := l.mean(sum, left)
 		return l.compare.holds(&v, e.now)
 	}
 	holds = without(0)
@@ -445,15 +396,19 @@ func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
 
 // addUp adds numbers to a condition's folded total.
 func (e *Evaluator) addUp(c condIndex, numbers []uint64) {
-	st := e.state
-	i, ok := searchSum(st.sums, c)
-	if !ok && len(numbers) > 0 {
-		st.sums = slices.Insert(st.sums, i, sumRecord{cond: c})
+	if len(numbers) > 0 {
+		e.state.addSum(sumRecord{c, uint32(len(numbers)), decimal{}.plusAll(numbers, 1)})
 	}
-	for _, bits := range numbers {
-		st.sums[i].partials = addExact(st.sums[i].partials, math.Float64frombits(bits))
-		st.sums[i].n++
+}
+
+// addSum adds a total to that of the same condition.
+func (s *State) addSum(rec sumRecord) {
+	i, ok := searchSum(s.sums, rec.cond)
+	if !ok {
+		s.sums = slices.Insert(s.sums, i, sumRecord{cond: rec.cond})
 	}
+	s.sums[i].n += rec.n
+	s.sums[i].total = s.sums[i].total.plus(rec.total)
 }
 
 func (l *aggregateLeaf) format() stateFormat {

@@ -1,8 +1,10 @@
 package rules
 
 import (
+	"fmt"
 	"math"
 	"math/big"
+	"strconv"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -10,108 +12,107 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// TestSumsAreExact compares with big.Float, which adds exactly at this
-// precision and rounds once.
-func TestSumsAreExact(t *testing.T) {
+// amounts draws numbers as a sender writes them: prices, other decimals of up to 15 digits, or any doubles.
+func amounts(t *rapid.T) (texts []string, bits []uint64) {
+	price := rapid.Map(rapid.IntRange(-99999, 99999), func(cents int) string { return fmt.Sprint(cents, "e-2") })
+	short := rapid.Custom(func(t *rapid.T) string {
+		return fmt.Sprintf("%de%d", rapid.Int64Range(-1e15+1, 1e15-1).Draw(t, "digits"), rapid.IntRange(-20, 5).Draw(t, "exponent"))
+	})
+	large := rapid.SampledFrom([]string{"999999999999.99", "999999999.999999", "-99999999999.5", "0.000001"})
+	edge := rapid.SampledFrom([]float64{math.MaxFloat64, -math.MaxFloat64, 5e-324, -5e-324, 0x1p-1022, 1 << 53, 1, 0})
+	double := rapid.Map(rapid.OneOf(rapid.Float64(), edge), func(x float64) string { return fmt.Sprint(x) })
+	kind := rapid.SampledFrom([]*rapid.Generator[string]{price, short, large, rapid.OneOf(price, short, double)}).Draw(t, "kind")
+	texts = rapid.SliceOfN(kind, 1, 30).Draw(t, "amounts")
+	for _, text := range texts {
+		x, _ := strconv.ParseFloat(text, 64)
+		bits = append(bits, math.Float64bits(x))
+	}
+	return texts, bits
+}
+
+func TestSumsEqualDecimalArithmetic(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		number := rapid.OneOf(
-			rapid.Float64Range(-1e6, 1e6),
-			rapid.SampledFrom([]float64{0.1, -0.1, 1e16, -1e16, 1, 1e-300, -1e-300, 1e100, -1e100, 0.5, math.SmallestNonzeroFloat64}),
-		)
-		if rapid.Bool().Draw(t, "far") {
-			number = rapid.SampledFrom(farNumbers())
+		texts, bits := amounts(t)
+		exact := new(big.Rat)
+		for _, text := range texts {
+			x, _ := new(big.Rat).SetString(text)
+			exact.Add(exact, x)
 		}
-		var partials []float64
-		want := new(big.Float).SetPrec(3000)
-		for _, x := range rapid.SliceOfN(number, 0, 50).Draw(t, "numbers") {
-			partials = addExact(partials, x)
-			want.Add(want, new(big.Float).SetFloat64(x))
+		split := rapid.IntRange(0, len(bits)).Draw(t, "split")
+		stored, _ := parseDecimal(decimal{}.plusAll(bits[split:], 1).String())
+		sum := stored.plusAll(bits[:split], 1)
+		if got, _ := new(big.Rat).SetString(sum.String()); got.Cmp(exact) != 0 {
+			t.Fatalf("sum: got %v, want %v", got, exact)
 		}
-		rounded, _ := want.Float64()
-		if got := roundExact(partials); got != rounded {
-			t.Fatalf("got %v, want %v", got, rounded)
+		if want := (decimal{}).plusAll(bits, 1); sum.String() != want.String() {
+			t.Fatalf("stored form in another order: got %v, want %v", sum, want)
+		}
+		for _, n := range []int{1, len(bits)} {
+			if want, _ := new(big.Rat).Quo(exact, big.NewRat(int64(n), 1)).Float64(); sum.over(n) != want {
+				t.Fatalf("divided by %d: got %v, want %v", n, sum.over(n), want)
+			}
+		}
+		if got := sum.plusAll(bits, -1).over(1); got != 0 {
+			t.Fatalf("after removing all: got %v, want 0", got)
 		}
 	})
 }
 
-// farNumbers returns numbers whose partial sums can overflow float64 and come back into range.
-func farNumbers() []float64 {
-	return []float64{
-		math.MaxFloat64, -math.MaxFloat64, 1e308, -1e308, 0x1p1022, -0x1p1022, 0x1p1023, -0x1p1023, 0x1p970, -0x1p969, 1e292, -7e291, 1.5, -0.1, 1e-200,
+// The bound is a later value of the window, or adjacent to it, so that a rounded sum is inconclusive.
+func TestSlidingSumsChangeAtTheExactBound(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		_, bits := amounts(t)
+		e, live := NewEvaluator(), liveOccurrences{bits: bits}
+		e.state = &State{}
+		for i := range bits {
+			e.state.moments = append(e.state.moments, moment{at: int64(i)})
+			live.refs = append(live.refs, newReference(i, false))
+		}
+		plain := &aggregateLeaf{kind: rapid.SampledFrom([]audience.AggregateKind{audience.Sum, audience.Avg}).Draw(t, "kind")}
+		without := func(gone int) *value { return new(plain.of(e, 0, &liveOccurrences{bits: bits[gone:]})) }
+		bound := without(rapid.IntRange(0, len(bits)).Draw(t, "gone")).number
+		bound = math.Nextafter(bound, rapid.SampledFrom([]float64{math.Inf(-1), bound, math.Inf(1)}).Draw(t, "beside"))
+		op := rapid.SampledFrom([]audience.Op{audience.OpEq, audience.OpNeq, audience.OpGt, audience.OpGte, audience.OpLt, audience.OpLte}).Draw(t, "op")
+		compare, err := prepareComparison(&audience.Comparison{Operators: []audience.Operator{{Op: op, Operand: max(-1e308, min(bound, 1e308))}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		want, wantNext := compare.holds(without(0), 0), int64(math.MaxInt64)
+		for gone := len(bits); gone > 0; gone-- {
+			if compare.holds(without(gone), 0) != want {
+				wantNext = int64(gone)
+			}
+		}
+		l := newAggregateLeaf(&audience.Aggregate{Kind: plain.kind, Within: audience.Window{Last: 1}}, compare)
+		if got, next := l.slidingSum(e, &live, l.sum(e, 0, &live)); got != want || next != wantNext {
+			t.Fatalf("got %v until %d, want %v until %d", got, next, want, wantNext)
+		}
+	})
+}
+
+func TestDamagedTotalsAreRefused(t *testing.T) {
+	t.Parallel()
+	for _, field := range []any{"", "1", "xe0", "1e999", "1e-999", "1.5e-9223372036854775808", true, math.NaN()} {
+		w := NewSnapshotWriter(nil)
+		w.Plain(field)
+		if got, ok := NewSnapshotReader(w.Bytes()).total(1); ok {
+			t.Errorf("%v: got %v, want a refusal", field, got)
+		}
 	}
 }
 
-// TestMeansAreExact compares with big.Rat, which divides exactly and rounds
-// once.
-func TestMeansAreExact(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		number := rapid.OneOf(
-			rapid.Float64Range(-1e6, 1e6),
-			rapid.SampledFrom([]float64{0.1, -0.1, 0.7, 19.99, 1e16, -1e16, 1, 3, 1e100, -1e100, 0.5, 1e-100}),
-		)
-		if rapid.Bool().Draw(t, "far") {
-			number = rapid.SampledFrom(farNumbers())
-		}
-		numbers := rapid.SliceOfN(number, 1, 60).Draw(t, "numbers")
-		if rapid.Bool().Draw(t, "alike") {
-			for i := range numbers {
-				numbers[i] = numbers[0]
+func BenchmarkDecimalSum(b *testing.B) {
+	for name, x := range map[string]float64{"price": 9.99, "17 digits": 0.30000000000000004} {
+		b.Run(name, func(b *testing.B) {
+			var sum decimal
+			for b.Loop() {
+				sum = sum.plus(decimalOf(x))
 			}
-		}
-		var partials []float64
-		sum := new(big.Rat)
-		for _, x := range numbers {
-			partials = addExact(partials, x)
-			sum.Add(sum, new(big.Rat).SetFloat64(x))
-		}
-		want, _ := sum.Quo(sum, big.NewRat(int64(len(numbers)), 1)).Float64()
-		if got := meanExact(partials, len(numbers)); got != want {
-			t.Fatalf("got %v, want %v", got, want)
-		}
-	})
-}
-
-// TestSumResultsAreExact compares sums and averages with their exact value or an adjacent number, where a
-// rounded sum is inconclusive.
-func TestSumResultsAreExact(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		number := rapid.OneOf(
-			rapid.SampledFrom([]float64{0, 0.1, 0.2, 0.3, 1, -1, 3, 1e16, -1e16, 5e-324, -5e-324, math.MaxFloat64, -math.MaxFloat64}),
-			rapid.Float64Range(-1e3, 1e3), rapid.Float64(),
-		)
-		numbers := rapid.SliceOfN(number, 0, 30).Draw(t, "numbers")
-		kind := rapid.SampledFrom([]audience.AggregateKind{audience.Sum, audience.Avg}).Draw(t, "kind")
-		e, items := NewEvaluator(), make([]uint64, len(numbers))
-		e.state = &State{}
-		for i, x := range numbers {
-			items[i] = math.Float64bits(x)
-		}
-		plain := &aggregateLeaf{kind: kind}
-		from := rapid.IntRange(0, len(items)).Draw(t, "from")
-		exact := plain.of(e, 0, &liveOccurrences{bits: items[from:]})
-		beside := rapid.SampledFrom([]float64{math.Inf(-1), exact.number, math.Inf(1)}).Draw(t, "beside")
-		operators := []audience.Operator{{Op: audience.OpExists, Operand: true}}
-		if !math.IsInf(exact.number, 0) {
-			op := rapid.SampledFrom([]audience.Op{audience.OpEq, audience.OpNeq, audience.OpGt, audience.OpGte, audience.OpLt, audience.OpLte}).Draw(t, "op")
-			operators = append(operators, audience.Operator{Op: op, Operand: math.Nextafter(exact.number, beside)})
-		}
-		var compare comparison
-		for i := range operators {
-			p, err := preparePredicate(&operators[i], caseExact)
-			if err != nil {
-				t.Fatal(err)
+			if got := sum.over(b.N); got != x {
+				b.Fatalf("average: got %v, want %v", got, x)
 			}
-			compare = append(compare, p)
-		}
-		l := newAggregateLeaf(&audience.Aggregate{Kind: kind, Within: audience.Window{Last: 1}}, compare)
-		got := make([]bool, len(items))
-		e.truths = got
-		l.sumResults(e, items)
-		for i := range items {
-			v := plain.of(e, 0, &liveOccurrences{bits: items[i:]})
-			if want := compare.holds(&v, 0); got[i] != want {
-				t.Fatalf("from the number %d on: got %v, want %v", i, got[i], want)
-			}
-		}
-	})
+		})
+	}
 }

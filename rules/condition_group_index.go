@@ -131,7 +131,7 @@ func (ix *groupIndex) newGroup() *group {
 	}
 	g := ix.pool[ix.used]
 	ix.used++
-	*g = group{moments: g.moments[:0], tally: tally{sum: g.sum[:0], sorted: g.sorted[:0]}}
+	*g = group{moments: g.moments[:0], tally: tally{sorted: g.sorted[:0]}}
 	return g
 }
 
@@ -246,9 +246,8 @@ func compareGroups(a, b *group) int {
 // exactly and in any order.
 type tally struct {
 	n        int
-	sum      []float64 // see addExact
-	huge     []float64 // the same of numbers from hugeFrom on, divided by farScale
-	sorted   []uint64  // the numbers of min and max, or the hashes of distinct
+	sum      decimal
+	sorted   []uint64 // the numbers of min and max, or the hashes of distinct
 	distinct int
 }
 
@@ -257,10 +256,8 @@ func (t *tally) count(of *aggregateLeaf, bits uint64, sign int) {
 	t.n += sign
 	switch x := math.Float64frombits(bits); {
 	case of == nil:
-	case of.summed() && math.Abs(x) >= hugeFrom:
-		t.huge = addExact(t.huge, float64(sign)*x/farScale)
 	case of.summed():
-		t.sum = addExact(t.sum, float64(sign)*x)
+		t.sum = t.sum.plus(decimalOf(float64(sign) * x))
 	case of.kind == audience.Distinct:
 		at, _ := slices.BinarySearch(t.sorted, bits)
 		t.edit(at, bits, sign)
@@ -295,12 +292,5 @@ func (t *tally) result(of *aggregateLeaf) float64 {
 	case of.kind == audience.Max:
 		return math.Float64frombits(t.sorted[len(t.sorted)-1]) + 0
 	}
-	sum := t.sum
-	if roundExact(t.huge) != 0 {
-		sum = addFar(append(slices.Clone(t.huge), math.Inf(1)), 0)
-		for _, x := range t.sum {
-			sum = addExact(sum, x)
-		}
-	}
-	return of.mean(sum, t.n).number + 0
+	return of.mean(t.sum, t.n).number + 0
 }

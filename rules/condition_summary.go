@@ -99,34 +99,21 @@ func (e *Evaluator) findDistinct(i int, hash uint64) int {
 	return -1
 }
 
-// hugeFrom is the magnitude below which no sum of retained numbers needs scaling (see farFrom), so that
-// subtracting a number exactly undoes adding it.
-const hugeFrom = 0x1p960
-
 // runningSum is the summary of sum and avg: the exact sum of the occurrences from an
 // instant on.
 type runningSum struct {
-	from     int64
-	partials []float64
-	huge     int // numbers that are left out of it
+	from  int64
+	total decimal
 }
 
 func (s *runningSum) added(_ *Evaluator, o occurrence, _ []any) {
 	if !o.since && o.at >= s.from {
-		s.add(o.bits, 1)
+		s.total = s.total.plus(decimalOf(math.Float64frombits(o.bits)))
 	}
 }
 
 func (s *runningSum) removed(o occurrence, _ []any) {
 	if !o.since && o.at >= s.from {
-		s.add(o.bits, -1)
-	}
-}
-
-func (s *runningSum) add(bits uint64, sign int) {
-	if x := math.Float64frombits(bits); math.Abs(x) >= hugeFrom {
-		s.huge += sign
-	} else {
-		s.partials = addExact(s.partials, x*float64(sign))
+		s.total = s.total.plus(decimalOf(-math.Float64frombits(o.bits)))
 	}
 }

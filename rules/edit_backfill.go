@@ -102,7 +102,7 @@ func (r *Replay) take(to *State, span int, st *State) {
 	}
 	for _, rec := range st.sums {
 		if p := r.conds[rec.cond]; p.span == span {
-			to.sums = append(to.sums, sumRecord{condIndex(p.at), rec.n, slices.Clone(rec.partials)})
+			to.sums = append(to.sums, sumRecord{condIndex(p.at), rec.n, rec.total})
 		}
 	}
 	for _, rec := range st.members {
@@ -138,9 +138,7 @@ func (e *Evaluator) applyBackfill(b *Backfill, inherited []inheritedState) {
 			if e.replaced.inheritsTotal(rec.cond) {
 				continue
 			}
-			at, _ := searchSum(e.state.sums, rec.cond)
-			rec.partials = slices.Clone(rec.partials)
-			e.state.sums = slices.Insert(e.state.sums, at, rec)
+			e.state.addSum(rec)
 			e.touch(rec.cond)
 		}
 		for _, rec := range from.members {

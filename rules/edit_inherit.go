@@ -122,8 +122,7 @@ func (e *Evaluator) inherit(from []inheritedState, held []membershipState) {
 			e.joinRecord(l.migration.to, l.occs, l.values, l.truncated)
 		}
 		if l.sum != nil && l.migration.total {
-			at, _ := searchSum(e.state.sums, l.migration.to)
-			e.state.sums = slices.Insert(e.state.sums, at, sumRecord{l.migration.to, l.sum.n, slices.Clone(l.sum.partials)})
+			e.state.addSum(sumRecord{l.migration.to, l.sum.n, l.sum.total})
 		}
 		e.touch(l.migration.to)
 	}

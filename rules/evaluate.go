@@ -58,8 +58,6 @@ type Evaluator struct {
 	matched          []*matcher
 	tried            map[any]struct{} // scratch of the event index
 	fed              []fed
-	truths           []bool       // scratch of aggregates
-	partials         []float64    // scratch of aggregates
 	chains           chains       // scratch of sequences
 	groupScratch     groupScratch // scratch of per
 

@@ -77,7 +77,7 @@ func shortfall(n float64, o audience.Operator, step float64) string {
 	if !ok {
 		return ""
 	}
-	number := func(x float64) string { return strconv.FormatFloat(math.Abs(x), 'f', -1, 64) }
+	number := func(x float64) string { return strconv.FormatFloat(roundComputed(math.Abs(x)), 'f', -1, 64) }
 	switch {
 	case o.Op == audience.OpGt && n <= bound && step > 0:
 		return number(math.Floor(bound)+step-n) + " more"

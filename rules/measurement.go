@@ -126,16 +126,17 @@ func (e *Evaluator) countGoals() {
 	}
 }
 
-func (e *Evaluator) revenue(m *measurement) (total float64) {
+func (e *Evaluator) revenue(m *measurement) float64 {
 	if m.sum == nil {
 		return 0
 	}
+	var total decimal
 	e.eventValue(m.sum.slot).each(func(member *value) {
 		if x, ok := member.asNumber(); ok && math.Abs(x) <= revenueMax {
-			total += x
+			total = total.plus(decimalOf(x))
 		}
 	})
-	return total
+	return total.over(1)
 }
 
 // Enrollment is one user's part in a measurement.
@@ -159,13 +160,14 @@ func (s *State) Enrollment(id uint64, within audience.Millis) (Enrollment, bool)
 		return Enrollment{}, false
 	}
 	out := Enrollment{At: t.at, HeldOut: t.heldOut, Mixed: t.mixed, Reached: t.reach == reached, Unreached: t.reach == unreached}
+	var revenue decimal
 	for _, g := range t.goals {
 		if t.converts(g, int64(within)) {
 			out.Converted = true
-			out.Revenue += g.revenue
+			revenue = revenue.plus(decimalOf(g.revenue))
 		}
 	}
-	out.Revenue = roundDecimal(out.Revenue)
+	out.Revenue = roundDecimal(revenue.over(1))
 	return out, true
 }
 

@@ -70,7 +70,7 @@ func (t *measurementState) addGoals(m *measurement, more ...goalEvent) {
 		i := slices.IndexFunc(goals, func(g goalEvent) bool { return !t.converts(g, m.within) })
 		if i < 0 {
 			i = len(goals) - 1
-			goals[i-1].revenue += goals[i].revenue
+			goals[i-1].revenue = decimalOf(goals[i-1].revenue).plus(decimalOf(goals[i].revenue)).over(1)
 		}
 		goals = slices.Delete(goals, i, i+1)
 	}

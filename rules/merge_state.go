@@ -151,14 +151,7 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	e.joinConditions(t)
 	e.limitArchive()
 	for _, rec := range history.sums {
-		i, ok := searchSum(st.sums, rec.cond)
-		if !ok {
-			st.sums = slices.Insert(st.sums, i, sumRecord{cond: rec.cond})
-		}
-		st.sums[i].n += rec.n
-		for _, x := range rec.partials {
-			st.sums[i].partials = addExact(st.sums[i].partials, x)
-		}
+		st.addSum(rec)
 	}
 	if history.latest != (position{}) && (st.latest == position{} || st.latest.before(&history.latest)) {
 		st.latest, st.context = history.latest, slices.Clone(history.context)

@@ -191,12 +191,7 @@ func (s *State) copyRecords(t *State) {
 	s.members = overwrite(s.members, t.members)
 	s.lifecycles = overwrite(s.lifecycles, t.lifecycles)
 	s.context = overwrite(s.context, t.context)
-	if len(s.sums)+len(t.sums) > 0 {
-		s.sums = slices.Grow(s.sums[:0], len(t.sums))[:len(t.sums)]
-		for i := range t.sums {
-			s.sums[i] = sumRecord{t.sums[i].cond, t.sums[i].n, overwrite(s.sums[i].partials, t.sums[i].partials)}
-		}
-	}
+	s.sums = overwrite(s.sums, t.sums)
 }
 
 // copyOccurrences copies the parts that copyRecords omits.

@@ -38,12 +38,10 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 	}
 	w.List(len(s.sums))
 	for _, rec := range s.sums {
-		w.List(2 + len(rec.partials))
+		w.List(3)
 		w.Uint(rs.conds[rec.cond].id)
 		w.Uint(uint64(rec.n))
-		for _, x := range rec.partials {
-			w.Plain(x)
-		}
+		w.Text(rec.total.String())
 	}
 	w.List(len(s.context))
 	for _, rec := range s.context {
@@ -463,23 +461,20 @@ func (s *State) readSums(r *SnapshotReader, rs *RuleSet) {
 	for range r.List() {
 		fields, id := r.List()-2, r.Uint()
 		c, known := r.condition(rs, id, last)
-		rec := sumRecord{cond: c, n: uint32(r.Count(math.MaxUint32))}
-		for range fields {
-			x, ok := r.Plain(1).(float64)
-			if !ok {
-				r.Fail("a sum of something else than numbers")
-			}
-			rec.partials = append(rec.partials, x)
+		n := uint32(r.Count(math.MaxUint32))
+		total, ok := r.total(fields)
+		if !ok {
+			r.Fail("a total that is not a number")
 		}
 		if r.err != nil {
 			return
 		}
 		if known {
 			last = int(c)
-			s.sums = append(s.sums, rec)
+			s.sums = append(s.sums, sumRecord{c, n, total})
 		}
 		for _, successor := range r.successorsOf(rs, id) {
-			s.sums = append(s.sums, sumRecord{successor, rec.n, slices.Clone(rec.partials)})
+			s.sums = append(s.sums, sumRecord{successor, n, total})
 		}
 	}
 	if r.lenient {

@@ -106,12 +106,12 @@ type valuesRecord struct {
 	values []any
 }
 
-// sumRecord holds the number and the exact sum (see addExact) of the occurrences that a lifetime sum no
+// sumRecord holds the number and the exact sum of the occurrences that a lifetime sum no
 // longer retains.
 type sumRecord struct {
-	cond     condIndex
-	n        uint32
-	partials []float64
+	cond  condIndex
+	n     uint32
+	total decimal
 }
 
 // reserve allocates room for one event's occurrences in a single step. Most keys never need more.

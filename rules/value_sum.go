@@ -2,138 +2,158 @@ package rules
 
 import (
 	"math"
-	"slices"
+	"math/big"
 	"strconv"
+	"strings"
 )
 
-// A sum near or beyond the range of float64 is kept divided by farScale, which is exact except for parts
-// below 2^-946. A trailing infinity marks such a sum.
+// decimal is an exact decimal number: the sum of its two parts. Ordinary amounts need only the first.
+type decimal struct {
+	micros int64    // millionths, less than microsMax in magnitude
+	wide   *big.Int // units of 10^-widePlaces, or nil; never modified
+}
+
 const (
-	farFrom  = 0x1p1022
-	farScale = 0x1p128
+	microPlaces = 6
+	microsInOne = 1e6
+	microsMax   = 1e18
+	widePlaces  = 324              // no float64 has more in its shortest decimal
+	wideDigits  = widePlaces + 320 // enough for 2^32 times the largest float64
+	wideBits    = 2400             // enough for wideDigits
 )
 
-// addExact adds x to a sum kept as an expansion: floats that do not overlap,
-// in ascending magnitude, whose sum is exact (Shewchuk, "Adaptive Precision
-// Floating-Point Arithmetic", 1997). The sum may leave the range of float64
-// and come back.
-func addExact(partials []float64, x float64) []float64 {
-	if math.Abs(x) >= farFrom || isFar(partials) {
-		return addFar(partials, x)
+// powersOfTen has 10^i at index i. It is never modified.
+var powersOfTen = func() (powers [wideDigits]*big.Int) {
+	powers[0] = big.NewInt(1)
+	for i := 1; i < len(powers); i++ {
+		powers[i] = new(big.Int).Mul(powers[i-1], big.NewInt(10))
 	}
-	return addNear(partials, x)
+	return powers
+}()
+
+// decimalOf returns the shortest decimal that denotes x, which is what its sender wrote.
+func decimalOf(x float64) decimal {
+	// No two decimals of up to 15 digits denote the same float64.
+	if micros := math.Round(x * microsInOne); math.Abs(micros) < 1e15 && micros/microsInOne == x {
+		return decimal{micros: int64(micros)}
+	}
+	d, _ := parseDecimal(strconv.FormatFloat(x, 'e', -1, 64)) // addends are finite
+	return d
 }
 
-// isFar reports whether the sum is scaled, or one more addition could overflow.
-func isFar(partials []float64) bool {
-	n := len(partials)
-	return n > 0 && math.Abs(partials[n-1]) >= farFrom
+// parseDecimal reads a number with an exponent, such as -2.5e3.
+func parseDecimal(text string) (d decimal, ok bool) {
+	mantissa, suffix, _ := strings.Cut(text, "e")
+	whole, fraction, _ := strings.Cut(mantissa, ".")
+	exponent, err := strconv.Atoi(suffix)
+	exponent -= len(fraction)
+	digits := whole + fraction
+	if err != nil || exponent < -widePlaces || exponent >= wideDigits-widePlaces-len(digits) {
+		return decimal{}, false
+	}
+	n, ok := new(big.Int).SetString(digits, 10)
+	switch shift := exponent + microPlaces; {
+	case !ok:
+		return decimal{}, false
+	case shift >= 0 && math.Pow10(len(digits)+shift) <= microsMax:
+		return decimal{micros: n.Int64() * powersOfTen[shift].Int64()}, true
+	}
+	return decimal{wide: n.Mul(n, powersOfTen[exponent+widePlaces])}, true
 }
 
-// divided returns the sum without its marker, and whether it is scaled.
-func divided(partials []float64) (sum []float64, ok bool) {
-	n := len(partials) - 1
-	if n < 0 || !math.IsInf(partials[n], 0) {
-		return partials, false
+// String returns a text for [parseDecimal], the same for equal numbers.
+func (d decimal) String() string {
+	digits, places := strconv.FormatInt(d.micros, 10), microPlaces
+	if d.wide != nil {
+		digits, places = d.widened().String(), widePlaces
 	}
-	return partials[:n], true
+	if digits == "0" {
+		return "0e0"
+	}
+	short := strings.TrimRight(digits, "0")
+	return short + "e" + strconv.Itoa(len(digits)-len(short)-places)
 }
 
-func addFar(partials []float64, x float64) []float64 {
-	partials, far := divided(partials)
-	for i := range partials {
-		if !far {
-			partials[i] /= farScale
-		}
+// widened returns the whole number in the units of wide.
+func (d decimal) widened() *big.Int {
+	n := new(big.Int).Mul(big.NewInt(d.micros), powersOfTen[widePlaces-microPlaces])
+	if d.wide != nil {
+		n.Add(n, d.wide)
 	}
-	partials = addNear(partials, x/farScale)
-	if slices.ContainsFunc(partials, func(y float64) bool { return math.Abs(y) >= farFrom/farScale }) {
-		return append(partials, math.Inf(1))
-	}
-	for i := range partials {
-		partials[i] *= farScale
-	}
-	return partials
+	return n
 }
 
-func addNear(partials []float64, x float64) []float64 {
-	kept := 0
-	for _, y := range partials {
-		if math.Abs(x) < math.Abs(y) {
-			x, y = y, x
-		}
-		high := x + y
-		if low := y - (high - x); low != 0 {
-			partials[kept] = low
-			kept++
-		}
-		x = high
+func (d decimal) plus(other decimal) decimal {
+	d.micros += other.micros
+	if d.wide == nil {
+		d.wide = other.wide
+	} else if other.wide != nil {
+		d.wide = new(big.Int).Add(d.wide, other.wide)
 	}
-	return append(partials[:kept], x)
+	if d.micros <= -microsMax || d.micros >= microsMax {
+		return decimal{wide: d.widened()}
+	}
+	return d
 }
 
-// roundExact rounds the sum to the nearest float64, ties to even, as Python's
-// math.fsum does.
-func roundExact(partials []float64) float64 {
-	if sum, ok := divided(partials); ok {
-		return roundExact(sum) * farScale
+// plusAll adds the numbers of some occurrences, or with sign -1 subtracts them.
+func (d decimal) plusAll(numbers []uint64, sign float64) decimal {
+	for _, bits := range numbers {
+		d = d.plus(decimalOf(sign * math.Float64frombits(bits)))
 	}
-	n := len(partials)
-	if n == 0 {
-		return 0
-	}
-	high, low := partials[n-1], 0.0
-	for n--; n > 0; n-- {
-		x, y := high, partials[n-1]
-		high = x + y
-		if low = y - (high - x); low != 0 {
-			n--
-			break
-		}
-	}
-	// Ties are broken by the sign of the remaining partials.
-	if n > 0 && (low < 0 && partials[n-1] < 0 || low > 0 && partials[n-1] > 0) {
-		if x := high + low*2; x-high == low*2 {
-			return x
-		}
-	}
-	return high
+	return d
 }
 
-// meanExact returns the sum divided by n, correctly rounded. It starts from the rounded quotient, and
-// corrects that by the exact remainder.
-func meanExact(partials []float64, n int) float64 {
-	if isFar(partials) {
-		if sum, ok := divided(addFar(slices.Clone(partials), 0)); ok {
-			return meanExact(sum, n) * farScale
-		}
+// over returns the float64 nearest to d divided by n. It is infinite beyond the range of float64.
+func (d decimal) over(n int) float64 {
+	if micros := float64(d.micros); d.wide == nil && math.Abs(micros) < 1<<53 {
+		return micros / (float64(n) * microsInOne) // both are exact, so this rounds once
 	}
-	by := float64(n)
-	mean := roundExact(partials) / by
-	for tries := 0; tries < 3 && n > 1; tries++ {
-		// The exact mean lies halfway between mean and its neighbour on the remainder's side if 2*sum -
-		// by*(mean+beside) is zero.
-		var memory [16]float64
-		remainder := roundExact(lessProduct(append(memory[:0], partials...), mean, by))
-		beside := math.Nextafter(mean, math.Copysign(math.Inf(1), remainder))
-		twice := append(memory[:0], partials...)
-		for i := range twice {
-			twice[i] *= 2
-		}
-		side := roundExact(lessProduct(lessProduct(twice, mean, by), beside, by))
-		if remainder == 0 || side != 0 && (side < 0) != (remainder < 0) || side == 0 && math.Float64bits(mean)%2 == 0 {
-			break
-		}
-		mean = beside
-		if side == 0 {
-			break
-		}
-	}
-	return mean
+	divisor := new(big.Int).Mul(big.NewInt(int64(n)), powersOfTen[widePlaces])
+	quotient := new(big.Float).SetPrec(wideBits).SetInt(d.widened())
+	x, _ := quotient.Quo(quotient, new(big.Float).SetInt(divisor)).Float64()
+	return x
 }
 
-// roundDecimal rounds a non-integer to 15 significant digits. In decimal, three times 33.30 plus 0.10 is 100,
-// but in doubles it is slightly less.
+// total reads the fields of a lifetime total. Before evaluation 18 they were binary fractions to be added, and a
+// last infinity multiplied them by 2^128.
+func (r *SnapshotReader) total(fields int) (d decimal, ok bool) {
+	sum := new(big.Float).SetPrec(wideBits)
+	for range fields {
+		field := r.Plain(1)
+		if text, ok := field.(string); ok && fields == 1 {
+			return parseDecimal(text)
+		}
+		switch x, ok := field.(float64); {
+		case !ok || math.IsNaN(x) || sum.MantExp(nil) > wideBits:
+			return decimal{}, false
+		case math.IsInf(x, 0):
+			sum.SetMantExp(sum, 128)
+		default:
+			sum.Add(sum, big.NewFloat(x))
+		}
+	}
+	x, _ := sum.Float64()
+	if math.Abs(x) >= 1e15 {
+		return parseDecimal(sum.Text('f', 0) + "e0")
+	}
+	// The binary error of prices would stay forever. Unlike a sum of tiny numbers, it has no bits below 2^-60.
+	if price := math.Round(x*1e4) / 1e4; math.Abs(x-price) <= 1e-10 && math.Mod(x, 0x1p-60) == 0 {
+		x = price
+	}
+	return decimalOf(roundDecimal(x)), true
+}
+
+// roundComputed removes the error of binary arithmetic from a result: 100 - 99.9 is 0.0999999999999943 even in 15
+// digits. It never rounds to zero, because a tiny result may be meant.
+func roundComputed(x float64) float64 {
+	if near := math.Round(x*1e9) / 1e9; near != 0 && math.Abs(x-near) <= 1e-12 {
+		x = near
+	}
+	return roundDecimal(x)
+}
+
+// roundDecimal rounds a non-integer to 15 significant digits.
 func roundDecimal(x float64) float64 {
 	if x == math.Trunc(x) {
 		return x
@@ -146,14 +166,8 @@ func roundDecimal(x float64) float64 {
 	return y
 }
 
-// lessProduct subtracts x times y, exactly.
-func lessProduct(partials []float64, x, y float64) []float64 {
-	high := x * y
-	return addExact(addExact(partials, -high), -math.FMA(x, y, -high))
-}
-
-// roundedSum is a sum that is rounded at every number. It takes a tenth of the
-// time of an exact one.
+// roundedSum is a binary sum that is rounded at every number. It spares a look ahead through a window most exact
+// divisions.
 type roundedSum struct {
 	value, magnitude float64 // of the numbers, and of them without their signs
 	n                int
@@ -166,7 +180,7 @@ func (s *roundedSum) add(x float64) {
 }
 
 // off bounds the sum's error, and n times its average's error. It allows half a unit in the last place of the
-// magnitude for every addition and later rounding (Higham, "Accuracy and Stability of Numerical Algorithms",
+// magnitude for every addition and conversion (Higham, "Accuracy and Stability of Numerical Algorithms",
 // 4.2), doubled, plus the effect of [roundDecimal]. It is infinite if the bound does not apply: for no
 // numbers, or very small or large ones.
 func (s *roundedSum) off() float64 {

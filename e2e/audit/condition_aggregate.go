@@ -58,11 +58,12 @@ func aggregateOf(kind audience.AggregateKind, values []any) any {
 	return slices.Max(numbers)
 }
 
-// exactSum adds exactly, divides, and rounds once. A fractional result is rounded to 15 digits.
+// exactSum adds the shortest decimals exactly, divides, and rounds once. A fractional result is rounded to 15 digits.
 func exactSum(values []float64, by int) float64 {
 	sum := new(big.Rat)
 	for _, v := range values {
-		sum.Add(sum, new(big.Rat).SetFloat64(v))
+		written, _ := new(big.Rat).SetString(fmt.Sprint(v))
+		sum.Add(sum, written)
 	}
 	out, _ := sum.Quo(sum, new(big.Rat).SetInt64(int64(by))).Float64()
 	if out == math.Floor(out) {
@@ -150,7 +151,7 @@ func resultJSON(v ref.Val) (any, bool) {
 	return nil, false
 }
 
-// resultNumber rounds a finite number to 15 digits, unless it is integral.
+// resultNumber rounds a finite number to nine places if it is that near, and to 15 digits unless it is integral.
 func resultNumber(n float64) (any, bool) {
 	switch {
 	case math.IsNaN(n) || math.IsInf(n, 0):
@@ -159,6 +160,9 @@ func resultNumber(n float64) (any, bool) {
 		return 0.0, true
 	case n == math.Floor(n):
 		return n, true
+	}
+	if near, err := strconv.ParseFloat(fmt.Sprintf("%.9f", n), 64); err == nil && near != 0 && math.Abs(near-n) <= 1e-12 {
+		n = near
 	}
 	rounded, err := strconv.ParseFloat(strconv.FormatFloat(n, 'g', 15, 64), 64)
 	return rounded, err == nil

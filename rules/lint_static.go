@@ -62,6 +62,9 @@ func (j *celLinter) expression(text string) *celExpression {
 		x.Expression = j.possibleResults(checked)
 	}
 	x.Mixed = celMixed(checked.NativeRep())
+	if i := slices.IndexFunc(x.paths, func(path string) bool { return strings.HasPrefix(path, "traits.") }); i >= 0 {
+		x.Trait = x.paths[i]
+	}
 	return x
 }
 

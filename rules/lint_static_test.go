@@ -280,3 +280,14 @@ func TestLongLists(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRefToATraitNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	for _, when := range []string{
+		"{event: A, where: {n: {ref: traits.n}}}", "{event: A, where: {n: {gt: {ref: traits.n}}}}", "{sequence: [{event: A, where: {n: {ref: traits.n}}}]}",
+	} {
+		if _, err := Parse("f", []byte("audience: a\nwhen: "+when)); err == nil || !strings.Contains(err.Error(), "{trait: NAME") {
+			t.Errorf("%s: got %v, want an error that names the trait condition", when, err)
+		}
+	}
+}

@@ -103,7 +103,7 @@ func (l *linter) carry(d *Definition, when analysis) {
 	away := d.OnSessionEnd != ExitOnSessionEnd && when.noSession.holds && (d.HoldFor > 0 || l.entersByTime(d.When, false, 0))
 	for _, c := range d.Carry {
 		l.analyze(c.Value)
-		if away && l.sessionScoped(c.Value) {
+		if away && l.window(c.Value).Session {
 			l.report(c.Value.Place, fmt.Sprintf("field %q covers only the open session, but users can enter after their session has ended: it is then empty", c.Name),
 				"give the value a window such as within: 1d, or carry a trait")
 		}
@@ -147,25 +147,6 @@ func (l *linter) entersByTime(c Condition, negated bool, depth int) bool {
 
 func onlyLowerBounds(operators []Operator) bool {
 	return !slices.ContainsFunc(operators, func(o Operator) bool { return o.Op != OpGt && o.Op != OpGte })
-}
-
-// sessionScoped reports whether a value is empty without an open session.
-func (l *linter) sessionScoped(v *Value) bool {
-	for depth := 0; v != nil && depth < referenceDepthMax; depth++ {
-		switch of := v.Of.(type) {
-		case *Count:
-			return of.Within.Session
-		case *Aggregate:
-			return of.Within.Session
-		case *SessionProperty:
-			return true
-		case *AttributeRef:
-			v = l.attribute(of.Path)
-		default:
-			return false
-		}
-	}
-	return false
 }
 
 // schemaField is a value with the keys that only a carried field may have.

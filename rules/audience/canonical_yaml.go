@@ -1,10 +1,13 @@
 package audience
 
 import (
+	"bytes"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"go.yaml.in/yaml/v4"
 )
 
@@ -21,20 +24,56 @@ func keyOrder() []string {
 // YAML returns the definition as readable YAML, which [Parse] reads back as the same definition. The original
 // comments and layout are lost.
 func (d *Definition) YAML() (string, error) {
-	var doc yaml.Node
-	if err := yaml.Unmarshal(d.Canonical(), &doc); err != nil { // JSON is YAML
+	doc, err := yamlNode(jsontext.NewDecoder(bytes.NewReader(d.Canonical())))
+	if err != nil {
 		return "", err
 	}
-	tidy(&doc, true)
-	text, err := yaml.Dump(&doc, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
+	tidy(doc, true)
+	text, err := yaml.Dump(doc, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
 	return string(text), err
+}
+
+// yamlNode converts the next JSON value. A YAML reader would refuse some of JSON's characters, and long keys.
+func yamlNode(in *jsontext.Decoder) (*yaml.Node, error) {
+	token, err := in.ReadToken()
+	if err != nil {
+		return nil, err
+	}
+	n := &yaml.Node{Kind: yaml.SequenceNode}
+	switch token.Kind() {
+	case '[':
+	case '{':
+		n.Kind = yaml.MappingNode
+	case '"':
+		return yamlText(token.String()), nil
+	default:
+		return &yaml.Node{Kind: yaml.ScalarNode, Value: token.String()}, nil
+	}
+	for in.PeekKind() != ']' && in.PeekKind() != '}' {
+		member, err := yamlNode(in)
+		if err != nil {
+			return nil, err
+		}
+		n.Content = append(n.Content, member)
+	}
+	_, err = in.ReadToken()
+	return n, err
+}
+
+// yamlText quotes the text that the library would write in a form that [Parse] misreads or warns about.
+func yamlText(text string) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
+	_, err := strconv.ParseFloat(text, 64)
+	if errors.Is(err, strconv.ErrRange) || text == "<<" || strings.ContainsAny(text, "\t\u2028\u2029") || misreading(Place{}, text) != nil {
+		n.Style = yaml.DoubleQuotedStyle
+	}
+	return n
 }
 
 // tidy sorts the keys, and puts short collections on one line.
 func tidy(n *yaml.Node, top bool) {
-	n.Style = 0
 	for _, c := range n.Content {
-		tidy(c, n.Kind == yaml.DocumentNode)
+		tidy(c, false)
 	}
 	if n.Kind == yaml.MappingNode {
 		order := keyOrder()

@@ -1,6 +1,12 @@
 package audience
 
-import "testing"
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+)
 
 func defined(t *testing.T, when string) *Definition {
 	t.Helper()
@@ -47,4 +53,28 @@ func TestYAMLReadsBack(t *testing.T) {
 			t.Errorf("%s: %v\n%s", example, err, text)
 		}
 	}
+}
+
+func TestYAMLPrintsAnyStoredText(t *testing.T) {
+	t.Parallel()
+	odd := rapid.SampledFrom([]string{
+		"\x7f", "\ufffe", "\uffff", "\ufeff", "\u0085", "\u009f", "\u2028", "\u00a0", "\x00", "\n", "\r", "\t", " ", "“", "+1", "1e999", "<<", "---", "0x1f",
+		"null", "#", ": ", "a", strings.Repeat("k", 1100),
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		text := canonicalText(strings.Join(rapid.SliceOfN(rapid.OneOf(odd, odd, rapid.StringN(1, 3, -1)), 1, 3).Draw(t, "text"), ""))
+		const source = `{"audience":"a","name":%s,"when":{"trait":"t","in":[%[1]s]},"tests":[{"traits":{%[1]s:1},"timeline":[],"expect":[]}]}`
+		stored, err := Parse("a.json", fmt.Appendf(nil, source, text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		printed, err := stored[0].YAML()
+		if err != nil {
+			t.Fatal(err)
+		}
+		again, err := Parse("a.yaml", []byte(printed))
+		if err != nil || again[0].Digest() != stored[0].Digest() || len(again[0].doubts) > 0 {
+			t.Fatalf("got %q, %v; want YAML that reads as %s without warnings", printed, err, stored[0].Canonical())
+		}
+	})
 }

@@ -47,6 +47,13 @@ func (c *Held) canonical(f canonicalForm) string {
 
 func (c *Held) lint(l *linter) analysis {
 	t := l.analyze(c.Of)
+	if span := l.lifespan(c.Of, 0); c.For >= span {
+		report := l.report
+		if t.noSession.holds { // holding a shorter window asks for a streak
+			report = l.note
+		}
+		report(c.Place, outlasts("for", c.For, span), outlastsRemedy)
+	}
 	t.ever.fails, t.noHistory.fails, t.noSession.fails = true, true, true // it is false until the duration has passed
 	return t
 }

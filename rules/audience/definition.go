@@ -36,7 +36,8 @@ type Definition struct {
 	Tests        []Test
 	Place        Place
 
-	defaultWindows []Place // the conditions without within, if it has a scope
+	defaultWindows []Place     // the conditions without within, if it has a scope
+	doubts         Diagnostics // warnings about its YAML
 }
 
 // Millis is a duration in milliseconds.

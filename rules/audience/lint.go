@@ -25,6 +25,8 @@ type Expression struct {
 	// Mixed is a path that the expression uses in arithmetic with an integer, which always fails. It is empty
 	// if there is none.
 	Mixed string
+	// Trait is a path below traits that the expression reads, or empty.
+	Trait string
 }
 
 // Judge lints definitions. It reports valid forms that are almost certainly unintended: conditions that are
@@ -37,6 +39,7 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 		l.byKey[d.Audience] = d
 	}
 	for _, d := range defs {
+		l.found = append(l.found, d.doubts...)
 		switch {
 		case d.Entity != nil:
 			l.entity(d, defs)
@@ -171,10 +174,7 @@ func (l *linter) definition(d *Definition) {
 	}
 	defer l.measurement(d)
 	defer l.carry(d, t)
-	if s, ok := d.When.(*Sequence); ok && s.Lasts > 0 && d.HoldFor >= s.Lasts {
-		l.report(d.Place, fmt.Sprintf("hold_for, %s, is not shorter than lasts, %s: the sequence expires before a user can enter, unless it completes again", d.HoldFor, s.Lasts),
-			"shorten hold_for, or lengthen lasts")
-	}
+	defer l.holdFor(d)
 	if warned(l.found[before:]) {
 		return // further findings would be consequences of that one
 	}

@@ -16,11 +16,16 @@ func (l *linter) intent(d *Definition) {
 		Walk(root, func(c Condition) {
 			for _, m := range c.Events() {
 				l.futureDates(m.Where)
+				l.callTraits(m, m.CELAt, "", m.CEL)
+				for _, w := range m.Where {
+					l.callTraits(m, w.Place, w.Path, "")
+				}
 			}
 			switch c := c.(type) {
 			case *Count:
 				l.sharedReset(c.Per, c.Since)
 			case *Aggregate:
+				l.callTraits(&c.Match, c.Place, c.Property, c.Formula)
 				if c.Formula == "" || len(c.Match.Names) < 2 { // else one event can undo another within its group
 					l.sharedReset(c.Per, c.Since)
 				}
@@ -39,6 +44,18 @@ func JudgeHoldouts(d *Definition, others map[membership.AudienceKey]*Definition)
 	l := linter{byKey: others}
 	l.heldOutNonMembers(d.When, false)
 	return l.found
+}
+
+const traitsRemedy = "test the user's trait in a condition of its own, {trait: NAME, ...}; to compare it with events, name both under with in a formula condition"
+
+// callTraits warns about a path or an expression that reads the traits of a call that normally has none.
+func (l *linter) callTraits(m *Match, at Place, path, expression string) {
+	if expression != "" {
+		path = l.meaning.Expression(expression).Trait
+	}
+	if m.Call <= Screen && strings.HasPrefix(path, "traits.") {
+		l.report(at, fmt.Sprintf("%s reads the %s call's own traits, which are normally absent, and not the user's", path, CallTypes()[m.Call]), traitsRemedy)
+	}
 }
 
 // futureDates warns about within_next on an event, which time never turns true.

@@ -181,6 +181,8 @@ func (p *parser) operatorsOf(c *Comparison, m parserMapping, scope operandScope,
 func (p *parser) misplaced(f parserField, scope operandScope, known []string) {
 	all := operandScope{steps: scope.steps}.words()
 	switch {
+	case f.name == "ref" && strings.HasPrefix(f.value.text, "traits."):
+		p.report(f.Place, "ref cannot read the user's traits", traitsRemedy)
 	case f.name == "ref" && scope.row:
 		p.report(f.Place, "ref is not allowed inside some", "compare a path through the list: products.id: {ref: view.id}")
 	case f.name == "ref":

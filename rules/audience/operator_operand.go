@@ -17,8 +17,12 @@ func (p *parser) operator(at Place, op Op, n *parserNode, scope operandScope) Op
 		return p.versionOperator(at, op, n, scope)
 	}
 	o := Operator{Place: at, Op: op}
-	if n.kind == parserMap && scope.steps != nil && len(n.fields) == 1 && n.fields[0].name == "ref" && opTakesRef(op) {
-		o.Ref = p.ref(n.fields[0].value, scope)
+	if n.kind == parserMap && len(n.fields) == 1 && n.fields[0].name == "ref" && opTakesRef(op) {
+		if scope.steps == nil {
+			p.misplaced(n.fields[0], scope, nil)
+		} else {
+			o.Ref = p.ref(n.fields[0].value, scope)
+		}
 		return o
 	}
 	what := fmt.Sprintf("%s of %s", op, scope.what)
@@ -181,6 +185,8 @@ func (p *parser) ref(n *parserNode, scope operandScope) string {
 	}
 	p.checkPath(n.Place, path, "the path of ref")
 	switch {
+	case step == "traits" && !slices.Contains(scope.steps.earlier, step):
+		p.report(n.Place, "ref cannot read the user's traits", traitsRemedy)
 	case len(scope.steps.earlier) == 0:
 		p.report(n.Place, fmt.Sprintf("no earlier step is named %q", ClipWord(step)), "name one: {as: view, event: Product Viewed}")
 	case !slices.Contains(scope.steps.earlier, step):

@@ -31,6 +31,9 @@ func (p *parser) definition(n *parserNode) *Definition {
 		p.audienceDefinition(d, m)
 	}
 	p.checkScope(d, m)
+	for _, f := range m.without("name", "description", "tests").fields {
+		d.doubts = append(d.doubts, f.value.doubts()...)
+	}
 	if len(p.diags) == 0 {
 		p.checkMeasuredTests(d)
 		p.checkSize(d)

@@ -34,8 +34,10 @@ type parserNode struct {
 	text   string // of a string; of other scalars, as written
 	number float64
 	truth  bool
-	items  []*parserNode
-	fields []parserField
+	// unquoted is set for YAML without quotes, and unquotedKey for the value of such a key.
+	unquoted, unquotedKey bool
+	items                 []*parserNode
+	fields                []parserField
 }
 
 // parserField is one entry of a mapping, in the order of the source.

@@ -220,12 +220,14 @@ func (r *yamlReader) field(key, value *yaml.Node, out *parserNode, depth int) {
 		out.kind = parserBroken // do not also report the merged keys as missing
 		return
 	}
-	out.fields = append(out.fields, parserField{at, key.Value, r.node(value, depth+1)})
+	n := r.node(value, depth+1)
+	n.unquotedKey = key.Style == 0
+	out.fields = append(out.fields, parserField{at, key.Value, n})
 }
 
 // scalar reads n into out.
 func (r *yamlReader) scalar(n *yaml.Node, out *parserNode) {
-	out.text = n.Value
+	out.text, out.unquoted = n.Value, n.Style == 0
 	switch n.ShortTag() {
 	case "!!null":
 		out.kind = parserNull
@@ -258,4 +260,38 @@ func (r *yamlReader) number(n *yaml.Node, out *parserNode) {
 		return
 	}
 	out.kind, out.number = parserNumber, value+0
+}
+
+// doubts warns about the unquoted text in n that YAML reads otherwise than it looks.
+func (n *parserNode) doubts() (found Diagnostics) {
+	if n.unquoted {
+		found = misreading(n.Place, n.text)
+	}
+	for _, item := range n.items {
+		found = append(found, item.doubts()...)
+	}
+	for _, f := range n.fields {
+		if f.value.unquotedKey {
+			found = append(found, misreading(f.Place, f.name)...)
+		}
+		found = append(found, f.value.doubts()...)
+	}
+	return found
+}
+
+// misreading returns a warning if text needs quotes to show that it is meant.
+func misreading(at Place, text string) Diagnostics {
+	var problem string
+	digits, signed := strings.CutPrefix(text, "+")
+	switch {
+	case strings.IndexAny(text, "“”„‘’‚«»") == 0:
+		problem = "includes its typographic quotes"
+	case strings.ContainsAny(text, "\u00a0\u2007\u200b\u202f\u2060"):
+		problem = "has a no-break or invisible space"
+	case signed && digits != "" && allDigits(digits):
+		problem = "is read as a number, without its plus sign"
+	default:
+		return nil
+	}
+	return Diagnostics{{Place: at, Message: fmt.Sprintf("%q %s", ClipWord(text), problem), Remedy: "retype it, or put it in straight quotes if exactly this text is meant"}}
 }

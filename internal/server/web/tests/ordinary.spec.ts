@@ -25,6 +25,7 @@ const users = () => ({
   mixed: [viewed('shoes'), viewed('hats')],
   abandoned: [track('Checkout Started', { total: 80 }, -1.1)],
   'checking-out': [track('Checkout Started', { total: 80 }, -0.9)],
+  'started-again': [track('Checkout Started', { total: 80 }, -1.1), track('Checkout Started', { total: 80 }, -0.5)],
   'abandoned-earlier': [track('Checkout Started', { total: 80 }, -3.1)],
   paid: [track('Checkout Started', { total: 80 }, -1.1), track('Order Completed', { total: 80 }, -1)],
   'cart-100': [added(30, 2), added(40)],
@@ -105,6 +106,33 @@ test('checkout abandoned for an hour, with its total', async ({ page }) => {
   await applyDraft(page)
   await expectMembers(page, 'abandoned')
   expect((await stored('abandoned')).carry).toEqual({ cart: { last: 'total', of: 'Checkout Started', within: '7d' } })
+})
+
+test('a delay of entry that outlasts the session lengthens the windows', async ({ page }) => {
+  await newAudience(page, 'Delayed')
+  await click(page, 'performed an event', 'Product Added')
+  await click(page, 'delay entry')
+  await click(page, '10 seconds')
+  await setDuration(page, '1 hour')
+  await click(page, 'viewed a page', '/pricing')
+  await click(page, '1 hour')
+  await setDuration(page, '2 days')
+  await applyDraft(page)
+  expect((await stored('delayed')).when.all).toEqual([
+    { event: 'Product Added', within: '4d' },
+    { page: '/pricing', within: '4d' },
+  ])
+})
+
+test('the wait for a follow-up restarts with a changed first event', async ({ page }) => {
+  await newAudience(page, 'Restarted')
+  await click(page, 'event without follow-up', 'Checkout Started', 'Order Completed')
+  await click(page, 'Checkout Started', 'Product Added')
+  await applyDraft(page)
+  expect(await stored('restarted')).toMatchObject({
+    when: { sequence: [{ event: 'Product Added' }, { absent: ['Order Completed', 'Product Added'] }] },
+    max_entries: { count: 1, within: '1d' },
+  })
 })
 
 test('cart worth 100 or more', async ({ page }) => {

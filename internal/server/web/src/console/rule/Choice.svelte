@@ -17,6 +17,7 @@
   import Span from './Span.svelte'
   import { isMapping, type Path, plain, rename as renamed, set } from './text'
   import Value from './Value.svelte'
+  import { setWithWaits } from './waits'
   import Window from './Window.svelte'
 
   /** What can stand in the place of a word. Each choice is in the YAML at once. */
@@ -54,7 +55,7 @@
     return slot.filters === 'some' ? rowFields(catalog.traits, String(condition.trait)) : catalog.traits
   })
 
-  const put = (path: Path, to: unknown) => draft.edit((t) => set(t, path, to))
+  const put = (path: Path, to: unknown) => draft.edit((t) => setWithWaits(t, path, to))
 
   function choose(path: Path, to: unknown) {
     put(path, to)

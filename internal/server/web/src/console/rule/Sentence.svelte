@@ -13,6 +13,7 @@
   import { isBlank, type Line, sentence, type Slot } from './sentence'
   import { allLines, isPublic, settings, unshown } from './settings'
   import { append, isMapping, join, type Mapping, type Path, plain, remove, set } from './text'
+  import { outlastWait } from './waits'
 
   /** A rule in words. Each underlined word can be changed, and changes its own place in the YAML. */
   let { draft }: { draft: Draft } = $props()
@@ -57,7 +58,9 @@
     else if (plain(draft.doc, ['when', 'all'])) draft.edit((t) => append(t, ['when', 'all'], condition))
     else draft.edit((t) => join(t, ['when'], 'all', condition))
     const all = plain(draft.doc, ['when', 'all'])
-    choose(Array.isArray(all) ? ['when', 'all', all.length - 1] : ['when'])
+    const path = Array.isArray(all) ? ['when', 'all', all.length - 1] : ['when']
+    draft.text = outlastWait(draft.text, path)
+    choose(path)
   }
 
   function addSetting(key: string, value: unknown) {

@@ -1,0 +1,52 @@
+// Edits that keep a rule's waits working.
+
+import { aggregates, hasOnly } from './sentence'
+import { isMapping, type Path, plain, read, set } from './text'
+
+const day = 86_400
+const seconds: Record<string, number> = { d: day, h: 3600, m: 60, s: 1, ms: 0.001 }
+const sessionTimeout = 1800 // the default; the node warns if its own is shorter than a wait
+const windowed = ['event', 'page', 'screen', 'type', ...Object.keys(aggregates)]
+
+function secondsOf(duration: unknown): number {
+  if (typeof duration === 'number') return duration
+  const parts = typeof duration === 'string' ? [...duration.matchAll(/(\d+)(ms|[dhms])/g)] : []
+  return parts.reduce((sum, [, n, unit]) => sum + Number(n) * seconds[unit!]!, 0)
+}
+
+/** Returns a window in which events outlast a definition's delay of entry. */
+function windowFor(text: string): string {
+  const wait = secondsOf(plain(read(text), ['hold_for']))
+  return wait < sessionTimeout ? 'session' : `${Math.ceil((2 * wait) / day)}d`
+}
+
+/** Lengthens the windows below a path that end before the delay of entry: the session, and one that was chosen here. */
+export function outlastWait(text: string, path: Path, chosen = 'session'): string {
+  const c = plain(read(text), path)
+  const window = windowFor(text)
+  if (Array.isArray(c)) return c.reduce((t: string, _, i) => outlastWait(t, [...path, i], chosen), text)
+  if (!isMapping(c) || window === 'session') return text
+  const group = ['all', 'any', 'none', 'not'].find((key) => key in c)
+  if (group) return outlastWait(text, [...path, group], chosen)
+  const within = c.within ?? 'session'
+  const short = within === 'session' || (within === chosen && secondsOf(chosen) < secondsOf(window))
+  return short && windowed.some((key) => key in c) ? set(text, [...path, 'within'], window) : text
+}
+
+/** Sets a value. The wait for a follow-up restarts with the first event, and windows outlast a delay of entry. */
+export function setWithWaits(text: string, path: Path, to: unknown): string {
+  const next = set(text, path, to)
+  if (path[0] === 'hold_for') return outlastWait(next, ['when'], windowFor(text))
+  const doc = read(text)
+  const steps = path.slice(0, -2)
+  const [first, second] = [plain(doc, [...steps, 0]), plain(doc, [...steps, 1])]
+  if (steps.at(-1) !== 'sequence' || !isMapping(first) || !isMapping(second) || !first.event) return next
+  const starts: unknown[] = [first.event].flat()
+  const absent: unknown[] = [second.absent].flat()
+  const restarts = absent.length > starts.length && starts.every((name) => absent.includes(name))
+  const withAbsent = (...names: unknown[]) => set(next, [...steps, 1, 'absent'], [...new Set(names.flat())])
+  if (path.at(-1) === 'event' && restarts) return withAbsent(...absent.filter((name) => !starts.includes(name)), to)
+  if (path.at(-1) !== 'absent' || second.absent !== '' || !hasOnly(first, 'event')) return next
+  const restarting = withAbsent(to, starts)
+  return doc.has('max_entries') ? restarting : set(restarting, ['max_entries'], { count: 1, within: '1d' })
+}

@@ -26,6 +26,7 @@ type attribute struct {
 	def    audience.Versioned
 	scope  scopeIndex
 	public bool
+	inline bool        // a formula condition or a named value, which has no document
 	value  *expression // nil while it is being compiled
 
 	trusted *attribute // the variant for fields with trusted_only; nil if none reads it
@@ -44,6 +45,7 @@ type expression struct {
 	inputs      []*attribute
 	program     cel.Program  // of a formula
 	parts       *formulaPart // the same for large inputs; nil if that cannot be planned
+	output      *cel.Type    // of a valid formula
 	result      *cel.Type    // how formulas see the value
 	fingerprint uint64       // equal for expressions that compute the same
 }
@@ -130,6 +132,7 @@ func (c *compiler) expression(v *audience.Value) *expression {
 	}
 	d := c.leaf(v).draft
 	x := &expression{draft: d, result: cel.DynType, fingerprint: d.id}
+	c.sources = append(c.sources, x)
 	if d.value.numeric {
 		x.result = cel.NullableType(cel.DoubleType)
 	}
@@ -142,10 +145,8 @@ func (c *compiler) linkValues() {
 	if vs == nil {
 		return
 	}
-	for _, x := range vs.expressions() {
-		if x.draft != nil {
-			x.source, _ = rs.condition(x.draft.id)
-		}
+	for _, x := range c.sources {
+		x.source, _ = rs.condition(x.draft.id)
 	}
 	for _, a := range vs.attributes {
 		if a.public {
@@ -170,20 +171,16 @@ func (c *compiler) linkValues() {
 	}
 }
 
-// expressions returns those of all attributes and carried fields, in no particular order.
-func (vs *valueSet) expressions() []*expression {
-	var all []*expression
-	for _, a := range vs.attributes {
-		if all = append(all, a.value); a.trusted != nil {
-			all = append(all, a.trusted.value)
+// eachOwnSource visits the sources that are written in an expression, and not in another document.
+func (x *expression) eachOwnSource(visit func(condIndex)) {
+	if x.draft != nil {
+		visit(x.source)
+	}
+	for _, a := range x.inputs {
+		if a.inline {
+			a.value.eachOwnSource(visit)
 		}
 	}
-	for _, fields := range vs.carry {
-		for _, f := range fields {
-			all = append(all, f.value)
-		}
-	}
-	return all
 }
 
 // eachSource visits the sources on which an attribute depends, directly or not.
@@ -269,13 +266,20 @@ func Dependencies(d *audience.Definition) []membership.AudienceKey {
 			keys = append(keys, c.Audience)
 		case *audience.AttributeRef:
 			keys = append(keys, audience.AttributeKey(c.Path))
+		case *audience.Formula:
+			keys = append(keys, formulaDependencies(&c.Value)...)
 		case *audience.Value:
-			if c.Of == nil {
-				for _, name := range identifiers(newBaseCELEnv(), c.Formula) {
-					keys = append(keys, audience.AttributeKey(name))
-				}
-			}
+			keys = append(keys, formulaDependencies(c)...)
 		}
 	})
+	return keys
+}
+
+func formulaDependencies(v *audience.Value) (keys []membership.AudienceKey) {
+	if v.Of == nil {
+		for _, name := range freeNames(newBaseCELEnv(), v) {
+			keys = append(keys, audience.AttributeKey(name))
+		}
+	}
 	return keys
 }

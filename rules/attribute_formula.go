@@ -24,12 +24,22 @@ func (c *compiler) formulaExpression(v *audience.Value) *expression {
 	x := &expression{result: cel.DynType}
 	fingerprint := v.Formula
 	var variables []cel.EnvOption
-	for _, name := range identifiers(c.formulaEnv, v.Formula) {
+	declare := func(a *attribute) {
+		input := c.resolve(a, v.Place)
+		x.inputs = append(x.inputs, a)
+		variables = append(variables, cel.Variable(a.name, input.result))
+		fingerprint += fmt.Sprintf(" %s=%x", a.name, input.fingerprint)
+	}
+	for _, name := range freeNames(c.formulaEnv, v) {
 		if a := c.attribute(name); a != nil {
-			input := c.resolve(a, v.Place)
-			x.inputs, variables = append(x.inputs, a), append(variables, cel.Variable(name, input.result))
-			fingerprint += fmt.Sprintf(" %x", input.fingerprint)
+			declare(a)
 		}
+	}
+	for _, named := range v.Named() {
+		if a := c.rs.values.byName[named.Name]; a != nil && a.scope == c.scope {
+			c.refuse(named.Value.Place, "%q is both an attribute and a value under with: rename one", named.Name)
+		}
+		declare(&attribute{name: named.Name, scope: c.scope, inline: true, value: c.expression(named.Value)})
 	}
 	x.fingerprint = textID(fingerprint)
 	env, err := c.formulaEnv.Extend(variables...)
@@ -43,13 +53,15 @@ func (c *compiler) formulaExpression(v *audience.Value) *expression {
 	return x
 }
 
-// identifiers returns the names in a formula, sorted; none if it has a syntax error.
-func identifiers(env *cel.Env, formula string) []string {
-	parsed, issues := env.Parse(formula)
+// freeNames returns the names in a formula that with does not define, sorted; none if it has a syntax error.
+func freeNames(env *cel.Env, v *audience.Value) []string {
+	parsed, issues := env.Parse(v.Formula)
 	if issues.Err() != nil {
 		return nil
 	}
-	return identifiersOf(parsed.NativeRep().Expr())
+	return slices.DeleteFunc(identifiersOf(parsed.NativeRep().Expr()), func(name string) bool {
+		return slices.ContainsFunc(v.Named(), func(n audience.NamedValue) bool { return n.Name == name })
+	})
 }
 
 func identifiersOf(root ast.Expr) []string {
@@ -79,6 +91,7 @@ func (x *expression) compileFormula(compiler *celCompiler, formula string) audie
 	default:
 		return audience.Diagnostics{{Message: "formula: the result must be a JSON value, but has type " + cel.FormatCELType(out)}}
 	}
+	x.output = checked.OutputType()
 	if x.program, refused = compiler.program(checked); refused == nil {
 		names := make([]string, len(x.inputs))
 		for i, a := range x.inputs {
@@ -113,12 +126,15 @@ func (c *compiler) formulaDiagnostic(d audience.Diagnostic, v *audience.Value) a
 		for _, a := range c.rs.attributes() {
 			names = append(names, a.name)
 		}
+		for _, named := range v.Named() {
+			names = append(names, named.Name)
+		}
 		word = strings.TrimSuffix(word, "'")
-		if slices.Contains(identifiers(c.formulaEnv, v.Formula), word) {
+		if slices.Contains(freeNames(c.formulaEnv, v), word) {
 			d.Message, d.Nearest = fmt.Sprintf("formula: there is no attribute %q", word), audience.NearestWord(word, names)
-			d.Remedy = "the variables of this formula are attributes: define each in its own document"
+			d.Remedy = "name the value under with, or define an attribute in its own document"
 		} else {
-			d.Message, d.Nearest, d.Remedy = fmt.Sprintf("formula: there is no function %q", word), "", "formulas have the standard functions of CEL"
+			d.Message, d.Nearest, d.Remedy = fmt.Sprintf("formula: there is no function %q", word), "", "formulas have the standard functions of CEL, and its math and list extensions"
 		}
 	}
 	if strings.Contains(d.Message, "no matching overload") && strings.Contains(d.Message, "int") {

@@ -12,11 +12,9 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
+	"github.com/usher-audiences/usher/internal/wire/celfunc"
 	"github.com/usher-audiences/usher/rules/audience"
 )
-
-// celInstructionsMax bounds the program of a regular expression within CEL.
-const celInstructionsMax = 10 * audience.PatternMax
 
 // celTest is one distinct CEL expression of a rule set, shared by all
 // matchers that name it.
@@ -78,17 +76,13 @@ func newCELEnv() *cel.Env {
 		cel.Variable("context", object),
 		cel.Variable("traits", object),
 		cel.Variable("event", cel.StringType),
+		cel.Variable("time", cel.DoubleType),
 	)
 }
 
 // newBaseCELEnv returns the environment that all expressions share, with some variables.
 func newBaseCELEnv(variables ...cel.EnvOption) *cel.Env {
-	env, err := cel.NewEnv(append(variables,
-		cel.CustomTypeAdapter(celAdapter{}),
-		cel.CrossTypeNumericComparisons(true),
-		cel.RegexProgramSizeLimit(celInstructionsMax),
-		cel.ASTValidators(cel.ValidateRegexLiterals(), cel.ValidateTimestampLiterals(), cel.ValidateDurationLiterals()),
-	)...)
+	env, err := cel.NewEnv(append(variables, cel.CustomTypeAdapter(celAdapter{}), celfunc.Functions())...)
 	if err != nil {
 		panic("rules: the environment of CEL: " + err.Error())
 	}
@@ -155,8 +149,8 @@ func celDiagnostics(issues *cel.Issues) audience.Diagnostics {
 		}
 		if word, undeclared := strings.CutPrefix(e.Message, "undeclared reference to '"); undeclared {
 			word, _, _ = strings.Cut(word, "'")
-			d.Nearest = audience.NearestWord(word, []string{"properties", "context", "traits", "event"})
-			d.Remedy = "the available variables are properties, context, traits and event"
+			d.Nearest = audience.NearestWord(word, []string{"properties", "context", "traits", "event", "time"})
+			d.Remedy = "the available variables are properties, context, traits, event and time"
 		}
 		if strings.Contains(e.Message, "Syntax error") {
 			d.Remedy = "use && for and, || for or, ! for not; put a name with special characters in brackets: properties['$url']"

@@ -17,12 +17,13 @@ import (
 // expression.
 type celVars struct {
 	ev    *Event
+	at    int64 // its event time
 	built map[string]map[string]any
 }
 
 // reset switches to another event, which may be nil.
-func (v *celVars) reset(ev *Event) {
-	v.ev = ev
+func (v *celVars) reset(ev *Event, at int64) {
+	v.ev, v.at = ev, at
 	clear(v.built)
 }
 
@@ -34,6 +35,8 @@ func (v *celVars) ResolveName(name string) (any, bool) {
 	switch name {
 	case "event":
 		return v.ev.Name, true
+	case "time":
+		return float64(v.at), true
 	case "properties", "context", "traits":
 		return v.object(name), true
 	}

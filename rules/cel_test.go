@@ -154,7 +154,7 @@ func BenchmarkCEL(b *testing.B) {
 	test, vars := rs.events.any[audience.Track].plain[0].cel, &celVars{}
 	b.ReportAllocs()
 	for b.Loop() {
-		vars.reset(ev)
+		vars.reset(ev, 0)
 		if holds, _ := test.holds(vars); !holds {
 			b.Fatal("got false, want true")
 		}

@@ -23,8 +23,9 @@ type compiler struct {
 	all      []*matcher
 	refused  audience.Diagnostics
 
-	formulaEnv *cel.Env // without variables
-	resolving  []string // the attributes being compiled, outermost first
+	formulaEnv *cel.Env      // without variables
+	sources    []*expression // those with a draft
+	resolving  []string      // the attributes being compiled, outermost first
 
 	scope       scopeIndex // of the definition being compiled
 	trustedOnly bool       // a field with trusted_only is being compiled

@@ -34,7 +34,7 @@ func TestMistakesNameTheWorkingForm(t *testing.T) {
 		`{max: products.price, of: X, where: {products: {some: {a: 1}}}}`: "max: {formula:",
 		`{sum: products.price, of: X, where: {products_count: 1}}`:        "",
 		`{last: context.page.url, of: X, where: {context.page.path: a}}`:  "",
-		`{last: timestamp, of: X}`:                                        "send the time as a property",
+		`{last: timestamp, of: X}`:                                        "{formula: time}",
 		`{event: X, within: today}`:                                       "within: {this: day}",
 		`{event: X, within: this week}`:                                   "within: {this: week}",
 		`{formula: views + 1.0}`:                                          `no attribute "views"`,

@@ -236,6 +236,8 @@ func (c *compiler) draft(d *draft, cond audience.Condition) {
 		c.draftBucket(d, cond)
 	case *audience.AttributeRef:
 		c.draftAttribute(d, cond)
+	case *audience.Formula:
+		c.draftFormula(d, cond)
 	case *audience.Value:
 		c.draftValue(d, cond)
 	default:

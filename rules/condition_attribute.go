@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -52,12 +53,18 @@ func (l *attributeLeaf) current(e *Evaluator, c condIndex) (holds bool, next int
 
 func (l *attributeLeaf) observed(e *Evaluator, c condIndex) observation {
 	y := e.compute(l.attribute.value, false)
+	if l.attribute.inline {
+		return observation{e.variables(l.attribute.value), y.inexact}
+	}
 	v := valueOf(y.value)
 	e.keepTimelineOf(c, &v)
 	return observation{e.observeTimed(c, l.compare, position{}, v).value, y.inexact}
 }
 
-func (l *attributeLeaf) shortfall(_ *Evaluator, c audience.Condition, observed any) string {
+func (l *attributeLeaf) shortfall(e *Evaluator, c audience.Condition, observed any) string {
+	if l.attribute.inline {
+		return cmp.Or(e.failure(l.attribute.value), "it is false")
+	}
 	return shortOfValue(observed, c.(*audience.AttributeRef).Operators)
 }
 

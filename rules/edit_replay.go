@@ -91,19 +91,20 @@ func (w *replayPlanner) audience(d audience.Versioned) {
 		w.leaves(&w.to.decisions[w.to.decisionByName[string(d.Audience)]].root, want)
 	}
 	for _, x := range w.to.expressionsOf(d.Definition) {
-		if x.draft != nil {
-			want(x.source)
-		}
+		x.eachOwnSource(want)
 	}
 	if wanted {
 		w.audiences = append(w.audiences, d.Audience)
 	}
 }
 
-// leaves visits the leaves of a tree, those inside held conditions included.
+// leaves visits the leaves of a tree, those inside held and formula conditions included.
 func (w *replayPlanner) leaves(n *node, visit func(condIndex)) {
 	n.leaves(func(c condIndex) {
 		visit(c)
+		if l, ok := w.to.conds[c].leaf.(*attributeLeaf); ok && l.attribute.inline {
+			l.attribute.value.eachOwnSource(visit)
+		}
 		if l, ok := w.to.conds[c].leaf.(*heldLeaf); ok {
 			w.leaves(&w.to.decisions[l.decision].root, visit)
 		}

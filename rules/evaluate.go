@@ -232,7 +232,7 @@ func (e *Evaluator) Forget() {
 func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (began bool) {
 	ev = ev.under(e.set)
 	e.position = position{at: min(ev.Timestamp, e.now), ingested: e.now, seq: seq, part: uint16(partition)}
-	e.cel.reset(ev)
+	e.cel.reset(ev, e.position.at)
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = &ev.values[i]
 	}
@@ -250,7 +250,7 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = nil
 	}
-	e.cel.reset(nil)
+	e.cel.reset(nil, 0)
 	return began
 }
 

@@ -177,6 +177,9 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 		x.Unwanted = e.side == negated
 	case e.side == negated:
 		x.Missing = ""
+		if l, ok := l.(*attributeLeaf); ok && l.attribute.inline {
+			x.Unread = e.failure(l.attribute.value)
+		}
 	case x.Missing == "":
 		x.Missing = l.shortfall(e.Evaluator, c, x.Observed)
 	}

@@ -191,7 +191,7 @@ func importedName(ev *Event) uint64 {
 func (im *Importer) Count() {
 	e, ev := im.e, &im.event
 	e.position, im.sums = im.mark.position(), im.sums[:0]
-	e.cel.reset(ev)
+	e.cel.reset(ev, e.position.at)
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = &ev.values[i]
 	}
@@ -206,7 +206,7 @@ func (im *Importer) Count() {
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = nil
 	}
-	e.cel.reset(nil)
+	e.cel.reset(nil, 0)
 	if im.mark.at <= e.now {
 		im.list(copied)
 	}

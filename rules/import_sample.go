@@ -201,7 +201,7 @@ func (s *ImportSample) Add(call audience.CallType, name string, at int64, event 
 			if s.set.decodeInto(&s.event, `{"userId":"-",`+strings.TrimPrefix(event, "{")) != nil {
 				return
 			}
-			s.checks.vars.reset(&s.event)
+			s.checks.vars.reset(&s.event, at)
 			ready = true
 		}
 		c.Sampled++

@@ -162,7 +162,7 @@ func (s *Sightings) event(ev *Event, now int64) {
 	if ev.SetsTraits() {
 		s.setTraits(ev.Traits, now)
 	}
-	s.vars.reset(ev)
+	s.vars.reset(ev, min(ev.Timestamp, now))
 	var body map[string]any // decoded on first use
 	decoded := func() map[string]any {
 		if body == nil {

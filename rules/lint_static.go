@@ -79,7 +79,7 @@ func (j *celLinter) possibleResults(checked *cel.Ast) audience.Expression {
 		return celUnknown()
 	}
 	var unknown []*cel.AttributePatternType
-	for _, name := range []string{"properties", "context", "traits", "event"} {
+	for _, name := range []string{"properties", "context", "traits", "event", "time"} {
 		unknown = append(unknown, cel.AttributePattern(name))
 	}
 	vars, err := cel.PartialVars(map[string]any{}, unknown...)

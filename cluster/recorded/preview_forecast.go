@@ -144,10 +144,21 @@ func probe(i int) membership.AudienceKey {
 // that condition.
 func probesOf(draft *audience.Definition) []*audience.Definition {
 	var probes []*audience.Definition
-	audience.Walk(draft.When, func(c audience.Condition) {
+	for _, c := range conditionsOf(draft.When) {
 		probes = append(probes, &audience.Definition{Audience: probe(len(probes)), Scope: draft.Scope, When: c, Everyone: draft.Everyone, Backfill: draft.Backfill})
-	})
+	}
 	return probes
+}
+
+// conditionsOf lists a condition and its descendants, without the values of formulas.
+func conditionsOf(c audience.Condition) []audience.Condition {
+	all := []audience.Condition{c}
+	if _, formula := c.(*audience.Formula); !formula {
+		for _, inner := range c.Inner() {
+			all = append(all, conditionsOf(inner)...)
+		}
+	}
+	return all
 }
 
 // because returns the observed values that caused a transition.

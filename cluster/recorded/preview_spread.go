@@ -35,17 +35,11 @@ type distribution struct {
 // Spread is [Installation.Preview] of one draft that also reports the distribution of one condition's values.
 // at is the condition's index in [Forecast.Conditions].
 func (r *Installation) Spread(ctx context.Context, draft *audience.Definition, at int) (*Preview, error) {
-	var wide *audience.Definition
-	i := 0
-	audience.Walk(draft.When, func(c audience.Condition) {
-		if i == at {
-			wide = &audience.Definition{Audience: valueProbe, Scope: draft.Scope, When: widened(c), Everyone: draft.Everyone, Backfill: draft.Backfill}
-		}
-		i++
-	})
-	if wide == nil {
+	all := conditionsOf(draft.When)
+	if at < 0 || at >= len(all) {
 		return nil, ErrNoCondition
 	}
+	wide := &audience.Definition{Audience: valueProbe, Scope: draft.Scope, When: widened(all[at]), Everyone: draft.Everyone, Backfill: draft.Backfill}
 	v, err := r.preview(ctx, []*audience.Definition{draft}, false, wide)
 	if err == nil {
 		v.spread = &distribution{draft.When, at}
@@ -113,6 +107,9 @@ func (s *distribution) of(run *dryrun.Run, now int64) [][2]float64 {
 func evalTree(c audience.Condition, next *int, holds func(int) bool) bool {
 	at, n := *next, 0
 	*next++
+	if _, formula := c.(*audience.Formula); formula {
+		return holds(at)
+	}
 	inner := c.Inner()
 	for _, of := range inner {
 		if evalTree(of, next, holds) {

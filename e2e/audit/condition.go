@@ -40,6 +40,8 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 		return len(k.events) > 0 && holds(k.latestContext(c), k.zoned(&c.Comparison), k.now)
 	case *audience.AttributeRef:
 		return holds(k.attribute(c.Path), k.zoned(&c.Comparison), k.now)
+	case *audience.Formula:
+		return holds(k.yield(&c.Value, readsAll), &audience.Comparison{Operators: []audience.Operator{{Op: audience.OpEq, Operand: true}}}, k.now)
 	case *audience.Membership:
 		return k.audiences[c.Audience].isMember() != c.NotMember
 	case *audience.Held:

@@ -103,11 +103,7 @@ func (e *entry) source(c *audience.Aggregate) any {
 	if c.Formula == "" {
 		return e.field(c.Property)
 	}
-	seen, err := each(map[string]any{"properties": e.properties, "context": e.context, "traits": e.traits, "event": e.name}, double)
-	if err != nil {
-		panic(fmt.Sprintf("audit: %v", err))
-	}
-	out, _, err := e.exprs[c.Formula].Eval(seen)
+	out, _, err := e.exprs[c.Formula].Eval(e.celVariables())
 	if err != nil {
 		return missing
 	}

@@ -36,6 +36,8 @@ func canonical(c audience.Condition) string {
 		return text("context", canonicalComparison(&c.Comparison, nil))
 	case *audience.AttributeRef:
 		return text("attribute", canonicalComparison(&c.Comparison, nil))
+	case *audience.Formula:
+		return canonicalValue(&c.Value)
 	case *audience.Membership:
 		return text("audience", c.Audience, c.NotMember)
 	case *audience.Held:
@@ -48,6 +50,17 @@ func canonical(c audience.Condition) string {
 		return text("bucket", math.Round(c.Percent*100), c.Salt)
 	}
 	panic(fmt.Sprintf("audit: unknown condition %T", c))
+}
+
+func canonicalValue(v *audience.Value) string {
+	if v.Of != nil {
+		return text("value", canonical(v.Of), v.Keep)
+	}
+	with := make(map[string]string)
+	for _, named := range v.Named() {
+		with[named.Name] = canonicalValue(named.Value)
+	}
+	return text("formula", v.Formula, with)
 }
 
 // canonicalGroup drops duplicate members and unwraps a group of one.

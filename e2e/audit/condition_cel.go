@@ -7,6 +7,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 
+	"github.com/usher-audiences/usher/internal/wire/celfunc"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -17,7 +18,7 @@ type expressions map[string]cel.Program
 func compileExpressions(revisions map[uint64][]audience.Versioned) (expressions, error) {
 	object := cel.MapType(cel.StringType, cel.DynType)
 	env, err := cel.NewEnv(cel.Variable("properties", object), cel.Variable("context", object), cel.Variable("traits", object),
-		cel.Variable("event", cel.StringType), cel.CrossTypeNumericComparisons(true))
+		cel.Variable("event", cel.StringType), cel.Variable("time", cel.DoubleType), celfunc.Functions())
 	if err != nil {
 		return nil, err
 	}
@@ -55,23 +56,31 @@ func (x expressions) compile(env *cel.Env, text string) error {
 }
 
 // evalCEL reports whether an expression is true for an event, and caches the result.
-func (b *body) evalCEL(text string) bool {
-	known, asked := b.celResults[text]
-	if asked {
+func (e *entry) evalCEL(text string) bool {
+	asked := celQuestion{text, e.o}
+	if known, ok := e.celResults[asked]; ok {
 		return known
 	}
-	seen, err := each(map[string]any{
-		"properties": b.properties, "context": b.context, "traits": b.traits, "event": b.name,
-	}, double)
+	out, _, err := e.exprs[text].Eval(e.celVariables())
+	if e.celResults == nil {
+		e.celResults = make(map[celQuestion]bool)
+	}
+	e.celResults[asked] = err == nil && out == types.True
+	return e.celResults[asked]
+}
+
+// celQuestion is an expression at an event time. Entries with different times may share a body.
+type celQuestion struct {
+	text string
+	at   int64
+}
+
+func (e *entry) celVariables() any {
+	seen, err := each(map[string]any{"properties": e.properties, "context": e.context, "traits": e.traits, "event": e.name, "time": float64(e.o)}, double)
 	if err != nil {
 		panic(fmt.Sprintf("audit: %v", err))
 	}
-	out, _, err := b.exprs[text].Eval(seen)
-	if b.celResults == nil {
-		b.celResults = make(map[string]bool)
-	}
-	b.celResults[text] = err == nil && out == types.True
-	return b.celResults[text]
+	return seen
 }
 
 // double converts a number to a float64, the only numeric type that expressions receive.

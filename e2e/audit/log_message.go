@@ -93,8 +93,8 @@ type body struct {
 	ownsUntil   int64   // see timeline.markOwning
 	duplicate   bool    // its key has deduplicated it
 
-	exprs      expressions     // of all definitions
-	celResults map[string]bool // cached results of exprs, by source
+	exprs      expressions          // of all definitions
+	celResults map[celQuestion]bool // cached results of exprs
 }
 
 // rejection is the error of an invalid message: the reason that the rejected stream must have.

@@ -3,7 +3,6 @@ package audit
 import (
 	"cmp"
 	"reflect"
-	"regexp"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -71,6 +70,8 @@ func (b *influence) condition(c audience.Condition, at int64, sign int) {
 		b.condition(b.joined.rules.defs[c.Audience].When, 0, 0)
 	case *audience.AttributeRef:
 		b.value(b.joined.rules.values.attributes[c.Path], at)
+	case *audience.Formula:
+		b.value(&c.Value, at)
 	case *audience.Held:
 		at -= int64(c.For)
 	case *audience.Not:
@@ -90,11 +91,10 @@ func (b *influence) condition(c audience.Condition, at int64, sign int) {
 func (b *influence) value(v *audience.Value, at int64) {
 	if v.Of != nil {
 		b.condition(v.Of, at, 0)
+		return
 	}
-	for _, name := range regexp.MustCompile(`\w+`).FindAllString(v.Formula, -1) {
-		if input := b.joined.rules.values.attributes[name]; input != nil {
-			b.value(input, at)
-		}
+	for _, input := range b.joined.rules.values.inputs(v) {
+		b.value(input.Value, at)
 	}
 }
 

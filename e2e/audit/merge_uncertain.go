@@ -316,6 +316,8 @@ func (k *keyAudit) dependsOnInexact(d *audience.Definition) bool {
 			out = out || c.Within.Session && k.inexact[inexactSessions]
 		case *audience.Sequence:
 			out = out || (c.Lasts == 0 || c.Within.Session) && k.inexact[inexactSessions]
+		case *audience.Formula:
+			out = out || k.valueUncertain(&c.Value)
 		case *audience.AttributeRef:
 			out = out || k.valueUncertain(k.rules.values.attributes[c.Path]) || k.inexact[inexactTraits] && namesZoneTrait(&c.Comparison)
 		case *audience.Membership:

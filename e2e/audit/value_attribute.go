@@ -11,6 +11,7 @@ import (
 
 	"cel.dev/cel-go/cel"
 
+	"github.com/usher-audiences/usher/internal/wire/celfunc"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -60,10 +61,22 @@ func (vs *values) lower(defs []audience.Versioned) []audience.Versioned {
 			out = append(out, audience.Versioned{Definition: holder})
 		}
 	}
+	var addAll func(d *audience.Definition, name string, v *audience.Value)
+	addAll = func(d *audience.Definition, name string, v *audience.Value) {
+		add(d, name, v)
+		for _, named := range v.Named() {
+			addAll(d, name+"."+named.Name, named.Value)
+		}
+	}
 	for _, d := range defs {
+		walk(d.When, func(c audience.Condition) {
+			if c, is := c.(*audience.Formula); is {
+				addAll(d.Definition, fmt.Sprint(len(out)), &c.Value)
+			}
+		})
 		if v, is := d.When.(*audience.Value); is {
 			vs.attributes[d.Attribute()] = v
-			add(d.Definition, "", v)
+			addAll(d.Definition, "", v)
 			continue
 		}
 		out = append(out, d)
@@ -74,7 +87,7 @@ func (vs *values) lower(defs []audience.Versioned) []audience.Versioned {
 		vs.trusted[v] = variant
 		add(d, name, variant)
 		for _, input := range vs.inputs(v) {
-			addTrusted(d, name+"."+input, vs.attributes[input])
+			addTrusted(d, name+"."+input.Name, input.Value)
 		}
 	}
 	for _, d := range defs {
@@ -82,21 +95,27 @@ func (vs *values) lower(defs []audience.Versioned) []audience.Versioned {
 			if field.TrustedOnly {
 				addTrusted(d.Definition, field.Name, field.Value)
 			} else {
-				add(d.Definition, field.Name, field.Value)
+				addAll(d.Definition, field.Name, field.Value)
 			}
 		}
 	}
 	return out
 }
 
-// inputs lists the attributes that a value names.
-func (vs *values) inputs(v *audience.Value) []string {
+// inputs lists the attributes that a value names, and its own named values.
+func (vs *values) inputs(v *audience.Value) []audience.NamedValue {
 	if ref, is := v.Of.(*audience.AttributeRef); is {
-		return []string{ref.Path}
+		return []audience.NamedValue{{Name: ref.Path, Value: vs.attributes[ref.Path]}}
 	}
 	words := strings.FieldsFunc(v.Formula, func(r rune) bool { return r != '_' && (r < 'a' || r > 'z') && (r < '0' || r > '9') })
 	slices.Sort(words)
-	return slices.DeleteFunc(slices.Compact(words), func(name string) bool { return vs.attributes[name] == nil })
+	all := slices.Clone(v.Named())
+	for _, name := range slices.Compact(words) {
+		if vs.attributes[name] != nil {
+			all = append(all, audience.NamedValue{Name: name, Value: vs.attributes[name]})
+		}
+	}
+	return all
 }
 
 // conditionFor returns a condition that retains the events that a value's source needs.
@@ -131,7 +150,7 @@ func (vs *values) identitySuffix(c audience.Condition) string {
 }
 
 func parseFormula(text string) cel.Program {
-	env, err := cel.NewEnv(cel.CrossTypeNumericComparisons(true))
+	env, err := cel.NewEnv(celfunc.Functions())
 	if err != nil {
 		panic(fmt.Sprintf("audit: %v", err))
 	}
@@ -242,9 +261,9 @@ func (k *keyAudit) yieldSession(c *audience.SessionProperty) any {
 
 func (k *keyAudit) yieldFormula(v *audience.Value, reads reading) any {
 	variables := make(map[string]any)
-	for name, attribute := range k.rules.values.attributes {
-		variables[name] = func() any { // computed when it is read
-			seen, err := each(k.yield(attribute, reads), double)
+	for _, input := range k.rules.values.inputs(v) {
+		variables[input.Name] = func() any { // computed when it is read
+			seen, err := each(k.yield(input.Value, reads), double)
 			if err != nil {
 				panic(fmt.Sprintf("audit: %v", err))
 			}
@@ -270,7 +289,7 @@ func (k *keyAudit) valueUncertainAs(v *audience.Value, reads reading) bool {
 	if holder := vs.holders[v]; holder != nil {
 		return k.dependsOnInexact(holder)
 	}
-	return slices.ContainsFunc(vs.inputs(v), func(name string) bool { return k.valueUncertainAs(vs.attributes[name], reads) })
+	return slices.ContainsFunc(vs.inputs(v), func(input audience.NamedValue) bool { return k.valueUncertainAs(input.Value, reads) })
 }
 
 // carry fills in the data of a transition. A deleted audience carries nothing.

@@ -2,8 +2,8 @@ package generate
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -15,6 +15,7 @@ type Values struct {
 	editor     *Audiences
 	attributes []*audience.Definition // each refers only to earlier ones
 	audiences  []*audience.Definition
+	formulas   [2]*audience.Definition // audiences with a formula condition
 	versions   map[*audience.Definition]uint64
 	others     []audience.Condition // counts and aggregates of the other audiences
 }
@@ -37,8 +38,9 @@ func (v *Values) Extend(revision uint64, defs []audience.Versioned) []audience.V
 	}
 	v.editAttributes()
 	v.editAudiences()
+	v.editFormulas()
 	out := slices.Clone(defs)
-	for _, d := range slices.Concat(v.attributes, v.audiences, v.probes()) {
+	for _, d := range slices.Concat(v.attributes, v.audiences, v.formulas[:], v.probes()) {
 		if v.versions[d] == 0 {
 			v.versions[d] = revision
 		}
@@ -109,7 +111,7 @@ func (v *Values) probes() []*audience.Definition {
 	var all []audience.Carried
 	for n := range v.attributes {
 		all = append(all, audience.Carried{Name: attributeName(n), Value: &audience.Value{Of: reference(n)}, OnExit: true, FromPages: true})
-		if !v.readsSession(n) {
+		if !v.readsSession(v.attributes[n].When) {
 			all = append(all, audience.Carried{Name: attributeName(n) + "_trusted", Value: &audience.Value{Of: reference(n)}, OnExit: true, TrustedOnly: true})
 		}
 	}
@@ -128,20 +130,19 @@ func (v *Values) probes() []*audience.Definition {
 	}
 }
 
-// readsSession reports whether an attribute depends on a session property, which trusted_only refuses.
-func (v *Values) readsSession(n int) bool {
-	switch value := v.attributes[n].When.(*audience.Value); value.Of.(type) {
-	case *audience.SessionProperty:
-		return true
-	case nil, *audience.AttributeRef:
-		for input := range n {
-			if strings.Contains(value.Label(), attributeName(input)) && v.readsSession(input) {
-				return true
-			}
+// readsSession reports whether a value depends on a session property, which trusted_only refuses.
+func (v *Values) readsSession(value audience.Condition) (reads bool) {
+	audience.Walk(value, func(c audience.Condition) {
+		_, session := c.(*audience.SessionProperty)
+		reads = reads || session
+		for n, attribute := range v.attributes {
+			reads = reads || slices.Contains(attributeNames.FindAllString(c.Label(), -1), attributeName(n)) && v.readsSession(attribute.When)
 		}
-	}
-	return false
+	})
+	return reads
 }
+
+var attributeNames = regexp.MustCompile(`\bx\d+\b`)
 
 func reference(n int) *audience.AttributeRef {
 	return &audience.AttributeRef{Comparison: audience.Comparison{Path: attributeName(n)}}
@@ -177,6 +178,12 @@ func (v *Values) condition() audience.Condition {
 		compared = pick(d.Source, d.firstOrLast, d.traitComparison)()
 	}
 	c.Operators, c.IgnoreCase = compared.Operators, compared.IgnoreCase
+	return v.nested(c)
+}
+
+// nested returns a condition alone or inside another.
+func (v *Values) nested(c audience.Condition) audience.Condition {
+	d := v.editor
 	switch d.IntN(6) {
 	case 0:
 		return &audience.Held{Of: c, For: d.duration()}
@@ -191,6 +198,9 @@ func (v *Values) value(attributes int, carried bool) *audience.Value {
 	d := v.editor
 	if d.chance(12) {
 		return d.rowsValue()
+	}
+	if d.chance(8) {
+		return &audience.Value{Formula: pick(d.Source, "[dyn(a), dyn(b)]", "a - dyn(b)", "math.greatest(dyn(a), 2.0)"), With: v.with(attributes)}
 	}
 	var of audience.Condition
 	switch n := d.IntN(14); {

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/session"
@@ -38,11 +39,15 @@ func TestTwinValues(t *testing.T) {
 	t.Parallel()
 	first, last := valueCases()
 	fields, failed := make(map[membership.Cause]int), 0
+	formulas := make(map[membership.Cause]int)
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
 		c := drawTwin(seed, generate.Whole).withValues(seed)
 		diffs, verdict, err := c.compare(seed)
 		for i := range verdict.Transitions {
 			fields[verdict.Transitions[i].Cause] += len(verdict.Transitions[i].Data)
+			if strings.HasPrefix(string(verdict.Transitions[i].Audience), "v-formula") {
+				formulas[verdict.Transitions[i].Cause]++
+			}
 		}
 		if err != nil || len(diffs) > 0 {
 			failed++
@@ -52,10 +57,13 @@ func TestTwinValues(t *testing.T) {
 			t.Log(c)
 		}
 	}
-	t.Logf("%d cases; fields compared, by cause: %v", last-first, fields)
+	t.Logf("%d cases; fields compared, by cause: %v; transitions of formula conditions: %v", last-first, fields, formulas)
 	for _, cause := range []membership.Cause{membership.CauseEvent, membership.CauseWindow, membership.CauseMerge, membership.CauseRuleChanged, membership.CauseChanged} {
 		if fields[cause] == 0 && last-first > 100 {
 			t.Errorf("no transition with cause %s had data", cause)
+		}
+		if formulas[cause] == 0 && last-first > 100 && cause != membership.CauseChanged {
+			t.Errorf("transitions of formula conditions with cause %s: got 0, want some", cause)
 		}
 	}
 }

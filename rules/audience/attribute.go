@@ -64,7 +64,7 @@ func attributeKeys() []string {
 
 // attributeDefinition reads an attribute's document.
 func (p *parser) attributeDefinition(m parserMapping) *Definition {
-	d := &Definition{Place: m.Place, Audience: AttributeKey(p.attributeName(m.get("attribute")))}
+	d := &Definition{Place: m.Place, Audience: AttributeKey(p.variableName(m.get("attribute"), "attribute"))}
 	p.only(m, "an attribute", attributeKeys())
 	if m.get("value") == nil {
 		p.report(m.Place, "the attribute has no key \"value\"", "add it, for example value: {last: category, of: Product Viewed, within: 7d}")
@@ -90,7 +90,7 @@ func (p *parser) attributeDefinition(m parserMapping) *Definition {
 func (p *parser) attributeValue(n *parserNode) *Value {
 	m, ok := p.mapping(n, "value")
 	if !ok {
-		return nil
+		return &Value{Place: n.Place}
 	}
 	v := p.value(m)
 	if c, ok := v.Of.(*SessionProperty); ok && (c.Path == "age" || c.Path == "idle") {
@@ -105,18 +105,18 @@ func reservedNames() []string {
 		return true var void while bool bytes double dyn int list map null_type string type uint`)
 }
 
-// attributeName reads the name of an attribute, which formulas use as a variable.
-func (p *parser) attributeName(n *parserNode) string {
-	name, ok := p.str(n, "attribute")
+// variableName reads the name of an attribute or a value, which formulas use as a variable.
+func (p *parser) variableName(n *parserNode, what string) string {
+	name, ok := p.str(n, what)
 	switch {
 	case !ok:
 	case len(name) > KeyMax:
-		p.report(n.Place, fmt.Sprintf("attribute has %d bytes: the limit is %d", len(name), KeyMax), "")
+		p.report(n.Place, fmt.Sprintf("%s has %d bytes: the limit is %d", what, len(name), KeyMax), "")
 	case !isIdentifier(name) || name != strings.ToLower(name) || name[0] == '_':
-		p.report(n.Place, fmt.Sprintf("attribute %q must start with a letter and consist of lower-case letters, digits and underscores", ClipWord(name)),
+		p.report(n.Place, fmt.Sprintf("%s %q must start with a letter and consist of lower-case letters, digits and underscores", what, ClipWord(name)),
 			"write a name such as recent_products")
 	case slices.Contains(reservedNames(), name):
-		p.report(n.Place, fmt.Sprintf("attribute %q is a reserved word in formulas", name), "choose another name")
+		p.report(n.Place, fmt.Sprintf("%s %q is a reserved word in formulas", what, name), "choose another name")
 	}
 	return name
 }

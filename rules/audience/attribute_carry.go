@@ -164,15 +164,22 @@ func schemaCarry() schema {
 	return schema{"type": "object", "maxProperties": CarryMax, "propertyNames": names, "additionalProperties": schemaRef("field")}
 }
 
-func schemaAttribute() schema {
+func schemaVariable() schema {
+	return schema{"type": "string", "pattern": "^[a-z][a-z0-9_]*$", "maxLength": KeyMax, "description": "The name: lower case, digits and underscores."}
+}
+
+func schemaAttributeValue() schema {
 	has := func(key string) schema { return schema{"required": []string{key}} }
-	value := schema{"allOf": []any{schemaRef("field")}, "not": schemaAnyOf(has("on_exit"), has("on_change"), has("from_pages"), has("trusted_only"))}
+	return schema{"allOf": []any{schemaRef("field")}, "not": schemaAnyOf(has("on_exit"), has("on_change"), has("from_pages"), has("trusted_only"))}
+}
+
+func schemaAttribute() schema {
 	return schemaMapping("One attribute.", schema{
-		"attribute":   schema{"type": "string", "pattern": "^[a-z][a-z0-9_]*$", "maxLength": KeyMax, "description": "The name: lower case, digits and underscores."},
+		"attribute":   schemaVariable(),
 		"name":        schemaDescribed(schemaRef("text"), "A display name."),
 		"description": schemaDescribed(schemaRef("text"), "What the attribute is for."),
 		"scope":       schemaScope(),
-		"value":       schemaDescribed(value, "A condition without its comparison, or a formula."),
+		"value":       schemaDescribed(schemaAttributeValue(), "A condition without its comparison, or a formula."),
 		"public":      schema{"type": "boolean", "description": "true lets the user's own browser read the attribute."},
 		"backfill":    schemaMapping("", schema{"replay": schemaRef("duration")}, "replay"),
 		"tests":       schema{"type": "array", "items": schemaRef("test"), "minItems": 1},

@@ -9,7 +9,7 @@ import (
 
 // Value is the definition of an attribute or a carried field: a condition without its comparison, or a
 // formula over attributes. It implements [Condition] so that [Walk] reaches its source, but it is neither
-// true nor false, and never appears inside a condition.
+// true nor false, and within a condition appears only as a named value of a [Formula].
 type Value struct {
 	Place
 	// Of is a [*Count], [*Aggregate], [*Trait], [*ContextProperty], [*SessionProperty] or
@@ -17,8 +17,10 @@ type Value struct {
 	Of Condition
 	// Keep is the greatest length of the resulting list; 0 if keep was not given.
 	Keep int
-	// Formula is a CEL expression whose variables are attributes.
+	// Formula is a CEL expression whose variables are attributes and named values.
 	Formula string
+	// With is nil without named values: see [Value.Named]. A pointer keeps Value comparable.
+	With *[]NamedValue
 }
 
 // valueSource is a kind of condition that can stand as a value.
@@ -56,12 +58,10 @@ func (m parserMapping) without(names ...string) parserMapping {
 
 // value reads a value. It never returns nil.
 func (p *parser) value(m parserMapping) *Value {
-	v := &Value{Place: m.Place}
-	if formula := m.get("formula"); formula != nil {
-		p.only(m, "a formula", []string{"formula"})
-		v.Formula, _ = p.str(formula, "formula")
-		return v
+	if m.get("formula") != nil {
+		return p.formula(m)
 	}
+	v := &Value{Place: m.Place}
 	keep := m.get("keep")
 	m = m.without("keep")
 	m.bare = true
@@ -106,7 +106,7 @@ func (p *parser) valueWord(m parserMapping) (parserField, bool) {
 func (v *Value) Label() string {
 	switch {
 	case v.Of == nil:
-		return "formula " + v.Formula
+		return "formula " + strings.TrimSpace(v.Formula)
 	case v.selectsRows():
 		return v.Of.Label() + ", " + strings.Replace(v.Of.Needs(), "some row", "the rows", 1)
 	case v.Keep > 0:
@@ -118,10 +118,10 @@ func (v *Value) Label() string {
 // Needs returns "": a value has no comparison.
 func (v *Value) Needs() string { return "" }
 
-// Inner returns the source, unless the value is a formula.
+// Inner returns the source, or the named values of a formula.
 func (v *Value) Inner() []Condition {
 	if v.Of == nil {
-		return nil
+		return canonicalList(v.Named(), func(n NamedValue) Condition { return n.Value })
 	}
 	return []Condition{v.Of}
 }
@@ -139,7 +139,12 @@ func (v *Value) canonical(f canonicalForm) string {
 
 func (v *Value) members(f canonicalForm) canonicalObject {
 	if v.Of == nil {
-		return canonicalObject{{"formula", canonicalText(v.Formula)}}
+		out := canonicalObject{{"formula", canonicalText(v.Formula)}}
+		with := canonicalList(v.Named(), func(n NamedValue) canonicalMember { return canonicalMember{n.Name, n.Value.members(f).text()} })
+		if len(with) > 0 {
+			out.set("with", canonicalObject(with).text())
+		}
+		return out
 	}
 	var source map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(v.Of.canonical(f)), &source); err != nil {
@@ -154,9 +159,7 @@ func (v *Value) members(f canonicalForm) canonicalObject {
 }
 
 func (v *Value) lint(l *linter) analysis {
-	if v.Of != nil {
-		l.analyze(v.Of)
-	}
+	l.analyzeAll(v.Inner())
 	return analysis{either(), either(), either()}
 }
 
@@ -181,10 +184,7 @@ func schemaValue(beside schema) schema {
 	}
 	byWord := kindsByWord()
 	for _, word := range valueWords() {
-		if k, ok := byWord[word]; ok {
-			add(k.schema(word))
-		}
+		add(byWord[word].schema(word))
 	}
-	add(schemaMapping("", schema{"formula": schemaDescribed(schemaRef("text"), "A CEL expression over attributes.")}, "formula"))
 	return schemaAnyOf(choices...)
 }

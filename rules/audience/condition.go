@@ -2,7 +2,7 @@ package audience
 
 // Condition is one node of a definition's when: a group or a leaf. The concrete types are [*Group], [*Not],
 // [*AtLeast], [*Count], [*Aggregate], [*Sequence], [*Trait], [*SessionProperty], [*ContextProperty],
-// [*Membership], [*Held], [*TimeOfDay], [*Bucket] and [*AttributeRef].
+// [*Membership], [*Held], [*TimeOfDay], [*Bucket], [*AttributeRef] and [*Formula].
 //
 // Each kind's file, condition_KIND.go, has its keywords, parser, schema, canonical form, labels and lint
 // rules. Package rules evaluates it.
@@ -13,7 +13,7 @@ type Condition interface {
 	Label() string
 	// Needs describes the comparison, as in ">= 3". It is empty for groups.
 	Needs() string
-	// Inner returns the child conditions, in source order.
+	// Inner returns the child conditions, in source order, or a formula's named values.
 	Inner() []Condition
 	// Events returns the condition's own event filters.
 	Events() []*Match
@@ -47,7 +47,7 @@ type describedWord struct{ word, description string }
 func kinds() []kind {
 	return []kind{
 		groupKind(), notKind(), atLeastKind(), countKind(), aggregateKind(), sequenceKind(), traitKind(), sessionKind(),
-		contextKind(), membershipKind(), heldKind(), timeKind(), bucketKind(), attributeKind(),
+		contextKind(), membershipKind(), heldKind(), timeKind(), bucketKind(), attributeKind(), formulaKind(),
 	}
 }
 

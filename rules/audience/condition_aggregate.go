@@ -203,7 +203,7 @@ func schemaAggregated() schema {
 	text := schemaText(1, StringMax)
 	text["pattern"] = `\S`
 	return schemaAnyOf(schemaRef("path"),
-		schemaMapping("A CEL expression over the event's properties, context, traits and event.", schema{"formula": text}, "formula"))
+		schemaMapping("A CEL expression over the event's properties, context, traits, event and time.", schema{"formula": text}, "formula"))
 }
 
 // source lints an aggregate's path or formula.

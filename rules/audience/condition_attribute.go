@@ -9,7 +9,7 @@ func attributeKind() kind {
 		words:    []describedWord{{"attribute", "An attribute of the user, defined in its own document."}},
 		examples: []string{"{attribute: views, gte: 2}"},
 		read: func(p *parser, word parserField, m parserMapping) Condition {
-			c := Comparison{Place: m.Place, Path: p.attributeName(word.value)}
+			c := Comparison{Place: m.Place, Path: p.variableName(word.value, "attribute")}
 			p.operatorsOf(&c, m, operandScope{what: "attribute " + ClipWord(c.Path), value: operandAny}, word.name)
 			return &AttributeRef{c}
 		},

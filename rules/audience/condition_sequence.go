@@ -53,15 +53,13 @@ func readSequence(p *parser, word parserField, m parserMapping) Condition {
 	if lasts := m.get("lasts"); lasts != nil {
 		c.Lasts, _ = p.duration(lasts, "lasts")
 	}
-	items := p.list(word.value, "sequence")
-	if len(items) > StepsMax {
-		p.report(items[StepsMax].Place, fmt.Sprintf("more than %d steps in one sequence", StepsMax), "")
-		return nil
-	}
 	names := &stepNames{}
-	for _, item := range items {
-		step := p.step(item, names)
-		c.Steps = append(c.Steps, step)
+	for _, item := range p.list(word.value, "sequence") {
+		c.Steps = append(c.Steps, p.steps(item, names)...)
+		if len(c.Steps) > StepsMax {
+			p.report(item.Place, fmt.Sprintf("more than %d steps in one sequence", StepsMax), "")
+			return nil
+		}
 	}
 	p.checkAbsence(c)
 	if oneEvent := len(c.Steps) == 1 || len(c.Steps) == 2 && c.Steps[1].Absent; oneEvent && c.Lasts > 0 { // no session bounds it
@@ -86,18 +84,18 @@ func (p *parser) checkAbsence(c *Sequence) {
 	}
 }
 
-// step reads one step and adds its name to names.
-func (p *parser) step(n *parserNode, names *stepNames) Step {
+// steps reads one step, as often as its count says, and adds its name to names.
+func (p *parser) steps(n *parserNode, names *stepNames) []Step {
 	s := Step{Place: n.Place}
 	m, ok := p.mapping(n, "a step")
 	if !ok {
-		return s
+		return []Step{s}
 	}
 	if m.get("absent") != nil {
 		p.absentStep(&s, m, names)
-		return s
+		return []Step{s}
 	}
-	p.only(m, "a step", []string{"as", "event", "page", "screen", "type", "where", "within", "absent", "for"})
+	p.only(m, "a step", []string{"as", "event", "page", "screen", "type", "where", "within", "count", "absent", "for"})
 	p.stepMatch(&s, m, names)
 	if within := m.get("within"); within != nil {
 		s.Within, _ = p.duration(within, "within of a step")
@@ -108,7 +106,14 @@ func (p *parser) step(n *parserNode, names *stepNames) Step {
 	if as := m.get("as"); as != nil {
 		s.As = p.stepName(as, names)
 	}
-	return s
+	copies := 1
+	if count := m.get("count"); count != nil {
+		copies, _ = p.whole(count, "count of a step", 1, StepsMax)
+		if s.As != "" || s.Within > 0 {
+			p.report(count.Place, "a step with count cannot have as or within", "write the steps one by one, or put within beside the sequence")
+		}
+	}
+	return slices.Repeat([]Step{s}, max(copies, 1))
 }
 
 // absentStep reads a step that asks for the absence of an event.

@@ -51,7 +51,7 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 		}
 	}
 	l.carryReaders(defs)
-	return l.found.Sorted()
+	return slices.Compact(l.found.Sorted()) // the copies of a step have equal findings
 }
 
 // linter walks definitions and visits each condition once. A condition's lint method reports its warnings and

@@ -185,6 +185,6 @@ func (l *linter) unfilteredRows(c *Aggregate) {
 func (l *linter) eventTime(c *Aggregate) {
 	if c.Property == "timestamp" {
 		l.note(c.Place, "this reads a property called timestamp, not the time of the event",
-			"send the time as a property; to test for a recent event, count it with within")
+			"write {formula: time} for that; to test for a recent event, count it with within")
 	}
 }

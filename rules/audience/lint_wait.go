@@ -47,6 +47,10 @@ func (l *linter) lifespan(c Condition, depth int) Millis {
 		if absence := c.Steps[len(c.Steps)-1].For; c.Lasts > 0 || !c.Within.Lifetime && absence < l.idle {
 			return cmp.Or(c.Lasts, l.idle-absence)
 		}
+	case *Formula:
+		if l.window(&c.Value).Session {
+			return l.idle
+		}
 	case *Count, *Aggregate, *SessionProperty, *AttributeRef:
 		quiet := *l
 		quiet.quiet, quiet.negated = true, false
@@ -80,6 +84,11 @@ func (l *linter) window(v *Value) Window {
 	if v = l.resolved(v); v == nil {
 		return Window{}
 	}
+	return ownWindow(v)
+}
+
+// ownWindow follows no references. A formula ends with the session if one of its named values does.
+func ownWindow(v *Value) Window {
 	switch of := v.Of.(type) {
 	case *Count:
 		return of.Within
@@ -88,5 +97,5 @@ func (l *linter) window(v *Value) Window {
 	case *SessionProperty:
 		return Window{Session: true}
 	}
-	return Window{}
+	return Window{Session: slices.ContainsFunc(v.Named(), func(n NamedValue) bool { return ownWindow(n.Value).Session })}
 }

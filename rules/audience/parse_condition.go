@@ -9,14 +9,7 @@ import (
 // condition reads one condition and counts it.
 func (p *parser) condition(n *parserNode) Condition {
 	m, ok := p.mapping(n, "a condition")
-	if !ok {
-		return nil
-	}
-	p.conditions++
-	if p.conditions > ConditionsMax {
-		if p.conditions == ConditionsMax+1 {
-			p.report(n.Place, fmt.Sprintf("more than %d conditions in one audience", ConditionsMax), "split it into several audiences and refer to them with audience:")
-		}
+	if !ok || !p.countCondition(n.Place) {
 		return nil
 	}
 	word, ok := p.conditionWord(m)
@@ -24,6 +17,15 @@ func (p *parser) condition(n *parserNode) Condition {
 		return nil
 	}
 	return p.kinds[word.name].read(p, word, m)
+}
+
+// countCondition counts a condition, and reports whether it is within the limit.
+func (p *parser) countCondition(at Place) bool {
+	p.conditions++
+	if p.conditions == ConditionsMax+1 {
+		p.report(at, fmt.Sprintf("more than %d conditions in one audience", ConditionsMax), "split it into several audiences and refer to them with audience:")
+	}
+	return p.conditions <= ConditionsMax
 }
 
 func (p *parser) conditionList(n *parserNode, what string) []Condition {

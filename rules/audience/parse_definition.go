@@ -22,6 +22,7 @@ func (p *parser) definition(n *parserNode) *Definition {
 	if !ok {
 		return d
 	}
+	p.conditions = 0
 	switch declared := p.declaration(m); {
 	case declared != nil:
 		d = declared
@@ -50,7 +51,6 @@ func (p *parser) audienceDefinition(d *Definition, m parserMapping) {
 	if m.get("when") == nil && !m.misspells("when") {
 		p.report(d.Place, "the definition has no key \"when\"", "add the audience's condition, for example when: {event: Order Completed}")
 	}
-	p.conditions = 0
 	for _, f := range m.fields {
 		p.definitionField(d, f)
 	}

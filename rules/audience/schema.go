@@ -227,6 +227,7 @@ func schemaCondition() schema {
 func schemaStep() schema {
 	step := schemaEvents(schema{
 		"as": schema{"type": "string", "pattern": "^[a-zA-Z0-9_+-]+$", "maxLength": KeyMax}, "where": schemaRef("step_where"), "within": schemaRef("duration"),
+		"count": schema{"type": "integer", "minimum": 1, "maximum": StepsMax, "description": "Repeats the step. Not beside as or within."},
 	})
 	absent := schema{"absent": schemaRef("step_event"), "where": schemaRef("step_where"), "for": schemaRef("duration")}
 	return schema{

@@ -203,6 +203,9 @@ func (f *fitter) readsEvents(v *audience.Value, seen map[usher.AudienceKey]bool)
 	default:
 		return true
 	}
+	if slices.ContainsFunc(v.Named(), func(n audience.NamedValue) bool { return f.readsEvents(n.Value, seen) }) {
+		return true
+	}
 	return slices.ContainsFunc(rules.Dependencies(&audience.Definition{When: v}), func(key usher.AudienceKey) bool {
 		if seen[key] || f.definitions[key] == nil {
 			return false

@@ -137,6 +137,8 @@ func TestMapAgainstCarry(t *testing.T) {
 		{"a: {context: device.token}", trigger + "{v: {formula: data.a}}", ""},
 		{"a: {context: device.token}", email, "add trusted_only: true"},
 		{"a: {last: email, of: Subscribed, within: 1d}", email, "add trusted_only: true"},
+		{"a: {formula: v, with: {v: {context: device.token}}}", email, "add trusted_only: true"},
+		{"a: {formula: v, with: {v: {trait: email}}}", email, ""},
 		{"a: {formula: 'stated + device'}", email, "add trusted_only: true"},
 		{"a: {trait: t, from_pages: true}", email, "remove from_pages"},
 	} {

@@ -67,6 +67,12 @@ func describeCondition(c audience.Condition, depth int, join string) []Line {
 		return head(fmt.Sprintf("match at least %d of these conditions", c.N), "or", c.Of...)
 	case *audience.Held:
 		return head("have matched this condition continuously for "+describeDuration(c.For), "", c.Of)
+	case *audience.Formula:
+		out := []Line{{depth, join, "satisfy the " + c.Label()}}
+		for _, named := range c.Named() {
+			out = append(out, Line{depth + 1, "", named.Name + " is " + named.Value.Label()})
+		}
+		return out
 	case *audience.Sequence:
 		out := []Line{{depth, join, "completed this sequence" + describeWindow(c.Within) + describeLasts(c.Lasts)}}
 		for i := range c.Steps {

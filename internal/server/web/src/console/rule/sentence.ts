@@ -117,8 +117,9 @@ class Writer {
       const parts: Line['parts'] = [...(absent ? ['then no'] : []), slot('names', names(step[key]), here, key), ...filters(step, 'where', here)]
       if (absent) parts.push('for', slot('duration', span(step.for), here, 'for'))
       else if ('within' in step) parts.push('within', slot('duration', span(step.within), here, 'within'))
+      if ('count' in step) parts.push(often(Number(step.count)))
       if (step.as) parts.push(`(${String(step.as)})`)
-      this.lines.push({ depth, join: '', path: here, parts, step: i + 1, may: absent || i === 0 ? ['where'] : ['where', 'within'] })
+      this.lines.push({ depth, join: '', path: here, parts, step: i + 1, may: absent || i === 0 || 'count' in step ? ['where'] : ['where', 'within'] })
     })
   }
 }

@@ -26,6 +26,8 @@ export function outlastWait(text: string, path: Path, chosen = 'session'): strin
   const window = windowFor(text)
   if (Array.isArray(c)) return c.reduce((t: string, _, i) => outlastWait(t, [...path, i], chosen), text)
   if (!isMapping(c) || window === 'session') return text
+  if (isMapping(c.with))
+    return Object.keys(c.with).reduce((t, name) => outlastWait(t, [...path, 'with', name], chosen), text)
   const group = ['all', 'any', 'none', 'not'].find((key) => key in c)
   if (group) return outlastWait(text, [...path, group], chosen)
   const within = c.within ?? 'session'

@@ -275,10 +275,7 @@ func (l *aggregateLeaf) observed(e *Evaluator, c condIndex) observation {
 	v, n := l.of(e, c, &live), len(live.refs)
 	o := observation{value: v.plain()}
 	if i, ok := e.state.search(c); ok {
-		// Dropped occurrences are older than all retained ones. Once a retained one has left the window, so
-		// have they.
-		refs := e.state.referencesOf(i)
-		o.inexact = e.state.records[i].truncated && n == len(refs)-sinceOffset(refs)
+		o.inexact = e.state.incomplete(i, n)
 	}
 	if l.kind == audience.Distinct && l.exact && n == l.keep {
 		o.value = atLeast(n)
@@ -363,7 +360,7 @@ func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, val
 		e.drop(i, kept, at)
 		at = kept
 	}
-	e.put(i, at, o)
+	e.put(i, at, o, values...)
 }
 
 // trim drops the oldest occurrences beyond the limit. A lifetime sum folds those beyond the reach of late
@@ -523,23 +520,6 @@ func (l *aggregateValue) insertRecent(e *Evaluator, c condIndex, i int, v *value
 	}
 }
 
-func (l *aggregateValue) join(e *Evaluator, c condIndex, i int, o occurrence, values []any) {
-	if !l.recent || o.since {
-		l.aggregateLeaf.join(e, c, i, o, values)
-		return
-	}
-	at, _ := e.state.upTo(e.state.referencesOf(i), &o.moment)
-	same := e.findDistinct(i, o.bits)
-	if same >= at {
-		return
-	}
-	if same >= 0 {
-		e.drop(i, same, same+1)
-		at--
-	}
-	e.put(i, at, o, values...)
-}
-
 func (l *aggregateValue) trim(e *Evaluator, c condIndex, i int) {
 	l.aggregateLeaf.trim(e, c, i)
 	if l.recent || l.kind == audience.First {
@@ -580,9 +560,8 @@ func (l *aggregateValue) yield(e *Evaluator, c condIndex) valueResult {
 	live := l.live(e, c)
 	n := len(live.refs)
 	y := valueResult{next: l.slides(e, live.refs)}
-	if i, ok := e.state.search(c); ok && e.state.records[i].truncated {
-		refs := e.state.referencesOf(i)
-		y.inexact = n == len(refs)-sinceOffset(refs) && (!l.recent || n < l.keep)
+	if i, ok := e.state.search(c); ok {
+		y.inexact = e.state.incomplete(i, n) && (!l.recent || n < l.keep)
 	}
 	if !l.recent {
 		if v := l.of(e, c, &live); !math.IsInf(v.number, 0) && !math.IsNaN(v.number) {

@@ -38,7 +38,7 @@ func describeTerms(d *audience.Definition, all []*audience.Definition) []string 
 		add(true, "%v%% are held out.", h.Percent)
 	}
 	if g := d.Goal; g != nil {
-		add(true, "The goal is %s%s within %s.", describeEvents(&g.Match), describeFilter(&g.Match), describeDuration(g.Within))
+		add(true, "The goal is %s within %s.", describeEvents(&g.Match), describeDuration(g.Within))
 	}
 	return terms
 }

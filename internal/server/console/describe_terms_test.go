@@ -16,7 +16,7 @@ hold_for: 15m
 max_entries: {count: 1, per: day}
 carry: {email: {trait: email}}
 holdout: {percent: 12.5}
-goal: {event: Bought, within: 7d}
+goal: {event: Bought, where: {total: {gt: 5}}, within: 7d}
 ---
 audience: b
 when: {event: Viewed, within: 1d}
@@ -31,7 +31,7 @@ max_entries: {count: 2, within: 7d}
 	want := []string{
 		"They enter once that has been true for 15 minutes.", "Each enters at most once per day.",
 		"Each enters the audiences of the cap mail at most 2 times within 7 days.",
-		"Entries carry email.", "12.5% are held out.", "The goal is Bought within 7 days.",
+		"Entries carry email.", "12.5% are held out.", "The goal is Bought where total is greater than 5 within 7 days.",
 	}
 	if got := describeTerms(all[0], all); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)

@@ -103,16 +103,6 @@ func newAccountsRemove(term *terminal) *cobra.Command {
 		Long: `Remove an account. Its console sessions end within seconds. Removing the last
 account reopens the console to local requests only in the legacy mode of
 "usher auth mode", and never with --require-auth or single sign-on.`,
-		Args: cobra.ExactArgs(1),
 	}
-	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
-		err := svc.RemoveAccount(ctx, cliActor(), args[0])
-		if errors.Is(err, bus.ErrNoAccount) {
-			return &remedyError{err, "`usher accounts list` shows the existing accounts"}
-		}
-		if err == nil {
-			term.say("removed")
-		}
-		return err
-	})
+	return removeCommand(term, cmd, (*control.Service).RemoveAccount, "removed", "`usher accounts list` shows the existing accounts")
 }

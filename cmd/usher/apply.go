@@ -195,11 +195,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 
 func sayPlanWarnings(term *terminal, warnings []admin.Warning) {
 	for _, w := range warnings {
-		if w.Note {
-			term.say("note: %s", w.Text)
-		} else {
-			term.say("warning: %s", w.Text)
-		}
+		term.say("%s: %s", noteOr("warning", w.Note), w.Text)
 	}
 }
 
@@ -235,12 +231,7 @@ func (r *applyReview) ask(ctx context.Context, concerns []string) error {
 	if len(concerns) == 0 || r.flags.dryRun || r.flags.yes {
 		return nil
 	}
-	r.term.say("%s. Continue? [y/N]", strings.Join(concerns, ", and "))
-	yes, err := r.term.readYes(ctx)
-	if err == nil && !yes {
-		return usagef("nothing was changed; pass --yes to confirm")
-	}
-	return err
+	return r.term.confirm(ctx, strings.Join(concerns, ", and ")+". Continue?", "nothing was changed")
 }
 
 // preview prints entries and exits, and returns the audiences that would lose many members.

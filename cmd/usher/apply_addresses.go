@@ -54,15 +54,15 @@ func (r *applyReview) previewAddressed(ctx context.Context, plan *admin.Plan) (*
 	if plan.Addressed == "" && r.forecast != nil {
 		return r.forecast, nil
 	}
-	drafts := *r.documents
+	drafts := r.documents.parsed.Definitions
 	if plan.Addressed != "" {
 		stored, err := rules.Parse("", []byte(plan.Addressed))
 		if err != nil {
 			return nil, err
 		}
-		drafts.definitions = slices.Concat(drafts.definitions, stored)
+		drafts = slices.Concat(drafts, stored)
 	}
-	return r.previewImpact(ctx, &drafts, plan)
+	return r.previewImpact(ctx, drafts, plan)
 }
 
 func missingAddress(destination string, m recorded.Missing, moves recorded.Moves) string {

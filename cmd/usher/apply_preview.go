@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/server/admin"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -23,17 +24,15 @@ const previewRequestMax = 512 << 10
 // previewImpact counts the users that would enter and exit if the definitions were applied now. With --prune,
 // all other definitions count as deleted. The nodes compute it. If none responds, or the definitions are too
 // large for a request, one process computes it from the same data.
-func (r *applyReview) previewImpact(ctx context.Context, d *documents, plan *admin.Plan) (*recorded.Forecast, error) {
+func (r *applyReview) previewImpact(ctx context.Context, drafts []*audience.Definition, plan *admin.Plan) (*recorded.Forecast, error) {
 	term, in, prune := r.term, r.in, r.flags.prune
 	var counted *recorded.Forecast
-	said := time.Now()
+	say := term.sayEvery(2 * time.Second)
 	progress := func(f *recorded.Forecast) {
-		if counted = f; time.Since(said) > 2*time.Second {
-			said = time.Now()
-			term.say("previewing entries and exits: %d of %s", f.Done, count(f.Of, "partition"))
-		}
+		counted = f
+		say("previewing entries and exits: %d of %s", f.Done, count(f.Of, "partition"))
 	}
-	if text := admin.Text(d.definitions); len(text) < previewRequestMax {
+	if text := admin.Text(drafts); len(text) < previewRequestMax {
 		silent := time.AfterFunc(3*time.Second, func() { term.say("waiting for a node to preview entries and exits") })
 		err := in.Preview(ctx, node.Draft{Definitions: text, Prune: prune, MovesOnly: true, Quick: r.mayEstimate(plan)}, func(f *recorded.Forecast) {
 			silent.Stop()
@@ -47,11 +46,8 @@ func (r *applyReview) previewImpact(ctx context.Context, d *documents, plan *adm
 			term.say("no node responds, so the preview runs locally; --count=false skips it")
 		}
 	}
-	all, err := in.PreviewLarge(ctx, d.definitions, prune, progress)
-	if err != nil {
-		return nil, d.locate(err)
-	}
-	return all, nil
+	all, err := in.PreviewLarge(ctx, drafts, prune, progress)
+	return all, r.documents.parsed.Locate(err)
 }
 
 // mayEstimate reports whether a slow preview may end with an estimate. That of an edit needs confirmation, so a script
@@ -87,7 +83,7 @@ func (r *applyReview) impact(ctx context.Context, plan *admin.Plan) (*recorded.F
 			return leaving, nil
 		}
 	}
-	return r.previewImpact(ctx, r.documents, plan)
+	return r.previewImpact(ctx, r.documents.parsed.Definitions, plan)
 }
 
 // countMembers returns the forecast that all members of some audiences exit. It reads no user state, and so

@@ -13,7 +13,6 @@ import (
 )
 
 type auditFlags struct {
-	connFlags
 	query        control.AuditQuery
 	since, until string
 	asJSON       bool
@@ -34,15 +33,9 @@ was interrupted and may be stored wholly or in part.`,
 		Example: `  usher audit
   usher audit --object high-intent --since 7d
   usher audit --action keys --via api --json`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := flags.check(); err != nil {
-				return err
-			}
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return flags.list(cmd.Context(), term, svc) })
-		},
+		Args:    cobra.NoArgs,
+		PreRunE: func(*cobra.Command, []string) error { return flags.check() },
 	}
-	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.query.Actor, "actor", "", "only changes by the user, account, token or node `NAME`")
 	f.StringVar((*string)(&flags.query.Via), "via", "", "only changes through cli, console, api, serve or nats")
@@ -53,7 +46,9 @@ was interrupted and may be stored wholly or in part.`,
 	f.Uint64Var(&flags.query.Before, "before", 0, "only records with an id below `ID`")
 	f.IntVar(&flags.query.Limit, "limit", 50, "maximum number of records, up to 1000")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per record")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
+		return flags.list(ctx, term, svc)
+	})
 }
 
 func (f *auditFlags) check() (err error) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -213,10 +214,8 @@ func (a *connFlags) tlsConfig() (*tls.Config, error) {
 
 // withRemedy adds a remedy to a connection or permission error.
 func (a *connFlags) withRemedy(err error) error {
-	var explained *remedyError
-	var unread *source.ReadError
 	switch {
-	case err == nil, errors.As(err, &explained):
+	case err == nil, errors.As(err, new(*remedyError)):
 		return err
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
 		return &remedyError{err, "authentication failed: pass --token, --user and --password, or --creds (or set USHER_TOKEN and so on)"}
@@ -224,7 +223,7 @@ func (a *connFlags) withRemedy(err error) error {
 		return &remedyError{err, "publishing needs producer permissions, and administration needs operator permissions; see deploy/nats/users.conf"}
 	case errors.Is(err, nats.ErrSecureConnWanted):
 		return &remedyError{err, "the server does not use TLS: use a nats:// URL without --tls-ca, --tls-cert and --tls-key"}
-	case errors.As(err, &unread) && strings.Contains(err.Error(), "tls"):
+	case errors.As(err, new(*source.ReadError)) && strings.Contains(err.Error(), "tls"):
 		return err // the --tls flags are for NATS, not for a source
 	case strings.Contains(err.Error(), "tls: "), strings.Contains(err.Error(), "tls error: "):
 		return &remedyError{err, "pass the server's CA with --tls-ca and, if the server requires a client certificate, --tls-cert and --tls-key"}
@@ -311,15 +310,11 @@ func cliActor() control.Actor {
 // asFlagError turns an invalid request into a usage error that names the flag.
 func asFlagError(err error) error {
 	var field *control.FieldError
-	var usage *usageError
 	switch {
 	case errors.As(err, &field):
 		flag := map[string]string{"name": "NAME", "origins": "--origin", "serverOnly": "--server-only", "consent": "--require-consent", "deduplicateBy": "--deduplicate-by"}[field.Field]
-		if flag == "" {
-			flag = "--" + field.Field
-		}
-		return usagef("%s%s", flag, field.Problem)
-	case control.CodeOf(err) == control.CodeInvalid && !errors.As(err, &usage):
+		return usagef("%s%s", cmp.Or(flag, "--"+field.Field), field.Problem)
+	case control.CodeOf(err) == control.CodeInvalid && !errors.As(err, new(*usageError)):
 		return &usageError{err: err}
 	default:
 		return err

@@ -14,11 +14,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// documents are the definitions of some files, with the files' text for excerpts in diagnostics.
+// documents are the definitions and resources of some files, with the files' text for excerpts in diagnostics.
 type documents struct {
-	definitions []*audience.Definition
-	sources     map[string][]byte
-	parsed      *control.Documents // also has the resources
+	parsed *control.Documents
 }
 
 // loadDocuments is [readDocuments] for a self-contained set: every reference must be to one of its
@@ -50,18 +48,17 @@ func parseDocuments(term *terminal, paths []string) (*documents, error) {
 	case err != nil:
 		return nil, err
 	}
-	d := &documents{sources: sources}
-	if d.parsed, err = resourceKinds().Parse(d.sources); err != nil {
+	parsed, err := resourceKinds().Parse(sources)
+	if err != nil {
 		return nil, err
 	}
-	d.definitions = d.parsed.Definitions
-	return d, nil
+	return &documents{parsed}, nil
 }
 
 // summary counts the documents of each kind.
 func (d *documents) summary() string {
 	counts := map[string]int{}
-	for _, def := range d.definitions {
+	for _, def := range d.parsed.Definitions {
 		counts[control.RefOf(def.Audience).Kind]++
 	}
 	for _, doc := range d.parsed.Resources {
@@ -75,9 +72,6 @@ func (d *documents) summary() string {
 	return text
 }
 
-// locate adds source excerpts to the diagnostics in err.
-func (d *documents) locate(err error) error { return d.parsed.Locate(err) }
-
 // warnings lints the documents. That can be slow, so it reports progress and can be interrupted.
 func (d *documents) warnings(ctx context.Context, term *terminal, idle audience.Millis) (audience.Diagnostics, error) {
 	return withProgress(ctx, term, "checking for likely mistakes", func() (audience.Diagnostics, error) { return d.parsed.Warnings(idle), nil })
@@ -89,16 +83,6 @@ func (d *documents) checkPrunable() error {
 		return usagef("%s defines no audience, so --prune would delete all of them; use `usher delete` instead", strings.Join(d.parsed.Files(), ", "))
 	}
 	return nil
-}
-
-// sorted adds source excerpts to diagnostics, and sorts them by file.
-func (d *documents) sorted(found audience.Diagnostics) audience.Diagnostics {
-	return d.parsed.Sorted(found)
-}
-
-// emptyFiles returns a warning for each file that defines nothing.
-func (d *documents) emptyFiles() audience.Diagnostics {
-	return d.parsed.EmptyFiles()
 }
 
 // definitionKey reads an argument that names an audience or an attribute.

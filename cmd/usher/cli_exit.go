@@ -51,17 +51,14 @@ func (i *interruption) Error() string { return "interrupted by " + i.signal.Stri
 
 // exitCode maps an error to the process's exit code.
 func exitCode(err error) int {
-	var usage *usageError
-	var differs *mismatchError
-	var stopped *interruption
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.As(err, &usage), control.CodeOf(err) == control.CodeDefinition:
+	case errors.As(err, new(*usageError)), control.CodeOf(err) == control.CodeDefinition:
 		return exitUsage
-	case errors.As(err, &differs):
+	case errors.As(err, new(*mismatchError)):
 		return exitDifference
-	case errors.As(err, &stopped):
+	case errors.As(err, new(*interruption)):
 		return exitInterrupted
 	default:
 		return exitFailed

@@ -31,12 +31,10 @@ func run(ctx context.Context, args []string, term *terminal) int {
 
 // report prints an error. An interruption is not reported.
 func report(term *terminal, called *cobra.Command, err error) {
-	var stopped *interruption
-	var usage *usageError
 	switch {
-	case err == nil, errors.As(err, &stopped):
+	case err == nil, errors.As(err, new(*interruption)):
 		return
-	case errors.As(err, &usage):
+	case errors.As(err, new(*usageError)):
 		term.say("usher: %v", err)
 		term.say("  run `%s --help` for usage", called.CommandPath())
 	default:

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -41,6 +42,17 @@ func (c *terminal) say(format string, args ...any) {
 	fmt.Fprintln(c.err, visible(fmt.Sprintf(format, args...)))
 }
 
+// sayEvery returns a [terminal.say] for progress, which drops messages until another interval has passed.
+func (c *terminal) sayEvery(interval time.Duration) func(format string, args ...any) {
+	said := time.Now()
+	return func(format string, args ...any) {
+		if time.Since(said) >= interval {
+			said = time.Now()
+			c.say(format, args...)
+		}
+	}
+}
+
 // print writes one line of the result.
 func (c *terminal) print(format string, args ...any) {
 	fmt.Fprintln(c.out, oneLine(fmt.Sprintf(format, args...)))
@@ -61,6 +73,26 @@ func (c *terminal) object(v any) error {
 	e := json.NewEncoder(c.data())
 	e.SetEscapeHTML(false)
 	return e.Encode(v)
+}
+
+// printObjects writes each item as a JSON object on its own line.
+func printObjects[T any](term *terminal, items []T) error {
+	for _, item := range items {
+		if err := term.object(item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// confirm asks a question. Unless the answer is yes, it returns a usage error that starts with refusal.
+func (c *terminal) confirm(ctx context.Context, question, refusal string) error {
+	c.say("%s [y/N]", question)
+	yes, err := c.readYes(ctx)
+	if err == nil && !yes {
+		return usagef("%s; pass --yes to confirm", refusal)
+	}
+	return err
 }
 
 // readYes reads the answer to a yes-or-no prompt. It returns early if ctx ends.

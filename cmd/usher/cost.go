@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/node"
@@ -11,7 +12,6 @@ import (
 )
 
 func newCost(term *terminal) *cobra.Command {
-	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "cost [AUDIENCE...]",
@@ -26,21 +26,14 @@ Audiences share identical conditions, so their total cost is below the sum.`,
 		Example: `  usher cost
   usher cost big-cart --json | jq .nanoseconds`,
 		Args: cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withRemedy(cost(cmd.Context(), term, &flags, args, asJSON))
-		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line")
-	return cmd
+	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
+		return cost(ctx, term, nc, args, asJSON)
+	})
 }
 
-func cost(ctx context.Context, term *terminal, flags *connFlags, names []string, asJSON bool) error {
-	nc, err := flags.conn()
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
+func cost(ctx context.Context, term *terminal, nc *nats.Conn, names []string, asJSON bool) error {
 	if len(names) == 0 {
 		counts, err := node.Counts(ctx, nc)
 		if err != nil {

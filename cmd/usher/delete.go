@@ -103,11 +103,5 @@ func confirmDelete(ctx context.Context, term *terminal, in admin.Installation, k
 	if yes || err == nil && all == 0 && !loses {
 		return leaving, nil
 	}
-	term.say("delete %s? [y/N]", listed(keys))
-	if agreed, err := term.readYes(ctx); err != nil {
-		return nil, err
-	} else if !agreed {
-		return nil, usagef("nothing was deleted; pass --yes to confirm")
-	}
-	return leaving, nil
+	return leaving, term.confirm(ctx, "delete "+listed(keys)+"?", "nothing was deleted")
 }

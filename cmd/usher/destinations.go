@@ -72,13 +72,14 @@ func newDestinationsList(term *terminal) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.withDestinations(cmd.Context(), term, func(svc *destination.Service, _ *bus.Conn) error {
 				all, err := svc.Statuses(cmd.Context())
-				if err == nil && !asJSON {
-					listDestinations(term, all)
+				if err != nil {
+					return err
 				}
-				for i := 0; i < len(all) && asJSON && err == nil; i++ {
-					err = term.object(all[i])
+				if asJSON {
+					return printObjects(term, all)
 				}
-				return err
+				listDestinations(term, all)
+				return nil
 			})
 		},
 	}
@@ -111,7 +112,6 @@ func listDestinations(term *terminal, all []destination.Status) {
 }
 
 func newDestinationsRedrive(term *terminal) *cobra.Command {
-	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "redrive NAME",
@@ -120,27 +120,23 @@ func newDestinationsRedrive(term *terminal) *cobra.Command {
 has superseded is skipped. The exit code is 1 if any remain.`,
 		Example: "  usher destinations redrive reminder",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withDestinations(cmd.Context(), term, func(_ *destination.Service, conn *bus.Conn) error {
-				total, err := redriveAll(cmd.Context(), conn, args[0])
-				if total == nil {
-					return err
-				}
-				if asJSON {
-					err = errors.Join(err, term.object(total))
-				} else {
-					term.print("%s: %d sent%s", args[0], total.Sent, total.Unsent())
-				}
-				if left := total.Failed + total.Untried; err == nil && left > 0 {
-					err = fmt.Errorf("%s left: %s", count(left, "dead letter"), cmp.Or(total.LastError, "run the command again"))
-				}
-				return err
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the counts as a JSON object")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		total, err := redriveAll(ctx, svc.Conn(), args[0])
+		if total == nil {
+			return err
+		}
+		if asJSON {
+			err = errors.Join(err, term.object(total))
+		} else {
+			term.print("%s: %d sent%s", args[0], total.Sent, total.Unsent())
+		}
+		if left := total.Failed + total.Untried; err == nil && left > 0 {
+			err = fmt.Errorf("%s left: %s", count(left, "dead letter"), cmp.Or(total.LastError, "run the command again"))
+		}
+		return err
+	})
 }
 
 // sayHowDestinationsStart tells of each added destination whether existing members are sent.

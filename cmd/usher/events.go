@@ -7,15 +7,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 type eventsFlags struct {
-	connFlags
 	key    string
 	last   int
 	names  time.Duration
@@ -40,39 +41,35 @@ messages, estimated from a sample at high volume.`,
   usher events --names 1h
   usher events --json | jq -r .name | sort | uniq -c`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if flags.last < 0 {
 				return usagef("--last %d: expected 0 or more", flags.last)
 			}
-			if cmd.Flags().Changed("names") {
-				if flags.names < time.Second {
-					return usagef("--names %v: expected at least 1s", flags.names)
-				}
-				return flags.withRemedy(printCatalog(cmd.Context(), term, &flags))
+			if cmd.Flags().Changed("names") && flags.names < time.Second {
+				return usagef("--names %v: expected at least 1s", flags.names)
 			}
-			wanted := journal.Wanted{Key: membership.UserKey(flags.key), Limit: max(1, flags.last)}
-			if len(args) == 1 {
-				wanted.Event = args[0]
-			}
-			return flags.withRemedy(tail(cmd.Context(), term, &flags, wanted))
+			return nil
 		},
 	}
-	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.key, "key", "", "only events of the user `KEY`")
 	f.IntVar(&flags.last, "last", 10, "number of earlier events to print first")
 	daysVar(f, &flags.names, "names", 0, "summarize the last `DURATION` by event name")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per line")
-	return cmd
+	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
+		if flags.names > 0 {
+			return printCatalog(ctx, term, nc, &flags)
+		}
+		wanted := journal.Wanted{Key: membership.UserKey(flags.key), Limit: max(1, flags.last)}
+		if len(args) == 1 {
+			wanted.Event = args[0]
+		}
+		return tail(ctx, term, nc, &flags, wanted)
+	})
 }
 
 // printCatalog summarizes the recent events by name.
-func printCatalog(ctx context.Context, term *terminal, flags *eventsFlags) error {
-	nc, err := flags.conn()
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
+func printCatalog(ctx context.Context, term *terminal, nc *nats.Conn, flags *eventsFlags) error {
 	c, err := node.Catalog(ctx, nc, flags.names)
 	if err != nil {
 		return err
@@ -119,14 +116,7 @@ func formatPropertyValues(p *journal.Property) string {
 // tailEvery is the polling interval for new events.
 const tailEvery = 500 * time.Millisecond
 
-func tail(ctx context.Context, term *terminal, flags *eventsFlags, wanted journal.Wanted) error {
-	nc, err := flags.conn()
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	pause := time.NewTicker(tailEvery)
-	defer pause.Stop()
+func tail(ctx context.Context, term *terminal, nc *nats.Conn, flags *eventsFlags, wanted journal.Wanted) error {
 	for first := true; ; first = false {
 		latest, err := node.Events(ctx, nc, wanted)
 		if err != nil {
@@ -144,10 +134,8 @@ func tail(ctx context.Context, term *terminal, flags *eventsFlags, wanted journa
 			}
 		}
 		wanted.After, wanted.Limit = latest.Next, 0
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Sleep(ctx, tailEvery); err != nil {
+			return err
 		}
 	}
 }

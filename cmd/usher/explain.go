@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/actors"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/internal/report/backtest"
@@ -83,8 +82,8 @@ whole partition since its last failover or rebalance.`,
 }
 
 func (f *explainFlags) check(key string) error {
-	if _, err := subject.Encode(key); err != nil {
-		return usagef("KEY: %w", err)
+	if err := checkKey(key); err != nil {
+		return err
 	}
 	if (f.audiences == "") != (f.log == "") {
 		return usagef("--audiences and --log must be given together")

@@ -59,15 +59,12 @@ func printExplanation(term *terminal, x *membership.Explanation) {
 
 // printAhead prints the user's upcoming time-based transitions in other audiences.
 func printAhead(term *terminal, x *membership.Explanation) {
-	headed := false
-	for _, a := range x.Ahead {
-		if a.Audience != x.Audience {
-			if !headed {
-				headed = true
-				term.print("in other audiences, without further events:")
-			}
-			term.print("  %s %-7s %s", instant(a.At), a.Type, a.Audience)
-		}
+	others := slices.DeleteFunc(slices.Clone(x.Ahead), func(a membership.Ahead) bool { return a.Audience == x.Audience })
+	if len(others) > 0 {
+		term.print("in other audiences, without further events:")
+	}
+	for _, a := range others {
+		term.print("  %s %-7s %s", instant(a.At), a.Type, a.Audience)
 	}
 }
 
@@ -142,10 +139,7 @@ func formatExplained(x *membership.Explained, now int64) string {
 	if x.Unknown != "" {
 		return fmt.Sprintf("%s: unknown, because %s", x.Condition, x.Unknown)
 	}
-	text := fmt.Sprintf("%s: %s", x.Condition, formatValue(x.Observed))
-	if x.Needs != "" {
-		text += ", needs " + x.Needs
-	}
+	text := formatReason(membership.Reason{Condition: x.Condition, Observed: x.Observed, Needs: x.Needs})
 	more := formatHints(x, now)
 	if x.Unread != "" {
 		more = append(more, x.Unread)

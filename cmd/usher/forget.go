@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/bulk/erasure"
 	"github.com/usher-audiences/usher/internal/control"
@@ -126,19 +125,14 @@ func forget(ctx context.Context, term *terminal, svc *control.Service, flags for
 	if len(keys) == 1 {
 		remarks = describeUnerased(ctx, svc.Conn().NATS(), keys[0], flags)
 	}
-	shown := time.Now()
+	say := term.sayEvery(plainInterval)
 	sum, err := erasure.Erase(ctx, svc, cliActor(), &erasure.Request{
 		Keys: keys, Linked: flags.linked,
 		Each: func(r erasure.Result) error {
 			owners.Unspare(r.Key)
 			return printErased(term, r, flags.asJSON)
 		},
-		Progress: func(status string) {
-			if time.Since(shown) >= plainInterval {
-				shown = time.Now()
-				term.say("%s", status)
-			}
-		},
+		Progress: func(status string) { say("%s", status) },
 	})
 	if sum.Done < sum.Total {
 		term.say("%d of %d ids are done; run the command again to finish", sum.Done, sum.Total)
@@ -210,8 +204,8 @@ func (f *idsFlags) userKeys(ctx context.Context, term *terminal, args []string) 
 		return nil, usagef("--column needs --ids FILE")
 	}
 	for _, id := range args {
-		if _, err := subject.Encode(id); err != nil {
-			return nil, usagef("KEY: %w", err)
+		if err := checkKey(id); err != nil {
+			return nil, err
 		}
 	}
 	if f.path != "" {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/actors"
@@ -18,7 +19,6 @@ import (
 )
 
 func newInspect(term *terminal) *cobra.Command {
-	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "inspect KEY",
@@ -31,33 +31,28 @@ active there. An inactive user is loaded by their next event or deadline.
 Inspecting a user does not make them active.`,
 		Example: `  usher inspect u_42
   usher inspect u_42 --json | jq .traits`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withRemedy(inspect(cmd.Context(), term, flags, membership.UserKey(args[0]), asJSON))
-		},
+		Args:    cobra.ExactArgs(1),
+		PreRunE: func(_ *cobra.Command, args []string) error { return checkKey(args[0]) },
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
-	return cmd
+	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
+		answer, err := node.Inspect(ctx, nc, membership.UserKey(args[0]))
+		if err != nil {
+			return err
+		}
+		if asJSON {
+			return term.object(answer)
+		}
+		printInspection(term, answer)
+		return nil
+	})
 }
 
-func inspect(ctx context.Context, term *terminal, flags connFlags, key membership.UserKey, asJSON bool) error {
-	if _, err := subject.Encode(string(key)); err != nil {
+// checkKey refuses an argument that cannot be a user's key.
+func checkKey(key string) error {
+	if _, err := subject.Encode(key); err != nil {
 		return usagef("KEY: %w", err)
 	}
-	nc, err := flags.conn()
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	answer, err := node.Inspect(ctx, nc, key)
-	if err != nil {
-		return err
-	}
-	if asJSON {
-		return term.object(answer)
-	}
-	printInspection(term, answer)
 	return nil
 }
 

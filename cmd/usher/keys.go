@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -141,12 +140,7 @@ func printKey(term *terminal, key *bus.WriteKey, sent string, asJSON bool) error
 			Key string `json:"key"`
 			*bus.WriteKey
 		}{sent, key}
-		data, err := json.Marshal(out)
-		if err != nil {
-			return err
-		}
-		term.print("%s", data)
-		return nil
+		return term.object(out)
 	}
 	term.print("%s", sent)
 	if key.Public {
@@ -216,16 +210,6 @@ func newKeysRevoke(term *terminal) *cobra.Command {
 		Use:   "revoke NAME",
 		Short: "Revoke a write key",
 		Long:  "Revoke a write key, given by its name or its value. Every gateway rejects it from then on.",
-		Args:  cobra.ExactArgs(1),
 	}
-	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
-		err := svc.RevokeKey(ctx, cliActor(), args[0])
-		if errors.Is(err, bus.ErrNoKey) {
-			return &remedyError{err, keysListed}
-		}
-		if err == nil {
-			term.say("revoked")
-		}
-		return err
-	})
+	return removeCommand(term, cmd, (*control.Service).RevokeKey, "revoked", keysListed)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
 	"github.com/usher-audiences/usher/internal/server/admin"
@@ -17,7 +18,6 @@ import (
 )
 
 func newLift(term *terminal) *cobra.Command {
-	var flags connFlags
 	var asJSON, ended bool
 	cmd := &cobra.Command{
 		Use:   "lift AUDIENCE",
@@ -34,22 +34,15 @@ a measurement, oldest first.`,
 		Example: `  usher lift abandoned-checkout
   usher lift abandoned-checkout --json`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withRemedy(lift(cmd.Context(), term, &flags, membership.AudienceKey(args[0]), asJSON, ended))
-		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the report as one JSON object")
 	cmd.Flags().BoolVar(&ended, "ended", false, "print the saved reports of ended measurements")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		return lift(ctx, term, svc.Conn(), membership.AudienceKey(args[0]), asJSON, ended)
+	})
 }
 
-func lift(ctx context.Context, term *terminal, flags *connFlags, key membership.AudienceKey, asJSON, ended bool) error {
-	conn, err := flags.bus(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
+func lift(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey, asJSON, ended bool) error {
 	if ended {
 		return printEndedLift(ctx, term, conn, key, asJSON)
 	}
@@ -84,13 +77,8 @@ func printEndedLift(ctx context.Context, term *terminal, conn *bus.Conn, key mem
 
 // liftProgress returns a function that prints progress every two seconds.
 func liftProgress(term *terminal) func(measure.Progress) {
-	said := time.Now()
-	return func(p measure.Progress) {
-		if time.Since(said) >= 2*time.Second {
-			said = time.Now()
-			term.say("read %d of about %d users", p.Scanned, p.Total)
-		}
-	}
+	say := term.sayEvery(2 * time.Second)
+	return func(p measure.Progress) { say("read %d of about %d users", p.Scanned, p.Total) }
 }
 
 // sayEndedMeasurements prints the last results of measurements that a change ends. A report

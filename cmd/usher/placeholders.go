@@ -18,7 +18,6 @@ import (
 )
 
 type placeholderFlags struct {
-	connFlags
 	edit   control.PlaceholderEdit
 	asJSON bool
 	wait   time.Duration
@@ -41,18 +40,16 @@ stored under an id stays until 'usher forget' erases it.`,
   usher placeholders --remove anonymous
   usher placeholders --reset`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return placeholders(cmd.Context(), term, svc, &flags) })
-		},
 	}
-	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.StringArrayVar(&flags.edit.Add, "add", nil, "`ID` to add; repeatable")
 	f.StringArrayVar(&flags.edit.Remove, "remove", nil, "`ID` to remove; repeatable")
 	f.BoolVar(&flags.edit.Reset, "reset", false, "start from the default list")
 	f.BoolVar(&flags.asJSON, "json", false, "print a JSON object")
 	f.DurationVar(&flags.wait, "wait", 10*time.Second, "how long to wait for a change to become active; 0 does not wait")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
+		return placeholders(ctx, term, svc, &flags)
+	})
 }
 
 func placeholders(ctx context.Context, term *terminal, svc *control.Service, flags *placeholderFlags) error {

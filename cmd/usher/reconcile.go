@@ -3,13 +3,13 @@ package main
 import (
 	"context"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/node"
 )
 
 func newReconcile(term *terminal) *cobra.Command {
-	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "reconcile",
 		Short: "Repair stored memberships from user state",
@@ -22,28 +22,17 @@ embedded server. Run it yourself after all separate NATS servers lost power. The
 nodes keep serving meanwhile.`,
 		Example: `  usher reconcile`,
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withRemedy(reconcile(cmd.Context(), term, flags))
-		},
 	}
-	flags.addClientFlags(cmd)
-	return cmd
-}
-
-func reconcile(ctx context.Context, term *terminal, flags connFlags) error {
-	nc, err := flags.conn()
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	ended, err := node.Reconcile(ctx, nc)
-	if err != nil {
-		return err
-	}
-	if ended == 0 {
-		term.print("all memberships match the user state")
+	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, _ []string) error {
+		ended, err := node.Reconcile(ctx, nc)
+		if err != nil {
+			return err
+		}
+		if ended == 0 {
+			term.print("all memberships match the user state")
+			return nil
+		}
+		term.print("%s differed from the user state; each was repaired with a transition", count(ended, "membership"))
 		return nil
-	}
-	term.print("%s differed from the user state; each was repaired with a transition", count(ended, "membership"))
-	return nil
+	})
 }

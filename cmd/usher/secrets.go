@@ -112,13 +112,6 @@ func newSecretsDelete(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a secret that nothing uses",
-		Args:  cobra.ExactArgs(1),
 	}
-	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
-		err := svc.DeleteSecret(ctx, cliActor(), args[0])
-		if err == nil {
-			term.say("deleted")
-		}
-		return err
-	})
+	return removeCommand(term, cmd, (*control.Service).DeleteSecret, "deleted", "")
 }

@@ -189,7 +189,7 @@ func loadRuleSet(ctx context.Context, term *terminal, path string) (*rules.RuleS
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range documents.emptyFiles() {
+	for _, d := range documents.parsed.EmptyFiles() {
 		term.say("warning: %s", d)
 	}
 	return withProgress(ctx, term, "checking references between definitions", documents.compile)
@@ -197,11 +197,8 @@ func loadRuleSet(ctx context.Context, term *terminal, path string) (*rules.RuleS
 
 // compile builds the rule set that the definitions would have as an installation's first revision.
 func (d *documents) compile() (*rules.RuleSet, error) {
-	set, err := backtest.Compile(d.definitions)
-	if err != nil {
-		return nil, d.locate(err)
-	}
-	return set, nil
+	set, err := backtest.Compile(d.parsed.Definitions)
+	return set, d.parsed.Locate(err)
 }
 
 // openResult creates an output file, gzipped if its name ends in .gz; "-" is standard output. Finish flushes

@@ -32,11 +32,11 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 	var drafts []*audience.Definition
 	var keys []membership.AudienceKey
 	if documents != nil {
-		drafts, keys = documents.definitions, documents.keys()
+		drafts, keys = documents.parsed.Definitions, documents.keys()
 	}
 	h, err := r.History(ctx, drafts)
 	if err != nil && documents != nil {
-		return documents.locate(err)
+		return documents.parsed.Locate(err)
 	}
 	if err != nil {
 		return err
@@ -151,8 +151,8 @@ func formatSince(first int64) string {
 
 // keys returns the audiences that the documents define, or list in a cap.
 func (d *documents) keys() []membership.AudienceKey {
-	keys := make([]membership.AudienceKey, 0, len(d.definitions))
-	for _, definition := range d.definitions {
+	keys := make([]membership.AudienceKey, 0, len(d.parsed.Definitions))
+	for _, definition := range d.parsed.Definitions {
 		if !definition.IsDeclaration() {
 			keys = append(keys, definition.Audience)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/node"
@@ -18,7 +19,6 @@ import (
 )
 
 func newStatus(term *terminal) *cobra.Command {
-	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status",
@@ -29,33 +29,22 @@ when a node joins, and exclude nodes that have left or do not respond.`,
 		Example: `  usher status
   usher status --json | jq .total.lag`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withRemedy(printStatus(cmd.Context(), term, flags, asJSON))
-		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
-	return cmd
-}
-
-func printStatus(ctx context.Context, term *terminal, flags connFlags, asJSON bool) error {
-	nc, err := flags.conn()
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	s, err := node.Status(ctx, nc)
-	if err != nil {
-		return err
-	}
-	s.Destinations = destination.WithWebhookNames(ctx, nc, s.Destinations)
-	if asJSON {
-		return term.object(s)
-	}
-	printCluster(term, s)
-	printDestinationStatus(term, s.Destinations)
-	printSyncStatus(term, s.Syncs)
-	return nil
+	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, _ []string) error {
+		s, err := node.Status(ctx, nc)
+		if err != nil {
+			return err
+		}
+		s.Destinations = destination.WithWebhookNames(ctx, nc, s.Destinations)
+		if asJSON {
+			return term.object(s)
+		}
+		printCluster(term, s)
+		printDestinationStatus(term, s.Destinations)
+		printSyncStatus(term, s.Syncs)
+		return nil
+	})
 }
 
 func printCluster(term *terminal, s *node.ClusterStatus) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -26,14 +27,8 @@ See docs/sync.md.`,
 		Example: `  usher schedules list
   usher schedules preview crm.yaml
   usher schedules run crm`,
-		Args: noCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newSyncsList(term), newSyncsRun(term), newSyncsPreview(term)} {
-		sub.Args = asUsage(sub.Args)
-		cmd.AddCommand(sub)
-	}
-	return cmd
+	return withSubcommands(cmd, newSyncsList(term), newSyncsRun(term), newSyncsPreview(term))
 }
 
 func syncService(term *terminal, svc *control.Service) *syncs.Service {
@@ -41,34 +36,27 @@ func syncService(term *terminal, svc *control.Service) *syncs.Service {
 }
 
 func newSyncsList(term *terminal) *cobra.Command {
-	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "Show the state and last run of each stored sync",
 		Example: "  usher schedules list --json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				all, err := syncService(term, svc).Statuses(cmd.Context())
-				switch {
-				case err != nil:
-				case asJSON:
-					for i := 0; i < len(all) && err == nil; i++ {
-						err = term.object(all[i])
-					}
-				case len(all) == 0:
-					term.say("there are no stored syncs; add one with `usher apply`")
-				default:
-					printSyncStatus(term, all)
-				}
-				return err
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per sync")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
+		all, err := syncService(term, svc).Statuses(ctx)
+		switch {
+		case err != nil:
+		case asJSON:
+			err = printObjects(term, all)
+		case len(all) == 0:
+			term.say("there are no stored syncs; add one with `usher apply`")
+		default:
+			printSyncStatus(term, all)
+		}
+		return err
+	})
 }
 
 func printSyncStatus(term *terminal, all []syncs.Status) {
@@ -100,7 +88,6 @@ func printSyncStatus(term *terminal, all []syncs.Status) {
 }
 
 func newSyncsRun(term *terminal) *cobra.Command {
-	var flags connFlags
 	var options syncs.RunOptions
 	var detach, asJSON bool
 	cmd := &cobra.Command{
@@ -111,35 +98,31 @@ code is 1 if the run fails. Interrupting the command does not stop the run.`,
 		Example: `  usher schedules run crm
   usher schedules run crm --accept`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				service := syncService(term, svc)
-				ticket, err := service.Request(cmd.Context(), cliActor(), args[0], options)
-				if err != nil {
-					return err
-				}
-				if term.say("%s is queued for the nodes", args[0]); detach {
-					return nil
-				}
-				if _, err := node.Status(cmd.Context(), svc.Conn().NATS()); errors.Is(err, node.ErrNobody) {
-					return fmt.Errorf("the run stays queued until a node starts: %w", err)
-				}
-				run, err := service.Await(cmd.Context(), ticket)
-				if err != nil {
-					return err
-				}
-				return printSyncRun(term, run, asJSON)
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&options.Full, "all-rows", false, "read all rows although the sync has a cursor")
 	f.BoolVar(&options.Accept, "accept", false, "proceed although a table lost a column or most of its rows")
 	f.BoolVar(&options.Resend, "resend", false, "resend unchanged values too, which overwrites newer ones")
 	f.BoolVar(&detach, "detach", false, "do not wait for the run")
 	f.BoolVar(&asJSON, "json", false, "print the result as a JSON object")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		service := syncService(term, svc)
+		ticket, err := service.Request(ctx, cliActor(), args[0], options)
+		if err != nil {
+			return err
+		}
+		if term.say("%s is queued for the nodes", args[0]); detach {
+			return nil
+		}
+		if _, err := node.Status(ctx, svc.Conn().NATS()); errors.Is(err, node.ErrNobody) {
+			return fmt.Errorf("the run stays queued until a node starts: %w", err)
+		}
+		run, err := service.Await(ctx, ticket)
+		if err != nil {
+			return err
+		}
+		return printSyncRun(term, run, asJSON)
+	})
 }
 
 func printSyncRun(term *terminal, r *syncs.Run, asJSON bool) (err error) {
@@ -186,10 +169,7 @@ that is not applied yet. Each row is printed as a JSON object. Nothing is sent.`
 				for _, warning := range preview.Warnings {
 					term.say("warning: %s", warning)
 				}
-				for i := 0; i < len(preview.Rows) && err == nil; i++ {
-					err = term.object(preview.Rows[i])
-				}
-				return err
+				return printObjects(term, preview.Rows)
 			})
 		},
 	}

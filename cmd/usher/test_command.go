@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -61,10 +62,7 @@ type testRun struct {
 func (t *testRun) passed() bool { return t.err == nil && t.outcome.Passed() }
 
 func (t *testRun) name() string {
-	if t.test.Name == "" {
-		return fmt.Sprintf("line %d", t.test.Line)
-	}
-	return t.test.Name
+	return cmp.Or(t.test.Name, fmt.Sprintf("line %d", t.test.Line))
 }
 
 func runTests(ctx context.Context, term *terminal, flags testFlags, paths []string) error {
@@ -78,7 +76,7 @@ func runTests(ctx context.Context, term *terminal, flags testFlags, paths []stri
 	}
 	var all []*testRun
 	begun := time.Now()
-	for _, d := range documents.definitions {
+	for _, d := range documents.parsed.Definitions {
 		for i := range d.Tests {
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -121,7 +119,7 @@ func reportTests(term *terminal, flags testFlags, documents *documents, all []*t
 		}
 	}
 	if len(all) == 0 {
-		term.say("no tests in %s", countDefinitions(documents.definitions))
+		term.say("no tests in %s", countDefinitions(documents.parsed.Definitions))
 	} else if !flags.asJSON {
 		term.print("%s: %d passed, %d failed", count(len(all), "test"), len(all)-failed, failed)
 	}

@@ -12,13 +12,11 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/journal"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 type timelineFlags struct {
-	connFlags
 	last   int
 	asJSON bool
 }
@@ -34,28 +32,21 @@ and labelled with their id.`,
 		Example: `  usher timeline u_42
   usher timeline u_42 --last 500 --json | jq .changes`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := subject.Encode(args[0]); err != nil {
-				return usagef("KEY: %w", err)
-			}
+		PreRunE: func(_ *cobra.Command, args []string) error {
 			if flags.last < 1 {
 				return usagef("--last %d: expected at least 1", flags.last)
 			}
-			return flags.withRemedy(timeline(cmd.Context(), term, &flags, membership.UserKey(args[0])))
+			return checkKey(args[0])
 		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().IntVar(&flags.last, "last", 50, "number of events to print")
 	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print a JSON object, newest first")
-	return cmd
+	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
+		return timeline(ctx, term, nc, &flags, membership.UserKey(args[0]))
+	})
 }
 
-func timeline(ctx context.Context, term *terminal, flags *timelineFlags, key membership.UserKey) error {
-	nc, err := flags.conn()
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
+func timeline(ctx context.Context, term *terminal, nc *nats.Conn, flags *timelineFlags, key membership.UserKey) error {
 	t, err := readTimeline(ctx, term, nc, key, flags.last)
 	if err != nil {
 		return err
@@ -78,16 +69,11 @@ func timeline(ctx context.Context, term *terminal, flags *timelineFlags, key mem
 	return nil
 }
 
-// sayEvery is the interval of progress messages during a long search.
-const sayEvery = 2 * time.Second
-
 func readTimeline(ctx context.Context, term *terminal, nc *nats.Conn, key membership.UserKey, last int) (*journal.Timeline, error) {
 	t, err := node.Timeline(ctx, nc, key, 0, last)
-	for said := time.Now(); err == nil && t.Next > 0 && len(t.Events) < last; {
-		if time.Since(said) > sayEvery {
-			said = time.Now()
-			term.say("searched back to %s", instant(t.Since))
-		}
+	say := term.sayEvery(2 * time.Second)
+	for err == nil && t.Next > 0 && len(t.Events) < last {
+		say("searched back to %s", instant(t.Since))
 		var more *journal.Timeline
 		if more, err = node.Timeline(ctx, nc, key, t.Next, last-len(t.Events)); err == nil {
 			t.Events, t.Next, t.Since = append(t.Events, more.Events...), more.Next, more.Since

@@ -105,16 +105,6 @@ func newTokensRevoke(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revoke NAME|TOKEN",
 		Short: "Revoke a token on all nodes within " + auth.CacheTTL.String(),
-		Args:  cobra.ExactArgs(1),
 	}
-	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
-		err := svc.RevokeToken(ctx, cliActor(), args[0])
-		if errors.Is(err, auth.ErrNotFound) {
-			return &remedyError{err, "`usher tokens list` shows the existing tokens"}
-		}
-		if err == nil {
-			term.say("revoked")
-		}
-		return err
-	})
+	return removeCommand(term, cmd, (*control.Service).RevokeToken, "revoked", "`usher tokens list` shows the existing tokens")
 }

@@ -101,7 +101,7 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 		if err != nil {
 			return err
 		}
-		warnings = documents.sorted(append(warnings, found...))
+		warnings = documents.parsed.Sorted(append(warnings, found...))
 	}
 	if err := flags.report(term, documents, warnings); err != nil {
 		return err
@@ -118,17 +118,13 @@ func (f *validateFlags) report(term *terminal, documents *documents, warnings au
 	}
 	sayWarnings(term, warnings)
 	term.print("%s in %s: valid, %s", documents.summary(),
-		count(len(documents.sources), "file"), count(countWarnings(warnings), "warning"))
+		count(len(documents.parsed.Sources), "file"), count(countWarnings(warnings), "warning"))
 	return nil
 }
 
 func printFindings(term *terminal, severity string, found audience.Diagnostics) error {
 	for _, d := range found {
-		severity := severity
-		if d.Note {
-			severity = "note"
-		}
-		err := term.object(finding{severity, d.File, d.Line, d.Column, d.Message, d.Remedy, d.Nearest})
+		err := term.object(finding{noteOr(severity, d.Note), d.File, d.Line, d.Column, d.Message, d.Remedy, d.Nearest})
 		if err != nil {
 			return err
 		}
@@ -138,12 +134,15 @@ func printFindings(term *terminal, severity string, found audience.Diagnostics) 
 
 func sayWarnings(term *terminal, warnings audience.Diagnostics) {
 	for _, w := range warnings {
-		if w.Note {
-			term.say("note: %s", w)
-		} else {
-			term.say("warning: %s", w)
-		}
+		term.say("%s: %s", noteOr("warning", w.Note), w)
 	}
+}
+
+func noteOr(severity string, note bool) string {
+	if note {
+		return "note"
+	}
+	return severity
 }
 
 // countWarnings leaves out the notes.
@@ -186,7 +185,7 @@ func (d *documents) trialOfFile(term *terminal, flags *validateFlags) (*backtest
 		return nil, &usageError{err: err}
 	}
 	defer source.Close()
-	t := backtest.NewTrial(d.definitions, flags.configure(set), flags.sessionConfig())
+	t := backtest.NewTrial(d.parsed.Definitions, flags.configure(set), flags.sessionConfig())
 	return t, t.Read(source)
 }
 
@@ -196,14 +195,14 @@ func (d *documents) trialOfLive(ctx context.Context, flags *validateFlags) (*bac
 		return nil, flags.withRemedy(err)
 	}
 	defer done()
-	h, err := r.History(ctx, d.definitions)
+	h, err := r.History(ctx, d.parsed.Definitions)
 	if err != nil {
-		return nil, d.locate(err)
+		return nil, d.parsed.Locate(err)
 	}
 	set, err := h.At(ctx, h.Newest)
 	if err != nil {
 		return nil, err
 	}
-	t := backtest.NewTrial(slices.DeleteFunc(slices.Clone(d.definitions), listdef.IsReference), set, recorded.SessionConfig(&r.Settings))
+	t := backtest.NewTrial(slices.DeleteFunc(slices.Clone(d.parsed.Definitions), listdef.IsReference), set, recorded.SessionConfig(&r.Settings))
 	return t, t.ReadRecorded(ctx, r, time.Now().Add(-flags.from).UnixMilli())
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,8 +16,8 @@ import (
 )
 
 func newVersions(term *terminal) *cobra.Command {
-	var flags connFlags
 	var asJSON bool
+	var wanted uint64 // 0 lists all versions
 	cmd := &cobra.Command{
 		Use:     "history AUDIENCE [VERSION]",
 		Aliases: []string{"versions"},
@@ -27,30 +28,24 @@ roll back.`,
 		Example: `  usher history big-cart
   usher history big-cart 2 | usher apply -`,
 		Args: cobra.RangeArgs(1, 2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			wanted := uint64(0)
+		PreRunE: func(_ *cobra.Command, args []string) (err error) {
 			if len(args) == 2 {
-				var err error
 				if wanted, err = strconv.ParseUint(args[1], 10, 64); err != nil || wanted == 0 {
 					return usagef("VERSION %q: expected a number from `usher history %s`", args[1], args[0])
 				}
 			}
-			return flags.withRemedy(versions(cmd.Context(), term, &flags, definitionKey(args[0]), wanted, asJSON))
+			return nil
 		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line")
-	return cmd
+	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
+		return versions(ctx, term, nc, definitionKey(args[0]), wanted, asJSON)
+	})
 }
 
-func versions(ctx context.Context, term *terminal, flags *connFlags, key membership.AudienceKey, wanted uint64, asJSON bool) error {
-	nc, err := flags.conn()
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
+func versions(ctx context.Context, term *terminal, nc *nats.Conn, key membership.AudienceKey, wanted uint64, asJSON bool) error {
 	found := 0
-	err = eachVersion(ctx, nc, key, func(v *bus.Version) (more bool, err error) {
+	err := eachVersion(ctx, nc, key, func(v *bus.Version) (more bool, err error) {
 		if wanted > 0 && (v.Version != wanted || v.Change == "removed") {
 			return true, nil
 		}
@@ -68,11 +63,7 @@ func versions(ctx context.Context, term *terminal, flags *connFlags, key members
 		if found == 1 {
 			term.print("%8s %-8s %-19s %-16s %s", "VERSION", "CHANGE", "AT", "BY", "REVISION")
 		}
-		by := v.By
-		if by == "" {
-			by = "-"
-		}
-		term.print("%8d %-8s %-19s %-16s %d", v.Version, v.Change, v.At.Local().Format("2006-01-02 15:04:05"), by, v.Revision)
+		term.print("%8d %-8s %-19s %-16s %d", v.Version, v.Change, v.At.Local().Format("2006-01-02 15:04:05"), cmp.Or(v.By, "-"), v.Revision)
 		return true, nil
 	})
 	switch {

@@ -109,15 +109,10 @@ func (a *connFlags) diagnoseSilence(ctx context.Context, audience usher.Audience
 }
 
 func printTransition(term *terminal, flags watchFlags, t usher.Transition) error {
-	if !flags.asJSON {
-		_, err := fmt.Fprintln(term.out, oneLine(formatTransition(t)))
-		return err
+	if flags.asJSON {
+		return term.object(t)
 	}
-	data, err := t.MarshalJSON()
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(term.data(), "%s\n", data)
+	_, err := fmt.Fprintln(term.out, oneLine(formatTransition(t)))
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"reflect"
 	"strings"
@@ -77,9 +78,7 @@ func asError(err error) *Error {
 // WriteError responds with err as a problem.
 func WriteError(w http.ResponseWriter, err error) {
 	e := asError(err)
-	for name, values := range e.GetHeaders() {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), e.GetHeaders())
 	w.Header().Set("Content-Type", problemType)
 	w.WriteHeader(e.Status)
 	_ = json.NewEncoder(w).Encode(e) // fails only if the client has gone

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"reflect"
@@ -142,17 +143,8 @@ func (q Query) serveLeniently(ctx context.Context, body []byte, warnings []Warni
 	case err == nil:
 		return withWarnings(response, warnings)
 	case len(warnings) > 0:
-		return nil, &warnedError{err, warnings[0].Message}
+		return nil, fmt.Errorf("%w (%s)", err, warnings[0].Message)
 	default:
 		return nil, err
 	}
 }
-
-// warnedError is the failure of a request that has an unknown field.
-type warnedError struct {
-	err     error
-	warning string
-}
-
-func (e *warnedError) Error() string { return e.err.Error() + " (" + e.warning + ")" }
-func (e *warnedError) Unwrap() error { return e.err }

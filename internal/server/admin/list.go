@@ -66,7 +66,7 @@ func (d *Direct) List(ctx context.Context, q *Query) (*Listing, error) {
 		if q.Name != "" && q.Name != string(def.Audience) {
 			continue
 		}
-		doc := Document{Kind: def.Kind(), Key: string(def.Audience), Version: manifest.Audiences[i].Version, Name: def.Name, Status: statusWord(def.Status)}
+		doc := Document{Kind: def.Kind(), Key: string(def.Audience), Version: manifest.Audiences[i].Version, Name: def.Name, Status: StatusWord(def.Status)}
 		switch q.Format {
 		case JSON:
 			doc.Text = string(def.Canonical())
@@ -103,16 +103,8 @@ func Gaps(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) ([]hi
 	return h.Gaps(conn.Now(), key), nil
 }
 
-func statusWord(s audience.Status) string {
-	switch s {
-	case audience.Paused:
-		return Paused
-	case audience.Shadow:
-		return Shadow
-	default:
-		return Active
-	}
-}
+// StatusWord returns the [Document.Status] of a definition.
+func StatusWord(s audience.Status) string { return [...]string{Active, Paused, Shadow}[s] }
 
 // listResources adds the resources that ref selects; an empty field selects all.
 func (d *Direct) listResources(ctx context.Context, listing *Listing, ref control.Ref, format string) error {

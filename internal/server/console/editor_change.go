@@ -97,13 +97,10 @@ func readJSON(w http.ResponseWriter, r *http.Request, into any) bool {
 }
 
 func writeChangeError(w http.ResponseWriter, err error) {
-	var wrong audience.Diagnostics
 	switch {
-	case errors.As(err, &wrong), errors.Is(err, errInvalid):
-		writeError(w, http.StatusBadRequest, err.Error())
 	case errors.Is(err, bus.ErrUnknownAudience):
 		writeError(w, http.StatusNotFound, err.Error())
-	case control.CodeOf(err) != "":
+	case control.CodeOf(err) != "", errors.Is(err, errInvalid):
 		writeError(w, http.StatusBadRequest, err.Error()) // the page takes 409 for a concurrent edit
 	default:
 		writeError(w, http.StatusServiceUnavailable, err.Error())

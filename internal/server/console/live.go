@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -46,11 +48,8 @@ type monitor struct {
 	sizes    map[membership.AudienceKey]size // as last sent
 }
 
-// message is one server-sent event.
-type message struct {
-	event string
-	data  []byte
-}
+// message is the text of one server-sent event.
+type message []byte
 
 // initialEvents returns the order in which a new watcher gets the latest messages.
 func initialEvents() []string { return []string{"figures", "audiences", "sizes", "curves"} }
@@ -224,7 +223,7 @@ func list(definitions []audience.Versioned, first func(a, b audience.Versioned) 
 	all := make([]listEntry, len(definitions))
 	for i, d := range definitions {
 		all[i] = listEntry{
-			d.Audience, nameOf(d), cmp.Or(d.Description, summarizeRule(d.Definition)), statusWord(d.Status), d.Version,
+			d.Audience, nameOf(d), cmp.Or(d.Description, summarizeRule(d.Definition)), admin.StatusWord(d.Status), d.Version,
 			eventsOf(d.Definition), d.Measured(), d.Scope,
 		}
 	}
@@ -246,8 +245,6 @@ func eventsOf(d *audience.Definition) []string {
 	slices.Sort(all)
 	return slices.Compact(all)
 }
-
-func statusWord(s audience.Status) string { return [...]string{"active", "paused", "shadow"}[s] }
 
 // broadcastSizes sends the sizes that have changed, and keeps all of them for new watchers.
 func (mon *monitor) broadcastSizes(c counts, moved func(membership.AudienceKey) (entered, exited uint64)) {
@@ -296,7 +293,7 @@ func newMessage(event string, body any) message {
 	if err != nil {
 		panic("console: " + event + " cannot be written: " + err.Error()) // the body holds only plain values
 	}
-	return message{event, data}
+	return fmt.Appendf(nil, "event: %s\ndata: %s\n\n", event, data) // JSON has no line breaks
 }
 
 // figures summarize the installation for the console's status line.

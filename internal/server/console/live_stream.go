@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"time"
 )
@@ -49,15 +48,13 @@ func (mon *monitor) watch(closing context.Context) http.HandlerFunc {
 		h := w.Header()
 		h.Set("Content-Type", "text/event-stream")
 		h.Set("Cache-Control", "no-store")
-		h.Set("X-Accel-Buffering", "no") // nginx buffers the stream otherwise
-		s := stream{w, http.NewResponseController(w)}
-		_ = s.control.SetReadDeadline(time.Time{}) // the browser sends nothing more
-		_ = s.run(ctx, known, one.queue)           // a browser that is still there reconnects
+		h.Set("X-Accel-Buffering", "no")     // nginx buffers the stream otherwise
+		_ = stream(ctx, w, known, one.queue) // a browser that is still there reconnects
 	}
 }
 
 // join registers a watcher, and returns the latest messages. It fails if there are too many watchers.
-func (mon *monitor) join(w *watcher) (known []message, ok bool) {
+func (mon *monitor) join(w *watcher) (known message, ok bool) {
 	mon.mu.Lock()
 	defer mon.mu.Unlock()
 	if len(mon.watchers) == watchersMax {
@@ -70,9 +67,7 @@ func (mon *monitor) join(w *watcher) (known []message, ok bool) {
 		mon.stale = true
 	}
 	for _, event := range initialEvents() {
-		if m, is := mon.latest[event]; is {
-			known = append(known, m)
-		}
+		known = append(known, mon.latest[event]...)
 	}
 	mon.watchers[w] = struct{}{}
 	select {
@@ -88,50 +83,28 @@ func (mon *monitor) leave(w *watcher) {
 	delete(mon.watchers, w)
 }
 
-// stream writes server-sent events.
-type stream struct {
-	w       http.ResponseWriter
-	control *http.ResponseController
-}
-
-func (s stream) run(ctx context.Context, known []message, news <-chan message) error {
-	if err := s.write("retry: 1000\n\n"); err != nil {
-		return err
-	}
-	for _, m := range known {
-		if err := s.send(m); err != nil {
+// stream writes the known events, and then the news and heartbeats until ctx ends.
+func stream(ctx context.Context, w http.ResponseWriter, known message, news <-chan message) error {
+	control := http.NewResponseController(w)
+	_ = control.SetReadDeadline(time.Time{}) // the browser sends nothing more
+	beat := time.Tick(heartbeat)
+	next := append(message("retry: 1000\n\n"), known...)
+	for {
+		if err := control.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
 			return err
 		}
-	}
-	beat := time.NewTicker(heartbeat)
-	defer beat.Stop()
-	for {
-		var err error
+		if _, err := w.Write(next); err != nil {
+			return err
+		}
+		if err := control.Flush(); err != nil {
+			return err
+		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case m := <-news:
-			err = s.send(m)
-		case <-beat.C:
-			err = s.write("event: beat\ndata: 0\n\n")
-		}
-		if err != nil {
-			return err
+		case next = <-news:
+		case <-beat:
+			next = newMessage("beat", 0)
 		}
 	}
-}
-
-// send writes one event. JSON has no line breaks.
-func (s stream) send(m message) error {
-	return s.write(fmt.Sprintf("event: %s\ndata: %s\n\n", m.event, m.data))
-}
-
-func (s stream) write(text string) error {
-	if err := s.control.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
-		return err
-	}
-	if _, err := s.w.Write([]byte(text)); err != nil {
-		return err
-	}
-	return s.control.Flush()
 }

@@ -3,7 +3,9 @@ package feed
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -253,9 +255,7 @@ func (h *hub) all() []*stream {
 	defer h.mu.Unlock()
 	all := make([]*stream, 0, h.count)
 	for _, listening := range h.streams {
-		for s := range listening {
-			all = append(all, s)
-		}
+		all = slices.AppendSeq(all, maps.Keys(listening))
 	}
 	return all
 }

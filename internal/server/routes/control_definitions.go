@@ -135,7 +135,7 @@ type changeResult struct {
 	Changed  bool           `json:"changed" doc:"Something was changed. False after a dry run."`
 	Active   bool           `json:"active" doc:"Every partition has activated the revision. False unless wait was requested."`
 	Items    []control.Item `json:"items" nullable:"false"`
-	Findings []finding      `json:"findings" nullable:"false" doc:"Likely mistakes."`
+	Findings []Finding      `json:"findings" nullable:"false" doc:"Likely mistakes."`
 
 	Incomplete []history.Condition `json:"incomplete,omitempty" doc:"The conditions of added and changed definitions whose history does not cover their window."`
 
@@ -144,7 +144,8 @@ type changeResult struct {
 	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose holdout or goal is edited or deleted, which discards their lift results."`
 }
 
-type finding struct {
+// Finding is an error, warning or note about a document.
+type Finding struct {
 	Severity string `json:"severity" enum:"error,warning,note"`
 	Line     int    `json:"line,omitempty"`
 	Column   int    `json:"column,omitempty"`
@@ -153,11 +154,12 @@ type finding struct {
 	Nearest  string `json:"nearest,omitempty" doc:"The known word that an unknown one resembles."`
 }
 
-func findings(severity string, found audience.Diagnostics) []finding {
-	out := make([]finding, len(found))
+// Findings converts diagnostics. The severity applies to all but the notes.
+func Findings(severity string, found audience.Diagnostics) []Finding {
+	out := make([]Finding, len(found))
 	for i := range found {
 		d := &found[i]
-		if out[i] = (finding{severity, d.Line, d.Column, d.Message, d.Remedy, d.Nearest}); d.Note {
+		if out[i] = (Finding{severity, d.Line, d.Column, d.Message, d.Remedy, d.Nearest}); d.Note {
 			out[i].Severity = "note"
 		}
 	}
@@ -219,21 +221,21 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	if err != nil {
 		return nil, err
 	}
-	result := &changeResult{Revision: plan.Definitions.Revision, Items: plan.Items(), Findings: []finding{}, Incomplete: gaps}
+	result := &changeResult{Revision: plan.Definitions.Revision, Items: plan.Items(), Findings: []Finding{}, Incomplete: gaps}
 	result.Changed = !request.DryRun && len(plan.Changes()) > 0
 	if request.Documents != nil {
-		result.Findings = findings("warning", append(request.Documents.Warnings(c.node.Installation().Idle), review.Warnings...))
+		result.Findings = Findings("warning", append(request.Documents.Warnings(c.node.Installation().Idle), review.Warnings...))
 	}
 	result.EndsMeasurements = plan.EndsMeasurements
 	for _, key := range plan.EndsMeasurements {
-		result.Findings = append(result.Findings, finding{Severity: "warning", Message: "this change ends the measurement of " + string(key) + " and discards its lift result"})
+		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: "this change ends the measurement of " + string(key) + " and discards its lift result"})
 	}
 	for _, taken := range plan.TakenPrefixes {
-		result.Findings = append(result.Findings, finding{Severity: "warning", Message: taken.String(), Remedy: "choose another name, or set reservePrefixes"})
+		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: taken.String(), Remedy: "choose another name, or set reservePrefixes"})
 	}
 	result.DiscardsImports = losses
 	for _, l := range losses {
-		result.Findings = append(result.Findings, finding{Severity: "warning", Message: string(l.Key) + ": " + l.Problem, Remedy: l.Remedy})
+		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: string(l.Key) + ": " + l.Problem, Remedy: l.Remedy})
 	}
 	result.Active = wait && !request.DryRun && c.node.ChangeActivated(ctx, &plan.Definitions)
 	return result, nil
@@ -270,7 +272,7 @@ type validateRequest struct {
 
 type validateResult struct {
 	Valid    bool      `json:"valid" doc:"There is no error. There may be warnings."`
-	Findings []finding `json:"findings" nullable:"false"`
+	Findings []Finding `json:"findings" nullable:"false"`
 
 	Addresses []control.Address `json:"addresses,omitempty" doc:"The carried fields from which the destinations concerned take addresses."`
 }
@@ -310,7 +312,7 @@ func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest })
 	}
 	var wrong audience.Diagnostics
 	if errors.As(err, &wrong) {
-		return &validateResult{Findings: findings("error", wrong)}, nil
+		return &validateResult{Findings: Findings("error", wrong)}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -320,5 +322,5 @@ func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest })
 		return nil, err
 	}
 	warnings := append(documents.Warnings(c.node.Installation().Idle), review.Warnings...)
-	return &validateResult{Valid: true, Findings: findings("warning", warnings), Addresses: review.Addresses}, nil
+	return &validateResult{Valid: true, Findings: Findings("warning", warnings), Addresses: review.Addresses}, nil
 }

@@ -1,6 +1,7 @@
 package routes
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"time"
@@ -43,11 +44,7 @@ type resource struct {
 }
 
 func describeResource(r *control.Resource) *resource {
-	out := &resource{r.Kind, r.Name, r.Version, jsonObject{r.Spec}, r.Text, r.Created, r.Updated, r.By}
-	if out.Text == "" {
-		out.Text = string(r.Spec)
-	}
-	return out
+	return &resource{r.Kind, r.Name, r.Version, jsonObject{r.Spec}, cmp.Or(r.Text, string(r.Spec)), r.Created, r.Updated, r.By}
 }
 
 type listResourcesInput struct {

@@ -44,10 +44,10 @@ func (r *controlRoutes) addDestinations() {
 	}, (*call).destinationActivity)
 	manage(r, action("test", "Send a test request to a destination",
 		"The node that responds sends it, with its secrets. A failed delivery is reported in `response`."), (*call).testDestination)
-	manage(r, action("pause", "Pause a destination", "Requests stop within about a second. Its transitions are kept."), (*call).pauseDestination)
-	manage(r, action("resume", "Resume a paused or disabled destination", ""), (*call).resumeDestination)
+	manage(r, action("pause", "Pause a destination", "Requests stop within about a second. Its transitions are kept."), switchDestination((*destination.Service).PauseAs))
+	manage(r, action("resume", "Resume a paused or disabled destination", ""), switchDestination((*destination.Service).ResumeAs))
 	manage(r, action("skip", "Resume a trigger without its entries up to now",
-		"This includes the entries of past deadlines that the nodes have yet to notice, as after a restore."), (*call).skipDestination)
+		"This includes the entries of past deadlines that the nodes have yet to notice, as after a restore."), switchDestination((*destination.Service).SkipAs))
 	manage(r, action("discard", "Delete a destination's dead letters without sending them", "It works for at most 20 seconds. Repeat it while `left` falls."),
 		(*call).discardDestination)
 	manage(r, action("redrive", "Retry a destination's dead letters", "It works for at most 20 seconds. Repeat it while `untried` falls."),
@@ -72,7 +72,7 @@ type previewDestinationRequest struct {
 
 type destinationPreview struct {
 	destination.TestResult
-	Findings []finding `json:"findings" nullable:"false" doc:"Likely mistakes."`
+	Findings []Finding `json:"findings" nullable:"false" doc:"Likely mistakes."`
 }
 
 func (c *call) previewDestination(ctx context.Context, in *struct{ Body previewDestinationRequest }) (*destinationPreview, error) {
@@ -97,7 +97,7 @@ func (c *call) previewDestination(ctx context.Context, in *struct{ Body previewD
 		review, _ := c.Review(ctx, plan) // advice must not prevent the preview
 		warnings = append(warnings, review.Warnings...)
 	}
-	return &destinationPreview{*result, findings("warning", warnings)}, nil
+	return &destinationPreview{*result, Findings("warning", warnings)}, nil
 }
 
 type deliveriesRequest struct {
@@ -129,19 +129,21 @@ func (c *call) listDestinations(ctx context.Context, in *Page) (*DestinationList
 	return &DestinationList{page, next}, err
 }
 
-// destinationAfter makes a change and returns the destination's status.
-func (c *call) destinationAfter(ctx context.Context, name string, change func(context.Context, control.Actor, string) error) (*destination.Status, error) {
-	if err := change(ctx, c.actor, name); err != nil {
-		return nil, err
+// switchDestination returns a handler that makes a change, and responds with the destination's status.
+func switchDestination(change func(*destination.Service, context.Context, control.Actor, string) error) func(*call, context.Context, *namePath) (*destination.Status, error) {
+	return func(c *call, ctx context.Context, in *namePath) (*destination.Status, error) {
+		if err := change(c.node.Destinations(), ctx, c.actor, in.Name); err != nil {
+			return nil, err
+		}
+		all, err := c.storedDestinations(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(all, func(s destination.Status) bool { return s.Name == in.Name }); i >= 0 {
+			return &all[i], nil
+		}
+		return nil, control.Refusef(control.CodeNotFound, "destination %q was deleted", in.Name)
 	}
-	all, err := c.storedDestinations(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if i := slices.IndexFunc(all, func(s destination.Status) bool { return s.Name == name }); i >= 0 {
-		return &all[i], nil
-	}
-	return nil, control.Refusef(control.CodeNotFound, "destination %q was deleted", name)
 }
 
 func (c *call) testDestination(ctx context.Context, in *testDestinationInput) (*destination.TestResult, error) {
@@ -163,18 +165,6 @@ func unrepeatable(err error) error {
 		return err
 	}
 	return api.Errorf(http.StatusInternalServerError, api.CodeInternal, "%v", err)
-}
-
-func (c *call) pauseDestination(ctx context.Context, in *namePath) (*destination.Status, error) {
-	return c.destinationAfter(ctx, in.Name, c.node.Destinations().PauseAs)
-}
-
-func (c *call) resumeDestination(ctx context.Context, in *namePath) (*destination.Status, error) {
-	return c.destinationAfter(ctx, in.Name, c.node.Destinations().ResumeAs)
-}
-
-func (c *call) skipDestination(ctx context.Context, in *namePath) (*destination.Status, error) {
-	return c.destinationAfter(ctx, in.Name, c.node.Destinations().SkipAs)
 }
 
 func (c *call) discardDestination(ctx context.Context, in *namePath) (*destination.Discarded, error) {

@@ -26,10 +26,6 @@ type runSyncInput struct {
 	Body *syncs.RunOptions
 }
 
-type previewSyncInput struct {
-	Body syncs.PreviewRequest
-}
-
 func (r *controlRoutes) addSyncs() {
 	missing := []int{http.StatusNotFound}
 	manage(r, &api.Route{
@@ -76,7 +72,7 @@ func (c *call) runSync(ctx context.Context, in *runSyncInput) (*syncs.Status, er
 	return ticket.Status, nil
 }
 
-func (c *call) previewSync(ctx context.Context, in *previewSyncInput) (*syncs.Preview, error) {
+func (c *call) previewSync(ctx context.Context, in *struct{ Body syncs.PreviewRequest }) (*syncs.Preview, error) {
 	preview, err := c.node.Syncs().Preview(ctx, c.actor, &in.Body)
 	if control.CodeOf(err) == syncs.CodeSourceFailed {
 		return nil, api.Errorf(http.StatusUnprocessableEntity, string(syncs.CodeSourceFailed), "%v", err)

@@ -2,13 +2,13 @@ package control
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -265,20 +265,14 @@ func (s *Service) sign(ctx context.Context, actor Actor, revision uint64) {
 func (s *Service) keepTexts(ctx context.Context, actor Actor, d *Documents) error {
 	written := slices.DeleteFunc(slices.Clone(d.Definitions), func(def *audience.Definition) bool { return d.texts[def] == "" })
 	now := time.Now().UTC()
-	for batch := range slices.Chunk(written, textsAtOnce) {
-		errs := make([]error, len(batch))
-		var storing sync.WaitGroup
-		for i, def := range batch {
-			storing.Go(func() {
-				errs[i] = s.conn.Definitions().Keep(ctx, def, bus.Written{Text: d.texts[def], By: actor.Name, At: now})
-			})
-		}
-		storing.Wait()
-		if err := cmp.Or(errs...); err != nil {
-			return err
-		}
+	storing, ctx := errgroup.WithContext(ctx)
+	storing.SetLimit(textsAtOnce)
+	for _, def := range written {
+		storing.Go(func() error {
+			return s.conn.Definitions().Keep(ctx, def, bus.Written{Text: d.texts[def], By: actor.Name, At: now})
+		})
 	}
-	return nil
+	return storing.Wait()
 }
 
 // SetForgetAnonymous stores a revision with another retention of anonymous visitors, unless
@@ -290,9 +284,14 @@ func (s *Service) SetForgetAnonymous(ctx context.Context, actor Actor, retention
 		return bus.Change{Revision: before.Revision}, err
 	}
 	entry := &Entry{Action: "retention.edit", Detail: fmt.Sprintf("anonymous visitors: %v, before %v", retention, before.ForgetAnonymous)}
+	return s.revise(ctx, actor, entry, func(ctx context.Context) (bus.Change, error) { return definitions.SetForgetAnonymous(ctx, retention) })
+}
+
+// revise records and signs the revision that store makes, if it makes one.
+func (s *Service) revise(ctx context.Context, actor Actor, entry *Entry, store func(context.Context) (bus.Change, error)) (change bus.Change, err error) {
 	ctx = context.WithoutCancel(ctx)
 	err = s.Audited(ctx, actor, entry, func() error {
-		if change, err = definitions.SetForgetAnonymous(ctx, retention); change.Empty() && err == nil {
+		if change, err = store(ctx); change.Empty() && err == nil {
 			return ErrUnchanged
 		}
 		entry.Revision = change.Revision

@@ -25,7 +25,12 @@ func (t TakenPrefix) String() string {
 
 // findTakenPrefixes sets the plan's TakenPrefixes.
 func (s *Service) findTakenPrefixes(ctx context.Context, plan *Plan) error {
-	scopes := plan.Entities(Added)
+	var scopes membership.Scopes // sorted, as the items are
+	for _, item := range plan.Items() {
+		if item.Kind == KindEntity && item.Change == Added {
+			scopes = append(scopes, item.Name)
+		}
+	}
 	if len(scopes) == 0 {
 		return nil
 	}
@@ -38,16 +43,6 @@ func (s *Service) findTakenPrefixes(ctx context.Context, plan *Plan) error {
 		plan.TakenPrefixes = append(plan.TakenPrefixes, TakenPrefix{name, found[name]})
 	}
 	return err
-}
-
-// Entities returns the sorted names of the entities with one kind of change, such as [Added].
-func (p *Plan) Entities(change string) (names membership.Scopes) {
-	for _, item := range p.Items() {
-		if item.Kind == KindEntity && item.Change == change {
-			names = append(names, item.Name)
-		}
-	}
-	return names
 }
 
 // scopeWarnings judges the given definitions against stored entities, and stored definitions against the given

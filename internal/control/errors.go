@@ -51,12 +51,10 @@ func Refusef(code Code, format string, args ...any) error {
 // change may or may not have been stored.
 func CodeOf(err error) Code {
 	var refused *refusal
-	var diagnostics audience.Diagnostics
-	var field *FieldError
 	switch {
 	case errors.As(err, &refused):
 		return refused.code
-	case errors.As(err, &diagnostics):
+	case errors.As(err, new(audience.Diagnostics)):
 		return CodeDefinition
 	case errors.Is(err, bus.ErrConflict), errors.Is(err, bus.ErrRecordChanged):
 		return CodeConflict
@@ -68,7 +66,7 @@ func CodeOf(err error) Code {
 		return CodeOutdated
 	case errors.Is(err, bus.ErrLimit), errors.Is(err, auth.ErrLimit):
 		return CodeLimit
-	case errors.As(err, &field), errors.Is(err, bus.ErrPassword), errors.Is(err, auth.ErrName), errors.Is(err, auth.ErrScope), errors.Is(err, auth.ErrRole):
+	case errors.As(err, new(*FieldError)), errors.Is(err, bus.ErrPassword), errors.Is(err, auth.ErrName), errors.Is(err, auth.ErrScope), errors.Is(err, auth.ErrRole):
 		return CodeInvalid
 	default:
 		return ""

@@ -32,18 +32,7 @@ func (s *Service) EditPlaceholders(ctx context.Context, actor Actor, edit *Place
 	if slices.Equal(before.IDs(), after.IDs()) { // this still repairs the gateways' copy
 		return definitions.EditPlaceholders(ctx, func(list membership.Placeholders) (membership.Placeholders, error) { return list, nil })
 	}
-	ctx = context.WithoutCancel(ctx)
-	err = s.Audited(ctx, actor, entry, func() error {
-		if change, err = definitions.EditPlaceholders(ctx, edit.apply); change.Empty() && err == nil {
-			return ErrUnchanged
-		}
-		entry.Revision = change.Revision
-		return err
-	})
-	if err == nil && !change.Empty() {
-		s.sign(ctx, actor, change.Revision)
-	}
-	return change, err
+	return s.revise(ctx, actor, entry, func(ctx context.Context) (bus.Change, error) { return definitions.EditPlaceholders(ctx, edit.apply) })
 }
 
 func (e *PlaceholderEdit) apply(list membership.Placeholders) (membership.Placeholders, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -128,13 +129,11 @@ func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
 	if err := s.planResources(ctx, r, plan); err != nil {
 		return nil, err
 	}
-	named := map[membership.AudienceKey]bool{}
+	var named Definitions
 	if r.Documents != nil {
-		for _, def := range r.Documents.Definitions {
-			named[def.Audience] = true
-		}
+		named = byKey(r.Documents.Definitions)
 	}
-	plan.Definitions.Unchanged = slices.DeleteFunc(change.Unchanged, func(e bus.ManifestEntry) bool { return !named[e.Key] })
+	plan.Definitions.Unchanged = slices.DeleteFunc(change.Unchanged, func(e bus.ManifestEntry) bool { return named[e.Key] == nil })
 	return plan, nil
 }
 
@@ -232,9 +231,7 @@ func (s *Service) endedMeasurements(ctx context.Context, r *Request, change *bus
 		return nil, nil
 	}
 	if r.Documents != nil {
-		for _, d := range r.Documents.Definitions {
-			next[d.Audience] = d
-		}
+		maps.Copy(next, byKey(r.Documents.Definitions))
 	}
 	_, stored, err := s.conn.Definitions().Revision(ctx, change.Revision)
 	var ended []membership.AudienceKey

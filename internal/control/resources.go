@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -138,8 +139,6 @@ func (s *Service) ResourcesRevision(ctx context.Context, kind string) (uint64, e
 // several changes as one. Failed reads are retried. It also retires deleted resources, which
 // needs a node's permissions.
 func (s *Service) Watch(ctx context.Context, kind string, each func([]Resource)) {
-	tick := time.NewTicker(watchInterval)
-	defer tick.Stop()
 	var seen uint64
 	for first, failing := true, false; ; {
 		latest, err := s.ResourcesRevision(ctx, kind)
@@ -152,9 +151,7 @@ func (s *Service) Watch(ctx context.Context, kind string, each func([]Resource))
 			s.log.Warn("cannot read resources; retrying", "kind", kind, "err", err)
 		}
 		failing = err != nil
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if retry.Sleep(ctx, watchInterval) != nil {
 			return
 		}
 	}

@@ -3,12 +3,14 @@
 package erasure
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/nats-io/nats.go"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -139,24 +141,20 @@ func (e *eraser) erase(ctx context.Context, keys []membership.UserKey, linked bo
 		groups[p] = append(groups[p], key)
 	}
 	e.Total += len(keys)
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	free := make(chan struct{}, partitionsAtOnce)
-	var all sync.WaitGroup
+	all, running := errgroup.WithContext(ctx)
+	all.SetLimit(partitionsAtOnce)
 	for _, group := range groups {
-		free <- struct{}{}
-		all.Go(func() {
-			defer func() { <-free }()
+		all.Go(func() error {
 			for batch := range slices.Chunk(group, node.EraseBatchMax) {
-				if err := e.eraseBatch(ctx, batch, linked); err != nil {
-					cancel(err)
-					return
+				if err := e.eraseBatch(running, batch, linked); err != nil {
+					return err
 				}
 			}
+			return nil
 		})
 	}
-	all.Wait()
-	return context.Cause(ctx)
+	err := all.Wait()
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 func (e *eraser) eraseBatch(ctx context.Context, batch []membership.UserKey, linked bool) error {

@@ -6,6 +6,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,11 +127,7 @@ func (e *Export) Write(ctx context.Context, to io.Writer) (Summary, error) {
 	if err != nil {
 		w.markIncomplete(err)
 	}
-	flushed := w.out.Flush()
-	if err == nil {
-		err = flushed
-	}
-	return w.summary(), err
+	return w.summary(), cmp.Or(err, w.out.Flush())
 }
 
 func (e *Export) writeRows(ctx context.Context, w *writer) error {

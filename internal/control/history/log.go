@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,9 +34,7 @@ type retention struct {
 // NoteRetention records the retention with which a node starts and, the first time, when
 // the installation began. Zero is the default retention.
 func NoteRetention(ctx context.Context, conn *bus.Conn, keep time.Duration) error {
-	if keep == 0 {
-		keep = bus.KeepDefault
-	}
+	keep = cmp.Or(keep, bus.KeepDefault)
 	for {
 		log, revision, err := readLog(ctx, conn)
 		if err != nil {

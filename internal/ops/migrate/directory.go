@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/wire/filelock"
@@ -110,7 +111,7 @@ func (t *target) commit() error {
 	if err := os.Rename(filepath.Join(t.staging(), storeDir), filepath.Join(t.dir, storeDir)); err != nil {
 		return err
 	}
-	return errors.Join(syncDirectory(t.dir), os.Remove(t.marker.Name()))
+	return errors.Join(syncPath(t.dir, true), os.Remove(t.marker.Name()))
 }
 
 // close removes the staging directory. The marker stays unless commit removed it.
@@ -165,13 +166,21 @@ func syncTree(dir string) error {
 		if err != nil {
 			return err
 		}
-		if e.IsDir() {
-			return syncDirectory(path)
-		}
-		f, err := os.OpenFile(path, os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		return errors.Join(f.Sync(), f.Close())
+		return syncPath(path, e.IsDir())
 	})
+}
+
+func syncPath(path string, isDir bool) error {
+	mode := os.O_WRONLY
+	if isDir {
+		if runtime.GOOS == "windows" { // it cannot flush a directory
+			return nil
+		}
+		mode = os.O_RDONLY
+	}
+	f, err := os.OpenFile(path, mode, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
 }

@@ -135,8 +135,7 @@ func (b *batch) read(from *source.Log) {
 	defer func() { b.text = string(b.buffer) }()
 	for len(b.lines) < batchMax {
 		line, err := from.Next()
-		var unusable *membership.Rejection
-		if err != nil && !errors.As(err, &unusable) {
+		if err != nil && !errors.As(err, new(*membership.Rejection)) {
 			b.err = err
 			return
 		}

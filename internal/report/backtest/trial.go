@@ -63,9 +63,8 @@ func (t *Trial) Read(source *eventlog.Reader) error {
 		if err == nil {
 			err = t.take(m)
 		}
-		var unusable *membership.Rejection
 		switch {
-		case errors.As(err, &unusable):
+		case errors.As(err, new(*membership.Rejection)):
 			t.Bad++
 		case err != nil:
 			return fmt.Errorf("%s: %w", source.Name, err)
@@ -265,11 +264,7 @@ func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 // CheckBackfill reports definitions whose backfill reaches further back than the retained
 // logs. A log that was never purged is complete.
 func CheckBackfill(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (audience.Diagnostics, error) {
-	longest := audience.Millis(0)
-	for _, def := range definitions {
-		longest = max(longest, def.Backfill)
-	}
-	if longest == 0 {
+	if !slices.ContainsFunc(definitions, func(def *audience.Definition) bool { return def.Backfill > 0 }) {
 		return nil, nil
 	}
 	reach, err := logReach(ctx, conn, now)

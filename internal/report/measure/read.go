@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -47,7 +47,7 @@ func Find(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (*aud
 	return d, err
 }
 
-// Read reports on an audience's current measurement, without its [Delivery]. Progress may be nil; it is called from
+// Read reports on an audience's current measurement, without its [Delivery]. Progress may be nil; it may be called from
 // another goroutine, and not after Read returns. The errors are those of [Find] and [Collect].
 func Read(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, progress func(Progress)) (*Report, error) {
 	d, err := Find(ctx, conn, key)
@@ -257,31 +257,17 @@ type Progress struct {
 // progressEvery is the time between two calls of a progress function.
 const progressEvery = 250 * time.Millisecond
 
-// startMeter reports at once, and then periodically until it is stopped. It has its own goroutine, so that
-// a slow reader does not stall the scan. Progress may be nil.
+// startMeter reports at once, and then periodically until it is stopped. The later reports have their own goroutine,
+// so that a slow reader does not stall the scan. Progress may be nil.
 func startMeter(count *atomic.Uint64, total uint64, progress func(Progress)) (stop func()) {
 	if progress == nil {
 		return func() {}
 	}
-	done := make(chan struct{})
-	var running sync.WaitGroup
-	running.Go(func() {
-		ticker := time.NewTicker(progressEvery)
-		defer ticker.Stop()
-		for {
-			scanned := count.Load()
-			progress(Progress{scanned, max(scanned, total)})
-			select {
-			case <-ticker.C:
-			case <-done:
-				return
-			}
-		}
+	progress(Progress{Total: total})
+	return retry.Every(progressEvery, func(time.Time) {
+		scanned := count.Load()
+		progress(Progress{scanned, max(scanned, total)})
 	})
-	return func() {
-		close(done)
-		running.Wait()
-	}
 }
 
 // endedKind is the kind of the records AUDIENCE_REVISION, each the last report of a measurement.

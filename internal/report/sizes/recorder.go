@@ -15,6 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -64,16 +65,9 @@ func NewRecorder(conn *bus.Conn, cfg Config) *Recorder {
 
 // Run records until ctx ends. A failed step loses nothing: the next one repeats it.
 func (r *Recorder) Run(ctx context.Context) {
-	next := time.NewTimer(0)
-	defer next.Stop()
 	failing := false
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-next.C:
-		}
-		pause := stepEvery
+	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
+		pause = stepEvery
 		if r.Responsible() {
 			size, more, err := r.step(ctx)
 			if errors.Is(err, bus.ErrRecordChanged) {
@@ -87,7 +81,6 @@ func (r *Recorder) Run(ctx context.Context) {
 				pause = 0
 			}
 		}
-		next.Reset(pause)
 	}
 }
 

@@ -1,5 +1,0 @@
-//go:build !unix
-
-package migrate
-
-func syncDirectory(string) error { return nil }

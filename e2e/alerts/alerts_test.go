@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -71,6 +72,11 @@ func TestHealthyClusterAndRollingRestartRaiseNothing(t *testing.T) {
 		in.servers.AwaitReady(t)
 		in.publish(len(in.nodes) + i)
 	}
+	const checked = `min(timestamp(usher_doctor_age_seconds) - usher_doctor_age_seconds) > %d`
+	for range 2 { // the second check began after the restart
+		p.await(fmt.Sprintf(checked, time.Now().Unix()+1))
+	}
+	p.awaitHealthy()
 	p.await(`usher_destination_delivered_total > 0 and usher_destination_pending == 0`)
 	// Nothing is even pending, except that five events make a poor percentile for the next five minutes.
 	p.await(`count(usher_doctor_findings{check="members"}) == 2 unless on () last_over_time(ALERTS{alertname!="UsherSlow"}[30s])`)

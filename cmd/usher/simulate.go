@@ -143,7 +143,7 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 	if err != nil {
 		return err
 	}
-	flags.events.Paths = set.ReadPaths
+	flags.events.Paths, flags.events.Entities = set.ReadPaths, set.Entities
 	source, err := openLog(ctx, term, flags.log, &flags.logFlags)
 	if err != nil {
 		return &usageError{err: err}

@@ -92,6 +92,7 @@ func sourceCases() []sourceCase {
 		{"declared types", "mrr;vip;renews", local, "--column-type MRR=number,vip=boolean,renews=date-dmy", true, 2, nil},
 		{"a value of another type", "mrr", []string{"a;Paid;@3;1", "b;Paid;@1;2", "c;Paid;@2;much"}, "--column-type mrr=number", true, 2, []string{`4: column mrr: "much" is not`}},
 		{"a changed key", "mrr", []string{"7.0;Paid;@1;1"}, "", true, 1, []string{`the key "7.0"`}},
+		{"a changed entity id", "Team ID", []string{"a;Paid;@1;7.0"}, "", false, 1, []string{`the key "7.0"`}},
 		{"a bad time", "mrr", []string{"a;Paid;@3;1", "b;Paid;@1;1", "c;Paid;soon;1"}, "", false, 2, []string{"4: bad_timestamp"}},
 		{"type is a property", "type", []string{"a;Paid;@1;group", "b;Paid;@2;family"}, "", false, 2, []string{"3: column type"}},
 		{"a copy", "event_id", []string{"a;Paid;@1;3", "a;Paid;@1;3"}, "", false, 1, nil},
@@ -169,7 +170,7 @@ func TestSyncWarnsOfColumnsThatDefinitionsSpellDifferently(t *testing.T) {
 		step{sync(files[0] + " --key id --entity order --owner email --dry-run"), exitOK, `"owner":"a@example.com".*\nwarning: column "Seats" does not set the trait "seats", which`},
 		step{words("apply " + write(t, "crm.yaml", stored)), exitOK, ``},
 		step{words("schedules preview crm"), exitOK, warning},
-		step{words("schedules run crm"), exitOK, ``},
+		step{words("schedules run crm"), exitOK, warning},
 	)
 	if _, out, _ := usherRun(t, "doctor", "--nats", in.url); !strings.Contains(out, warning) {
 		t.Errorf("doctor: got\n%s\nwant %s", out, warning)

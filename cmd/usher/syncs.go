@@ -126,6 +126,9 @@ code is 1 if the run fails. Interrupting the command does not stop the run.`,
 }
 
 func printSyncRun(term *terminal, r *syncs.Run, asJSON bool) (err error) {
+	if r.Warning != "" {
+		term.say("warning: %s", r.Warning)
+	}
 	if asJSON {
 		err = term.object(r)
 	} else {

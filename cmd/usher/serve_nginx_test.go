@@ -35,7 +35,7 @@ func TestBehindNginx(t *testing.T) {
 		guide := startNginx(t, documented, i)
 		checkAccess(t, i, guide, startNginx(t, bare, i))
 		guide.want(t, "GET /metrics", http.StatusForbidden)
-		guide.want(t, "GET /readyz", http.StatusOK)
+		awaitHTTPStatus(t, http.StatusOK, func() int { return guide.status(t, "GET /readyz", "") })
 		ann := guide.signIn(t, "ann").with("Origin", guide.base)
 		if got := ann.status(t, "POST /console/change/apply", `{"text": "audience: a\nwhen: {event: E}\n"}`); got != http.StatusOK {
 			t.Errorf("apply: got %d, want 200", got)

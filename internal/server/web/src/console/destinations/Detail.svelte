@@ -103,7 +103,7 @@
 {#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
 {#if shown.meaning || status.problem}<p class="warning">
     {shown.meaning}
-    {status.restored ? restoredAdvice : sentence(status.problem)}
+    {status.restored && status.mode === 'trigger' ? restoredAdvice : sentence(status.problem)}
   </p>{/if}
 <section class="card panel" aria-label="Progress">
   <dl class="figures">

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -366,9 +367,14 @@ func (d *Definitions) readInto(ctx context.Context, into map[string]*audience.De
 
 // getContent reads records by their digests, in that order.
 func (d *Definitions) getContent(ctx context.Context, prefix string, digests []string) (content [][]byte, err error) {
+	var failed atomic.Bool // spares the attempt's other reads their timeouts
 	get := func(i int) ([]byte, error) {
+		if failed.Load() {
+			return nil, nil
+		}
 		m, err := d.conn.getLast(ctx, subject.BucketDefinitions, prefix+digests[i])
 		if err != nil {
+			failed.Store(true)
 			return nil, fmt.Errorf("read the definitions: %w", err)
 		}
 		if m == nil {
@@ -377,6 +383,7 @@ func (d *Definitions) getContent(ctx context.Context, prefix string, digests []s
 		return m.Data, nil
 	}
 	err = d.retry(ctx, "read definitions", func() (err error) {
+		failed.Store(false)
 		content, err = parallel.Map(len(digests), apiMax, get)
 		return err
 	})

@@ -38,7 +38,8 @@ func (c *Conn) sweep(ctx context.Context, stream string, cfg consumerConfig, end
 			delivered = true
 			return each(m, meta)
 		})
-		unreachable := errors.Is(err, errConsumerGone) || errors.Is(err, errTimeout)
+		timedOut := cfg.limiter == nil && errors.Is(err, errTimeout) // any other limiter has already resent the request
+		unreachable := timedOut || errors.Is(err, errConsumerGone)
 		if delivered || !unreachable || attempts == sweepAttemptsMax {
 			return err
 		}

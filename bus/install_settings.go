@@ -25,7 +25,9 @@ var ErrOtherInstallation = errors.New("this is another installation")
 // the expected one, or [ErrNotInstalled].
 func (c *Conn) CheckName(ctx context.Context, expected string) (named bool, err error) {
 	record, err := c.Records(settingsKind).Get(ctx, nameKey)
-	if err == nil && string(record.Data) != expected {
+	if err == nil && len(record.Data) == 0 {
+		err = fmt.Errorf("%w: it has no name; if it is %q, stop all nodes and start one with --installation (docs/existing-nats.md#staging)", ErrOtherInstallation, expected)
+	} else if err == nil && string(record.Data) != expected {
 		err = fmt.Errorf("%w: its name is %q, not %q; check --nats and the credentials (docs/existing-nats.md#staging)", ErrOtherInstallation, record.Data, expected)
 	}
 	return len(record.Data) > 0, err
@@ -42,6 +44,11 @@ func (c *Conn) SetName(ctx context.Context, name string) (stored bool, err error
 	}
 	_, err = c.CheckName(ctx, name)
 	return false, err
+}
+
+// Rename replaces the installation's name.
+func (c *Conn) Rename(ctx context.Context, name string) error {
+	return c.Records(settingsKind).Put(ctx, nameKey, []byte(name))
 }
 
 // retentionRecord has nanoseconds.

@@ -61,7 +61,7 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 // decides about nodes that do not respond.
 func (n *Node) checkAdmission(ctx context.Context) error {
 	deadline := time.Now().Add(max(admissionWaitMin, admissionLeases*n.config.Lease))
-	alone, conflict := n.findConflict(ctx)
+	alone, conflict := n.findConflict(ctx, nil)
 	if n.config.InstallationName != "" { // read second, because a node stores the name before it responds
 		named, err := n.conn.CheckName(ctx, n.config.InstallationName)
 		mayName := errors.Is(err, bus.ErrNotInstalled) || errors.Is(err, bus.ErrOtherInstallation) && !named && alone
@@ -70,18 +70,22 @@ func (n *Node) checkAdmission(ctx context.Context) error {
 		}
 	}
 	for conflict != nil && time.Now().Before(deadline) && retry.Sleep(ctx, admissionPollEvery) == nil {
-		_, conflict = n.findConflict(ctx)
+		_, conflict = n.findConflict(ctx, conflict)
 	}
 	return conflict
 }
 
-// findConflict looks for a running node with this one's name, or with another evaluation version.
-func (n *Node) findConflict(ctx context.Context) (alone bool, conflict error) {
+// findConflict looks for a running node with this one's name, or with another evaluation version. If the nodes
+// do not respond in time, the previous conflict stands.
+func (n *Node) findConflict(ctx context.Context, previous error) (alone bool, conflict error) {
 	ctx, cancel := context.WithTimeout(ctx, admissionTimeout)
 	defer cancel()
 	status, err := Status(ctx, n.conn.NATS())
+	if errors.Is(err, ErrNobody) {
+		return true, nil
+	}
 	if err != nil {
-		return errors.Is(err, ErrNobody), nil
+		return false, previous
 	}
 	for _, m := range status.Members {
 		if m.Answers && m.Evaluation != rules.EvaluationVersion {

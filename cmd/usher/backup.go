@@ -51,7 +51,12 @@ you move to a cluster (docs/move.md).`,
 			if err := checkDataDir(stopped); err != nil {
 				return err
 			}
-			err := datadir.Read(ctx, stopped, newLogger(term, "text"), write)
+			err := datadir.Read(ctx, stopped, newLogger(term, "text"), func(conn *bus.Conn) error {
+				if err := checkDirectoryName(ctx, conn, flags.installation); err != nil {
+					return err
+				}
+				return write(conn)
+			})
 			if errors.Is(err, embedded.ErrInUse) {
 				return &remedyError{embedded.ErrInUse, "stop the node and wait until it exits, or omit --stopped"}
 			}
@@ -70,6 +75,14 @@ func checkDataDir(dir string) error {
 		return usagef("%s is not a data directory of `usher serve`", dir)
 	}
 	return nil
+}
+
+// checkDirectoryName applies --installation to a data directory.
+func checkDirectoryName(ctx context.Context, conn *bus.Conn, name string) (err error) {
+	if name != "" {
+		_, err = conn.CheckName(ctx, name)
+	}
+	return err
 }
 
 func writeBackup(ctx context.Context, term *terminal, conn *bus.Conn, path string, stopped bool) error {

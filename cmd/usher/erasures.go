@@ -125,7 +125,7 @@ func erasureOptions(term *terminal, path string, file *backup.File) (options bac
 	options.Applied = func(listed, erased int) {
 		if listed > 0 {
 			reportErasures(term, listed, erased)
-		} else {
+		} else if !file.Moved {
 			term.say("no erasure list was applied: users erased since the backup are back; see `usher erasures import`")
 		}
 	}

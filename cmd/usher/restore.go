@@ -58,7 +58,7 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 				if flags.data != "" || flags.replace || flags.moved || flags.save != "" || flags.erasures != "" || cmd.Flags().Changed("nats") {
 					return usagef("--copied takes only the directory: usher restore --copied DIR")
 				}
-				return restoreCopy(cmd.Context(), term, args[0])
+				return restoreCopy(cmd.Context(), term, args[0], flags.installation)
 			}
 			if (flags.data != "") == cmd.Flags().Changed("nats") {
 				return usagef("give exactly one target: --data DIR for `usher serve`, or --nats URL for external servers")
@@ -169,6 +169,11 @@ func restoreOn(ctx context.Context, term *terminal, conn *bus.Conn, file *backup
 		return err
 	}
 	ctx = context.WithoutCancel(ctx) // the restore has succeeded
+	if flags.installation != "" {
+		if err := conn.Rename(ctx, flags.installation); err != nil {
+			term.say("warning: the installation has the backup's name (docs/existing-nats.md#staging): %v", err)
+		}
+	}
 	if !file.Moved {
 		reportRestored(ctx, term, conn)
 	}
@@ -217,11 +222,14 @@ func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 }
 
 // restoreCopy prepares a copy of a stopped node's data directory.
-func restoreCopy(ctx context.Context, term *terminal, dir string) error {
+func restoreCopy(ctx context.Context, term *terminal, dir, name string) error {
 	if err := checkDataDir(dir); err != nil {
 		return err
 	}
 	return datadir.Use(ctx, dir, newLogger(term, "text"), func(conn *bus.Conn) error {
+		if err := checkDirectoryName(ctx, conn, name); err != nil {
+			return err
+		}
 		if err := conn.Restoration().PauseTriggers(ctx, time.Time{}); err != nil {
 			return err
 		}

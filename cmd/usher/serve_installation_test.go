@@ -1,6 +1,7 @@
 package main
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -20,4 +21,22 @@ func TestInstallationNameAndRetentionOutliveTheirFlags(t *testing.T) {
 			t.Errorf("%s: got exit code %d and %q, want %d and %s", command, code, said, exitFailed, want)
 		}
 	}
+}
+
+func TestDirectoriesAndRestoresFollowTheInstallationName(t *testing.T) {
+	t.Parallel()
+	data, file, staging := t.TempDir(), filepath.Join(t.TempDir(), "backup.zip"), t.TempDir()
+	interrupt(t, serveOn(t, data, "--installation", "production", "--retention", "1h").call)
+	for _, args := range [][]string{{"backup", file, "--stopped", data}, {"restore", "--copied", data}} {
+		code, _, said := usherRun(t, append(args, "--installation", "staging")...)
+		if want := `"production", not "staging"`; code != exitFailed || !strings.Contains(said, want) {
+			t.Fatalf("%s: got exit code %d and %q, want %d and %s", args[0], code, said, exitFailed, want)
+		}
+	}
+	mustRun(t, "backup", file, "--stopped", data, "--installation", "production")
+	if _, said := mustRun(t, "restore", file, "--moved", "--data", staging, "--installation", "staging"); strings.Contains(said, "erased") {
+		t.Errorf("restore --moved: got %q, want no warning about erasures", said)
+	}
+	i := serveOn(t, staging, "--forget-exits", "3d") // too short for the default retention
+	mustRun(t, "status", "--nats", i.url, "--installation", "staging")
 }

@@ -99,7 +99,7 @@ func TestNodeBesideOlderVersionChangesNothing(t *testing.T) {
 func TestOnlyStoppedInstallationIsNamed(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, account(""))
-	production := s.start(node.Config{})
+	production := s.start(node.Config{Lease: time.Minute})
 	s.wantRefusal(node.Config{InstallationName: "staging"}, "another installation")
 	production.Stop()
 	s.start(node.Config{InstallationName: "production"})

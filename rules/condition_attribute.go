@@ -63,7 +63,7 @@ func (l *attributeLeaf) observed(e *Evaluator, c condIndex) observation {
 
 func (l *attributeLeaf) shortfall(e *Evaluator, c audience.Condition, observed any) string {
 	if l.attribute.inline {
-		return cmp.Or(e.failure(l.attribute.value), "it is false")
+		return cmp.Or(e.failure(l.attribute.value), "it is not true")
 	}
 	return shortOfValue(observed, c.(*audience.AttributeRef).Operators)
 }

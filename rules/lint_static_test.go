@@ -291,3 +291,19 @@ func TestRefToATraitNamesTheRemedy(t *testing.T) {
 		}
 	}
 }
+
+func TestFormulasThatMisleadGetAWarning(t *testing.T) {
+	t.Parallel()
+	const with, wait = ", with: {n: {event: A, within: 7d}, s: {event: B}, x: {trait: x}}}", "\nhold_for: 1h"
+	for when, want := range map[string]string{
+		"{formula: n > s && x != true" + with:                           "bool(x)",
+		"{formula: n > s && 1.5 == x" + with:                            "double(x)",
+		"{formula: n > s && bool(x) == true" + with:                     "",
+		"{formula: n > double(x) && s == 0.0" + with + wait:             "",
+		"{formula: n > 0.0, with: {n: {event: A, within: 10m}}}" + wait: "at most 10m",
+	} {
+		if got := linted(t, when); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", when, got, want)
+		}
+	}
+}

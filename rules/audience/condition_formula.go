@@ -2,6 +2,7 @@ package audience
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -71,7 +72,19 @@ func (c *Formula) Needs() string { return "true" }
 func (c *Formula) canonical(f canonicalForm) string { return c.members(f).text() }
 
 func (c *Formula) lint(l *linter) analysis {
+	for _, n := range c.Named() {
+		if _, isTrait := n.Value.Of.(*Trait); isTrait && equatesWithoutText(c.Formula, n.Name) {
+			l.report(c.Place, n.Name+" is text if it was synced from a file, and text equals no boolean or number",
+				fmt.Sprintf("write bool(%s) or double(%[1]s), or test the trait in a condition of its own", n.Name))
+		}
+	}
 	t := c.Value.lint(l)
 	t.noHistory = always(false) // it is unknown, and findings must be certain
 	return t
+}
+
+// equatesWithoutText reports whether a formula applies == or != to a variable and a literal boolean or number.
+func equatesWithoutText(formula, variable string) bool {
+	const pattern = `\b(%[1]s\s*[!=]=\s*-?%[2]s|%[2]s\s*[!=]=\s*%[1]s)\b`
+	return regexp.MustCompile(fmt.Sprintf(pattern, regexp.QuoteMeta(variable), `(true|false|\d+)`)).MatchString(formula)
 }

@@ -48,9 +48,13 @@ func (l *linter) lifespan(c Condition, depth int) Millis {
 			return cmp.Or(c.Lasts, l.idle-absence)
 		}
 	case *Formula:
-		if l.window(&c.Value).Session {
-			return l.idle
+		var longest Millis
+		for _, n := range c.Named() {
+			if _, isTrait := n.Value.Of.(*Trait); !isTrait {
+				longest = max(longest, l.reach(n.Value))
+			}
 		}
+		return cmp.Or(longest, unbounded)
 	case *Count, *Aggregate, *SessionProperty, *AttributeRef:
 		quiet := *l
 		quiet.quiet, quiet.negated = true, false

@@ -5,8 +5,10 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"strings"
+	"unicode"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
@@ -64,7 +66,13 @@ func Text(definitions []*audience.Definition) string {
 	var text strings.Builder
 	for _, definition := range definitions {
 		text.WriteString("---\n")
-		text.Write(definition.Canonical()) // JSON is YAML
+		for _, r := range string(definition.Canonical()) {
+			if unicode.IsPrint(r) || r > 0xffff {
+				text.WriteRune(r)
+			} else { // JSON is YAML, but for some of these
+				fmt.Fprintf(&text, `\u%04x`, r)
+			}
+		}
 		text.WriteString("\n")
 	}
 	return text.String()

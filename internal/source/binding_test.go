@@ -74,6 +74,7 @@ func TestTypeColumnIsDecidedOnce(t *testing.T) {
 		"a property beyond the first chunk":   {strings.Repeat("A,single ", 3*chunkRowsMax) + "A,group", "track", true},
 		"call types":                          {"A,track A,page", "page", false},
 		"call types with one mistake":         {"A,track A,trak A,track A,page", "page", true},
+		"a sign-in with a name":               {"A,event A,event identify,identify", "identify", true},
 		"a call without a name":               {"A,click ,identify", "identify", false},
 		"another value after the first chunk": {strings.Repeat("A,group ", chunkRowsMax) + "A,single A,group", "group", true},
 	} {

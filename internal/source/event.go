@@ -307,7 +307,8 @@ func (c *eventConverter) takeType(r *eventRow) (kind string) {
 	if value != "" && (hasValue(r.fields["event"]) || r.first("eventtext", "event", "eventname", "eventtype") != nil) {
 		kind = value
 	}
-	if isCallType(value) && (kind == "" || !c.typeIsProperty) { // a row without an event name cannot be a track call
+	alwaysCall := kind == "" || value == "identify" || value == "alias" // a track call needs an event name
+	if isCallType(value) && (alwaysCall || !c.typeIsProperty) {
 		r.columns[r.names["type"]] = appendText(nil, []byte(value))
 	} else {
 		r.fields["type"] = jsontext.Value(`"track"`)

@@ -208,7 +208,7 @@ func (s *eventStream) checkKind(at Place, kind string) {
 	switch {
 	case s.callKind == "" || s.otherKind == "":
 	case s.typeIsProperty:
-		s.table.warnAt(at, "type", "column type has values such as %q, so it is read as a property, and rows with %q are track calls too", clip(s.otherKind), s.callKind)
+		s.table.warnAt(at, "type", "column type has values such as %q, so it is read as a property, and all rows but identify and alias are track calls; if %q is a call type, write track in the other rows", clip(s.otherKind), s.callKind)
 	default:
 		s.table.warnAt(at, "type", "column type has values such as %q, but rows with %q are read as calls of that type; if it is a property, rename it", clip(s.otherKind), s.callKind)
 	}

@@ -135,6 +135,9 @@ func (r *restorer) overwrite(ctx context.Context, f *File, phase Phase) error {
 		s := &f.Manifest.Streams[i]
 		config, err := r.config(s)
 		if err == nil {
+			if f.Moved {
+				config["num_replicas"] = r.replicas(f)
+			}
 			if isLog(s.Name) {
 				config["subjects"] = r.conn.Restoration().PausedSubjects(s.Name)
 			}
@@ -171,10 +174,15 @@ func (r *restorer) reopen(ctx context.Context) error {
 	return r.conn.Restoration().End(ctx)
 }
 
+const movedReplicas = 3
+
 // replicas is the number of replicas that a file's streams get on these servers.
 func (r *restorer) replicas(f *File) int {
 	if !r.clustered {
 		return 1
+	}
+	if f.Moved { // NATS can stall when it adds replicas to a restored stream
+		return movedReplicas
 	}
 	return max(f.Manifest.Streams[0].settings().Replicas, 1)
 }

@@ -325,6 +325,9 @@ func testJSONFields(t *testing.T, r *release) {
 		t.Fatalf("found only %d structs with JSON fields", len(before))
 	}
 	for _, old := range before {
+		if old.file == "bus/nats_api.go" { // NATS defines these
+			continue
+		}
 		candidates := after
 		if i := slices.IndexFunc(after, func(s jsonStruct) bool { return s.name == old.name }); i >= 0 && old.name != "" {
 			candidates = slices.DeleteFunc(slices.Clone(after), func(s jsonStruct) bool { return s.name != old.name })

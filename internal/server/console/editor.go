@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
-	"github.com/usher-audiences/usher/internal/server/routes"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -68,8 +66,13 @@ func (con *Console) stored(ctx context.Context, key membership.AudienceKey) (rev
 
 // finding is an error, warning or note about a draft.
 type finding struct {
-	routes.Finding
-	Admits bool `json:"admits,omitempty"` // missing history would include users: ask before applying
+	Severity string `json:"severity"` // error, warning, note
+	Line     int    `json:"line,omitempty"`
+	Column   int    `json:"column,omitempty"`
+	Message  string `json:"message"`
+	Remedy   string `json:"remedy,omitempty"`
+	Nearest  string `json:"nearest,omitempty"` // the known word that an unknown one resembles
+	Admits   bool   `json:"admits,omitempty"`  // missing history would include users: ask before applying
 	// Discards is set if applying would lose imported events: ask first.
 	Discards bool `json:"discards,omitempty"`
 }
@@ -96,7 +99,7 @@ func (con *Console) check(r *http.Request) (any, error) {
 	out := checkResponse{Findings: []finding{}}
 	drafts, err := rules.Parse("", text)
 	if err == nil && len(drafts) == 0 {
-		out.add("error", audience.Diagnostics{{Message: "nothing is defined here", Remedy: "start with \"audience: KEY\""}})
+		out.Findings = append(out.Findings, finding{Severity: "error", Message: "nothing is defined here", Remedy: "start with \"audience: KEY\""})
 		return out, nil
 	}
 	var gaps []history.Condition
@@ -113,7 +116,7 @@ func (con *Console) check(r *http.Request) (any, error) {
 	}
 	out.add("warning", rules.Judge(drafts, con.node.Installation().Idle))
 	for i := range gaps {
-		f := finding{Finding: routes.Finding{Severity: "note", Message: gaps[i].Problem, Remedy: gaps[i].Remedy}, Admits: gaps[i].Admits}
+		f := finding{Severity: "note", Message: gaps[i].Problem, Remedy: gaps[i].Remedy, Admits: gaps[i].Admits}
 		if f.Admits {
 			f.Severity = "warning"
 		}
@@ -136,7 +139,7 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 	}
 	gaps, losses, _ := svc.ReviewHistory(ctx, plan) // advice must not prevent a change
 	for _, l := range losses {
-		out.Findings = append(out.Findings, finding{Finding: routes.Finding{Severity: "warning", Message: l.Problem, Remedy: l.Remedy}, Discards: true})
+		out.Findings = append(out.Findings, finding{Severity: "warning", Message: l.Problem, Remedy: l.Remedy, Discards: true})
 	}
 	if review, err := svc.Review(ctx, plan); err == nil {
 		out.add("warning", review.Warnings)
@@ -156,8 +159,13 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 }
 
 func (c *checkResponse) add(severity string, found audience.Diagnostics) {
-	for _, f := range routes.Findings(severity, found) {
-		c.Findings = append(c.Findings, finding{Finding: f})
+	for i := range found {
+		f := &found[i]
+		word := severity
+		if f.Note {
+			word = "note"
+		}
+		c.Findings = append(c.Findings, finding{Severity: word, Line: f.Line, Column: f.Column, Message: f.Message, Remedy: f.Remedy, Nearest: f.Nearest})
 	}
 }
 
@@ -172,9 +180,10 @@ func vocabulary(*http.Request) (any, error) {
 	delete(schema.Definitions, "destination") // the editor is for audiences
 	collectKeywords(schema.Definitions, schema.Definitions, meanings)
 	words := make([][2]string, 0, len(meanings))
-	for _, word := range slices.Sorted(maps.Keys(meanings)) {
-		words = append(words, [2]string{word, meanings[word]})
+	for word, meaning := range meanings {
+		words = append(words, [2]string{word, meaning})
 	}
+	slices.SortFunc(words, func(a, b [2]string) int { return strings.Compare(a[0], b[0]) })
 	return words, nil
 }
 
@@ -206,5 +215,11 @@ func collectKeywords(schema any, definitions map[string]any, into map[string]str
 //
 //go:embed recipes.json
 var recipes []byte
+
+// recipe is a template for a new audience.
+type recipe struct {
+	Name string `json:"name"`
+	YAML string `json:"yaml"`
+}
 
 func listRecipes(*http.Request) (any, error) { return json.RawMessage(recipes), nil }

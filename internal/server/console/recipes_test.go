@@ -51,9 +51,3 @@ func TestRecipes(t *testing.T) {
 		t.Errorf("%d recipes, and recipes.json is not what docs/recipes.md says: go test ./internal/server/console -run Recipes -rewrite", len(want))
 	}
 }
-
-// recipe is an entry of recipes.json.
-type recipe struct {
-	Name string `json:"name"`
-	YAML string `json:"yaml"`
-}

@@ -135,16 +135,6 @@ test('the wait for a follow-up restarts with a changed first event', async ({ pa
   })
 })
 
-test('a cart above the usual order, from the recipe with a formula', async ({ page }) => {
-  await send('usual-10', identify({ average_order: 10 }), added(16))
-  await send('usual-20', identify({ average_order: 20 }), added(16))
-  await page.getByRole('combobox', { name: 'Start from a recipe' }).selectOption('Cart above the usual order')
-  await expect(page.getByTitle('Edit this in the YAML')).toContainText('cart > 1.5 * double(usual)')
-  await applyDraft(page)
-  await expectMembers(page, 'usual-10')
-  await expect(page.getByRole('region', { name: 'Rule' })).toContainText('average_order')
-})
-
 test('cart worth 100 or more', async ({ page }) => {
   await newAudience(page, 'Cart')
   await click(page, 'sum of a property', 'Product Added', 'price')
@@ -234,4 +224,15 @@ test('a holdout and a goal, whose edit asks first', async ({ page }) => {
   await option(page, 'Hold out', 'Remove')
   await page.getByRole('button', { name: /^Apply as/ }).click()
   await expect(page.getByRole('dialog', { name: 'This ends the current measurement' })).toBeVisible()
+})
+
+// Last, because its carts would count in the other audiences.
+test('a cart above the usual order, from the recipe with a formula', async ({ page }) => {
+  await send('usual-10', identify({ average_order: 10 }), added(16))
+  await send('usual-20', identify({ average_order: 20 }), added(16))
+  await page.getByRole('combobox', { name: 'Start from a recipe' }).selectOption('Cart above the usual order')
+  await expect(page.getByTitle('Edit this in the YAML')).toContainText('cart > 1.5 * double(usual)')
+  await applyDraft(page)
+  await expectMembers(page, 'usual-10')
+  await expect(page.getByRole('region', { name: 'Rule' })).toContainText('average_order')
 })

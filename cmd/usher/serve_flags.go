@@ -158,11 +158,11 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 		return usagef("--session-timeout (--idle) %v: expected at least 1ms", s.idle)
 	case s.keep < time.Minute:
 		return usagef("--retention (--keep) %v: expected at least 1m", s.keep)
-	case s.given("keep") && s.given("forget-exits") && s.forgetExits < s.keep+48*time.Hour:
+	case s.given("forget-exits") && s.forgetExits < s.keep+48*time.Hour:
 		return usagef("--forget-exits %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired exit", s.forgetExits, s.keep)
-	case s.given("keep") && s.given("forget-keys") && s.forgetKeys < s.keep+48*time.Hour:
+	case s.given("forget-keys") && s.forgetKeys < s.keep+48*time.Hour:
 		return usagef("--forget-keys %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired user", s.forgetKeys, s.keep)
-	case s.given("keep") && s.forgetAnonymous.duration > 0 && s.forgetAnonymous.duration < s.keep+48*time.Hour:
+	case s.forgetAnonymous.duration > 0 && s.forgetAnonymous.duration < s.keep+48*time.Hour:
 		return usagef("--forget-anonymous %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired visitor", &s.forgetAnonymous, s.keep)
 	case s.prune && s.audiences == "":
 		return usagef("--prune requires --audiences DIR")

@@ -26,7 +26,7 @@ func TestInstallationNameAndRetentionOutliveTheirFlags(t *testing.T) {
 func TestDirectoriesAndRestoresFollowTheInstallationName(t *testing.T) {
 	t.Parallel()
 	data, file, staging := t.TempDir(), filepath.Join(t.TempDir(), "backup.zip"), t.TempDir()
-	interrupt(t, serveOn(t, data, "--installation", "production", "--retention", "1h").call)
+	interrupt(t, serveOn(t, data, "--installation", "production").call)
 	for _, args := range [][]string{{"backup", file, "--stopped", data}, {"restore", "--copied", data}} {
 		code, _, said := usherRun(t, append(args, "--installation", "staging")...)
 		if want := `"production", not "staging"`; code != exitFailed || !strings.Contains(said, want) {
@@ -37,6 +37,6 @@ func TestDirectoriesAndRestoresFollowTheInstallationName(t *testing.T) {
 	if _, said := mustRun(t, "restore", file, "--moved", "--data", staging, "--installation", "staging"); strings.Contains(said, "erased") {
 		t.Errorf("restore --moved: got %q, want no warning about erasures", said)
 	}
-	i := serveOn(t, staging, "--forget-exits", "3d") // too short for the default retention
+	i := serveOn(t, staging)
 	mustRun(t, "status", "--nats", i.url, "--installation", "staging")
 }

@@ -325,7 +325,7 @@ func testJSONFields(t *testing.T, r *release) {
 		t.Fatalf("found only %d structs with JSON fields", len(before))
 	}
 	for _, old := range before {
-		if old.file == "bus/nats_api.go" { // NATS defines these
+		if old.file == "bus/nats_api.go" && slices.Equal(old.fields, []any{"error", "state"}) { // a response of NATS, not of Usher
 			continue
 		}
 		candidates := after

@@ -13,7 +13,7 @@ import (
 type File struct {
 	Manifest Manifest
 	// Moved states that the installation has not run since the backup and never will, so that a restore
-	// pauses no destination. It needs [Manifest.Stopped].
+	// pauses no destination. In a cluster, each stream gets three replicas. It needs [Manifest.Stopped].
 	Moved bool
 
 	zip *zip.ReadCloser

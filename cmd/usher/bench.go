@@ -92,7 +92,7 @@ func benchEvents(ctx context.Context, term *terminal, s *bench.Settings, duratio
 	}
 	ctx, stop := untilHangUp(ctx)
 	defer stop()
-	r, err := bench.Run(ctx, *s, func(step string) { term.say("%s", step) })
+	r, err := bench.Run(ctx, *s, term.sayText)
 	if err != nil {
 		return err
 	}

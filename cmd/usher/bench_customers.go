@@ -83,7 +83,7 @@ func benchCustomers(cmd *cobra.Command, term *terminal, s *bench.CustomerSetting
 	}
 	ctx, stop := untilHangUp(cmd.Context())
 	defer stop()
-	r, err := bench.RunCustomers(ctx, *s, func(step string) { term.say("%s", step) })
+	r, err := bench.RunCustomers(ctx, *s, term.sayText)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/vbauerster/mpb/v8"
@@ -13,84 +12,53 @@ import (
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 )
 
+// plainInterval is the interval of progress lines without a terminal, and barInterval that of redrawing a bar.
+const plainInterval, barInterval = 5 * time.Second, 200 * time.Millisecond
+
 // progress shows on standard error how much of a source has been read.
-type progress interface {
-	sent(n int)
-	// say prints a line without spoiling the bar.
-	say(text string)
-	done()
+type progress struct {
+	sent func(lines int)
+	say  func(text string) // prints a line without spoiling the bar
+	done func()
 }
 
-// newProgress returns a bar on a terminal if the source's size is known, and otherwise periodic lines.
+// newProgress returns a bar over the file's bytes on a terminal if its size is known, and otherwise periodic lines.
 func newProgress(term *terminal, s *eventlog.Reader, what string) progress {
+	start := time.Now()
 	if term.errTerminal && s.Size > 0 {
-		return newBar(term.err, s, what)
+		status := func(bar decor.Statistics) string {
+			return fmt.Sprintf("%.0f s, %.1f of %.1f MB", time.Since(start).Seconds(), float64(bar.Current)/1e6, float64(bar.Total)/1e6)
+		}
+		bar, say, end := startBar(term, s.Size, status, decor.Name(what+" "), decor.Percentage(decor.WC{W: 5}))
+		sent := func(int) { bar.SetCurrent(min(s.Consumed(), s.Size-1)) } // only done completes the bar
+		return progress{sent: sent, say: say, done: func() {
+			bar.SetCurrent(s.Consumed())
+			end()
+		}}
 	}
-	return &plainProgress{term: term, what: what, source: s, start: time.Now(), last: time.Now()}
+	last := start
+	return progress{say: term.sayText, done: func() {}, sent: func(lines int) {
+		if time.Since(last) < plainInterval {
+			return
+		}
+		last = time.Now()
+		text := fmt.Sprintf("%s: %d lines, %.0f lines/s", what, lines, float64(lines)/last.Sub(start).Seconds())
+		if s.Size > 0 {
+			text += fmt.Sprintf(", %d %% of the file read", 100*s.Consumed()/s.Size)
+		}
+		term.sayText(text)
+	}}
 }
 
-// plainInterval is the interval of progress lines without a terminal.
-const plainInterval = 5 * time.Second
-
-type plainProgress struct {
-	term        *terminal
-	what        string
-	source      *eventlog.Reader
-	start, last time.Time
-}
-
-func (p *plainProgress) sent(n int) {
-	now := time.Now()
-	if now.Sub(p.last) < plainInterval {
-		return
+// startBar draws a bar until end is called. Status runs on the bar's goroutine, and say prints a line above the bar.
+func startBar(term *terminal, total int64, status decor.DecorFunc, labels ...decor.Decorator) (bar *mpb.Bar, say func(string), end func()) {
+	container := mpb.New(mpb.WithOutput(term.err), mpb.WithWidth(40), mpb.WithRefreshRate(barInterval))
+	bar = container.AddBar(total, mpb.PrependDecorators(labels...), mpb.AppendDecorators(decor.Any(status)))
+	say = func(text string) { fmt.Fprintln(container, visible(text)) }
+	return bar, say, func() {
+		bar.Abort(false) // no effect on a complete bar
+		container.Wait()
 	}
-	p.last = now
-	text := fmt.Sprintf("%s: %d lines, %.0f lines/s", p.what, n, float64(n)/now.Sub(p.start).Seconds())
-	if p.source.Size > 0 {
-		text += fmt.Sprintf(", %d %% of the file read", 100*p.source.Consumed()/p.source.Size)
-	}
-	p.term.say("%s", text)
-}
-
-func (p *plainProgress) say(text string) { p.term.say("%s", text) }
-func (p *plainProgress) done()           {}
-
-// barProgress is a bar over the bytes of the file.
-type barProgress struct {
-	container *mpb.Progress
-	bar       *mpb.Bar
-	source    *eventlog.Reader
-	start     time.Time
-}
-
-func newBar(out io.Writer, s *eventlog.Reader, what string) *barProgress {
-	p := &barProgress{source: s, start: time.Now()}
-	p.container = mpb.New(mpb.WithOutput(out), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
-	p.bar = p.container.AddBar(s.Size,
-		mpb.PrependDecorators(decor.Name(what+" "), decor.Percentage(decor.WC{W: 5})),
-		mpb.AppendDecorators(decor.Any(p.rate)))
-	return p
-}
-
-// rate runs on the bar's goroutine, so it reads only the bar's statistics.
-func (p *barProgress) rate(s decor.Statistics) string {
-	return fmt.Sprintf("%.0f s, %.1f of %.1f MB", time.Since(p.start).Seconds(), float64(s.Current)/1e6, float64(s.Total)/1e6)
-}
-
-func (p *barProgress) sent(int) {
-	p.bar.SetCurrent(min(p.source.Consumed(), p.source.Size-1)) // only done completes the bar
-}
-
-func (p *barProgress) say(text string) {
-	fmt.Fprintln(p.container, visible(text))
-}
-
-func (p *barProgress) done() {
-	p.bar.SetCurrent(p.source.Consumed())
-	if !p.bar.Completed() {
-		p.bar.Abort(false)
-	}
-	p.container.Wait()
 }
 
 // badLinesShown bounds the invalid lines that are listed.

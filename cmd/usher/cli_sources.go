@@ -61,7 +61,7 @@ func openSource(term *terminal, name string, set *rules.RuleSet) (*eventlog.Read
 func openLog(ctx context.Context, term *terminal, name string, flags *logFlags) (*eventlog.Reader, error) {
 	t := readers.Table{From: name, Accept: flags.accept}
 	flags.applyTo(&t, term)
-	log, err := eventlog.Open(ctx, t, flags.events, flags.sort, func(warning string) { term.say("%s", warning) })
+	log, err := eventlog.Open(ctx, t, flags.events, flags.sort, term.sayText)
 	if err != nil {
 		return nil, &remedyError{err, recordingWanted}
 	}

@@ -42,6 +42,9 @@ func (c *terminal) say(format string, args ...any) {
 	fmt.Fprintln(c.err, visible(fmt.Sprintf(format, args...)))
 }
 
+// sayText is [terminal.say] as a callback.
+func (c *terminal) sayText(text string) { c.say("%s", text) }
+
 // sayEvery returns a [terminal.say] for progress, which drops messages until another interval has passed.
 func (c *terminal) sayEvery(interval time.Duration) func(format string, args ...any) {
 	said := time.Now()

@@ -4,14 +4,13 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"time"
 
-	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/retry"
 	table "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/source/traitsync"
@@ -54,9 +53,9 @@ func (s *syncJob) run(ctx context.Context, to *usher.Client) error {
 func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func([]byte) error) (syncResult, error) {
 	start := time.Now()
 	var p traitsync.Progress
-	shown := s.follow(&p)
+	say, done := s.follow(&p)
 	traitsync.EditTables(&s.Feed, func(t *table.Table) {
-		t.Warn = func(message string) { shown.say("warning: " + message) }
+		t.Warn = func(message string) { say("warning: " + message) }
 	})
 	bad := 0
 	result, err := s.Run(ctx, to, traitsync.Options{
@@ -64,21 +63,21 @@ func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func
 		OnTraits: func(entity string, paths []string) {
 			switch compared, err := s.compareColumns(ctx, &syncs.Columns{Entity: entity, Paths: paths}); {
 			case err != nil:
-				shown.say("note: no node compared the columns with the definitions, which must spell them exactly alike")
+				say("note: no node compared the columns with the definitions, which must spell them exactly alike")
 			case compared.Warning != "":
-				shown.say("warning: " + compared.Warning)
+				say("warning: " + compared.Warning)
 			}
 		},
 		Bad: func(err error) {
 			if bad++; bad <= badLinesShown {
-				shown.say(err.Error())
+				say(err.Error())
 			}
 			if bad == badLinesShown {
-				shown.say("further bad rows are counted but not listed")
+				say("further bad rows are counted but not listed")
 			}
 		},
 	})
-	shown.done()
+	done()
 	if result.Imported > 0 {
 		s.term.say("%s marked as imported: a first run, a new column and --full fire no triggers", count(int(result.Imported), "update"))
 	}
@@ -103,13 +102,8 @@ func (s *syncJob) compareColumns(ctx context.Context, request *syncs.Columns) (*
 	return node.Ask[syncs.Columns](ctx, nc, syncs.SubjectColumns, request, syncs.EntityTimeout)
 }
 
-// syncProgress controls the goroutine that shows a run's progress.
-type syncProgress struct {
-	say  func(string)
-	done func()
-}
-
-func (s *syncJob) follow(p *traitsync.Progress) syncProgress {
+// follow shows a run's progress until done is called. Say prints a line without spoiling the bar.
+func (s *syncJob) follow(p *traitsync.Progress) (say func(string), done func()) {
 	start := time.Now()
 	text := func() string {
 		took := time.Since(start).Seconds()
@@ -118,41 +112,16 @@ func (s *syncJob) follow(p *traitsync.Progress) syncProgress {
 		}
 		return fmt.Sprintf("%d rows read, %.0f rows/s", p.Rows.Load(), float64(p.Rows.Load())/took)
 	}
-	interval, show := plainInterval, func() { s.term.say("sync: %s", text()) }
-	f := syncProgress{say: func(line string) { s.term.say("%s", line) }}
-	ended := func() {}
-	if s.term.errTerminal {
-		container := mpb.New(mpb.WithOutput(s.term.err), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
-		bar := container.AddBar(0, mpb.PrependDecorators(decor.Name("sync ")),
-			mpb.AppendDecorators(decor.Any(func(decor.Statistics) string { return text() })))
-		f.say = func(line string) { fmt.Fprintln(container, visible(line)) }
-		interval, show = 200*time.Millisecond, func() {
-			bar.SetTotal(p.Whole.Load()+1, false) // the bar must not complete before done
-			bar.SetCurrent(p.Compared.Load())
-		}
-		ended = func() {
-			bar.Abort(false)
-			container.Wait()
-		}
+	if !s.term.errTerminal {
+		return s.term.sayText, retry.Every(plainInterval, func(time.Time) { s.term.say("sync: %s", text()) })
 	}
-	stop := make(chan struct{})
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		ticker := time.NewTicker(interval)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ticker.C:
-				show()
-			case <-stop:
-				return
-			}
-		}
+	bar, say, end := startBar(s.term, 0, func(decor.Statistics) string { return text() }, decor.Name("sync "))
+	stop := retry.Every(barInterval, func(time.Time) {
+		bar.SetTotal(p.Whole.Load()+1, false) // the bar must not complete before done
+		bar.SetCurrent(p.Compared.Load())
 	})
-	f.done = func() {
-		close(stop)
-		watching.Wait()
-		ended()
+	return say, func() {
+		stop()
+		end()
 	}
-	return f
 }

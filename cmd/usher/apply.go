@@ -28,7 +28,6 @@ type applyFlags struct {
 	prune  bool
 	yes    bool
 	count  bool
-	asJSON bool
 	wait   waitLimit
 
 	estimate bool // a slow preview may end with an estimate
@@ -92,7 +91,7 @@ conditions that no recent event satisfies.`,
 	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&flags.count, "count", true, "preview entries and exits first; --count never estimates, and --count=false skips the preview")
 	f.BoolVar(&flags.prune, "prune", false, "delete audiences that the given files do not define, except uploaded lists")
-	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per audience")
+	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per audience")
 	f.DurationVar(&flags.wait.Duration, "wait", time.Hour, "how long to wait until the change is active and its transitions are stored; 0 does not wait")
 	return cmd
 }
@@ -131,7 +130,7 @@ func planFiles(ctx context.Context, term *terminal, flags *applyFlags, paths []s
 }
 
 func reportApplied(ctx context.Context, r *applyReview, plan *admin.Plan) error {
-	if err := printChange(r.term, plan, r.forecast, r.flags.asJSON); err != nil {
+	if err := printChange(r.term, plan, r.forecast); err != nil {
 		return err
 	}
 	sayHowDestinationsStart(r.term, r.documents.parsed, plan)
@@ -162,12 +161,12 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 			r.term.say("checked against %s from the last %.0f hours", count(plan.RecentEvents, "event"), backtest.RecentWindow.Hours())
 		}
 	}
-	concerns := append(reviewHistory(r.term, plan, r.flags.asJSON), entityConcerns(r.term, plan)...)
+	concerns := append(reviewHistory(r.term, plan), entityConcerns(r.term, plan)...)
 	sayUnintended(r.term, plan)
 	if pruned := plan.Resources(control.Removed); len(pruned) > 0 {
 		concerns = append(concerns, listedItems(pruned)+" would be deleted")
 	}
-	if len(plan.Recreated) > 0 && r.term.interactive() && !r.flags.asJSON {
+	if len(plan.Recreated) > 0 && r.term.interactive() && !r.term.asJSON {
 		concerns = append(concerns, listedItems(plan.Recreated)+" would overwrite newer values")
 	}
 	if ended := plan.EndsMeasurements; len(ended) > 0 {
@@ -308,11 +307,10 @@ func changeSign(change string) string {
 }
 
 // printChange lists the changed items, then the unchanged ones. The impact preview may be nil.
-func printChange(term *terminal, plan *admin.Plan, counted *recorded.Forecast, asJSON bool) error {
+func printChange(term *terminal, plan *admin.Plan, counted *recorded.Forecast) error {
 	for _, item := range plan.Items {
-		if !asJSON {
-			term.print("%s %-*s %-9s version %d", changeSign(item.Change), audienceWidth, item.Ref(), item.Change, item.Version)
-		} else if err := term.object(newChangeLine(item, plan.Revision, counted)); err != nil {
+		line := newChangeLine(item, plan.Revision, counted)
+		if err := term.result(line, "%s %-*s %-9s version %d", changeSign(item.Change), audienceWidth, item.Ref(), item.Change, item.Version); err != nil {
 			return err
 		}
 	}

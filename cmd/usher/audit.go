@@ -15,7 +15,6 @@ import (
 type auditFlags struct {
 	query        control.AuditQuery
 	since, until string
-	asJSON       bool
 }
 
 func newAudit(term *terminal) *cobra.Command {
@@ -45,7 +44,7 @@ was interrupted and may be stored wholly or in part.`,
 	f.StringVar(&flags.until, "until", "", "only changes before `TIME`")
 	f.Uint64Var(&flags.query.Before, "before", 0, "only records with an id below `ID`")
 	f.IntVar(&flags.query.Limit, "limit", 50, "maximum number of records, up to 1000")
-	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per record")
+	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per record")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
 		return flags.list(ctx, term, svc)
 	})
@@ -86,9 +85,7 @@ func (f *auditFlags) list(ctx context.Context, term *terminal, svc *control.Serv
 			return err
 		}
 		for i := range page.Records {
-			if !f.asJSON {
-				term.print("%s", auditLine(&page.Records[i]))
-			} else if err := term.object(page.Records[i]); err != nil {
+			if err := term.result(page.Records[i], "%s", auditLine(&page.Records[i])); err != nil {
 				return err
 			}
 		}

@@ -20,7 +20,6 @@ import (
 func newBench(term *terminal) *cobra.Command {
 	var s bench.Settings
 	var duration time.Duration
-	var asJSON bool
 	var customers bench.CustomerSettings
 	cmd := &cobra.Command{
 		Use:   "bench [flags] [-- SERVE_FLAGS]",
@@ -64,12 +63,12 @@ Keep the machine otherwise idle. See docs/benchmarks.md.`,
 				if cmd.Flags().Changed("customers") && !cmd.Flags().Changed("duration") {
 					customers.Seconds = bench.SaveSeconds
 				}
-				return benchCustomers(cmd, term, &customers, asJSON)
+				return benchCustomers(cmd, term, &customers)
 			}
 			if !cmd.Flags().Changed("events") {
 				s.Events = map[int]int{1: 500_000, 3: 200_000}[s.Replicas]
 			}
-			return benchEvents(cmd.Context(), term, &s, duration, asJSON)
+			return benchEvents(cmd.Context(), term, &s, duration)
 		},
 	}
 	f := cmd.Flags()
@@ -81,12 +80,12 @@ Keep the machine otherwise idle. See docs/benchmarks.md.`,
 	f.DurationVar(&duration, "duration", 15*time.Second, "how long to measure latency; 45s with --customers")
 	f.IntVar(&s.Events, "events", 0, "events for measuring throughput and CPU (default 500000, or 200000 with three replicas)")
 	f.StringVar(&s.Dir, "dir", "", "existing `DIR` on the disk to measure (default: the temporary directory)")
-	f.BoolVar(&asJSON, "json", false, "print a JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	addCustomerFlags(f, &customers)
 	return cmd
 }
 
-func benchEvents(ctx context.Context, term *terminal, s *bench.Settings, duration time.Duration, asJSON bool) error {
+func benchEvents(ctx context.Context, term *terminal, s *bench.Settings, duration time.Duration) error {
 	if err := checkBench(s, duration); err != nil {
 		return err
 	}
@@ -97,11 +96,7 @@ func benchEvents(ctx context.Context, term *terminal, s *bench.Settings, duratio
 		return err
 	}
 	warnOfBench(term, r)
-	if asJSON {
-		return term.object(r)
-	}
-	printBench(term, r)
-	return nil
+	return printResult(term, r, printBench)
 }
 
 // installationFlag returns the name of the flag that selects a benchmark of a whole installation, if one is given.

@@ -77,7 +77,7 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 	return nil
 }
 
-func benchCustomers(cmd *cobra.Command, term *terminal, s *bench.CustomerSettings, asJSON bool) error {
+func benchCustomers(cmd *cobra.Command, term *terminal, s *bench.CustomerSettings) error {
 	if err := resolveCustomerSettings(cmd.Flags(), s); err != nil {
 		return err
 	}
@@ -88,16 +88,10 @@ func benchCustomers(cmd *cobra.Command, term *terminal, s *bench.CustomerSetting
 		return err
 	}
 	warnOfRAMDisk(term, &r.Machine, r.Settings.Dir)
-	if asJSON {
-		return term.object(r)
-	}
-	printBenchSetUp(term, r)
 	if s.History > 0 {
-		printHistoryBench(term, r)
-	} else {
-		printCustomerBench(term, r)
+		return printResult(term, r, printHistoryBench)
 	}
-	return nil
+	return printResult(term, r, printCustomerBench)
 }
 
 func printBenchSetUp(term *terminal, r *bench.CustomerReport) {
@@ -111,6 +105,7 @@ func printBenchSetUp(term *terminal, r *bench.CustomerReport) {
 }
 
 func printCustomerBench(term *terminal, r *bench.CustomerReport) {
+	printBenchSetUp(term, r)
 	term.print("Workload  %s with ten traits, four audiences, 200 live events/s; transitions and members verified", count(r.Settings.Customers, "customer"))
 	term.print("")
 	const columns = "%-33s %8s %8s %10s %8s %9s %12s %24s"

@@ -33,6 +33,7 @@ func resolveHistorySettings(s *bench.CustomerSettings) (err error) {
 }
 
 func printHistoryBench(term *terminal, r *bench.CustomerReport) {
+	printBenchSetUp(term, r)
 	term.print("Workload  %s, %s, %d live events/s; the logs have %d messages from %.0f hours",
 		count(r.Settings.History, "event"), count(r.Settings.Customers, "customer"), bench.HistoryRate, r.Log.Messages, r.Log.Hours)
 	term.print("")

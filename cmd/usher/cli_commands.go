@@ -64,13 +64,13 @@ func removeCommand(term *terminal, cmd *cobra.Command, remove func(*control.Serv
 
 // listCommand completes a command that prints each item. With --json, it prints them under the noun's plural.
 func listCommand[T any](term *terminal, cmd *cobra.Command, noun string, list func(context.Context, *control.Service) ([]T, error), show func(*T)) *cobra.Command {
-	asJSON := cmd.Flags().Bool("json", false, "print a JSON object")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
 		all, err := list(ctx, svc)
 		if err != nil {
 			return err
 		}
-		if *asJSON {
+		if term.asJSON {
 			return term.object(map[string]any{noun + "s": append([]T{}, all...)})
 		}
 		term.say("%s", count(len(all), noun))

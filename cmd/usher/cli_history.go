@@ -47,7 +47,7 @@ func sayGaps(term *terminal, gaps []history.Condition) {
 
 // reviewHistory reports the imported events that a plan discards and its incomplete history, and
 // returns the reasons to ask for confirmation. There are none in a script.
-func reviewHistory(term *terminal, plan *admin.Plan, asJSON bool) (concerns []string) {
+func reviewHistory(term *terminal, plan *admin.Plan) (concerns []string) {
 	gaps, losses := plan.Incomplete, plan.DiscardsImports
 	sayHistoryUnknown(term, plan.HistoryError)
 	var losing, admitting []membership.AudienceKey
@@ -65,7 +65,7 @@ func reviewHistory(term *terminal, plan *admin.Plan, asJSON bool) (concerns []st
 			admitting = append(admitting, gaps[i].Key)
 		}
 	}
-	if !term.interactive() || asJSON {
+	if !term.interactive() || term.asJSON {
 		return nil
 	}
 	if len(losing) > 0 {

@@ -26,6 +26,7 @@ type terminal struct {
 	outTerminal bool
 	errTerminal bool
 	env         func(name string) (string, bool)
+	asJSON      bool // set by --json
 }
 
 func systemTerminal() *terminal {
@@ -76,6 +77,20 @@ func (c *terminal) object(v any) error {
 	e := json.NewEncoder(c.data())
 	e.SetEscapeHTML(false)
 	return e.Encode(v)
+}
+
+// result writes v as an object with --json, and otherwise the formatted line.
+func (c *terminal) result(v any, format string, args ...any) error {
+	return printResult(c, v, func(*terminal, any) { c.print(format, args...) })
+}
+
+// printResult writes v as an object with --json, and otherwise with asText.
+func printResult[T any](term *terminal, v T, asText func(*terminal, T)) error {
+	if term.asJSON {
+		return term.object(v)
+	}
+	asText(term, v)
+	return nil
 }
 
 // printObjects writes each item as a JSON object on its own line.

@@ -12,7 +12,6 @@ import (
 )
 
 func newCost(term *terminal) *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "cost [AUDIENCE...]",
 		Short: "Measure the cost of audiences",
@@ -27,13 +26,13 @@ Audiences share identical conditions, so their total cost is below the sum.`,
   usher cost big-cart --json | jq .nanoseconds`,
 		Args: cobra.ArbitraryArgs,
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print one JSON object per line")
 	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
-		return cost(ctx, term, nc, args, asJSON)
+		return cost(ctx, term, nc, args)
 	})
 }
 
-func cost(ctx context.Context, term *terminal, nc *nats.Conn, names []string, asJSON bool) error {
+func cost(ctx context.Context, term *terminal, nc *nats.Conn, names []string) error {
 	if len(names) == 0 {
 		counts, err := node.Counts(ctx, nc)
 		if err != nil {
@@ -49,17 +48,13 @@ func cost(ctx context.Context, term *terminal, nc *nats.Conn, names []string, as
 		if err != nil {
 			return err
 		}
-		if asJSON {
-			if err := term.object(c); err != nil {
-				return err
-			}
-			continue
-		}
-		if i == 0 {
+		if i == 0 && !term.asJSON {
 			term.say("measured on %s from %s", count(c.Events, "event"), count(c.People, "user"))
 			term.print("%-*s %8s %9s %7s", audienceWidth, "AUDIENCE", "CHANGES", "NS/EVENT", "BYTES")
 		}
-		term.print("%-*s %8.1f %9.0f %7.0f", audienceWidth, c.Audience, c.Changes, c.Nanoseconds, c.Bytes)
+		if err := term.result(c, "%-*s %8.1f %9.0f %7.0f", audienceWidth, c.Audience, c.Changes, c.Nanoseconds, c.Bytes); err != nil {
+			return err
+		}
 	}
 	return nil
 }

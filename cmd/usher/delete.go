@@ -36,7 +36,7 @@ state. Unless you set --wait, only time without progress counts toward it.`,
 	flags.addTargetFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
-	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per audience")
+	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per audience")
 	f.DurationVar(&flags.wait.Duration, "wait", 10*time.Second, "how long to wait for the change to become active; 0 does not wait")
 	return cmd
 }
@@ -56,7 +56,7 @@ func deleteNamed(ctx context.Context, term *terminal, in admin.Installation, fla
 			return nil
 		}
 		asked = true
-		concerns := append(reviewHistory(term, plan, flags.asJSON), entityConcerns(term, plan)...)
+		concerns := append(reviewHistory(term, plan), entityConcerns(term, plan)...)
 		if len(audiences) == 0 {
 			return (&applyReview{term: term, flags: flags}).ask(ctx, concerns)
 		}
@@ -76,7 +76,7 @@ func deleteNamed(ctx context.Context, term *terminal, in admin.Installation, fla
 			term.say("the state of %s is deleted too; if you apply it again, under any name, %s", item.Ref(), kind.RecreationRisk)
 		}
 	}
-	if err := printChange(term, plan, leaving, flags.asJSON); err != nil || len(plan.Definitions()) == 0 {
+	if err := printChange(term, plan, leaving); err != nil || len(plan.Definitions()) == 0 {
 		return err
 	}
 	return awaitRevision(ctx, term, in, plan.Stored(), flags.wait.of(plan))

@@ -63,7 +63,6 @@ func askNodeOnce[Resp any](ctx context.Context, conn *bus.Conn, subject string, 
 
 func newDestinationsList(term *terminal) *cobra.Command {
 	var flags connFlags
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "Show the state and counts of destinations and webhooks",
@@ -75,7 +74,7 @@ func newDestinationsList(term *terminal) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if asJSON {
+				if term.asJSON {
 					return printObjects(term, all)
 				}
 				listDestinations(term, all)
@@ -84,7 +83,7 @@ func newDestinationsList(term *terminal) *cobra.Command {
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per destination")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print one JSON object per destination")
 	return cmd
 }
 
@@ -112,7 +111,6 @@ func listDestinations(term *terminal, all []destination.Status) {
 }
 
 func newDestinationsRedrive(term *terminal) *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "redrive NAME",
 		Short: "Retry the dead letters",
@@ -121,17 +119,13 @@ has superseded is skipped. The exit code is 1 if any remain.`,
 		Example: "  usher destinations redrive reminder",
 		Args:    cobra.ExactArgs(1),
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the counts as a JSON object")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print the counts as a JSON object")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
 		total, err := redriveAll(ctx, svc.Conn(), args[0])
 		if total == nil {
 			return err
 		}
-		if asJSON {
-			err = errors.Join(err, term.object(total))
-		} else {
-			term.print("%s: %d sent%s", args[0], total.Sent, total.Unsent())
-		}
+		err = errors.Join(err, term.result(total, "%s: %d sent%s", args[0], total.Sent, total.Unsent()))
 		if left := total.Failed + total.Untried; err == nil && left > 0 {
 			err = fmt.Errorf("%s left: %s", count(left, "dead letter"), cmp.Or(total.LastError, "run the command again"))
 		}

@@ -24,7 +24,6 @@ type destinationsTestFlags struct {
 	connFlags
 	options          destination.TestOptions
 	data, attributes string
-	asJSON           bool
 }
 
 func newDestinationsTest(term *terminal) *cobra.Command {
@@ -61,7 +60,7 @@ The exit code is 1 unless the destination accepts the request.`,
 	f.StringVar(&flags.options.Key, "user-key", "", "send the latest transition of the user or entity `KEY`")
 	f.StringVar(&flags.options.Audience, "audience", "", "the transition's `AUDIENCE`, for a destination of all audiences")
 	f.BoolVar(&flags.options.DryRun, "dry-run", false, "only print the request; needs no secret")
-	f.BoolVar(&flags.asJSON, "json", false, "print the request and the response as a JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print the request and the response as a JSON object")
 	return cmd
 }
 
@@ -77,7 +76,7 @@ func (f *destinationsTestFlags) test(ctx context.Context, term *terminal, svc *d
 		return err
 	}
 	response := result.Response
-	if f.asJSON {
+	if term.asJSON {
 		err = term.object(result)
 	} else if printRequest(term, &result.Request); response != nil && response.Status != 0 {
 		term.print("%d %s", response.Status, http.StatusText(response.Status))

@@ -39,7 +39,7 @@ before and after. An added field has no before, and a removed one no after.`,
 	f := cmd.Flags()
 	f.BoolVar(&flags.count, "count", true, "count entries and exits; --count=false compares only the fields")
 	f.BoolVar(&flags.prune, "prune", false, "also show what apply --prune would delete")
-	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per difference")
+	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per difference")
 	return cmd
 }
 
@@ -63,7 +63,7 @@ func printDiff(_ context.Context, r *applyReview, plan *admin.Plan) error {
 	changes := plan.Changes()
 	for _, item := range slices.Concat(changes, movedByOthers(plan, r.forecast)) {
 		line := diffLine{newChangeLine(item, plan.Revision, r.forecast), []diffField{}}
-		if !r.flags.asJSON {
+		if !r.term.asJSON {
 			printDifference(r.term, item, fields[item.Ref()], &line.changeLine)
 			continue
 		}

@@ -17,10 +17,9 @@ import (
 )
 
 type eventsFlags struct {
-	key    string
-	last   int
-	names  time.Duration
-	asJSON bool
+	key   string
+	last  int
+	names time.Duration
 }
 
 func newEvents(term *terminal) *cobra.Command {
@@ -55,10 +54,14 @@ messages, estimated from a sample at high volume.`,
 	f.StringVar(&flags.key, "key", "", "only events of the user `KEY`")
 	f.IntVar(&flags.last, "last", 10, "number of earlier events to print first")
 	daysVar(f, &flags.names, "names", 0, "summarize the last `DURATION` by event name")
-	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per line")
+	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per line")
 	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
 		if flags.names > 0 {
-			return printCatalog(ctx, term, nc, &flags)
+			c, err := node.Catalog(ctx, nc, flags.names)
+			if err != nil {
+				return err
+			}
+			return printResult(term, c, printCatalog)
 		}
 		wanted := journal.Wanted{Key: membership.UserKey(flags.key), Limit: max(1, flags.last)}
 		if len(args) == 1 {
@@ -69,14 +72,7 @@ messages, estimated from a sample at high volume.`,
 }
 
 // printCatalog summarizes the recent events by name.
-func printCatalog(ctx context.Context, term *terminal, nc *nats.Conn, flags *eventsFlags) error {
-	c, err := node.Catalog(ctx, nc, flags.names)
-	if err != nil {
-		return err
-	}
-	if flags.asJSON {
-		return term.object(c)
-	}
+func printCatalog(term *terminal, c *journal.Catalog) {
 	about, least := "", ""
 	if uint64(c.Read) < c.Messages {
 		least = "at least "
@@ -94,7 +90,6 @@ func printCatalog(ctx context.Context, term *terminal, nc *nats.Conn, flags *eve
 	for _, r := range c.Rejected {
 		term.print("%8d  rejected, %s: %s", r.Count, r.Reason, r.Detail)
 	}
-	return nil
 }
 
 // formatPropertyValues lists the most frequent values of a property, or its range.
@@ -129,7 +124,7 @@ func tail(ctx context.Context, term *terminal, nc *nats.Conn, flags *eventsFlags
 			if first && flags.last == 0 {
 				break
 			}
-			if err := printEvent(term, ev, flags.asJSON); err != nil {
+			if err := term.result(ev, "%s %-*s %-*s %s", clock(ev.At), audienceWidth, eventName(ev), keyWidth, ev.Key, formatEventDetails(ev)); err != nil {
 				return err
 			}
 		}
@@ -138,14 +133,6 @@ func tail(ctx context.Context, term *terminal, nc *nats.Conn, flags *eventsFlags
 			return err
 		}
 	}
-}
-
-func printEvent(term *terminal, ev *journal.Event, asJSON bool) error {
-	if asJSON {
-		return term.object(ev)
-	}
-	term.print("%s %-*s %-*s %s", clock(ev.At), audienceWidth, eventName(ev), keyWidth, ev.Key, formatEventDetails(ev))
-	return nil
 }
 
 func eventName(ev *journal.Event) string {

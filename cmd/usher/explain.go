@@ -25,8 +25,7 @@ type explainFlags struct {
 	audiences string
 	log       string
 	sessionFlags
-	then   string
-	asJSON bool
+	then string
 
 	instant int64 // --at; 0 is now
 }
@@ -61,7 +60,7 @@ whole partition since its last failover or rebalance.`,
 			if err != nil {
 				return flags.withRemedy(err)
 			}
-			if flags.asJSON {
+			if term.asJSON {
 				return term.object(x)
 			}
 			printExplanation(term, x)
@@ -76,7 +75,7 @@ whole partition since its last failover or rebalance.`,
 	f.StringVar(&flags.audiences, "audiences", "", "offline: `PATH` of a definition file or directory")
 	f.StringVar(&flags.log, "log", "", "offline: event log `FILE`")
 	flags.addSessionFlags(f, "offline: ")
-	f.BoolVar(&flags.asJSON, "json", false, "print a JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	markAlternatives(f, []string{"then"}, []string{"audiences", "log"})
 	return cmd
 }

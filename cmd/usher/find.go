@@ -17,7 +17,6 @@ type findFlags struct {
 	connFlags
 	index  []string
 	region string
-	asJSON bool
 }
 
 func newFind(term *terminal) *cobra.Command {
@@ -53,25 +52,25 @@ user's ID.`,
 					}
 				}
 				if len(args) == 0 {
-					return printAddressIndex(cmd.Context(), term, svc, flags.asJSON)
+					return printAddressIndex(cmd.Context(), term, svc)
 				}
-				return findUsers(cmd.Context(), term, svc, args, flags.asJSON)
+				return findUsers(cmd.Context(), term, svc, args)
 			})
 		},
 	}
 	flags.addClientFlags(cmd)
 	cmd.Flags().StringSliceVar(&flags.index, "index", nil, "replace the installation's indexed `TRAITS`, comma-separated; '' turns the index off")
 	cmd.Flags().StringVar(&flags.region, "region", "", "set the installation's country `CODE` for national phone numbers, such as US; '' removes it")
-	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print one JSON object per address")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print one JSON object per address")
 	return cmd
 }
 
-func printAddressIndex(ctx context.Context, term *terminal, svc *control.Service, asJSON bool) error {
+func printAddressIndex(ctx context.Context, term *terminal, svc *control.Service) error {
 	index, err := svc.AddressIndex(ctx)
 	switch {
 	case err != nil:
 		return err
-	case asJSON:
+	case term.asJSON:
 		return term.object(index)
 	case len(index.Traits) == 0:
 		term.say("no trait is indexed; name them with --index")
@@ -92,7 +91,7 @@ func printAddressIndex(ctx context.Context, term *terminal, svc *control.Service
 	return err
 }
 
-func findUsers(ctx context.Context, term *terminal, svc *control.Service, addresses []string, asJSON bool) error {
+func findUsers(ctx context.Context, term *terminal, svc *control.Service, addresses []string) error {
 	results, err := known.ByAddress(ctx, svc.Conn().NATS(), addresses, false)
 	if err != nil {
 		return err
@@ -102,7 +101,7 @@ func findUsers(ctx context.Context, term *terminal, svc *control.Service, addres
 		if len(results[i].Users) == 0 {
 			missing++
 		}
-		if !asJSON {
+		if !term.asJSON {
 			printMatches(term, oneLine(addresses[i]), &results[i])
 		} else if err := term.object(struct {
 			Address string `json:"address"`

@@ -23,7 +23,6 @@ type forgetFlags struct {
 	ids    idsFlags
 	linked bool
 	shared bool
-	asJSON bool
 }
 
 func newForget(term *terminal) *cobra.Command {
@@ -77,7 +76,7 @@ docs/privacy.md has the whole procedure.`,
 	cmd.Flags().BoolVar(&flags.linked, "linked", false, "also erase the ids that were merged into these users")
 	cmd.Flags().BoolVar(&flags.ids.byAddress, "by-address", false, "the arguments and --ids have e-mail addresses or phone numbers")
 	cmd.Flags().BoolVar(&flags.shared, "shared", false, "erase all users who share an address, instead of refusing")
-	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "write one JSON object per id: key, found, linked")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "write one JSON object per id: key, found, linked")
 	return cmd
 }
 
@@ -130,7 +129,7 @@ func forget(ctx context.Context, term *terminal, svc *control.Service, flags for
 		Keys: keys, Linked: flags.linked,
 		Each: func(r erasure.Result) error {
 			owners.Unspare(r.Key)
-			return printErased(term, r, flags.asJSON)
+			return printErased(term, r)
 		},
 		Progress: func(status string) { say("%s", status) },
 	})
@@ -152,9 +151,9 @@ func forget(ctx context.Context, term *terminal, svc *control.Service, flags for
 	return nil
 }
 
-func printErased(term *terminal, r erasure.Result, asJSON bool) error {
+func printErased(term *terminal, r erasure.Result) error {
 	switch {
-	case asJSON:
+	case term.asJSON:
 		return term.object(r)
 	case r.Found:
 		term.say("erased the events, state and memberships of %s", oneLine(string(r.Key)))

@@ -16,14 +16,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-type getFlags struct {
-	targetFlags
-	output string
-	asJSON bool
-}
-
 func newGet(term *terminal) *cobra.Command {
-	var flags getFlags
+	var flags targetFlags
+	var output string
 	cmd := &cobra.Command{
 		Use:   "get [AUDIENCE | attribute:NAME | entity:NAME | cap:NAME]",
 		Short: "List or show the active definitions",
@@ -37,13 +32,13 @@ destinations and syncs; name one as destination/NAME or sync/NAME.`,
   usher get -o yaml > backup.yaml`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if flags.asJSON {
-				flags.output = "json"
+			if term.asJSON {
+				output = "json"
 			}
-			if flags.output != "" && flags.output != admin.YAML && flags.output != admin.JSON {
-				return usagef("--output %q: expected yaml or json", flags.output)
+			if output != "" && output != admin.YAML && output != admin.JSON {
+				return usagef("--output %q: expected yaml or json", output)
 			}
-			query := &admin.Query{Format: flags.output, History: flags.output == ""} // scripts name a format
+			query := &admin.Query{Format: output, History: output == ""} // scripts name a format
 			if len(args) == 1 {
 				query.Name = string(definitionKey(args[0]))
 			}
@@ -54,8 +49,8 @@ destinations and syncs; name one as destination/NAME or sync/NAME.`,
 		},
 	}
 	flags.addTargetFlags(cmd)
-	cmd.Flags().StringVarP(&flags.output, "output", "o", "", "yaml or json (default: a table, or yaml for one audience)")
-	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "same as -o json: one definition per line")
+	cmd.Flags().StringVarP(&output, "output", "o", "", "yaml or json (default: a table, or yaml for one audience)")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "same as -o json: one definition per line")
 	return cmd
 }
 

@@ -26,7 +26,7 @@ type importFlags struct {
 
 	only                  []string
 	liveSince, coversFrom string
-	asJSON, yes           bool
+	yes                   bool
 }
 
 const importHelp = `Load past events into the conditions that count them, so that "no order in 30
@@ -88,7 +88,7 @@ func newImport(term *terminal) *cobra.Command {
 	f.BoolVar(&flags.SkipInvalid, "skip-invalid", false, "import the valid rows although others are invalid")
 	f.BoolVar(&flags.DryRun, "dry-run", false, "read and count the events, but import nothing")
 	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
-	f.BoolVar(&flags.asJSON, "json", false, "print the result as a JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
 	cmd.MarkFlagsMutuallyExclusive("partial", "covers-from")
 	return cmd
 }
@@ -182,7 +182,7 @@ func confirmImport(ctx context.Context, term *terminal, flags *importFlags, r *i
 	if more := len(fewestFirst) - conditionsShown; more > 0 {
 		term.say("%s with at least as many: --json lists them", count(more, "more condition"))
 	}
-	if !r.Doubtful() || flags.DryRun || flags.yes || flags.asJSON || flags.Source.From == "-" || !term.interactive() {
+	if !r.Doubtful() || flags.DryRun || flags.yes || term.asJSON || flags.Source.From == "-" || !term.interactive() {
 		return nil
 	}
 	term.say("the source may be misread, and an import cannot be undone. Continue? [y/N]")
@@ -239,7 +239,7 @@ func reportImport(term *terminal, flags *importFlags, r *importer.Report) error 
 	if r.Resumed > 0 {
 		term.say("resumed an interrupted import after %s", count(r.Resumed, "event"))
 	}
-	if flags.asJSON {
+	if term.asJSON {
 		return term.object(r)
 	}
 	verb := "imported"

@@ -19,7 +19,6 @@ import (
 )
 
 func newInspect(term *terminal) *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "inspect KEY",
 		Short: "Show a user's state",
@@ -34,17 +33,13 @@ Inspecting a user does not make them active.`,
 		Args:    cobra.ExactArgs(1),
 		PreRunE: func(_ *cobra.Command, args []string) error { return checkKey(args[0]) },
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
 		answer, err := node.Inspect(ctx, nc, membership.UserKey(args[0]))
 		if err != nil {
 			return err
 		}
-		if asJSON {
-			return term.object(answer)
-		}
-		printInspection(term, answer)
-		return nil
+		return printResult(term, answer, printInspection)
 	})
 }
 

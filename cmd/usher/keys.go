@@ -38,7 +38,6 @@ keys and must stay secret.`,
 func newKeysCreate(term *terminal) *cobra.Command {
 	var flags connFlags
 	var key bus.WriteKey
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a write key and show it once",
@@ -59,7 +58,7 @@ the site's backend uses to sign visitor tokens (docs/browser.md).`,
 				if err != nil {
 					return err
 				}
-				return printKey(term, &key, sent, asJSON)
+				return printKey(term, &key, sent)
 			})
 		},
 	}
@@ -67,7 +66,7 @@ the site's backend uses to sign visitor tokens (docs/browser.md).`,
 	f := cmd.Flags()
 	f.BoolVar(&key.Public, "public", false, "create a key that may be embedded in web pages and apps")
 	addKeyOptions(f, &key)
-	f.BoolVar(&asJSON, "json", false, "print one JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print one JSON object")
 	return cmd
 }
 
@@ -134,8 +133,8 @@ func copyKeyOptions(f *pflag.FlagSet, to, from *bus.WriteKey) {
 	}
 }
 
-func printKey(term *terminal, key *bus.WriteKey, sent string, asJSON bool) error {
-	if asJSON {
+func printKey(term *terminal, key *bus.WriteKey, sent string) error {
+	if term.asJSON {
 		out := struct {
 			Key string `json:"key"`
 			*bus.WriteKey
@@ -151,19 +150,18 @@ func printKey(term *terminal, key *bus.WriteKey, sent string, asJSON bool) error
 }
 
 func newKeysList(term *terminal) *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List write keys and their options",
 		Args:  cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, without the keys and their secrets")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print a JSON object, without the keys and their secrets")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
 		all, err := svc.Conn().WriteKeys().List(ctx)
 		if err != nil {
 			return err
 		}
-		if asJSON {
+		if term.asJSON {
 			return term.object(map[string]any{"keys": routes.DescribeKeys(all)})
 		}
 		term.say("%s", count(len(all), "write key"))

@@ -18,7 +18,7 @@ import (
 )
 
 func newLift(term *terminal) *cobra.Command {
-	var asJSON, ended bool
+	var ended bool
 	cmd := &cobra.Command{
 		Use:   "lift AUDIENCE",
 		Short: "Compare an audience's treated and held-out users",
@@ -35,16 +35,16 @@ a measurement, oldest first.`,
   usher lift abandoned-checkout --json`,
 		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the report as one JSON object")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print the report as one JSON object")
 	cmd.Flags().BoolVar(&ended, "ended", false, "print the saved reports of ended measurements")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
-		return lift(ctx, term, svc.Conn(), membership.AudienceKey(args[0]), asJSON, ended)
+		return lift(ctx, term, svc.Conn(), membership.AudienceKey(args[0]), ended)
 	})
 }
 
-func lift(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey, asJSON, ended bool) error {
+func lift(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey, ended bool) error {
 	if ended {
-		return printEndedLift(ctx, term, conn, key, asJSON)
+		return printEndedLift(ctx, term, conn, key)
 	}
 	report, err := funnel.Lift(ctx, conn, key, liftProgress(term))
 	switch {
@@ -54,19 +54,19 @@ func lift(ctx context.Context, term *terminal, conn *bus.Conn, key membership.Au
 		return &remedyError{err, "add holdout: {percent: 10} and goal: {event: NAME, within: 7d} to its definition"}
 	case err != nil:
 		return err
-	case asJSON:
+	case term.asJSON:
 		return term.object(report)
 	}
 	return report.WriteText(term.data())
 }
 
-func printEndedLift(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey, asJSON bool) error {
+func printEndedLift(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey) error {
 	reports, err := measure.Ended(ctx, conn, key)
 	if err == nil && len(reports) == 0 {
 		return fmt.Errorf("no report of an ended measurement of %q is saved", key)
 	}
 	for _, report := range reports {
-		if asJSON {
+		if term.asJSON {
 			err = errors.Join(err, term.object(report))
 		} else {
 			err = errors.Join(err, report.WriteText(term.data()))

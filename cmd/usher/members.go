@@ -15,7 +15,6 @@ import (
 func newMembers(term *terminal) *cobra.Command {
 	var flags targetFlags
 	var r export.Request
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "members AUDIENCE",
 		Short: "Export an audience's members, with traits",
@@ -31,7 +30,7 @@ fails.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Audience = membership.AudienceKey(args[0])
-			if asJSON {
+			if term.asJSON {
 				r.Format = export.JSONL
 			}
 			if err := r.Check(); err != nil {
@@ -43,7 +42,7 @@ fails.`,
 	flags.addTargetFlags(cmd)
 	cmd.Flags().StringSliceVar(&r.Traits, "traits", nil, "`NAMES` of the traits to include, separated by commas")
 	cmd.Flags().StringVarP((*string)(&r.Format), "output", "o", string(export.CSV), "csv or jsonl")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "same as -o jsonl")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "same as -o jsonl")
 	markAlternatives(cmd.Flags(), []string{"json"}, []string{"output"})
 	return cmd
 }

@@ -13,7 +13,6 @@ import (
 
 func newMigrate(term *terminal) *cobra.Command {
 	var options migrate.Options
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "migrate OLD_DIR NEW_DIR",
 		Short: "Convert a data directory of evaluation 1",
@@ -32,7 +31,7 @@ and everything that could not be carried exactly. See docs/upgrade.md.`,
 			if err != nil {
 				return explainMigrate(err)
 			}
-			if asJSON {
+			if term.asJSON {
 				return json.NewEncoder(term.out).Encode(report)
 			}
 			printMigration(term, report)
@@ -41,7 +40,7 @@ and everything that could not be carried exactly. See docs/upgrade.md.`,
 		},
 	}
 	cmd.Flags().BoolVar(&options.SkipUnreadable, "skip-unreadable", false, "continue past snapshots that cannot be converted; those users are rebuilt from the retained log")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print the report as JSON")
 	return cmd
 }
 

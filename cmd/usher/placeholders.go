@@ -18,9 +18,8 @@ import (
 )
 
 type placeholderFlags struct {
-	edit   control.PlaceholderEdit
-	asJSON bool
-	wait   time.Duration
+	edit control.PlaceholderEdit
+	wait time.Duration
 }
 
 func newPlaceholders(term *terminal) *cobra.Command {
@@ -45,7 +44,7 @@ stored under an id stays until 'usher forget' erases it.`,
 	f.StringArrayVar(&flags.edit.Add, "add", nil, "`ID` to add; repeatable")
 	f.StringArrayVar(&flags.edit.Remove, "remove", nil, "`ID` to remove; repeatable")
 	f.BoolVar(&flags.edit.Reset, "reset", false, "start from the default list")
-	f.BoolVar(&flags.asJSON, "json", false, "print a JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	f.DurationVar(&flags.wait, "wait", 10*time.Second, "how long to wait for a change to become active; 0 does not wait")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
 		return placeholders(ctx, term, svc, &flags)
@@ -69,7 +68,7 @@ func placeholders(ctx context.Context, term *terminal, svc *control.Service, fla
 	if err != nil {
 		return err
 	}
-	if flags.asJSON {
+	if term.asJSON {
 		return term.object(struct {
 			IDs     []string `json:"ids"`
 			Default bool     `json:"default"`

@@ -28,7 +28,6 @@ type replayFlags struct {
 	speed      float64
 	shiftToNow bool
 	strict     bool
-	asJSON     bool
 }
 
 func newReplay(term *terminal) *cobra.Command {
@@ -64,7 +63,7 @@ fails if no line is valid. Events without a messageId are not deduplicated.`,
 	flags.placeholders.addFallbackTo(f)
 	flags.addLogFlags(cmd)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
-	f.BoolVar(&flags.asJSON, "json", false, "print the result as a JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
 	return cmd
 }
 
@@ -115,7 +114,8 @@ func replayFile(ctx context.Context, term *terminal, flags replayFlags, file str
 	if unspelled.Load() {
 		term.say("note: the definitions could not be read, so properties are spelled as their columns are, which conditions must match exactly")
 	}
-	printReplay(term, result, flags.asJSON)
+	_ = term.result(result, "published %d, refused %d, bad lines %d, in %.1f s (%.0f events/s)",
+		result.Published, result.Refused, result.Bad, result.Seconds, result.Rate) // there is nowhere to report a failure
 	switch {
 	case err != nil:
 		return err
@@ -143,12 +143,4 @@ func installedRules(ctx context.Context, flags *connFlags, failed *atomic.Bool) 
 	}
 	failed.Store(true)
 	return new(rules.RuleSet)
-}
-
-func printReplay(term *terminal, r replay.Result, asJSON bool) {
-	if asJSON {
-		_ = term.object(r) // there is nowhere to report a failure
-		return
-	}
-	term.print("published %d, refused %d, bad lines %d, in %.1f s (%.0f events/s)", r.Published, r.Refused, r.Bad, r.Seconds, r.Rate)
 }

@@ -30,7 +30,6 @@ type syncFlags struct {
 	state, stateName  string
 	dryRun            bool
 	accept, again     bool
-	asJSON            bool
 }
 
 func newSync(term *terminal) *cobra.Command {
@@ -98,7 +97,7 @@ no triggers. A row that is added or changes later does, so keep the state.`,
 	f.BoolVar(&flags.again, "again", false, "resend unchanged values too, for example after a restore; fires no trigger")
 	flags.placeholders.addTo(f)
 	flags.addFileFlags(f)
-	f.BoolVar(&flags.asJSON, "json", false, "print the result of each run as a JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print the result of each run as a JSON object")
 	return cmd
 }
 

@@ -37,16 +37,12 @@ func (s *syncJob) run(ctx context.Context, to *usher.Client) error {
 		}
 	}
 	r, err := s.once(ctx, to, nil)
-	if s.flags.asJSON {
-		_ = s.term.object(r) // there is nowhere to report a failure
-		return err
-	}
 	whom := "people"
 	if s.Entity != "" {
 		whom = s.Entity + " ids"
 	}
-	s.term.print("read %d rows of %d %s: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
-		r.Rows, r.People, whom, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds, r.Rate)
+	_ = s.term.result(r, "read %d rows of %d %s: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
+		r.Rows, r.People, whom, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds, r.Rate) // there is nowhere to report a failure
 	return err
 }
 

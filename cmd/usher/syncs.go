@@ -36,19 +36,18 @@ func syncService(term *terminal, svc *control.Service) *syncs.Service {
 }
 
 func newSyncsList(term *terminal) *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "Show the state and last run of each stored sync",
 		Example: "  usher schedules list --json",
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per sync")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print one JSON object per sync")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
 		all, err := syncService(term, svc).Statuses(ctx)
 		switch {
 		case err != nil:
-		case asJSON:
+		case term.asJSON:
 			err = printObjects(term, all)
 		case len(all) == 0:
 			term.say("there are no stored syncs; add one with `usher apply`")
@@ -89,7 +88,7 @@ func printSyncStatus(term *terminal, all []syncs.Status) {
 
 func newSyncsRun(term *terminal) *cobra.Command {
 	var options syncs.RunOptions
-	var detach, asJSON bool
+	var detach bool
 	cmd := &cobra.Command{
 		Use:   "run NAME",
 		Short: "Run a stored sync now",
@@ -104,7 +103,7 @@ code is 1 if the run fails. Interrupting the command does not stop the run.`,
 	f.BoolVar(&options.Accept, "accept", false, "proceed although a table lost a column or most of its rows")
 	f.BoolVar(&options.Resend, "resend", false, "resend unchanged values too, which overwrites newer ones")
 	f.BoolVar(&detach, "detach", false, "do not wait for the run")
-	f.BoolVar(&asJSON, "json", false, "print the result as a JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
 		service := syncService(term, svc)
 		ticket, err := service.Request(ctx, cliActor(), args[0], options)
@@ -121,20 +120,16 @@ code is 1 if the run fails. Interrupting the command does not stop the run.`,
 		if err != nil {
 			return err
 		}
-		return printSyncRun(term, run, asJSON)
+		return printSyncRun(term, run)
 	})
 }
 
-func printSyncRun(term *terminal, r *syncs.Run, asJSON bool) (err error) {
+func printSyncRun(term *terminal, r *syncs.Run) (err error) {
 	if r.Warning != "" {
 		term.say("warning: %s", r.Warning)
 	}
-	if asJSON {
-		err = term.object(r)
-	} else {
-		term.print("%s run on %s: %d rows read, %d updated, %d unchanged, %d removed, %d bad, in %.1f s",
-			r.Mode, r.Node, r.Rows, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds)
-	}
+	err = term.result(r, "%s run on %s: %d rows read, %d updated, %d unchanged, %d removed, %d bad, in %.1f s",
+		r.Mode, r.Node, r.Rows, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds)
 	if r.Error != "" {
 		return errors.New(r.Error)
 	}

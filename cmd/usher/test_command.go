@@ -18,8 +18,7 @@ import (
 )
 
 type testFlags struct {
-	junit  string
-	asJSON bool
+	junit string
 	sessionFlags
 }
 
@@ -44,7 +43,7 @@ then 3.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&flags.junit, "junit", "", "write a JUnit XML report to `FILE`")
-	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per result")
+	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per result")
 	flags.addSessionFlags(f, "")
 	return cmd
 }
@@ -89,7 +88,7 @@ func runTests(ctx context.Context, term *terminal, flags testFlags, paths []stri
 			return err
 		}
 	}
-	return reportTests(term, flags, documents, all)
+	return reportTests(term, documents, all)
 }
 
 func runTest(set *rules.RuleSet, d *audience.Definition, test *audience.Test, sessions session.Config) *testRun {
@@ -103,14 +102,14 @@ func runTest(set *rules.RuleSet, d *audience.Definition, test *audience.Test, se
 	return t
 }
 
-func reportTests(term *terminal, flags testFlags, documents *documents, all []*testRun) error {
+func reportTests(term *terminal, documents *documents, all []*testRun) error {
 	failed := 0
 	for _, t := range all {
 		if !t.passed() {
 			failed++
 		}
 		switch {
-		case flags.asJSON:
+		case term.asJSON:
 			if err := term.object(newTestResult(t)); err != nil {
 				return err
 			}
@@ -120,7 +119,7 @@ func reportTests(term *terminal, flags testFlags, documents *documents, all []*t
 	}
 	if len(all) == 0 {
 		term.say("no tests in %s", countDefinitions(documents.parsed.Definitions))
-	} else if !flags.asJSON {
+	} else if !term.asJSON {
 		term.print("%s: %d passed, %d failed", count(len(all), "test"), len(all)-failed, failed)
 	}
 	if failed > 0 {

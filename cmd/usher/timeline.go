@@ -16,13 +16,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-type timelineFlags struct {
-	last   int
-	asJSON bool
-}
-
 func newTimeline(term *terminal) *cobra.Command {
-	var flags timelineFlags
+	var last int
 	cmd := &cobra.Command{
 		Use:   "timeline KEY",
 		Short: "Show a user's events and transitions",
@@ -33,25 +28,25 @@ and labelled with their id.`,
   usher timeline u_42 --last 500 --json | jq .changes`,
 		Args: cobra.ExactArgs(1),
 		PreRunE: func(_ *cobra.Command, args []string) error {
-			if flags.last < 1 {
-				return usagef("--last %d: expected at least 1", flags.last)
+			if last < 1 {
+				return usagef("--last %d: expected at least 1", last)
 			}
 			return checkKey(args[0])
 		},
 	}
-	cmd.Flags().IntVar(&flags.last, "last", 50, "number of events to print")
-	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print a JSON object, newest first")
+	cmd.Flags().IntVar(&last, "last", 50, "number of events to print")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print a JSON object, newest first")
 	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
-		return timeline(ctx, term, nc, &flags, membership.UserKey(args[0]))
+		return timeline(ctx, term, nc, last, membership.UserKey(args[0]))
 	})
 }
 
-func timeline(ctx context.Context, term *terminal, nc *nats.Conn, flags *timelineFlags, key membership.UserKey) error {
-	t, err := readTimeline(ctx, term, nc, key, flags.last)
+func timeline(ctx context.Context, term *terminal, nc *nats.Conn, last int, key membership.UserKey) error {
+	t, err := readTimeline(ctx, term, nc, key, last)
 	if err != nil {
 		return err
 	}
-	if flags.asJSON {
+	if term.asJSON {
 		return term.object(t)
 	}
 	if err := printTimeline(term, t); err != nil {

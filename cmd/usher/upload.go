@@ -16,7 +16,7 @@ import (
 type uploadFlags struct {
 	connFlags
 	lists.Request
-	yes, asJSON bool
+	yes bool
 }
 
 func newUpload(term *terminal) *cobra.Command {
@@ -50,7 +50,7 @@ a trigger.`,
 	f.StringVar(&flags.Entity, "entity", "", "`NAME` of the entity whose ids FILE has (default: unchanged, or users)")
 	f.BoolVar(&flags.DryRun, "dry-run", false, "only check the file and count")
 	f.BoolVar(&flags.yes, "yes", false, "do not ask at a terminal")
-	f.BoolVar(&flags.asJSON, "json", false, "print the result as a JSON object")
+	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
 	return cmd
 }
 
@@ -89,7 +89,7 @@ func upload(ctx context.Context, term *terminal, svc *control.Service, key membe
 	if err != nil {
 		return err
 	}
-	if flags.asJSON {
+	if term.asJSON {
 		return term.object(r)
 	}
 	term.print("%s: %d added, %d removed; %s left out", count(r.IDs, "id"), r.Added, r.Removed, count(r.Bad, "row"))

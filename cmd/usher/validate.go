@@ -40,7 +40,7 @@ Warnings leave the exit code 0, or make it 3 with --strict.`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per finding")
+	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per finding")
 	f.StringVar(&flags.log, "log", "", "check the definitions against the event log `FILE`")
 	daysVar(f, &flags.from, "from", 0, "check the definitions against the last `DURATION` of the live log")
 	f.Float64Var(&flags.budget, "budget", 0.1, "with --log or --from: maximum transitions per event for one audience")
@@ -52,7 +52,6 @@ Warnings leave the exit code 0, or make it 3 with --strict.`,
 
 type validateFlags struct {
 	connFlags
-	asJSON bool
 	log    string
 	from   time.Duration
 	strict bool
@@ -85,7 +84,7 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 	}
 	if err != nil {
 		var wrong audience.Diagnostics
-		if flags.asJSON && errors.As(err, &wrong) {
+		if term.asJSON && errors.As(err, &wrong) {
 			if failed := printFindings(term, "error", wrong); failed != nil {
 				return failed
 			}
@@ -103,7 +102,7 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 		}
 		warnings = documents.parsed.Sorted(append(warnings, found...))
 	}
-	if err := flags.report(term, documents, warnings); err != nil {
+	if err := reportValid(term, documents, warnings); err != nil {
 		return err
 	}
 	if n := countWarnings(warnings); flags.strict && n > 0 {
@@ -112,8 +111,8 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 	return nil
 }
 
-func (f *validateFlags) report(term *terminal, documents *documents, warnings audience.Diagnostics) error {
-	if f.asJSON {
+func reportValid(term *terminal, documents *documents, warnings audience.Diagnostics) error {
+	if term.asJSON {
 		return printFindings(term, "warning", warnings)
 	}
 	sayWarnings(term, warnings)

@@ -9,7 +9,6 @@ import (
 )
 
 func newVersion(term *terminal) *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "version",
 		Short:   "Print the version of this program",
@@ -18,14 +17,10 @@ func newVersion(term *terminal) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			v := node.ThisBuild()
-			if asJSON {
-				return term.object(v)
-			}
-			term.print("%s", versionLine(v))
-			return nil
+			return term.result(v, "%s", versionLine(v))
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	return cmd
 }
 

@@ -16,7 +16,6 @@ import (
 )
 
 func newVersions(term *terminal) *cobra.Command {
-	var asJSON bool
 	var wanted uint64 // 0 lists all versions
 	cmd := &cobra.Command{
 		Use:     "history AUDIENCE [VERSION]",
@@ -37,19 +36,19 @@ roll back.`,
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print one JSON object per line")
 	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
-		return versions(ctx, term, nc, definitionKey(args[0]), wanted, asJSON)
+		return versions(ctx, term, nc, definitionKey(args[0]), wanted)
 	})
 }
 
-func versions(ctx context.Context, term *terminal, nc *nats.Conn, key membership.AudienceKey, wanted uint64, asJSON bool) error {
+func versions(ctx context.Context, term *terminal, nc *nats.Conn, key membership.AudienceKey, wanted uint64) error {
 	found := 0
 	err := eachVersion(ctx, nc, key, func(v *bus.Version) (more bool, err error) {
 		if wanted > 0 && (v.Version != wanted || v.Change == "removed") {
 			return true, nil
 		}
-		if found++; wanted > 0 && !asJSON {
+		if found++; wanted > 0 && !term.asJSON {
 			if term.outTerminal {
 				term.lines(v.YAML)
 				return false, nil
@@ -57,7 +56,7 @@ func versions(ctx context.Context, term *terminal, nc *nats.Conn, key membership
 			_, err := io.WriteString(term.out, v.YAML) // unescaped, so that it can be applied again
 			return false, err
 		}
-		if asJSON {
+		if term.asJSON {
 			return wanted == 0, term.object(v)
 		}
 		if found == 1 {

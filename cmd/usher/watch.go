@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,14 +14,9 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 )
 
-type watchFlags struct {
-	connFlags
-	asJSON  bool
-	members bool
-}
-
 func newWatch(term *terminal) *cobra.Command {
-	var flags watchFlags
+	var flags connFlags
+	var members bool
 	cmd := &cobra.Command{
 		Use:   "watch [AUDIENCE]",
 		Short: "Print transitions",
@@ -38,23 +34,23 @@ changes. Otherwise only new transitions are printed, with the lowest latency.`,
 			if len(args) == 1 {
 				audience = usher.AudienceKey(args[0])
 			}
-			return flags.withRemedy(watch(cmd.Context(), term, flags, audience))
+			return flags.withRemedy(watch(cmd.Context(), term, &flags, audience, members))
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print one JSON object per line")
-	cmd.Flags().BoolVar(&flags.members, "members", false, "print the current members first")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print one JSON object per line")
+	cmd.Flags().BoolVar(&members, "members", false, "print the current members first")
 	return cmd
 }
 
-func watch(ctx context.Context, term *terminal, flags watchFlags, audience usher.AudienceKey) error {
+func watch(ctx context.Context, term *terminal, flags *connFlags, audience usher.AudienceKey, members bool) error {
 	client, err := flags.client()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	var options []usher.WatchOption
-	if flags.members {
+	if members {
 		options = append(options, usher.WithMembers())
 	}
 	w, err := client.Watch(ctx, audience, options...)
@@ -62,7 +58,7 @@ func watch(ctx context.Context, term *terminal, flags watchFlags, audience usher
 		return err
 	}
 	defer w.Stop()
-	term.say("watching %s; press Ctrl-C to stop", formatAudience(audience))
+	term.say("watching %s; press Ctrl-C to stop", cmp.Or(audience, "all audiences"))
 	if why := flags.diagnoseSilence(ctx, audience); why != "" {
 		term.say("%s", why)
 	}
@@ -71,7 +67,7 @@ func watch(ctx context.Context, term *terminal, flags watchFlags, audience usher
 			term.say("usher: %v", err)
 			continue
 		}
-		if err := printTransition(term, flags, t); err != nil {
+		if err := printTransition(term, t); err != nil {
 			return err
 		}
 	}
@@ -108,17 +104,10 @@ func (a *connFlags) diagnoseSilence(ctx context.Context, audience usher.Audience
 	return ""
 }
 
-func printTransition(term *terminal, flags watchFlags, t usher.Transition) error {
-	if flags.asJSON {
+func printTransition(term *terminal, t usher.Transition) error {
+	if term.asJSON {
 		return term.object(t)
 	}
 	_, err := fmt.Fprintln(term.out, oneLine(formatTransition(t)))
 	return err
-}
-
-func formatAudience(a usher.AudienceKey) string {
-	if a == usher.AllAudiences {
-		return "all audiences"
-	}
-	return string(a)
 }

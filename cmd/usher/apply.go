@@ -26,7 +26,6 @@ type applyFlags struct {
 	fields bool // print the changed fields, with the entries and exits among them
 	dryRun bool
 	prune  bool
-	yes    bool
 	count  bool
 	wait   waitLimit
 
@@ -88,7 +87,7 @@ conditions that no recent event satisfies.`,
 	flags.addTargetFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&flags.dryRun, "dry-run", false, "preview the change without applying it")
-	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
+	f.BoolVar(&term.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&flags.count, "count", true, "preview entries and exits first; --count never estimates, and --count=false skips the preview")
 	f.BoolVar(&flags.prune, "prune", false, "delete audiences that the given files do not define, except uploaded lists")
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per audience")
@@ -227,7 +226,7 @@ func entityConcerns(term *terminal, plan *admin.Plan) (concerns []string) {
 }
 
 func (r *applyReview) ask(ctx context.Context, concerns []string) error {
-	if len(concerns) == 0 || r.flags.dryRun || r.flags.yes {
+	if len(concerns) == 0 || r.flags.dryRun {
 		return nil
 	}
 	return r.term.confirm(ctx, strings.Join(concerns, ", and ")+". Continue?", "nothing was changed")

@@ -53,7 +53,7 @@ func (r *applyReview) previewImpact(ctx context.Context, drafts []*audience.Defi
 // mayEstimate reports whether a slow preview may end with an estimate. That of an edit needs confirmation, so a script
 // that cannot give it gets the exact count.
 func (r *applyReview) mayEstimate(plan *admin.Plan) bool {
-	return r.flags.estimate && (r.flags.yes || r.flags.dryRun || r.term.interactive() || len(edited(plan)) == 0)
+	return r.flags.estimate && (r.term.yes || r.flags.dryRun || r.term.interactive() || len(edited(plan)) == 0)
 }
 
 // edited returns the stored definitions that a plan changes or deletes.

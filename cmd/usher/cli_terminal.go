@@ -27,6 +27,7 @@ type terminal struct {
 	errTerminal bool
 	env         func(name string) (string, bool)
 	asJSON      bool // set by --json
+	yes         bool // set by --yes
 }
 
 func systemTerminal() *terminal {
@@ -103,22 +104,19 @@ func printObjects[T any](term *terminal, items []T) error {
 	return nil
 }
 
-// confirm asks a question. Unless the answer is yes, it returns a usage error that starts with refusal.
+// confirm asks a question, except with --yes. Unless the answer is yes, it returns a usage error that starts with
+// refusal. It returns early if ctx ends.
 func (c *terminal) confirm(ctx context.Context, question, refusal string) error {
-	c.say("%s [y/N]", question)
-	yes, err := c.readYes(ctx)
-	if err == nil && !yes {
-		return usagef("%s; pass --yes to confirm", refusal)
+	if c.yes {
+		return nil
 	}
-	return err
-}
-
-// readYes reads the answer to a yes-or-no prompt. It returns early if ctx ends.
-func (c *terminal) readYes(ctx context.Context) (yes bool, err error) {
+	c.say("%s [y/N]", question)
 	read := func() (string, error) { return bufio.NewReader(c.in).ReadString('\n') }
 	line, _ := interruptibly(ctx, read) // end of input counts as no
-	text := strings.ToLower(strings.TrimSpace(line))
-	return text == "y" || text == "yes", ctx.Err()
+	if answer := strings.ToLower(strings.TrimSpace(line)); answer == "y" || answer == "yes" || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return usagef("%s; pass --yes to confirm", refusal)
 }
 
 // interactive reports whether a person sees a question and can answer it.

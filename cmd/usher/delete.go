@@ -35,7 +35,7 @@ state. Unless you set --wait, only time without progress counts toward it.`,
 	}
 	flags.addTargetFlags(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
+	f.BoolVar(&term.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per audience")
 	f.DurationVar(&flags.wait.Duration, "wait", 10*time.Second, "how long to wait for the change to become active; 0 does not wait")
 	return cmd
@@ -61,7 +61,7 @@ func deleteNamed(ctx context.Context, term *terminal, in admin.Installation, fla
 			return (&applyReview{term: term, flags: flags}).ask(ctx, concerns)
 		}
 		sayEndedMeasurements(ctx, term, in, plan.EndsMeasurements)
-		leaving, err = confirmDelete(ctx, term, in, audiences, flags.yes, len(concerns)+len(plan.EndsMeasurements) > 0)
+		leaving, err = confirmDelete(ctx, term, in, audiences, len(concerns)+len(plan.EndsMeasurements) > 0)
 		return err
 	}
 	plan, err := in.Apply(ctx, request)
@@ -84,7 +84,7 @@ func deleteNamed(ctx context.Context, term *terminal, in admin.Installation, fla
 
 // confirmDelete reports how many members would exit, and asks for confirmation unless there are none and no
 // results are lost. If no node can count the members, it also asks, and the forecast is nil.
-func confirmDelete(ctx context.Context, term *terminal, in admin.Installation, keys []membership.AudienceKey, yes, loses bool) (*recorded.Forecast, error) {
+func confirmDelete(ctx context.Context, term *terminal, in admin.Installation, keys []membership.AudienceKey, loses bool) (*recorded.Forecast, error) {
 	leaving, err := countMembers(ctx, in, keys)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -100,7 +100,7 @@ func confirmDelete(ctx context.Context, term *terminal, in admin.Installation, k
 			}
 		}
 	}
-	if yes || err == nil && all == 0 && !loses {
+	if err == nil && all == 0 && !loses {
 		return leaving, nil
 	}
 	return leaving, term.confirm(ctx, "delete "+listed(keys)+"?", "nothing was deleted")

@@ -23,17 +23,12 @@ func destinationStatus(ctx context.Context, svc *destination.Service, name strin
 }
 
 // confirmAtTerminal prints a warning and, if the terminal is interactive, asks for confirmation.
-func confirmAtTerminal(ctx context.Context, term *terminal, yes bool, warning string) error {
-	if yes || !term.interactive() {
+func confirmAtTerminal(ctx context.Context, term *terminal, warning string) error {
+	if term.yes || !term.interactive() {
 		term.say("warning: %s", warning)
 		return nil
 	}
-	term.say("%s. Continue? [y/N]", warning)
-	yes, err := term.readYes(ctx)
-	if err == nil && !yes {
-		return usagef("nothing was changed; pass --yes to confirm")
-	}
-	return err
+	return term.confirm(ctx, warning+". Continue?", "nothing was changed")
 }
 
 // destinationChange is a command that changes one stored destination.
@@ -46,7 +41,6 @@ type destinationChange struct {
 
 func (c destinationChange) command(term *terminal) *cobra.Command {
 	var flags connFlags
-	var yes bool
 	cmd := &cobra.Command{
 		Use: c.verb + " NAME", Short: c.short, Long: c.long,
 		Example: "  usher destinations " + c.verb + " reminder",
@@ -57,7 +51,7 @@ func (c destinationChange) command(term *terminal) *cobra.Command {
 				if c.warning != nil {
 					status, err := destinationStatus(ctx, svc, args[0])
 					if warning := c.warning(status); warning != "" {
-						err = confirmAtTerminal(ctx, term, yes, warning)
+						err = confirmAtTerminal(ctx, term, warning)
 					}
 					if err != nil {
 						return err
@@ -69,7 +63,7 @@ func (c destinationChange) command(term *terminal) *cobra.Command {
 	}
 	flags.addClientFlags(cmd)
 	if c.warning != nil {
-		cmd.Flags().BoolVar(&yes, "yes", false, "do not ask at a terminal")
+		cmd.Flags().BoolVar(&term.yes, "yes", false, "do not ask at a terminal")
 	}
 	return cmd
 }

@@ -26,7 +26,6 @@ type importFlags struct {
 
 	only                  []string
 	liveSince, coversFrom string
-	yes                   bool
 }
 
 const importHelp = `Load past events into the conditions that count them, so that "no order in 30
@@ -87,7 +86,7 @@ func newImport(term *terminal) *cobra.Command {
 	f.IntVar(&flags.Rate, "rate", 5000, "maximum `EVENTS` per second; 0 is unlimited")
 	f.BoolVar(&flags.SkipInvalid, "skip-invalid", false, "import the valid rows although others are invalid")
 	f.BoolVar(&flags.DryRun, "dry-run", false, "read and count the events, but import nothing")
-	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
+	f.BoolVar(&term.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
 	cmd.MarkFlagsMutuallyExclusive("partial", "covers-from")
 	return cmd
@@ -182,15 +181,10 @@ func confirmImport(ctx context.Context, term *terminal, flags *importFlags, r *i
 	if more := len(fewestFirst) - conditionsShown; more > 0 {
 		term.say("%s with at least as many: --json lists them", count(more, "more condition"))
 	}
-	if !r.Doubtful() || flags.DryRun || flags.yes || term.asJSON || flags.Source.From == "-" || !term.interactive() {
+	if !r.Doubtful() || flags.DryRun || term.asJSON || flags.Source.From == "-" || !term.interactive() {
 		return nil
 	}
-	term.say("the source may be misread, and an import cannot be undone. Continue? [y/N]")
-	yes, err := term.readYes(ctx)
-	if err == nil && !yes {
-		return usagef("nothing was imported; pass --yes to confirm")
-	}
-	return err
+	return term.confirm(ctx, "the source may be misread, and an import cannot be undone. Continue?", "nothing was imported")
 }
 
 func importEvents(ctx context.Context, term *terminal, flags *importFlags, svc *control.Service) error {

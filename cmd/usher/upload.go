@@ -16,7 +16,6 @@ import (
 type uploadFlags struct {
 	connFlags
 	lists.Request
-	yes bool
 }
 
 func newUpload(term *terminal) *cobra.Command {
@@ -49,7 +48,7 @@ a trigger.`,
 	f.BoolVar(&flags.ByAddress, "by-address", false, "FILE has e-mail addresses or phone numbers; see 'usher find'")
 	f.StringVar(&flags.Entity, "entity", "", "`NAME` of the entity whose ids FILE has (default: unchanged, or users)")
 	f.BoolVar(&flags.DryRun, "dry-run", false, "only check the file and count")
-	f.BoolVar(&flags.yes, "yes", false, "do not ask at a terminal")
+	f.BoolVar(&term.yes, "yes", false, "do not ask at a terminal")
 	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
 	return cmd
 }
@@ -79,7 +78,7 @@ func upload(ctx context.Context, term *terminal, svc *control.Service, key membe
 	}
 	warnings := "warning: " + strings.Join(r.Warnings, "\nwarning: ")
 	if !flags.DryRun && (r.MostlyUnknown() || len(r.Triggers) > 0) {
-		err = confirmAtTerminal(ctx, term, flags.yes, strings.TrimPrefix(warnings, "warning: "))
+		err = confirmAtTerminal(ctx, term, strings.TrimPrefix(warnings, "warning: "))
 	} else if len(r.Warnings) > 0 {
 		term.say("%s", warnings)
 	}

@@ -32,7 +32,6 @@ is signed out.`,
 }
 
 func newAuthMode(term *terminal) *cobra.Command {
-	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "mode [strict|legacy]",
 		Short: "Print or set what HTTP callers may do without a credential",
@@ -49,26 +48,25 @@ A node with --require-auth always requires a credential.`,
 		Example: `  usher auth mode
   usher auth mode strict`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 1 && args[0] != modeStrict && args[0] != modeLegacy {
 				return usagef("mode %q: expected strict or legacy", args[0])
 			}
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				if len(args) == 1 {
-					if err := svc.SetStrictAuth(cmd.Context(), cliActor(), args[0] == modeStrict); err != nil {
-						return err
-					}
-				}
-				policy, err := auth.NewPolicyReader(svc.Conn()).Read(cmd.Context())
-				if err == nil {
-					printAuthMode(term, policy)
-				}
-				return err
-			})
+			return nil
 		},
 	}
-	flags.addClientFlags(cmd)
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		if len(args) == 1 {
+			if err := svc.SetStrictAuth(ctx, cliActor(), args[0] == modeStrict); err != nil {
+				return err
+			}
+		}
+		policy, err := auth.NewPolicyReader(svc.Conn()).Read(ctx)
+		if err == nil {
+			printAuthMode(term, policy)
+		}
+		return err
+	})
 }
 
 func printAuthMode(term *terminal, policy auth.Policy) {

@@ -27,34 +27,30 @@ Audiences share identical conditions, so their total cost is below the sum.`,
 		Args: cobra.ArbitraryArgs,
 	}
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print one JSON object per line")
-	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, args []string) error {
-		return cost(ctx, term, nc, args)
+	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, names []string) error {
+		if len(names) == 0 {
+			counts, err := node.Counts(ctx, nc)
+			if err != nil {
+				return err
+			}
+			for key := range counts.Audiences {
+				names = append(names, string(key))
+			}
+			slices.Sort(names)
+		}
+		for i, name := range names {
+			c, err := node.Cost(ctx, nc, membership.AudienceKey(name))
+			if err != nil {
+				return err
+			}
+			if i == 0 && !term.asJSON {
+				term.say("measured on %s from %s", count(c.Events, "event"), count(c.People, "user"))
+				term.print("%-*s %8s %9s %7s", audienceWidth, "AUDIENCE", "CHANGES", "NS/EVENT", "BYTES")
+			}
+			if err := term.result(c, "%-*s %8.1f %9.0f %7.0f", audienceWidth, c.Audience, c.Changes, c.Nanoseconds, c.Bytes); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
-}
-
-func cost(ctx context.Context, term *terminal, nc *nats.Conn, names []string) error {
-	if len(names) == 0 {
-		counts, err := node.Counts(ctx, nc)
-		if err != nil {
-			return err
-		}
-		for key := range counts.Audiences {
-			names = append(names, string(key))
-		}
-		slices.Sort(names)
-	}
-	for i, name := range names {
-		c, err := node.Cost(ctx, nc, membership.AudienceKey(name))
-		if err != nil {
-			return err
-		}
-		if i == 0 && !term.asJSON {
-			term.say("measured on %s from %s", count(c.Events, "event"), count(c.People, "user"))
-			term.print("%-*s %8s %9s %7s", audienceWidth, "AUDIENCE", "CHANGES", "NS/EVENT", "BYTES")
-		}
-		if err := term.result(c, "%-*s %8.1f %9.0f %7.0f", audienceWidth, c.Audience, c.Changes, c.Nanoseconds, c.Bytes); err != nil {
-			return err
-		}
-	}
-	return nil
 }

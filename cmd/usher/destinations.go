@@ -38,10 +38,8 @@ docs/destinations.md.`,
 	return withSubcommands(cmd, subcommands...)
 }
 
-func (a *connFlags) withDestinations(ctx context.Context, term *terminal, do func(*destination.Service, *bus.Conn) error) error {
-	return a.withControl(ctx, term, func(svc *control.Service) error {
-		return do(destination.NewService(svc.Conn(), destination.ServiceConfig{Logger: controlConfig(term).Logger}), svc.Conn())
-	})
+func destinationService(term *terminal, svc *control.Service) *destination.Service {
+	return destination.NewService(svc.Conn(), destination.ServiceConfig{Logger: controlConfig(term).Logger})
 }
 
 // askNodeOnce sends a request that must not be repeated.
@@ -62,29 +60,24 @@ func askNodeOnce[Resp any](ctx context.Context, conn *bus.Conn, subject string, 
 }
 
 func newDestinationsList(term *terminal) *cobra.Command {
-	var flags connFlags
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "Show the state and counts of destinations and webhooks",
 		Example: "  usher destinations list --json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withDestinations(cmd.Context(), term, func(svc *destination.Service, _ *bus.Conn) error {
-				all, err := svc.Statuses(cmd.Context())
-				if err != nil {
-					return err
-				}
-				if term.asJSON {
-					return printObjects(term, all)
-				}
-				listDestinations(term, all)
-				return nil
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print one JSON object per destination")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
+		all, err := destinationService(term, svc).Statuses(ctx)
+		if err != nil {
+			return err
+		}
+		if term.asJSON {
+			return printObjects(term, all)
+		}
+		listDestinations(term, all)
+		return nil
+	})
 }
 
 func listDestinations(term *terminal, all []destination.Status) {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/wire/pause"
 )
@@ -36,52 +37,48 @@ type destinationChange struct {
 	verb, short, long string
 	// warning, if set, returns a text that the user must confirm first, or the empty string.
 	warning func(*destination.Status) string
-	run     func(ctx context.Context, svc *destination.Service, conn *bus.Conn, name string) error
+	run     func(ctx context.Context, svc *control.Service, name string) error
 }
 
 func (c destinationChange) command(term *terminal) *cobra.Command {
-	var flags connFlags
 	cmd := &cobra.Command{
 		Use: c.verb + " NAME", Short: c.short, Long: c.long,
 		Example: "  usher destinations " + c.verb + " reminder",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx := cmd.Context()
-			return flags.withDestinations(ctx, term, func(svc *destination.Service, conn *bus.Conn) error {
-				if c.warning != nil {
-					status, err := destinationStatus(ctx, svc, args[0])
-					if warning := c.warning(status); warning != "" {
-						err = confirmAtTerminal(ctx, term, warning)
-					}
-					if err != nil {
-						return err
-					}
-				}
-				return c.run(ctx, svc, conn, args[0])
-			})
-		},
 	}
-	flags.addClientFlags(cmd)
 	if c.warning != nil {
 		cmd.Flags().BoolVar(&term.yes, "yes", false, "do not ask at a terminal")
 	}
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		if c.warning != nil {
+			status, err := destinationStatus(ctx, destinationService(term, svc), args[0])
+			if warning := c.warning(status); warning != "" {
+				err = confirmAtTerminal(ctx, term, warning)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return c.run(ctx, svc, args[0])
+	})
 }
 
 // destinationChanges returns the commands pause, resume, skip and discard.
 func destinationChanges(term *terminal) []*cobra.Command {
-	followed := func(err error, name, what string) error {
-		if err == nil {
-			term.say("%s %s; the nodes follow within about a second", name, what)
+	// switching returns a function that makes a change, and then says its effect.
+	switching := func(change func(*destination.Service, context.Context, control.Actor, string) error, effect string) func(context.Context, *control.Service, string) error {
+		return func(ctx context.Context, svc *control.Service, name string) error {
+			err := change(destinationService(term, svc), ctx, cliActor(), name)
+			if err == nil {
+				term.say("%s %s; the nodes follow within about a second", name, effect)
+			}
+			return err
 		}
-		return err
 	}
 	return []*cobra.Command{
 		destinationChange{
 			verb: "pause", short: "Stop sending, and keep the transitions",
-			run: func(ctx context.Context, svc *destination.Service, _ *bus.Conn, name string) error {
-				return followed(svc.PauseAs(ctx, cliActor(), name), name, "is paused")
-			},
+			run: switching((*destination.Service).PauseAs, "is paused"),
 		}.command(term),
 		destinationChange{
 			verb: "resume", short: "Continue after a pause, a restore or status 410",
@@ -92,18 +89,14 @@ func destinationChanges(term *terminal) []*cobra.Command {
 				return s.Name + " has " + count(s.Pending, "pending transition") + ", and sends the entries of current members; " +
 					"they may have had the message, or left, since the backup"
 			},
-			run: func(ctx context.Context, svc *destination.Service, _ *bus.Conn, name string) error {
-				return followed(svc.ResumeAs(ctx, cliActor(), name), name, "is resumed")
-			},
+			run: switching((*destination.Service).ResumeAs, "is resumed"),
 		}.command(term),
 		destinationChange{
 			verb: "skip", short: "Drop a trigger's entries up to now, and continue",
 			long: `Resume a trigger without sending the entries up to now: those that are pending,
 and those of past deadlines that the nodes have yet to notice, as after a
 restore. They count as skipped, with the reason discarded.`,
-			run: func(ctx context.Context, svc *destination.Service, _ *bus.Conn, name string) error {
-				return followed(svc.SkipAs(ctx, cliActor(), name), name, "skips the entries up to now, and sends later ones")
-			},
+			run: switching((*destination.Service).SkipAs, "skips the entries up to now, and sends later ones"),
 		}.command(term),
 		destinationChange{
 			verb: "discard", short: "Delete the dead letters without sending them",
@@ -113,8 +106,8 @@ restore. They count as skipped, with the reason discarded.`,
 				}
 				return count(s.DeadLetters, "dead letter") + " of " + s.Name + " will never be sent"
 			},
-			run: func(ctx context.Context, _ *destination.Service, conn *bus.Conn, name string) error {
-				result, err := askNodeOnce[destination.Discarded](ctx, conn, destination.SubjectDiscard, destination.Command{Name: name, By: cliActor().Name})
+			run: func(ctx context.Context, svc *control.Service, name string) error {
+				result, err := askNodeOnce[destination.Discarded](ctx, svc.Conn(), destination.SubjectDiscard, destination.Command{Name: name, By: cliActor().Name})
 				if err != nil {
 					return err
 				}

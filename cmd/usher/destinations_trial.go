@@ -14,14 +14,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
 type destinationsTestFlags struct {
-	connFlags
 	options          destination.TestOptions
 	data, attributes string
 }
@@ -41,19 +40,16 @@ The exit code is 1 unless the destination accepts the request.`,
 		Example: `  usher destinations test reminder --carry '{"cart": [{"name": "Hat"}]}'
   usher destinations test reminder --user-key u_42 --dry-run`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(*cobra.Command, []string) error {
 			if flags.options.Data = []byte(flags.data); flags.data != "" && !json.Valid(flags.options.Data) {
 				return usagef(`--carry: expected a JSON object, such as '{"total": 12.5}'`)
 			}
 			if flags.attributes != "" && json.Unmarshal([]byte(flags.attributes), &flags.options.Attributes) != nil {
 				return usagef(`--attributes: expected a JSON object, such as '{"email": "ada@example.com"}'`)
 			}
-			return flags.withDestinations(cmd.Context(), term, func(svc *destination.Service, conn *bus.Conn) error {
-				return flags.test(cmd.Context(), term, svc, conn, args[0])
-			})
+			return nil
 		},
 	}
-	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.data, "carry", "", "carried values of the invented entry, as a `JSON` object")
 	f.StringVar(&flags.attributes, "attributes", "", "attributes of the invented recipient, which formulas read as user, as a `JSON` object")
@@ -61,16 +57,18 @@ The exit code is 1 unless the destination accepts the request.`,
 	f.StringVar(&flags.options.Audience, "audience", "", "the transition's `AUDIENCE`, for a destination of all audiences")
 	f.BoolVar(&flags.options.DryRun, "dry-run", false, "only print the request; needs no secret")
 	f.BoolVar(&term.asJSON, "json", false, "print the request and the response as a JSON object")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		return flags.test(ctx, term, svc, args[0])
+	})
 }
 
-func (f *destinationsTestFlags) test(ctx context.Context, term *terminal, svc *destination.Service, conn *bus.Conn, name string) (err error) {
+func (f *destinationsTestFlags) test(ctx context.Context, term *terminal, svc *control.Service, name string) (err error) {
 	var result *destination.TestResult
 	if f.options.DryRun {
-		result, err = svc.Test(ctx, cliActor(), name, &f.options)
+		result, err = destinationService(term, svc).Test(ctx, cliActor(), name, &f.options)
 	} else {
 		command := destination.TestCommand{Command: destination.Command{Name: name, By: cliActor().Name}, TestOptions: f.options}
-		result, err = askNodeOnce[destination.TestResult](ctx, conn, destination.SubjectTest, command)
+		result, err = askNodeOnce[destination.TestResult](ctx, svc.Conn(), destination.SubjectTest, command)
 	}
 	if err != nil {
 		return err

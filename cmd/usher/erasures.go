@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"os"
 
@@ -28,34 +29,29 @@ docs/privacy.md has the whole procedure.`,
 	return withSubcommands(cmd, newErasuresExport(term), newErasuresImport(term), newErasuresLift(term))
 }
 
-// erasuresTarget is a running server, or the directory of a stopped embedded one.
-type erasuresTarget struct {
-	connFlags
-	data string
-}
-
-func (t *erasuresTarget) addFlags(cmd *cobra.Command) {
-	t.addClientFlags(cmd)
-	cmd.Flags().StringVar(&t.data, "data", "", "data `DIR` of a stopped `usher serve`, instead of --nats")
+// erasuresCommand completes a command that uses a running server, or the directory of a stopped embedded one.
+func erasuresCommand(term *terminal, cmd *cobra.Command, do func(ctx context.Context, conn *bus.Conn, args []string) error) *cobra.Command {
+	var flags connFlags
+	flags.addClientFlags(cmd)
+	data := cmd.Flags().String("data", "", "data `DIR` of a stopped `usher serve`, instead of --nats")
 	markAlternatives(cmd.Flags(), []string{"nats"}, []string{"data"})
-}
-
-func (t *erasuresTarget) use(cmd *cobra.Command, term *terminal, do func(*bus.Conn) error) error {
-	ctx := cmd.Context()
-	if t.data == "" {
-		return t.withBus(ctx, do)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		use := func(conn *bus.Conn) error { return do(cmd.Context(), conn, args) }
+		if *data == "" {
+			return flags.withBus(cmd.Context(), use)
+		}
+		if cmd.Flags().Changed("nats") {
+			return usagef("give --data or --nats, not both")
+		}
+		if err := checkDataDir(*data); err != nil {
+			return err
+		}
+		return datadir.Use(cmd.Context(), *data, newLogger(term, "text"), use)
 	}
-	if cmd.Flags().Changed("nats") {
-		return usagef("give --data or --nats, not both")
-	}
-	if err := checkDataDir(t.data); err != nil {
-		return err
-	}
-	return datadir.Use(ctx, t.data, newLogger(term, "text"), do)
+	return cmd
 }
 
 func newErasuresExport(term *terminal) *cobra.Command {
-	var target erasuresTarget
 	cmd := &cobra.Command{
 		Use:   "export FILE",
 		Short: "Write the erasure list to a file",
@@ -64,25 +60,21 @@ no user id, but lets its holder test whether a given id was erased: protect it
 like a backup.`,
 		Example: "  usher erasures export erasures.json",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return target.use(cmd, term, func(conn *bus.Conn) error {
-				list, err := conn.ExportErasures(cmd.Context())
-				if err == nil {
-					err = erasure.WriteList(args[0], list)
-				}
-				if err == nil {
-					term.print("%s: %s", args[0], count(len(list.Erased), "erasure"))
-				}
-				return err
-			})
-		},
 	}
-	target.addFlags(cmd)
-	return cmd
+	return erasuresCommand(term, cmd, func(ctx context.Context, conn *bus.Conn, args []string) error {
+		list, err := conn.ExportErasures(ctx)
+		if err == nil {
+			err = erasure.WriteList(args[0], list)
+		}
+		if err == nil {
+			term.print("%s: %s", args[0], count(len(list.Erased), "erasure"))
+		}
+		return err
+	})
 }
 
 func newErasuresImport(term *terminal) *cobra.Command {
-	var target erasuresTarget
+	var list *bus.Erasures
 	cmd := &cobra.Command{
 		Use:   "import FILE",
 		Short: "Apply an exported erasure list to a stopped installation",
@@ -92,25 +84,21 @@ data directory. Stop all nodes first. Separate servers accept it from the nodes'
 user only. If it fails, run it again.`,
 		Example: "  usher erasures import erasures.json --data ./usher-data",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			list, err := readErasures(args[0])
-			if err != nil {
-				return err
-			}
-			return target.use(cmd, term, func(conn *bus.Conn) error {
-				if _, err := node.Status(cmd.Context(), conn.NATS()); !errors.Is(err, node.ErrNobody) {
-					return &remedyError{errors.Join(errors.New("nodes are running on this installation"), err), "stop all of them first; give an embedded server's directory with --data"}
-				}
-				erased, err := erasure.Import(cmd.Context(), control.New(conn, controlConfig(term)), cliActor(), list)
-				if err == nil {
-					reportErasures(term, len(list.Erased), erased)
-				}
-				return err
-			})
+		PreRunE: func(_ *cobra.Command, args []string) (err error) {
+			list, err = readErasures(args[0])
+			return err
 		},
 	}
-	target.addFlags(cmd)
-	return cmd
+	return erasuresCommand(term, cmd, func(ctx context.Context, conn *bus.Conn, _ []string) error {
+		if _, err := node.Status(ctx, conn.NATS()); !errors.Is(err, node.ErrNobody) {
+			return &remedyError{errors.Join(errors.New("nodes are running on this installation"), err), "stop all of them first; give an embedded server's directory with --data"}
+		}
+		erased, err := erasure.Import(ctx, control.New(conn, controlConfig(term)), cliActor(), list)
+		if err == nil {
+			reportErasures(term, len(list.Erased), erased)
+		}
+		return err
+	})
 }
 
 func reportErasures(term *terminal, listed, erased int) {
@@ -136,8 +124,8 @@ func erasureOptions(term *terminal, path string, file *backup.File) (options bac
 }
 
 func newErasuresLift(term *terminal) *cobra.Command {
-	var flags connFlags
 	var ids idsFlags
+	var keys []membership.UserKey
 	cmd := &cobra.Command{
 		Use:     "unblock [KEY...]",
 		Aliases: []string{"lift"},
@@ -147,25 +135,21 @@ activity. Nothing is restored, and messages dated before the erasure are still
 dropped. Use ` + "`usher sync --full`" + ` to resend unchanged rows.`,
 		Example: "  usher erasures unblock u_42",
 		Args:    cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := ids.userKeys(cmd.Context(), term, args)
-			if err != nil {
-				return err
-			}
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				return erasure.Lift(cmd.Context(), svc, cliActor(), keys, func(key membership.UserKey, lifted bool) {
-					if lifted {
-						term.say("%s: trait updates are accepted again; `usher sync --full` resends the row, with all others, and overwrites newer values", oneLine(string(key)))
-					} else {
-						term.say("%s is not blocked", oneLine(string(key)))
-					}
-				})
-			})
+		PreRunE: func(cmd *cobra.Command, args []string) (err error) {
+			keys, err = ids.userKeys(cmd.Context(), term, args)
+			return err
 		},
 	}
-	flags.addClientFlags(cmd)
 	ids.add(cmd)
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
+		return erasure.Lift(ctx, svc, cliActor(), keys, func(key membership.UserKey, lifted bool) {
+			if lifted {
+				term.say("%s: trait updates are accepted again; `usher sync --full` resends the row, with all others, and overwrites newer values", oneLine(string(key)))
+			} else {
+				term.say("%s is not blocked", oneLine(string(key)))
+			}
+		})
+	})
 }
 
 func readErasures(path string) (*bus.Erasures, error) {

@@ -13,14 +13,9 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/address"
 )
 
-type findFlags struct {
-	connFlags
-	index  []string
-	region string
-}
-
 func newFind(term *terminal) *cobra.Command {
-	var flags findFlags
+	var index []string
+	var region string
 	cmd := &cobra.Command{
 		Use:   "find [ADDRESS...]",
 		Short: "Find users by e-mail address or phone number",
@@ -34,35 +29,34 @@ user's ID.`,
 		Example: `  usher find --index email,phone --region US
   usher find ann@example.com '+1 (415) 555-0100'`,
 		Args: cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(_ *cobra.Command, args []string) error {
 			for i, text := range args {
 				if _, err := address.Normalize(text); err != nil {
 					return usagef("ADDRESS %d: %w", i+1, err)
 				}
 			}
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				if cmd.Flags().Changed("region") {
-					if err := svc.SetPhoneRegion(cmd.Context(), cliActor(), strings.ToUpper(flags.region)); err != nil {
-						return err
-					}
-				}
-				if cmd.Flags().Changed("index") {
-					if _, err := svc.SetAddressIndex(cmd.Context(), cliActor(), flags.index); err != nil {
-						return err
-					}
-				}
-				if len(args) == 0 {
-					return printAddressIndex(cmd.Context(), term, svc)
-				}
-				return findUsers(cmd.Context(), term, svc, args)
-			})
+			return nil
 		},
 	}
-	flags.addClientFlags(cmd)
-	cmd.Flags().StringSliceVar(&flags.index, "index", nil, "replace the installation's indexed `TRAITS`, comma-separated; '' turns the index off")
-	cmd.Flags().StringVar(&flags.region, "region", "", "set the installation's country `CODE` for national phone numbers, such as US; '' removes it")
+	cmd.Flags().StringSliceVar(&index, "index", nil, "replace the installation's indexed `TRAITS`, comma-separated; '' turns the index off")
+	cmd.Flags().StringVar(&region, "region", "", "set the installation's country `CODE` for national phone numbers, such as US; '' removes it")
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print one JSON object per address")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		if cmd.Flags().Changed("region") {
+			if err := svc.SetPhoneRegion(ctx, cliActor(), strings.ToUpper(region)); err != nil {
+				return err
+			}
+		}
+		if cmd.Flags().Changed("index") {
+			if _, err := svc.SetAddressIndex(ctx, cliActor(), index); err != nil {
+				return err
+			}
+		}
+		if len(args) == 0 {
+			return printAddressIndex(ctx, term, svc)
+		}
+		return findUsers(ctx, term, svc, args)
+	})
 }
 
 func printAddressIndex(ctx context.Context, term *terminal, svc *control.Service) error {

@@ -19,7 +19,6 @@ import (
 )
 
 type forgetFlags struct {
-	connFlags
 	ids    idsFlags
 	linked bool
 	shared bool
@@ -27,6 +26,7 @@ type forgetFlags struct {
 
 func newForget(term *terminal) *cobra.Command {
 	var flags forgetFlags
+	var keys []membership.UserKey
 	cmd := &cobra.Command{
 		Use:   "forget [KEY...]",
 		Short: "Erase users",
@@ -55,29 +55,25 @@ docs/privacy.md has the whole procedure.`,
   usher forget --by-address ann@example.com --linked
   usher forget --ids requests.txt --linked --json`,
 		Args: cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) (err error) {
 			if flags.shared && !flags.ids.byAddress {
 				return usagef("--shared needs --by-address")
 			}
-			keys, err := flags.ids.userKeys(cmd.Context(), term, args)
-			if err != nil {
-				return err
-			}
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				if flags.ids.byAddress {
-					return forgetByAddress(cmd.Context(), term, svc, flags, keys)
-				}
-				return forget(cmd.Context(), term, svc, flags, keys, new(erasure.Owners))
-			})
+			keys, err = flags.ids.userKeys(cmd.Context(), term, args)
+			return err
 		},
 	}
-	flags.addClientFlags(cmd)
 	flags.ids.add(cmd)
 	cmd.Flags().BoolVar(&flags.linked, "linked", false, "also erase the ids that were merged into these users")
 	cmd.Flags().BoolVar(&flags.ids.byAddress, "by-address", false, "the arguments and --ids have e-mail addresses or phone numbers")
 	cmd.Flags().BoolVar(&flags.shared, "shared", false, "erase all users who share an address, instead of refusing")
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "write one JSON object per id: key, found, linked")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
+		if flags.ids.byAddress {
+			return forgetByAddress(ctx, term, svc, flags, keys)
+		}
+		return forget(ctx, term, svc, flags, keys, new(erasure.Owners))
+	})
 }
 
 func forgetByAddress(ctx context.Context, term *terminal, svc *control.Service, flags forgetFlags, addresses []membership.UserKey) error {

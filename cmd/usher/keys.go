@@ -36,7 +36,6 @@ keys and must stay secret.`,
 }
 
 func newKeysCreate(term *terminal) *cobra.Command {
-	var flags connFlags
 	var key bus.WriteKey
 	cmd := &cobra.Command{
 		Use:   "create NAME",
@@ -45,29 +44,25 @@ func newKeysCreate(term *terminal) *cobra.Command {
 the site's backend uses to sign visitor tokens (docs/browser.md).`,
 		Example: `  usher keys create shop --public --origin https://shop.example --origin 'https://*.shop.example'`,
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(_ *cobra.Command, args []string) error {
 			key.Name = args[0]
-			if err := control.CheckKey(&key); err != nil {
-				return asFlagError(err)
-			}
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				sent, err := svc.CreateKey(cmd.Context(), cliActor(), &key)
-				if errors.Is(err, bus.ErrKeyName) {
-					return &remedyError{err, "choose another name, or revoke that key with `usher keys revoke " + oneLine(key.Name) + "`"}
-				}
-				if err != nil {
-					return err
-				}
-				return printKey(term, &key, sent)
-			})
+			return asFlagError(control.CheckKey(&key))
 		},
 	}
-	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&key.Public, "public", false, "create a key that may be embedded in web pages and apps")
 	addKeyOptions(f, &key)
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
+		sent, err := svc.CreateKey(ctx, cliActor(), &key)
+		if errors.Is(err, bus.ErrKeyName) {
+			return &remedyError{err, "choose another name, or revoke that key with `usher keys revoke " + oneLine(key.Name) + "`"}
+		}
+		if err != nil {
+			return err
+		}
+		return printKey(term, &key, sent)
+	})
 }
 
 // addKeyOptions adds the flags of the options that can be changed after a key is created.

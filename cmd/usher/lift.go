@@ -38,26 +38,23 @@ a measurement, oldest first.`,
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print the report as one JSON object")
 	cmd.Flags().BoolVar(&ended, "ended", false, "print the saved reports of ended measurements")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
-		return lift(ctx, term, svc.Conn(), membership.AudienceKey(args[0]), ended)
+		key := membership.AudienceKey(args[0])
+		if ended {
+			return printEndedLift(ctx, term, svc.Conn(), key)
+		}
+		report, err := funnel.Lift(ctx, svc.Conn(), key, liftProgress(term))
+		switch {
+		case errors.Is(err, bus.ErrUnknownAudience):
+			return &remedyError{err, "`usher get` lists the audiences"}
+		case errors.Is(err, measure.ErrNotMeasured):
+			return &remedyError{err, "add holdout: {percent: 10} and goal: {event: NAME, within: 7d} to its definition"}
+		case err != nil:
+			return err
+		case term.asJSON:
+			return term.object(report)
+		}
+		return report.WriteText(term.data())
 	})
-}
-
-func lift(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey, ended bool) error {
-	if ended {
-		return printEndedLift(ctx, term, conn, key)
-	}
-	report, err := funnel.Lift(ctx, conn, key, liftProgress(term))
-	switch {
-	case errors.Is(err, bus.ErrUnknownAudience):
-		return &remedyError{err, "`usher get` lists the audiences"}
-	case errors.Is(err, measure.ErrNotMeasured):
-		return &remedyError{err, "add holdout: {percent: 10} and goal: {event: NAME, within: 7d} to its definition"}
-	case err != nil:
-		return err
-	case term.asJSON:
-		return term.object(report)
-	}
-	return report.WriteText(term.data())
 }
 
 func printEndedLift(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey) error {

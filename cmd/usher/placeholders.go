@@ -17,13 +17,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-type placeholderFlags struct {
-	edit control.PlaceholderEdit
-	wait time.Duration
-}
-
 func newPlaceholders(term *terminal) *cobra.Command {
-	var flags placeholderFlags
+	var edit control.PlaceholderEdit
+	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "placeholders",
 		Short: "List or change the ids that count as missing",
@@ -41,43 +37,38 @@ stored under an id stays until 'usher forget' erases it.`,
 		Args: cobra.NoArgs,
 	}
 	f := cmd.Flags()
-	f.StringArrayVar(&flags.edit.Add, "add", nil, "`ID` to add; repeatable")
-	f.StringArrayVar(&flags.edit.Remove, "remove", nil, "`ID` to remove; repeatable")
-	f.BoolVar(&flags.edit.Reset, "reset", false, "start from the default list")
+	f.StringArrayVar(&edit.Add, "add", nil, "`ID` to add; repeatable")
+	f.StringArrayVar(&edit.Remove, "remove", nil, "`ID` to remove; repeatable")
+	f.BoolVar(&edit.Reset, "reset", false, "start from the default list")
 	f.BoolVar(&term.asJSON, "json", false, "print a JSON object")
-	f.DurationVar(&flags.wait, "wait", 10*time.Second, "how long to wait for a change to become active; 0 does not wait")
+	f.DurationVar(&wait, "wait", 10*time.Second, "how long to wait for a change to become active; 0 does not wait")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
-		return placeholders(ctx, term, svc, &flags)
-	})
-}
-
-func placeholders(ctx context.Context, term *terminal, svc *control.Service, flags *placeholderFlags) error {
-	conn := svc.Conn()
-	if edit := &flags.edit; edit.Reset || len(edit.Add)+len(edit.Remove) > 0 {
-		change, err := svc.EditPlaceholders(ctx, cliActor(), edit)
+		if edit.Reset || len(edit.Add)+len(edit.Remove) > 0 {
+			change, err := svc.EditPlaceholders(ctx, cliActor(), &edit)
+			if err != nil {
+				return err
+			}
+			if change.Empty() {
+				term.say("the list is unchanged")
+			} else if err := awaitRevision(ctx, term, admin.NewDirect(svc, cliActor()), &change, waitLimit{Duration: wait}); err != nil {
+				return err
+			}
+		}
+		list, err := svc.Conn().Definitions().Placeholders(ctx)
 		if err != nil {
 			return err
 		}
-		if change.Empty() {
-			term.say("the list is unchanged")
-		} else if err := awaitRevision(ctx, term, admin.NewDirect(svc, cliActor()), &change, waitLimit{Duration: flags.wait}); err != nil {
-			return err
+		if term.asJSON {
+			return term.object(struct {
+				IDs     []string `json:"ids"`
+				Default bool     `json:"default"`
+			}{list.IDs(), list.IsDefault()})
 		}
-	}
-	list, err := conn.Definitions().Placeholders(ctx)
-	if err != nil {
-		return err
-	}
-	if term.asJSON {
-		return term.object(struct {
-			IDs     []string `json:"ids"`
-			Default bool     `json:"default"`
-		}{list.IDs(), list.IsDefault()})
-	}
-	for _, id := range list.IDs() {
-		term.print("%q", id)
-	}
-	return nil
+		for _, id := range list.IDs() {
+			term.print("%q", id)
+		}
+		return nil
+	})
 }
 
 // placeholderList is the --placeholders flag of the commands that read files, whose

@@ -32,7 +32,6 @@ needs no restart. See docs/security.md for the key.`,
 }
 
 func newSecretsSet(term *terminal) *cobra.Command {
-	var flags connFlags
 	var request node.SecretCommand
 	cmd := &cobra.Command{
 		Use:   "set NAME",
@@ -48,27 +47,26 @@ node encrypt and store it. Changing the hosts needs the value again.`,
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
+		PreRunE: func(_ *cobra.Command, args []string) error {
 			if request.Connection == (len(request.Hosts) > 0) {
 				return usagef("pass either --host for a destination's secret, or --connection for a sync's URL")
 			}
 			request.Name, request.By = args[0], cliActor().Name
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				if request.Value, err = readSecretValue(cmd.Context(), term); err != nil {
-					return err
-				}
-				info, err := askNodeOnce[secret.Info](cmd.Context(), svc.Conn(), node.SubjectSetSecret, request)
-				if err == nil {
-					term.say("stored for %s; refer to it as %s", strings.Join(info.Hosts, ", "), secret.Reference(info.Name))
-				}
-				return err
-			})
+			return nil
 		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().StringSliceVar(&request.Hosts, "host", nil, "`HOST`, HOST:PORT or http://HOST:PORT to which destinations may send it; may be repeated")
 	cmd.Flags().BoolVar(&request.Connection, "connection", false, "the value is a database or S3 URL for stored syncs")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) (err error) {
+		if request.Value, err = readSecretValue(ctx, term); err != nil {
+			return err
+		}
+		info, err := askNodeOnce[secret.Info](ctx, svc.Conn(), node.SubjectSetSecret, request)
+		if err == nil {
+			term.say("stored for %s; refer to it as %s", strings.Join(info.Hosts, ", "), secret.Reference(info.Name))
+		}
+		return err
+	})
 }
 
 // readSecretValue reads all of standard input, or one line from a terminal without echoing it.

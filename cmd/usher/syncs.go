@@ -137,7 +137,6 @@ func printSyncRun(term *terminal, r *syncs.Run) (err error) {
 }
 
 func newSyncsPreview(term *terminal) *cobra.Command {
-	var flags connFlags
 	var request syncs.PreviewCommand
 	cmd := &cobra.Command{
 		Use:   "preview NAME|FILE.yaml",
@@ -147,7 +146,7 @@ that is not applied yet. Each row is printed as a JSON object. Nothing is sent.`
 		Example: `  usher schedules preview crm
   usher schedules preview crm.yaml --limit 3`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(_ *cobra.Command, args []string) error {
 			if request.Name, request.By = args[0], cliActor().Name; filepath.Ext(args[0]) != "" {
 				text, err := os.ReadFile(args[0])
 				if err != nil {
@@ -159,19 +158,18 @@ that is not applied yet. Each row is printed as a JSON object. Nothing is sent.`
 				}
 				request.Name, request.Text = "", string(text)
 			}
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				preview, err := askNodeOnce[syncs.Preview](cmd.Context(), svc.Conn(), syncs.SubjectPreview, request)
-				if err != nil {
-					return err
-				}
-				for _, warning := range preview.Warnings {
-					term.say("warning: %s", warning)
-				}
-				return printObjects(term, preview.Rows)
-			})
+			return nil
 		},
 	}
-	flags.addClientFlags(cmd)
 	cmd.Flags().IntVar(&request.Limit, "limit", 10, "print at most `N` rows, up to 100")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
+		preview, err := askNodeOnce[syncs.Preview](ctx, svc.Conn(), syncs.SubjectPreview, request)
+		if err != nil {
+			return err
+		}
+		for _, warning := range preview.Warnings {
+			term.say("warning: %s", warning)
+		}
+		return printObjects(term, preview.Rows)
+	})
 }

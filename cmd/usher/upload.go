@@ -13,13 +13,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-type uploadFlags struct {
-	connFlags
-	lists.Request
-}
-
 func newUpload(term *terminal) *cobra.Command {
-	var flags uploadFlags
+	var request lists.Request
 	cmd := &cobra.Command{
 		Use:   "upload AUDIENCE FILE",
 		Short: "Create or replace an audience from a list of user ids",
@@ -33,24 +28,23 @@ a trigger.`,
 		Example: `  usher upload do-not-contact opt-outs.csv --column user_id --dry-run
   usher members buyers | usher upload buyers-in-may -`,
 		Args: cobra.ExactArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if flags.Text, err = readList(term, args[1]); err != nil {
+		PreRunE: func(_ *cobra.Command, args []string) (err error) {
+			if request.Text, err = readList(term, args[1]); err != nil {
 				return usagef("%s: %w", args[1], err)
 			}
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
-				return upload(cmd.Context(), term, svc, membership.AudienceKey(args[0]), &flags)
-			})
+			return nil
 		},
 	}
-	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&flags.Column, "column", "", "read FILE as CSV, with the ids in the column `NAME`")
-	f.BoolVar(&flags.ByAddress, "by-address", false, "FILE has e-mail addresses or phone numbers; see 'usher find'")
-	f.StringVar(&flags.Entity, "entity", "", "`NAME` of the entity whose ids FILE has (default: unchanged, or users)")
-	f.BoolVar(&flags.DryRun, "dry-run", false, "only check the file and count")
+	f.StringVar(&request.Column, "column", "", "read FILE as CSV, with the ids in the column `NAME`")
+	f.BoolVar(&request.ByAddress, "by-address", false, "FILE has e-mail addresses or phone numbers; see 'usher find'")
+	f.StringVar(&request.Entity, "entity", "", "`NAME` of the entity whose ids FILE has (default: unchanged, or users)")
+	f.BoolVar(&request.DryRun, "dry-run", false, "only check the file and count")
 	f.BoolVar(&term.yes, "yes", false, "do not ask at a terminal")
 	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
-	return cmd
+	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
+		return upload(ctx, term, svc, membership.AudienceKey(args[0]), &request)
+	})
 }
 
 func readList(term *terminal, path string) (string, error) {
@@ -66,8 +60,8 @@ func readList(term *terminal, path string) (string, error) {
 	return string(data), err
 }
 
-func upload(ctx context.Context, term *terminal, svc *control.Service, key membership.AudienceKey, flags *uploadFlags) error {
-	trial := flags.Request
+func upload(ctx context.Context, term *terminal, svc *control.Service, key membership.AudienceKey, request *lists.Request) error {
+	trial := *request
 	trial.DryRun = true
 	r, err := lists.Upload(ctx, svc, cliActor(), key, &trial)
 	if err != nil {
@@ -77,13 +71,13 @@ func upload(ctx context.Context, term *terminal, svc *control.Service, key membe
 		term.say("row %d, %q, is left out: %s", row.Row, row.Value, row.Problem)
 	}
 	warnings := "warning: " + strings.Join(r.Warnings, "\nwarning: ")
-	if !flags.DryRun && (r.MostlyUnknown() || len(r.Triggers) > 0) {
+	if !request.DryRun && (r.MostlyUnknown() || len(r.Triggers) > 0) {
 		err = confirmAtTerminal(ctx, term, strings.TrimPrefix(warnings, "warning: "))
 	} else if len(r.Warnings) > 0 {
 		term.say("%s", warnings)
 	}
-	if err == nil && !flags.DryRun {
-		r, err = lists.Upload(ctx, svc, cliActor(), key, &flags.Request)
+	if err == nil && !request.DryRun {
+		r, err = lists.Upload(ctx, svc, cliActor(), key, request)
 	}
 	if err != nil {
 		return err
@@ -98,7 +92,7 @@ func upload(ctx context.Context, term *terminal, svc *control.Service, key membe
 	if len(r.Unknown) > 0 {
 		term.print("unknown ids include %s", keyList(r.Unknown))
 	}
-	if flags.DryRun {
+	if request.DryRun {
 		term.say("dry run: nothing was changed")
 	}
 	return nil

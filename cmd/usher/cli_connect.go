@@ -24,7 +24,6 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
-	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source"
 )
@@ -96,19 +95,6 @@ apply, diff, get, delete and members also work over HTTP, with a token from
 		}
 		return err
 	})
-}
-
-// recorded opens an installation's logs and definitions for reading. The caller must call done.
-func (a *connFlags) recorded(ctx context.Context) (r *recorded.Installation, done func(), err error) {
-	conn, err := a.bus(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	if r, err = recorded.Of(ctx, conn); err != nil {
-		conn.Close()
-		return nil, nil, err
-	}
-	return r, conn.Close, nil
 }
 
 // client connects the SDK.

@@ -19,19 +19,6 @@ type documents struct {
 	parsed *control.Documents
 }
 
-// loadDocuments is [readDocuments] for a self-contained set: every reference must be to one of its
-// definitions.
-func loadDocuments(ctx context.Context, term *terminal, paths []string) (*documents, error) {
-	d, err := readDocuments(ctx, term, paths)
-	if err != nil {
-		return nil, err
-	}
-	if err := d.parsed.CheckComplete(); err != nil {
-		return nil, err
-	}
-	return d, nil
-}
-
 // readDocuments reads the definitions in files and directories; "-" is standard input. It returns all
 // mistakes as one [audience.Diagnostics]. References to definitions stored elsewhere are allowed.
 func readDocuments(ctx context.Context, term *terminal, paths []string) (*documents, error) {

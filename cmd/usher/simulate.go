@@ -185,19 +185,24 @@ func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
 
 // loadRuleSet compiles the definitions of a file or directory.
 func loadRuleSet(ctx context.Context, term *terminal, path string) (*rules.RuleSet, error) {
-	documents, err := loadDocuments(ctx, term, []string{path})
+	documents, err := readDocuments(ctx, term, []string{path})
 	if err != nil {
 		return nil, err
 	}
 	for _, d := range documents.parsed.EmptyFiles() {
 		term.say("warning: %s", d)
 	}
-	return withProgress(ctx, term, "checking references between definitions", documents.compile)
+	return documents.compile(ctx, term)
 }
 
-// compile builds the rule set that the definitions would have as an installation's first revision.
-func (d *documents) compile() (*rules.RuleSet, error) {
-	set, err := backtest.Compile(d.parsed.Definitions)
+// compile builds the rule set that the definitions would have as an installation's first revision. Every reference
+// must be to one of them.
+func (d *documents) compile(ctx context.Context, term *terminal) (*rules.RuleSet, error) {
+	if err := d.parsed.CheckComplete(); err != nil {
+		return nil, err
+	}
+	compile := func() (*rules.RuleSet, error) { return backtest.Compile(d.parsed.Definitions) }
+	set, err := withProgress(ctx, term, "checking references between definitions", compile)
 	return set, d.parsed.Locate(err)
 }
 

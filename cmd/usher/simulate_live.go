@@ -9,38 +9,29 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/report/backtest"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // simulateLive backtests audiences on a live installation's logs. It prints the transitions since --from or,
 // with --diff, those that differ from the live ones.
 func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) error {
-	var documents *documents
+	documents := &documents{new(control.Documents)}
+	var keys []membership.AudienceKey // nil selects all
 	if flags.audiences != "" {
 		var err error
 		if documents, err = readDocuments(ctx, term, []string{flags.audiences}); err != nil {
 			return err
 		}
+		keys = documents.keys()
 	}
-	r, done, err := flags.recorded(ctx)
-	if err != nil {
-		return flags.withRemedy(err)
-	}
-	defer done()
-	var drafts []*audience.Definition
-	var keys []membership.AudienceKey
-	if documents != nil {
-		drafts, keys = documents.parsed.Definitions, documents.keys()
-	}
-	h, err := r.History(ctx, drafts)
-	if err != nil && documents != nil {
-		return documents.parsed.Locate(err)
-	}
+	r, h, done, err := documents.openHistory(ctx, &flags.connFlags)
 	if err != nil {
 		return err
 	}
+	defer done()
 	now := time.Now()
 	from := now.Add(-flags.from)
 	l := backtest.NewLive(r, h, keys, from, now)
@@ -87,6 +78,22 @@ func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) err
 	return explainMismatch(ctx, term, l)
 }
 
+// openHistory opens an installation's logs and definitions, with the documents as drafts. The caller must call done.
+func (d *documents) openHistory(ctx context.Context, flags *connFlags) (r *recorded.Installation, h *recorded.History, done func(), err error) {
+	conn, err := flags.bus(ctx)
+	if err != nil {
+		return nil, nil, nil, flags.withRemedy(err)
+	}
+	if r, err = recorded.Of(ctx, conn); err == nil {
+		h, err = r.History(ctx, d.parsed.Definitions)
+	}
+	if err != nil {
+		conn.Close()
+		return nil, nil, nil, flags.withRemedy(d.parsed.Locate(err))
+	}
+	return r, h, conn.Close, nil
+}
+
 // explainMismatch names the live edits that can account for differences, and returns the command's error.
 func explainMismatch(ctx context.Context, term *terminal, l *backtest.Live) error {
 	edited, err := l.Edited(ctx)
@@ -123,22 +130,15 @@ func sayComparison(term *terminal, d *backtest.Diff, from time.Time) {
 
 // sayByAudience reports each audience's simulated entries and exits.
 func sayByAudience(term *terminal, ts []membership.Published) {
-	type tally struct{ entered, exited int }
-	by := make(map[membership.AudienceKey]*tally)
+	all, entered := make(map[membership.AudienceKey]int), make(map[membership.AudienceKey]int)
 	for i := range ts {
-		t := by[ts[i].Audience]
-		if t == nil {
-			t = &tally{}
-			by[ts[i].Audience] = t
-		}
+		all[ts[i].Audience]++
 		if ts[i].Kind == membership.Entered {
-			t.entered++
-		} else {
-			t.exited++
+			entered[ts[i].Audience]++
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(by)) {
-		term.say("  %-*s %d entered, %d exited", audienceWidth, key, by[key].entered, by[key].exited)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		term.say("  %-*s %d entered, %d exited", audienceWidth, key, entered[key], all[key]-entered[key])
 	}
 }
 

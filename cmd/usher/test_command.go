@@ -65,11 +65,11 @@ func (t *testRun) name() string {
 }
 
 func runTests(ctx context.Context, term *terminal, flags testFlags, paths []string) error {
-	documents, err := loadDocuments(ctx, term, paths)
+	documents, err := readDocuments(ctx, term, paths)
 	if err != nil {
 		return err
 	}
-	set, err := documents.compile()
+	set, err := documents.compile(ctx, term)
 	if err != nil {
 		return err
 	}

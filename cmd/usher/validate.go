@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -74,13 +75,10 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 	if flags.from < 0 || flags.from > 0 && flags.log != "" {
 		return usagef("pass either --log FILE or a positive --from, such as --from 24h")
 	}
-	load := loadDocuments
-	if flags.from > 0 {
-		load = readDocuments
-	}
-	documents, err := load(ctx, term, paths)
+	documents, err := readDocuments(ctx, term, paths)
+	var set *rules.RuleSet // nil with --from
 	if err == nil && flags.from == 0 {
-		_, err = withProgress(ctx, term, "checking references between definitions", documents.compile)
+		set, err = documents.compile(ctx, term)
 	}
 	if err != nil {
 		var wrong audience.Diagnostics
@@ -96,7 +94,7 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 		return err
 	}
 	if flags.log != "" || flags.from > 0 {
-		found, err := documents.checkAgainstLog(ctx, term, flags)
+		found, err := documents.checkAgainstLog(ctx, term, flags, set)
 		if err != nil {
 			return err
 		}
@@ -156,11 +154,11 @@ func countWarnings(found audience.Diagnostics) int {
 }
 
 // checkAgainstLog runs the definitions on recorded events, and returns the findings.
-func (d *documents) checkAgainstLog(ctx context.Context, term *terminal, flags *validateFlags) (audience.Diagnostics, error) {
+func (d *documents) checkAgainstLog(ctx context.Context, term *terminal, flags *validateFlags, set *rules.RuleSet) (audience.Diagnostics, error) {
 	var t *backtest.Trial
 	var err error
 	if flags.log != "" {
-		t, err = d.trialOfFile(term, flags)
+		t, err = d.trialOfFile(term, flags, set)
 	} else {
 		t, err = d.trialOfLive(ctx, flags)
 	}
@@ -174,11 +172,7 @@ func (d *documents) checkAgainstLog(ctx context.Context, term *terminal, flags *
 	return t.Findings(flags.budget), nil
 }
 
-func (d *documents) trialOfFile(term *terminal, flags *validateFlags) (*backtest.Trial, error) {
-	set, err := d.compile()
-	if err != nil {
-		return nil, err
-	}
+func (d *documents) trialOfFile(term *terminal, flags *validateFlags, set *rules.RuleSet) (*backtest.Trial, error) {
 	source, err := openSource(term, flags.log, set)
 	if err != nil {
 		return nil, &usageError{err: err}
@@ -189,15 +183,11 @@ func (d *documents) trialOfFile(term *terminal, flags *validateFlags) (*backtest
 }
 
 func (d *documents) trialOfLive(ctx context.Context, flags *validateFlags) (*backtest.Trial, error) {
-	r, done, err := flags.recorded(ctx)
+	r, h, done, err := d.openHistory(ctx, &flags.connFlags)
 	if err != nil {
-		return nil, flags.withRemedy(err)
+		return nil, err
 	}
 	defer done()
-	h, err := r.History(ctx, d.parsed.Definitions)
-	if err != nil {
-		return nil, d.parsed.Locate(err)
-	}
 	set, err := h.At(ctx, h.Newest)
 	if err != nil {
 		return nil, err

@@ -67,25 +67,16 @@ func exitCode(err error) int {
 
 // untilSignal returns a context that the first SIGINT or SIGTERM ends, with an [interruption] as its cause.
 // The handler is then removed, so a second signal ends the process at once.
-func untilSignal(parent context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(parent)
+func untilSignal() context.Context {
+	ctx, cancel := context.WithCancelCause(context.Background())
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	done := make(chan struct{})
 	go func() {
-		defer close(done)
-		select {
-		case s := <-signals:
-			signal.Stop(signals)
-			cancel(&interruption{s})
-		case <-ctx.Done():
-			signal.Stop(signals)
-		}
+		s := <-signals
+		signal.Stop(signals)
+		cancel(&interruption{s})
 	}()
-	return ctx, func() {
-		cancel(nil)
-		<-done
-	}
+	return ctx
 }
 
 // endedBySignal returns the cause of ctx, or nil for SIGTERM, which asks for an orderly stop.

@@ -77,15 +77,7 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 		}
 		return &usageError{err: err}
 	})
-	for _, group := range commandGroups(term) {
-		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title + ":"})
-		for _, cmd := range group.commands {
-			cmd.GroupID = group.title
-			cmd.Args = asUsage(cmd.Args)
-			addAliases(cmd.Flags())
-			root.AddCommand(cmd)
-		}
-	}
+	addCommands(root, term)
 	root.SetHelpCommandGroupID(groupStart)
 	addConnectionHelp(root)
 	return root
@@ -93,31 +85,27 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 
 const groupStart = "Get started"
 
-// commandGroup is the commands for one task, as the help lists them.
-type commandGroup struct {
-	title    string
-	commands []*cobra.Command
-}
-
-func commandGroups(term *terminal) []commandGroup {
-	group := func(title string, constructors ...func(*terminal) *cobra.Command) commandGroup {
-		g := commandGroup{title: title}
+// addCommands adds the commands in one group for each task, as the help lists them.
+func addCommands(root *cobra.Command, term *terminal) {
+	group := func(title string, constructors ...func(*terminal) *cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 		for _, construct := range constructors {
-			g.commands = append(g.commands, construct(term))
+			cmd := construct(term)
+			cmd.GroupID = title
+			cmd.Args = asUsage(cmd.Args)
+			addAliases(cmd.Flags())
+			root.AddCommand(cmd)
 		}
-		return g
 	}
-	return []commandGroup{
-		group(groupStart, newDemo, newServe, newVersion),
-		group("Write and test definitions", newValidate, newTest, newSimulate, newSchema),
-		group("Deploy definitions", newDiff, newApply, newGet, newVersions, newDelete),
-		group("Bring data in", newGateway, newPublish, newReplay, newImport, newSync, newSyncs, newUpload, newPlaceholders),
-		group("Use audiences", newMembers, newWatch, newLift, newDestinations, newWebhooks),
-		group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newEvents),
-		group("Erase users", newForget, newErasures),
-		group("Control access", newKeys, newTokens, newSecrets, newAccounts, newAuth, newAudit),
-		group("Operate", newStatus, newDoctor, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate),
-	}
+	group(groupStart, newDemo, newServe, newVersion)
+	group("Write and test definitions", newValidate, newTest, newSimulate, newSchema)
+	group("Deploy definitions", newDiff, newApply, newGet, newVersions, newDelete)
+	group("Bring data in", newGateway, newPublish, newReplay, newImport, newSync, newSyncs, newUpload, newPlaceholders)
+	group("Use audiences", newMembers, newWatch, newLift, newDestinations, newWebhooks)
+	group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newEvents)
+	group("Erase users", newForget, newErasures)
+	group("Control access", newKeys, newTokens, newSecrets, newAccounts, newAuth, newAudit)
+	group("Operate", newStatus, newDoctor, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate)
 }
 
 // asUsage makes wrong arguments a usage error.
@@ -174,11 +162,8 @@ const alternatives = "usher_alternatives"
 func markAlternatives(flags *pflag.FlagSet, some, others []string) {
 	for _, side := range [][2][]string{{some, others}, {others, some}} {
 		for _, name := range side[0] {
-			f := flags.Lookup(name)
-			if f.Annotations == nil {
-				f.Annotations = make(map[string][]string)
-			}
-			f.Annotations[alternatives] = append(f.Annotations[alternatives], side[1]...)
+			all := slices.Concat(flags.Lookup(name).Annotations[alternatives], side[1])
+			_ = flags.SetAnnotation(name, alternatives, all) // the flag exists
 		}
 	}
 }

@@ -6,7 +6,6 @@
 package main
 
 import (
-	"context"
 	"os"
 	"strings"
 	"time"
@@ -20,10 +19,7 @@ func main() {
 		os.Exit(bench.Child(os.Stdin, os.Stdout, os.Stderr, os.Getenv))
 	}
 	useTimeZone()
-	ctx, stop := untilSignal(context.Background())
-	code := run(ctx, os.Args[1:], systemTerminal())
-	stop()
-	os.Exit(code)
+	os.Exit(run(untilSignal(), os.Args[1:], systemTerminal()))
 }
 
 // useTimeZone applies TZ. A dependency may have read the local zone during initialization,

@@ -156,15 +156,12 @@ func (m *demoModel) audience(r demo.Row, most int) []string {
 	head := fmt.Sprintf("%s %s %3d   %d in, %d out", m.style.name.Render(fmt.Sprintf("%-*s", audienceWidth, r.Key)),
 		m.style.bar.Render(bar), r.Members, r.Entered, r.Exited)
 	lines := []string{head, "  " + m.style.faint.Render(r.Description)}
-	if r.Entered > 0 {
-		lines = append(lines, "  "+m.sentence(r.LastEntered))
-	} else {
-		lines = append(lines, "")
-	}
-	if r.Exited > 0 {
-		lines = append(lines, "  "+m.sentence(r.LastExited))
-	} else {
-		lines = append(lines, "")
+	for _, last := range []usher.Transition{r.LastEntered, r.LastExited} {
+		line := ""
+		if last.Type != "" {
+			line = "  " + m.sentence(last)
+		}
+		lines = append(lines, line)
 	}
 	return append(lines, "")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -152,17 +153,9 @@ func formatEventDetails(ev *journal.Event) string {
 		Properties json.RawMessage `json:"properties"`
 		Traits     json.RawMessage `json:"traits"`
 	}
-	text := ""
-	if json.Unmarshal(ev.Body, &body) == nil {
-		for _, part := range []json.RawMessage{body.Properties, body.Traits} {
-			if len(part) > 0 && string(part) != "{}" && string(part) != "null" {
-				if text != "" {
-					text += " traits "
-				}
-				text += string(part)
-			}
-		}
-	}
+	_ = json.Unmarshal(ev.Body, &body) // otherwise it has neither
+	empty := func(part string) bool { return part == "" || part == "{}" || part == "null" }
+	text := strings.Join(slices.DeleteFunc([]string{string(body.Properties), string(body.Traits)}, empty), " traits ")
 	if late := ev.At - ev.Occurred; late >= time.Second.Milliseconds() {
 		text += fmt.Sprintf(" (happened %s earlier)", remaining(late))
 	}

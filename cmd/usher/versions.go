@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
@@ -44,30 +45,32 @@ roll back.`,
 
 func versions(ctx context.Context, term *terminal, nc *nats.Conn, key membership.AudienceKey, wanted uint64) error {
 	found := 0
-	err := eachVersion(ctx, nc, key, func(v *bus.Version) (more bool, err error) {
-		if wanted > 0 && (v.Version != wanted || v.Change == "removed") {
-			return true, nil
+	for before, first := uint64(0), true; first || before > 0; first = false {
+		page, err := node.Versions(ctx, nc, key, before)
+		if err != nil {
+			return err
 		}
-		if found++; wanted > 0 && !term.asJSON {
-			if term.outTerminal {
-				term.lines(v.YAML)
-				return false, nil
+		for i := range page.Versions {
+			v := &page.Versions[i]
+			if wanted > 0 {
+				if v.Version == wanted && v.Change != "removed" {
+					return printVersion(term, v)
+				}
+				continue
 			}
-			_, err := io.WriteString(term.out, v.YAML) // unescaped, so that it can be applied again
-			return false, err
+			if found == 0 && !term.asJSON {
+				term.print("%8s %-8s %-19s %-16s %s", "VERSION", "CHANGE", "AT", "BY", "REVISION")
+			}
+			found++
+			if err := term.result(v, "%8d %-8s %-19s %-16s %d", v.Version, v.Change, v.At.Local().Format(time.DateTime), cmp.Or(v.By, "-"), v.Revision); err != nil {
+				return err
+			}
 		}
-		if term.asJSON {
-			return wanted == 0, term.object(v)
-		}
-		if found == 1 {
-			term.print("%8s %-8s %-19s %-16s %s", "VERSION", "CHANGE", "AT", "BY", "REVISION")
-		}
-		term.print("%8d %-8s %-19s %-16s %d", v.Version, v.Change, v.At.Local().Format("2006-01-02 15:04:05"), cmp.Or(v.By, "-"), v.Revision)
-		return true, nil
-	})
+		before = page.Next
+	}
 	switch {
-	case err != nil || found > 0:
-		return err
+	case found > 0:
+		return nil
 	case wanted > 0:
 		return &remedyError{fmt.Errorf("%s has no version %d", oneLine(string(key)), wanted), "`usher history " + oneLine(string(key)) + "` lists them"}
 	default:
@@ -75,19 +78,10 @@ func versions(ctx context.Context, term *terminal, nc *nats.Conn, key membership
 	}
 }
 
-// eachVersion calls each with an audience's versions, newest first, until it returns false.
-func eachVersion(ctx context.Context, nc *nats.Conn, key membership.AudienceKey, each func(*bus.Version) (more bool, err error)) error {
-	for before, first := uint64(0), true; first || before > 0; first = false {
-		found, err := node.Versions(ctx, nc, key, before)
-		if err != nil {
-			return err
-		}
-		for i := range found.Versions {
-			if more, err := each(&found.Versions[i]); err != nil || !more {
-				return err
-			}
-		}
-		before = found.Next
+func printVersion(term *terminal, v *bus.Version) error {
+	if term.asJSON || term.outTerminal {
+		return printResult(term, v, func(*terminal, *bus.Version) { term.lines(v.YAML) })
 	}
-	return nil
+	_, err := io.WriteString(term.out, v.YAML) // unescaped, so that it can be applied again
+	return err
 }

@@ -109,22 +109,13 @@ func withDetails(status int, text string, details []*huma.ErrorDetail) *Error {
 	return e
 }
 
+// codeOf returns the code for a status that huma reports itself. A handler's error has its own.
 func codeOf(status int) string {
 	switch status {
-	case http.StatusUnauthorized:
-		return CodeUnauthenticated
-	case http.StatusForbidden:
-		return CodeForbidden
-	case http.StatusNotFound:
-		return CodeNotFound
-	case http.StatusConflict:
-		return CodeConflict
 	case http.StatusRequestEntityTooLarge:
 		return CodeTooLarge
 	case http.StatusUnsupportedMediaType:
 		return CodeMediaType
-	case http.StatusServiceUnavailable:
-		return CodeUnavailable
 	}
 	if status < http.StatusInternalServerError {
 		return CodeInvalidRequest

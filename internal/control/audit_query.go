@@ -23,14 +23,14 @@ const (
 
 // AuditQuery selects audit records. Zero fields select all.
 type AuditQuery struct {
-	Actor  string // "deploy", or with its kind, "token:deploy"
-	Via    Via
-	Action string // "keys.create", or "keys" for all of its verbs
-	Name   string // of a listed item
-	Since  time.Time
-	Until  time.Time // exclusive
-	Before uint64    // only lower ids: the previous page's Next
-	Limit  int       // default 50
+	Actor  string    `query:"actor" doc:"The name of a user, account, token or node."` // "deploy", or "token:deploy"
+	Via    Via       `query:"via" enum:"cli,console,api,serve,nats"`
+	Action string    `query:"action" example:"keys" doc:"An action, such as keys.create, or a group, such as keys."`
+	Name   string    `query:"object" doc:"The name of a listed item."`
+	Since  time.Time `query:"since"`
+	Until  time.Time `query:"until" doc:"Exclusive."`
+	Before uint64    `query:"after" minimum:"1" doc:"The previous page's next."`
+	Limit  int       `query:"limit" minimum:"1" maximum:"1000" default:"100"` // 0 is 50
 }
 
 // AuditPage is a page of records, newest first. A filtered page may be short, or empty,

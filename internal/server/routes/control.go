@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -67,6 +66,12 @@ func manage[In, Out any](r *controlRoutes, route *api.Route, handle func(*call, 
 // namePath is the input of a route that only names an object.
 type namePath struct {
 	Name string `path:"name"`
+}
+
+// namedBody is the input of a route that names an object and has a body.
+type namedBody[T any] struct {
+	Name string `path:"name"`
+	Body T
 }
 
 // manageRemoval registers an admin route that removes an object and has no response body.
@@ -151,31 +156,14 @@ func (r *controlRoutes) addAudit() {
 	}, (*call).listAudit)
 }
 
-type auditInput struct {
-	Actor  string    `query:"actor" doc:"The name of a user, account, token or node."`
-	Via    string    `query:"via" enum:"cli,console,api,serve,nats"`
-	Action string    `query:"action" example:"keys" doc:"An action, such as keys.create, or a group, such as keys."`
-	Object string    `query:"object" doc:"The name of a listed item."`
-	Since  time.Time `query:"since"`
-	Until  time.Time `query:"until" doc:"Exclusive."`
-	After  uint64    `query:"after" minimum:"1" doc:"The previous page's next."`
-	Limit  int       `query:"limit" minimum:"1" maximum:"1000" default:"100"`
-}
-
 type auditList struct {
 	Records []control.AuditRecord `json:"records" nullable:"false"`
 	Next    uint64                `json:"next,omitempty"`
 }
 
-func (c *call) listAudit(ctx context.Context, in *auditInput) (*auditList, error) {
-	page, err := c.Audit(ctx, &control.AuditQuery{
-		Actor: in.Actor, Via: control.Via(in.Via), Action: in.Action, Name: in.Object,
-		Since: in.Since, Until: in.Until, Before: in.After, Limit: in.Limit,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &auditList{page.Records, page.Next}, nil
+func (c *call) listAudit(ctx context.Context, q *control.AuditQuery) (*auditList, error) {
+	page, err := c.Audit(ctx, q)
+	return (*auditList)(page), err
 }
 
 func (r *controlRoutes) addPlaceholders() {

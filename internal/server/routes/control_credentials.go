@@ -52,17 +52,12 @@ type putAccountRequest struct {
 	Password string    `json:"password,omitempty" minLength:"12" maxLength:"72" doc:"At most 72 bytes. Generated if omitted."`
 }
 
-type putAccountInput struct {
-	Name string `path:"name"`
-	Body putAccountRequest
-}
-
 type storedAccount struct {
 	auth.Account
 	Password string `json:"password,omitempty" doc:"The generated password, which cannot be read again."`
 }
 
-func (c *call) putAccount(ctx context.Context, in *putAccountInput) (*storedAccount, error) {
+func (c *call) putAccount(ctx context.Context, in *namedBody[putAccountRequest]) (*storedAccount, error) {
 	out, password := &storedAccount{}, in.Body.Password
 	if password == "" {
 		password = rand.Text()

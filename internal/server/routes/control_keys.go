@@ -109,12 +109,7 @@ func (c *call) createKey(ctx context.Context, in *struct{ Body createKeyRequest 
 	return &createdKey{*describeKey(key), value, key.Secret}, err
 }
 
-type updateKeyInput struct {
-	Name string `path:"name"`
-	Body KeyOptions
-}
-
-func (c *call) updateKey(ctx context.Context, in *updateKeyInput) (*WriteKey, error) {
+func (c *call) updateKey(ctx context.Context, in *namedBody[KeyOptions]) (*WriteKey, error) {
 	key, err := c.UpdateKey(ctx, c.actor, in.Name, in.Body.copyTo)
 	if err != nil {
 		return nil, err

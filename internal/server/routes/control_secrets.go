@@ -50,11 +50,6 @@ func (c *call) listSecrets(ctx context.Context, in *Page) (*secretList, error) {
 	return &secretList{page, next}, err
 }
 
-type setSecretInput struct {
-	Name string `path:"name"`
-	Body node.SecretRequest
-}
-
-func (c *call) setSecret(ctx context.Context, in *setSecretInput) (*secret.Info, error) {
+func (c *call) setSecret(ctx context.Context, in *namedBody[node.SecretRequest]) (*secret.Info, error) {
 	return c.node.SetSecret(ctx, c.actor, in.Name, &in.Body)
 }

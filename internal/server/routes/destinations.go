@@ -20,11 +20,6 @@ type DestinationList struct {
 	Next         string               `json:"next,omitempty" doc:"The next page's after. Absent on the last page."`
 }
 
-type testDestinationInput struct {
-	Name string `path:"name"`
-	Body *destination.TestOptions
-}
-
 func (r *controlRoutes) addDestinations() {
 	action := func(verb, summary, description string) *api.Route {
 		return &api.Route{
@@ -146,7 +141,7 @@ func switchDestination(change func(*destination.Service, context.Context, contro
 	}
 }
 
-func (c *call) testDestination(ctx context.Context, in *testDestinationInput) (*destination.TestResult, error) {
+func (c *call) testDestination(ctx context.Context, in *namedBody[*destination.TestOptions]) (*destination.TestResult, error) {
 	if in.Body == nil {
 		in.Body = new(destination.TestOptions)
 	}

@@ -21,11 +21,6 @@ type SyncSourceList struct {
 	Sources []syncs.Source `json:"sources" nullable:"false"`
 }
 
-type runSyncInput struct {
-	Name string `path:"name"`
-	Body *syncs.RunOptions
-}
-
 func (r *controlRoutes) addSyncs() {
 	missing := []int{http.StatusNotFound}
 	manage(r, &api.Route{
@@ -61,7 +56,7 @@ func (c *call) getSync(ctx context.Context, in *namePath) (*syncs.Status, error)
 	return c.node.Syncs().Status(ctx, in.Name)
 }
 
-func (c *call) runSync(ctx context.Context, in *runSyncInput) (*syncs.Status, error) {
+func (c *call) runSync(ctx context.Context, in *namedBody[*syncs.RunOptions]) (*syncs.Status, error) {
 	if in.Body == nil {
 		in.Body = new(syncs.RunOptions)
 	}

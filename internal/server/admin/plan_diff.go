@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -205,14 +207,7 @@ func fieldPath(path, name string) string {
 
 // readable undoes the escapes for HTML that stored resources have, such as \u0026 in a URL.
 func readable(value json.RawMessage) string {
-	var decoded any
-	decoder := json.NewDecoder(bytes.NewReader(value))
-	decoder.UseNumber()
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	if decoder.Decode(&decoded) != nil || encoder.Encode(decoded) != nil {
-		return string(value)
-	}
-	return string(bytes.TrimSpace(text.Bytes()))
+	text := jsontext.Value(value).Clone()
+	_ = text.Format(jsontext.ReorderRawObjects(true), jsontext.EscapeForJS(true)) // an absent value stays empty
+	return string(text)
 }

@@ -140,12 +140,14 @@ func (r *Request) run(ctx context.Context, doing string, step func() error) erro
 
 // plan fetches a plan. If it replaces an outdated one, it has the concurrent changes since the first.
 func (r *Remote) plan(ctx context.Context, request *Request, change Change, outdated *Plan) (*Plan, error) {
-	body, plan := PlanRequest{Change: change, Fields: request.Fields}, &Plan{}
+	var plan *Plan
+	body := PlanRequest{Change: change, Fields: request.Fields}
 	if outdated != nil {
 		body.Since = &outdated.Revision
 	}
-	err := request.run(ctx, "checking them against the active definitions", func() error {
-		return r.read(ctx, http.MethodPost, "/v1/changes/plan", body, plan)
+	err := request.run(ctx, "checking them against the active definitions", func() (err error) {
+		plan, err = read[Plan](ctx, r.open, http.MethodPost, "/v1/changes/plan", body)
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -164,18 +166,14 @@ func (r *Remote) plan(ctx context.Context, request *Request, change Change, outd
 
 // store is not retried, because a repetition would take the first attempt for a concurrent change.
 func (r *Remote) store(ctx context.Context, request *Request, change Change, plan *Plan) error {
-	var result Result
-	err := request.run(ctx, "storing the definitions", func() error {
-		response, err := r.send(ctx, http.MethodPost, "/v1/changes", StoreRequest{change, plan.ID})
-		if err != nil {
-			return err
-		}
-		defer func() { _ = response.Body.Close() }() // it is only read
-		return decode(response.Body, &result)
+	var result *Result
+	err := request.run(ctx, "storing the definitions", func() (err error) {
+		result, err = read[Result](ctx, r.send, http.MethodPost, "/v1/changes", StoreRequest{change, plan.ID})
+		return err
 	})
 	switch {
 	case err == nil:
-		plan.Result = result
+		plan.Result = *result
 	case control.CodeOf(err) == "" && !denied(err):
 		return fmt.Errorf("the change may or may not be stored; repeat it to be sure: %w", err)
 	}
@@ -223,8 +221,7 @@ func (r *Remote) Preview(ctx context.Context, draft node.Draft, progress func(*r
 
 // PreviewLarge implements [Installation]. It reports no progress.
 func (r *Remote) PreviewLarge(ctx context.Context, definitions []*audience.Definition, prune bool, _ func(*recorded.Forecast)) (*recorded.Forecast, error) {
-	all := &recorded.Forecast{}
-	return all, r.read(ctx, http.MethodPost, "/v1/changes/preview", node.Draft{Definitions: Text(definitions), Prune: prune}, all)
+	return read[recorded.Forecast](ctx, r.open, http.MethodPost, "/v1/changes/preview", node.Draft{Definitions: Text(definitions), Prune: prune})
 }
 
 // List implements [Installation].
@@ -233,8 +230,7 @@ func (r *Remote) List(ctx context.Context, q *Query) (*Listing, error) {
 	if q.Format != "" {
 		parameters.Set("format", q.Format)
 	}
-	listing := &Listing{}
-	return listing, r.read(ctx, http.MethodGet, "/v1/documents?"+parameters.Encode(), nil, listing)
+	return read[Listing](ctx, r.open, http.MethodGet, "/v1/documents?"+parameters.Encode(), nil)
 }
 
 // Export implements [Installation]. A proxy that drops trailers hides the empty traits.
@@ -306,28 +302,21 @@ func (r *Remote) Lift(ctx context.Context, key membership.AudienceKey, progress 
 func query[T any](ctx context.Context, r *Remote, path string, body any) (*T, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	out := new(T)
-	if err := r.read(ctx, http.MethodPost, path, body, out); err != nil {
+	return read[T](ctx, r.open, http.MethodPost, path, body)
+}
+
+// read decodes the response to a request. Send is [Remote.send] or [Remote.open].
+func read[T any](ctx context.Context, send func(context.Context, string, string, any) (*http.Response, error), method, path string, body any) (*T, error) {
+	response, err := send(ctx, method, path, body)
+	if err != nil {
 		return nil, err
 	}
-	return out, nil
-}
-
-// read decodes the response to a request that changes nothing.
-func (r *Remote) read(ctx context.Context, method, path string, body, out any) error {
-	response, err := r.open(ctx, method, path, body)
-	if err != nil {
-		return err
-	}
 	defer func() { _ = response.Body.Close() }() // it is only read
-	return decode(response.Body, out)
-}
-
-func decode(body io.Reader, out any) error {
-	if err := json.NewDecoder(body).Decode(out); err != nil {
-		return fmt.Errorf("%w: %w", ErrNotAPI, err)
+	out := new(T)
+	if err := json.NewDecoder(response.Body).Decode(out); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNotAPI, err)
 	}
-	return nil
+	return out, nil
 }
 
 // open is send with retries, for a request that changes nothing.

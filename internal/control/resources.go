@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -103,6 +104,12 @@ func (s *Service) Resource(ctx context.Context, kind, name string) (*Resource, e
 func (s *Service) Resources(ctx context.Context, kind string) ([]Resource, error) {
 	all, _, err := s.list(ctx, kind)
 	return all, err
+}
+
+// AllResources returns the resources of [Config.Kinds], by kind and name.
+func (s *Service) AllResources(ctx context.Context) ([]Resource, error) {
+	all, err := parallel.Map(len(s.kinds), len(s.kinds), func(i int) ([]Resource, error) { return s.Resources(ctx, s.kinds[i].Name) })
+	return slices.Concat(all...), err
 }
 
 // list returns the resources of a kind, and the deleted names that are not yet retired.

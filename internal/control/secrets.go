@@ -25,20 +25,16 @@ func (s *Service) Secrets(ctx context.Context) ([]Secret, error) {
 	if err != nil {
 		return nil, err
 	}
+	resources, err := s.AllResources(ctx)
+	if err != nil {
+		return nil, err
+	}
 	all := make([]Secret, len(infos))
 	for i := range infos {
 		all[i] = Secret{infos[i], []string{}}
-	}
-	for _, kind := range s.kinds.names() {
-		resources, err := s.Resources(ctx, kind)
-		if err != nil {
-			return nil, err
-		}
-		for i := range all {
-			for j := range resources {
-				if bytes.Contains(resources[j].Spec, []byte(secret.Reference(all[i].Name))) {
-					all[i].UsedBy = append(all[i].UsedBy, kind+"/"+resources[j].Name)
-				}
+		for _, r := range resources {
+			if bytes.Contains(r.Spec, []byte(secret.Reference(all[i].Name))) {
+				all[i].UsedBy = append(all[i].UsedBy, r.Kind+"/"+r.Name)
 			}
 		}
 	}

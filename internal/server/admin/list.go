@@ -130,7 +130,7 @@ func (d *Direct) listResources(ctx context.Context, listing *Listing, ref contro
 	return nil
 }
 
-func (d *Direct) selectResources(ctx context.Context, ref control.Ref) (all []control.Resource, err error) {
+func (d *Direct) selectResources(ctx context.Context, ref control.Ref) ([]control.Resource, error) {
 	if ref.Name != "" {
 		one, err := d.svc.Resource(ctx, ref.Kind, ref.Name)
 		if err != nil {
@@ -138,15 +138,11 @@ func (d *Direct) selectResources(ctx context.Context, ref control.Ref) (all []co
 		}
 		return []control.Resource{*one}, nil
 	}
-	if _, unknown := d.svc.Kinds().Find(ref.Kind); ref.Kind != "" && unknown != nil {
-		return nil, unknown
+	if ref.Kind == "" {
+		return d.svc.AllResources(ctx)
 	}
-	for _, kind := range d.svc.Kinds() {
-		if err == nil && (ref.Kind == "" || ref.Kind == kind.Name) {
-			var some []control.Resource
-			some, err = d.svc.Resources(ctx, kind.Name)
-			all = append(all, some...)
-		}
+	if _, err := d.svc.Kinds().Find(ref.Kind); err != nil {
+		return nil, err
 	}
-	return all, err
+	return d.svc.Resources(ctx, ref.Kind)
 }

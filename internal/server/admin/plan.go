@@ -195,19 +195,13 @@ func (d *Direct) checkFit(ctx context.Context, planned *control.Plan, plan *Plan
 }
 
 func (d *Direct) unpruned(ctx context.Context, documents *control.Documents) (kept []control.Item, err error) {
-	for _, kind := range d.svc.Kinds() {
-		if slices.ContainsFunc(documents.Resources, func(doc *control.Document) bool { return doc.Kind == kind.Name }) {
-			continue
-		}
-		stored, err := d.svc.Resources(ctx, kind.Name)
-		if err != nil {
-			return nil, err
-		}
-		for i := range stored {
-			kept = append(kept, control.Item{Kind: kind.Name, Name: stored[i].Name, Version: stored[i].Version})
+	stored, err := d.svc.AllResources(ctx)
+	for _, r := range stored {
+		if !slices.ContainsFunc(documents.Resources, func(doc *control.Document) bool { return doc.Kind == r.Kind }) {
+			kept = append(kept, control.Item{Kind: r.Kind, Name: r.Name, Version: r.Version})
 		}
 	}
-	return kept, nil
+	return kept, err
 }
 
 // ChangedSince returns the definitions that have changed after a revision.

@@ -71,24 +71,15 @@ func (d *Documents) add(ks Kinds, r *audience.Resource, text string) (audience.D
 	if doc == nil {
 		return wrong, nil
 	}
-	if first := d.resource(doc.Kind, doc.Name); first != nil {
+	if first := slices.IndexFunc(d.Resources, func(other *Document) bool { return other.Kind == doc.Kind && other.Name == doc.Name }); first >= 0 {
 		message := fmt.Sprintf("%s %q is defined twice", doc.Kind, doc.Name)
-		return audience.Diagnostics{{Place: doc.Place, Message: message, Remedy: "the first is at " + first.Place.String()}}, nil
+		return audience.Diagnostics{{Place: doc.Place, Message: message, Remedy: "the first is at " + d.Resources[first].Place.String()}}, nil
 	}
 	if len(text) <= SpecMax {
 		doc.Text = text
 	}
 	d.Resources = append(d.Resources, doc)
 	return nil, nil
-}
-
-func (d *Documents) resource(kind, name string) *Document {
-	for _, doc := range d.Resources {
-		if doc.Kind == kind && doc.Name == name {
-			return doc
-		}
-	}
-	return nil
 }
 
 // documentBreak is the line between two documents of a file.

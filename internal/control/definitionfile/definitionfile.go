@@ -51,12 +51,13 @@ func (f files) readPath(path string, stdin io.Reader) error {
 	found := 0
 	path += string(filepath.Separator) // of a link, the directory behind it
 	err = filepath.WalkDir(path, func(name string, entry fs.DirEntry, err error) error {
+		hidden := name != path && strings.HasPrefix(entry.Name(), ".") // such as .git, .github, and the files of editors and macOS
 		switch {
 		case err != nil:
 			return err
-		case name != path && strings.HasPrefix(entry.Name(), "."): // such as .git, .github, and the files of editors and macOS
-			return skipHidden(entry)
-		case entry.IsDir() || !isDefinitionFile(name):
+		case hidden && entry.IsDir():
+			return fs.SkipDir
+		case hidden || entry.IsDir() || !isDefinitionFile(name):
 			return nil
 		}
 		found++
@@ -68,24 +69,13 @@ func (f files) readPath(path string, stdin io.Reader) error {
 	return err
 }
 
-func skipHidden(entry fs.DirEntry) error {
-	if entry.IsDir() {
-		return fs.SkipDir
-	}
-	return nil
-}
-
 // isDefinitionFile passes over the schema that lies beside the definitions for
 // an editor, as usher schema teaches.
 func isDefinitionFile(name string) bool {
 	return !strings.HasSuffix(name, ".schema.json") && slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
 }
 
-func (f files) readFile(name string) error {
-	data, err := os.ReadFile(name)
-	if err != nil {
-		return err
-	}
-	f[name] = data
-	return nil
+func (f files) readFile(name string) (err error) {
+	f[name], err = os.ReadFile(name)
+	return err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -221,9 +222,7 @@ func (q *shard) take(b *batch, now int64) {
 // advance moves time forward without a line.
 func (p *parallelRun) advance(to int64) error {
 	p.now = max(p.now, to)
-	errs := make([]error, len(p.shards))
-	onEachCore(len(p.shards), func(c int) { errs[c] = p.shards[c].run.Advance(p.now) })
-	return errors.Join(errs...)
+	return parallel.Each(len(p.shards), len(p.shards), func(c int) error { return p.shards[c].run.Advance(p.now) })
 }
 
 // write writes a batch's transitions in order, up to a position, and clears the shards' results. It returns

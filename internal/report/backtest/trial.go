@@ -32,7 +32,6 @@ type Trial struct {
 	definitions []*audience.Definition
 	set         *rules.RuleSet
 	sessions    session.Config
-	run         *dryrun.Run // of a file
 	sightings   *rules.Sightings
 	transitions map[membership.AudienceKey]int
 	incomplete  audience.Diagnostics
@@ -40,15 +39,14 @@ type Trial struct {
 
 // NewTrial returns a trial of definitions that are part of set.
 func NewTrial(definitions []*audience.Definition, set *rules.RuleSet, sessions session.Config) *Trial {
-	t := &Trial{definitions: definitions, set: set, sessions: sessions, sightings: set.Sightings(definitions), transitions: make(map[membership.AudienceKey]int)}
-	t.run = dryrun.New(t.set, t.sessions, t.count)
-	return t
+	return &Trial{definitions: definitions, set: set, sessions: sessions, sightings: set.Sightings(definitions), transitions: make(map[membership.AudienceKey]int)}
 }
 
 func (t *Trial) count(p *membership.Published) { t.transitions[p.Audience]++ }
 
 // Read processes a whole event log, and counts its invalid lines.
 func (t *Trial) Read(source *eventlog.Reader) error {
+	run := dryrun.New(t.set, t.sessions, t.count)
 	lines := source.Lines()
 	for {
 		line, err := lines.Next()
@@ -61,7 +59,10 @@ func (t *Trial) Read(source *eventlog.Reader) error {
 			m.Seq = uint64(lines.Number())
 		}
 		if err == nil {
-			err = t.take(m)
+			err = run.Apply(m)
+		}
+		if err == nil {
+			err = t.sight(m, run.Now())
 		}
 		switch {
 		case errors.As(err, new(*membership.Rejection)):
@@ -118,13 +119,6 @@ func Incomplete(key membership.AudienceKey, u recorded.Unknown) string {
 		users = "1 user"
 	}
 	return fmt.Sprintf("%s is incomplete: %s is unknown for %s, because %s", key, u.Condition, users, u.Reason)
-}
-
-func (t *Trial) take(m dryrun.Message) error {
-	if err := t.run.Apply(m); err != nil {
-		return err
-	}
-	return t.sight(m, t.run.Now())
 }
 
 func (t *Trial) sight(m dryrun.Message, now int64) error {

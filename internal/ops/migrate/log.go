@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -16,17 +17,13 @@ import (
 // eachEvent visits the events that a partition's log retains, with their ingestion times.
 func (m *migration) eachEvent(ctx context.Context, p int, visit func(event *partition.Message, at int64)) error {
 	var at int64
-	return m.each(ctx, subject.LogStream(p), subject.LogAll(p), func(msg jetstream.Msg) error {
-		meta, err := msg.Metadata()
-		if err != nil {
-			return err
-		}
-		event := &partition.Message{Seq: meta.Sequence.Stream, Time: meta.Timestamp.UnixNano(), Payload: msg.Data()}
+	return m.conn.Scan(ctx, subject.LogStream(p), bus.Range{}, func(msg *jetstream.RawStreamMsg) error {
+		event := &partition.Message{Seq: msg.Sequence, Time: msg.Time.UnixNano(), Payload: msg.Data}
 		at = partition.LogTime(at, event)
-		if strings.Contains(strings.ToLower(msg.Headers().Get("Content-Type")), "msgpack") {
+		if strings.Contains(strings.ToLower(msg.Header.Get("Content-Type")), "msgpack") {
 			event.Encoding = membership.MessagePack
 		}
-		if _, kind, _ := subject.ParseLog(msg.Subject()); kind == subject.KindEvents {
+		if _, kind, _ := subject.ParseLog(msg.Subject); kind == subject.KindEvents {
 			visit(event, at)
 		}
 		return nil

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus"
@@ -77,16 +76,16 @@ func convertDirectory(ctx context.Context, dir string, o Options) (report *Repor
 	if lost := server.Unread(); len(lost) > 0 {
 		return nil, fmt.Errorf("the settings of streams %v are damaged", lost)
 	}
-	nc, err := nats.Connect("", nats.InProcessServer(server.InProcess()))
+	conn, err := bus.Connect(ctx, bus.Config{InProcess: server.InProcess(), Logger: o.Logger})
 	if err != nil {
 		return nil, err
 	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
+	defer conn.Close()
+	js, err := jetstream.New(conn.NATS())
 	if err != nil {
 		return nil, err
 	}
-	m := &migration{store: store{js}, options: o, report: &Report{}, texts: map[uint64]uint64{}}
+	m := &migration{store: store{conn, js}, options: o, report: &Report{}, texts: map[uint64]uint64{}}
 	if err := m.run(ctx); err != nil {
 		return nil, err
 	}
@@ -130,11 +129,7 @@ func (m *migration) run(ctx context.Context) error {
 		return err
 	}
 	// The lease of a killed node would make the first new node wait.
-	members, err := m.stream(ctx, bucketStream(subject.BucketMembers))
-	if err != nil {
-		return err
-	}
-	if err := members.Purge(ctx); err != nil {
+	if err := m.purge(ctx, subject.BucketMembers, ">"); err != nil {
 		return err
 	}
 	// Until this record is written, nodes also refuse the staging directory.
@@ -167,14 +162,13 @@ func (m *migration) readInstallation(ctx context.Context) error {
 // convertCheckpoint marks a partition as due for an upgrade. A partition that never
 // reached a checkpoint gets one at the start of its log.
 func (m *migration) convertCheckpoint(ctx context.Context, p int) error {
-	log, err := m.stream(ctx, subject.LogStream(p))
+	state, err := m.conn.StreamState(ctx, subject.LogStream(p))
 	if err != nil {
 		return err
 	}
 	record := map[string]json.RawMessage{"format": json.RawMessage("1")}
 	found, err := m.getJSON(ctx, subject.BucketCheckpoints, strconv.Itoa(p), &record)
-	state := log.CachedInfo().State
-	if err != nil || !found && state.LastSeq == 0 {
+	if err != nil || !found && state.Last == 0 {
 		return err
 	}
 	var at struct{ Seq, Revision uint64 }
@@ -186,23 +180,18 @@ func (m *migration) convertCheckpoint(ctx context.Context, p int) error {
 			return err
 		}
 	}
-	m.report.Messages += state.Msgs
-	m.report.Pending += state.LastSeq - min(at.Seq, state.LastSeq)
+	m.report.Messages += state.Messages
+	m.report.Pending += state.Last - min(at.Seq, state.Last)
 	record["evaluation"] = json.RawMessage(strconv.Itoa(targetEvaluation))
 	return m.putJSON(ctx, subject.BucketCheckpoints, strconv.Itoa(p), record)
 }
 
 func (m *migration) countTransitions(ctx context.Context) error {
-	s, err := m.stream(ctx, subject.StreamTransitions)
+	state, err := m.conn.StreamState(ctx, subject.StreamTransitions)
 	if err != nil {
 		return err
 	}
-	m.report.Transitions = s.CachedInfo().State.Msgs
-	consumers := s.ListConsumers(ctx)
-	for c := range consumers.Info() {
-		if c.Config.Durable != "" {
-			m.report.Consumers++
-		}
-	}
-	return consumers.Err()
+	durables, err := m.conn.Durables(ctx, subject.StreamTransitions)
+	m.report.Transitions, m.report.Consumers = state.Messages, len(durables)
+	return err
 }

@@ -36,7 +36,7 @@ func withServer(t *testing.T, dir string, use func(*bus.Conn, store)) {
 	defer conn.Close()
 	js, err := jetstream.New(conn.NATS())
 	must(t, err)
-	use(conn, store{js})
+	use(conn, store{conn, js})
 }
 
 // oldDirectory stores the fixture's definitions and a snapshot for the key "ann".
@@ -149,7 +149,7 @@ func TestSnapshotParts(t *testing.T) {
 		for _, size := range []int{1000, 700, 1} {
 			want, got := bytes.Repeat([]byte("0123456789"), size), []byte(nil)
 			must(t, s.putSnapshot(t.Context(), "0.YW5u", want, true))
-			must(t, s.each(t.Context(), bucketStream(subject.BucketSnapshots), bucketSubject(subject.BucketSnapshots, "0.*"), func(m jetstream.Msg) error {
+			must(t, s.conn.Scan(t.Context(), bucketStream(subject.BucketSnapshots), bus.Range{Filters: []string{bucketSubject(subject.BucketSnapshots, "0.*")}}, func(m *jetstream.RawStreamMsg) error {
 				got, err = s.wholeSnapshot(t.Context(), "0.YW5u", m)
 				return err
 			}))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -72,16 +73,16 @@ func (m *migration) unreadable(key membership.UserKey, cause error) error {
 func (m *migration) readSnapshots(ctx context.Context, p int) (users []*storedUser, err error) {
 	prefix := strconv.Itoa(p) + "."
 	filter := bucketSubject(subject.BucketSnapshots, prefix+"*")
-	err = m.each(ctx, bucketStream(subject.BucketSnapshots), filter, func(msg jetstream.Msg) error {
-		encoded := strings.TrimPrefix(msg.Subject(), strings.TrimSuffix(filter, "*"))
-		if msg.Headers().Get(headerDeleted) != "" || encoded == "=scan" { // the marker of a node's scan
+	err = m.conn.Scan(ctx, bucketStream(subject.BucketSnapshots), bus.Range{Filters: []string{filter}}, func(msg *jetstream.RawStreamMsg) error {
+		encoded := strings.TrimPrefix(msg.Subject, strings.TrimSuffix(filter, "*"))
+		if msg.Header.Get(headerDeleted) != "" || encoded == "=scan" { // the marker of a node's scan
 			return nil
 		}
 		key, err := subject.FromBucketKey(encoded)
 		if err != nil {
 			return m.unreadable(membership.UserKey(encoded), err)
 		}
-		u := &storedUser{name: prefix + encoded, hadParts: msg.Headers().Get(headerParts) != ""}
+		u := &storedUser{name: prefix + encoded, hadParts: msg.Header.Get(headerParts) != ""}
 		u.key, u.idle, u.texts = membership.UserKey(key), int64(m.installation.Idle), m.texts
 		data, err := m.wholeSnapshot(ctx, u.name, msg)
 		if err != nil {

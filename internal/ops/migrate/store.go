@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
@@ -24,24 +25,28 @@ const (
 )
 
 // store reads and writes the streams of the copy.
-type store struct{ js jetstream.JetStream }
+type store struct {
+	conn *bus.Conn
+	js   jetstream.JetStream
+}
 
 func bucketStream(bucket string) string       { return "KV_" + bucket }
 func bucketSubject(bucket, key string) string { return "$KV." + bucket + "." + key }
 
-func (s store) stream(ctx context.Context, name string) (jetstream.Stream, error) {
-	stream, err := s.js.Stream(ctx, name)
+// purge removes the keys that a pattern selects.
+func (s store) purge(ctx context.Context, bucket, keys string) error {
+	stream, err := s.js.Stream(ctx, bucketStream(bucket))
 	if err != nil {
-		return nil, fmt.Errorf("stream %s: %w", name, err)
+		return fmt.Errorf("stream %s: %w", bucketStream(bucket), err)
 	}
-	return stream, nil
+	return stream.Purge(ctx, jetstream.WithPurgeSubject(bucketSubject(bucket, keys)))
 }
 
 // get returns nil for a missing key.
 func (s store) get(ctx context.Context, bucket, key string) ([]byte, error) {
-	stream, err := s.stream(ctx, bucketStream(bucket))
+	stream, err := s.js.Stream(ctx, bucketStream(bucket))
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("stream %s: %w", bucketStream(bucket), err)
 	}
 	m, err := stream.GetLastMsgForSubject(ctx, bucketSubject(bucket, key))
 	if errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && m.Header.Get(headerDeleted) != "" {
@@ -79,43 +84,12 @@ func (s store) putJSON(ctx context.Context, bucket, key string, value any) error
 	return s.put(ctx, bucket, key, data, nil)
 }
 
-// each visits, in order, the messages that a filter selects at the time of the call.
-func (s store) each(ctx context.Context, stream, filter string, visit func(jetstream.Msg) error) (err error) {
-	consumer, err := s.js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{
-		Durable: "usher-migrate", FilterSubject: filter, AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true,
-	})
-	if err != nil {
-		return fmt.Errorf("read stream %s: %w", stream, err)
-	}
-	defer func() {
-		err = errors.Join(err, s.js.DeleteConsumer(context.WithoutCancel(ctx), stream, "usher-migrate"))
-	}()
-	messages, err := consumer.Messages(jetstream.PullMaxBytes(32 << 20))
-	if err != nil {
-		return fmt.Errorf("read stream %s: %w", stream, err)
-	}
-	defer messages.Stop()
-	for i := range consumer.CachedInfo().NumPending {
-		m, err := messages.Next(jetstream.NextContext(ctx))
-		if err != nil {
-			return fmt.Errorf("read stream %s: %w", stream, err)
-		}
-		if meta, err := m.Metadata(); err != nil || meta.Sequence.Consumer != i+1 {
-			return fmt.Errorf("read stream %s: message %d was not delivered", stream, i+1)
-		}
-		if err := visit(m); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // wholeSnapshot appends a snapshot's parts. A missing part leaves the data cut off,
 // which the decoder reports.
-func (s store) wholeSnapshot(ctx context.Context, key string, m jetstream.Msg) ([]byte, error) {
-	id, count, _ := strings.Cut(m.Headers().Get(headerParts), " ")
+func (s store) wholeSnapshot(ctx context.Context, key string, m *jetstream.RawStreamMsg) ([]byte, error) {
+	id, count, _ := strings.Cut(m.Header.Get(headerParts), " ")
 	parts, _ := strconv.Atoi(count) // 0 without the header
-	data := slices.Clip(m.Data())
+	data := slices.Clip(m.Data)
 	for i := range parts {
 		part, err := s.get(ctx, subject.BucketSnapshots, fmt.Sprintf("%s.%s.%d", key, id, i))
 		if err != nil || part == nil {
@@ -129,11 +103,7 @@ func (s store) wholeSnapshot(ctx context.Context, key string, m jetstream.Msg) (
 // putSnapshot replaces a snapshot, including the parts that it had.
 func (s store) putSnapshot(ctx context.Context, key string, data []byte, hadParts bool) error {
 	if hadParts {
-		stream, err := s.stream(ctx, bucketStream(subject.BucketSnapshots))
-		if err == nil {
-			err = stream.Purge(ctx, jetstream.WithPurgeSubject(bucketSubject(subject.BucketSnapshots, key+".>")))
-		}
-		if err != nil {
+		if err := s.purge(ctx, subject.BucketSnapshots, key+".>"); err != nil {
 			return err
 		}
 	}

@@ -124,7 +124,6 @@ type Batch struct {
 	targets    []*target
 	usages     map[eventName]*usage // of the names that a condition counts
 	earlier    []summary            // of earlier imports
-	command    string               // see [Config.Command]
 	oldest     int64
 	newest     int64
 	resolution int64 // of the timestamps, in milliseconds

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -71,16 +71,10 @@ func Period(ctx context.Context, nc *nats.Conn) (from, until int64) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) { cancel() }) // a denied request gets no reply
-	streams, err := jetstream.New(nc)
-	if err != nil {
-		return membership.Never, 0
-	}
-	bucket, err := streams.KeyValue(ctx, subject.BucketDefinitions)
-	if err != nil {
-		return membership.Never, 0
-	}
+	const record = "$KV." + subject.BucketDefinitions + "." + recordKind + "." + summariesKey
+	m, err := leader.Get(ctx, nc, "KV_"+subject.BucketDefinitions, leader.Query{Last: record})
 	var all []summary
-	if entry, err := bucket.Get(ctx, recordKind+"."+summariesKey); err != nil || json.Unmarshal(entry.Value(), &all) != nil {
+	if err != nil || m == nil || json.Unmarshal(m.Data, &all) != nil {
 		return membership.Never, 0
 	}
 	from = membership.Never

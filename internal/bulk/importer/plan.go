@@ -45,9 +45,6 @@ type survey struct {
 // plan assigns the anonymous events and compares the source with the log. Nothing can be
 // added afterwards.
 func (b *Batch) plan() error {
-	if b.survey != nil {
-		return nil
-	}
 	if err := b.resolve(); err != nil {
 		return err
 	}

@@ -94,7 +94,6 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 			return nil, err
 		}
 	}
-	b.command = cfg.Command
 	report := &Report{Warnings: []Warning{}}
 	if err := cfg.read(ctx, b, report); err != nil {
 		return nil, err
@@ -175,9 +174,8 @@ func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
 }
 
 func (c *Config) send(ctx context.Context, svc *control.Service, b *Batch, report *Report) error {
-	sender := &Sender{Conn: svc.Conn(), Rate: c.Rate, CheckpointEvery: time.Second}
-	sender.Progress = func(n int) { c.progress(Sending, n, b.Counts.Usable) }
-	result, err := sender.Send(ctx, b)
+	sender := &sending{Config: c, conn: svc.Conn(), checkpointEvery: time.Second}
+	result, err := sender.run(ctx, b)
 	if err != nil {
 		return err
 	}

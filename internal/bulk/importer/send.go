@@ -34,18 +34,6 @@ const (
 	delayMax = 10 * time.Millisecond
 )
 
-// Sender sends a batch to an installation whose nodes are running.
-type Sender struct {
-	// Conn needs an operator's permissions.
-	Conn *bus.Conn
-	// Rate limits the events per second. Zero is no limit.
-	Rate int
-	// Progress, if set, is called after each message with the events that are done.
-	Progress func(events int)
-	// CheckpointEvery is the least time between two records of progress.
-	CheckpointEvery time.Duration
-}
-
 // Result is the outcome of a finished import.
 type Result struct {
 	// Resumed is how many events an interrupted import had already sent.
@@ -62,8 +50,12 @@ type checkpoint struct {
 	Events int    `json:"events"`
 }
 
+// sending sends one batch to an installation whose nodes are running.
 type sending struct {
-	*Sender
+	*Config
+	conn            *bus.Conn     // needs an operator's permissions
+	checkpointEvery time.Duration // the least time between two records of progress
+
 	client       *usher.Client
 	done         checkpoint
 	due, polled  time.Time
@@ -71,57 +63,54 @@ type sending struct {
 	fastest      time.Duration // response to a check of the backlog
 }
 
-// Send sends a batch, waits until the nodes have evaluated it, and updates the history record. It skips the
-// messages that an interrupted Send of the same batch has stored.
-func (s *Sender) Send(ctx context.Context, b *Batch) (*Result, error) {
+// run sends a planned batch, waits until the nodes have evaluated it, and updates the history record. It skips the
+// messages that an interrupted run of the same batch has stored.
+func (s *sending) run(ctx context.Context, b *Batch) (*Result, error) {
 	cutoffs, err := b.cutoffs()
 	if err != nil {
 		return nil, err
 	}
-	if err := b.plan(); err != nil {
-		return nil, err
-	}
 	revision := b.history.Rules().Revision()
-	if _, err := node.AwaitRevision(ctx, s.Conn.NATS(), revision); err != nil {
+	if _, err := node.AwaitRevision(ctx, s.conn.NATS(), revision); err != nil {
 		return nil, fmt.Errorf("wait for revision %d: %w", revision, err)
 	}
-	run := &sending{Sender: s, checkpointed: time.Now()}
-	if run.client, err = usher.FromConn(s.Conn.NATS()); err != nil {
+	s.checkpointed = time.Now()
+	if s.client, err = usher.FromConn(s.conn.NATS()); err != nil {
 		return nil, err
 	}
-	defer run.client.Close()
-	if err := run.resume(ctx, fmt.Sprintf("%d-%x-%x", revision, hash(0, string(cutoffs), string(b.options.Similar)), b.survey.digest)); err != nil {
+	defer s.client.Close()
+	if err := s.resume(ctx, fmt.Sprintf("%d-%x-%x", revision, hash(0, string(cutoffs), string(b.options.Similar)), b.survey.digest)); err != nil {
 		return nil, err
 	}
-	if err := b.recordSummaries(ctx, s.Conn, false); err != nil {
+	if err := b.recordSummaries(ctx, s.conn, false); err != nil {
 		return nil, fmt.Errorf("record the import: %w", err)
 	}
-	result := &Result{Resumed: run.done.Events}
-	for run.done.Parts < parts {
-		if err := b.messages(run.done.Parts, cutoffs, func(m message) error { return run.send(ctx, m) }); err != nil {
+	result := &Result{Resumed: s.done.Events}
+	for s.done.Parts < parts {
+		if err := b.messages(s.done.Parts, cutoffs, func(m message) error { return s.publish(ctx, m, b.Counts.Usable) }); err != nil {
 			return nil, err
 		}
-		run.done.Parts++
-		if err := run.checkpoint(ctx); err != nil {
+		s.done.Parts++
+		if err := s.checkpoint(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if err := run.awaitNodes(ctx); err != nil {
+	if err := s.awaitNodes(ctx); err != nil {
 		return nil, err
 	}
-	if err := b.recordSummaries(ctx, s.Conn, true); err != nil {
+	if err := b.recordSummaries(ctx, s.conn, true); err != nil {
 		return nil, fmt.Errorf("record the import: %w", err)
 	}
 	added, endsEarly := b.coverage()
 	result.EndsEarly = endsEarly
-	if err := b.history.RecordImport(ctx, s.Conn, &history.Import{Command: b.command, Received: b.received(), Covers: added}); err != nil {
+	if err := b.history.RecordImport(ctx, s.conn, &history.Import{Command: s.Command, Received: b.received(), Covers: added}); err != nil {
 		return nil, fmt.Errorf("the events are imported, but the history record is not updated: %w", err)
 	}
-	return result, s.Conn.Records(recordKind).Put(ctx, progressKey, []byte("{}"))
+	return result, s.conn.Records(recordKind).Put(ctx, progressKey, []byte("{}"))
 }
 
 func (s *sending) resume(ctx context.Context, batch string) error {
-	data, err := s.Conn.Records(recordKind).Find(ctx, progressKey)
+	data, err := s.conn.Records(recordKind).Find(ctx, progressKey)
 	if json.Unmarshal(data, &s.done) != nil || s.done.Batch != batch {
 		s.done = checkpoint{Batch: batch}
 	}
@@ -129,7 +118,7 @@ func (s *sending) resume(ctx context.Context, batch string) error {
 }
 
 func (s *sending) checkpoint(ctx context.Context) error {
-	if s.done.Parts < parts && time.Since(s.checkpointed) < s.CheckpointEvery {
+	if s.done.Parts < parts && time.Since(s.checkpointed) < s.checkpointEvery {
 		return nil
 	}
 	if err := s.client.Flush(ctx); err != nil {
@@ -140,19 +129,18 @@ func (s *sending) checkpoint(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.Conn.Records(recordKind).Put(ctx, progressKey, data)
+	return s.conn.Records(recordKind).Put(ctx, progressKey, data)
 }
 
-func (s *sending) send(ctx context.Context, m message) error {
+func (s *sending) publish(ctx context.Context, m message, total int) error {
 	if err := s.throttle(ctx, m.events); err != nil {
 		return err
 	}
 	if err := s.client.PublishRawAsync(ctx, m.key, m.payload); err != nil {
 		return err
 	}
-	if s.done.Events += m.events; s.Progress != nil {
-		s.Progress(s.done.Events)
-	}
+	s.done.Events += m.events
+	s.progress(Sending, s.done.Events, total)
 	return nil
 }
 
@@ -170,7 +158,7 @@ func (s *sending) throttle(ctx context.Context, events int) error {
 	}
 	for pauses := 0; time.Since(s.polled) >= pollEvery; pauses++ {
 		asked := time.Now()
-		status, err := node.Status(ctx, s.Conn.NATS())
+		status, err := node.Status(ctx, s.conn.NATS())
 		if err != nil {
 			return fmt.Errorf("check the nodes' backlog: %w", err)
 		}
@@ -200,7 +188,7 @@ func (s *sending) busy(backlog uint64, took time.Duration) bool {
 func (s *sending) awaitNodes(ctx context.Context) error {
 	ends := map[int]uint64{}
 	for patience := 20; ; {
-		status, err := node.Status(ctx, s.Conn.NATS())
+		status, err := node.Status(ctx, s.conn.NATS())
 		if err != nil {
 			return fmt.Errorf("the events are stored, but the nodes' progress is unknown: %w", err)
 		}
@@ -208,7 +196,7 @@ func (s *sending) awaitNodes(ctx context.Context) error {
 		for i := range status.Partitions {
 			p := &status.Partitions[i]
 			if _, known := ends[p.Partition]; !known {
-				stream, err := s.Conn.StreamState(ctx, subject.LogStream(p.Partition))
+				stream, err := s.conn.StreamState(ctx, subject.LogStream(p.Partition))
 				if err != nil {
 					return err
 				}

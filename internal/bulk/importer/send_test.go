@@ -30,6 +30,7 @@ func orders(t testing.TB, in *ushertest.Installation, now time.Time, users, each
 		at := now.Add(-time.Duration(1+i/users) * time.Hour).Format(time.RFC3339)
 		must(t, b.Add(fmt.Appendf(nil, `{"messageId":"%d","userId":"u%d","event":"Order","timestamp":%q,"properties":{"total":1}}`, i, i%users, at)))
 	}
+	must(t, b.plan())
 	return b
 }
 
@@ -48,17 +49,17 @@ func TestResumeAndErasure(t *testing.T) {
 
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	sender := &Sender{Conn: conn, Progress: func(events int) {
+	cfg := &Config{Progress: func(_ Stage, events, _ int) {
 		if events >= 150 {
 			interrupt()
 		}
 	}}
-	if _, err := sender.Send(ctx, orders(t, in, now, users, 5)); !errors.Is(err, context.Canceled) || gaps() != 1 {
+	if _, err := (&sending{Config: cfg, conn: conn}).run(ctx, orders(t, in, now, users, 5)); !errors.Is(err, context.Canceled) || gaps() != 1 {
 		t.Fatalf("interrupted: got %v and %d gaps", err, gaps())
 	}
-	sender.Progress = nil
+	cfg.Progress = nil
 	for _, resumes := range []bool{true, false} {
-		result, err := sender.Send(t.Context(), orders(t, in, now, users, 5))
+		result, err := (&sending{Config: cfg, conn: conn}).run(t.Context(), orders(t, in, now, users, 5))
 		must(t, err)
 		if (result.Resumed > 0) != resumes || gaps() != 0 {
 			t.Errorf("got %+v and %d gaps", result, gaps())
@@ -109,7 +110,7 @@ func TestReplayThenImport(t *testing.T) {
 
 func TestThrottledImportPausesForSlowNodes(t *testing.T) {
 	t.Parallel()
-	throttled, unthrottled := &sending{Sender: &Sender{Rate: 1}}, &sending{Sender: &Sender{}}
+	throttled, unthrottled := &sending{Config: &Config{Rate: 1}}, &sending{Config: &Config{}}
 	const distant = 80 * time.Millisecond
 	for i, c := range []struct {
 		backlog uint64

@@ -28,19 +28,12 @@ const (
 
 // campaign simulates the visitors whose lift the demo measures.
 type campaign struct {
-	mu       sync.Mutex
-	reminded map[usher.UserKey]bool // of the visitors who have not decided yet
+	reminded sync.Map // by the key of each visitor: whether a reminder has arrived
 }
-
-func newCampaign() *campaign { return &campaign{reminded: map[usher.UserKey]bool{}} }
 
 // remind delivers a reminder, and reports whether the key is a simulated visitor's.
 func (c *campaign) remind(key usher.UserKey) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if _, undecided := c.reminded[key]; undecided {
-		c.reminded[key] = true
-	}
+	c.reminded.CompareAndSwap(key, false, true)
 	return strings.HasPrefix(string(key), abandonerPrefix)
 }
 
@@ -61,17 +54,12 @@ func (c *campaign) visit(ctx context.Context, key usher.UserKey, item product, r
 		properties["simulated"] = true
 		publish(Action{Key: key, Event: usher.Event{Type: usher.Track, Event: name, UserID: string(key), MessageID: string(key) + " " + name, Properties: properties}})
 	}
-	c.mu.Lock()
-	c.reminded[key] = false
-	c.mu.Unlock()
+	c.reminded.Store(key, false)
 	track("Checkout Started", map[string]any{"products": []any{map[string]any{"name": item.id, "price": item.price}}})
 	if retry.Sleep(ctx, decidesAfter) != nil {
 		return
 	}
-	c.mu.Lock()
-	reminded := c.reminded[key]
-	delete(c.reminded, key)
-	c.mu.Unlock()
+	reminded := c.reminded.CompareAndDelete(key, true)
 	if reluctance < ordersAnyway || reminded && reluctance < ordersReminded {
 		track("Order Completed", map[string]any{"total": item.price, "currency": "EUR"})
 	}

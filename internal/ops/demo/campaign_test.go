@@ -35,7 +35,7 @@ func TestDocumentsHaveNoWarnings(t *testing.T) {
 func TestOnlyARemindedVisitorOrdersMoreOften(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCampaign()
+		c := new(campaign)
 		var mu sync.Mutex
 		orders := map[bool]float64{} // by whether the visitor was reminded
 		c.play(t.Context(), 1, func(a Action) {
@@ -58,7 +58,7 @@ func TestOnlyARemindedVisitorOrdersMoreOften(t *testing.T) {
 
 func TestInbox(t *testing.T) {
 	t.Parallel()
-	in := &inbox{simulated: newCampaign().remind}
+	in := &inbox{simulated: new(campaign).remind}
 	mine := `{"id": "1", "to": "me", "subject": "Hello", "cart": [{"name": "Hat"}]}`
 	for _, tc := range []struct {
 		body   string

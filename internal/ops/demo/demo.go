@@ -57,14 +57,14 @@ type Demo struct {
 	seed     uint64
 	node     *node.Node
 	client   *usher.Client
-	campaign *campaign
+	campaign campaign
 	usage    usage
 	closers  []func() error // in order of opening
 }
 
 // Start starts the node and serves the pages. The caller must call [Demo.Stop].
 func Start(ctx context.Context, cfg Config) (*Demo, error) {
-	d := &Demo{seed: cfg.Seed, campaign: newCampaign()}
+	d := &Demo{seed: cfg.Seed}
 	if err := d.start(ctx, cfg); err != nil {
 		return nil, errors.Join(err, d.Stop())
 	}

@@ -26,8 +26,7 @@ const visitorsMax = 100
 // actions at the same offsets.
 type Shop struct {
 	random  *rand.Rand
-	visits  []*visit // in order of arrival, which breaks ties
-	people  []*person
+	visits  []*visit  // in order of arrival, which breaks ties
 	absent  []*person // the users who are not visiting, next first
 	counter int       // of message ids
 }
@@ -35,8 +34,7 @@ type Shop struct {
 // NewShop opens a shop.
 func NewShop(seed uint64) *Shop {
 	s := &Shop{random: rand.New(rand.NewPCG(seed, 0x5eed))}
-	s.people = newPeople(s.random)
-	s.absent = append(s.absent, s.people...)
+	s.absent = newPeople(s.random)
 	for range visitorsMax {
 		// Start within two seconds, so that the demo has output at once.
 		s.arrive(s.between(50*time.Millisecond, 2*time.Second))
@@ -82,16 +80,10 @@ func (s *Shop) action(v *visit, a act, at time.Duration) Action {
 		result.Traits = a.update
 		return result
 	}
-	result.Event = usher.Event{
-		Type: a.call, UserID: v.who.key, MessageID: fmt.Sprintf("demo-%d", s.counter),
-		Properties: a.properties, Traits: a.traits,
-		Context: map[string]any{"sessionId": fmt.Sprintf("%s-%d", v.who.key, v.number)},
-	}
-	if a.call == usher.Track {
-		result.Event.Event = a.name
-	} else {
-		result.Event.Name = a.name
-	}
+	result.Event = a.event
+	result.Event.UserID = v.who.key
+	result.Event.MessageID = fmt.Sprintf("demo-%d", s.counter)
+	result.Event.Context = map[string]any{"sessionId": fmt.Sprintf("%s-%d", v.who.key, v.number)}
 	return result
 }
 
@@ -109,10 +101,7 @@ type visit struct {
 
 // act is one step of a visit.
 type act struct {
-	after      time.Duration // since the step before
-	call       usher.EventType
-	name       string
-	properties map[string]any
-	traits     map[string]any // of an identify call
-	update     map[string]any // a trait update instead of an event
+	after  time.Duration  // since the step before
+	event  usher.Event    // without its ids
+	update map[string]any // a trait update instead of an event
 }

@@ -105,23 +105,23 @@ func (v *script) identify() {
 	if v.who.tier != "" {
 		traits["tier"] = v.who.tier
 	}
-	v.add(act{after: time.Millisecond, call: usher.Identify, traits: traits})
+	v.add(act{after: time.Millisecond, event: usher.Event{Type: usher.Identify, Traits: traits}})
 }
 
-func (v *script) page(name string) { v.add(act{call: usher.Page, name: name}) }
+func (v *script) page(name string) { v.add(act{event: usher.Event{Type: usher.Page, Name: name}}) }
 
 func (v *script) view(category string) product {
 	p := v.pick(category)
-	v.add(act{call: usher.Track, name: "Product Viewed", properties: p.properties()})
+	v.add(act{event: usher.Event{Type: usher.Track, Event: "Product Viewed", Properties: p.properties()}})
 	return p
 }
 
 func (v *script) put(p product) {
-	v.add(act{call: usher.Track, name: "Product Added", properties: p.properties()})
+	v.add(act{event: usher.Event{Type: usher.Track, Event: "Product Added", Properties: p.properties()}})
 }
 
 func (v *script) track(name string) {
-	v.add(act{call: usher.Track, name: name, properties: map[string]any{"currency": "EUR"}})
+	v.add(act{event: usher.Event{Type: usher.Track, Event: name, Properties: map[string]any{"currency": "EUR"}}})
 }
 
 func (v *script) category() string {
@@ -171,7 +171,7 @@ func (v *script) hesitate() {
 	v.track("Checkout Started")
 	v.page("Returns")
 	if v.shop.random.IntN(2) == 0 {
-		v.add(act{after: v.shop.between(10*time.Second, 13*time.Second), call: usher.Track, name: "Order Completed", properties: map[string]any{"currency": "EUR"}})
+		v.add(act{after: v.shop.between(10*time.Second, 13*time.Second), event: usher.Event{Type: usher.Track, Event: "Order Completed", Properties: map[string]any{"currency": "EUR"}}})
 	}
 }
 

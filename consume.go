@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -141,18 +142,15 @@ func (c *Client) DeleteConsumer(ctx context.Context, name string, audience Audie
 // consumerNameMax bounds the name of a consumer, in bytes.
 const consumerNameMax = 64
 
+var consumerName = regexp.MustCompile(`^[A-Za-z0-9-]+$`)
+
 // durableName returns a consumer's JetStream name. Neither part may contain an underscore, so the result is
 // unambiguous.
 func durableName(name string, audience AudienceKey) (string, error) {
 	if audience != AllAudiences && !validAudience(audience) {
 		return "", fmt.Errorf("consume %q: %w", audience, ErrAudience)
 	}
-	for _, r := range name {
-		if (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' {
-			return "", fmt.Errorf("%w: %q", ErrConsumerName, name)
-		}
-	}
-	if name == "" || len(name) > consumerNameMax {
+	if !consumerName.MatchString(name) || len(name) > consumerNameMax {
 		return "", fmt.Errorf("%w: %q", ErrConsumerName, name)
 	}
 	if audience == AllAudiences {

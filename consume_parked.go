@@ -1,6 +1,7 @@
 package usher
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -66,11 +67,7 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 		if fetchErr != nil {
 			return done, errors.Join(err, classify(fetchErr))
 		}
-		called := false // not for a transition that was erased or displaced
-		redriveErr := c.redrive(ctx, m, func(ctx context.Context, p Parked) error {
-			called = true
-			return do(ctx, p)
-		})
+		called, redriveErr := c.redrive(ctx, m, do)
 		if redriveErr == nil {
 			redriveErr = m.DoubleAck(withDefaultTimeout(ctx))
 		}
@@ -81,9 +78,7 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 			continue
 		}
 		failed = append(failed, m)
-		if err == nil {
-			err = redriveErr
-		}
+		err = cmp.Or(err, redriveErr)
 		if ctx.Err() != nil {
 			break
 		}
@@ -91,32 +86,26 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 	return done, err
 }
 
-// redrive calls do with the transition to which an advisory refers, unless that is no longer stored.
-func (c *Client) redrive(ctx context.Context, m jetstream.Msg, do func(context.Context, Parked) error) error {
+// redrive calls do with the transition to which an advisory refers, unless that was erased or displaced.
+func (c *Client) redrive(ctx context.Context, m jetstream.Msg, do func(context.Context, Parked) error) (called bool, err error) {
 	var advisory deadLetterAdvisory
 	if err := json.Unmarshal(m.Data(), &advisory); err != nil {
-		return fmt.Errorf("%s: %w", m.Subject(), err)
+		return false, fmt.Errorf("%s: %w", m.Subject(), err)
 	}
-	stored, err := c.storedTransition(ctx, advisory.Sequence)
-	if err != nil || stored == nil {
-		return err
-	}
-	return do(ctx, Parked{Transition: *stored, Reason: advisory.Reason, Since: advisory.Time})
-}
-
-// storedTransition reads the transition at a stream sequence. It returns nil if that was deleted.
-func (c *Client) storedTransition(ctx context.Context, seq uint64) (*Transition, error) {
 	stream, err := c.js.Stream(withDefaultTimeout(ctx), subject.StreamTransitions)
 	if err != nil {
-		return nil, classify(err)
+		return false, classify(err)
 	}
-	m, err := stream.GetMsg(withDefaultTimeout(ctx), seq)
+	stored, err := stream.GetMsg(withDefaultTimeout(ctx), advisory.Sequence)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, nil
+		return false, nil
 	}
 	if err != nil {
-		return nil, classify(err)
+		return false, classify(err)
 	}
-	t, err := c.decode(m.Subject, m.Data, m.Header)
-	return &t, err
+	t, err := c.decode(stored.Subject, stored.Data, stored.Header)
+	if err != nil {
+		return false, err
+	}
+	return true, do(ctx, Parked{Transition: t, Reason: advisory.Reason, Since: advisory.Time})
 }

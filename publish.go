@@ -48,11 +48,7 @@ func (c *Client) Publish(ctx context.Context, e Event) error {
 // The payload is sent unchanged, and only its size is checked. The caller must ensure that key is its userId
 // or, without one, its anonymousId. Include a messageId, or a retry may count the event twice.
 func (c *Client) PublishRaw(ctx context.Context, key UserKey, payload []byte) error {
-	token, err := validateMessage(key, payload)
-	if err != nil {
-		return err
-	}
-	return c.store(ctx, ingest.Message{Kind: subject.KindEvents, Key: token, Payload: payload, Header: c.trace(ctx)})
+	return c.store(ctx, subject.KindEvents, key, payload)
 }
 
 // UpdateTraits merges traits into the user's stored traits. A nil value deletes a trait. Use it for data from
@@ -71,11 +67,7 @@ func (c *Client) UpdateTraits(ctx context.Context, user UserKey, traits map[stri
 	if err != nil {
 		return fmt.Errorf("traits of %s: %w", user, err)
 	}
-	token, err := validateMessage(user, payload)
-	if err != nil {
-		return err
-	}
-	return c.store(ctx, ingest.Message{Kind: subject.KindTraits, Key: token, Payload: payload, Header: c.trace(ctx)})
+	return c.store(ctx, subject.KindTraits, user, payload)
 }
 
 // PublishAsync queues an event and returns without waiting for its acknowledgement. It blocks only while
@@ -149,7 +141,12 @@ func validateMessage(key UserKey, payload []byte) (subject.Token, error) {
 }
 
 // store publishes until the log has stored the message.
-func (c *Client) store(ctx context.Context, m ingest.Message) error {
+func (c *Client) store(ctx context.Context, kind subject.Kind, key UserKey, payload []byte) error {
+	token, err := validateMessage(key, payload)
+	if err != nil {
+		return err
+	}
+	m := ingest.Message{Kind: kind, Key: token, Payload: payload, Header: c.trace(ctx)}
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, storeTimeout)

@@ -1,6 +1,7 @@
 package usher
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -154,20 +156,10 @@ func (c *Client) decode(subject string, data []byte, header nats.Header) (Transi
 
 // validAudience reports whether a is a well-formed audience key, and so safe to use in a subject.
 func validAudience(a AudienceKey) bool {
-	for _, r := range a {
-		if (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' {
-			return false
-		}
-	}
-	return a != ""
+	return a != "" && strings.Trim(string(a), "abcdefghijklmnopqrstuvwxyz0123456789-") == ""
 }
 
-func audienceOrAll(a AudienceKey) string {
-	if a == AllAudiences {
-		return "all audiences"
-	}
-	return string(a)
-}
+func audienceOrAll(a AudienceKey) AudienceKey { return cmp.Or(a, "all audiences") }
 
 // recordKey identifies a membership record: the ordered transitions of one user and audience.
 type recordKey struct {

@@ -22,24 +22,22 @@ type documents struct {
 // readDocuments reads the definitions in files and directories; "-" is standard input. It returns all
 // mistakes as one [audience.Diagnostics]. References to definitions stored elsewhere are allowed.
 func readDocuments(ctx context.Context, term *terminal, paths []string) (*documents, error) {
-	return withProgress(ctx, term, "reading the definitions", func() (*documents, error) { return parseDocuments(term, paths) })
-}
-
-func parseDocuments(term *terminal, paths []string) (*documents, error) {
-	sources, err := definitionfile.Read(paths, term.in)
-	switch {
-	case errors.As(err, new(*definitionfile.ArgumentError)):
-		return nil, &usageError{err: &remedyError{err, "pass definition files (.yaml, .yml, .json), directories, or - for standard input"}}
-	case errors.Is(err, definitionfile.ErrEmptyDirectory):
-		return nil, &usageError{err: err}
-	case err != nil:
-		return nil, err
-	}
-	parsed, err := resourceKinds().Parse(sources)
-	if err != nil {
-		return nil, err
-	}
-	return &documents{parsed}, nil
+	return withProgress(ctx, term, "reading the definitions", func() (*documents, error) {
+		sources, err := definitionfile.Read(paths, term.in)
+		switch {
+		case errors.As(err, new(*definitionfile.ArgumentError)):
+			return nil, &usageError{err: &remedyError{err, "pass definition files (.yaml, .yml, .json), directories, or - for standard input"}}
+		case errors.Is(err, definitionfile.ErrEmptyDirectory):
+			return nil, &usageError{err: err}
+		case err != nil:
+			return nil, err
+		}
+		parsed, err := resourceKinds().Parse(sources)
+		if err != nil {
+			return nil, err
+		}
+		return &documents{parsed}, nil
+	})
 }
 
 // summary counts the documents of each kind.

@@ -175,18 +175,13 @@ func formatHints(x *membership.Explained, now int64) []string {
 // formatCounted lists the latest events that a condition counts. An event that the log no longer has appears
 // as its time alone.
 func formatCounted(x *membership.Explained) string {
-	var words []string
-	n := x.EventsFound
-	for i := range x.Events {
-		words = append(words, formatEvent(&x.Events[i]))
+	var shown []string
+	for _, ev := range x.Events[max(0, len(x.Events)-occurredShown):] {
+		shown = append(shown, formatEvent(&ev))
 	}
-	if len(words) == 0 {
-		return ""
-	}
-	shown := words[max(0, len(words)-occurredShown):]
 	text := strings.Join(shown, ", ")
-	if n > len(shown) {
-		text = fmt.Sprintf("%d, the latest %s", n, text)
+	if len(shown) > 0 && x.EventsFound > len(shown) {
+		text = fmt.Sprintf("%d, the latest %s", x.EventsFound, text)
 	}
 	return text
 }

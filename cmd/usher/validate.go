@@ -94,11 +94,14 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 		return err
 	}
 	if flags.log != "" || flags.from > 0 {
-		found, err := documents.checkAgainstLog(ctx, term, flags, set)
+		t, err := documents.trial(ctx, term, flags, set)
 		if err != nil {
 			return err
 		}
-		warnings = documents.parsed.Sorted(append(warnings, found...))
+		term.say("checked against %s, %s rejected; %s", count(t.Events, "event"), count(t.Bad, "line"), count(t.Transitions(documents.keys()), "transition"))
+		if t.Events > 0 { // without events, every finding would be spurious
+			warnings = documents.parsed.Sorted(append(warnings, t.Findings(flags.budget)...))
+		}
 	}
 	if err := reportValid(term, documents, warnings); err != nil {
 		return err
@@ -153,26 +156,11 @@ func countWarnings(found audience.Diagnostics) int {
 	return n
 }
 
-// checkAgainstLog runs the definitions on recorded events, and returns the findings.
-func (d *documents) checkAgainstLog(ctx context.Context, term *terminal, flags *validateFlags, set *rules.RuleSet) (audience.Diagnostics, error) {
-	var t *backtest.Trial
-	var err error
-	if flags.log != "" {
-		t, err = d.trialOfFile(term, flags, set)
-	} else {
-		t, err = d.trialOfLive(ctx, flags)
+// trial runs the definitions on the events of --log, for which set is their rule set, or else on the live log.
+func (d *documents) trial(ctx context.Context, term *terminal, flags *validateFlags, set *rules.RuleSet) (*backtest.Trial, error) {
+	if flags.log == "" {
+		return d.trialOfLive(ctx, flags)
 	}
-	if err != nil {
-		return nil, err
-	}
-	term.say("checked against %s, %s rejected; %s", count(t.Events, "event"), count(t.Bad, "line"), count(t.Transitions(d.keys()), "transition"))
-	if t.Events == 0 {
-		return nil, nil // without events, every finding would be spurious
-	}
-	return t.Findings(flags.budget), nil
-}
-
-func (d *documents) trialOfFile(term *terminal, flags *validateFlags, set *rules.RuleSet) (*backtest.Trial, error) {
 	source, err := openSource(term, flags.log, set)
 	if err != nil {
 		return nil, &usageError{err: err}

@@ -40,11 +40,11 @@ type shard struct {
 	encoder membership.Encoder
 }
 
-// output is a transition: the end of its line in shard.text, and its sort key.
+// output is a transition: the place of its line in shard.text, and its sort key.
 type output struct {
-	end int
-	at  membership.Position
-	key membership.UserKey
+	start, end int
+	at         membership.Position
+	key        membership.UserKey
 }
 
 // lineError is the error of a line, by its index in the batch. Any error but a *[membership.Rejection] ends
@@ -74,8 +74,9 @@ func newParallelRun(set *rules.RuleSet, config session.Config, cores int) *paral
 }
 
 func (q *shard) emit(t *membership.Published) {
+	start := len(q.text)
 	q.text = append(q.encoder.AppendKeyFirst(q.text, t), '\n')
-	q.outputs = append(q.outputs, output{len(q.text), t.Position, t.Key})
+	q.outputs = append(q.outputs, output{start, len(q.text), t.Position, t.Key})
 }
 
 // shardOf returns the shard that evaluates a key.
@@ -115,16 +116,16 @@ func (p *parallelRun) join(a, b membership.UserKey) {
 type batch struct {
 	buffer  []byte
 	text    string // the text of all lines, which the decoded lines share
-	lines   []lineEnd
+	lines   []lineSpan
 	decoded []dryrun.Decoded
 	err     error // the error after the last line; io.EOF at the end
 }
 
-// lineEnd is a line's number, and its end in the text. A line that is too long has an error and no text.
-type lineEnd struct {
-	number, end int
-	at          source.Place
-	err         error
+// lineSpan is a line's number, and its place in the text. A line that is too long has an error and no text.
+type lineSpan struct {
+	number, start, end int
+	at                 source.Place
+	err                error
 }
 
 // batchMax is the lines per batch: enough that the cores seldom wait for each other.
@@ -141,16 +142,11 @@ func (b *batch) read(from *source.Log) {
 			return
 		}
 		b.buffer = append(b.buffer, line...)
-		b.lines = append(b.lines, lineEnd{from.Number(), len(b.buffer), from.Place(), err})
+		b.lines = append(b.lines, lineSpan{from.Number(), len(b.buffer) - len(line), len(b.buffer), from.Place(), err})
 	}
 }
 
-func (b *batch) line(i int) string {
-	if i == 0 {
-		return b.text[:b.lines[0].end]
-	}
-	return b.text[b.lines[i-1].end:b.lines[i].end]
-}
+func (b *batch) line(i int) string { return b.text[b.lines[i].start:b.lines[i].end] }
 
 // position returns a line's position in the log.
 func (b *batch) position(i int) membership.Position {
@@ -240,11 +236,8 @@ func (p *parallelRun) write(out io.Writer, last membership.Position) (n int) {
 		if first == nil || first.outputs[at[next]].at.Compare(last) > 0 {
 			break
 		}
-		from := 0
-		if at[next] > 0 {
-			from = first.outputs[at[next]-1].end
-		}
-		_, _ = out.Write(first.text[from:first.outputs[at[next]].end]) // Flush repeats an error
+		o := &first.outputs[at[next]]
+		_, _ = out.Write(first.text[o.start:o.end]) // Flush repeats an error
 		at[next]++
 		n++
 	}

@@ -21,7 +21,6 @@ const (
 	CodeNotFound         = "not_found"
 	CodeAudienceNotFound = "audience_not_found"
 	CodeMethodNotAllowed = "method_not_allowed"
-	CodeConflict         = "conflict"
 	CodeTooLarge         = "too_large"
 	CodeMediaType        = "unsupported_media_type"
 	CodeUnavailable      = "unavailable"

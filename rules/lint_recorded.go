@@ -95,6 +95,13 @@ func (s *Sightings) condition(c audience.Condition) {
 		if v := newValueCheck(&c.Comparison, "the trait ", checkedPath{"", c.Path}); v != nil {
 			s.ofTraits = append(s.ofTraits, v)
 		}
+	case *audience.Formula:
+		for _, named := range c.Named() {
+			if trait, ok := named.Value.Of.(*audience.Trait); ok && len(trait.Operators) == 0 {
+				exists := []audience.Operator{{Op: audience.OpExists, Operand: true}}
+				s.condition(&audience.Trait{Comparison: audience.Comparison{Place: trait.Place, Path: trait.Path, Operators: exists}})
+			}
+		}
 	case *audience.ContextProperty:
 		if v := newValueCheck(&c.Comparison, "context ", checkedPath{"context", c.Path}); v != nil {
 			s.ofEvents = append(s.ofEvents, v)

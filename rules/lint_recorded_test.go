@@ -202,3 +202,16 @@ func TestUnknownZonesAreReported(t *testing.T) {
 		}
 	}
 }
+
+func TestMisspelledTraitOfAFormulaIsReported(t *testing.T) {
+	t.Parallel()
+	defs, err := audience.Parse("a.yaml", []byte(`{audience: a, when: {formula: a == b, with: {a: {trait: spend}, b: {trait: budget}}}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := NewSightings(defs)
+	s.Stored("ann", map[string]any{"spent": 1.0, "budget": 2.0}, 0)
+	if got := s.Findings(); len(got) != 1 || got[0].Nearest != "spent" {
+		t.Errorf("got %v, want one finding that suggests spent", got)
+	}
+}

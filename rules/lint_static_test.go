@@ -298,6 +298,10 @@ func TestFormulasThatMisleadGetAWarning(t *testing.T) {
 	for when, want := range map[string]string{
 		"{formula: n > s && x != true" + with:                           "bool(x)",
 		"{formula: n > s && 1.5 == x" + with:                            "double(x)",
+		"{formula: n > 1.5 * x" + with:                                  "double(x)",
+		"{formula: x <= n" + with:                                       "double(x)",
+		"{formula: n > x.size() && x == 'plan-x'" + with:                "",
+		"{formula: n > s && x >= '2027-01-01'" + with:                   "",
 		"{formula: n > s && bool(x) == true" + with:                     "",
 		"{formula: n > double(x) && s == 0.0" + with + wait:             "",
 		"{formula: n > 0.0, with: {n: {event: A, within: 10m}}}" + wait: "at most 10m",

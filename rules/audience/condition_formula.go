@@ -22,7 +22,7 @@ type NamedValue struct {
 func formulaKind() kind {
 	return kind{
 		words:    []describedWord{{"formula", "A CEL expression over attributes and the values under with."}},
-		examples: []string{"{formula: cart > 1.5 * usual, with: {cart: {sum: price, of: Product Added}, usual: {trait: average_order}}}"},
+		examples: []string{"{formula: cart > 1.5 * double(usual), with: {cart: {sum: price, of: Product Added}, usual: {trait: average_order}}}"},
 		read: func(p *parser, _ parserField, m parserMapping) Condition {
 			return &Formula{*p.formula(m)}
 		},
@@ -73,9 +73,9 @@ func (c *Formula) canonical(f canonicalForm) string { return c.members(f).text()
 
 func (c *Formula) lint(l *linter) analysis {
 	for _, n := range c.Named() {
-		if _, isTrait := n.Value.Of.(*Trait); isTrait && equatesWithoutText(c.Formula, n.Name) {
-			l.report(c.Place, n.Name+" is text if it was synced from a file, and text equals no boolean or number",
-				fmt.Sprintf("write bool(%s) or double(%[1]s), or test the trait in a condition of its own", n.Name))
+		if _, isTrait := n.Value.Of.(*Trait); isTrait && usedAsNonText(c.Formula, n.Name) {
+			l.report(c.Place, n.Name+" is text if it was synced from a file, and a formula does not read text as a number or a boolean",
+				fmt.Sprintf("write double(%s), bool(%[1]s) or string(%[1]s), or test the trait in a condition of its own", n.Name))
 		}
 	}
 	t := c.Value.lint(l)
@@ -83,8 +83,10 @@ func (c *Formula) lint(l *linter) analysis {
 	return t
 }
 
-// equatesWithoutText reports whether a formula applies == or != to a variable and a literal boolean or number.
-func equatesWithoutText(formula, variable string) bool {
-	const pattern = `\b(%[1]s\s*[!=]=\s*-?%[2]s|%[2]s\s*[!=]=\s*%[1]s)\b`
-	return regexp.MustCompile(fmt.Sprintf(pattern, regexp.QuoteMeta(variable), `(true|false|\d+)`)).MatchString(formula)
+// usedAsNonText reports whether a formula calculates with a variable, orders it, or equates it with a literal boolean or number.
+func usedAsNonText(formula, variable string) bool {
+	const equated = `\b(%[1]s\s*[!=]=\s*-?(true|false|\d+)|(true|false|\d+)\s*[!=]=\s*%[1]s)\b`
+	const operand = `\b%[1]s\s*[-+*/<>]=?\s*[-\w(]|[\w)]\s*[-+*/<>]=?\s*%[1]s($|[^\w.[(])`
+	formula = regexp.MustCompile(`'[^']*'|"[^"]*"`).ReplaceAllString(formula, "''")
+	return regexp.MustCompile(fmt.Sprintf(equated+"|"+operand, regexp.QuoteMeta(variable))).MatchString(formula)
 }

@@ -113,10 +113,11 @@ func (in *input) readJSON(ctx context.Context, each func(Row) error) ([]string, 
 // objects turns JSON objects into rows. It sorts their members by name, so that
 // another order is no change.
 type objects struct {
-	in     *input
-	each   func(Row) error
-	names  map[string]bool
-	buffer []byte
+	in      *input
+	each    func(Row) error
+	names   map[string]bool
+	members members // of the current row
+	buffer  []byte
 }
 
 func (o *objects) deliver(row Row, line int) error {
@@ -141,23 +142,23 @@ func memberName(members map[string]jsontext.Value, column string) string {
 }
 
 func (o *objects) row(line []byte) Row {
-	var members map[string]jsontext.Value
-	if err := json.Unmarshal(line, &members); err != nil {
+	clear(o.members)
+	if err := json.Unmarshal(line, &o.members); err != nil {
 		return Row{Bad: fmt.Errorf("not a JSON object: %w", err)}
 	}
-	if members == nil {
+	if o.members == nil {
 		return Row{Bad: ErrNoKey}
 	}
 	for _, c := range o.in.constants {
-		if _, ok := members[c.name]; !ok && c.value != "" {
-			members[c.name] = appendText(nil, []byte(c.value))
+		if _, ok := o.members[c.name]; !ok && c.value != "" {
+			o.members[c.name] = appendText(nil, []byte(c.value))
 		}
 	}
 	if o.in.Key == "" {
-		return o.assemble(nil, members, "")
+		return o.assemble(nil, "")
 	}
-	name := memberName(members, o.in.Key)
-	key := members[name]
+	name := memberName(o.members, o.in.Key)
+	key := o.members[name]
 	switch {
 	case len(key) == 0 || key.Kind() == 'n':
 		return Row{Bad: ErrNoKey}
@@ -166,17 +167,16 @@ func (o *objects) row(line []byte) Row {
 	case key.Kind() != '0':
 		return Row{Bad: fmt.Errorf("the key is neither text nor a number: %s", key)}
 	}
-	return o.assemble(key, members, name)
+	return o.assemble(key, name)
 }
 
-func (o *objects) assemble(key []byte, members map[string]jsontext.Value, keyName string) Row {
+func (o *objects) assemble(key []byte, keyName string) Row {
 	wanted := o.in.Columns
 	if len(wanted) == 0 {
-		wanted = make([]Column, 0, len(members))
-		for name := range members {
-			if name != keyName {
-				wanted = append(wanted, Column{name, name})
-			}
+		wanted = make([]Column, 0, 32) // a constant size stays on the stack
+		delete(o.members, keyName)
+		for name := range o.members {
+			wanted = append(wanted, Column{name, name})
 		}
 		slices.SortFunc(wanted, func(a, b Column) int { return strings.Compare(a.Name, b.Name) })
 	}
@@ -187,7 +187,7 @@ func (o *objects) assemble(key []byte, members map[string]jsontext.Value, keyNam
 			b = append(b, ',')
 		}
 		b = append(appendText(b, []byte(c.As)), ':')
-		v := members[memberName(members, c.Name)]
+		v := o.members[memberName(o.members, c.Name)]
 		switch v.Kind() {
 		case 0:
 			b = appendNull(b)

@@ -21,9 +21,18 @@ import (
 
 const snowflakeLoginTimeout = time.Minute
 
-// prepareSnowflake silences the driver, which logs errors with signed URLs to standard error.
+// errSnowflakeEnv is initialized after the driver, which this package imports.
+var errSnowflakeEnv = snowflakeenv.Restore()
+
+// prepareSnowflake makes the settings that the driver has only for the whole process.
 var prepareSnowflake = sync.OnceValue(func() error {
-	return errors.Join(snowflakeenv.Err(), gosnowflake.GetLogger().SetLogLevel("OFF"))
+	return errors.Join(
+		errSnowflakeEnv,
+		os.Setenv("SNOWFLAKE_DISABLE_PLATFORM_DETECTION", "true"), // it probes cloud metadata addresses
+		os.Setenv("SF_DISABLE_MINICORE", "true"),                  // a native library
+		os.Unsetenv("SNOWFLAKE_RUNNING_INSIDE_SPCS"),              // every login would carry the container's service token
+		gosnowflake.GetLogger().SetLogLevel("OFF"),                // its errors have signed URLs
+	)
 })
 
 // connect logs in. The context governs the whole session.

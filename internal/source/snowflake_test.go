@@ -46,6 +46,9 @@ func TestSnowflakeValues(t *testing.T) {
 // requireNoProbes stops a test before a login that would contact cloud metadata addresses.
 func requireNoProbes(t *testing.T) {
 	t.Helper()
+	if err := prepareSnowflake(); err != nil {
+		t.Fatal(err)
+	}
 	if os.Getenv("SNOWFLAKE_DISABLE_PLATFORM_DETECTION") != "true" {
 		t.Fatal("the driver's platform detection is on")
 	}

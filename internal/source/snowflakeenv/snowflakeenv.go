@@ -1,5 +1,5 @@
-// Package snowflakeenv sets the environment variables that keep Snowflake's driver from
-// probing cloud metadata addresses, loading a native library and using ambient credentials.
+// Package snowflakeenv keeps Snowflake's driver from creating a credential cache in the home
+// directory, with an environment variable that is set only while the program is initialized.
 //
 // The driver creates its credential cache while it is initialized, so this package must be
 // initialized first. Go initializes the first package, by import path, whose imports are
@@ -9,22 +9,17 @@ package snowflakeenv
 
 import "os"
 
-var errConfigure = configure()
+const variable = "SF_TEMPORARY_CREDENTIAL_CACHE_DIR"
 
-// Err reports a failure to set the variables. The driver must not be used after one.
-func Err() error { return errConfigure }
+var original, wasSet = os.LookupEnv(variable)
 
-func configure() error {
-	for _, variable := range [][2]string{
-		{"SNOWFLAKE_DISABLE_PLATFORM_DETECTION", "true"},
-		{"SF_DISABLE_MINICORE", "true"},
-		// Only Linux has this cache. The directory exists there, and nobody can write to it.
-		{"SF_TEMPORARY_CREDENTIAL_CACHE_DIR", "/proc/self"},
-	} {
-		if err := os.Setenv(variable[0], variable[1]); err != nil {
-			return err
-		}
+// Only Linux has this cache. The directory exists there, and nobody can write to it.
+var _ = os.Setenv(variable, "/proc/self") // it fails only for an invalid name or value
+
+// Restore undoes the change, once the driver is initialized.
+func Restore() error {
+	if wasSet {
+		return os.Setenv(variable, original)
 	}
-	// With this variable, every login would carry the container's service token.
-	return os.Unsetenv("SNOWFLAKE_RUNNING_INSIDE_SPCS")
+	return os.Unsetenv(variable)
 }

@@ -12,7 +12,7 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: true
 
-# Together, the jobs run the steps of .ci/run.
+# Together, the Linux jobs run the steps of .ci/run.
 jobs:
   test:
     runs-on: ubuntu-latest
@@ -47,3 +47,18 @@ jobs:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make stage-${{ matrix.stage }} RETRY=true
+
+  # Windows restricts truncating, replacing and deleting open files.
+  windows:
+    runs-on: windows-latest
+    timeout-minutes: 30
+    steps:
+      - run: git config --global core.autocrlf false
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: go run ./cmd/usher version
+      - run: go test ./bus/internal/recordfile ./internal/ops/migrate
+      - run: go test ./internal/source/traitsync -run '^Test(NothingIsLost|OnlyWhatChanged|Resume|Shape|Damage)$'

@@ -10,6 +10,7 @@ import (
 	"hash/maphash"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -99,8 +100,14 @@ func Open(path string) (*File, error) {
 	return f, nil
 }
 
+// open uses an [os.Root], as view does, because Windows can rename or delete only those open files that came from one.
 func open(path string, seeds [2]maphash.Seed, flags int) (*File, error) {
-	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|flags, 0o600)
+	dir, err := os.OpenRoot(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = dir.Close() }() // the file stays open
+	file, err := dir.OpenFile(filepath.Base(path), os.O_RDWR|os.O_CREATE|flags, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -256,7 +263,7 @@ func (f *File) view() (file *os.File, offsets []int64, end int64, err error) {
 	if !f.flush() {
 		return nil, nil, 0, f.err
 	}
-	if file, err = os.Open(f.path); err != nil {
+	if file, err = os.OpenInRoot(filepath.Dir(f.path), filepath.Base(f.path)); err != nil {
 		f.fail(err)
 		return nil, nil, 0, err
 	}

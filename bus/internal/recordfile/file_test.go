@@ -133,3 +133,25 @@ func TestCompactionKeepsConcurrentWrites(t *testing.T) {
 		t.Errorf("%d bytes are left", info.Size())
 	}
 }
+
+// Windows allows this only if every descriptor of the file does.
+func TestFileIsReplacedAndRenamedWhileItIsRead(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	f := open(t, filepath.Join(dir, "old"))
+	f.Put(version("kept", 1, 1))
+	f.Put(version("erased", 2, 1))
+	must(t, f.Each(func(visited recordfile.Record) error {
+		if visited.Key != "kept" {
+			return nil
+		}
+		f.Delete(func(r recordfile.Record) bool { return r.Key == "erased" })
+		return f.Rename(filepath.Join(dir, "new"))
+	}))
+	if got, want := contents(t, f, 1), map[string]uint64{"kept": 1}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 || files[0].Name() != "new" {
+		t.Errorf("got files %v (%v), want only new", files, err)
+	}
+}

@@ -67,14 +67,11 @@ func openTarget(dir, source string) (*target, error) {
 		return nil, err
 	}
 	t := &target{dir: dir}
-	if t.marker, err = os.OpenFile(filepath.Join(dir, markerFile), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+	if t.marker, err = filelock.Open(filepath.Join(dir, markerFile), embedded.ErrInUse); err != nil {
 		return nil, err
 	}
-	if err = filelock.Lock(t.marker, embedded.ErrInUse); err == nil {
-		err = os.RemoveAll(t.staging())
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w", dir, err), t.marker.Close())
+	if err := os.RemoveAll(t.staging()); err != nil {
+		return nil, errors.Join(err, t.marker.Close())
 	}
 	return t, nil
 }
@@ -111,11 +108,14 @@ func (t *target) commit() error {
 	if err := os.Rename(filepath.Join(t.staging(), storeDir), filepath.Join(t.dir, storeDir)); err != nil {
 		return err
 	}
-	return errors.Join(syncPath(t.dir, true), os.Remove(t.marker.Name()))
+	return errors.Join(syncPath(t.dir, true), t.marker.Close(), os.Remove(t.marker.Name())) // Windows removes no open file
 }
 
 // close removes the staging directory. The marker stays unless commit removed it.
-func (t *target) close() error { return errors.Join(os.RemoveAll(t.staging()), t.marker.Close()) }
+func (t *target) close() error {
+	defer func() { _ = t.marker.Close() }() // it is empty, and commit may have closed it
+	return os.RemoveAll(t.staging())
+}
 
 // copyTree follows symbolic links, so that nothing in the copy leads back to the source.
 func copyTree(ctx context.Context, from, to string) error {

@@ -50,7 +50,7 @@ type bigQueryPage struct {
 
 var bigQueryAddress = regexp.MustCompile(`^[a-z][a-z0-9-]*(/\w*)?/?$`)
 
-func bigQueryReader(t Table, u *url.URL) (reader, error) {
+func bigQueryReader(t Table, u *url.URL) (Reader, error) {
 	if !bigQueryAddress.MatchString(u.Host+u.Path) || u.User != nil {
 		return nil, errors.New("expected bigquery://PROJECT/DATASET?credentials_file=FILE")
 	}

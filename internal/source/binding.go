@@ -42,7 +42,7 @@ func newBinding(t Table) *binding {
 }
 
 // bound passes the rows of any reader through a binding.
-func bound(read reader) reader {
+func bound(read Reader) Reader {
 	return func(ctx context.Context, t Table, each func(Row) error) ([]string, error) {
 		b, rows := newBinding(t), 0
 		names, err := read(ctx, t, func(row Row) error {

@@ -94,7 +94,7 @@ func (t Table) checkCursor() error {
 
 // withCursor sets Row.Cursor and drops the rows before Cursor.From. A database has dropped
 // them already.
-func withCursor(read reader) reader {
+func withCursor(read Reader) Reader {
 	return func(ctx context.Context, t Table, each func(Row) error) ([]string, error) {
 		if t.Cursor == nil {
 			return read(ctx, t, each)

@@ -85,7 +85,7 @@ func takeOption(u *url.URL, names ...string) (value string) {
 func dropPoolOptions(u *url.URL) { takeOption(u, "connection_limit", "pool_timeout") }
 
 // databaseReader returns the reader for the scheme of a database URL.
-func databaseReader(t Table) (reader, error) {
+func databaseReader(t Table) (Reader, error) {
 	u, err := t.DatabaseURL()
 	if err != nil {
 		return nil, err

@@ -75,7 +75,7 @@ func (t Table) Schemaless() bool {
 }
 
 // fileReader returns the reader for a file, a folder, standard input or an S3 prefix.
-func fileReader(t Table) (reader, error) {
+func fileReader(t Table) (Reader, error) {
 	if t.Format != "" && !slices.Contains(formats(), t.Format) {
 		return nil, fmt.Errorf("unknown format %q: expected one of %s", t.Format, strings.Join(formats(), ", "))
 	}

@@ -16,7 +16,7 @@ var ErrIdle = errors.New("the source sent no row")
 const idleChecks = 16
 
 // withIdleTimeout cancels a read that stalls, such as a query that waits for a lock.
-func withIdleTimeout(read reader) reader {
+func withIdleTimeout(read Reader) Reader {
 	return func(ctx context.Context, t Table, each func(Row) error) ([]string, error) {
 		if t.IdleTimeout <= 0 {
 			return read(ctx, t, each)

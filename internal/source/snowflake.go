@@ -32,7 +32,7 @@ var (
 	plainIdentifier  = regexp.MustCompile(`^[A-Za-z_][\w$]*$`)
 )
 
-func snowflakeReader(t Table, u *url.URL) (reader, error) {
+func snowflakeReader(t Table, u *url.URL) (Reader, error) {
 	// The query becomes a subquery, so it needs one of these to add a statement of its own.
 	if query := strings.TrimRight(t.Query, "; \t\r\n"); t.ReadOnly && (strings.Contains(query, ";") || strings.Contains(query, "->>")) {
 		return nil, errors.New("a read-only Snowflake query cannot contain ; or ->>, even in a string or a comment")

@@ -148,16 +148,11 @@ var (
 	ErrChanged = errors.New("the file changed while it was read: write a new file and rename it")
 )
 
-// Reader streams the rows of one source.
-type Reader interface {
-	// Read calls each for every row and stops at the first error that it returns. It
-	// returns the column names that the objects use. If Read fails, the rows delivered
-	// so far are not the whole source.
-	Read(ctx context.Context, each func(Row) error) (columns []string, err error)
-}
+// Reader reads one kind of source; see [Table.Read].
+type Reader func(context.Context, Table, func(Row) error) ([]string, error)
 
 // Open returns the reader for a table. It checks the description without reading
-// anything, and a reader holds no resources between calls to Read.
+// anything, and a reader holds no resources between calls.
 func Open(t Table) (Reader, error) {
 	if t.Root != nil && (t.Database() || t.inS3()) {
 		return nil, errors.New("expected a path inside the directory")
@@ -180,24 +175,7 @@ func Open(t Table) (Reader, error) {
 	if err := errors.Join(t.checkTypes(), t.checkCursor()); err != nil {
 		return nil, err
 	}
-	return tableReader{t, withCursor(bound(withIdleTimeout(read)))}, nil
-}
-
-// reader is the implementation of one kind of source.
-type reader func(context.Context, Table, func(Row) error) ([]string, error)
-
-type tableReader struct {
-	table Table
-	read  reader
-}
-
-func (r tableReader) Read(ctx context.Context, each func(Row) error) ([]string, error) {
-	r.table.warned = make(map[string]bool)
-	names, err := r.read(ctx, r.table, each)
-	if err != nil {
-		return nil, &ReadError{r.table.String(), err}
-	}
-	return names, nil
+	return withCursor(bound(withIdleTimeout(read))), nil
 }
 
 // ReadError is the error of a [Reader]. It tells a source's connection errors from those of NATS.
@@ -209,13 +187,20 @@ type ReadError struct {
 func (e *ReadError) Error() string { return fmt.Sprintf("%s: %v", e.source, e.err) }
 func (e *ReadError) Unwrap() error { return e.err }
 
-// Read opens the table and reads it; see [Reader].
+// Read calls each for every row and stops at the first error that it returns. It
+// returns the column names that the objects use. If Read fails, the rows delivered
+// so far are not the whole source.
 func (t Table) Read(ctx context.Context, each func(Row) error) ([]string, error) {
-	r, err := Open(t)
+	read, err := Open(t)
 	if err != nil {
 		return nil, err
 	}
-	return r.Read(ctx, each)
+	t.warned = make(map[string]bool)
+	names, err := read(ctx, t, each)
+	if err != nil {
+		return nil, &ReadError{t.String(), err}
+	}
+	return names, nil
 }
 
 // Validate checks, without reading, that the table can be opened and has a key.

@@ -129,37 +129,27 @@ func dialByName(dial pgconn.DialFunc) pgconn.DialFunc {
 	}
 }
 
-func (t Table) postgresRows(result *pgconn.ResultReader, types *postgresTypes, each func(Row) error) ([]string, error) {
+func (t Table) postgresRows(result *pgconn.ResultReader, types *postgresTypes, each func(Row) error) (_ []string, err error) {
+	fields := result.FieldDescriptions()
+	if fields == nil { // the query has failed, which closing the result reports
+		return nil, nil
+	}
+	columns, kinds := make([]string, len(fields)), make([]uint32, len(fields))
+	for i, f := range fields {
+		columns[i], kinds[i] = f.Name, f.DataTypeOID
+	}
 	var o object
-	var kinds []uint32
+	if o.layout, err = t.layout(columns); err != nil {
+		return nil, err
+	}
 	for result.NextRow() {
-		if kinds == nil {
-			var err error
-			if o.layout, kinds, err = t.postgresLayout(result.FieldDescriptions()); err != nil {
-				return nil, err
-			}
-		}
 		values := result.Values()
 		key := unpadded(keyOf(&o.layout, kinds), keyOf(&o.layout, values))
 		if err := each(o.row(key, func(to []byte, i int) []byte { return types.appendValue(to, kinds[i], values[i]) })); err != nil {
 			return nil, err
 		}
 	}
-	if kinds == nil && len(result.FieldDescriptions()) > 0 { // no row
-		var err error
-		o.layout, _, err = t.postgresLayout(result.FieldDescriptions())
-		return o.names, err
-	}
 	return o.names, nil
-}
-
-func (t Table) postgresLayout(fields []pgconn.FieldDescription) (layout, []uint32, error) {
-	columns, kinds := make([]string, len(fields)), make([]uint32, len(fields))
-	for i, f := range fields {
-		columns[i], kinds[i] = f.Name, f.DataTypeOID
-	}
-	l, err := t.layout(columns)
-	return l, kinds, err
 }
 
 // confinePostgres gives every setting that the URL lacks its default. The driver would take

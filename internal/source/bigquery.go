@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
@@ -101,7 +102,8 @@ func explainBigQuery(r *response, e *apiError) {
 }
 
 func (b *bigQuery) read(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
-	c := newAPIClient(b.endpoint+"/bigquery/v2/projects/"+b.project, explainBigQuery)
+	c := &apiClient{base: b.endpoint + "/bigquery/v2/projects/" + b.project}
+	c.http = http.Client{Transport: http.DefaultTransport.(*http.Transport).Clone(), Timeout: requestTimeout}
 	defer c.http.CloseIdleConnections()
 	if c.token, err = b.tokens(c.http.Transport); err != nil {
 		return nil, err
@@ -129,7 +131,7 @@ func (b *bigQuery) read(ctx context.Context, t Table, each func(Row) error) (nam
 		return nil, err
 	}
 	for {
-		if err := eachElement(job.response, "rows", func(row bigQueryRecord) error { return rows.add(row.cells()) }); err != nil {
+		if err := job.response.eachRow(rows.add); err != nil {
 			return nil, err
 		}
 		if job.page.Next == "" || rows.count > *total {

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 )
 
@@ -201,39 +200,4 @@ func (r *resultRows) finish(total int64) ([]string, error) {
 		return nil, fmt.Errorf("%w: received %d of %d rows", errResponse, r.count, total)
 	}
 	return r.names, nil
-}
-
-// eachElement decodes the array in one member of a response's object, one element at a time.
-func eachElement[T any](r *response, member string, each func(T) error) error {
-	body, err := r.open()
-	if err != nil {
-		return err
-	}
-	decoder := jsontext.NewDecoder(body)
-	_, err = decoder.ReadToken()
-	for err == nil && decoder.PeekKind() != '}' {
-		var name jsontext.Token
-		if name, err = decoder.ReadToken(); err != nil {
-			break
-		}
-		if name.String() != member || decoder.PeekKind() != '[' {
-			err = decoder.SkipValue()
-			continue
-		}
-		for _, err = decoder.ReadToken(); err == nil && decoder.PeekKind() != ']'; {
-			var element T
-			if err = json.UnmarshalDecode(decoder, &element); err == nil {
-				if err := each(element); err != nil {
-					return err
-				}
-			}
-		}
-		if err == nil {
-			_, err = decoder.ReadToken()
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", errResponse, err)
-	}
-	return nil
 }

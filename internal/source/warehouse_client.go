@@ -2,6 +2,7 @@ package source
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/usher-audiences/usher/internal/retry"
@@ -58,48 +60,45 @@ type response struct {
 	gzipped bool
 }
 
-func (r *response) open() (io.Reader, error) {
-	if !r.gzipped {
-		return bytes.NewReader(r.body), nil
+func (r *response) decode(into any, options ...json.Options) (err error) {
+	var body io.Reader = bytes.NewReader(r.body)
+	if r.gzipped {
+		body, err = gzip.NewReader(body)
 	}
-	body, err := gzip.NewReader(bytes.NewReader(r.body))
+	if err == nil {
+		err = json.UnmarshalRead(body, into, options...)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errResponse, err)
-	}
-	return body, nil
-}
-
-func (r *response) decode(into any) error {
-	body, err := r.open()
-	if err != nil {
-		return err
-	}
-	if err := json.UnmarshalRead(body, into); err != nil {
 		return fmt.Errorf("%w: %w", errResponse, err)
 	}
 	return nil
 }
 
-// apiClient calls the REST API of a warehouse. Every request must be safe to repeat.
-type apiClient struct {
-	http   http.Client
-	base   string
-	header http.Header
-	// token returns the bearer token for a request.
-	token func(context.Context) (string, error)
-	// explain fills in an error from the body of a refusal.
-	explain func(*response, *apiError)
+// eachRow decodes the rows of a page one at a time, so that only one is in memory.
+func (r *response) eachRow(each func([]jsontext.Value) error) error {
+	type row struct{}
+	var page struct {
+		Rows []row `json:"rows"`
+	}
+	var failed error // of each
+	deliver := json.UnmarshalFromFunc(func(d *jsontext.Decoder, _ *row) error {
+		var record bigQueryRecord
+		if err := json.UnmarshalDecode(d, &record); err != nil {
+			return err
+		}
+		failed = each(record.cells())
+		return failed
+	})
+	err := r.decode(&page, json.WithUnmarshalers(deliver))
+	return cmp.Or(failed, err)
 }
 
-func newAPIClient(base string, explain func(*response, *apiError)) *apiClient {
-	return &apiClient{
-		http: http.Client{Transport: http.DefaultTransport.(*http.Transport).Clone(), Timeout: requestTimeout},
-		base: base, explain: explain,
-		header: http.Header{
-			"Accept": {"application/json"}, "Content-Type": {"application/json"},
-			"Accept-Encoding": {"gzip"}, "User-Agent": {"usher (gzip)"}, // Google compresses only for such an agent
-		},
-	}
+// apiClient calls BigQuery's REST API. Every request must be safe to repeat.
+type apiClient struct {
+	http http.Client
+	base string
+	// token returns the bearer token for a request.
+	token func(context.Context) (string, error)
 }
 
 // call sends a POST, or a GET if body is nil, and decodes the response unless into is nil.
@@ -151,8 +150,11 @@ func (c *apiClient) send(ctx context.Context, path string, body any) (*response,
 	if err != nil {
 		return nil, err
 	}
-	request.Header = c.header.Clone()
-	request.Header.Set("Authorization", "Bearer "+token)
+	request.Header = http.Header{
+		"Authorization": {"Bearer " + token},
+		"Accept":        {"application/json"}, "Content-Type": {"application/json"}, "Accept-Encoding": {"gzip"},
+		"User-Agent": {"usher (gzip)"}, // Google compresses only for such an agent
+	}
 	received, err := c.http.Do(request)
 	if err != nil {
 		return nil, err
@@ -169,7 +171,7 @@ func (c *apiClient) send(ctx context.Context, path string, body any) (*response,
 		return r, nil
 	}
 	refusal := &apiError{status: received.StatusCode, temporary: temporaryStatus(received.StatusCode), retryAfter: received.Header.Get("Retry-After")}
-	if c.explain(r, refusal); refusal.message == "" {
+	if explainBigQuery(r, refusal); refusal.message == "" {
 		refusal.message = http.StatusText(received.StatusCode)
 	}
 	refusal.message = strings.ReplaceAll(strings.Join(strings.Fields(refusal.message), " "), token, "[token]")

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // errTimeout is the failure of a request that was not answered in time.
@@ -18,11 +20,10 @@ var errTimeout = errors.New("request timed out")
 // callbacks run. Requests in flight fail as soon as the connection breaks, whereas the client library's
 // futures would wait.
 type requests struct {
-	nc      *nats.Conn
-	sub     *nats.Subscription
-	prefix  string
-	stopped chan struct{}
-	swept   chan struct{}
+	nc     *nats.Conn
+	sub    *nats.Subscription
+	prefix string
+	stop   func() // ends the sweeps
 
 	mu      sync.Mutex
 	next    uint64
@@ -62,7 +63,7 @@ const sweepEvery = 100 * time.Millisecond
 func newRequests(nc *nats.Conn, timeout time.Duration) (*requests, error) {
 	r := &requests{
 		nc: nc, prefix: nc.NewInbox() + ".", calls: make(map[uint64]*call),
-		stopped: make(chan struct{}), swept: make(chan struct{}), timeout: adaptiveTimeout{limit: timeout},
+		timeout: adaptiveTimeout{limit: timeout},
 	}
 	sub, err := nc.Subscribe(r.prefix+">", r.received)
 	if err != nil {
@@ -73,13 +74,12 @@ func newRequests(nc *nats.Conn, timeout time.Duration) (*requests, error) {
 		return nil, err
 	}
 	r.sub = sub
-	go r.sweep()
+	r.stop = retry.Every(sweepEvery, r.sweep)
 	return r, nil
 }
 
 func (r *requests) close() {
-	close(r.stopped)
-	<-r.swept
+	r.stop()
 	r.failAll(nats.ErrConnectionClosed)
 }
 
@@ -156,23 +156,13 @@ func (r *requests) take(id uint64) *call {
 	return c
 }
 
-func (r *requests) sweep() {
-	defer close(r.swept)
-	t := time.NewTicker(sweepEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-r.stopped:
-			return
-		case now := <-t.C:
-			late, resend := r.expired(now)
-			for _, c := range late {
-				c.done(nil, c.failure)
-			}
-			for _, m := range resend {
-				_ = r.nc.PublishMsg(m) // fails only without a connection, which also fails the call
-			}
-		}
+func (r *requests) sweep(now time.Time) {
+	late, resend := r.expired(now)
+	for _, c := range late {
+		c.done(nil, c.failure)
+	}
+	for _, m := range resend {
+		_ = r.nc.PublishMsg(m) // fails only without a connection, which also fails the call
 	}
 }
 

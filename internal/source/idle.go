@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // ErrIdle is returned when a source has sent no row for [Table.IdleTimeout].
@@ -21,15 +22,18 @@ func withIdleTimeout(read Reader) Reader {
 		if t.IdleTimeout <= 0 {
 			return read(ctx, t, each)
 		}
-		var watcher sync.WaitGroup
-		defer watcher.Wait()
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		var rows atomic.Int64
-		watcher.Go(func() {
-			awaitStall(ctx, &rows, t.IdleTimeout)
-			cancel(fmt.Errorf("%w for %v", ErrIdle, t.IdleTimeout))
+		seen, since := int64(0), time.Now()
+		stop := retry.Every(max(t.IdleTimeout/idleChecks, time.Millisecond), func(time.Time) {
+			if n := rows.Load(); n != seen {
+				seen, since = n, time.Now()
+			} else if time.Since(since) >= t.IdleTimeout {
+				cancel(fmt.Errorf("%w for %v", ErrIdle, t.IdleTimeout))
+			}
 		})
+		defer stop()
 		names, err := read(ctx, t, func(row Row) error {
 			rows.Add(1)
 			return each(row)
@@ -38,21 +42,5 @@ func withIdleTimeout(read Reader) Reader {
 			return nil, cause
 		}
 		return names, err
-	}
-}
-
-// awaitStall returns once count has not changed for the timeout, or ctx has ended.
-func awaitStall(ctx context.Context, count *atomic.Int64, timeout time.Duration) {
-	tick := time.NewTicker(max(timeout/idleChecks, time.Millisecond))
-	defer tick.Stop()
-	for seen, since := int64(0), time.Now(); time.Since(since) < timeout; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if n := count.Load(); n != seen {
-			seen, since = n, time.Now()
-		}
 	}
 }

@@ -1,11 +1,14 @@
 package syncs
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -124,22 +127,15 @@ func (l *leasedRun) whileLeased(ctx context.Context, work func(context.Context) 
 	defer cancel()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	done := make(chan error, 1)
-	go func() { done <- work(ctx) }()
-	renew := time.NewTicker(l.config.Lease / 5)
-	defer renew.Stop()
-	for {
-		select {
-		case err := <-done:
-			if err != nil && ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			return err
-		case <-renew.C:
-			// Other failures are retried at the next tick.
-			if err := l.holding(ctx, func(r *record) { r.Lease.Expires = l.conn.Now().Add(l.config.Lease) }); errors.Is(err, errLeaseLost) {
-				stop(err)
-			}
+	stopRenewing := retry.Every(l.config.Lease/5, func(time.Time) {
+		// Other failures are retried at the next tick.
+		if err := l.holding(ctx, func(r *record) { r.Lease.Expires = l.conn.Now().Add(l.config.Lease) }); errors.Is(err, errLeaseLost) {
+			stop(err)
 		}
+	})
+	defer stopRenewing()
+	if err := work(ctx); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
 	}
+	return nil
 }

@@ -2,7 +2,6 @@ package traitsync
 
 import (
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -90,32 +89,17 @@ func (r *reading) copyEntries(from, to *ledger, a adoption) error {
 
 // overlap calls each for every entry of a ledger, with the source's rows of that key, or nil.
 func (r *reading) overlap(l *ledger, each func(key []byte, s ledgerEntry, p *userRows) error) error {
-	users, err := r.sortedUsers()
-	if err != nil {
-		return err
-	}
 	entries, err := l.openReader()
 	if err != nil {
 		return err
 	}
 	defer entries.close()
-	absent := func(key []byte, s ledgerEntry) error { return each(key, s, nil) }
-	for {
-		p, err := users.next()
-		if errors.Is(err, io.EOF) {
-			return entries.upTo(nil, absent)
+	return r.join(entries, func(key []byte, s *ledgerEntry, p *userRows) error {
+		if s == nil {
+			return nil
 		}
-		if err == nil {
-			err = entries.upTo(p.key, absent)
-		}
-		if err == nil && p.rows > 0 && entries.at(p.key) {
-			err = each(p.key, entries.entry, p)
-			entries.advance()
-		}
-		if err != nil {
-			return err
-		}
-	}
+		return each(key, *s, p)
+	})
 }
 
 // removeLedger deletes a ledger's files, and its directory if nothing else is in it.

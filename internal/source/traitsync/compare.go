@@ -18,10 +18,6 @@ type comparison struct {
 }
 
 func (c *comparison) run(ctx context.Context) error {
-	users, err := c.sortedUsers()
-	if err != nil {
-		return err
-	}
 	c.options.Progress.Whole.Store(max(c.shape.Rows[""], 1))
 	old, err := c.ledger.openReader()
 	if err != nil {
@@ -32,7 +28,24 @@ func (c *comparison) run(ctx context.Context) error {
 		return err
 	}
 	defer c.next.discard()
-	if err := c.compareAll(ctx, users, old); err != nil {
+	err = c.join(old, func(key []byte, before *ledgerEntry, p *userRows) error {
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case p == nil:
+			return c.gone(ctx, key, *before)
+		case p.rows == 0:
+			c.result.Orphans++
+			return nil
+		}
+		if err := c.compareUser(ctx, p, before); err != nil {
+			return err
+		}
+		c.result.People++
+		c.options.Progress.Compared.Store(c.result.People)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	if err := c.send(ctx); err != nil || !c.dirty || c.options.Preview != nil {
@@ -41,37 +54,32 @@ func (c *comparison) run(ctx context.Context) error {
 	return c.next.replace(old)
 }
 
-func (c *comparison) compareAll(ctx context.Context, users *userIterator, old *ledgerReader) error {
-	gone := func(key []byte, s ledgerEntry) error { return c.gone(ctx, key, s) }
-	for ctx.Err() == nil {
+// join pairs a ledger's entries with the users that were read, in key order. Either may be nil. A user
+// without a row in the main table is not paired.
+func (r *reading) join(entries *ledgerReader, each func(key []byte, s *ledgerEntry, p *userRows) error) error {
+	users, err := r.sortedUsers()
+	if err != nil {
+		return err
+	}
+	absent := func(key []byte, s ledgerEntry) error { return each(key, &s, nil) }
+	for {
 		p, err := users.next()
 		if errors.Is(err, io.EOF) {
-			return old.upTo(nil, gone)
+			return entries.upTo(nil, absent)
+		}
+		if err == nil {
+			err = entries.upTo(p.key, absent)
+		}
+		if err == nil && p.rows > 0 && entries.at(p.key) {
+			err = each(p.key, &entries.entry, p)
+			entries.advance()
+		} else if err == nil {
+			err = each(p.key, nil, p)
 		}
 		if err != nil {
 			return err
 		}
-		if p.rows == 0 {
-			c.result.Orphans++
-			continue
-		}
-		if err := old.upTo(p.key, gone); err != nil {
-			return err
-		}
-		var before *ledgerEntry
-		if old.at(p.key) {
-			before = &old.entry
-		}
-		if err := c.compareUser(ctx, p, before); err != nil {
-			return err
-		}
-		if before != nil {
-			old.advance()
-		}
-		c.result.People++
-		c.options.Progress.Compared.Store(c.result.People)
 	}
-	return ctx.Err()
 }
 
 func (c *comparison) keep(key []byte, s ledgerEntry) error { return c.next.add(key, s) }

@@ -3,15 +3,14 @@ package traitsync
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/source"
 )
 
 // A cell is one trait of one user. The ledger keeps a digest of every cell that a sync has set, so that an
@@ -91,29 +90,18 @@ func (p *userRows) cells(lists, names []string) ([]cell, error) {
 	return cells, nil
 }
 
-func rowCells(row []byte) ([]cell, error) {
-	var cells []cell
-	d := jsontext.NewDecoder(bytes.NewBuffer(row))
-	_, err := d.ReadToken()
-	for err == nil && d.PeekKind() == '"' {
-		var name jsontext.Token
-		if name, err = d.ReadToken(); err != nil {
-			break
-		}
-		c := cell{name: name.String()}
-		var value jsontext.Value
-		if value, err = d.ReadValue(); err == nil && value.Kind() != 'n' {
-			c.value, c.digest = value.Clone(), digestOf(xxhash.Sum64(value))
+func rowCells(row []byte) (cells []cell, err error) {
+	if _, err := jsontext.NewDecoder(bytes.NewBuffer(row)).ReadValue(); err != nil {
+		return nil, err
+	}
+	for name, value := range source.Members(row) {
+		c := cell{name: string(name)}
+		if string(value) != "null" {
+			c.value, c.digest = bytes.Clone(value), digestOf(xxhash.Sum64(value))
 		}
 		cells = append(cells, c)
 	}
-	if err == nil {
-		_, err = d.ReadToken()
-	}
-	if errors.Is(err, io.EOF) {
-		err = io.ErrUnexpectedEOF
-	}
-	return cells, err
+	return cells, nil
 }
 
 // selection says which of a user's cells an update holds.

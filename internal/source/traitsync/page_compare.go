@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -82,13 +83,11 @@ func (c *pagedComparison) compare(ctx context.Context, numbers []uint16) error {
 		return err
 	}
 	c.dated = c.store.head.Dated
-	pages := make([]bus.SyncPage, len(numbers))
-	err := concurrently(len(numbers), func(i int) (err error) {
-		pages[i] = bus.SyncPage{Number: numbers[i], Entries: make(map[string][]byte)}
+	pages, err := parallel.Map(len(numbers), pagesAtOnce, func(i int) (bus.SyncPage, error) {
 		if c.stored == nil || c.stored[numbers[i]] {
-			pages[i], err = c.store.state.Page(ctx, numbers[i])
+			return c.store.state.Page(ctx, numbers[i])
 		}
-		return err
+		return bus.SyncPage{Number: numbers[i], Entries: make(map[string][]byte)}, nil
 	})
 	c.loaded = make(map[uint16]*bus.SyncPage, len(pages))
 	for i := 0; i < len(pages) && err == nil; i++ {

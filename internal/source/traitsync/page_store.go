@@ -11,10 +11,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/internal/source/extsort"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -103,18 +103,6 @@ func (s *pageStore) saveHead(ctx context.Context) error {
 	return err
 }
 
-// concurrently calls do for each index below n, and returns the first error. The connection
-// bounds the requests in flight.
-func concurrently(n int, do func(i int) error) error {
-	errs := make([]error, n)
-	var all sync.WaitGroup
-	for i := range n {
-		all.Go(func() { errs[i] = do(i) })
-	}
-	all.Wait()
-	return cmp.Or(errs...)
-}
-
 // pageEdit holds the entries that a page is to get; nil deletes one.
 type pageEdit struct {
 	page    *bus.SyncPage
@@ -136,7 +124,7 @@ func (s *pageStore) write(ctx context.Context, pages map[uint16]*bus.SyncPage, c
 	for left := slices.Collect(maps.Values(edits)); ; {
 		left = slices.DeleteFunc(left, func(e *pageEdit) bool { return !s.apply(e) })
 		stored := make([]bool, len(left))
-		err := concurrently(len(left), func(i int) error {
+		err := parallel.Each(len(left), pagesAtOnce, func(i int) error {
 			err := s.state.SwapPage(ctx, left[i].page)
 			if stored[i] = err == nil; errors.Is(err, bus.ErrRecordChanged) {
 				*left[i].page, err = s.state.Page(ctx, left[i].page.Number)

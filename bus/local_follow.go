@@ -466,18 +466,12 @@ func (s *localShard) readRange(ctx context.Context, all []follower, after, last 
 		targets[layout.Prefix(f.p)] = f
 	}
 	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1, limiter: &s.bus.limiters.records}
-	err := s.bus.sweep(ctx, s.stream, cfg, last, func(m *nats.Msg, meta metadata) error {
-		if meta.seq > last {
-			return errEnough
-		}
+	err := s.bus.sweepTo(ctx, s.stream, cfg, last, func(m *nats.Msg, meta metadata) error {
 		missing--
 		if f, ok := targets[m.Subject[:strings.LastIndexByte(m.Subject, '.')+1]]; ok {
 			if have := f.store(m, meta.seq); have > meta.seq {
 				ahead = append(ahead, messageRef{strings.Clone(m.Subject), have})
 			}
-		}
-		if meta.seq == last {
-			return errEnough
 		}
 		return nil
 	})

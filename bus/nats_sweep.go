@@ -141,6 +141,19 @@ func (c *Conn) anyBetween(ctx context.Context, cfg *consumerConfig, stream strin
 	return false, nil
 }
 
+// sweepTo is a [Conn.sweep] that passes no message before cfg.StartSeq or after end.
+func (c *Conn) sweepTo(ctx context.Context, stream string, cfg consumerConfig, end uint64, each func(*nats.Msg, metadata) error) error {
+	return c.sweep(ctx, stream, cfg, end, func(m *nats.Msg, meta metadata) (err error) {
+		if cfg.StartSeq <= meta.seq && meta.seq <= end { // a lagging replica may start too early
+			err = each(m, meta)
+		}
+		if err == nil && meta.seq >= end {
+			return errEnough
+		}
+		return err
+	})
+}
+
 // findAll returns the sequences of a stream's messages that match.
 func (c *Conn) findAll(ctx context.Context, stream string, filters []string, match func(*nats.Msg, metadata) bool) ([]uint64, error) {
 	state, err := c.streamState(ctx, stream)
@@ -153,10 +166,7 @@ func (c *Conn) findAll(ctx context.Context, stream string, filters []string, mat
 // find is findAll for the messages that cfg selects, up to the sequence end.
 func (c *Conn) find(ctx context.Context, stream string, cfg consumerConfig, end uint64, match func(*nats.Msg, metadata) bool) ([]uint64, error) {
 	var found []uint64
-	err := c.sweep(ctx, stream, cfg, end, func(m *nats.Msg, meta metadata) error {
-		if meta.seq > end {
-			return errEnough
-		}
+	err := c.sweepTo(ctx, stream, cfg, end, func(m *nats.Msg, meta metadata) error {
 		if match(m, meta) {
 			found = append(found, meta.seq)
 		}
@@ -173,16 +183,10 @@ func (c *Conn) find(ctx context.Context, stream string, cfg consumerConfig, end 
 // end.
 func (c *Conn) sweepPart(ctx context.Context, stream string, last *uint64, end uint64, each func(*nats.Msg, metadata) error) error {
 	from := consumerConfig{Deliver: deliverFrom, StartSeq: *last + 1}
-	return c.sweep(ctx, stream, from, end, func(m *nats.Msg, meta metadata) error {
-		if meta.seq > end {
-			return errEnough
-		}
-		if meta.seq <= *last {
-			return nil
-		}
+	return c.sweepTo(ctx, stream, from, end, func(m *nats.Msg, meta metadata) error {
 		*last = meta.seq
 		err := each(m, meta)
-		if err == nil && (meta.seq == end || len(m.Data) == 0 && len(m.Header) == 0) {
+		if err == nil && len(m.Data) == 0 && len(m.Header) == 0 {
 			return errEnough
 		}
 		return err

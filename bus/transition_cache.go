@@ -107,14 +107,8 @@ func (b *Bus) readTailBetween(ctx context.Context, after, last uint64) error {
 		return nil
 	}
 	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1}
-	return b.sweep(ctx, subject.StreamTransitions, cfg, last, func(m *nats.Msg, meta metadata) error {
-		if meta.seq > last {
-			return errEnough
-		}
+	return b.sweepTo(ctx, subject.StreamTransitions, cfg, last, func(m *nats.Msg, meta metadata) error {
 		b.transitionCache.add(strings.Clone(m.Subject), b.decodeRegister(&partition.RegisterKey{}, &storedMessage{Subject: m.Subject, Seq: meta.seq, Data: m.Data}))
-		if meta.seq == last {
-			return errEnough
-		}
 		return nil
 	})
 }

@@ -54,6 +54,7 @@ type Change struct {
 type plan struct {
 	next Manifest
 	docs map[string]*audience.Definition // the new definitions, by digest
+	set  *definitionSet                  // all definitions of next; nil for an interim revision
 
 	stops    []membership.AudienceKey // the audiences that it pauses or deletes, if it does nothing else
 	referred bool                     // other definitions refer to them
@@ -242,7 +243,7 @@ func (d *Definitions) change(ctx context.Context, opts ApplyOptions, edit func(*
 		if err := set.check(next); err != nil {
 			return change, err
 		}
-		change.planned = &plan{next: next, docs: set.changed()}
+		change.planned = &plan{next: next, docs: set.changed(), set: set}
 		if err := d.planStop(ctx, &change, &now, newDefinitionSet(now, defs), set); err != nil {
 			return Change{}, err
 		}

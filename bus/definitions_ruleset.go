@@ -190,26 +190,15 @@ func (d *Definitions) RuleSet(ctx context.Context, revision uint64) (Manifest, *
 }
 
 // Planned returns the rule set that a dry run would store, or nil if it changes nothing.
-func (d *Definitions) Planned(ctx context.Context, change *Change) (*rules.RuleSet, error) {
+func (d *Definitions) Planned(_ context.Context, change *Change) (*rules.RuleSet, error) {
 	if change.planned == nil {
 		return nil, nil //nolint:nilnil // documented
 	}
-	_, stored, err := d.Revision(ctx, change.Revision)
+	set, err := change.planned.set.compile(change.planned.next)
 	if err != nil {
 		return nil, err
 	}
-	byKey := make(map[string]*audience.Definition, len(stored))
-	for _, def := range stored {
-		byKey[string(def.Audience)] = def
-	}
-	next := &change.planned.next
-	defs := make([]*audience.Definition, len(next.Audiences))
-	for i, e := range next.Audiences {
-		if defs[i] = change.planned.docs[e.Digest]; defs[i] == nil {
-			defs[i] = byKey[string(e.Key)]
-		}
-	}
-	return compileManifest(next, defs, rules.EvaluationVersion)
+	return change.planned.next.Configure(set), nil
 }
 
 func compileManifest(m *Manifest, defs []*audience.Definition, evaluation int) (*rules.RuleSet, error) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 )
 
 // watching returns the membership of node "a", which has just seen "b".
@@ -247,29 +249,29 @@ func TestNameWaiter(t *testing.T) {
 	t.Parallel()
 	var v nameWaiter
 	at := time.Duration(0)
-	look := func(m *storedRecord) error {
+	look := func(m change) error {
 		at += 300 * time.Millisecond
 		return v.observe(m, at, time.Second)
 	}
 	for i, seq := range []uint64{5, 5, 5, 6, 6, 6, 6, 0, 6, 6, 6, 6, 6} {
 		if seq == 0 {
 			v.interrupt()
-		} else if err := look(&storedRecord{Seq: seq}); !errors.Is(err, errAlive) {
+		} else if err := look(change{revision: seq}); !errors.Is(err, errAlive) {
 			t.Errorf("look %d: got %v, want %v", i, err, errAlive)
 		}
 	}
-	if err := look(&storedRecord{Seq: 6}); err != nil || v.expected != 6 {
+	if err := look(change{revision: 6}); err != nil || v.expected != 6 {
 		t.Errorf("after a lease and a quarter: %v, may overwrite %d, want 6", err, v.expected)
 	}
-	deleted := &storedRecord{Seq: 7, Headers: []byte("NATS/1.0\r\nKV-Operation: PURGE\r\n\r\n")}
+	deleted := newChange("", 7, nats.Header{"KV-Operation": {"PURGE"}}, nil)
 	if err := look(deleted); err != nil || v.expected != 7 {
 		t.Errorf("deleted: %v, may overwrite %d, want 7", err, v.expected)
 	}
-	expired := &storedRecord{Seq: 8, Headers: []byte("NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\n\r\n")}
+	expired := newChange("", 8, nats.Header{"Nats-Marker-Reason": {"MaxAge"}}, nil)
 	if err := look(expired); err != nil || v.expected != 8 {
 		t.Errorf("expired: %v, may overwrite %d, want 8", err, v.expected)
 	}
-	if err := look(nil); err != nil || v.expected != 0 {
+	if err := look(change{deleted: true}); err != nil || v.expected != 0 {
 		t.Errorf("none: %v, may overwrite %d, want 0", err, v.expected)
 	}
 }

@@ -172,7 +172,7 @@ func (s *natsStore) tryRegister(ctx context.Context, self Peer, other *nameWaite
 	if err == nil {
 		return revision, nil
 	}
-	var m *storedRecord
+	var m change
 	if errors.Is(err, errConflict) {
 		m, err = s.readLast(ctx, subject.BucketMembers, s.key)
 	}
@@ -213,25 +213,22 @@ func (v *nameWaiter) interrupt() { v.revision = 0 }
 // errAlive means that the other node may be alive.
 var errAlive = errors.New("the other node with this name is alive")
 
-// observe takes the record as read from the leader, or nil if there is none. A nil result means that the
+// observe takes the record as read from the leader. A nil result means that the
 // record may be overwritten at the expected revision.
-func (v *nameWaiter) observe(m *storedRecord, now, lease time.Duration) error {
+func (v *nameWaiter) observe(m change, now, lease time.Duration) error {
 	switch {
-	case m == nil:
-		v.expected = 0
+	case m.deleted:
+		v.expected = m.revision
 		return nil
-	case m.deleted():
-		v.expected = m.Seq
-		return nil
-	case m.Seq != v.revision:
-		v.revision, v.since, v.reads = m.Seq, now, 0
+	case m.revision != v.revision:
+		v.revision, v.since, v.reads = m.revision, now, 0
 		return errAlive
 	}
 	v.reads++
 	if v.reads < ownBeatsMin || now-v.since < silenceMax(lease) {
 		return errAlive
 	}
-	v.expected = m.Seq
+	v.expected = m.revision
 	return nil
 }
 
@@ -239,8 +236,8 @@ func (v *nameWaiter) observe(m *storedRecord, now, lease time.Duration) error {
 func (s *natsStore) startWatches() error {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.watches = []*watch{
-		newWatch(s, subject.BucketMembers, &peerWatcher{loop: s.loop}),
-		newWatch(s, subject.BucketPartitions, &ownerWatcher{loop: s.loop}),
+		{store: s, bucket: subject.BucketMembers, deliver: s.loop.updatePeers},
+		{store: s, bucket: subject.BucketPartitions, deliver: s.loop.updateOwners},
 	}
 	for _, w := range s.watches {
 		s.running.Go(func() { w.run(s.ctx) })
@@ -323,9 +320,9 @@ func (s *natsStore) leave(revision uint64) error {
 	if err != nil {
 		return err
 	}
-	if p := m.peer(); p == nil || p.ID != s.id {
+	if p := decodePeer(m.data); p == nil || p.ID != s.id {
 		return nil
 	}
-	_, err = s.remove(ctx, s.key, m.Seq)
+	_, err = s.remove(ctx, s.key, m.revision)
 	return err
 }

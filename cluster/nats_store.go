@@ -1,13 +1,10 @@
 package cluster
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/textproto"
 	"strconv"
 	"time"
 
@@ -28,33 +25,12 @@ var errConflict = errors.New("the record has changed")
 func bucketStream(bucket string) string       { return "KV_" + bucket }
 func bucketSubject(bucket, key string) string { return "$KV." + bucket + "." + key }
 
-// storedRecord is a record as read from the stream's leader.
-type storedRecord leader.Message
-
-// deleted reports whether the message is a tombstone.
-func (m *storedRecord) deleted() bool {
-	if len(m.Headers) == 0 {
-		return false
+// newChange recognizes a tombstone, from a client or from expiry, by its header.
+func newChange(key string, revision uint64, h nats.Header, data []byte) change {
+	if h.Get("KV-Operation") != "" || h.Get("Kv-Operation") != "" || h.Get(jetstream.MarkerReasonHeader) != "" {
+		return change{key: key, revision: revision, deleted: true}
 	}
-	r := textproto.NewReader(bufio.NewReader(bytes.NewReader(m.Headers)))
-	if _, err := r.ReadLine(); err != nil { // NATS/1.0
-		return false
-	}
-	h, err := r.ReadMIMEHeader()
-	return err == nil && isDeletion(nats.Header(h))
-}
-
-// peer decodes a node record. It returns nil if there is none.
-func (m *storedRecord) peer() *Peer {
-	if m == nil || m.deleted() {
-		return nil
-	}
-	return decodePeer(m.Data)
-}
-
-// isDeletion reports whether a bucket's message is a tombstone, from a client or from expiry.
-func isDeletion(h nats.Header) bool {
-	return h.Get("KV-Operation") != "" || h.Get("Kv-Operation") != "" || h.Get(jetstream.MarkerReasonHeader) != ""
+	return change{key: key, revision: revision, data: data}
 }
 
 // decodePeer returns nil for an invalid node record.
@@ -66,14 +42,18 @@ func decodePeer(data []byte) *Peer {
 	return &p
 }
 
-// readLast reads a record from the stream's leader, because another replica
-// may be behind. It is nil if there is none.
-func (s *natsStore) readLast(ctx context.Context, bucket, key string) (*storedRecord, error) {
+// readLast reads a record from the stream's leader, because another replica may be behind.
+// A missing one counts as deleted at revision 0.
+func (s *natsStore) readLast(ctx context.Context, bucket, key string) (change, error) {
 	m, err := leader.Get(ctx, s.nc, bucketStream(bucket), leader.Query{Last: bucketSubject(bucket, key)})
 	if err != nil {
-		return nil, fmt.Errorf("read %s of %s: %w", key, bucket, err)
+		return change{}, fmt.Errorf("read %s of %s: %w", key, bucket, err)
 	}
-	return (*storedRecord)(m), nil
+	if m == nil {
+		return change{key: key, deleted: true}, nil
+	}
+	header, _ := nats.DecodeHeadersMsg(m.Headers) // nil if there is none
+	return newChange(key, m.Seq, header, m.Data), nil
 }
 
 // write stores a message if the record is still at the expected revision. After any error other than
@@ -156,11 +136,7 @@ func (s *natsStore) readSelf() {
 				d.membership.onSelfReadFailed()
 				return
 			}
-			if p := m.peer(); p != nil {
-				d.membership.onSelfRead(p, m.Seq)
-				return
-			}
-			d.membership.onSelfRead(nil, 0)
+			d.membership.onSelfRead(decodePeer(m.data), m.revision)
 		})
 	})
 }
@@ -211,14 +187,7 @@ func (s *natsStore) readRecord(partition int) {
 				d.onOwnerReadFailed(now, partition)
 				return
 			}
-			r := ownerRecord{partition: partition}
-			if m != nil {
-				r.revision = m.Seq
-				if !m.deleted() {
-					r.ownership = decodeOwnership(m.Data)
-				}
-			}
-			d.onOwnerRead(now, r)
+			d.onOwnerRead(now, ownerRecord{partition, decodeOwnership(m.data), m.revision})
 		})
 	})
 }

@@ -284,7 +284,7 @@ func TestOtherEvaluation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m, err := a.store.(*natsStore).readLast(t.Context(), subject.BucketMembers, key); err != nil || !m.deleted() {
+	if m, err := a.store.(*natsStore).readLast(t.Context(), subject.BucketMembers, key); err != nil || !m.deleted {
 		t.Errorf("its record: %+v, %v; want it removed", m, err)
 	}
 	if !s.board.placed(a) || s.board.takes != takes {

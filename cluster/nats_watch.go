@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,28 +38,22 @@ type change struct {
 	revision uint64
 }
 
-// watchHandler receives a bucket's records.
-type watchHandler interface {
-	// listed delivers a full listing, after which only changes follow. last is the bucket's last revision,
-	// according to its leader, when the listing began.
-	listed(records []change, last uint64)
-	changed(c change)
+// update is a full listing of a bucket, or one of the changes that follow it.
+type update struct {
+	changes []change
+	listing bool
+	last    uint64 // the bucket's last revision, according to its leader, when the listing began
 }
 
 // watch delivers all records of a bucket, and then every change. Whenever it may have missed a message it
 // restarts with a full listing, which also reveals missed deletions.
 type watch struct {
-	store      *natsStore
-	bucket     string
-	handler    watchHandler
-	retryDelay time.Duration
+	store   *natsStore
+	bucket  string
+	deliver func(update)
 
 	mu      sync.Mutex
 	restart context.CancelCauseFunc // cancels the current attempt
-}
-
-func newWatch(s *natsStore, bucket string, handler watchHandler) *watch {
-	return &watch{store: s, bucket: bucket, handler: handler, retryDelay: s.lease / beatsPerLease}
 }
 
 // reopen restarts the watch.
@@ -80,7 +75,7 @@ func (w *watch) run(ctx context.Context) {
 		if errors.Is(err, errReopen) {
 			continue
 		}
-		if retry.Sleep(ctx, w.retryDelay) != nil {
+		if retry.Sleep(ctx, w.store.lease/beatsPerLease) != nil {
 			return
 		}
 	}
@@ -95,45 +90,30 @@ func (w *watch) once(ctx context.Context) error {
 	w.mu.Unlock()
 	it, last, pending, err := w.open(ctx)
 	if err != nil {
-		return cause(ctx, err)
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	defer it.Stop()
-	var all []change
-	listing := pending > 0
-	if !listing {
-		w.handler.listed(nil, last)
+	next := update{listing: true, last: last}
+	if pending == 0 {
+		w.deliver(next)
+		next = update{}
 	}
 	for delivery := uint64(1); ; delivery++ {
 		m, err := it.Next(jetstream.NextContext(ctx))
 		if err != nil {
-			return cause(ctx, err)
+			return cmp.Or(context.Cause(ctx), err)
 		}
 		md, err := m.Metadata()
 		if err != nil || md.Sequence.Consumer != delivery {
 			return errors.Join(errOutOfOrder, err)
 		}
-		c := change{
-			key: strings.TrimPrefix(m.Subject(), bucketSubject(w.bucket, "")), data: m.Data(),
-			deleted: isDeletion(m.Headers()), revision: md.Sequence.Stream,
-		}
-		switch {
-		case !listing:
-			w.handler.changed(c)
-		case md.NumPending > 0:
-			all = append(all, c)
-		default:
-			w.handler.listed(append(all, c), last)
-			all, listing = nil, false
+		key := strings.TrimPrefix(m.Subject(), bucketSubject(w.bucket, ""))
+		next.changes = append(next.changes, newChange(key, md.Sequence.Stream, m.Headers(), m.Data()))
+		if !next.listing || md.NumPending == 0 {
+			w.deliver(next)
+			next = update{}
 		}
 	}
-}
-
-// cause returns ctx's cause if ctx has ended, and otherwise err.
-func cause(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
 }
 
 // open creates a consumer that starts with the last message of each key.
@@ -158,70 +138,39 @@ func (w *watch) open(ctx context.Context) (it jetstream.MessagesContext, last, p
 	return it, stream.CachedInfo().State.LastSeq, consumer.CachedInfo().NumPending, nil
 }
 
-// peerWatcher posts the members bucket's changes to the loop.
-type peerWatcher struct{ loop *loop }
+// updatePeers passes the valid node records to the coordinator.
+func (l *loop) updatePeers(u update) {
+	var entries []peerEntry
+	for _, c := range u.changes {
+		name, err := subject.FromBucketKey(c.key)
+		if err != nil {
+			continue
+		}
+		peer := decodePeer(c.data)
+		if !c.deleted && (peer == nil || peer.Name != name) {
+			l.log.Warn("ignoring an invalid node record", "key", c.key, "revision", c.revision)
+			continue
+		}
+		entries = append(entries, peerEntry{name, peer, c.revision})
+	}
+	if u.listing {
+		l.post(func(d *coordinator, now time.Duration) { d.membership.onPeersListed(now, entries, u.last) })
+	} else if len(entries) > 0 {
+		l.post(func(d *coordinator, now time.Duration) { d.membership.onPeerChanged(now, entries[0]) })
+	}
+}
 
-func (m *peerWatcher) listed(all []change, last uint64) {
-	entries := make([]peerEntry, 0, len(all))
-	for _, c := range all {
-		if e, ok := m.entry(c); ok {
-			entries = append(entries, e)
+// updateOwners passes the partitions' owner records to the coordinator.
+func (l *loop) updateOwners(u update) {
+	var records []ownerRecord
+	for _, c := range u.changes {
+		if partition, err := strconv.Atoi(c.key); err == nil {
+			records = append(records, ownerRecord{partition, decodeOwnership(c.data), c.revision})
 		}
 	}
-	m.loop.post(func(d *coordinator, now time.Duration) { d.membership.onPeersListed(now, entries, last) })
-}
-
-func (m *peerWatcher) changed(c change) {
-	if e, ok := m.entry(c); ok {
-		m.loop.post(func(d *coordinator, now time.Duration) { d.membership.onPeerChanged(now, e) })
+	if u.listing {
+		l.post(func(d *coordinator, now time.Duration) { d.onOwnersListed(now, records, u.last) })
+	} else if len(records) > 0 {
+		l.post(func(d *coordinator, now time.Duration) { d.onOwnerChanged(now, records[0]) })
 	}
-}
-
-// entry decodes a node record. It returns false for an invalid one.
-func (m *peerWatcher) entry(c change) (peerEntry, bool) {
-	name, err := subject.FromBucketKey(c.key)
-	if err != nil {
-		return peerEntry{}, false
-	}
-	e := peerEntry{name: name, revision: c.revision}
-	if c.deleted {
-		return e, true
-	}
-	e.peer = decodePeer(c.data)
-	if e.peer == nil || e.peer.Name != name {
-		m.loop.log.Warn("ignoring an invalid node record", "key", c.key, "revision", c.revision)
-		return peerEntry{}, false
-	}
-	return e, true
-}
-
-// ownerWatcher posts the partitions bucket's changes to the loop.
-type ownerWatcher struct{ loop *loop }
-
-func (p *ownerWatcher) listed(all []change, last uint64) {
-	list := make([]ownerRecord, 0, len(all))
-	for _, c := range all {
-		if r, ok := p.record(c); ok {
-			list = append(list, r)
-		}
-	}
-	p.loop.post(func(d *coordinator, now time.Duration) { d.onOwnersListed(now, list, last) })
-}
-
-func (p *ownerWatcher) changed(c change) {
-	if r, ok := p.record(c); ok {
-		p.loop.post(func(d *coordinator, now time.Duration) { d.onOwnerChanged(now, r) })
-	}
-}
-
-func (p *ownerWatcher) record(c change) (ownerRecord, bool) {
-	n, err := strconv.Atoi(c.key)
-	if err != nil {
-		return ownerRecord{}, false
-	}
-	r := ownerRecord{partition: n, revision: c.revision}
-	if !c.deleted {
-		r.ownership = decodeOwnership(c.data)
-	}
-	return r, true
 }

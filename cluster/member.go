@@ -288,7 +288,7 @@ func (m *Member) Serve() {
 }
 
 // join registers this node with the source and starts the loop.
-func (m *Member) join(ctx context.Context) (Peer, error) {
+func (m *Member) join(ctx context.Context) error {
 	self := Peer{
 		Name: m.name, ID: m.system.ID, Address: m.system.Address(), Started: time.Now().UTC(),
 		Evaluation: rules.EvaluationVersion, Version: m.config.Version, Machine: m.config.Machine, Starting: m.config.Starting,
@@ -297,5 +297,5 @@ func (m *Member) join(ctx context.Context) (Peer, error) {
 	if l != nil {
 		m.loop.Store(l)
 	}
-	return self, err
+	return err
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"time"
 
 	"github.com/usher-audiences/usher/cluster/placement"
@@ -280,16 +281,9 @@ func (d *coordinator) place() {
 	for i := range d.partitions {
 		named[d.partitions[i].record.ID] = true
 	}
-	for id := range d.membership.departed {
-		if !named[id] {
-			delete(d.membership.departed, id)
-		}
-	}
-	for id := range d.lastHandOverBy {
-		if !named[id] {
-			delete(d.lastHandOverBy, id)
-		}
-	}
+	unnamed := func(id string, _ time.Duration) bool { return !named[id] }
+	maps.DeleteFunc(d.membership.departed, unnamed)
+	maps.DeleteFunc(d.lastHandOverBy, unnamed)
 }
 
 // decide returns the next effect for a partition, or nil.

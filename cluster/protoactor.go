@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"runtime/debug"
-	"strconv"
 	"sync"
 	"time"
 
@@ -33,9 +32,11 @@ func (p *provider) StartMember(c *cluster.Cluster) error {
 		p.member.config.Logger.Warn("the actor library's listener did not start; Usher does not use it", "err", err)
 	}
 	p.listening()
-	self, err := p.member.join(p.ctx)
+	err := p.member.join(p.ctx)
 	if err == nil {
-		c.MemberList.UpdateClusterTopology(members([]Peer{self}, c.GetClusterKinds()))
+		host, port, _ := p.member.system.GetHostPort() // of the listener, so it is valid
+		self := &cluster.Member{Id: p.member.ID(), Host: host, Port: int32(port), Kinds: c.GetClusterKinds()}
+		c.MemberList.UpdateClusterTopology(cluster.Members{self})
 	}
 	p.finishJoin(err)
 	return nil // the library panics on an error
@@ -54,19 +55,6 @@ func (p *provider) StartClient(*cluster.Cluster) error { return nil }
 
 // Shutdown has nothing to do: Leave withdraws the member.
 func (p *provider) Shutdown(bool) error { return nil }
-
-func members(peers []Peer, kinds []string) cluster.Members {
-	ms := make(cluster.Members, 0, len(peers))
-	for _, p := range peers {
-		host, port, err := net.SplitHostPort(p.Address)
-		if err != nil {
-			continue // not reachable by the library's remote
-		}
-		n, _ := strconv.ParseInt(port, 10, 32) // 0 is not reachable either
-		ms = append(ms, &cluster.Member{Id: p.ID, Host: host, Port: int32(n), Kinds: kinds})
-	}
-	return ms
-}
 
 // identityLookup implements protoactor's IdentityLookup: it maps an identity to its partition, and then to
 // the owner's supervisor. It reads the Member's own view, because reading protoactor's member list during a

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"hash/fnv"
 	"slices"
 )
 
@@ -77,9 +78,10 @@ type claim struct {
 func claims(partitions int, names []string) []claim {
 	all := make([]claim, 0, partitions*len(names))
 	for i, name := range names {
-		seed := fnv64a(name)
+		hash := fnv.New64a()
+		_, _ = hash.Write([]byte(name)) // cannot fail
 		for p := range partitions {
-			all = append(all, claim{weight: weight(seed, p), partition: p, member: i})
+			all = append(all, claim{weight: weight(hash.Sum64(), p), partition: p, member: i})
 		}
 	}
 	slices.SortFunc(all, func(a, b claim) int {
@@ -100,14 +102,4 @@ func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xBF58476D1CE4E5B9
 	x = (x ^ x>>27) * 0x94D049BB133111EB
 	return x ^ x>>31
-}
-
-func fnv64a(s string) uint64 {
-	const offset64, prime64 = 14695981039346656037, 1099511628211
-	hash := uint64(offset64)
-	for i := range len(s) {
-		hash ^= uint64(s[i])
-		hash *= prime64
-	}
-	return hash
 }

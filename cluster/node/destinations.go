@@ -41,25 +41,17 @@ func (n *Node) destinationStatuses(ctx context.Context) []destination.Status {
 	return all
 }
 
-// destinationCollector exports every destination of the installation, so all
+// newDestinationCollector exports every destination of the installation, so all
 // nodes export the same values.
-type destinationCollector struct {
-	statuses       func(context.Context) []destination.Status
-	state, skipped *prometheus.Desc
-	numbers        []metricOf[destination.Status]
-}
-
-func newDestinationCollector(statuses func(context.Context) []destination.Status) *destinationCollector {
+func newDestinationCollector(statuses func(context.Context) []destination.Status) *collector {
 	type status = *destination.Status
-	c := &destinationCollector{
-		statuses: statuses,
-		state:    describe("destination_state", "1 for the state that the destination is in, else 0.", "destination", "kind", "audience", "state"),
-		skipped:  describe("destination_skipped_total", "Transitions that were not sent, by reason.", "destination", "kind", "audience", "reason"),
-	}
+	c := new(collector)
+	state := c.declare(gauge, "destination_state", "1 for the state that the destination is in, else 0.", "destination", "kind", "audience", "state")
+	skipped := c.declare(counter, "destination_skipped_total", "Transitions that were not sent, by reason.", "destination", "kind", "audience", "reason")
+	var numbers []metricOf[destination.Status]
 	add := func(kind prometheus.ValueType, name, help string, value func(status) float64) {
-		c.numbers = append(c.numbers, metricOf[destination.Status]{describe(name, help, "destination", "kind", "audience"), kind, value})
+		numbers = append(numbers, metricOf[destination.Status]{c.declare(kind, name, help, "destination", "kind", "audience"), value})
 	}
-	gauge, counter := prometheus.GaugeValue, prometheus.CounterValue
 	add(gauge, "destination_pending", "Transitions that wait for delivery.", func(s status) float64 { return float64(s.Pending) })
 	add(gauge, "destination_lag_seconds", "Age of the oldest pending transition.", func(s status) float64 { return s.LagSeconds })
 	add(gauge, "destination_dead_letters", "Dead letters that wait for a redrive.", func(s status) float64 { return float64(s.DeadLetters) })
@@ -67,39 +59,23 @@ func newDestinationCollector(statuses func(context.Context) []destination.Status
 	add(counter, "destination_failures_total", "Failed requests, except 429 responses.", func(s status) float64 { return float64(s.Failures) })
 	add(counter, "destination_throttled_total", "429 responses.", func(s status) float64 { return float64(s.Throttled) })
 	add(counter, "destination_gaps_total", "Times that a user's transitions were dropped unread.", func(s status) float64 { return float64(s.Gaps) })
-	return c
-}
-
-// Describe implements prometheus.Collector.
-func (c *destinationCollector) Describe(to chan<- *prometheus.Desc) {
-	to <- c.state
-	to <- c.skipped
-	for _, number := range c.numbers {
-		to <- number.desc
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (c *destinationCollector) Collect(to chan<- prometheus.Metric) {
-	all := c.statuses(context.Background())
-	for i := range all {
-		s := &all[i]
-		send := func(desc *prometheus.Desc, kind prometheus.ValueType, value float64, more ...string) {
-			labels := append([]string{s.Name, string(s.Kind), string(s.Audience)}, more...)
-			if m, err := prometheus.NewConstMetric(desc, kind, value, labels...); err == nil { // a consumer's name may be invalid UTF-8
-				to <- m
+	c.collect = func(out scrape) {
+		all := statuses(context.Background())
+		for i := range all {
+			s := &all[i]
+			labels := []string{s.Name, string(s.Kind), string(s.Audience)}
+			for _, number := range numbers {
+				number.send(out, number.value(s), labels...)
+			}
+			for _, one := range destination.States() {
+				state(out, oneIf(one == s.State), append(labels, string(one))...)
+			}
+			for _, reason := range destination.Skips() {
+				skipped(out, float64(s.Skipped[reason]), append(labels, string(reason))...)
 			}
 		}
-		for _, number := range c.numbers {
-			send(number.desc, number.kind, number.value(s))
-		}
-		for _, state := range destination.States() {
-			send(c.state, prometheus.GaugeValue, oneIf(state == s.State), string(state))
-		}
-		for _, reason := range destination.Skips() {
-			send(c.skipped, prometheus.CounterValue, float64(s.Skipped[reason]), string(reason))
-		}
 	}
+	return c
 }
 
 // destinationCommands are the requests that need this node's secrets or consumers.

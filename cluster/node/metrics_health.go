@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/retry"
 )
@@ -27,17 +25,17 @@ func (n *Node) health(ctx context.Context) []bus.Finding {
 
 // healthCollector exports the latest findings. A scrape requests the next check, and never waits for it.
 type healthCollector struct {
-	findings, age *prometheus.Desc
+	collector
+	findings, age metric
 	scraped       chan struct{} // capacity 1
 	last          atomic.Pointer[Examination]
 }
 
 func newHealthCollector() *healthCollector {
-	c := &healthCollector{
-		findings: describe("doctor_findings", "Findings of the node's last health check; usher doctor prints them.", "check", "severity", "name"),
-		age:      describe("doctor_age_seconds", "Time since the node's last health check ended, or since it started."),
-		scraped:  make(chan struct{}, 1),
-	}
+	c := &healthCollector{scraped: make(chan struct{}, 1)}
+	c.findings = c.declare(gauge, "doctor_findings", "Findings of the node's last health check; usher doctor prints them.", "check", "severity", "name")
+	c.age = c.declare(gauge, "doctor_age_seconds", "Time since the node's last health check ended, or since it started.")
+	c.collect = c.export
 	c.record(nil)
 	return c
 }
@@ -57,14 +55,7 @@ func (c *healthCollector) run(ctx context.Context, check func(context.Context) [
 	}
 }
 
-// Describe implements prometheus.Collector.
-func (c *healthCollector) Describe(to chan<- *prometheus.Desc) {
-	to <- c.findings
-	to <- c.age
-}
-
-// Collect implements prometheus.Collector.
-func (c *healthCollector) Collect(to chan<- prometheus.Metric) {
+func (c *healthCollector) export(out scrape) {
 	last := c.last.Load()
 	counts := make(map[[3]string]float64)
 	for _, f := range last.Findings {
@@ -75,9 +66,9 @@ func (c *healthCollector) Collect(to chan<- prometheus.Metric) {
 		counts[[3]string{f.Check, string(f.Severity), name}]++
 	}
 	for labels, count := range counts {
-		to <- prometheus.MustNewConstMetric(c.findings, prometheus.GaugeValue, count, labels[:]...)
+		c.findings(out, count, labels[:]...)
 	}
-	to <- prometheus.MustNewConstMetric(c.age, prometheus.GaugeValue, time.Since(last.At).Seconds())
+	c.age(out, time.Since(last.At).Seconds())
 	select {
 	case c.scraped <- struct{}{}:
 	default: // already requested

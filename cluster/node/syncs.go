@@ -6,8 +6,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -67,56 +65,36 @@ func (s *services) columnsQuery() api.Query {
 	})
 }
 
-// syncCollector exports every sync of the installation, so all nodes export the same values.
-type syncCollector struct {
-	statuses                                       func(context.Context) []syncs.Status
-	state, failures, success, stale, seconds, rows *prometheus.Desc
-}
-
-func newSyncCollector(statuses func(context.Context) []syncs.Status) *syncCollector {
-	return &syncCollector{
-		statuses: statuses,
-		state:    describe("sync_state", "1 for the state that the sync is in, else 0.", "sync", "state"),
-		failures: describe("sync_consecutive_failures", "Failed runs since the last successful one; the code is the last run's.", "sync", "code"),
-		success:  describe("sync_last_success_timestamp_seconds", "When the last successful run ended.", "sync"),
-		stale:    describe("sync_stale_timestamp_seconds", "When the last success becomes too old for the sync's schedule.", "sync"),
-		seconds:  describe("sync_last_run_duration_seconds", "How long the last run took.", "sync"),
-		rows:     describe("sync_last_run_rows", "Rows that the last run read, and users that it updated, removed or found bad.", "sync", "result"),
-	}
-}
-
-// Describe implements prometheus.Collector.
-func (c *syncCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{c.state, c.failures, c.success, c.stale, c.seconds, c.rows} {
-		to <- desc
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (c *syncCollector) Collect(to chan<- prometheus.Metric) {
-	all := c.statuses(context.Background())
-	for i := range all {
-		s := &all[i]
-		send := func(desc *prometheus.Desc, value float64, more ...string) {
-			if m, err := prometheus.NewConstMetric(desc, prometheus.GaugeValue, value, append([]string{s.Name}, more...)...); err == nil {
-				to <- m
+// newSyncCollector exports every sync of the installation, so all nodes export the same values.
+func newSyncCollector(statuses func(context.Context) []syncs.Status) *collector {
+	c := new(collector)
+	state := c.declare(gauge, "sync_state", "1 for the state that the sync is in, else 0.", "sync", "state")
+	failures := c.declare(gauge, "sync_consecutive_failures", "Failed runs since the last successful one; the code is the last run's.", "sync", "code")
+	success := c.declare(gauge, "sync_last_success_timestamp_seconds", "When the last successful run ended.", "sync")
+	stale := c.declare(gauge, "sync_stale_timestamp_seconds", "When the last success becomes too old for the sync's schedule.", "sync")
+	seconds := c.declare(gauge, "sync_last_run_duration_seconds", "How long the last run took.", "sync")
+	rows := c.declare(gauge, "sync_last_run_rows", "Rows that the last run read, and users that it updated, removed or found bad.", "sync", "result")
+	c.collect = func(out scrape) {
+		all := statuses(context.Background())
+		for i := range all {
+			s := &all[i]
+			for _, one := range syncs.States() {
+				state(out, oneIf(one == s.State), s.Name, string(one))
 			}
-		}
-		for _, state := range syncs.States() {
-			send(c.state, oneIf(state == s.State), string(state))
-		}
-		if !s.LastSuccess.IsZero() {
-			send(c.success, float64(s.LastSuccess.Unix()))
-		}
-		if !s.StaleAt.IsZero() {
-			send(c.stale, float64(s.StaleAt.Unix()))
-		}
-		if run := s.LastRun; run != nil {
-			send(c.failures, float64(s.Failures), string(run.Code))
-			send(c.seconds, run.Seconds)
-			for result, n := range map[string]int64{"read": run.Rows, "updated": run.Updated, "removed": run.Removed, "bad": run.Bad} {
-				send(c.rows, float64(n), result)
+			if !s.LastSuccess.IsZero() {
+				success(out, float64(s.LastSuccess.Unix()), s.Name)
+			}
+			if !s.StaleAt.IsZero() {
+				stale(out, float64(s.StaleAt.Unix()), s.Name)
+			}
+			if run := s.LastRun; run != nil {
+				failures(out, float64(s.Failures), s.Name, string(run.Code))
+				seconds(out, run.Seconds, s.Name)
+				for result, n := range map[string]int64{"read": run.Rows, "updated": run.Updated, "removed": run.Removed, "bad": run.Bad} {
+					rows(out, float64(n), s.Name, result)
+				}
 			}
 		}
 	}
+	return c
 }

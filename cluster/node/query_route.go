@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -110,11 +111,7 @@ func (s *services) partition(q ownerQuery) int {
 	if q.key == "" {
 		return q.partition
 	}
-	token, err := subject.Encode(string(q.key))
-	if err != nil {
-		return 0 // unreachable: decoding has validated the key
-	}
-	return subject.Partition(token, s.node.installation.Partitions)
+	return rules.KeyGroup(q.key, s.node.installation.Partitions)
 }
 
 // local serves a query on this node. The response is valid only if the partition's owner has not changed
@@ -164,7 +161,7 @@ func (s *services) unavailable(q ownerQuery, err error) error {
 // listen serves the requests that other nodes address to this membership.
 func (s *services) listen(m *memberTerm) error {
 	answers := map[string]handler{
-		"status":     func(context.Context, []byte) (any, error) { return s.ownReport(), nil },
+		"status":     s.ownReport,
 		"count":      decoding(s.pollJob),
 		"candidates": s.candidatesHandler(m),
 		"pace":       func(ctx context.Context, _ []byte) (any, error) { return awaitBacklog(ctx, m.actors), nil },

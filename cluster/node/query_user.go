@@ -35,15 +35,6 @@ func profileRoute(public bool) ownerRoute {
 	})
 }
 
-// inspectUser serves usher.session, and explainUser serves usher.explain.
-func (s *services) inspectUser(ctx context.Context, body []byte) (any, error) {
-	return s.routed(inspectRoute())(ctx, body)
-}
-
-func (s *services) explainUser(ctx context.Context, body []byte) (any, error) {
-	return s.routed(s.explainRoute())(ctx, body)
-}
-
 func inspectRoute() ownerRoute {
 	return keyRoute("session", requestedKey, func(ctx context.Context, n *actors.Node, r *keyRequest) (any, error) {
 		return n.Inspect(ctx, r.Key)

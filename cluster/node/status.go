@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"runtime"
 	"runtime/debug"
 	"sync"
@@ -11,7 +10,6 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/source/syncs"
@@ -149,7 +147,7 @@ func (s *ClusterStatus) Reached(change *bus.Change) (active, applied bool) {
 const gatherTimeout = time.Second
 
 // ownReport returns this node's report.
-func (s *services) ownReport() nodeReport {
+func (s *services) ownReport(context.Context, []byte) (any, error) {
 	n, now := s.node, time.Now()
 	own := nodeReport{
 		Build: ThisBuild(), Uptime: int64(time.Since(n.started).Seconds()),
@@ -162,7 +160,7 @@ func (s *services) ownReport() nodeReport {
 	if n.server != nil {
 		own.DiskUsed, own.DiskFree = diskUsage(n.config.Server.Data)
 	}
-	return own
+	return own, nil
 }
 
 // status serves usher.status.
@@ -198,16 +196,15 @@ func (s *services) nodesStatus(ctx context.Context) (*ClusterStatus, error) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for i, p := range peers {
-		if p.ID == m.member.ID() {
-			own := s.ownReport()
-			report[i] = &own
-			continue
-		}
-		wg.Go(func() { report[i] = s.fetchReport(ctx, p.ID) })
+		wg.Go(func() {
+			if r, err := askNode[nodeReport](ctx, s, m, p.ID, "status", nil, s.ownReport); err == nil && r.ID == p.ID {
+				report[i] = r
+			}
+		})
 	}
 	wg.Wait()
 	for i, p := range peers {
-		if p.ID == m.member.ID() { // check again: this node may have been frozen since its report
+		if p.ID == m.member.ID() && report[i] != nil { // check again: this node may have been frozen since its report
 			report[i].Leased = m.member.Leased()
 		}
 	}
@@ -217,19 +214,6 @@ func (s *services) nodesStatus(ctx context.Context) (*ClusterStatus, error) {
 // Cluster is [Status] for the program that runs the node.
 func (n *Node) Cluster(ctx context.Context) (*ClusterStatus, error) {
 	return typed[ClusterStatus](withRetries(ctx, nil, n.services.status))
-}
-
-// fetchReport returns nil if the node does not respond in time.
-func (s *services) fetchReport(ctx context.Context, id string) *nodeReport {
-	m, err := s.nc.RequestWithContext(ctx, subject.NodeRequest(id, "status"), nil)
-	if err != nil {
-		return nil
-	}
-	var report nodeReport
-	if err := json.Unmarshal(m.Data, &report); err != nil || report.ID != id {
-		return nil
-	}
-	return &report
 }
 
 // clusterStatus merges the nodes' reports. A report is nil if its node did not respond.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -32,7 +33,8 @@ func (n *Node) syncStatuses(ctx context.Context) []syncs.Status {
 func syncPreviewCommand(s *syncs.Service) api.Query {
 	return api.NewQuery(api.Spec{Subject: syncs.SubjectPreview, Summary: "Preview the rows of a sync"},
 		func(ctx context.Context, c *syncs.PreviewCommand) (*syncs.Preview, error) {
-			preview, err := s.Preview(ctx, c.Actor(), &c.PreviewRequest)
+			command := destination.Command{By: c.By}
+			preview, err := s.Preview(ctx, command.Actor(), &c.PreviewRequest)
 			return preview, destinationError(err)
 		})
 }

@@ -36,14 +36,6 @@ type PreviewCommand struct {
 	By string `json:"by,omitempty" maxLength:"200" doc:"The user of the usher command, for the audit log."`
 }
 
-// Actor returns the caller, for the audit log.
-func (c *PreviewCommand) Actor() control.Actor {
-	if c.By == "" {
-		return control.Actor{Via: control.ViaNATS}
-	}
-	return control.Actor{Name: c.By, Kind: "user", Via: control.ViaCLI}
-}
-
 // Preview holds the first rows of a sync's main table.
 type Preview struct {
 	Columns  []string     `json:"columns"  nullable:"false" doc:"The names of the traits."`

@@ -82,14 +82,13 @@ func (r *Installation) latest(ctx context.Context) ([]dryrun.Message, error) {
 	var all []dryrun.Message
 	share := uint64(max(1, costEventsMax/r.Settings.Partitions))
 	for p := range r.Settings.Partitions {
-		stream, err := r.stream(ctx, subject.LogStream(p))
+		log, err := r.conn.StreamState(ctx, subject.LogStream(p))
 		if err != nil {
 			return nil, err
 		}
-		last := stream.CachedInfo().State.LastSeq
 		part := bus.Range{
 			Filters: []string{subject.Log(p, subject.KindEvents), subject.Log(p, subject.KindTraits)},
-			After:   last - min(last, share),
+			After:   log.Last - min(log.Last, share),
 		}
 		err = r.source(p, part).Read(ctx, 0, func(m *replay.Message) error {
 			all = append(all, m.Message)

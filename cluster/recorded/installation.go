@@ -3,6 +3,7 @@ package recorded
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -107,12 +108,16 @@ func (r *Installation) checkpoint(ctx context.Context, p int) (*partition.Checkp
 	return cmp.Or(c, &partition.Checkpoint{}), err
 }
 
-func (r *Installation) stream(ctx context.Context, name string) (jetstream.Stream, error) {
-	stream, err := r.streams.Stream(ctx, name)
-	if err != nil {
-		return nil, fmt.Errorf("look up %s: %w", name, err)
+// lastOf returns the last message of a kind in a partition's log, or nil.
+func (r *Installation) lastOf(ctx context.Context, p int, kind subject.Kind) (m *jetstream.RawStreamMsg, err error) {
+	stream, err := r.streams.Stream(ctx, subject.LogStream(p))
+	if err == nil {
+		m, err = stream.GetLastMsgForSubject(ctx, subject.Log(p, kind))
 	}
-	return stream, nil
+	if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
+		return nil, fmt.Errorf("read %s: %w", subject.LogStream(p), err)
+	}
+	return m, nil
 }
 
 // Transitions calls each for the stored transitions of the given audiences.

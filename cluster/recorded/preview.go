@@ -2,15 +2,12 @@ package recorded
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/partition"
@@ -343,16 +340,9 @@ func (v *Preview) countDelayed(s *session.Session, waited []membership.AudienceK
 
 // retention returns the log's promised retention, which its rules messages state.
 func (v *Preview) retention(ctx context.Context, p int) (audience.Millis, error) {
-	stream, err := v.installation.stream(ctx, subject.LogStream(p))
-	if err != nil {
-		return 0, err
-	}
-	m, err := stream.GetLastMsgForSubject(ctx, subject.Log(p, subject.KindRules))
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return audience.Millis(bus.KeepDefault.Milliseconds()), nil
-	}
-	if err != nil {
-		return 0, fmt.Errorf("read %s: %w", subject.LogStream(p), err)
+	m, err := v.installation.lastOf(ctx, p, subject.KindRules)
+	if m == nil {
+		return audience.Millis(bus.KeepDefault.Milliseconds()), err
 	}
 	return partition.DecodeReach(m.Data, 0).Keep, nil
 }

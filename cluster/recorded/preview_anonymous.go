@@ -2,13 +2,10 @@ package recorded
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"time"
-
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/bus"
@@ -84,13 +81,8 @@ func (v *Preview) hasMerges(ctx context.Context) (bool, error) {
 // hasMerges reports whether the retained logs have any identity merge.
 func (r *Installation) hasMerges(ctx context.Context) (bool, error) {
 	for p := range r.Settings.Partitions {
-		stream, err := r.stream(ctx, subject.LogStream(p))
-		if err != nil {
-			return false, err
-		}
-		_, err = stream.GetLastMsgForSubject(ctx, subject.Log(p, subject.KindTransfers))
-		if err == nil || !errors.Is(err, jetstream.ErrMsgNotFound) {
-			return err == nil, err
+		if m, err := r.lastOf(ctx, p, subject.KindTransfers); m != nil || err != nil {
+			return m != nil, err
 		}
 	}
 	return false, nil

@@ -18,6 +18,8 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // database is a test's server, on loopback. Both servers refuse to run as root, so under root they run as an
@@ -30,21 +32,15 @@ type database struct {
 func newDatabase(t testing.TB) *database {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "usher-database-") // t.TempDir is open to its owner alone
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	d := &database{dir: dir}
 	if os.Getuid() == 0 {
 		nobody, err := user.Lookup("nobody")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		uid, _ := strconv.Atoi(nobody.Uid)
 		gid, _ := strconv.Atoi(nobody.Gid)
-		if err := os.Chown(dir, uid, gid); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, os.Chown(dir, uid, gid))
 		d.owner = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	}
 	return d
@@ -81,19 +77,13 @@ func (d *database) serve(t testing.TB, ready, name string, args func(port string
 	var said strings.Builder
 	for range 5 {
 		free, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		_, port, _ := net.SplitHostPort(free.Addr().String())
 		_ = free.Close()
 		c := d.command(t, name, args(port)...)
 		stderr, err := c.StderrPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := c.Start(); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
+		testutil.Must(t, c.Start())
 		for lines := bufio.NewScanner(stderr); lines.Scan(); {
 			said.WriteString(lines.Text() + "\n")
 			if !strings.Contains(lines.Text(), ready) {

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TokenPath is where a vendor's server issues access tokens. Requests for it are
@@ -47,9 +48,7 @@ func Transition(t testing.TB, kind usher.TransitionType, key string, data map[st
 	if err == nil {
 		err = json.Unmarshal(wire, &transition)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return &transition
 }
 
@@ -108,12 +107,8 @@ func (s Subject) policy(t *testing.T, server, bound string) outbound.Policy {
 	t.Helper()
 	secret := s.Secret(server)
 	policy := outbound.Policy{Env: func(name string) (string, bool) { return secret, name == "KEY" }}
-	if err := policy.AllowSecret("KEY=" + bound); err != nil {
-		t.Fatal(err)
-	}
-	if err := policy.AllowPrivateHost(server); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, policy.AllowSecret("KEY="+bound))
+	testutil.Must(t, policy.AllowPrivateHost(server))
 	return policy
 }
 
@@ -177,9 +172,7 @@ func (r *Receiver) Items(transitions ...*usher.Transition) []preset.Item {
 	var batch []preset.Item
 	for _, transition := range transitions {
 		item, err := r.Encode(transition.ID(), transition)
-		if err != nil {
-			r.t.Fatal(err)
-		}
+		testutil.Must(r.t, err)
 		batch = append(batch, item)
 	}
 	return batch

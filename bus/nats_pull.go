@@ -77,10 +77,9 @@ type pull struct {
 	pending uint64 // its backlog when it was created
 	inbox   string
 	sub     *nats.Subscription
-	// lost is closed when the pull has failed; reason is then set.
-	lost   chan struct{}
-	reason error
-	once   sync.Once
+	// lost ends, with the reason, when fail is called, which may happen at any time.
+	lost context.Context
+	fail context.CancelCauseFunc
 
 	each     func(*nats.Msg, metadata)
 	delivery sync.Mutex // held while a message is delivered
@@ -102,8 +101,9 @@ type pull struct {
 func (c *Conn) newPull(ctx context.Context, stream string, cfg consumerConfig, paused *atomic.Bool, each func(*nats.Msg, metadata)) (*pull, error) {
 	p := &pull{
 		conn: c, stream: stream, name: "usher-" + nuid.Next(), inbox: c.nc.NewInbox(),
-		lost: make(chan struct{}), paused: paused, each: each, batch: pullMax, refillAt: pullMax / 2,
+		paused: paused, each: each, batch: pullMax, refillAt: pullMax / 2,
 	}
+	p.lost, p.fail = context.WithCancelCause(context.Background())
 	if cfg.Want > 0 {
 		p.batch, p.refillAt = cfg.Want, 0
 	}
@@ -157,14 +157,6 @@ func (p *pull) stop() {
 	_ = p.conn.nc.Publish(apiConsumerDelete+p.stream+"."+p.name, nil)
 }
 
-// fail ends the pull for a reason. It may be called at any time.
-func (p *pull) fail(reason error) {
-	p.once.Do(func() {
-		p.reason = reason
-		close(p.lost)
-	})
-}
-
 // checkSilence fails the pull if its consumer has missed its heartbeats. It is called periodically. It does
 // nothing during a delivery, such as one blocked on a full mailbox, because heartbeats are not read then.
 func (p *pull) checkSilence(now time.Time) {
@@ -188,8 +180,8 @@ func (p *pull) wait(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-p.lost:
-			return p.reason
+		case <-p.lost.Done():
+			return context.Cause(p.lost)
 		case now := <-t.C:
 			p.checkSilence(now)
 		}

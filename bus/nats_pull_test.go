@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -106,13 +107,14 @@ func TestSilence(t *testing.T) {
 		{"nothing asked for", 0, time.Hour, false, true},
 		{"its reader is slow", 1, time.Hour, true, true},
 	} {
-		p := &pull{open: tt.open, lost: make(chan struct{})}
+		p := &pull{open: tt.open}
+		p.lost, p.fail = context.WithCancelCause(t.Context())
 		p.lastHeard.Store(now.Add(-tt.heard).UnixNano())
 		if tt.taking {
 			p.delivery.Lock()
 		}
 		p.checkSilence(now)
-		if isThere := p.reason == nil; isThere != tt.isThere {
+		if isThere := p.lost.Err() == nil; isThere != tt.isThere {
 			t.Errorf("%s: taken to be there: %v, want %v", tt.name, isThere, tt.isThere)
 		}
 	}

@@ -83,7 +83,9 @@ type Conn struct {
 
 	ingest *ingest.Sender
 
-	definitions definitionCache
+	// definitions holds those of the revision read last, by digest. They are immutable, so loading
+	// the next revision reads only the new ones.
+	definitions atomic.Value
 	limiters    limiters
 	pacedScans  atomic.Int64 // that are running
 	mu          sync.Mutex

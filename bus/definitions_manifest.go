@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -310,18 +309,9 @@ func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, 
 	return r.Manifest, nil
 }
 
-// definitionCache holds the definitions of the revision read last, by digest. They are immutable, so loading
-// the next revision reads only the new ones.
-type definitionCache struct {
-	mu       sync.Mutex
-	byDigest map[string]*audience.Definition
-}
-
 // load returns the entries' definitions, in order. They are shared and must not be modified.
 func (d *Definitions) load(ctx context.Context, entries []ManifestEntry) ([]*audience.Definition, error) {
-	d.conn.definitions.mu.Lock()
-	before := d.conn.definitions.byDigest
-	d.conn.definitions.mu.Unlock()
+	before, _ := d.conn.definitions.Load().(map[string]*audience.Definition)
 	var missing []ManifestEntry
 	now := make(map[string]*audience.Definition, len(entries))
 	for _, e := range entries {
@@ -332,9 +322,7 @@ func (d *Definitions) load(ctx context.Context, entries []ManifestEntry) ([]*aud
 	if err := d.readInto(ctx, now, missing); err != nil {
 		return nil, err
 	}
-	d.conn.definitions.mu.Lock()
-	d.conn.definitions.byDigest = now
-	d.conn.definitions.mu.Unlock()
+	d.conn.definitions.Store(now)
 	defs := make([]*audience.Definition, len(entries))
 	for i, e := range entries {
 		defs[i] = now[e.Digest]

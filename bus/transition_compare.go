@@ -110,11 +110,7 @@ func (b *Bus) compareSnapshots(c *comparison) error {
 	}
 	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{b.inst.Snapshots().Prefix(c.p) + "*"}}
 	return b.sweep(b.ctx, stream, cfg, state.Last, func(m *nats.Msg, _ metadata) error {
-		name := m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]
-		if name == scanMarker || m.Header.Get(headerOperation) != "" {
-			return nil
-		}
-		if key, err := subject.FromBucketKey(name); err == nil {
+		if key, ok := b.inst.Snapshots().Key(m.Subject); ok && m.Header.Get(headerOperation) == "" {
 			c.compare.Snapshot(membership.UserKey(key), m.Data)
 		}
 		return nil

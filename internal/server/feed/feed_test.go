@@ -213,7 +213,7 @@ func TestScriptIsSmall(t *testing.T) {
 	t.Parallel()
 	w := httptest.NewRecorder()
 	new(feed.Feed).ServeScript(w, nil)
-	if size := w.Body.Len(); size == 0 || size >= 3400 {
-		t.Errorf("usher.js has %d bytes, want fewer than 3,400", size)
+	if size := w.Body.Len(); size == 0 || size >= 5200 {
+		t.Errorf("usher.js has %d bytes, want fewer than 5,200", size)
 	}
 }

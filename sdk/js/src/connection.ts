@@ -1,6 +1,6 @@
 // The browser client. Every page with usher.js downloads this file, so it is written for size.
 
-import type { ConnectOptions, Transition, Usher, Value } from './types.js'
+import type { ConnectOptions, Part, Status, Transition, Usher, Value } from './types.js'
 
 type Callback = (...args: never[]) => void
 type Getters = Partial<Record<string, () => string | null | undefined>>
@@ -8,17 +8,26 @@ type Getters = Partial<Record<string, () => string | null | undefined>>
 /** What the client uses of Segment's SDK, which may be a loader that gets its `instance` later. */
 interface Segment {
   instance?: Segment
+  track?: unknown
   user?(): Getters | undefined
   on?(event: string, listener: (argument?: unknown) => void): void
 }
 
 declare const window: Window & { analytics?: object; rudderanalytics?: object; BroadcastChannel?: unknown }
 
-/**
- * Returns a client that waits for `connect`. `base` ends in /v1, and `query` has the write key. The callbacks run
- * after all memberships or all attributes were replaced.
- */
-export function createConnection(base: string, query: string, onMembers?: () => void, onValues?: () => void): Usher {
+/** What the npm package adds to `usher.js`. */
+export interface Host {
+  ids?: Getters // for pages without an event SDK
+  paused?(): boolean
+  onChange?(replaced?: Part): void // without a part, the status changed
+  onSignOut?(): void
+}
+
+/** How long the visitor's state waits for the user's at a sign-in, in milliseconds. */
+const mergeWait = 5000
+
+/** Returns a client that waits for `connect`, and a host's controls. `base` ends in /v1; `query` has the write key. */
+export function createConnection(base: string, query: string, host: Host = {}) {
   const otherTabs: Partial<BroadcastChannel> = window.BroadcastChannel ? new BroadcastChannel('usher' + query) : {}
   const members = new Map<string, Transition>()
   let values = new Map<string, Value | undefined>() // public attributes
@@ -27,12 +36,16 @@ export function createConnection(base: string, query: string, onMembers?: () => 
   let signedOut = false // the token function is not called until the next sign-in
   let source: EventSource | undefined
   let sourceId: string | undefined // set while the stream is anonymous
-  let asUser = false // members holds a signed-in user's memberships
+  let shownUser: string | undefined // the signed-in user whose memberships are in members
   let hooked: Segment | undefined
   let lastUser: string | undefined
   let timer: ReturnType<typeof setTimeout> | undefined
   let attempt = 0
   let generation = 0 // responses of an earlier generation are dropped
+  let status: Status = 'connecting'
+  const warned = new Set<string>()
+  // At a sign-in, the visitor loses their state before the user gets it. This holds those losses back.
+  let merge: { exits: Map<string, Transition>; values?: Record<string, Value> } | undefined
 
   const matches = (pattern: string, name: string) => pattern === '*' || pattern === name
 
@@ -48,7 +61,39 @@ export function createConnection(base: string, query: string, onMembers?: () => 
     }
   }
 
+  function warn(message: string, reason = message) {
+    if (!warned.has(reason)) console.warn(`Usher: ${message}`)
+    warned.add(reason)
+  }
+
+  function report(next: Status, advice?: string) {
+    if (advice) warn(`${next}: ${advice}`, next)
+    if (status === next) return
+    status = next
+    host.onChange?.()
+  }
+
+  function reportOpen() {
+    if (sourceId && lastUser && !signedOut) report('no_token', "the option token must return the user's token")
+    else report('connected')
+  }
+
+  function awaitMerge() {
+    const current = (merge = { exits: new Map(), ...merge })
+    setTimeout(() => merge === current && endMerge(), mergeWait)
+  }
+
+  function endMerge() {
+    const ended = merge
+    merge = undefined
+    if (ended?.values) replaceValues(ended.values)
+    ended?.exits.forEach((exit) => members.has(exit.audience) && apply(exit))
+  }
+
   function apply(change: Transition) {
+    if (merge?.exits.delete(change.audience) && change.type === 'entered') return
+    if (merge && change.type === 'exited' && (change.cause === 'resync' || (sourceId && change.cause === 'merge')))
+      return void merge.exits.set(change.audience, change)
     if (change.type === 'entered') members.set(change.audience, change)
     else members.delete(change.audience)
     for (const [type, audience, listener] of listeners) {
@@ -62,16 +107,18 @@ export function createConnection(base: string, query: string, onMembers?: () => 
     const at = new Date().toJSON()
     for (const audience of members.keys()) {
       if (!list.some((c) => c.audience === audience)) apply({ audience, type: 'exited', at, cause })
+      else merge?.exits.delete(audience)
     }
     for (const c of list) if (started === generation && !members.has(c.audience)) apply(c)
-    onMembers?.()
+    host.onChange?.('memberships')
   }
 
   // An unchanged value keeps its identity, and listeners run only after all values are replaced.
   function replaceValues(object: Record<string, Value>) {
     const before = values
     const changed: string[] = []
-    values = new Map(Object.entries(object))
+    if (merge) merge.values = object
+    values = new Map([...(merge ? before : []), ...Object.entries(object)])
     for (const [name] of new Map([...before, ...values])) {
       if (JSON.stringify(before.get(name)) === JSON.stringify(values.get(name))) values.set(name, before.get(name))
       else changed.push(name)
@@ -81,10 +128,11 @@ export function createConnection(base: string, query: string, onMembers?: () => 
         if (type === 'changed' && matches(pattern, name)) call(listener, values.get(name), name)
       }
     }
-    onValues?.()
+    host.onChange?.('attributes')
   }
 
   function clear() {
+    merge = shownUser = undefined
     replaceValues({})
     replaceMembers([], 'reset')
   }
@@ -98,22 +146,45 @@ export function createConnection(base: string, query: string, onMembers?: () => 
     close()
     const stream = (source = new EventSource(`${base}/me/stream${query}&token=${encodeURIComponent(token)}`))
     sourceId = id
-    asUser = !id
+    const user = id ? undefined : subject(token)
+    let opened = false
+    stream.onopen = () => (opened = true)
     for (const type of ['memberships', 'entered', 'exited', 'attributes']) {
       stream.addEventListener(type, (event) => {
         attempt = 0
         const data = JSON.parse(event.data)
+        const signedIn = id ? type === 'exited' && data.cause === 'merge' : !shownUser && members.size + values.size > 0
+        if (signedIn) awaitMerge()
+        else if (shownUser !== user) endMerge()
+        if (source !== stream) return // a listener signed out
+        shownUser = user
         if (type === 'memberships') replaceMembers(data, 'resync')
         else if (type === 'attributes') replaceValues(data.attributes)
         else apply(data)
+        if (source === stream) reportOpen()
       })
     }
     // EventSource reconnects by itself, except after an error response.
     stream.onerror = () => {
+      if (status === 'connected' || status === 'no_token') report('connecting')
+      else if (stream.readyState !== 2) unreachable()
       if (stream.readyState !== 2) return
       close()
       retry()
+      // EventSource hides the response. After it was open, the usual reason is an expired token, which retry replaces.
+      if (!opened) request(stream.url).then((response) => response?.body?.cancel())
     }
+  }
+
+  const unreachable = () => report('unreachable', `${base} is not available`)
+
+  // Returns a successful response, or reports why there is none.
+  async function request(url: string, init?: RequestInit) {
+    const response = await fetch(url, init).catch(() => {})
+    if (response?.ok) return response
+    if (host.paused?.()) return
+    if (response && response.status < 500) report('refused', await response.text().catch(String))
+    else unreachable()
   }
 
   function retry() {
@@ -122,7 +193,7 @@ export function createConnection(base: string, query: string, onMembers?: () => 
   }
 
   // Returns '' if nobody is signed in, and throws if the token endpoint failed.
-  async function userToken() {
+  async function userToken(started: number) {
     let token: unknown = signedOut ? '' : options.token
     try {
       if (isFunction(token)) token = token()
@@ -131,6 +202,8 @@ export function createConnection(base: string, query: string, onMembers?: () => 
       return String((result?.ok ? await result.text() : result) || '').trim()
     } catch (error) {
       if ([401, 403].includes(((error as { response?: Response }).response || (error as Response)).status)) return ''
+      if (started === generation)
+        report('token_failed', `the token function got ${(error as Response).status || error}`)
       throw error
     }
   }
@@ -138,18 +211,20 @@ export function createConnection(base: string, query: string, onMembers?: () => 
   async function open() {
     clearTimeout(timer)
     const started = ++generation
+    if (host.paused?.()) return report('no_consent')
     try {
-      const token = await userToken()
+      const token = await userToken(started)
       if (started !== generation) return
       if (/^[\w-]+\.[\w-]+\.[\w=-]+$/.test(token)) return listen(token)
-      if (asUser) clear()
+      if (shownUser) clear()
       const id = options.anonymousId || anonymousId()
+      if (!id && attempt > 6) report('no_visitor', 'call page(), or pass your event SDK as the option analytics')
       if (!id) return retry()
       if (id !== sourceId) {
         const body = JSON.stringify({ anonymousId: id })
-        const response = await (await fetch(`${base}/me/token${query}`, { method: 'POST', body })).json()
+        const response = await (await request(`${base}/me/token${query}`, { method: 'POST', body }))?.json()
         if (started !== generation) return
-        if (!response.token) return retry()
+        if (!response?.token) return retry()
         listen(response.token, id)
       }
       // Other text is the body of a 401 or of a transient error: ask again later.
@@ -162,6 +237,7 @@ export function createConnection(base: string, query: string, onMembers?: () => 
   function restart() {
     close()
     attempt = 0
+    report('connecting')
     open()
   }
 
@@ -170,11 +246,14 @@ export function createConnection(base: string, query: string, onMembers?: () => 
     return sdk?.instance || sdk
   }
 
-  // Calls a getter of Segment's user, or else of RudderStack's client.
+  const hasSdk = () => options.anonymousId || options.analytics || segment()?.track || window.rudderanalytics
+
+  // Calls a getter of Segment's user, or else of RudderStack's client or the host.
   function sdkValue(segmentGetter: string, rudderGetter: string) {
+    if (host.paused?.()) return // an SDK's getter may store an ID
     const user = segment()?.user?.()
     if (isFunction(user?.[segmentGetter])) return user[segmentGetter]()
-    return ((options.analytics || window.rudderanalytics) as Getters | undefined)?.[rudderGetter]?.()
+    return (hasSdk() ? ((options.analytics || window.rudderanalytics) as Getters) : host.ids)?.[rudderGetter]?.()
   }
 
   const anonymousId = () => sdkValue('anonymousId', 'getAnonymousId')
@@ -191,11 +270,9 @@ export function createConnection(base: string, query: string, onMembers?: () => 
     sdk.on('identify', followSdk)
   }
 
-  function tokenSubject() {
+  function subject(token: unknown) {
     try {
-      return String(
-        JSON.parse(atob((options.token as string).split('.')[1]!.replace(/-/g, '+').replace(/_/g, '/'))).sub,
-      )
+      return String(JSON.parse(atob((token as string).split('.')[1]!.replace(/-/g, '+').replace(/_/g, '/'))).sub)
     } catch {
       // There is no fixed token.
     }
@@ -204,17 +281,20 @@ export function createConnection(base: string, query: string, onMembers?: () => 
   function followSdk(identified?: unknown) {
     const [before, now] = [lastUser, (lastUser = userId())]
     if ((before === undefined && !identified) || now === undefined) return
-    if (before && before !== now && tokenSubject() !== now) reset()
+    // A change of the host's IDs that the poll finds was made by another tab, which must not be signed out.
+    const leave = identified || hasSdk() ? reset : signOut
+    if (before && before !== now && subject(options.token) !== now) leave()
     // The poll may have seen the new user before the SDK announced it.
-    if (now && (before !== now || (identified && (signedOut || !asUser))) && isFunction(options.token)) {
-      signedOut = false
-      restart()
-    } else if (sourceId && !options.anonymousId && sourceId !== anonymousId()) restart()
+    const signedIn = now && (before !== now || (identified && (signedOut || !shownUser)))
+    if (signedIn) signedOut = false
+    if (signedIn && isFunction(options.token)) restart()
+    else if (sourceId && !options.anonymousId && sourceId !== anonymousId()) restart()
   }
 
   function signOut() {
     options = { analytics: options.analytics, token: isFunction(options.token) ? options.token : undefined }
     signedOut = true
+    host.onSignOut?.()
     restart()
     clear()
   }
@@ -238,6 +318,7 @@ export function createConnection(base: string, query: string, onMembers?: () => 
       listeners = listeners.filter((l) => l[0] !== type || l[1] !== audience || l[2] !== listener)
       return usher
     },
+    status: () => status,
     has: (audience) => members.has(audience),
     get: <T>(name: string) => values.get(name) as T | undefined,
     connect(given) {
@@ -250,7 +331,10 @@ export function createConnection(base: string, query: string, onMembers?: () => 
     reset,
   }
 
-  otherTabs.onmessage = signOut
+  otherTabs.onmessage = () => {
+    if (!hasSdk()) lastUser = '' // the next user may have signed in already
+    signOut()
+  }
   // Another tab may log out before it has hooked the SDK, or without this script. Segment stores the ID as JSON text.
   addEventListener(
     'storage',
@@ -260,6 +344,7 @@ export function createConnection(base: string, query: string, onMembers?: () => 
   setInterval(() => {
     hookSdk()
     if (!hooked || lastUser === undefined) followSdk()
+    if (source?.readyState === 1) reportOpen()
   }, 1000)
-  return usher
+  return { usher, hasSdk, followSdk, restart, clear, warn }
 }

@@ -1,5 +1,6 @@
-import { createConnection } from './connection.js'
-import type { Client, ClientOptions, Part, Usher } from './types.js'
+import { followDataLayer } from './ga4.js'
+import { createTracker } from './tracker.js'
+import type { Client, ClientOptions, Part, Tracker, Usher } from './types.js'
 
 export type * from './types.js'
 
@@ -7,19 +8,20 @@ export type * from './types.js'
  * Returns a browser client and connects it. Create one per page. Outside a browser it never connects and reports no
  * memberships, so a module that a server also imports can call it.
  */
-export function createClient({ gateway, writeKey, ...options }: ClientOptions): Client {
+export function createClient({ gateway, writeKey, waitForConsent, dataLayer, ...options }: ClientOptions): Client {
   const loaded = new Set<Part>()
   const subscribers = new Set<() => void>()
   const notify = () => subscribers.forEach((subscriber) => subscriber())
-  const onLoaded = (part: Part) => () => {
-    loaded.add(part)
+  const onChange = (part?: Part) => {
+    if (part) loaded.add(part)
     notify()
   }
   const base = `${gateway.replace(/\/+$/, '')}/v1`
   const query = `?writeKey=${encodeURIComponent(writeKey)}`
   const inBrowser = typeof document !== 'undefined' && typeof EventSource !== 'undefined'
-  const usher = inBrowser ? createConnection(base, query, onLoaded('memberships'), onLoaded('attributes')) : offline()
+  const usher = inBrowser ? createTracker(base, query, !!waitForConsent, { onChange }) : offline()
   usher.on('entered', '*', notify).on('exited', '*', notify).connect(options)
+  if (inBrowser && dataLayer) followDataLayer(usher)
   return Object.assign(usher, {
     loaded: (part: Part) => loaded.has(part),
     subscribe(subscriber: () => void) {
@@ -29,12 +31,17 @@ export function createClient({ gateway, writeKey, ...options }: ClientOptions): 
   })
 }
 
-function offline(): Usher {
-  const usher: Usher = {
+function offline() {
+  const usher: Usher & Tracker = {
     on: () => usher,
     off: () => usher,
     get: () => undefined,
     has: () => false,
+    status: () => 'connecting',
+    page() {},
+    track() {},
+    identify() {},
+    consent() {},
     connect() {},
     reset() {},
   }

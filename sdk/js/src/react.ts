@@ -20,7 +20,7 @@ export function UsherProvider({ client, initial, children }: UsherProviderProps)
   return createElement(Context.Provider, { value }, children)
 }
 
-/** Returns the provider's client, for `connect` and `reset`. */
+/** Returns the provider's client, for calls such as `track` and `reset`. */
 export function useUsher(): Client {
   return useProvider().client
 }

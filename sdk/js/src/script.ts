@@ -4,4 +4,4 @@ import { createConnection } from './connection.js'
 import type {} from './global.js'
 
 const [, base, query] = (document.currentScript as HTMLScriptElement).src.match(/(.*\/v1)\/usher\.js(\?.*)/)!
-;(window.usher = createConnection(base!, query!)).connect()
+;(window.usher = createConnection(base!, query!).usher).connect()

@@ -79,11 +79,11 @@ export function createServerClient({ url, token, timeout = 200, onError }: Serve
 }
 
 /**
- * Returns the anonymous ID of Segment's SDK from a request's Cookie header. A visitor can edit the cookie to name a
+ * Returns the anonymous ID of this package or Segment's SDK from a Cookie header. A visitor can edit it to name a
  * customer, so only a UUID is accepted. User IDs may be UUIDs too: pass it to `lookUp` as `{ anonymousId }`.
  */
 export function anonymousId(cookies: string | null | undefined): string | undefined {
-  return /(?:^|;)\s*ajs_anonymous_id=(?:%22|")?([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})(?:%22|")?\s*(?:;|$)/i.exec(
-    cookies ?? '',
-  )?.[1]
+  const own = /(?:^|;)\s*usher_visitor=([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})\./
+  const segment = /(?:^|;)\s*ajs_anonymous_id=(?:%22|")?([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})(?:%22|")?\s*(?:;|$)/i
+  return (own.exec(cookies ?? '') ?? segment.exec(cookies ?? ''))?.[1]
 }

@@ -45,7 +45,25 @@ export interface ConnectOptions {
   analytics?: object
 }
 
+/** Each of these logs one warning. */
+type Problem = 'no_visitor' | 'no_token' | 'token_failed' | 'refused' | 'unreachable'
+export type Status = 'connecting' | 'connected' | 'no_consent' | Problem
+
+/** Sends events from a page without an event SDK. */
+export interface Tracker {
+  /** Records a page view. Without a name, it is named by its path. */
+  page(name?: string, properties?: object): void
+  /** Records an event. A visitor's events with the same `messageId` count once. */
+  track(event: string, properties?: object, options?: { messageId?: string }): void
+  /** Says who is signed in: `null` is nobody, which signs a previous user out. `undefined` only sets the traits. */
+  identify(userId: string | number | null | undefined, traits?: object): void
+  /** Grants or withdraws consent. `categories` are for write keys that require some. */
+  consent(granted: boolean, categories?: string[]): void
+}
+
 export interface Usher {
+  /** Reports whether the client follows the visitor, or why it does not. */
+  status(): Status
   /** Adds a listener for an audience, or for all with `*`. An `entered` listener is called for current memberships. */
   on(type: Transition['type'], audience: string, listener: Listener): Usher
   /** Adds a listener for a public attribute, or for all with `*`. It is called for current values. */
@@ -68,16 +86,20 @@ export interface ClientOptions extends ConnectOptions {
   gateway: string
   /** A public write key. */
   writeKey: string
+  /** Stores and sends nothing until `consent(true)`. */
+  waitForConsent?: boolean
+  /** Tracks the GA4 e-commerce events in `window.dataLayer`. */
+  dataLayer?: boolean
 }
 
 /** The two parts of a visitor's state, which arrive separately. */
 export type Part = 'memberships' | 'attributes'
 
 /** The API of `usher.js`, and what a UI framework needs to follow it. */
-export interface Client extends Usher {
+export interface Client extends Usher, Tracker {
   /** Reports whether a part has arrived from the gateway or was cleared by a sign-out. Until then it is unknown. */
   loaded(part: Part): boolean
-  /** Calls a function whenever the result of `has`, `get` or `loaded` may have changed. The result unsubscribes it. */
+  /** Calls a function whenever `has`, `get`, `loaded` or `status` may have changed. The result unsubscribes it. */
   subscribe(subscriber: () => void): () => void
 }
 

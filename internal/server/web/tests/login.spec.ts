@@ -240,6 +240,21 @@ test('a login is followed although its user id was seen before the event', async
   await page.waitForFunction(() => usher.has('cart'))
 })
 
+test('a membership that the visitor loses before the token arrives raises no event', async ({ page, site }) => {
+  await site.open(page, segment(''))
+  await trackInPage(page, 'Added')
+  await expectHeard(page, 'entered cart')
+  // The script's wait for the merge never ends, while Segment's shorter timers run.
+  await page.evaluate(`{ const start = setTimeout
+    window.setTimeout = (f, ms, ...rest) => ms === 5000 ? (window.waiting = true) : start(f, ms, ...rest) }`)
+  const ann = randomUUID()
+  await identify(page, ann)
+  await page.waitForFunction(`window.waiting && usher.status() === 'no_token'`)
+  await page.evaluate((token) => usher.connect({ token }), sign(ann))
+  await trackInPage(page, 'Upgraded')
+  await expectHeard(page, 'entered cart', 'entered vip')
+})
+
 test('a failing token endpoint is retried', async ({ page, site }) => {
   site.user = userWithCart()
   site.failures = 3

@@ -10,6 +10,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
+import { gzipSync } from 'node:zlib'
 import { expect, type Page, test } from '@playwright/test'
 import { build } from 'vite'
 import { Node } from './node'
@@ -170,6 +171,34 @@ test('the declarations type-check a strict project', async () => {
   expect((await run(resolve('node_modules/.bin/tsc'))).stdout).toBe('')
 })
 
+/** Returns the minified browser bundle of a module, without React. */
+async function bundle(code: string) {
+  writeFileSync(join(project, 'entry.js'), code)
+  const lib = { entry: 'entry.js', formats: ['iife' as const], name: 'sdk', fileName: () => 'sdk.js' }
+  const options = { lib, outDir: 'bundle', rolldownOptions: { external: ['react'] } }
+  await build({ root: project, configFile: false, logLevel: 'silent', build: options })
+  return readFileSync(join(project, 'bundle/sdk.js'), 'utf8')
+}
+
+test('the browser part is under 8 KB gzipped', async () => {
+  const code = await bundle(`export * from '@usher-audiences/sdk'; export * from '@usher-audiences/sdk/react'`)
+  expect(code).toContain('sendBeacon')
+  expect(gzipSync(code).length).toBeLessThan(8000)
+})
+
+test('signVisitor reaches a server, and no browser bundle', async () => {
+  const { result } = await onServer(`import('@usher-audiences/sdk/token').then((m) => m.signVisitor('secret', 42))`)
+  expect(JSON.parse(Buffer.from(result.split('.')[1], 'base64url').toString()).sub).toBe('42')
+  await expect(bundle(`export * from '@usher-audiences/sdk/token'`)).rejects.toThrow(/not exported/)
+  const others = ['', '/react', '/server'].map((path) => `export * from '@usher-audiences/sdk${path}'`)
+  expect(await bundle(others.join('\n'))).not.toContain('HMAC')
+})
+
+test('the package has the licence', () => {
+  const packed = readFileSync(join(project, 'node_modules/@usher-audiences/sdk/LICENSE'), 'utf8')
+  expect(packed).toBe(readFileSync('../../../LICENSE', 'utf8'))
+})
+
 test('a Vite app follows its visitor until they sign out', async ({ page }) => {
   await page.goto(site)
   await expect(page.locator('#app')).toHaveText('Shop')
@@ -251,6 +280,12 @@ test('the server client reports no membership after a failure, and warns once', 
     expect(result).toEqual([false, { audiences: [], attributes: {} }])
     expect(stderr.trim().split('\n')).toEqual([expect.stringContaining(warning)])
   }
+})
+
+test("anonymousId prefers the package's cookie", async () => {
+  const id = randomUUID()
+  const cookies = [`ajs_anonymous_id=${randomUUID()}; usher_visitor=${id}.ann`, 'usher_visitor=ann.']
+  expect((await onServer(`${JSON.stringify(cookies)}.map(anonymousId)`)).result).toEqual([id, null])
 })
 
 test('anonymousId accepts only a UUID', async () => {

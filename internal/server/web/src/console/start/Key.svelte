@@ -10,13 +10,15 @@
   let site = $state('')
   let trouble = $state('')
   let waits = $state(false)
+  let created = $state.raw<Schemas['CreatedKey']>()
 
   async function create(event: SubmitEvent) {
     event.preventDefault()
     ;[waits, trouble] = [true, '']
     try {
       const origins = site ? [new URL(site).origin] : []
-      key = (await rest<Schemas['CreatedKey']>('POST', 'keys', { name: name.trim(), public: true, origins })).key
+      created = await rest<Schemas['CreatedKey']>('POST', 'keys', { name: name.trim(), public: true, origins })
+      key = created.key
     } catch (error) {
       trouble = (error as Error).message
     }
@@ -51,3 +53,10 @@
     spellcheck="false"
   />
 </label>
+{#if created?.key === key}
+  <label class="long">
+    Signing secret
+    <input class="mono" value={created.secret} readonly onfocus={(e) => e.currentTarget.select()} />
+  </label>
+  <p>Copy the secret now: it is shown only once. Your server needs it for logins. Never put it in a page.</p>
+{/if}

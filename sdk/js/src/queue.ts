@@ -1,0 +1,75 @@
+export const queueMax = 1000 // events; the oldest are discarded
+const batchBytesMax = 30000 // browsers allow a page 64 KiB of keepalive requests, which other SDKs share
+const timeout = 15000
+
+/** Returns a queue that sends events to a gateway's /v1/batch, in order, and retries while the page is open. */
+export function createQueue(endpoint: string) {
+  let queue: string[] = [] // events as JSON text, not yet acknowledged
+  let sending = false
+  let leaving = false
+
+  const body = (events: string[]) => `{"batch":[${events.join(',')}],"sentAt":"${new Date().toISOString()}"}`
+
+  // Returns the oldest events that fit in one request, at least one.
+  function nextBatch() {
+    let bytes = 0
+    const end = queue.findIndex((event, i) => (bytes += new Blob([event]).size) > batchBytesMax && i > 0)
+    return queue.slice(0, end < 0 ? queue.length : end)
+  }
+
+  // Returns the seconds to wait before a retry (0 if the gateway names none), or null if no retry would help.
+  async function post(events: string[]) {
+    const abort = new AbortController()
+    const timer = setTimeout(() => abort.abort(), timeout)
+    try {
+      // A text/plain request without custom headers needs no CORS preflight.
+      const response = await fetch(endpoint, { method: 'POST', body: body(events), signal: abort.signal })
+      if (response.status === 429 || response.status >= 500) return Number(response.headers.get('Retry-After')) || 0
+      if (!response.ok) console.warn('Usher refused events:', await response.text())
+      return null
+    } catch {
+      return 0
+    } finally {
+      clearTimeout(timer)
+    }
+  }
+
+  async function drain() {
+    sending = true
+    let failures = 0
+    while (queue.length > 0) {
+      queue = queue.slice(-queueMax)
+      const source = queue // clear() may replace it during the request
+      const events = nextBatch()
+      const retryAfter = await post(events)
+      if (retryAfter === null) {
+        source.splice(0, events.length)
+        failures = 0
+      } else {
+        const backoff = Math.min(30000, 250 * 2 ** failures++) * (0.5 + Math.random())
+        await new Promise((resolve) => setTimeout(resolve, Math.max(backoff, retryAfter * 1000)))
+      }
+    }
+    sending = false
+  }
+
+  // A closing page cancels its requests, and a phone may end a hidden one without notice. The events stay queued in
+  // case it comes back: Usher deduplicates them.
+  const flush = () => !leaving && queue.length > 0 && navigator.sendBeacon(endpoint, body(nextBatch()))
+  addEventListener('visibilitychange', () => document.hidden && flush())
+  addEventListener('pageshow', () => (leaving = false))
+  addEventListener('pagehide', () => {
+    flush()
+    leaving = true
+  })
+
+  return {
+    clear: () => void (queue = []),
+    add(event: object) {
+      const text = JSON.stringify({ ...event, sentAt: undefined, writeKey: undefined })
+      queue.push(text)
+      if (leaving) navigator.sendBeacon(endpoint, body([text]))
+      else if (!sending) drain()
+    },
+  }
+}

@@ -64,7 +64,8 @@ func (c *Conn) PlanInstall(ctx context.Context, want Installation) (*InstallPlan
 	}
 	mapping := checkRoutes(routes, p.After.Partitions)
 	if mapping != nil && p.isNew() && partitionsOf(routes) > 0 {
-		mapping = fmt.Errorf("%w\nor omit --partitions", mapping)
+		mapping = fmt.Errorf("%w: the mapping has %d partitions, but --partitions is %d; nothing is installed yet, so omit --partitions, or give the servers these lines:\n\n%s",
+			ErrMapping, partitionsOf(routes), p.After.Partitions, MappingLines(p.After.Partitions))
 	}
 	if err := errors.Join(p.checkStreams(ctx), p.checkLimits(ctx), c.checkPulls(ctx), mapping); err != nil {
 		return nil, err

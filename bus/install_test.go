@@ -250,7 +250,7 @@ func TestMapping(t *testing.T) {
 	}
 	other := newPlain(t, bus.MappingLines(4))
 	_, err = other.Install(t.Context(), bus.Installation{Partitions: 5})
-	if !errors.Is(err, bus.ErrMapping) || !strings.Contains(err.Error(), "mapped to 4 partitions, but the installation has 5") {
+	if !errors.Is(err, bus.ErrMapping) || !strings.Contains(err.Error(), "has 4 partitions, but --partitions is 5") {
 		t.Errorf("with the lines for 4 partitions: %v, want %v with both numbers", err, bus.ErrMapping)
 	}
 	half := newPlain(t, strings.Replace(bus.MappingLines(5), "traits.*", "other.*", 1))

@@ -32,7 +32,7 @@ func TestRefusedFirstStartChangesNothing(t *testing.T) {
 		"stream on events.*":  {server: plain, stream: "SHOP", subject: "events.*", want: []string{"SHOP"}},
 		"stream below events": {server: plain, stream: "SHOP", subject: "events.a.b", want: []string{"SHOP"}},
 		"three conflicts":     {server: unmapped, stream: "SHOP", subject: "events.>", want: []string{"SHOP", "max_streams is 5", "no mapping"}},
-		"other partitions":    {server: plain, give: bus.Installation{Partitions: 3}, want: []string{"omit --partitions"}},
+		"other partitions":    {server: plain, give: bus.Installation{Partitions: 3}, want: []string{"--partitions is 3", "omit --partitions"}},
 		"replicas":            {server: plain, give: bus.Installation{Replicas: 3}, want: []string{"--replicas 1"}},
 		"short user expiry":   {server: plain, give: bus.Installation{ForgetKeys: 1000}, want: []string{"user expiry"}},
 		"max_streams":         {server: account("max_streams: 14"), want: []string{"needs 15"}},

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -9,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 const (
@@ -45,14 +48,23 @@ func (n *Node) ChangeActivated(ctx context.Context, change *bus.Change) bool {
 	return active
 }
 
-// checkDefinitions finds the mistakes for which applyDefinitions would refuse the start.
+// checkDefinitions finds the mistakes for which applyDefinitions would refuse the start. It is no dry run,
+// because that needs an installation of this evaluation version.
 func (n *Node) checkDefinitions(ctx context.Context) error {
 	documents := n.config.Documents
 	if documents == nil {
 		return nil
 	}
-	_, err := n.Control().Apply(ctx, n.actor(), &control.Request{Documents: documents, Prune: n.config.Prune, DryRun: true})
-	if code := control.CodeOf(err); (code == control.CodeDefinition || code == control.CodeLimit) && !n.blockedByStored(ctx, documents, err) {
+	_, stored, err := n.conn.Definitions().Current(ctx)
+	if err != nil && !errors.Is(err, bus.ErrNotInstalled) {
+		return err
+	}
+	stored = slices.DeleteFunc(stored, func(old *audience.Definition) bool {
+		return slices.ContainsFunc(documents.Definitions, func(d *audience.Definition) bool { return d.Audience == old.Audience })
+	})
+	all := *documents
+	all.Definitions = slices.Concat(documents.Definitions, stored)
+	if err := all.CheckComplete(); err != nil && !n.blockedByStored(ctx, documents, err) {
 		return err
 	}
 	return nil

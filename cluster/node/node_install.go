@@ -46,10 +46,8 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 	if _, err := n.planRetention(ctx, plan); err != nil {
 		return false, err
 	}
-	if existing && !upgrade {
-		if err := n.checkDefinitions(ctx); err != nil {
-			return false, err
-		}
+	if err := n.checkDefinitions(ctx); err != nil {
+		return false, err
 	}
 	if n.installation, err = plan.Apply(ctx); err != nil {
 		return false, err

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
@@ -75,6 +76,17 @@ func (s *site) put(bucket, key, value string) {
 	s.t.Helper()
 	_, err := s.js.Publish(s.t.Context(), "$KV."+bucket+"."+key, []byte(value))
 	testutil.Must(s.t, err)
+}
+
+// downgrade makes a stopped installation look like one of the previous release.
+func (s *site) downgrade() {
+	s.t.Helper()
+	m, err := s.conn.Definitions().Manifest(s.t.Context())
+	testutil.Must(s.t, err)
+	head, err := json.Marshal(map[string]any{"revision": m.Revision, "digest": m.Digest, "evaluation": 17})
+	testutil.Must(s.t, err)
+	s.put(subject.BucketDefinitions, "head", string(head))
+	testutil.Must(s.t, s.conn.Records("settings").Purge(s.t.Context(), "retention"))
 }
 
 // streams describes every stream's configuration and, unless a running node writes to them, its contents.

@@ -76,6 +76,18 @@ func TestRefusedRestartChangesNothing(t *testing.T) {
 	s.wantRefusal(node.Config{Installation: resize}, "evaluation 1000")
 }
 
+func TestUnknownReferenceNeitherInstallsNorUpgrades(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, account(""))
+	chain, err := rules.Parse("a", []byte(buyers+"\n---\n{audience: b, when: {audience: buyers}}\n---\n{audience: c, when: {audience: b}}"))
+	testutil.Must(t, err)
+	s.wantRefusal(node.Config{Audiences: chain[1:]}, `"buyers"`)
+	s.start(node.Config{Audiences: chain[:1]}).Stop()
+	s.downgrade()
+	s.wantRefusal(node.Config{Audiences: chain[2:]}, `"b"`)
+	s.start(node.Config{Audiences: chain[1:]})
+}
+
 func TestNodeWithTakenNameChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, account(""))

@@ -39,6 +39,10 @@ type Retention struct {
 // KeepDefault is the default retention of the logs.
 const KeepDefault = 72 * time.Hour
 
+// ForgetExitsUnknown is the retention of exits after an upgrade that stated none. Older releases did not record
+// theirs, so any real duration could delete what they kept.
+const ForgetExitsUnknown = 100 * 365 * 24 * time.Hour
+
 const (
 	forgetExitsDefault = 90 * 24 * time.Hour
 	// ownerPauseMax is the longest pause after which a partition's owner may continue with its state.

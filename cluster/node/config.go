@@ -60,6 +60,8 @@ type Config struct {
 	// ForgetAnonymous is the retention of anonymous visitors, which the node stores in a revision if
 	// it differs. Negative means none. Default: unchanged, and 30 days in a new installation.
 	ForgetAnonymous time.Duration
+	// CheckRetention, if set, can refuse the given or inherited retention of the logs before anything is written.
+	CheckRetention func(keep time.Duration) error
 
 	// OpenDestination returns the sender of a stored destination. Default: one that
 	// may use no secret and no private address.

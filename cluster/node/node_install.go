@@ -43,7 +43,7 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 	}
 	existing := evaluation != 0
 	upgrade = existing && evaluation != rules.EvaluationVersion
-	if _, err := n.planRetention(ctx, plan); err != nil {
+	if _, err := n.planRetention(ctx, plan, upgrade); err != nil {
 		return false, err
 	}
 	if err := n.checkDefinitions(ctx); err != nil {
@@ -52,7 +52,7 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 	if n.installation, err = plan.Apply(ctx); err != nil {
 		return false, err
 	}
-	return upgrade, n.storeSettings(ctx, plan, existing)
+	return upgrade, n.storeSettings(ctx, plan, existing, upgrade)
 }
 
 // checkAdmission refuses another installation, and a node that the running ones would not admit. Joining
@@ -104,19 +104,19 @@ type retentionChange struct {
 }
 
 // planRetention completes the configured retention with the installation's, and checks it.
-func (n *Node) planRetention(ctx context.Context, plan *bus.InstallPlan) (retentionChange, error) {
+func (n *Node) planRetention(ctx context.Context, plan *bus.InstallPlan, upgrade bool) (retentionChange, error) {
 	manifest, err := n.conn.Definitions().Manifest(ctx)
 	if errors.Is(err, bus.ErrNotInstalled) || err == nil && manifest.Revision == 0 {
 		manifest.ForgetAnonymous = plan.After.ForgetAnonymous
 	} else if err != nil {
 		return retentionChange{}, err
 	}
-	anonymous := max(cmp.Or(n.config.forgetAnonymous(), manifest.ForgetAnonymous), 0)
-	check := func(r bus.Retention) error { return cmp.Or(r.Check(plan.After), r.CheckAnonymous(anonymous)) }
-
 	stored, revision, err := n.conn.Retention(ctx)
 	if err != nil && !errors.Is(err, bus.ErrNotInstalled) {
 		return retentionChange{}, err
+	}
+	if stored.ForgetExits == 0 && upgrade {
+		stored.ForgetExits = bus.ForgetExitsUnknown
 	}
 	if stored.Keep == 0 && plan.Before.Partitions > 0 {
 		// Each node of an older release had its own retention. Take the longest that can still be in use.
@@ -129,19 +129,26 @@ func (n *Node) planRetention(ctx context.Context, plan *bus.InstallPlan) (retent
 			if n.config.Retention.Keep == 0 {
 				keep = max(keep, bus.KeepDefault) // which this node had
 			}
-			if check(n.config.Retention.Inherit(bus.Retention{Keep: keep})) == nil {
+			old := bus.Retention{Keep: keep, ForgetExits: bus.ForgetExitsUnknown}
+			if old.Check(plan.After) == nil && old.CheckAnonymous(manifest.ForgetAnonymous) == nil {
 				stored.Keep = max(stored.Keep, keep)
 			}
 		}
 	}
 	change := retentionChange{bus.Retention{}.Inherit(stored), n.config.Retention.Inherit(stored), revision}
-	return change, check(change.after)
+	if n.config.CheckRetention != nil {
+		if err := n.config.CheckRetention(change.after.Keep); err != nil {
+			return change, err
+		}
+	}
+	anonymous := max(cmp.Or(n.config.forgetAnonymous(), manifest.ForgetAnonymous), 0)
+	return change, cmp.Or(change.after.Check(plan.After), change.after.CheckAnonymous(anonymous))
 }
 
 // storeRetention stores the retention, and makes it the node's.
-func (n *Node) storeRetention(ctx context.Context, plan *bus.InstallPlan) (retentionChange, error) {
+func (n *Node) storeRetention(ctx context.Context, plan *bus.InstallPlan, upgrade bool) (retentionChange, error) {
 	for {
-		r, err := n.planRetention(ctx, plan)
+		r, err := n.planRetention(ctx, plan, upgrade)
 		changed := r.after.Keep != r.before.Keep || r.after.ForgetExits != r.before.ForgetExits
 		if err == nil && (changed || r.revision == 0) {
 			err = n.conn.SwapRetention(ctx, r.after, r.revision)
@@ -154,7 +161,7 @@ func (n *Node) storeRetention(ctx context.Context, plan *bus.InstallPlan) (reten
 }
 
 // storeSettings stores the name and the retention, and audits the changes to an existing installation.
-func (n *Node) storeSettings(ctx context.Context, plan *bus.InstallPlan, existing bool) error {
+func (n *Node) storeSettings(ctx context.Context, plan *bus.InstallPlan, existing, upgrade bool) error {
 	audit := func(flag string, before, after any) {
 		if !existing || before == after {
 			return
@@ -176,7 +183,7 @@ func (n *Node) storeSettings(ctx context.Context, plan *bus.InstallPlan, existin
 			audit("installation", "no name", name)
 		}
 	}
-	r, err := n.storeRetention(ctx, plan)
+	r, err := n.storeRetention(ctx, plan, upgrade)
 	if err != nil {
 		return err
 	}
@@ -184,8 +191,10 @@ func (n *Node) storeSettings(ctx context.Context, plan *bus.InstallPlan, existin
 	if r.revision > 0 { // older releases did not record it
 		audit("forget-exits", r.before.ForgetExits, r.after.ForgetExits)
 	} else if existing {
-		n.log.Warn("the retention now applies to all nodes; if it is wrong, restart with --retention and --forget-exits",
-			"retention", r.after.Keep.String(), "exits", r.after.ForgetExits.String())
+		n.log.Warn("the retention now applies to all nodes; if it is wrong, restart with --retention", "retention", r.after.Keep.String())
+	}
+	if r.after.ForgetExits == bus.ForgetExitsUnknown {
+		n.log.Warn("exits do not expire, because older releases did not record --forget-exits; restart the nodes with it (the default was 90d)")
 	}
 	if err := history.NoteRetention(ctx, n.conn, r.after.Keep); err != nil {
 		n.log.Warn("the retention was not recorded, so reports of history may be wrong", "err", err)

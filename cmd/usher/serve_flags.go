@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"time"
 
@@ -158,12 +159,6 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 		return usagef("--session-timeout (--idle) %v: expected at least 1ms", s.idle)
 	case s.keep < time.Minute:
 		return usagef("--retention (--keep) %v: expected at least 1m", s.keep)
-	case s.given("forget-exits") && s.forgetExits < s.keep+48*time.Hour:
-		return usagef("--forget-exits %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired exit", s.forgetExits, s.keep)
-	case s.given("forget-keys") && s.forgetKeys < s.keep+48*time.Hour:
-		return usagef("--forget-keys %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired user", s.forgetKeys, s.keep)
-	case s.forgetAnonymous.duration > 0 && s.forgetAnonymous.duration < s.keep+48*time.Hour:
-		return usagef("--forget-anonymous %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired visitor", &s.forgetAnonymous, s.keep)
 	case s.prune && s.audiences == "":
 		return usagef("--prune requires --audiences DIR")
 	case s.user != "" && s.password == "":
@@ -181,6 +176,11 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 	case !s.external && s.creds != "":
 		return usagef("--creds requires --nats")
 	}
+	_, noData := os.Stat(s.data)
+	mayInherit := !s.given("keep") && (s.external || noData == nil) // the node then checks
+	if err := s.checkExpiry(s.keep); err != nil && !mayInherit {
+		return err
+	}
 	if s.gateways.cert != "" && s.gateway == "" {
 		return usagef("--gateway-https-cert requires --gateway ADDRESS")
 	}
@@ -188,6 +188,19 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 		return err
 	}
 	return s.checkListen()
+}
+
+// checkExpiry compares the --forget flags with the retention of the logs.
+func (s *serveFlags) checkExpiry(keep time.Duration) error {
+	switch {
+	case s.given("forget-exits") && s.forgetExits < keep+48*time.Hour:
+		return usagef("--forget-exits %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired exit", s.forgetExits, keep)
+	case s.given("forget-keys") && s.forgetKeys < keep+48*time.Hour:
+		return usagef("--forget-keys %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired user", s.forgetKeys, keep)
+	case s.forgetAnonymous.duration > 0 && s.forgetAnonymous.duration < keep+48*time.Hour:
+		return usagef("--forget-anonymous %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired visitor", &s.forgetAnonymous, keep)
+	}
+	return nil
 }
 
 // checkListen refuses to expose the embedded server to the network without credentials and TLS.
@@ -237,7 +250,7 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 		InstallationName: s.installationName,
 		Installation:     bus.Installation{Replicas: s.replicas, StorageBytesMax: int64(s.maxStorage)},
 
-		ForgetAnonymous: s.forgetAnonymous.duration, SecretsKeyFile: s.secretsKeyFile,
+		ForgetAnonymous: s.forgetAnonymous.duration, CheckRetention: s.checkExpiry, SecretsKeyFile: s.secretsKeyFile,
 	}
 	if s.given("keep") {
 		cfg.Retention.Keep = s.keep

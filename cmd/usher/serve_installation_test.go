@@ -40,3 +40,15 @@ func TestDirectoriesAndRestoresFollowTheInstallationName(t *testing.T) {
 	i := serveOn(t, staging)
 	mustRun(t, "status", "--nats", i.url, "--installation", "staging")
 }
+
+func TestExpiryFlagsAreComparedWithTheInheritedRetention(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	interrupt(t, serveOn(t, data, "--retention", "1h", "--forget-keys", "4d").call)
+	serve := "serve --listen 127.0.0.1:0 --http= --data " + data
+	wantNamed(t, []nonsense{
+		{serve + " --forget-exits 48h", exitUsage, "(--keep) 1h0m0s"},
+		{serve + " --forget-anonymous 48h", exitUsage, "(--keep) 1h0m0s"},
+	})
+	serveOn(t, data, "--forget-exits", "49h", "--forget-anonymous", "49h", "--forget-keys", "4d")
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/report/doctor"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -51,6 +52,23 @@ func TestUpgradeKeepsTheLongestRetention(t *testing.T) {
 	s.wantRetention(10*day, 90*day)
 	upgrade(50*day, 20*day, 3*day) // anonymous visitors expire too early for 50 days
 	s.wantRetention(20*day, 90*day)
+}
+
+func TestUpgradeKeepsExitsUntilTheirRetentionIsGiven(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, account(""))
+	s.start(node.Config{Retention: bus.Retention{Keep: 20 * day}}).Stop()
+	s.downgrade()
+	s.wantRefusal(node.Config{Retention: bus.Retention{ForgetExits: 10 * day}}, "480h")
+	for _, step := range []struct{ give, want time.Duration }{{0, bus.ForgetExitsUnknown}, {0, bus.ForgetExitsUnknown}, {200 * day, 200 * day}} {
+		n := s.start(node.Config{Retention: bus.Retention{ForgetExits: step.give}})
+		s.wantRetention(20*day, step.want)
+		findings := fmt.Sprint(doctor.ExamineProduct(t.Context(), s.conn, n.Destinations()))
+		if want := step.give == 0; strings.Contains(findings, "--forget-exits") != want {
+			t.Errorf("doctor: got %s, want a warning about exits: %t", findings, want)
+		}
+		n.Stop()
+	}
 }
 
 func TestPurgeRespectsLongerStoredRetention(t *testing.T) {

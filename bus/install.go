@@ -44,7 +44,7 @@ type Installation struct {
 	// server's limit applies.
 	LogBytesMax int64 `json:"logBytesMax,omitempty"`
 	// StorageBytesMax is divided among the streams as their size limits, which some accounts require. It
-	// counts one replica, and is at least 256 MiB. With 0, only the server's limit applies.
+	// counts one replica, and is at least 256 MiB. With 0, only the server's limit applies; request -1 to return to that.
 	StorageBytesMax int64 `json:"storageBytesMax,omitempty"`
 	// SnapshotShards is the number of streams that hold the snapshots. [Conn.Install] sets it, and ignores
 	// the requested value. It is 0 in an older installation until [Bus.ShardSnapshots].
@@ -54,6 +54,14 @@ type Installation struct {
 	// Idle and ForgetKeys are required, and NoActivity and LinkCalls must have their original values.
 	// Recreate is not stored.
 	Recreate bool `json:"-"`
+}
+
+// installationRecord is the stored form of the settings.
+type installationRecord struct {
+	Installation
+
+	// Checked is dropped by the older builds, which write before they check whether they may start.
+	Checked bool `json:"checked"`
 }
 
 const (
@@ -232,7 +240,7 @@ func (c *Conn) replaceInstallation(ctx context.Context, abandoned uint64, change
 		if err != nil {
 			return Installation{}, fmt.Errorf("bucket %s: %w", subject.BucketInstallation, err)
 		}
-		data, err := json.Marshal(inst)
+		data, err := json.Marshal(installationRecord{inst, true})
 		if err != nil {
 			return Installation{}, fmt.Errorf("encode the installation: %w", err)
 		}
@@ -282,7 +290,7 @@ func (c *Conn) mergeSettings(have, want Installation) (Installation, error) {
 	}
 	have.Replicas = cmp.Or(want.Replicas, have.Replicas)
 	have.LogBytesMax = cmp.Or(want.LogBytesMax, have.LogBytesMax)
-	have.StorageBytesMax = cmp.Or(want.StorageBytesMax, have.StorageBytesMax)
+	have.StorageBytesMax = max(cmp.Or(want.StorageBytesMax, have.StorageBytesMax), 0)
 	return have, have.validate()
 }
 

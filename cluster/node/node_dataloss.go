@@ -29,11 +29,11 @@ const (
 // watchStreams fails the node when the installation has lost a stream. Writers would otherwise retry forever,
 // and only a restart recreates the streams for which that is safe. It also repairs what an older build changes.
 func (n *Node) watchStreams(ctx context.Context) {
-	missed := 0
+	missed, settings := 0, n.installation
 	for range retry.Ticks(ctx, streamCheckEvery) {
 		err := n.conn.CheckWhole(ctx, n.installation)
 		if err == nil {
-			err = n.conn.RepairTransitions(ctx)
+			err = n.conn.Repair(ctx, &settings)
 		}
 		if !errors.Is(err, bus.ErrIncomplete) { // other users of the connection report the other errors
 			missed = 0

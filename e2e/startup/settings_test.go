@@ -1,8 +1,10 @@
 package startup
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -121,6 +123,48 @@ func TestRunningNodeRepairsTransitions(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestRunningNodeRevertsOlderBuildsSettings(t *testing.T) {
+	t.Parallel()
+	for name, storage := range map[string]int64{"unlimited": 0, "limited": 1 << 30} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, account(""))
+			want := s.start(node.Config{Installation: bus.Installation{StorageBytesMax: storage}}).Installation()
+			streams := s.streams(false)
+			log, err := s.js.Stream(t.Context(), subject.LogStream(0))
+			testutil.Must(t, err)
+			config := log.CachedInfo().Config
+			config.MaxBytes = 1 << 20
+			_, err = s.js.UpdateStream(t.Context(), config)
+			testutil.Must(t, err)
+			older := want
+			older.Replicas, older.StorageBytesMax = 3, 256<<20
+			record, err := json.Marshal(older)
+			testutil.Must(t, err)
+			s.put(subject.BucketInstallation, "installation", string(record))
+			testutil.Eventually(t, func() error {
+				got, err := s.conn.Installation(t.Context())
+				if now := s.streams(false); err == nil && (!reflect.DeepEqual(got, want) || now != streams) {
+					return fmt.Errorf("got %+v\n%swant %+v\n%s", got, now, want, streams)
+				}
+				return err
+			})
+		})
+	}
+}
+
+func TestRepairAdoptsThisBuildsSettings(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, account(""))
+	known, err := s.conn.Install(t.Context(), bus.Installation{})
+	testutil.Must(t, err)
+	want, err := s.conn.Install(t.Context(), bus.Installation{StorageBytesMax: 1 << 30})
+	testutil.Must(t, err)
+	if err := s.conn.Repair(t.Context(), &known); err != nil || !reflect.DeepEqual(known, want) {
+		t.Errorf("got %+v, %v; want %+v", known, err, want)
+	}
 }
 
 func TestDocumentedAccountLeavesTheApplicationAlone(t *testing.T) {

@@ -15,3 +15,13 @@ func TestDestinationsListShowsGaps(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestDestinationWithoutConsumerHasUnknownBacklog(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	listDestinations(&terminal{out: &out}, []destination.Status{{Name: "crm", NoConsumer: true}, {Name: "push"}})
+	got := strings.Join(strings.Fields(out.String()), " ")
+	if want := "crm unknown unknown 0 0 0 0 push 0 0s"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q in it", got, want)
+	}
+}

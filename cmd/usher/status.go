@@ -175,7 +175,11 @@ func printDestinationStatus(term *terminal, all []destination.Status) {
 		"DESTINATION", "KIND", "STATE", "PENDING", "LAG", "DELIVERED", "SKIPPED", "FAILURES", "DEAD LETTERS")
 	for i := range all {
 		s := &all[i]
-		term.print("%-*s %-7s %-9s %9d %9v %10d %9d %9d %12d", width, cmp.Or(s.Name, "(all webhooks)"),
-			s.Kind, s.State, s.Pending, s.Lag(), s.Delivered, s.SkippedTotal(), s.Failures, s.DeadLetters)
+		var pending, lag any = s.Pending, s.Lag()
+		if s.NoConsumer {
+			pending, lag = "unknown", "unknown"
+		}
+		term.print("%-*s %-7s %-9s %9v %9v %10d %9d %9d %12d", width, cmp.Or(s.Name, "(all webhooks)"),
+			s.Kind, s.State, pending, lag, s.Delivered, s.SkippedTotal(), s.Failures, s.DeadLetters)
 	}
 }

@@ -54,7 +54,7 @@ func (s *Status) findings() []bus.Finding {
 	}
 	found := fmt.Sprintf("%s: %d pending, lag %v; %d delivered, %d skipped, %d failed requests",
 		s.State, s.Pending, s.Lag(), s.Delivered, s.SkippedTotal(), s.Failures)
-	if s.noConsumer {
+	if s.NoConsumer {
 		found, start = string(s.State)+": it has no consumer, so its pending transitions are not counted", consumerAdvice
 	}
 	if s.LastError != "" {

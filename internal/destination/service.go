@@ -172,7 +172,7 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 		return s, nil //nolint:nilerr // the status reports it
 	}
 	info := in.consumers[d.durable()]
-	s.noConsumer = info == nil
+	s.NoConsumer = info == nil
 	if info != nil {
 		if err := in.fill(ctx, &s, info); err != nil {
 			return s, err

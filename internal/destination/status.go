@@ -41,7 +41,7 @@ type Status struct {
 	DeadLetters uint64  `json:"deadLetters" doc:"Dead letters that wait for a redrive."`
 	Counts
 
-	noConsumer bool // so the figures are unknown
+	NoConsumer bool `json:"noConsumer,omitempty" doc:"It has no consumer, so pending and lagSeconds are unknown."`
 }
 
 // States returns every state.

@@ -2330,6 +2330,8 @@ export interface components {
             lastErrorAt?: string;
             mode?: string;
             name: string;
+            /** @description It has no consumer, so pending and lagSeconds are unknown. */
+            noConsumer?: boolean;
             /**
              * Format: int64
              * @description Transitions that are not yet delivered, skipped or dead-lettered.

@@ -59,9 +59,11 @@ func (n *Node) checkDefinitions(ctx context.Context) error {
 	if err != nil && !errors.Is(err, bus.ErrNotInstalled) {
 		return err
 	}
-	stored = slices.DeleteFunc(stored, func(old *audience.Definition) bool {
-		return slices.ContainsFunc(documents.Definitions, func(d *audience.Definition) bool { return d.Audience == old.Audience })
-	})
+	given := make(map[string]bool)
+	for _, d := range documents.Definitions {
+		given[string(d.Audience)] = true
+	}
+	stored = slices.DeleteFunc(stored, func(d *audience.Definition) bool { return given[string(d.Audience)] })
 	all := *documents
 	all.Definitions = slices.Concat(documents.Definitions, stored)
 	if err := all.CheckComplete(); err != nil && !n.blockedByStored(ctx, documents, err) {

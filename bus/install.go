@@ -136,7 +136,7 @@ func (p *InstallPlan) Apply(ctx context.Context) (inst Installation, err error) 
 		if err := c.markComplete(ctx); err != nil {
 			return err
 		}
-		inst, err = c.replaceInstallation(ctx, p.abandoned, func(have Installation) (Installation, error) { return c.mergeSettings(have, p.want) })
+		inst, err = c.updateInstallation(ctx, p.abandoned, func(have Installation) (Installation, error) { return c.mergeSettings(have, p.want) })
 		return err
 	})
 	if err == nil { // this repairs streams, also after a concurrent start with other settings
@@ -217,13 +217,9 @@ func (c *Conn) Installation(ctx context.Context) (Installation, error) {
 	return inst, err
 }
 
-// updateInstallation stores a change by compare-and-set. Without a record, have is zero.
-func (c *Conn) updateInstallation(ctx context.Context, change func(have Installation) (Installation, error)) (Installation, error) {
-	return c.replaceInstallation(ctx, 0, change)
-}
-
-// replaceInstallation is updateInstallation that ignores the record if it has the abandoned revision.
-func (c *Conn) replaceInstallation(ctx context.Context, abandoned uint64, change func(have Installation) (Installation, error)) (Installation, error) {
+// updateInstallation stores a change by compare-and-set. have is zero without a record, or if that has the
+// abandoned revision.
+func (c *Conn) updateInstallation(ctx context.Context, abandoned uint64, change func(have Installation) (Installation, error)) (Installation, error) {
 	for {
 		have, revision, err := c.readInstallation(ctx)
 		if err != nil && !errors.Is(err, ErrNotInstalled) {

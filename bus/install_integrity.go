@@ -189,10 +189,7 @@ func (c *Conn) streamNames(ctx context.Context, filter ...jetstream.StreamListOp
 // essentialStreams returns the streams with irreplaceable data, definitions first. The others hold rejected
 // messages, dead letters, the settings and the cluster's current state.
 func essentialStreams(i *Installation) []string {
-	var names []string
-	for _, bucket := range []string{subject.BucketDefinitions, subject.BucketCheckpoints, subject.BucketKeys} {
-		names = append(names, bucketStream(bucket))
-	}
+	names := []string{bucketStream(subject.BucketDefinitions), bucketStream(subject.BucketCheckpoints), bucketStream(subject.BucketKeys)}
 	names = append(append(names, stateStreams(i)...), subject.StreamTransitions)
 	for p := range i.Partitions {
 		names = append(names, subject.LogStream(p))
@@ -203,9 +200,6 @@ func essentialStreams(i *Installation) []string {
 // Recover recreates the named streams of an installation on a server that still has their messages but lost
 // their settings. It returns how many it created.
 func (c *Conn) Recover(ctx context.Context, names []string) (created int, err error) {
-	if len(names) == 0 {
-		return 0, nil
-	}
 	for _, want := range possibleStreamConfigs() {
 		if !slices.Contains(names, want.Name) {
 			continue
@@ -285,10 +279,7 @@ func (c *Conn) markComplete(ctx context.Context) error {
 	if err == nil {
 		_, err = kv.Get(ctx, completeKey)
 	}
-	if err == nil {
-		return nil
-	}
-	if kv != nil {
+	if err != nil && kv != nil {
 		_, err = kv.PutString(ctx, completeKey, "true")
 	}
 	if err != nil {

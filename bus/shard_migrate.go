@@ -202,7 +202,7 @@ func (m *shardMigration) createShards(ctx context.Context, target *Installation)
 }
 
 func (m *shardMigration) record(ctx context.Context) error {
-	_, err := m.updateInstallation(ctx, func(have Installation) (Installation, error) {
+	_, err := m.updateInstallation(ctx, 0, func(have Installation) (Installation, error) {
 		if have.SnapshotShards == 0 {
 			have = *have.sharded()
 		}

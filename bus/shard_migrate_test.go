@@ -90,7 +90,7 @@ func (s *oldSite) stop() {
 
 // dropLayout writes the installation's record as a build without shards does.
 func (s *oldSite) dropLayout() {
-	_, err := s.conn.updateInstallation(s.tb.Context(), func(have Installation) (Installation, error) {
+	_, err := s.conn.updateInstallation(s.tb.Context(), 0, func(have Installation) (Installation, error) {
 		have.SnapshotShards = 0
 		return have, nil
 	})

@@ -198,7 +198,7 @@ func (e *examination) unreachable(url string, err error, named int) {
 	case errors.Is(err, nats.ErrSecureConnRequired), strings.Contains(err.Error(), "tls:"), strings.Contains(err.Error(), "tls error:"), strings.Contains(err.Error(), "x509:"):
 		remedy = "the server requires TLS: use a tls:// URL, --tls-ca with its CA, and --tls-cert and --tls-key if it verifies clients"
 	case named > 1:
-		remedy += " The cluster keeps working while a majority of its servers is up"
+		remedy += ". The cluster keeps working while a majority of its servers is up"
 	}
 	e.add(severity, checkReach, url, err.Error(), remedy)
 }

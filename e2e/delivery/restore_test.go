@@ -162,6 +162,28 @@ func TestRestoredMirrorAddsNobodyWhoLeft(t *testing.T) {
 	}
 }
 
+// A start time would be wrong on a replica that is still catching up after a restore.
+func TestNewDestinationStartsAtTheLeadersSequence(t *testing.T) {
+	t.Parallel()
+	s, r := start(t), receive(t, always(http.StatusOK))
+	s.apply("{destination: before, audience: cart, url: '%s'}", r.URL)
+	s.add("earlier")
+	s.await("before", func(s *destination.Status) bool { return s.Delivered == 1 })
+	stored, err := s.node.Conn().Transitions(t.Context())
+	s.must(err)
+	s.apply("{destination: after, audience: cart, url: '%s'}", r.URL)
+	s.add("later")
+	var got uint64
+	s.awaitConsumer("after", func(c *jetstream.ConsumerInfo) bool {
+		got = c.Config.OptStartSeq
+		return true
+	})
+	if want := stored.Last + 1; got != want {
+		t.Errorf("start sequence: got %d, want %d", got, want)
+	}
+	s.await("after", func(s *destination.Status) bool { return s.Delivered == 1 })
+}
+
 // TestOldMarkDoesNotPauseRunningMirror gives a webhook the mark that 0.3.0 never removes from a mirror.
 func TestOldMarkDoesNotPauseRunningMirror(t *testing.T) {
 	t.Parallel()

@@ -194,8 +194,9 @@ func positionOf(ctx context.Context, js jetstream.JetStream, d *stored) (positio
 		return position{}, err
 	}
 	info := consumer.CachedInfo()
+	since, _ := time.Parse(time.RFC3339Nano, info.Config.Metadata[sinceKey]) // zero if absent
 	return position{
-		since: *cmp.Or(info.Config.OptStartTime, &info.Created), settled: info.AckFloor.Stream,
+		since: cmp.Or(since, *cmp.Or(info.Config.OptStartTime, &info.Created)), settled: info.AckFloor.Stream,
 		lastAck: *cmp.Or(info.AckFloor.Last, new(time.Time)), fromMembers: info.Config.Metadata[beganKey] != "",
 	}, nil
 }

@@ -42,6 +42,7 @@ const (
 	// the webhooks of earlier releases.
 	pinGroup = "replicas"
 	beganKey = "usher_began" // the stream's last sequence when an initial sync began
+	sinceKey = "usher_since" // Config.Since, in RFC 3339
 
 	// ownerKey names the only user for whom nodes change or delete a consumer.
 	ownerKey = "usher_owner"
@@ -188,7 +189,10 @@ func (e *Engine) consumer(ctx context.Context) (c jetstream.Consumer, created bo
 	if err := e.checkAudience(ctx); err != nil {
 		return nil, false, err
 	}
-	cfg := e.consumerConfig(stream.CachedInfo().State.LastSeq)
+	cfg, err := e.consumerConfig(ctx, stream.CachedInfo().State.LastSeq)
+	if err != nil {
+		return nil, false, err
+	}
 	if c, err = stream.CreateConsumer(ctx, cfg); e.learnLimit(err, cfg.MaxAckPending) {
 		cfg.MaxAckPending = e.idleWindow()
 		c, err = stream.CreateConsumer(ctx, cfg)
@@ -200,7 +204,7 @@ func (e *Engine) consumer(ctx context.Context) (c jetstream.Consumer, created bo
 	return c, err == nil, err
 }
 
-func (e *Engine) consumerConfig(lastSeq uint64) jetstream.ConsumerConfig {
+func (e *Engine) consumerConfig(ctx context.Context, lastSeq uint64) (jetstream.ConsumerConfig, error) {
 	d := &e.cfg.Destination
 	cfg := jetstream.ConsumerConfig{
 		Durable: e.durable, FilterSubjects: e.filterSubjects(), DeliverPolicy: jetstream.DeliverNewPolicy,
@@ -214,9 +218,18 @@ func (e *Engine) consumerConfig(lastSeq uint64) jetstream.ConsumerConfig {
 	if d.FromMembers {
 		cfg.DeliverPolicy, cfg.Metadata[beganKey] = jetstream.DeliverLastPerSubjectPolicy, strconv.FormatUint(lastSeq, 10)
 	} else if since := e.cfg.Since; !since.IsZero() {
-		cfg.DeliverPolicy, cfg.OptStartTime = jetstream.DeliverByStartTimePolicy, &since
+		// NATS may resolve a consumer's start time on a replica that is catching up, and then delivers older messages.
+		first, err := e.filter.read(ctx, query{Since: &since, Next: ">"})
+		if err != nil {
+			return cfg, err
+		}
+		cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, lastSeq+1
+		if first != nil {
+			cfg.OptStartSeq = first.seq
+		}
+		cfg.Metadata[sinceKey] = since.Format(time.RFC3339Nano)
 	}
-	return cfg
+	return cfg, nil
 }
 
 // checkAudience refuses a misspelled audience. That no node responds is no

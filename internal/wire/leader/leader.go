@@ -14,11 +14,12 @@ import (
 )
 
 // Query selects one message: by sequence, the last on a subject, or the first on a
-// subject from a sequence on.
+// subject from a sequence or an instant on.
 type Query struct {
-	Seq  uint64 `json:"seq,omitempty"`
-	Last string `json:"last_by_subj,omitempty"`
-	Next string `json:"next_by_subj,omitempty"`
+	Seq   uint64     `json:"seq,omitempty"`
+	Last  string     `json:"last_by_subj,omitempty"`
+	Next  string     `json:"next_by_subj,omitempty"`
+	Since *time.Time `json:"start_time,omitempty"`
 }
 
 // Message is a stored message.

@@ -120,8 +120,10 @@ func (c *Conn) balanceNewShards(ctx context.Context, inst *Installation) {
 
 // BalanceShards moves replicas of snapshot shards off servers that hold too many. A failure is
 // only logged: the installation works either way, and [Examine] reports an imbalance.
+//
+// It leaves unreplicated shards alone. To move a restored one, NATS may begin its restore again, and stall.
 func (r *Restoration) BalanceShards(ctx context.Context, inst *Installation) {
-	if !r.conn.clustered.Load() || inst.SnapshotShards < 2 {
+	if inst.Replicas == 1 || inst.SnapshotShards < 2 {
 		return
 	}
 	if err := r.conn.balanceShards(ctx, inst); err != nil && ctx.Err() == nil {

@@ -78,6 +78,17 @@ func TestShardsOnFiveServers(t *testing.T) {
 	wantSpread("migrated")
 }
 
+func TestRestoreDoesNotMoveUnreplicatedShards(t *testing.T) {
+	t.Parallel()
+	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 2})
+	b := openWith(t, c, 0, 2, 1)
+	before := b.NATS().Stats().OutMsgs
+	b.Restoration().BalanceShards(t.Context(), &bus.Installation{Partitions: 2, SnapshotShards: 2, Replicas: 1})
+	if got := b.NATS().Stats().OutMsgs - before; got != 0 {
+		t.Errorf("requests: got %d, want 0", got)
+	}
+}
+
 // overload moves shards off the servers that hold the least, until doctor warns.
 func overload(t *testing.T, c *servers.Cluster, js jetstream.JetStream, layout subject.SnapshotLayout) {
 	t.Helper()

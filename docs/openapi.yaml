@@ -1709,6 +1709,9 @@ components:
           type: string
         name:
           type: string
+        noConsumer:
+          description: It has no consumer, so pending and lagSeconds are unknown.
+          type: boolean
         pending:
           description: Transitions that are not yet delivered, skipped or dead-lettered.
           format: int64

@@ -136,7 +136,15 @@ func TestUploadListCountsTriggers(t *testing.T) {
 	in.Await(usher.Entered, "vip", "ann")
 	in.Await(usher.Entered, "vip", "bob")
 	text := "audience: others\nwhen: {audience: vip, is: not_member}\neveryone: true\n"
-	for _, d := range [][]any{{"gift", "vip", "trigger"}, {"sorry", "others", "trigger"}, {"crm", "vip", "mirror"}} {
+	text += "---\naudience: twice\nwhen: {none: [{audience: others}]}\n"
+	text += "---\naudience: either\nwhen: {any: [{audience: vip}, {all: [{event: A}, {not: {audience: vip}}]}]}\n"
+	for _, d := range [][]any{
+		{"gift", "vip", "trigger"},
+		{"sorry", "others", "trigger"},
+		{"crm", "vip", "mirror"},
+		{"negated-twice", "twice", "trigger"},
+		{"both-ways", "either", "trigger"},
+	} {
 		text += fmt.Sprintf("---\ndestination: %s\naudience: %s\nmode: %s\nurl: http://127.0.0.1:1/\n", d...)
 	}
 	service := control.New(in.Node.Conn(), control.Config{Kinds: control.Kinds{catalog.Resource()}})
@@ -148,6 +156,8 @@ func TestUploadListCountsTriggers(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.expect("PUT /v1/lists/vip", fields{"text": "bob\ncarl\ndora", "dryRun": true}, http.StatusOK,
-		`{"destination":"gift","audience":"vip","messages":2}`, `{"destination":"sorry","audience":"others","messages":3}`, "fires the trigger gift", "!crm")
+		`{"destination":"gift","audience":"vip","messages":2}`, `{"destination":"sorry","audience":"others","messages":1}`, "fires the trigger gift", "!crm",
+		`"audience":"twice","messages":2`, `"audience":"either","messages":3`)
+	m.expect("PUT /v1/lists/vip", fields{"text": "ann\nbob\ncarl", "dryRun": true}, http.StatusOK, "gift", "!sorry")
 	m.expect("PUT /v1/lists/vip", fields{"text": "ann\nbob", "dryRun": true}, http.StatusOK, "!triggers")
 }

@@ -66,6 +66,9 @@ func newTokensCreate(term *terminal) *cobra.Command {
 				}
 				term.print("%s", secret)
 				term.say("save this token now: it cannot be shown again")
+				if policy, err := auth.NewPolicyReader(svc.Conn()).Read(cmd.Context()); err == nil && policy.Closed && len(policy.Accounts) == 0 {
+					term.say("the HTTP API now needs a token, and the console a sign-in: unless you use single sign-on, run `usher accounts create NAME --admin`")
+				}
 				return nil
 			})
 		},

@@ -90,8 +90,8 @@ when: {all: [{event: Viewed, count: {gte: 2}, within: 10m}, {trait: plan, in: [f
     const [views, plan] = said.when.of
     expect(said.member).toBe(member)
     await expect(why).toContainText(said.member ? 'In Keen since' : 'Not in Keen.')
-    await expect(why).toContainText(`${String(views.observed).replace('+', ' or more')}, requires at least 2`)
-    await expect(why).toContainText(`${plan.observed ?? 'not set'}, requires free or trial`)
+    await expect(why).toContainText(`${String(views.observed).replace('+', ' or more')}. Looking for: at least 2`)
+    await expect(why).toContainText(`${plan.observed ?? 'not set'}. Looking for: free or trial`)
     if (said.member) {
       const leaves = said.ahead.find((a: { audience: string }) => a.audience === 'keen').at
       await expect(why).toContainText(`at ${new Date(leaves).toTimeString().slice(0, 8)}, unless a new event changes that`)

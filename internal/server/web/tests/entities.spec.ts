@@ -111,7 +111,7 @@ test('a warning stands at its condition', async ({ page }) => {
   await using node = await new Node().start()
   node.apply('audience: a\nwhen:\n  all:\n    - {event: A}\n    - {event: B, where: {id: 12345678901234567890}}\n')
   await page.goto(node.console + '#/edit/a')
-  const warned = definition(page).getByRole('listitem').filter({ hasText: 'Numbers are IEEE 754 doubles' })
+  const warned = definition(page).getByRole('listitem').filter({ hasText: 'This number is too long' })
   await expect(warned).toContainText(/^and\s*performed B/)
   await click(page, 'holdout')
   await expect(definition(page)).toContainText(/the lift report shows .* Add one now under “Add a setting”/)

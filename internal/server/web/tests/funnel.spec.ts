@@ -161,5 +161,11 @@ test("among 100,000 synced customers, a campaign's funnel adds up to the vendor'
   await expect(page.getByRole('region', { name: 'Result' })).toContainText(
     new RegExp(`diluted.* ${enrolled - stages.Delivered} of the ${enrolled} treated`),
   )
+  await operate.openView(page, 'Audiences')
+  await expect(page.locator('[data-audience=checkout-reminder] .result')).toHaveText(
+    [String(stages.Delivered), String(buyers.filter((id) => vendor.accepted.includes(emailOf(id))).length)],
+    { timeout: 180_000 },
+  )
+  await inspect('audiences')
   expect(errors).toEqual([])
 })

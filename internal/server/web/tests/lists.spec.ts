@@ -27,3 +27,19 @@ test('an upload that fires a trigger asks first', async ({ page }) => {
   await link(page, 'Open the audience').click()
   await expect(members).toHaveText(['ann', 'bob', 'carl'])
 })
+
+test('a suppression list asks before users are removed, and not before they are added', async ({ page }) => {
+  await using node = await new Node().start()
+  await page.goto(node.console)
+  await steps.uploadList(page, 'Blocked', 'ann\n')
+  node.apply(`- {audience: offer, when: {all: [{event: Viewed}, {audience: blocked, is: not_member}]}}
+- {destination: mail, audience: offer, mode: trigger, url: "http://127.0.0.1:1/"}`)
+  await expect.poll(() => node.run('members', 'blocked')).toContain('ann')
+  expect(await steps.uploadList(page, 'Blocked', 'ann\nbob\n')).toContain('1 added')
+
+  await link(page, 'Open the audience').click()
+  await link(page, 'Replace the list').click()
+  await steps.chooseListFile(page, 'bob\ncarl\n')
+  await button(page, 'Replace the list').click()
+  await expect(page.getByRole('dialog')).toContainText('mail: up to 1 message')
+})

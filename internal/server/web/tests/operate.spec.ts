@@ -47,7 +47,7 @@ test('an address field is required, counted and protected from public keys', asy
   await steps.draftDestination(page, { name: 'mail', audience: 'cart', url: `http://${host}/`, trigger: true, fields })
   await expect(page.getByText('Required address')).toBeVisible()
   await expect(page.getByTestId('missing-address')).toContainText('missing for 1 of 2 members')
-  await expect(page.getByLabel('Make the audience ignore public keys for email')).toBeChecked()
+  await expect(page.getByLabel('Stop strangers from changing email')).toBeChecked()
   await inspector(page)('destination-address')
   await steps.createDestination(page)
   expect(node.run('get', 'cart')).toContain('trusted_only: true')
@@ -120,7 +120,7 @@ test('a destination is mapped, tested, paused and redriven, and a user shows its
   await field(page, 'Mode').selectOption('trigger')
   await expect(field(page, 'Send as')).toHaveValue('event')
   await expect(page.getByTestId('request-body')).toContainText('"events"')
-  await expect(page.getByRole('region', { name: 'What to send' })).toContainText('Select “Skip anonymous users”')
+  await expect(page.getByRole('main')).toContainText('Select “Skip anonymous users”')
 
   // An edit keeps what the form does not show.
   const kept = ['# by the CRM team', 'attempts: 3', '9007199254740993', '"a.b"']

@@ -35,7 +35,7 @@
         {#if next}Enters in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else if why.unknownFields?.changes}The next change is unknown ({why.unknownFields.changes}).{:else}No entry is scheduled.{/if}
       {/if}
     </p>
-    {#if why.begins}<p class="quiet">The event log starts at {when(why.begins, now)}. This explanation excludes earlier events.</p>{/if}
+    {#if why.begins}<p class="quiet">Events before {when(why.begins, now)} are no longer kept, and are left out here.</p>{/if}
     {#if would.length}
       <p class="head">What would change the membership</p>
       <ul class="would">

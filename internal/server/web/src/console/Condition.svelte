@@ -23,7 +23,7 @@
       <p class="quiet">unknown, because {x.unknown}</p>
     {:else if !joined}
       <p class="quiet">
-        {seen}{#if x.steps?.length}{' '}of {needed(x.needs)}{:else if x.needs}, requires {needed(x.needs)}{/if}{#if x.missing}: <b>{x.missing}</b>{/if}{#if x.unwanted}; must be false{/if}
+        Found: {seen}{#if x.steps?.length}{' '}of {needed(x.needs)}{:else if x.needs && needed(x.needs) !== seen}. Looking for: {needed(x.needs)}{/if}{#if x.missing}{' '}(<b>{x.missing}</b>){/if}.{#if x.unwanted}{' '}The rule excludes this.{/if}
       </p>
     {/if}
     {#if x.unread}<p class="quiet">{x.unread}</p>{/if}

@@ -1,14 +1,16 @@
 <script lang="ts">
-  import { tick } from 'svelte'
+  import { tick, untrack } from 'svelte'
   import { MediaQuery } from 'svelte/reactivity'
   import { keepAsking } from './ask'
+  import { followFunnels } from './campaign/funnels.svelte'
   import Curve from './Curve.svelte'
   import { live, type Row } from './live.svelte'
   import Moves from './Moves.svelte'
   import { audience } from './route.svelte'
-  import { number, roughly } from './words'
+  import { number, roughly, when } from './words'
 
   /** All audiences with their sizes. Of very many only the rows in sight are there. */
+  let { results = false }: { results?: boolean } = $props() // adds Delivered and Converted
 
   const plain = 100 // with more audiences than that, rows are short and have no curves
   const spare = 10 // rows that are there above and below those in sight
@@ -88,6 +90,7 @@
   /** An element is used again for another row, since to take one away is slow; but not that which has the focus. */
   const slot = (i: number) => (here && i !== at && i % most === at % most ? most : i % most)
   const below = $derived(dense ? sorted.length - 1 - (drawn.at(-1)?.i ?? -1) : 0)
+  const funnels = untrack(() => results) ? followFunnels(() => drawn.map((d) => d.row)) : undefined
 
   function rewind() {
     if (box && top) box.scrollTop = top = 0
@@ -144,6 +147,7 @@
       <tr aria-rowindex={dense ? 1 : undefined}>
         <th scope="col">Audience</th>
         <th scope="col" class="n">Members</th>
+        {#if funnels}<th scope="col" class="n result">Delivered</th><th scope="col" class="n result">Converted</th>{/if}
         {#if !dense}
           <th scope="col" class="curve">Last {roughly(Math.max(back, 1000))}</th>
           <th scope="col" class="moves">Entries and exits</th>
@@ -162,6 +166,18 @@
             {#if !dense}<p class="one-line quiet" title={row.about}>{row.about}</p>{/if}
           </th>
           <td class="n size figure">{#if row.status === 'paused'}–{:else if row.size === undefined}<i class="grey"></i>{:else}{number(row.size)}{/if}</td>
+          {#if funnels}
+            {@const read = funnels.listed.get(row.key)}
+            {#each ['delivered', 'converted'] as const as stage (stage)}
+              <td class="n result" title={read && (read.report ? `As of ${when(Date.parse(read.report.to))}` : 'Open the audience to see why')}>
+                {#if !funnels.sends(row)}–
+                {:else if !read}<i class="grey"></i>
+                {:else if !read.report}unknown
+                {:else if stage === 'converted' && !read.report.lift?.goal}<span class="quiet">no goal</span>
+                {:else}{number(read.report.overall[stage])}{/if}
+              </td>
+            {/each}
+          {/if}
           {#if !dense}
             <td class="curve">{#if row.status === 'paused'}<span class="quiet">no members while paused</span>{:else if row.curve}<Curve values={row.curve.size} draft={row.status === 'shadow'} />{/if}</td>
             <td class="moves">{#if row.curve && row.status !== 'paused'}<Moves curve={row.curve} draft={row.status === 'shadow'} />{/if}</td>
@@ -240,6 +256,7 @@
     color: inherit;
   }
   .box {
+    position: relative;
     overflow: hidden;
   }
   .box.dense {
@@ -377,6 +394,7 @@
     }
     thead,
     th p,
+    .result,
     .moves {
       display: none;
     }

@@ -9,7 +9,7 @@
   import Moment from './Moment.svelte'
   import { noun } from './nouns'
   import Overview from './Overview.svelte'
-  import { type Explained, type Known, leaves, nameOf, particulars, type Recorded, stays, type Timeline, traitsTold, type Visit, visits, type Why } from './person'
+  import { type Explained, fullName, type Known, leaves, nameOf, particulars, type Recorded, stays, type Timeline, traitsTold, type Visit, visits, type Why } from './person'
   import { editor, person, route } from './route.svelte'
   import { who } from './who.svelte'
   import { clock, count, number, short, span, value, when } from './words'
@@ -65,7 +65,7 @@
   })
   const never = $derived.by(() => {
     const was = new Set(lanes.map((l) => l.audience))
-    const rest = (live.rows ?? []).filter((r) => !was.has(r.key) && r.is.status !== 'paused')
+    const rest = (live.rows ?? []).filter((r) => !was.has(r.key) && r.is.status !== 'paused' && noun(r.is.scope) === noun(known?.entity))
     const soon = new Set([route.query.get('audience'), ...(why?.ahead ?? []).map((a) => a.audience)])
     return [...rest.filter((r) => soon.has(r.key)), ...rest.filter((r) => !soon.has(r.key))]
   })
@@ -74,6 +74,8 @@
   const drawn = $derived([...fresh, ...lanes, ...(all ? never : never.slice(0, Math.max(0, others))).map((r) => ({ audience: r.key, shadow: r.is.status === 'shadow', stays: [] }))])
   const chosen = $derived(route.query.get('audience') ?? drawn[0]?.audience)
   const traits = $derived(Object.entries(known?.traits ?? {}))
+  const title = $derived(fullName(known?.traits))
+  const owner = $derived(known?.entity && (known.userId || known.anonymousId))
   const traitsSet = $derived(traitsTold(events, known?.traits ?? {}))
   const everyVisit = $derived(visits(events, known?.idle ?? idle))
   /** Sessions by their numbers, each with its beginning and end. */
@@ -234,7 +236,7 @@
   <h1>Users</h1>
   <Lazy load={() => import('./find/Find.svelte')} props={{}} />
   {#if live.feed.length}
-    <h2>Users with recent transitions</h2>
+    <h2>Users who recently entered or exited</h2>
     <ul class="card last">
       {#each live.feed.filter((h, i, all) => all.findIndex((other) => other.key === h.key) === i).slice(0, 12) as h (h.key)}
         <li><a class="one-line" href={person(h.key)} title={h.key}>{short(h.key, 40)}</a><span class="one-line">{h.changes[0]!.type === 'entered' ? 'entered' : 'exited'} {live.nameOf(h.changes[0]!.audience)}</span><time>{when(h.at, live.now)}</time></li>
@@ -244,7 +246,7 @@
 {:else}
   <div class="page">
     <div class="head">
-      <h1 title={key}>{short(key, 60)}</h1>
+      <h1 title={key}>{short(title || key, 60)}{#if title}{' '}<code class="quiet">{short(key, 60)}</code>{/if}</h1>
       {#if known && known.seq > 0}<Moment {at} {stops} {go} {turn} />{/if}
       {#if known && known.seq > 0}
         <p class="quiet">
@@ -259,6 +261,7 @@
         {#if traits.length}
           <dl>{#each traits as [name, v] (name)}<div><dt>{name}</dt><dd>{value(v)}</dd></div>{/each}</dl>
         {/if}
+        {#if owner}<p>Belongs to <a class="link" href={person(owner)}>{short(owner, 60)}</a>.</p>{/if}
         {#if known.signedInAs}<p>Merged into user <a class="link" href={person(known.signedInAs)}>{known.signedInAs}</a>, who now has this history.</p>{/if}
         {#if known.linked?.length}
           <p class="quiet">Includes the merged history of {#each known.linked as other, i (other)}{i ? ', ' : ''}<a class="link" href={person(other)}>{short(other)}</a>{/each}.</p>
@@ -267,7 +270,7 @@
     </div>
     {#if trouble}<p class="trouble" role="status">{trouble}</p>{/if}
     {#if known?.seq === 0}
-      <p class="card nobody">No user found for “{key}”. Enter the userId or anonymousId exactly as your events send it.</p>
+      <p class="card nobody">No user found for “{key}”. Check the ID, or <a class="link" href="#/people">search by e-mail address</a>.</p>
     {:else if known}
       {#if visit}
         <Overview visits={everyVisit} events={events.map((e) => e.at)} here={!!known.session} from={frame[0]} to={frame[1]} now={Math.max(live.now, known.at)} end={Math.max(known.session?.ends ?? 0, fitting[1])} more={!!next} choose={lookAt} {back} move={(from, to) => ([held, moving] = [[from, to], true])} {settle} />
@@ -276,10 +279,10 @@
         <Lanes lanes={drawn} events={[...events].reverse().filter((e) => e.at >= frame[0] && e.at <= frame[1])} told={traitsSet.filter((t) => t.at >= frame[0] && t.at <= frame[1])} from={frame[0]} to={frame[1]} at={Math.max(frame[0], instant)} present={at === undefined} why={whyShown} {chosen} {counted} sessions={sessions.filter((s) => s.n > 0 && s.to >= frame[0] && s.from <= frame[1])} {choose} {open} />
         {#if never.length > others}<p class="under"><button class="more" onclick={() => (all = !all)}>{all ? 'Fewer audiences' : count(never.length - others, 'more audience')}</button></p>{/if}
       </section>
-      <Lazy load={() => import('./destinations/Deliveries.svelte')} props={{ key, linked: known.linked ?? [] }} />
+      <Lazy load={() => import('./members/Owned.svelte')} props={{ key, linked: known.linked ?? [], claimed: known.owned ?? [] }} />
       <div class="two">
         <section class="card answer" aria-label="Explanation" aria-live="polite">
-          {#if reading}<p class="quiet">Reading the log for {when(instant, live.now)}. The first request can be slow for a key with many events.</p>{/if}
+          {#if reading}<p class="quiet">Looking back to {when(instant, live.now)}…</p>{/if}
           {#if draft && why && !reading}
             <p class="draft">Evaluated with your <a class="link" href={editor(of!)}>draft</a> over the recorded history. <button class="button" onclick={() => (route.set('draft'), again())}>Show actual result</button></p>
           {/if}
@@ -296,11 +299,11 @@
                 {#if e.ignored}<p class="quiet none">Usher {e.ignored}.</p>{/if}
                 {#if opened === id(e)}
                   <pre>{JSON.stringify(e.body, null, 2)}</pre>
-                  <p class="quiet place">{e.at - e.occurred >= 1000 ? `Received ${span(e.at - e.occurred)} later, at ${clock(e.at)}. ` : ''}Partition {e.partition}, sequence {e.sequence}.</p>
+                  {#if e.at - e.occurred >= 1000}<p class="quiet place">Received {span(e.at - e.occurred)} later, at {clock(e.at)}.</p>{/if}
                 {/if}
               </li>
             {:else}
-              <li class="quiet none">The log retains no events for this {noun(known?.entity)}.</li>
+              <li class="quiet none">No recent events for this {noun(known?.entity)}.</li>
             {/each}
           </ul>
           {#if events.length > most || next}<button class="more" onclick={back}>Earlier</button>{/if}
@@ -446,14 +449,14 @@
     font-variant-numeric: tabular-nums;
   }
   pre {
-    margin: 0 18px;
+    margin: 0 18px 10px;
     border-radius: 6px;
     padding: 10px 12px;
     background: var(--sunk);
     overflow-x: auto;
   }
   .place {
-    padding: 4px 18px 10px;
+    padding: 0 18px 10px;
     font-size: 12px;
   }
   .none {

@@ -157,3 +157,9 @@ export function values(e: Recorded, first: string[] = []): string {
 }
 
 export const nameOf = (e: { type: string; name?: string }) => e.name || (e.type === 'traits' ? 'Traits' : e.type[0]!.toUpperCase() + e.type.slice(1))
+
+/** The name in a user's or entity's traits, or ''. */
+export function fullName(traits: Known['traits'] = {}): string {
+  const text = (...names: string[]) => names.map((name) => traits[name]).find((v): v is string => typeof v === 'string' && v.trim() !== '') ?? ''
+  return text('name', 'full_name', 'fullName') || `${text('first_name', 'firstName')} ${text('last_name', 'lastName')}`.trim()
+}

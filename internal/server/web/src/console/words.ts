@@ -126,7 +126,9 @@ const signs: Record<string, string> = { '>=': 'is at least', '<=': 'is at most',
 export function needed(needs: string): string {
   return plainly(' ' + needs)
     .trim()
-    .replace(/\bis (?=at |greater |less )/g, '')
+    .replace(/^is |\bis (?=at |greater |less )/g, '')
+    .replace(/^exists (true|false)/, (_, set: string) => (set === 'true' ? 'any value' : 'not set'))
+    .replace(/(?<=^| and )[a-z_]+(?= )/g, (operator) => operator.replaceAll('_', ' '))
     .replace(/\bin \[(.*?)\]/g, (_, list: string) => list.replace(/, ([^,]*)$/, ' or $1'))
 }
 

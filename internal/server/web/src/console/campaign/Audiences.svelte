@@ -19,7 +19,7 @@
     {#if !live.rows}
       <Loading />
     {:else if live.all}
-      <List />
+      <List results />
     {:else}
       <div class="manage">
         <div class="panel">

@@ -33,11 +33,7 @@
 {#each missing as m (m.field)}
   <p class="warning" data-testid="missing-address">
     The address <code>{m.field}</code> is missing for {number(m.members)} of {count(members, 'member')}.
-    {#if m.public}
-      For {number(m.public)}, a public key set the trait: set it from a server or with a visitor token.
-    {/if}
-    {#if m.members > m.public}
-      For {number(m.members - m.public)}, no message that the field accepts has given it a value.
-    {/if}
+    {#if m.public}For {number(m.public)}, it came from an unverified visitor.{/if}
+    To reach them, send it from your server or a source.
   </p>
 {/each}

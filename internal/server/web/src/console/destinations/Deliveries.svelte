@@ -8,15 +8,19 @@
   import { byTime, cause, quoted, short, when } from '../words'
   import { destination, outcomes, skipReason } from './words'
 
-  /** What the destinations did with a user's recent transitions, including those of merged IDs. */
-  let { key, linked }: { key: string; linked: string[] } = $props()
+  /** What the destinations did with a user's recent transitions, including those of merged IDs and owned entities. */
+  let { key, linked, owned }: { key: string; linked: string[]; owned: string[] } = $props()
 
   type Delivery = Schemas['DestinationDelivery']
 
   const page = 8
 
-  const found = new Polled(2000, (signal) => question('deliveries', { keys: [key, ...linked] }, signal))
-  const all = $derived(found.value?.deliveries ?? [])
+  const found = new Polled(2000, (signal) => {
+    const batches = [[key, ...linked], owned].filter((keys) => keys.length) // together they may exceed the route's limit
+    return Promise.all(batches.map((keys) => question('deliveries', { keys }, signal)))
+  })
+  const newestFirst = (a: Delivery, b: Delivery) => Date.parse(b.at) - Date.parse(a.at)
+  const all = $derived((found.value ?? []).flatMap((batch) => batch.deliveries).sort(newestFirst))
   let most = $state(page)
 
   function why({ outcome, reason = '', exit }: Delivery): string {
@@ -43,7 +47,7 @@
               for the {d.type === 'entered' ? 'entry into' : 'exit from'}
               {live.nameOf(d.audience)} at {when(Date.parse(d.at), live.now)}{d.key === key
                 ? ''
-                : ` as ${short(d.key)}`}
+                : `, ${linked.includes(d.key) ? 'as' : 'about'} ${short(d.key)}`}
             </a>
           </span>
           <span class="why">{why(d)}</span>

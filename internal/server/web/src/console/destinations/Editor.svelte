@@ -10,6 +10,7 @@
   import TextField from '../manage/TextField.svelte'
   import { listAll, rest } from '../rest'
   import { editor, navigateWhileShown, route } from '../route.svelte'
+  import { inWords } from '../rule/findings'
   import SecretForm from '../settings/SecretForm.svelte'
   import { secretReference } from '../settings/words'
   import Addresses from './Addresses.svelte'
@@ -17,7 +18,6 @@
   import MemberField from './MemberField.svelte'
   import Request from './Request.svelte'
   import Rows from './Rows.svelte'
-  import Warnings from './Warnings.svelte'
   import { bodies, destination, exampleFields, hostsOf, presets } from './words'
 
   /** Adds a destination, or edits a stored one. */
@@ -154,6 +154,7 @@
         {:else}
           <TextField
             label="Credentials"
+            hint="Select “Store a secret” and paste the API key."
             bind:value={form.credentials}
             placeholder={exampleSecret}
             list="secrets"
@@ -177,23 +178,19 @@
       <div class="actions">
         <button type="button" class="button" onclick={() => (storing = true)}>Store a secret</button>
       </div>
-      <p class="quiet">
-        A destination holds only a reference to its secret. Store one, choose a stored one, or enter
-        <code>{'${NAME}'}</code> for a variable that the operator allows.
-      </p>
       <Rows bind:rows={form.headers} noun="Header" choices={transitionChoices} first="text" />
     </section>
     <section class="card panel" aria-label="What to send">
       <div class="fields">
         <TextField
           label="Audience"
-          hint={from ? source.error || live.nameOf(from) : 'Its key. Leave empty for all audiences.'}
+          hint={from ? source.error || live.nameOf(from) : 'Leave empty for all audiences.'}
           bind:value={form.audience}
           list="audience-keys"
         />
         <SelectField
           label="Mode"
-          hint="A trigger sends a message, unless the user has left by then. A mirror keeps a copy of the membership."
+          hint="Choose Trigger to send a message, or Mirror to keep a list up to date."
           bind:value={form.mode}
           required
           options={[
@@ -208,12 +205,16 @@
             options={bodies[form.to] ?? []}
           />
         {/if}
-        <TextField label="Rate limit" hint="Optional. Requests, such as 100/s or 600/m." bind:value={form.rate} />
+        <TextField label="Rate limit" hint="Optional. The vendor's limit, such as 100/s." bind:value={form.rate} />
         {#if form.mode === 'trigger'}
-          <TextField label="Maximum age" hint="Optional. Skip older entries, such as 10m." bind:value={form.maxAge} />
+          <TextField
+            label="Maximum age"
+            hint="Optional. Enter 10m to drop messages over 10 minutes late."
+            bind:value={form.maxAge}
+          />
           <TextField
             label="Only to members of"
-            hint="Optional. The key of an audience of users, such as those who consented. Checked before each send."
+            hint="Optional. Choose the audience of those who consented."
             bind:value={form.require}
             list="user-audience-keys"
           />
@@ -224,47 +225,40 @@
           </datalist>
         {/if}
       </div>
-      {#if form.mode}<Warnings {warnings} control="mode" />{/if}
       <datalist id="audience-keys">
         {#each (live.rows ?? []).slice(0, 200) as row (row.key)}<option value={row.key}>{row.name}</option>{/each}
       </datalist>
       <label class="check"><input type="checkbox" bind:checked={form.knownOnly} />Skip anonymous users</label>
-      <Warnings {warnings} control="users" />
       {#if !stored && form.mode === 'mirror'}
         <label class="check">
           <input type="checkbox" bind:checked={form.fromMembers} />Start with the current members
         </label>
       {/if}
       {#if stored && from !== before.audience}
-        <p class="warning">Changing the audience drops this destination's backlog and dead letters.</p>
+        <p class="warning">Changing the audience drops this destination's waiting and failed messages.</p>
       {/if}
     </section>
     <section class="card panel" aria-label="Fields">
       <h2>Fields</h2>
       <p class="quiet">
-        {body === 'usher'
-          ? 'They replace the default body, the whole transition.'
-          : 'They are merged into the payload.'}
-        A dot nests. For example: <code>{exampleFields[body || form.to]?.join(', ')}</code>. To send a trait or a cart,
-        carry it in the
+        Add each field that the other tool needs, such as <code>{exampleFields[body || form.to]?.join(', ')}</code>. To
+        send an address or a cart, first select “carry data” in the
         {#if from}<a href={editor(from)}>audience</a>{:else}audience{/if}.
       </p>
       <Rows bind:rows={form.map} noun="Field" {choices} first="userId" required={required.map((a) => a.field)} />
-      <Warnings {warnings} control="fields" />
       {#if untrusted.length}
         <label class="check">
-          <input type="checkbox" bind:checked={protects} />Make the audience ignore public keys for {untrusted.join(
-            ', ',
-          )}
+          <input type="checkbox" bind:checked={protects} />Stop strangers from changing {untrusted.join(', ')}
         </label>
-        <p class="quiet">
-          Otherwise anybody can redirect a user's messages. An app then needs a visitor token to set an address.
-        </p>
+        <p class="quiet">It must then come from your servers, or from a user whom they have verified.</p>
       {/if}
       {#if required.length && source.value?.key === from}
         <Addresses audience={from} text={source.value.text} names={required.map((a) => a.carried)} />
       {/if}
     </section>
+    {#each form.mode ? warnings : [] as { message, remedy }, i (i)}
+      <p class="warning">{inWords({ message: message.replace(/^destination \S+ /, ''), remedy })}</p>
+    {/each}
     {#if saving.error}<p class="failure" role="alert">{saving.error}</p>{/if}
     <div class="actions">
       <button class="button main" disabled={saving.busy}>{stored ? 'Save' : 'Create destination'}</button>

@@ -31,5 +31,5 @@
 <SelectField
   {label}
   bind:value={key}
-  options={[['', 'An invented entry'], ...(members.value ?? []).map((k) => [k, `Member ${short(k, 40)}`] as const)]}
+  options={[['', 'A test user'], ...(members.value ?? []).map((k) => [k, `Member ${short(k, 40)}`] as const)]}
 />

@@ -48,7 +48,7 @@
         spellcheck="false"
       />
     {/if}
-    {#if isAddress}<p class="quiet address">Required address: an entry without one is skipped.</p>{/if}
+    {#if isAddress}<p class="quiet address">Required address: people without one get no message.</p>{/if}
   </div>
 {/each}
 <div class="actions">

@@ -27,7 +27,7 @@ export function hostsOf(to: string, url: string): string[] {
 /** The body formats of the presets that have several. */
 export const bodies: Record<string, [body: string, label: string][]> = {
   http: [
-    ['usher', 'The transition'],
+    ['usher', 'Plain JSON'],
     ['segment', 'A Segment track call'],
   ],
   segment: [
@@ -93,10 +93,10 @@ const skips: Record<string, string> = {
   merged: 'The membership continues under another ID',
   anonymous: 'Anonymous, and the destination takes known users only',
   erased: 'The user was erased',
-  superseded: 'A later transition replaced it',
+  superseded: 'A later entry or exit replaced it',
   discarded: 'An operator skipped it',
-  no_address: 'The entry had no address. Traits that a public key set are not carried by default',
-  not_required_member: 'The recipient was not a member of the required audience',
+  no_address: 'No verified address. Send it from your server or a source',
+  not_required_member: 'Not in the audience under “Only to members of”',
   unregistered: 'The app was uninstalled, or its token has expired',
 }
 

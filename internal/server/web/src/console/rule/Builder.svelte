@@ -155,7 +155,7 @@
     if (!done) return
     if (drafts.get(draftKey)?.text === text) drafts.delete(draftKey) // the page may be closed by now
     draft.stored = { yaml: text, version: done.version, by: who.name, at: new Date().toISOString() }
-    said = done.inForce ? `Version ${done.version} is active.` : `Version ${done.version} is saved and becomes active when all nodes have loaded it.`
+    said = done.inForce ? `Version ${done.version} is active.` : `Version ${done.version} is saved and is being activated.`
     if (done.audience !== key) navigate(audience(done.audience))
   }
 
@@ -200,7 +200,7 @@
       <h1>{draft.name || key}</h1>
     {/if}
     {#if !absent}<p class="quiet">
-      <code>{draft.key || key}</code>{#if !key}, new, not applied{:else if draft.stored.version}, version {draft.stored.version}{#if draft.stored.at}, applied {when(Date.parse(draft.stored.at), live.now)}{draft.stored.by ? ` by ${draft.stored.by}` : ''}{/if}{#if row?.size !== undefined && row.status !== 'paused'}, {count(row.size, 'member')}{/if}{#if cost?.events}, <span class:dear={cost.changes > budget} title="Measured on the latest {number(cost.events)} events: {number(Math.round(cost.nanoseconds))} ns of CPU per event, {number(Math.round(cost.bytes))} bytes per user">{rate(cost.changes)} transitions per 1,000 events</span>{/if}{/if}
+      <code>{draft.key || key}</code>{#if !key}, new, not applied{:else if draft.stored.version}, version {draft.stored.version}{#if draft.stored.at}, applied {when(Date.parse(draft.stored.at), live.now)}{draft.stored.by ? ` by ${draft.stored.by}` : ''}{/if}{#if row?.size !== undefined && row.status !== 'paused'}, {count(row.size, 'member')}{/if}{#if cost?.events}, <span class:dear={cost.changes > budget}>{rate(cost.changes)} entries and exits per 1,000 events</span>{/if}{/if}
     </p>{/if}
   </div>
   {#if draft.text}
@@ -267,7 +267,7 @@
 
 {#if asks === 'delete'}
   <Ask title="Delete {draft.name || key}?" yes="Delete" act={takeAway} cancel={() => (asks = undefined)}>
-    <p>{row?.size ? `${people(row.size)} will exit immediately, and subscribers will receive the exits.` : 'This audience has no members.'}</p>
+    <p>{row?.size ? `${people(row.size)} will exit immediately, also in connected tools.` : 'This audience has no members.'}</p>
     {#if endsMeasurement(read(draft.stored.yaml), read(''))}<p>Its lift results are discarded.</p>{/if}
     <Discards {key} />
   </Ask>
@@ -281,7 +281,7 @@
   </Ask>
 {:else if asks === 'apply' && !draft.counted}
   <Ask title="Calculating the impact" yes="Apply without waiting" act={apply} cancel={() => (asks = undefined)}>
-    <p role="status">{draft.forecast ? `${draft.forecast.done} of ${draft.forecast.of} partitions done.` : 'Starting.'} The draft is applied afterwards, unless more than 10% of an audience would exit.</p>
+    <p role="status">{draft.forecast ? `${number((100 * draft.forecast.done) / draft.forecast.of)}% done.` : 'Starting.'} The draft is applied afterwards, unless more than 10% of an audience would exit.</p>
     {@render exits()}
   </Ask>
 {:else if asks === 'apply' && emptied.length}

@@ -1,7 +1,7 @@
 <script lang="ts">
   import { nouns } from '../nouns'
   import { person } from '../route.svelte'
-  import { count, number, observation, short } from '../words'
+  import { number, observation, short } from '../words'
   import type { Draft, Observed } from './draft.svelte'
 
   /** Whom the draft would let in and put out, now. */
@@ -21,18 +21,18 @@
 
 {#if f}
   <section class="card" aria-label="Impact preview">
-    <h2>Impact preview <span class="quiet" role="status">{f.rough ? 'estimated from a sample' : f.done < f.of ? `estimated from ${f.done} of ${count(f.of, 'partition')}` : `all ${many} evaluated`}</span></h2>
+    <h2>Impact preview <span class="quiet" role="status">{f.rough ? 'estimated from a sample' : f.done < f.of ? 'estimated, still counting' : `all ${many} evaluated`}</span></h2>
     <dl>
       <div><dt>{many} would enter</dt><dd class="figure new">{moves.enter ? '+' : ''}{about(moves.enter)}</dd></div>
       <div><dt>{many} would exit</dt><dd class="figure">{moves.leave ? '−' : ''}{about(moves.leave)}</dd></div>
       <div><dt>members, before → after</dt><dd class="figure">{about(moves.members)} → {about(moves.members + moves.enter - moves.leave)}</dd></div>
     </dl>
     {#if moves.delayed}
-      <p class="also">{about(moves.delayed)} of the entries follow after a wait, if the {many} still qualify. They fire no trigger.</p>
+      <p class="also">{about(moves.delayed)} of the entries follow after a wait, if the {many} still qualify. They get no message.</p>
     {/if}
     {#each draft.checked?.triggers ?? [] as { destination, audience } (destination + audience)}
       {@const skipped = f.audiences[audience]?.enter}
-      {#if skipped}<p class="also">The trigger {destination} will skip the {about(skipped)} who enter, even if their message was still ahead.</p>{/if}
+      {#if skipped}<p class="also">{destination} sends no message to the {about(skipped)} who enter through this change, even if they were waiting for one.</p>{/if}
     {/each}
     {#if others.length}
       <p class="also">Dependent audiences also change: {others.slice(0, 5).map(([key, m]) => `${key} +${about(m.enter)} −${about(m.leave)}`).join(', ')}</p>

@@ -2,7 +2,7 @@
   import Chart from '../Chart.svelte'
   import { capitalized, nouns } from '../nouns'
   import { person } from '../route.svelte'
-  import { count, number, observation, short, when } from '../words'
+  import { number, observation, short, when } from '../words'
   import type { Draft, Observed } from './draft.svelte'
 
   /** What the draft would have done lately, beside the definition in force. */
@@ -32,7 +32,7 @@
 <section class="card" aria-label="Backtest">
   <h2>
     Backtest over the last {span[0]}
-    <span class="quiet" role="status">{!past ? 'reading the log' : past.done < past.of ? `estimated from ${past.done} of ${count(past.of, 'partition')}` : ''}</span>
+    <span class="quiet" role="status">{!past ? 'reading past events' : past.done < past.of ? 'estimated, still counting' : ''}</span>
     <span class="tabs" role="group" aria-label="Backtest period">
       {#each spans as s (s[0])}<button aria-pressed={s === span} onclick={() => (span = s)}>{s[0]}</button>{/each}
     </span>
@@ -44,10 +44,10 @@
         <div><dt>{many} would not have entered</dt><dd class="figure">{about(past.leftOut)}</dd></div>
         <div><dt>unique members</dt><dd class="figure">{about(past.people.without)} → {about(past.people.with)}</dd></div>
       {/if}
-      <div><dt>transitions published</dt><dd class="figure">{there ? `${about(past.changes.without)} → ` : ''}{about(past.changes.with)}</dd></div>
+      <div><dt>entries and exits</dt><dd class="figure">{there ? `${about(past.changes.without)} → ` : ''}{about(past.changes.with)}</dd></div>
     </dl>
     <Chart at={past.at} lines={[...(there ? [{ values: past.without.map(all), words: 'current' }] : []), { values: past.with.map(all), draft: true, words: 'draft' }]} />
-    {#if past.begins >= past.at[0]!}<p class="quiet">The event log starts at {when(past.begins, until)}.</p>{/if}
+    {#if past.begins >= past.at[0]!}<p class="quiet">No events are kept from before {when(past.begins, until)}.</p>{/if}
     {#each past.unknown ?? [] as u, i (i)}
       <p>Incomplete: <b>{u.condition}</b> is unknown for some {many}, because {u.reason}.</p>
     {/each}

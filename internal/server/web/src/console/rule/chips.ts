@@ -73,5 +73,5 @@ export const additions: Record<string, { add: string; drop?: string; initial?: u
   on_exit: { add: 'Send with exits too', drop: 'Send with entries only', initial: true },
   on_change: { add: 'Send again when it changes', drop: 'Do not send changes', initial: true },
   from_pages: { add: 'Trust traits set by browsers', drop: 'Ignore traits set by browsers', initial: true },
-  trusted_only: { add: 'Protect as an address', drop: 'Accept events from public keys', initial: true },
+  trusted_only: { add: 'Protect as an address', drop: 'Accept values from any visitor', initial: true },
 }

@@ -5,11 +5,35 @@ import { sentence } from '../words'
 import type { Finding } from './draft.svelte'
 import { type Path, read } from './text'
 
-/** Returns a message and its remedy as plain sentences. */
-export function inWords({ message, remedy }: Pick<Finding, 'message' | 'remedy'>): string {
-  const subject = message.replace(/^(audience|attribute|entity|cap) "[^"]*" (?=has|is|can|reads|uses)/, 'this $1 ')
-  const advice = remedy?.replace(/, as in (goal|holdout): \{[^}]*\}/, ' under “Add a setting”')
-  return `${sentence(subject.replace('usher lift reports', 'the lift report shows'))} ${sentence(advice)}`.trim()
+/** The node's findings name YAML keys. These replacements name the console's controls, in this order. */
+const rewordings: [RegExp, string][] = [
+  [/^carried data is stored.*/s, ''],
+  [/^(audience|attribute|entity|cap) "[^"]*" (?=has|is|can|reads|uses)/, 'this $1 '],
+  [/^without within.* the (\S+), which ends (\S+).*/s, 'this resets $2 after the $1’s last event\nset a time window'],
+  [/^hold_for is (\S+), .* at most (\S+):.*/s, 'this matches for only $2\nset a time window longer than the $1 delay'],
+  [/^field ("\w+") covers only.*/s, '$1 is empty after a visit\ngive it a time window, such as 1 day'],
+  [/^this covers only the open.*/s, 'this excludes people only during their visit\nset a longer time window'],
+  [/^.*true for users without any history.*/s, 'every new visitor would enter\nadd an event or a trait that they need'],
+  [/write lasts: beside.*|to keep it true, write lasts.*/, 'select “Set how long it matches” in the ⋯ menu'],
+  [/write within: beside the sequence.*/, 'set a time window for the whole sequence in the ⋯ menu'],
+  [/^numbers are IEEE.*/, 'this number is too long to compare exactly'],
+  [/usher lift reports(.*\nadd one now), as in .*\}/, 'the lift report shows$1 under “Add a setting”'],
+  [/anybody with a public key.* reads (\S+),.*/, 'a stranger could change $1 and get the messages'],
+  [/become dead letters/, 'fail'],
+  [/\b(?:map|data)\.([\w.]*\w)(?=.*\n(?:add|remove|carry) )/g, '“$1”'],
+  [/^add (mode: trigger|on_exit).*/m, 'choose the mode Trigger'],
+  [/the transitions of (.*)\nadd users: known.*/, 'messages to $1\nselect “Skip anonymous users”'],
+  [/^add it to carry.*/m, 'add it to the audience with “carry data”'],
+  [/^add on_change.*/m, 'in the audience, select “Send again when it changes” in the ⋯ menu'],
+  [/^add trusted_only.*/m, 'in the audience, select “Protect as an address” in the ⋯ menu'],
+  [/^remove from_pages.*/m, 'in the audience, select “Ignore traits set by browsers” in the ⋯ menu'],
+]
+
+/** Returns a message and its remedy as plain sentences, or '' for a note that asks for no action. */
+export function inWords({ message, remedy = '' }: Pick<Finding, 'message' | 'remedy'>): string {
+  const text = rewordings.reduce((text, [from, to]) => text.replace(from, to), `${message}\n${remedy}`)
+  const [problem, ...advice] = text.split('\n')
+  return `${sentence(problem)} ${sentence(advice.join('\n'))}`.trim()
 }
 
 /** Returns the path of the value at which a finding points. It is empty for the definition as a whole. */

@@ -7,7 +7,7 @@
   import { Action } from '../manage/request.svelte'
   import { rest } from '../rest'
   import { who } from '../who.svelte'
-  import { number, quoted, roughly, span, when } from '../words'
+  import { number, quoted, roughly, sentence, span, when } from '../words'
   import { schedule, source, states, type Status } from './words'
 
   /** One sync's last run, and what an administrator can do about it. */
@@ -18,6 +18,7 @@
 
   const name = $derived(status.name)
   const run = $derived(status.lastRun)
+  const warning = $derived(sentence(run?.warning?.replace('in --columns or columns', 'under Edit')))
   const underWay = $derived(status.state === 'queued' || status.state === 'running')
 
   async function start(options: object) {
@@ -64,6 +65,7 @@
         Started {when(Date.parse(run.started), live.now)} on {run.node}; {run.mode}; took {span(run.seconds * 1000)}.
       </p>
       {#if run.error}<p class="failure">{quoted(run.error)}</p>{/if}
+      {#if warning}<p class="warning">{warning}</p>{/if}
       {#if run.bad && who.admin}
         <p class="quiet">Select Edit and then Preview to see which of the first rows are bad, and why.</p>
       {/if}

@@ -34,7 +34,10 @@
       {#each all.value as s (s.name)}
         <tr>
           <th scope="row"><a href={source(s.name)}>{s.name}</a></th>
-          <td><span class="tag {states[s.state].tone}">{states[s.state].label}</span></td>
+          <td>
+            <span class="tag {states[s.state].tone}">{states[s.state].label}</span>
+            {#if s.lastRun?.warning}<span class="tag slow">Warning</span>{/if}
+          </td>
           <td class="wraps">{s.source}</td>
           <td>{schedule(s.every)}</td>
           <td class="right">{s.lastSuccess ? `${roughly(live.now - Date.parse(s.lastSuccess))} ago` : 'Never'}</td>

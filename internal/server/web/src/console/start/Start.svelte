@@ -20,13 +20,15 @@
   let setup = $state.raw<{ available: boolean; gateway: string; local?: boolean }>()
   let key = $state(sessionStorage.getItem(keyItem) ?? '')
   let events = $state.raw<Schemas['JournalEvent'][]>([])
+  const isEvent = ({ type }: { type: string }) => type !== 'traits' // syncs and uploads send only traits
+  const arriving = $derived(events.length > 0 || catalog.seen.some(isEvent))
 
   $effect(() => sessionStorage.setItem(keyItem, key.startsWith('server_') ? '' : key))
 
   async function look(signal: AbortSignal) {
     setup ??= await ask<typeof setup>('console/setup', {}, signal)
     const latest = await question('events', {}, signal)
-    events = latest.events.slice(-shownMax).reverse()
+    events = latest.events.filter(isEvent).slice(-shownMax).reverse()
   }
 
   onMount(() => keepAsking(1000, look))
@@ -67,7 +69,7 @@
 
 {#snippet arrival()}
   <p class="quiet" role="status">
-    {events.length ? 'Events are arriving.' : 'Waiting for the first event. Open a page that has the snippet.'}
+    {arriving ? 'Events are arriving.' : 'Waiting for the first event. Open a page that has the snippet.'}
   </p>
   {#each events as e (`${e.partition} ${e.sequence}`)}
     <p class="event">
@@ -92,8 +94,8 @@
   <ol>
     {@render step('Create the administrator account', who.name !== '' || who.admin, account)}
     {@render step('Create a write key', key !== '', writeKey)}
-    {@render step('Add the snippet to your site', key !== '' && events.length > 0, snippet)}
-    {@render step('See the first event', events.length > 0, arrival)}
+    {@render step('Add the snippet to your site', key !== '' && arriving, snippet)}
+    {@render step('See the first event', arriving, arrival)}
     {@render step('Pick a recipe', false, recipes)}
   </ol>
 </div>

@@ -195,7 +195,7 @@
   <div class="title">
     {#if !absent}
       <h1 class="unseen">{draft.name || key || 'New audience'}</h1>
-      <input class="name" aria-label="Name" value={draft.text ? draft.name : (row?.name ?? '')} placeholder={key || 'Name'} readonly={draft.doc.errors.length > 0} oninput={(e) => call(e.currentTarget.value)} autocomplete="off" />
+      <input class="name" aria-label="Name" value={draft.text ? draft.name : (row?.name ?? '')} placeholder={key || 'Name'} readonly={!draft.text || draft.doc.errors.length > 0} oninput={(e) => call(e.currentTarget.value)} autocomplete="off" />
     {:else}
       <h1>{draft.name || key}</h1>
     {/if}

@@ -96,7 +96,13 @@ func (k *keyAudit) backfillMerged(f *ruleSet, id string, since int64) {
 	}
 	_, held := looks.(*audience.Held) // it may have been true in the other log for longer, whichever events it matches
 	elsewhere := func(e *entry) bool { return e.key != k.key && e.at > since && (held || matchesAny(looks, e)) }
-	if _, found := f.remoteLinks[k.key]; found || k.replaysRefusedLink(f, since) || held && slices.ContainsFunc(k.list, elsewhere) || slices.ContainsFunc(k.duplicates, elsewhere) {
+	// A duplicate counts if its original is older than the backfill reads.
+	duplicated := slices.ContainsFunc(k.duplicates, elsewhere) || slices.ContainsFunc(*k.stranded, func(e *entry) bool {
+		return elsewhere(e) && slices.ContainsFunc(k.list, func(original *entry) bool {
+			return original.messageID == e.messageID && original.at <= since-f.plan.margin
+		})
+	})
+	if _, found := f.remoteLinks[k.key]; found || duplicated || k.replaysRefusedLink(f, since) || held && slices.ContainsFunc(k.list, elsewhere) {
 		k.markInexact(map[string]bool{id: true})
 	}
 }

@@ -23,6 +23,7 @@ type identityGroup struct {
 	inFlight    map[source]transfer
 	differences []Difference
 	refused     []refusedLink
+	stranded    list
 	alone       bool // see [WithAnswers]
 }
 
@@ -270,11 +271,11 @@ func (f *identityGroup) key(key membership.UserKey, log int, s *step) *keyAudit 
 		k = newKeyAudit(key, tl.cfg, tl.ruleSets[current])
 		k.current = current
 	}
-	k.refused = &f.refused
+	k.refused, k.stranded = &f.refused, &f.stranded
 	k.followRules(tl, s.message.Seq)
 	if k.checkExpired(tl.cfg, s.at, s.message.Seq) {
 		k = k.recreate(tl.cfg, tl.ruleSets[k.current], s.at, s.message.Seq)
-		k.refused = &f.refused
+		k.refused, k.stranded = &f.refused, &f.stranded
 	}
 	if !k.ignores(s.body) {
 		k.lastMessageAt = s.at

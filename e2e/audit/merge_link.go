@@ -161,6 +161,8 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
 	goalsGone, goalsLeft := k.goals.split(since, at)
 	measured := len(goalsGone) > 0 && !k.manyGoals || len(says) == 0 && firstEnrollment(k.audiences) <= at
 	if !measured && (unstored && !k.surelyRetained(gone) || len(gone) == 0 && !k.hasBackfilled(since, at)) {
+		covered, _ := k.duplicates.split(since, at)
+		*k.stranded = append(*k.stranded, covered...)
 		return out
 	}
 	torn := k.splitState(k.list, func(e *entry) int {

@@ -117,6 +117,7 @@ func (k *keyAudit) expire(at int64) {
 	}
 	next := k.recreate(k.cfg, k.rules, at, 0)
 	next.now, next.position, next.refused = at, k.position, k.refused
+	next.stranded = k.stranded
 	*k = *next
 }
 

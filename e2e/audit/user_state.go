@@ -37,6 +37,8 @@ type keyAudit struct {
 	// identity group.
 	namedAt int64
 	refused *[]refusedLink
+	// stranded has the group's duplicates that a link covered without transferring any history.
+	stranded *list
 
 	inexact       map[string]bool // state that a merge or an edit cannot have passed on in full
 	inexactAt     int64
@@ -100,6 +102,7 @@ func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit 
 		linkCalls:     cfg.LinkCalls,
 		linksFrom:     -1,
 		refused:       new([]refusedLink),
+		stranded:      new(list),
 		inexact:       make(map[string]bool),
 		uncertainties: make(map[membership.AudienceKey][]uncertainty),
 		audiences:     make(map[membership.AudienceKey]*lifecycle),

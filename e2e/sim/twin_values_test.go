@@ -164,3 +164,13 @@ func (c *twinCase) attributes(t *testing.T) map[membership.UserKey]membership.Va
 	}
 	return out
 }
+
+// In this case a merged id reuses a messageId after three hours, and a backfill reads only the second use.
+func TestAuditorAllowsBackfilledDuplicateOfMergedID(t *testing.T) {
+	t.Parallel()
+	const seed = 7324
+	diffs, _, err := drawTwin(seed, generate.Whole).withValues(seed).compare(seed)
+	if err != nil || len(diffs) > 0 {
+		t.Errorf("got error %v and these differences, want none:\n%s", err, lines(diffs))
+	}
+}

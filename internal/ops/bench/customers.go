@@ -161,7 +161,7 @@ func RunCustomers(ctx context.Context, s CustomerSettings, progress func(string)
 		}
 		report.Rows = append(report.Rows, row)
 		if s.History > 0 { // a run can take hours
-			progress(fmt.Sprintf("  took %.1f s and %.1f s of CPU; the longest live delay was %.0f ms", row.Seconds, row.CPUSeconds, row.Live.Max))
+			progress(fmt.Sprintf("  took %.1f s and %.1f s of CPU; live p99 %.0f ms, longest %.0f ms", row.Seconds, row.CPUSeconds, row.Live.P99, row.Live.Max))
 		}
 	}
 	return report, running.stop(nil)

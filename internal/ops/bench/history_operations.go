@@ -204,10 +204,13 @@ func (in *installation) killing(edit string, due func(*node.OwnedPartition, uint
 func (in *installation) untilStatus(problem string, reached func(*node.ClusterStatus) bool) func() error {
 	return in.until(func() error {
 		s, err := node.Status(in.ctx, in.operator)
-		if err == nil && !reached(s) {
-			return errors.New(problem)
+		if err != nil || reached(s) {
+			return err
 		}
-		return err
+		if s.Change != nil { // its progress tells await that it has not stalled
+			return fmt.Errorf("%s: the %s is at %.1f%%", problem, s.Change.Stage, 100*s.Change.Done)
+		}
+		return errors.New(problem)
 	})
 }
 

@@ -191,7 +191,7 @@ func (a *partitionActor) publishStatus() {
 func (a *partitionActor) feedBackground(ctx actor.Context, in partition.Input) {
 	began, published := time.Now(), a.published
 	a.feed(ctx, in)
-	a.batchCost = time.Since(began) + time.Duration(a.published-published)*publishCost
+	a.batchCost = batchCostOf(time.Since(began), a.published-published)
 }
 
 // activeUser is a user's actor or, for a transient user, the state that an actor would hold. Starting and

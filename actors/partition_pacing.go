@@ -34,6 +34,15 @@ const (
 // publishCost estimates the CPU time to store one transition, mostly the server's.
 const publishCost = 50 * time.Microsecond
 
+// batchTimeMax bounds the time that a batch is charged for. A longer one was interrupted, and the pause would
+// multiply that interruption.
+const batchTimeMax = 100 * time.Millisecond
+
+// batchCostOf estimates the CPU time of a batch.
+func batchCostOf(took time.Duration, transitions int) time.Duration {
+	return min(took, batchTimeMax) + time.Duration(transitions)*publishCost
+}
+
 // charge accounts for a batch of the given cost, and returns the pause before the next.
 func (p *pacer) charge(took time.Duration) time.Duration {
 	p.mu.Lock()

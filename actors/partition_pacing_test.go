@@ -76,3 +76,10 @@ func TestBackgroundWorkWaitsForEveryTakeover(t *testing.T) {
 		}
 	})
 }
+
+func TestInterruptedBatchCausesNoLongPause(t *testing.T) {
+	p := pacer{late: delayMax}
+	if got, want := p.charge(batchCostOf(time.Minute, 0)), 4*time.Second; got > want {
+		t.Errorf("pause after a batch that stood still for a minute: got %v, want at most %v", got, want)
+	}
+}

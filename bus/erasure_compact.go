@@ -58,23 +58,13 @@ func (b *Bus) erasedSubject(p int) string {
 	return bucketSubject(subject.BucketInstallation, key)
 }
 
-// runCompactions compacts the streams after erasures whenever responsible reports true, until ctx or the bus
-// ends.
+// runCompactions compacts the streams after erasures whenever responsible reports true, until ctx ends.
 func (b *Bus) runCompactions(ctx context.Context, responsible func() bool) {
-	poll := time.NewTimer(compactEvery)
-	defer poll.Stop()
 	var finished finishedErasures
-	for {
-		select {
-		case <-poll.C:
-		case <-ctx.Done():
-			return
-		case <-b.ctx.Done():
-			return
-		}
+	for pause := compactEvery; retry.Sleep(ctx, pause) == nil; {
 		if !responsible() {
 			finished = finishedErasures{}
-		} else if err := b.finishErasuresIfDue(ctx, &finished); err != nil && ctx.Err() == nil && b.ctx.Err() == nil {
+		} else if err := b.finishErasuresIfDue(ctx, &finished); err != nil && ctx.Err() == nil {
 			b.logRetry(1, err, "finish erasures")
 		}
 		for waited := time.Duration(0); b.searches.Load() > 0 && waited < searchWaitMax; waited += compactEvery {
@@ -84,11 +74,11 @@ func (b *Bus) runCompactions(ctx context.Context, responsible func() bool) {
 		}
 		begun := time.Now()
 		if responsible() {
-			if err := b.compactAfterErasure(ctx, finished); err != nil && ctx.Err() == nil && b.ctx.Err() == nil {
+			if err := b.compactAfterErasure(ctx, finished); err != nil && ctx.Err() == nil {
 				b.logRetry(1, err, "remove old copies of erased data")
 			}
 		}
-		poll.Reset(max(compactEvery, compactRest*time.Since(begun)))
+		pause = max(compactEvery, compactRest*time.Since(begun))
 	}
 }
 
@@ -275,8 +265,6 @@ func (b *Bus) rewriteWithParts(ctx context.Context, stream string, at messageRef
 		}
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-b.ctx.Done():
-		return context.Cause(b.ctx)
 	}
 	return b.purgeUnusedParts(ctx, stream, at.subject, id, last)
 }

@@ -105,7 +105,9 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	if err := r.validate(&b.inst); err != nil {
 		return fmt.Errorf("retention: %w", err)
 	}
-	ctx = inBackground(ctx)
+	ctx, cancel := context.WithCancel(inBackground(ctx))
+	defer cancel()
+	defer context.AfterFunc(b.ctx, cancel)()
 	var compacting sync.WaitGroup
 	compacting.Go(func() { b.runCompactions(ctx, func() bool { return r.Owns(0) }) })
 	defer compacting.Wait()
@@ -131,8 +133,6 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 		case <-t.C:
 		case <-ctx.Done():
 			return nil
-		case <-b.ctx.Done():
-			return nil
 		}
 	}
 }
@@ -151,7 +151,7 @@ func (b *Bus) purgeExpired(ctx context.Context, r Retention, p int) {
 
 func (b *Bus) purgeLogs(ctx context.Context, r Retention) {
 	for p := range b.inst.Partitions {
-		if ctx.Err() != nil || b.ctx.Err() != nil {
+		if ctx.Err() != nil {
 			return
 		}
 		if !r.Owns(p) {

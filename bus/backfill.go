@@ -74,7 +74,7 @@ func (b *Bus) checkBackfillRoom(ctx context.Context, p int) error {
 func (b *Bus) SaveBackfill(p int, s partition.SaveBackfill, done func(partition.BackfillResponse)) {
 	b.retryInBackground("store a backfill", func(ctx context.Context) error {
 		if err := b.checkBackfillRoom(ctx, p); err != nil {
-			if c, _ := b.storedCheckpoint(ctx, p); c != nil && c.Revision >= s.Revision {
+			if c, _ := b.Checkpoint(ctx, p); c != nil && c.Revision >= s.Revision {
 				return nil // it was rolled back, or is done
 			}
 			return err

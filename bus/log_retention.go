@@ -169,7 +169,7 @@ func (b *Bus) purgeLogs(ctx context.Context, r Retention) {
 // and the messages that a rule change after the checkpoint may replay. While a stored revision has not reached
 // the checkpoint, the instant is moved back by that revision's age.
 func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, error) {
-	c, err := b.storedCheckpoint(ctx, p)
+	c, err := b.Checkpoint(ctx, p)
 	if err != nil || c == nil || c.Seq == 0 {
 		return 0, err
 	}
@@ -203,13 +203,6 @@ func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, er
 		return 0, nil
 	}
 	return b.purge(ctx, stream, "", below)
-}
-
-// storedCheckpoint reads p's checkpoint, nil if there is none.
-func (b *Bus) storedCheckpoint(ctx context.Context, p int) (*partition.Checkpoint, error) {
-	return await(ctx, func(done func(*partition.Checkpoint, error)) {
-		b.loadCheckpoint(p, func(c *partition.Checkpoint, _ uint64, err error) { done(c, err) })
-	})
 }
 
 // rulesAfter reads the rule changes in p's log after seq and up to last.

@@ -62,16 +62,12 @@ func encodeCheckpoint(c *partition.Checkpoint) ([]byte, error) {
 	for _, e := range c.Erasing {
 		r.Erasing = append(r.Erasing, erasingRecord{e.Key, e.Before.String()})
 	}
+	r.Nobody = make(map[uint64]int64)
 	for _, n := range c.Nobody {
-		if r.Nobody == nil {
-			r.Nobody = make(map[uint64]int64)
-		}
 		r.Nobody[n.Hash] = n.At
 	}
+	r.Taken = make(map[int]string)
 	for _, t := range c.Taken {
-		if r.Taken == nil {
-			r.Taken = make(map[int]string)
-		}
 		r.Taken[t.Sender] = t.Position.String()
 	}
 	return json.Marshal(r)

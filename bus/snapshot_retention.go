@@ -30,7 +30,7 @@ func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (
 
 // forgetKeys purges one batch, and announces the purge after the last.
 func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (int, error) {
-	c, err := b.storedCheckpoint(ctx, p)
+	c, err := b.Checkpoint(ctx, p)
 	if err != nil || c == nil {
 		return 0, err
 	}

@@ -29,6 +29,8 @@ const (
 	searchedKey = "searched"
 	// replacedPrefix and a sequence name the installation's record of an erased user's replaced transition.
 	replacedPrefix = "replaced."
+	// replacedKept is how long such a record is kept. After that, only the search finds the transition.
+	replacedKept = 30 * 24 * time.Hour
 )
 
 // leftovers are the erasures whose data was found, by key.
@@ -135,10 +137,14 @@ func (b *Bus) noteReplaced(ctx context.Context, transitions []*storedMessage) er
 	return nil
 }
 
-// eraseReplaced deletes the transitions of erased users whose noted transition has returned.
+// eraseReplaced deletes the transitions of erased users whose noted transition has returned, and the expired notes.
 func (b *Bus) eraseReplaced(ctx context.Context, erased *BlockedKeys, checkpoints []*partition.Checkpoint) error {
 	users := 0
 	err := b.eachRecord(ctx, subject.BucketInstallation, replacedPrefix+"*", func(note *storedMessage) error {
+		if b.Now().Sub(note.Time) > replacedKept {
+			_, err := b.purge(ctx, bucketStream(subject.BucketInstallation), note.Subject, note.Seq+1)
+			return err
+		}
 		seq, _ := strconv.ParseUint(string(note.Data), 10, 64) // a note is only a hint: the erasure list decides
 		m, err := b.getMessageWait(ctx, subject.StreamTransitions, getQuery{Seq: max(seq, 1)})
 		if err != nil || m == nil {

@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -101,7 +102,8 @@ func compareMigrated(t *testing.T, data string) {
 		}
 		return nil
 	})
-	if log := now.Err.String(); strings.Contains(log, "WARN") || strings.Contains(log, "ERROR") {
+	everyUpgrade := regexp.MustCompile(`WARN msg="(the retention now applies|exits do not expire).*`)
+	if log := everyUpgrade.ReplaceAllString(now.Err.String(), ""); strings.Contains(log, "WARN") || strings.Contains(log, "ERROR") {
 		t.Errorf("the node complained:\n%s", log)
 	}
 }

@@ -232,7 +232,7 @@ web: bin/installed/web bin/installed/sdk ## generate the API types, check and bu
 
 .PHONY: web-check
 web-check: web ## fail if the committed web pages differ from what the sources build
-	@changed=$$(git status --porcelain -- $(WEB)/dist $(WEB)/src/console/openapi.d.ts internal/server/feed/usher.js); \
+	@changed=$$(git status --porcelain -- $(WEB)/dist $(WEB)/src/console/openapi.d.ts internal/server/feed/usher.js bus/gateway/plugin.js); \
 	if [ -n "$$changed" ]; then echo "commit the output of 'make web':"; echo "$$changed"; exit 1; fi
 
 .PHONY: browser

@@ -107,8 +107,8 @@ func TestSilence(t *testing.T) {
 		{"nothing asked for", 0, time.Hour, false, true},
 		{"its reader is slow", 1, time.Hour, true, true},
 	} {
-		p := &pull{open: tt.open}
-		p.lost, p.fail = context.WithCancelCause(t.Context())
+		lost, fail := context.WithCancelCause(t.Context())
+		p := &pull{open: tt.open, lost: lost, fail: fail}
 		p.lastHeard.Store(now.Add(-tt.heard).UnixNano())
 		if tt.taking {
 			p.delivery.Lock()

@@ -68,7 +68,7 @@ test('conditions in plain words', () => {
     event: 'event',
   }
   for (const [condition, words] of Object.entries(plain)) expect(plainly(condition)).toBe(words)
-  expect([needed('>= 3'), needed('in [free, trial]'), needed('= pro'), needed('member')]).toEqual(['at least 3', 'free or trial', 'is pro', 'member'])
+  expect([needed('>= 3'), needed('in [free, trial]'), needed('= pro'), needed('member')]).toEqual(['at least 3', 'free or trial', 'pro', 'member'])
   expect(observation('page Pricing within 2m', 3)).toBe('Pricing 3 times within 2 min')
   expect(observation('event Order Completed', 1)).toBe('Order Completed')
   expect(observation('trait plan', 'trial')).toBe('plan is trial')

@@ -113,11 +113,11 @@
     </div>
     <div>
       <dt>pending</dt>
-      <dd class="figure">{number(status.pending)}</dd>
+      <dd class="figure">{status.noConsumer ? 'Unknown' : number(status.pending)}</dd>
     </div>
     <div>
       <dt>lag</dt>
-      <dd class="figure">{span(status.lagSeconds * 1000)}</dd>
+      <dd class="figure">{status.noConsumer ? 'Unknown' : span(status.lagSeconds * 1000)}</dd>
     </div>
     <div>
       <dt>skipped</dt>

@@ -43,8 +43,8 @@
           </td>
           <td>{presetName(s.to)} <span class="quiet">{s.mode}</span></td>
           <td class="right">{number(s.delivered)}</td>
-          <td class="right">{number(s.pending)}</td>
-          <td class="right">{span(s.lagSeconds * 1000)}</td>
+          <td class="right">{s.noConsumer ? 'Unknown' : number(s.pending)}</td>
+          <td class="right">{s.noConsumer ? 'Unknown' : span(s.lagSeconds * 1000)}</td>
           <td class="right"><span class={s.deadLetters ? 'tag bad' : ''}>{number(s.deadLetters)}</span></td>
         </tr>
       {/each}

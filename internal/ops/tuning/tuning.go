@@ -43,12 +43,16 @@ const (
 	roomBytesMax = 384 << 20
 	// idleHeapMax is how much free memory the heap may keep beyond its goal, as a fraction of the goal,
 	// before it is returned to the system at once.
-	idleHeapMax = 0.5
+	idleHeapMax = 0.25
+	// reserve is how far the runtime's goal lies beyond the headroom, in percent of the live heap. By itself Go
+	// starts to collect just before its goal. One large allocation, such as NATS's index of a stream, then
+	// exceeds it, and every goroutine that allocates waits until the whole heap is marked.
+	reserve = 50
 	// roomFirst is the headroom, in percent, until a node is ready.
 	roomFirst = 200
 )
 
-// roomPercent returns the GOGC value for a live heap and a memory limit in bytes, and an allocation rate in
+// roomPercent returns the headroom for a live heap and a memory limit in bytes, and an allocation rate in
 // bytes per second. User state is long-lived and messages are not, so any fixed value makes a node with few
 // users collect constantly, or one with many waste memory. The sum of both costs is least if the headroom
 // grows with the square root of the live heap and of the allocation rate: Kirisame, Shenoy and Panchekha,
@@ -77,9 +81,11 @@ type Tuner struct {
 	more    int    // consecutive calls of Share that saw more nodes
 	percent int    // the current GOGC value; 0 if the environment sets GOGC
 
-	allocated uint64  // total bytes at the last call of Tune
-	allocs    float64 // recent peak of bytes per second
-	releasing sync.Mutex
+	allocated  uint64  // total bytes at the last call of Tune
+	allocs     float64 // recent peak of bytes per second
+	cycles     uint64  // completed collections at that call
+	grown      uint64  // bytes allocated since the last of them
+	collecting sync.Mutex
 
 	before struct {
 		cores, percent int
@@ -148,34 +154,49 @@ func (t *Tuner) Share(peers []cluster.Peer) {
 	}
 }
 
-// Tune sets the collector's target from the live heap and the allocation rate.
+// Tune derives the heap's headroom from the live heap and the allocation rate, and collects when it is used up.
 func (t *Tuner) Tune() {
 	if t.percent == 0 {
 		return
 	}
 	live, allocated := runtimeMetric("/gc/heap/live:bytes"), runtimeMetric("/gc/heap/allocs:bytes")
 	t.allocs = max(float64(allocated-t.allocated)/Interval.Seconds(), t.allocs*allocsDecay)
+	t.grown += allocated - t.allocated
 	t.allocated = allocated
+	if cycles := runtimeMetric("/gc/cycles/total:gc-cycles"); cycles != t.cycles {
+		t.cycles, t.grown = cycles, 0
+	}
+	room := roomPercent(live, debug.SetMemoryLimit(-1), t.allocs)
 	// Each change briefly stops the world, so skip small ones.
-	if percent := roomPercent(live, debug.SetMemoryLimit(-1), t.allocs); percent < t.percent*9/10 || percent > t.percent*11/10 {
+	if percent := room + reserve; percent < t.percent*9/10 || percent > t.percent*11/10 {
 		t.percent = percent
 		debug.SetGCPercent(percent)
 	}
-	t.release()
+	switch {
+	case keepsIdleMemory():
+		t.inBackground(debug.FreeOSMemory)
+	case room <= 2*reserve && t.grown > live/100*uint64(room): // with more room, Go may have begun already
+		t.inBackground(runtime.GC)
+	}
 }
 
-// release returns the free memory that a burst left in the heap. Go's own scavenger takes minutes for that on
-// a busy machine.
-func (t *Tuner) release() {
+// keepsIdleMemory reports whether a burst has left free memory in the heap. Go's own scavenger takes minutes to
+// return it on a busy machine.
+func keepsIdleMemory() bool {
 	free, goal := runtimeMetric("/memory/classes/heap/free:bytes"), runtimeMetric("/gc/heap/goal:bytes")
 	kept := runtimeMetric("/memory/classes/heap/objects:bytes") + runtimeMetric("/memory/classes/heap/unused:bytes") + free
 	// Fragmented memory between objects cannot be returned.
-	if min(float64(free), float64(kept)-float64(goal)) < idleHeapMax*float64(goal) || !t.releasing.TryLock() {
+	return min(float64(free), float64(kept)-float64(goal)) >= idleHeapMax*float64(goal)
+}
+
+// inBackground starts a collection, unless the previous one is still running. Restore waits for it.
+func (t *Tuner) inBackground(collect func()) {
+	if !t.collecting.TryLock() {
 		return
 	}
-	go func() { // it collects first; Restore waits for it
-		defer t.releasing.Unlock()
-		debug.FreeOSMemory()
+	go func() {
+		defer t.collecting.Unlock()
+		collect()
 	}()
 }
 
@@ -196,8 +217,8 @@ func (t *Tuner) limitMemory() {
 
 // Restore puts back the settings from before [Start].
 func (t *Tuner) Restore() {
-	t.releasing.Lock()
-	defer t.releasing.Unlock()
+	t.collecting.Lock()
+	defer t.collecting.Unlock()
 	runtime.GOMAXPROCS(t.before.cores)
 	debug.SetMemoryLimit(t.before.memory)
 	if t.before.percent >= 0 {

@@ -113,10 +113,33 @@ func TestHeapGrowsByWhatIsLive(t *testing.T) {
 	held := make([]byte, 1<<28)
 	runtime.GC()
 	m.Tune()
-	if got := gcPercent(); got > 100 || got < 70 { // less than the test's own heap may be live beside it
+	if got := gcPercent() - reserve; got > 100 || got < 70 { // less than the test's own heap may be live beside it
 		t.Errorf("with %d bytes held the heap grows by %d %%", len(held), got)
 	}
 	runtime.KeepAlive(held)
+}
+
+func TestCollectionStartsWellBeforeTheGoal(t *testing.T) {
+	const live, forced = 1 << 30, "/gc/cycles/forced:gc-cycles"
+	t.Cleanup(debug.FreeOSMemory)
+	for _, c := range []struct{ garbage, want uint64 }{{live / 20, 0}, {live * 6 / 10, 1}} {
+		m := Start(slog.New(slog.DiscardHandler), func(string) string { return "" })
+		debug.SetMemoryLimit(8 << 30)
+		held := make([]byte, live)
+		debug.FreeOSMemory()
+		before := runtimeMetric(forced)
+		m.Tune()
+		if goal := runtimeMetric("/gc/heap/goal:bytes"); goal < live*19/10 {
+			t.Errorf("got a goal of %d bytes, want about twice the live %d", goal, live)
+		}
+		runtime.KeepAlive(make([]byte, c.garbage))
+		m.Tune()
+		m.Restore() // waits for the collection
+		if got := runtimeMetric(forced) - before; got != c.want {
+			t.Errorf("after %d bytes of garbage: got %d collections, want %d", c.garbage, got, c.want)
+		}
+		runtime.KeepAlive(held)
+	}
 }
 
 // TestBurstIsGivenBack to the system, and not kept for the next one.
@@ -127,6 +150,7 @@ func TestBurstIsGivenBack(t *testing.T) {
 	defer m.Restore()
 	debug.SetMemoryLimit(1 << 30)
 	burst := make([]byte, 1<<28)
+	runtime.GC() // ends the collection that the burst started, which could free it too early
 	runtime.KeepAlive(burst)
 	runtime.GC()
 	const free = "/memory/classes/heap/free:bytes"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -77,7 +78,7 @@ func install(t *testing.T, c *servers.Cluster, want bus.Installation) jetstream.
 
 func installOn(t *testing.T, cfg bus.Config, want bus.Installation) jetstream.JetStream {
 	t.Helper()
-	cfg.Name = bus.NodeName
+	cfg.Name, cfg.Logger = bus.NodeName, slog.Default()
 	conn, err := bus.Connect(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

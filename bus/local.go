@@ -100,7 +100,9 @@ func (b *Bus) KeepLocalCopy(ctx context.Context, cfg LocalCopy) error {
 		err = b.retry(ctx, b.cfg.Patience, "look for erasures", func() error { return c.discardErased(ctx) })
 	}
 	if err != nil {
-		_ = lock.Close() // it may be nil
+		if lock != nil {
+			_ = lock.Close()
+		}
 		if ctx.Err() == nil {
 			err = errors.Join(err, RemoveLocalCopy(cfg.Dir))
 		}
@@ -133,7 +135,7 @@ func newLocalCopy(b *Bus, cfg LocalCopy) *localCopy {
 	return c
 }
 
-func lockCopy(dir string) (*os.File, error) {
+func lockCopy(dir string) (*filelock.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}

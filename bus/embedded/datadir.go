@@ -46,7 +46,7 @@ func checkDataDir(dir string) error {
 
 // takeLock keeps a second process out of a data directory until the file is closed. The file holds the
 // process id, so that the second process can name the first.
-func takeLock(path string) (*os.File, error) {
+func takeLock(path string) (*filelock.File, error) {
 	f, err := filelock.Open(path, ErrInUse)
 	if errors.Is(err, ErrInUse) {
 		owner, _ := os.ReadFile(path)

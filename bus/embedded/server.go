@@ -17,6 +17,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/filelock"
 )
 
 var (
@@ -129,7 +130,7 @@ func (c *Config) checkExposure() error {
 // Server is a running server.
 type Server struct {
 	server *server.Server
-	lock   *os.File
+	lock   *filelock.File
 	node   Credentials
 	broken <-chan string
 	unread []string

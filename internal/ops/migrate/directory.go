@@ -36,16 +36,13 @@ func lockSource(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := filelock.Lock(f, embedded.ErrInUse); err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w", dir, err), f.Close())
-	}
-	return f, nil
+	return filelock.Lock(f, embedded.ErrInUse)
 }
 
 // target is a directory that is being written.
 type target struct {
 	dir    string
-	marker *os.File
+	marker *filelock.File
 }
 
 // openTarget accepts a new or empty directory, or one that a failed migration left.

@@ -42,7 +42,7 @@ const (
 // truncates it, as Windows requires.
 type ledger struct {
 	dir    string
-	lock   *os.File
+	lock   *filelock.File
 	buffer []byte
 }
 

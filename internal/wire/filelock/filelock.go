@@ -10,14 +10,25 @@ import (
 	"os"
 )
 
-// Open opens or creates a file and locks it. The error wraps held if the file is already locked.
-func Open(path string, held error) (*os.File, error) {
+// File is a locked file.
+type File struct{ *os.File }
+
+// Open opens or creates a file and locks it, like [Lock].
+func Open(path string, held error) (*File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		return nil, err
 	}
-	if err := Lock(f, held); err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), f.Close())
-	}
-	return f, nil
+	return Lock(f, held)
 }
+
+// Lock locks an open file without waiting or writing, or else closes it. The error wraps held if it is already locked.
+func Lock(f *os.File, held error) (*File, error) {
+	if err := lock(f, held); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", f.Name(), err), f.Close())
+	}
+	return &File{f}, nil
+}
+
+// Close unlocks first, because a child process that is just starting shares the lock.
+func (f *File) Close() error { return errors.Join(unlock(f.File), f.File.Close()) }

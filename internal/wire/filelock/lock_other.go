@@ -4,5 +4,6 @@ package filelock
 
 import "os"
 
-// Lock does nothing on this system.
-func Lock(*os.File, error) error { return nil }
+func lock(*os.File, error) error { return nil }
+
+func unlock(*os.File) error { return nil }

@@ -8,8 +8,9 @@ import (
 	"syscall"
 )
 
-// Lock locks an open file without waiting or writing. It returns held if the file is already locked.
-func Lock(f *os.File, held error) error {
+func unlock(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }
+
+func lock(f *os.File, held error) error {
 	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return held

@@ -5,6 +5,7 @@ package filelock
 import (
 	"errors"
 	"path/filepath"
+	"syscall"
 	"testing"
 )
 
@@ -19,6 +20,11 @@ func TestLockLastsUntilClose(t *testing.T) {
 		if _, err := Open(path, held); !errors.Is(err, held) {
 			t.Errorf("second lock: got %v, want %v", err, held)
 		}
+		inherited, err := syscall.Dup(int(f.Fd())) // as in a child process, before its exec
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = syscall.Close(inherited) })
 		f.Close()
 	}
 }

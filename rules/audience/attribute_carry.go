@@ -50,14 +50,10 @@ func (p *parser) carry(n *parserNode) []Carried {
 
 func (p *parser) carried(name string, m parserMapping) Carried {
 	c := Carried{Name: name, Value: p.value(m.without("on_exit", "on_change", "from_pages", "trusted_only"))}
-	if n := m.get("on_exit"); n != nil {
-		c.OnExit = p.boolean(n, "on_exit")
-	}
-	if n := m.get("on_change"); n != nil {
-		c.OnChange = p.boolean(n, "on_change")
-		if c.OnChange && !isWatchable(c.Value.Of) {
-			p.report(n.Place, "on_change applies only to a trait, a last value or an attribute", "carry the value as in {trait: email, on_change: true}")
-		}
+	c.OnExit = p.boolean(m.get("on_exit"), "on_exit")
+	c.OnChange = p.boolean(m.get("on_change"), "on_change")
+	if c.OnChange && !isWatchable(c.Value.Of) {
+		p.report(m.get("on_change").Place, "on_change applies only to a trait, a last value or an attribute", "carry the value as in {trait: email, on_change: true}")
 	}
 	if n := m.get("from_pages"); n != nil {
 		c.FromPages = p.boolean(n, "from_pages")
@@ -67,10 +63,9 @@ func (p *parser) carried(name string, m parserMapping) Carried {
 			p.report(n.Place, "from_pages applies only to traits, attributes and formulas", "remove it: events count whichever key sent them, unless the field has trusted_only")
 		}
 	}
-	if n := m.get("trusted_only"); n != nil {
-		if c.TrustedOnly = p.boolean(n, "trusted_only"); c.TrustedOnly && c.FromPages {
-			p.report(n.Place, "trusted_only and from_pages contradict each other", "remove from_pages if the field is an address")
-		}
+	c.TrustedOnly = p.boolean(m.get("trusted_only"), "trusted_only")
+	if c.TrustedOnly && c.FromPages {
+		p.report(m.get("trusted_only").Place, "trusted_only and from_pages contradict each other", "remove from_pages if the field is an address")
 	}
 	return c
 }

@@ -80,7 +80,7 @@ func (p *parser) value(m parserMapping) *Value {
 	}
 	switch {
 	case keep != nil && keeps:
-		v.Keep, _ = p.whole(keep, "keep", 1, KeepMax)
+		v.Keep = p.whole(keep, "keep", 1, KeepMax)
 	case keep != nil:
 		p.report(keep.Place, "keep does not apply to "+word.name, "use it with last or per")
 	}

@@ -44,14 +44,8 @@ func (p *parser) timeZone(n *parserNode) TimeZone {
 	}
 	m, _ := p.mapping(n, "tz")
 	p.only(m, "tz", []string{"trait", "else"})
-	var z TimeZone
-	if p.needs(m, "tz", "trait") {
-		z.Trait = p.path(m.get("trait"), "the trait of tz")
-	}
-	if fallback := m.get("else"); fallback != nil {
-		z.Name = p.knownZone(fallback)
-	}
-	return z
+	p.needs(m, "tz", "trait")
+	return TimeZone{Trait: p.path(m.get("trait"), "the trait of tz"), Name: p.knownZone(m.get("else"))}
 }
 
 // knownZone reads the name of a built-in zone.
@@ -120,7 +114,7 @@ func (w Window) calendarCanonical() string {
 // yearly applies the keys yearly and tz of m to the operators that they modify.
 func (p *parser) yearly(c *Comparison, m parserMapping, scope operandScope) {
 	flag, tz := m.get("yearly"), m.get("tz")
-	yearly := flag != nil && p.boolean(flag, "yearly")
+	yearly := p.boolean(flag, "yearly")
 	if !yearly && tz == nil {
 		return
 	}

@@ -86,7 +86,7 @@ func (p *parser) maxEntries(n *parserNode, countMax int) *MaxEntries {
 		return nil
 	}
 	var e MaxEntries
-	e.Count, _ = p.whole(m.get("count"), "count of max_entries", 1, countMax)
+	e.Count = p.whole(m.get("count"), "count of max_entries", 1, countMax)
 	switch {
 	case per != nil && within != nil:
 		p.report(within.Place, "max_entries has both per and within", "remove one; for a second limit, list the audience in a cap")
@@ -94,7 +94,7 @@ func (p *parser) maxEntries(n *parserNode, countMax int) *MaxEntries {
 		p.report(within.Place, "within of max_entries must be a duration", "write per: "+within.text)
 	case within != nil:
 		e.Per = PerWindow
-		e.Within, _ = p.duration(within, "within of max_entries")
+		e.Within = p.duration(within, "within of max_entries")
 	default:
 		word, _ := p.word(per, "value of per", entryPeriods()...)
 		e.Per = EntryPeriod(max(0, slices.Index(entryPeriods(), word)))

@@ -46,8 +46,7 @@ func readBucket(p *parser, word parserField, m parserMapping) Condition {
 	percent := inner.get("percent")
 	c.Percent = percent.number
 	switch {
-	case percent.kind != parserNumber:
-		p.wrongKind(percent, "percent", "a number")
+	case !p.is(percent, parserNumber, "percent", "a number"):
 	case c.Percent < 0 || c.Percent > 100:
 		p.report(percent.Place, fmt.Sprintf("percent must be from 0 to 100, got %s", percent.text), "")
 	}

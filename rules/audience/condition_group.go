@@ -94,7 +94,7 @@ func readAtLeast(p *parser, word parserField, m parserMapping) Condition {
 	c := &AtLeast{Place: m.Place}
 	members := inner.get("of")
 	c.Of = p.conditionList(members, "of")
-	c.N, _ = p.whole(inner.get("n"), "n of at_least", 1, max(1, len(members.items)))
+	c.N = p.whole(inner.get("n"), "n of at_least", 1, max(1, len(members.items)))
 	return c
 }
 

@@ -25,7 +25,7 @@ func readHeld(p *parser, word parserField, m parserMapping) Condition {
 		return nil
 	}
 	c := &Held{Place: m.Place, Of: p.condition(word.value)}
-	c.For, _ = p.duration(m.get("for"), "for")
+	c.For = p.duration(m.get("for"), "for")
 	return c
 }
 

@@ -27,10 +27,8 @@ func membershipKind() kind {
 func readMembership(p *parser, word parserField, m parserMapping) Condition {
 	p.only(m, "an audience condition", []string{"audience", "is"})
 	c := &Membership{Place: m.Place, Audience: p.audienceKey(word.value, "audience")}
-	if is := m.get("is"); is != nil {
-		word, _ := p.word(is, "value of is", "member", "not_member")
-		c.NotMember = word == "not_member"
-	}
+	is, _ := p.word(m.get("is"), "value of is", "member", "not_member")
+	c.NotMember = is == "not_member"
 	return c
 }
 

@@ -48,7 +48,7 @@ func (p *parser) per(m parserMapping, word string) *Per {
 	if groups != nil && m.bare {
 		p.report(groups.Place, "groups does not apply to a value", "to limit the list, write keep")
 	} else if groups != nil {
-		per.Groups, _ = p.whole(groups, "groups", 1, OccurrencesMax)
+		per.Groups = p.whole(groups, "groups", 1, OccurrencesMax)
 	}
 	if n.kind != parserMap {
 		per.Path = p.path(n, "per")
@@ -56,9 +56,8 @@ func (p *parser) per(m parserMapping, word string) *Per {
 	}
 	calendar, _ := p.mapping(n, "per")
 	p.only(calendar, "per", []string{"calendar", "tz"})
-	if p.needs(calendar, "per", "calendar") {
-		per.Calendar = p.period(calendar.get("calendar"), "calendar")
-	}
+	p.needs(calendar, "per", "calendar")
+	per.Calendar = p.period(calendar.get("calendar"), "calendar")
 	per.Zone = p.timeZone(calendar.get("tz"))
 	return per
 }

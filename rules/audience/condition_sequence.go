@@ -50,9 +50,7 @@ func readSequence(p *parser, word parserField, m parserMapping) Condition {
 	if c.Within.This != "" {
 		p.report(m.get("within").Place, "a sequence cannot have a calendar window", "its within limits the time from the first step to the last: write session, lifetime or a duration")
 	}
-	if lasts := m.get("lasts"); lasts != nil {
-		c.Lasts, _ = p.duration(lasts, "lasts")
-	}
+	c.Lasts = p.duration(m.get("lasts"), "lasts")
 	names := &stepNames{}
 	for _, item := range p.list(word.value, "sequence") {
 		c.Steps = append(c.Steps, p.steps(item, names)...)
@@ -97,18 +95,14 @@ func (p *parser) steps(n *parserNode, names *stepNames) []Step {
 	}
 	p.only(m, "a step", []string{"as", "event", "page", "screen", "type", "where", "within", "count", "absent", "for"})
 	p.stepMatch(&s, m, names)
-	if within := m.get("within"); within != nil {
-		s.Within, _ = p.duration(within, "within of a step")
-	}
+	s.Within = p.duration(m.get("within"), "within of a step")
 	if m.get("for") != nil {
 		p.report(m.get("for").Place, "for is only allowed on an absent step", "to limit the time since the previous step, use within:")
 	}
-	if as := m.get("as"); as != nil {
-		s.As = p.stepName(as, names)
-	}
+	s.As = p.stepName(m.get("as"), names)
 	copies := 1
 	if count := m.get("count"); count != nil {
-		copies, _ = p.whole(count, "count of a step", 1, StepsMax)
+		copies = p.whole(count, "count of a step", 1, StepsMax)
 		if s.As != "" || s.Within > 0 {
 			p.report(count.Place, "a step with count cannot have as or within", "write the steps one by one, or put within beside the sequence")
 		}
@@ -121,9 +115,8 @@ func (p *parser) absentStep(s *Step, m parserMapping, names *stepNames) {
 	p.only(m, "an absent step", []string{"absent", "where", "for"})
 	s.Absent = true
 	s.Match = p.matchValue(m.get("absent"), "absent", m.get("where"), names)
-	if p.needs(m, "an absent step", "for") {
-		s.For, _ = p.duration(m.get("for"), "for")
-	}
+	p.needs(m, "an absent step", "for")
+	s.For = p.duration(m.get("for"), "for")
 }
 
 // stepMatch reads a step's event filter.

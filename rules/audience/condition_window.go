@@ -42,8 +42,7 @@ func (p *parser) windowDuration(n *parserNode) Millis {
 			return 0
 		}
 	}
-	d, _ := p.duration(n, "within")
-	return d
+	return p.duration(n, "within")
 }
 
 // periodMeant returns the calendar period that text such as "today" or "this week" names.
@@ -73,7 +72,7 @@ func (p *parser) windowMapping(n *parserNode) Window {
 	if !w.Session {
 		p.report(m.get("session").Place, "session must be true here", "for a window that is independent of sessions, give within: just the duration")
 	}
-	w.Last, _ = p.duration(m.get("last"), "last")
+	w.Last = p.duration(m.get("last"), "last")
 	return w
 }
 

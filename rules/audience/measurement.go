@@ -84,19 +84,14 @@ func (p *parser) holdout(n *parserNode) *Holdout {
 	percent := m.get("percent")
 	h := &Holdout{Percent: percent.number}
 	switch {
-	case percent.kind != parserNumber:
-		p.wrongKind(percent, "percent", "a number")
+	case !p.is(percent, parserNumber, "percent", "a number"):
 	case h.Percent < 0.01 || h.Percent > 99.99:
 		p.report(percent.Place, "percent must be from 0.01 to 99.99, got "+percent.text, "10 holds out one user in ten; to hold out nobody, remove holdout")
 	case float64(h.Share())/(BucketShares/100) != h.Percent:
 		p.report(percent.Place, "percent has at most two decimals, got "+percent.text, "")
 	}
-	if salt := m.get("salt"); salt != nil {
-		h.Salt, _ = p.str(salt, "salt")
-	}
-	if only := m.get("new_entries_only"); only != nil {
-		h.NewEntriesOnly = p.boolean(only, "new_entries_only")
-	}
+	h.Salt, _ = p.str(m.get("salt"), "salt")
+	h.NewEntriesOnly = p.boolean(m.get("new_entries_only"), "new_entries_only")
 	return h
 }
 
@@ -112,12 +107,9 @@ func (p *parser) goal(n *parserNode) *Goal {
 		return nil
 	}
 	g := &Goal{Match: p.match(words[0], m, nil)}
-	if p.needs(m, "goal", "within") {
-		g.Within, _ = p.duration(m.get("within"), "within")
-	}
-	if sum := m.get("sum"); sum != nil {
-		g.Sum = p.path(sum, "sum")
-	}
+	p.needs(m, "goal", "within")
+	g.Within = p.duration(m.get("within"), "within")
+	g.Sum = p.path(m.get("sum"), "sum")
 	return g
 }
 
@@ -167,13 +159,10 @@ func (p *parser) expectedConversion(n *parserNode) TestConversion {
 	m, _ := p.mapping(n, "a line of expect")
 	p.only(m, "a line with converted", []string{"at", "key", "converted", "revenue"})
 	c := TestConversion{Place: n.Place, Key: p.expectedKey(m), Converted: p.boolean(m.get("converted"), "converted")}
-	if p.needs(m, "a line of expect", "at") {
-		c.At, _ = p.span(m.get("at"), "at")
-	}
-	if revenue := m.get("revenue"); revenue != nil {
-		if c.Revenue = &revenue.number; revenue.kind != parserNumber {
-			p.wrongKind(revenue, "revenue", "a number")
-		}
+	p.needs(m, "a line of expect", "at")
+	c.At, _ = p.span(m.get("at"), "at")
+	if revenue := m.get("revenue"); p.is(revenue, parserNumber, "revenue", "a number") {
+		c.Revenue = &revenue.number
 	}
 	return c
 }

@@ -43,7 +43,7 @@ func (p *parser) operator(at Place, op Op, n *parserNode, scope operandScope) Op
 	case OpBefore, OpAfter:
 		o.Operand = p.instant(n, what).Format(time.RFC3339Nano)
 	case OpWithinLast, OpMoreThanAgo, OpWithinNext:
-		o.Operand, _ = p.duration(n, what)
+		o.Operand = p.duration(n, what)
 	case OpGt, OpGte, OpLt, OpLte:
 		o.Operand = p.ordered(n, what, scope)
 	default:

@@ -23,9 +23,7 @@ func (p *parser) versionOperator(at Place, op Op, n *parserNode, scope operandSc
 	case OpExists:
 		o.Operand = p.boolean(n, what)
 	case OpIn, OpNotIn, OpBetween:
-		if n.kind != parserList {
-			p.wrongKind(n, what, "a list")
-		} else if op == OpBetween && len(n.items) != 2 {
+		if p.is(n, parserList, what, "a list") && op == OpBetween && len(n.items) != 2 {
 			p.report(n.Place, what+" must be a list of two: the lowest version and the highest", `as in between: ["1.2", "1.10"]; both bounds are inclusive`)
 		}
 		versions := []any{}
@@ -58,7 +56,7 @@ func (p *parser) version(n *parserNode, what string) string {
 
 // checkVersion validates the key version of m and the keys beside it.
 func (p *parser) checkVersion(c *Comparison, m parserMapping) {
-	if flag := m.get("version"); flag == nil || !p.boolean(flag, "version") {
+	if !p.boolean(m.get("version"), "version") {
 		return
 	}
 	if ref := m.get("ref"); ref != nil {

@@ -119,8 +119,7 @@ func (p *parser) backfill(n *parserNode) Millis {
 	if !p.needs(m, "backfill", "replay") {
 		return 0
 	}
-	d, _ := p.duration(m.get("replay"), "replay")
-	return d
+	return p.duration(m.get("replay"), "replay")
 }
 
 // needs reports the names that m lacks.

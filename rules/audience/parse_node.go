@@ -82,8 +82,7 @@ type parserMapping struct {
 
 // mapping reads n as a mapping, and reports duplicate keys. It does not validate the keys' names.
 func (p *parser) mapping(n *parserNode, what string) (parserMapping, bool) {
-	if n.kind != parserMap {
-		p.wrongKind(n, what, "a mapping")
+	if !p.is(n, parserMap, what, "a mapping") {
 		return parserMapping{}, false
 	}
 	return parserMapping{Place: n.Place, fields: p.distinct(n.fields)}, true
@@ -104,7 +103,7 @@ func (p *parser) distinct(fields []parserField) []parserField {
 	return out
 }
 
-// get returns the value under name, or nil.
+// get returns the value under name, or nil. See [parser.is] for reading an optional key.
 func (m parserMapping) get(name string) *parserNode {
 	for _, f := range m.fields {
 		if f.name == name {
@@ -129,6 +128,15 @@ func (p *parser) only(m parserMapping, what string, known []string) {
 			p.unknown(f.Place, "key in "+what, f.name, known)
 		}
 	}
+}
+
+// is reports whether n is of a kind, and adds an error if it is of another. A nil node is an absent key, which is
+// left to [parser.needs]. So the readers that begin with this check return their zero value for one.
+func (p *parser) is(n *parserNode, kind parserKind, what, want string) bool {
+	if n != nil && n.kind != kind {
+		p.wrongKind(n, what, want)
+	}
+	return n != nil && n.kind == kind
 }
 
 // wrongKind reports that n has the wrong type.
@@ -172,8 +180,7 @@ func (p *parser) wrongKind(n *parserNode, what, want string) {
 
 // list reads n as a list with at least one member.
 func (p *parser) list(n *parserNode, what string) []*parserNode {
-	if n.kind != parserList {
-		p.wrongKind(n, what, "a list")
+	if !p.is(n, parserList, what, "a list") {
 		return nil
 	}
 	if len(n.items) == 0 {
@@ -184,8 +191,7 @@ func (p *parser) list(n *parserNode, what string) []*parserNode {
 
 // str reads n as text of 1 to StringMax bytes.
 func (p *parser) str(n *parserNode, what string) (string, bool) {
-	if n.kind != parserString {
-		p.wrongKind(n, what, "text")
+	if !p.is(n, parserString, what, "text") {
 		return "", false
 	}
 	if n.text == "" {
@@ -201,8 +207,7 @@ func (p *parser) str(n *parserNode, what string) (string, bool) {
 
 // word reads n as one of the words known.
 func (p *parser) word(n *parserNode, what string, known ...string) (string, bool) {
-	if n.kind != parserString {
-		p.wrongKind(n, what, "one of "+strings.Join(known, ", "))
+	if !p.is(n, parserString, what, "one of "+strings.Join(known, ", ")) {
 		return "", false
 	}
 	if !slices.Contains(known, n.text) {
@@ -214,50 +219,44 @@ func (p *parser) word(n *parserNode, what string, known ...string) (string, bool
 
 // boolean reads n as true or false.
 func (p *parser) boolean(n *parserNode, what string) bool {
-	if n.kind != parserBool {
-		p.wrongKind(n, what, "true or false")
-	}
-	return n.truth
+	return p.is(n, parserBool, what, "true or false") && n.truth
 }
 
 // whole reads n as a whole number from low to high.
-func (p *parser) whole(n *parserNode, what string, low, high int) (int, bool) {
-	if n.kind != parserNumber {
-		p.wrongKind(n, what, "a whole number")
-		return 0, false
+func (p *parser) whole(n *parserNode, what string, low, high int) int {
+	if !p.is(n, parserNumber, what, "a whole number") {
+		return 0
 	}
 	if n.number != float64(int64(n.number)) || n.number < float64(low) || n.number > float64(high) {
 		p.report(n.Place, fmt.Sprintf("%s must be a whole number from %d to %d, got %s", what, low, high, ClipWord(n.text)), "")
-		return 0, false
+		return 0
 	}
-	return int(n.number), true
+	return int(n.number)
 }
 
 // duration reads n as a duration longer than zero.
-func (p *parser) duration(n *parserNode, what string) (Millis, bool) {
+func (p *parser) duration(n *parserNode, what string) Millis {
 	d, ok := p.span(n, what)
 	if ok && d == 0 {
 		p.report(n.Place, what+" must be longer than zero", "")
-		return 0, false
 	}
-	return d, ok
+	return d
 }
 
 // span reads n as a duration, which may be zero.
 func (p *parser) span(n *parserNode, what string) (Millis, bool) {
-	switch n.kind {
-	case parserNumber:
+	if n != nil && n.kind == parserNumber {
 		return p.seconds(n, what)
-	case parserString:
-		d, err := ParseDuration(n.text)
-		if err == nil {
-			return d, true
-		}
-		p.report(n.Place, fmt.Sprintf("%s: %q %v", what, ClipWord(n.text), err), "write it as 90s, 10m, 2h, 7d or 1h30m; a bare number is seconds")
-	default:
-		p.wrongKind(n, what, "a duration, such as 10m or 1h30m")
 	}
-	return 0, false
+	if !p.is(n, parserString, what, "a duration, such as 10m or 1h30m") {
+		return 0, false
+	}
+	d, err := ParseDuration(n.text)
+	if err != nil {
+		p.report(n.Place, fmt.Sprintf("%s: %q %v", what, ClipWord(n.text), err),
+			"write it as 90s, 10m, 2h, 7d or 1h30m; a bare number is seconds")
+	}
+	return d, err == nil
 }
 
 // seconds reads a bare number as a duration.

@@ -1,6 +1,7 @@
 package audience
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -29,18 +30,12 @@ func (p *parser) test(n *parserNode) Test {
 	}
 	p.only(m, "a test", []string{"name", "start", "traits", "held_out", "timeline", "expect"})
 	p.needs(m, "a test", "timeline", "expect")
-	if name := m.get("name"); name != nil {
-		t.Name, _ = p.str(name, "name")
-	}
+	t.Name, _ = p.str(m.get("name"), "name")
 	if start := m.get("start"); start != nil {
 		t.Start = p.instant(start, "start").UnixMilli()
 	}
-	if traits := m.get("traits"); traits != nil {
-		t.Traits = p.object(traits, "traits")
-	}
-	if heldOut := m.get("held_out"); heldOut != nil {
-		t.HeldOut = p.boolean(heldOut, "held_out")
-	}
+	t.Traits = p.object(m.get("traits"), "traits")
+	t.HeldOut = p.boolean(m.get("held_out"), "held_out")
 	t.Timeline = p.timeline(m.get("timeline"), t.Start)
 	p.expectations(&t, m.get("expect"))
 	return t
@@ -70,11 +65,7 @@ func (p *parser) distinctDeep(n *parserNode) {
 }
 
 func (p *parser) timeline(n *parserNode, start int64) []TestInput {
-	if n == nil {
-		return nil
-	}
-	if n.kind != parserList {
-		p.wrongKind(n, "timeline", "a list")
+	if !p.is(n, parserList, "timeline", "a list") {
 		return nil
 	}
 	var inputs []TestInput
@@ -105,9 +96,8 @@ func (p *parser) testInput(n *parserNode, start int64) TestInput {
 	calls := CallTypes()
 	fields := testFields()
 	p.only(m, "a line of the timeline", append(append([]string{"at"}, calls...), fields...))
-	if p.needs(m, "a line of the timeline", "at") {
-		in.At, _ = p.span(m.get("at"), "at")
-	}
+	p.needs(m, "a line of the timeline", "at")
+	in.At, _ = p.span(m.get("at"), "at")
 	in.Event = map[string]any{}
 	for _, f := range m.fields {
 		switch {
@@ -185,11 +175,7 @@ func misspelt(m parserMapping) bool {
 }
 
 func (p *parser) expectations(t *Test, n *parserNode) {
-	if n == nil {
-		return
-	}
-	if n.kind != parserList {
-		p.wrongKind(n, "expect", "a list")
+	if !p.is(n, parserList, "expect", "a list") {
 		return
 	}
 	for _, item := range n.items {
@@ -208,18 +194,14 @@ func (p *parser) expectedAttributes(n *parserNode) TestAttributes {
 	m, _ := p.mapping(n, "a line of expect")
 	p.only(m, "a line with attributes", []string{"at", "key", "attributes"})
 	a := TestAttributes{Place: n.Place, Key: p.expectedKey(m), Values: p.object(m.get("attributes"), "attributes")}
-	if p.needs(m, "a line of expect", "at") {
-		a.At, _ = p.span(m.get("at"), "at")
-	}
+	p.needs(m, "a line of expect", "at")
+	a.At, _ = p.span(m.get("at"), "at")
 	return a
 }
 
 // expectedKey reads the optional key of a line of expect.
 func (p *parser) expectedKey(m parserMapping) membership.UserKey {
-	var key string
-	if n := m.get("key"); n != nil {
-		key, _ = p.str(n, "key")
-	}
+	key, _ := p.str(m.get("key"), "key")
 	return membership.UserKey(key)
 }
 
@@ -234,18 +216,14 @@ func (p *parser) expectation(n *parserNode) TestExpectation {
 	if data := m.get("data"); data != nil {
 		e.Data = canonicalText(p.object(data, "data"))
 	}
-	if p.needs(m, "a line of expect", "at") {
-		e.At, _ = p.span(m.get("at"), "at")
-	}
+	p.needs(m, "a line of expect", "at")
+	e.At, _ = p.span(m.get("at"), "at")
 	entered, exited := m.get("entered"), m.get("exited")
 	if (entered == nil) == (exited == nil) {
 		p.report(n.Place, "a line of expect is either entered or exited", "write entered: true or exited: true")
 		return e
 	}
-	word := entered
-	if word == nil {
-		word = exited
-	}
+	word := cmp.Or(entered, exited)
 	if e.Entered = entered != nil; !p.boolean(word, "the expectation") && word.kind == parserBool {
 		p.report(word.Place, "entered and exited must be true", "remove the line; any unexpected transition fails the test")
 	}

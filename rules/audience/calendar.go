@@ -42,8 +42,7 @@ func (p *parser) timeZone(n *parserNode) TimeZone {
 	case n.kind != parserMap:
 		return TimeZone{Name: p.knownZone(n)}
 	}
-	m, _ := p.mapping(n, "tz")
-	p.only(m, "tz", []string{"trait", "else"})
+	m, _ := p.mappingOf(n, "tz", "trait", "else")
 	p.needs(m, "tz", "trait")
 	return TimeZone{Trait: p.path(m.get("trait"), "the trait of tz"), Name: p.knownZone(m.get("else"))}
 }

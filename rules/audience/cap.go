@@ -72,11 +72,10 @@ func (p *parser) cappedAudiences(n *parserNode) (listed []CappedAudience) {
 }
 
 func (p *parser) maxEntries(n *parserNode, countMax int) *MaxEntries {
-	m, ok := p.mapping(n, "max_entries")
+	m, ok := p.mappingOf(n, "max_entries", "count", "per", "within", "tz")
 	if !ok {
 		return nil
 	}
-	p.only(m, "max_entries", []string{"count", "per", "within", "tz"})
 	per, within := m.get("per"), m.get("within")
 	required := []string{"count", "per"}
 	if within != nil {
@@ -96,8 +95,7 @@ func (p *parser) maxEntries(n *parserNode, countMax int) *MaxEntries {
 		e.Per = PerWindow
 		e.Within = p.duration(within, "within of max_entries")
 	default:
-		word, _ := p.word(per, "value of per", entryPeriods()...)
-		e.Per = EntryPeriod(max(0, slices.Index(entryPeriods(), word)))
+		e.Per = EntryPeriod(p.choice(per, "value of per", entryPeriods()...))
 	}
 	if tz := m.get("tz"); tz != nil {
 		if e.Zone = p.timeZone(tz); e.Per != PerDay {

@@ -168,8 +168,7 @@ func (p *parser) aggregated(c *Aggregate, n *parserNode) {
 		c.Property = p.path(n, what)
 		return
 	}
-	m, _ := p.mapping(n, what)
-	p.only(m, what, []string{"formula"})
+	m, _ := p.mappingOf(n, what, "formula")
 	text := m.get("formula")
 	if text == nil {
 		if len(m.fields) == 0 {

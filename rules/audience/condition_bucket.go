@@ -34,12 +34,8 @@ func bucketKind() kind {
 
 func readBucket(p *parser, word parserField, m parserMapping) Condition {
 	p.only(m, "a bucket condition", []string{"bucket"})
-	inner, ok := p.mapping(word.value, "bucket")
-	if !ok {
-		return nil
-	}
-	p.only(inner, "bucket", []string{"percent", "salt"})
-	if !p.needs(inner, "bucket", "percent") {
+	inner, ok := p.mappingOf(word.value, "bucket", "percent", "salt")
+	if !ok || !p.needs(inner, "bucket", "percent") {
 		return nil
 	}
 	c := &Bucket{Place: m.Place}

@@ -83,12 +83,8 @@ func atLeastKind() kind {
 
 func readAtLeast(p *parser, word parserField, m parserMapping) Condition {
 	p.only(m, "at_least", []string{"at_least"})
-	inner, ok := p.mapping(word.value, "at_least")
-	if !ok {
-		return nil
-	}
-	p.only(inner, "at_least", []string{"n", "of"})
-	if !p.needs(inner, "at_least", "n", "of") {
+	inner, ok := p.mappingOf(word.value, "at_least", "n", "of")
+	if !ok || !p.needs(inner, "at_least", "n", "of") {
 		return nil
 	}
 	c := &AtLeast{Place: m.Place}

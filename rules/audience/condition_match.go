@@ -25,6 +25,11 @@ func CallTypes() []string { return []string{"track", "page", "screen", "identify
 // eventWords are the keys that say which events are meant.
 func eventWords() []string { return []string{"event", "page", "screen", "type"} }
 
+// eventFields returns the entries of m whose keys are among eventWords.
+func (m parserMapping) eventFields() []parserField {
+	return slices.DeleteFunc(slices.Clone(m.fields), func(f parserField) bool { return !slices.Contains(eventWords(), f.name) })
+}
+
 // Match selects events: those of one call type, with one of the names (any
 // name when Names is empty), whose values satisfy every member of Where and,
 // when it is not empty, the CEL expression. A name that ends in * is a
@@ -54,14 +59,12 @@ func (p *parser) match(word parserField, m parserMapping, steps *stepNames) Matc
 	case "screen":
 		match.Call = Screen
 	case "type":
-		match.Call = p.callType(word.value)
+		match.Call = CallType(p.choice(word.value, "type", CallTypes()...))
 	}
 	if word.name != "type" {
 		match.Names = p.names(word.value, word.name)
 	}
-	if where := m.get("where"); where != nil {
-		p.where(where, &match, steps)
-	}
+	p.where(m.get("where"), &match, steps)
 	return match
 }
 
@@ -70,19 +73,11 @@ func (p *parser) match(word parserField, m parserMapping, steps *stepNames) Matc
 func (p *parser) matchValue(n *parserNode, what string, where *parserNode, steps *stepNames) Match {
 	if n.kind != parserMap {
 		match := Match{Place: n.Place, Call: Track, Names: p.names(n, what)}
-		if where != nil {
-			p.where(where, &match, steps)
-		}
+		p.where(where, &match, steps)
 		return match
 	}
-	m, _ := p.mapping(n, what)
-	p.only(m, what, append(eventWords(), "where"))
-	var found []parserField
-	for _, f := range m.fields {
-		if slices.Contains(eventWords(), f.name) {
-			found = append(found, f)
-		}
-	}
+	m, _ := p.mappingOf(n, what, append(eventWords(), "where")...)
+	found := m.eventFields()
 	if len(found) != 1 {
 		p.report(n.Place, what+" needs one of event, page, screen and type", "")
 		return Match{}
@@ -91,16 +86,8 @@ func (p *parser) matchValue(n *parserNode, what string, where *parserNode, steps
 		p.report(where.Place, fmt.Sprintf("where appears both beside %s and inside it", what), "keep one")
 	}
 	match := p.match(found[0], m, steps)
-	if where != nil {
-		p.where(where, &match, steps)
-	}
+	p.where(where, &match, steps)
 	return match
-}
-
-// callType reads the value of type:.
-func (p *parser) callType(n *parserNode) CallType {
-	word, _ := p.word(n, "type", CallTypes()...)
-	return CallType(max(0, slices.Index(CallTypes(), word)))
 }
 
 // names reads one name, a list of them, or "*" for any.
@@ -130,9 +117,9 @@ func (p *parser) names(n *parserNode, what string) []string {
 	return names
 }
 
-// where reads the conditions on an event's values into match.
+// where reads the conditions on an event's values into match. n may be nil.
 func (p *parser) where(n *parserNode, match *Match, steps *stepNames) {
-	if n.kind == parserString {
+	if n != nil && n.kind == parserString {
 		match.CEL, _ = p.str(n, "where")
 		match.CELAt, match.CELText = n.Place, p.verbatim(n)
 		if match.CEL != "" && strings.TrimSpace(match.CEL) == "" {
@@ -142,16 +129,20 @@ func (p *parser) where(n *parserNode, match *Match, steps *stepNames) {
 		}
 		return
 	}
-	m, ok := p.mapping(n, "where")
-	if !ok {
-		return
-	}
+	match.Where = append(match.Where, p.comparisons(n, "where", operandScope{value: operandAny, steps: steps, event: true})...)
+}
+
+// comparisons reads the fields of where or some.
+func (p *parser) comparisons(n *parserNode, what string, scope operandScope) (all []Comparison) {
+	m, _ := p.mapping(n, what)
 	for _, f := range m.fields {
-		p.checkPath(f.Place, f.name, "a path in where")
-		c := p.comparisonOf(f.value, operandScope{what: ClipWord(f.name), value: operandAny, steps: steps, event: true})
+		p.checkPath(f.Place, f.name, "a path in "+what)
+		scope.what = ClipWord(f.name)
+		c := p.comparisonOf(f.value, scope)
 		c.Place, c.Path = f.Place, f.name
-		match.Where = append(match.Where, c)
+		all = append(all, c)
 	}
+	return all
 }
 
 // path reads a path to a property or trait.

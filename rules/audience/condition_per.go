@@ -54,8 +54,7 @@ func (p *parser) per(m parserMapping, word string) *Per {
 		per.Path = p.path(n, "per")
 		return per
 	}
-	calendar, _ := p.mapping(n, "per")
-	p.only(calendar, "per", []string{"calendar", "tz"})
+	calendar, _ := p.mappingOf(n, "per", "calendar", "tz")
 	p.needs(calendar, "per", "calendar")
 	per.Calendar = p.period(calendar.get("calendar"), "calendar")
 	per.Zone = p.timeZone(calendar.get("tz"))

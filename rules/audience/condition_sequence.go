@@ -121,12 +121,7 @@ func (p *parser) absentStep(s *Step, m parserMapping, names *stepNames) {
 
 // stepMatch reads a step's event filter.
 func (p *parser) stepMatch(s *Step, m parserMapping, names *stepNames) {
-	var found []parserField
-	for _, f := range m.fields {
-		if slices.Contains(eventWords(), f.name) {
-			found = append(found, f)
-		}
-	}
+	found := m.eventFields()
 	switch len(found) {
 	case 0:
 		p.report(m.Place, "the step names no event", "give it one of event, page, screen, type and absent")

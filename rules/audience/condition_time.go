@@ -32,11 +32,10 @@ func weekdays() []string { return []string{"mon", "tue", "wed", "thu", "fri", "s
 
 func readTime(p *parser, word parserField, m parserMapping) Condition {
 	p.only(m, "a time condition", []string{"time"})
-	inner, ok := p.mapping(word.value, "time")
+	inner, ok := p.mappingOf(word.value, "time", "hour", "weekday", "tz")
 	if !ok {
 		return nil
 	}
-	p.only(inner, "time", []string{"hour", "weekday", "tz"})
 	c := &TimeOfDay{Place: m.Place}
 	if hour := inner.get("hour"); hour != nil {
 		c.Hour = p.comparisonOf(hour, operandScope{what: "hour", value: operandHour}).Operators

@@ -3,7 +3,6 @@ package audience
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -73,12 +72,8 @@ func (g *Goal) condition() Condition {
 }
 
 func (p *parser) holdout(n *parserNode) *Holdout {
-	m, ok := p.mapping(n, "holdout")
-	if !ok {
-		return nil
-	}
-	p.only(m, "holdout", []string{"percent", "salt", "new_entries_only"})
-	if !p.needs(m, "holdout", "percent") {
+	m, ok := p.mappingOf(n, "holdout", "percent", "salt", "new_entries_only")
+	if !ok || !p.needs(m, "holdout", "percent") {
 		return nil
 	}
 	percent := m.get("percent")
@@ -96,12 +91,11 @@ func (p *parser) holdout(n *parserNode) *Holdout {
 }
 
 func (p *parser) goal(n *parserNode) *Goal {
-	m, ok := p.mapping(n, "goal")
+	m, ok := p.mappingOf(n, "goal", append(eventWords(), "where", "within", "sum")...)
 	if !ok {
 		return nil
 	}
-	p.only(m, "goal", append(eventWords(), "where", "within", "sum"))
-	words := slices.DeleteFunc(slices.Clone(m.fields), func(f parserField) bool { return !slices.Contains(eventWords(), f.name) })
+	words := m.eventFields()
 	if len(words) != 1 {
 		p.report(n.Place, "goal needs one of event, page, screen and type", parserExample("goal"))
 		return nil

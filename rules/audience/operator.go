@@ -135,9 +135,8 @@ func (p *parser) comparisonOf(n *parserNode, scope operandScope) Comparison {
 	op := OpEq
 	switch n.kind {
 	case parserMap:
-		if m, ok := p.mapping(n, scope.what); ok {
-			p.operatorsOf(&c, m, scope)
-		}
+		m, _ := p.mapping(n, scope.what)
+		p.operatorsOf(&c, m, scope)
 		return c
 	case parserList:
 		op = OpIn

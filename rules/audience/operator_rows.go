@@ -63,13 +63,7 @@ func (p *parser) rows(n *parserNode, scope operandScope) *Rows {
 		p.report(n.Place, fmt.Sprintf("some must be a mapping of the row's fields, got %s", n.kind), "write some: {status: open}; for a list of plain values use eq or in")
 		return rows
 	}
-	m, _ := p.mapping(n, "some")
-	for _, f := range m.fields {
-		p.checkPath(f.Place, f.name, "a path in some")
-		c := p.comparisonOf(f.value, operandScope{what: ClipWord(f.name), value: scope.value, event: scope.event, row: true})
-		c.Place, c.Path = f.Place, f.name
-		rows.Where = append(rows.Where, c)
-	}
+	rows.Where = p.comparisons(n, "some", operandScope{value: scope.value, event: scope.event, row: true})
 	return rows
 }
 

@@ -72,7 +72,7 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 	case "everyone":
 		d.Everyone = p.boolean(v, "everyone")
 	case "status":
-		d.Status = p.status(v)
+		d.Status = Status(p.choice(v, "status", "active", "paused", "shadow"))
 	case "hold_for":
 		d.HoldFor, _ = p.span(v, "hold_for")
 	case "linger":
@@ -82,9 +82,7 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 	case "max_entries":
 		d.MaxEntries = p.maxEntries(v, CountMax)
 	case "on_session_end":
-		if word, _ := p.word(v, "on_session_end", "keep", "exit"); word == "exit" {
-			d.OnSessionEnd = ExitOnSessionEnd
-		}
+		d.OnSessionEnd = SessionEndAction(p.choice(v, "on_session_end", "keep", "exit"))
 	case "backfill":
 		d.Backfill, d.BackfillAt = p.backfill(v), f.Place
 	case "carry":
@@ -100,23 +98,9 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 	}
 }
 
-func (p *parser) status(n *parserNode) Status {
-	switch word, _ := p.word(n, "status", "active", "paused", "shadow"); word {
-	case "paused":
-		return Paused
-	case "shadow":
-		return Shadow
-	}
-	return Active
-}
-
 func (p *parser) backfill(n *parserNode) Millis {
-	m, ok := p.mapping(n, "backfill")
-	if !ok {
-		return 0
-	}
-	p.only(m, "backfill", []string{"replay"})
-	if !p.needs(m, "backfill", "replay") {
+	m, ok := p.mappingOf(n, "backfill", "replay")
+	if !ok || !p.needs(m, "backfill", "replay") {
 		return 0
 	}
 	return p.duration(m.get("replay"), "replay")

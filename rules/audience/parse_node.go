@@ -88,6 +88,13 @@ func (p *parser) mapping(n *parserNode, what string) (parserMapping, bool) {
 	return parserMapping{Place: n.Place, fields: p.distinct(n.fields)}, true
 }
 
+// mappingOf is mapping that also reports unknown keys.
+func (p *parser) mappingOf(n *parserNode, what string, known ...string) (parserMapping, bool) {
+	m, ok := p.mapping(n, what)
+	p.only(m, what, known)
+	return m, ok
+}
+
 // distinct reports the fields with duplicate names, and returns the others.
 func (p *parser) distinct(fields []parserField) []parserField {
 	seen := make(map[string]Place, len(fields))
@@ -215,6 +222,12 @@ func (p *parser) word(n *parserNode, what string, known ...string) (string, bool
 		return "", false
 	}
 	return n.text, true
+}
+
+// choice is word that returns the word's index, or 0.
+func (p *parser) choice(n *parserNode, what string, known ...string) int {
+	word, _ := p.word(n, what, known...)
+	return max(0, slices.Index(known, word))
 }
 
 // boolean reads n as true or false.

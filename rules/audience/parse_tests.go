@@ -24,11 +24,10 @@ func (p *parser) tests(n *parserNode) []Test {
 
 func (p *parser) test(n *parserNode) Test {
 	t := Test{Place: n.Place, Start: TestStart}
-	m, ok := p.mapping(n, "a test")
+	m, ok := p.mappingOf(n, "a test", "name", "start", "traits", "held_out", "timeline", "expect")
 	if !ok {
 		return t
 	}
-	p.only(m, "a test", []string{"name", "start", "traits", "held_out", "timeline", "expect"})
 	p.needs(m, "a test", "timeline", "expect")
 	t.Name, _ = p.str(m.get("name"), "name")
 	if start := m.get("start"); start != nil {
@@ -207,11 +206,10 @@ func (p *parser) expectedKey(m parserMapping) membership.UserKey {
 
 func (p *parser) expectation(n *parserNode) TestExpectation {
 	e := TestExpectation{Place: n.Place}
-	m, ok := p.mapping(n, "a line of expect")
+	m, ok := p.mappingOf(n, "a line of expect", "at", "key", "entered", "exited", "data", "attributes", "converted")
 	if !ok {
 		return e
 	}
-	p.only(m, "a line of expect", []string{"at", "key", "entered", "exited", "data", "attributes", "converted"})
 	e.Key = p.expectedKey(m)
 	if data := m.get("data"); data != nil {
 		e.Data = canonicalText(p.object(data, "data"))

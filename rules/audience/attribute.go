@@ -128,16 +128,19 @@ func isIdentifier(name string) bool {
 
 // canonicalHead returns the canonical members that differ between the kinds of definition.
 func (d *Definition) canonicalHead() canonicalObject {
-	if d.IsDeclaration() {
-		return d.canonicalDeclaration()
-	}
-	when := d.When.canonical(canonicalForm{})
-	if name := d.Attribute(); name != "" {
-		out := canonicalObject{{"attribute", canonicalText(name)}, {"value", when}}
+	switch kind, name := SplitKey(d.Audience); kind {
+	case KindEntity:
+		return d.Entity.canonical()
+	case KindCap:
+		return d.Cap.canonical(name)
+	case KindConsent:
+		return canonicalObject{{KindConsent, canonicalText(name)}}
+	case KindAttribute:
+		out := canonicalObject{{"attribute", canonicalText(name)}, {"value", d.When.canonical(canonicalForm{})}}
 		canonicalSet(&out, "public", d.Exposed)
 		return out
 	}
-	out := canonicalObject{{"audience", canonicalText(string(d.Audience))}, {"when", when}}
+	out := canonicalObject{{"audience", canonicalText(string(d.Audience))}, {"when", d.When.canonical(canonicalForm{})}}
 	if d.Hidden {
 		out.set("public", "false")
 	}

@@ -52,30 +52,3 @@ func (d *Definition) IsDeclaration() bool {
 	kind := d.Kind()
 	return kind == KindEntity || kind == KindCap || kind == KindConsent
 }
-
-// declaration reads a document if it is a declaration, and otherwise returns nil.
-func (p *parser) declaration(m parserMapping) *Definition {
-	switch {
-	case m.get(KindAudience) != nil || m.get(KindAttribute) != nil:
-		return nil
-	case m.get(KindEntity) != nil:
-		return p.entityDefinition(m)
-	case m.get(KindCap) != nil:
-		return p.capDefinition(m)
-	case m.get(KindConsent) != nil:
-		return p.consentDefinition(m)
-	default:
-		return nil
-	}
-}
-
-// canonicalDeclaration returns the canonical members that are specific to a kind of declaration.
-func (d *Definition) canonicalDeclaration() canonicalObject {
-	if _, name := SplitKey(d.Audience); d.Cap != nil {
-		return d.Cap.canonical(name)
-	}
-	if name := d.Consent(); name != "" {
-		return canonicalObject{{KindConsent, canonicalText(name)}}
-	}
-	return d.Entity.canonical()
-}

@@ -23,11 +23,17 @@ func (p *parser) definition(n *parserNode) *Definition {
 		return d
 	}
 	p.conditions = 0
-	switch declared := p.declaration(m); {
-	case declared != nil:
-		d = declared
-	case m.get("attribute") != nil && m.get("audience") == nil:
+	switch {
+	case m.get(KindAudience) != nil:
+		p.audienceDefinition(d, m)
+	case m.get(KindAttribute) != nil:
 		d = p.attributeDefinition(m)
+	case m.get(KindEntity) != nil:
+		d = p.entityDefinition(m)
+	case m.get(KindCap) != nil:
+		d = p.capDefinition(m)
+	case m.get(KindConsent) != nil:
+		d = p.consentDefinition(m)
 	default:
 		p.audienceDefinition(d, m)
 	}

@@ -123,12 +123,7 @@ func (c *TimeOfDay) canonical(f canonicalForm) string {
 	}
 	days := c.Weekdays
 	if f.identity {
-		days = nil
-		for _, day := range weekdays() {
-			if slices.Contains(c.Weekdays, day) {
-				days = append(days, day)
-			}
-		}
+		days = slices.DeleteFunc(weekdays(), func(day string) bool { return !slices.Contains(c.Weekdays, day) })
 		if len(days) == len(weekdays()) && len(c.Hour) > 0 {
 			days = nil
 		}

@@ -1,6 +1,7 @@
 package audience
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,10 +48,7 @@ func (d Diagnostic) String() string {
 
 // String returns file:line:column, without the parts that are unknown.
 func (p Place) String() string {
-	file := p.File
-	if file == "" {
-		file = "-"
-	}
+	file := cmp.Or(p.File, "-")
 	if p.Line == 0 {
 		return file
 	}
@@ -114,15 +112,12 @@ func (c *sourceCursor) excerpt(p Place) string {
 // diagPadding returns blanks as wide as the text before a caret. Tabs stay
 // tabs, since only the terminal knows their width.
 func diagPadding(before []rune) string {
-	var b strings.Builder
-	for _, r := range before {
+	return strings.Map(func(r rune) rune {
 		if r == '\t' {
-			b.WriteByte('\t')
-		} else {
-			b.WriteByte(' ')
+			return r
 		}
-	}
-	return b.String()
+		return ' '
+	}, string(before))
 }
 
 // sourceCursor finds places in a text. It moves on from the last place, since starting over for

@@ -126,9 +126,6 @@ func (p *parser) readable() bool {
 		p.report(Place{File: p.file}, fmt.Sprintf("file of %d bytes: the limit is %d", len(p.src), SourceMax), "split it into several files")
 		return false
 	}
-	if utf8.ValidString(p.src) {
-		return true
-	}
 	for i, r := range p.src {
 		if r != utf8.RuneError {
 			continue
@@ -138,7 +135,7 @@ func (p *parser) readable() bool {
 			return false
 		}
 	}
-	return false
+	return true
 }
 
 // placeOf returns the place of a byte offset.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -63,7 +62,7 @@ func (r *jsonReader) place(offset int) Place {
 	return r.at
 }
 
-// value reads the next value; io.EOF means that there is none.
+// value reads the next value; io.EOF means that there is none. Inside a value the decoder never returns that.
 func (r *jsonReader) value(depth int) (*parserNode, error) {
 	out := &parserNode{Place: r.place(int(r.decoder.InputOffset())), kind: parserNull}
 	if depth > NestingMax {
@@ -94,12 +93,12 @@ func (r *jsonReader) list(out *parserNode, depth int) error {
 	for r.decoder.PeekKind() != ']' {
 		item, err := r.value(depth + 1)
 		if err != nil {
-			return jsonUnexpected(err)
+			return err
 		}
 		out.items = append(out.items, item)
 	}
 	_, err := r.decoder.ReadToken()
-	return jsonUnexpected(err)
+	return err
 }
 
 // object reads the members of an object whose brace has been read.
@@ -109,24 +108,16 @@ func (r *jsonReader) object(out *parserNode, depth int) error {
 		at := r.place(int(r.decoder.InputOffset()))
 		token, err := r.decoder.ReadToken()
 		if err != nil {
-			return jsonUnexpected(err)
+			return err
 		}
 		name := token.String()
 		value, err := r.value(depth + 1)
 		if err != nil {
-			return jsonUnexpected(err)
+			return err
 		}
 		out.fields = append(out.fields, parserField{at, name, value})
 	}
 	_, err := r.decoder.ReadToken()
-	return jsonUnexpected(err)
-}
-
-// jsonUnexpected makes an end inside a value an error, not an end.
-func jsonUnexpected(err error) error {
-	if errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF
-	}
 	return err
 }
 
@@ -134,7 +125,7 @@ func jsonUnexpected(err error) error {
 func (r *jsonReader) number(text string, out *parserNode) {
 	value, err := strconv.ParseFloat(text, 64)
 	out.text = text
-	if err != nil || math.IsInf(value, 0) {
+	if err != nil {
 		out.kind = parserBroken
 		r.p.report(out.Place, fmt.Sprintf("%s is too large for a number", ClipWord(text)), "numbers are IEEE 754 doubles")
 		return

@@ -47,20 +47,15 @@ func (p *parser) yamlReadable() bool {
 // inside a document, in any context.
 func yamlChunks(src string) []string {
 	var chunks []string
-	start := 0
-	for at := 0; at < len(src); {
-		end := strings.IndexByte(src[at:], '\n')
-		if end < 0 {
-			end = len(src)
-		} else {
-			end += at + 1
-		}
-		marker := strings.HasPrefix(src[at:end], "---") && (at+3 >= end || strings.ContainsRune(" \t\r\n", rune(src[at+3])))
+	start, at := 0, 0
+	for line := range strings.Lines(src) {
+		rest, dashes := strings.CutPrefix(line, "---")
+		marker := dashes && (rest == "" || strings.ContainsRune(" \t\r\n", rune(rest[0])))
 		if marker && at > start {
 			chunks = append(chunks, src[start:at])
 			start = at
 		}
-		at = end
+		at += len(line)
 	}
 	return append(chunks, src[start:])
 }
@@ -246,13 +241,13 @@ func (r *yamlReader) scalar(n *yaml.Node, out *parserNode) {
 // number reads n into out. Forms that only some YAML readers take for
 // numbers are refused: 0777 is 511 to one reader and 777 to another.
 func (r *yamlReader) number(n *yaml.Node, out *parserNode) {
-	if _, err := strconv.ParseFloat(n.Value, 64); errors.Is(err, strconv.ErrRange) {
+	value, err := strconv.ParseFloat(n.Value, 64)
+	if errors.Is(err, strconv.ErrRange) {
 		out.kind = parserBroken
 		r.p.report(out.Place, fmt.Sprintf("%s is too large for a number", ClipWord(n.Value)), "numbers are IEEE 754 doubles; quote it if it is text")
 		return
 	}
 	digits := strings.TrimLeft(n.Value, "+-")
-	value, err := strconv.ParseFloat(n.Value, 64)
 	leadingZero := len(digits) > 1 && digits[0] == '0' && digits[1] != '.' && digits[1] != 'e' && digits[1] != 'E'
 	if err != nil || leadingZero || math.IsInf(value, 0) || math.IsNaN(value) || strings.ContainsAny(n.Value, "_xXpP") {
 		out.kind = parserBroken

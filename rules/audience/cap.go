@@ -183,12 +183,12 @@ func (c *checkedSet) priorities() {
 }
 
 // reportPriorityCycle reports a cycle at a list item that is part of it.
-func (c *checkedSet) reportPriorityCycle(cycle []pathStep, names []string) {
-	for i, step := range cycle {
-		for _, higher := range c.predecessors[step.key] {
-			if higher.Audience == cycle[(i+1)%len(cycle)].key {
+func (c *checkedSet) reportPriorityCycle(cycle []membership.AudienceKey, names []string) {
+	for i, key := range cycle {
+		for _, higher := range c.predecessors[key] {
+			if higher.Audience == cycle[(i+1)%len(cycle)] {
 				c.report(higher.Place,
-					fmt.Sprintf("%q cannot have priority over %q: references and caps would have each of %s decided after the next", higher.Audience, step.key, strings.Join(names, " -> ")),
+					fmt.Sprintf("%q cannot have priority over %q: references and caps would have each of %s decided after the next", higher.Audience, key, strings.Join(names, " -> ")),
 					"list an audience after those that it refers to, and in the same order in all caps")
 				return
 			}

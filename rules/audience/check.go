@@ -131,61 +131,45 @@ const (
 	finished
 )
 
-// pathStep is one audience on the path of references being followed.
-type pathStep struct {
-	key  membership.AudienceKey
-	left []*Membership // references not yet followed
-}
-
-// cycles reports every reference that closes a cycle, by depth-first search in key order. It uses an explicit
-// stack, because a path may include every audience.
+// cycles reports every reference that closes a cycle, by depth-first search in key order.
 func (c *checkedSet) cycles() {
 	state := make(map[membership.AudienceKey]visited, len(c.order))
-	for _, key := range slices.Sorted(maps.Keys(c.byKey)) {
-		if state[key] != unvisited {
-			continue
+	var path []membership.AudienceKey
+	var visit func(key membership.AudienceKey)
+	visit = func(key membership.AudienceKey) {
+		if c.byKey[key] == nil || state[key] != unvisited {
+			return
 		}
-		path := []pathStep{c.enter(key, state)}
-		for len(path) > 0 {
-			top := &path[len(path)-1]
-			if len(top.left) == 0 {
-				state[top.key] = finished
-				path = path[:len(path)-1]
-				continue
+		state[key] = onPath
+		path = append(path, key)
+		for _, m := range append(References(c.byKey[key].When), c.predecessors[key]...) {
+			if state[m.Audience] == onPath {
+				c.reportCycle(path[slices.Index(path, m.Audience):], m)
 			}
-			m := top.left[0]
-			top.left = top.left[1:]
-			switch {
-			case c.byKey[m.Audience] == nil:
-			case state[m.Audience] == onPath:
-				c.reportCycle(path, m)
-			case state[m.Audience] == unvisited:
-				path = append(path, c.enter(m.Audience, state))
-			}
+			visit(m.Audience)
 		}
+		path = path[:len(path)-1]
+		state[key] = finished
 	}
-}
-
-func (c *checkedSet) enter(key membership.AudienceKey, state map[membership.AudienceKey]visited) pathStep {
-	state[key] = onPath
-	return pathStep{key, append(References(c.byKey[key].When), c.predecessors[key]...)}
+	for _, key := range slices.Sorted(maps.Keys(c.byKey)) {
+		visit(key)
+	}
 }
 
 // cycleNamesMax bounds the audiences that the diagnostic of a cycle lists.
 const cycleNamesMax = 10
 
-// reportCycle reports that m, at the end of path, leads back into it.
-func (c *checkedSet) reportCycle(path []pathStep, m *Membership) {
-	start := slices.IndexFunc(path, func(s pathStep) bool { return s.key == m.Audience })
+// reportCycle reports that m, at the end of cycle, leads back to its start.
+func (c *checkedSet) reportCycle(cycle []membership.AudienceKey, m *Membership) {
 	var names []string
-	for _, s := range path[start:] {
-		if names = append(names, string(s.key)); len(names) == cycleNamesMax {
+	for _, key := range cycle {
+		if names = append(names, string(key)); len(names) == cycleNamesMax {
 			names = append(names, "...")
 			break
 		}
 	}
 	if names = append(names, string(m.Audience)); c.predecessors != nil {
-		c.reportPriorityCycle(path[start:], names)
+		c.reportPriorityCycle(cycle, names)
 		return
 	}
 	c.report(m.Place, "circular audience references: "+strings.Join(names, " -> "),

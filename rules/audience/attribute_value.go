@@ -3,6 +3,7 @@ package audience
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -121,7 +122,7 @@ func (v *Value) Needs() string { return "" }
 // Inner returns the source, or the named values of a formula.
 func (v *Value) Inner() []Condition {
 	if v.Of == nil {
-		return canonicalList(v.Named(), func(n NamedValue) Condition { return n.Value })
+		return mapped(v.Named(), func(n NamedValue) Condition { return n.Value })
 	}
 	return []Condition{v.Of}
 }
@@ -140,7 +141,7 @@ func (v *Value) canonical(f canonicalForm) string {
 func (v *Value) members(f canonicalForm) canonicalObject {
 	if v.Of == nil {
 		out := canonicalObject{{"formula", canonicalText(v.Formula)}}
-		with := canonicalList(v.Named(), func(n NamedValue) canonicalMember { return canonicalMember{n.Name, n.Value.members(f).text()} })
+		with := mapped(v.Named(), func(n NamedValue) canonicalMember { return canonicalMember{n.Name, n.Value.members(f).text()} })
 		if len(with) > 0 {
 			out.set("with", canonicalObject(with).text())
 		}
@@ -175,9 +176,7 @@ func schemaValue(beside schema) schema {
 			return
 		}
 		properties := s["properties"].(schema)
-		for name, property := range beside {
-			properties[name] = property
-		}
+		maps.Copy(properties, beside)
 		properties["keep"] = schema{"type": "integer", "minimum": 1, "maximum": KeepMax, "description": "With last or per: a list of at most this many items."}
 		delete(s, "minProperties")
 		choices = append(choices, s)

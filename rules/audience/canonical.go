@@ -39,7 +39,7 @@ func (d *Definition) Canonical() []byte {
 		out.set("backfill", canonicalText(map[string]any{"replay": d.Backfill}))
 	}
 	if len(d.Tests) > 0 {
-		out.set("tests", canonicalText(canonicalList(d.Tests, canonicalTest)))
+		out.set("tests", canonicalText(mapped(d.Tests, canonicalTest)))
 	}
 	return out.append(nil)
 }
@@ -82,7 +82,7 @@ func (o canonicalObject) text() string { return string(o.append(nil)) }
 func canonicalText(v any) string { return string(appendCanonical(nil, v)) }
 
 func canonicalTexts[T any](of []T) []string {
-	return canonicalList(of, func(v T) string { return canonicalText(v) })
+	return mapped(of, func(v T) string { return canonicalText(v) })
 }
 
 // canonicalArray joins encoded members into a JSON array.
@@ -96,7 +96,8 @@ func canonicalSet[T comparable](out *canonicalObject, name string, value T) {
 	}
 }
 
-func canonicalList[T, Form any](items []T, form func(T) Form) []Form {
+// mapped returns the form of each item.
+func mapped[T, Form any](items []T, form func(T) Form) []Form {
 	out := make([]Form, len(items))
 	for i, item := range items {
 		out[i] = form(item)
@@ -107,10 +108,10 @@ func canonicalList[T, Form any](items []T, form func(T) Form) []Form {
 func canonicalTest(t Test) any {
 	out := map[string]any{
 		"start":    time.UnixMilli(t.Start).UTC().Format("2006-01-02T15:04:05.000Z07:00"),
-		"timeline": canonicalList(t.Timeline, canonicalInput),
-		"expect": slices.Concat(canonicalList(t.Expect, canonicalExpectation), canonicalList(t.Attributes, func(a TestAttributes) any {
+		"timeline": mapped(t.Timeline, canonicalInput),
+		"expect": slices.Concat(mapped(t.Expect, canonicalExpectation), mapped(t.Attributes, func(a TestAttributes) any {
 			return withKey(map[string]any{"at": a.At, "attributes": a.Values}, a.Key)
-		}), canonicalList(t.Conversions, canonicalConversion)),
+		}), mapped(t.Conversions, canonicalConversion)),
 	}
 	if t.HeldOut {
 		out["held_out"] = true
@@ -144,10 +145,8 @@ func withKey(line map[string]any, key membership.UserKey) map[string]any {
 }
 
 func canonicalInput(in TestInput) any {
-	out := maps.Clone(in.Event)
-	if out == nil {
-		out = map[string]any{}
-	}
+	out := map[string]any{}
+	maps.Copy(out, in.Event)
 	out["at"] = in.At
 	switch {
 	case in.Call == "traits":
@@ -234,7 +233,7 @@ type canonicalForm struct {
 }
 
 func (f canonicalForm) members(of []Condition) []string {
-	return f.sorted(canonicalList(of, func(c Condition) string { return c.canonical(f) }))
+	return f.sorted(mapped(of, func(c Condition) string { return c.canonical(f) }))
 }
 
 // sorted sorts texts whose order is irrelevant, if f writes an identity.

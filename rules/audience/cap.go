@@ -128,7 +128,7 @@ func (m *MaxEntries) canonical() string {
 }
 
 func (c *Cap) canonical(name string) canonicalObject {
-	keys := canonicalList(c.Audiences, func(a CappedAudience) string { return canonicalText(string(a.Audience)) })
+	keys := mapped(c.Audiences, func(a CappedAudience) string { return canonicalText(string(a.Audience)) })
 	return canonicalObject{{"cap", canonicalText(name)}, {"audiences", canonicalArray(keys)}}
 }
 

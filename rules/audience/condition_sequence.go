@@ -151,10 +151,7 @@ func (p *parser) stepName(n *parserNode, names *stepNames) string {
 
 // Label names the steps and the window.
 func (c *Sequence) Label() string {
-	steps := make([]string, len(c.Steps))
-	for i := range c.Steps {
-		steps[i] = c.Steps[i].Label()
-	}
+	steps := mapped(c.Steps, func(s Step) string { return s.Label() })
 	return "sequence " + strings.Join(steps, ", then ") + c.Within.label()
 }
 
@@ -189,7 +186,7 @@ func (c *Sequence) canonical(f canonicalForm) string {
 			f.steps[s.As] = i
 		}
 	}
-	steps := canonicalList(c.Steps, func(s Step) string { return s.canonical(f) })
+	steps := mapped(c.Steps, func(s Step) string { return s.canonical(f) })
 	out := canonicalObject{{"sequence", canonicalArray(steps)}, {"within", c.Within.canonical()}}
 	canonicalSet(&out, "lasts", c.Lasts)
 	return out.text()

@@ -61,11 +61,7 @@ type Diagnostics []Diagnostic
 
 // Error returns every diagnostic, one after another.
 func (ds Diagnostics) Error() string {
-	texts := make([]string, len(ds))
-	for i, d := range ds {
-		texts[i] = d.String()
-	}
-	return strings.Join(texts, "\n")
+	return strings.Join(mapped(ds, Diagnostic.String), "\n")
 }
 
 // WithSource returns a copy of ds with the excerpts for file filled in from src. [CheckSet] and [Judge] do

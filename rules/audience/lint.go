@@ -123,11 +123,7 @@ func (l *linter) analyze(c Condition) analysis {
 }
 
 func (l *linter) analyzeAll(of []Condition) []analysis {
-	out := make([]analysis, len(of))
-	for i := range of {
-		out[i] = l.analyze(of[i])
-	}
-	return out
+	return mapped(of, l.analyze)
 }
 
 // negating runs of under a negation.

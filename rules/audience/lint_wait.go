@@ -67,7 +67,7 @@ func (l *linter) lifespan(c Condition, depth int) Millis {
 
 // lifespanOf returns how long n of some conditions can stay true.
 func (l *linter) lifespanOf(all []Condition, n, depth int) Millis {
-	spans := canonicalList(all, func(c Condition) Millis { return l.lifespan(c, depth) })
+	spans := mapped(all, func(c Condition) Millis { return l.lifespan(c, depth) })
 	slices.Sort(spans)
 	return spans[len(spans)-n]
 }

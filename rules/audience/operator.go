@@ -1,6 +1,7 @@
 package audience
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -114,10 +115,7 @@ func (s operandScope) operators() []Op {
 
 // words returns the keys that are valid in the scope.
 func (s operandScope) words() []string {
-	var words []string
-	for _, op := range s.operators() {
-		words = append(words, string(op))
-	}
+	words := mapped(s.operators(), func(op Op) string { return string(op) })
 	if s.value == operandAny || s.value == operandFixed {
 		words = append(words, "ci")
 	}
@@ -271,14 +269,10 @@ func (op Op) plain(values int) (plain Op, one bool) {
 
 // operatorsText describes operators for explanations.
 func operatorsText(ops []Operator) string {
-	parts := make([]string, len(ops))
-	for i := range ops {
-		parts[i] = modifiedText(&ops[i])
-	}
-	return strings.Join(parts, " and ")
+	return strings.Join(mapped(ops, modifiedText), " and ")
 }
 
-func operatorText(o *Operator) string {
+func operatorText(o Operator) string {
 	// Equivalent conditions are shared, so they must have the same label.
 	operand := o.Operand
 	list, _ := operand.([]any)
@@ -286,11 +280,8 @@ func operatorText(o *Operator) string {
 	if one {
 		operand = list[0]
 	}
-	word := string(op)
 	sign := map[Op]string{OpEq: "=", OpNeq: "!=", OpGt: ">", OpGte: ">=", OpLt: "<", OpLte: "<="}[op]
-	if sign != "" {
-		word = sign
-	}
+	word := cmp.Or(sign, string(op))
 	if o.Ref != "" {
 		return word + " " + o.Ref
 	}
@@ -298,26 +289,14 @@ func operatorText(o *Operator) string {
 }
 
 // OperandText formats an operand or a value for explanations.
-func OperandText(operand any) string { return string(appendOperand(nil, operand)) }
-
-func appendOperand(dst []byte, operand any) []byte {
+func OperandText(operand any) string {
 	switch x := operand.(type) {
-	case string:
-		return append(dst, x...)
 	case float64:
-		return strconv.AppendFloat(dst, x, 'f', -1, 64)
+		return strconv.FormatFloat(x, 'f', -1, 64)
 	case []any:
-		dst = append(dst, '[')
-		for i := range x {
-			if i > 0 {
-				dst = append(dst, ", "...)
-			}
-			dst = appendOperand(dst, x[i])
-		}
-		return append(dst, ']')
-	default:
-		return fmt.Append(dst, x)
+		return "[" + strings.Join(mapped(x, OperandText), ", ") + "]"
 	}
+	return fmt.Sprint(operand)
 }
 
 // Values returns the operator's operand, or the members of its list.
@@ -380,7 +359,7 @@ func (l *linter) modifiers(operators []Operator) {
 }
 
 // modifiedText describes an operator with its modifiers.
-func modifiedText(o *Operator) string {
+func modifiedText(o Operator) string {
 	if rows, ok := o.Operand.(*Rows); ok {
 		return rows.String()
 	}

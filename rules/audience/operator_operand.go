@@ -130,14 +130,10 @@ func (p *parser) between(n *parserNode, what string, scope operandScope) any {
 
 // operandList reads an operand that is a list of values, which may be empty.
 func (p *parser) operandList(n *parserNode, what string, scope operandScope) any {
-	values := []any{}
 	if n.kind != parserList {
 		p.wrongKind(n, what, "a list")
 	}
-	for _, item := range n.items {
-		values = append(values, p.scalar(item, "a value in "+what, scope))
-	}
-	return values
+	return mapped(n.items, func(item *parserNode) any { return p.scalar(item, "a value in "+what, scope) })
 }
 
 // pattern reads a regular expression.

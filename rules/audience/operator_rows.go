@@ -98,10 +98,7 @@ func (r *Rows) String() string {
 	if len(r.Where) == 0 {
 		return text
 	}
-	fields := make([]string, len(r.Where))
-	for i := range r.Where {
-		fields[i] = r.Where[i].Path + " " + r.Where[i].Needs()
-	}
+	fields := mapped(r.Where, func(c Comparison) string { return c.Path + " " + c.Needs() })
 	return text + " with (" + strings.Join(fields, " and ") + ")"
 }
 

@@ -26,11 +26,7 @@ func (p *parser) versionOperator(at Place, op Op, n *parserNode, scope operandSc
 		if p.is(n, parserList, what, "a list") && op == OpBetween && len(n.items) != 2 {
 			p.report(n.Place, what+" must be a list of two: the lowest version and the highest", `as in between: ["1.2", "1.10"]; both bounds are inclusive`)
 		}
-		versions := []any{}
-		for _, item := range n.items {
-			versions = append(versions, p.version(item, "a value in "+what))
-		}
-		o.Operand = versions
+		o.Operand = mapped(n.items, func(item *parserNode) any { return p.version(item, "a value in "+what) })
 	default:
 		p.report(at, fmt.Sprintf("operator %q does not compare versions", op), "beside version: true use eq, neq, gt, gte, lt, lte, between, in, not_in or exists")
 	}

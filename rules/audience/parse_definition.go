@@ -100,7 +100,7 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 	case "public":
 		d.Hidden = !p.boolean(v, "public")
 	case "tests":
-		d.Tests = p.tests(v)
+		d.Tests = mapped(p.list(v, "tests"), p.test)
 	}
 }
 

@@ -58,11 +58,7 @@ func (n *parserNode) plain() any {
 	case parserString:
 		return n.text
 	case parserList:
-		list := make([]any, len(n.items))
-		for i, item := range n.items {
-			list[i] = item.plain()
-		}
-		return list
+		return mapped(n.items, (*parserNode).plain)
 	case parserMap:
 		fields := make(map[string]any, len(n.fields))
 		for _, f := range n.fields {

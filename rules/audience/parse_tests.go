@@ -13,15 +13,6 @@ import (
 // millisecond of 2026, UTC, in Unix milliseconds.
 const TestStart int64 = 1_767_225_600_000
 
-// tests reads the test blocks of a definition.
-func (p *parser) tests(n *parserNode) []Test {
-	var tests []Test
-	for _, item := range p.list(n, "tests") {
-		tests = append(tests, p.test(item))
-	}
-	return tests
-}
-
 func (p *parser) test(n *parserNode) Test {
 	t := Test{Place: n.Place, Start: TestStart}
 	m, ok := p.mappingOf(n, "a test", "name", "start", "traits", "held_out", "timeline", "expect")

@@ -166,10 +166,10 @@ func (f canonicalForm) not(c Condition) string {
 
 func (c *Group) lint(l *linter) analysis {
 	if c.Kind == None {
-		return l.negating(func() analysis { return c.analyzeAny(l, 1) }).opposite()
+		return l.negating(func() analysis { return c.analyzeAny(l) }).opposite()
 	}
 	if c.Kind == Any {
-		return c.analyzeAny(l, 1)
+		return c.analyzeAny(l)
 	}
 	t := combine(l.analyzeAll(c.Of), len(c.Of))
 	l.sharedTraitList(c.Of)
@@ -184,9 +184,9 @@ func (c *Group) lint(l *linter) analysis {
 	return t
 }
 
-// analyzeAny analyses an any or none group, which requires n true members.
-func (c *Group) analyzeAny(l *linter, n int) analysis {
-	t := combine(l.analyzeAll(c.Of), n)
+// analyzeAny analyses an any or none group.
+func (c *Group) analyzeAny(l *linter) analysis {
+	t := combine(l.analyzeAll(c.Of), 1)
 	if a, b, how := l.findConflict(negatedLiterals(c.Of)); t.ever.fails && how == contradictory {
 		l.report(a.of.At(), fmt.Sprintf("either this or the condition at %s is always true", b.of.At()), "remove both: together they have no effect")
 		t.ever.fails = false

@@ -62,8 +62,7 @@ type linter struct {
 	byKey   map[membership.AudienceKey]*Definition
 	known   map[membership.AudienceKey]analysis // of when, by audience
 	found   Diagnostics
-	begun   int  // len(found) before the current condition
-	quiet   bool // suppresses findings that are reported elsewhere
+	begun   int // len(found) before the current condition
 	// negated is set inside an odd number of none and not.
 	negated bool
 	// negatedSessions are the positions of negated conditions on the open session.
@@ -126,6 +125,11 @@ func (l *linter) analyzeAll(of []Condition) []analysis {
 	return mapped(of, l.analyze)
 }
 
+// analyzeQuietly analyses a condition whose findings are reported elsewhere.
+func (l *linter) analyzeQuietly(c Condition) analysis {
+	return c.lint(&linter{idle: l.idle, meaning: l.meaning, byKey: l.byKey, known: l.known})
+}
+
 // negating runs of under a negation.
 func (l *linter) negating(of func() analysis) analysis {
 	l.negated = !l.negated
@@ -135,16 +139,12 @@ func (l *linter) negating(of func() analysis) analysis {
 }
 
 func (l *linter) report(at Place, message, remedy string) {
-	if !l.quiet {
-		l.found = append(l.found, Diagnostic{Place: at, Message: message, Remedy: remedy})
-	}
+	l.found = append(l.found, Diagnostic{Place: at, Message: message, Remedy: remedy})
 }
 
 // note adds information that needs no change.
 func (l *linter) note(at Place, message, remedy string) {
-	if !l.quiet {
-		l.found = append(l.found, Diagnostic{Place: at, Message: message, Remedy: remedy, Note: true})
-	}
+	l.found = append(l.found, Diagnostic{Place: at, Message: message, Remedy: remedy, Note: true})
 }
 
 // warned reports whether found has more than notes.
@@ -196,9 +196,7 @@ func (l *linter) analyzeReferenced(d *Definition) analysis {
 		return t
 	}
 	l.known[d.Audience] = analysis{either(), either(), either()} // ends a cycle, which CheckSet reports
-	inner := *l
-	inner.quiet, inner.negated, inner.negatedSessions = true, false, nil
-	t := inner.analyze(d.When)
+	t := l.analyzeQuietly(d.When)
 	l.known[d.Audience] = t
 	return t
 }
@@ -211,7 +209,7 @@ func (l *linter) leaf(c Condition, v variable) outcomes {
 	t := l.outcomesOf(v)
 	switch {
 	case len(v.compare.Operators) == 0: // a value
-	case warned(l.found[min(l.begun, len(l.found)):]): // already reported in other words
+	case warned(l.found[l.begun:]): // already reported in other words
 	case !t.holds:
 		l.report(c.At(), "never true: nothing satisfies "+operatorsText(v.compare.Operators), "remove an operator, or compare with a possible value")
 	case !t.fails:

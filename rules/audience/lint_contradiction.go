@@ -7,33 +7,26 @@ type literal struct {
 	of      Condition
 	text    string
 	negated bool
-	value   *variable // the compared value, if there is exactly one
 	// Precomputed by [linter.prepare], since each literal is compared with every other.
+	value   *variable // the compared value, if there is exactly one
 	test    valueTest // of the value
 	samples []any     // likewise
 	match   string    // a count's canonical event filter
 }
 
-// prepare precomputes each literal's test, samples and match.
+// prepare precomputes each literal's value, test, samples and match.
 func (l *linter) prepare(literals []literal) {
 	for i := range literals {
 		lit := &literals[i]
 		if c, ok := lit.of.(*Count); ok {
 			lit.match = CanonicalMatch(&c.Match)
 		}
-		if lit.value != nil {
+		if one, ok := lit.of.(comparingLeaf); ok {
+			v := one.compared()
+			lit.value = &v
 			lit.test, lit.samples = l.test(lit.value.compare), samplesOf(lit.value.domain, lit.value.compare)
 		}
 	}
-}
-
-func newLiteral(c Condition, text string, negated bool) literal {
-	l := literal{of: c, text: text, negated: negated}
-	if one, ok := c.(comparingLeaf); ok {
-		v := one.compared()
-		l.value = &v
-	}
-	return l
 }
 
 // literals flattens a condition into literals, and appends them to out.
@@ -45,20 +38,20 @@ func literals(c Condition, out []literal) []literal {
 			case All:
 				out = literals(of, out)
 			case None:
-				out = append(out, newLiteral(of, CanonicalCondition(of), true))
+				out = append(out, literal{of: of, text: CanonicalCondition(of), negated: true})
 			}
 		}
 		if c.Kind != Any {
 			return out
 		}
 	case *Not:
-		return append(out, newLiteral(c.Of, CanonicalCondition(c.Of), true))
+		return append(out, literal{of: c.Of, text: CanonicalCondition(c.Of), negated: true})
 	case *Membership:
 		member := *c
 		member.NotMember = false
-		return append(out, newLiteral(c, CanonicalCondition(&member), c.NotMember))
+		return append(out, literal{of: c, text: CanonicalCondition(&member), negated: c.NotMember})
 	}
-	return append(out, newLiteral(c, CanonicalCondition(c), false))
+	return append(out, literal{of: c, text: CanonicalCondition(c)})
 }
 
 // negatedLiterals returns the literals that must all hold for none of the conditions to be true.

@@ -49,10 +49,8 @@ func (l *linter) capOfOwned(d *Definition) {
 			continue
 		}
 		if declared := l.byKey[EntityKey(a.Scope)]; declared != nil && declared.Entity.Owned {
-			l.found = append(l.found, Diagnostic{
-				Place: d.Place, Message: fmt.Sprintf("this cap counts the entries of each %s, so a user who owns several can get more messages", a.Scope), Note: true,
-				Remedy: "to limit the messages to a person, cap audiences of users",
-			})
+			l.note(d.Place, fmt.Sprintf("this cap counts the entries of each %s, so a user who owns several can get more messages", a.Scope),
+				"to limit the messages to a person, cap audiences of users")
 		}
 		return
 	}

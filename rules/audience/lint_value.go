@@ -53,25 +53,15 @@ func (l *linter) outcomesOf(v variable) outcomes {
 
 // likelySamples returns a missing value and one of the operands. Most comparisons are decided by those two.
 func likelySamples(c *Comparison) []any {
-	for i := range c.Operators {
-		switch x := c.Operators[i].Operand.(type) {
-		case string, float64:
-			return []any{nil, x}
-		case []any:
-			if len(x) > 0 && isTextOrNumber(x[0]) {
-				return []any{nil, x[0]}
+	for _, o := range c.Operators {
+		for _, x := range o.Values() {
+			switch x.(type) {
+			case string, float64:
+				return []any{nil, x}
 			}
 		}
 	}
 	return []any{nil}
-}
-
-func isTextOrNumber(x any) bool {
-	switch x.(type) {
-	case string, float64:
-		return true
-	}
-	return false
 }
 
 // valueTest evaluates a comparison on sample values, operator by operator.

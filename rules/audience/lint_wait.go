@@ -56,9 +56,7 @@ func (l *linter) lifespan(c Condition, depth int) Millis {
 		}
 		return cmp.Or(longest, unbounded)
 	case *Count, *Aggregate, *SessionProperty, *AttributeRef:
-		quiet := *l
-		quiet.quiet, quiet.negated = true, false
-		if !quiet.analyze(c).noHistory.holds {
+		if !l.analyzeQuietly(c).noHistory.holds {
 			return l.reach(&Value{Of: c})
 		}
 	}

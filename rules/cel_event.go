@@ -43,7 +43,7 @@ func (v *celVars) ResolveName(name string) (any, bool) {
 	return nil, false
 }
 
-// object returns a top-level member of the event, or an empty map if that is not an object.
+// object returns a top-level member of the event, or nil if that is not an object. CEL reads nil as an empty map.
 func (v *celVars) object(name string) map[string]any {
 	if found, ok := v.built[name]; ok {
 		return found
@@ -54,33 +54,9 @@ func (v *celVars) object(name string) map[string]any {
 	if name == "traits" && v.ev.Call == audience.Identify {
 		v.built[name] = v.ev.Traits
 	} else {
-		v.built[name] = topObject(v.ev.body, name)
+		v.built[name] = objectAt(memberAt(v.ev.body, name))
 	}
 	return v.built[name]
-}
-
-// topObject returns the last top-level member of that name, as DecodeEvent does. The body must have been
-// validated.
-func topObject(body, name string) map[string]any {
-	sc, at := scanner{s: body}, -1
-	if sc.peek() != '{' {
-		return map[string]any{}
-	}
-	for ok := sc.open('}'); ok; ok = sc.more('}') {
-		found, _ := sc.name()
-		sc.peek()
-		if found == name {
-			at = sc.i
-		}
-		sc.skip()
-	}
-	if at >= 0 {
-		sc = scanner{s: body, i: at}
-		if object, ok := sc.plain().(map[string]any); ok {
-			return object
-		}
-	}
-	return map[string]any{}
 }
 
 // celAdapter turns the plain values of JSON into CEL's values.

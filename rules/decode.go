@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,33 +17,23 @@ type extractor struct {
 	paths *pathSet // nil for a trait update
 	found []value  // each path at most once
 
-	seen               [3]bool     // whether properties, context and traits have occurred
-	propertiesAt       int         // where the last properties member begins, 0 if none
-	contextAt          int         // where the last context member begins, 0 if none
-	traitsAt           int         // where the last traits member begins, 0 if none
-	flat               []*pathNode // of values in found whose member is named like a whole dotted path
-	badUserID          bool        // userId is there, but neither text nor a number
-	callName           string      // the type member
-	typed              bool        // the type member is present and not null
-	eventName          string      // the event member
-	pageName           string      // the name member
-	timestamp          string
-	imported           bool // the imported member of a trait update is true
-	initialAt          int  // where its initial member begins, 0 if none
-	ownerAt, changedAt int  // likewise its members owner and changedAfter
-	badTimestamp       bool // timestamp is there, but neither text nor a number
+	seen         [3]bool     // whether properties, context and traits have occurred
+	flat         []*pathNode // of values in found whose member is named like a whole dotted path
+	badUserID    bool        // userId is there, but neither text nor a number
+	callName     string      // the type member
+	typed        bool        // the type member is present and not null
+	eventName    string      // the event member
+	pageName     string      // the name member
+	timestamp    string
+	imported     bool // the imported member of a trait update is true
+	badTimestamp bool // timestamp is there, but neither text nor a number
+
+	// The message from the value of the last member of each name on, or "" if it has none.
+	properties, context, traits  string
+	initial, owner, changedAfter string // of a trait update
 }
 
-// decodeBody reads an event from JSON text.
-func (rs *RuleSet) decodeBody(body string) (*Event, *membership.Rejection) {
-	ev := new(Event)
-	if rejection := rs.decodeInto(ev, body); rejection != nil {
-		return nil, rejection
-	}
-	return ev, nil
-}
-
-// decodeInto is decodeBody into an existing event, whose memory it reuses.
+// decodeInto reads JSON text into an existing event, whose memory it reuses.
 func (rs *RuleSet) decodeInto(ev *Event, body string) *membership.Rejection {
 	if cap(ev.values) == 0 {
 		ev.values = ev.few[:0]
@@ -96,15 +87,13 @@ func (x *extractor) field(name string) bool {
 func (x *extractor) eventField(name string) bool {
 	switch name {
 	case "properties":
-		x.propertiesAt = x.sc.i
+		x.properties = x.sc.rest()
 		return x.top(&x.paths.properties, 0)
 	case "context":
-		x.sc.peek()
-		x.contextAt = x.sc.i
+		x.context = x.sc.rest()
 		return x.top(&x.paths.context, 1)
 	case "traits":
-		x.sc.peek()
-		x.traitsAt = x.sc.i
+		x.traits = x.sc.rest()
 		return x.top(&x.paths.traits, 2)
 	case "type":
 		x.typed = x.sc.peek() != 'n'
@@ -128,31 +117,17 @@ func (x *extractor) eventField(name string) bool {
 	}
 }
 
-// textAt returns the text of the scalar that begins at an offset, or "" for the offset 0.
-func (x *extractor) textAt(at int) string {
-	var v value
-	if sc := (scanner{s: x.sc.s, i: at}); at > 0 {
-		sc.value(&v)
-	}
-	text, _ := v.asText()
-	return text
-}
-
 // traitsField reads one top-level member of a trait update.
 func (x *extractor) traitsField(name string) bool {
 	switch name {
 	case "traits":
-		x.sc.peek()
-		x.traitsAt = x.sc.i
+		x.traits = x.sc.rest()
 	case "initial":
-		x.sc.peek()
-		x.initialAt = x.sc.i
+		x.initial = x.sc.rest()
 	case "owner":
-		x.sc.peek()
-		x.ownerAt = x.sc.i
+		x.owner = x.sc.rest()
 	case "changedAfter":
-		x.sc.peek()
-		x.changedAt = x.sc.i
+		x.changedAfter = x.sc.rest()
 	case "imported":
 		x.imported = x.sc.peek() == 't'
 	default:
@@ -329,10 +304,7 @@ func (x *extractor) finishKey() bool {
 	if x.badUserID {
 		return x.reject(membership.ReasonNoKey, "userId is neither text nor a number")
 	}
-	key := x.ev.UserID
-	if key == "" {
-		key = x.ev.AnonymousID
-	}
+	key := cmp.Or(x.ev.UserID, x.ev.AnonymousID)
 	if key == "" {
 		return x.reject(membership.ReasonNoKey, "neither userId nor anonymousId")
 	}
@@ -411,27 +383,15 @@ func (x *extractor) finishFlat() {
 
 // finishTraits sets the traits of an identify call: its own, or else those in its context.
 func (x *extractor) finishTraits() {
-	if x.traitsAt > 0 {
-		sc := scanner{s: x.sc.s, i: x.traitsAt}
-		x.ev.Traits, _ = sc.plain().(map[string]any)
-	}
-	at := x.contextTraits()
-	if len(x.ev.Traits) > 0 || at == 0 {
+	x.ev.Traits = objectAt(x.traits)
+	if len(x.ev.Traits) > 0 {
 		return
 	}
-	sc := scanner{s: x.sc.s, i: at}
-	x.ev.Traits, _ = sc.plain().(map[string]any)
-	x.sc.i = at
-	x.top(&x.paths.traits, 2)
-}
-
-// contextTraits returns the offset of the context's last traits member if that is an object, and otherwise 0.
-func (x *extractor) contextTraits() int {
-	sc := scanner{s: x.sc.s, i: memberAt(x.sc.s, x.contextAt, "traits")}
-	if sc.i == 0 || sc.peek() != '{' {
-		return 0
+	if traits := memberAt(x.context, "traits"); strings.HasPrefix(traits, "{") {
+		x.ev.Traits = objectAt(traits)
+		x.sc.i = len(x.sc.s) - len(traits)
+		x.top(&x.paths.traits, 2)
 	}
-	return sc.i
 }
 
 // finishSession takes the session's id from the extracted values.

@@ -3,6 +3,7 @@ package rules
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -136,8 +137,8 @@ func (ev *Event) under(rs *RuleSet) *Event {
 	if ev.from == rs || ev.body == "" {
 		return ev
 	}
-	again, rejection := rs.decodeBody(ev.body)
-	if rejection != nil {
+	again := new(Event)
+	if rejection := rs.decodeInto(again, ev.body); rejection != nil {
 		panic("rules: a decoded event does not decode again: " + rejection.Error())
 	}
 	again.Timestamp = ev.Timestamp // which may have been corrected
@@ -169,27 +170,20 @@ func decodeTraits(payload []byte, enc membership.Encoding, scratch *Event, value
 		return nil, x.sc.err
 	}
 	u := &TraitUpdate{Key: x.ev.Key, UserID: x.ev.UserID, AnonymousID: x.ev.AnonymousID, Timestamp: x.ev.Timestamp, Public: x.ev.Public, Imported: x.imported}
-	u.Owner = x.textAt(x.ownerAt)
-	if x.changedAt > 0 {
-		u.changedAfter, _ = strconv.ParseInt(x.textAt(x.changedAt), 10, 64) // 0 if it is no number
+	owner, changedAfter := valueAt(x.owner), valueAt(x.changedAfter)
+	u.Owner, _ = owner.asText()
+	if text, ok := changedAfter.asText(); ok {
+		u.changedAfter, _ = strconv.ParseInt(text, 10, 64) // 0 if it is no number
 	}
-	var traits any
-	if x.traitsAt > 0 {
-		if !values && body[x.traitsAt] == '{' {
-			return u, nil
-		}
-		sc := scanner{s: body, i: x.traitsAt}
-		traits = sc.plain()
-	}
-	if x.initialAt > 0 {
-		sc := scanner{s: body, i: x.initialAt}
-		u.initial, _ = sc.plain().([]any)
-	}
-	switch traits := traits.(type) {
-	case map[string]any:
-		u.Traits = traits
+	if !values && strings.HasPrefix(x.traits, "{") {
 		return u, nil
-	case nil:
+	}
+	u.initial, _ = valueAt(x.initial).more.([]any)
+	switch traits := valueAt(x.traits); traits.kind {
+	case objectValue:
+		u.Traits = traits.object()
+		return u, nil
+	case missingValue:
 		return nil, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: `no traits: a trait update is {"userId": ..., "traits": {...}}`}
 	default:
 		return nil, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: "traits is not an object"}

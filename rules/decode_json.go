@@ -51,6 +51,12 @@ func (sc *scanner) peekSlow() byte {
 	return 0
 }
 
+// rest skips white space and returns the unread text.
+func (sc *scanner) rest() string {
+	sc.peek()
+	return sc.s[sc.i:]
+}
+
 // open enters an object or array and reports whether it has a first member. After false, sc.err distinguishes
 // an empty one from an error.
 func (sc *scanner) open(closing byte) bool {
@@ -223,4 +229,43 @@ func (sc *scanner) plain() any {
 		sc.value(&v)
 		return v.plain()
 	}
+}
+
+// The following functions read the first value of validated JSON text. Empty text stands for a missing value.
+
+// memberAt returns the text from the value of an object's last member of that name on.
+func memberAt(object, name string) (text string) {
+	sc := scanner{s: object}
+	if sc.peek() != '{' {
+		return ""
+	}
+	for ok := sc.open('}'); ok; ok = sc.more('}') {
+		if member, _ := sc.name(); member == name {
+			text = sc.rest()
+		}
+		sc.skip()
+	}
+	return text
+}
+
+func valueAt(text string) (v value) {
+	if text != "" {
+		sc := scanner{s: text}
+		sc.value(&v)
+	}
+	return v
+}
+
+// objectAt returns nil if the value is no object.
+func objectAt(text string) map[string]any {
+	object, _ := valueAt(text).more.(map[string]any)
+	return object
+}
+
+// textAt returns "" if the value is no string.
+func textAt(text string) string {
+	if !strings.HasPrefix(text, `"`) {
+		return ""
+	}
+	return valueAt(text).text
 }

@@ -131,27 +131,27 @@ func TestDecodeEventAccepts(t *testing.T) {
 		}},
 		{"traits of a track are not merged", `{"traits":{"plan":"pro"},"type":"track","userId":"u"}`, func(ev *Event) bool { return ev.Traits == nil }},
 		{"an identify without traits takes its context's", `{"type":"identify","userId":"u","context":{"traits":{"plan":"pro"}}}`, func(ev *Event) bool {
-			return ev.Traits["plan"] == "pro" && valueAt(rs, ev, "traits.plan") == "pro"
+			return ev.Traits["plan"] == "pro" && extractedAt(rs, ev, "traits.plan") == "pro"
 		}},
 		{"an identify with empty traits, too, and the last member counts", `{"context":{"traits":{"plan":"free"},"traits":{"plan":"pro"}},"traits":{},"type":"identify","userId":"u"}`, func(ev *Event) bool {
-			return ev.Traits["plan"] == "pro" && valueAt(rs, ev, "traits.plan") == "pro"
+			return ev.Traits["plan"] == "pro" && extractedAt(rs, ev, "traits.plan") == "pro"
 		}},
 		{"an identify with traits keeps them", `{"type":"identify","userId":"u","traits":{"age":7},"context":{"traits":{"plan":"pro"}}}`, func(ev *Event) bool {
-			return reflect.DeepEqual(ev.Traits, map[string]any{"age": 7.0}) && valueAt(rs, ev, "traits.plan") == nil
+			return reflect.DeepEqual(ev.Traits, map[string]any{"age": 7.0}) && extractedAt(rs, ev, "traits.plan") == nil
 		}},
 		{"a track does not take its context's", `{"type":"track","userId":"u","context":{"traits":{"plan":"pro"}}}`, func(ev *Event) bool {
-			return ev.Traits == nil && valueAt(rs, ev, "traits.plan") == nil
+			return ev.Traits == nil && extractedAt(rs, ev, "traits.plan") == nil
 		}},
 		{"context's traits are no object", `{"type":"identify","userId":"u","context":{"traits":["plan"]}}`, func(ev *Event) bool { return ev.Traits == nil }},
 		{"a member is named like a path", `{"type":"track","userId":"u","properties":{"a":{"b":1},"a.b":2,"a.b.c":3}}`, func(ev *Event) bool {
-			return valueAt(rs, ev, "a.b") == 2.0 && valueAt(rs, ev, "a.b.c") == 3.0 && reflect.DeepEqual(valueAt(rs, ev, "a"), map[string]any{"b": 1.0})
+			return extractedAt(rs, ev, "a.b") == 2.0 && extractedAt(rs, ev, "a.b.c") == 3.0 && reflect.DeepEqual(extractedAt(rs, ev, "a"), map[string]any{"b": 1.0})
 		}},
-		{"one that is null does not count", `{"type":"track","userId":"u","properties":{"a.b":2,"a.b":null,"a":{"b":1}}}`, func(ev *Event) bool { return valueAt(rs, ev, "a.b") == 1.0 }},
-		{"of two the last counts", `{"type":"track","userId":"u","properties":{"a.b":2,"a.b":3}}`, func(ev *Event) bool { return valueAt(rs, ev, "a.b") == 3.0 }},
-		{"nor does one of properties that are sent again", `{"type":"track","userId":"u","properties":{"a.b":2},"properties":{"a":{"b":1}}}`, func(ev *Event) bool { return valueAt(rs, ev, "a.b") == 1.0 }},
-		{"named like a path of the context", `{"type":"track","userId":"u","context":{"page.url":"/x","page":{"url":"/y"}}}`, func(ev *Event) bool { return valueAt(rs, ev, "context.page.url") == "/x" }},
+		{"one that is null does not count", `{"type":"track","userId":"u","properties":{"a.b":2,"a.b":null,"a":{"b":1}}}`, func(ev *Event) bool { return extractedAt(rs, ev, "a.b") == 1.0 }},
+		{"of two the last counts", `{"type":"track","userId":"u","properties":{"a.b":2,"a.b":3}}`, func(ev *Event) bool { return extractedAt(rs, ev, "a.b") == 3.0 }},
+		{"nor does one of properties that are sent again", `{"type":"track","userId":"u","properties":{"a.b":2},"properties":{"a":{"b":1}}}`, func(ev *Event) bool { return extractedAt(rs, ev, "a.b") == 1.0 }},
+		{"named like a path of the context", `{"type":"track","userId":"u","context":{"page.url":"/x","page":{"url":"/y"}}}`, func(ev *Event) bool { return extractedAt(rs, ev, "context.page.url") == "/x" }},
 		{"numbers keep their digits", `{"type":"track","userId":"u","properties":{"price":2053013555631882655}}`, func(ev *Event) bool {
-			return valueAt(rs, ev, "price") == json.Number("2053013555631882655")
+			return extractedAt(rs, ev, "price") == json.Number("2053013555631882655")
 		}},
 		{"escaped names", `{"\u0074ype":"track","userId":"\ud83d\ude00\n"}`, func(ev *Event) bool { return ev.Key == "😀\n" }},
 	} {
@@ -162,8 +162,8 @@ func TestDecodeEventAccepts(t *testing.T) {
 	}
 }
 
-// valueAt returns the value extracted for a path that some rule reads.
-func valueAt(rs *RuleSet, ev *Event, path string) any {
+// extractedAt returns the value extracted for a path that some rule reads.
+func extractedAt(rs *RuleSet, ev *Event, path string) any {
 	slot := rs.paths.add(path).slot
 	for i := range ev.values {
 		if ev.values[i].slot == slot {

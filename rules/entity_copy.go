@@ -60,13 +60,7 @@ func (rs *RuleSet) keyIn(ev *Event, e entity) (membership.UserKey, *membership.R
 	path := e.ID
 	if ev.Call == audience.GroupCall || path == "context.groupId" && v.kind == missingValue {
 		path = "groupId"
-		eachMember(ev.body, func(name, _, text string) {
-			if name == path {
-				sc := scanner{s: text}
-				v = value{}
-				sc.value(&v)
-			}
-		})
+		v = valueAt(memberAt(ev.body, path))
 	}
 	id, _ := v.asText()
 	key := membership.EntityKey(e.Name, id)

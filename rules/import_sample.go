@@ -184,14 +184,7 @@ func (s *ImportSample) named(name eventName) *sampledName {
 // Add takes an event in the form of [Import.Events]. Conditions are tried on their first events only, but
 // every event is searched for the properties that are still missing.
 func (s *ImportSample) Add(call audience.CallType, name string, at int64, event string) {
-	var body map[string]any // decoded on first use
-	decoded := func() map[string]any {
-		if body == nil {
-			sc := scanner{s: event}
-			body, _ = sc.plain().(map[string]any)
-		}
-		return body
-	}
+	decoded := lazyObject(event)
 	n, ready := s.named(eventName{call, name}), false
 	for _, c := range n.conditions {
 		if at < c.from || c.Sampled == importSampleMax {

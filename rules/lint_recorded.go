@@ -170,14 +170,7 @@ func (s *Sightings) event(ev *Event, now int64) {
 		s.setTraits(ev.Traits, now)
 	}
 	s.vars.reset(ev, min(ev.Timestamp, now))
-	var body map[string]any // decoded on first use
-	decoded := func() map[string]any {
-		if body == nil {
-			sc := scanner{s: ev.body}
-			body, _ = sc.plain().(map[string]any)
-		}
-		return body
-	}
+	decoded := lazyObject(ev.body)
 	s.checkByName(eventName{ev.Call, ev.Name}, decoded, now)
 	if ev.Name != "" {
 		s.checkByName(eventName{ev.Call, ""}, decoded, now)
@@ -191,6 +184,17 @@ func (s *Sightings) event(ev *Event, now int64) {
 		if !v.enough() {
 			v.take(decoded(), now)
 		}
+	}
+}
+
+// lazyObject returns a function that decodes an event on first use.
+func lazyObject(text string) func() map[string]any {
+	var body map[string]any
+	return func() map[string]any {
+		if body == nil {
+			body = objectAt(text)
+		}
+		return body
 	}
 }
 

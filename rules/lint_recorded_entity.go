@@ -53,7 +53,7 @@ func (s *Sightings) checkCopies(ev *Event, now int64) {
 	}
 	copies := s.set.Copies(ev, min(ev.Timestamp, now))
 	if ev.Call == audience.GroupCall && len(copies) == 0 && !ev.SetsTraits() {
-		for name := range topObject(ev.body, "traits") { // a set; its order does not matter
+		for name := range objectAt(memberAt(ev.body, "traits")) { // a set; its order does not matter
 			s.groupTraits[name] = true
 		}
 	}

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"bytes"
+	"encoding/binary"
 	"io"
 	"math"
 	"strconv"
@@ -52,9 +53,9 @@ func (t *transcoder) value() *membership.Rejection {
 	case err != nil:
 		return t.malformed("unexpected end of data")
 	case isMap(c):
-		return t.object()
+		return t.collection('{', '}', t.d.DecodeMapLen, t.member)
 	case isList(c):
-		return t.list()
+		return t.collection('[', ']', t.d.DecodeArrayLen, t.value)
 	case msgpcode.IsString(c) || msgpcode.IsBin(c):
 		return t.text()
 	case msgpcode.IsExt(c):
@@ -106,64 +107,40 @@ func (t *transcoder) check(err error) *membership.Rejection {
 	return nil
 }
 
-// enter counts a level; leave it by t.depth--.
-func (t *transcoder) enter() *membership.Rejection {
+// collection copies a map or a list, given the readers of its length and of one item.
+func (t *transcoder) collection(opening, closing byte, length func() (int, error), item func() *membership.Rejection) *membership.Rejection {
+	n, err := length()
+	if err != nil {
+		return t.malformed(err.Error())
+	}
 	if t.depth++; t.depth > depthMax {
 		return &membership.Rejection{Reason: membership.ReasonTooDeep, Detail: "nested deeper than " + strconv.Itoa(depthMax)}
 	}
-	return nil
-}
-
-func (t *transcoder) object() *membership.Rejection {
-	n, err := t.d.DecodeMapLen()
-	if err != nil {
-		return t.malformed(err.Error())
-	}
-	if rejection := t.enter(); rejection != nil {
-		return rejection
-	}
-	t.out = append(t.out, '{')
+	t.out = append(t.out, opening)
 	for i := range n {
 		if i > 0 {
 			t.out = append(t.out, ',')
 		}
-		c, err := t.d.PeekCode()
-		if err != nil || !msgpcode.IsString(c) && !msgpcode.IsBin(c) {
-			return t.malformed("expected a name")
-		}
-		if rejection := t.text(); rejection != nil {
-			return rejection
-		}
-		t.out = append(t.out, ':')
-		if rejection := t.value(); rejection != nil {
+		if rejection := item(); rejection != nil {
 			return rejection
 		}
 	}
-	t.out = append(t.out, '}')
+	t.out = append(t.out, closing)
 	t.depth--
 	return nil
 }
 
-func (t *transcoder) list() *membership.Rejection {
-	n, err := t.d.DecodeArrayLen()
-	if err != nil {
-		return t.malformed(err.Error())
+// member copies a name and its value.
+func (t *transcoder) member() *membership.Rejection {
+	c, err := t.d.PeekCode()
+	if err != nil || !msgpcode.IsString(c) && !msgpcode.IsBin(c) {
+		return t.malformed("expected a name")
 	}
-	if rejection := t.enter(); rejection != nil {
+	if rejection := t.text(); rejection != nil {
 		return rejection
 	}
-	t.out = append(t.out, '[')
-	for i := range n {
-		if i > 0 {
-			t.out = append(t.out, ',')
-		}
-		if rejection := t.value(); rejection != nil {
-			return rejection
-		}
-	}
-	t.out = append(t.out, ']')
-	t.depth--
-	return nil
+	t.out = append(t.out, ':')
+	return t.value()
 }
 
 // text copies a string or binary value, escaped. It checks the declared length against the remaining input.
@@ -209,13 +186,8 @@ func (t *transcoder) instant() *membership.Rejection {
 // instantOf reads the three forms of the extension, right-aligned in raw: 32
 // bits of seconds; 30 of nanoseconds and 34 of seconds; 32 and 64.
 func instantOf(raw [12]byte, n int) time.Time {
-	var nanos, seconds uint64
-	for _, b := range raw[:4] {
-		nanos = nanos<<8 | uint64(b)
-	}
-	for _, b := range raw[4:] {
-		seconds = seconds<<8 | uint64(b)
-	}
+	nanos := uint64(binary.BigEndian.Uint32(raw[:4]))
+	seconds := binary.BigEndian.Uint64(raw[4:])
 	if n == 8 {
 		nanos, seconds = seconds>>34, seconds&(1<<34-1)
 	}

@@ -1,5 +1,10 @@
 package rules
 
+import (
+	"cmp"
+	"slices"
+)
+
 // A decision's guards are conditions of which at least one must be true for the decision to be true: one
 // member of an all, or every member of an any. A widely shared condition ("has not bought") changes for many
 // audiences at once. Only those with a true guard can be affected, and a user has few of them.
@@ -16,32 +21,25 @@ func (n *node) guards(conds []condition, uses []int32) []condIndex {
 	case notNode:
 		return nil
 	}
-	// Of any n - need + 1 members one must be true.
-	var out []condIndex
 	cost := func(cs []condIndex) (sum int) {
 		for _, c := range cs {
 			sum += int(uses[c])
 		}
 		return sum
 	}
-	taken := make([]bool, len(n.kids))
-	for range len(n.kids) - n.need + 1 {
-		best, cheapest := -1, []condIndex(nil)
-		for i := range n.kids {
-			if taken[i] {
-				continue
-			}
-			if own := n.kids[i].guards(conds, uses); own != nil && (best < 0 || cost(own) < cost(cheapest)) {
-				best, cheapest = i, own
-			}
+	var guarded [][]condIndex
+	for i := range n.kids {
+		if own := n.kids[i].guards(conds, uses); own != nil {
+			guarded = append(guarded, own)
 		}
-		if best < 0 {
-			return nil
-		}
-		taken[best] = true
-		out = append(out, cheapest...)
 	}
-	return out
+	// Of any n - need + 1 members one must be true.
+	wanted := len(n.kids) - n.need + 1
+	if wanted <= 0 || wanted > len(guarded) {
+		return nil
+	}
+	slices.SortStableFunc(guarded, func(a, b []condIndex) int { return cmp.Compare(cost(a), cost(b)) })
+	return slices.Concat(guarded[:wanted]...)
 }
 
 // guardedFew is the number of decisions up to which checking each one's guards is cheaper.

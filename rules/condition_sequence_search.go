@@ -4,6 +4,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -464,13 +465,7 @@ func (ix *sequenceIndex) excluded(x *stepEvent, partner int) bool {
 
 // count returns how many stairs are at an instant or before.
 func (s staircase) count(at int64) int {
-	n, _ := slices.BinarySearchFunc(s, at, func(x stair, at int64) int {
-		if x.at <= at {
-			return -1
-		}
-		return 1
-	})
-	return n
+	return sort.Search(len(s), func(i int) bool { return s[i].at > at })
 }
 
 // upTo returns the least number at an instant or before.

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"math"
 	"strconv"
 	"strings"
 
@@ -10,11 +11,6 @@ import (
 // exactDigits is how many digits a number may have and still be exact as an
 // integer in a float64, with room to spare.
 const exactDigits = 15
-
-// powerOfTen returns 10^n, which is exact in a float64.
-func powerOfTen(n int) float64 {
-	return [exactDigits + 1]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15}[n]
-}
 
 // float reads a number. A short one without an exponent is the quotient of an integer and a power of ten,
 // both exact in a float64. The division then rounds once, and gives the result of strconv.ParseFloat in a
@@ -48,7 +44,7 @@ func (sc *scanner) float() (float64, bool) {
 		return sc.floatSlow()
 	}
 	sc.i = i
-	f := float64(mantissa) / powerOfTen(fraction)
+	f := float64(mantissa) / math.Pow10(fraction)
 	if negative {
 		f = -f
 	}

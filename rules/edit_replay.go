@@ -2,6 +2,7 @@ package rules
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -52,11 +53,8 @@ func NewReplay(from, to *RuleSet) *Replay {
 		return nil
 	}
 	r := &Replay{Set: w.set(), to: to, forgetAnonymous: to.forgetAnonymous}
-	for _, span := range w.conds { // sorted below
-		r.Spans = append(r.Spans, span)
-	}
-	slices.SortFunc(r.Spans, func(a, b audience.Millis) int { return cmp.Compare(b, a) })
-	r.Spans = slices.Compact(r.Spans)
+	r.Spans = slices.Compact(slices.Sorted(maps.Values(w.conds)))
+	slices.Reverse(r.Spans)
 	r.assignTargets(&w)
 	return r
 }

@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"cmp"
+
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -14,10 +16,7 @@ type Owner struct {
 
 // Key returns the owner's key: the user id, or else the anonymous id. It is empty if there is no owner.
 func (o Owner) Key() membership.UserKey {
-	if o.UserID != "" {
-		return membership.UserKey(o.UserID)
-	}
-	return membership.UserKey(o.AnonymousID)
+	return membership.UserKey(cmp.Or(o.UserID, o.AnonymousID))
 }
 
 // OwnedKey is an owned entity to which a user has written. The user's erasure must reach it.

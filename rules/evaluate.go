@@ -2,6 +2,7 @@ package rules
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -140,10 +141,8 @@ func (e *Evaluator) Hold(ids ...string) { e.interned = append(e.interned[:0], id
 
 // intern returns an equal string that does not keep a message's body alive: an interned one, or else a copy.
 func (e *Evaluator) intern(text string) string {
-	for _, held := range e.interned {
-		if held == text {
-			return held
-		}
+	if i := slices.Index(e.interned, text); i >= 0 {
+		return e.interned[i]
 	}
 	return strings.Clone(text)
 }

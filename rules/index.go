@@ -2,7 +2,6 @@ package rules
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -252,10 +251,5 @@ type Names []string
 
 // Has reports whether name matches one of the names.
 func (ns Names) Has(name string) bool {
-	for _, n := range ns {
-		if prefix, wild := audience.NamePrefix(n); n == name || wild && strings.HasPrefix(name, prefix) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ns, func(pattern string) bool { return audience.NameCovers(pattern, name) })
 }

@@ -50,13 +50,7 @@ func (c comparison) bound() (float64, boundSide) {
 // splitByBounds moves the matchers that require a bound into sorted lists. A matcher with several bounds is
 // indexed by the first.
 func (c *candidates) splitByBounds() {
-	rest := c.plain[:0:0]
-	for _, m := range c.plain {
-		if !c.addBounded(m) {
-			rest = append(rest, m)
-		}
-	}
-	c.plain = rest
+	c.plain = slices.DeleteFunc(c.plain, c.addBounded)
 	for i := range c.bounded {
 		b := &c.bounded[i]
 		slices.SortStableFunc(b.lower, func(x, y boundedMatcher) int { return cmp.Compare(x.bound, y.bound) })

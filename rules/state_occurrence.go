@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"sort"
 )
 
 // position orders the messages of a key: by event time, then by when and where each first entered a log. It
@@ -305,21 +306,7 @@ const firstInstant = math.MinInt64
 
 // after returns the occurrences at or after an instant.
 func after(occs []occurrence, from int64) []occurrence {
-	if len(occs) == 0 || occs[0].at >= from {
-		return occs
-	}
-	if occs[len(occs)-1].at < from {
-		return nil
-	}
-	at, end := 0, len(occs)
-	for at < end {
-		if middle := int(uint(at+end) / 2); occs[middle].at < from {
-			at = middle + 1
-		} else {
-			end = middle
-		}
-	}
-	return occs[at:]
+	return occs[sort.Search(len(occs), func(i int) bool { return occs[i].at >= from }):]
 }
 
 // sinceLast returns the occurrences without a leading since.

@@ -2,6 +2,8 @@ package rules
 
 import (
 	"encoding/json"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -87,9 +89,9 @@ func (v *value) equal(w *value) bool {
 	}
 	switch v.kind {
 	case listValue:
-		return identical(v.more, w.more) || equalLists(v.list(), w.list())
+		return identical(v.more, w.more) || slices.EqualFunc(v.list(), w.list(), equalPlain)
 	case objectValue:
-		return identical(v.more, w.more) || equalObjects(v.object(), w.object())
+		return identical(v.more, w.more) || maps.EqualFunc(v.object(), w.object(), equalPlain)
 	default:
 		return true
 	}
@@ -98,30 +100,6 @@ func (v *value) equal(w *value) bool {
 func equalPlain(a, b any) bool {
 	v, w := valueOf(a), valueOf(b)
 	return v.equal(&w)
-}
-
-func equalLists(a, b []any) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if !equalPlain(a[i], b[i]) {
-			return false
-		}
-	}
-	return true
-}
-
-func equalObjects(a, b map[string]any) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for k, x := range a {
-		if y, ok := b[k]; !ok || !equalPlain(x, y) {
-			return false
-		}
-	}
-	return true
 }
 
 // scalar reports whether the value is a string, number or boolean.

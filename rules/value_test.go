@@ -421,7 +421,7 @@ func TestTraitsMerge(t *testing.T) {
 		if rejection != nil {
 			t.Fatal(rejection)
 		}
-		if ts = next; !equalObjects(ts.Map(), step.want) {
+		if ts = next; !equalPlain(ts.Map(), step.want) {
 			t.Errorf("step %d: got %v, want %v", i, ts.Map(), step.want)
 		}
 	}

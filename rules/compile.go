@@ -35,9 +35,8 @@ type compiler struct {
 // pointers to them become indices at the end.
 type draft struct {
 	condition
-	fedBy  []draftFeed
-	refers membership.AudienceKey // of a membership
-	held   *heldDraft
+	fedBy []draftFeed
+	held  *heldDraft
 }
 
 // draftFeed is a matcher that feeds a condition, and the roles of its events.
@@ -59,11 +58,8 @@ func (d *draft) feed(by *matcher, as marks) {
 
 // heldDraft is a held condition, which is decided like an audience.
 type heldDraft struct {
-	name  string
-	tree  *tree
-	span  audience.Millis
-	inner string // canonical
-	scope scopeIndex
+	decision
+	tree *tree
 }
 
 // tree is a node before conditions are numbered.

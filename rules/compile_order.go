@@ -17,13 +17,12 @@ func (c *compiler) orderDecisions(defs []audience.Versioned, trees map[membershi
 	waiting := make(map[membership.AudienceKey][]membership.AudienceKey)
 	predecessors := c.predecessors()
 	for _, d := range defs {
-		refs := make(map[membership.AudienceKey]bool)
-		for _, higher := range predecessors[d.Audience] {
-			refs[higher] = true
+		refs := predecessors[d.Audience]
+		for _, m := range audience.References(d.When) { // CheckSet has verified that they exist and form no cycle
+			refs = append(refs, m.Audience)
 		}
-		references(trees[d.Audience], refs)
 		waits[d.Audience] = len(refs)
-		for ref := range refs {
+		for _, ref := range refs {
 			waiting[ref] = append(waiting[ref], d.Audience)
 		}
 	}
@@ -46,20 +45,6 @@ func (c *compiler) orderDecisions(defs []audience.Versioned, trees map[membershi
 	}
 }
 
-// references collects the audiences that a tree refers to. [audience.CheckSet] has verified that they exist
-// and form no cycle.
-func references(t *tree, refs map[membership.AudienceKey]bool) {
-	if t.draft != nil && t.draft.refers != "" {
-		refs[t.draft.refers] = true
-	}
-	if t.draft != nil && t.draft.held != nil {
-		references(t.draft.held.tree, refs)
-	}
-	for _, k := range t.kids {
-		references(k, refs)
-	}
-}
-
 func (c *compiler) decideAudience(key membership.AudienceKey, maxKey membership.AudienceKey, t *tree) {
 	d := c.rs.defs[key]
 	measured := c.rs.measurements[MeasurementID(d.Definition)]
@@ -68,13 +53,7 @@ func (c *compiler) decideAudience(key membership.AudienceKey, maxKey membership.
 
 // decision compiles a decision's tree, and gives it the next index.
 func (c *compiler) decision(d decision, t *tree) decisionIndex {
-	d.root = c.node(t)
-	d.timed = d.root.timed(c.rs.conds)
-	d.root.leaves(func(i condIndex) {
-		if !slices.Contains(d.leaves, i) {
-			d.leaves = append(d.leaves, i)
-		}
-	})
+	d.root = c.node(t, &d)
 	at := decisionIndex(len(c.rs.decisions))
 	c.rs.decisions = append(c.rs.decisions, d)
 	c.rs.decisionByName[d.name] = at
@@ -99,7 +78,8 @@ func (c *compiler) linkDecisions() {
 			cond := &c.rs.conds[of]
 			switch l, refers := cond.leaf.(referenceLeaf); {
 			case refers:
-				c.target(l.target(), at)
+				referred := &c.rs.decisions[l.target()]
+				referred.targets = append(referred.targets, at)
 			case d.guards == nil:
 				cond.targets = append(cond.targets, at)
 			case slices.Contains(d.guards, of):
@@ -111,23 +91,9 @@ func (c *compiler) linkDecisions() {
 	}
 }
 
-func (c *compiler) target(of, at decisionIndex) {
-	d := &c.rs.decisions[of]
-	d.targets = appendOnce(d.targets, at)
-}
-
-// appendOnce appends a decision unless it is a duplicate. Decisions arrive in order, so only the last can be
-// equal.
-func appendOnce(ds []decisionIndex, d decisionIndex) []decisionIndex {
-	if n := len(ds); n > 0 && ds[n-1] == d {
-		return ds
-	}
-	return append(ds, d)
-}
-
 // node converts a tree to its final form. Referenced audiences already have their index; a held condition
-// gets its own here, at its first use.
-func (c *compiler) node(t *tree) node {
+// gets its own here, at its first use. It adds the leaves to their decision d.
+func (c *compiler) node(t *tree, d *decision) node {
 	n := node{kind: t.kind, need: t.need}
 	if t.kind == leafNode {
 		at, _ := c.rs.condition(t.draft.id)
@@ -135,9 +101,15 @@ func (c *compiler) node(t *tree) node {
 		if l, ok := c.rs.conds[at].leaf.(referenceLeaf); ok {
 			l.link(c, t.draft)
 		}
+		if l, ok := c.rs.conds[at].leaf.(onDemandLeaf); ok && l.timed() {
+			d.timed = true
+		}
+		if !slices.Contains(d.leaves, at) {
+			d.leaves = append(d.leaves, at)
+		}
 	}
 	for _, k := range t.kids {
-		n.kids = append(n.kids, c.node(k))
+		n.kids = append(n.kids, c.node(k, d))
 	}
 	return n
 }
@@ -146,7 +118,7 @@ func (c *compiler) heldDecision(h *heldDraft) decisionIndex {
 	if at, ok := c.rs.decisionByName[h.name]; ok {
 		return at
 	}
-	d := decision{name: h.name, fingerprint: h.name, held: h.span, inner: h.inner, scope: h.scope}
+	d := h.decision
 	if n := len(c.rs.decisions); n > 0 {
 		d.maxKey = c.rs.decisions[n-1].maxKey
 	}

@@ -84,25 +84,6 @@ func nth(at []int64, n int) int64 {
 	return at[n-1]
 }
 
-// timed reports whether time can change the tree's result without a deadline in a condition's record.
-func (n *node) timed(conds []condition) bool {
-	if n.kind == leafNode {
-		l, ok := conds[n.cond].leaf.(onDemandLeaf)
-		return ok && l.timed()
-	}
-	return slices.ContainsFunc(n.kids, func(k node) bool { return k.timed(conds) })
-}
-
-// leaves calls f with every leaf, in source order.
-func (n *node) leaves(f func(condIndex)) {
-	if n.kind == leafNode {
-		f(n.cond)
-	}
-	for i := range n.kids {
-		n.kids[i].leaves(f)
-	}
-}
-
 // may reports whether the tree can be true, and whether it can be false, for a key without history. An
 // on-demand condition may be either.
 func (n *node) may(conds []condition) (hold, fail bool) {

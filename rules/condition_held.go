@@ -14,7 +14,9 @@ type heldLeaf struct {
 }
 
 func (c *compiler) draftHeld(d *draft, cond *audience.Held) {
-	d.held = &heldDraft{name: fmt.Sprintf("held %016x", d.id), tree: c.tree(cond.Of), span: cond.For, inner: c.inScope(audience.CanonicalCondition(cond.Of)), scope: c.scope}
+	name := fmt.Sprintf("held %016x", d.id)
+	inner := c.inScope(audience.CanonicalCondition(cond.Of))
+	d.held = &heldDraft{decision{name: name, fingerprint: name, held: cond.For, inner: inner, scope: c.scope}, c.tree(cond.Of)}
 	d.leaf = &heldLeaf{}
 }
 

@@ -15,7 +15,6 @@ type membershipLeaf struct {
 }
 
 func (c *compiler) draftMembership(d *draft, cond *audience.Membership) {
-	d.refers = cond.Audience
 	d.leaf = &membershipLeaf{audience: cond.Audience}
 }
 

@@ -86,7 +86,7 @@ func (w *replayPlanner) audience(d audience.Versioned) {
 		}
 	}
 	if d.Attribute() == "" {
-		w.leaves(&w.to.decisions[w.to.decisionByName[string(d.Audience)]].root, want)
+		w.leaves(w.to.decisionByName[string(d.Audience)], want)
 	}
 	for _, x := range w.to.expressionsOf(d.Definition) {
 		x.eachOwnSource(want)
@@ -96,17 +96,17 @@ func (w *replayPlanner) audience(d audience.Versioned) {
 	}
 }
 
-// leaves visits the leaves of a tree, those inside held and formula conditions included.
-func (w *replayPlanner) leaves(n *node, visit func(condIndex)) {
-	n.leaves(func(c condIndex) {
+// leaves visits the leaves of a decision, those inside held and formula conditions included.
+func (w *replayPlanner) leaves(d decisionIndex, visit func(condIndex)) {
+	for _, c := range w.to.decisions[d].leaves {
 		visit(c)
 		if l, ok := w.to.conds[c].leaf.(*attributeLeaf); ok && l.attribute.inline {
 			l.attribute.value.eachOwnSource(visit)
 		}
 		if l, ok := w.to.conds[c].leaf.(*heldLeaf); ok {
-			w.leaves(&w.to.decisions[l.decision].root, visit)
+			w.leaves(l.decision, visit)
 		}
-	})
+	}
 }
 
 // needsBackfill reports whether a condition is new and has state that the log can supply: it retains events,

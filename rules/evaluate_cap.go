@@ -52,7 +52,7 @@ func (c *compiler) linkLimits() {
 		for _, of := range append(slices.Clip(d.caps), at) {
 			if day := c.rs.decisions[of].day; day != nil && day.trait != nil && !d.isCap() {
 				p := c.rs.traits.pathOf(day.trait)
-				p.capped = appendOnce(p.capped, at)
+				p.capped = append(p.capped, at)
 			}
 		}
 	}

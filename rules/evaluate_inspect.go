@@ -78,7 +78,9 @@ func Inspect(st *State, key membership.UserKey, rs *RuleSet, idle audience.Milli
 		out.Memberships = append(out.Memberships, InspectedMembership{m.Audience, m.Since, m.Shadow})
 	}
 	for i := range st.members {
-		rs.decisions[st.members[i].decision].root.leaves(show)
+		for _, c := range rs.decisions[st.members[i].decision].leaves {
+			show(c)
+		}
 	}
 	for i := range st.records {
 		if st.records[i].n > 0 && rs.conds[st.records[i].cond].value == nil {

@@ -95,7 +95,7 @@ func newEventIndex(matchers []*matcher) *eventIndex {
 			if ix.any[m.call] == nil {
 				ix.any[m.call] = &matcherList{}
 			}
-			ix.any[m.call].plain = append(ix.any[m.call].plain, m)
+			ix.any[m.call].add(m)
 		}
 		for _, name := range m.names {
 			ix.list(m.call, name).add(m)
@@ -133,7 +133,7 @@ func (ix *eventIndex) list(call audience.CallType, name string) *matcherList {
 	return (*lists)[name]
 }
 
-func (l *matcherList) add(m *matcher) { l.plain = append(l.plain, m) }
+func (c *candidates) add(m *matcher) { c.plain = append(c.plain, m) }
 
 // split moves the matchers that require an equality into indexes by value. A matcher with several is indexed
 // by the path that most matchers use, so that an event needs few lookups.
@@ -146,51 +146,32 @@ func (l *matcherList) split() {
 			}
 		}
 	}
-	rest := l.plain[:0:0]
-	indexes := make(map[*pathNode]*valueIndex[*matcher])
-	var paths []*pathNode
-	for _, m := range l.plain {
+	matchers := l.plain
+	l.plain = nil
+	all := []*candidates{&l.candidates}
+	indexes := make(map[*pathNode]*valueIndex[*candidates])
+	for _, m := range matchers {
 		by := m.indexBy(uses)
 		if by == nil {
-			rest = append(rest, m)
+			l.add(m)
 			continue
 		}
-		vi := indexes[by.path]
-		if vi == nil {
-			vi = &valueIndex[*matcher]{}
-			indexes[by.path] = vi
-			paths = append(paths, by.path)
+		if indexes[by.path] == nil {
+			indexes[by.path] = &valueIndex[*candidates]{}
+			l.keyed = append(l.keyed, matchersByValue{by.path, indexes[by.path]})
 		}
-		vi.add(by.compare.keys(), m)
+		indexes[by.path].add(by.compare.keys(), func(c *candidates) *candidates {
+			if c == nil {
+				c = &candidates{}
+				all = append(all, c)
+			}
+			c.add(m)
+			return c
+		})
 	}
-	l.plain = rest
-	l.splitByBounds()
-	for _, path := range paths {
-		l.keyed = append(l.keyed, matchersByValue{path, groupedByValue(indexes[path])})
-	}
-}
-
-// groupedByValue returns the index with each value's matchers split by their bounds.
-func groupedByValue(from *valueIndex[*matcher]) *valueIndex[*candidates] {
-	split := func(ms []*matcher) []*candidates {
-		if len(ms) == 0 {
-			return nil
-		}
-		c := &candidates{plain: ms}
+	for _, c := range all {
 		c.splitByBounds()
-		return []*candidates{c}
 	}
-	to := &valueIndex[*candidates]{
-		texts:   make(map[string][]*candidates, len(from.texts)),
-		numbers: make(map[float64][]*candidates, len(from.numbers)),
-	}
-	for text, ms := range from.texts {
-		to.texts[text] = split(ms)
-	}
-	for number, ms := range from.numbers {
-		to.numbers[number] = split(ms)
-	}
-	return to
 }
 
 // indexBy chooses the equality by which the matcher is indexed, or nil if it has none.

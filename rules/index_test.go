@@ -104,10 +104,10 @@ func (l *matcherList) each(f func(*matcher)) {
 	all := []*candidates{&l.candidates}
 	for _, k := range l.keyed {
 		for _, c := range k.by.texts {
-			all = append(all, c...)
+			all = append(all, c)
 		}
 		for _, c := range k.by.numbers {
-			all = append(all, c...)
+			all = append(all, c)
 		}
 	}
 	for _, c := range all {

@@ -6,8 +6,8 @@ import "github.com/usher-audiences/usher/rules/audience"
 // numeric text is indexed as its number, and a boolean as 1 or 0. So a lookup may have false positives ("7.0"
 // finds an item that requires the text "7"), but it misses nothing, and one scalar finds no item twice.
 type valueIndex[T any] struct {
-	texts   map[string][]T
-	numbers map[float64][]T
+	texts   map[string]T
+	numbers map[float64]T
 }
 
 // keys returns the index keys of which a value must have one to satisfy the comparison. It returns nil if the
@@ -20,19 +20,12 @@ func (c comparison) keys() []value {
 		case p.op == audience.OpEq:
 			return []value{indexed(&p.operand)}
 		case p.op == audience.OpIn:
-			type scalar struct {
-				kind   valueKind
-				truth  bool
-				number float64
-				text   string
-			}
 			var keys []value
-			seen := make(map[scalar]struct{}, len(p.list)) // lists may be long
+			seen := make(map[value]bool, len(p.list)) // lists may be long
 			for j := range p.list {
 				key := indexed(&p.list[j])
-				place := scalar{key.kind, key.truth, key.number, key.text}
-				if _, again := seen[place]; !again {
-					seen[place] = struct{}{}
+				if !seen[key] {
+					seen[key] = true
 					keys = append(keys, key)
 				}
 			}
@@ -50,29 +43,29 @@ func indexed(v *value) value {
 	return value{kind: v.kind, truth: v.truth, text: v.text}
 }
 
-// add puts x under each of the keys of a comparison.
-func (vi *valueIndex[T]) add(keys []value, x T) {
+// add updates the items under each of the keys of a comparison.
+func (vi *valueIndex[T]) add(keys []value, update func(items T) T) {
 	if vi.texts == nil {
-		vi.texts, vi.numbers = make(map[string][]T), make(map[float64][]T)
+		vi.texts, vi.numbers = make(map[string]T), make(map[float64]T)
 	}
 	for i := range keys {
 		if k := &keys[i]; k.kind == numberValue {
-			vi.numbers[k.number] = append(vi.numbers[k.number], x)
+			vi.numbers[k.number] = update(vi.numbers[k.number])
 		} else {
-			vi.texts[k.text] = append(vi.texts[k.text], x)
+			vi.texts[k.text] = update(vi.texts[k.text])
 		}
 	}
 }
 
 // find returns the items that a scalar could satisfy.
-func (vi *valueIndex[T]) find(v *value) []T {
+func (vi *valueIndex[T]) find(v *value) (items T) {
 	if n, ok := v.indexNumber(); ok {
 		return vi.numbers[n]
 	}
 	if v.kind == textValue {
 		return vi.texts[v.text]
 	}
-	return nil
+	return items
 }
 
 // indexNumber returns the number under which a numeric or boolean scalar is indexed.
@@ -91,7 +84,7 @@ func (v *value) indexNumber() (float64, bool) {
 func (k *matchersByValue) match(e *Evaluator, now int64, out []*matcher) []*matcher {
 	v := e.eventValue(k.path.slot)
 	if v.kind != listValue {
-		for _, c := range k.by.find(v) {
+		if c := k.by.find(v); c != nil {
 			out = c.match(e, now, out)
 		}
 		return out
@@ -101,14 +94,12 @@ func (k *matchersByValue) match(e *Evaluator, now int64, out []*matcher) []*matc
 		e.tried = make(map[any]struct{})
 	}
 	v.each(func(member *value) {
-		for _, c := range k.by.find(member) {
-			if e.try(c) {
-				c.each(func(m *matcher) {
-					if e.try(m) && m.matches(e, now) {
-						out = append(out, m)
-					}
-				})
-			}
+		if c := k.by.find(member); c != nil && e.try(c) {
+			c.each(func(m *matcher) {
+				if e.try(m) && m.matches(e, now) {
+					out = append(out, m)
+				}
+			})
 		}
 	})
 	clear(e.tried)
@@ -147,13 +138,13 @@ type valueLeaf interface {
 type valuePath struct {
 	all   []condIndex
 	plain []condIndex
-	keyed valueIndex[condIndex]
+	keyed valueIndex[[]condIndex]
 }
 
 func (p *valuePath) add(c condIndex, l valueLeaf) {
 	p.all = append(p.all, c)
 	if keys := l.comparison().keys(); len(keys) > 0 && !l.timed() {
-		p.keyed.add(keys, c)
+		p.keyed.add(keys, func(conds []condIndex) []condIndex { return append(conds, c) })
 	} else {
 		p.plain = append(p.plain, c)
 	}

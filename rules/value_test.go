@@ -208,8 +208,8 @@ func TestIndexedValuesAreFound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		op := rapid.SampledFrom([]audience.Op{audience.OpEq, audience.OpIn}).Draw(t, "op")
 		c := compareWith(t, false, audience.Operator{Op: op, Operand: drawnOperand(t, op)})
-		var vi valueIndex[bool]
-		vi.add(c.keys(), true)
+		var vi valueIndex[[]bool]
+		vi.add(c.keys(), func(items []bool) []bool { return append(items, true) })
 		v, found := valueOf(drawnPlain(t, 2)), 0
 		v.each(func(member *value) {
 			n := len(vi.find(member))

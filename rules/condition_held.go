@@ -10,7 +10,7 @@ import (
 // like an audience, evaluated before those that use it. Its membershipState holds the ingestion time at which
 // the inner condition became true.
 type heldLeaf struct {
-	decision decisionIndex
+	decisionResult
 }
 
 func (c *compiler) draftHeld(d *draft, cond *audience.Held) {
@@ -20,38 +20,24 @@ func (c *compiler) draftHeld(d *draft, cond *audience.Held) {
 	d.leaf = &heldLeaf{}
 }
 
-func (l *heldLeaf) timed() bool { return false }
-
-func (l *heldLeaf) holds(e *Evaluator, _ condIndex) bool { return e.isMember(l.decision) }
-
-func (l *heldLeaf) evaluate(e *Evaluator, _ condIndex) (holds bool, next int64) {
-	return e.isMember(l.decision), e.membershipChanges(l.decision)
+// elapsed returns how long the inner condition has been true.
+func (l *heldLeaf) elapsed(e *Evaluator) audience.Millis {
+	if rec := e.record(l.decision); rec.raw {
+		return audience.Millis(e.now - rec.since)
+	}
+	return 0
 }
 
 func (l *heldLeaf) observed(e *Evaluator, _ condIndex) observation {
-	if i, ok := searchMember(e.state.members, l.decision); ok && e.state.members[i].raw {
-		return observation{value: audience.Millis(e.now - e.state.members[i].since).String()}
-	}
-	return observation{value: audience.Millis(0).String()}
+	return observation{value: l.elapsed(e).String()}
 }
 
 // shortfall says how much longer the inner condition must be true.
 func (l *heldLeaf) shortfall(e *Evaluator, c audience.Condition, _ any) string {
-	span := c.(*audience.Held).For
-	i, ok := searchMember(e.state.members, l.decision)
-	if !ok || !e.state.members[i].raw {
-		return span.String() + " more"
-	}
-	return (span - audience.Millis(e.now-e.state.members[i].since)).String() + " more"
+	return (c.(*audience.Held).For - l.elapsed(e)).String() + " more"
 }
 
 func (l *heldLeaf) link(c *compiler, d *draft) { l.decision = c.heldDecision(d.held) }
-
-func (l *heldLeaf) target() decisionIndex { return l.decision }
-
-func (l *heldLeaf) addLookbacks(w *lookbackWalk, _ *condition, negated bool) {
-	w.node(&w.set.decisions[l.decision].root, negated)
-}
 
 func (l *heldLeaf) affectedBy(k *lingerCheck, _ condIndex, at int64, p polarity) bool {
 	held := &k.e.set.decisions[l.decision]

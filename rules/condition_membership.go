@@ -11,19 +11,11 @@ import (
 // audience's membershipState and has no state of its own.
 type membershipLeaf struct {
 	audience membership.AudienceKey
-	decision decisionIndex
+	decisionResult
 }
 
 func (c *compiler) draftMembership(d *draft, cond *audience.Membership) {
 	d.leaf = &membershipLeaf{audience: cond.Audience}
-}
-
-func (l *membershipLeaf) timed() bool { return false }
-
-func (l *membershipLeaf) holds(e *Evaluator, _ condIndex) bool { return e.isMember(l.decision) }
-
-func (l *membershipLeaf) evaluate(e *Evaluator, _ condIndex) (holds bool, next int64) {
-	return e.isMember(l.decision), e.membershipChanges(l.decision)
 }
 
 func (l *membershipLeaf) observed(e *Evaluator, _ condIndex) observation {
@@ -41,12 +33,6 @@ func (l *membershipLeaf) link(c *compiler, _ *draft) {
 	l.decision = c.rs.decisionByName[string(l.audience)]
 }
 
-func (l *membershipLeaf) target() decisionIndex { return l.decision }
-
-func (l *membershipLeaf) addLookbacks(w *lookbackWalk, _ *condition, negated bool) {
-	w.node(&w.set.decisions[l.decision].root, negated)
-}
-
 func (l *membershipLeaf) affectedBy(k *lingerCheck, _ condIndex, _ int64, _ polarity) bool {
 	if slices.Contains(k.followed, l.decision) {
 		return false
@@ -61,4 +47,21 @@ func (l *membershipLeaf) outlook(e *Evaluator, _ condIndex, wanted bool) outlook
 		return outlookUnknown
 	}
 	return certain(rec.visible())
+}
+
+// decisionResult is the common part of the leaves whose result is that of another decision.
+type decisionResult struct{ decision decisionIndex }
+
+func (l *decisionResult) target() decisionIndex { return l.decision }
+
+func (l *decisionResult) timed() bool { return false }
+
+func (l *decisionResult) holds(e *Evaluator, _ condIndex) bool { return e.isMember(l.decision) }
+
+func (l *decisionResult) evaluate(e *Evaluator, _ condIndex) (holds bool, next int64) {
+	return e.isMember(l.decision), e.membershipChanges(l.decision)
+}
+
+func (l *decisionResult) addLookbacks(w *lookbackWalk, _ *condition, negated bool) {
+	w.node(&w.set.decisions[l.decision].root, negated)
 }

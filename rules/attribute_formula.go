@@ -71,8 +71,7 @@ func identifiersOf(root ast.Expr) []string {
 			names = append(names, strings.TrimPrefix(e.AsIdent(), "."))
 		}
 	}))
-	slices.Sort(names)
-	return slices.Compact(names)
+	return sortedSet(names)
 }
 
 func (x *expression) compileFormula(compiler *celCompiler, formula string) audience.Diagnostics {

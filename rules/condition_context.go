@@ -140,7 +140,7 @@ func (e *Evaluator) takeContext() {
 		}
 		e.state.setContext(i, clonePlain(after.plain()))
 		if first {
-			p.each(e.touch)
+			e.touchAll(p.all)
 		} else {
 			p.changed(e, &before, &after)
 		}

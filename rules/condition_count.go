@@ -2,7 +2,6 @@ package rules
 
 import (
 	"math"
-	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -29,8 +28,7 @@ func newThreshold(ops comparison) threshold {
 			t.addFlipsNear(bounds[j].number)
 		}
 	}
-	slices.Sort(t.flips)
-	t.flips = slices.Compact(t.flips)
+	t.flips = sortedSet(t.flips)
 	if t.settled < 64 {
 		for n := range t.settled + 1 {
 			if t.compare(n) {
@@ -103,17 +101,10 @@ func (c *compiler) draftCount(d *draft, cond *audience.Count) {
 		c.draftCountValue(d, cond)
 		return
 	}
-	ops, err := prepareComparison(&audience.Comparison{Operators: cond.Count})
-	if err != nil {
-		c.refuse(cond.Place, "count: %v", err)
-	}
-	d.setStateful(newCountLeaf(newThreshold(ops), cond.Within))
+	t := newThreshold(c.comparison(&audience.Comparison{Place: cond.Place, Path: "count", Operators: cond.Count}))
+	d.setStateful(&countLeaf{threshold: t, window: newWindow(cond.Within), keep: t.settled + 1})
 	d.eventKey = eventKeyOf("count", &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
-}
-
-func newCountLeaf(t threshold, w audience.Window) *countLeaf {
-	return &countLeaf{threshold: t, window: newWindow(w), keep: t.settled + 1}
 }
 
 // counted returns the occurrences that are in the window at e.now.

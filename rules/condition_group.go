@@ -89,10 +89,7 @@ func (t *threshold) rising() bool {
 }
 
 func (l *groupLeaf) zoneRules() []*zoneRule {
-	if l.periodZone == nil {
-		return l.window.zoneRules()
-	}
-	return append(l.window.zoneRules(), l.periodZone)
+	return []*zoneRule{l.zone, l.periodZone}
 }
 
 func (l *groupLeaf) format() stateFormat {

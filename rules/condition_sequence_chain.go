@@ -23,10 +23,7 @@ const chainsMax = 4096
 
 // completed returns when a chain of all steps completes the sequence.
 func (ch *chain) completed(l *sequenceLeaf) int64 {
-	if l.absence != nil {
-		return ch.prev + l.absence.after
-	}
-	return ch.prev
+	return ch.prev + l.wait()
 }
 
 // chains finds the assignments that satisfy a sequence, in one pass over the events by event time. It is
@@ -218,11 +215,7 @@ func (l *sequenceLeaf) until(e *Evaluator, ch *chain) int64 {
 		until = min(until, ch.prev+within)
 	}
 	if l.last > 0 {
-		bound := ch.first + l.last
-		if l.absence != nil {
-			bound -= l.absence.after
-		}
-		until = min(until, bound)
+		until = min(until, ch.first+l.last-l.wait())
 	}
 	return until
 }

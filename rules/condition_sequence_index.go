@@ -76,7 +76,7 @@ func (l *sequenceLeaf) indexOf(e *Evaluator, i int) *sequenceIndex {
 	if l.session {
 		ix.followSessions(e)
 	}
-	if l.plan.deep && ix.lists > 0 {
+	if ix.suspended() {
 		return nil
 	}
 	return ix
@@ -425,8 +425,7 @@ func (p *sequencePlan) keys(step int, values []any) (keys []string) {
 		}
 		keys = append(keys, text)
 	}
-	slices.Sort(keys)
-	return slices.Compact(keys)
+	return sortedSet(keys)
 }
 
 // equal reports whether no reference can tell two events of a step apart.

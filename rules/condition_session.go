@@ -266,8 +266,7 @@ func newSessionIndex(conds []condition) *sessionIndex {
 	}
 	for p := range ix.steps {
 		slices.SortFunc(ix.steps[p], func(a, b sessionStep) int { return cmp.Compare(a.point, b.point) })
-		slices.Sort(ix.points[p])
-		ix.points[p] = slices.Compact(ix.points[p])
+		ix.points[p] = sortedSet(ix.points[p])
 	}
 	return ix
 }
@@ -333,9 +332,7 @@ func (e *Evaluator) updateSessions(ev *Event, active bool) (began bool) {
 	ix.between(e, sessionDuration, was.last-was.begin, now.last-now.begin)
 	ix.between(e, sessionIdle, e.now-now.last, e.now-was.last)
 	if now.id != was.id || now.entryOf != was.entryOf || now.paged != was.paged {
-		for _, c := range ix.texts {
-			e.touch(c)
-		}
+		e.touchAll(ix.texts)
 	}
 	return began
 }

@@ -26,10 +26,7 @@ func (e *Evaluator) summaryOf(i int, empty func() summary) summary {
 	for at := range occs {
 		s.added(e, occs[at], values[at*width:(at+1)*width])
 	}
-	if st.summaries == nil {
-		st.summaries = make(map[condIndex]summary)
-	}
-	st.summaries[c] = s
+	st.cache(c, s)
 	return s
 }
 

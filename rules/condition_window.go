@@ -106,7 +106,8 @@ func (w *window) inside(e *Evaluator, c condIndex) []occurrence {
 	if !ok {
 		return nil
 	}
-	return after(sinceLast(e.occurrencesOf(i)), w.from(e))
+	first := sinceOffset(e.state.referencesOf(i))
+	return after(e.occurrencesOf(i)[first:], w.from(e))
 }
 
 // explainEvents lists the events that count, the latest ExplainedEventsMax of them.

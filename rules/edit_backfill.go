@@ -150,7 +150,7 @@ func (e *Evaluator) applyBackfill(b *Backfill, inherited []inheritedState) {
 		}
 		for _, rec := range from.context {
 			e.state.setContext(rec.path, rec.value)
-			e.set.context[rec.path].each(e.touch)
+			e.touchAll(e.set.context[rec.path].all)
 		}
 	}
 }

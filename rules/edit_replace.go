@@ -66,9 +66,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if !e.state.known {
 		return
 	}
-	for _, c := range diff.added {
-		e.touch(c)
-	}
+	e.touchAll(diff.added)
 	if diff.from.evaluation != rs.evaluation { // another evaluation version may change any result
 		for c := range rs.conds {
 			if !rs.conds[c].onDemand {
@@ -126,7 +124,7 @@ func (e *Evaluator) remap(diff *ruleDiff) {
 	e.saveOccurrences()
 	st.summaries = nil
 	e.remapConditions(diff)
-	e.remapContext(diff)
+	st.context = remap(st.context, func(r *contextRecord) bool { return renumber(&r.path, diff.context) })
 	for _, r := range st.values {
 		if to := diff.conds[r.cond]; to >= 0 {
 			rearrange(r.values, diff.from.conds[r.cond].valueNames, diff.to.conds[to].valueNames)
@@ -139,15 +137,6 @@ func (e *Evaluator) remap(diff *ruleDiff) {
 	slices.SortFunc(st.members, func(a, b membershipState) int { return cmp.Compare(a.decision, b.decision) })
 	st.lifecycles = remap(st.lifecycles, func(r *lifecycleRecord) bool { return renumber(&r.decision, diff.decisions) })
 	slices.SortFunc(st.lifecycles, func(a, b lifecycleRecord) int { return cmp.Compare(a.decision, b.decision) })
-}
-
-// remapContext keeps the values of paths that are still read.
-func (e *Evaluator) remapContext(diff *ruleDiff) {
-	e.state.context = remap(e.state.context, func(r *contextRecord) bool {
-		to := diff.context[r.path]
-		r.path = int(max(to, 0))
-		return to >= 0
-	})
 }
 
 // remapConditions renumbers condition records and moves their occurrences. Every rule set numbers conditions
@@ -176,7 +165,7 @@ func remap[T any](records []T, kept func(*T) bool) []T {
 	return out
 }
 
-func renumber[I ~uint32](i *I, to []int32) bool {
+func renumber[I ~uint32 | int](i *I, to []int32) bool {
 	n := to[*i]
 	*i = I(max(n, 0))
 	return n >= 0

@@ -204,9 +204,7 @@ func (e *Evaluator) touchScoped() {
 			e.touch(c)
 		}
 	}
-	for _, c := range e.set.sessionIndex.all {
-		e.touch(c)
-	}
+	e.touchAll(e.set.sessionIndex.all)
 }
 
 // Greet initializes a key at its first message. It queues the decisions that can be true without any history.

@@ -282,11 +282,7 @@ func (im *Importer) feed(f fed, t *importTarget, copied int64) {
 
 // liveBefore returns one occurrence of each logged event before an instant that a condition retains.
 func (e *Evaluator) liveBefore(c condIndex, before int64) []occurrence {
-	i, ok := e.state.search(c)
-	if !ok {
-		return nil
-	}
-	live := slices.DeleteFunc(e.state.appendOccurrences(nil, i), func(o occurrence) bool { return o.imported() || o.at >= before })
+	live := slices.DeleteFunc(e.state.occurrences(c), func(o occurrence) bool { return o.imported() || o.at >= before })
 	return slices.CompactFunc(live, func(a, b occurrence) bool { return a.moment == b.moment })
 }
 

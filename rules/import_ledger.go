@@ -186,7 +186,8 @@ func (x *importEntry) complete(other *importEntry) {
 	}
 }
 
-func sortedSet(ids []uint64) []uint64 {
+// sortedSet sorts in place, and removes duplicates.
+func sortedSet[T cmp.Ordered](ids []T) []T {
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }

@@ -39,8 +39,7 @@ func (rs *RuleSet) ReadPaths() []string {
 			}
 		})
 	}
-	slices.Sort(paths)
-	return slices.Compact(paths)
+	return sortedSet(paths)
 }
 
 // appendWanted appends the paths below a node that some rule reads.

@@ -150,26 +150,15 @@ func (p *valuePath) add(c condIndex, l valueLeaf) {
 	}
 }
 
-// each calls f with every condition.
-func (p *valuePath) each(f func(condIndex)) {
-	for _, c := range p.all {
-		f(c)
-	}
-}
-
 // changed touches the conditions whose result may change with the value.
 func (p *valuePath) changed(e *Evaluator, before, after *value) {
 	if before.equal(after) {
 		return
 	}
-	for _, c := range p.plain {
-		e.touch(c)
-	}
+	e.touchAll(p.plain)
 	for _, v := range [...]*value{before, after} {
 		v.each(func(member *value) {
-			for _, c := range p.keyed.find(member) {
-				e.touch(c)
-			}
+			e.touchAll(p.keyed.find(member))
 		})
 	}
 }

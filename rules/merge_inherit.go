@@ -32,8 +32,7 @@ func (s *State) writeSignatures(w *SnapshotWriter, rs *RuleSet) {
 			conds = append(conds, rs.bySignature[rs.conds[s.sums[i].cond].signature]...)
 		}
 	}
-	slices.Sort(conds)
-	conds = slices.Compact(conds)
+	conds = sortedSet(conds)
 	w.List(1 + 2*len(conds))
 	w.Uint(rs.revision)
 	for _, c := range conds {

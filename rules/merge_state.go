@@ -111,11 +111,9 @@ func (e *Evaluator) touchAfterMerge(before Traits) {
 	if vs := e.set.values; vs != nil {
 		e.touchAll(vs.sources)
 	}
-	for _, c := range e.set.sessionIndex.all {
-		e.touch(c)
-	}
+	e.touchAll(e.set.sessionIndex.all)
 	for i := range e.set.context {
-		e.set.context[i].each(e.touch)
+		e.touchAll(e.set.context[i].all)
 	}
 	for _, ts := range [...]Traits{before, st.Traits} {
 		for i := range ts {

@@ -309,14 +309,6 @@ func after(occs []occurrence, from int64) []occurrence {
 	return occs[sort.Search(len(occs), func(i int) bool { return occs[i].at >= from }):]
 }
 
-// sinceLast returns the occurrences without a leading since.
-func sinceLast(occs []occurrence) []occurrence {
-	if len(occs) > 0 && occs[0].since {
-		return occs[1:]
-	}
-	return occs
-}
-
 // findSlot drops a condition's occurrences before floor, and returns its record and the index at which the
 // current event belongs. It returns false if the event is irrelevant: it precedes floor or the since, or is a
 // duplicate.

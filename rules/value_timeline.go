@@ -217,16 +217,7 @@ func (s *State) dropTimelines() {
 // keepTimelineOf drops a condition's cached timeline unless it is that of a value. An
 // attribute can change without a change of the traits.
 func (e *Evaluator) keepTimelineOf(c condIndex, v *value) {
-	t, ok := e.state.summaries[c].(*timeline)
-	if !ok {
-		return
-	}
-	if v.kind == listValue && t.input.kind == listValue {
-		if a, b := v.list(), t.input.list(); len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] {
-			return // lists are never changed in place
-		}
-	}
-	if !t.input.equal(v) {
+	if t, ok := e.state.summaries[c].(*timeline); ok && !t.input.equal(v) {
 		delete(e.state.summaries, c)
 	}
 }

@@ -241,14 +241,10 @@ func (c *compiler) draft(d *draft, cond audience.Condition) {
 	case *audience.Value:
 		c.draftValue(d, cond)
 	default:
-		c.refuse(cond.At(), "%s cannot be evaluated by this version", kindName(cond))
+		kind := strings.TrimPrefix(fmt.Sprintf("%T", cond), "*audience.")
+		c.refuse(cond.At(), "a condition of kind %s cannot be evaluated by this version", kind)
 		d.leaf = &heldLeaf{}
 	}
-}
-
-func kindName(cond audience.Condition) string {
-	name := strings.TrimPrefix(fmt.Sprintf("%T", cond), "*audience.")
-	return "a condition of kind " + name
 }
 
 // draftValue compiles the source of a value.

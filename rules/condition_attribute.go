@@ -58,7 +58,7 @@ func (l *attributeLeaf) observed(e *Evaluator, c condIndex) observation {
 	}
 	v := valueOf(y.value)
 	e.keepTimelineOf(c, &v)
-	return observation{e.observeTimed(c, l.compare, position{}, v).value, y.inexact}
+	return observation{e.observe(c, l.compare, position{}, v).value, y.inexact}
 }
 
 func (l *attributeLeaf) shortfall(e *Evaluator, c audience.Condition, observed any) string {

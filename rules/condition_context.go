@@ -59,7 +59,7 @@ func (l *contextLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int6
 
 func (l *contextLeaf) observed(e *Evaluator, c condIndex) observation {
 	v := e.state.contextValue(l.at)
-	return e.observeTimed(c, l.compare, e.state.latest, v)
+	return e.observe(c, l.compare, e.state.latest, v)
 }
 
 func (l *contextLeaf) shortfall(_ *Evaluator, c audience.Condition, observed any) string {

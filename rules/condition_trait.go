@@ -54,7 +54,7 @@ func (l *traitLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64)
 
 func (l *traitLeaf) observed(e *Evaluator, c condIndex) observation {
 	v := l.value(e.state.Traits)
-	return e.observeTimed(c, l.compare, position{}, v)
+	return e.observe(c, l.compare, position{}, v)
 }
 
 func (l *traitLeaf) shortfall(_ *Evaluator, c audience.Condition, observed any) string {

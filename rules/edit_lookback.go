@@ -48,23 +48,20 @@ func (rs *RuleSet) Lookbacks() []Lookback {
 }
 
 func (rs *RuleSet) lookback(c *condition) Lookback {
-	l := c.lookback()
-	l.Scope = rs.scopeName(c.scope)
-	return l
+	return Lookback{ID: c.id, Label: c.label, Scope: rs.scopeName(c.scope), Span: c.spans.lookback, Events: c.selectors(), AddsUp: c.sumsLifetime}
 }
 
-func (c *condition) lookback() Lookback {
-	l := Lookback{ID: c.id, Label: c.label, Span: c.spans.lookback, AddsUp: c.sumsLifetime}
+func (c *condition) selectors() (all []Selector) {
 	audience.Walk(c.source, func(part audience.Condition) {
 		for _, m := range part.Events() {
 			for _, s := range selectorsOf(m) {
-				if !slices.Contains(l.Events, s) {
-					l.Events = append(l.Events, s)
+				if !slices.Contains(all, s) {
+					all = append(all, s)
 				}
 			}
 		}
 	})
-	return l
+	return all
 }
 
 func selectorsOf(m *audience.Match) []Selector {
@@ -174,12 +171,7 @@ type Inherited struct {
 
 // Origins returns the origin of each lookback that is new when to follows from.
 func Origins(from, to *RuleSet) []Origin {
-	wants := replayPlanner{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
-	for _, d := range append(to.Definitions(), to.Attributes()...) {
-		if !from.has(d.Audience, d) {
-			wants.audience(d)
-		}
-	}
+	wants := planReplay(from, to)
 	diff := &ruleDiff{from: from, to: to}
 	diff.planMigrations()
 	migrations := make(map[condIndex]migration, len(diff.migrations))

@@ -43,19 +43,14 @@ type replayTarget struct {
 
 // NewReplay returns the plan for a change of rule set, or nil if nothing needs a backfill.
 func NewReplay(from, to *RuleSet) *Replay {
-	w := replayPlanner{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
-	for _, d := range append(to.Definitions(), to.Attributes()...) {
-		if !from.has(d.Audience, d) {
-			w.audience(d)
-		}
-	}
+	w := planReplay(from, to)
 	if len(w.conds) == 0 {
 		return nil
 	}
 	r := &Replay{Set: w.set(), to: to, forgetAnonymous: to.forgetAnonymous}
 	r.Spans = slices.Compact(slices.Sorted(maps.Values(w.conds)))
 	slices.Reverse(r.Spans)
-	r.assignTargets(&w)
+	r.assignTargets(w)
 	return r
 }
 
@@ -74,6 +69,16 @@ type replayPlanner struct {
 	from, to  *RuleSet
 	conds     map[condIndex]audience.Millis // in to
 	audiences []membership.AudienceKey
+}
+
+func planReplay(from, to *RuleSet) *replayPlanner {
+	w := &replayPlanner{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
+	for _, d := range append(to.Definitions(), to.Attributes()...) {
+		if !from.has(d.Audience, d) {
+			w.audience(d)
+		}
+	}
+	return w
 }
 
 // audience adds a definition's conditions and values that need a backfill.
@@ -185,7 +190,7 @@ func (c *condition) dependsOnTraits() bool {
 	if _, held := c.leaf.(*heldLeaf); held || len(zoneTraits(c.leaf)) > 0 {
 		return true
 	}
-	return c.source != nil && slices.ContainsFunc(c.lookback().Events, func(s Selector) bool {
+	return slices.ContainsFunc(c.selectors(), func(s Selector) bool {
 		return s.Call == audience.Identify || s.Call == audience.GroupCall && c.scope != 0
 	})
 }

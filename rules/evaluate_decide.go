@@ -205,15 +205,10 @@ func (e *Evaluator) stay(dec *decision, rec membershipState, life lifecycleRecor
 	if rec.raw {
 		return true, membership.Never
 	}
-	end := later(life.flippedAt, dec.audience.Linger)
-	return e.now < end, liveDue(e.now, end)
-}
-
-func liveDue(now, due int64) int64 {
-	if due <= now {
-		return membership.Never
+	if end := later(life.flippedAt, dec.audience.Linger); e.now < end {
+		return true, end
 	}
-	return due
+	return false, membership.Never
 }
 
 // admit decides whether a user for whom when is true enters. If not, due is when the last blocking rule ends.

@@ -332,18 +332,14 @@ func (e *Evaluator) findSlot(c condIndex, floor int64) (i, at int, ok bool) {
 	return i, at, !found && at >= sinceOffset(refs)
 }
 
-// resetSince makes the current event the condition's since, and drops earlier occurrences. It reports whether
-// the event is the latest reset.
-func (e *Evaluator) resetSince(c condIndex, floor int64) (i int, ok bool) {
-	i, at, ok := e.findSlot(c, floor)
-	if !ok {
-		return i, false
+// resetSince makes the current event the condition's since, and drops earlier occurrences, unless it has a later one.
+func (e *Evaluator) resetSince(c condIndex, floor int64) {
+	if i, at, ok := e.findSlot(c, floor); ok {
+		e.drop(i, 0, at)
+		o := newOccurrence(&e.position, 0)
+		o.since = true
+		e.put(i, 0, o)
 	}
-	e.drop(i, 0, at)
-	o := newOccurrence(&e.position, 0)
-	o.since = true
-	e.put(i, 0, o)
-	return i, true
 }
 
 // insertTight is [slices.Insert] that grows the slice by a quarter instead of doubling it. A

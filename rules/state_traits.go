@@ -85,15 +85,9 @@ func (ts Traits) search(name string) (int, bool) {
 	return at, at < len(ts) && ts[at].name == name
 }
 
-// merge returns the traits with an update at position p applied. It merges the top level only. For each name
-// the latest value wins, or the latest from a server if there is one. The result shares no memory with the
-// update.
-func (ts Traits) merge(update map[string]any, p position, by setBy) (Traits, *membership.Rejection) {
-	out, _, rejection := ts.mergeInto(make(Traits, 0, len(ts)+len(update)), &TraitUpdate{Traits: update}, p, by, nil)
-	return out, rejection
-}
-
-// mergeInto is merge into an empty buffer. It also returns the names that were evicted.
+// mergeInto fills an empty buffer with the traits after an update at position p, and also returns the names that
+// were evicted. It merges the top level only. For each name the latest value wins, or the latest from a server if
+// there is one. The result shares no memory with the update.
 func (ts Traits) mergeInto(out Traits, u *TraitUpdate, p position, by setBy, declared consents) (Traits, []string, *membership.Rejection) {
 	names := slices.AppendSeq(make([]string, 0, len(u.Traits)), maps.Keys(u.Traits))
 	slices.Sort(names)

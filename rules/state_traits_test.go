@@ -14,7 +14,7 @@ func manyTraits(tb testing.TB, prefix string, n int, value any, at int64, public
 	for i := range n {
 		update[fmt.Sprintf("%s%03x", prefix, i)] = value
 	}
-	ts, rejection := Traits{}.merge(update, position{at: at, ingested: at}, setBy{public: public, untrusted: public})
+	ts, _, rejection := Traits{}.mergeInto(nil, &TraitUpdate{Traits: update}, position{at: at, ingested: at}, setBy{public: public, untrusted: public}, nil)
 	if rejection != nil {
 		tb.Fatal(rejection)
 	}

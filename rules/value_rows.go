@@ -180,14 +180,6 @@ func (t *rowTest) inUserZone(e *Evaluator) *rowTest {
 	return &out
 }
 
-// observe returns a value as explanations show it: for some, the number of matching rows.
-func (c comparison) observe(e *Evaluator, v value) observation {
-	if c.rowTest() == nil {
-		return observation{value: v.plain()}
-	}
-	return observation{value: c.inUserZone(e).rowTest().matching(&v, e.now, EventMax)}
-}
-
 // yield returns a value as an attribute or a carried field has it: for some, the matching
 // rows, or nothing if there are none. The comparison must not be timed.
 func (c comparison) yield(v value) valueResult {
@@ -209,7 +201,7 @@ func (c comparison) yield(v value) valueResult {
 	return y
 }
 
-// shortOfValue is [shortOf] for a result of [comparison.observe].
+// shortOfValue is [shortOf] for a result of [Evaluator.observe].
 func shortOfValue(observed any, ops []audience.Operator) string {
 	for i := range ops {
 		if rows, ok := ops[i].Operand.(*audience.Rows); ok {

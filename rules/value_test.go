@@ -417,7 +417,7 @@ func TestTraitsMerge(t *testing.T) {
 		{13, nil, map[string]any{"a": map[string]any{"x": 3.0}}},
 	}
 	for i, step := range steps {
-		next, rejection := ts.merge(step.update, position{at: step.at, ingested: 20, seq: uint64(i)}, setBy{})
+		next, _, rejection := ts.mergeInto(nil, &TraitUpdate{Traits: step.update}, position{at: step.at, ingested: 20, seq: uint64(i)}, setBy{}, nil)
 		if rejection != nil {
 			t.Fatal(rejection)
 		}
@@ -425,7 +425,7 @@ func TestTraitsMerge(t *testing.T) {
 			t.Errorf("step %d: got %v, want %v", i, ts.Map(), step.want)
 		}
 	}
-	if _, rejection := ts.merge(map[string]any{"big": strings.Repeat("x", TraitsMax)}, position{at: 20, ingested: 20}, setBy{}); rejection == nil || rejection.Reason != membership.ReasonTooLarge {
+	if _, _, rejection := ts.mergeInto(nil, &TraitUpdate{Traits: map[string]any{"big": strings.Repeat("x", TraitsMax)}}, position{at: 20, ingested: 20}, setBy{}, nil); rejection == nil || rejection.Reason != membership.ReasonTooLarge {
 		t.Errorf("got %v, want %s", rejection, membership.ReasonTooLarge)
 	}
 }
@@ -434,7 +434,7 @@ func TestTraitsMerge(t *testing.T) {
 // wins.
 func TestTraitsJoin(t *testing.T) {
 	told := func(value string, part uint16, seq uint64) Traits {
-		ts, rejection := Traits(nil).merge(map[string]any{"plan": value}, position{at: 10, ingested: 10, seq: seq, part: part}, setBy{})
+		ts, _, rejection := Traits(nil).mergeInto(nil, &TraitUpdate{Traits: map[string]any{"plan": value}}, position{at: 10, ingested: 10, seq: seq, part: part}, setBy{}, nil)
 		if rejection != nil {
 			t.Fatal(rejection)
 		}

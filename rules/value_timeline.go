@@ -264,10 +264,13 @@ func (e *Evaluator) timedRows(c condIndex, compare comparison, event position, r
 	return y
 }
 
-// observeTimed is [comparison.observe] that takes the number of rows from a cached timeline.
-func (e *Evaluator) observeTimed(c condIndex, compare comparison, event position, v value) observation {
-	if t, ok := e.state.summaries[c].(*timeline); ok && compare.rowTest() != nil && t.current(e, event) {
+// observe returns a value as explanations show it: for some, the number of matching rows.
+func (e *Evaluator) observe(c condIndex, compare comparison, event position, v value) observation {
+	if compare.rowTest() == nil {
+		return observation{value: v.plain()}
+	}
+	if t, ok := e.state.summaries[c].(*timeline); ok && t.current(e, event) {
 		return observation{value: t.matched.at(e.now)}
 	}
-	return compare.observe(e, v)
+	return observation{value: compare.inUserZone(e).rowTest().matching(&v, e.now, EventMax)}
 }

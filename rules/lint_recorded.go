@@ -71,9 +71,7 @@ func NewSightings(defs []*audience.Definition) *Sightings {
 	s := &Sightings{byName: make(map[eventName][]*matchCheck), byPrefix: make(map[audience.CallType][]prefixCheck), names: make(map[eventName]int), traits: make(map[string]bool)}
 	s.groupTraits = make(map[string]bool)
 	for _, d := range defs {
-		for _, root := range d.Roots() {
-			audience.Walk(root, s.condition)
-		}
+		audience.Walk(&audience.Group{Of: d.Roots()}, s.condition)
 		s.wantZones(d)
 	}
 	return s

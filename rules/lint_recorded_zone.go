@@ -61,9 +61,7 @@ func (s *Sightings) wantZones(d *audience.Definition) {
 			}
 		}
 	}
-	for _, root := range d.Roots() {
-		audience.Walk(root, func(c audience.Condition) { want(zonesOf(c)) })
-	}
+	audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) { want(zonesOf(c)) })
 	if d.MaxEntries != nil {
 		want(d.Place, []audience.TimeZone{d.MaxEntries.Zone})
 	}

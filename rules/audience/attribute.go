@@ -168,15 +168,13 @@ func (c *checkedSet) attributes() {
 		}
 	}
 	for _, d := range c.order {
-		for _, root := range d.Roots() {
-			Walk(root, func(cond Condition) {
-				if ref, ok := cond.(*AttributeRef); ok && c.byKey[AttributeKey(ref.Path)] == nil {
-					c.diags = append(c.diags, Diagnostic{
-						Place: ref.Place, Message: fmt.Sprintf("there is no attribute %q", ref.Path),
-						Nearest: NearestWord(ref.Path, names), Remedy: "define it, or remove the reference",
-					})
-				}
-			})
-		}
+		Walk(&Group{Of: d.Roots()}, func(cond Condition) {
+			if ref, ok := cond.(*AttributeRef); ok && c.byKey[AttributeKey(ref.Path)] == nil {
+				c.diags = append(c.diags, Diagnostic{
+					Place: ref.Place, Message: fmt.Sprintf("there is no attribute %q", ref.Path),
+					Nearest: NearestWord(ref.Path, names), Remedy: "define it, or remove the reference",
+				})
+			}
+		})
 	}
 }

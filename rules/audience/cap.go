@@ -166,18 +166,16 @@ func (c *checkedSet) cappedAudiences(d *Definition) {
 // priorities reports the caps whose order contradicts references or another cap. An audience is decided after
 // its predecessor in each list, as if it referred to it. The references alone must have no cycle.
 func (c *checkedSet) priorities() {
+	c.predecessors = make(map[membership.AudienceKey][]*Membership)
 	for _, d := range c.order {
 		for i, listed := range d.Cap.Listed() {
-			if c.predecessors == nil {
-				c.predecessors = make(map[membership.AudienceKey][]*Membership)
-			}
 			if i > 0 {
 				higher := &Membership{Place: listed.Place, Audience: d.Cap.Audiences[i-1].Audience}
 				c.predecessors[listed.Audience] = append(c.predecessors[listed.Audience], higher)
 			}
 		}
 	}
-	if c.predecessors != nil {
+	if len(c.predecessors) > 0 {
 		c.cycles()
 	}
 }

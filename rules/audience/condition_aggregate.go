@@ -153,12 +153,10 @@ func (c *Aggregate) compared() variable {
 	}
 	plain := *c
 	plain.Operators, plain.IgnoreCase = nil, false
-	domain := map[AggregateKind]domain{Sum: numberDomain, Distinct: countDomain, First: anyDomain, Last: anyDomain}
-	of, known := domain[c.Kind]
-	if !known {
-		of = maybeNumber
+	domains := map[AggregateKind]domain{
+		Sum: numberDomain, Avg: maybeNumber, Min: maybeNumber, Max: maybeNumber, Distinct: countDomain, First: anyDomain, Last: anyDomain,
 	}
-	return variable{name: CanonicalCondition(&plain), domain: of, compare: &Comparison{Operators: c.Operators, IgnoreCase: c.IgnoreCase}}
+	return variable{name: CanonicalCondition(&plain), domain: domains[c.Kind], compare: &Comparison{Operators: c.Operators, IgnoreCase: c.IgnoreCase}}
 }
 
 // aggregated reads an aggregate's input: a path, or {formula: CEL}.

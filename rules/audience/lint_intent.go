@@ -12,29 +12,27 @@ import (
 // intent warns about forms that can be true, but at other times or for other users than their author expects.
 // Each remedy names the form that works.
 func (l *linter) intent(d *Definition) {
-	for _, root := range d.Roots() {
-		Walk(root, func(c Condition) {
-			for _, m := range c.Events() {
-				l.futureDates(m.Where)
-				l.callTraits(m, m.CELAt, "", m.CEL)
-				for _, w := range m.Where {
-					l.callTraits(m, w.Place, w.Path, "")
-				}
+	Walk(&Group{Of: d.Roots()}, func(c Condition) {
+		for _, m := range c.Events() {
+			l.futureDates(m.Where)
+			l.callTraits(m, m.CELAt, "", m.CEL)
+			for _, w := range m.Where {
+				l.callTraits(m, w.Place, w.Path, "")
 			}
-			switch c := c.(type) {
-			case *Count:
+		}
+		switch c := c.(type) {
+		case *Count:
+			l.sharedReset(c.Per, c.Since)
+		case *Aggregate:
+			l.callTraits(&c.Match, c.Place, c.Property, c.Formula)
+			if c.Formula == "" || len(c.Match.Names) < 2 { // else one event can undo another within its group
 				l.sharedReset(c.Per, c.Since)
-			case *Aggregate:
-				l.callTraits(&c.Match, c.Place, c.Property, c.Formula)
-				if c.Formula == "" || len(c.Match.Names) < 2 { // else one event can undo another within its group
-					l.sharedReset(c.Per, c.Since)
-				}
-			case *Sequence:
-				l.longSequence(d, c)
-				l.carriedItem(d, c)
 			}
-		})
-	}
+		case *Sequence:
+			l.longSequence(d, c)
+			l.carriedItem(d, c)
+		}
+	})
 	l.heldOutNonMembers(d.When, false)
 }
 

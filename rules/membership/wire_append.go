@@ -131,10 +131,10 @@ func appendTime(dst []byte, ms int64) []byte {
 		return time.UnixMilli(ms).UTC().AppendFormat(dst, wireTime)
 	}
 	const day = 24 * 60 * 60 * 1000
-	year, month, date := dateFrom1970(int(ms / day))
+	year, month, date := time.UnixMilli(ms).UTC().Date()
 	rest := int(ms % day)
 	dst = append(appendTwo(appendTwo(dst, year/100), year%100), '-')
-	dst = append(appendTwo(dst, month), '-')
+	dst = append(appendTwo(dst, int(month)), '-')
 	dst = append(appendTwo(dst, date), 'T')
 	dst = append(appendTwo(dst, rest/3_600_000), ':')
 	dst = append(appendTwo(dst, rest/60_000%60), ':')
@@ -143,21 +143,6 @@ func appendTime(dst []byte, ms int64) []byte {
 }
 
 func appendTwo(dst []byte, n int) []byte { return append(dst, byte('0'+n/10), byte('0'+n%10)) }
-
-// dateFrom1970 is the inverse of daysFrom1970, for days from 1970 on.
-func dateFrom1970(days int) (year, month, day int) {
-	days += 719_468
-	ofEra := days % 146_097
-	ofYear := (ofEra - ofEra/1460 + ofEra/36_524 - ofEra/146_096) / 365
-	year = days/146_097*400 + ofYear
-	days = ofEra - (365*ofYear + ofYear/4 - ofYear/100)
-	month = (5*days + 2) / 153
-	day = days - (153*month+2)/5 + 1
-	if month += 3; month > 12 {
-		year, month = year+1, month-12
-	}
-	return year, month, day
-}
 
 // appendQuoted appends a JSON string. Most text is plain.
 func appendQuoted(dst []byte, s string) []byte {

@@ -57,9 +57,7 @@ func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.Rul
 // schedule holds the instants that follow from a state and its rule set.
 type schedule struct{ next, silent, anonymousExpiry int64 }
 
-func (s *Session) schedule() schedule {
-	return schedule{s.next, s.Silent(), s.anonymousExpiry(s.at, membership.Never)}
-}
+func (s *Session) schedule() schedule { return schedule{s.next, s.Silent(), s.storedExpiry()} }
 
 // Lags reports whether the state was decoded under a later revision than its own and has had no input since.
 // [Session.Applied] then precedes that revision's activation.

@@ -16,7 +16,7 @@ func (s *Session) Silent() int64 {
 		return membership.Never
 	}
 	silent := s.silentSince()
-	if expiry := s.anonymousExpiry(s.at, membership.Never); silent != membership.Never && expiry != membership.Never {
+	if expiry := s.storedExpiry(); silent != membership.Never && expiry != membership.Never {
 		return min(silent, expiry-int64(s.retention))
 	}
 	return silent
@@ -117,6 +117,15 @@ func (s *Session) anonymousExpiry(last, limit int64) int64 {
 		return membership.Never
 	}
 	return at
+}
+
+// storedExpiry returns when an anonymous visitor's snapshot expires. For a state that is empty already, that
+// may be in the past: otherwise each rule change would postpone its purge.
+func (s *Session) storedExpiry() int64 {
+	if !s.state.Known() {
+		return s.anonymousExpiry(0, membership.Never)
+	}
+	return s.anonymousExpiry(s.at, membership.Never)
 }
 
 // awaitedUntil returns the instant after an entity's last deadline, so that an appointment outlives its reminder

@@ -46,7 +46,7 @@ type sweep struct {
 	paged    int           // the number of those users
 	fetching bool          // the first of them is being read
 
-	probed, loaded int // users so far
+	probed, loaded int // users so far; loaded includes those that have caught up
 	turnBegan      int // loaded at the last [Rested]
 
 	from   *rules.RuleSet                             // the rule set before the change, if stored states are probed
@@ -214,7 +214,7 @@ func (sw *sweeper) progress() float64 {
 		return 0
 	}
 	s := sw.queue[0]
-	done, left := s.probed+probesPerLoad*s.loaded, probesPerLoad*(s.keys.Len()+s.paged)
+	done, left := s.probed+probesPerLoad*s.loaded, probesPerLoad*(s.keys.Len()+s.paged+len(s.behind))
 	if !s.scanned {
 		left += max(0, sw.m.scanner.saved.hashes.Len()-s.probed)
 	}
@@ -244,13 +244,14 @@ func (sw *sweeper) onRested() {
 	}
 	s := sw.queue[0]
 	s.resting = false
-	s.turnBegan = s.loaded
 	most := min(behindMax, behindAudiencesMax/(len(s.change.rules.Audiences())+1))
 	n := min(len(s.behind), max(1, most))
 	for _, e := range s.behind[:n] {
 		sw.catchUp(e)
 	}
 	s.behind = s.behind[n:]
+	s.loaded += n
+	s.turnBegan = s.loaded
 }
 
 // catchUp delivers a user's deferred changes. It must precede any other input, query or save of the user, so

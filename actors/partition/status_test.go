@@ -1,6 +1,7 @@
 package partition_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -32,6 +33,28 @@ func TestReplayStatus(t *testing.T) {
 		got := s.machine.Status().Replay
 		if got != step.want {
 			t.Errorf("%s: got %+v, want %+v", step.line, got, step.want)
+		}
+	}
+}
+
+// Commands give up on a change whose progress stands still.
+func TestSweepProgressCountsActiveUsers(t *testing.T) {
+	t.Parallel()
+	s := &script{snapshots: map[string][]byte{}}
+	run := func(lines ...string) {
+		for _, line := range lines {
+			s.step(t, strings.Fields(line))
+		}
+	}
+	run("machine", "start now=1000", "checkpoint", "rules revision=0", "scanned all=true", "opened last=0")
+	for seq := 1; seq <= 32; seq++ {
+		run(fmt.Sprintf("event key=u%d seq=%[1]d at=1000", seq), fmt.Sprint("stepped key=u", seq))
+	}
+	run("put-rules seq=33 at=2000 revision=1", "rules revision=1", "scanned scan=2")
+	for _, want := range []string{"0.25", "0.50", "0.75"} {
+		run("rested")
+		if got := fmt.Sprintf("%.2f", s.machine.Status().Swept); got != want {
+			t.Errorf("got the progress %s, want %s", got, want)
 		}
 	}
 }

@@ -48,6 +48,8 @@ const (
 	// starts to collect just before its goal. One large allocation, such as NATS's index of a stream, then
 	// exceeds it, and every goroutine that allocates waits until the whole heap is marked.
 	reserve = 50
+	// reserveBytesMax bounds it. That index has at most a million subjects, or about 100 MB.
+	reserveBytesMax = 384 << 20
 	// roomFirst is the headroom, in percent, until a node is ready.
 	roomFirst = 200
 )
@@ -167,15 +169,16 @@ func (t *Tuner) Tune() {
 		t.cycles, t.grown = cycles, 0
 	}
 	room := roomPercent(live, debug.SetMemoryLimit(-1), t.allocs)
+	beyond := int(min(reserve, 100*reserveBytesMax/max(live, 1)))
 	// Each change briefly stops the world, so skip small ones.
-	if percent := room + reserve; percent < t.percent*9/10 || percent > t.percent*11/10 {
+	if percent := room + beyond; percent < t.percent*9/10 || percent > t.percent*11/10 {
 		t.percent = percent
 		debug.SetGCPercent(percent)
 	}
 	switch {
 	case keepsIdleMemory():
 		t.inBackground(debug.FreeOSMemory)
-	case room <= 2*reserve && t.grown > live/100*uint64(room): // with more room, Go may have begun already
+	case room <= 2*reserve && t.grown > live/100*uint64(room): // with more room, the heap is small and quickly marked
 		t.inBackground(runtime.GC)
 	}
 }

@@ -129,8 +129,8 @@ func TestCollectionStartsWellBeforeTheGoal(t *testing.T) {
 		debug.FreeOSMemory()
 		before := runtimeMetric(forced)
 		m.Tune()
-		if goal := runtimeMetric("/gc/heap/goal:bytes"); goal < live*19/10 {
-			t.Errorf("got a goal of %d bytes, want about twice the live %d", goal, live)
+		if goal := runtimeMetric("/gc/heap/goal:bytes"); goal < live*18/10 || goal > live*19/10 {
+			t.Errorf("got a goal of %d bytes, want 1.8 to 1.9 times the live %d", goal, live)
 		}
 		runtime.KeepAlive(make([]byte, c.garbage))
 		m.Tune()

@@ -228,7 +228,7 @@ func (r *yamlReader) scalar(n *yaml.Node, out *parserNode) {
 		out.kind = parserNull
 	case "!!bool":
 		out.kind, out.truth = parserBool, strings.EqualFold(n.Value, "true")
-	case "!!str", "!!timestamp":
+	case "!!str", "!!timestamp", "!!merge":
 		out.kind = parserString
 		if _, err := strconv.ParseFloat(n.Value, 64); errors.Is(err, strconv.ErrRange) && n.Style == 0 {
 			r.number(n, out)

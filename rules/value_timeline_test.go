@@ -51,7 +51,12 @@ func TestTimelineAgreesWithDirectEvaluation(t *testing.T) {
 				_ = e.Merge(map[string]any{"list": draw()}, false, now, 2, 0) // as large as the first
 			}
 			holds, next := l.evaluate(e, 0)
-			if got, want := l.observed(e, 0), l.compare.observe(e, l.value(e.state.Traits)); !equalPlain(got.value, want.value) {
+			v := l.value(e.state.Traits)
+			want := observation{value: v.plain()}
+			if l.compare.rowTest() != nil {
+				want.value = l.compare.inUserZone(e).rowTest().matching(&v, e.now, EventMax)
+			}
+			if got := l.observed(e, 0); !equalPlain(got.value, want.value) {
 				t.Fatalf("%s at %d: observed %v, want %v", condition, now, got.value, want.value)
 			}
 			if changes := direct(now+1) != holds; holds != direct(now) || changes != (next == now+1) {

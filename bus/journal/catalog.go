@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -325,7 +326,7 @@ func (n *Named) finish(from, to int64, scale float64) {
 		for _, v := range frequent[:min(len(frequent), catalogShownMax)] {
 			p.Values = append(p.Values, Value{json.RawMessage(v), float64(p.values[v]) / float64(p.read)})
 		}
-		if p.Kind == "number" && p.Distinct > catalogShownMax && *p.Most > *p.Least {
+		if p.Kind == "number" && p.Distinct > catalogShownMax && p.Most != nil && *p.Most > *p.Least && !math.IsInf(*p.Most-*p.Least, 0) {
 			p.Spread = make([]float64, catalogCurve)
 			for _, v := range p.numbers {
 				at := int((v - *p.Least) / (*p.Most - *p.Least) * catalogCurve)

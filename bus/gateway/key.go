@@ -92,8 +92,11 @@ func (a *rateLimiter) take(key *Key, events int, now time.Time) time.Duration {
 		bucket = &tokenBucket{left: rate, at: now}
 		a.byName[key.Name] = bucket
 	}
-	bucket.left = min(rate, bucket.left+rate*now.Sub(bucket.at).Seconds())
-	if bucket.at = now; bucket.left <= 0 {
+	if now.After(bucket.at) { // a slow upload is overtaken by requests that began later
+		bucket.left = min(rate, bucket.left+rate*now.Sub(bucket.at).Seconds())
+		bucket.at = now
+	}
+	if bucket.left <= 0 {
 		return time.Duration(math.Ceil((1 - bucket.left) / rate * float64(time.Second)))
 	}
 	bucket.left -= float64(events)

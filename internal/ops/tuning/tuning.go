@@ -48,7 +48,7 @@ const (
 	// starts to collect just before its goal. One large allocation, such as NATS's index of a stream, then
 	// exceeds it, and every goroutine that allocates waits until the whole heap is marked.
 	reserve = 50
-	// reserveBytesMax bounds it. That index has at most a million subjects, or about 100 MB.
+	// reserveBytesMax bounds it. A running NATS server writes no index of over a million subjects.
 	reserveBytesMax = 384 << 20
 	// roomFirst is the headroom, in percent, until a node is ready.
 	roomFirst = 200
@@ -85,7 +85,7 @@ type Tuner struct {
 
 	allocated  uint64  // total bytes at the last call of Tune
 	allocs     float64 // recent peak of bytes per second
-	cycles     uint64  // completed collections at that call
+	cycles     uint64  // completed collections at the last call of Tune
 	grown      uint64  // bytes allocated since the last of them
 	collecting sync.Mutex
 

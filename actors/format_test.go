@@ -174,7 +174,10 @@ func entityExamples(t *testing.T) (out []stored) {
 	given := step(device, rules.Input{Kind: rules.TransferInput, Transfer: link})
 	add("owned keys", given[len(given)-1].Payload)
 	step(order, add("erasure", rules.EncodeErasure("order:1", []uint64{session.WriterHash("a_9")}, at)))
-	return append(out, storedState("entity owner", device, set), storedState("entity state", order, set))
+	out = append(out, storedState("entity owner", device, set), storedState("entity state", order, set))
+	slot := &rules.Transfer{Kind: rules.SlotTransfer, To: "a_9", Limit: 1, Slots: []rules.Slot{{Channel: "email", Message: "m", Until: at + 1000}}}
+	step(device, add("reservation", set.AppendTransfer(nil, slot)))
+	return append(out, storedState("state with a slot", device, set))
 }
 
 func storedState(name string, s *session.Session, set *rules.RuleSet) stored {

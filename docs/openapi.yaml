@@ -1664,6 +1664,9 @@ components:
         audience:
           description: Absent for all audiences.
           type: string
+        channel:
+          description: The channel that it sends through.
+          type: string
         deadLettered:
           description: Transitions that became dead letters.
           format: int64
@@ -1779,6 +1782,9 @@ components:
           type: boolean
         key:
           description: "Send this user's or entity's latest transition, whatever the destination's mode. Default: an invented entry."
+          type: string
+        sendTo:
+          description: "On a channel, one of its test addresses. Default: the first."
           type: string
       type: object
     DestinationTestResponse:
@@ -3819,13 +3825,20 @@ components:
     PreviewDestinationRequest:
       additionalProperties: false
       properties:
+        attributes:
+          additionalProperties: {}
+          description: The attributes of the invented entry's recipient.
+          type: object
         data:
           description: An object with the carried values of the invented entry.
         key:
           description: "Use this user's latest transition. Default: an invented entry."
           type: string
+        sendTo:
+          description: Also send the request, to this test address of the destination's channel.
+          type: string
         text:
-          description: One destination, as YAML or JSON.
+          description: One destination, as YAML or JSON, and any definitions that it needs.
           minLength: 1
           type: string
       required:
@@ -7162,7 +7175,7 @@ paths:
       x-scope: read
   /v1/destinations/preview:
     post:
-      description: Nothing is stored or sent.
+      description: Nothing is stored, and nothing is sent without `sendTo`. A destination without a channel requires the scope admin.
       operationId: preview-destination
       requestBody:
         content:
@@ -7235,7 +7248,7 @@ paths:
         - token: []
         - {}
       summary: Show the request that a destination's document would send
-      x-scope: admin
+      x-scope: edit
   /v1/destinations/{name}/activity:
     get:
       description: It covers the retained outcomes, each at the time of its last attempt.
@@ -7366,7 +7379,7 @@ paths:
       x-scope: admin
   /v1/destinations/{name}/pause:
     post:
-      description: Requests stop within about a second. Its transitions are kept.
+      description: Requests stop within about a second. Its transitions are kept. A destination without a channel requires the scope admin.
       operationId: pause-destination
       parameters:
         - in: path
@@ -7427,7 +7440,7 @@ paths:
         - token: []
         - {}
       summary: Pause a destination
-      x-scope: admin
+      x-scope: edit
   /v1/destinations/{name}/redrive:
     post:
       description: It works for at most 20 seconds. Repeat it while `untried` falls.
@@ -7494,6 +7507,7 @@ paths:
       x-scope: admin
   /v1/destinations/{name}/resume:
     post:
+      description: A destination without a channel requires the scope admin.
       operationId: resume-destination
       parameters:
         - in: path
@@ -7554,10 +7568,10 @@ paths:
         - token: []
         - {}
       summary: Resume a paused or disabled destination
-      x-scope: admin
+      x-scope: edit
   /v1/destinations/{name}/skip:
     post:
-      description: This includes the entries of past deadlines that the nodes have yet to notice, as after a restore.
+      description: This includes the entries of past deadlines that the nodes have yet to notice, as after a restore. A destination without a channel requires the scope admin.
       operationId: skip-destination
       parameters:
         - in: path
@@ -7618,10 +7632,10 @@ paths:
         - token: []
         - {}
       summary: Resume a trigger without its entries up to now
-      x-scope: admin
+      x-scope: edit
   /v1/destinations/{name}/test:
     post:
-      description: The node that responds sends it, with its secrets. A failed delivery is reported in `response`.
+      description: The node that responds sends it, with its secrets. A failed delivery is reported in `response`. A destination without a channel requires the scope admin.
       operationId: test-destination
       parameters:
         - in: path
@@ -7699,7 +7713,7 @@ paths:
         - token: []
         - {}
       summary: Send a test request to a destination
-      x-scope: admin
+      x-scope: edit
   /v1/doctor:
     post:
       description: On NATS, this query is `usher.doctor`.

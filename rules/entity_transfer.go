@@ -97,6 +97,10 @@ func (t *Transfer) writeBody(w *SnapshotWriter, rs *RuleSet) {
 		w.Bool(t.SignedIn)
 	case t.Kind == OwnedTransfer:
 		WriteOwned(w, t.Owned)
+	case t.Kind == SlotTransfer:
+		w.List(2)
+		w.Int(int64(t.Limit))
+		WriteSlots(w, t.Slots)
 	default:
 		w.Plain(nil)
 	}
@@ -123,6 +127,9 @@ func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
 		t.Event.UserID, t.Event.Timestamp, t.Event.DedupID = "", t.Link.At, t.dedupID
 	case OwnedTransfer:
 		t.Owned = ReadOwned(r)
+	case SlotTransfer:
+		r.Fields(2)
+		t.Limit, t.Slots = int(r.Int()), ReadSlots(r)
 	default:
 		r.Plain(1)
 	}

@@ -31,6 +31,8 @@ const (
 	// ErasureTransfer tells an owned entity that a user who wrote to it was erased at Link.At. Counted holds
 	// the hashes of the keys under which the user wrote.
 	ErasureTransfer
+	// SlotTransfer reserves a slot for a message to a user, or with From gives them a merged id's slots.
+	SlotTransfer
 )
 
 // Link is an identity merge: a key's activity up to At belongs to User.
@@ -91,6 +93,10 @@ type Transfer struct {
 	SignedIn bool
 	// Owned are the keys of an OwnedTransfer.
 	Owned []OwnedKey
+	// Slots are those of a SlotTransfer. Each is granted while its channel has fewer than Limit. An expired one
+	// releases that of its message.
+	Slots []Slot
+	Limit int
 
 	body, dedupID string // of a copy
 
@@ -249,7 +255,7 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 	if optional < 0 || optional > 2 || optional > 0 && t.version < 6 {
 		r.Fail("%d fields in version %d", fields, t.version)
 	}
-	t.Kind = TransferKind(r.Count(int64(ErasureTransfer)))
+	t.Kind = TransferKind(r.Count(int64(SlotTransfer)))
 	t.To, t.From = membership.UserKey(r.Text()), membership.UserKey(r.Text())
 	t.Link = Link{User: membership.UserKey(r.Text()), At: r.Int(), Rank: r.Int()}
 	t.Late = r.Bool()

@@ -152,6 +152,12 @@ func (ts Traits) Lookup(path string) (current, fromServer any) {
 	return current, fromServer
 }
 
+// Trusted returns the value at a path as a carried field with trusted_only reads it, or nil.
+func (ts Traits) Trusted(path string) any {
+	value, _ := ts.carried(true).Lookup(path)
+	return value
+}
+
 func (ts Traits) serverValue(name string) any {
 	if i, ok := ts.search(name); ok {
 		if t := ts[i].trusted(); t != nil && !t.public {

@@ -1,9 +1,8 @@
 package session
 
 import (
-	"slices"
-
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -11,6 +10,9 @@ import (
 type ContactQuery struct {
 	Audience   membership.AudienceKey // whose membership is checked; may be empty
 	Attributes bool
+	// With a Channel, Address and Consent name traits, Exclude an optional audience, and Message a [rules.Slot].
+	Channel, Address, Consent, Message string
+	Exclude                            membership.AudienceKey
 }
 
 // Contact is the part of a key's state that a trigger reads before it sends.
@@ -26,12 +28,23 @@ type Contact struct {
 	Member      bool         `json:"member,omitempty"`
 	// Attributes are computed like carried fields, without the traits that a public key set.
 	Attributes membership.Values `json:"attributes,omitempty"`
+
+	// The other fields answer a query with a channel. Address and Consents count only trusted values.
+	Address  any   `json:"address,omitempty"`
+	Consents bool  `json:"consents,omitempty"`
+	Excluded bool  `json:"excluded,omitempty"`
+	Slots    int   `json:"slots,omitempty"`
+	HasSlot  bool  `json:"hasSlot,omitempty"` // one of them is the message's
+	Applied  int64 `json:"applied,omitempty"` // see [Session.Applied]
 }
 
 // Contact returns the key's contact data as of now. It returns false if the query's audience is not one
-// of the key's scope. The evaluator must not be in the middle of a step.
+// of the key's scope, or its exclusion is not active. The evaluator must not be in the middle of a step.
 func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Contact, bool) {
 	if d, ok := s.set.Definition(q.Audience); q.Audience != "" && (!ok || d.Scope != s.set.ScopeOf(s.key)) {
+		return Contact{}, false
+	}
+	if d, ok := s.set.Definition(q.Exclude); q.Exclude != "" && (!ok || d.Status != audience.Active || d.Scope != s.set.ScopeOf(s.key)) {
 		return Contact{}, false
 	}
 	c := Contact{Stored: s.seq > 0, UserID: s.userID, AnonymousID: s.anonymousID, OwnedAt: s.owning().since}
@@ -40,7 +53,15 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 	if s.expired(now) {
 		state = &rules.State{}
 	}
-	c.Member = slices.ContainsFunc(rules.Memberships(state, s.set), func(m rules.Membership) bool { return m.Audience == q.Audience && !m.Shadow })
+	for _, m := range rules.Memberships(state, s.set) {
+		c.Member = c.Member || m.Audience == q.Audience && !m.Shadow
+		c.Excluded = c.Excluded || m.Audience == q.Exclude
+	}
+	if q.Channel != "" {
+		c.Address, c.Consents = state.Traits.Trusted(q.Address), rules.Grants(state.Traits.Trusted(q.Consent))
+		c.Slots, c.HasSlot = s.usage(q.Channel, q.Message, now)
+		c.Applied = s.at
+	}
 	if q.Attributes {
 		ev.Begin(state, s.key, s.set, s.idle)
 		ev.At(now)

@@ -114,6 +114,8 @@ func (st *step) routeTransfer(t *rules.Transfer) *membership.Rejection {
 		}
 	case t.Kind == rules.OwnedTransfer:
 		st.joinOwned(t)
+	case t.Kind == rules.SlotTransfer:
+		st.applySlots(t)
 	default:
 		st.applyTransfer(t)
 	}

@@ -12,6 +12,7 @@ import (
 // value is never modified, so that a step can roll back.
 type ownership struct {
 	owned []rules.OwnedKey // of a user, by the time of the last write
+	slots []rules.Slot     // of a user: the messages that count towards the limits of channels
 
 	// The other fields are an entity's. Its owner's ids are those of the header.
 	since   int64    // event time of the owner's claim
@@ -209,7 +210,7 @@ func DecodeOwnership(state []byte) (owned []rules.OwnedKey, owner rules.Owner, e
 const ownershipFields, ownershipFields17 = 9, 6
 
 func (o *ownership) write(w *rules.SnapshotWriter) {
-	w.List(ownershipFields)
+	w.List(ownershipFields + min(len(o.slots), 1)) // an optional last field
 	rules.WriteOwned(w, o.owned)
 	w.Int(o.since)
 	w.Bool(o.trusted)
@@ -225,6 +226,9 @@ func (o *ownership) write(w *rules.SnapshotWriter) {
 	for _, at := range o.wrote {
 		w.Int(at)
 	}
+	if len(o.slots) > 0 {
+		rules.WriteSlots(w, o.slots)
+	}
 }
 
 func readOwnership(r *rules.SnapshotReader) *ownership {
@@ -233,13 +237,16 @@ func readOwnership(r *rules.SnapshotReader) *ownership {
 	for range r.List() {
 		o.owners = append(o.owners, r.Uint())
 	}
-	if fields == ownershipFields {
+	if fields == ownershipFields || fields == ownershipFields+1 {
 		o.ingested, o.transient = r.Int(), r.Bool()
 		for range r.List() {
 			o.wrote = append(o.wrote, r.Int())
 		}
 	} else if fields != ownershipFields17 {
 		r.Fail("an ownership of %d fields", fields)
+	}
+	if fields > ownershipFields {
+		o.slots = rules.ReadSlots(r)
 	}
 	return o
 }

@@ -382,6 +382,9 @@ func (st *step) handOver(l rules.Link, renamed bool) (sent bool) {
 	}
 	history := st.ev.Cut(since, l.At)
 	st.sendHistory(history, l, outgoing, s.messageIDs.inOrder(), st.ev.Ledger().Between(since, l.At), false)
+	if history != nil {
+		st.handOverSlots(l, outgoing)
+	}
 	if s.without&RuleCounted != 0 {
 		s.messageIDs = dedupRing{}
 	}

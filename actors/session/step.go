@@ -64,6 +64,9 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 		return Output{}, rejection
 	}
 	st.forwardOwned()
+	if st.passedSlots != nil {
+		st.send(st.passedSlots)
+	}
 	s.at, s.seq, s.imported, s.lags = in.At, in.Seq, ev.Ledger(), false
 	s.next = s.withOwnDeadlines(st.deadline())
 	m.transitions, m.reasons = st.out, st.reasons
@@ -109,6 +112,8 @@ type step struct {
 	expired   int64                 // see Output
 	duplicate bool                  // the event is a duplicate
 	importing bool                  // the input is an import, or a transfer that one caused
+
+	passedSlots *rules.Transfer // see passSlots
 }
 
 // fireDeadlines advances time to the input's ingestion time, with one evaluation at each deadline.
@@ -193,7 +198,7 @@ func (st *step) apply() *membership.Rejection {
 	case rules.RulesInput:
 		st.applyRules(st.in.Rules, st.in.Backfill)
 	case rules.TransferInput:
-		if t := st.in.Transfer; !t.Recalled && t.Kind != rules.ErasureTransfer && t.Kind != rules.CopyTransfer { // see applyCopy
+		if t := st.in.Transfer; !t.Recalled && t.Kind != rules.ErasureTransfer && t.Kind != rules.SlotTransfer && t.Kind != rules.CopyTransfer { // see applyCopy
 			st.s.lastMessageAt = st.in.At
 		}
 		if st.in.Transfer.Imported {

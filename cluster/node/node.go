@@ -124,7 +124,6 @@ func (n *Node) start(ctx context.Context) error {
 		}
 	}
 	n.secrets = secret.NewStore(n.conn, keys)
-	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{Open: n.config.OpenDestination, Secrets: n.secrets, Peers: n.peerIDs, Logger: n.log})
 	n.syncs = syncs.NewService(n.conn, syncs.Config{Engine: n.config.SyncEngine, Secrets: n.secrets, Node: n.config.Name, Logger: n.log})
 	n.metrics = newMetrics(n.scrapeStatus, n.instruments)
 	n.metrics.MustRegister(newDestinationCollector(n.destinationStatuses), newSyncCollector(n.syncStatuses))

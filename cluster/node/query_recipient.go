@@ -3,12 +3,20 @@ package node
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -18,45 +26,96 @@ var errBehind = errors.New("the partition has not caught up with its log")
 
 func (s *services) recipientQuery() api.Query {
 	return api.NewQuery(api.Spec{Subject: destination.SubjectRecipient}, func(ctx context.Context, r *destination.RecipientRequest) (*destination.Recipient, error) {
-		to, err := s.recipient(ctx, r)
-		if errors.Is(err, errBehind) || retryable(err) {
-			return &destination.Recipient{Behind: true}, nil
-		}
-		return to, err
+		return s.recipient(ctx, *r)
 	})
 }
 
+// contact is a key with its contact data.
+type contact struct {
+	actors.Contact
+	key membership.UserKey
+}
+
 // recipient returns the user whom a key's trigger reaches, after every message in that user's log.
-func (s *services) recipient(ctx context.Context, r *destination.RecipientRequest) (*destination.Recipient, error) {
-	var user *actors.Contact
+func (s *services) recipient(ctx context.Context, r destination.RecipientRequest) (*destination.Recipient, error) {
+	var user *contact
 	var skip destination.Skip
 	var err error
 	if r.Entity {
-		user, skip, err = s.owner(ctx, r)
+		user, skip, err = s.owner(ctx, &r)
 	} else {
-		user, err = s.contact(ctx, r, r.Key)
+		user, err = s.contact(ctx, &r, r.Key)
 	}
 	switch {
+	case errors.Is(err, errBehind) || retryable(err):
+		return &destination.Recipient{Behind: true}, nil
 	case err != nil:
 		return nil, err
-	case skip != "":
-		return &destination.Recipient{Skip: skip}, nil
-	case r.Require != "" && !user.Member:
-		return &destination.Recipient{Skip: destination.SkipNotRequiredMember}, nil
+	case skip == "":
+		skip = user.skip(&r)
 	}
-	return &destination.Recipient{UserID: user.UserID, AnonymousID: user.AnonymousID, Attributes: user.Attributes}, nil
+	if skip != "" {
+		return &destination.Recipient{Skip: skip}, nil
+	}
+	to := &destination.Recipient{UserID: user.UserID, AnonymousID: user.AnonymousID, Attributes: user.Attributes}
+	if r.Policy != nil {
+		to.Attributes, to.Slot = preset.WithAddress(user.Attributes, user.Address), s.slot(&r, user)
+	}
+	return to, nil
+}
+
+// skip decides whether a person gets a message, and returns the first reason against it.
+func (c *contact) skip(r *destination.RecipientRequest) destination.Skip {
+	switch {
+	case r.Require != "" && !c.Member:
+		return destination.SkipNotRequiredMember
+	case r.Policy == nil:
+		return ""
+	case outbound.IsBlank(c.Address):
+		return destination.SkipNoAddress
+	case r.Policy.Consent != preset.NoConsent && !c.Consents:
+		return destination.SkipNoConsent
+	case c.Excluded:
+		return destination.SkipExcluded
+	case r.Policy.Limit > 0 && c.Slots >= r.Policy.Limit && !c.HasSlot:
+		return destination.SkipLimitReached
+	}
+	return ""
+}
+
+// slot returns a message's slot, or nil if its channel has no limit. It is taken and released in the user's log.
+func (s *services) slot(r *destination.RecipientRequest, user *contact) *destination.Slot {
+	if r.Policy.Limit == 0 {
+		return nil
+	}
+	reserve := func(ctx context.Context, until int64) error {
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		defer cancel()
+		js, _ := jetstream.New(s.nc) // only an option can fail
+		body := partition.EncodeReservation(user.key, user.Applied, rules.Slot{Channel: r.Channel, Message: r.Message, Until: until}, r.Policy.Limit)
+		_, err := js.Publish(ctx, subject.Log(s.partition(ownerQuery{key: user.key}), subject.KindTransfers), body)
+		return err
+	}
+	take := func(ctx context.Context) (bool, error) {
+		if err := reserve(ctx, s.node.conn.Now().Add(r.Policy.Within).UnixMilli()); err != nil {
+			return false, fmt.Errorf("reserve a slot of the channel's limit: %w", err)
+		}
+		after, err := s.contact(ctx, r, user.key)
+		return err == nil && after.HasSlot && after.skip(r) == "", err
+	}
+	return &destination.Slot{Held: user.HasSlot, Take: take, Release: func(ctx context.Context) error { return reserve(ctx, 0) }}
 }
 
 // owner returns the user who now has the history from which an entity got its owner. On a shared device,
 // that is the next person who signed in, not the last.
-func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (user *actors.Contact, skip destination.Skip, err error) {
+func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (user *contact, skip destination.Skip, err error) {
 	entity, err := s.contact(ctx, &destination.RecipientRequest{}, r.Key)
 	if err != nil {
 		return nil, "", err
 	}
 	first := membership.UserKey(cmp.Or(entity.UserID, entity.AnonymousID))
 	if first == "" && r.Ownerless {
-		return new(actors.Contact), "", nil
+		return new(contact), "", nil
 	}
 	if first == "" {
 		return nil, destination.SkipNoAddress, nil
@@ -85,24 +144,34 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 }
 
 // contact fetches the part of a key's state that a request needs. It returns errBehind if that is not current.
-func (s *services) contact(ctx context.Context, r *destination.RecipientRequest, key membership.UserKey) (*actors.Contact, error) {
-	request := &destination.RecipientRequest{Key: key, Require: r.Require, Attributes: r.Attributes}
-	found, err := call[actors.Contact](ctx, s.routed(s.contactRoute()), request)
-	if err == nil && found.Progress != actors.CaughtUp {
-		err = errBehind
+func (s *services) contact(ctx context.Context, r *destination.RecipientRequest, key membership.UserKey) (*contact, error) {
+	q := session.ContactQuery{Audience: r.Require, Attributes: r.Attributes, Channel: r.Channel, Message: r.Message}
+	if p := r.Policy; p != nil {
+		q.Address, q.Consent, q.Exclude = p.Address.Trait, p.Consent, p.Exclude
 	}
-	return found, err
+	found, err := call[contact](ctx, s.routed(s.contactRoute()), &contactRequest{key, q})
+	if err != nil || found.Progress != actors.CaughtUp {
+		return nil, cmp.Or(err, errBehind)
+	}
+	found.key = key
+	return found, nil
+}
+
+type contactRequest struct {
+	Key   membership.UserKey   `json:"key"`
+	Query session.ContactQuery `json:"query"`
 }
 
 func (s *services) contactRoute() ownerRoute {
-	keyOf := func(r *destination.RecipientRequest) membership.UserKey { return r.Key }
-	return keyRoute("contact", keyOf, func(ctx context.Context, n *actors.Node, r *destination.RecipientRequest) (any, error) {
+	keyOf := func(r *contactRequest) membership.UserKey { return r.Key }
+	return keyRoute("contact", keyOf, func(ctx context.Context, n *actors.Node, r *contactRequest) (any, error) {
 		var found actors.Contact
 		now := s.node.conn.Now().UnixMilli()
 		_, err := s.awaitLogEnd(ctx, s.partition(ownerQuery{key: r.Key}), func(seq uint64) (_ actors.Progress, err error) {
-			found, err = n.Contact(ctx, r.Key, seq, now, session.ContactQuery{Audience: r.Require, Attributes: r.Attributes})
+			found, err = n.Contact(ctx, r.Key, seq, now, r.Query)
 			return found.Progress, err
 		})
-		return &found, err
+		encoded, failed := json.Marshal(&found) // also for a sender on this node, which must not share the user's values
+		return json.RawMessage(encoded), cmp.Or(err, failed)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
@@ -76,6 +77,7 @@ func startServices(n *Node) (*services, error) {
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{Open: n.config.OpenDestination, Secrets: n.secrets, Recipient: s.recipient, Peers: n.peerIDs, Logger: n.log})
 	commands := append(s.commands(), destinationCommands(n.destinations)...)
 	commands = append(commands, syncPreviewCommand(n.syncs), n.setSecretCommand())
 	if err := errors.Join(s.subscribe(s.queries()), s.subscribe(commands), n.conn.OfferConsumers(), n.conn.RefuseStrays(), s.listen(n.term.Load())); err != nil {

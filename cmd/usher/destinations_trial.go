@@ -55,6 +55,7 @@ The exit code is 1 unless the destination accepts the request.`,
 	f.StringVar(&flags.attributes, "attributes", "", "attributes of the invented recipient, which formulas read as user, as a `JSON` object")
 	f.StringVar(&flags.options.Key, "user-key", "", "send the latest transition of the user or entity `KEY`")
 	f.StringVar(&flags.options.Audience, "audience", "", "the transition's `AUDIENCE`, for a destination of all audiences")
+	f.StringVar(&flags.options.SendTo, "send-to", "", "on a channel, the test `ADDRESS` to send to (default: its first)")
 	f.BoolVar(&flags.options.DryRun, "dry-run", false, "only print the request; needs no secret")
 	f.BoolVar(&term.asJSON, "json", false, "print the request and the response as a JSON object")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {

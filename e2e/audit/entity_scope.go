@@ -18,6 +18,7 @@ const (
 	copyKind = iota + 4
 	ownedKind
 	erasureKind
+	slotKind // of a channel's limit, which changes no membership
 )
 
 // Entities is [Installation] for the keys of entities alone, in logs from which keys were erased. The logs must
@@ -142,7 +143,7 @@ func (tl *timeline) admitScoped(b *body, seq uint64) (own bool, err error) {
 
 // addScopedTransfer appends a copy, or a list of owned entities, unless it is a duplicate.
 func (tl *timeline) addScopedTransfer(s step, from source, h *head) {
-	if _, again := tl.copies[from]; again || h.kind == erasureKind {
+	if _, again := tl.copies[from]; again || h.kind == erasureKind || h.kind == slotKind {
 		return
 	}
 	if tl.copies[from] = h; h.kind == copyKind {

@@ -75,14 +75,35 @@ func BenchmarkBatches(b *testing.B) {
 // a second. That includes the decision, so it bounds the time from the transition.
 func BenchmarkLatency(b *testing.B) {
 	b.Run("known", func(b *testing.B) {
-		triggerLatency(b, func(id string) usher.Event { return usher.Event{Event: "Product Added", UserID: id} })
+		triggerLatency(b, false, func(id string) usher.Event { return usher.Event{Event: "Product Added", UserID: id} })
 	})
 	b.Run("anonymous", func(b *testing.B) {
-		triggerLatency(b, func(id string) usher.Event { return usher.Event{Event: "Product Added", AnonymousID: id} })
+		triggerLatency(b, false, func(id string) usher.Event { return usher.Event{Event: "Product Added", AnonymousID: id} })
+	})
+	b.Run("limit", func(b *testing.B) {
+		triggerLatency(b, true, func(id string) usher.Event { return usher.Event{Event: "Product Added", UserID: id} })
 	})
 }
 
-func triggerLatency(b *testing.B, event func(id string) usher.Event) {
+// signUp makes users reachable, each with four merged devices, and waits for all merges.
+func signUp(s *site, users ...string) {
+	s.Helper()
+	s.subscribe(users...)
+	for _, user := range users {
+		for _, device := range names(user+"-device", 4) {
+			s.send(device, `{"event":"Page Viewed","anonymousId":%q}`, device)
+			s.signIn(device, user)
+		}
+	}
+	for _, user := range users {
+		s.until("the devices are merged", func() bool {
+			member, err := s.client.IsMember(s.Context(), "merged", usher.UserKey(user))
+			return err == nil && member
+		})
+	}
+}
+
+func triggerLatency(b *testing.B, limit bool, event func(id string) usher.Event) {
 	b.Helper()
 	s := startNode(b, b.TempDir(), func(c *node.Config) { c.Installation.Partitions = 16 })
 	s.applyCart()
@@ -91,13 +112,23 @@ func triggerLatency(b *testing.B, event func(id string) usher.Event) {
 		latencies <- time.Since(c.At)
 		return http.StatusAccepted
 	})
-	s.apply("{destination: push, audience: cart, mode: trigger, url: '%s'}", r.URL)
+	if limit {
+		s.applyActive(channelRules+`- {audience: merged, when: {event: Page Viewed, within: 1d, count: {gte: 4}}}
+- {destination: push, audience: cart, channel: email, map: {at: {formula: at}}}`, r.URL, "limit: {count: 2, within: 7d}")
+		signUp(s, "warm-up")
+	} else {
+		s.apply("{destination: push, audience: cart, mode: trigger, url: '%s'}", r.URL)
+	}
 	s.add("warm-up")
 	<-latencies
 	var all []time.Duration
 	for b.Loop() {
+		users := names(fmt.Sprint("r", len(all), "u"), *samples)
+		if limit {
+			signUp(s, users...)
+		}
 		tick := time.NewTicker(time.Second / 200)
-		for _, user := range names(fmt.Sprint("r", len(all), "u"), *samples) {
+		for _, user := range users {
 			<-tick.C
 			s.must(s.client.PublishAsync(b.Context(), event(user)))
 		}

@@ -53,7 +53,7 @@ func siteOf(tb testing.TB, n *node.Node, client *usher.Client) *site {
 	return &site{TB: tb, client: client, control: control.New(n.Conn(), control.Config{Kinds: kinds()}), service: n.Destinations(), node: n}
 }
 
-func kinds() control.Kinds { return control.Kinds{catalog.Resource()} }
+func kinds() control.Kinds { return control.Kinds{catalog.Resource(), catalog.ChannelResource()} }
 
 func (s *site) must(err error) {
 	s.Helper()
@@ -149,17 +149,18 @@ func (s *site) background(run func(context.Context) error) (stop func()) {
 
 // call is a transition as a receiver got it, in either body format.
 type call struct {
-	ID          string `json:"-"`
-	Type        string
-	Key         string
-	N           uint64
-	At          time.Time
-	Event       any
-	UserID      string
-	AnonymousID string
-	Properties  map[string]any
-	Data        map[string]any
-	Batch       []call
+	ID           string `json:"-"`
+	Type         string
+	Key          string
+	To, Audience string
+	N            uint64
+	At           time.Time
+	Event        any
+	UserID       string
+	AnonymousID  string
+	Properties   map[string]any
+	Data         map[string]any
+	Batch        []call
 }
 
 type receiver struct {

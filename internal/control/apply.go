@@ -84,6 +84,9 @@ func (s *Service) Apply(ctx context.Context, actor Actor, r *Request) (*Plan, er
 		if r.DryRun {
 			return plan, nil
 		}
+		if err := s.Authorize(ctx, plan); err != nil {
+			return nil, err
+		}
 		storing := context.WithoutCancel(ctx)
 		_, err = r.run(storing, "storing the definitions", func() (*Plan, error) { return plan, s.commit(storing, actor, r, plan) })
 		if err == nil {

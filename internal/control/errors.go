@@ -18,6 +18,7 @@ const (
 	CodeInvalid    Code = "invalid_request"
 	CodeDefinition Code = "invalid_definition" // the error is an [audience.Diagnostics]
 	CodeNotFound   Code = "not_found"
+	CodeForbidden  Code = "forbidden"
 	CodeExists     Code = "already_exists"
 	CodeConflict   Code = "conflict" // the expected revision or version is outdated
 	CodeInUse      Code = "in_use"

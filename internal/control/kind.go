@@ -25,7 +25,7 @@ const (
 type Kind struct {
 	// Name is the key that introduces a document, as in "destination: reminder".
 	Name string
-	// Admin says that changing a resource over HTTP needs the admin scope instead of edit.
+	// Admin says that changing a resource over HTTP needs the admin scope instead of edit, unless it has a channel.
 	Admin bool
 	// RecreationRisk, if set, says what harm a resource can do when it replaces a deleted one, whose state it lacks.
 	RecreationRisk string
@@ -48,6 +48,10 @@ type Spec struct {
 	Warnings audience.Diagnostics
 	// Fit, if set, compares the document with the definitions that it reads, as far as they are given.
 	Fit func(Definitions) Fit
+	// Channel, if set, names the channel that the resource sends through. Suits checks the resource against that
+	// channel's JSON, which is nil if there is none.
+	Channel string
+	Suits   func(channel []byte) error
 }
 
 // Kinds are the kinds of resource that a program knows.

@@ -35,7 +35,8 @@ type Plan struct {
 	// Joined are the added resources that have a [Resource.Start], once the plan is stored.
 	Joined []Ref
 
-	writes []resourceWrite
+	writes   []resourceWrite
+	channels []Resource // as stored before the change
 }
 
 // Items returns everything that the request names or changes.

@@ -17,6 +17,7 @@ type resourceWrite struct {
 	item     Item
 	next     *storedResource
 	revision uint64
+	admin    bool // see [Kind.Admin]
 }
 
 // expects reports whether a record with that revision is still the one that the plan read. A deleted
@@ -55,8 +56,15 @@ func (s *Service) planResources(ctx context.Context, r *Request, plan *Plan) err
 			return err
 		}
 	}
-	if !slices.ContainsFunc(known, func(key string) bool { return RefOf(membership.AudienceKey(key)).Kind == KindEntity }) {
-		return nil // only scopes make a resource unfit
+	var err error
+	if plan.channels, err = s.Resources(ctx, KindChannel); err != nil {
+		return err
+	}
+	if err := s.checkChannels(ctx, documents, plan); err != nil {
+		return err
+	}
+	if len(plan.channels)+len(plan.writes) == 0 && !slices.ContainsFunc(known, func(key string) bool { return RefOf(membership.AudienceKey(key)).Kind == KindEntity }) {
+		return nil // only scopes and channels make a resource unfit
 	}
 	docs, definitions, err := s.readers(ctx, documents, plan)
 	if err != nil {
@@ -159,13 +167,13 @@ func (r *Resource) checkKept(removed []bus.ManifestEntry) error {
 
 // planWrite plans to store doc, or to delete the resource if doc is nil.
 func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref, doc *Document) error {
-	if _, err := s.kinds.Find(ref.Kind); err != nil {
+	kind, err := s.kinds.Find(ref.Kind)
+	if err != nil {
 		return err
 	}
 	var old storedResource
 	var revision, version uint64
 	if validName(ref.Name) {
-		var err error
 		if old, revision, err = s.readResource(ctx, ref.Kind, ref.Name); err != nil {
 			return err
 		}
@@ -193,11 +201,13 @@ func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref
 	next.Kind, next.Name = ref.Kind, ref.Name
 	if doc != nil {
 		next.Spec, next.Text, next.Audiences, next.Needs = doc.Spec.JSON, doc.Text, doc.Spec.Audiences, doc.Spec.Needs
+		next.Channel = doc.Spec.Channel
 	}
+	direct := old.exists() && old.Channel == "" || doc != nil && next.Channel == ""
 	item := Item{Kind: ref.Kind, Name: ref.Name, Change: change, Version: next.Version}
 	plan.Resources = append(plan.Resources, item)
 	if change != Unchanged || next.Text != old.Text {
-		plan.writes = append(plan.writes, resourceWrite{item, next, revision})
+		plan.writes = append(plan.writes, resourceWrite{item, next, revision, kind.Admin && direct})
 	}
 	return nil
 }

@@ -29,6 +29,7 @@ type Resource struct {
 	Text      string                   `json:"text,omitempty"` // as it was written
 	Audiences []membership.AudienceKey `json:"audiences,omitempty"`
 	Needs     []membership.AudienceKey `json:"needs,omitempty" doc:"The other definitions that it uses."`
+	Channel   string                   `json:"channel,omitempty"`
 	// Created is when the name was last added. It tells a recreated resource from an edited one.
 	Created time.Time `json:"created"`
 	// Start precedes Created if a change of the resource's audiences was being applied then. It is

@@ -163,24 +163,31 @@ func (s *Service) storedReaders(ctx context.Context, d *Documents, plan *Plan) (
 	if len(changed) == 0 {
 		return nil, nil
 	}
-	for i := range s.kinds {
-		kind := &s.kinds[i]
+	return s.unplanned(ctx, plan, func(r *Resource) (audience.Place, bool) {
+		at := slices.IndexFunc(changed, func(def *audience.Definition) bool {
+			return len(r.Audiences) == 0 || slices.Contains(r.Audiences, def.Audience) || slices.Contains(r.Needs, def.Audience)
+		})
+		if at < 0 {
+			at = slices.IndexFunc(changed, func(def *audience.Definition) bool { return def.Attribute() != "" || def.Cap != nil })
+		}
+		return changed[max(at, 0)].Place, at >= 0
+	})
+}
+
+// unplanned returns the stored resources that a plan does not name, and to which choose gives a place.
+func (s *Service) unplanned(ctx context.Context, plan *Plan, choose func(*Resource) (audience.Place, bool)) (docs []*Document, err error) {
+	for _, kind := range s.kinds {
 		stored, err := s.Resources(ctx, kind.Name)
 		if err != nil {
 			return nil, err
 		}
 		for _, r := range stored {
-			at := slices.IndexFunc(changed, func(def *audience.Definition) bool {
-				return len(r.Audiences) == 0 || slices.Contains(r.Audiences, def.Audience) || slices.Contains(r.Needs, def.Audience)
-			})
-			if at < 0 {
-				at = slices.IndexFunc(changed, func(def *audience.Definition) bool { return def.Attribute() != "" })
-			}
-			if at < 0 || slices.ContainsFunc(plan.Resources, func(item Item) bool { return item.Ref() == Ref{kind.Name, r.Name} }) {
+			place, chosen := choose(&r)
+			if !chosen || slices.ContainsFunc(plan.Resources, func(item Item) bool { return item.Ref() == Ref{kind.Name, r.Name} }) {
 				continue
 			}
 			if spec, err := kind.Parse(r.Name, r.Spec); err == nil { // the status of an invalid one says so
-				docs = append(docs, &Document{Kind: kind.Name, Name: r.Name, Place: changed[at].Place, Spec: spec})
+				docs = append(docs, &Document{Kind: kind.Name, Name: r.Name, Place: place, Spec: spec})
 			}
 		}
 	}

@@ -3,7 +3,7 @@
 // write keys, accounts and tokens through a [Service], which records each change in the
 // audit log.
 //
-// The service does not authorize: its caller has checked the actor's credential.
+// The caller has checked the actor's credential. The service checks only what depends on a plan: see [Service.Authorize].
 //
 // Resources (resource-KIND.NAME) and the audit log (a ring, audit.SLOT) are records in the definitions
 // bucket, which operators may write and backups include. A node moves the last version of a deleted resource

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,6 +22,8 @@ import (
 const (
 	subjectVolunteers = "usher.destinations.volunteers"
 	volunteerWait     = 3 * time.Second
+	// draftPrefix and a channel's name stand for a destination on it that is not stored.
+	draftPrefix = "channel/"
 )
 
 // task is a redrive, or with Batch a test request.
@@ -58,17 +61,20 @@ func (s *Service) delegate(ctx context.Context, d *stored, batch []preset.Item) 
 	if d.invalid != nil || len(s.peers()) < 2 || s.permitted(ctx, &d.Destination) == nil {
 		return nil, nil // the attempt reports it
 	}
-	nc := s.conn.NATS()
+	nc, name := s.conn.NATS(), d.Destination.Name
+	if !d.stored() {
+		name = draftPrefix + d.Destination.Channel
+	}
 	search, cancel := context.WithTimeout(ctx, volunteerWait)
 	defer cancel()
-	volunteer, err := nc.RequestWithContext(search, subjectVolunteers, []byte(d.Destination.Name))
+	volunteer, err := nc.RequestWithContext(search, subjectVolunteers, []byte(name))
 	if err != nil {
 		return nil, nil // no node may send
 	}
 	// The other node's own limit ends a redrive, and its result is still wanted then.
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), redriveTimeout+stopGrace+callTimeout)
 	defer cancel()
-	body, _ := json.Marshal(task{d.Destination.Name, batch}) // it has no value that can fail
+	body, _ := json.Marshal(task{name, batch}) // it has no value that can fail
 	m, err := nc.RequestWithContext(ctx, string(volunteer.Data), body)
 	result := new(taskResult)
 	if err == nil {
@@ -124,10 +130,17 @@ func (s *Service) respond(ctx context.Context, m *nats.Msg, inbox string) {
 			result.Error = err.Error()
 		}
 		response, _ = json.Marshal(result) // it has no value that can fail
-	} else if d, err := s.find(ctx, string(m.Data)); err != nil || d.invalid != nil || s.permitted(ctx, &d.Destination) != nil {
+	} else if d, err := s.findDelegated(ctx, string(m.Data)); err != nil || d.invalid != nil || s.permitted(ctx, &d.Destination) != nil {
 		return
 	}
 	_ = m.Respond(response) // if lost, the caller times out
+}
+
+func (s *Service) findDelegated(ctx context.Context, name string) (*stored, error) {
+	if channel, isDraft := strings.CutPrefix(name, draftPrefix); isDraft {
+		return s.draft(ctx, preset.Config{Channel: channel})
+	}
+	return s.find(ctx, name)
 }
 
 func (s *Service) perform(ctx context.Context, request []byte) (result taskResult, err error) {
@@ -135,7 +148,7 @@ func (s *Service) perform(ctx context.Context, request []byte) (result taskResul
 	if err := json.Unmarshal(request, &t); err != nil {
 		return result, err
 	}
-	d, err := s.find(ctx, t.Name)
+	d, err := s.findDelegated(ctx, t.Name)
 	switch {
 	case err != nil:
 	case len(t.Batch) > 0:

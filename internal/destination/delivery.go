@@ -99,7 +99,8 @@ type delivery struct {
 	successesBefore uint64
 	due             time.Time
 
-	parts *parts // nil unless it takes several requests
+	parts  *parts // nil unless it takes several requests
+	unused *Slot  // that the current attempt has taken
 }
 
 // Skip is the reason why a transition was not sent.
@@ -121,6 +122,9 @@ const (
 	SkipDiscarded    Skip = "discarded"    // an operator skipped the entries up to some time
 
 	SkipNotRequiredMember Skip = "not_required_member" // the recipient is not in the audience that require names
+	SkipNoConsent         Skip = "no_consent"          // the recipient has not granted the channel's consent
+	SkipExcluded          Skip = "excluded"            // the recipient is in the channel's exclusion
+	SkipLimitReached      Skip = "limit_reached"       // the recipient has had as many messages as the channel allows
 
 	// skipIgnored is for transitions that the destination never sends. It is not counted.
 	skipIgnored Skip = "ignored"
@@ -130,8 +134,13 @@ const (
 func Skips() []Skip {
 	return []Skip{
 		SkipAnonymous, SkipLeft, SkipErased, SkipExpired, SkipRuleChanged, SkipReconciled, SkipImported, SkipMerged, SkipSuperseded,
-		SkipNoAddress, SkipUnregistered, SkipDiscarded, SkipNotRequiredMember,
+		SkipNoAddress, SkipUnregistered, SkipDiscarded, SkipNotRequiredMember, SkipNoConsent, SkipExcluded, SkipLimitReached,
 	}
+}
+
+// unreachable reports whether a sign-in may end the reason.
+func (s Skip) unreachable() bool {
+	return s == SkipNoAddress || s == SkipNoConsent || s == SkipNotRequiredMember
 }
 
 // outcome is the end of a delivery: it was skipped, failed for good, or else delivered.

@@ -64,7 +64,8 @@ type Config struct {
 	Revision string
 	Logger   *slog.Logger // default: none
 
-	host *host // nil for a webhook
+	host *host        // nil for a webhook
+	rate *channelRate // nil without a channel
 }
 
 // Engine delivers to one destination.

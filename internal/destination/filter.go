@@ -176,7 +176,7 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 		case err != nil || erased:
 			return verdict{skip: SkipErased}, err
 		case last.seq == entry.seq:
-			return f.addressed(ctx, entry)
+			return f.addressed(ctx, d, entry)
 		}
 		v, err := f.continuation(ctx, d, entry)
 		if err != nil || v.send == nil {

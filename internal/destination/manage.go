@@ -8,6 +8,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
 // The subjects on which operators ask a node to send, because only nodes have
@@ -26,8 +27,22 @@ func (s *Service) audited(ctx context.Context, actor control.Actor, action, name
 	if err != nil {
 		return err
 	}
-	entry := &control.Entry{Action: "destinations." + action, Items: []control.Item{{Kind: catalog.Kind, Name: name}}}
-	return s.control.Audited(ctx, actor, entry, func() error { return change(d) })
+	if err := authorize(ctx, &d.Destination); err != nil {
+		return err
+	}
+	return s.control.Audited(ctx, actor, auditEntry(action, name), func() error { return change(d) })
+}
+
+func auditEntry(action, name string) *control.Entry {
+	return &control.Entry{Action: "destinations." + action, Items: []control.Item{{Kind: catalog.Kind, Name: name}}}
+}
+
+// authorize leaves the destinations without a channel to administrators.
+func authorize(ctx context.Context, cfg *preset.Config) error {
+	if cfg.Channel == "" && control.Restricted(ctx) {
+		return control.Refusef(control.CodeForbidden, "destination %s has no channel, so this requires the scope admin", cfg.Name)
+	}
+	return nil
 }
 
 // PauseAs is [Service.Pause] with an audit record. Pausing twice is no error.

@@ -116,7 +116,7 @@ func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (ver
 		if err != nil || !known { // the outcome is about to be stored, or the original is pending and sends this entry
 			return await(d, mergeWait, merged), err
 		}
-		if skip := Skip(ended.Reason); skip != SkipNoAddress && skip != SkipNotRequiredMember {
+		if !Skip(ended.Reason).unreachable() {
 			return merged, nil
 		}
 	}

@@ -80,7 +80,7 @@ func TestDocumentsAreParsedOnce(t *testing.T) {
 	parse := func(formula string) uintptr {
 		t.Helper()
 		spec := `{"destination":"crm","url":"https://crm.example","map":{"id":{"formula":"` + formula + `"}}}`
-		cfg, err := cache.parse(&control.Resource{Name: "crm", Spec: []byte(spec)})
+		cfg, err := cache.parse(&control.Resource{Name: "crm", Spec: []byte(spec)}, nil)
 		if err != nil || fmt.Sprint(cfg.Map["id"]) != formula {
 			t.Fatalf("got %v, %v; want %s", cfg.Map, err, formula)
 		}

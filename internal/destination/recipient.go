@@ -31,6 +31,10 @@ type RecipientRequest struct {
 	Require usher.AudienceKey `json:"require,omitempty"`
 	// Attributes asks for the recipient's attributes.
 	Attributes bool `json:"attributes,omitempty"`
+	// Channel, its Policy and the Message's ID are passed only within a node, because subscribers may use the subject.
+	Channel string         `json:"-"`
+	Message string         `json:"-"`
+	Policy  *preset.Policy `json:"-"`
 }
 
 // Recipient is the response on [SubjectRecipient]. If Behind or Skip is set, no other field is.
@@ -43,6 +47,8 @@ type Recipient struct {
 	AnonymousID string `json:"anonymousId,omitempty"`
 	// Attributes are computed without the traits that a public key set.
 	Attributes usher.Values `json:"attributes,omitempty"`
+	// Slot is set on a channel with a limit.
+	Slot *Slot `json:"-"`
 }
 
 func askRecipient(ctx context.Context, nc *nats.Conn, r RecipientRequest) (*Recipient, error) {
@@ -65,15 +71,16 @@ func readsUser(sender any) bool {
 
 // recipientRequest returns the request for an entry's recipient, and whether the destination needs it.
 func recipientRequest(cfg *preset.Config, attributes bool, entry *summary) (RecipientRequest, bool) {
-	r := RecipientRequest{Key: entry.Key, Entity: entry.Scope != "", Require: cfg.Require, Attributes: attributes}
+	r := RecipientRequest{Key: entry.Key, Entity: entry.Scope != "", Require: cfg.Require, Attributes: attributes, Channel: cfg.Channel, Policy: cfg.Policy}
 	r.Ownerless = entry.UserID+entry.AnonymousID == "" && r.Require == "" && !attributes // the creating event may have arrived since
-	return r, cfg.Mode == preset.Trigger && (r.Entity || r.Require != "" || attributes)
+	return r, cfg.Mode == preset.Trigger && (r.Entity || r.Require != "" || attributes || r.Policy != nil)
 }
 
 // addressed decides on an entry that is still current, by the state of its recipient.
-func (f *filter) addressed(ctx context.Context, entry *record) (verdict, error) {
+func (f *filter) addressed(ctx context.Context, d *delivery, entry *record) (verdict, error) {
 	v, userID := verdict{send: entry}, entry.UserID
 	if request, needed := recipientRequest(f.cfg, f.attributes, &entry.summary); needed {
+		request.Message = f.messageID(d)
 		to, err := f.recipient(ctx, request)
 		switch {
 		case err != nil:

@@ -54,6 +54,7 @@ func (s *scheduler) perform(ctx context.Context, r *request) {
 	if len(p.items) > 0 {
 		result = s.sender.Write(ctx, p.items)
 	}
+	s.release(ctx, r.batch, p.send, &result)
 	s.mu.Lock()
 	for _, d := range r.batch {
 		if d.busy = false; d.bodiless {
@@ -116,7 +117,7 @@ func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 const recipientWait = 10 * time.Second
 
 func (s *scheduler) skip(p *plan, d *delivery, why Skip) {
-	unreachable := why == SkipNoAddress || why == SkipNotRequiredMember || why == SkipAnonymous
+	unreachable := why.unreachable() || why == SkipAnonymous
 	incomplete := d.MergedWith != "" || d.UserID+d.AnonymousID == ""
 	if s.filter.cfg.Mode == preset.Trigger && unreachable && incomplete && time.Since(d.stored).Abs() < recipientWait {
 		d.due = time.Now().Add(retryWaitMin)
@@ -169,7 +170,10 @@ func (s *scheduler) examine(ctx context.Context, d *delivery) (verdict, error) {
 	if v.send != nil && d.bodiless && d.data == nil { // later transitions have displaced it
 		return verdict{skip: SkipSuperseded}, err
 	}
-	return v, err
+	if err != nil {
+		return v, err
+	}
+	return d.reserve(ctx, v)
 }
 
 // encode uses the delivery's own ID even if a later entry is sent in its place,

@@ -51,9 +51,9 @@ func (s *Service) Run(ctx context.Context) {
 	r := &runner{Service: s, workers: make(map[string]*worker)}
 	defer r.running.Wait()
 	changed := make(chan struct{}, 1)
-	r.running.Go(func() {
-		s.control.Watch(ctx, catalog.Kind, func([]control.Resource) { notify(changed) })
-	})
+	for _, kind := range []string{catalog.Kind, control.KindChannel} {
+		r.running.Go(func() { s.control.Watch(ctx, kind, func([]control.Resource) { notify(changed) }) })
+	}
 	r.running.Go(func() { s.volunteer(ctx) })
 	poll, sweep := time.NewTicker(switchPollEvery), time.NewTicker(sweepEvery)
 	defer poll.Stop()
@@ -69,7 +69,7 @@ func (s *Service) Run(ctx context.Context) {
 			r.sweep(ctx)
 		case <-poll.C:
 		}
-		r.noticeChanges()
+		r.noticeChanges(changed)
 		if len(r.workers) > 0 {
 			if latest, err := s.conn.Records(pause.Records).Latest(ctx); err == nil && latest != switched {
 				switched, stale = latest, true
@@ -79,12 +79,14 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// noticeChanges wakes the idle destinations after a reconnection, or when nodes join or leave.
-func (r *runner) noticeChanges() {
+// noticeChanges wakes the idle destinations after a reconnection, or when nodes join or leave, which also changes
+// their parts of the channels' rates.
+func (r *runner) noticeChanges(changed chan struct{}) {
 	peers, reconnects := r.peers(), r.conn.NATS().Stats().Reconnects
 	if reconnects != r.reconnects || !slices.Equal(peers, r.lastPeers) {
 		r.lastPeers, r.reconnects = peers, reconnects
 		r.host.wake()
+		notify(changed)
 	}
 }
 
@@ -94,6 +96,7 @@ func (r *runner) reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.shareRates(all)
 	before := r.workers
 	r.workers = make(map[string]*worker, len(all))
 	for _, d := range all {

@@ -58,6 +58,7 @@ type scheduler struct {
 	retrying int // of the requests
 	turn     int
 	pacer    pacer
+	channel  *channelRate // nil without one
 	breaker  breaker
 	limited  map[usher.UserKey]bool // users who got a PerAddress 429 since the last other response
 	disabled bool
@@ -74,7 +75,7 @@ type request struct {
 func (e *Engine) newScheduler(p policy, t *tally, settle func(context.Context, []outcome)) *scheduler {
 	limits := e.cfg.Sender.Limits()
 	return &scheduler{
-		sender: e.cfg.Sender, limits: limits, filter: e.filter, names: e.names, policy: p, settle: settle, tally: t, log: e.log,
+		sender: e.cfg.Sender, limits: limits, filter: e.filter, names: e.names, policy: p, settle: settle, tally: t, log: e.log, channel: e.cfg.rate,
 		concurrency: cmp.Or(e.cfg.Destination.Concurrency, defaultConcurrency),
 		wake:        make(chan struct{}, 1), logFailure: rate.Sometimes{Interval: time.Second},
 		lanes: make(map[usher.UserKey][]*delivery), pacer: pacer{limit: limits.Rate}, limited: make(map[usher.UserKey]bool),
@@ -182,6 +183,13 @@ func (s *scheduler) next(now time.Time) (*request, time.Time) {
 	if at := s.pacer.ready(); at.After(now) {
 		return nil, at
 	}
+	if s.channel != nil {
+		s.channel.mu.Lock()
+		defer s.channel.mu.Unlock()
+		if at := s.channel.pacer.ready(); at.After(now) {
+			return nil, now.Add(min(at.Sub(now), recheckAfter)) // another destination's refund sends no signal
+		}
+	}
 	for len(s.waiting) > 0 && !s.waiting[0].due.After(now) {
 		s.requeue(heap.Pop(&s.waiting).(*delivery))
 	}
@@ -197,6 +205,9 @@ func (s *scheduler) next(now time.Time) (*request, time.Time) {
 		return nil, at
 	}
 	r.refunds = append(r.refunds, s.pacer.start(now))
+	if s.channel != nil {
+		r.refunds = append(r.refunds, s.channel.start(now, s.limits.Rate))
+	}
 	for _, d := range r.batch {
 		d.busy = true
 	}

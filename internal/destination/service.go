@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -33,6 +34,8 @@ type ServiceConfig struct {
 	Open func(preset.Config) (preset.Sender, error)
 	// Secrets are the stored secrets, with this node's key. Default: none.
 	Secrets *secret.Store
+	// Recipient reads a recipient within this node. Without it, no destination on a channel runs.
+	Recipient func(context.Context, RecipientRequest) (*Recipient, error)
 	// Peers returns the IDs of the cluster's nodes, in a stable order. Default: none.
 	Peers  func() []string
 	Logger *slog.Logger // default: none
@@ -51,11 +54,14 @@ type Service struct {
 	log     *slog.Logger
 	parsed  parseCache
 	listed  atomic.Pointer[listing]
+	rates   sync.Map // a *channelRate by channel
+
+	recipient func(context.Context, RecipientRequest) (*Recipient, error)
 }
 
 // NewService returns a service. It starts nothing.
 func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
-	s := &Service{conn: conn, peers: cfg.Peers, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
+	s := &Service{conn: conn, peers: cfg.Peers, recipient: cfg.Recipient, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
 	s.js, _ = jetstream.New(conn.NATS()) // only an option can fail
 	s.control = control.New(conn, control.Config{Logger: s.log})
 	s.history = &history{definitions: conn.Definitions(), versions: make(map[usher.AudienceKey][]*version)}
@@ -82,13 +88,21 @@ type stored struct {
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
 	d = &stored{Config: Config{host: s.host}, updated: r.Updated}
-	d.Destination, d.invalid = s.parsed.parse(r)
+	channel, err := s.channelOf(ctx, r.Channel)
+	if err != nil {
+		return nil, err
+	}
+	d.Destination, d.invalid = s.parsed.parse(r, channel.Spec)
 	d.Destination.Name, d.Created, d.Since, d.Logger = r.Name, r.Created, r.Created, s.log
 	if !r.Start.IsZero() && d.Destination.Mode != preset.Trigger {
 		d.Since = r.Start
 	}
 	d.state, err = s.loadSwitch(ctx, d)
 	d.Revision = fmt.Sprintf("%d-%d", r.Version, d.state.At.UnixNano())
+	if r.Channel != "" {
+		d.Revision += fmt.Sprint("-", channel.Version)
+		d.rate = s.rateOf(r.Channel)
+	}
 	return d, err
 }
 
@@ -109,9 +123,9 @@ func (s *Service) find(ctx context.Context, name string) (*stored, error) {
 	return s.load(ctx, r)
 }
 
-// listing is the stored destinations as of some revisions: of their documents and their switches.
+// listing is the stored destinations as of some revisions: of their documents, switches and channels.
 type listing struct {
-	revisions [2]uint64
+	revisions [3]uint64
 	all       []*stored
 }
 
@@ -125,7 +139,11 @@ func (s *Service) all(ctx context.Context) ([]*stored, error) {
 	if err != nil {
 		return nil, err
 	}
-	now := &listing{revisions: [2]uint64{documents, switches}}
+	channels, err := s.control.ResourcesRevision(ctx, control.KindChannel)
+	if err != nil {
+		return nil, err
+	}
+	now := &listing{revisions: [3]uint64{documents, switches, channels}}
 	if before := s.listed.Load(); before != nil && before.revisions == now.revisions {
 		return slices.Clone(before.all), nil
 	}
@@ -166,7 +184,7 @@ func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
 
 func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 	cfg := &d.Destination
-	s := Status{Name: cfg.Name, Kind: KindStored, Audience: cfg.Audience, To: cfg.To, Mode: cfg.Mode, State: StateStopped, Restored: d.state.Restored}
+	s := Status{Name: cfg.Name, Kind: KindStored, Audience: cfg.Audience, Channel: cfg.Channel, To: cfg.To, Mode: cfg.Mode, State: StateStopped, Restored: d.state.Restored}
 	if d.invalid != nil {
 		s.Problem = d.invalid.Error()
 		return s, nil //nolint:nilerr // the status reports it
@@ -220,6 +238,9 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 		return nil, d.invalid
 	}
 	cfg := d.Config
+	if cfg.Destination.Channel != "" && s.recipient == nil {
+		return nil, errors.New("only a node can send on a channel")
+	}
 	if cfg.Sender, err = s.open(cfg.Destination); err != nil {
 		return nil, err
 	}
@@ -229,6 +250,9 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 		e.filter.skipUntil.Store(d.state.SkipUntil.UnixMilli())
 		e.names = newRenamer(s.history, &cfg)
 		e.filter.read = e.names.reader(e.filter.read)
+		if cfg.Destination.Channel != "" {
+			e.filter.recipient = s.recipient
+		}
 	}
 	return e, err
 }
@@ -241,18 +265,21 @@ type parseCache struct {
 }
 
 type parsed struct {
-	spec []byte
-	cfg  preset.Config
-	err  error
+	spec, channel []byte
+	cfg           preset.Config
+	err           error
 }
 
-func (c *parseCache) parse(r *control.Resource) (preset.Config, error) {
+func (c *parseCache) parse(r *control.Resource, channel []byte) (preset.Config, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p, ok := c.byName[r.Name]
-	if !ok || !bytes.Equal(p.spec, r.Spec) {
-		p.spec = r.Spec
+	if !ok || !bytes.Equal(p.spec, r.Spec) || !bytes.Equal(p.channel, channel) {
+		p.spec, p.channel = r.Spec, channel
 		p.cfg, p.err = catalog.Parse(catalog.Kind+"/"+r.Name, r.Spec)
+		if p.cfg.Channel != "" {
+			p.cfg, p.err = catalog.OnChannel(p.cfg, channel)
+		}
 		if c.byName == nil {
 			c.byName = make(map[string]parsed)
 		}

@@ -30,6 +30,7 @@ type Status struct {
 	Name     string            `json:"name"`
 	Kind     Kind              `json:"kind" enum:"stored,webhook" doc:"The nodes run a stored destination, and usher webhooks runs a webhook."`
 	Audience usher.AudienceKey `json:"audience,omitempty" doc:"Absent for all audiences."`
+	Channel  string            `json:"channel,omitempty" doc:"The channel that it sends through."`
 	To       string            `json:"to,omitempty" doc:"The preset of a stored destination."`
 	Mode     preset.Mode       `json:"mode,omitempty"`
 	State    State             `json:"state" enum:"running,throttled,outage,blocked,disabled,paused,stopped"`

@@ -27,6 +27,7 @@ type TestOptions struct {
 	Audience   string          `json:"audience,omitempty" pattern:"^[a-z0-9-]+$" doc:"The transition's audience, for a destination of all audiences."`
 	Data       json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry."`
 	Attributes usher.Values    `json:"attributes,omitempty" doc:"The attributes of the invented entry's recipient, which formulas read as user."`
+	SendTo     string          `json:"sendTo,omitempty" doc:"On a channel, one of its test addresses. Default: the first."`
 	DryRun     bool            `json:"dryRun,omitempty" doc:"Only show the request."`
 }
 
@@ -55,11 +56,18 @@ func (s *Service) Test(ctx context.Context, actor control.Actor, name string, o 
 	if d.invalid != nil {
 		return nil, control.Refusef(control.CodeInvalid, "destination %s: %v", name, d.invalid)
 	}
-	result, batch, err := s.encodeSample(ctx, &d.Destination, o)
+	return s.test(ctx, actor, d, *o)
+}
+
+func (s *Service) test(ctx context.Context, actor control.Actor, d *stored, o TestOptions) (*TestResult, error) {
+	if err := cmp.Or(authorize(ctx, &d.Destination), o.address(&d.Destination)); err != nil {
+		return nil, err
+	}
+	result, batch, err := s.encodeSample(ctx, &d.Destination, &o)
 	if err != nil || o.DryRun {
 		return result, err
 	}
-	err = s.audited(ctx, actor, "test", name, func(*stored) error {
+	err = s.control.Audited(ctx, actor, auditEntry("test", d.Destination.Name), func() error {
 		elsewhere, err := s.delegate(ctx, d, batch)
 		if elsewhere != nil {
 			result.Response = elsewhere.Response
@@ -71,18 +79,49 @@ func (s *Service) Test(ctx context.Context, actor control.Actor, name string, o 
 	return result, err
 }
 
-// Preview returns the request that a destination, which need not be stored, would send.
-func (s *Service) Preview(ctx context.Context, cfg *preset.Config, o *TestOptions) (*TestResult, error) {
-	options := *o
-	data, attributes := inventAddresses(cfg)
+// address directs a test on a channel to one of its test addresses.
+func (o *TestOptions) address(cfg *preset.Config) error {
+	if cfg.Policy == nil {
+		if o.SendTo != "" {
+			return control.Refusef(control.CodeInvalid, "destination %s has no channel, and so no test addresses", cfg.Name)
+		}
+		return nil
+	}
+	listed := cfg.Policy.TestAddresses
+	to := cmp.Or(o.SendTo, cmp.Or(listed...), "ADDRESS")
+	if o.Key != "" || !o.DryRun && !slices.Contains(listed, to) { // a vendor would give the key's profile the test address
+		return control.Refusef(control.CodeInvalid, "a test on channel %s is an invented entry, and goes only to the test_addresses that an administrator has listed: %q", cfg.Channel, listed)
+	}
+	o.Attributes = preset.WithAddress(o.Attributes, to)
+	return nil
+}
+
+// Preview returns the request that a destination, which need not be stored, would send. With SendTo it also sends it.
+func (s *Service) Preview(ctx context.Context, actor control.Actor, cfg preset.Config, o TestOptions) (*TestResult, error) {
+	d, err := s.draft(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	data, attributes := inventAddresses(&d.Destination)
 	if o.Key == "" && len(o.Data) == 0 {
-		options.Data = data
+		o.Data = data
 	}
 	if o.Key == "" && o.Attributes == nil {
-		options.Attributes = attributes
+		o.Attributes = attributes
 	}
-	result, _, err := s.encodeSample(ctx, cfg, &options)
-	return result, err
+	o.DryRun = o.SendTo == ""
+	return s.test(ctx, actor, d, o)
+}
+
+// draft joins a destination that is not stored with its channel, if it has one.
+func (s *Service) draft(ctx context.Context, cfg preset.Config) (*stored, error) {
+	channel, err := s.channelOf(ctx, cfg.Channel)
+	if err == nil && cfg.Channel != "" {
+		if cfg, err = catalog.OnChannel(cfg, channel.Spec); err != nil {
+			return nil, control.Refusef(control.CodeInvalid, "destination %s: %v", cfg.Name, err)
+		}
+	}
+	return &stored{Config: Config{Destination: cfg}}, err
 }
 
 // inventAddresses returns carried data and attributes with a placeholder for each address that an entry needs, or nil.

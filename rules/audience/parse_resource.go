@@ -25,16 +25,17 @@ func (r *Resource) PlaceOf(line int) Place {
 	return r.lines[line-1]
 }
 
-// resource reads n if one of its keys is among kinds. The first such key gives the kind.
+// resource reads n if one of its keys is among kinds. The first such kind counts.
 func (p *parser) resource(n *parserNode, kinds []string) (Resource, bool) {
-	i := slices.IndexFunc(n.fields, func(f parserField) bool { return slices.Contains(kinds, f.name) })
-	if i < 0 {
-		return Resource{}, false
+	for _, kind := range kinds {
+		if i := slices.IndexFunc(n.fields, func(f parserField) bool { return f.name == kind }); i >= 0 {
+			r := Resource{Place: n.Place, Kind: kind}
+			r.Name, _ = p.str(n.fields[i].value, kind)
+			p.writeResource(&r, n)
+			return r, true
+		}
 	}
-	r := Resource{Place: n.Place, Kind: n.fields[i].name}
-	r.Name, _ = p.str(n.fields[i].value, r.Kind)
-	p.writeResource(&r, n)
-	return r, true
+	return Resource{}, false
 }
 
 func (p *parser) writeResource(r *Resource, n *parserNode) {

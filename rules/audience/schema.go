@@ -65,9 +65,11 @@ func schemaDefinitions() schema {
 		"step_comparison": schemaComparison(operandScope{value: operandAny, steps: &stepNames{}}),
 		"step_event":      schemaMatch(operandScope{steps: &stepNames{}}),
 	}
-	syncOrDefinition := schema{"if": schema{"required": []string{"sync"}}, "then": schemaRef("sync"), "else": schemaRef("definition")}
-	defs["document"] = schema{"if": schema{"required": []string{"destination"}}, "then": schemaRef("destination"), "else": syncOrDefinition}
-	defs["destination"], defs["sync"] = schemaDestination(), schemaSync()
+	defs["document"] = schemaRef("definition")
+	for _, kind := range []string{"channel", "sync", "destination"} { // the last takes precedence
+		defs["document"] = schema{"if": schema{"required": []string{kind}}, "then": schemaRef(kind), "else": defs["document"]}
+	}
+	defs["destination"], defs["sync"], defs["channel"] = schemaDestination(), schemaSync(), schemaChannel()
 	schemaOperatorDefinitions(defs)
 	for _, k := range kinds() {
 		for _, w := range k.words {

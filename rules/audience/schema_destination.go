@@ -14,10 +14,15 @@ func schemaDestination() schema {
 	secret := schema{"type": "string", "pattern": `^\$\{(\w+|secret:[\w-]+|file:[^{}\n]+)\}$`, "description": "A reference: ${secret:NAME}, ${NAME} or ${file:PATH}."}
 	return schema{
 		"type": "object", "required": []string{"destination"}, "additionalProperties": false,
+		"dependencies": schema{"channel": schema{
+			"required":      []string{"audience"},
+			"propertyNames": schema{"enum": []string{"destination", "description", "audience", "channel", "mode", "require", "users", "max_age", "map"}},
+		}},
 		"properties": schema{
 			"destination": schema{"type": "string", "pattern": `^[A-Za-z0-9-]{1,64}$`, "description": "The destination's name."},
 			"description": text("For people; it has no effect."),
 			"audience":    schemaRef("key"),
+			"channel":     schema{"type": "string", "pattern": `^[A-Za-z0-9-]{1,64}$`, "description": "The channel's name."},
 			"to":          word("The preset. Default: http.", "http", "segment", "braze", "klaviyo", "fcm"),
 			"url":         text("The endpoint. It may hold ${SECRET} references and {param} placeholders."),
 			"params":      values("The values of the URL's placeholders, each text or {formula: ...}."),
@@ -42,4 +47,21 @@ func schemaDestination() schema {
 			"map": values("The payload: JSON values, and {formula: ...} at any depth."),
 		},
 	}
+}
+
+// schemaChannel describes a channel, which has the connection fields of a destination.
+func schemaChannel() schema {
+	object := func(properties schema, required ...string) schema {
+		return schema{"type": "object", "required": required, "additionalProperties": false, "properties": properties}
+	}
+	fields := schemaDestination()["properties"].(schema)
+	for _, name := range []string{"destination", "audience", "body", "mode", "require", "from", "users", "on_erasure", "max_age"} {
+		delete(fields, name)
+	}
+	fields["address"] = object(schema{"trait": schemaRef("path"), "field": schemaRef("path")}, "trait")
+	fields["consent"] = schema{"type": "string", "description": "A declared consent, or none for service messages."}
+	fields["exclude"] = schemaRef("key")
+	fields["limit"] = object(schema{"count": schema{"type": "integer", "minimum": 1, "maximum": CapCountMax}, "within": schemaRef("duration")}, "count", "within")
+	fields["test_addresses"] = schema{"type": "array", "items": schemaRef("text"), "description": "The only addresses that tests reach."}
+	return object(fields, "channel", "address", "consent")
 }

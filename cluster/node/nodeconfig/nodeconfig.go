@@ -50,7 +50,9 @@ type Options struct {
 }
 
 // Kinds returns every kind of stored resource that a definition file may hold.
-func Kinds() control.Kinds { return control.Kinds{catalog.Resource(), traitsync.Resource()} }
+func Kinds() control.Kinds {
+	return control.Kinds{catalog.Resource(), traitsync.Resource(), catalog.ChannelResource()}
+}
 
 // Apply sets c's Kinds, OpenDestination and SyncEngine. If there are Paths or Files it also sets
 // Documents, which take the place of c.Audiences. An error leaves c unchanged; for mistakes in

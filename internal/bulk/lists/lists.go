@@ -124,6 +124,9 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 		return nil, err
 	}
 	removed, err := u.compare(ctx, f)
+	if err == nil {
+		err = u.keepExcluded(ctx, len(removed))
+	}
 	if f.addTriggers(l, triggers); err != nil || r.DryRun {
 		return &f.Result, err
 	}
@@ -226,10 +229,23 @@ func (u *upload) compare(ctx context.Context, f *file) (removed []usher.UserKey,
 	}
 }
 
+// keepExcluded lets an editor only add to a channel's exclusion. The upload keeps the list's tag, so it
+// changes no definition, and cannot drop a member whom look-ups do not show yet.
+func (u *upload) keepExcluded(ctx context.Context, removed int) error {
+	addOnly, err := u.svc.AddOnly(ctx, u.key)
+	if addOnly && removed > 0 {
+		return control.Refusef(control.CodeForbidden, "a channel excludes the list %s, and only an administrator can remove its members: include the %d that are missing", u.key, removed)
+	}
+	if addOnly && len(u.tags) == 1 {
+		u.tag = u.tags[0]
+	}
+	return err
+}
+
 // replace accepts both the old tags and the new one while the traits change, so that
 // users who are on both lists have no transition.
 func (u *upload) replace(ctx context.Context, ids, removed []usher.UserKey) error {
-	revision, err := u.define(ctx, append(slices.Clone(u.tags), u.tag), false)
+	revision, err := u.define(ctx, slices.Compact(append(slices.Clone(u.tags), u.tag)), false)
 	if err != nil {
 		return err
 	}

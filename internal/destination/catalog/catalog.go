@@ -26,15 +26,18 @@ type entry struct {
 	name   string
 	bodies []string // the values of body
 	format func(*preset.Config) (*outbound.Format, error)
+	// On a channel, address is the default address field, and content lists the fields that a campaign may map.
+	address string
+	content []string
 }
 
 func presets() []entry {
 	return []entry{
-		{plainHTTP, []string{"usher", "segment"}, signed.New},
-		{"segment", []string{"track", "identify"}, segment.New},
-		{"braze", []string{"attribute", "event"}, braze.New},
-		{"klaviyo", nil, klaviyo.New},
-		{"fcm", nil, fcm.New},
+		{plainHTTP, []string{"usher", "segment"}, signed.New, "to", nil},
+		{"segment", []string{"track", "identify"}, segment.New, "context.traits.email", []string{"event", "properties"}},
+		{"braze", []string{"attribute", "event"}, braze.New, "email", []string{"name", "properties"}},
+		{"klaviyo", nil, klaviyo.New, "profile.email", []string{"metric", "properties", "value", "value_currency"}},
+		{"fcm", nil, fcm.New, "token", []string{"notification", "data", "android", "apns", "webpush", "fcm_options"}},
 	}
 }
 

@@ -46,6 +46,7 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 			f.fit.Triggers = append(f.fit.Triggers, control.Trigger{Destination: cfg.Name, Audience: d.Audience})
 			f.checkDates(d)
 		}
+		f.checkCaps()
 	}
 	f.checkConsents(cfg.Require, map[usher.AudienceKey]bool{})
 	for _, formula := range f.encoder.Formulas() {
@@ -84,8 +85,21 @@ func (f *fitter) checkScopes() {
 	if err := f.encoder.CheckEntity(scope, declared.Entity.Owned); err != nil {
 		f.errorf("%v", err)
 	}
-	if !declared.Entity.Owned && (f.cfg.Require != "" || f.cfg.KnownOnly || f.encoder.ReadsAttributes()) {
+	if !declared.Entity.Owned && f.cfg.Channel != "" {
+		f.errorf("a channel reaches people, and the entity %s has no owner: choose an audience of users or of an owned entity", scope)
+	} else if !declared.Entity.Owned && (f.cfg.Require != "" || f.cfg.KnownOnly || f.encoder.ReadsAttributes()) {
 		f.errorf("require, user and users: known describe an owner, and the entity %s has none: remove them, and carry the values that the receiver needs", scope)
+	}
+}
+
+// checkCaps warns of a cap that entries use up although the trigger skips them.
+func (f *fitter) checkCaps() {
+	skips := f.cfg.Channel != "" || f.cfg.Require != "" || f.cfg.KnownOnly || f.encoder.NeedsAddress()
+	for _, d := range f.definitions {
+		if skips && d.Cap.Index(f.cfg.Audience) >= 0 {
+			f.warnf("to count only sent messages, use a channel's limit instead", "a cap counts every entry into %s, also one whose message is skipped", f.cfg.Audience)
+			return
+		}
 	}
 }
 

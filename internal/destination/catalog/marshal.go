@@ -10,9 +10,10 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// document is the canonical form of a stored destination.
+// document is the canonical form of a stored destination or a channel.
 type document struct {
-	Name        string            `json:"destination"`
+	Name        string            `json:"destination,omitempty"`
+	Channel     string            `json:"channel,omitempty"`
 	Description string            `json:"description,omitempty"`
 	Audience    usher.AudienceKey `json:"audience,omitempty"`
 	To          string            `json:"to,omitempty"`
@@ -34,12 +35,17 @@ type document struct {
 	Attempts    int               `json:"attempts,omitempty"`
 	Address     any               `json:"address,omitempty"`
 	Map         any               `json:"map,omitempty"`
+
+	Consent       string            `json:"consent,omitempty"`
+	Exclude       usher.AudienceKey `json:"exclude,omitempty"`
+	Limit         any               `json:"limit,omitempty"`
+	TestAddresses []string          `json:"test_addresses,omitempty"`
 }
 
-// Marshal returns the canonical JSON of a destination that [Parse] returned.
+// Marshal returns the canonical JSON of a destination that [Parse] returned, or of a channel.
 func Marshal(cfg preset.Config) []byte {
 	d := document{
-		Name: cfg.Name, Description: cfg.Description, Audience: cfg.Audience, To: cfg.To, URL: cfg.URL,
+		Name: cfg.Name, Channel: cfg.Channel, Description: cfg.Description, Audience: cfg.Audience, To: cfg.To, URL: cfg.URL,
 		Credentials: cfg.Credentials, Body: cfg.Body, Mode: cfg.Mode, Require: cfg.Require,
 		Params: written(cfg.Params), Headers: written(cfg.Headers), Map: written(cfg.Map),
 		Rate:  formatRate(cfg.Rate),
@@ -57,6 +63,13 @@ func Marshal(cfg preset.Config) []byte {
 	}
 	if cfg.KnownOnly {
 		d.Users = "known"
+	}
+	if p := cfg.Policy; p != nil {
+		d.Name, d.Channel, d.Mode = "", cfg.Name, ""
+		d.Address, d.Consent, d.Exclude, d.TestAddresses = p.Address, p.Consent, p.Exclude, p.TestAddresses
+		if p.Limit > 0 {
+			d.Limit = map[string]any{"count": p.Limit, "within": audience.Millis(p.Within.Milliseconds()).String()}
+		}
 	}
 	data, _ := outbound.JSON(d) // Parse returns only values that JSON can hold
 	return data

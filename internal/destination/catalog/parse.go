@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
@@ -39,13 +40,15 @@ func fields() []string {
 
 // Parse reads one stored destination, in YAML or JSON. It refuses literal
 // secrets. The error is an [audience.Diagnostics].
-func Parse(file string, src []byte) (preset.Config, error) {
+func Parse(file string, src []byte) (preset.Config, error) { return parse(Kind, file, src) }
+
+func parse(kind, file string, src []byte) (preset.Config, error) {
 	r := &reader{file: file}
 	var cfg preset.Config
 	if root := r.root(src); root != nil {
-		cfg = r.stored(root)
+		cfg = r.stored(kind, root)
 	} else if len(r.diags) == 0 {
-		r.reportf(&yaml.Node{}, "the file defines no destination")
+		r.reportf(&yaml.Node{}, "the file defines no %s", kind)
 	}
 	if len(r.diags) > 0 {
 		return preset.Config{}, r.diags
@@ -53,11 +56,11 @@ func Parse(file string, src []byte) (preset.Config, error) {
 	return cfg, nil
 }
 
-func (r *reader) stored(root *yaml.Node) preset.Config {
-	pairs := r.mapping(root, "a destination", 0)
-	i := slices.IndexFunc(pairs, func(p pair) bool { return p.key.Value == Kind })
+func (r *reader) stored(kind string, root *yaml.Node) preset.Config {
+	pairs := r.mapping(root, "a "+kind, 0)
+	i := slices.IndexFunc(pairs, func(p pair) bool { return p.key.Value == kind })
 	if i < 0 {
-		r.reportf(root, "a destination starts with destination: NAME")
+		r.reportf(root, "a %s starts with %[1]s: NAME", kind)
 		return preset.Config{}
 	}
 	for _, p := range pairs {
@@ -68,11 +71,11 @@ func (r *reader) stored(root *yaml.Node) preset.Config {
 		}
 	}
 	name := pairs[i].value
-	cfg := r.destination(name, root, slices.Delete(pairs, i, i+1))
+	cfg := r.destination(kind, name, root, slices.Delete(pairs, i, i+1))
 	for _, path := range literalSecrets(&cfg) {
 		r.add(audience.Diagnostic{
 			Place:   r.place(find(root, path)),
-			Message: strings.Join(path, ".") + ": a stored destination cannot contain a secret",
+			Message: strings.Join(path, ".") + ": a stored " + kind + " cannot contain a secret",
 			Excerpt: "      | (not shown)",
 			Remedy:  "store it with `usher secrets set` and write ${secret:NAME}; or write ${NAME} or ${file:PATH}, and allow it with `usher serve --destination-secret NAME=HOST`",
 		})
@@ -95,7 +98,7 @@ func ParseWebhooks(file string, src []byte) ([]preset.Config, error) {
 			if len(r.diags) > before {
 				continue
 			}
-			cfg := r.destination(p.key, p.value, pairs)
+			cfg := r.destination("webhook", p.key, p.value, pairs)
 			unsigned := slices.ContainsFunc(pairs, func(p pair) bool { return p.key.Value == "to" || p.key.Value == "headers" })
 			if len(r.diags) == before && len(cfg.Secrets) == 0 && cfg.Body != "segment" && !unsigned {
 				r.reportf(p.key, "webhook %s: secret is required: whsec_ followed by base64, such as from `openssl rand -base64 32`; write `to: http` to send unsigned requests", cfg.Name)
@@ -113,27 +116,34 @@ func ParseWebhooks(file string, src []byte) ([]preset.Config, error) {
 	return all, nil
 }
 
-func (r *reader) destination(name, n *yaml.Node, pairs []pair) preset.Config {
+func (r *reader) destination(kind string, name, n *yaml.Node, pairs []pair) preset.Config {
 	before := len(r.diags)
 	cfg := preset.Config{Name: name.Value, To: plainHTTP, Mode: preset.Mirror}
 	if !regexp.MustCompile(namePattern).MatchString(cfg.Name) || isNull(name) {
-		r.reportf(name, "a destination's name has 1 to 64 letters, digits and dashes")
+		r.reportf(name, "a %s's name has 1 to 64 letters, digits and dashes", kind)
+	}
+	known, read, check := fields(), r.field, checkDelivery
+	if kind == control.KindChannel {
+		known, read, check = channelFields(), r.policyField, checkChannel
+		cfg.Mode, cfg.Policy = preset.Trigger, new(preset.Policy)
+	} else if kind == Kind && slices.ContainsFunc(pairs, func(p pair) bool { return p.key.Value == control.KindChannel }) {
+		known = campaignFields()
+		cfg.To, cfg.Mode, cfg.MaxAge = "", preset.Trigger, campaignMaxAge
 	}
 	for _, p := range pairs {
 		switch {
-		case !slices.Contains(fields(), p.key.Value):
-			r.unknown(p.key, "field", fields())
+		case kind == Kind && !slices.Contains(known, p.key.Value) && slices.Contains(channelFields(), p.key.Value):
+			r.reportf(p.key, "%s is a field of the channel, which an administrator defines: remove it here", p.key.Value)
+		case !slices.Contains(known, p.key.Value):
+			r.unknown(p.key, "field", known)
 		case !isNull(p.value), p.key.Value == "require": // an empty one would drop the check
-			r.field(&cfg, p.key.Value, p.value)
+			read(&cfg, p.key.Value, p.value)
 		}
 	}
 	if len(r.diags) > before {
 		return cfg
 	}
-	err := checkDelivery(&cfg)
-	if err == nil {
-		_, err = Encoder(cfg)
-	}
+	err := check(&cfg)
 	if invalid, ok := errors.AsType[*preset.FieldError](err); ok {
 		n = find(n, invalid.Path)
 	}
@@ -145,6 +155,8 @@ func (r *reader) destination(name, n *yaml.Node, pairs []pair) preset.Config {
 
 func checkDelivery(cfg *preset.Config) error {
 	switch {
+	case cfg.Channel != "" && (cfg.Mode != preset.Trigger || cfg.Audience == usher.AllAudiences):
+		return preset.Invalid("channel", "a destination on a channel is a trigger of one audience: give audience, and leave out mode")
 	case cfg.Mode == preset.Trigger && cfg.FromMembers:
 		return preset.Invalid("from", "a trigger sends only new entries; from: members needs mode: mirror")
 	case cfg.Mode == preset.Trigger && cfg.RemoveErased:
@@ -155,9 +167,9 @@ func checkDelivery(cfg *preset.Config) error {
 		return preset.Invalid("require", "it needs an audience: with all audiences, an entry into %s would be sent too", cfg.Require)
 	case cfg.Mode == preset.Mirror && cfg.MaxAge > 0:
 		return preset.Invalid("max_age", "a mirror sends every transition; max_age needs mode: trigger")
-	default:
-		return nil
 	}
+	_, err := Encoder(alone(*cfg))
+	return err
 }
 
 func (r *reader) field(cfg *preset.Config, name string, n *yaml.Node) {
@@ -173,6 +185,8 @@ func (r *reader) field(cfg *preset.Config, name string, n *yaml.Node) {
 		if cfg.Require = usher.AudienceKey(r.text(n, name)); !regexp.MustCompile(audiencePattern).MatchString(n.Value) {
 			r.reportf(n, "require must be the key of one audience of users")
 		}
+	case "channel":
+		cfg.Channel = r.text(n, name)
 	case "to":
 		cfg.To = r.word(n, "preset", Names()...)
 	case "url":

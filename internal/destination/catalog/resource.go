@@ -13,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Resource returns the kind of stored resource that destinations are. Changing one
+// Resource returns the kind of stored resource that destinations are. Changing one without a channel
 // needs the admin scope, because it sends personal data out of the installation.
 func Resource() control.Kind {
 	return control.Kind{Name: Kind, Admin: true, Parse: func(file string, src []byte) (control.Spec, error) {
@@ -21,7 +21,12 @@ func Resource() control.Kind {
 		if err != nil {
 			return control.Spec{}, err
 		}
-		spec := control.Spec{JSON: Marshal(cfg)}
+		spec := control.Spec{JSON: Marshal(cfg), Channel: cfg.Channel}
+		cfg = alone(cfg)
+		spec.Suits = func(channel []byte) error {
+			_, err := OnChannel(cfg, channel)
+			return err
+		}
 		if cfg.Audience != usher.AllAudiences {
 			spec.Audiences = append(spec.Audiences, cfg.Audience)
 		}
@@ -40,7 +45,9 @@ func needs(cfg *preset.Config) (keys []usher.AudienceKey) {
 	encoder, _ := Encoder(*cfg) // Parse has reported any error
 	for _, formula := range encoder.Formulas() {
 		for _, read := range formula.Attributes {
-			keys = append(keys, audience.AttributeKey(read.Name))
+			if cfg.Channel == "" || read.Name != preset.AddressAttribute {
+				keys = append(keys, audience.AttributeKey(read.Name))
+			}
 		}
 	}
 	slices.Sort(keys)

@@ -14,7 +14,7 @@ import (
 const cart = "audience: cart\nwhen: {event: Product Added}\n---\ndestination: crm\naudience: cart\n"
 
 func parseFile(text string) (*control.Documents, error) {
-	return control.Kinds{Resource()}.Parse(map[string][]byte{"f.yaml": []byte(text)})
+	return control.Kinds{Resource(), ChannelResource()}.Parse(map[string][]byte{"f.yaml": []byte(text)})
 }
 
 func TestBesideAudiences(t *testing.T) {
@@ -102,7 +102,7 @@ func TestSchema(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := schema.Definitions.Destination.Properties
-	if names, want := slices.Sorted(maps.Keys(got)), slices.Sorted(slices.Values(append(fields(), Kind))); !slices.Equal(names, want) {
+	if names, want := slices.Sorted(maps.Keys(got)), slices.Sorted(slices.Values(append(fields(), Kind, control.KindChannel))); !slices.Equal(names, want) {
 		t.Errorf("got fields %v, want %v", names, want)
 	}
 	var bodies []string

@@ -144,18 +144,26 @@ func guessAddresses(formulas []mapping.Formula) []mapping.Formula {
 				names = append(names, name)
 			}
 		}
-		if len(names) == 0 || slices.ContainsFunc(names, func(name string) bool {
-			return slices.Contains([]string{"from", "sender", "replyto", "cc", "bcc"}, name)
-		}) {
+		if len(names) == 0 || slices.ContainsFunc(names, isOtherParty) {
 			return true
 		}
 		// A nested token is more likely that of a cart or a coupon.
 		last := names[len(names)-1]
-		named := isAddressName(last) || len(names) == 1 && slices.Contains([]string{"to", "token", "tokens"}, last)
+		named := isAddressName(last) || len(names) == 1 && IsEnvelope(last)
 		reads := slices.Concat(f.Reads, f.Attributes)
 		keyed := len(reads) == 1 && isAddressName(plainName(reads[0].Name)) && (f.Path[0] == "params" || !reads[0].Optional)
 		return !named && !keyed
 	})
+}
+
+// IsEnvelope reports whether a top-level field of this name usually says who sends or gets a message.
+func IsEnvelope(name string) bool {
+	name = plainName(name)
+	return isAddressName(name) || isOtherParty(name) || slices.Contains([]string{"to", "token", "tokens"}, name)
+}
+
+func isOtherParty(plain string) bool {
+	return slices.Contains([]string{"from", "sender", "replyto", "cc", "bcc"}, plain)
 }
 
 func plainName(name string) string {

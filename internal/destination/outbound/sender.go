@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -264,7 +265,8 @@ func failure(err error, redact redactor) preset.Result {
 	if errors.Is(out, ErrSecret) {
 		return preset.Result{Outcome: preset.Blocked, Err: out}
 	}
-	return preset.Result{Outcome: preset.Retry, Err: out}
+	network, ok := errors.AsType[*net.OpError](err)
+	return preset.Result{Outcome: preset.Retry, Err: out, Unsent: ok && network.Op == "dial"}
 }
 
 type redactedError struct {

@@ -3,6 +3,7 @@ package preset
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -87,6 +88,43 @@ type Config struct {
 	// Address names the fields that hold the recipient's address, as in
 	// "map.to.email". Empty means the preset's.
 	Address []string
+
+	// Channel names the channel that supplies the connection and the Policy.
+	Channel string
+	// Policy is set in a channel, and in a destination that was joined with one.
+	Policy *Policy
+}
+
+// Policy says whom a channel may reach.
+type Policy struct {
+	Address AddressSource
+	Consent string // a declared trait, or NoConsent
+	Exclude usher.AudienceKey
+	// Limit is the most messages that a person gets Within a time. 0 means no limit.
+	Limit         int
+	Within        time.Duration
+	TestAddresses []string
+}
+
+// AddressSource names the trait that holds a channel's address, and its path in the payload if that is not the preset's.
+type AddressSource struct {
+	Trait string `json:"trait"`
+	Field string `json:"field,omitempty"`
+}
+
+const (
+	// NoConsent is the Policy.Consent of service messages.
+	NoConsent = "none"
+	// AddressAttribute gives formulas the address on a channel. No defined attribute has capitals.
+	AddressAttribute = "ADDRESS"
+)
+
+// WithAddress returns a copy of a recipient's attributes with the AddressAttribute.
+func WithAddress(attributes usher.Values, address any) usher.Values {
+	all := usher.Values{}
+	maps.Copy(all, attributes)
+	all[AddressAttribute] = address
+	return all
 }
 
 // Formula is a CEL expression that sees the transition.

@@ -126,6 +126,17 @@ type Result struct {
 	// Failed has the items of a Delivered batch that were refused permanently,
 	// by index.
 	Failed map[int]error
+	// Unsent is set with Retry if no connection was made.
+	Unsent bool
+}
+
+// Undelivered reports whether item i of n was surely not accepted. A receiver may have accepted one before it failed
+// with 5xx, and if every item of a delivered batch has failed, it may not have said which one did.
+func (r *Result) Undelivered(i, n int) bool {
+	if r.Outcome == Delivered {
+		return r.Failed[i] != nil && (n == 1 || len(r.Failed) < n)
+	}
+	return r.Outcome != Retry || r.Unsent
 }
 
 // Classify returns the usual meaning of an HTTP status.

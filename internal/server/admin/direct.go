@@ -59,14 +59,14 @@ func (d *Direct) Apply(ctx context.Context, r *Request) (*Plan, error) {
 }
 
 // Store stores a request that was confirmed elsewhere. It fails with [control.CodeConflict] unless the request
-// still has the plan with that id, and with the error of allow.
-func (d *Direct) Store(ctx context.Context, r *Request, id string, allow func(*control.Plan) error) (*Result, error) {
+// still has the plan with that id.
+func (d *Direct) Store(ctx context.Context, r *Request, id string) (*Result, error) {
 	request := r.controlRequest()
 	request.Confirm = func(_ context.Context, plan *control.Plan) error {
 		if planID(plan) != id {
 			return control.Refusef(control.CodeConflict, "the installation has changed since the plan was made: plan again")
 		}
-		return allow(plan)
+		return nil
 	}
 	stored, err := d.svc.Apply(ctx, d.actor, request)
 	if err != nil {

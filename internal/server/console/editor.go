@@ -178,6 +178,7 @@ func vocabulary(*http.Request) (any, error) {
 	}
 	meanings := make(map[string]string)
 	delete(schema.Definitions, "destination") // the editor is for audiences
+	delete(schema.Definitions, "channel")
 	collectKeywords(schema.Definitions, schema.Definitions, meanings)
 	words := make([][2]string, 0, len(meanings))
 	for word, meaning := range meanings {

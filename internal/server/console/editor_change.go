@@ -9,7 +9,6 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/auth"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -64,10 +63,6 @@ func (con *Console) remove(w http.ResponseWriter, r *http.Request) {
 func (con *Console) change(w http.ResponseWriter, r *http.Request, key membership.AudienceKey, seen uint64, request *control.Request) {
 	request.Versions = map[control.Ref]uint64{control.RefOf(key): seen}
 	principal, _ := auth.PrincipalFrom(r.Context()) // set by the guard
-	if control.RefOf(key).Kind == audience.KindConsent && !principal.Scope.Includes(auth.Admin) {
-		writeError(w, http.StatusForbidden, "changing a consent requires an administrator")
-		return
-	}
 	plan, err := con.node.Control().Apply(r.Context(), control.ActorOf(principal), request)
 	if control.CodeOf(err) == control.CodeConflict {
 		var theirs *definition
@@ -100,6 +95,8 @@ func writeChangeError(w http.ResponseWriter, err error) {
 	switch {
 	case errors.Is(err, bus.ErrUnknownAudience):
 		writeError(w, http.StatusNotFound, err.Error())
+	case control.CodeOf(err) == control.CodeForbidden:
+		writeError(w, http.StatusForbidden, err.Error())
 	case control.CodeOf(err) != "", errors.Is(err, errInvalid):
 		writeError(w, http.StatusBadRequest, err.Error()) // the page takes 409 for a concurrent edit
 	default:

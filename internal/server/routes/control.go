@@ -46,7 +46,6 @@ type call struct {
 	*control.Service
 	node  *node.Node
 	actor control.Actor
-	scope auth.Scope
 
 	largeTexts chan struct{}
 }
@@ -95,7 +94,7 @@ func (r *controlRoutes) begin(ctx context.Context, scope auth.Scope) (*call, err
 	if !principal.Scope.Includes(scope) {
 		return nil, api.Errorf(http.StatusForbidden, api.CodeForbidden, "this route requires the scope %s", scope)
 	}
-	c := &call{Service: r.node.Control(), node: r.node, actor: control.ActorOf(principal), scope: principal.Scope, largeTexts: r.largeTexts}
+	c := &call{Service: r.node.Control(), node: r.node, actor: control.ActorOf(principal), largeTexts: r.largeTexts}
 	if principal.Kind == auth.KindLocal {
 		c.actor.Via = control.ViaAPI
 	}
@@ -112,7 +111,7 @@ func ControlError(err error) error {
 	code := control.CodeOf(err)
 	status, refused := map[control.Code]int{
 		control.CodeInvalid: http.StatusUnprocessableEntity, control.CodeDefinition: http.StatusUnprocessableEntity,
-		control.CodeNotFound: http.StatusNotFound, control.CodeExists: http.StatusConflict, control.CodeConflict: http.StatusConflict,
+		control.CodeForbidden: http.StatusForbidden, control.CodeNotFound: http.StatusNotFound, control.CodeExists: http.StatusConflict, control.CodeConflict: http.StatusConflict,
 		control.CodeInUse: http.StatusConflict, control.CodeLimit: http.StatusConflict, control.CodeOutdated: http.StatusConflict,
 	}[code]
 	if !refused {

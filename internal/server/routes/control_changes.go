@@ -95,5 +95,5 @@ func (c *call) storeChange(ctx context.Context, in *struct{ Body admin.StoreRequ
 	if err != nil {
 		return nil, err
 	}
-	return c.direct().Store(ctx, request, in.Body.Plan, c.checkScope)
+	return c.direct().Store(ctx, request, in.Body.Plan)
 }

@@ -187,28 +187,13 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 	return c.change(ctx, request, in.Body.Wait)
 }
 
-// checkScope refuses a plan that changes a resource or a consent which the caller may not change.
-func (c *call) checkScope(plan *control.Plan) error {
-	for _, item := range plan.Changes() {
-		restricted := item.Kind == audience.KindConsent
-		if _, isDefinition := item.Ref().Key(); !isDefinition {
-			kind, err := c.Kinds().Find(item.Kind)
-			restricted = err != nil || kind.Admin
-		}
-		if restricted && !c.scope.Includes(auth.Admin) {
-			return api.Errorf(http.StatusForbidden, api.CodeForbidden, "changing a %s requires the scope %s, and %s would be %s", item.Kind, auth.Admin, item.Ref(), item.Change)
-		}
-	}
-	return nil
-}
-
 // change makes a request, if the caller's scope allows it.
 func (c *call) change(ctx context.Context, request *control.Request, wait bool) (*changeResult, error) {
 	var gaps []history.Condition
 	var losses []history.Loss
 	review := &control.Review{}
 	request.Confirm = func(ctx context.Context, plan *control.Plan) error {
-		if err := c.checkScope(plan); err != nil {
+		if err := c.Authorize(ctx, plan); err != nil { // also in a dry run
 			return err
 		}
 		gaps, losses, _ = c.ReviewHistory(ctx, plan) // advice must not prevent a change

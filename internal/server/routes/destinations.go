@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control"
@@ -27,6 +28,11 @@ func (r *controlRoutes) addDestinations() {
 			Summary: summary, Description: description, Scope: auth.Admin, Errors: []int{http.StatusNotFound},
 		}
 	}
+	campaignAction := func(verb, summary, description string) *api.Route {
+		route := action(verb, summary, strings.TrimSpace(description+" A destination without a channel requires the scope admin."))
+		route.Scope = auth.Edit
+		return route
+	}
 	manage(r, &api.Route{
 		ID: "list-destinations", Method: http.MethodGet, Path: "/v1/destinations", Scope: auth.Read,
 		Summary:     "List the stored destinations with their state and counts",
@@ -37,20 +43,20 @@ func (r *controlRoutes) addDestinations() {
 		Summary: "Show a destination's outcomes over time, and its latest deliveries", Errors: []int{http.StatusNotFound},
 		Description: "It covers the retained outcomes, each at the time of its last attempt.",
 	}, (*call).destinationActivity)
-	manage(r, action("test", "Send a test request to a destination",
+	manage(r, campaignAction("test", "Send a test request to a destination",
 		"The node that responds sends it, with its secrets. A failed delivery is reported in `response`."), (*call).testDestination)
-	manage(r, action("pause", "Pause a destination", "Requests stop within about a second. Its transitions are kept."), switchDestination((*destination.Service).PauseAs))
-	manage(r, action("resume", "Resume a paused or disabled destination", ""), switchDestination((*destination.Service).ResumeAs))
-	manage(r, action("skip", "Resume a trigger without its entries up to now",
+	manage(r, campaignAction("pause", "Pause a destination", "Requests stop within about a second. Its transitions are kept."), switchDestination((*destination.Service).PauseAs))
+	manage(r, campaignAction("resume", "Resume a paused or disabled destination", ""), switchDestination((*destination.Service).ResumeAs))
+	manage(r, campaignAction("skip", "Resume a trigger without its entries up to now",
 		"This includes the entries of past deadlines that the nodes have yet to notice, as after a restore."), switchDestination((*destination.Service).SkipAs))
 	manage(r, action("discard", "Delete a destination's dead letters without sending them", "It works for at most 20 seconds. Repeat it while `left` falls."),
 		(*call).discardDestination)
 	manage(r, action("redrive", "Retry a destination's dead letters", "It works for at most 20 seconds. Repeat it while `untried` falls."),
 		(*call).redriveDestination)
 	manage(r, &api.Route{
-		ID: "preview-destination", Method: http.MethodPost, Path: "/v1/destinations/preview", Scope: auth.Admin,
+		ID: "preview-destination", Method: http.MethodPost, Path: "/v1/destinations/preview", Scope: auth.Edit,
 		Summary: "Show the request that a destination's document would send", Errors: []int{http.StatusNotFound},
-		Description: "Nothing is stored or sent.",
+		Description: "Nothing is stored, and nothing is sent without `sendTo`. A destination without a channel requires the scope admin.",
 	}, (*call).previewDestination)
 	manage(r, &api.Route{
 		ID: "list-deliveries", Method: http.MethodPost, Path: "/v1/deliveries", Scope: auth.Read,
@@ -60,9 +66,12 @@ func (r *controlRoutes) addDestinations() {
 }
 
 type previewDestinationRequest struct {
-	Text string          `json:"text" minLength:"1" doc:"One destination, as YAML or JSON."`
+	Text string          `json:"text" minLength:"1" doc:"One destination, as YAML or JSON, and any definitions that it needs."`
 	Key  string          `json:"key,omitempty" doc:"Use this user's latest transition. Default: an invented entry."`
 	Data json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry."`
+
+	Attributes membership.Values `json:"attributes,omitempty" doc:"The attributes of the invented entry's recipient."`
+	SendTo     string            `json:"sendTo,omitempty" doc:"Also send the request, to this test address of the destination's channel."`
 }
 
 type destinationPreview struct {
@@ -75,7 +84,7 @@ func (c *call) previewDestination(ctx context.Context, in *struct{ Body previewD
 	if err != nil {
 		return nil, err
 	}
-	if len(d.Definitions) > 0 || len(d.Resources) != 1 || d.Resources[0].Kind != catalog.Kind {
+	if len(d.Resources) != 1 || d.Resources[0].Kind != catalog.Kind {
 		return nil, control.Refusef(control.CodeInvalid, "the text must be one destination")
 	}
 	spec := &d.Resources[0].Spec
@@ -83,9 +92,10 @@ func (c *call) previewDestination(ctx context.Context, in *struct{ Body previewD
 	if err != nil {
 		return nil, err
 	}
-	result, err := c.node.Destinations().Preview(ctx, &cfg, &destination.TestOptions{Key: in.Body.Key, Data: in.Body.Data})
+	options := destination.TestOptions{Key: in.Body.Key, Data: in.Body.Data, Attributes: in.Body.Attributes, SendTo: in.Body.SendTo}
+	result, err := c.node.Destinations().Preview(ctx, c.actor, cfg, options)
 	if err != nil {
-		return nil, err
+		return nil, unrepeatable(err)
 	}
 	warnings := spec.Warnings
 	if plan, err := c.Apply(ctx, c.actor, &control.Request{Documents: d, DryRun: true}); err == nil { // the audience need not exist yet

@@ -1,0 +1,121 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/wire/listdef"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// KindChannel is the kind of resource through which others can send; see [Spec.Channel].
+const KindChannel = "channel"
+
+// checkChannels refuses a plan after which a resource would lack its channel, or not suit it.
+func (s *Service) checkChannels(ctx context.Context, d *Documents, plan *Plan) error {
+	channels := map[string][]byte{}
+	for i := range plan.channels {
+		channels[plan.channels[i].Name] = plan.channels[i].Spec
+	}
+	changed := map[string]bool{}
+	for _, w := range plan.writes {
+		if w.item.Kind == KindChannel {
+			channels[w.item.Name], changed[w.item.Name] = w.next.Spec, true
+		}
+	}
+	for _, doc := range d.Resources {
+		if doc.Spec.Channel == "" {
+			continue
+		}
+		if err := doc.Spec.Suits(channels[doc.Spec.Channel]); err != nil {
+			return d.Sorted(audience.Diagnostics{{Place: doc.Place, Message: fmt.Sprintf("%s %s: %v", doc.Kind, doc.Name, err)}})
+		}
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	others, err := s.unplanned(ctx, plan, func(r *Resource) (audience.Place, bool) { return audience.Place{}, changed[r.Channel] })
+	for _, doc := range others {
+		if err := doc.Spec.Suits(channels[doc.Spec.Channel]); err != nil {
+			return Refusef(CodeInUse, "%s %s uses channel %s: change or delete it first, or it would fail with: %v", doc.Kind, doc.Name, doc.Spec.Channel, err)
+		}
+	}
+	return err
+}
+
+// Restricted reports whether ctx is that of an HTTP caller who is no administrator.
+func Restricted(ctx context.Context) bool {
+	caller, overHTTP := auth.PrincipalFrom(ctx)
+	return overHTTP && !caller.Scope.Includes(auth.Admin)
+}
+
+// Authorize refuses a plan that a [Restricted] caller may not store. [Service.Apply] calls it, except in a dry run.
+func (s *Service) Authorize(ctx context.Context, plan *Plan) error {
+	if !Restricted(ctx) {
+		return nil
+	}
+	guarded, err := s.guarded(ctx, plan)
+	if err != nil {
+		return err
+	}
+	for _, item := range plan.Changes() {
+		if item.Kind == audience.KindConsent || slices.ContainsFunc(plan.writes, func(w resourceWrite) bool { return w.item == item && w.admin }) {
+			return Refusef(CodeForbidden, "changing a %s requires the scope %s, and %s would be %s", item.Kind, auth.Admin, item.Ref(), item.Change)
+		}
+		if key, isDefinition := item.Ref().Key(); isDefinition && guarded[key] != "" {
+			return Refusef(CodeForbidden, "%s %s decides whom channel %s may reach, so only an administrator can change it", item.Kind, item.Name, guarded[key])
+		}
+	}
+	return nil
+}
+
+// guarded returns the definitions on which a channel depends, before or after a plan, each with such a channel's name.
+func (s *Service) guarded(ctx context.Context, plan *Plan) (map[membership.AudienceKey]string, error) {
+	found := map[membership.AudienceKey]string{}
+	if len(plan.channels) == 0 {
+		return found, nil
+	}
+	_, all, err := s.conn.Definitions().Revision(ctx, plan.Definitions.Revision)
+	if plan.Documents != nil {
+		all = slices.Concat(all, plan.Documents.Definitions)
+	}
+	for i := range plan.channels {
+		for keys := slices.Clone(plan.channels[i].Needs); len(keys) > 0; keys = keys[1:] {
+			if found[keys[0]] == "" {
+				found[keys[0]] = plan.channels[i].Name
+				keys = append(keys, influences(all, keys[0])...)
+			}
+		}
+	}
+	return found, err
+}
+
+// influences returns the definitions that directly affect one: those that it reads, its caps, and the lists whose traits it reads.
+func influences(all []*audience.Definition, key membership.AudienceKey) (keys []membership.AudienceKey) {
+	for _, d := range all {
+		if d.Cap.Index(key) >= 0 {
+			keys = append(keys, d.Audience)
+		}
+		if d.Audience != key {
+			continue
+		}
+		keys = append(keys, rules.Dependencies(d)...)
+		audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
+			if trait, ok := c.(*audience.Trait); ok && strings.HasPrefix(trait.Path, listdef.Trait("")) {
+				keys = append(keys, membership.AudienceKey(strings.TrimPrefix(trait.Path, listdef.Trait(""))))
+			}
+		})
+	}
+	return keys
+}
+
+// AddOnly reports whether a list is a channel's exclusion, from which the caller may remove nobody.
+func (s *Service) AddOnly(ctx context.Context, list membership.AudienceKey) (bool, error) {
+	channels, err := s.Resources(ctx, KindChannel)
+	return Restricted(ctx) && slices.ContainsFunc(channels, func(r Resource) bool { return slices.Contains(r.Needs, list) }), err
+}

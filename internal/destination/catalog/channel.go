@@ -1,0 +1,171 @@
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/mapping"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// A channel is the administrator's half of a trigger, and a campaign (a destination with `channel`) is the editor's.
+// Both are read into a preset.Config, and [OnChannel] joins them.
+
+// campaignMaxAge is a campaign's default max_age, so that the end of a pause or an outage sends no stale messages.
+const campaignMaxAge = time.Hour
+
+var pathPattern = regexp.MustCompile(`^[^.]+(\.[^.]+)*$`)
+
+func channelFields() []string {
+	return []string{
+		"description", "to", "url", "params", "secret", "credentials", "headers", "rate", "batch", "concurrency", "attempts", "map",
+		"address", "consent", "exclude", "limit", "test_addresses",
+	}
+}
+
+func campaignFields() []string {
+	return []string{"description", "audience", "channel", "mode", "require", "users", "max_age", "map"}
+}
+
+// ChannelResource returns the kind of stored resource that channels are. List it after [Resource], whose documents
+// can have the same key.
+func ChannelResource() control.Kind {
+	return control.Kind{Name: control.KindChannel, Admin: true, Parse: func(file string, src []byte) (control.Spec, error) {
+		cfg, err := parse(control.KindChannel, file, src)
+		if err != nil {
+			return control.Spec{}, err
+		}
+		joined, _ := join(preset.Config{}, cfg) // parse has reported any error
+		spec := control.Spec{JSON: Marshal(cfg), Needs: needs(&joined)}
+		if cfg.Policy.Consent != preset.NoConsent {
+			spec.Needs = append(spec.Needs, audience.JoinKey(audience.KindConsent, cfg.Policy.Consent))
+		}
+		if key := cfg.Policy.Exclude; key != "" {
+			spec.Needs = append(spec.Needs, key)
+			spec.Fit = func(all control.Definitions) (fit control.Fit) {
+				if d := all[key]; d != nil && (!d.IsAudience() || d.Scope != "" || d.Status != audience.Active || d.Holdout != nil) {
+					fit.Errors = audience.Diagnostics{{Message: fmt.Sprintf("channel %s excludes %s, which must be an active audience of users, without a holdout", cfg.Name, key)}}
+				}
+				return fit
+			}
+		}
+		return spec, nil
+	}}
+}
+
+// policyField reads a field of a channel.
+func (r *reader) policyField(cfg *preset.Config, name string, n *yaml.Node) {
+	switch p := cfg.Policy; name {
+	case "address":
+		given := r.members(n, "address, such as {trait: email},", "trait", "field")
+		p.Address = preset.AddressSource{Trait: given["trait"].Value, Field: given["field"].Value}
+	case "consent":
+		p.Consent = r.text(n, name)
+	case "exclude":
+		p.Exclude = usher.AudienceKey(r.text(n, name))
+	case "limit":
+		given := r.members(n, "limit, such as {count: 2, within: 7d},", "count", "within")
+		p.Limit = r.whole(given["count"], "limit.count", 1, audience.CapCountMax)
+		p.Within = r.duration(given["within"], "limit.within")
+	case "test_addresses":
+		if n.Decode(&p.TestAddresses) != nil || slices.Contains(p.TestAddresses, "") {
+			r.reportf(n, "test_addresses must be a list of addresses")
+		}
+	default:
+		r.field(cfg, name, n)
+	}
+}
+
+// members reads a mapping of scalars with known keys. A missing one is an empty node at the mapping's place.
+func (r *reader) members(n *yaml.Node, what string, known ...string) map[string]*yaml.Node {
+	found := map[string]*yaml.Node{}
+	for _, name := range known {
+		found[name] = &yaml.Node{Line: n.Line, Column: n.Column}
+	}
+	for _, p := range r.mapping(n, what, 0) {
+		r.text(p.value, r.word(p.key, "field", known...))
+		found[p.key.Value] = p.value
+	}
+	return found
+}
+
+func checkChannel(channel *preset.Config) error {
+	switch p := channel.Policy; {
+	case !pathPattern.MatchString(p.Address.Trait):
+		return preset.Invalid("address", "name the trait that holds it, as in address: {trait: email}")
+	case p.Address.Field != "" && !pathPattern.MatchString(p.Address.Field):
+		return preset.Invalid("address", "field must be a path in the payload, such as profile.phone_number")
+	case p.Consent == "":
+		return preset.Invalid("consent", "is required: name a declared consent, or write consent: none for service messages")
+	}
+	_, err := join(preset.Config{}, *channel)
+	return err
+}
+
+// OnChannel returns the trigger that a campaign and its channel's stored document make. The document is nil if
+// there is no such channel. After an error, the result still names the campaign, its channel and its audience.
+func OnChannel(campaign preset.Config, document []byte) (preset.Config, error) {
+	if document == nil {
+		return campaign, fmt.Errorf("there is no channel %q", audience.ClipWord(campaign.Channel))
+	}
+	channel, err := parse(control.KindChannel, control.KindChannel+"/"+campaign.Channel, document)
+	if err != nil {
+		return campaign, err
+	}
+	return join(campaign, channel)
+}
+
+func join(campaign, channel preset.Config) (preset.Config, error) {
+	e := presets()[slices.Index(Names(), channel.To)]
+	field := cmp.Or(channel.Policy.Address.Field, e.address)
+	var address any = preset.Formula("user." + preset.AddressAttribute)
+	for _, name := range slices.Backward(strings.Split(field, ".")) {
+		address = map[string]any{name: address}
+	}
+	cfg := channel
+	cfg.Name, cfg.Channel, cfg.Audience = campaign.Name, channel.Name, campaign.Audience
+	cfg.Require, cfg.KnownOnly, cfg.MaxAge = campaign.Require, campaign.KnownOnly, campaign.MaxAge
+	cfg.Map, cfg.Address = address.(map[string]any), []string{"map." + field}
+	mapping.Merge(cfg.Map, channel.Map)
+	fixed := slices.Collect(maps.Keys(cfg.Map))
+	for _, name := range slices.Sorted(maps.Keys(campaign.Map)) {
+		if e.content != nil && !slices.Contains(e.content, name) {
+			return campaign, preset.Invalid("map", "a destination on channel %s cannot set %q, only %s", channel.Name, name, strings.Join(e.content, ", "))
+		}
+		if outbound.IsEnvelope(name) || slices.ContainsFunc(fixed, func(other string) bool { return strings.EqualFold(name, other) }) {
+			return campaign, preset.Invalid("map", "only channel %s can set %q: remove it", channel.Name, name)
+		}
+		cfg.Map[name] = campaign.Map[name]
+	}
+	if e.name == plainHTTP && len(channel.Map)+len(campaign.Map) == 0 {
+		cfg.Map = mapping.Merge(map[string]any{"audience": preset.Formula("audience"), "key": preset.Formula("key"), "data": preset.Formula("data")}, cfg.Map)
+	}
+	encoder, err := Encoder(cfg)
+	if err == nil && (!encoder.NeedsAddress() || slices.ContainsFunc(encoder.Addresses(), readsOtherValues)) {
+		err = preset.Invalid("map", "%s is the address: leave it out, or read only user.%s there", field, preset.AddressAttribute)
+	}
+	return cfg, err
+}
+
+func readsOtherValues(a outbound.Address) bool {
+	return len(a.Reads) > 0 || len(a.Attributes) != 1 || a.Attributes[0].Name != preset.AddressAttribute
+}
+
+// alone returns a destination as it can be checked without its channel.
+func alone(cfg preset.Config) preset.Config {
+	if cfg.Channel != "" {
+		cfg.URL, cfg.Address = "https://channel.invalid", []string{preset.NoAddress}
+	}
+	return cfg
+}

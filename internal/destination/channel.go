@@ -1,0 +1,107 @@
+package destination
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+// Slot is a message's place within its recipient's limit. Each attempt takes it, after every other check. An attempt
+// that surely delivered nothing releases it, unless it was Held before: an earlier attempt, also of another node,
+// may then have delivered the message.
+type Slot struct {
+	Held bool
+	// Take reports whether the message has the slot, and its recipient still passes the other checks.
+	Take    func(context.Context) (bool, error)
+	Release func(context.Context) error
+}
+
+// messageID identifies a destination's message in the slots of its recipient.
+func (f *filter) messageID(d *delivery) string {
+	return digest(fmt.Sprintln(f.cfg.Name, d.subject, d.N, d.At.UnixMilli()))
+}
+
+// reserve takes the slot that a verdict needs, if any. After a refusal, the next attempt finds the reason.
+func (d *delivery) reserve(ctx context.Context, v verdict) (verdict, error) {
+	if v.to == nil || v.to.Slot == nil {
+		return v, nil
+	}
+	if !v.to.Slot.Held {
+		d.unused = v.to.Slot
+	}
+	if taken, err := v.to.Slot.Take(ctx); !taken {
+		return verdict{wait: recheckAfter}, err
+	}
+	return v, nil
+}
+
+// release frees the slots that an attempt has taken and surely not used. If that fails they expire.
+func (s *scheduler) release(ctx context.Context, batch, sent []*delivery, result *preset.Result) {
+	for i, d := range sent {
+		if !result.Undelivered(i, len(sent)) {
+			d.unused = nil
+		}
+	}
+	for _, d := range batch {
+		if d.unused == nil {
+			continue
+		}
+		if err := d.unused.Release(ctx); err != nil {
+			s.warn(d, err)
+		}
+		d.unused = nil
+	}
+}
+
+// channelOf returns a stored channel, which is empty if the name is, or if there is none.
+func (s *Service) channelOf(ctx context.Context, name string) (*control.Resource, error) {
+	channel, err := s.control.Resource(ctx, control.KindChannel, name)
+	if control.CodeOf(err) == control.CodeNotFound {
+		return new(control.Resource), nil
+	}
+	return channel, err
+}
+
+// channelRate spaces the requests of a node's destinations on one channel. Any node may run any of them, so each
+// node has an equal part of the channel's rate.
+type channelRate struct {
+	mu    sync.Mutex
+	nodes int // that can be sending at once
+	pacer pacer
+}
+
+func (s *Service) rateOf(channel string) *channelRate {
+	rate, _ := s.rates.LoadOrStore(channel, &channelRate{nodes: 1})
+	return rate.(*channelRate)
+}
+
+// shareRates divides the channels' rates among the nodes. It restarts nothing.
+func (s *Service) shareRates(all []*stored) {
+	running := map[*channelRate]int{}
+	for _, d := range all {
+		if d.rate != nil && !d.state.Paused {
+			running[d.rate]++
+		}
+	}
+	nodes := max(len(s.peers()), 1)
+	for rate, destinations := range running {
+		rate.mu.Lock()
+		rate.nodes = min(destinations, nodes)
+		rate.mu.Unlock()
+	}
+}
+
+// start is [pacer.start] for a channel's limit. The caller holds c.mu, but not when it calls refund.
+func (c *channelRate) start(now time.Time, limit float64) (refund func()) {
+	c.pacer.limit = limit / float64(c.nodes)
+	undo := c.pacer.start(now)
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		undo()
+	}
+}

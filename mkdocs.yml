@@ -84,6 +84,7 @@ nav:
       - docs/guarantees.md
       - docs/sync.md
       - docs/destinations.md
+      - docs/channels.md
       - docs/cli.md
       - docs/http-api.md
       - docs/nats-api.md

@@ -48,6 +48,9 @@ func TestFormats(t *testing.T) {
 			if was == nil && version < entitiesSince && strings.HasPrefix(s.name, "entity ") {
 				continue
 			}
+			if was == nil && version < 18 && strings.Contains(s.name, "slot") {
+				continue
+			}
 			again, err := s.read(was)
 			switch {
 			case version < rules.EvaluationVersion && err != nil:
@@ -176,7 +179,7 @@ func entityExamples(t *testing.T) (out []stored) {
 	step(order, add("erasure", rules.EncodeErasure("order:1", []uint64{session.WriterHash("a_9")}, at)))
 	out = append(out, storedState("entity owner", device, set), storedState("entity state", order, set))
 	slot := &rules.Transfer{Kind: rules.SlotTransfer, To: "a_9", Limit: 1, Slots: []rules.Slot{{Channel: "email", Message: "m", Until: at + 1000}}}
-	step(device, add("reservation", set.AppendTransfer(nil, slot)))
+	step(device, add("slot reservation", set.AppendTransfer(nil, slot)))
 	return append(out, storedState("state with a slot", device, set))
 }
 

@@ -265,7 +265,7 @@ func isLiveEvent(in *rules.Input) bool {
 }
 
 func (uc *userCache) send(e *entry, in rules.Input, f *flight) {
-	if e.inLRU {
+	if e.inLRU && in.Kind != rules.RulesInput {
 		uc.listOf(e).touch(e)
 		e.used = uc.m.now
 	}

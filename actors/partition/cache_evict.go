@@ -80,9 +80,13 @@ func (uc *userCache) evictBeyond(l *entryList, keep int) {
 // idleEvictionsMax bounds concurrent evictions of idle users, so that events do not wait for them.
 const idleEvictionsMax = 8
 
-// evictIdle passivates a list's saved users that have had no input for RestAfter, down to keep.
+// keptIdleMax is how long, in milliseconds, RestMin keeps an idle visitor active. Every rule change rewrites the
+// active users' snapshots, even those that have been purged.
+const keptIdleMax = 60 * 60 * 1000
+
+// evictIdle passivates a list's saved users that have been idle for RestAfter, except for keep recent ones.
 func (uc *userCache) evictIdle(l *entryList, keep int) {
-	for l.len > keep && uc.evicting < idleEvictionsMax {
+	for l.len > 0 && (l.len > keep || uc.m.now-l.first.used >= keptIdleMax) && uc.evicting < idleEvictionsMax {
 		e := l.first
 		if e.dirty || e.save != notSaving || !e.idle() || len(e.behind) > 0 || uc.m.now-e.used < int64(uc.m.cfg.RestAfter) {
 			return

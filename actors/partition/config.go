@@ -15,7 +15,7 @@ type Config struct {
 
 	SessionsMax int             // visitors in memory, active or packed; the least recently used beyond it are evicted. Default 100,000
 	RestAfter   audience.Millis // idle time after which a saved user is passivated and its snapshot packed in memory, space permitting. Default 0: neither happens
-	RestMin     int             // visitors that stay active despite RestAfter. Default 2,048
+	RestMin     int             // visitors that stay active despite RestAfter, for up to an hour. Default 2,048
 	UndoneMax   int             // pending messages, inputs, transitions and evictions at which reading pauses. Default: a quarter of SessionsMax, within 512 to 8,192
 	SavesMax    int             // concurrent saves for eviction. Default 512
 	RoundMax    int             // concurrent saves of a checkpoint round, limited so that events do not queue behind them. Default 64

@@ -215,7 +215,11 @@ func (f *identityGroup) send(log int, s *step, sent []transfer) {
 	if f.inFlight != nil {
 		from := source{partition: log, position: membership.Position{At: s.at, Seq: s.message.Seq}}
 		for i, g := range sent {
-			if g.optional && (!f.stored(&g, from) || !f.hasRoom(from, sent[i+1:])) {
+			omitted := g.optional && (!f.stored(&g, from) || !f.hasRoom(from, sent[i+1:]))
+			if g.partial {
+				f.keys[g.from].wait.settle(g, omitted)
+			}
+			if omitted {
 				continue
 			}
 			f.inFlight[from] = g

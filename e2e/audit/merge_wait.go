@@ -60,6 +60,23 @@ func (k *keyAudit) withhold(sent []transfer) (now []transfer) {
 	return now
 }
 
+// settle decides an optional response, once the logs show whether the engine sent the partial history that it
+// follows. Responses are sent in the order in which they became owed. w may be nil.
+func (w *wait) settle(history transfer, omitted bool) {
+	if w == nil {
+		return
+	}
+	i := slices.IndexFunc(w.owed, func(o transfer) bool { return o.to == history.to && o.at == history.at })
+	switch {
+	case omitted && i >= 0 && w.owed[i].optional:
+		w.owed = slices.Delete(w.owed, i, i+1)
+	case !omitted && i >= 0:
+		w.owed[i].optional = false
+	case !omitted: // an omitted part of the same history has just removed it
+		w.owed = append(w.owed, transfer{from: history.from, to: history.to, at: history.at})
+	}
+}
+
 // arrived stops waiting for a response.
 func (k *keyAudit) arrived(from membership.UserKey, at int64) {
 	if w := k.wait; w != nil {

@@ -36,7 +36,10 @@ type backfillKey struct {
 	sessions []*Session         // by span; nil once they have ended
 	userIDAt int64              // ingestion time at which it was last used as a user id, or 0
 	rank     int64              // the highest rank of the links by which history arrived
-	recorded bool               // history arrived as a log message, at another position than the merge's own
+	claimed  bool               // a public link arrived as a log message before it was used as a user id
+	// reranked reports that its links may rank differently than they did live. Either history arrived as a log
+	// message, at another position than the merge's own, or a claimed key is a user, who may have refused that link.
+	reranked bool
 	// pending is anonymous history that was recalled for other definition changes. It records only its arrival.
 	pending []*rules.Transfer
 }
@@ -84,11 +87,14 @@ func (r *Replay) Step(key membership.UserKey, in rules.Input) (recalls []Recalle
 
 func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 	isHistory := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.PastTransfer && !in.Transfer.Nothing()
+	isPublicLink := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.LinkTransfer && in.Transfer.Link.Public
 	key, sessions := k.key, k.sessions
 	if in.Kind == rules.TraitsInput && r.standIn != nil {
 		update := *in.Traits
 		update.Traits, in.Traits = r.standIn, &update
 	}
+	named := in.Event != nil && in.Event.UserID != "" || in.Traits != nil && in.Traits.UserID != ""
+	k.reranked = k.reranked || named && k.claimed
 	limit := r.plan.Limit(r.reach, key)
 	for i, span := range r.plan.Spans {
 		span = min(span, limit)
@@ -96,7 +102,7 @@ func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 			if in.Transfer.Span != i || in.Transfer.Link.At <= r.reach.Since(span) {
 				continue // for another span, or recalled relative to an earlier change and too old
 			}
-			k.rank, k.recorded = max(k.rank, in.Transfer.Link.Rank), k.recorded || !in.Follows
+			k.rank, k.reranked = max(k.rank, in.Transfer.Link.Rank), k.reranked || !in.Follows
 		}
 		counts := in.At > r.reach.Since(span)
 		if !counts && (in.Kind != rules.EventInput || in.Event == nil || in.At <= r.reach.Before(span)) {
@@ -111,10 +117,11 @@ func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 			if s := sessions[i]; s.at == 0 && k.userIDAt > 0 {
 				s.userID, s.lastMessageAt = string(key), max(s.lastMessageAt, k.userIDAt)
 			}
+			k.claimed = k.claimed || isPublicLink && !in.Follows && k.userIDAt == 0
 			out, _ := sessions[i].Step(ev, in) // a rejection leaves the state unchanged
 			for _, t := range out.Transfers {
-				if k.recorded && rankRaised(t.Payload) {
-					continue // the key may hold history from the live merge
+				if k.reranked && rankRaised(t.Payload) {
+					continue // the live merge may have taken that history elsewhere
 				}
 				// Events from before the span may belong to the key's previous owner.
 				if payload := r.plan.Recall(i, r.reach.Since(span), t.Payload); payload != nil {
@@ -126,7 +133,6 @@ func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 			sessions[i].addMessageID(in.Event.MessageID)
 		}
 	}
-	named := in.Event != nil && in.Event.UserID != "" || in.Traits != nil && in.Traits.UserID != ""
 	if named && in.At > r.reach.Before(limit) { // callers need not read earlier messages
 		k.userIDAt = in.At
 	}

@@ -18,7 +18,8 @@ func (r *Replay) Pack(keys []membership.UserKey) (states [][]byte, found []bool)
 		k, from := r.keyOf(key), len(w.Bytes())
 		w.Int(k.userIDAt)
 		w.Int(k.rank)
-		w.Bool(k.recorded)
+		w.Bool(k.claimed)
+		w.Bool(k.reranked)
 		for _, s := range k.sessions {
 			w.Bool(s != nil)
 			if s != nil {
@@ -59,7 +60,7 @@ func (r *Replay) OfPacked(key membership.UserKey, state []byte) (*rules.Backfill
 
 func (r *Replay) decodeKey(key membership.UserKey, state []byte) (*backfillKey, error) {
 	in := rules.NewSnapshotReader(state)
-	k := &backfillKey{key: key, userIDAt: in.Int(), rank: in.Int(), recorded: in.Bool(), sessions: make([]*Session, len(r.plan.Spans))}
+	k := &backfillKey{key: key, userIDAt: in.Int(), rank: in.Int(), claimed: in.Bool(), reranked: in.Bool(), sessions: make([]*Session, len(r.plan.Spans))}
 	for span := range k.sessions {
 		if !in.Bool() {
 			continue

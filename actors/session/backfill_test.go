@@ -182,3 +182,26 @@ func TestBackfillWithAnEarlierLogTime(t *testing.T) {
 		t.Errorf("got %v, %v; want the order to count once", out.Transitions, err)
 	}
 }
+
+// A user refuses a public link. A backfill that begins after their last message takes it, and ranks later links
+// higher than they were. A recall along such a link could end at another user than the live history did.
+func TestNoRecallAfterPossiblyRefusedLink(t *testing.T) {
+	t.Parallel()
+	const minute = 60 * 1000
+	set := compileYAML(t, 2, "audience: cart\nwhen: {event: Product Added, within: lifetime}\n")
+	for field, want := range map[string]int{"anonymousId": 1, "userId": 0} {
+		replay := session.NewReplay(rules.NewReplay(compileYAML(t, 1, ""), set), rules.Reach{Until: start}, session.Config{})
+		for i, l := range []rules.Link{{User: "stranger", At: start - 2*minute, Public: true}, {User: "b", At: start - 3*minute}} {
+			link := &rules.Transfer{Kind: rules.LinkTransfer, To: "a", From: l.User, Link: l}
+			replay.Step("a", rules.Input{Kind: rules.TransferInput, At: start - minute, Seq: uint64(i + 1), Transfer: link})
+		}
+		late, err := set.DecodeEvent([]byte(`{"event":"Product Added","`+field+`":"a"}`), membership.JSON)
+		if err != nil {
+			t.Fatal(err)
+		}
+		late.Timestamp = start - 4*minute
+		if got := replay.Step("a", rules.Input{At: start - minute, Seq: 3, Event: late}); len(got) != want {
+			t.Errorf("recalls of a late event with %s: got %d, want %d", field, len(got), want)
+		}
+	}
+}

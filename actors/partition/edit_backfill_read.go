@@ -91,6 +91,10 @@ func (bf *backfiller) advance(r *backfill) {
 		bf.readRange(r)
 		return
 	}
+	if r.f == nil && !r.resting && (r.phase == readingRange || len(s.live) > 0) {
+		r.resting = true // so that the recalls of these steps are reported before the revision is appended
+		bf.m.emit(Rest{})
+	}
 	if !bf.replayAll(r, &s.live) {
 		return
 	}
@@ -98,10 +102,7 @@ func (bf *backfiller) advance(r *backfill) {
 		bf.finish(r)
 		return
 	}
-	if r.phase == readingRange { // it rests, so that its recalls are reported before the revision is appended
-		r.phase, r.resting = readAhead, true
-		bf.m.emit(Rest{})
-	}
+	r.phase = readAhead
 	bf.saveIfDue(r)
 }
 

@@ -25,6 +25,12 @@ type preparation struct {
 	revision uint64
 }
 
+// replayedMessage identifies a message in a backfill.
+type replayedMessage struct {
+	preparation
+	seq uint64
+}
+
 // backfillSave says how far an owner had read its log when it saved the backfill of a revision.
 type backfillSave struct{ revision, seq uint64 }
 

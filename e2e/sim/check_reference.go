@@ -52,7 +52,14 @@ func (w *world) newReference(p int) (*reference, error) {
 // readLog returns the log's expected results.
 func (t *reference) readLog(log []partition.Message) (audit.Verdict, error) {
 	t.redate = func(revision uint64, in rules.Input) rules.Input {
-		return redated(in, log, t.w.unread[preparation{t.p, revision}])
+		of := preparation{t.p, revision}
+		// A message that is erased during a backfill may or may not have been read.
+		for gone := range len(t.w.erased[t.p]) + 1 {
+			if then := redated(in, log, t.w.erased[t.p][:gone]); then.At == t.w.replayedAt[replayedMessage{of, in.Seq}] {
+				return then
+			}
+		}
+		return redated(in, log, t.w.unread[of])
 	}
 	for i := range log {
 		if err := t.message(&log[i]); err != nil {

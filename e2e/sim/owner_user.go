@@ -94,6 +94,7 @@ func (o *owner) replayed(e partition.Effect) {
 		o.w.noteBackfill(o)
 	case partition.ReplayStep:
 		in := e.Input
+		o.w.replayedAt[replayedMessage{preparation{o.p, o.replay.Revision()}, in.Seq}] = in.At
 		if panicInjected(in) {
 			in.Event = nil
 		}

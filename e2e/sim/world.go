@@ -63,6 +63,7 @@ type world struct {
 	changes         int // attempts to append a rule change
 	markers         []marker
 	links           linkModel
+	replayedAt      map[replayedMessage]int64                // the ingestion time that the last backfill gave it
 	unread          map[preparation][]partition.Message      // removed before a backfill began
 	removed         map[logPlace]partition.Message           // erased and dropped messages
 	erasures        map[membership.UserKey][]partition.Erase // executed erasures
@@ -96,12 +97,13 @@ func newWorld(cfg Config) *world {
 		cfg: cfg, source: generate.New(cfg.Seed, 1), stops: generate.New(cfg.Seed, 53),
 		now:    start * millisecond,
 		faults: make(map[string]int), kinds: make(map[string]int),
-		keyAt:     make(map[logPlace]membership.UserKey),
-		hadState:  make(map[stepID]bool),
-		firstSeen: make(map[membership.UserKey]uint64),
-		links:     linkModel{counted: make(map[string]uint64), recreatedBy: make(map[membership.UserKey][]uint64), last: make(map[membership.UserKey]int64), reordered: make(map[membership.UserKey]bool), expiredAt: make(map[membership.UserKey]int64)},
-		unread:    make(map[preparation][]partition.Message),
-		removed:   make(map[logPlace]partition.Message), erasures: make(map[membership.UserKey][]partition.Erase),
+		keyAt:      make(map[logPlace]membership.UserKey),
+		hadState:   make(map[stepID]bool),
+		firstSeen:  make(map[membership.UserKey]uint64),
+		links:      linkModel{counted: make(map[string]uint64), recreatedBy: make(map[membership.UserKey][]uint64), last: make(map[membership.UserKey]int64), reordered: make(map[membership.UserKey]bool), expiredAt: make(map[membership.UserKey]int64)},
+		replayedAt: make(map[replayedMessage]int64),
+		unread:     make(map[preparation][]partition.Message),
+		removed:    make(map[logPlace]partition.Message), erasures: make(map[membership.UserKey][]partition.Erase),
 		unverifiable: make(map[membership.UserKey]bool), damaged: make(map[membership.UserKey]bool),
 		ready: make(map[preparation]uint64), prepared: make(map[preparation]uint64), skippedKeys: make(map[preparation][]membership.UserKey),
 		deleted: make(map[logPlace]bool), purgedSnapshots: make(map[membership.UserKey][]byte),

@@ -8,7 +8,6 @@ import (
 	"math/bits"
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -43,7 +42,6 @@ type Bus struct {
 	scanning        chan struct{} // semaphore of the snapshot scans
 	inParts         sync.Map      // the subjects of snapshots that had parts when last seen
 	erasers         sync.Map      // *eraser, by partition
-	searches        atomic.Int64  // the logs that are being searched for erased keys
 	// overwriting is held while a message is erased. The server rewrites its file, and its stream stores nothing meanwhile.
 	overwriting sync.Mutex
 	copies      copyEraser

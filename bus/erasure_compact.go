@@ -59,12 +59,12 @@ func (b *Bus) erasedSubject(p int) string {
 }
 
 // runCompactions compacts the streams after erasures whenever responsible reports true, until ctx ends.
-func (b *Bus) runCompactions(ctx context.Context, responsible func() bool) {
+func (b *Bus) runCompactions(ctx context.Context, stoppedServer string, responsible func() bool) {
 	var finished finishedErasures
 	for pause := compactEvery; retry.Sleep(ctx, pause) == nil; {
 		if !responsible() {
 			finished = finishedErasures{}
-		} else if err := b.finishErasuresIfDue(ctx, &finished); err != nil && ctx.Err() == nil {
+		} else if err := b.finishErasuresIfDue(ctx, stoppedServer, &finished); err != nil && ctx.Err() == nil {
 			b.logRetry(1, err, "finish erasures")
 		}
 		for waited := time.Duration(0); b.searches.Load() > 0 && waited < searchWaitMax; waited += compactEvery {

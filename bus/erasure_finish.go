@@ -22,10 +22,12 @@ import (
 //
 // A compaction removes the replaced snapshots for good. So only the shards that await one are searched after
 // a start, and all shards once a day. The search of all transitions can take minutes, so an erasure also
-// notes where replaced transitions would return, and those places are checked first.
+// notes where replaced transitions would return, and those places are checked first. Between the daily searches,
+// the other transitions are read only if the server may have crashed.
 
 const (
-	// searchedKey is the installation's record of when all shards were last searched.
+	// searchedKey is the installation's record of when all shards were last searched. A space and the ID of the
+	// last server without restored transitions may follow.
 	searchedKey = "searched"
 	// replacedPrefix and a sequence name the installation's record of an erased user's replaced transition.
 	replacedPrefix = "replaced."
@@ -44,32 +46,35 @@ type finishedErasures struct {
 
 // finishErasuresIfDue finishes erasures at the start, after a reconnection, and daily: the
 // crash of another server of a cluster goes unnoticed.
-func (b *Bus) finishErasuresIfDue(ctx context.Context, last *finishedErasures) error {
+func (b *Bus) finishErasuresIfDue(ctx context.Context, stoppedServer string, last *finishedErasures) error {
 	now := finishedErasures{reconnects: b.nc.Stats().Reconnects}
 	recent := func(t time.Time) bool { return b.Now().Sub(t).Abs() < ownerPauseMax }
 	if now.reconnects == last.reconnects && recent(last.searched) {
 		return nil
 	}
 	record := bucketSubject(subject.BucketInstallation, searchedKey)
-	m, err := b.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: record})
+	data, seq, err := b.recordWait(ctx, bucketStream(subject.BucketInstallation), record)
 	if err != nil {
 		return err
 	}
-	all := m == nil || now.searched.UnmarshalText(m.Data) != nil || !recent(now.searched)
+	server := b.nc.ConnectedServerId() // new at each of its starts
+	searchedAt, searchedOn, _ := strings.Cut(string(data), " ")
+	intact := searchedOn != "" && (searchedOn == server || searchedOn == stoppedServer)
+	all := now.searched.UnmarshalText([]byte(searchedAt)) != nil || !recent(now.searched)
 	if all {
 		now.searched = b.Now().UTC()
 	}
 	erased := b.BlockedKeys()
 	if err = erased.Refresh(ctx); err == nil && len(erased.lists) > 0 {
 		var users int
-		if users, err = b.finishErasures(ctx, erased, all); users > 0 {
+		if users, err = b.finishErasures(ctx, erased, all, all || !intact); users > 0 {
 			b.log.Warn("deleted data of erased users that a crash had left or restored", "users", users)
 		}
 		if err == nil && all {
 			_, err = b.eraseOrphans(ctx)
 		}
-		if err == nil && all {
-			err = b.storeWithRetry(ctx, &nats.Msg{Subject: record, Data: now.searched.AppendFormat(nil, time.RFC3339)})
+		if err == nil { // a refusal leaves a newer request for a search
+			_, err = b.compareAndSet(ctx, expecting(record, []byte(now.searched.Format(time.RFC3339)+" "+server), seq))
 		}
 	}
 	if err == nil {
@@ -80,7 +85,7 @@ func (b *Bus) finishErasuresIfDue(ctx context.Context, last *finishedErasures) e
 
 // finishErasures deletes the snapshots and transitions that are older than an erasure of their
 // user, and returns how many users had some. It leaves an erasure that is under way to its owner.
-func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards bool) (users int, err error) {
+func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards, allTransitions bool) (users int, err error) {
 	checkpoints := make([]*partition.Checkpoint, b.inst.Partitions)
 	for p := range checkpoints {
 		if checkpoints[p], err = b.Checkpoint(ctx, p); err != nil {
@@ -91,8 +96,10 @@ func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards
 		return 0, fmt.Errorf("look for the replaced transitions of erased users: %w", err)
 	}
 	found := make(leftovers)
-	if err := b.findErasedTransitions(ctx, erased, found); err != nil {
-		return 0, fmt.Errorf("look for the transitions of erased users: %w", err)
+	if allTransitions {
+		if err := b.findErasedTransitions(ctx, erased, found); err != nil {
+			return 0, fmt.Errorf("look for the transitions of erased users: %w", err)
+		}
 	}
 	if err := b.findErasedSnapshots(ctx, erased, found, allShards); err != nil {
 		return 0, fmt.Errorf("look for the snapshots of erased users: %w", err)

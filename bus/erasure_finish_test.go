@@ -165,7 +165,10 @@ func (c cancelOn) Write(line []byte) (int, error) {
 
 // retainUntil runs the retention until it logs a text.
 // It returns the number of messages that it received.
-func (s *site) retainUntil(text string) uint64 {
+func (s *site) retainUntil(text string) uint64 { return s.retainAfter("", text) }
+
+// retainAfter is retainUntil after a server's clean stop.
+func (s *site) retainAfter(stoppedServer, text string) uint64 {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
 	said := cancelOn{text, cancel}
@@ -179,7 +182,7 @@ func (s *site) retainUntil(text string) uint64 {
 		s.t.Fatal(err)
 	}
 	defer b.Close()
-	if err := b.Retain(ctx, bus.Retention{}); err != nil {
+	if err := b.Retain(ctx, bus.Retention{StoppedServer: stoppedServer}); err != nil {
 		s.t.Error(err)
 	}
 	return conn.NATS().Stats().InMsgs
@@ -196,17 +199,53 @@ func TestStartSparesRewrittenShards(t *testing.T) {
 			s.bus.SaveSnapshot(1, partition.SaveSnapshot{Key: membership.UserKey(fmt.Sprint("u", n)), Data: []byte("state")}, done)
 		})
 	}
-	list := partition.NewErasureList(call(func(done func(partition.ErasuresRead)) { s.bus.ReadErasures(0, done) }).Secrets, nil)
 	for i, key := range []membership.UserKey{"ann", "bob"} {
-		stone := partition.Tombstone{Hash: list.Hashes(key)[0], Seq: 100, Time: 100, LogTime: 100}
-		call(func(done func(partition.TombstonesStored)) {
-			s.bus.StoreTombstones(0, partition.StoreTombstones{Tombstones: []partition.Tombstone{stone}}, done)
-		})
-		call(func(done func(partition.Erased)) {
-			s.bus.Erase(0, partition.Erase{Key: key, Before: membership.Position{At: 100, Seq: 100}}, done)
-		})
+		s.eraseKey(key)
 		if received := s.retainUntil("old copies of erased data were removed"); received > users != (i == 0) {
 			t.Errorf("start %d received %d messages, with %d stored users", i+1, received, users)
 		}
 	}
+}
+
+func TestStartReadsTransitionsOnlyAfterPossibleCrash(t *testing.T) {
+	t.Parallel()
+	const users = 1000
+	s := newSite(t, 1)
+	for n := range users {
+		s.toggle(membership.UserKey(fmt.Sprint("u", n)), 1, 1)
+	}
+	for _, start := range []struct {
+		name                 string
+		restart, clean, want bool
+	}{
+		{name: "first", want: true},
+		{name: "same server"},
+		{name: "clean stop", restart: true, clean: true},
+		{name: "second clean stop", restart: true, clean: true},
+		{name: "crash", restart: true, want: true},
+	} {
+		s.eraseKey(membership.UserKey(start.name))
+		var stopped string
+		if start.clean {
+			stopped = s.conn.NATS().ConnectedServerId()
+		}
+		if start.restart {
+			s.restart(func() error { return nil })
+		}
+		if got := s.retainAfter(stopped, "old copies of erased data were removed") > users; got != start.want {
+			t.Errorf("%s: read all transitions: got %t, want %t", start.name, got, start.want)
+		}
+	}
+}
+
+// eraseKey erases a key of partition 0.
+func (s *site) eraseKey(key membership.UserKey) {
+	list := partition.NewErasureList(call(func(done func(partition.ErasuresRead)) { s.bus.ReadErasures(0, done) }).Secrets, nil)
+	stone := partition.Tombstone{Hash: list.Hashes(key)[0], Seq: 100, Time: 100, LogTime: 100}
+	call(func(done func(partition.TombstonesStored)) {
+		s.bus.StoreTombstones(0, partition.StoreTombstones{Tombstones: []partition.Tombstone{stone}}, done)
+	})
+	call(func(done func(partition.Erased)) {
+		s.bus.Erase(0, partition.Erase{Key: key, Before: membership.Position{At: 100, Seq: 100}}, done)
+	})
 }

@@ -34,6 +34,9 @@ type Retention struct {
 	// OwnerPause is the longest pause that an owner is assumed to survive, and the interval at
 	// which exits and keys are purged. Default 24 hours, which only tests may shorten.
 	OwnerPause time.Duration
+	// StoppedServer is the ID of a server whose files the connected one has opened as a clean stop left them.
+	// Erased data cannot have returned in between.
+	StoppedServer string
 }
 
 // KeepDefault is the default retention of the logs.
@@ -109,7 +112,7 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	defer cancel()
 	defer context.AfterFunc(b.ctx, cancel)()
 	var compacting sync.WaitGroup
-	compacting.Go(func() { b.runCompactions(ctx, func() bool { return r.Owns(0) }) })
+	compacting.Go(func() { b.runCompactions(ctx, r.StoppedServer, func() bool { return r.Owns(0) }) })
 	defer compacting.Wait()
 	t := time.NewTicker(r.Every)
 	defer t.Stop()

@@ -229,6 +229,9 @@ func ready(s *server.Server, fatal <-chan string) error {
 // ClientURL returns the URL for clients. It is meaningless if Listen was empty.
 func (s *Server) ClientURL() string { return s.server.ClientURL() }
 
+// ID returns the ID that the server gives its clients. It is new at each start.
+func (s *Server) ID() string { return s.server.ID() }
+
 // InProcess returns a provider of connections that bypass the network.
 func (s *Server) InProcess() nats.InProcessConnProvider { return s.server }
 

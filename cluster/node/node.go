@@ -101,7 +101,9 @@ func (n *Node) start(ctx context.Context) error {
 	if keys.Exposed() {
 		n.log.Warn("every user of this machine can read the key of the stored secrets; run chmod 600 on it", "file", keys.File)
 	}
-	n.intact = n.config.NATS == nil && stoppedCleanly(n.config.Server.Data)
+	if n.config.NATS == nil {
+		n.config.Retention.StoppedServer, n.intact = stoppedCleanly(n.config.Server.Data)
+	}
 	if err := n.connect(ctx); err != nil {
 		return err
 	}
@@ -265,7 +267,7 @@ func (n *Node) shutDown(ctx context.Context) error {
 	}
 	err = errors.Join(err, n.disconnect())
 	if err == nil && alone && m.actors.Reconciled() {
-		n.recordCleanStop()
+		n.recordCleanStop(n.server.ID())
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
@@ -89,27 +90,32 @@ func (n *Node) keepReconciled(ctx context.Context, stored *bus.Extent) {
 }
 
 // cleanStopFile, in an embedded server's data directory, has the digest of the server's files after a clean stop.
-// While they are unchanged, no message can have been lost, so a start needs no reconciliation (rule 25).
+// While they are unchanged, no message can have been lost, so a start needs no reconciliation (rule 25). A space and
+// the server's ID follow.
 const cleanStopFile = "clean-stop"
 
-func stoppedCleanly(data string) bool {
+func stoppedCleanly(data string) (server string, clean bool) {
 	recorded, err := os.ReadFile(filepath.Join(data, cleanStopFile))
 	if err != nil {
-		return false
+		return "", false
 	}
+	want, server, _ := strings.Cut(string(recorded), " ")
 	digest, err := digestStore(data, func(string) error { return nil })
-	return err == nil && digest == string(recorded)
+	if err != nil || digest != want {
+		return "", false
+	}
+	return server, true
 }
 
 // recordCleanStop writes cleanStopFile, unless the node has failed or detected data loss. The server must have
 // stopped.
-func (n *Node) recordCleanStop() {
+func (n *Node) recordCleanStop(server string) {
 	if n.sawLoss.Load() || n.Err() != nil || len(n.server.Broken()) > 0 {
 		return
 	}
 	digest, err := digestStore(n.config.Server.Data, syncFile)
 	if err == nil {
-		err = os.WriteFile(filepath.Join(n.config.Server.Data, cleanStopFile), []byte(digest), 0o600)
+		err = os.WriteFile(filepath.Join(n.config.Server.Data, cleanStopFile), []byte(digest+" "+server), 0o600)
 	}
 	if err != nil {
 		n.log.Warn("the clean stop was not recorded, so the next start reconciles all memberships", "err", err)

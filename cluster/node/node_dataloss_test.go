@@ -19,7 +19,7 @@ func TestCleanStop(t *testing.T) {
 		if _, err := Reconcile(t.Context(), n.Conn().NATS()); err != nil { // it follows that of the start
 			t.Fatal(err)
 		}
-		if stoppedCleanly(data) {
+		if _, clean := stoppedCleanly(data); clean {
 			t.Errorf("after %s: a crash would count as a clean stop", after)
 		}
 		meanwhile(n)

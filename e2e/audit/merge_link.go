@@ -338,6 +338,9 @@ func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 		return out[i].history
 	}
 	p.divide(whose)
+	// The parts leave in the order of their links. One with only a goal may be the oldest.
+	slices.SortStableFunc(out, func(a, b transfer) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(along, func(a, b *link) int { return cmp.Compare(a.at, b.at) })
 	if len(out) > 0 {
 		lacks := k.splitState(p.entries, func(e *entry) int { return slices.Index(along, k.owner(e.o, p)) })
 		maps.Copy(lacks, p.inexact)

@@ -81,7 +81,8 @@ const (
 // It reports whether the revision can be appended.
 func (bf *backfiller) prepare(revision uint64) (ready bool) {
 	if r := bf.current; r != nil && r.set.Revision() == revision {
-		return r.phase == readAhead && !r.resting && !r.waiting && (r.save == nil || r.savedEnd) && bf.recalls[revision] == nil
+		caughtUp := r.phase == readAhead && len(r.source.live) == 0 && !r.source.behind
+		return caughtUp && !r.resting && !r.waiting && (r.save == nil || r.savedEnd) && bf.recalls[revision] == nil
 	}
 	if bf.dropSkipped(revision) {
 		return false

@@ -228,10 +228,16 @@ func (c *Client) openRecordReader(ctx context.Context, pattern string) (*recordR
 	if err != nil {
 		return nil, classify(err)
 	}
+	release := func() {
+		messages.Stop() // also ends the pending call, after the library's current attempt
+		if info := consumer.CachedInfo(); info != nil {
+			_ = stream.DeleteConsumer(withDefaultTimeout(context.WithoutCancel(ctx)), info.Name) // on failure it expires
+		}
+	}
 	return &recordReader{
 		client:   c,
 		pattern:  pattern,
-		messages: newMessageReader(messages),
+		messages: newMessageReader(messages, release),
 		startSeq: stream.CachedInfo().State.LastSeq,
 		pending:  consumer.CachedInfo().NumPending,
 		readSeq:  consumer.CachedInfo().Delivered.Stream,
@@ -328,11 +334,11 @@ type messageResult struct {
 	err error
 }
 
-func newMessageReader(messages jetstream.MessagesContext) *messageReader {
+func newMessageReader(messages jetstream.MessagesContext, release func()) *messageReader {
 	r := &messageReader{messages: messages, results: make(chan messageResult, 1), stopped: make(chan struct{})}
 	r.stop = sync.OnceFunc(func() {
 		close(r.stopped)
-		go messages.Stop() // also ends the pending call, after the library's current attempt
+		go release()
 	})
 	return r
 }

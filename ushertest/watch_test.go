@@ -3,6 +3,7 @@ package ushertest_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -11,7 +12,37 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
+
+func TestReadersDeleteTheirConsumers(t *testing.T) {
+	t.Parallel()
+	nc, _ := transitionsOnly(t)
+	client, err := usher.FromConn(nc)
+	testutil.Must(t, err)
+	// The server also drops an inactive consumer, so an empty list would prove nothing.
+	created, err := nc.SubscribeSync("$JS.API.CONSUMER.CREATE.>")
+	testutil.Must(t, err)
+	deleted, err := nc.SubscribeSync("$JS.API.CONSUMER.DELETE.>")
+	testutil.Must(t, err)
+	nextName := func(requests *nats.Subscription) string {
+		m, err := requests.NextMsg(testutil.Timeout)
+		testutil.Must(t, err)
+		return strings.Split(m.Subject, ".")[5]
+	}
+
+	_, err = client.Members(t.Context(), "vip")
+	testutil.Must(t, err)
+	if got, want := nextName(deleted), nextName(created); got != want {
+		t.Errorf("consumer deleted after Members: got %s, want %s", got, want)
+	}
+	w, err := client.Watch(t.Context(), "vip", usher.WithMembers())
+	testutil.Must(t, err)
+	w.Stop()
+	if got, want := nextName(deleted), nextName(created); got != want {
+		t.Errorf("consumer deleted after Stop: got %s, want %s", got, want)
+	}
+}
 
 // A watcher with members obeys its context and Stop while it cannot recreate its consumer.
 func TestWatchEndsWhileRecreatingConsumer(t *testing.T) {

@@ -55,7 +55,7 @@ func BuildNextEvaluation(root string) (string, error) {
 		Edit{File: root + "/rules/compile.go", Old: need, New: need + "case audience.Any:\nt.need = min(2, len(cond.Of))\n"})
 }
 
-// Edit replaces a text that occurs exactly once in a source file.
+// Edit replaces a text that occurs exactly once in a source file. Without Old, it adds a file.
 type Edit struct{ File, Old, New string }
 
 // BuildEdited is [Build] with edits that apply only to this build. The source files are not changed.
@@ -65,13 +65,67 @@ func BuildEdited(source string, edits ...Edit) (binary string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	overlay, err := writeOverlay(dir, edits)
+	if err != nil {
+		return "", err
+	}
+	return Build(source, "-overlay", overlay)
+}
+
+// buildRelinked is [BuildEdited] with further edits of one package, whose importers are not compiled again. These
+// must keep its export data: they cannot define a symbol, move a declaration or change an inlined function.
+// Otherwise the linker reports a fingerprint mismatch.
+func buildRelinked(source string, edits []Edit, pkg string, pkgEdits ...Edit) (binary string, err error) {
+	dir, err := os.MkdirTemp("", "usher-edited-")
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	overlay, err := writeOverlay(dir, pkgEdits)
+	if err != nil {
+		return "", err
+	}
+	edited, err := listArchives("-overlay", overlay, pkg)
+	if err != nil {
+		return "", err
+	}
+	overlay, err = writeOverlay(dir, edits)
+	if err != nil {
+		return "", err
+	}
+	archives, err := listArchives("-overlay", overlay, "-deps", source)
+	if err != nil {
+		return "", err
+	}
+	file := filepath.Join(dir, "importcfg")
+	if err := os.WriteFile(file, append(archives, edited...), 0o600); err != nil { // a package's last line counts
+		return "", err
+	}
+	return Build(source, "-ldflags=-s -w -importcfg '"+file+"'", "-overlay", overlay)
+}
+
+// listArchives compiles packages, and returns their lines for the linker's -importcfg.
+func listArchives(args ...string) ([]byte, error) {
+	const format = "{{if .Export}}packagefile {{.ImportPath}}={{.Export}}{{end}}"
+	var stderr strings.Builder
+	cmd := exec.Command("go", append([]string{"list", "-export", "-f", format}, args...)...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list %v: %w\n%s", args, err, &stderr)
+	}
+	return out, nil
+}
+
+// writeOverlay writes the edited files into dir, and returns the file for go's -overlay flag.
+func writeOverlay(dir string, edits []Edit) (string, error) {
 	texts := make(map[string]string)
 	for _, e := range edits {
 		path, err := filepath.Abs(e.File)
 		if err != nil {
 			return "", err
 		}
-		if texts[path] == "" {
+		if texts[path] == "" && e.Old != "" {
 			text, err := os.ReadFile(path)
 			if err != nil {
 				return "", err
@@ -95,8 +149,5 @@ func BuildEdited(source string, edits ...Edit) (binary string, err error) {
 		return "", err
 	}
 	file := filepath.Join(dir, "overlay.json")
-	if err := os.WriteFile(file, overlay, 0o600); err != nil {
-		return "", err
-	}
-	return Build(source, "-overlay", file)
+	return file, os.WriteFile(file, overlay, 0o600)
 }

@@ -10,10 +10,22 @@ import (
 	"time"
 )
 
-// clockSource is added to package time in a program with a settable clock. It reads the clock's offset in
+// clockSource is added to package main in a program with a settable clock. It reads the clock's offset in
 // seconds from a memory-mapped file.
-const clockSource = `
-var clock = func() []byte {
+const clockSource = `package main
+
+import (
+	"sync"
+	"syscall"
+	_ "unsafe"
+)
+
+var (
+	clockOnce sync.Once // other packages read the time before this one is initialized
+	clockPage []byte
+)
+
+func mapClock() []byte {
 	path, ok := syscall.Getenv("CLOCK")
 	if !ok {
 		return nil
@@ -27,30 +39,31 @@ var clock = func() []byte {
 		panic("CLOCK: " + err.Error())
 	}
 	return page
-}()
+}
 
+//go:linkname clockAhead
 func clockAhead() (seconds int64) {
-	for _, b := range clock {
+	clockOnce.Do(func() { clockPage = mapClock() })
+	for _, b := range clockPage {
 		seconds = seconds<<8 | int64(b)
 	}
 	return seconds
 }
-
 `
 
-// BuildWithClock is [Build] for a program whose wall clock a [Clock] can shift. Timers and durations still
-// use the machine's clock. It recompiles everything, including the standard library, which takes minutes the
-// first time.
-func BuildWithClock(source string) (binary string, err error) {
+// BuildWithClock is [BuildEdited] for a program whose wall clock a [Clock] can shift. Timers and durations still
+// use the machine's clock. source must be a directory.
+func BuildWithClock(source string, edits ...Edit) (binary string, err error) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		return "", err
 	}
 	in := filepath.Join(strings.TrimSpace(string(root)), "src", "time")
-	const now, before = "\tsec, nsec, mono := runtimeNow()\n", "// for testing: whatever interrupts a sleep\n"
-	return BuildEdited(source,
-		Edit{File: filepath.Join(in, "time.go"), Old: now, New: now + "\tsec += clockAhead()\n"},
-		Edit{File: filepath.Join(in, "sys_unix.go"), Old: before, New: clockSource + before})
+	const now = "\tsec, nsec, mono := runtimeNow()"
+	const declaration = "package time\nimport _ \"unsafe\"\n//go:linkname clockAhead main.clockAhead\nfunc clockAhead() int64\n"
+	return buildRelinked(source, append(edits, Edit{File: filepath.Join(source, "shifted_clock.go"), New: clockSource}), "time",
+		Edit{File: filepath.Join(in, "time.go"), Old: now, New: now + "; sec += clockAhead()"},
+		Edit{File: filepath.Join(in, "zz_clock.go"), New: declaration})
 }
 
 // Clock shifts the wall clock of the programs that are started with its [Clock.Variable].

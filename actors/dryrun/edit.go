@@ -56,7 +56,7 @@ func (r *Run) Replace(c Change, past Past) error {
 			failed = errors.Join(failed, fmt.Errorf("the rules of %q: %w", u.session.Key(), err))
 		}
 		r.publish(u, out.Transitions)
-		r.timers.set(u, out.Next)
+		r.timers.Set(u, &u.timer, out.Next)
 	}
 	return failed
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -39,7 +40,7 @@ type Run struct {
 	emit    func(*membership.Published)
 	ev      *rules.Evaluator
 	users   map[membership.UserKey]*user
-	timers  timers
+	timers  keyindex.Timers[*user]
 	current Decoded              // the message being applied
 	now     int64                // the latest ingestion time so far
 	out     membership.Published // the transition being emitted; reused
@@ -142,8 +143,8 @@ func (r *Run) Advance(to int64) error {
 // advance sets the current time, and fires the deadlines at or before it.
 func (r *Run) advance(to int64) {
 	r.now = to
-	for u := r.timers.next(to); u != nil; u = r.timers.next(to) {
-		r.timers.set(u, r.fire(u, u.timer.due))
+	for u, due := r.timers.First(to); u != nil; u, due = r.timers.First(to) {
+		r.timers.Set(u, &u.timer, r.fire(u, due))
 	}
 }
 
@@ -171,7 +172,7 @@ func (r *Run) step(u *user, in rules.Input) error {
 		err = out.Left
 	}
 	r.publish(u, out.Transitions)
-	r.timers.set(u, out.Next)
+	r.timers.Set(u, &u.timer, out.Next)
 	if r.part.Give != nil {
 		for i, t := range out.Transfers {
 			r.part.Give(membership.Position{At: r.now, Seq: in.Seq, Order: i}, slices.Clone(t.Payload))
@@ -204,7 +205,7 @@ func (r *Run) applyTransfers(ts []rules.EncodedTransfer, after rules.Input) erro
 		}
 		in.Order = out.Order
 		r.publish(u, out.Transitions)
-		r.timers.set(u, out.Next)
+		r.timers.Set(u, &u.timer, out.Next)
 		ts = append(ts, out.Transfers...)
 	}
 	return left

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -23,19 +24,19 @@ func TestTimersEqualSimple(t *testing.T) {
 	deadlines := make(map[*user]int64)
 	var everybody []*user
 	for i := range 40 {
-		u := &user{timer: timerEntry{due: membership.Never}}
+		u := new(user)
 		u.session.Init(membership.UserKey(fmt.Sprintf("a-name-of-16-byte%.*d", i%3, i)), set, session.Config{})
 		everybody = append(everybody, u)
 		deadlines[u] = membership.Never
 	}
-	var ts timers
+	var ts keyindex.Timers[*user]
 	now, came := int64(0), 0
 	for range 200_000 {
 		u := everybody[r.IntN(len(everybody))]
 		deadlines[u] = now + 1 + int64(r.IntN(20)) + int64(r.IntN(2)*r.IntN(1_000_000))
-		ts.set(u, deadlines[u])
+		ts.Set(u, &u.timer, deadlines[u])
 		if r.IntN(50) == 0 { // adopted by another run
-			ts.remove(u)
+			ts.Remove(&u.timer)
 			deadlines[u] = membership.Never
 		}
 		if r.IntN(4) > 0 {
@@ -43,7 +44,7 @@ func TestTimersEqualSimple(t *testing.T) {
 		}
 		to := now + int64(r.IntN(10))
 		want := dueBy(everybody, deadlines, to)
-		for u := ts.next(to); u != nil; u = ts.next(to) {
+		for u, _ := ts.First(to); u != nil; u, _ = ts.First(to) {
 			if len(want) == 0 || want[0] != u {
 				t.Fatalf("at %d: got %q, want %d others", to, u.session.Key(), len(want))
 			}
@@ -53,7 +54,7 @@ func TestTimersEqualSimple(t *testing.T) {
 			if next := to + 1 + int64(r.IntN(50)); r.IntN(3) > 0 {
 				deadlines[u] = next
 			}
-			ts.set(u, deadlines[u])
+			ts.Set(u, &u.timer, deadlines[u])
 		}
 		if len(want) > 0 {
 			t.Fatalf("at %d: %q did not come up", to, want[0].session.Key())

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -13,10 +14,13 @@ import (
 
 // user is a run's state for one key.
 type user struct {
-	timer    timerEntry
+	timer    keyindex.Timer
 	counters []transitionCounter
 	session  session.Session
 }
+
+// Before orders users by key.
+func (u *user) Before(other *user) bool { return u.session.Key() < other.session.Key() }
 
 // transitionCounter counts one audience's transitions of one key.
 type transitionCounter struct {
@@ -40,7 +44,7 @@ func (r *Run) user(key membership.UserKey) *user {
 	u := r.users[key]
 	if u == nil {
 		key = membership.UserKey(strings.Clone(string(key))) // an event's key shares memory with the whole event
-		u = &user{timer: timerEntry{due: membership.Never}}
+		u = new(user)
 		u.session.Init(key, r.set, r.config)
 		r.users[key] = u
 	}
@@ -59,18 +63,18 @@ func (r *Run) Adopt(key membership.UserKey, from *Run) {
 	if u == nil || r == from {
 		return
 	}
-	from.timers.remove(u)
+	due := from.timers.Remove(&u.timer)
 	delete(from.users, key)
 	r.users[key] = u
-	r.timers.set(u, u.timer.due)
+	r.timers.Set(u, &u.timer, due)
 }
 
 // Restore starts a key from a stored state. Messages that the state already reflects are skipped when they
 // are applied.
 func (r *Run) Restore(s *session.Session) {
-	u := &user{timer: timerEntry{due: membership.Never}, session: *s}
+	u := &user{session: *s}
 	r.users[s.Key()] = u
-	r.timers.set(u, s.Next())
+	r.timers.Set(u, &u.timer, s.Next())
 }
 
 // Sessions calls each with every user's state, in key order.

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -40,7 +41,7 @@ type entry struct {
 	queuedAt  int32    // its index in checkpointer.dirty, while queued
 	erasure   *erasure // set once the erasure has a position; later inputs are held
 
-	timer timer
+	timer keyindex.Timer
 
 	entered []RegisterKey // records that the reconciliation found to say "member"
 

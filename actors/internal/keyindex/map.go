@@ -19,16 +19,15 @@ const (
 type Map struct {
 	blocks []*block // in key order; none is empty
 	len    int
-	epoch  uint32     // number of snapshots taken
-	heap   *blockHeap // nil unless the map belongs to a Queue
+	epoch  uint32          // number of snapshots taken
+	heap   *Timers[*block] // nil unless the map belongs to a Queue
 }
 
 // block is a sorted run of entries, each a packed key followed by its value.
 type block struct {
 	data  []byte
 	epoch uint32 // a block from an earlier epoch is shared with a snapshot, and never changes
-	index int32  // in the heap
-	least int64  // smallest value; maintained only for a Queue
+	least Timer  // smallest value; maintained only for a Queue
 }
 
 func entryLen(b []byte) int { return packedLen(b) + valueSize }
@@ -163,7 +162,7 @@ func (m *Map) splice(i, from, to int, with []byte) {
 	b.data = b.data[:size]
 	copy(b.data[from+len(with):], old[to:])
 	copy(b.data[from:], with)
-	m.heap.fix(b)
+	m.requeue(b)
 }
 
 // split halves block i if it is too large.
@@ -197,10 +196,12 @@ func (m *Map) merge(i int) {
 func (m *Map) insertBlock(i int, data []byte) {
 	b := &block{data: append([]byte(nil), data...), epoch: m.epoch}
 	m.blocks = slices.Insert(m.blocks, i, b)
-	m.heap.add(b)
+	m.requeue(b)
 }
 
 func (m *Map) removeBlock(i int) {
-	m.heap.remove(m.blocks[i])
+	if m.heap != nil {
+		m.heap.Remove(&m.blocks[i].least)
+	}
 	m.blocks = slices.Delete(m.blocks, i, i+1)
 }

@@ -9,9 +9,15 @@ type ruleSetCache struct {
 
 	byRevision map[uint64]*rules.RuleSet
 	reaches    map[uint64]rules.Reach
-	pending    map[uint64]uint64           // of the interim revisions: see [RuleSetRead]
-	waiting    map[uint64][]*entry         // has a key for each revision being read
-	former     map[formerID]*formerRuleSet // compiled for other evaluation versions
+	pending    map[uint64]uint64            // of the interim revisions: see [RuleSetRead]
+	former     map[ruleSetID]*rules.RuleSet // compiled for other evaluation versions
+	waiting    map[ruleSetID][]*entry       // has a key for each rule set being read
+}
+
+// ruleSetID names a revision as compiled for an evaluation version.
+type ruleSetID struct {
+	revision   uint64
+	evaluation int
 }
 
 func newRuleSetCache(m *Machine) ruleSetCache {
@@ -20,33 +26,37 @@ func newRuleSetCache(m *Machine) ruleSetCache {
 		byRevision: make(map[uint64]*rules.RuleSet),
 		reaches:    make(map[uint64]rules.Reach),
 		pending:    make(map[uint64]uint64),
-		waiting:    make(map[uint64][]*entry),
-		former:     make(map[formerID]*formerRuleSet),
+		waiting:    make(map[ruleSetID][]*entry),
+		former:     make(map[ruleSetID]*rules.RuleSet),
 	}
 }
 
 // need returns the rule set of a revision. If it is missing, need requests it and returns nil.
 func (rs *ruleSetCache) need(revision uint64) *rules.RuleSet {
-	set := rs.byRevision[revision]
-	if set == nil {
-		rs.request(revision)
-	}
-	return set
+	return rs.needFor(ruleSetID{revision, rs.m.cfg.Evaluation})
 }
 
-// request emits a [ReadRuleSet], unless one for the revision is unanswered.
-func (rs *ruleSetCache) request(revision uint64) {
-	if _, asked := rs.waiting[revision]; !asked {
-		rs.waiting[revision] = nil
-		rs.m.emit(ReadRuleSet{Revision: revision, Evaluation: rs.m.cfg.Evaluation})
+// needFor is need for any evaluation version. It queues the loading entries until a missing rule set is read.
+func (rs *ruleSetCache) needFor(id ruleSetID, loading ...*entry) *rules.RuleSet {
+	set := rs.byRevision[id.revision]
+	if id.evaluation != rs.m.cfg.Evaluation {
+		set = rs.former[id]
 	}
+	if set != nil {
+		return set
+	}
+	if _, asked := rs.waiting[id]; !asked {
+		rs.m.emit(ReadRuleSet{Revision: id.revision, Evaluation: id.evaluation})
+	}
+	rs.waiting[id] = append(rs.waiting[id], loading...)
+	return nil
 }
 
 // decoderOf returns the rule set that decodes a user's snapshot. If the user must then be re-evaluated under
 // another, it sets e.upgradeTo. While one is missing, it queues the entry and returns nil.
 func (rs *ruleSetCache) decoderOf(e *entry, s *Snapshot) *rules.RuleSet {
 	revision := e.revisionOf(s)
-	set := rs.needFor(e, revision)
+	set := rs.needFor(ruleSetID{revision, rs.m.cfg.Evaluation}, e)
 	e.missedChange = e.missedChange || set != nil && s.Revision < revision && s.missedStatus(set)
 	if set == nil || s.State == nil || s.Evaluation == rs.m.cfg.Evaluation && !e.missedChange {
 		return set
@@ -54,24 +64,19 @@ func (rs *ruleSetCache) decoderOf(e *entry, s *Snapshot) *rules.RuleSet {
 	if e.upgradeTo = set; e.missedChange {
 		revision = s.Revision
 	}
-	if s.Evaluation == rs.m.cfg.Evaluation {
-		return rs.needFor(e, revision)
-	}
-	return rs.needFormer(e, formerID{revision, s.Evaluation})
-}
-
-// needFor is need, and queues a loading entry until a missing rule set is read.
-func (rs *ruleSetCache) needFor(e *entry, revision uint64) *rules.RuleSet {
-	set := rs.need(revision)
-	if set == nil {
-		rs.waiting[revision] = append(rs.waiting[revision], e)
-	}
-	return set
+	return rs.needFor(ruleSetID{revision, s.Evaluation}, e)
 }
 
 // add stores a rule set and returns the entries that waited for it.
 func (rs *ruleSetCache) add(in RuleSetRead) []*entry {
 	rev := in.Rules.Revision()
+	id := ruleSetID{rev, in.Rules.Evaluation()}
+	entries := rs.waiting[id]
+	delete(rs.waiting, id)
+	if id.evaluation != rs.m.cfg.Evaluation {
+		rs.former[id] = in.Rules
+		return entries
+	}
 	rs.byRevision[rev] = in.Rules
 	rs.reaches[rev] = rules.Reach{
 		Until: in.Defined, Keep: rs.m.cfg.Keep, Fixed: in.Fixed, Sessions: in.Sessions.In(rs.m.cfg.Partition, rs.m.cfg.Partitions),
@@ -79,8 +84,6 @@ func (rs *ruleSetCache) add(in RuleSetRead) []*entry {
 	if in.Pending > 0 {
 		rs.pending[rev] = in.Pending
 	}
-	entries := rs.waiting[rev]
-	delete(rs.waiting, rev)
 	return entries
 }
 
@@ -99,41 +102,4 @@ func (rs *ruleSetCache) dropBefore(revision uint64) {
 			delete(rs.pending, rev)
 		}
 	}
-}
-
-// formerID names a rule set compiled for another evaluation version.
-type formerID struct {
-	revision   uint64
-	evaluation int
-}
-
-// formerRuleSet is such a rule set, nil until it is read, and the entries that wait for it.
-type formerRuleSet struct {
-	set     *rules.RuleSet
-	waiting []*entry
-}
-
-// needFormer returns the rule set that decodes a snapshot of another evaluation version. If it is missing,
-// needFormer queues the entry and returns nil.
-func (rs *ruleSetCache) needFormer(e *entry, id formerID) *rules.RuleSet {
-	former := rs.former[id]
-	if former == nil {
-		former = &formerRuleSet{}
-		rs.former[id] = former
-		rs.m.emit(ReadRuleSet{Revision: id.revision, Evaluation: id.evaluation})
-	}
-	if former.set == nil {
-		former.waiting = append(former.waiting, e)
-	}
-	return former.set
-}
-
-func (rs *ruleSetCache) onFormerRead(set *rules.RuleSet) {
-	former := rs.former[formerID{set.Revision(), set.Evaluation()}]
-	if former == nil {
-		return
-	}
-	waiting := former.waiting
-	former.set, former.waiting = set, nil
-	rs.m.cache.resumeLoads(waiting)
 }

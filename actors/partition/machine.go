@@ -307,13 +307,12 @@ func (m *Machine) onRuleSetRead(in RuleSetRead) {
 		m.appender.onSuccessor(in.Successor)
 		return
 	}
+	entries := m.ruleSets.add(in)
 	if in.Rules.Evaluation() != m.cfg.Evaluation {
-		m.ruleSets.onFormerRead(in.Rules)
+		m.cache.resumeLoads(entries)
 		return
 	}
-	rev := in.Rules.Revision()
-	entries := m.ruleSets.add(in)
-	if m.phase == readingRules && rev == m.checkpoints.stored.Revision {
+	if m.phase == readingRules && in.Rules.Revision() == m.checkpoints.stored.Revision {
 		m.run(in.Rules)
 	}
 	m.cache.resumeLoads(entries)

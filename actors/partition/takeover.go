@@ -69,7 +69,7 @@ func (m *Machine) onTransitionChecked(in TransitionChecked) {
 
 func (m *Machine) readActiveRules() {
 	m.phase = readingRules
-	m.ruleSets.request(m.checkpoints.stored.Revision)
+	m.ruleSets.need(m.checkpoints.stored.Revision)
 }
 
 // run ends the takeover: it starts the snapshot scan, an upgrade if one is needed, and reading.

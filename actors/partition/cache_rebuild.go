@@ -173,20 +173,17 @@ func (rb *rebuilder) firstRevision(r *rebuild) uint64 {
 	if r.first <= 1 {
 		return 0
 	}
-	from, last := r.e.createdUnder, r.e.createdUnder
-	var changes []*flight
+	from, found := uint64(0), false
 	for _, f := range r.recorded {
 		if revision, err := DecodeRules(f.message.Payload); f.message.Kind == RulesMessage && err == nil && revision > 0 {
-			changes = append(changes, f)
-			if len(changes) == 1 {
+			if !found {
 				from, _ = RevisionBefore(f.message.Payload)
-				last = revision
+				found = true
 			}
-			last = max(last, revision)
+			if revision >= r.e.createdUnder {
+				return from
+			}
 		}
-	}
-	if last >= r.e.createdUnder {
-		return from
 	}
 	return r.e.createdUnder
 }

@@ -25,9 +25,10 @@ import (
 type editor struct {
 	m *Machine
 
-	active  *rules.RuleSet
-	changes []*change // that a snapshot may still lack, in revision order
-	blocked *flight   // the rules message that waits for its rule set or backfill; nil if none
+	active    *rules.RuleSet
+	changes   []*change // that a snapshot may still lack, in revision order
+	blocked   *flight   // the rules message that waits for its rule set or backfill; nil if none
+	blockedOn uint64    // its revision
 
 	queued map[*entry][]queuedEffect // of the users who wait for a page of a backfill
 }
@@ -75,23 +76,15 @@ func (ed *editor) onRulesMessage(f *flight) {
 		return
 	}
 	f.hold()
-	ed.blocked = f
+	ed.blocked, ed.blockedOn = f, rev
 	if set := ed.m.ruleSets.need(rev); set != nil {
 		ed.apply(set)
 	}
 }
 
-func (ed *editor) revisionOf(f *flight) uint64 {
-	rev, err := DecodeRules(f.message.Payload)
-	if err != nil {
-		panic("partition: a rules message that was decoded cannot be decoded")
-	}
-	return rev
-}
-
 // onRuleSetRead continues the blocked rules message if it waited for this rule set.
 func (ed *editor) onRuleSetRead(set *rules.RuleSet) {
-	if ed.blocked != nil && ed.revisionOf(ed.blocked) == set.Revision() {
+	if ed.blocked != nil && ed.blockedOn == set.Revision() {
 		ed.apply(set)
 	}
 }
@@ -172,9 +165,9 @@ func (ed *editor) dropCheckpointed() {
 func (ed *editor) abandon() int {
 	flights := ed.m.sweeper.abandon()
 	if ed.blocked != nil {
-		flights[ed.blocked] = struct{}{}
+		flights++
 	}
 	ed.blocked = nil
 	ed.m.backfiller.cancel()
-	return len(flights)
+	return flights
 }

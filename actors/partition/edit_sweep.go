@@ -264,17 +264,16 @@ func (sw *sweeper) catchUp(e *entry) {
 	}
 }
 
-// abandon drops all sweeps and returns their rules messages.
-func (sw *sweeper) abandon() map[*flight]struct{} {
-	flights := make(map[*flight]struct{})
+// abandon drops all sweeps and returns their number.
+func (sw *sweeper) abandon() int {
+	n := len(sw.queue)
 	for _, s := range sw.queue {
-		flights[s.change.f] = struct{}{}
 		for _, e := range s.behind {
 			e.behind = nil
 		}
 	}
 	sw.queue, sw.leaving = nil, keyindex.List{}
-	return flights
+	return n
 }
 
 // scanning reports whether a scan belongs to the current sweep.

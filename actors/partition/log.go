@@ -42,8 +42,7 @@ type logReader struct {
 	goal     uint64 // the log's last sequence at that time
 	caughtUp bool   // every message up to goal is done
 
-	started   bool           // a message was read; only the first is checked for a gap
-	rewound   bool           // the log lost its tail, so the next message may have any sequence
+	started   bool           // a message was read, or a loss confirmed; no later message is checked for a gap
 	suspected *suspectedLoss // nil unless a loss is being confirmed
 
 	spareEvents []*rules.Event // for reuse

@@ -50,7 +50,6 @@ func (lr *logReader) confirmLoss(stored *Checkpoint) {
 		lr.m.backfiller.cancel()
 		lr.m.editor.mustReplayAfter(lr.read)
 		lr.beyond = Served{}
-		lr.rewound = true
 	}
 	lr.readBacklog()
 }
@@ -81,8 +80,8 @@ func (lr *logReader) onOpened(in LogOpened) {
 // gap reports whether messages are missing between the checkpoint and the first message delivered. If so, it
 // puts msg in the backlog until the loss is confirmed.
 func (lr *logReader) gap(msg Message) bool {
-	if lr.rewound || lr.started || msg.Seq <= max(lr.read.seq, lr.m.eraser.edited)+1 || lr.m.without(RuleCursor) {
-		lr.rewound, lr.started = false, true
+	if lr.started || msg.Seq <= max(lr.read.seq, lr.m.eraser.edited)+1 || lr.m.without(RuleCursor) {
+		lr.started = true
 		return false
 	}
 	lr.backlog.add(msg)

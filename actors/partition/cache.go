@@ -209,14 +209,8 @@ func (uc *userCache) begin(e *entry, revision uint64, next int64) {
 	uc.m.upgrader.onActive(e)
 	uc.m.editor.sendMissed(e, revision)
 	uc.sendHeld(e)
-	uc.afterActivation(e, next)
-}
-
-// afterActivation ends the waits for a load. It sets the snapshot's deadline, unless a step in progress will
-// report a newer one. A user with no work, such as one loaded for a query, is evicted again.
-func (uc *userCache) afterActivation(e *entry, next int64) {
 	uc.m.sweeper.onActive(e)
-	if e.idle() {
+	if e.idle() { // otherwise a step will report a newer deadline
 		uc.m.timers.set(e, next)
 	}
 	switch {
@@ -225,7 +219,7 @@ func (uc *userCache) afterActivation(e *entry, next int64) {
 		if e.erasure.passed { // no round has to name it, and one may be waiting for the held inputs
 			uc.m.eraser.startDeletion(e.erasure)
 		}
-	case e.idle():
+	case e.idle(): // it has no work, as after a load for a query
 		uc.startEviction(e)
 	}
 }

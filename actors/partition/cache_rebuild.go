@@ -153,19 +153,6 @@ func (rb *rebuilder) decode(set *rules.RuleSet, msg *Message, in *rules.Input) (
 	return in.Transfer.To, rb.m.routed(in.Transfer.To) == nil
 }
 
-// activate starts an empty actor under the rule set of the log's start. It returns false while that rule set
-// is being read.
-func (rb *rebuilder) activate(r *rebuild) bool {
-	revision := rb.firstRevision(r)
-	set := rb.m.ruleSets.need(revision)
-	if set == nil {
-		return false
-	}
-	r.set = set
-	rb.m.emit(Activate{Key: r.e.key, Rules: set})
-	return true
-}
-
 // firstRevision returns the revision that was active before the first retained message. In a purged log, the
 // first retained change names it. If the retained changes do not reach the entry's revision, that revision is
 // used throughout.
@@ -190,8 +177,12 @@ func (rb *rebuilder) firstRevision(r *rebuild) uint64 {
 
 // step sends the next recorded messages to the actor.
 func (rb *rebuilder) step(r *rebuild) {
-	if r.set == nil && !rb.activate(r) {
-		return
+	if r.set == nil { // the actor starts empty, under the rule set of the log's start
+		r.set = rb.m.ruleSets.need(rb.firstRevision(r))
+		if r.set == nil {
+			return
+		}
+		rb.m.emit(Activate{Key: r.e.key, Rules: r.set})
 	}
 	for len(r.e.delivered) < rebuildAhead && r.next < len(r.recorded) {
 		f := r.recorded[r.next]

@@ -32,14 +32,6 @@ func (sw *sweeper) restore(revision uint64) {
 	sw.swept = sweptRevisions{revision: revision}
 }
 
-// add records a finished sweep.
-func (r *sweptRevisions) add(s *sweep) {
-	r.revision = s.change.revision
-	if s.scan != 0 {
-		r.scanned, r.packed = s.change.revision, s.packed
-	}
-}
-
 // current reports whether a packed snapshot can be used instead of the stored one.
 func (r *sweptRevisions) current(key membership.UserKey, s *Snapshot) bool {
 	at, skipped := r.packed[key]

@@ -178,7 +178,10 @@ func (sw *sweeper) pump() {
 		sw.queue[0] = nil
 		sw.queue = sw.queue[1:]
 		s.change.backfill = nil // every key has received its backfill
-		sw.swept.add(s)
+		sw.swept.revision = s.change.revision
+		if s.scan != 0 {
+			sw.swept.scanned, sw.swept.packed = s.change.revision, s.packed
+		}
 		sw.finished++
 		sw.m.log.release(s.change.f)
 		sw.pump()

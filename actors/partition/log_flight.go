@@ -156,10 +156,6 @@ func (lr *logReader) pending() int {
 	return n
 }
 
-// deadlineBudget is how many deadlines the current message may fire. The rest stay due, and
-// later messages fire them (rule 1).
-func (lr *logReader) deadlineBudget() int { return max(lr.pendingMax()-lr.pending(), deadlinesMin) }
-
 // throttle pauses reading while too much is pending, and resumes it.
 func (lr *logReader) throttle() {
 	if lr.m.phase != running {

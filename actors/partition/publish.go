@@ -76,10 +76,11 @@ func (pb *publisher) publishNext(e *entry, r *memberRecord) {
 		}
 		pb.attempts++
 		p.attempt = pb.attempts
-		pb.m.emit(p.effect(Publish{
-			Register: r.key(e), Attempt: p.attempt,
-			Expected: r.Sequence, N: r.N + 1, Transition: t,
-		}))
+		out := Publish{Register: r.key(e), Attempt: p.attempt, Expected: r.Sequence, N: r.N + 1, Transition: t}
+		if p.f != nil && p.f.message.Seq == t.Position.Seq { // a message that merely fired a deadline is not the cause
+			out.Stored, out.Trace = p.f.message.Time, p.f.message.Trace
+		}
+		pb.m.emit(out)
 		return
 	}
 }
@@ -91,11 +92,8 @@ func (pb *publisher) onPublished(in Published) {
 	if r == nil {
 		return
 	}
-	outcome := in.Outcome
-	if outcome == Doubt && pb.m.without(RuleReread) {
-		outcome = Stored
-	}
-	if outcome != Stored {
+	stored := in.Outcome == Stored || in.Outcome == Doubt && pb.m.without(RuleReread)
+	if !stored {
 		pb.readRecord(e, r)
 		return
 	}

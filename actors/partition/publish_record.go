@@ -55,15 +55,6 @@ func (r *memberRecord) queue(p *publication) {
 // busy reports whether a publish or read of the record is unanswered.
 func (r *memberRecord) busy() bool { return r.first != nil && r.first.attempt != 0 }
 
-// effect adds the causing message's timestamp and trace to e. A message that merely fired a deadline is not
-// the cause.
-func (p *publication) effect(e Publish) Publish {
-	if p.f != nil && p.f.message.Seq == p.transition.Position.Seq {
-		e.Stored, e.Trace = p.f.message.Time, p.f.message.Trace
-	}
-	return e
-}
-
 // recordFor returns the entry's record for an audience, adding it if necessary. The pointer is valid until
 // the next call.
 func (e *entry) recordFor(audience membership.AudienceKey, shadow bool) *memberRecord {

@@ -139,29 +139,25 @@ func (sc *scanner) rescanIfDue() {
 	sc.m.emit(ScanSnapshots{Scan: s.rescan})
 }
 
-// onRescanned resumes the erasures whose keys a rescan finds. Other inherited ones have no snapshot.
+// onRescanned takes a batch of the rescan, and resumes the erasures whose keys it finds. Other inherited ones have no
+// snapshot. A rescan that may have missed a key replaces nothing.
 func (sc *scanner) onRescanned(in SnapshotsScanned) {
-	sc.saved.rescanned(in, sc.m.now)
+	s := &sc.saved
+	for i := range in.Heads {
+		s.fresh.Add(shortHash(in.Heads[i].Key))
+	}
+	if in.Done {
+		s.scannedAt = sc.m.now
+		if in.All {
+			s.hashes, s.complete = s.fresh, true
+			s.scanEnded(sc.m.now)
+		}
+		s.rescan, s.fresh = 0, keyindex.HashSet{}
+	}
 	for i := range in.Heads {
 		sc.m.eraser.loadIfErased(&in.Heads[i])
 	}
 	if in.All {
-		sc.m.eraser.dropInherited(sc.saved.rescanSeq)
+		sc.m.eraser.dropInherited(s.rescanSeq)
 	}
-}
-
-// rescanned takes a batch of the rescan. One that may have missed a key replaces nothing.
-func (s *savedKeys) rescanned(in SnapshotsScanned, now int64) {
-	for i := range in.Heads {
-		s.fresh.Add(shortHash(in.Heads[i].Key))
-	}
-	if !in.Done {
-		return
-	}
-	s.scannedAt = now
-	if in.All {
-		s.hashes, s.complete = s.fresh, true
-		s.scanEnded(now)
-	}
-	s.rescan, s.fresh = 0, keyindex.HashSet{}
 }

@@ -54,9 +54,11 @@ func (tm *timers) spareWork() int {
 	return share - tm.m.cache.loading - tm.m.cache.evicting - tm.m.publisher.unacked
 }
 
-// budget returns how many deadlines the current message may fire.
+// budget returns how many deadlines the current message may fire. The rest stay due, and later messages fire them
+// (rule 1).
 func (tm *timers) budget() int {
-	return min(max(tm.spareWork(), deadlinesMin), tm.m.log.deadlineBudget())
+	room := tm.m.log.pendingMax() - tm.m.log.pending()
+	return max(min(tm.spareWork(), room), deadlinesMin)
 }
 
 // tickTimeout is the time, in milliseconds, after which a tick that has not come back through the log is

@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"slices"
+
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -78,14 +80,11 @@ func (rb *rebuilder) onCheckpointRead(stored *Checkpoint) {
 		return
 	}
 	r.phase, r.below = readingLog, rb.m.log.read.seq+1
-	for _, h := range r.e.held {
-		if h.isQuery {
-			continue
-		}
-		if r.below = h.input.Seq; h.input.Kind == rules.TickInput {
+	if i := slices.IndexFunc(r.e.held, func(h heldInput) bool { return !h.isQuery }); i >= 0 {
+		r.below = r.e.held[i].input.Seq
+		if r.e.held[i].input.Kind == rules.TickInput {
 			r.below++ // a tick carries its message's sequence minus one
 		}
-		break
 	}
 	if stored != nil { // the next owner would skip these messages, so the new snapshot must have them
 		r.below = max(r.below, stored.Beyond.Seq+1)

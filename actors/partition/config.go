@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/usher-audiences/usher/rules"
@@ -84,32 +85,26 @@ func (c Config) validate() Config {
 	if c.Partitions < 1 || c.Partition < 0 || c.Partition >= c.Partitions {
 		panic(fmt.Sprintf("partition: %d of %d partitions", c.Partition, c.Partitions))
 	}
-	for _, d := range []struct {
-		field *int
-		value int
-	}{
-		{&c.SessionsMax, 100_000},
-		{&c.RestMin, 2_048},
-		{&c.SavesMax, 512},
-		{&c.RoundMax, 64},
-		{&c.LeaveMax, 32},
-		{&c.LoadsMax, 4},
-		{&c.ReplaysMax, 4_096},
-	} {
-		if *d.field <= 0 {
-			*d.field = d.value
-		}
-	}
-	if c.Evaluation == 0 {
-		c.Evaluation = rules.EvaluationVersion
-	}
-	if c.TickEvery <= 0 {
-		c.TickEvery = 5
-	}
+	orDefault(&c.SessionsMax, 100_000)
+	orDefault(&c.RestMin, 2_048)
+	orDefault(&c.SavesMax, 512)
+	orDefault(&c.RoundMax, 64)
+	orDefault(&c.LeaveMax, 32)
+	orDefault(&c.LoadsMax, 4)
+	orDefault(&c.ReplaysMax, 4_096)
+	orDefault(&c.TickEvery, 5)
+	c.Evaluation = cmp.Or(c.Evaluation, rules.EvaluationVersion)
 	if c.Plan == nil {
 		c.Plan = rules.NewReplay
 	}
 	return c
+}
+
+// orDefault sets a field to value unless it is positive.
+func orDefault[T int | audience.Millis](field *T, value T) {
+	if *field <= 0 {
+		*field = value
+	}
 }
 
 // Rule is a set of the rules of docs/protocol.md.

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/membership"
@@ -112,12 +113,7 @@ func (er *eraser) sorted() []*erasure {
 	if len(er.byKey) == 0 {
 		return nil
 	}
-	out := make([]*erasure, 0, len(er.byKey))
-	for _, x := range er.byKey { // sorted below
-		out = append(out, x)
-	}
-	slices.SortFunc(out, func(a, b *erasure) int { return cmp.Compare(a.key, b.key) })
-	return out
+	return slices.SortedFunc(maps.Values(er.byKey), func(a, b *erasure) int { return cmp.Compare(a.key, b.key) })
 }
 
 // appendMarker appends one marker for all erasures, and any reconciliation, that need a position. It repeats

@@ -85,22 +85,13 @@ func (c *Comparison) Snapshot(key membership.UserKey, data []byte) {
 	s := readUpToState(in, len(data))
 	first, _ := c.open.Delete(string(key))
 	open := c.registers(key, first)
-	if in.Err() == nil {
-		held := 0
-		for _, r := range s.Registers {
-			if r.Kind != membership.Entered {
-				continue
-			}
-			if held++; !slices.Contains(open, RegisterKey{Audience: r.Audience, Key: key, Shadow: r.Shadow}) {
-				held = -1
-				break
-			}
-		}
-		if held == len(open) {
-			return
-		}
+	entered := slices.DeleteFunc(s.Registers, func(r Register) bool { return r.Kind != membership.Entered })
+	notOpen := func(r Register) bool {
+		return !slices.Contains(open, RegisterKey{Audience: r.Audience, Key: key, Shadow: r.Shadow})
 	}
-	c.found = append(c.found, Disagreement{Key: key, Registers: open})
+	if in.Err() != nil || len(entered) != len(open) || slices.ContainsFunc(entered, notOpen) {
+		c.found = append(c.found, Disagreement{Key: key, Registers: open})
+	}
 }
 
 // Found returns the keys that disagree, those without a snapshot among them, in

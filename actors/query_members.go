@@ -43,41 +43,36 @@ type memberIndex struct {
 	mu         sync.RWMutex
 	complete   bool           // the index has finished loading
 	set        *rules.RuleSet // the active rule set, or nil
-	live       audienceMembers
-	shadows    audienceMembers // shadow audiences, which only callers that ask for them see
-	snapshotMu sync.Mutex      // serializes snapshots, which are taken under the read lock
+	audiences  map[indexedKey]*indexedAudience
+	snapshotMu sync.Mutex // serializes snapshots, which are taken under the read lock
 }
 
-// audienceMembers holds the members of each audience, and its counts of entries and exits.
-type audienceMembers struct {
-	members map[membership.AudienceKey]*members
-	moves   map[membership.AudienceKey]AudienceCounts // Members is not used
+// indexedKey names an audience's members. Only callers that ask for shadows see those of a shadow audience.
+type indexedKey struct {
+	audience membership.AudienceKey
+	shadow   bool
+}
+
+// indexedAudience holds an audience's members, and its counts of entries and exits.
+type indexedAudience struct {
+	members members
+	counts  AudienceCounts
 }
 
 // members maps each member's key to the time of their entry, in Unix milliseconds.
 type members = keyindex.Map
 
-func (a *audienceMembers) reset() {
-	a.members = make(map[membership.AudienceKey]*members)
-	if a.moves == nil {
-		a.moves = make(map[membership.AudienceKey]AudienceCounts)
-	}
-}
-
-func (a *audienceMembers) counts(of membership.AudienceKey) AudienceCounts {
-	c := a.moves[of]
-	if in := a.members[of]; in != nil {
-		c.Members = in.Len()
-	}
-	return c
-}
-
+// reset drops the members, and keeps the counts of entries and exits.
 func (r *memberIndex) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.complete, r.set = false, nil
-	r.live.reset()
-	r.shadows.reset()
+	if r.audiences == nil {
+		r.audiences = make(map[indexedKey]*indexedAudience)
+	}
+	for _, a := range r.audiences {
+		a.members, a.counts.Members = members{}, 0
+	}
 }
 
 func (r *memberIndex) setRules(complete bool, set *rules.RuleSet) {
@@ -95,37 +90,28 @@ func (r *memberIndex) setRules(complete bool, set *rules.RuleSet) {
 func (r *memberIndex) move(m partition.Move) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a := &r.live
-	if m.Shadow {
-		a = &r.shadows
+	key := indexedKey{m.Audience, m.Shadow}
+	a := r.audiences[key]
+	if a == nil {
+		a = new(indexedAudience)
+		r.audiences[key] = a
 	}
-	in := a.members[m.Audience]
+	if m.Member {
+		a.members.Set(string(m.Key), m.Since)
+	} else {
+		a.members.Delete(string(m.Key))
+	}
+	a.counts.Members = a.members.Len()
 	switch {
-	case m.Member && in == nil:
-		in = new(members)
-		a.members[m.Audience] = in
-		fallthrough
+	case !m.Stored:
 	case m.Member:
-		in.Set(string(m.Key), m.Since)
-	case in != nil:
-		if in.Delete(string(m.Key)); in.Len() == 0 {
-			delete(a.members, m.Audience)
-		}
-	}
-	if !m.Stored {
-		return
-	}
-	c := a.moves[m.Audience]
-	switch {
-	case m.Member:
-		c.Entered++
+		a.counts.Entered++
 	case m.ByTime:
-		c.Timed++
+		a.counts.Timed++
 		fallthrough
 	default:
-		c.Exited++
+		a.counts.Exited++
 	}
-	a.moves[m.Audience] = c
 }
 
 // emptied reports whether a revision is active, and only its active audiences have members.
@@ -135,8 +121,10 @@ func (r *memberIndex) emptied(revision uint64) bool {
 	if !r.complete || r.set == nil || r.set.Revision() != revision {
 		return false
 	}
-	for key := range r.live.members {
-		if d, defined := r.set.Definition(key); !defined || d.Status != audience.Active {
+	for key, a := range r.audiences {
+		d, defined := r.set.Definition(key.audience)
+		active := defined && d.Status == audience.Active
+		if !active && !key.shadow && a.members.Len() > 0 {
 			return false
 		}
 	}
@@ -145,11 +133,11 @@ func (r *memberIndex) emptied(revision uint64) bool {
 
 // membersOf returns an audience's members. A shadow audience has none unless shadows is set.
 func (r *memberIndex) membersOf(audience membership.AudienceKey, shadows bool) *members {
-	if in := r.shadows.members[audience]; in != nil && shadows {
-		return in
+	if a := r.audiences[indexedKey{audience, true}]; shadows && a != nil && a.members.Len() > 0 {
+		return &a.members
 	}
-	if in := r.live.members[audience]; in != nil {
-		return in
+	if a := r.audiences[indexedKey{audience, false}]; a != nil {
+		return &a.members
 	}
 	return new(members)
 }
@@ -262,15 +250,11 @@ func (n *Node) Attendance() map[membership.AudienceKey]AudienceCounts {
 		if r.set != nil && (newest == nil || r.set.Revision() > newest.Revision()) {
 			newest = r.set
 		}
-		for a, moves := range r.live.moves {
-			c := counts[a]
-			c.Add(moves)
-			counts[a] = c
-		}
-		for a, in := range r.live.members {
-			c := counts[a]
-			c.Members += in.Len()
-			counts[a] = c
+		for key, a := range r.audiences {
+			if c := counts[key.audience]; !key.shadow && a.counts != (AudienceCounts{}) {
+				c.Add(a.counts)
+				counts[key.audience] = c
+			}
 		}
 		r.mu.RUnlock()
 	}
@@ -325,13 +309,15 @@ func (n *Node) Counts(partitions []int, shadows bool) (map[membership.AudienceKe
 		if err != nil {
 			return nil, err
 		}
-		for _, a := range r.set.Audiences() {
-			c := counts[a]
-			c.Add(r.live.counts(a))
-			if shadows {
-				c.Add(r.shadows.counts(a))
+		for _, name := range r.set.Audiences() {
+			c := counts[name]
+			if a := r.audiences[indexedKey{name, false}]; a != nil {
+				c.Add(a.counts)
 			}
-			counts[a] = c
+			if a := r.audiences[indexedKey{name, true}]; a != nil && shadows {
+				c.Add(a.counts)
+			}
+			counts[name] = c
 		}
 		r.mu.RUnlock()
 	}

@@ -123,8 +123,6 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 		a.compareClocks()
 		a.followAddressTraits(ctx)
 		a.timers.checkpointIn(a.node.config.CheckpointEvery)
-	case *userQuery:
-		a.handleQuery(ctx, m)
 	case *partitionQuery:
 		m.serve(a, ctx)
 	case drainDue:

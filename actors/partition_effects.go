@@ -148,9 +148,9 @@ func (a *partitionActor) onSelf(ctx actor.Context, e partition.Effect) bool {
 	case partition.LossNoticed:
 		a.node.config.Lost()
 	case partition.Forgotten:
-		a.respond(ctx, e.ID, erasedUser{e.Found}, e.Unavailable)
+		a.respond(ctx, e.ID, e, e.Unavailable)
 	case partition.Reconciled:
-		a.respond(ctx, e.ID, reconciled{e.Ended}, e.Unavailable)
+		a.respond(ctx, e.ID, e, e.Unavailable)
 	case partition.Drained:
 		a.drained(ctx)
 	default:

@@ -17,9 +17,6 @@ type partitionQuery struct {
 	serve     func(*partitionActor, actor.Context)
 }
 
-// reconciled is the response to a reconciliation, with the number of records that differed.
-type reconciled struct{ repaired int }
-
 // userQuery is a request about one user. It goes from the owning node's supervisor to the user's partition.
 // Unless it is an erasure, it continues to the user's actor, which is activated if necessary.
 type userQuery struct {
@@ -35,9 +32,6 @@ type userQuery struct {
 // unavailable is the response of a partition that is not being served.
 type unavailable struct{}
 
-// erasedUser is the response to an erasure.
-type erasedUser struct{ found bool }
-
 // Forget erases a user from the log, the membership records and the snapshots, and returns when that is
 // complete. The errors are those of [Node.Inspect].
 func (n *Node) Forget(ctx context.Context, key membership.UserKey) error {
@@ -47,27 +41,27 @@ func (n *Node) Forget(ctx context.Context, key membership.UserKey) error {
 
 // Erase is like [Node.Forget], and also reports whether any data of the user was stored.
 func (n *Node) Erase(ctx context.Context, key membership.UserKey) (found bool, err error) {
-	response, err := n.queryUser(ctx, &userQuery{key: key, erase: true})
+	erased, err := responseAs[partition.Forgotten](n.queryUser(ctx, &userQuery{key: key, erase: true}))
 	if err != nil {
 		return false, fmt.Errorf("forget %q: %w", key, err)
 	}
-	erased, _ := response.(erasedUser)
-	return erased.found, nil
+	return erased.Found, nil
 }
 
 // Reconcile compares a partition's membership records with its users' state. It returns the number of records
 // that differed and were repaired by a transition. The errors are those of [Node.Inspect].
 func (n *Node) Reconcile(ctx context.Context, number int) (repaired int, err error) {
-	r, err := responseAs[reconciled](n.request(ctx, n.supervisor, &partitionQuery{number, (*partitionActor).startReconcile}))
+	r, err := responseAs[partition.Reconciled](n.request(ctx, n.supervisor, &partitionQuery{number, (*partitionActor).startReconcile}))
 	if err != nil {
 		return 0, fmt.Errorf("reconcile partition %d: %w", number, err)
 	}
-	return r.repaired, nil
+	return r.Ended, nil
 }
 
 // queryUser sends a query to the user's partition, once. Retrying, also on another node, is up to the caller.
 func (n *Node) queryUser(ctx context.Context, q *userQuery) (any, error) {
-	if _, err := subject.Encode(string(q.key)); err != nil {
+	token, err := subject.Encode(string(q.key))
+	if err != nil {
 		return nil, err
 	}
 	pid, err := n.config.Cluster.Locate(SessionKind, string(q.key))
@@ -77,11 +71,11 @@ func (n *Node) queryUser(ctx context.Context, q *userQuery) (any, error) {
 	if pid.Address != n.config.Cluster.System().Address() {
 		return nil, ErrElsewhere
 	}
-	return n.request(ctx, pid, q)
+	return n.request(ctx, pid, &partitionQuery{subject.Partition(token, n.config.Partitions), q.serve})
 }
 
 // request sends a message and waits for its response, which it returns only if the lease is still valid.
-func (n *Node) request(ctx context.Context, pid *actor.PID, q any) (any, error) {
+func (n *Node) request(ctx context.Context, pid *actor.PID, q *partitionQuery) (any, error) {
 	system := n.config.Cluster.System()
 	r := &reply{response: make(chan any, 1)}
 	self, _ := system.ProcessRegistry.Add(r, "reply"+system.ProcessRegistry.NextId())
@@ -132,9 +126,9 @@ func (r *reply) SendSystemMessage(*actor.PID, any) {}
 // Stop implements [actor.Process].
 func (r *reply) Stop(*actor.PID) {}
 
-// handleQuery passes a query to the machine, which activates the user and emits an effect when the query can be
+// serve passes the query to the machine, which activates the user and emits an effect when the query can be
 // answered.
-func (a *partitionActor) handleQuery(ctx actor.Context, q *userQuery) {
+func (q *userQuery) serve(a *partitionActor, ctx actor.Context) {
 	if a.stopped {
 		ctx.Respond(unavailable{})
 		return

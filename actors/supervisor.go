@@ -10,7 +10,6 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/usher-audiences/usher/actors/partition"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/retry"
 )
 
@@ -68,8 +67,6 @@ func newSupervisor(n *Node) *supervisor {
 func (s *supervisor) Receive(ctx actor.Context) {
 	defer s.recoverPanic()
 	switch m := ctx.Message().(type) {
-	case *userQuery:
-		s.routeQuery(ctx, m)
 	case *partitionQuery:
 		s.forward(ctx, m.partition)
 	case partition.RevisionAvailable:
@@ -221,16 +218,6 @@ func (s *supervisor) stopFailed(ctx actor.Context, m partitionFailed) {
 		p.failure = m.reason
 		ctx.Stop(p.pid)
 	}
-}
-
-// routeQuery forwards a query to the partition of its key.
-func (s *supervisor) routeQuery(ctx actor.Context, q *userQuery) {
-	token, err := subject.Encode(string(q.key))
-	if err != nil {
-		ctx.Respond(unavailable{})
-		return
-	}
-	s.forward(ctx, subject.Partition(token, s.node.config.Partitions))
 }
 
 // forward passes the current message to a partition's actor, or responds with unavailable if it has none.

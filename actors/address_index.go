@@ -149,9 +149,6 @@ func (x *addressIndex) snapshot() (hashes []*keyindex.Map) {
 	return hashes
 }
 
-// indexUser makes a user actor update its entries in the address index.
-type indexUser struct{}
-
 func (a *userActor) indexAddresses() {
 	if x := a.shared.addresses; x != nil {
 		x.update(a.state.Key(), a.idAddress(), a.state.UserTraits(0))
@@ -186,12 +183,8 @@ func (a *partitionActor) followAddressTraits(ctx actor.Context) {
 	}
 	x := &addressIndex{traits: traits, hashes: make([]keyindex.Map, len(*traits)+1), building: true}
 	a.shared.addresses = x
-	for _, u := range a.users { // their snapshots may be behind
-		if u.transient != nil {
-			u.transient.indexAddresses()
-		} else {
-			ctx.Send(u.pid, indexUser{})
-		}
+	for key := range a.users { // their snapshots may be behind
+		a.sendInPlace(ctx, key, indexUser{})
 	}
 	n, number := a.node, a.number
 	n.addressScans.add(func(done func()) { n.scanAddresses(number, x, done) })

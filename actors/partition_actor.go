@@ -64,10 +64,6 @@ type partitionActor struct {
 	endHold   func()          // ends the takeover's hold on background work
 
 	published int // transitions
-
-	// Reusable messages for user actors, which handle them synchronously.
-	step    stepUser
-	capture captureUser
 }
 
 // The partition actor's control messages. drainDue comes from the supervisor, checkpointDue and clockDue from
@@ -249,6 +245,15 @@ func (a *partitionActor) sendToUser(ctx actor.Context, key membership.UserKey, m
 		u.pid = a.spawn(ctx, u.transient)
 	}
 	ctx.Send(u.pid, message)
+}
+
+// sendInPlace is sendToUser, except that a transient user handles the message without an actor.
+func (a *partitionActor) sendInPlace(ctx actor.Context, key membership.UserKey, message any) {
+	if u := a.users[key].transient; u != nil {
+		u.handle(ctx, message)
+		return
+	}
+	a.sendToUser(ctx, key, message)
 }
 
 // passivate stops a user's actor. The machine is told only after this actor has handled the termination. If

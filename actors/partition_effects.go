@@ -44,14 +44,21 @@ func (a *partitionActor) execute(ctx actor.Context, effects []partition.Effect) 
 	}
 }
 
-func (a *partitionActor) onUser(ctx actor.Context, e partition.Effect) bool {
-	switch e := e.(type) {
+func (a *partitionActor) onUser(ctx actor.Context, effect partition.Effect) bool {
+	switch e := effect.(type) {
 	case *partition.Deliver:
-		a.deliverTo(ctx, e)
+		switch trace := a.traced.take(e.Input); {
+		case trace != nil:
+			a.stepTraced(ctx, e, trace)
+		case e.Transient:
+			a.sendInPlace(ctx, e.Key, e)
+		default:
+			a.sendToUser(ctx, e.Key, e)
+		}
 	case partition.Activate:
 		a.activate(ctx, e)
 	case partition.Capture:
-		a.captureOf(ctx, e)
+		a.sendInPlace(ctx, e.Key, effect) // e would be allocated again
 	case partition.Passivate:
 		a.passivate(ctx, e.Key)
 	case partition.Inspect:
@@ -60,30 +67,6 @@ func (a *partitionActor) onUser(ctx actor.Context, e partition.Effect) bool {
 		return false
 	}
 	return true
-}
-
-func (a *partitionActor) deliverTo(ctx actor.Context, e *partition.Deliver) {
-	a.step.input = e.Input
-	if trace := a.traced.take(e.Input); trace != nil {
-		a.stepTraced(ctx, e.Key, trace)
-		return
-	}
-	if e.Transient {
-		if u := a.users[e.Key].transient; u != nil {
-			u.step(e.Input)
-			return
-		}
-	}
-	a.sendToUser(ctx, e.Key, &a.step)
-}
-
-func (a *partitionActor) captureOf(ctx actor.Context, e partition.Capture) {
-	if u := a.users[e.Key].transient; u != nil {
-		u.capture(e.Memberships)
-		return
-	}
-	a.capture.memberships = e.Memberships
-	a.sendToUser(ctx, e.Key, &a.capture)
 }
 
 func (a *partitionActor) onStorage(e partition.Effect) bool {

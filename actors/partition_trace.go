@@ -64,10 +64,10 @@ func (t *pendingTraces) take(in rules.Input) *partition.Trace {
 	return nil
 }
 
-// stepTraced sends the pending step to a user's actor, and reports it to the tracer.
-func (a *partitionActor) stepTraced(ctx actor.Context, key membership.UserKey, trace *partition.Trace) {
-	s := TracedStep{Partition: a.number, Key: key, Seq: a.step.input.Seq, Trace: trace, Begin: time.Now()}
-	a.sendToUser(ctx, key, &a.step)
+// stepTraced sends a step to a user's actor, and reports it to the tracer.
+func (a *partitionActor) stepTraced(ctx actor.Context, e *partition.Deliver, trace *partition.Trace) {
+	s := TracedStep{Partition: a.number, Key: e.Key, Seq: e.Input.Seq, Trace: trace, Begin: time.Now()}
+	a.sendToUser(ctx, e.Key, e)
 	s.End = time.Now()
 	if n := len(a.shared.results); n > 0 {
 		if stepped, ok := a.shared.results[n-1].(*partition.Stepped); ok {

@@ -63,12 +63,11 @@ type userActor struct {
 	updated lastUpdate
 }
 
-// The user actor's messages. Their values can be reused, because a send returns only after the actor has
-// handled it.
+// The user actor's own messages. It also takes the machine's *Deliver and Capture, which stay valid because a send
+// returns only after the actor has handled the message.
 type (
 	initUser    userActor
-	stepUser    struct{ input rules.Input }
-	captureUser struct{ memberships bool }
+	indexUser   struct{} // updates the entries in the address index
 	inspectUser struct {
 		partition.Inspect
 		pendingQuery
@@ -78,14 +77,16 @@ type (
 
 // Receive handles one message. [session.Session.Step] recovers from its own panics. Any other panic is a
 // broken invariant: it propagates to the sender and fails the partition.
-func (a *userActor) Receive(ctx actor.Context) {
-	switch m := ctx.Message().(type) {
-	case *stepUser:
-		a.step(m.input)
+func (a *userActor) Receive(ctx actor.Context) { a.handle(ctx, ctx.Message()) }
+
+func (a *userActor) handle(ctx actor.Context, message any) {
+	switch m := message.(type) {
+	case *partition.Deliver:
+		a.step(m.Input)
 	case *initUser:
 		*a = userActor(*m)
-	case *captureUser:
-		a.capture(m.memberships)
+	case partition.Capture:
+		a.capture(m.Memberships)
 	case indexUser:
 		a.indexAddresses()
 	case *inspectUser:

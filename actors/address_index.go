@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -22,13 +23,13 @@ import (
 //
 // It is ordered by key, so that a change or an erasure needs no old address. A search reads all of it.
 type addressIndex struct {
-	traits *[]string // the node's list when the index was created
+	traits *[]string   // the node's list when the index was created
+	closed atomic.Bool // a pending scan skips its work
 
 	mu       sync.Mutex
 	hashes   []keyindex.Map // an addressEntry by key, for each trait, and last for the IDs that are addresses
 	building bool
 	newer    keyindex.Map // while building: the keys for which the scan may be out of date
-	closed   bool
 }
 
 // addressEntry has the hash of the address that a server set in its upper half. Its lower half has that of
@@ -123,22 +124,6 @@ func (x *addressIndex) finish() {
 	x.building, x.newer = false, keyindex.Map{}
 }
 
-// close makes a pending scan skip its work. It does nothing on a nil index.
-func (x *addressIndex) close() {
-	if x == nil {
-		return
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.closed = true
-}
-
-func (x *addressIndex) state() (building, closed bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.building, x.closed
-}
-
 // snapshot returns the entries for a search on another goroutine, or nil while the index is being built.
 func (x *addressIndex) snapshot() (hashes []*keyindex.Map) {
 	x.mu.Lock()
@@ -164,7 +149,10 @@ func maySetTraits(in *rules.Input) bool {
 // meanwhile.
 func (a *userActor) indexActivated() {
 	if x := a.shared.addresses; x != nil {
-		if building, _ := x.state(); building {
+		x.mu.Lock()
+		building := x.building
+		x.mu.Unlock()
+		if building {
 			a.indexAddresses()
 		}
 	}
@@ -175,7 +163,7 @@ func (a *userActor) indexActivated() {
 func (a *partitionActor) followAddressTraits(ctx actor.Context) {
 	traits := a.node.addressTraits.Load()
 	if x := a.shared.addresses; x != nil && x.traits != traits {
-		x.close()
+		x.closed.Store(true)
 		a.shared.addresses = nil
 	}
 	if traits == nil || a.shared.addresses != nil || a.stopped || !a.machine.Status().Counted {
@@ -195,15 +183,14 @@ const addressScanSlice = 5 * time.Millisecond
 
 // scanAddresses fills an index from a partition's snapshots, on the bus's goroutine.
 func (n *Node) scanAddresses(number int, x *addressIndex, done func()) {
-	if _, closed := x.state(); closed {
+	if x.closed.Load() {
 		done()
 		return
 	}
 	var spent time.Duration
 	n.config.Bus.ScanSnapshots(number, partition.ScanSnapshots{Records: true}, func(in partition.SnapshotsScanned) {
 		began := time.Now()
-		_, closed := x.state()
-		for i := 0; i < len(in.Heads) && !closed; i++ {
+		for i := 0; i < len(in.Heads) && !x.closed.Load(); i++ {
 			x.addStored(&in.Heads[i])
 		}
 		switch spent += time.Since(began); {

@@ -355,7 +355,9 @@ func (a *partitionActor) stop() {
 	}
 	clear(a.pending)
 	a.inbox.close()
-	a.shared.addresses.close()
+	if x := a.shared.addresses; x != nil {
+		x.closed.Store(true)
+	}
 	a.timers.stop()
 	if a.reader != nil {
 		a.reader.Stop()

@@ -176,7 +176,6 @@ type partitionStats struct {
 
 	members memberIndex
 	present presence
-	stall   stallDetector
 
 	mu       sync.Mutex
 	machine  partition.Status
@@ -188,6 +187,7 @@ type partitionStats struct {
 
 	change     ChangeStatus
 	stageBegan time.Time
+	stall      stallDetector
 }
 
 func (g *partitionStats) is(s State) bool { return State(g.state.Load()) == s }
@@ -215,12 +215,11 @@ func (g *partitionStats) leave() {
 func (g *partitionStats) reset() {
 	g.members.reset()
 	g.present.clear()
-	g.stall.clear()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.machine, g.sessions, g.saved, g.reader = partition.Status{}, 0, time.Time{}, nil
 	g.began, g.took = time.Now(), -1
-	g.change = ChangeStatus{}
+	g.change, g.stall = ChangeStatus{}, stallDetector{}
 }
 
 // caughtUp records the end of a takeover, and returns its duration.
@@ -241,7 +240,9 @@ func (g *partitionStats) count(in partition.Input) {
 			g.messages.Add(1)
 		}
 	case partition.TickAppended:
+		g.mu.Lock()
 		g.stall.observe(in, time.Now())
+		g.mu.Unlock()
 	case partition.Published:
 		g.published(in.Outcome)
 	case partition.RegisterRead:
@@ -288,12 +289,12 @@ func (g *partitionStats) setReader(r partition.Reader) {
 func (g *partitionStats) status(number int, owner string) PartitionStatus {
 	g.mu.Lock()
 	m, sessions, saved, reader, took := g.machine, g.sessions, g.saved, g.reader, g.took
-	change, stageBegan := g.change, g.stageBegan
+	change, stageBegan, stall := g.change, g.stageBegan, g.stall
 	g.mu.Unlock()
 	s := PartitionStatus{
 		Partition: number, Owner: owner, State: State(g.state.Load()).String(),
 		Seq: m.Seq, End: max(m.Goal, m.Seq), LogTime: m.LogTime, Revision: m.Revision, Timers: m.Deadlines, SavedKeys: m.Saved,
-		CheckpointSeq: m.Checkpoint.Seq, CheckpointAge: -1, TakeoverTook: -1, Stuck: m.Stuck, Stalled: g.stall.active(time.Now()),
+		CheckpointSeq: m.Checkpoint.Seq, CheckpointAge: -1, TakeoverTook: -1, Stuck: m.Stuck, Stalled: stall.active(time.Now()),
 		PartitionCounts: PartitionCounts{
 			Sessions: sessions + m.Packed, Present: g.present.count(time.Now().UnixMilli()), Held: m.Held, Unacknowledged: m.Unacknowledged, Giving: m.Giving,
 			Messages: g.messages.Load(), Transitions: g.transitions.Load(), Rejected: g.rejected.Load(), Duplicates: g.duplicates.Load(),
@@ -491,33 +492,22 @@ const (
 )
 
 // stallDetector detects a log that rejects ticks. Time advances only through the log, so
-// such a partition fires no timers. It is safe for concurrent use.
+// such a partition fires no timers.
 type stallDetector struct {
-	mu          sync.Mutex
 	first, last time.Time // of the current run of failures; zero if there is none
 }
 
 func (s *stallDetector) observe(in partition.TickAppended, now time.Time) {
 	if in.Outcome == partition.Stored {
-		s.clear()
+		*s = stallDetector{}
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if now.Sub(s.last) > stallExpiry {
 		s.first = now
 	}
 	s.last = now
 }
 
-func (s *stallDetector) clear() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.first, s.last = time.Time{}, time.Time{}
-}
-
 func (s *stallDetector) active(now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	return s.last.Sub(s.first) >= stallAfter && now.Sub(s.last) <= stallExpiry
 }

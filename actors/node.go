@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -174,9 +173,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	if wasStopping := n.stopping.Swap(true); !wasStopping {
 		err = n.handOver(ctx)
 	}
-	if stopErr := n.stop(); stopErr != nil {
-		err = errors.Join(err, stopErr)
-	}
+	err = errors.Join(err, n.stop())
 	n.leaveOnce.Do(func() {
 		n.config.Cluster.System().Root.Stop(n.supervisor)
 		n.config.Cluster.Leave()
@@ -216,9 +213,4 @@ func (n *Node) stop() error {
 	case <-time.After(stopMax):
 		return fmt.Errorf("%w: %w: %v", ErrNotDrained, ErrRunning, n.partitionsIn(starting, serving, draining, drained, broken))
 	}
-}
-
-func firstLine(s string) string {
-	line, _, _ := strings.Cut(s, "\n")
-	return line
 }

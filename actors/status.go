@@ -197,12 +197,6 @@ func (g *partitionStats) set(s State) { g.state.Store(int32(s)) }
 // assign marks the partition as starting, before its actor exists.
 func (g *partitionStats) assign() { g.state.CompareAndSwap(int32(elsewhere), int32(starting)) }
 
-// begin resets the status for a new actor.
-func (g *partitionStats) begin() {
-	g.reset()
-	g.set(starting)
-}
-
 // leave resets the status of a partition that has left this node. The counters remain, and so does the state
 // failed.
 func (g *partitionStats) leave() {

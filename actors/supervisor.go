@@ -5,6 +5,7 @@ import (
 	"math"
 	"runtime/debug"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -24,14 +25,13 @@ const restartDelay = 100 * time.Millisecond
 // stays valid while partition actors come and go.
 type supervisor struct {
 	node       *Node
-	self       *actor.PID
-	partitions map[int]*supervised
+	partitions []*supervised          // by number
 	byID       map[string]*supervised // by actor id, until the actor terminates
 	revision   uint64                 // newest announced revision of the definitions
 	closed     bool                   // no partition may start any more
 }
 
-// supervised is the supervisor's record of a partition that this node owns or has owned. A partition has at
+// supervised is the supervisor's record of a partition, whichever node owns it. A partition has at
 // most one actor at a time: a new one, with a new name, starts only after the previous has terminated.
 type supervised struct {
 	number     int
@@ -60,7 +60,11 @@ type (
 )
 
 func newSupervisor(n *Node) *supervisor {
-	return &supervisor{node: n, partitions: make(map[int]*supervised), byID: make(map[string]*supervised)}
+	s := &supervisor{node: n, byID: make(map[string]*supervised)}
+	for number := range n.config.Partitions {
+		s.partitions = append(s.partitions, &supervised{number: number})
+	}
+	return s
 }
 
 // Receive handles one message. A panic here fails the node.
@@ -72,23 +76,21 @@ func (s *supervisor) Receive(ctx actor.Context) {
 	case partition.RevisionAvailable:
 		s.broadcastRevision(ctx, m)
 	case assignPartition:
-		s.assign(ctx, s.partition(m.number))
+		s.assign(ctx, s.partitions[m.number])
 	case handOverPartition:
-		s.handOver(ctx, s.partition(m.number), m.released)
+		s.handOver(ctx, s.partitions[m.number], m.released)
 	case dropPartition:
-		s.drop(ctx, s.partition(m.number))
+		s.drop(ctx, s.partitions[m.number])
 	case partitionDrained:
 		s.drained(m)
 	case partitionFailed:
 		s.stopFailed(ctx, m)
 	case restartDue:
-		s.restart(ctx, s.partition(m.number))
+		s.restart(ctx, s.partitions[m.number])
 	case *actor.Terminated:
 		s.terminated(ctx, m.Who.Id)
 	case stopAll:
 		s.stopAll(ctx)
-	case *actor.Started:
-		s.self = ctx.Self()
 	}
 }
 
@@ -96,15 +98,6 @@ func (s *supervisor) recoverPanic() {
 	if r := recover(); r != nil {
 		s.node.fail(fmt.Errorf("the partition supervisor panicked: %v\n%s", r, debug.Stack()))
 	}
-}
-
-func (s *supervisor) partition(number int) *supervised {
-	p := s.partitions[number]
-	if p == nil {
-		p = &supervised{number: number}
-		s.partitions[number] = p
-	}
-	return p
 }
 
 // assign starts a newly assigned partition. If its previous actor is still stopping, the start is deferred
@@ -189,7 +182,8 @@ func (s *supervisor) divideCache(ctx actor.Context) {
 func (s *supervisor) spawn(ctx actor.Context, p *supervised) {
 	p.generation++
 	p.failure, p.stopping = "", false
-	s.node.stats[p.number].begin()
+	s.node.stats[p.number].reset()
+	s.node.stats[p.number].set(starting)
 	t := new(dispatcher)
 	props := actor.PropsFromProducer(func() actor.Actor { return newPartitionActor(s.node, p.number, t) }, actor.WithDispatcher(t))
 	pid, err := ctx.SpawnNamed(props, strconv.Itoa(p.number)+"-"+strconv.Itoa(p.generation))
@@ -222,12 +216,11 @@ func (s *supervisor) stopFailed(ctx actor.Context, m partitionFailed) {
 
 // forward passes the current message to a partition's actor, or responds with unavailable if it has none.
 func (s *supervisor) forward(ctx actor.Context, number int) {
-	p := s.partitions[number]
-	if p == nil || p.pid == nil {
+	if number < 0 || number >= len(s.partitions) || s.partitions[number].pid == nil {
 		ctx.Respond(unavailable{})
 		return
 	}
-	ctx.Forward(p.pid)
+	ctx.Forward(s.partitions[number].pid)
 }
 
 func (s *supervisor) broadcastRevision(ctx actor.Context, m partition.RevisionAvailable) {
@@ -258,13 +251,13 @@ func (s *supervisor) terminated(ctx actor.Context, id string) {
 	case p.failure == "":
 		panic(fmt.Sprintf("partition %d stopped unexpectedly", p.number))
 	default:
-		s.restartLater(p)
+		s.restartLater(ctx, p)
 	}
 }
 
 // restartLater schedules a failed partition's restart from its checkpoint. Too many failures fail the node,
 // because their cause is probably a message in the log that every replay meets again.
-func (s *supervisor) restartLater(p *supervised) {
+func (s *supervisor) restartLater(ctx actor.Context, p *supervised) {
 	cfg := s.node.config
 	now := time.Now()
 	p.failures = append(p.failures, now)
@@ -273,11 +266,12 @@ func (s *supervisor) restartLater(p *supervised) {
 	}
 	if n := len(p.failures); n > cfg.RestartsMax {
 		s.node.stats[p.number].set(failed)
+		firstLine, _, _ := strings.Cut(p.failure, "\n")
 		s.node.fail(fmt.Errorf("%w: partition %d, %d times in %v: %s",
-			ErrPartitionFailed, p.number, n, cfg.RestartsPer, firstLine(p.failure)))
+			ErrPartitionFailed, p.number, n, cfg.RestartsPer, firstLine))
 		return
 	}
-	root, self := s.node.config.Cluster.System().Root, s.self
+	root, self := ctx.ActorSystem().Root, ctx.Self()
 	delay := retry.Backoff(len(p.failures)-1, restartDelay, math.MaxInt64) // bounded by RestartsMax
 	p.timer = time.AfterFunc(delay, func() { root.Send(self, restartDue{p.number}) })
 }

@@ -111,10 +111,13 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 	case *actor.Terminated:
 		a.terminated(ctx, m.Who.Id)
 	case clockDue:
-		a.timers.fired(ctx, a)
+		if now := a.node.config.Now().UnixMilli(); a.timers.due(now) {
+			a.reportTime(ctx, now)
+		} else {
+			a.timers.arm(a.timers.at)
+		}
 	case checkpointDue:
-		a.timers.at, a.timers.reported = membership.Never, a.node.config.Now().UnixMilli()
-		a.feed(ctx, partition.Clock{Now: a.timers.reported})
+		a.reportTime(ctx, a.node.config.Now().UnixMilli())
 		a.feed(ctx, partition.CheckpointDue{})
 		a.compareClocks()
 		a.followAddressTraits(ctx)
@@ -123,7 +126,10 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 		m.serve(a, ctx)
 	case drainDue:
 		a.drainStart = time.Now()
-		a.drain(ctx)
+		if !a.stopped {
+			a.stats.set(draining)
+			a.feed(ctx, partition.Drain{})
+		}
 	case *actor.Started:
 		a.start(ctx)
 	case *actor.Stopping:
@@ -302,14 +308,6 @@ func (a *partitionActor) deliver(in partition.Input) {
 	}
 }
 
-func (a *partitionActor) drain(ctx actor.Context) {
-	if a.stopped {
-		return
-	}
-	a.stats.set(draining)
-	a.feed(ctx, partition.Drain{})
-}
-
 // drained ends this actor after a drain. It notifies the supervisor first, so that the handover need not wait
 // for all user actors to terminate.
 func (a *partitionActor) drained(ctx actor.Context) {
@@ -337,13 +335,11 @@ func (a *partitionActor) handedOver() {
 	}
 }
 
-// superseded ends an actor whose machine cannot continue. The supervisor restarts the partition from the
-// stored checkpoint.
-func (a *partitionActor) superseded(ctx actor.Context) {
-	a.node.log.Warn("restarting partition from its checkpoint: another owner is ahead, or the log lost pending messages", "partition", a.number, "seq", a.machine.Status().Seq)
+// fail ends an actor whose machine cannot continue. The supervisor restarts the partition from the stored checkpoint.
+func (a *partitionActor) fail(ctx actor.Context, reason string) {
 	a.stop()
 	a.stats.set(broken)
-	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: "it must restart from its checkpoint"})
+	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: reason})
 }
 
 // stop stops the reader and the timers, and fails the pending queries. It is idempotent.
@@ -375,10 +371,7 @@ func (a *partitionActor) recoverPanic(ctx actor.Context) {
 	s := a.machine.Status()
 	a.node.log.Error("partition failed", "partition", a.number, "seq", s.Seq, "reason", r,
 		"message", fmt.Sprintf("%T", ctx.Message()), "state", s, "stack", string(debug.Stack()))
-	if a.stopped {
-		return
+	if !a.stopped {
+		a.fail(ctx, fmt.Sprint(r))
 	}
-	a.stop()
-	a.stats.set(broken)
-	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: fmt.Sprint(r)})
 }

@@ -55,7 +55,8 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 			a.afterPause(0, rested)
 		}
 	case partition.Superseded:
-		a.superseded(ctx)
+		a.node.log.Warn("restarting partition from its checkpoint: another owner is ahead, or the log lost pending messages", "partition", a.number, "seq", a.machine.Status().Seq)
+		a.fail(ctx, "it must restart from its checkpoint")
 	default:
 		return false
 	}
@@ -138,7 +139,7 @@ func (a *partitionActor) splitRange(in partition.RangeRead) partition.RangeRead 
 	rest := in
 	rest.Messages = in.Messages[backfillStepMax:]
 	if a.machine.Status().Replay.Ahead {
-		a.postPaced(rest)
+		a.afterPause(0, func() { a.post(rest) })
 	} else {
 		a.post(rest)
 	}

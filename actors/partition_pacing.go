@@ -4,8 +4,6 @@ import (
 	"runtime"
 	"sync"
 	"time"
-
-	"github.com/usher-audiences/usher/actors/partition"
 )
 
 // pacer limits the background work of all partitions of a node to a share of the processors, by a pause after
@@ -97,9 +95,6 @@ func (p *pacer) recordDelay(late time.Duration) {
 	defer p.mu.Unlock()
 	p.late += (min(max(late-timerSlack, 0), delayMax) - p.late) / 8
 }
-
-// postPaced sends the machine an input after the pause that background work requires.
-func (a *partitionActor) postPaced(in partition.Input) { a.afterPause(0, func() { a.post(in) }) }
 
 // afterPause calls begin after the pause for the previous batch. The cost estimates the CPU time that the
 // next batch will cause outside this actor.

@@ -50,14 +50,9 @@ func (c *partitionTimers) arm(at int64) {
 	c.wake.Reset(min(time.UnixMilli(at).Sub(c.now()), sleepMax))
 }
 
-// fired handles the deadline timer. It reports the time to the machine if that is due, and else rearms.
-func (c *partitionTimers) fired(ctx actor.Context, a *partitionActor) {
-	now := c.now().UnixMilli()
-	if !c.due(now) {
-		c.arm(c.at)
-		return
-	}
-	c.at, c.reported = membership.Never, now
+// reportTime tells the machine the time, which uses up the armed instant.
+func (a *partitionActor) reportTime(ctx actor.Context, now int64) {
+	a.timers.at, a.timers.reported = membership.Never, now
 	a.feed(ctx, partition.Clock{Now: now})
 }
 

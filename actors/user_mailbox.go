@@ -36,10 +36,7 @@ func (m *syncMailbox) PostUserMessage(message any) {
 	if m.busy {
 		panic(fmt.Sprintf("a user actor received %T while handling another message", message))
 	}
-	m.busy = true
-	defer m.clearBusy()
-	m.invoker.InvokeUserMessage(message)
-	m.drainSystemMessages()
+	m.invoke(actor.MessageInvoker.InvokeUserMessage, message)
 }
 
 // PostSystemMessage invokes the actor, or queues the message if the actor is busy. That happens when the
@@ -49,18 +46,16 @@ func (m *syncMailbox) PostSystemMessage(message any) {
 		m.waiting = append(m.waiting, message)
 		return
 	}
-	m.busy = true
-	defer m.clearBusy()
-	m.invoker.InvokeSystemMessage(message)
-	m.drainSystemMessages()
+	m.invoke(actor.MessageInvoker.InvokeSystemMessage, message)
 }
 
-func (m *syncMailbox) drainSystemMessages() {
+// invoke has the actor handle a message, and then the system messages that arrived meanwhile.
+func (m *syncMailbox) invoke(handle func(actor.MessageInvoker, any), message any) {
+	m.busy = true
+	defer func() { m.busy = false }() // so that an actor that panicked can still be stopped
+	handle(m.invoker, message)
 	for i := 0; i < len(m.waiting); i++ {
 		m.invoker.InvokeSystemMessage(m.waiting[i])
 	}
 	m.waiting = nil
 }
-
-// clearBusy clears the busy flag. It is deferred, so that an actor that panicked can still be stopped.
-func (m *syncMailbox) clearBusy() { m.busy = false }

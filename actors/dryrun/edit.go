@@ -7,7 +7,6 @@ import (
 
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Rules returns the active rule set.
@@ -33,11 +32,14 @@ func (r *Run) Replace(c Change, past Past) error {
 	if c.Rules.Revision() <= r.set.Revision() {
 		return r.takeFailure()
 	}
-	backfill, err := r.backfill(c, past)
+	replay, _, err := r.replay(c, past)
 	if err != nil {
 		return err
 	}
-	if backfill != nil {
+	var backfill rules.Backfills // the initial states of the new conditions
+	if replay != nil {
+		replay.Tell(r.ev)
+		backfill = replay.End(r.now, c.Seq)
 		for _, key := range slices.Sorted(backfill.Keys()) {
 			if backfill.Of(key) != nil {
 				r.user(key) // the backfill can introduce a key
@@ -64,16 +66,6 @@ func (r *Run) Replace(c Change, past Past) error {
 // Past reads the log's history for a backfill. It calls each, in order, for the messages after the instant
 // since (Unix milliseconds) and before the definition change. It may start earlier.
 type Past func(since int64, each func(Message)) error
-
-// backfill returns each key's initial state for the new conditions of a change.
-func (r *Run) backfill(c Change, past Past) (rules.Backfills, error) {
-	replay, _, err := r.replay(c, past)
-	if err != nil || replay == nil {
-		return nil, err
-	}
-	replay.Tell(r.ev)
-	return replay.End(r.now, c.Seq), nil
-}
 
 // Recall returns the backfilled history that merged keys send to their users for a definition change. It
 // belongs in the users' logs, before the change.
@@ -108,29 +100,20 @@ func (r *Run) replay(c Change, past Past) (replay *session.Replay, recalls []ses
 			replay.Change(m.Revision, at, m.Seq)
 			return
 		}
-		in := rules.Input{Kind: m.Kind, At: at, Seq: m.Seq, Partition: r.part.Number}
-		var key membership.UserKey
-		var err error
+		d := Decoded{input: rules.Input{Kind: m.Kind, Seq: m.Seq}}
 		switch m.Kind {
-		case rules.EventInput:
-			if in.Event, err = plan.Set.DecodeEvent(m.Body, m.Encoding); err == nil {
-				key = in.Event.Key
-			}
-		case rules.TraitsInput:
-			if in.Traits, err = rules.DecodeTraits(m.Body, m.Encoding); err == nil {
-				key = in.Traits.Key
-			}
+		case rules.EventInput, rules.TraitsInput:
+			d.Decode(plan.Set, m)
 		case rules.TransferInput:
-			if in.Transfer, err = plan.Set.DecodeRecorded(m.Body, m.Recalled, m.Span); err == nil {
-				key = in.Transfer.To
-			}
+			d.input.Transfer, d.err = plan.Set.DecodeRecorded(m.Body, m.Recalled, m.Span)
 		default:
 			return
 		}
-		if err == nil && plan.Reads(reach, key, at) && r.checkPartition(key) == nil {
-			others := replay.Step(key, in)
+		d.input.At, d.input.Partition = at, r.part.Number
+		if key := d.Key(); d.err == nil && plan.Reads(reach, key, at) && r.checkPartition(key) == nil {
+			others := replay.Step(key, d.input)
 			if r.part.Give == nil { // all keys are in this log
-				replay.Hand(others, in)
+				replay.Hand(others, d.input)
 				others = nil
 			}
 			recalls = append(recalls, others...)

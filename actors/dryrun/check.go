@@ -50,7 +50,8 @@ func (o *Outcome) Passed() bool { return o.Missing == nil && o.Surplus == nil &&
 // the test's last input or expectation, whichever is later. An error means that an input is invalid; a failed
 // expectation is reported in the [Outcome].
 func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test, config session.Config) (*Outcome, error) {
-	c := &check{test: test, audience: name, user: userOf(set, test), out: &Outcome{}, attributes: sortedByTime(test.Attributes)}
+	c := &check{test: test, audience: name, user: userOf(set, test), out: &Outcome{}}
+	c.attributes = slices.SortedStableFunc(slices.Values(test.Attributes), func(a, b audience.TestAttributes) int { return cmp.Compare(a.At, b.At) })
 	c.out.Expected = slices.Clone(test.Expect)
 	slices.SortStableFunc(c.out.Expected, func(a, b audience.TestExpectation) int { return cmp.Compare(a.At, b.At) })
 	c.conversions = slices.SortedStableFunc(slices.Values(test.Conversions), func(a, b audience.TestConversion) int { return cmp.Compare(a.At, b.At) })
@@ -111,14 +112,8 @@ func (c *check) play() error {
 	}
 	for i := range c.test.Timeline {
 		in := &c.test.Timeline[i]
-		if err := c.compareAttributes(in.At); err != nil {
-			return err
-		}
-		if err := c.compareConversions(in.At); err != nil {
-			return err
-		}
 		// Advance first, so that the transitions of earlier deadlines precede this input.
-		if err := c.run.Advance(c.test.Start + int64(in.At)); err != nil {
+		if err := c.advance(in.At, in.At); err != nil {
 			return err
 		}
 		c.out.Moments = append(c.out.Moments, Moment{At: in.At, Input: in})
@@ -127,13 +122,18 @@ func (c *check) play() error {
 			return fmt.Errorf("%s: %w", in.Place, err)
 		}
 	}
-	if err := c.compareAttributes(c.until() + 1); err != nil {
+	return c.advance(c.until()+1, c.until())
+}
+
+// advance checks the values that are expected before one instant, and then advances time to another.
+func (c *check) advance(before, to audience.Millis) error {
+	if err := c.compareAttributes(before); err != nil {
 		return err
 	}
-	if err := c.compareConversions(c.until() + 1); err != nil {
+	if err := c.compareConversions(before); err != nil {
 		return err
 	}
-	return c.run.Advance(c.test.Start + int64(c.until()))
+	return c.run.Advance(c.test.Start + int64(to))
 }
 
 // until returns the time of the last input or expectation, up to which transitions are compared.

@@ -46,10 +46,6 @@ func (c *check) compareData(e *audience.TestExpectation, t *membership.Published
 	}
 }
 
-func sortedByTime(expected []audience.TestAttributes) []audience.TestAttributes {
-	return slices.SortedStableFunc(slices.Values(expected), func(a, b audience.TestAttributes) int { return cmp.Compare(a.At, b.At) })
-}
-
 // compareAttributes checks the attributes that are expected before an instant.
 func (c *check) compareAttributes(before audience.Millis) error {
 	for ; len(c.attributes) > 0 && c.attributes[0].At < before; c.attributes = c.attributes[1:] {

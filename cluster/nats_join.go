@@ -78,11 +78,12 @@ func (n *NATS) join(ctx context.Context, self Peer, l *loop) (store, error) {
 		l.post(func(d *coordinator, _ time.Duration) { d.fresh = true })
 	}
 	l.post(func(d *coordinator, _ time.Duration) { d.membership.versionWaitMax = wait })
-	if err := s.register(ctx, self, wait); err != nil {
+	revision, err := s.register(ctx, self, wait)
+	if err != nil {
 		return nil, err
 	}
 	if err := s.startWatches(); err != nil {
-		return nil, errors.Join(err, s.leave(s.firstRevision))
+		return nil, errors.Join(err, s.leave(revision))
 	}
 	return s, nil
 }
@@ -121,8 +122,6 @@ type natsStore struct {
 	id    string
 	key   string // of this node's record
 
-	firstRevision uint64 // the first revision of this node's record
-
 	ctx     context.Context // ends with the membership
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -131,8 +130,8 @@ type natsStore struct {
 	events  *nats.Subscription
 }
 
-// register creates this node's record, and waits up to limit for the name to become free.
-func (s *natsStore) register(ctx context.Context, self Peer, limit time.Duration) error {
+// register creates this node's record and returns its revision. It waits up to limit for the name to become free.
+func (s *natsStore) register(ctx context.Context, self Peer, limit time.Duration) (uint64, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, ErrNameTaken)
 	defer cancel()
 	self.Beat = 1
@@ -143,19 +142,18 @@ func (s *natsStore) register(ctx context.Context, self Peer, limit time.Duration
 		revision, err := s.tryRegister(ctx, self, &other)
 		switch {
 		case err == nil:
-			s.firstRevision = revision
 			s.loop.post(func(d *coordinator, _ time.Duration) {
 				d.membership.sent = sent
 				d.membership.onBeatStored(heartbeat{peer: self, sent: sent}, revision)
 			})
-			return nil
+			return revision, nil
 		case errors.Is(err, errNameFree):
 			continue
 		case ctx.Err() == nil || last == nil:
 			last = err
 		}
 		if retry.Sleep(ctx, s.lease/beatsPerLease) != nil {
-			return s.registerError(ctx, last)
+			return 0, s.registerError(ctx, last)
 		}
 	}
 }
@@ -298,14 +296,10 @@ func (s *natsStore) disconnected(m *nats.Msg) {
 }
 
 func (s *natsStore) leave(revision uint64) error {
-	if s.cancel != nil {
-		s.cancel()
-		s.running.Wait()
-		s.nc.RemoveStatusListener(s.status)
-	}
-	if s.events != nil {
-		_ = s.events.Unsubscribe() // fails only when the connection is closed
-	}
+	s.cancel()
+	s.running.Wait()
+	s.nc.RemoveStatusListener(s.status)
+	_ = s.events.Unsubscribe() // fails if there is no subscription or connection
 	if revision == 0 {
 		return nil
 	}

@@ -56,11 +56,14 @@ func (s *natsStore) readLast(ctx context.Context, bucket, key string) (change, e
 	return newChange(key, m.Seq, header, m.Data), nil
 }
 
-// write stores a message if the record is still at the expected revision. After any error other than
-// errConflict, the outcome is unknown.
-func (s *natsStore) write(ctx context.Context, m *nats.Msg, expected uint64) (uint64, error) {
-	if m.Header == nil {
-		m.Header = nats.Header{}
+// write stores a record, or nil for a tombstone, if it is still at the expected revision. After any error
+// other than errConflict, the outcome is unknown.
+func (s *natsStore) write(ctx context.Context, to string, record any, h nats.Header, expected uint64) (revision uint64, err error) {
+	m := &nats.Msg{Subject: to, Header: h}
+	if record != nil {
+		if m.Data, err = json.Marshal(record); err != nil {
+			return 0, err
+		}
 	}
 	m.Header.Set(nats.ExpectedLastSubjSeqHdr, strconv.FormatUint(expected, 10))
 	ack, err := s.js.PublishMsg(ctx, m)
@@ -80,23 +83,18 @@ func (s *natsStore) write(ctx context.Context, m *nats.Msg, expected uint64) (ui
 func (s *natsStore) writeSelf(ctx context.Context, self Peer, expected uint64) (uint64, error) {
 	self.ServerID = s.nc.ConnectedServerId()
 	self.ClientID, _ = s.nc.GetClientID() // 0 when there is no connection
-	body, err := json.Marshal(self)
-	if err != nil {
-		return 0, err
-	}
-	m := &nats.Msg{Subject: bucketSubject(subject.BucketMembers, s.key), Data: body, Header: nats.Header{}}
-	m.Header.Set(jetstream.MsgTTLHeader, recordTTL(s.lease).Round(time.Second).String())
-	return s.write(ctx, m, expected)
+	header := nats.Header{jetstream.MsgTTLHeader: {recordTTL(s.lease).Round(time.Second).String()}}
+	return s.write(ctx, bucketSubject(subject.BucketMembers, s.key), self, header, expected)
 }
 
 // remove deletes a node's record.
 func (s *natsStore) remove(ctx context.Context, key string, expected uint64) (uint64, error) {
-	m := &nats.Msg{Subject: bucketSubject(subject.BucketMembers, key), Header: nats.Header{
+	header := nats.Header{
 		"KV-Operation":         {"PURGE"},
 		jetstream.MsgRollup:    {jetstream.MsgRollupSubject},
 		jetstream.MsgTTLHeader: {tombstoneTTL.String()},
-	}}
-	return s.write(ctx, m, expected)
+	}
+	return s.write(ctx, bucketSubject(subject.BucketMembers, key), nil, header, expected)
 }
 
 // request runs f in the background with a timeout. leave waits for it.
@@ -160,22 +158,15 @@ func (s *natsStore) evict(e evict) {
 
 func (s *natsStore) claim(c claim) {
 	s.request(requestTimeout, func(ctx context.Context) {
-		body, err := json.Marshal(c.record)
-		if err == nil {
-			var revision uint64
-			m := &nats.Msg{Subject: bucketSubject(subject.BucketPartitions, strconv.Itoa(c.partition)), Data: body}
-			if revision, err = s.write(ctx, m, c.expected); err == nil {
-				s.loop.claimed(c, revision)
-				return
-			}
+		revision, err := s.write(ctx, bucketSubject(subject.BucketPartitions, strconv.Itoa(c.partition)), c.record, nats.Header{}, c.expected)
+		switch {
+		case err == nil:
+			s.loop.claimed(c, revision)
+		case errors.Is(err, errConflict):
+			s.loop.post(func(d *coordinator, _ time.Duration) { d.onClaimConflict(c.partition) })
+		default:
+			s.loop.post(func(d *coordinator, now time.Duration) { d.onClaimUnknown(now, c.partition) })
 		}
-		s.loop.post(func(d *coordinator, now time.Duration) {
-			if errors.Is(err, errConflict) {
-				d.onClaimConflict(c.partition)
-				return
-			}
-			d.onClaimUnknown(now, c.partition)
-		})
 	})
 }
 

@@ -72,10 +72,7 @@ func (w *watch) run(ctx context.Context) {
 			return
 		}
 		w.store.loop.log.Debug("watch ended", "bucket", w.bucket, "err", err)
-		if errors.Is(err, errReopen) {
-			continue
-		}
-		if retry.Sleep(ctx, w.store.lease/beatsPerLease) != nil {
+		if !errors.Is(err, errReopen) && retry.Sleep(ctx, w.store.lease/beatsPerLease) != nil {
 			return
 		}
 	}

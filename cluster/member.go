@@ -215,14 +215,11 @@ func (m *Member) publishView(d *coordinator) {
 	m.view.Store(v)
 }
 
-// errNotJoined indicates a programming error.
-var errNotJoined = errors.New("cluster: Hold before Join")
-
 // Hold starts assigning partitions to h. Call it once, after Join.
 func (m *Member) Hold(h placement.Holder) {
 	l := m.loop.Load()
 	if l == nil {
-		panic(errNotJoined)
+		panic(errors.New("cluster: Hold before Join"))
 	}
 	l.hold(h)
 }

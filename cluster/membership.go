@@ -123,20 +123,16 @@ func (r *membership) onPeerChanged(now time.Duration, e peerEntry) {
 	r.promote(now, e.revision)
 }
 
-// apply applies an entry to the pending listing if there is one, and otherwise to the current view.
+// apply applies an entry to the pending listing if there is one, and otherwise to the current view,
+// unless that has a later revision.
 func (r *membership) apply(now time.Duration, e peerEntry) {
 	if e.name == r.self.Name {
 		r.applySelf(now, e)
 	}
-	if r.pending == nil {
-		r.put(now, r.peers, e)
-	} else {
-		r.put(now, r.pending.peers, e)
+	peers := r.peers
+	if r.pending != nil {
+		peers = r.pending.peers
 	}
-}
-
-// put applies an entry to peers, unless they have a later revision.
-func (r *membership) put(now time.Duration, peers map[string]*peerState, e peerEntry) {
 	known, ok := peers[e.name]
 	if ok && e.revision <= known.revision {
 		return
@@ -311,23 +307,12 @@ func (r *membership) advance(now time.Duration) []effect {
 	if r.pending != nil || !r.leased(now) {
 		return effects
 	}
-	return append(effects, r.evictions(now)...)
-}
-
-// evictions returns the evictions that are due, in order of name.
-func (r *membership) evictions(now time.Duration) []effect {
-	var names []string
-	for name, s := range r.peers {
-		if name != r.self.Name && r.presumedDead(s, now) && (!s.evicting || now-s.evictedAt > r.lease) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	var effects []effect
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(r.peers)) {
 		s := r.peers[name]
-		s.evicting, s.evictedAt = true, now
-		effects = append(effects, evict{name: name, id: s.peer.ID, revision: s.revision})
+		if name != r.self.Name && r.presumedDead(s, now) && (!s.evicting || now-s.evictedAt > r.lease) {
+			s.evicting, s.evictedAt = true, now
+			effects = append(effects, evict{name: name, id: s.peer.ID, revision: s.revision})
+		}
 	}
 	return effects
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/cluster/placement"
@@ -94,11 +95,8 @@ func (d *coordinator) leave(now time.Duration) {
 // onOwnersListed applies a full listing of the owner records. last is the bucket's last revision, according
 // to its leader, when the listing began.
 func (d *coordinator) onOwnersListed(now time.Duration, records []ownerRecord, last uint64) {
-	known := uint64(0)
-	for i := range d.partitions {
-		known = max(known, d.partitions[i].revision)
-	}
-	if last < known { // the bucket has lost its latest writes, so any cached record may be wrong
+	ahead := func(p partitionState) bool { return p.revision > last }
+	if slices.ContainsFunc(d.partitions, ahead) { // the bucket has lost its latest writes, so any cached record may be wrong
 		for i := range d.partitions {
 			d.partitions[i].stale = true
 		}
@@ -273,14 +271,12 @@ func (d *coordinator) appendRetired(effects []effect) []effect {
 func (d *coordinator) place() {
 	d.membership.changed, d.ownersChanged = false, false
 	present := make([]string, len(d.partitions))
-	for i := range d.partitions {
-		present[i] = d.partitions[i].record.Owner
-	}
-	d.preferred = placement.Assign(present, d.membership.candidates())
 	named := make(map[string]bool, len(d.partitions))
 	for i := range d.partitions {
+		present[i] = d.partitions[i].record.Owner
 		named[d.partitions[i].record.ID] = true
 	}
+	d.preferred = placement.Assign(present, d.membership.candidates())
 	unnamed := func(id string, _ time.Duration) bool { return !named[id] }
 	maps.DeleteFunc(d.membership.departed, unnamed)
 	maps.DeleteFunc(d.lastHandOverBy, unnamed)
@@ -294,11 +290,11 @@ func (d *coordinator) decide(n int, now time.Duration) effect {
 		p.hold = notHeld
 		return drop{n}
 	}
-	if !mine && !p.inFlight {
-		p.released = false
-	}
 	if p.inFlight {
 		return nil
+	}
+	if !mine {
+		p.released = false
 	}
 	if !d.membership.leased(now) && !mine {
 		// Without a lease this node was frozen or cut off. Its view of the other nodes may be stale, so the

@@ -52,10 +52,7 @@ func shares(present, names []string) []int {
 	for _, owner := range present {
 		owned[owner]++
 	}
-	out := make([]int, len(names))
-	for i := range out {
-		out[i] = least
-	}
+	out := slices.Repeat([]int{least}, len(names))
 	for _, hasMore := range []bool{true, false} {
 		for i, name := range names {
 			if greater > 0 && owned[name] > least == hasMore {

@@ -126,11 +126,8 @@ func (r *Installation) Entities(ctx context.Context, drafts []*audience.Definiti
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range drafts {
-		defs[d.Audience] = d
-	}
-	maps.DeleteFunc(defs, func(_ membership.AudienceKey, d *audience.Definition) bool { return d.Entity == nil })
-	return r.compile(ctx, 0, firstVersions(slices.Collect(maps.Values(defs))))
+	entities := slices.DeleteFunc(withDrafts(defs, drafts), func(d audience.Versioned) bool { return d.Entity == nil })
+	return r.compile(ctx, 0, entities)
 }
 
 // compile compiles definitions with the settings of the newest revision.
@@ -145,11 +142,16 @@ func (r *Installation) compile(ctx context.Context, revision uint64, defs []audi
 
 func (r *Installation) defined(ctx context.Context) (map[membership.AudienceKey]*audience.Definition, error) {
 	_, all, err := r.conn.Definitions().Current(ctx)
+	return byKey(all), err
+}
+
+// byKey indexes definitions. Of several with one key, it keeps the last.
+func byKey(all []*audience.Definition) map[membership.AudienceKey]*audience.Definition {
 	defs := make(map[membership.AudienceKey]*audience.Definition, len(all))
 	for _, d := range all {
 		defs[d.Audience] = d
 	}
-	return defs, err
+	return defs
 }
 
 // activeCopy returns an active copy of a definition under the given key.

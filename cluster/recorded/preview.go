@@ -32,15 +32,14 @@ type Preview struct {
 	sessions     rules.OpenSessions
 	named        membership.AudienceKey // the audience for which example users are listed; empty for none
 	probes       int
-	scoped       bool                            // a draft has an entity's scope
-	carrying     map[membership.AudienceKey]bool // the drafts that carry fields
-	spread       *distribution                   // nil unless a distribution was requested
-	dormant      *rules.Replay                   // the backfill of a change that moves only the users whom it finds; else nil
-	exactMax     uint64                          // exactCountMax; tests lower it
+	scoped       bool          // a draft has an entity's scope
+	spread       *distribution // nil unless a distribution was requested
+	dormant      *rules.Replay // the backfill of a change that moves only the users whom it finds; else nil
+	exactMax     uint64        // exactCountMax; tests lower it
 	// recalled holds the backfills of anonymous history, by revision and partition. It stays empty if there
 	// are no identity merges.
 	recalled map[uint64][][]dryrun.Message
-	linked   *bool // whether any identity merge exists; nil until checked
+	linked   bool // the logs have an identity merge
 
 	// The state of the partition that is being counted.
 	forecast *Forecast
@@ -74,26 +73,23 @@ func (r *Installation) newPreview(ctx context.Context, drafts []*audience.Defini
 		return nil, err
 	}
 	v := &Preview{installation: r, history: h, drafts: drafts, exactMax: exactCountMax, sessions: r.conn.OpenSessions(ctx), recalled: make(map[uint64][][]dryrun.Message)}
-	v.carrying = carrying(drafts)
 	v.scoped = slices.ContainsFunc(drafts, func(d *audience.Definition) bool { return d.Scope != "" })
-	v.next, err = h.after(ctx, slices.Concat(probes, drafts), prune)
+	kept := h.current
+	if prune {
+		kept = nil
+	}
+	v.next, err = r.compile(ctx, h.Newest+1, withDrafts(kept, slices.Concat(probes, drafts)))
+	if err != nil {
+		return nil, err
+	}
+	v.linked, err = r.hasMerges(ctx)
 	return v, err
 }
 
-// after compiles the newest definitions with the drafts applied.
-func (h *History) after(ctx context.Context, drafts []*audience.Definition, prune bool) (*rules.RuleSet, error) {
-	defs := make(map[membership.AudienceKey]*audience.Definition)
-	if !prune {
-		maps.Copy(defs, h.current)
-	}
-	for _, d := range drafts {
-		defs[d.Audience] = d
-	}
-	versioned := make([]audience.Versioned, 0, len(defs))
-	for _, key := range slices.Sorted(maps.Keys(defs)) {
-		versioned = append(versioned, audience.Versioned{Definition: defs[key], Version: 1})
-	}
-	return h.installation.compile(ctx, h.Newest+1, versioned)
+// withDrafts returns the definitions that result from applying drafts, in any order.
+func withDrafts(stored map[membership.AudienceKey]*audience.Definition, drafts []*audience.Definition) []audience.Versioned {
+	defs := byKey(slices.Concat(slices.Collect(maps.Values(stored)), drafts))
+	return firstVersions(slices.Collect(maps.Values(defs)))
 }
 
 // Newest returns the revision that the drafts would follow.
@@ -131,13 +127,9 @@ func (v *Preview) Estimate(ctx context.Context, p int) (*Forecast, error) {
 
 // forecastWith builds a partition's forecast with try, which counts or samples.
 func (v *Preview) forecastWith(ctx context.Context, p int, try func(context.Context, int) error) (*Forecast, error) {
-	linked, err := v.hasMerges(ctx)
-	if err != nil {
-		return nil, err
-	}
 	f := &Forecast{
 		At: time.Now().UnixMilli(), Done: 1, Of: v.installation.Settings.Partitions,
-		Audiences: make(map[membership.AudienceKey]*Moves), Conditions: make([]int, v.probes), People: []Mover{}, Rough: linked && v.recalled[v.next.Revision()] == nil,
+		Audiences: make(map[membership.AudienceKey]*Moves), Conditions: make([]int, v.probes), People: []Mover{}, Rough: v.linked && v.recalled[v.next.Revision()] == nil,
 	}
 	v.forecast, v.changing = f, false
 	if err := try(ctx, p); err != nil {

@@ -17,9 +17,8 @@ import (
 // loadAnonymousHistory computes, once per rule change, the backfills of anonymous history. They come from the
 // logs of the merged ids, whose owners would send them.
 func (v *Preview) loadAnonymousHistory(ctx context.Context, from, to *rules.RuleSet) error {
-	linked, err := v.hasMerges(ctx)
-	if err != nil || !linked || v.recalled[to.Revision()] != nil {
-		return err
+	if !v.linked || v.recalled[to.Revision()] != nil {
+		return nil
 	}
 	recalled := make([][]dryrun.Message, v.installation.Settings.Partitions)
 	for p := range recalled {
@@ -64,18 +63,6 @@ func (v *Preview) loadAnonymousHistoryFrom(ctx context.Context, p int, from, to 
 		recalled[at] = append(recalled[at], dryrun.Message{Kind: rules.TransferInput, Body: g.Payload, Recalled: to.Revision(), Span: g.Span})
 	}
 	return err
-}
-
-// hasMerges caches [Installation.hasMerges].
-func (v *Preview) hasMerges(ctx context.Context) (bool, error) {
-	if v.linked == nil {
-		linked, err := v.installation.hasMerges(ctx)
-		if err != nil {
-			return false, err
-		}
-		v.linked = &linked
-	}
-	return *v.linked, nil
 }
 
 // hasMerges reports whether the retained logs have any identity merge.

@@ -3,6 +3,7 @@ package recorded
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -194,26 +195,17 @@ func (f *Forecast) addMissing(m Missing) {
 	f.Missing[i].Public += m.Public
 }
 
-// carrying returns the keys of the drafts that carry fields.
-func carrying(drafts []*audience.Definition) map[membership.AudienceKey]bool {
-	keys := map[membership.AudienceKey]bool{}
-	for _, d := range drafts {
-		if len(d.Carry) > 0 {
-			keys[d.Audience] = true
-		}
-	}
-	return keys
-}
-
 // countMissing counts the empty fields of the drafts' members.
 func (v *Preview) countMissing(run *dryrun.Run) {
-	if len(v.carrying) == 0 {
+	carrying := byKey(v.drafts)
+	maps.DeleteFunc(carrying, func(_ membership.AudienceKey, d *audience.Definition) bool { return len(d.Carry) == 0 })
+	if len(carrying) == 0 {
 		return
 	}
 	ev := rules.NewEvaluator()
 	run.Sessions(func(s *session.Session) {
 		for _, m := range s.Memberships() {
-			if m.Shadow || !v.carrying[m.Audience] {
+			if m.Shadow || carrying[m.Audience] == nil {
 				continue
 			}
 			for _, field := range s.EmptyFields(ev, v.forecast.At, m.Audience) {

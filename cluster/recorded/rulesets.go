@@ -33,22 +33,12 @@ func (r *Installation) History(ctx context.Context, drafts []*audience.Definitio
 	if err != nil {
 		return nil, err
 	}
-	h := &History{
-		installation: r, Newest: manifest.Revision,
-		sets: make(map[uint64]*rules.RuleSet), current: make(map[membership.AudienceKey]*audience.Definition, len(defs)),
-	}
-	for _, definition := range defs {
-		h.current[definition.Audience] = definition
-	}
+	h := &History{installation: r, Newest: manifest.Revision, sets: make(map[uint64]*rules.RuleSet), current: byKey(defs)}
 	if h.drafts, err = listdef.Resolve(h.current, drafts, false); err != nil {
 		return nil, err
 	}
-	twice := make(map[membership.AudienceKey]bool, len(drafts))
-	for _, d := range drafts {
-		if twice[d.Audience] {
-			return nil, audience.CheckSet(drafts) // its error locates both definitions
-		}
-		twice[d.Audience] = true
+	if len(byKey(drafts)) < len(drafts) {
+		return nil, audience.CheckSet(drafts) // its error locates both definitions of a key
 	}
 	_, err = h.At(ctx, manifest.Revision) // report invalid drafts at once
 	return h, err

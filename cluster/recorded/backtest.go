@@ -55,26 +55,27 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 	if err != nil {
 		return nil, err
 	}
-	h := &backtest{out: &Hindsight{New: []Late{}}}
+	h := &Hindsight{New: []Late{}}
 	for i := range int64(pointsMax) {
-		h.out.At = append(h.out.At, since+(until-since)*i/(pointsMax-1))
+		h.At = append(h.At, since+(until-since)*i/(pointsMax-1))
 	}
-	h.with, h.without = newSide(h.out.At), newSide(h.out.At)
+	with, without := newSide(h.At), newSide(h.At)
+	with.other = without
 	if now := defs[draft.Audience]; now != nil {
-		if err := r.playSide(ctx, h, h.without, now, defs, p); err != nil {
+		if err := r.playSide(ctx, h, without, now, defs, p); err != nil {
 			return nil, err
 		}
 	}
-	if err := r.playSide(ctx, h, h.with, draft, defs, p); err != nil {
+	if err := r.playSide(ctx, h, with, draft, defs, p); err != nil {
 		return nil, err
 	}
-	h.conclude()
-	return &Forecast{At: until, Done: 1, Of: r.Settings.Partitions, Past: h.out}, nil
+	h.conclude(with, without)
+	return &Forecast{At: until, Done: 1, Of: r.Settings.Partitions, Past: h}, nil
 }
 
 // playSide replays one side of a backtest: a definition and those that it refers to.
 // Each side has its own replay, because both may need the audience's real key.
-func (r *Installation) playSide(ctx context.Context, h *backtest, s *backtestSide, d *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, p int) error {
+func (r *Installation) playSide(ctx context.Context, h *Hindsight, s *backtestSide, d *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, p int) error {
 	key := backtested // recorded merges then bring none of the live audience's memberships
 	if d.Holdout != nil || len(capsOf(defs)[d.Audience]) > 0 {
 		key = d.Audience // the split depends on it, and caps list it
@@ -89,7 +90,7 @@ func (r *Installation) playSide(ctx context.Context, h *backtest, s *backtestSid
 	}
 	observe := func(t *membership.Published) {
 		if t.Audience == key {
-			h.onTransition(s, t)
+			s.onTransition(t)
 		}
 	}
 	run, err := re.Play(ctx, p, replay.Observer{Member: observe, Transition: observe, Before: func(run *dryrun.Run, m *replay.Message) error {
@@ -101,11 +102,11 @@ func (r *Installation) playSide(ctx context.Context, h *backtest, s *backtestSid
 	if err != nil {
 		return err
 	}
-	h.out.Begins = re.Horizons[p].At
+	h.Begins = re.Horizons[p].At
 	for _, u := range re.Unknown(key, since) {
 		u.Condition = strings.ReplaceAll(u.Condition, string(backtested), string(d.Audience))
-		if !slices.Contains(h.out.Unknown, u) {
-			h.out.Unknown = append(h.out.Unknown, u)
+		if !slices.Contains(h.Unknown, u) {
+			h.Unknown = append(h.Unknown, u)
 		}
 	}
 	return s.advance(run, until+1)
@@ -204,19 +205,15 @@ type backtestSide struct {
 	now     map[membership.UserKey]bool
 	ever    map[membership.UserKey]bool // during the reported period
 	changes int
-	at      []int64 // the points
-	sizes   []int   // at each point
-	passed  int     // points
+	at      []int64       // the points
+	sizes   []int         // at each point
+	passed  int           // points
+	other   *backtestSide // for the draft's side: that of the active definition, which is played first
+	entries []Late        // during the reported period, of the users whom other never has
 }
 
 func newSide(at []int64) *backtestSide {
 	return &backtestSide{at: at, sizes: make([]int, len(at)), now: make(map[membership.UserKey]bool), ever: make(map[membership.UserKey]bool)}
-}
-
-type backtest struct {
-	out           *Hindsight
-	with, without *backtestSide
-	entries       []Late // under the draft, during the reported period
 }
 
 // advance moves a run forward to a time, and records the sizes at the points on the way.
@@ -233,8 +230,8 @@ func (s *backtestSide) advance(run *dryrun.Run, to int64) error {
 	return nil
 }
 
-func (h *backtest) onTransition(s *backtestSide, t *membership.Published) {
-	within := s.passed > 0 && t.Position.At >= h.out.At[0]
+func (s *backtestSide) onTransition(t *membership.Published) {
+	within := s.passed > 0 && t.Position.At >= s.at[0]
 	if within {
 		s.changes++
 	}
@@ -247,30 +244,26 @@ func (h *backtest) onTransition(s *backtestSide, t *membership.Published) {
 		return
 	}
 	s.ever[t.Key] = true
-	if s == h.with && !h.without.ever[t.Key] {
-		h.entries = append(h.entries, Late{t.Key, t.Position.At, because(t)})
+	if s.other != nil && !s.other.ever[t.Key] {
+		s.entries = append(s.entries, Late{t.Key, t.Position.At, because(t)})
 	}
 }
 
-func (h *backtest) conclude() {
-	out := h.out
-	out.With, out.Without = h.with.sizes, h.without.sizes
-	out.People, out.Changes = Pair{len(h.without.ever), len(h.with.ever)}, Pair{h.without.changes, h.with.changes}
-	for key := range h.with.ever {
-		if !h.without.ever[key] {
-			out.Entered++
+func (h *Hindsight) conclude(with, without *backtestSide) {
+	h.With, h.Without = with.sizes, without.sizes
+	h.People, h.Changes = Pair{len(without.ever), len(with.ever)}, Pair{without.changes, with.changes}
+	for key := range with.ever {
+		if !without.ever[key] {
+			h.Entered++
 		}
 	}
-	for key := range h.without.ever {
-		if !h.with.ever[key] {
-			out.LeftOut++
-		}
-	}
+	both := len(with.ever) - h.Entered
+	h.LeftOut = len(without.ever) - both
 	named := make(map[membership.UserKey]bool)
-	for _, e := range slices.Backward(h.entries) {
-		if !h.without.ever[e.Key] && !named[e.Key] && len(out.New) < moversMax {
+	for _, e := range slices.Backward(with.entries) {
+		if !named[e.Key] && len(h.New) < moversMax {
 			named[e.Key] = true
-			out.New = append(out.New, e)
+			h.New = append(h.New, e)
 		}
 	}
 }

@@ -49,7 +49,12 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 	if defs[key] == nil || defs[key].IsDeclaration() {
 		return nil, fmt.Errorf("%w: %q", actors.ErrAudience, key)
 	}
-	with, without, err := compilePair(key, defs)
+	wanted := closure(defs[key], defs, nil)
+	with, err := rules.Compile(1, wanted)
+	if err != nil {
+		return nil, err
+	}
+	without, err := rules.Compile(1, wanted[1:])
 	if err != nil {
 		return nil, err
 	}
@@ -66,15 +71,6 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 		c.Changes = 2000 * float64(full.changes) / float64(c.Events)
 	}
 	return c, nil
-}
-
-// compilePair compiles an audience's dependencies with and without the audience.
-func compilePair(key membership.AudienceKey, defs map[membership.AudienceKey]*audience.Definition) (with, without *rules.RuleSet, err error) {
-	wanted := closure(defs[key], defs, nil)
-	if with, err = rules.Compile(1, wanted); err == nil {
-		without, err = rules.Compile(1, wanted[1:])
-	}
-	return with, without, err
 }
 
 // latest returns the latest events and trait updates, with an equal limit for each partition.

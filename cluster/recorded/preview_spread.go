@@ -162,16 +162,12 @@ func histogram(all []float64) [][2]float64 {
 		}
 	}
 	for len(out) > spreadMax {
-		for i := range len(out) / 2 {
-			a, b := out[2*i], out[2*i+1]
-			out[i] = [2]float64{(a[0]*a[1] + b[0]*b[1]) / (a[1] + b[1]), a[1] + b[1]}
+		var merged [][2]float64
+		for ; len(out) >= 2; out = out[2:] {
+			a, b := out[0], out[1]
+			merged = append(merged, [2]float64{(a[0]*a[1] + b[0]*b[1]) / (a[1] + b[1]), a[1] + b[1]})
 		}
-		if half := len(out) / 2; len(out)%2 == 1 {
-			out[half] = out[len(out)-1]
-			out = out[:half+1]
-		} else {
-			out = out[:half]
-		}
+		out = slices.Concat(merged, out)
 	}
 	return out
 }

@@ -172,16 +172,17 @@ func (l *loop) step() {
 	for _, in := range inputs {
 		in(l.coordinator, l.now())
 	}
+	wasAdmitted := l.coordinator.membership.admitted
 	effects := l.coordinator.advance(l.now())
 	l.publishLease()
 	if len(inputs) > 0 || len(effects) > 0 {
 		l.publishView(l.coordinator)
 	}
-	if l.coordinator.membership.admitted {
-		closeOnce(l.synced) // Join may return now that the view is published
+	if l.coordinator.membership.admitted && !wasAdmitted {
+		close(l.synced) // Join may return now that the view is published
 	}
 	for _, e := range effects {
-		l.carryOut(e)
+		e.carryOut(l)
 	}
 }
 
@@ -198,57 +199,8 @@ func (l *loop) publishLease() {
 	}
 }
 
-// closeOnce closes c if it is open. Only one goroutine may call it for a channel.
-func closeOnce(c chan struct{}) {
-	select {
-	case <-c:
-	default:
-		close(c)
-	}
-}
-
 func (l *loop) leased() bool {
 	return int64(l.now()) < l.leaseEnd.Load() && l.store.connected()
-}
-
-func (l *loop) carryOut(e effect) {
-	switch e := e.(type) {
-	case take:
-		l.holder.Take(e.partition)
-	case handOver:
-		l.holder.HandOver(e.partition, func() {
-			l.post(func(d *coordinator, _ time.Duration) { d.onReleased(e.partition, e.id) })
-		})
-	case drop:
-		o := l.coordinator.partitions[e.partition].record
-		l.log.Info("partition lost to another node", "partition", e.partition, "epoch", o.Epoch, "cause", o.Cause, "from", o.From, "to", o.Owner)
-		l.holder.Drop(e.partition)
-	case fence:
-		l.cause = e.cause
-		if !errors.Is(e.cause, ErrEvaluation) { // Join returns that error
-			l.log.Warn("cluster membership lost", "err", e.cause)
-		}
-		close(l.fenced)
-		if l.holder != nil {
-			l.holder.Fenced(e.cause)
-		}
-	case retired:
-		close(l.retired)
-	case claim:
-		e.record.Since = time.Now().UTC()
-		l.store.claim(e)
-	case heartbeat:
-		l.store.heartbeat(e)
-	case readSelf:
-		l.store.readSelf()
-	case evict:
-		l.store.evict(e)
-	case readRecord:
-		l.store.readRecord(e.partition)
-	case rewatch:
-		l.log.Warn("restarting a stale watch of nodes and partitions")
-		l.store.rewatch()
-	}
 }
 
 // claimed logs and posts a successful claim. A change that involves no other node, as at each start of a
@@ -263,7 +215,7 @@ func (l *loop) claimed(c claim, revision uint64) {
 }
 
 // effect is an action that the coordinator requests and the loop carries out.
-type effect interface{ effect() }
+type effect interface{ carryOut(l *loop) }
 
 type (
 	// take, handOver, drop and fence are calls of the Holder.
@@ -305,14 +257,42 @@ type (
 	retired struct{}
 )
 
-func (take) effect()       {}
-func (handOver) effect()   {}
-func (drop) effect()       {}
-func (fence) effect()      {}
-func (heartbeat) effect()  {}
-func (readSelf) effect()   {}
-func (evict) effect()      {}
-func (rewatch) effect()    {}
-func (claim) effect()      {}
-func (readRecord) effect() {}
-func (retired) effect()    {}
+func (e take) carryOut(l *loop)       { l.holder.Take(e.partition) }
+func (e heartbeat) carryOut(l *loop)  { l.store.heartbeat(e) }
+func (readSelf) carryOut(l *loop)     { l.store.readSelf() }
+func (e evict) carryOut(l *loop)      { l.store.evict(e) }
+func (e readRecord) carryOut(l *loop) { l.store.readRecord(e.partition) }
+func (retired) carryOut(l *loop)      { close(l.retired) }
+
+func (e handOver) carryOut(l *loop) {
+	l.holder.HandOver(e.partition, func() {
+		l.post(func(d *coordinator, _ time.Duration) { d.onReleased(e.partition, e.id) })
+	})
+}
+
+func (e drop) carryOut(l *loop) {
+	o := l.coordinator.partitions[e.partition].record
+	l.log.Info("partition lost to another node", "partition", e.partition, "epoch", o.Epoch, "cause", o.Cause, "from", o.From, "to", o.Owner)
+	l.holder.Drop(e.partition)
+}
+
+func (e fence) carryOut(l *loop) {
+	l.cause = e.cause
+	if !errors.Is(e.cause, ErrEvaluation) { // Join returns that error
+		l.log.Warn("cluster membership lost", "err", e.cause)
+	}
+	close(l.fenced)
+	if l.holder != nil {
+		l.holder.Fenced(e.cause)
+	}
+}
+
+func (rewatch) carryOut(l *loop) {
+	l.log.Warn("restarting a stale watch of nodes and partitions")
+	l.store.rewatch()
+}
+
+func (e claim) carryOut(l *loop) {
+	e.record.Since = time.Now().UTC()
+	l.store.claim(e)
+}

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"context"
 	"hash/crc32"
 	"strings"
 	"sync"
@@ -174,8 +175,14 @@ func (a *partitionActor) followAddressTraits(ctx actor.Context) {
 	for key := range a.users { // their snapshots may be behind
 		a.sendInPlace(ctx, key, indexUser{})
 	}
-	n, number := a.node, a.number
-	n.addressScans.add(func(done func()) { n.scanAddresses(number, x, done) })
+	// The scans run one after another. The bus runs only a few at once, and a takeover must not wait for those of
+	// every address index.
+	running, done := context.WithCancel(context.Background())
+	if previous := a.node.lastAddressScan.Swap(&running); previous != nil {
+		context.AfterFunc(*previous, func() { a.node.scanAddresses(a.number, x, done) })
+	} else {
+		a.node.scanAddresses(a.number, x, done)
+	}
 }
 
 // addressScanSlice is the CPU time after which the scan for an address index pauses.
@@ -204,32 +211,4 @@ func (n *Node) scanAddresses(number int, x *addressIndex, done func()) {
 			spent = 0
 		}
 	})
-}
-
-// scanQueue runs scans one after another. The bus runs only a few at once, and a takeover must not wait for
-// those of every address index.
-type scanQueue struct {
-	mu    sync.Mutex
-	scans []func(done func()) // the first is running
-}
-
-func (q *scanQueue) add(scan func(done func())) {
-	q.mu.Lock()
-	q.scans = append(q.scans, scan)
-	first := len(q.scans) == 1
-	q.mu.Unlock()
-	if first {
-		scan(q.next)
-	}
-}
-
-func (q *scanQueue) next() {
-	q.mu.Lock()
-	q.scans[0] = nil
-	q.scans = q.scans[1:]
-	waiting := q.scans
-	q.mu.Unlock()
-	if len(waiting) > 0 {
-		waiting[0](q.next)
-	}
 }

@@ -66,8 +66,8 @@ type Node struct {
 	rejects       *counterMap[string] // by reason
 	stopping      atomic.Bool         // fenced or draining
 
-	addressTraits atomic.Pointer[[]string] // nil if none is indexed
-	addressScans  scanQueue
+	addressTraits   atomic.Pointer[[]string]        // nil if none is indexed
+	lastAddressScan atomic.Pointer[context.Context] // ends with that scan
 
 	lastHandOver atomic.Pointer[HandOver]
 

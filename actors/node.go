@@ -53,7 +53,7 @@ type Node struct {
 	scanStarts pacer // of the starts of background scans
 	config     Config
 	log        *slog.Logger
-	props      *actor.Props
+	props      *actor.Props // of all user actors
 	supervisor *actor.PID
 	newMachine func(number int) stepper
 	plans      planCache
@@ -95,7 +95,8 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 
 func newNode(c Config) *Node {
 	return &Node{
-		config: c, log: c.Logger, props: userProps(),
+		config: c, log: c.Logger,
+		props:  actor.PropsFromProducer(func() actor.Actor { return new(userActor) }, actor.WithMailbox(newSyncMailbox)),
 		stats:  make([]partitionStats, c.Partitions),
 		alarms: newCounterMap[partition.AlarmKind](), rejects: newCounterMap[string](),
 		failure: make(chan error, 1), stopped: make(chan struct{}), sweepTurns: newTurns(),

@@ -123,7 +123,11 @@ func (a *partitionActor) onSelf(ctx actor.Context, e partition.Effect) bool {
 		a.paused = false
 		a.resumeReader()
 	case partition.Read:
-		a.read(e)
+		if a.reader != nil {
+			a.reader.Stop()
+		}
+		a.reader = a.node.config.Bus.Read(a.number, e, a.deliver)
+		a.stats.setReader(a.reader)
 	case partition.Caught:
 		a.caughtUp()
 	case partition.Alarm:
@@ -140,14 +144,6 @@ func (a *partitionActor) onSelf(ctx actor.Context, e partition.Effect) bool {
 		return false
 	}
 	return true
-}
-
-func (a *partitionActor) read(e partition.Read) {
-	if a.reader != nil {
-		a.reader.Stop()
-	}
-	a.reader = a.node.config.Bus.Read(a.number, e, a.deliver)
-	a.stats.setReader(a.reader)
 }
 
 func (a *partitionActor) caughtUp() {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -71,19 +70,15 @@ func (n *Node) inspection(a *userActor, m *inspectUser) any {
 		Recent: a.trail.all(), RecentSince: a.trail.since, Read: m.read, Known: slices.Clone(a.trail.known),
 	}
 	if len(a.state.Rules().Attributes()) > 0 {
-		in.Profile = &a.profile(now, false).Attributes
+		in.Profile = new(a.state.Profile(a.shared.evaluator, now, false).Attributes)
 	}
 	in.Baseline = a.state.Baseline()
 	in.Erasing = in.Erasing || m.Erasing
 	for i, r := range m.Registers {
-		in.Registers[i] = registerView(r)
+		in.Registers[i] = RegisterView{
+			Audience: r.Audience, Shadow: r.Shadow, Type: r.Kind.String(), N: r.N,
+			Position: r.Position.String(), Cause: r.Cause, Sequence: r.Sequence,
+		}
 	}
 	return in
-}
-
-func registerView(r partition.Register) RegisterView {
-	return RegisterView{
-		Audience: r.Audience, Shadow: r.Shadow, Type: r.Kind.String(), N: r.N,
-		Position: r.Position.String(), Cause: r.Cause, Sequence: r.Sequence,
-	}
 }

@@ -12,17 +12,14 @@ import (
 // Profile returns a user's current attributes and memberships, after every message that their partition has
 // read. A public profile has only the data that a browser may see. The errors are those of [Node.Inspect].
 func (n *Node) Profile(ctx context.Context, key membership.UserKey, public bool) (*membership.Profile, error) {
-	read := func(a *userActor, _ *inspectUser) any { return a.profile(n.config.Now().UnixMilli(), public) }
+	read := func(a *userActor, _ *inspectUser) any {
+		return new(a.state.Profile(a.shared.evaluator, n.config.Now().UnixMilli(), public))
+	}
 	profile, err := responseAs[*membership.Profile](n.queryUser(ctx, &userQuery{key: key, read: read}))
 	if err != nil {
 		return nil, fmt.Errorf("profile of %q: %w", key, err)
 	}
 	return profile, nil
-}
-
-func (a *userActor) profile(now int64, public bool) *membership.Profile {
-	profile := a.state.Profile(a.shared.evaluator, now, public)
-	return &profile
 }
 
 // lastUpdate identifies the public attributes that were last published for a user. It is

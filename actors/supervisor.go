@@ -81,8 +81,10 @@ func (s *supervisor) Receive(ctx actor.Context) {
 		s.handOver(ctx, s.partitions[m.number], m.released)
 	case dropPartition:
 		s.drop(ctx, s.partitions[m.number])
-	case partitionDrained:
-		s.drained(m)
+	case partitionDrained: // its actors have yet to terminate, but do no more work
+		if p := s.byID[m.id]; p != nil {
+			p.release()
+		}
 	case partitionFailed:
 		s.stopFailed(ctx, m)
 	case restartDue:
@@ -194,14 +196,6 @@ func (s *supervisor) spawn(ctx actor.Context, p *supervised) {
 	s.byID[pid.Id] = p
 	if s.revision > 0 {
 		ctx.Send(pid, partition.RevisionAvailable{Revision: s.revision})
-	}
-}
-
-// drained releases a partition that has saved everything. Its actors have yet to terminate, but do no more
-// work.
-func (s *supervisor) drained(m partitionDrained) {
-	if p := s.byID[m.id]; p != nil {
-		p.release()
 	}
 }
 

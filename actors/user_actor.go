@@ -17,14 +17,6 @@ import (
 // SessionKind is the virtual actor kind of user actors.
 const SessionKind = "session"
 
-// userProps returns the props that all user actors of a node share.
-func userProps() *actor.Props {
-	return actor.PropsFromProducer(
-		func() actor.Actor { return new(userActor) },
-		actor.WithMailbox(newSyncMailbox),
-	)
-}
-
 // sharedState is the state that a partition's user actors share with their parent. They run on the parent's
 // goroutine (see syncMailbox), so it needs no lock, and one evaluator serves them all.
 type sharedState struct {

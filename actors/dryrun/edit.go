@@ -57,8 +57,7 @@ func (r *Run) Replace(c Change, past Past) error {
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("the rules of %q: %w", u.session.Key(), err))
 		}
-		r.publish(u, out.Transitions)
-		r.timers.Set(u, &u.timer, out.Next)
+		r.finishStep(u, out.Transitions, out.Next)
 	}
 	return failed
 }

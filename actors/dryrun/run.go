@@ -144,12 +144,12 @@ func (r *Run) Advance(to int64) error {
 func (r *Run) advance(to int64) {
 	r.now = to
 	for u, due := r.timers.First(to); u != nil; u, due = r.timers.First(to) {
-		r.timers.Set(u, &u.timer, r.fire(u, due))
+		r.fire(u, due)
 	}
 }
 
-// fire fires a user's due deadline, and returns their next one.
-func (r *Run) fire(u *user, at int64) (next int64) {
+// fire fires a user's due deadline.
+func (r *Run) fire(u *user, at int64) {
 	out, err := u.session.StepIn(&r.scratch, r.ev, rules.Input{Kind: rules.TickInput, At: at})
 	if err == nil && (out.Skipped || out.Next <= at) {
 		panic(fmt.Sprintf("dryrun: the deadline %d of %q did not pass: next is %d", at, u.session.Key(), out.Next))
@@ -159,10 +159,9 @@ func (r *Run) fire(u *user, at int64) (next int64) {
 		if r.failed == nil {
 			r.failed = fmt.Errorf("deadline %s of %q: %w", membership.FormatTime(at), u.session.Key(), err)
 		}
-		return membership.Never
+		out.Transitions, out.Next = nil, membership.Never
 	}
-	r.publish(u, out.Transitions)
-	return out.Next
+	r.finishStep(u, out.Transitions, out.Next)
 }
 
 // step applies an input to its user.
@@ -171,8 +170,7 @@ func (r *Run) step(u *user, in rules.Input) error {
 	if out.Left != nil {
 		err = out.Left
 	}
-	r.publish(u, out.Transitions)
-	r.timers.Set(u, &u.timer, out.Next)
+	r.finishStep(u, out.Transitions, out.Next)
 	if r.part.Give != nil {
 		for i, t := range out.Transfers {
 			r.part.Give(membership.Position{At: r.now, Seq: in.Seq, Order: i}, slices.Clone(t.Payload))
@@ -204,18 +202,19 @@ func (r *Run) applyTransfers(ts []rules.EncodedTransfer, after rules.Input) erro
 			left = out.Left
 		}
 		in.Order = out.Order
-		r.publish(u, out.Transitions)
-		r.timers.Set(u, &u.timer, out.Next)
+		r.finishStep(u, out.Transitions, out.Next)
 		ts = append(ts, out.Transfers...)
 	}
 	return left
 }
 
-func (r *Run) publish(u *user, ts []membership.Transition) {
+// finishStep emits a step's transitions, and sets the user's next deadline.
+func (r *Run) finishStep(u *user, ts []membership.Transition, next int64) {
 	for i := range ts {
 		r.out = membership.Published{Transition: ts[i], N: u.nextN(ts[i].Audience)}
 		r.emit(&r.out)
 	}
+	r.timers.Set(u, &u.timer, next)
 }
 
 // takeFailure returns and clears the failure of a deadline.

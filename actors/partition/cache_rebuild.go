@@ -212,20 +212,19 @@ func (rb *rebuilder) applyChange(r *rebuild, f *flight, in rules.Input) bool {
 		return false
 	}
 	plan := rb.m.cfg.Plan(r.set, set)
-	if plan != nil {
-		if rb.m.backfiller.statesInUse() {
-			if rb.m.backfiller.current.blocks() {
-				return false
-			}
-			// The backfill is reading ahead, and its message may never be read while this user's held inputs
-			// pause the log. It restarts after the rebuild.
-			rb.m.backfiller.cancel()
+	if plan != nil && rb.m.backfiller.statesInUse() {
+		if rb.m.backfiller.current.blocks() {
+			return false
 		}
-		rb.startBackfill(r, f, plan)
-		r.set = set
-		return false
+		// The backfill is reading ahead, and its message may never be read while this user's held inputs
+		// pause the log. It restarts after the rebuild.
+		rb.m.backfiller.cancel()
 	}
 	r.set = set
+	if plan != nil {
+		rb.startBackfill(r, f, plan)
+		return false
+	}
 	in.Kind, in.Rules = rules.RulesInput, set
 	rb.m.cache.send(r.e, in, f)
 	return true

@@ -187,7 +187,6 @@ func (er *eraser) ready(x *erasure, at logPos) bool {
 // addTo lists the erasures in progress in a checkpoint, and removes its last transition if one of them will
 // delete it.
 func (er *eraser) addTo(c *Checkpoint, at logPos) {
-	c.Erasing = nil
 	for _, x := range er.sorted() {
 		if er.ready(x, at) {
 			x.phase = named

@@ -60,9 +60,6 @@ func (er *eraser) queueSearch(x *erasure) {
 			x.at = other.at
 		}
 	}
-	if er.log.byKey == nil {
-		er.log.byKey = make(map[membership.UserKey]*erasure)
-	}
 	er.log.byKey[x.key] = x
 	if er.log.lastMarker == 0 {
 		er.log.lastMarker = er.markers + 1

@@ -62,17 +62,17 @@ func (er *eraser) resume(e *entry, x *erasure) {
 // loadIfErased loads the key of a scanned snapshot that an erasure covers, which resumes the
 // erasure. It reports whether it did.
 func (er *eraser) loadIfErased(h *SnapshotHead) bool {
-	if er.list.empty() || er.m.cache.entries[h.Key] != nil || er.m.phase != running {
+	if er.list.empty() || er.m.cache.entries[h.Key] != nil || er.m.phase != running || h.Unusable {
 		return false
 	}
 	_, erased := er.erasedSince(h.Key, h.Applied, er.m.log.read.seq)
 	if !erased && len(er.inherited) > 0 {
 		_, erased = er.inherited[er.list.hash(h.Key)]
 	}
-	if erased && !h.Unusable {
+	if erased {
 		er.m.cache.entry(h.Key)
 	}
-	return erased && !h.Unusable
+	return erased
 }
 
 func (er *eraser) erasedSince(key membership.UserKey, at membership.Position, seq uint64) (Erase, bool) {

@@ -83,6 +83,7 @@ func New(cfg Config) *Machine {
 	m.scanner = scanner{m: m}
 	m.checkpoints = checkpointer{m: m, evicted: &entry{phase: gone}}
 	m.eraser = eraser{m: m, byKey: make(map[membership.UserKey]*erasure), inherited: make(map[string]logPos)}
+	m.eraser.log.byKey = make(map[membership.UserKey]*erasure)
 	m.drainer = drainer{m: m}
 	return m
 }

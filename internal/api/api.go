@@ -40,8 +40,12 @@ func New() *API {
 	c.OpenAPIPath, c.DocsPath, c.SchemasPath = documentPath, "", ""
 	c.CreateHooks = nil // they add a $schema field to responses
 	c.Components.Schemas = newRegistry()
-	c.Components.SecuritySchemes = securitySchemes()
-	c.Formats = map[string]huma.Format{jsonType: jsonFormat(), "json": jsonFormat()}
+	c.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
+		lookupScheme: {Type: "http", Scheme: "bearer", Description: "A token of any scope, from `usher tokens create`."},
+		tokenScheme:  {Type: "http", Scheme: "bearer", Description: "A token whose scope includes the operation's `x-scope`."},
+	}
+	format := huma.Format{Marshal: writeJSON, Unmarshal: json.Unmarshal}
+	c.Formats = map[string]huma.Format{jsonType: format, "json": format}
 	c.Transformers = []huma.Transformer{addErrorCode, warnOfParameters}
 	a := &API{mux: http.NewServeMux(), corrected: make(map[string]bool)}
 	a.huma = humago.New(a.mux, c)
@@ -91,12 +95,10 @@ func Marshal(response any) ([]byte, error) {
 // numbers writes [json.Number], which the library would take for a string.
 var numbers = jsonv2.MarshalToFunc(func(e *jsontext.Encoder, n json.Number) error { return e.WriteValue(jsontext.Value(n)) })
 
-func jsonFormat() huma.Format {
-	return huma.Format{Unmarshal: json.Unmarshal, Marshal: func(w io.Writer, v any) error {
-		data, err := Marshal(v)
-		if err == nil {
-			_, err = w.Write(append(data, '\n'))
-		}
-		return err
-	}}
+func writeJSON(w io.Writer, v any) error {
+	data, err := Marshal(v)
+	if err == nil {
+		_, err = w.Write(append(data, '\n'))
+	}
+	return err
 }

@@ -65,8 +65,7 @@ func (*Error) ContentType(string) string { return problemType }
 
 // asError returns the [*Error] in err with the text of err, or an internal one.
 func asError(err error) *Error {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		full := *e
 		full.Detail = err.Error()
 		return &full

@@ -54,9 +54,6 @@ func Register[In, Out any](a *API, r Route, handle func(context.Context, *In) (*
 	a.complete(&r)
 }
 
-// lenientKey marks an operation, in its metadata, as [Route.Lenient].
-const lenientKey = "lenient"
-
 // declare records a route's scope and returns its operation.
 func (a *API) declare(r *Route) huma.Operation {
 	if r.Scope != auth.Public && !slices.Contains(auth.Scopes(), r.Scope) {
@@ -66,8 +63,8 @@ func (a *API) declare(r *Route) huma.Operation {
 	return huma.Operation{
 		OperationID: r.ID, Method: r.Method, Path: r.Path, Summary: r.Summary, Description: r.Description,
 		DefaultStatus: r.Status, Responses: r.Responses, Errors: []int{http.StatusBadRequest},
-		RejectUnknownQueryParameters: !r.Lenient, Metadata: map[string]any{lenientKey: r.Lenient},
-		Security: security(r.Scope), Extensions: map[string]any{"x-scope": r.Scope},
+		RejectUnknownQueryParameters: !r.Lenient, Security: security(r.Scope),
+		Extensions: map[string]any{"x-scope": r.Scope},
 	}
 }
 
@@ -110,13 +107,6 @@ const (
 	lookupScheme = "lookupToken"
 	tokenScheme  = "token"
 )
-
-func securitySchemes() map[string]*huma.SecurityScheme {
-	return map[string]*huma.SecurityScheme{
-		lookupScheme: {Type: "http", Scheme: "bearer", Description: "A token of any scope, from `usher tokens create`."},
-		tokenScheme:  {Type: "http", Scheme: "bearer", Description: "A token whose scope includes the operation's `x-scope`."},
-	}
-}
 
 // security lists a token, or none: a console session or a local request may be enough.
 func security(scope auth.Scope) []map[string][]string {

@@ -66,7 +66,7 @@ func withWarnings(response any, warnings []Warning) (any, error) {
 // it does not read, to its response.
 func warnOfParameters(ctx huma.Context, status string, v any) (any, error) {
 	u, op := ctx.URL(), ctx.Operation()
-	if lenient, _ := op.Metadata[lenientKey].(bool); !lenient || status != "200" {
+	if lenient := !op.RejectUnknownQueryParameters; !lenient || status != "200" {
 		return v, nil
 	}
 	var warnings []Warning

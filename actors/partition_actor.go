@@ -168,7 +168,7 @@ func (a *partitionActor) advance(ctx actor.Context, in partition.Input) {
 		a.shared.results[i] = nil
 		a.execute(ctx, a.machine.Step(next))
 	}
-	a.shared.results, a.shared.stepped.used = a.shared.results[:0], 0
+	a.shared.results, a.shared.stepped = a.shared.results[:0], a.shared.stepped[:0]
 }
 
 // publishStatus publishes the machine's status for readers on other goroutines.

@@ -22,27 +22,12 @@ const SessionKind = "session"
 type sharedState struct {
 	evaluator *rules.Evaluator
 	stats     *partitionStats
-	results   []partition.Input // for the machine, in the order of its effects
-	encoded   []byte            // scratch buffer for snapshots
-	stepped   steppedPool
+	results   []partition.Input   // for the machine, in the order of its effects
+	encoded   []byte              // scratch buffer for snapshots
+	stepped   []partition.Stepped // backs the *Stepped in results, and is reused with it
 	updater   updater
 	heldOut   func(*membership.Transition)
 	addresses *addressIndex // nil unless traits are indexed
-}
-
-// steppedPool pools the result that every step produces. The values are reused once the machine has
-// consumed them.
-type steppedPool struct {
-	all  []*partition.Stepped
-	used int
-}
-
-func (s *steppedPool) next() *partition.Stepped {
-	if s.used == len(s.all) {
-		s.all = append(s.all, new(partition.Stepped))
-	}
-	s.used++
-	return s.all[s.used-1]
 }
 
 // userActor is the virtual actor of one user. It queues its results for the machine, and never blocks or
@@ -121,7 +106,8 @@ func (a *userActor) step(in rules.Input) {
 	if in.Transfer != nil && in.Transfer.Kind == rules.CopyTransfer && !out.Skipped {
 		a.shared.stats.copies.Add(1)
 	}
-	result := a.shared.stepped.next()
+	a.shared.stepped = append(a.shared.stepped, partition.Stepped{})
+	result := &a.shared.stepped[len(a.shared.stepped)-1]
 	*result = partition.Stepped{Key: a.state.Key(), Skipped: out.Skipped, Transitions: out.Transitions, Transfers: out.Transfers, Left: cmp.Or(out.Left, out.Ignored), Next: out.Next, Erase: out.Erase}
 	result.Extent = a.state.Extent(&in)
 	if err != nil {

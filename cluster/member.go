@@ -139,7 +139,7 @@ func (m *Member) Join(ctx context.Context, kind string, props *actor.Props, door
 	if m.cluster != nil {
 		return ErrJoined
 	}
-	p := &provider{member: m, ctx: ctx, joined: make(chan error, 1), listening: sync.OnceFunc(grpcLogger.Unlock)}
+	p := &provider{member: m, ctx: ctx, joined: make(chan error, 2), listening: sync.OnceFunc(grpcLogger.Unlock)}
 	config := cluster.Configure(m.config.Cluster, p, &identityLookup{member: m, kind: kind, supervisor: door},
 		remote.Configure(loopback, 0, remote.WithServerOptions(grpc.Creds(rejectingCredentials{insecure.NewCredentials(), p.listening}))))
 	config.GossipInterval = gossipInterval

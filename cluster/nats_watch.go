@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -52,16 +52,13 @@ type watch struct {
 	bucket  string
 	deliver func(update)
 
-	mu      sync.Mutex
-	restart context.CancelCauseFunc // cancels the current attempt
+	restart atomic.Pointer[context.CancelCauseFunc] // cancels the current attempt
 }
 
 // reopen restarts the watch.
 func (w *watch) reopen() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.restart != nil {
-		w.restart(errReopen)
+	if cancel := w.restart.Load(); cancel != nil {
+		(*cancel)(errReopen)
 	}
 }
 
@@ -82,9 +79,7 @@ func (w *watch) run(ctx context.Context) {
 func (w *watch) once(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	w.mu.Lock()
-	w.restart = cancel
-	w.mu.Unlock()
+	w.restart.Store(&cancel)
 	it, last, pending, err := w.open(ctx)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)

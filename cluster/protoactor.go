@@ -23,7 +23,7 @@ type provider struct {
 	listening func() // releases grpcLogger once the listener has accepted a connection
 	member    *Member
 	ctx       context.Context // of Join
-	joined    chan error      // receives the result of joining; capacity 1
+	joined    chan error      // receives the result of joining, and has room for a later panic
 }
 
 // StartMember registers this node and waits until it has seen the others.
@@ -38,16 +38,8 @@ func (p *provider) StartMember(c *cluster.Cluster) error {
 		self := &cluster.Member{Id: p.member.ID(), Host: host, Port: int32(port), Kinds: c.GetClusterKinds()}
 		c.MemberList.UpdateClusterTopology(cluster.Members{self})
 	}
-	p.finishJoin(err)
+	p.joined <- err
 	return nil // the library panics on an error
-}
-
-// finishJoin makes Join return err. Only the first call counts.
-func (p *provider) finishJoin(err error) {
-	select {
-	case p.joined <- err:
-	default:
-	}
 }
 
 // StartClient is not used: every process of a cluster is a member.
@@ -134,7 +126,7 @@ func (p *provider) start(c *cluster.Cluster) {
 	defer p.listening()
 	defer func() {
 		if r := recover(); r != nil {
-			p.finishJoin(fmt.Errorf("start the cluster member: %v\n%s", r, debug.Stack()))
+			p.joined <- fmt.Errorf("start the cluster member: %v\n%s", r, debug.Stack())
 		}
 	}()
 	c.StartMember()

@@ -62,7 +62,11 @@ func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test,
 			}
 		}
 	}
-	c.run = New(withGroups(set, name, test), config, c.record)
+	var heldOut membership.AudienceKey // the test's users are in the group that it names, whatever their keys
+	if test.HeldOut {
+		heldOut = name
+	}
+	c.run = New(set.HoldingOut(heldOut), config, c.record)
 	if err := c.play(); err != nil {
 		return nil, err
 	}

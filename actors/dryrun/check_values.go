@@ -97,15 +97,6 @@ func (c *check) keyFor(d *audience.Definition, named membership.UserKey) (member
 	return keys[0], nil
 }
 
-// withGroups returns the rule set under which a test's users are in the group that it names,
-// whatever their keys.
-func withGroups(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test) *rules.RuleSet {
-	if !test.HeldOut {
-		name = ""
-	}
-	return set.HoldingOut(name)
-}
-
 // compareConversions checks the conversions that are expected before an instant. Time alone causes no
 // conversion, so it need not advance first.
 func (c *check) compareConversions(before audience.Millis) error {

@@ -14,7 +14,6 @@ type Course struct {
 	key      membership.UserKey
 	audience membership.AudienceKey
 	from     int64
-	samples  int
 	spans    map[string][][2]int64 // by condition path; the last interval may be open
 }
 
@@ -53,9 +52,9 @@ func (c *Course) Pass(to int64) error {
 			return err
 		}
 	}
-	for c.samples = 0; c.run.Now() < to; c.samples++ {
+	for samples := 0; c.run.Now() < to; samples++ {
 		next := min(to, c.sample())
-		if c.samples == samplesMax {
+		if samples == samplesMax {
 			next = to
 		}
 		if err := c.run.Advance(next); err != nil {

@@ -44,7 +44,7 @@ func (n *Node) Contact(ctx context.Context, key membership.UserKey, seq uint64, 
 	response, err := n.queryCaughtUp(ctx, key, seq, now, func(a *userActor, m *inspectUser) any {
 		contact, ok := a.state.Contact(a.shared.evaluator, now, q)
 		if !ok {
-			return fmt.Errorf("%w: %q", ErrAudience, q.Audience)
+			return fmt.Errorf("%w: require %q or exclude %q", ErrAudience, q.Audience, q.Exclude)
 		}
 		found := Contact{Progress: CaughtUp, Contact: contact, Erased: m.Erased}
 		if m.Blocked { // a sync may still name them as an owner

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
@@ -251,8 +253,17 @@ func TestErasureRemovesSlotsAndDropsLateReservations(t *testing.T) {
 		return err == nil && left == 0
 	})
 	seen := time.Now().Add(-time.Hour).UnixMilli()
-	_, err := s.node.Conn().NATS().RequestWithContext(t.Context(), subject.Log(p, subject.KindTransfers), partition.EncodeReservation("ann", seen, slot, 1))
+	js, err := jetstream.New(s.node.Conn().NATS())
 	s.must(err)
+	stored, err := js.Publish(t.Context(), subject.Log(p, subject.KindTransfers), partition.EncodeReservation("ann", seen, slot, 1))
+	s.must(err)
+	s.until("the reservation is read", func() bool {
+		user, err := node.Inspect(t.Context(), s.client.Conn(), "ann")
+		if err == nil && user.Seq != 0 {
+			t.Fatalf("the erased user's last message: got %d, want none", user.Seq)
+		}
+		return err == nil && user.Read >= stored.Sequence
+	})
 	s.track("Returned", "ann")
 	s.subscribe("ann")
 	s.enter("b", "ann", "delivered")
@@ -341,4 +352,15 @@ func TestCampaignsShareTheRateWithoutRestarts(t *testing.T) {
 	if got := opened.Load(); got != 2 {
 		t.Errorf("started workers: got %d, want 2", got)
 	}
+}
+
+func TestUnreachableReceiverUsesNoSlot(t *testing.T) {
+	t.Parallel()
+	s, down, r := start(t), receive(t, nil), receive(t, always(http.StatusOK))
+	down.Close()
+	s.applyActive(channelRules+campaigns("a"), down.URL, oneADay+", attempts: 1")
+	s.subscribe("ann")
+	s.enter("a", "ann", "failed")
+	s.applyActive(channelRules+campaigns("b"), r.URL, oneADay)
+	s.enter("b", "ann", "delivered")
 }

@@ -63,6 +63,9 @@ func (s *Service) Authorize(ctx context.Context, plan *Plan) error {
 	if err != nil {
 		return err
 	}
+	if len(guarded) > 0 && len(plan.TakenPrefixes) > 0 {
+		return Refusef(CodeForbidden, "%s. That could end their exclusion from a channel, so it requires the scope %s", plan.TakenPrefixes[0], auth.Admin)
+	}
 	for _, item := range plan.Changes() {
 		if item.Kind == audience.KindConsent || slices.ContainsFunc(plan.writes, func(w resourceWrite) bool { return w.item == item && w.admin }) {
 			return Refusef(CodeForbidden, "changing a %s requires the scope %s, and %s would be %s", item.Kind, auth.Admin, item.Ref(), item.Change)
@@ -85,37 +88,46 @@ func (s *Service) guarded(ctx context.Context, plan *Plan) (map[membership.Audie
 		all = slices.Concat(all, plan.Documents.Definitions)
 	}
 	for i := range plan.channels {
-		for keys := slices.Clone(plan.channels[i].Needs); len(keys) > 0; keys = keys[1:] {
-			if found[keys[0]] == "" {
-				found[keys[0]] = plan.channels[i].Name
-				keys = append(keys, influences(all, keys[0])...)
-			}
+		for _, key := range withInfluences(all, plan.channels[i].Needs...) {
+			found[key] = plan.channels[i].Name
 		}
 	}
 	return found, err
 }
 
-// influences returns the definitions that directly affect one: those that it reads, its caps, and the lists whose traits it reads.
-func influences(all []*audience.Definition, key membership.AudienceKey) (keys []membership.AudienceKey) {
-	for _, d := range all {
-		if d.Cap.Index(key) >= 0 {
-			keys = append(keys, d.Audience)
-		}
-		if d.Audience != key {
+// withInfluences returns some definitions, and all that affect them: those that they read, their caps, and the lists
+// whose traits they read.
+func withInfluences(all []*audience.Definition, keys ...membership.AudienceKey) (found []membership.AudienceKey) {
+	for keys = slices.Clone(keys); len(keys) > 0; keys = keys[1:] {
+		if slices.Contains(found, keys[0]) {
 			continue
 		}
-		keys = append(keys, rules.Dependencies(d)...)
-		audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
-			if trait, ok := c.(*audience.Trait); ok && strings.HasPrefix(trait.Path, listdef.Trait("")) {
-				keys = append(keys, membership.AudienceKey(strings.TrimPrefix(trait.Path, listdef.Trait(""))))
+		found = append(found, keys[0])
+		for _, d := range all {
+			if d.Audience != keys[0] && d.Cap.Index(keys[0]) < 0 {
+				continue
 			}
-		})
+			keys = append(append(keys, d.Audience), rules.Dependencies(d)...)
+			audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
+				if trait, ok := c.(*audience.Trait); ok && strings.HasPrefix(trait.Path, listdef.Trait("")) {
+					keys = append(keys, membership.AudienceKey(strings.TrimPrefix(trait.Path, listdef.Trait(""))))
+				}
+			})
+		}
 	}
-	return keys
+	return found
 }
 
-// AddOnly reports whether a list is a channel's exclusion, from which the caller may remove nobody.
-func (s *Service) AddOnly(ctx context.Context, list membership.AudienceKey) (bool, error) {
+// AddOnly reports whether a [Restricted] caller may add to a list although a channel excludes it. That is not so if
+// another exclusion reads the list, since it may negate it.
+func (s *Service) AddOnly(ctx context.Context, all []*audience.Definition, list membership.AudienceKey) (bool, error) {
 	channels, err := s.Resources(ctx, KindChannel)
-	return Restricted(ctx) && slices.ContainsFunc(channels, func(r Resource) bool { return slices.Contains(r.Needs, list) }), err
+	var needs []membership.AudienceKey
+	for i := range channels {
+		needs = append(needs, channels[i].Needs...)
+	}
+	readsList := func(key membership.AudienceKey) bool {
+		return key != list && slices.Contains(withInfluences(all, key), list)
+	}
+	return Restricted(ctx) && slices.Contains(needs, list) && !slices.ContainsFunc(needs, readsList), err
 }

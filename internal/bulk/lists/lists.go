@@ -232,7 +232,7 @@ func (u *upload) compare(ctx context.Context, f *file) (removed []usher.UserKey,
 // keepExcluded lets an editor only add to a channel's exclusion. The upload keeps the list's tag, so it
 // changes no definition, and cannot drop a member whom look-ups do not show yet.
 func (u *upload) keepExcluded(ctx context.Context, removed int) error {
-	addOnly, err := u.svc.AddOnly(ctx, u.key)
+	addOnly, err := u.svc.AddOnly(ctx, u.definitions, u.key)
 	if addOnly && removed > 0 {
 		return control.Refusef(control.CodeForbidden, "a channel excludes the list %s, and only an administrator can remove its members: include the %d that are missing", u.key, removed)
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher/cluster/node"
@@ -145,5 +146,9 @@ func TestEditorCanOnlyAddToAnExcludedList(t *testing.T) {
 	})
 	m.expect(upload, fields{"text": "bob"}, 403)
 	m.scope = auth.Admin
-	m.expect(upload, fields{"text": "bob"}, 200, `"removed":1`)
+	m.expect(upload, fields{"text": "bob\nshop:1"}, 200, `"removed":1`)
+	m.applyText(strings.Replace(channel, "email", "sms", 1)+"exclude: others\n---\n{audience: others, when: {not: {audience: blocked}}}", 200)
+	m.scope = auth.Edit
+	m.expect(upload, fields{"text": "ann\nbob\nshop:1\ncy"}, 403, "only an administrator can change it")
+	m.expect("POST /v1/definitions", fields{"text": "{entity: shop, id: id, events: [A]}", "reservePrefixes": true}, 403, "exclusion")
 }

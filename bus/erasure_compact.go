@@ -50,6 +50,22 @@ func (b *Bus) markErased(ctx context.Context, p int) error {
 	return b.storeWithRetry(ctx, &nats.Msg{Subject: b.erasedSubject(p), Data: []byte("true")})
 }
 
+// markOldShards requests a compaction of the shards that have had none since an instant. Otherwise a crash could
+// restore a snapshot that an expired one had replaced. Without the expired exits, it would publish its entries again.
+func (b *Bus) markOldShards(ctx context.Context, before time.Time) error {
+	layout := b.inst.Snapshots()
+	for shard, stream := range layout.Streams() {
+		first, err := b.getMessageWait(ctx, stream, getQuery{Seq: 1, Next: layout.ShardPrefix(shard) + ">"})
+		if err == nil && first != nil && first.Time.Before(before) {
+			err = b.markErased(ctx, shard)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (b *Bus) erasedSubject(p int) string {
 	key := erasedKey
 	if layout := b.inst.Snapshots(); layout != subject.Unsharded {

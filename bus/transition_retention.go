@@ -70,6 +70,9 @@ func (b *Bus) forgetExpiredExits(ctx context.Context, r *Retention) (int, error)
 		anonymous = min(anonymous, max(time.Duration(manifest.ForgetAnonymous)*time.Millisecond, r.Keep+r.OwnerPause))
 	}
 	now := time.Now()
+	if err := b.markOldShards(ctx, now.Add(-anonymous/2)); err != nil {
+		return 0, err
+	}
 	return b.forgetExits(ctx, exitCutoffs{now.Add(-r.ForgetExits), now.Add(-anonymous)})
 }
 

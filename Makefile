@@ -33,6 +33,7 @@ PARTITIONS ?= 64
 export RETRY ?=
 CALM ?= 25s
 RELEASES ?=
+DAYS ?= 40
 
 # The binary is static. Tests share its build cache, except that the race detector needs cgo.
 export CGO_ENABLED := $(if $(RACE),1,0)
@@ -94,8 +95,12 @@ test-rest: ## linter, race detector, chaos, browsers, SDKs, databases; installs 
 	@$(LANES) 'stage-e2e stage-static stage-clients stage-race'
 
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds, live alerts
-	@RELEASES=all SEEDS=1000 $(LANES) build 'compat | idle: sim' race-all alerts-live
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds, live alerts, the soak test
+	@RELEASES=all SEEDS=1000 $(LANES) build 'compat | idle: sim' race-all alerts-live soak
+
+.PHONY: soak
+soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
+	CHROMIUM=$$(command -v chromium) $(GO) test -count=1 -vet=off -v -timeout 2h -tags soak ./e2e/soak -days=$(DAYS)
 
 .PHONY: alerts-live
 alerts-live: bin/prometheus bin/prometheus-node-exporter ## real faults under a real Prometheus; needs root for a tmpfs; SPEEDUP=1 keeps the rules' delays
@@ -281,7 +286,7 @@ campaigns: ## coverage of lift intervals in 1,000 seeded campaigns of each kind
 	GOGC=1000 $(GO) test -count=1 -v -timeout 1h ./internal/report/measure -run '^TestCampaigns' -campaigns=1000
 
 .PHONY: clocks
-clocks: ## clock skew tests with the real binary; rebuilds the standard library
+clocks: ## clock skew tests with the real binary
 	$(GO) test -count=1 -v -timeout 20m -tags clocks ./e2e -run '^TestClocks$$'
 
 .PHONY: kill-test

@@ -1,0 +1,191 @@
+//go:build soak
+
+package soak
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
+)
+
+const installationStream = "KV_" + subject.BucketInstallation
+
+// costs holds measurements by name and day.
+type costs map[string]map[int]int
+
+func (s *soak) add(name string, n int) {
+	if s.costs[name] == nil {
+		s.costs[name] = map[int]int{}
+	}
+	s.costs[name][s.day] += n
+}
+
+func (c costs) log(t *testing.T) {
+	for _, name := range slices.Sorted(maps.Keys(c)) {
+		measured := slices.Sorted(maps.Keys(c[name]))
+		var values []int
+		for _, day := range measured {
+			values = append(values, c[name][day])
+		}
+		t.Logf("%s, from day %d: %v", name, measured[0], values)
+	}
+}
+
+// measure records what the installation holds at the end of a day.
+func (s *soak) measure() {
+	streams := s.js.ListStreams(s.t.Context())
+	for info := range streams.Info() {
+		name := strings.TrimRight(info.Config.Name, "_0123456789")
+		s.add("bytes of "+name, int(info.State.Bytes))
+		s.add("consumers", info.State.Consumers)
+		if name == "SNAPSHOTS" || name == subject.StreamTransitions {
+			s.add("visitors' "+name, s.count(info.Config.Name, ".visitor"))
+		}
+	}
+	s.must(streams.Err())
+	s.add("notes of replaced transitions", s.count(installationStream, ".replaced."))
+	s.must(filepath.Walk(filepath.Join(s.dir, "data"), func(path string, info fs.FileInfo, err error) error {
+		if err == nil && !info.IsDir() { // the node deletes files meanwhile
+			s.add("bytes on disk", int(info.Size()))
+		}
+		return nil
+	}))
+	for range 2 { // the second collection empties the pools
+		s.fetch(http.MethodGet, s.console+"/debug/pprof/heap?gc=1", "")
+	}
+	metrics := s.fetch(http.MethodGet, s.console+"/metrics", "")
+	for _, name := range []string{"go_memstats_heap_alloc_bytes", "go_memstats_heap_objects", "go_goroutines"} {
+		found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(metrics)
+		if found == nil {
+			s.t.Fatalf("/metrics lacks %s", name)
+		}
+		value, err := strconv.ParseFloat(found[1], 64)
+		s.must(err)
+		s.add(name, int(value))
+	}
+}
+
+// received returns how many messages the node has received from NATS.
+func (s *soak) received() int {
+	response, err := s.conn.NATS().Request("soak.received", nil, testutil.Timeout)
+	s.must(err)
+	n, err := strconv.Atoi(string(response.Data))
+	s.must(err)
+	return n
+}
+
+// snapshots returns how many are stored, and how many were ever written.
+func (s *soak) snapshots() (stored, written int) {
+	streams := s.js.ListStreams(s.t.Context())
+	for info := range streams.Info() {
+		if strings.HasPrefix(info.Config.Name, "SNAPSHOTS") {
+			stored += int(info.State.Msgs)
+			written += int(info.State.LastSeq)
+		}
+	}
+	s.must(streams.Err())
+	return stored, written
+}
+
+// awaitCheckpoints waits until the work of the newest revision is saved.
+func (s *soak) awaitCheckpoints() {
+	newest, err := s.conn.Definitions().Newest(s.t.Context())
+	s.must(err)
+	for p := range partitions {
+		testutil.Eventually(s.t, func() error {
+			c, err := s.conn.Checkpoint(s.t.Context(), p)
+			if err == nil && (c == nil || c.Revision < newest) {
+				s.skip(2 * time.Second) // its saves are paced by the clock
+				return fmt.Errorf("checkpoint %d: got %+v, want revision %d", p, c, newest)
+			}
+			return err
+		})
+	}
+}
+
+func (s *soak) measureEdit(file string) {
+	s.awaitCheckpoints()
+	_, before := s.snapshots()
+	received, began := s.received(), time.Now()
+	s.run("apply --yes " + file)
+	s.add("milliseconds of an edit", int(time.Since(began).Milliseconds()))
+	s.awaitCheckpoints()
+	_, after := s.snapshots()
+	s.add("snapshots written by an edit", after-before)
+	s.add("messages read by an edit", s.received()-received)
+}
+
+// startCost is the number of messages that a start reads, and that of the stored users.
+type startCost struct{ messages, users int }
+
+// measureStart restarts the node. The start's background work is over once an erasure has been compacted, which
+// waits for it, so the cost includes one erasure.
+func (s *soak) measureStart() startCost {
+	s.stop(s.node, syscall.SIGTERM)
+	began := time.Now()
+	s.serve("data")
+	ready := time.Since(began)
+	s.erase()
+	cost := startCost{messages: s.received()}
+	cost.users, _ = s.snapshots()
+	s.t.Logf("day %d: a start took %v, and read %d messages for %d stored users", s.day, ready.Round(time.Millisecond), cost.messages, cost.users)
+	s.settle()
+	return cost
+}
+
+// least returns the lowest value of the three days up to a day, which leaves out background work that coincided.
+func (c costs) least(name string, day int) int {
+	return min(c[name][day-2], c[name][day-1], c[name][day])
+}
+
+// judgeGrowth checks that the costs have levelled off.
+func (s *soak) judgeGrowth(young, old startCost) {
+	const steady, expiring, purged = 15, 30, 35 // the days from which the shop, and then the visitors, are in balance
+	atMost := func(name string, limit int) {
+		if got := s.costs.least(name, s.day); got == 0 || got > limit {
+			s.t.Errorf("%s at the end: got %d, want 1 to %d", name, got, limit)
+		}
+	}
+	for _, name := range []string{
+		"bytes of LOG", "bytes of SYNC_STATE", "bytes of KV_usher_checkpoints", "bytes of KV_usher_members", "bytes of KV_usher_partitions",
+		"consumers", "go_goroutines", "snapshots written by an edit",
+	} {
+		atMost(name, s.costs.least(name, steady)*5/4)
+	}
+	for _, name := range []string{"visitors' SNAPSHOTS", "visitors' TRANSITIONS"} {
+		atMost(name, s.costs.least(name, purged)*103/100) // less than a day's worth
+	}
+	atMost("notes of replaced transitions", expiring/erasureEvery+1)
+	// Customers' orders, devices and transitions are kept for longer. They are a quarter of the growth.
+	for _, name := range []string{"bytes of SNAPSHOTS", "bytes of TRANSITIONS", "go_memstats_heap_objects"} {
+		daily := (s.costs.least(name, expiring) - s.costs.least(name, steady)) / (expiring - steady)
+		atMost(name, s.costs.least(name, purged)+(s.day-purged)*daily/2)
+	}
+	// Only a gross leak shows in these. In so small an installation, they are mostly caches and unused space,
+	// which are freed in blocks of megabytes.
+	for _, name := range []string{"go_memstats_heap_alloc_bytes", "bytes on disk"} {
+		peak := 0
+		for day := expiring; day <= purged; day++ {
+			peak = max(peak, s.costs[name][day])
+		}
+		atMost(name, peak*5/4)
+	}
+	// A start and an edit may read the stored users, but no history.
+	users := old.users - young.users
+	if got := old.messages - young.messages; got > 2*users {
+		s.t.Errorf("a start: got %d more messages for %d more users, want at most two for each", got, users)
+	}
+	atMost("messages read by an edit", s.costs.least("messages read by an edit", 6)+2*users)
+}

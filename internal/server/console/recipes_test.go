@@ -20,12 +20,20 @@ func TestRecipes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var want []recipe
+	type scoped struct {
+		recipe
+		Entity string `json:"entity,omitempty"` // an owned entity, which a launch declares
+	}
+	var want []scoped
 	for _, part := range strings.Split(string(page), "\n## ")[1:] {
 		name, rest, _ := strings.Cut(part, "\n")
 		_, rest, _ = strings.Cut(rest, "```yaml\n")
 		text, _, _ := strings.Cut(rest, "```")
 		text, _, _ = strings.Cut(text, "tests:\n")
+		entity := ""
+		if first, others, _ := strings.Cut(text, "---\n"); strings.Contains(first, "\nowned: true\n") {
+			entity, text = first, others
+		}
 		if strings.Contains(text, "\n---\n") {
 			continue // the page changes one audience at a time
 		}
@@ -33,7 +41,7 @@ func TestRecipes(t *testing.T) {
 		if defs, err := rules.Parse(name, []byte(text)); err != nil || len(defs) != 1 || defs[0].Name != name {
 			t.Errorf("%s: %v\n%s", name, err, text)
 		}
-		want = append(want, recipe{name, text})
+		want = append(want, scoped{recipe{name, text}, entity})
 	}
 	var written bytes.Buffer
 	e := json.NewEncoder(&written)

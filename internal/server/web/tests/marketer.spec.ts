@@ -68,6 +68,9 @@ test('a sync shows its warning, and does not count as the first event', async ({
   await openView(page, 'Sources')
   await expect(page.getByRole('row', { name: /^crm/ })).toContainText('Warning')
 
+  await openView(page, 'Overview')
+  await expect(page.getByText('No events received yet.')).toBeVisible()
+
   await page.goto(node.console + '#/start')
   await expect(page.getByRole('button', { name: 'Category interest' })).toBeVisible() // the traits have arrived
   const arrival = page.getByRole('region', { name: 'See the first event' })

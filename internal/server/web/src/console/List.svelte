@@ -137,6 +137,7 @@
   {/if}
   <a class="button upload" href="#/upload">Upload a list</a>
   <a class="button" href="#/attributes">Attributes</a>
+  <a class="button" href="#/launch">Launch a campaign</a>
   <a class="button new" href="#/edit" aria-keyshortcuts="n">New audience <kbd aria-hidden="true">n</kbd></a>
 </div>
 <div class="box" class:dense bind:this={box} bind:clientHeight={room} onscroll={() => (top = box!.scrollTop)}>

@@ -26,6 +26,20 @@
     }),
   )
 
+  // A sync adds members and counts as seen, but its traits are no events.
+  const retention = 72 * 3600 // seconds, by default
+  let onlyTraits = $state(false)
+  const idle = $derived(f?.people === 0)
+  const seen = $derived(f?.seen !== 0)
+  $effect(() => {
+    void seen
+    if (!idle) return void (onlyTraits = false)
+    return keepAsking(examined, async (signal) => {
+      const { events } = await question('catalog', { over: retention }, signal)
+      onlyTraits = events.length > 0 && events.every((e) => e.type === 'traits')
+    })
+  })
+
   const look = $derived.by(() => {
     if (!f) return []
     const found: [string, string, string][] = []
@@ -69,7 +83,7 @@
         {#snippet other()}<a class="button" href="#/edit">New audience</a><a class="button" href="#/upload">Upload a list</a><a class="button main" href="#/start">Get started</a>{/snippet}
       </Empty>
     {:else if live.rows}
-      {#if f?.seen === 0 && rows.every((r) => !r.members)}
+      {#if onlyTraits || (!seen && rows.every((r) => !r.members))}
         <Empty title="No events received yet." command={`usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'`}>
           Publish a test event from a terminal, or connect an event source.
           {#snippet other()}<a class="button main" href="#/start">Connect your site</a>{/snippet}

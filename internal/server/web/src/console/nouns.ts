@@ -13,3 +13,12 @@ export function nouns(scope?: string): string {
 export const counted = (n: number, scope?: string): string => `${number(n)} ${n === 1 ? noun(scope) : nouns(scope)}`
 
 export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1)
+
+/** Returns the key for a name. */
+export const slugOf = (name: string): string =>
+  name
+    .toLowerCase()
+    .normalize('NFKD')
+    .replace(/\p{M}/gu, '')
+    .match(/[a-z0-9]+/g)
+    ?.join('-') ?? ''

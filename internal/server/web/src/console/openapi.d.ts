@@ -484,7 +484,7 @@ export interface paths {
         put?: never;
         /**
          * Show the request that a destination's document would send
-         * @description Nothing is stored or sent.
+         * @description Nothing is stored, and nothing is sent without `sendTo`. A destination without a channel requires the scope admin.
          */
         post: operations["preview-destination"];
         delete?: never;
@@ -544,7 +544,7 @@ export interface paths {
         put?: never;
         /**
          * Pause a destination
-         * @description Requests stop within about a second. Its transitions are kept.
+         * @description Requests stop within about a second. Its transitions are kept. A destination without a channel requires the scope admin.
          */
         post: operations["pause-destination"];
         delete?: never;
@@ -582,7 +582,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Resume a paused or disabled destination */
+        /**
+         * Resume a paused or disabled destination
+         * @description A destination without a channel requires the scope admin.
+         */
         post: operations["resume-destination"];
         delete?: never;
         options?: never;
@@ -601,7 +604,7 @@ export interface paths {
         put?: never;
         /**
          * Resume a trigger without its entries up to now
-         * @description This includes the entries of past deadlines that the nodes have yet to notice, as after a restore.
+         * @description This includes the entries of past deadlines that the nodes have yet to notice, as after a restore. A destination without a channel requires the scope admin.
          */
         post: operations["skip-destination"];
         delete?: never;
@@ -621,7 +624,7 @@ export interface paths {
         put?: never;
         /**
          * Send a test request to a destination
-         * @description The node that responds sends it, with its secrets. A failed delivery is reported in `response`.
+         * @description The node that responds sends it, with its secrets. A failed delivery is reported in `response`. A destination without a channel requires the scope admin.
          */
         post: operations["test-destination"];
         delete?: never;
@@ -2289,6 +2292,8 @@ export interface components {
         DestinationStatus: {
             /** @description Absent for all audiences. */
             audience?: string;
+            /** @description The channel that it sends through. */
+            channel?: string;
             /**
              * Format: int64
              * @description Transitions that became dead letters.
@@ -2368,6 +2373,8 @@ export interface components {
             dryRun?: boolean;
             /** @description Send this user's or entity's latest transition, whatever the destination's mode. Default: an invented entry. */
             key?: string;
+            /** @description On a channel, one of its test addresses. Default: the first. */
+            sendTo?: string;
         };
         DestinationTestResponse: {
             /** @description The first 4 KB, on one line. */
@@ -3418,11 +3425,17 @@ export interface components {
             ids: string[];
         };
         PreviewDestinationRequest: {
+            /** @description The attributes of the invented entry's recipient. */
+            attributes?: {
+                [key: string]: unknown;
+            };
             /** @description An object with the carried values of the invented entry. */
             data?: unknown;
             /** @description Use this user's latest transition. Default: an invented entry. */
             key?: string;
-            /** @description One destination, as YAML or JSON. */
+            /** @description Also send the request, to this test address of the destination's channel. */
+            sendTo?: string;
+            /** @description One destination, as YAML or JSON, and any definitions that it needs. */
             text: string;
         };
         PutAccountRequest: {

@@ -11,6 +11,7 @@ export interface LazyView {
 /** The lazily loaded views, by the first part of their address: `#/NAME` or `#/NAME/SUBJECT`. */
 export const lazyViews = new Map<string, LazyView>([
   ['audiences', { title: 'Audiences', load: () => import('./campaign/Audiences.svelte') }],
+  ['launch', { title: 'Launch a campaign', under: 'audiences', load: () => import('./campaign/Launch.svelte') }],
   ['lift', { title: 'Lift', under: 'audiences', load: () => import('./lift/Lift.svelte') }],
   ['start', { title: 'Get started', under: 'now', load: () => import('./start/Start.svelte') }],
   ['attributes', { title: 'Attributes', under: 'audiences', load: () => import('./attributes/Attributes.svelte') }],
@@ -18,6 +19,7 @@ export const lazyViews = new Map<string, LazyView>([
   ['caps', { title: 'Cap', under: 'audiences', load: () => import('./declarations/Cap.svelte') }],
   ['sources', { title: 'Sources', load: () => import('./sources/Sources.svelte') }],
   ['destinations', { title: 'Destinations', load: () => import('./destinations/Destinations.svelte') }],
+  ['channels', { title: 'Channel', under: 'destinations', load: () => import('./destinations/Channel.svelte') }],
   ['settings', { title: 'Settings', load: () => import('./settings/Settings.svelte') }],
   ['upload', { title: 'Upload a list', under: 'audiences', load: () => import('./members/Upload.svelte') }],
 ])

@@ -26,6 +26,7 @@
           <h2>No audiences yet.</h2>
           <p class="actions">
             <a class="button main" href={editor()} aria-keyshortcuts="n">New audience</a>
+            <a class="button" href="#/launch">Launch a campaign</a>
             <a class="button" href="#/upload">Upload a list</a>
             <a class="button" href="#/attributes">Attributes</a>
           </p>

@@ -51,7 +51,9 @@
           {#each c.audiences as key, i (key)}{i ? ', ' : ''}<a href={audience(key)}>{live.nameOf(key)}</a>{/each}.
         </p>
       {:else}
-        <p class="quiet">A cap limits the messages of several audiences together, such as two a week.</p>
+        <p class="quiet">
+          A cap limits the entries into several audiences together. To limit messages, give their channel a limit.
+        </p>
       {/each}
     </section>
   {/if}

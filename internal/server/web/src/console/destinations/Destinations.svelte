@@ -1,4 +1,5 @@
 <script lang="ts">
+  import MessageEditor from '../campaign/MessageEditor.svelte'
   import Loading from '../Loading.svelte'
   import '../manage/manage.css'
   import { getResource } from '../manage/resource'
@@ -13,11 +14,13 @@
 <div class="manage">
   {#if who.admin && !name && route.query.has('new')}
     <Editor />
-  {:else if who.admin && name && route.query.has('edit')}
+  {:else if who.editor && name && route.query.has('edit')}
     {#await getResource('destination', name)}
       <Loading />
     {:then stored}
-      <Editor {stored} />
+      {#if stored.spec.channel}<MessageEditor {stored} />{:else if who.admin}<Editor {stored} />{:else}<Statuses
+          {name}
+        />{/if}
     {:catch error}
       <p class="warning" role="status">{error.message}</p>
     {/await}

@@ -12,9 +12,9 @@
   import { count, number, quoted, sentence, span, when } from '../words'
   import Activity from './Activity.svelte'
   import Test from './Test.svelte'
-  import { destination, presetName, skipReason, states, type Status } from './words'
+  import { destination, pausedCampaign, presetName, skipReason, states, type Status } from './words'
 
-  /** One destination's progress, and what an administrator can do about it. */
+  /** One destination's progress, and what can be done about it. */
   let { status, refresh }: { status: Status; refresh: () => Promise<void> } = $props()
 
   const restoredAdvice =
@@ -26,6 +26,7 @@
   let redriven = $state.raw<Schemas['DestinationRedriven']>()
 
   const name = $derived(status.name)
+  const manages = $derived(status.channel ? who.editor : who.admin)
   const shown = $derived(states[status.state])
   const skips = $derived(Object.entries(status.skipped ?? {}).sort((a, b) => b[1] - a[1]))
   const sum = (counts = {} as Record<string, number>) => Object.values(counts).reduce((a, b) => a + b, 0)
@@ -54,10 +55,12 @@
     <p class="quiet">
       Sends {status.mode === 'trigger' ? 'new entries' : 'entries and exits'} of
       {#if status.audience}<a href={audience(status.audience)}>{live.nameOf(status.audience)}</a>{:else}all audiences{/if}
-      to: {presetName(status.to)}
+      to: {presetName(status.to)}{#if status.channel}, on the channel <a href="#/channels/{status.channel}">
+          {status.channel}
+        </a>{/if}
     </p>
   </div>
-  {#if who.admin}
+  {#if manages}
     <div class="actions">
       <button class="button main" onclick={() => (testing = true)}>Send a test</button>
       {#if status.state !== 'running' && status.state !== 'stopped'}
@@ -99,10 +102,10 @@
     <p>No redrive can send them afterwards.</p>
   </Dialog>
 {/if}
-<NeedsAdmin to="test, pause or change a destination" />
+{#if !status.channel}<NeedsAdmin to="test, pause or change a destination" />{/if}
 {#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
 {#if shown.meaning || status.problem}<p class="warning">
-    {shown.meaning}
+    {status.channel && status.state === 'paused' ? pausedCampaign : shown.meaning}
     {status.restored && status.mode === 'trigger' ? restoredAdvice : sentence(status.problem)}
   </p>{/if}
 <section class="card panel" aria-label="Progress">

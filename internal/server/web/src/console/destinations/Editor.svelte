@@ -8,17 +8,26 @@
   import { putResource, type Resource } from '../manage/resource'
   import SelectField from '../manage/SelectField.svelte'
   import TextField from '../manage/TextField.svelte'
-  import { listAll, rest } from '../rest'
+  import { rest } from '../rest'
   import { editor, navigateWhileShown, route } from '../route.svelte'
   import { inWords } from '../rule/findings'
-  import SecretForm from '../settings/SecretForm.svelte'
   import { secretReference } from '../settings/words'
   import Addresses from './Addresses.svelte'
-  import { bodyOf, carriedChoice, documentOf, type Form, formOf, transitionChoices, withTrustedOnly } from './form'
+  import ConnectionForm from './ConnectionForm.svelte'
+  import {
+    bodyOf,
+    carriedChoice,
+    documentOf,
+    type Form,
+    formOf,
+    needsURL,
+    transitionChoices,
+    withTrustedOnly,
+  } from './form'
   import MemberField from './MemberField.svelte'
   import Request from './Request.svelte'
   import Rows from './Rows.svelte'
-  import { bodies, destination, exampleFields, hostsOf, presets } from './words'
+  import { bodies, destination, exampleFields } from './words'
 
   /** Adds a destination, or edits a stored one. */
   let { stored }: { stored?: Resource } = $props()
@@ -30,18 +39,13 @@
   let form = $state(structuredClone(before))
   let member = $state('')
   let protects = $state(!original)
-  let storing = $state(false)
-  const secrets = new Latest<Schemas['ListedSecret'][]>()
   const saving = new Action()
   const navigate = navigateWhileShown()
   const preview = new Latest<Schemas['DestinationPreview']>()
   const source = new Latest<Schemas['StoredDefinition'] | undefined>()
   const review = new Latest<Schemas['ValidateResult']>()
 
-  const http = $derived(form.to === 'http')
   const body = $derived(bodyOf(form))
-  const needsURL = $derived(http || form.to === 'braze')
-  const exampleSecret = $derived(secretReference(http ? 'signing' : form.to))
   const from = $derived(form.audience.trim())
   const choices = $derived([
     ...transitionChoices,
@@ -63,32 +67,17 @@
   const definitionOf = (key: string, signal?: AbortSignal) =>
     rest<Schemas['StoredDefinition']>('GET', `definitions/${encodeURIComponent(key)}`, undefined, signal)
 
-  /** A body format belongs to one preset. */
-  function setPreset(to: string) {
-    form.to = to
-    form.body = to === before.to ? before.body : ''
-  }
-
   $effect(() => {
     const key = from
     return debounced(source, async (signal) => (key ? definitionOf(key, signal) : undefined))
   })
 
-  $effect(() => {
-    if (!storing) return debounced(secrets, async (signal) => listAll('secrets', 'secrets', signal))
-  })
-
-  function useSecret(name: string) {
-    form[http ? 'secret' : 'credentials'] = secretReference(name)
-    storing = false
-  }
-
   /** Returns the form with stand-ins for the required fields that are still empty. */
   function completed(): Form {
     const draft = $state.snapshot(form)
     draft.name ||= 'draft'
-    draft.url ||= needsURL ? 'https://example.com' : ''
-    draft.credentials ||= exampleSecret
+    draft.url ||= needsURL(form) ? 'https://example.com' : ''
+    draft.credentials ||= secretReference(form.to)
     return draft
   }
 
@@ -120,8 +109,7 @@
     await putResource('destination', form.name, text, stored)
   }
 
-  async function save(event: SubmitEvent) {
-    event.preventDefault()
+  async function save() {
     if (await saving.run(store)) {
       navigate(destination(form.name))
     }
@@ -130,56 +118,7 @@
 
 <h1>{stored ? `Edit ${stored.name}` : 'New destination'}</h1>
 <div class="columns">
-  <form class="manage" onsubmit={save}>
-    <section class="card panel" aria-label="Connection">
-      <div class="fields">
-        <TextField
-          label="Name"
-          hint="Letters, digits and dashes."
-          bind:value={form.name}
-          required
-          pattern="[A-Za-z0-9][A-Za-z0-9\-]*"
-          maxlength={64}
-          disabled={!!stored}
-        />
-        <SelectField label="Send to" bind:value={() => form.to, setPreset} options={presets} />
-        {#if http}
-          <TextField
-            label="Signing secret"
-            hint="Optional."
-            bind:value={form.secret}
-            placeholder={exampleSecret}
-            list="secrets"
-          />
-        {:else}
-          <TextField
-            label="Credentials"
-            hint="Select “Store a secret” and paste the API key."
-            bind:value={form.credentials}
-            placeholder={exampleSecret}
-            list="secrets"
-            required
-          />
-        {/if}
-        <TextField
-          label="URL"
-          wide
-          hint={needsURL ? '' : "Optional. The default is the vendor's."}
-          bind:value={form.url}
-          required={needsURL}
-          placeholder="https://"
-        />
-      </div>
-      <datalist id="secrets">
-        {#each (secrets.value ?? []).filter((s) => s.type === 'destination') as { name, hosts } (name)}
-          <option value={secretReference(name)}>{hosts.join(', ')}</option>
-        {/each}
-      </datalist>
-      <div class="actions">
-        <button type="button" class="button" onclick={() => (storing = true)}>Store a secret</button>
-      </div>
-      <Rows bind:rows={form.headers} noun="Header" choices={transitionChoices} first="text" />
-    </section>
+  <ConnectionForm bind:form named={!!stored} submit={save}>
     <section class="card panel" aria-label="What to send">
       <div class="fields">
         <TextField
@@ -218,11 +157,6 @@
             bind:value={form.require}
             list="user-audience-keys"
           />
-          <datalist id="user-audience-keys">
-            {#each (live.rows ?? []).filter((row) => !('scope' in row.is)).slice(0, 200) as row (row.key)}
-              <option value={row.key}>{row.name}</option>
-            {/each}
-          </datalist>
         {/if}
       </div>
       <datalist id="audience-keys">
@@ -264,7 +198,7 @@
       <button class="button main" disabled={saving.busy}>{stored ? 'Save' : 'Create destination'}</button>
       <a class="button" href={stored ? destination(stored.name) : '#/destinations'}>Cancel</a>
     </div>
-  </form>
+  </ConnectionForm>
   <section class="card panel preview" aria-label="Preview">
     <MemberField label="Preview with" audience={from} real bind:key={member} />
     {#if preview.error}
@@ -277,14 +211,6 @@
     <p class="quiet">A preview sends nothing.</p>
   </section>
 </div>
-{#if storing}
-  <SecretForm
-    name={form.name || (http ? '' : form.to)}
-    hosts={hostsOf(form.to, form.url)}
-    done={useSecret}
-    close={() => (storing = false)}
-  />
-{/if}
 
 <style>
   .preview {

@@ -8,6 +8,7 @@
   import { audience } from '../route.svelte'
   import { who } from '../who.svelte'
   import { number, span } from '../words'
+  import Channels from './Channels.svelte'
   import Detail from './Detail.svelte'
   import { destination, presetName, states, type Status } from './words'
 
@@ -41,7 +42,7 @@
           <td>
             {#if s.audience}<a href={audience(s.audience)}>{live.nameOf(s.audience)}</a>{:else}All{/if}
           </td>
-          <td>{presetName(s.to)} <span class="quiet">{s.mode}</span></td>
+          <td>{presetName(s.to)} <span class="quiet">{s.channel ?? s.mode}</span></td>
           <td class="right">{number(s.delivered)}</td>
           <td class="right">{s.noConsumer ? 'Unknown' : number(s.pending)}</td>
           <td class="right">{s.noConsumer ? 'Unknown' : span(s.lagSeconds * 1000)}</td>
@@ -61,4 +62,5 @@
     <Loading />
   {/if}
   <NeedsAdmin to="add a destination" />
+  <Channels />
 {/if}

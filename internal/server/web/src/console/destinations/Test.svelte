@@ -5,16 +5,24 @@
   import Field from '../manage/Field.svelte'
   import { Latest } from '../manage/request.svelte'
   import { getResource } from '../manage/resource'
+  import SelectField from '../manage/SelectField.svelte'
   import TextField from '../manage/TextField.svelte'
   import { rest } from '../rest'
+  import { getChannel } from './channel'
   import MemberField from './MemberField.svelte'
   import Request from './Request.svelte'
   import type { Status } from './words'
 
-  /** Sends one request to a destination, and shows it with the response. */
-  let { status, close }: { status: Status; close: () => void } = $props()
+  /** Sends one request to a destination, and shows it with the response. `draft` returns an unsaved campaign. */
+  let {
+    status,
+    draft,
+    close,
+  }: { status: Pick<Status, 'name' | 'audience' | 'channel'>; draft?: () => string; close: () => void } = $props()
 
   let key = $state('')
+  let sendTo = $state('')
+  let testAddresses = $state.raw<string[]>()
   let data = $state('')
   let result = $state.raw<Schemas['DestinationTestResult']>()
   let typed = $state<Record<'data' | 'user', Record<string, string>>>({ data: {}, user: {} })
@@ -24,12 +32,18 @@
   const blank = (names: string[]) => Object.fromEntries(names.map((name) => [name, '']))
   const filled = (values: object) => JSON.stringify(values, (_, value: unknown) => value || undefined)
 
-  /** Offers a field for each carried address, and for each attribute that a formula reads. */
+  /** Offers a field for each carried address or campaign field, and for each attribute that a formula reads. */
   async function load() {
-    const { text } = await getResource('destination', status.name)
+    const text = draft?.() ?? (await getResource('destination', status.name)).text
+    typed.user = blank(text.match(/(?<=formula\b.*\buser\.\??)\w+/g) ?? [])
+    if (status.channel) {
+      typed.data = blank(text.match(/(?<=formula\b.*\bdata\.\??)\w+/g) ?? [])
+      testAddresses = (await getChannel(status.channel)).test_addresses ?? []
+      sendTo = testAddresses[0] ?? ''
+      return []
+    }
     const found = (await rest<Schemas['ValidateResult']>('POST', 'validate', { text })).addresses ?? []
-    const attributes = text.match(/(?<=formula\b.*\buser\.\??)\w+/g) ?? []
-    typed = { data: blank(found.map((a) => a.carried)), user: blank(attributes) }
+    typed.data = blank(found.map((a) => a.carried))
     return found
   }
 
@@ -38,17 +52,27 @@
   async function submit() {
     // The values are joined as text, so that long integers keep their digits.
     const fields = [data.trim(), filled(typed.data)].map((object) => object.replace(/^\{(.*)\}$/s, '$1').trim())
-    const sample = `{"data": {${fields.filter(Boolean).join()}}, "attributes": ${filled(typed.user)}}`
+    const others = filled({ attributes: typed.user, sendTo, text: draft?.() })
+    const sample = `{"data": {${fields.filter(Boolean).join()}}, ${others.slice(1)}`
     try {
       if (!key) JSON.parse(sample)
     } catch (error) {
       throw new Error('Write the other values as in {"total": 12.5}.', { cause: error })
     }
-    result = await rest('POST', `destinations/${status.name}/test`, key ? { key } : sample)
+    result = await rest(
+      'POST',
+      draft ? 'destinations/preview' : `destinations/${status.name}/test`,
+      key ? { key } : sample,
+    )
   }
 </script>
 
-<Dialog title="Test {status.name}" verb={result ? undefined : 'Send test'} {submit} {close}>
+<Dialog
+  title="Test {status.name}"
+  verb={result || (status.channel && !sendTo) ? undefined : 'Send test'}
+  {submit}
+  {close}
+>
   {#if result?.response}
     {@const { outcome, status: code, body, error } = result.response}
     <p class={outcome === 'delivered' ? 'notice' : 'failure'} role="status">
@@ -58,13 +82,24 @@
       <pre>{body}</pre>{/if}
     <h3>Request</h3>
     <Request request={result.request} />
+  {:else if testAddresses?.length === 0}
+    <p>Ask an administrator to add your address to the test addresses of {status.channel}.</p>
   {:else}
-    <MemberField label="Send to" audience={status.audience ?? ''} bind:key />
+    {#if status.channel}
+      <SelectField label="Send to" bind:value={sendTo} options={[...new Set(testAddresses)].map((a) => [a, a])} />
+    {:else}
+      <MemberField label="Send to" audience={status.audience ?? ''} bind:key />
+    {/if}
     {#if key}
       <p class="warning">A real person may get this message.</p>
     {:else}
       {#each Object.keys(typed.data) as name (name)}
-        <TextField label={name} hint="Enter your own: the test goes there." bind:value={typed.data[name]!} {required} />
+        <TextField
+          label={name}
+          hint={status.channel ? 'An example value.' : 'Enter your own: the test goes there.'}
+          bind:value={typed.data[name]!}
+          {required}
+        />
       {/each}
       {#each Object.keys(typed.user) as name (name)}<TextField label={name} bind:value={typed.user[name]!} />{/each}
       {#if addresses.error}<p class="warning">{addresses.error}</p>{/if}

@@ -66,7 +66,7 @@ export function withTrustedOnly(text: string, names: string[]): string {
 }
 
 /** Throws if a field has no name or is set twice. */
-function fieldsOf(rows: Row[], nests: boolean): Map<string, unknown> | undefined {
+export function fieldsOf(rows: Row[], nests: boolean): Map<string, unknown> | undefined {
   const root = new Map<string, unknown>()
   for (const row of rows) {
     const field = row.field.trim()
@@ -105,6 +105,8 @@ export function formOf(d: Fields) {
 }
 
 export type Form = ReturnType<typeof formOf>
+
+export const needsURL = (f: Form) => f.to === 'http' || f.to === 'braze'
 
 /** Returns the body format in effect, or '' for a preset that has only one. */
 export function bodyOf(f: Form): string {

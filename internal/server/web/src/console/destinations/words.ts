@@ -76,6 +76,9 @@ export const states: Record<Status['state'], { label: string; tone: string; mean
   stopped: { label: 'Stopped', tone: 'bad', meaning: 'No node is running this destination.' },
 }
 
+export const pausedCampaign =
+  'Nothing is sent. Resuming sends the waiting messages, unless they are too late: by default, over an hour.'
+
 /** The label and tone of each outcome. */
 export const outcomes = {
   delivered: ['Delivered', 'good'],
@@ -97,6 +100,9 @@ const skips: Record<string, string> = {
   discarded: 'An operator skipped it',
   no_address: 'No verified address. Send it from your server or a source',
   not_required_member: 'Not in the audience under “Only to members of”',
+  no_consent: 'Has not agreed to these messages, or has opted out',
+  excluded: 'On the channel’s “Never send to” list',
+  limit_reached: 'Already had as many messages as the channel allows',
   unregistered: 'The app was uninstalled, or its token has expired',
 }
 

@@ -8,6 +8,7 @@
   import SelectField from '../manage/SelectField.svelte'
   import Table from '../manage/Table.svelte'
   import TextField from '../manage/TextField.svelte'
+  import { slugOf } from '../nouns'
   import { rest } from '../rest'
   import { audience, route } from '../route.svelte'
   import { who } from '../who.svelte'
@@ -33,15 +34,7 @@
   const uploading = new Action()
   const check = new Latest<{ of: object; result: Result }>()
 
-  const slug = $derived(
-    name
-      .toLowerCase()
-      .normalize('NFKD')
-      .replace(/\p{M}/gu, '')
-      .match(/[a-z0-9]+/g)
-      ?.join('-') ?? '',
-  )
-  const key = $derived(existing || (typedKey ?? slug))
+  const key = $derived(existing || (typedKey ?? slugOf(name)))
   const columns = $derived(columnsOf(text))
   const request = $derived({ key, text, column: column || undefined, byAddress })
   /** The check of what the form holds now, and not of an earlier state. */

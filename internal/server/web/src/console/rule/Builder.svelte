@@ -61,7 +61,7 @@
 
   onMount(() => {
     if (key) void question('cost', { audience: key }).then((c) => (cost = c)).catch(() => {}) // the page is complete without
-    else void ask<typeof recipes>('console/recipes').then((r) => (recipes = r)).catch(() => {})
+    else void ask<typeof recipes>('console/recipes').then((r) => (recipes = r.filter((one) => !one.entity))).catch(() => {})
     const stop = keepAsking(5000, (signal) => catalog.look(signal))
     return stop
   })

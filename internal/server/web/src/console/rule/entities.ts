@@ -6,11 +6,12 @@ export interface Entity {
   id?: string
   events?: string[]
   owned?: boolean
+  created_by?: string | string[]
   groups?: boolean
 }
 
 /** Returns the definitions of a kind. They are sorted by key, so one page holds them, however many audiences exist. */
-export async function listDeclared<T>(kind: 'entity' | 'cap'): Promise<T[]> {
+export async function listDeclared<T>(kind: 'entity' | 'cap' | 'consent'): Promise<T[]> {
   const page = await rest<Schemas['DefinitionList']>('GET', `definitions?after=${kind}:&limit=100`)
   const read = (key: string) => rest<Schemas['StoredDefinition']>('GET', `definitions/${encodeURIComponent(key)}`)
   const stored = await Promise.all(page.definitions.filter((d) => d.kind === kind).map((d) => read(d.key)))

@@ -1,10 +1,13 @@
 // Fills a recipe with a site's own names.
 
+import type { Entity } from './entities'
 import { isMapping, type Path, plain, read, set } from './text'
 
 export interface Recipe {
   name: string
   yaml: string
+  /** The declaration of the owned entity that it needs. */
+  entity?: string
 }
 
 /** A name that a recipe uses as an example, with every place where it stands. */
@@ -87,4 +90,13 @@ export function fill(yaml: string, choose: (placeholder: Placeholder) => string 
     if (name && name !== placeholder.name) for (const path of placeholder.paths) text = set(text, path, name)
   }
   return set(text, ['public'], false)
+}
+
+/** Returns a recipe's entity with the names that `choose` gives, and the events that an audience of it reads. */
+export function entityOf(yaml: string, audience: string, choose: (p: Placeholder) => string | undefined): Entity {
+  const entity = plain(read(yaml), []) as Entity
+  const example = String(entity.created_by)
+  const creating = choose({ kind: 'event', name: example, paths: [] }) ?? example
+  const events = placeholders(audience).flatMap((p) => (p.kind === 'event' ? p.name : []))
+  return { ...entity, created_by: creating, events: [...new Set([creating, ...events])] }
 }

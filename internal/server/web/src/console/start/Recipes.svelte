@@ -46,7 +46,7 @@
     (all) => {
       recipes = all
         .map((r) => ({ ...r, names: placeholders(r.yaml) }))
-        .filter((r) => isFillable(r.yaml) && r.names.some((p) => p.kind !== 'trait'))
+        .filter((r) => !r.entity && isFillable(r.yaml) && r.names.some((p) => p.kind !== 'trait'))
     },
     (error: Error) => (trouble = error.message),
   )

@@ -1,0 +1,37 @@
+<script lang="ts">
+  import type { Channel } from '../destinations/channel'
+  import { carriedChoice, type Row, transitionChoices } from '../destinations/form'
+  import Rows from '../destinations/Rows.svelte'
+  import Terms from '../destinations/Terms.svelte'
+  import Test from '../destinations/Test.svelte'
+
+  /** Edits and tests a campaign's fields. `draft` returns the text of its destination. */
+  let {
+    channel,
+    carried,
+    rows = $bindable(),
+    draft,
+  }: { channel: Channel; carried: string[]; rows: Row[]; draft: () => string } = $props()
+
+  let testing = $state(false)
+</script>
+
+<section class="card panel" aria-label="Message">
+  <div class="heading">
+    <h2>Message</h2>
+    <button class="button small" onclick={() => (testing = true)}>Send a test</button>
+  </div>
+  <p><Terms {channel} /></p>
+  <p class="quiet">
+    {#if channel.to === 'fcm'}
+      To show a notification, add <code>notification.title</code> and <code>notification.body</code>.
+    {:else}
+      Write the message in the other tool, which gets these fields and the address.
+    {/if}
+    To send more, such as the cart, select “carry data” in the rule.
+  </p>
+  <Rows bind:rows noun="Field" choices={[...carried.map(carriedChoice), ...transitionChoices]} first="text" />
+</section>
+{#if testing}
+  <Test status={{ name: 'the message', channel: channel.channel }} {draft} close={() => (testing = false)} />
+{/if}

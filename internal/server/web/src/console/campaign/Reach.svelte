@@ -1,0 +1,83 @@
+<script lang="ts">
+  import type { Channel } from '../destinations/channel'
+  import Loading from '../Loading.svelte'
+  import { debounced, Latest } from '../manage/request.svelte'
+  import { noun } from '../nouns'
+  import { type Draft, type Forecast, parts } from '../rule/draft.svelte'
+  import { without } from '../rule/sentence'
+  import { type Mapping, plain } from '../rule/text'
+  import { number } from '../words'
+
+  /** Counts whom a channel can reach, by previewing audiences that are never stored. */
+  let { channel, draft }: { channel: Channel; draft: Draft } = $props()
+
+  const counted = new Latest<Forecast | undefined>()
+
+  function reachable(audience: string, ...conditions: object[]) {
+    const { address, consent, exclude } = channel
+    const all = [...conditions, { trait: address.trait, exists: true }]
+    if (consent !== 'none') all.push({ trait: consent, eq: true })
+    if (exclude) all.push({ audience: exclude, is: 'not_member' })
+    return { audience, when: { all }, carry: { address: { trait: address.trait, trusted_only: true } } }
+  }
+
+  const definitions = $derived.by(() => {
+    // A preview cannot join entities with their owners.
+    if (draft.scope) return JSON.stringify(reachable('reach--all'))
+    const rule = draft.stored.version
+      ? { when: { audience: draft.key } }
+      : without(plain(draft.doc, []) as Mapping, 'name', 'holdout', 'goal', 'carry')
+    return JSON.stringify([
+      reachable('reach--all'),
+      { ...rule, audience: 'reach--rule' },
+      reachable('reach--members', { audience: 'reach--rule' }),
+    ])
+  })
+
+  $effect(() => {
+    const request = { definitions }
+    counted.value = undefined
+    return debounced(counted, async (signal) => {
+      let all: Forecast | undefined
+      await parts(request, signal, (forecast) => (all = forecast))
+      return all
+    })
+  })
+
+  /** Leaves out the people whose address is not trusted. */
+  function size({ audiences, missing = [] }: Forecast, key: string): number {
+    const { enter = 0, delayed = 0 } = audiences[key] ?? {}
+    return missing.filter((m) => m.audience === key).reduce((n, m) => n - m.members, enter - delayed)
+  }
+</script>
+
+<section class="card panel" aria-label="Reach">
+  <h2>Reach</h2>
+  {#if counted.error}
+    <p class="quiet">The people could not be counted: {counted.error}</p>
+  {:else if counted.value}
+    {@const members = size(counted.value, 'reach--rule')}
+    <dl class="figures">
+      <div>
+        <dt>of all your users can be reached on {channel.channel}</dt>
+        <dd class="figure">{number(size(counted.value, 'reach--all'))}</dd>
+      </div>
+      {#if members}
+        <div>
+          <dt>of the {number(members)} who match now</dt>
+          <dd class="figure">{number(size(counted.value, 'reach--members'))}</dd>
+        </div>
+      {/if}
+    </dl>
+  {:else}
+    <Loading what="Counting people" />
+  {/if}
+  <p class="quiet">
+    {#if draft.scope}
+      Each {noun(draft.scope)} that starts to match after the launch sends a message to its owner, if they can be reached.
+    {:else}
+      Only people who start to match after the launch get the message. Those who match now do not.
+    {/if}
+    {#if channel.limit}Anybody who is at the channel's limit then is skipped.{/if}
+  </p>
+</section>

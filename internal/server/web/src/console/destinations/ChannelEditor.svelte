@@ -1,0 +1,121 @@
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import DeleteResource from '../manage/DeleteResource.svelte'
+  import { type Fields, readFields, textOf, withChanges } from '../manage/document'
+  import { Action } from '../manage/request.svelte'
+  import { putResource, type Resource } from '../manage/resource'
+  import TextField from '../manage/TextField.svelte'
+  import { rest } from '../rest'
+  import { navigateWhileShown } from '../route.svelte'
+  import type { Channel } from './channel'
+  import ConnectionForm from './ConnectionForm.svelte'
+  import { documentOf, formOf } from './form'
+
+  /** Adds a channel, or edits a stored one. `consents` are those that need no declaration. */
+  let { stored, consents }: { stored?: Resource; consents: string[] } = $props()
+
+  const original = untrack(() => stored?.text ?? '')
+  const spec: Partial<Channel> = readFields(original)
+  const before = {
+    ...formOf({ ...spec, destination: spec.channel }),
+    address: spec.address?.trait ?? 'email',
+    consent: textOf(spec.consent),
+    exclude: textOf(spec.exclude),
+    count: textOf(spec.limit?.count),
+    within: spec.limit?.within ?? '7d',
+    tests: [spec.test_addresses ?? []].flat().join(', '),
+  }
+  let form = $state(structuredClone(before))
+  const saving = new Action()
+  const navigate = navigateWhileShown()
+  const undeclared = $derived(consents.includes(form.consent.trim()) ? '' : form.consent.trim())
+
+  function channelOf(f: typeof before): Fields {
+    const { to, url, secret, credentials, headers, rate } = documentOf(f)
+    return {
+      channel: f.name,
+      ...{ to, url, secret, credentials, headers, rate },
+      address: { ...spec.address, trait: f.address.trim() },
+      consent: f.consent.trim(),
+      exclude: f.exclude.trim(),
+      limit: f.count && { count: Number(f.count), within: f.within.trim() },
+      test_addresses: f.tests.trim() && f.tests.split(',').flatMap((address) => address.trim() || []),
+    }
+  }
+
+  async function save() {
+    const text = withChanges(original, channelOf(before), channelOf($state.snapshot(form)))
+    if (undeclared) {
+      // A declaration discards data, so the channel is checked first.
+      const declaration = withChanges('', {}, { consent: undeclared })
+      await rest('POST', 'definitions', { text: `${declaration}---\n${text}`, dryRun: true })
+      await rest('POST', 'definitions', { text: declaration, wait: true })
+    }
+    await putResource('channel', form.name, text, stored)
+    navigate('#/destinations')
+  }
+</script>
+
+<div class="columns">
+  <ConnectionForm bind:form named={!!stored} submit={() => saving.run(save)}>
+    <section class="card panel" aria-label="Recipients">
+      <div class="fields">
+        <TextField
+          label="Address trait"
+          hint="Send it from your server or a source."
+          bind:value={form.address}
+          required
+        />
+        <TextField
+          label="Consent trait"
+          hint="True for those who agreed. Enter none for service messages."
+          bind:value={form.consent}
+          list="consents"
+          required
+        />
+        <TextField
+          label="Never send to"
+          hint="Optional. An audience or a list."
+          bind:value={form.exclude}
+          list="user-audience-keys"
+        />
+        <TextField
+          label="Most messages per person"
+          hint="Optional. Counts all campaigns together."
+          bind:value={form.count}
+          pattern="\d+"
+        />
+        {#if form.count}<TextField label="Within" hint="Such as 24h or 7d." bind:value={form.within} required />{/if}
+        <TextField label="Rate limit" hint="Optional. The vendor's limit, such as 100/s." bind:value={form.rate} />
+        <TextField
+          label="Test addresses"
+          wide
+          hint="Tests go only to these. Separate them with commas."
+          bind:value={form.tests}
+        />
+      </div>
+      <datalist id="consents">
+        {#each consents as name (name)}<option>{name}</option>{/each}
+      </datalist>
+      {#if undeclared}
+        <label class="check"><input type="checkbox" required />Treat {undeclared} as consent</label>
+        <p class="quiet">
+          Your pages can then always opt a person out, but only your servers and verified users can opt in. Earlier
+          opt-ins from unverified visitors are discarded for good.
+        </p>
+      {/if}
+    </section>
+    {#if saving.error}<p class="failure" role="alert">{saving.error}</p>{/if}
+    <div class="actions">
+      <button class="button main" disabled={saving.busy}>{stored ? 'Save' : 'Connect channel'}</button>
+      <a class="button" href="#/destinations">Cancel</a>
+    </div>
+  </ConnectionForm>
+  {#if stored}
+    <div class="actions">
+      <DeleteResource kind="channel" name={stored.name} back="#/destinations">
+        Delete its campaigns first.
+      </DeleteResource>
+    </div>
+  {/if}
+</div>

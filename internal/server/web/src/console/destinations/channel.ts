@@ -1,0 +1,46 @@
+// Channels, and the campaigns that send on them.
+
+import { getResource, type Resource } from '../manage/resource'
+import { listAll } from '../rest'
+import { carriedChoice, type Row } from './form'
+
+export interface Channel {
+  channel: string
+  to: string
+  address: { trait: string; field?: string }
+  /** A trait, or `none`. */
+  consent: string
+  exclude?: string
+  limit?: { count: number; within: string }
+  test_addresses?: string[]
+  map?: Record<string, unknown>
+}
+
+const channelOf = (stored: Resource) => stored.spec as unknown as Channel
+
+export const getChannel = (name: string) => getResource('channel', name).then(channelOf)
+
+export async function listChannels(signal?: AbortSignal): Promise<Channel[]> {
+  const stored = await listAll<Resource>('resources/channel', 'resources', signal)
+  return stored.map(channelOf)
+}
+
+/** By preset: the field that tells campaigns apart, and the prefix of the other fields. */
+const layouts: Record<string, [title: string, prefix: string]> = {
+  http: ['campaign', ''],
+  klaviyo: ['metric', 'properties.'],
+  braze: ['name', 'properties.'],
+  segment: ['event', 'properties.'],
+  fcm: ['data.campaign', 'data.'],
+}
+
+/** Suggests a message: the campaign's name and its carried fields, apart from what the channel sets. */
+export function suggestedFields(channel: Channel, name: string, carried: string[]): Row[] {
+  const [title, prefix] = layouts[channel.to] ?? layouts.http!
+  const data = carried
+    .filter((field) => field !== channel.address.trait)
+    .map((field) => ({ field: prefix + field, source: carriedChoice(field)[0], value: '' }))
+  return [{ field: title, source: 'text', value: name }, ...data].filter(
+    (row) => !Object.hasOwn(channel.map ?? {}, row.field.split('.')[0]!),
+  )
+}

@@ -1,0 +1,333 @@
+import { expect, type Page, test } from '@playwright/test'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
+import { inspector } from './accessible'
+import { age } from './aged'
+import { Node } from './node'
+import * as build from './steps/builder'
+import * as operate from './steps/operate'
+
+const { button, field, link } = operate
+const region = (page: Page, name: string) => page.getByRole('region', { name, exact: true })
+
+const minute = 60_000
+const day = 24 * 60 * minute
+const vendorKey = 'pk_stand_in'
+const cart = 'Abandoned checkout'
+const review = 'Review request'
+const crowd = Array.from({ length: 40 }, (_, i) => `c${i}`)
+// The holdout is a hash of the ID, and takes none of the named customers.
+const subscribers = ['frequent', 'opts-out', 'opts-out-late', 'signs-in', 'buys', ...crowd]
+const customers = [
+  'id,email,newsletter,segment',
+  ...subscribers.map((id) => `${id},${id}@example.com,true,retail`),
+  'never-agreed,never-agreed@example.com,,retail',
+  'complained,complained@example.com,true,complained',
+  'no-address,,true,retail',
+]
+
+type Nested<T> = { data: { attributes: T } }
+type KlaviyoEvent = Nested<{
+  unique_id: string
+  metric: Nested<{ name: string }>
+  profile: Nested<{ email: string }>
+  properties: { order?: string }
+}>
+
+const message = (metric: string, id: string, order = '') => `${metric} to ${id}@example.com ${order}`
+
+/** Starts a stand-in for Klaviyo's Create Event endpoint. Like Klaviyo, it drops the repeat of an event with the same ID. */
+async function startVendor() {
+  const events = new Map<string, string>()
+  const state = { responds: true }
+  const server = createServer(async (request, response) => {
+    const { unique_id, metric, profile, properties } = ((await json(request)) as KlaviyoEvent).data.attributes
+    if (request.url !== '/api/events' || request.headers.authorization !== `Klaviyo-API-Key ${vendorKey}`) {
+      return response.writeHead(401).end()
+    }
+    const text = `${metric.data.attributes.name} to ${profile.data.attributes.email} ${properties.order ?? ''}`
+    events.set(unique_id + text, text)
+    if (state.responds) response.writeHead(202).end()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const expected: string[] = []
+  return Object.assign(state, {
+    host: `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    /** Waits until it has exactly these messages and those of earlier calls. */
+    async receives(...messages: string[]) {
+      expected.push(...messages)
+      await expect.poll(() => [...events.values()].sort()).toEqual(expected.sort())
+    },
+    [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
+  })
+}
+
+async function signInAsEditor(page: Page, node: Node) {
+  const password = node.run('accounts', 'create', 'eda', '--editor').trim()
+  await page.context().clearCookies()
+  await page.goto(node.console)
+  await page.getByLabel('Name').fill('eda')
+  await page.getByLabel('Password').fill(password)
+  await button(page, 'Sign in').click()
+  await expect(page.getByRole('button', { name: /^eda/ })).toBeVisible()
+}
+
+/** Counts the page's clicks and changed fields from now on. */
+async function countInputs(page: Page): Promise<() => Promise<number>> {
+  const counter = await page.evaluateHandle(() => {
+    const counter = { inputs: 0 }
+    for (const type of ['click', 'change']) addEventListener(type, () => counter.inputs++, true)
+    return counter
+  })
+  return () => counter.evaluate((c) => c.inputs)
+}
+
+async function sendTest(page: Page, examples: Record<string, string> = {}) {
+  await button(page, 'Send a test').click()
+  for (const [name, value] of Object.entries(examples)) await field(page, name).fill(value)
+  await button(page, 'Send test').click()
+  await expect(page.getByRole('dialog').getByRole('status')).toContainText('Delivered')
+  await button(page, 'Close').click()
+}
+
+async function launch(page: Page) {
+  await button(page, 'Launch').click()
+  await expect(region(page, 'Destinations')).toContainText('Running')
+}
+
+/** Polls the funnel's rows that are not 0. A skip is labelled with its reason. */
+const funnel = (page: Page) =>
+  expect.poll(async () => {
+    await button(page, 'Refresh').click()
+    const rows = await region(page, 'Funnel').getByRole('row').allInnerTexts()
+    const cells = rows.map((row) =>
+      row
+        .replace(/^Skipped/, '')
+        .trim()
+        .split(/[\n\t]+/),
+    )
+    return Object.fromEntries(cells.map((c) => [c[0], Number(c.at(-1))]).filter(([, n]) => n))
+  })
+
+test('an editor launches two campaigns on one channel, and exactly the right messages arrive', async ({ page }) => {
+  await using vendor = await startVendor()
+  const flags = ['--gateway', '127.0.0.1:0', '--destination-allow-private', vendor.host]
+  await using node = await new Node().start(...flags)
+  const inspect = inspector(page)
+  const errors: string[] = []
+  page.on('pageerror', (error) => errors.push(error.message))
+  await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+  const writeKey = await build.createWriteKey(page)
+
+  async function restart(signal?: NodeJS.Signals) {
+    await node.program.stop(signal)
+    vendor.responds = true
+    await node.start(...flags)
+  }
+  async function send(...batch: object[]) {
+    const gateway = await node.program.line(/^ +events +(\S+)/)
+    await expect(await page.request.post(`${gateway}/v1/batch`, { data: { writeKey, batch } })).toBeOK()
+  }
+  const track = (event: string, userId?: string, ago = 0, order_id?: string) => ({
+    type: 'track',
+    event,
+    userId,
+    timestamp: new Date(Date.now() - ago),
+    properties: { order_id },
+  })
+  const identify = (userId: string, traits = {}) => ({ type: 'identify', userId, traits })
+  const abandons = (userId?: string) => track('Checkout Started', userId, 16 * minute)
+  // Its wait must end after it arrives: an entry that such an old event causes at once counts as imported.
+  const order = (userId: string, id: string) => [
+    track('Order Completed', userId, 15 * day, id),
+    track('Order Fulfilled', userId, 14 * day - 6000, id),
+  ]
+
+  await test.step('the traits are older than the log', async () => {
+    const file = join(node.data, 'customers.csv')
+    writeFileSync(file, customers.join('\n'))
+    node.run('sync', file, '--key', 'id', '--state', join(node.data, 'sync-state'))
+    await send(
+      identify('no-address', { email: 'stranger@example.com' }),
+      identify('never-agreed', { newsletter: true }),
+    )
+    node.apply('{audience: do-not-contact, when: {trait: segment, eq: complained}}')
+    await age(node, restart)
+  })
+
+  await test.step('an administrator connects the channel', async () => {
+    await operate.openView(page, 'Destinations')
+    await link(page, 'Connect a channel').click()
+    await field(page, 'Name').fill('email')
+    await field(page, 'Send to').selectOption('klaviyo')
+    await field(page, 'URL').fill(`http://${vendor.host}`)
+    await operate.storeSecret(page, vendorKey)
+    await field(page, 'Consent trait').fill('newsletter')
+    await field(page, 'Treat newsletter as consent').check()
+    await field(page, 'Never send to').fill('do-not-contact')
+    await field(page, 'Most messages per person').fill('2')
+    await field(page, 'Test addresses').fill('qa@example.com')
+    await inspect('channel')
+    await button(page, 'Connect channel').click()
+    await expect(region(page, 'Channels')).toContainText('At most 2 messages per person in 7 days')
+  })
+
+  await test.step('each launch takes at most 12 clicks and entries', async () => {
+    await signInAsEditor(page, node)
+    const reach = region(page, 'Reach').getByRole('definition')
+    let inputs = await countInputs(page)
+    await link(page, 'Launch a campaign').click()
+    await field(page, 'Start from').selectOption(cart)
+    await field(page, 'Holdout').selectOption('10%')
+    await field(page, 'Goal').fill('Order Completed')
+    await sendTest(page)
+    await expect(reach).toHaveText([String(subscribers.length)])
+    await inspect('launch')
+    await launch(page)
+    expect(await inputs()).toBe(8)
+
+    inputs = await countInputs(page)
+    await operate.openView(page, 'Audiences')
+    await region(page, 'Audiences').getByRole('link', { name: 'Launch a campaign' }).click()
+    await field(page, 'Start from').selectOption('Review request for each order, unless refunded')
+    await field(page, 'Name').fill(review)
+    await sendTest(page, { order: 'example' })
+    await expect(reach).toHaveText([String(subscribers.length)])
+    await inspect('launch-order')
+    await launch(page)
+    expect(await inputs()).toBe(9)
+    await vendor.receives(message(cart, 'qa'), message(review, 'qa', 'example'))
+  })
+
+  const shoppers = ['frequent', 'opts-out', 'opts-out-late', 'never-agreed', 'complained', 'no-address', ...crowd]
+  const reminded = await test.step('reminders follow opt-outs, a pause and a sign-in', async () => {
+    await operate.search(page, cart)
+    await expect(page.getByRole('heading', { level: 1 })).toHaveText(cart)
+    await button(page, 'Pause').click()
+    await expect(region(page, 'Destinations')).toContainText('Paused')
+    await send(identify('opts-out', { newsletter: false }), track('Order Completed', 'buys', 10 * minute))
+    await send(...[...shoppers, 'buys'].map(abandons), { ...abandons(), anonymousId: 'laptop' })
+    await funnel(page).toHaveProperty('Pending')
+    await send(identify('opts-out-late', { newsletter: false }))
+    await vendor.receives()
+    await button(page, 'Resume').click()
+    await funnel(page).toMatchObject({ 'Missing an address': 2 })
+    await funnel(page).not.toHaveProperty('Pending')
+
+    // Nobody has left, so a shopper who is not a member was held out.
+    const treated = node.run('members', 'abandoned-checkout').match(/^c\d+/gm)!
+    await vendor.receives(...['frequent', ...treated].map((id) => message(cart, id)))
+    await send({ ...identify('signs-in'), anonymousId: 'laptop' })
+    await vendor.receives(message(cart, 'signs-in'))
+    await funnel(page).toMatchObject({ Delivered: treated.length + 2 })
+    return [...treated, 'frequent', 'signs-in']
+  })
+  const heldOut = crowd.filter((id) => !reminded.includes(id))
+
+  await test.step('the limit holds although the node is killed during a request', async () => {
+    vendor.responds = false
+    await send(...order('frequent', 'A'), ...order('buys', 'refunded'), track('Order Refunded', 'buys', 0, 'refunded'))
+    await vendor.receives(message(review, 'frequent', 'A'))
+    await restart('SIGKILL')
+    await operate.search(page, review)
+    await funnel(page).toEqual({ Entered: 1, Delivered: 1 })
+    await send(...[...reminded.slice(0, 3), heldOut[0]].map((id) => track('Order Completed', id)))
+    await send(...order('frequent', 'B'), ...order('buys', 'C'), ...order('opts-out', 'D'))
+    await vendor.receives(message(review, 'buys', 'C'))
+  })
+
+  await test.step('the funnels, the lift report and the customer agree with the vendor', async () => {
+    const noConsent = 'Has not agreed to these messages, or has opted out'
+    const atLimit = 'Already had as many messages as the channel allows'
+    await funnel(page).toEqual({ Entered: 4, Delivered: 2, [atLimit]: 1, [noConsent]: 1 })
+    await operate.search(page, 'frequent')
+    await expect(region(page, 'Deliveries').getByRole('listitem')).toContainText([atLimit, 'Delivered', 'Delivered'])
+    await inspect('launch-customer')
+
+    await restart() // holdouts and conversions otherwise wait up to a minute for a snapshot
+    await page.goto(node.console)
+    await region(page, 'Audiences').getByRole('link', { name: cart }).click()
+    const entered = shoppers.length + 1
+    await funnel(page).toEqual({
+      Entered: entered,
+      'Held out': heldOut.length,
+      [noConsent]: 3,
+      'On the channel’s “Never send to” list': 1,
+      'Missing an address': 1,
+      Delivered: reminded.length,
+      Converted: 3,
+    })
+    await expect(region(page, 'Funnel')).toContainText('and 1 who were held out')
+    await inspect('launched')
+    await link(page, 'Lift report').click()
+    const arms = [entered - heldOut.length, heldOut.length].map(String)
+    await expect(page.getByRole('row', { name: /^Enrolled/ }).getByRole('cell')).toHaveText(arms)
+    await expect(region(page, 'Arms')).toContainText(`${reminded.length} of ${arms[0]} treated`)
+    await vendor.receives()
+  })
+  expect(errors).toEqual([])
+})
+
+test('a launch on an existing audience overwrites nothing, and its message can be edited', async ({ page }) => {
+  await using vendor = await startVendor()
+  await using node = await new Node().start('--destination-allow-private', vendor.host)
+  const inspect = inspector(page)
+  node.apply('{audience: birthday, when: {trait: plan, eq: pro}}')
+  const setTraits = (id: string, traits: object) =>
+    node.run('publish', id, JSON.stringify({ type: 'identify', traits }))
+  setTraits('early', { plan: 'pro', email: 'early@example.com' })
+  setTraits('no-address', { plan: 'pro' })
+  setTraits('late', { email: 'late@example.com' })
+
+  await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+  await operate.openView(page, 'Audiences')
+  await link(page, 'Launch a campaign').click()
+  await link(page, 'Connect a channel').click()
+  await field(page, 'Name').fill('service')
+  await field(page, 'Send to').selectOption('klaviyo')
+  await field(page, 'URL').fill(`http://${vendor.host}`)
+  await operate.storeSecret(page, vendorKey)
+  await field(page, 'Consent trait').fill('none')
+  await button(page, 'Connect channel').click()
+  await link(page, 'service').click()
+  await field(page, 'Test addresses').fill('qa@example.com, me@example.com')
+  await button(page, 'Save').click()
+  await expect(region(page, 'Channels')).toContainText('even if they have opted out')
+  await inspect('channels')
+
+  await signInAsEditor(page, node)
+  await inspect('overview')
+  await link(page, 'Launch a campaign').click()
+  await field(page, 'Start from').selectOption('Recipe: Birthday')
+  await button(page, 'Launch').click()
+  await expect(page.getByRole('alert')).toHaveText('The audience birthday already exists. Choose another name.')
+
+  await operate.search(page, 'birthday')
+  await link(page, 'Launch a campaign').click()
+  await field(page, 'Goal').fill('Renewed')
+  await expect(region(page, 'Reach').getByRole('definition')).toHaveText(['2', '1'])
+  await expect(region(page, 'Reach')).toContainText('of the 2 who match now')
+  await inspect('launch-existing')
+  await launch(page)
+  await expect(region(page, 'Rule')).toContainText(/plan.*pro.*Renewed/s)
+  await link(page, 'Launch a campaign').click()
+  await expect(page.getByRole('alert')).toHaveText('The destination birthday already exists. Choose another name.')
+  await expect(field(page, 'Goal')).toBeDisabled()
+
+  await operate.openDestination(page, 'birthday')
+  await link(page, 'Edit').click()
+  await field(page, 'Field 1 value').fill('Welcome')
+  await inspect('message')
+  await button(page, 'Save').click()
+  await expect(page.getByTestId('state')).toHaveText('Running')
+  await sendTest(page)
+  await button(page, 'Send a test').click()
+  await expect(field(page, 'Send to').getByRole('option')).toHaveText(['qa@example.com', 'me@example.com'])
+  await inspect('message-test')
+  setTraits('late', { plan: 'pro' })
+  await vendor.receives(message('Welcome', 'qa'), message('Welcome', 'late'))
+})

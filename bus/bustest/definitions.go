@@ -2,7 +2,6 @@ package bustest
 
 import (
 	"slices"
-	"sync"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules"
@@ -51,45 +50,17 @@ func ruleSetsByRevision(t *tester) {
 
 func watchReportsRevisions(t *tester) {
 	t.Define(definition("vip"))
-	var mu sync.Mutex
-	var told []uint64
-	last := func() uint64 {
-		mu.Lock()
-		defer mu.Unlock()
-		if len(told) == 0 {
-			return 0
-		}
-		return told[len(told)-1]
-	}
-	stop := t.Bus.Watch(func(r partition.RevisionAvailable) {
-		mu.Lock()
-		defer mu.Unlock()
-		told = append(told, r.Revision)
-	})
-	t.until("the revision there is", func() bool { return last() == 1 })
+	var first, second collector[uint64]
+	stop := t.Bus.Watch(func(r partition.RevisionAvailable) { first.add(r.Revision) })
+	t.until("the revision there is", func() bool { return slices.Contains(first.all(), 1) })
 	t.Define(definition("vip"), definition("buyers"))
-	t.until("the next revision", func() bool { return last() == 2 })
+	t.until("the next revision", func() bool { return slices.Contains(first.all(), 2) })
 	stop()
 
-	var other sync.Mutex
-	newest := uint64(0)
-	defer t.Bus.Watch(func(r partition.RevisionAvailable) {
-		other.Lock()
-		defer other.Unlock()
-		newest = r.Revision
-	})()
+	defer t.Bus.Watch(func(r partition.RevisionAvailable) { second.add(r.Revision) })()
 	t.Define(definition("buyers"))
-	t.until("the last revision", func() bool {
-		other.Lock()
-		defer other.Unlock()
-		return newest == 3
-	})
-	if got := last(); got != 2 {
-		t.Errorf("a stopped watch was told revision %d", got)
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	if !slices.IsSorted(told) {
-		t.Errorf("the revisions told are %v, want ascending", told)
+	t.until("the last revision", func() bool { return slices.Contains(second.all(), 3) })
+	if got := first.all(); !slices.IsSorted(got) || slices.Max(got) != 2 {
+		t.Errorf("the stopped watch got the revisions %v, want ascending ones up to 2", got)
 	}
 }

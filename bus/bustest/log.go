@@ -54,10 +54,7 @@ func logReadsNewMessages(t *tester) {
 }
 
 func logReadsAfterCursor(t *tester) {
-	for n := range 4 {
-		t.event(2, fmt.Sprint(n))
-	}
-	all := t.read(2, partition.Read{Reading: 1}).wait(4)
+	all := t.fill(2, 4)
 
 	rec := t.read(2, partition.Read{Reading: 2, After: cursorAt(&all[1])})
 	if got := rec.first(); !got.Intact || got.Last != all[3].Seq {
@@ -120,10 +117,7 @@ func logStops(t *tester) {
 }
 
 func logPurgedBeyondCursor(t *tester) {
-	for n := range 5 {
-		t.event(0, fmt.Sprint(n))
-	}
-	all := t.read(0, partition.Read{Reading: 1}).wait(5)
+	all := t.fill(0, 5)
 	t.Purge(0, all[3].Seq)
 
 	rec := t.read(0, partition.Read{Reading: 2, After: cursorAt(&all[0])})
@@ -134,10 +128,7 @@ func logPurgedBeyondCursor(t *tester) {
 }
 
 func logPurgedToCursor(t *tester) {
-	for n := range 3 {
-		t.event(0, fmt.Sprint(n))
-	}
-	all := t.read(0, partition.Read{Reading: 1}).wait(3)
+	all := t.fill(0, 3)
 	t.Purge(0, all[1].Seq)
 	rec := t.read(0, partition.Read{Reading: 2, After: cursorAt(&all[1])})
 	if got := rec.first(); !got.Intact || got.First != all[1].Seq {
@@ -200,15 +191,15 @@ func logLostItsTailWhileRead(t *tester) {
 	safe.wait(1)
 	restore()
 
-	t.until("another LogOpened", func() bool { return len(behind.openings()) > 1 })
-	if got := behind.openings()[1]; got.Intact {
+	t.until("another LogOpened", func() bool { return len(behind.opened.all()) > 1 })
+	if got := behind.opened.all()[1]; got.Intact {
 		t.Errorf("opened again with %+v, want not intact", got)
 	}
 	t.event(0, "again 1")
 	t.event(1, "1")
 	t.wantPayloads(behind.wait(4), "0", "1", "2", "again 1")
 	t.wantPayloads(safe.wait(2), "0", "1")
-	for _, got := range safe.openings()[1:] {
+	for _, got := range safe.opened.all()[1:] {
 		if !got.Intact {
 			t.Errorf("a reader that lost nothing was told %+v", got)
 		}
@@ -223,12 +214,7 @@ func logCarriesTicksAndRules(t *tester) {
 	if tick.Outcome != partition.Stored {
 		t.Fatalf("the tick ended with outcome %d, want stored", tick.Outcome)
 	}
-	appended := await(t, "the revision", func(done func(partition.RulesAppended)) {
-		t.Bus.AppendRules(0, partition.AppendRules{Revision: revision}, done)
-	})
-	if want := (partition.RulesAppended{Revision: revision, Outcome: partition.Stored}); appended != want {
-		t.Fatalf("the revision was appended with %+v, want %+v", appended, want)
-	}
+	t.appendRules(0, partition.AppendRules{Revision: revision})
 	for _, key := range []membership.UserKey{"1", "12", "1234", "0"} { // ticks and rule changes belong to no user, although they contain these ids
 		t.erase(0, key, everything())
 	}

@@ -79,9 +79,7 @@ func rangeOfLargeMessages(t *tester) {
 }
 
 func rangeOfPurgedLog(t *tester) {
-	for n := range 5 {
-		t.event(0, fmt.Sprint(n))
-	}
+	t.fill(0, 5)
 	t.Purge(0, 3)
 	got, first, _ := t.readRange(0, partition.ReadRange{Below: 5})
 	t.wantPayloads(got, "2", "3")
@@ -92,10 +90,7 @@ func rangeOfPurgedLog(t *tester) {
 
 // rangeBeginsByTime checks that a range includes every message stored after its start time.
 func rangeBeginsByTime(t *tester) {
-	for n := range 3000 {
-		t.event(0, fmt.Sprint(n))
-	}
-	all := t.read(0, partition.Read{Reading: 1}).wait(3000)
+	all := t.fill(0, 3000)
 	last := t.event(0, "the end")
 	for _, i := range []int{0, 1, 1500, 2999} {
 		since := all[i].Time/1_000_000 - 1
@@ -115,12 +110,7 @@ func pendingRulesKeepTheLog(t *tester) {
 	t.event(0, "1")
 	revision := t.Define(definition("vip"))
 	appended := func(keep audience.Millis) uint64 {
-		got := await(t, "the revision", func(done func(partition.RulesAppended)) {
-			t.Bus.AppendRules(0, partition.AppendRules{Revision: revision, Keep: keep}, done)
-		})
-		if got.Outcome != partition.Stored {
-			t.Fatalf("the revision was appended with %+v", got)
-		}
+		t.appendRules(0, partition.AppendRules{Revision: revision, Keep: keep})
 		all, _, _ := t.readRange(0, partition.ReadRange{Below: t.event(0, "after it")})
 		change := all[len(all)-1]
 		if got := partition.DecodeReach(change.Payload, change.Time/1_000_000).Keep; change.Kind != partition.RulesMessage || got != keep {
@@ -133,12 +123,7 @@ func pendingRulesKeepTheLog(t *tester) {
 	all := t.read(0, partition.Read{Reading: 1}).wait(int(within) + 1)
 	checkpoint := func(m *partition.Message) {
 		c := partition.Checkpoint{Seq: m.Seq, Time: m.Time, LogTime: m.Time / 1_000_000, Revision: 0}
-		got := await(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
-			t.Bus.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: c}, done)
-		})
-		if got.Outcome != partition.Stored {
-			t.Fatalf("the checkpoint ended with outcome %d", got.Outcome)
-		}
+		t.saveCheckpoint(0, c, partition.Stored)
 	}
 	tomorrow := all[within-1].Time + 24*hour*1_000_000
 	begins := func() uint64 {

@@ -9,15 +9,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// appendTransfers appends a batch of transfers, and checks the response.
+func (t *tester) appendTransfers(a partition.AppendTransfer) {
+	t.Helper()
+	got := await(t, "the transfers", func(done func(partition.TransferStored)) { t.Bus.AppendTransfer(a, done) })
+	if want := (partition.TransferStored{To: a.To, Position: a.Transfer.Position, Following: len(a.Following)}); got != want {
+		t.Errorf("the transfers were answered with %+v, want %+v", got, want)
+	}
+}
+
 func (t *tester) transfer(to int, order int, revision uint64) partition.Transfer {
 	t.Helper()
 	given := partition.Transfer{Sender: 0, Position: membership.Position{At: 1000, Seq: 7, Order: order}, Payload: []byte("past")}
-	got := await(t, "the transfer", func(done func(partition.TransferStored)) {
-		t.Bus.AppendTransfer(partition.AppendTransfer{To: to, Transfer: given, Revision: revision}, done)
-	})
-	if want := (partition.TransferStored{To: to, Position: given.Position}); got != want {
-		t.Errorf("the transfer was answered with %+v, want %+v", got, want)
-	}
+	t.appendTransfers(partition.AppendTransfer{To: to, Transfer: given, Revision: revision})
 	return given
 }
 
@@ -40,12 +44,7 @@ func transfersInBatches(t *tester) {
 		for i := range batch {
 			batch[i] = partition.Transfer{Position: membership.Position{At: 1000, Seq: uint64(len(all) + i)}, Payload: []byte("past")}
 		}
-		got := await(t, "the batch", func(done func(partition.TransferStored)) {
-			t.Bus.AppendTransfer(partition.AppendTransfer{To: 1, Transfer: batch[0], Following: batch[1:]}, done)
-		})
-		if want := (partition.TransferStored{To: 1, Position: batch[0].Position, Following: size - 1}); got != want {
-			t.Errorf("the batch was answered with %+v, want %+v", got, want)
-		}
+		t.appendTransfers(partition.AppendTransfer{To: 1, Transfer: batch[0], Following: batch[1:]})
 		all = append(all, batch...)
 	}
 	t.wantTransfers(t.read(1, partition.Read{Reading: 1}).wait(len(all)), all...)
@@ -61,9 +60,7 @@ func erasesTransfers(t *tester) {
 		given := partition.Transfer{Position: membership.Position{At: 1000, Seq: 7, Order: order}, Payload: set.AppendTransfer(nil, &rules.Transfer{
 			Kind: rules.LinkTransfer, To: to, From: "eve", Link: rules.Link{User: "ada"},
 		})}
-		await(t, "the transfer", func(done func(partition.TransferStored)) {
-			t.Bus.AppendTransfer(partition.AppendTransfer{Transfer: given}, done)
-		})
+		t.appendTransfers(partition.AppendTransfer{Transfer: given})
 	}
 	t.erase(0, "ada", everything())
 	if got := t.read(0, partition.Read{Reading: 1}).wait(1)[0]; partition.GivenTo(got.Payload) != "bob" {
@@ -92,15 +89,10 @@ func transferComesAfterRules(t *tester) {
 // transferComesAfterPurgedRules checks that a purged revision is not appended again.
 func transferComesAfterPurgedRules(t *tester) {
 	newest := t.Define(definition("vip"))
-	await(t, "the revision", func(done func(partition.RulesAppended)) {
-		t.Bus.AppendRules(2, partition.AppendRules{Revision: newest}, done)
-	})
+	t.appendRules(2, partition.AppendRules{Revision: newest})
 	last := t.event(2, "{}")
 	at := t.read(2, partition.Read{Reading: 1}).wait(2)[1]
-	await(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
-		c := partition.Checkpoint{Seq: last, Time: at.Time, LogTime: at.Time / 1e6, Revision: newest}
-		t.Bus.SaveCheckpoint(2, partition.SaveCheckpoint{Checkpoint: c}, done)
-	})
+	t.saveCheckpoint(2, partition.Checkpoint{Seq: last, Time: at.Time, LogTime: at.Time / 1e6, Revision: newest}, partition.Stored)
 	t.Purge(2, last)
 	given := t.transfer(2, 0, newest)
 	t.wantTransfers(t.read(2, partition.Read{Reading: 2}).wait(2)[1:], given)

@@ -3,9 +3,7 @@ package bustest
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"reflect"
-	"sync"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -86,33 +84,24 @@ func (t *tester) scan(p int) (map[membership.UserKey]partition.SnapshotHead, int
 // scanWith is scan, optionally with the records.
 func (t *tester) scanWith(p int, records bool) (map[membership.UserKey]partition.SnapshotHead, int) {
 	t.Helper()
-	var mu sync.Mutex
-	heads, n, done := map[membership.UserKey]partition.SnapshotHead{}, 0, 0
-	t.Bus.ScanSnapshots(p, partition.ScanSnapshots{Scan: 4, Records: records}, func(s partition.SnapshotsScanned) {
-		mu.Lock()
-		defer mu.Unlock()
-		if s.Scan != 4 || done > 0 {
-			t.Errorf("a batch of scan %d after %d ends, want of 4 after 0", s.Scan, done)
+	isLast := func(s partition.SnapshotsScanned) bool { return s.Done }
+	batches := awaitBatches(t, "the scan to end", isLast, func(each func(partition.SnapshotsScanned)) {
+		t.Bus.ScanSnapshots(p, partition.ScanSnapshots{Scan: 4, Records: records}, each)
+	})
+	heads, n := map[membership.UserKey]partition.SnapshotHead{}, 0
+	for i, s := range batches {
+		if last := i == len(batches)-1; s.Scan != 4 || s.Done != last {
+			t.Errorf("batch %d is of scan %d with Done %t, want 4 and %t", i, s.Scan, s.Done, last)
+		}
+		if s.Done && !s.All {
+			t.Error("the scan may have missed keys, although nobody writes meanwhile")
 		}
 		for _, h := range s.Heads {
 			heads[h.Key] = h
 			n++
 		}
-		if s.Done {
-			done++
-			if !s.All {
-				t.Error("the scan does not vouch for having told all keys, and nobody writes meanwhile")
-			}
-		}
-	})
-	t.until("the scan to end", func() bool {
-		mu.Lock()
-		defer mu.Unlock()
-		return done > 0
-	})
-	mu.Lock()
-	defer mu.Unlock()
-	return maps.Clone(heads), n
+	}
+	return heads, n
 }
 
 func snapshotsAreScanned(t *tester) {
@@ -167,11 +156,6 @@ func checkpointGoesForwardOnly(t *tester) {
 	read := func(p int) *partition.Checkpoint {
 		return await(t, "the checkpoint", func(done func(partition.CheckpointRead)) { t.Bus.ReadCheckpoint(p, done) }).Checkpoint
 	}
-	save := func(c partition.Checkpoint) partition.Outcome {
-		return await(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
-			t.Bus.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: c}, done)
-		}).Outcome
-	}
 	if got := read(0); got != nil {
 		t.Fatalf("a new partition has checkpoint %+v", got)
 	}
@@ -195,9 +179,7 @@ func checkpointGoesForwardOnly(t *tester) {
 		{partition.Checkpoint{Seq: 500, LogTime: 999}, partition.Refused, later},
 		{partition.Checkpoint{Seq: 5, LogTime: 1001}, partition.Stored, partition.Checkpoint{Seq: 5, LogTime: 1001}},
 	} {
-		if got := save(step.save); got != step.want {
-			t.Errorf("saving %+v ended with outcome %d, want %d", step.save, got, step.want)
-		}
+		t.saveCheckpoint(0, step.save, step.want)
 		if got := read(0); got == nil || !reflect.DeepEqual(*got, step.read) {
 			t.Errorf("read %+v, want %+v", got, step.read)
 		}
@@ -224,10 +206,7 @@ func inactiveUsersExpire(t *tester) {
 	if n := t.ForgetKeys(0, 1000); n != 0 {
 		t.Errorf("forgot %d keys of a partition without a checkpoint", n)
 	}
-	c := partition.Checkpoint{Seq: 10, LogTime: 4000}
-	await(t, "the checkpoint", func(done func(partition.CheckpointSaved)) {
-		t.Bus.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: c}, done)
-	})
+	t.saveCheckpoint(0, partition.Checkpoint{Seq: 10, LogTime: 4000}, partition.Stored)
 	for _, step := range []struct {
 		silent audience.Millis
 		gone   int

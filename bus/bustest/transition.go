@@ -2,15 +2,14 @@ package bustest
 
 import (
 	"reflect"
-	"sync"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func register() partition.RegisterKey {
-	return partition.RegisterKey{Audience: "vip", Key: "ada@example.org"}
+func register(key membership.UserKey) partition.RegisterKey {
+	return partition.RegisterKey{Audience: "vip", Key: key}
 }
 
 func transition(r partition.RegisterKey, kind membership.TransitionKind, at int64) *membership.Transition {
@@ -58,7 +57,7 @@ func (t *tester) register(r partition.RegisterKey) partition.Register {
 }
 
 func registerIsCompareAndSet(t *tester) {
-	keys := register()
+	keys := register("ada@example.org")
 	first := t.mustPublish(keys, 0, 1, 100)
 	if got := t.publish(keys, 0, 1, 101); got.Outcome != partition.Refused {
 		t.Errorf("a second first transition ended with outcome %d, want refused", got.Outcome)
@@ -76,7 +75,7 @@ func registerIsCompareAndSet(t *tester) {
 }
 
 func registersAreApart(t *tester) {
-	keys := register()
+	keys := register("ada@example.org")
 	shadow, audience, key := keys, keys, keys
 	shadow.Shadow = true
 	audience.Audience = "vip-2"
@@ -92,7 +91,7 @@ func registersAreApart(t *tester) {
 }
 
 func registerReturnsLast(t *tester) {
-	keys := register()
+	keys := register("ada@example.org")
 	if got, want := t.register(keys), (partition.Register{Audience: keys.Audience}); got != want {
 		t.Errorf("a new register holds %+v, want %+v", got, want)
 	}
@@ -106,10 +105,6 @@ func registerReturnsLast(t *tester) {
 	}
 }
 
-func (t *tester) intact(seq uint64, r partition.RegisterKey, at int64) bool {
-	return t.check(seq, r, at).Intact
-}
-
 func (t *tester) check(seq uint64, r partition.RegisterKey, at int64) partition.TransitionChecked {
 	c := partition.CheckTransition{Transition: partition.StoredTransition{
 		Sequence: seq, Register: r, Position: membership.Position{At: at, Seq: 9, Order: 1},
@@ -118,18 +113,17 @@ func (t *tester) check(seq uint64, r partition.RegisterKey, at int64) partition.
 }
 
 func transitionIsChecked(t *tester) {
-	keys := register()
-	other := keys
-	other.Key = "bob"
+	keys := register("ada@example.org")
+	other := register("bob")
 	seq := t.mustPublish(keys, 0, 1, 100)
 	t.mustPublish(other, 0, 1, 100)
-	if !t.intact(seq, keys, 100) {
+	if !t.check(seq, keys, 100).Intact {
 		t.Error("a stored transition is not intact")
 	}
 	for name, got := range map[string]bool{
-		"at a sequence beyond the end": t.intact(seq+10, keys, 100),
-		"at another's sequence":        t.intact(seq+1, keys, 100),
-		"with another position":        t.intact(seq, keys, 101),
+		"at a sequence beyond the end": t.check(seq+10, keys, 100).Intact,
+		"at another's sequence":        t.check(seq+1, keys, 100).Intact,
+		"with another position":        t.check(seq, keys, 101).Intact,
 	} {
 		if got {
 			t.Errorf("a transition %s is intact", name)
@@ -140,9 +134,8 @@ func transitionIsChecked(t *tester) {
 // removedIsNotLost checks that a deleted transition is distinguished from a lost one, even if it was the
 // stream's last message.
 func removedIsNotLost(t *tester) {
-	keys := register()
-	bob := keys
-	bob.Key = "bob"
+	keys := register("ada@example.org")
+	bob := register("bob")
 	first := t.mustPublish(bob, 0, 1, 100)
 	last := t.mustPublish(keys, 0, 1, 100)
 	t.erase(0, keys.Key, everything())
@@ -161,26 +154,25 @@ func removedIsNotLost(t *tester) {
 }
 
 func transitionsLostTheirTail(t *tester) {
-	keys := register()
+	keys := register("ada@example.org")
 	first := t.mustPublish(keys, 0, 1, 100)
 	restore := t.Mark()
 	second := t.mustPublish(keys, first, 2, 200)
 	restore()
-	if t.intact(second, keys, 200) {
+	if t.check(second, keys, 200).Intact {
 		t.Error("a lost transition is intact")
 	}
 	if got := t.register(keys); got.Sequence != first {
 		t.Errorf("the register's last is at %d, want %d", got.Sequence, first)
 	}
-	other := keys
-	other.Key = "bob"
+	other := register("bob")
 	if got := t.mustPublish(other, 0, 1, 200); got != second {
 		t.Fatalf("the next transition got sequence %d, want %d again", got, second)
 	}
-	if t.intact(second, keys, 200) {
+	if t.check(second, keys, 200).Intact {
 		t.Error("a lost transition is intact when another stands in its place")
 	}
-	if !t.intact(first, keys, 100) {
+	if !t.check(first, keys, 100).Intact {
 		t.Error("a kept transition is not intact")
 	}
 }
@@ -197,23 +189,20 @@ func registersAreCompared(t *tester) {
 	if len(keys) < 4 {
 		t.Fatalf("only %q are in partition 1", keys)
 	}
-	of := func(key membership.UserKey) partition.RegisterKey {
-		return partition.RegisterKey{Audience: "vip", Key: key}
-	}
 	member := func(key membership.UserKey, registers ...partition.Register) {
 		t.save(1, key, partition.EncodeSnapshot(&partition.Snapshot{Registers: registers, State: []byte("state")}), 0)
 	}
 	entered := partition.Register{Audience: "vip", Sequence: 1, N: 1, Kind: membership.Entered}
 	agreed, unstored, unheld, unknown := keys[0], keys[1], keys[2], keys[3]
-	t.mustPublish(of(agreed), 0, 1, 100)
+	t.mustPublish(register(agreed), 0, 1, 100)
 	member(agreed, entered)
 	member(unstored, entered)
-	t.mustPublish(of(unheld), 0, 1, 100)
+	t.mustPublish(register(unheld), 0, 1, 100)
 	member(unheld)
-	t.mustPublish(of(unknown), 0, 1, 100)
+	t.mustPublish(register(unknown), 0, 1, 100)
 
 	want := map[membership.UserKey][]partition.RegisterKey{
-		unstored: nil, unheld: {of(unheld)}, unknown: {of(unknown)},
+		unstored: nil, unheld: {register(unheld)}, unknown: {register(unknown)},
 	}
 	if got := t.compared(1); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
@@ -222,23 +211,18 @@ func registersAreCompared(t *tester) {
 
 func (t *tester) compared(p int) map[membership.UserKey][]partition.RegisterKey {
 	t.Helper()
-	var mu sync.Mutex
-	found, done := make(map[membership.UserKey][]partition.RegisterKey), false
-	t.Bus.CompareRegisters(p, partition.CompareRegisters{Scan: 7}, func(in partition.RegistersCompared) {
-		mu.Lock()
-		defer mu.Unlock()
+	isLast := func(in partition.RegistersCompared) bool { return in.Done }
+	batches := awaitBatches(t, "the comparison", isLast, func(each func(partition.RegistersCompared)) {
+		t.Bus.CompareRegisters(p, partition.CompareRegisters{Scan: 7}, each)
+	})
+	found := make(map[membership.UserKey][]partition.RegisterKey)
+	for _, in := range batches {
 		if in.Scan != 7 {
 			t.Errorf("the answer is for scan %d", in.Scan)
 		}
 		for _, d := range in.Found {
 			found[d.Key] = d.Registers
 		}
-		done = done || in.Done
-	})
-	t.until("the comparison", func() bool {
-		mu.Lock()
-		defer mu.Unlock()
-		return done
-	})
+	}
 	return found
 }

@@ -290,11 +290,6 @@ func (p *Property) add(value json.RawMessage) {
 	default:
 		var n float64
 		if json.Unmarshal(value, &n) == nil {
-			if p.Least == nil {
-				least, most := n, n
-				p.Least, p.Most = &least, &most
-			}
-			*p.Least, *p.Most = min(*p.Least, n), max(*p.Most, n)
 			p.numbers = append(p.numbers, n)
 		}
 	}
@@ -325,6 +320,9 @@ func (n *Named) finish(from, to int64, scale float64) {
 		frequent := slices.SortedFunc(maps.Keys(p.values), func(a, b string) int { return cmp.Or(cmp.Compare(p.values[b], p.values[a]), cmp.Compare(a, b)) })
 		for _, v := range frequent[:min(len(frequent), catalogShownMax)] {
 			p.Values = append(p.Values, Value{json.RawMessage(v), float64(p.values[v]) / float64(p.read)})
+		}
+		if len(p.numbers) > 0 {
+			p.Least, p.Most = new(slices.Min(p.numbers)), new(slices.Max(p.numbers))
 		}
 		if p.Kind == "number" && p.Distinct > catalogShownMax && p.Most != nil && *p.Most > *p.Least && !math.IsInf(*p.Most-*p.Least, 0) {
 			p.Spread = make([]float64, catalogCurve)

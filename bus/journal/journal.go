@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -63,17 +62,21 @@ type Event struct {
 	Ignored string `json:"ignored,omitempty"`
 }
 
-// read passes a stream's messages from one sequence up to another to each, at most [batchMax] of them. It
-// skips deleted ones.
+// read passes a stream's messages from one sequence up to another to each. It skips deleted ones.
 func (j *Journal) read(ctx context.Context, stream string, from, to uint64, each func(*jetstream.RawStreamMsg)) error {
-	most := min(batchMax, to-from+1)
-	all, err := collect(jetstreamext.GetBatch(ctx, j.streams, stream, int(most), jetstreamext.GetBatchSeq(from)))
-	for _, m := range all {
-		if m.Sequence <= to {
-			each(m)
+	for ; from <= to && ctx.Err() == nil; from += batchMax {
+		size := min(batchMax, to-from+1)
+		batch, err := collect(jetstreamext.GetBatch(ctx, j.streams, stream, int(size), jetstreamext.GetBatchSeq(from)))
+		if err != nil {
+			return err
+		}
+		for _, m := range batch {
+			if m.Sequence < from+size {
+				each(m)
+			}
 		}
 	}
-	return cmp.Or(err, ctx.Err())
+	return ctx.Err()
 }
 
 // CopiedEvent returns the JSON of the event that a transfer copies to an entity, or nil for any other transfer.

@@ -127,19 +127,12 @@ func (j *Journal) since(ctx context.Context, p int, l *unread, w Wanted) ([]*Eve
 	if w.Key != "" { // otherwise each copy would repeat its original
 		decode = j.received
 	}
-	for from := l.after + l.passed + 1; from <= l.to; {
-		to := min(l.to, from+batchMax-1)
-		err := j.read(ctx, subject.LogStream(p), from, to, func(m *jetstream.RawStreamMsg) {
-			if ev := decode(p, m); ev != nil && w.wants(ev) {
-				found = append(found, ev)
-			}
-		})
-		if err != nil {
-			return nil, err
+	err := j.read(ctx, subject.LogStream(p), l.after+l.passed+1, l.to, func(m *jetstream.RawStreamMsg) {
+		if ev := decode(p, m); ev != nil && w.wants(ev) {
+			found = append(found, ev)
 		}
-		from = to + 1
-	}
-	return found, nil
+	})
+	return found, err
 }
 
 func (w *Wanted) wants(ev *Event) bool {

@@ -205,15 +205,11 @@ func (j *Journal) Read(ctx context.Context, o *Own) error {
 		o.First = state.FirstSeq
 	}
 	may := mayMention(o.Key)
-	for o.read < state.LastSeq {
-		to := min(state.LastSeq, o.read+batchMax)
-		err := j.read(ctx, subject.LogStream(o.Partition), o.read+1, to, func(m *jetstream.RawStreamMsg) { o.add(j, m, may) })
-		if err != nil {
-			return err
-		}
-		o.read = to
+	err = j.read(ctx, subject.LogStream(o.Partition), o.read+1, state.LastSeq, func(m *jetstream.RawStreamMsg) { o.add(j, m, may) })
+	if err == nil {
+		o.read = max(o.read, state.LastSeq)
 	}
-	return nil
+	return err
 }
 
 func (o *Own) add(j *Journal, m *jetstream.RawStreamMsg, may func([]byte) bool) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -139,12 +140,11 @@ func download(ctx context.Context, nc *nats.Conn, name string, to io.Writer) err
 type chunker func(chunk []byte) error
 
 func (send chunker) Write(p []byte) (n int, err error) {
-	for n < len(p) {
-		end := min(n+chunkMax, len(p))
-		if err := send(p[n:end]); err != nil {
+	for chunk := range slices.Chunk(p, chunkMax) {
+		if err := send(chunk); err != nil {
 			return n, err
 		}
-		n = end
+		n += len(chunk)
 	}
 	return n, nil
 }

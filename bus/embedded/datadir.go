@@ -29,10 +29,7 @@ func checkDataDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	has := func(name string) bool {
-		return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == name })
-	}
-	if has(server.JetStreamStoreDir) {
+	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == server.JetStreamStoreDir }) {
 		return nil
 	}
 	for _, e := range entries {
@@ -80,11 +77,7 @@ func removeBrokenSettings(data string) (unread []string, err error) {
 		if isNonEmpty(settings) && isNonEmpty(checksum) || !slices.ContainsFunc(blocks, isNonEmpty) {
 			continue
 		}
-		for _, name := range []string{settings, checksum} { // otherwise the server would keep the broken files
-			if gone := os.Remove(name); !errors.Is(gone, fs.ErrNotExist) {
-				err = errors.Join(err, gone)
-			}
-		}
+		err = errors.Join(err, os.RemoveAll(settings), os.RemoveAll(checksum)) // otherwise the server would keep the broken files
 		unread = append(unread, stream.Name())
 	}
 	return unread, err

@@ -2,7 +2,6 @@ package embedded
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -114,17 +113,6 @@ func (c *Config) isExposed() bool {
 func (c *Config) hasRoles() bool {
 	return c.isExposed() && (c.User != "" || c.Token != "") ||
 		c.ProducerPassword != "" || c.SubscriberPassword != "" || c.GatewayPassword != ""
-}
-
-// checkExposure refuses a non-loopback address without authentication and TLS.
-func (c *Config) checkExposure() error {
-	if c.Open || !c.isExposed() {
-		return nil
-	}
-	if (c.User == "" && c.Token == "") || c.TLSCert == "" {
-		return fmt.Errorf("%w: %q is reachable from other machines; set a token or a user and password, and a TLS certificate and key, or listen on 127.0.0.1", ErrExposed, c.Listen)
-	}
-	return nil
 }
 
 // Server is a running server.
@@ -268,7 +256,7 @@ func (c *Config) options() (*server.Options, error) {
 		return nil, err
 	}
 	if c.TLSCert != "" {
-		conf, err := c.tls()
+		conf, err := server.GenTLSConfig(&server.TLSConfigOpts{CertFile: c.TLSCert, KeyFile: c.TLSKey, CaFile: c.TLSCA, Verify: c.TLSCA != ""})
 		if err != nil {
 			return nil, fmt.Errorf("TLS certificate %s with key %s: %w", c.TLSCert, c.TLSKey, err)
 		}
@@ -299,8 +287,9 @@ func (c *Config) listen(opts *server.Options) error {
 	if err != nil {
 		return fmt.Errorf("listen address %q: expected host:port, such as 127.0.0.1:4222", c.Listen)
 	}
-	if err := c.checkExposure(); err != nil {
-		return err
+	protected := (c.User != "" || c.Token != "") && c.TLSCert != ""
+	if c.isExposed() && !protected && !c.Open {
+		return fmt.Errorf("%w: %q is reachable from other machines; set a token or a user and password, and a TLS certificate and key, or listen on 127.0.0.1", ErrExposed, c.Listen)
 	}
 	n, err := strconv.Atoi(port)
 	if err != nil || n < 0 || n > 65535 {
@@ -314,10 +303,4 @@ func (c *Config) listen(opts *server.Options) error {
 	}
 	opts.Host, opts.Port = host, n
 	return nil
-}
-
-func (c *Config) tls() (*tls.Config, error) {
-	return server.GenTLSConfig(&server.TLSConfigOpts{
-		CertFile: c.TLSCert, KeyFile: c.TLSKey, CaFile: c.TLSCA, Verify: c.TLSCA != "",
-	})
 }

@@ -80,8 +80,7 @@ func New(partitions int, now func() int64) *Bus {
 func (b *Bus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
 	var in partition.CheckpointRead
 	if c := b.stored.checkpoints[p]; c != nil {
-		copied := *c
-		in.Checkpoint = &copied
+		in.Checkpoint = new(*c)
 	}
 	done(in)
 }
@@ -92,9 +91,8 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 		done(partition.CheckpointSaved{Outcome: partition.Refused})
 		return
 	}
-	copied := s.Checkpoint
-	b.stored.checkpoints[p] = &copied
-	b.purgeBackfills(p, copied.Revision)
+	b.stored.checkpoints[p] = new(s.Checkpoint)
+	b.purgeBackfills(p, s.Checkpoint.Revision)
 	done(partition.CheckpointSaved{Outcome: partition.Stored})
 }
 

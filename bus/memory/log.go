@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules"
@@ -54,11 +55,7 @@ func (l *logStream) holds(c partition.Cursor) bool {
 
 // after is the index of the first message after a sequence.
 func (l *logStream) after(seq uint64) int {
-	i, found := slices.BinarySearchFunc(l.messages, seq, func(m partition.Message, seq uint64) int { return cmp.Compare(m.Seq, seq) })
-	if found {
-		i++
-	}
-	return i
+	return sort.Search(len(l.messages), func(i int) bool { return l.messages[i].Seq > seq })
 }
 
 // afterTime is the index of the first message stored after an instant.

@@ -200,7 +200,7 @@ func (b *Bus) logDoubt(subj string, size int, err error) {
 			b.log.Error("write exceeds the server's max_payload: raise it in the NATS configuration",
 				"subject", subj, "bytes", size, "max_payload", b.nc.MaxPayload())
 		}
-	case isAPIError(err) && !isCode(err, codeConflict):
+	case errors.As(err, new(*apiError)) && !isCode(err, codeConflict):
 		if b.logThrottle.allow("refused: "+err.Error(), time.Now()) {
 			b.log.Warn("write not acknowledged; its outcome is unknown", "subject", subj, "err", err)
 		}

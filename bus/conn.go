@@ -109,7 +109,7 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	}
 	nc := c.nc
 	c.noteCluster()
-	c.ingest = ingest.NewSender(nc, ingest.Config{Timeout: &ingestTimeout{adaptiveTimeout{limit: cfg.RequestTimeout}}, Plain: cfg.Name == NodeName})
+	c.ingest = ingest.NewSender(nc, ingest.Config{Timeout: &adaptiveTimeout{limit: cfg.RequestTimeout}, Plain: cfg.Name == NodeName})
 	if c.js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(cfg.RequestTimeout)); err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("connect to %s: %w", cfg.URL, err)

@@ -94,8 +94,10 @@ func (d *Definitions) Apply(ctx context.Context, docs []*audience.Definition, op
 			wanted[doc.Audience] = true
 			set.put(doc)
 		}
-		if opts.PruneMissing {
-			set.keep(wanted)
+		for key := range set.entries {
+			if opts.PruneMissing && !wanted[key] {
+				set.remove(key)
+			}
 		}
 		return nil
 	})
@@ -306,14 +308,6 @@ func (s *definitionSet) remove(key membership.AudienceKey) bool {
 	return ok
 }
 
-func (s *definitionSet) keep(wanted map[membership.AudienceKey]bool) {
-	for key := range s.entries {
-		if !wanted[key] {
-			s.remove(key)
-		}
-	}
-}
-
 // check returns an error unless the whole revision compiles.
 func (s *definitionSet) check(m Manifest) error {
 	_, err := s.compile(m)
@@ -343,11 +337,8 @@ func (s *definitionSet) changed() map[string]*audience.Definition {
 }
 
 func (s *definitionSet) manifest(revision uint64) Manifest {
-	m := Manifest{Revision: revision, Evaluation: rules.EvaluationVersion, Audiences: make([]ManifestEntry, 0, len(s.entries))}
-	for _, e := range s.entries {
-		m.Audiences = append(m.Audiences, e)
-	}
-	slices.SortFunc(m.Audiences, func(a, b ManifestEntry) int { return strings.Compare(string(a.Key), string(b.Key)) })
+	m := Manifest{Revision: revision, Evaluation: rules.EvaluationVersion}
+	m.Audiences = slices.SortedFunc(maps.Values(s.entries), func(a, b ManifestEntry) int { return strings.Compare(string(a.Key), string(b.Key)) })
 	m.PlaceholderIDs, m.ForgetAnonymous = s.placeholders, s.forgetAnonymous
 	m.Digest = digestOf(&m)
 	return m

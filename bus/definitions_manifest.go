@@ -178,15 +178,13 @@ func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) (
 	if err != nil {
 		return false, fmt.Errorf("encode the definitions' head: %w", err)
 	}
-	err = d.retry(ctx, "move the definitions' head", func() error {
-		r, err := d.conn.compareAndSet(ctx, expecting(definitionSubject(headKey), data, from.seq))
-		moved = !r.refused()
-		return err
+	r, err := retried(ctx, d.conn, "move the definitions' head", func() (pubReply, error) {
+		return d.conn.compareAndSet(ctx, expecting(definitionSubject(headKey), data, from.seq))
 	})
 	if err != nil {
 		return false, fmt.Errorf("move the definitions' head to revision %d: %w", m.Revision, err)
 	}
-	return moved, nil
+	return !r.refused(), nil
 }
 
 // publish stores the documents, and then the manifest if its revision number is free. It reports whether it
@@ -243,16 +241,11 @@ func (p *plan) encode(content map[string][]byte, then []byte) (*manifestRecord, 
 	return record, data, err
 }
 
-// retry is [Conn.retry] with the default timeout. try must be idempotent.
-func (d *Definitions) retry(ctx context.Context, what string, try func() error) error {
-	return d.conn.retry(ctx, d.conn.cfg.Patience, what, try)
-}
-
 // create stores a record unless its key exists, and reports whether it did. After a lost acknowledgement it
 // reads the record to find out.
 func (d *Definitions) create(ctx context.Context, key string, data []byte) (bool, error) {
 	stored, doubt := false, false
-	err := d.retry(ctx, "store "+key, func() error {
+	err := d.conn.retry(ctx, d.conn.cfg.Patience, "store "+key, func() error {
 		r, err := d.conn.compareAndSet(ctx, expecting(definitionSubject(key), data, 0))
 		if err != nil {
 			doubt = true
@@ -313,14 +306,27 @@ func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, 
 func (d *Definitions) load(ctx context.Context, entries []ManifestEntry) ([]*audience.Definition, error) {
 	before, _ := d.conn.definitions.Load().(map[string]*audience.Definition)
 	var missing []ManifestEntry
+	var digests []string // of missing
 	now := make(map[string]*audience.Definition, len(entries))
 	for _, e := range entries {
 		if now[e.Digest] = before[e.Digest]; now[e.Digest] == nil {
 			missing = append(missing, e)
+			digests = append(digests, e.Digest)
 		}
 	}
-	if err := d.readInto(ctx, now, missing); err != nil {
+	docs, err := d.getContent(ctx, docKey, digests)
+	if err != nil {
 		return nil, err
+	}
+	for i, e := range missing {
+		parsed, err := rules.Parse(string(e.Key), docs[i])
+		if err == nil && len(parsed) != 1 {
+			err = fmt.Errorf("%d documents, expected 1", len(parsed))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("stored definition of %s: %w", e.Key, err)
+		}
+		now[e.Digest] = parsed[0]
 	}
 	d.conn.definitions.Store(now)
 	defs := make([]*audience.Definition, len(entries))
@@ -330,31 +336,8 @@ func (d *Definitions) load(ctx context.Context, entries []ManifestEntry) ([]*aud
 	return defs, nil
 }
 
-// readInto reads the definitions of entries.
-func (d *Definitions) readInto(ctx context.Context, into map[string]*audience.Definition, entries []ManifestEntry) error {
-	digests := make([]string, len(entries))
-	for i, e := range entries {
-		digests[i] = e.Digest
-	}
-	docs, err := d.getContent(ctx, docKey, digests)
-	if err != nil {
-		return err
-	}
-	for i, doc := range docs {
-		parsed, err := rules.Parse(string(entries[i].Key), doc)
-		if err == nil && len(parsed) != 1 {
-			err = fmt.Errorf("%d documents, expected 1", len(parsed))
-		}
-		if err != nil {
-			return fmt.Errorf("stored definition of %s: %w", entries[i].Key, err)
-		}
-		into[entries[i].Digest] = parsed[0]
-	}
-	return nil
-}
-
 // getContent reads records by their digests, in that order.
-func (d *Definitions) getContent(ctx context.Context, prefix string, digests []string) (content [][]byte, err error) {
+func (d *Definitions) getContent(ctx context.Context, prefix string, digests []string) ([][]byte, error) {
 	var failed atomic.Bool // spares the attempt's other reads their timeouts
 	get := func(i int) ([]byte, error) {
 		if failed.Load() {
@@ -370,20 +353,14 @@ func (d *Definitions) getContent(ctx context.Context, prefix string, digests []s
 		}
 		return m.Data, nil
 	}
-	err = d.retry(ctx, "read definitions", func() (err error) {
+	return retried(ctx, d.conn, "read definitions", func() ([][]byte, error) {
 		failed.Store(false)
-		content, err = parallel.Map(len(digests), apiMax, get)
-		return err
+		return parallel.Map(len(digests), apiMax, get)
 	})
-	return content, err
 }
 
 func (d *Definitions) get(ctx context.Context, key string) (*storedMessage, error) {
-	var m *storedMessage
-	err := d.retry(ctx, "read "+key, func() (err error) {
-		m, err = d.conn.getLast(ctx, subject.BucketDefinitions, key)
-		return err
-	})
+	m, err := retried(ctx, d.conn, "read "+key, func() (*storedMessage, error) { return d.conn.getLast(ctx, subject.BucketDefinitions, key) })
 	if isCode(err, codeNoStream) {
 		return nil, fmt.Errorf("%w; `usher serve` creates one", ErrNotInstalled)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -90,7 +89,7 @@ func (d *Definitions) EditPlaceholders(ctx context.Context, edit func(membership
 // slower writer of an earlier revision cannot overwrite it.
 func (d *Definitions) copyPlaceholders(ctx context.Context, m *Manifest, changed bool) error {
 	next := &placeholdersRecord{m.Revision, m.PlaceholderIDs, m.Scopes(), m.namesOf(audience.KindConsent)}
-	return d.retry(ctx, "store the placeholder ids for gateways", func() error {
+	return d.conn.retry(ctx, d.conn.cfg.Patience, "store the placeholder ids for gateways", func() error {
 		return updateJSON(ctx, d.conn, subject.BucketKeys, placeholdersKey, func(have placeholdersRecord) (*placeholdersRecord, error) {
 			same := sameIDs(have.IDs, next.IDs) && slices.Equal(have.Entities, next.Entities) && slices.Equal(have.Consents, next.Consents)
 			if have.Revision >= m.Revision || !changed && same {
@@ -133,7 +132,6 @@ func ReadPlaceholders(ctx context.Context, nc *nats.Conn) (membership.Placeholde
 // for concurrent use.
 type PlaceholderFollower struct {
 	conn    *Conn
-	log     *slog.Logger
 	current atomic.Pointer[membership.Placeholders]
 	record  atomic.Pointer[placeholdersRecord]
 	stop    func()
@@ -143,7 +141,7 @@ type PlaceholderFollower struct {
 // needs only a gateway's permissions. While they cannot be read it keeps the last list,
 // at first the default.
 func (c *Conn) FollowPlaceholders() (*PlaceholderFollower, error) {
-	f := &PlaceholderFollower{conn: c, log: c.log}
+	f := &PlaceholderFollower{conn: c}
 	f.current.Store(new(membership.Placeholders))
 	f.record.Store(new(placeholdersRecord))
 	changed, done := make(chan struct{}, 1), make(chan struct{})
@@ -186,7 +184,7 @@ func (f *PlaceholderFollower) read(ctx context.Context) {
 		p, err = placeholdersOf(r.IDs)
 	}
 	if err != nil {
-		f.log.Debug("cannot read the placeholder ids", "err", err)
+		f.conn.log.Debug("cannot read the placeholder ids", "err", err)
 		return
 	}
 	f.current.Store(&p)

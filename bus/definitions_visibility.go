@@ -63,7 +63,7 @@ func (d *Definitions) syncVisibility(ctx context.Context) {
 
 // editVisibility changes the record by compare-and-set. Edit runs again after a conflict.
 func (d *Definitions) editVisibility(ctx context.Context, edit func(*visibility.Record) error) error {
-	return d.retry(ctx, "store the visibility of audiences for gateways", func() error {
+	return d.conn.retry(ctx, d.conn.cfg.Patience, "store the visibility of audiences for gateways", func() error {
 		return updateJSON(ctx, d.conn, subject.BucketKeys, visibility.Key, func(before visibility.Record) (*visibility.Record, error) {
 			after := before
 			after.Hidden = make(map[membership.AudienceKey]uint64)

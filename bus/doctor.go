@@ -79,7 +79,9 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 	if !e.installation(ctx) {
 		return e.findings
 	}
-	streams, status := e.health(ctx)
+	e.mapping(ctx)
+	streams := e.streams(ctx)
+	status := e.nodes(ctx)
 	for _, stream := range streams {
 		e.consumers(ctx, stream)
 	}
@@ -88,8 +90,10 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 		e.alarms(status.Alarms)
 		e.rejected(ctx, status.RejectedBy)
 	}
-	e.identities(ctx)
-	e.authMode(ctx)
+	if !e.failed(checkPermissions) {
+		e.identities(ctx)
+		e.authMode(ctx)
+	}
 	return e.findings
 }
 
@@ -103,15 +107,11 @@ func (c *Conn) Health(ctx context.Context) []Finding {
 	}
 	e.servers()
 	if e.jetStream(ctx) && e.installation(ctx) {
-		e.health(ctx)
+		e.mapping(ctx)
+		e.streams(ctx)
+		e.nodes(ctx)
 	}
 	return e.findings
-}
-
-// health checks the installation. It returns the streams that respond, and the nodes' status or nil.
-func (e *examination) health(ctx context.Context) ([]jetstream.Stream, *statusResponse) {
-	e.mapping(ctx)
-	return e.streams(ctx), e.nodes(ctx)
 }
 
 // examination is one run of Examine.
@@ -149,13 +149,11 @@ func (e *examination) options() []nats.Option {
 // reach connects to each configured server, and keeps one connection.
 func (e *examination) reach(ctx context.Context) bool {
 	urls := strings.Split(e.cfg.URL, ",")
-	var failures int
 	for _, url := range urls {
 		url = strings.TrimSpace(url)
 		begun := time.Now()
 		nc, err := nats.Connect(url, e.options()...)
 		if err != nil {
-			failures++
 			e.unreachable(url, err, len(urls))
 			continue
 		}
@@ -189,7 +187,6 @@ func (e *examination) reach(ctx context.Context) bool {
 
 func (e *examination) unreachable(url string, err error, named int) {
 	remedy := "check that nats-server is running there and that no firewall blocks this machine"
-	severity := Failure
 	switch {
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
 		remedy = "authentication failed: compare the credentials with the server's configuration (deploy/nats/users.conf)"
@@ -200,7 +197,7 @@ func (e *examination) unreachable(url string, err error, named int) {
 	case named > 1:
 		remedy += ". The cluster keeps working while a majority of its servers is up"
 	}
-	e.add(severity, checkReach, url, err.Error(), remedy)
+	e.add(Failure, checkReach, url, err.Error(), remedy)
 }
 
 // request sends m and waits for the response. It returns a permission violation at once.
@@ -213,21 +210,11 @@ func (e *examination) request(m *nats.Msg) (*nats.Msg, error) {
 		}
 		return err
 	})
-	if sub != nil {
-		defer func() { _ = sub.Unsubscribe() }() // it fails only if the connection is closed
-	}
+	defer func() { _ = sub.Unsubscribe() }() // it fails only without a subscription or a connection
 	if err != nil {
 		return nil, err
 	}
-	response, err := sub.NextMsg(examineMax)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(response.Data) == 0 && response.Header.Get("Status") == "503":
-		return nil, nats.ErrNoResponders
-	default:
-		return response, nil
-	}
+	return sub.NextMsg(examineMax)
 }
 
 // checkPermitted calls do and returns any permission violation that it caused. The server reports a violation
@@ -248,7 +235,7 @@ func (e *examination) checkPermitted(do func() error) error {
 
 // withTimeout calls do with a timeout of examineMax. A permission violation cancels it at once, and becomes
 // the error.
-func (e *examination) withTimeout(ctx context.Context, do func(context.Context) error) error {
+func withTimeout[T any](ctx context.Context, e *examination, do func(context.Context) (T, error)) (T, error) {
 	ctx, refuse := context.WithCancelCause(ctx)
 	defer refuse(nil)
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
@@ -259,13 +246,17 @@ func (e *examination) withTimeout(ctx context.Context, do func(context.Context) 
 			refuse(after)
 		}
 	})
-	err := do(ctx)
+	result, err := do(ctx)
 	cancel()
 	stop()
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, nats.ErrPermissionViolation) {
-		return cause
+		return result, cause
 	}
-	return err
+	return result, err
+}
+
+func (e *examination) stream(ctx context.Context, name string) (jetstream.Stream, error) {
+	return withTimeout(ctx, e, func(ctx context.Context) (jetstream.Stream, error) { return e.js.Stream(ctx, name) })
 }
 
 // enableJetStream is the remedy for a server without JetStream. A client cannot tell the two causes apart.
@@ -274,11 +265,7 @@ const enableJetStream = "a server turns JetStream off when its disk is full: see
 
 // jetStream checks the account's JetStream limits.
 func (e *examination) jetStream(ctx context.Context) bool {
-	var info *jetstream.AccountInfo
-	err := e.withTimeout(ctx, func(ctx context.Context) (err error) {
-		info, err = e.js.AccountInfo(ctx)
-		return err
-	})
+	info, err := withTimeout(ctx, e, e.js.AccountInfo)
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		e.add(Failure, checkPermissions, "", "these credentials cannot use JetStream: "+err.Error(),
 			"use operator credentials (deploy/nats/users.conf)")
@@ -307,27 +294,27 @@ func (e *examination) jetStream(ctx context.Context) bool {
 const payloadNeeded = 1 << 20
 
 // readInstallation reads the installation's settings.
-func (e *examination) readInstallation(ctx context.Context) error {
+func (e *examination) readInstallation(ctx context.Context) (Installation, error) {
 	bucket, err := e.js.KeyValue(ctx, subject.BucketInstallation)
 	if err != nil {
-		return err
+		return Installation{}, err
 	}
 	entry, err := bucket.Get(ctx, installationKey)
 	if err != nil {
-		return err
+		return Installation{}, err
 	}
-	e.inst, err = decodeInstallation(entry.Value())
-	return err
+	return decodeInstallation(entry.Value())
 }
 
 // installation reports the installation's settings.
 func (e *examination) installation(ctx context.Context) bool {
-	err := e.withTimeout(ctx, func(ctx context.Context) error {
+	var err error
+	e.inst, err = withTimeout(ctx, e, func(ctx context.Context) (Installation, error) {
 		for {
-			err := e.readInstallation(ctx)
+			inst, err := e.readInstallation(ctx)
 			// The bucket may have no leader for a moment.
 			if !errors.Is(err, nats.ErrNoResponders) || retry.Sleep(ctx, denialPoll) != nil {
-				return err
+				return inst, err
 			}
 		}
 	})

@@ -35,9 +35,6 @@ const (
 // identities looks for ids in recent traffic that merge unrelated users, for logins that
 // cause no identity merge, and for events without their entity's id.
 func (e *examination) identities(ctx context.Context) {
-	if e.failed(checkPermissions) {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, 2*examineMax)
 	defer cancel()
 	s, err := sampleIdentities(ctx, e.cfg, &e.inst)

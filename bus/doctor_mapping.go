@@ -1,13 +1,13 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strconv"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -30,16 +30,15 @@ func (e *examination) mapping(ctx context.Context) {
 				return
 			}
 			want := subject.LogStream(subject.Partition(token, e.inst.Partitions))
-			exists, hasLeader := true, true
 			if stream == "" {
-				exists, hasLeader = e.hasLeader(ctx, want)
-			}
-			if !exists {
-				continue // the streams check reports it
-			}
-			if !hasLeader {
-				e.add(Warning, checkMapping, want, "the log has no leader, so its mapping cannot be checked", "see the streams check, then retry")
-				return
+				log, err := e.stream(ctx, want)
+				if isMissing(err) {
+					continue // the streams check reports it
+				}
+				if err != nil || log.CachedInfo().Cluster != nil && log.CachedInfo().Cluster.Leader == "" {
+					e.add(Warning, checkMapping, want, "the log has no leader, so its mapping cannot be checked", "see the streams check, then retry")
+					return
+				}
 			}
 			if before, ok := reached[token]; ok && before != stream {
 				e.add(Failure, checkMapping, from, fmt.Sprintf("it maps to %s, but %s to %s", formatStream(stream), subject.Events(token), formatStream(before)),
@@ -64,19 +63,6 @@ func probeTokens(partitions int) []subject.Token {
 		}
 	}
 	return out
-}
-
-// hasLeader reports whether a stream exists, and whether it has a leader now.
-func (e *examination) hasLeader(ctx context.Context, name string) (exists, hasLeader bool) {
-	var info *jetstream.StreamInfo
-	err := e.withTimeout(ctx, func(ctx context.Context) error {
-		stream, err := e.js.Stream(ctx, name)
-		if err == nil {
-			info = stream.CachedInfo()
-		}
-		return err
-	})
-	return !isMissing(err), err == nil && (info.Cluster == nil || info.Cluster.Leader != "")
 }
 
 func (e *examination) reportMapping(reached map[subject.Token]string) {
@@ -137,10 +123,7 @@ func (e *examination) probe(ctx context.Context, subj string) (string, error) {
 		return "", err
 	}
 	r, err := readPubReply(response.Data)
-	if err != nil {
-		return "", err
-	}
-	return r.Stream, nil
+	return r.Stream, err
 }
 
 func (e *examination) probeFailed(subj string, err error) {
@@ -152,9 +135,4 @@ func (e *examination) probeFailed(subj string, err error) {
 	e.add(Failure, checkMapping, subj, "a publish on this subject got no response: "+err.Error(), "see the streams check, and make sure that these credentials can subscribe to "+subject.InboxPrefix+".>")
 }
 
-func formatStream(name string) string {
-	if name == "" {
-		return "no stream"
-	}
-	return name
-}
+func formatStream(name string) string { return cmp.Or(name, "no stream") }

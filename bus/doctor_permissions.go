@@ -39,17 +39,11 @@ const codeStreamMismatch = 10056
 // canCreateConsumers reports whether JetStream itself answers a consumer request. The probe is invalid, so it
 // creates nothing. A node's proxy for other accounts refuses it with another code.
 func (e *examination) canCreateConsumers() bool {
-	response, err := e.request(&nats.Msg{
+	_, err := readSwapReply(e.request(&nats.Msg{
 		Subject: apiConsumerCreate + subject.StreamTransitions + "." + probeStream,
 		Data:    []byte(`{"stream_name": "` + probeStream + `", "config": {"deliver_subject": "` + probeStream + `"}}`),
-	})
-	if err != nil {
-		return false
-	}
-	var r struct {
-		Error *apiError `json:"error"`
-	}
-	return json.Unmarshal(response.Data, &r) == nil && r.Error != nil && r.Error.ErrCode == codeStreamMismatch
+	}))
+	return isCode(err, codeStreamMismatch)
 }
 
 // otherClients returns the user and connection names of the clients, other than nodes, in the nodes' account.
@@ -81,9 +75,6 @@ const checkAuth = "auth"
 
 // authMode advises installations in legacy mode to switch.
 func (e *examination) authMode(ctx context.Context) {
-	if e.failed(checkPermissions) {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
 	defer cancel()
 	strict := false
@@ -126,9 +117,7 @@ func (e *examination) access() {
 		sub, err = e.nc.SubscribeSync(subject.TransitionsAll)
 		return err
 	})
-	if sub != nil {
-		defer func() { _ = sub.Unsubscribe() }() // it fails only if the connection is closed
-	}
+	_ = sub.Unsubscribe() // it fails only without a subscription or a connection
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		e.add(Fine, checkPermissions, subject.TransitionsAll, "these credentials cannot subscribe to it, as intended", "")
 		return

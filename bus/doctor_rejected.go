@@ -2,7 +2,6 @@ package bus
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -33,22 +33,17 @@ func (e *examination) rejected(ctx context.Context, by map[string]uint64) {
 
 // lastRejected describes the time and reason of the latest rejection, if it can be read.
 func (e *examination) lastRejected(ctx context.Context) string {
-	var text string
-	err := e.withTimeout(ctx, func(ctx context.Context) error {
+	m, err := withTimeout(ctx, e, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
 		stream, err := e.js.Stream(ctx, subject.StreamRejected)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		m, err := stream.GetMsg(ctx, stream.CachedInfo().State.LastSeq)
-		if err == nil {
-			text = fmt.Sprintf("; the latest at %s: %s, %s", m.Time.UTC().Format(time.RFC3339), m.Header.Get(subject.HeaderReason), m.Header.Get(subject.HeaderDetail))
-		}
-		return err
+		return stream.GetMsg(ctx, stream.CachedInfo().State.LastSeq)
 	})
 	if err != nil { // erased, or not permitted: the counts suffice
 		return ""
 	}
-	return text
+	return fmt.Sprintf("; the latest at %s: %s, %s", m.Time.UTC().Format(time.RFC3339), m.Header.Get(subject.HeaderReason), m.Header.Get(subject.HeaderDetail))
 }
 
 // strays checks that a node listens on subjects with an unencoded key. It stores nothing: see probeStream.
@@ -57,10 +52,7 @@ func (e *examination) strays() {
 		subj := root + ".usher.probe"
 		m := nats.NewMsg(subj)
 		m.Header.Set(nats.ExpectedStreamHdr, probeStream)
-		response, err := e.request(m)
-		if err == nil {
-			err = json.Unmarshal(response.Data, &pubReply{})
-		}
+		_, err := e.request(m)
 		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrPermissionViolation) {
 			e.add(Warning, checkRejected, root+".*.>", "messages published with an unencoded key, such as "+root+".ann@example.com, are silently lost: "+err.Error(),
 				"allow nodes to subscribe to events.*.> and traits.*.>, and other accounts to import and publish on events.> and traits.>, as in deploy/nats")

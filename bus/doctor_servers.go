@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -134,30 +133,22 @@ func (e *examination) version(name, version string) {
 }
 
 func atLeast(version string, major, minor int) bool {
-	parts := strings.SplitN(strings.TrimPrefix(version, "v"), ".", 3)
-	if len(parts) < 2 {
-		return false
-	}
-	haveMajor, err1 := strconv.Atoi(parts[0])
-	haveMinor, err2 := strconv.Atoi(parts[1])
-	return err1 == nil && err2 == nil && (haveMajor > major || haveMajor == major && haveMinor >= minor)
+	var haveMajor, haveMinor int
+	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d", &haveMajor, &haveMinor)
+	return err == nil && (haveMajor > major || haveMajor == major && haveMinor >= minor)
 }
 
 // clocks compares each server's clock with this machine's, and so with the other servers'.
 func (e *examination) clocks(ctx context.Context) {
 	if len(e.statistics) == 0 {
 		e.clockOfStream(ctx)
+		return
 	}
-	var least, most time.Duration
-	for i := range e.statistics {
-		s := &e.statistics[i]
-		skew := e.clock(s.Server.Name, s.Server.Time, s.sent, s.received)
-		if i == 0 {
-			least, most = skew, skew
-		}
-		least, most = min(least, skew), max(most, skew)
+	var skews []time.Duration
+	for _, s := range e.statistics {
+		skews = append(skews, e.clock(s.Server.Name, s.Server.Time, s.sent, s.received))
 	}
-	if apart := most - least; apart >= skewWarn {
+	if apart := slices.Max(skews) - slices.Min(skews); apart >= skewWarn {
 		e.add(severityOfSkew(apart), checkClock, "servers", fmt.Sprintf("the servers' clocks are %v apart", apart.Round(time.Millisecond)),
 			"run NTP on every server: after a leader change, a log's time can stall for that long")
 	}

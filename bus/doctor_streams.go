@@ -36,11 +36,7 @@ func (e *examination) streams(ctx context.Context) (found []jetstream.Stream) {
 	}
 	before := len(e.findings)
 	for _, want := range streamConfigs(&e.inst) {
-		var stream jetstream.Stream
-		err := e.withTimeout(ctx, func(ctx context.Context) (err error) {
-			stream, err = e.js.Stream(ctx, want.Name)
-			return err
-		})
+		stream, err := e.stream(ctx, want.Name)
 		if err != nil {
 			e.noStream(want.Name, err)
 			continue
@@ -176,12 +172,10 @@ func (e *examination) spread(leaders map[string]int) {
 		return
 	}
 	var words []string
+	severity, fair := Fine, (total+servers-1)/servers
 	for _, name := range slices.Sorted(maps.Keys(leaders)) {
 		words = append(words, fmt.Sprintf("%s %d", name, leaders[name]))
-	}
-	severity, fair := Fine, (total+servers-1)/servers
-	for _, n := range leaders {
-		if n > 2*fair {
+		if leaders[name] > 2*fair {
 			severity = Warning
 		}
 	}
@@ -193,13 +187,10 @@ func (e *examination) consumers(ctx context.Context, stream jetstream.Stream) {
 	if stream.CachedInfo().State.Consumers == 0 {
 		return
 	}
-	err := e.withTimeout(ctx, func(ctx context.Context) error {
-		list := stream.ListConsumers(ctx)
-		for c := range list.Info() {
-			e.consumer(c)
-		}
-		return list.Err()
-	})
+	all, err := withTimeout(ctx, e, func(ctx context.Context) ([]*jetstream.ConsumerInfo, error) { return durablesOf(ctx, stream) })
+	for _, c := range all {
+		e.consumer(c)
+	}
 	if err != nil {
 		remedy := "it may be electing a leader: check again shortly"
 		if errors.Is(err, nats.ErrPermissionViolation) {
@@ -211,7 +202,7 @@ func (e *examination) consumers(ctx context.Context, stream jetstream.Stream) {
 
 func (e *examination) consumer(c *jetstream.ConsumerInfo) {
 	stored := strings.HasPrefix(c.Name, "_") // a stored destination's, which has a check of its own
-	if c.Config.Durable == "" || c.NumWaiting > 0 || c.PushBound || stored {
+	if c.NumWaiting > 0 || c.PushBound || stored {
 		return
 	}
 	last := c.Created

@@ -209,12 +209,10 @@ func (p *InstallPlan) undo(ctx context.Context) error {
 
 // Installation returns the stored settings. The error wraps [ErrNotInstalled] if there is no installation.
 func (c *Conn) Installation(ctx context.Context) (Installation, error) {
-	var inst Installation
-	err := c.retry(ctx, c.cfg.Patience, "read the installation", func() (err error) {
-		inst, _, err = c.readInstallation(ctx)
-		return err
+	return retried(ctx, c, "read the installation", func() (Installation, error) {
+		inst, _, err := c.readInstallation(ctx)
+		return inst, err
 	})
-	return inst, err
 }
 
 // updateInstallation stores a change by compare-and-set. have is zero without a record, or if that has the

@@ -68,7 +68,7 @@ func (c *Conn) Copy(ctx context.Context, stream string, each func(Stored) error)
 		if err != nil {
 			return err
 		}
-		err = c.copy(ctx, stream, last, state.Last, func(m Stored) error {
+		err = c.CopyAfter(ctx, stream, last, state.Last, func(m Stored) error {
 			seen[maphash.String(seed, m.Subject)] = struct{}{}
 			return each(m)
 		})
@@ -92,19 +92,17 @@ func (c *Conn) Copy(ctx context.Context, stream string, each func(Stored) error)
 // unseenMessages returns the last message of each unseen subject, in stream order. All of them follow the
 // sequence read.
 func (c *Conn) unseenMessages(ctx context.Context, stream string, read uint64, seen func(subj string) bool) ([]Stored, error) {
-	subjects, err := c.subjects(ctx, stream)
+	subjects, err := c.listSubjects(ctx, stream, ">")
 	if err != nil {
 		return nil, fmt.Errorf("subjects of %s: %w", stream, err)
 	}
 	var found []Stored
-	for subj := range subjects {
+	for _, subj := range subjects {
 		if seen(subj) {
 			continue
 		}
-		var m *storedMessage
-		err := c.retry(ctx, c.cfg.Patience, "read the last message of a subject", func() (err error) {
-			m, err = c.getMessageWait(ctx, stream, getQuery{Last: subj})
-			return err
+		m, err := retried(ctx, c, "read the last message of a subject", func() (*storedMessage, error) {
+			return c.getMessageWait(ctx, stream, getQuery{Last: subj})
 		})
 		if err != nil {
 			return nil, fmt.Errorf("message of %s: %w", stream, err)
@@ -117,38 +115,21 @@ func (c *Conn) unseenMessages(ctx context.Context, stream string, read uint64, s
 	return found, nil
 }
 
-// subjects returns a stream's subjects with their message counts. Listing many can outlast the client's
-// default timeout of five seconds.
-func (c *Conn) subjects(ctx context.Context, stream string) (subjects map[string]uint64, err error) {
-	err = c.retry(ctx, c.cfg.Patience, "list the subjects of "+stream, func() error {
-		listing, cancel := context.WithTimeout(ctx, longLimit)
-		defer cancel()
-		s, err := c.js.Stream(listing, stream)
-		if err != nil {
-			return err
-		}
-		info, err := s.Info(listing, jetstream.WithSubjectFilter(">"))
-		if err == nil {
-			subjects = info.State.Subjects
-		}
-		return err
-	})
-	return subjects, err
+// listSubjects is [Conn.subjectsOf] with retries. It returns each subject once, although pages overlap during writes.
+func (c *Conn) listSubjects(ctx context.Context, stream, filter string) ([]string, error) {
+	subjects, err := retried(ctx, c, "list the subjects of "+stream, func() ([]string, error) { return c.subjectsOf(ctx, stream, filter) })
+	slices.Sort(subjects)
+	return slices.Compact(subjects), err
 }
 
 // CopyTo passes a stream's messages up to the sequence end to each, in order. Use it for streams whose
 // messages do not replace each other.
 func (c *Conn) CopyTo(ctx context.Context, stream string, end uint64, each func(Stored) error) error {
-	return c.copy(ctx, stream, 0, end, each)
+	return c.CopyAfter(ctx, stream, 0, end, each)
 }
 
 // CopyAfter is [Conn.CopyTo] for the messages after the sequence last.
 func (c *Conn) CopyAfter(ctx context.Context, stream string, last, end uint64, each func(Stored) error) error {
-	return c.copy(ctx, stream, last, end, each)
-}
-
-// copy passes the messages after last and up to end to each.
-func (c *Conn) copy(ctx context.Context, stream string, last, end uint64, each func(Stored) error) error {
 	if last >= end {
 		return nil
 	}
@@ -178,19 +159,17 @@ func wireHeader(h nats.Header) []byte {
 }
 
 // Durables returns the durable consumers of a stream.
-func (c *Conn) Durables(ctx context.Context, stream string) (found []*jetstream.ConsumerInfo, err error) {
-	err = c.retry(ctx, c.cfg.Patience, "list the consumers of "+stream, func() error {
-		found, err = c.durables(ctx, stream)
-		return err
+func (c *Conn) Durables(ctx context.Context, stream string) ([]*jetstream.ConsumerInfo, error) {
+	return retried(ctx, c, "list the consumers of "+stream, func() ([]*jetstream.ConsumerInfo, error) {
+		s, err := c.js.Stream(ctx, stream)
+		if err != nil {
+			return nil, fmt.Errorf("stream %s: %w", stream, err)
+		}
+		return durablesOf(ctx, s)
 	})
-	return found, err
 }
 
-func (c *Conn) durables(ctx context.Context, stream string) ([]*jetstream.ConsumerInfo, error) {
-	s, err := c.js.Stream(ctx, stream)
-	if err != nil {
-		return nil, fmt.Errorf("stream %s: %w", stream, err)
-	}
+func durablesOf(ctx context.Context, s jetstream.Stream) ([]*jetstream.ConsumerInfo, error) {
 	var out []*jetstream.ConsumerInfo
 	list := s.ListConsumers(ctx)
 	for info := range list.Info() {
@@ -199,7 +178,7 @@ func (c *Conn) durables(ctx context.Context, stream string) ([]*jetstream.Consum
 		}
 	}
 	if err := list.Err(); err != nil {
-		return nil, fmt.Errorf("consumers of %s: %w", stream, err)
+		return nil, fmt.Errorf("consumers of %s: %w", s.CachedInfo().Config.Name, err)
 	}
 	return out, nil
 }
@@ -245,11 +224,8 @@ func (c *Conn) EachTransitionOf(ctx context.Context, audience membership.Audienc
 
 func (c *Conn) eachTransition(ctx context.Context, filters []string, after, last uint64, visit func(Stored) bool) error {
 	from := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1, Filters: filters, Long: filters != nil}
-	return c.sweep(ctx, subject.StreamTransitions, from, last, func(m *nats.Msg, meta metadata) error {
-		if meta.seq <= after { // a lagging replica may start too early
-			return nil
-		}
-		if meta.seq > last || !visit(Stored{Subject: m.Subject, Data: m.Data, Seq: meta.seq, Time: meta.time}) || meta.seq == last {
+	return c.sweepTo(ctx, subject.StreamTransitions, from, last, func(m *nats.Msg, meta metadata) error {
+		if !visit(Stored{Subject: m.Subject, Data: m.Data, Seq: meta.seq, Time: meta.time}) {
 			return errEnough
 		}
 		return nil

@@ -128,18 +128,15 @@ func (c *Conn) checkRemains(ctx context.Context, want Installation, own map[stri
 
 // streamInfo returns the settings and state of a stream, or nil if it is gone. A cluster may still
 // list a stream that is being deleted, and drop a request for it, so the request is retried.
-func (c *Conn) streamInfo(ctx context.Context, name string) (info *jetstream.StreamInfo, err error) {
-	err = c.retry(ctx, c.cfg.Patience, "look up stream "+name, func() error {
-		s, err := c.js.Stream(ctx, name)
-		if err == nil {
-			info = s.CachedInfo()
-		}
-		return err
-	})
-	if err != nil && !isMissing(err) {
+func (c *Conn) streamInfo(ctx context.Context, name string) (*jetstream.StreamInfo, error) {
+	s, err := retried(ctx, c, "look up stream "+name, func() (jetstream.Stream, error) { return c.js.Stream(ctx, name) })
+	if isMissing(err) {
+		return nil, nil
+	}
+	if err != nil {
 		return nil, fmt.Errorf("look up stream %s: %w", name, err)
 	}
-	return info, nil
+	return s.CachedInfo(), nil
 }
 
 // Partitions returns the installation's partition count, even if its record is lost. It returns 0 if there is
@@ -159,15 +156,15 @@ func (c *Conn) Partitions(ctx context.Context) (int, error) {
 // inferPartitions derives the partition count from the logs and the owner records, since the last log may be
 // lost too.
 func (c *Conn) inferPartitions(ctx context.Context, existing []string) (int, error) {
-	var owned map[string]uint64
+	var owned []string
 	if bucket := bucketStream(subject.BucketPartitions); slices.Contains(existing, bucket) {
 		var err error
-		if owned, err = c.subjects(ctx, bucket); err != nil && !isMissing(err) {
+		if owned, err = c.listSubjects(ctx, bucket, ">"); err != nil && !isCode(err, codeNoStream) {
 			return 0, err
 		}
 	}
 	for p := subject.PartitionsMax - 1; p >= 0; p-- {
-		if owned[bucketSubject(subject.BucketPartitions, strconv.Itoa(p))] > 0 || slices.Contains(existing, subject.LogStream(p)) {
+		if slices.Contains(owned, bucketSubject(subject.BucketPartitions, strconv.Itoa(p))) || slices.Contains(existing, subject.LogStream(p)) {
 			return p + 1, nil
 		}
 	}

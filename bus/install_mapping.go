@@ -57,11 +57,8 @@ func probes() []subject.Token {
 
 // followProbes publishes on producers' subjects, and returns the log subject that the server maps each one
 // to. Unmapped subjects are omitted.
-func (c *Conn) followProbes(ctx context.Context) (routes map[string]string, err error) {
-	err = c.retry(ctx, c.cfg.Patience, "check the mapping", func() (err error) {
-		routes, err = c.followProbesOnce(ctx)
-		return err
-	})
+func (c *Conn) followProbes(ctx context.Context) (map[string]string, error) {
+	routes, err := retried(ctx, c, "check the mapping", func() (map[string]string, error) { return c.followProbesOnce(ctx) })
 	if err != nil {
 		return nil, fmt.Errorf("check the mapping of %s: %w", subject.EventsAll, err)
 	}

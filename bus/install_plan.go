@@ -163,11 +163,7 @@ func (p *InstallPlan) checkLimits(ctx context.Context) error {
 	if reflect.DeepEqual(p.Before, p.After) {
 		return nil
 	}
-	var account *jetstream.AccountInfo
-	err := p.conn.retry(ctx, p.conn.cfg.Patience, "read the account's limits", func() (err error) {
-		account, err = p.conn.js.AccountInfo(ctx)
-		return err
-	})
+	account, err := retried(ctx, p.conn, "read the account's limits", func() (*jetstream.AccountInfo, error) { return p.conn.js.AccountInfo(ctx) })
 	if err != nil {
 		return fmt.Errorf("read the account's limits: %w", err)
 	}

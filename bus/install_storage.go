@@ -94,10 +94,7 @@ func (c *Conn) updateStreams(ctx context.Context, have map[string]*jetstream.Str
 		return cmp.Compare(a.MaxBytes-have[a.Name].Config.MaxBytes, b.MaxBytes-have[b.Name].Config.MaxBytes)
 	})
 	for _, config := range configs {
-		err := c.retry(ctx, c.cfg.Patience, "resize stream "+config.Name, func() error {
-			_, err := c.js.UpdateStream(ctx, config)
-			return err
-		})
+		_, err := retried(ctx, c, "resize stream "+config.Name, func() (jetstream.Stream, error) { return c.js.UpdateStream(ctx, config) })
 		if err != nil {
 			return c.placementError(fmt.Errorf("resize stream %s: %w", config.Name, err), &config, true)
 		}

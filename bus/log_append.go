@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -145,10 +144,3 @@ func (c *Conn) Ingest(ctx context.Context, events []Event) error {
 	}
 	return nil
 }
-
-// ingestTimeout adapts the timeout of events to the measured round trips.
-type ingestTimeout struct{ adaptiveTimeout }
-
-func (t *ingestTimeout) Current() time.Duration      { return t.current() }
-func (t *ingestTimeout) Answered(took time.Duration) { t.observe(took) }
-func (t *ingestTimeout) Missed(sent time.Time)       { t.missed(sent) }

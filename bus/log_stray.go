@@ -134,22 +134,6 @@ func (s *strayRejecter) store(ctx context.Context, id string, m *nats.Msg) error
 	if err != nil || erased {
 		return err
 	}
-	detail, duplicate, err := s.reject(ctx, id, m)
-	if err != nil {
-		return err
-	}
-	if !duplicate {
-		s.rejected()
-	}
-	if s.logThrottle.allow("stray", time.Now()) {
-		s.conn.log.Warn("rejected a message with an invalid subject", "detail", detail)
-	}
-	return nil
-}
-
-// reject stores a message as rejected, and returns its detail. A message may be delivered twice, so duplicate
-// reports whether its id was already stored.
-func (s *strayRejecter) reject(ctx context.Context, id string, m *nats.Msg) (detail string, duplicate bool, err error) {
 	key, detail := explainStray(m.Subject)
 	if owner, _ := rules.SenderOf(m.Data); owner != "" {
 		key = owner // so that this key's erasure finds it
@@ -161,12 +145,17 @@ func (s *strayRejecter) reject(ctx context.Context, id string, m *nats.Msg) (det
 	r := partition.Reject{Reason: membership.ReasonBadSubject, Detail: detail, Payload: m.Data}
 	stored := rejectedMessage(p, &r, int(s.conn.nc.MaxPayload()))
 	stored.Header.Set(nats.MsgIdHdr, id)
-	err = s.conn.retry(ctx, s.conn.cfg.Patience, "store a message with an invalid subject", func() error {
-		reply, err := s.conn.compareAndSet(ctx, stored)
-		duplicate = reply.Duplicate
+	reply, err := retried(ctx, s.conn, "store a message with an invalid subject", func() (pubReply, error) { return s.conn.compareAndSet(ctx, stored) })
+	if err != nil {
 		return err
-	})
-	return detail, duplicate, err
+	}
+	if !reply.Duplicate { // a message may be delivered twice
+		s.rejected()
+	}
+	if s.logThrottle.allow("stray", time.Now()) {
+		s.conn.log.Warn("rejected a message with an invalid subject", "detail", detail)
+	}
+	return nil
 }
 
 // explainStray returns the key that a stray's subject probably meant, and a message with the correct subject.

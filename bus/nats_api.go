@@ -59,12 +59,6 @@ func isCode(err error, code int) bool {
 	return errors.As(err, &e) && e.ErrCode == code
 }
 
-// isAPIError reports whether err is an error response from the server.
-func isAPIError(err error) bool {
-	var e *apiError
-	return errors.As(err, &e)
-}
-
 // storedMessage is a message as the stream's leader returns it.
 type storedMessage leader.Message
 
@@ -210,10 +204,7 @@ func (c *Conn) subjectsOf(ctx context.Context, stream, filter string) (subjects 
 // purge removes the messages on subj (on all subjects if it is empty) below seq (without limit if it is 0),
 // and returns their number.
 func (c *Conn) purge(ctx context.Context, stream, subj string, seq uint64) (uint64, error) {
-	body := struct {
-		Seq    uint64 `json:"seq,omitempty"`
-		Filter string `json:"filter,omitempty"`
-	}{seq, subj}
+	body := jetstream.StreamPurgeRequest{Sequence: seq, Subject: subj}
 	var r struct {
 		Purged uint64 `json:"purged"`
 	}
@@ -228,10 +219,7 @@ func (c *Conn) eraseMessage(ctx context.Context, stream string, seq uint64) erro
 
 // deleteMessage removes one message, if it is there. Overwriting it rewrites its file.
 func (c *Conn) deleteMessage(ctx context.Context, stream string, seq uint64, overwrite bool) error {
-	body := struct {
-		Seq     uint64 `json:"seq"`
-		NoErase bool   `json:"no_erase,omitempty"`
-	}{seq, !overwrite}
+	body := map[string]any{"seq": seq, "no_erase": !overwrite}
 	err := c.call(ctx, &c.limiters.api, apiMessageDelete+stream, body, nil)
 	if isCode(err, codeNoSequence) || isCode(err, codeDeleteFailed) && isGone(err) {
 		return nil

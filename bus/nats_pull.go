@@ -2,7 +2,6 @@ package bus
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -202,16 +201,8 @@ func (p *pull) fill() {
 	if p.open == 0 {
 		p.lastHeard.Store(time.Now().UnixNano()) // silence counts from here
 	}
-	body, err := json.Marshal(struct {
-		Batch     int           `json:"batch"`
-		MaxBytes  int64         `json:"max_bytes"`
-		Expires   time.Duration `json:"expires"`
-		Heartbeat time.Duration `json:"idle_heartbeat"`
-	}{n, size, pullExpires, heartbeat})
-	if err == nil {
-		err = p.conn.nc.PublishRequest(apiConsumerNext+p.stream+"."+p.name, p.inbox, body)
-	}
-	if err != nil {
+	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, n, size, pullExpires, heartbeat)
+	if err := p.conn.nc.PublishRequest(apiConsumerNext+p.stream+"."+p.name, p.inbox, body); err != nil {
 		p.fail(err)
 		return
 	}

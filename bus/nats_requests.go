@@ -21,7 +21,6 @@ var errTimeout = errors.New("request timed out")
 // futures would wait.
 type requests struct {
 	nc     *nats.Conn
-	sub    *nats.Subscription
 	prefix string
 	stop   func() // ends the sweeps
 
@@ -73,7 +72,6 @@ func newRequests(nc *nats.Conn, timeout time.Duration) (*requests, error) {
 	if err := sub.SetPendingLimits(-1, -1); err != nil {
 		return nil, err
 	}
-	r.sub = sub
 	r.stop = retry.Every(sweepEvery, r.sweep)
 	return r, nil
 }
@@ -88,7 +86,7 @@ func (r *requests) send(m *nats.Msg, batch [][]byte, t requestPolicy, done func(
 	r.mu.Lock()
 	r.next++
 	id := r.next
-	now, wait := time.Now(), r.timeout.current()
+	now, wait := time.Now(), r.timeout.Current()
 	r.calls[id] = &call{m: m, policy: t, sent: now, since: now, pause: wait, deadline: now.Add(cmp.Or(t.limit, wait)), failure: errTimeout, done: done}
 	m.Reply = r.prefix + strconv.FormatUint(id, 36)
 	r.mu.Unlock()
@@ -146,7 +144,7 @@ func (r *requests) take(id uint64) *call {
 	c := r.calls[id]
 	if c != nil {
 		if c.policy.limit == 0 {
-			r.timeout.observe(time.Since(c.sent))
+			r.timeout.Answered(time.Since(c.sent))
 		}
 		delete(r.calls, id)
 	}
@@ -179,7 +177,7 @@ func (r *requests) expired(now time.Time) (late []*call, resend []*nats.Msg) {
 			late = append(late, c)
 			delete(r.calls, id)
 			if c.policy.limit == 0 && errors.Is(c.failure, errTimeout) {
-				r.timeout.missed(c.sent)
+				r.timeout.Missed(c.sent)
 			}
 		case c.policy.resend && now.After(c.since.Add(c.pause)):
 			resend = append(resend, c.m)
@@ -216,8 +214,8 @@ type adaptiveTimeout struct {
 // timeoutMin is far above the response time of an idle server.
 const timeoutMin = time.Second
 
-// current returns the timeout for a request that is sent now.
-func (p *adaptiveTimeout) current() time.Duration {
+// Current returns the timeout for a request that is sent now.
+func (p *adaptiveTimeout) Current() time.Duration {
 	if p.mean == 0 {
 		return p.limit
 	}
@@ -225,8 +223,8 @@ func (p *adaptiveTimeout) current() time.Duration {
 	return min(wait, p.limit)
 }
 
-// observe records a round trip.
-func (p *adaptiveTimeout) observe(took time.Duration) {
+// Answered records a round trip.
+func (p *adaptiveTimeout) Answered(took time.Duration) {
 	p.doublings = 0
 	if p.mean == 0 {
 		p.mean, p.deviation = max(took, 1), took/2
@@ -236,9 +234,9 @@ func (p *adaptiveTimeout) observe(took time.Duration) {
 	p.mean = max(p.mean+(took-p.mean)/8, 1)
 }
 
-// missed records the timeout of a request that was sent at the given time. Of requests that were in flight
+// Missed records the timeout of a request that was sent at the given time. Of requests that were in flight
 // together, only the first doubles the timeout.
-func (p *adaptiveTimeout) missed(sent time.Time) {
+func (p *adaptiveTimeout) Missed(sent time.Time) {
 	const doublingsMax = 8
 	if sent.After(p.doubled) && p.doublings < doublingsMax {
 		p.doublings++

@@ -72,6 +72,15 @@ func (c *Conn) retry(ctx context.Context, timeout time.Duration, what string, tr
 	}
 }
 
+// retried is [Conn.retry] with the default timeout, for an idempotent request with a result.
+func retried[T any](ctx context.Context, c *Conn, what string, try func() (T, error)) (result T, err error) {
+	err = c.retry(ctx, c.cfg.Patience, what, func() (err error) {
+		result, err = try()
+		return err
+	})
+	return result, err
+}
+
 // errNotYetKnown marks a missing stream as transient.
 var errNotYetKnown = errors.New("a server does not know the new stream yet")
 
@@ -111,8 +120,7 @@ func Passes(err error) bool {
 			return true
 		}
 	}
-	var network *net.OpError
-	return errors.As(err, &network)
+	return errors.As(err, new(*net.OpError))
 }
 
 // allPeersFull reports whether placement failed because every server is online but appears too full for the

@@ -71,10 +71,8 @@ func readSwapReply(response *nats.Msg, err error) (pubReply, error) {
 // storeWithRetry stores a message that is safe to store twice. A failed compare-and-set counts as success,
 // because the write is then obsolete.
 func (c *Conn) storeWithRetry(ctx context.Context, m *nats.Msg) error {
-	return c.retry(ctx, c.cfg.Patience, "store "+m.Subject, func() error {
-		_, err := c.compareAndSet(ctx, m)
-		return err
-	})
+	_, err := retried(ctx, c, "store "+m.Subject, func() (pubReply, error) { return c.compareAndSet(ctx, m) })
+	return err
 }
 
 // storeAll is storeWithRetry for independent messages. It sends them together, and then retries those in doubt.

@@ -107,12 +107,10 @@ func (r *Records) Get(ctx context.Context, key string) (Record, error) {
 // The error wraps [ErrRecordChanged] if it has another. After a lost acknowledgement,
 // finding the same data counts as success.
 func (r *Records) Swap(ctx context.Context, key string, data []byte, revision uint64) (uint64, error) {
-	var reply pubReply
 	attempts := 0
-	err := r.defs.retry(ctx, "store "+r.prefix+key, func() (err error) {
+	reply, err := retried(ctx, r.defs.conn, "store "+r.prefix+key, func() (pubReply, error) {
 		attempts++
-		reply, err = r.defs.conn.compareAndSet(ctx, expecting(definitionSubject(r.prefix+key), data, revision))
-		return err
+		return r.defs.conn.compareAndSet(ctx, expecting(definitionSubject(r.prefix+key), data, revision))
 	})
 	if err == nil && reply.refused() {
 		err = ErrRecordChanged
@@ -275,13 +273,17 @@ func (c *Conn) eachRecord(ctx context.Context, bucket, filter string, each func(
 	}
 }
 
-// overwrite stores a mutable record without compare-and-set.
-func (d *Definitions) overwrite(ctx context.Context, key string, data []byte) error {
-	kv, err := d.conn.js.KeyValue(ctx, subject.BucketDefinitions)
+func (c *Conn) putKey(ctx context.Context, bucket, key string, data []byte) error {
+	kv, err := c.js.KeyValue(ctx, bucket)
 	if err == nil {
 		_, err = kv.Put(ctx, key, data)
 	}
-	if err != nil {
+	return err
+}
+
+// overwrite stores a mutable record without compare-and-set.
+func (d *Definitions) overwrite(ctx context.Context, key string, data []byte) error {
+	if err := d.conn.putKey(ctx, subject.BucketDefinitions, key, data); err != nil {
 		return fmt.Errorf("store %s: %w", key, notInstalled(err))
 	}
 	return nil

@@ -169,10 +169,6 @@ func (c *Conn) SetStrictAuth(ctx context.Context, strict bool) error {
 // start cannot leave a new installation in legacy mode.
 func (c *Conn) markStrictAuth(ctx context.Context) error {
 	return c.retryCreated(ctx, "store the authentication mode", func() error {
-		kv, err := c.js.KeyValue(ctx, subject.BucketInstallation)
-		if err == nil {
-			_, err = kv.PutString(ctx, strictAuthKey, "true")
-		}
-		return err
+		return c.putKey(ctx, subject.BucketInstallation, strictAuthKey, []byte("true"))
 	})
 }

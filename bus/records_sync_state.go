@@ -61,11 +61,7 @@ func (c *Conn) SyncStates(ctx context.Context) ([]string, error) {
 
 // syncKeysBelow returns the last token of each key with a prefix.
 func (c *Conn) syncKeysBelow(ctx context.Context, prefix string) ([]string, error) {
-	var subjects []string
-	err := c.retry(ctx, c.cfg.Patience, "list the state of syncs", func() (err error) {
-		subjects, err = c.subjectsOf(ctx, subject.StreamSyncState, prefix+"*")
-		return err
-	})
+	subjects, err := c.listSubjects(ctx, subject.StreamSyncState, prefix+"*")
 	if isCode(err, codeNoStream) { // an unsharded installation has none
 		return nil, nil
 	}
@@ -78,12 +74,8 @@ func (c *Conn) syncKeysBelow(ctx context.Context, prefix string) ([]string, erro
 
 func (s *SyncState) pageKey(n uint16) string { return syncPrefix + s.id + "." + strconv.Itoa(int(n)) }
 
-func (s *SyncState) get(ctx context.Context, key string) (r Record, err error) {
-	err = s.conn.retry(ctx, s.conn.cfg.Patience, "read the state of a sync", func() (err error) {
-		r, err = s.getOnce(ctx, key)
-		return err
-	})
-	return r, err
+func (s *SyncState) get(ctx context.Context, key string) (Record, error) {
+	return retried(ctx, s.conn, "read the state of a sync", func() (Record, error) { return s.getOnce(ctx, key) })
 }
 
 // getOnce reads directly where no replica can be behind, which costs far less.
@@ -108,10 +100,8 @@ func (s *SyncState) swap(ctx context.Context, key string, data []byte, revision 
 	if limit := int(s.conn.nc.MaxPayload()) - snapshotHeadersMax; len(data) > limit {
 		return 0, fmt.Errorf("a record of the sync's state has %d bytes, at most %d: sync fewer rows or columns", len(data), limit)
 	}
-	var reply pubReply
-	err := s.conn.retry(ctx, s.conn.cfg.Patience, "store the state of a sync", func() (err error) {
-		reply, err = readSwapReply(s.conn.requestWait(ctx, &s.conn.limiters.parts, expecting(key, data, revision)))
-		return err
+	reply, err := retried(ctx, s.conn, "store the state of a sync", func() (pubReply, error) {
+		return readSwapReply(s.conn.requestWait(ctx, &s.conn.limiters.parts, expecting(key, data, revision)))
 	})
 	if err == nil && reply.refused() {
 		err = ErrRecordChanged

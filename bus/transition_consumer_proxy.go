@@ -75,8 +75,7 @@ func (o *consumerProxy) serve(m *nats.Msg) {
 	ctx, cancel := context.WithTimeout(context.Background(), proxyTimeout)
 	defer cancel()
 	response, err := o.do(ctx, m)
-	var refused *apiError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*apiError](err); ok {
 		response, err = json.Marshal(map[string]any{"error": refused})
 	}
 	if err == nil {

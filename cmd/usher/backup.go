@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -48,15 +49,7 @@ you move to a cluster (docs/move.md).`,
 			if cmd.Flags().Changed("nats") {
 				return usagef("give --stopped or --nats, not both")
 			}
-			if err := checkDataDir(stopped); err != nil {
-				return err
-			}
-			err := datadir.Read(ctx, stopped, newLogger(term, "text"), func(conn *bus.Conn) error {
-				if err := checkDirectoryName(ctx, conn, flags.installation); err != nil {
-					return err
-				}
-				return write(conn)
-			})
+			err := flags.withDirectory(ctx, term, datadir.Read, stopped, write)
 			if errors.Is(err, embedded.ErrInUse) {
 				return &remedyError{embedded.ErrInUse, "stop the node and wait until it exits, or omit --stopped"}
 			}
@@ -70,19 +63,22 @@ you move to a cluster (docs/move.md).`,
 	return cmd
 }
 
-func checkDataDir(dir string) error {
+// directoryOpener is [datadir.Read] or [datadir.Use].
+type directoryOpener func(ctx context.Context, dir string, log *slog.Logger, do func(*bus.Conn) error) error
+
+// withDirectory is [connFlags.withBus] for the data directory of a stopped node.
+func (a *connFlags) withDirectory(ctx context.Context, term *terminal, open directoryOpener, dir string, do func(*bus.Conn) error) error {
 	if _, err := os.Stat(filepath.Join(dir, "jetstream")); err != nil {
 		return usagef("%s is not a data directory of `usher serve`", dir)
 	}
-	return nil
-}
-
-// checkDirectoryName applies --installation to a data directory.
-func checkDirectoryName(ctx context.Context, conn *bus.Conn, name string) (err error) {
-	if name != "" {
-		_, err = conn.CheckName(ctx, name)
-	}
-	return err
+	return open(ctx, dir, newLogger(term, "text"), func(conn *bus.Conn) error {
+		if a.installation != "" {
+			if _, err := conn.CheckName(ctx, a.installation); err != nil {
+				return err
+			}
+		}
+		return do(conn)
+	})
 }
 
 func writeBackup(ctx context.Context, term *terminal, conn *bus.Conn, path string, stopped bool) error {

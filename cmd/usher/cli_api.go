@@ -109,18 +109,13 @@ func (t *targetFlags) apiToken(term *terminal) (string, error) {
 
 // withAPIRemedy is [connFlags.withRemedy] for the HTTP API.
 func withAPIRemedy(err error) error {
-	switch {
-	case errors.Is(err, admin.ErrToken):
-		return &remedyError{err, "check " + apiTokenVariable + " or --api-token-file; `usher tokens list` shows the installation's tokens"}
-	case errors.Is(err, admin.ErrForbidden):
-		return &remedyError{err, "reading needs the scope read, changing definitions edit, and changing destinations or syncs admin"}
-	case errors.Is(err, admin.ErrNotAPI):
-		return &remedyError{err, "--api must be the console's address, on a node that is no older than this command"}
-	case errors.Is(err, admin.ErrUnreachable) && strings.Contains(err.Error(), "tls: "):
+	if errors.Is(err, admin.ErrUnreachable) && strings.Contains(err.Error(), "tls: ") {
 		return &remedyError{err, "pass the server's CA with --tls-ca and, if it requires a client certificate, --tls-cert and --tls-key"}
-	case errors.Is(err, admin.ErrUnreachable):
-		return &remedyError{err, "check --api or USHER_API: it is the console's address, which `usher serve --http` sets"}
-	default:
-		return err
 	}
+	return remedies{
+		{admin.ErrToken, "check " + apiTokenVariable + " or --api-token-file; `usher tokens list` shows the installation's tokens"},
+		{admin.ErrForbidden, "reading needs the scope read, changing definitions edit, and changing destinations or syncs admin"},
+		{admin.ErrNotAPI, "--api must be the console's address, on a node that is no older than this command"},
+		{admin.ErrUnreachable, "check --api or USHER_API: it is the console's address, which `usher serve --http` sets"},
+	}.addTo(err)
 }

@@ -42,10 +42,7 @@ func readDocuments(ctx context.Context, term *terminal, paths []string) (*docume
 
 // summary counts the documents of each kind.
 func (d *documents) summary() string {
-	counts := map[string]int{}
-	for _, def := range d.parsed.Definitions {
-		counts[control.RefOf(def.Audience).Kind]++
-	}
+	counts := countKinds(d.parsed.Definitions)
 	for _, doc := range d.parsed.Resources {
 		counts[doc.Kind]++
 	}
@@ -78,25 +75,16 @@ func definitionKey(argument string) membership.AudienceKey {
 	return membership.AudienceKey(argument)
 }
 
-func countKind(definitions []*audience.Definition, kind string) (n int) {
-	for _, d := range definitions {
-		if d.Kind() == kind {
-			n++
-		}
-	}
-	return n
-}
-
-// countDefinitions says how many audiences there are, and how many of each other kind if any.
-func countDefinitions(definitions []*audience.Definition) string {
+// countKinds returns the number of definitions of each kind.
+func countKinds(definitions []*audience.Definition) map[string]int {
 	kinds := map[string]int{}
 	for _, d := range definitions {
 		kinds[d.Kind()]++
 	}
-	return formatKinds(kinds)
+	return kinds
 }
 
-// formatKinds is [countDefinitions] for the number of definitions of each kind.
+// formatKinds says how many audiences there are, and how many of each other kind if any.
 func formatKinds(kinds map[string]int) string {
 	text := count(kinds[audience.KindAudience], "audience")
 	for _, kind := range audience.DefinitionKinds()[1:] {

@@ -39,6 +39,19 @@ type remedyError struct {
 func (p *remedyError) Error() string { return p.err.Error() + "\n  " + p.remedy }
 func (p *remedyError) Unwrap() error { return p.err }
 
+// remedies lists advice by the cause of an error.
+type remedies []remedyError
+
+// addTo adds the advice for the first cause that err wraps, if any.
+func (r remedies) addTo(err error) error {
+	for _, known := range r {
+		if errors.Is(err, known.err) {
+			return &remedyError{err, known.remedy}
+		}
+	}
+	return err
+}
+
 // mismatchError means that a check failed, such as a test or a comparison. It has its own exit code.
 type mismatchError struct{ what string }
 

@@ -114,7 +114,9 @@ has superseded is skipped. The exit code is 1 if any remain.`,
 	}
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print the counts as a JSON object")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
-		total, err := redriveAll(ctx, svc.Conn(), args[0])
+		total, err := destination.RedriveAll(func() (*destination.Redriven, error) {
+			return askNodeOnce[destination.Redriven](ctx, svc.Conn(), destination.SubjectRedrive, destination.Command{Name: args[0], By: cliActor().Name})
+		})
 		if total == nil {
 			return err
 		}
@@ -148,11 +150,4 @@ func sayHowDestinationsStart(term *terminal, documents *control.Documents, plan 
 			term.say("%s: %s", doc.Name, destination.Notice(&cfg))
 		}
 	}
-}
-
-// redriveAll has a node resend a destination's dead letters.
-func redriveAll(ctx context.Context, conn *bus.Conn, name string) (*destination.Redriven, error) {
-	return destination.RedriveAll(func() (*destination.Redriven, error) {
-		return askNodeOnce[destination.Redriven](ctx, conn, destination.SubjectRedrive, destination.Command{Name: name, By: cliActor().Name})
-	})
 }

@@ -14,7 +14,7 @@ import (
 
 func newDoctor(term *terminal) *cobra.Command {
 	var flags connFlags
-	var output doctorOutput
+	var all, byNode bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Diagnose the NATS servers and the installation",
@@ -50,18 +50,19 @@ Severities are ok, note, warning and error. Any error makes the exit code 1.`,
   usher doctor --json | jq '.findings[] | select(.severity == "error")'`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withRemedy(examine(cmd.Context(), term, &flags, output))
+			findings, err := findingsOf(cmd.Context(), &flags, byNode)
+			if err != nil {
+				return flags.withRemedy(err)
+			}
+			return reportFindings(term, findings, all)
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&output.json, "json", false, "print a JSON object")
-	cmd.Flags().BoolVar(&output.all, "all", false, "list every finding instead of summarizing similar ones")
-	cmd.Flags().BoolVar(&output.byNode, "by-node", false, "run the checks on a node, with its permissions")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print a JSON object")
+	cmd.Flags().BoolVar(&all, "all", false, "list every finding instead of summarizing similar ones")
+	cmd.Flags().BoolVar(&byNode, "by-node", false, "run the checks on a node, with its permissions")
 	return cmd
 }
-
-// doctorOutput says whose findings are printed, and how.
-type doctorOutput struct{ json, all, byNode bool }
 
 // doctorReport is the --json form of the findings.
 type doctorReport struct {
@@ -70,11 +71,7 @@ type doctorReport struct {
 	Findings []bus.Finding `json:"findings"`
 }
 
-func examine(ctx context.Context, term *terminal, flags *connFlags, output doctorOutput) error {
-	findings, err := findingsOf(ctx, flags, output.byNode)
-	if err != nil {
-		return err
-	}
+func reportFindings(term *terminal, findings []bus.Finding, all bool) error {
 	a := doctorReport{Findings: findings}
 	for _, f := range a.Findings {
 		switch f.Severity {
@@ -84,12 +81,12 @@ func examine(ctx context.Context, term *terminal, flags *connFlags, output docto
 			a.Warnings++
 		}
 	}
-	if output.json {
+	if term.asJSON {
 		if err := term.object(a); err != nil {
 			return err
 		}
 	} else {
-		printDoctorFindings(term, a.Findings, output)
+		printDoctorFindings(term, a.Findings, all)
 		term.print("")
 		term.print("%s, %s", count(a.Errors, "error"), count(a.Warnings, "warning"))
 	}
@@ -122,12 +119,12 @@ func findingsOf(ctx context.Context, flags *connFlags, byNode bool) ([]bus.Findi
 // similarMax is how many findings that differ only in their subject are printed without --all.
 const similarMax = 3
 
-func printDoctorFindings(term *terminal, findings []bus.Finding, output doctorOutput) {
+func printDoctorFindings(term *terminal, findings []bus.Finding, all bool) {
 	term.print("%-8s %-13s %s", "SEVERITY", "CHECK", "FOUND")
 	for i := 0; i < len(findings); i++ {
 		f := &findings[i]
 		similar := doctor.CountSimilar(findings, i)
-		if similar > similarMax && !output.all {
+		if similar > similarMax && !all {
 			printFinding(term, f, fmt.Sprintf("and %d similar findings: --all lists them", similar-1))
 			i += similar - 1
 			continue

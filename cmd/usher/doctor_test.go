@@ -73,7 +73,7 @@ func TestDoctorSumsUp(t *testing.T) {
 	findings = append(findings, bus.Finding{Severity: bus.Fine, Check: "members", Found: "a node answers"})
 	printed := func(all bool) string {
 		var out strings.Builder
-		printDoctorFindings(&terminal{out: &out}, findings, doctorOutput{all: all})
+		printDoctorFindings(&terminal{out: &out}, findings, all)
 		return out.String()
 	}
 	if got := printed(false); strings.Count(got, "it does not exist") != 1 || !strings.Contains(got, "and 4 similar findings") || !strings.Contains(got, "a node answers") {

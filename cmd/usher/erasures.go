@@ -43,10 +43,7 @@ func erasuresCommand(term *terminal, cmd *cobra.Command, do func(ctx context.Con
 		if cmd.Flags().Changed("nats") {
 			return usagef("give --data or --nats, not both")
 		}
-		if err := checkDataDir(*data); err != nil {
-			return err
-		}
-		return datadir.Use(cmd.Context(), *data, newLogger(term, "text"), use)
+		return flags.withDirectory(cmd.Context(), term, datadir.Use, *data, use)
 	}
 	return cmd
 }

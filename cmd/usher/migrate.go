@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -45,17 +44,12 @@ and everything that could not be carried exactly. See docs/upgrade.md.`,
 }
 
 func explainMigrate(err error) error {
-	switch {
-	case errors.Is(err, embedded.ErrInUse):
-		return &remedyError{err, "stop the node or migration that uses it"}
-	case errors.Is(err, migrate.ErrSource):
-		return &remedyError{err, "give the --data directory of the old node; `usher serve` upgrades evaluation 7 and later by itself"}
-	case errors.Is(err, migrate.ErrSnapshot):
-		return &remedyError{err, "--skip-unreadable continues without this user's stored state"}
-	case errors.Is(err, migrate.ErrDefinition):
-		return &remedyError{err, "change or delete the audience with the old build, stop it with SIGTERM, and migrate again"}
-	}
-	return err
+	return remedies{
+		{embedded.ErrInUse, "stop the node or migration that uses it"},
+		{migrate.ErrSource, "give the --data directory of the old node; `usher serve` upgrades evaluation 7 and later by itself"},
+		{migrate.ErrSnapshot, "--skip-unreadable continues without this user's stored state"},
+		{migrate.ErrDefinition, "change or delete the audience with the old build, stop it with SIGTERM, and migrate again"},
+	}.addTo(err)
 }
 
 func printMigration(term *terminal, r *migrate.Report) {

@@ -58,7 +58,7 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 				if flags.data != "" || flags.replace || flags.moved || flags.save != "" || flags.erasures != "" || cmd.Flags().Changed("nats") {
 					return usagef("--copied takes only the directory: usher restore --copied DIR")
 				}
-				return restoreCopy(cmd.Context(), term, args[0], flags.installation)
+				return restoreCopy(cmd.Context(), term, &flags.connFlags, args[0])
 			}
 			if (flags.data != "") == cmd.Flags().Changed("nats") {
 				return usagef("give exactly one target: --data DIR for `usher serve`, or --nats URL for external servers")
@@ -88,14 +88,11 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 
 func restore(ctx context.Context, term *terminal, flags restoreFlags, path string) error {
 	file, err := backup.Open(path)
-	if errors.Is(err, backup.ErrNoBackup) {
-		return &remedyError{err, "use a file written by `usher backup`; a .part file is an interrupted backup and cannot be restored"}
-	}
-	if errors.Is(err, backup.ErrDamaged) {
-		return &remedyError{err, "nothing was changed; use another copy or another backup"}
-	}
 	if err != nil {
-		return err
+		return remedies{
+			{backup.ErrNoBackup, "use a file written by `usher backup`; a .part file is an interrupted backup and cannot be restored"},
+			{backup.ErrDamaged, "nothing was changed; use another copy or another backup"},
+		}.addTo(err)
 	}
 	defer func() { _ = file.Close() }() // read only
 	file.Moved = flags.moved
@@ -136,26 +133,20 @@ func restore(ctx context.Context, term *terminal, flags restoreFlags, path strin
 
 // explainRestore adds the remedy for a failed restore.
 func explainRestore(err error) error {
-	switch {
-	case errors.Is(err, nats.ErrPermissionViolation):
-		return &remedyError{err, "only the nodes' user may restore, as in deploy/nats/nodes.conf"}
-	case errors.Is(err, backup.ErrUnfinished):
-		return &remedyError{err, "nodes refuse to start until a restore succeeds: fix the cause and restore again (docs/backup.md)"}
-	case errors.Is(err, backup.ErrRolledBack):
-		return &remedyError{err, "the previous installation is back in place, and nodes can start on it"}
-	case errors.Is(err, context.Canceled):
-		return err
-	case errors.Is(err, datadir.ErrNotEmpty):
-		return &remedyError{err, "restore into a new or empty directory"}
-	case errors.Is(err, backup.ErrNotEmpty):
-		return &remedyError{err, "restore onto empty servers, or add --replace to overwrite this installation"}
-	case errors.Is(err, backup.ErrTrial):
-		return &remedyError{err, "if storage is short, free disk space or raise max_file_store: the trial needs room for the backup's largest stream beside the installation"}
-	case errors.Is(err, backup.ErrSave):
-		return &remedyError{err, "--save FILE chooses another location for the safety copy"}
-	default:
-		return err
+	known := remedies{
+		{nats.ErrPermissionViolation, "only the nodes' user may restore, as in deploy/nats/nodes.conf"},
+		{backup.ErrUnfinished, "nodes refuse to start until a restore succeeds: fix the cause and restore again (docs/backup.md)"},
+		{backup.ErrRolledBack, "the previous installation is back in place, and nodes can start on it"},
+		{datadir.ErrNotEmpty, "restore into a new or empty directory"},
+		{backup.ErrNotEmpty, "restore onto empty servers, or add --replace to overwrite this installation"},
 	}
+	if !errors.Is(err, context.Canceled) { // an interrupted step needs no remedy
+		known = append(known, remedies{
+			{backup.ErrTrial, "if storage is short, free disk space or raise max_file_store: the trial needs room for the backup's largest stream beside the installation"},
+			{backup.ErrSave, "--save FILE chooses another location for the safety copy"},
+		}...)
+	}
+	return known.addTo(err)
 }
 
 // restoreOn restores onto external servers or an embedded one.
@@ -222,14 +213,8 @@ func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 }
 
 // restoreCopy prepares a copy of a stopped node's data directory.
-func restoreCopy(ctx context.Context, term *terminal, dir, name string) error {
-	if err := checkDataDir(dir); err != nil {
-		return err
-	}
-	return datadir.Use(ctx, dir, newLogger(term, "text"), func(conn *bus.Conn) error {
-		if err := checkDirectoryName(ctx, conn, name); err != nil {
-			return err
-		}
+func restoreCopy(ctx context.Context, term *terminal, flags *connFlags, dir string) error {
+	return flags.withDirectory(ctx, term, datadir.Use, dir, func(conn *bus.Conn) error {
 		if err := conn.Restoration().PauseTriggers(ctx, time.Time{}); err != nil {
 			return err
 		}

@@ -86,10 +86,7 @@ func serve(ctx context.Context, term *terminal, flags serveFlags) error {
 		}
 	}
 	err = s.run(ctx)
-	if stopErr := s.stop(); stopErr != nil {
-		return errors.Join(err, stopErr) // the reason to stop, then the failure to stop cleanly
-	}
-	return err
+	return errors.Join(err, s.stop()) // the reason to stop, then any failure to stop cleanly
 }
 
 // server is one run of serve.
@@ -135,19 +132,13 @@ func (s *server) run(ctx context.Context) error {
 
 // stopReason returns the error with which serve ends. SIGTERM asks for an orderly stop, so it gives nil.
 func (s *server) stopReason(ctx context.Context, err error) error {
-	switch {
-	case ctx.Err() == nil:
-		err = fmt.Errorf("the node must stop: %w", err)
-		switch {
-		case errors.Is(err, node.ErrStorage):
-			return &remedyError{err, "check for a full disk or too few file descriptors (ulimit -n), then restart the node"}
-		case errors.Is(err, bus.ErrIncomplete):
-			return &remedyError{err, "the stream was deleted while the node was running. Restart the node: it recreates the stream if that is safe, and otherwise names the remedy"}
-		}
-		return err
-	default:
+	if ctx.Err() != nil {
 		return endedBySignal(ctx)
 	}
+	return remedies{
+		{node.ErrStorage, "check for a full disk or too few file descriptors (ulimit -n), then restart the node"},
+		{bus.ErrIncomplete, "the stream was deleted while the node was running. Restart the node: it recreates the stream if that is safe, and otherwise names the remedy"},
+	}.addTo(fmt.Errorf("the node must stop: %w", err))
 }
 
 func (s *server) start(ctx context.Context) error {
@@ -211,35 +202,27 @@ func (s *server) start(ctx context.Context) error {
 
 // explainStart adds a remedy to the errors of a node's start.
 func explainStart(err error, external bool) error {
-	var refused *net.OpError
+	if refused, ok := errors.AsType[*net.OpError](err); ok && refused.Op == "listen" {
+		remedy := "expected a local address and a port, such as 127.0.0.1:4222"
+		if errors.Is(err, syscall.EADDRINUSE) {
+			remedy = "the port is in use, perhaps by another usher or nats-server: stop it, choose another port with --listen, or connect to it with --nats"
+		}
+		return &remedyError{fmt.Errorf("--listen: %w", err), remedy}
+	}
 	restore := "with `usher restore FILE --data DIR` into another directory (docs/backup.md)"
 	if external {
 		restore = "with `usher restore FILE --nats URL --replace`, also after an interrupted restore (docs/backup.md)"
 	}
-	switch {
-	case errors.Is(err, cluster.ErrNameTaken):
-		return &remedyError{err, "omit --name to generate a unique name"}
-	case errors.Is(err, cluster.ErrEvaluation):
-		return &remedyError{err, "stop all running nodes with SIGTERM before starting a newer build; events wait in the logs meanwhile (docs/upgrade.md)"}
-	case errors.Is(err, bus.ErrAnonymousRetention):
-		return &remedyError{err, "pass --forget-anonymous with at least two days more than --retention, or off"}
-	case errors.Is(err, bus.ErrTooOld):
-		return &remedyError{err, "convert a data directory of evaluation 1 with `usher migrate OLD_DIR NEW_DIR` (docs/upgrade.md)"}
-	case errors.Is(err, bus.ErrEvaluation):
-		return &remedyError{err, "to roll back to this build, restore the backup from before the upgrade (docs/upgrade.md)"}
-	case errors.Is(err, bus.ErrNoDefinitions):
-		return &remedyError{err, "check the directory or server. If a separate server logs an error about this stream's metafile, `nats kv add usher_definitions` restores its contents. --recreate cannot help here: restore a backup " + restore + ". Without a backup, start a new installation: `usher serve` on an empty directory or another server, then `usher apply`"}
-	case errors.Is(err, bus.ErrNoRecord):
-		return &remedyError{err, "check the directory or server. Restore a backup " + restore + ", or repeat the original settings: --recreate --session-timeout 30m --forget-keys 8760h if they were the defaults, plus --no-activity and --link-calls if they were set. Other values would change sessions and identity merges; earlier start-up logs show the session timeout"}
-	case errors.Is(err, bus.ErrIncomplete):
-		return &remedyError{err, "check the directory or server. Restore a backup " + restore + ", or pass --recreate to recreate the missing stream empty. Memberships are then rebuilt from user state; write keys are not"}
-	case !errors.As(err, &refused) || refused.Op != "listen":
-		return err
-	case errors.Is(err, syscall.EADDRINUSE):
-		return &remedyError{fmt.Errorf("--listen: %w", err), "the port is in use, perhaps by another usher or nats-server: stop it, choose another port with --listen, or connect to it with --nats"}
-	default:
-		return &remedyError{fmt.Errorf("--listen: %w", err), "expected a local address and a port, such as 127.0.0.1:4222"}
-	}
+	return remedies{
+		{cluster.ErrNameTaken, "omit --name to generate a unique name"},
+		{cluster.ErrEvaluation, "stop all running nodes with SIGTERM before starting a newer build; events wait in the logs meanwhile (docs/upgrade.md)"},
+		{bus.ErrAnonymousRetention, "pass --forget-anonymous with at least two days more than --retention, or off"},
+		{bus.ErrTooOld, "convert a data directory of evaluation 1 with `usher migrate OLD_DIR NEW_DIR` (docs/upgrade.md)"},
+		{bus.ErrEvaluation, "to roll back to this build, restore the backup from before the upgrade (docs/upgrade.md)"},
+		{bus.ErrNoDefinitions, "check the directory or server. If a separate server logs an error about this stream's metafile, `nats kv add usher_definitions` restores its contents. --recreate cannot help here: restore a backup " + restore + ". Without a backup, start a new installation: `usher serve` on an empty directory or another server, then `usher apply`"},
+		{bus.ErrNoRecord, "check the directory or server. Restore a backup " + restore + ", or repeat the original settings: --recreate --session-timeout 30m --forget-keys 8760h if they were the defaults, plus --no-activity and --link-calls if they were set. Other values would change sessions and identity merges; earlier start-up logs show the session timeout"},
+		{bus.ErrIncomplete, "check the directory or server. Restore a backup " + restore + ", or pass --recreate to recreate the missing stream empty. Memberships are then rebuilt from user state; write keys are not"},
+	}.addTo(err)
 }
 
 // banner prints the node's addresses and main settings.
@@ -248,7 +231,7 @@ func (s *server) banner(ctx context.Context) {
 	var revision uint64
 	var forgetAnonymous audience.Millis
 	if manifest, definitions, err := s.node.Conn().Definitions().Current(ctx); err == nil {
-		audiences, revision = countKind(definitions, audience.KindAudience), manifest.Revision
+		audiences, revision = countKinds(definitions)[audience.KindAudience], manifest.Revision
 		forgetAnonymous = manifest.ForgetAnonymous
 	}
 	address := "none"
@@ -346,12 +329,5 @@ func (s *server) stopGateway() error {
 		return s.localGateway.Close()
 	default:
 		return nil
-	}
-}
-
-// stopTracing exports the remaining spans. An unreachable collector does not fail the command.
-func (s *server) stopTracing() {
-	if err := stopTracing(s.tracer); err != nil {
-		s.log.Warn("trace export failed", "err", err)
 	}
 }

@@ -24,43 +24,40 @@ import (
 
 type serveFlags struct {
 	connFlags
-	listen          string
-	http            string
-	data            string
-	localCopy       string
-	partitions      int
-	sessionsMax     int
-	audiences       string
-	prune           bool
-	logFormat       string
-	sync            string
-	keep            time.Duration
-	forgetExits     time.Duration
-	forgetKeys      time.Duration
-	forgetAnonymous retentionValue
-	idle            time.Duration
-	noActivity      []string
-	linkCalls       bool
-	name            string
-	lease           time.Duration
-	replicas        int
-	maxStorage      sizeValue
-	recreate        bool
-	wait            time.Duration
-	drain           time.Duration
-	tracing         tracingFlags
-	gateway         string
-	gateways        gatewayFlags
-	outbound        destinationFlags
-	syncSources     syncSourceFlags
-	secretsKeyFile  string
-	pprof           bool
-	requireAuth     bool
-	oidc            oidcFlags
-	open            bool
-	producer        string // passwords
-	subscriber      string
-	gatewayUser     string
+	sessionFlags
+	listen         string
+	http           string
+	data           string
+	localCopy      string
+	partitions     int
+	sessionsMax    int
+	audiences      string
+	prune          bool
+	logFormat      string
+	sync           string
+	keep           time.Duration
+	forgetExits    time.Duration
+	forgetKeys     time.Duration
+	name           string
+	lease          time.Duration
+	replicas       int
+	maxStorage     sizeValue
+	recreate       bool
+	wait           time.Duration
+	drain          time.Duration
+	tracing        tracingFlags
+	gateway        string
+	gateways       gatewayFlags
+	outbound       destinationFlags
+	syncSources    syncSourceFlags
+	secretsKeyFile string
+	pprof          bool
+	requireAuth    bool
+	oidc           oidcFlags
+	open           bool
+	producer       string // passwords
+	subscriber     string
+	gatewayUser    string
 
 	installationName string
 
@@ -205,8 +202,7 @@ func (s *serveFlags) checkExpiry(keep time.Duration) error {
 
 // checkListen refuses to expose the embedded server to the network without credentials and TLS.
 func (s *serveFlags) checkListen() error {
-	host, _, err := net.SplitHostPort(s.listen)
-	if err != nil {
+	if _, _, err := net.SplitHostPort(s.listen); err != nil {
 		return usagef("--listen %q: expected HOST:PORT, such as 127.0.0.1:4222", s.listen)
 	}
 	if (s.tlsCert == "") != (s.tlsKey == "") {
@@ -215,7 +211,7 @@ func (s *serveFlags) checkListen() error {
 	if (s.producer != "" || s.subscriber != "" || s.gatewayUser != "") && s.token == "" && s.user == "" {
 		return usagef("--producer-password, --subscriber-password and --gateway-password require operator credentials: pass --token, or --user and --password (or set USHER_TOKEN and so on)")
 	}
-	if isLoopback(host) || s.open {
+	if isLocal(s.listen) || s.open {
 		return nil
 	}
 	var missing []string
@@ -236,12 +232,7 @@ func (s *serveFlags) checkListen() error {
 // listening on it fails later.
 func isLocal(address string) bool {
 	host, _, err := net.SplitHostPort(address)
-	return err != nil || isLoopback(host)
-}
-
-func isLoopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return err != nil || host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {

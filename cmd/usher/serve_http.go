@@ -3,13 +3,11 @@ package main
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
 	"strings"
 
-	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	webconsole "github.com/usher-audiences/usher/internal/server/console"
@@ -20,7 +18,11 @@ import (
 
 // serveHTTP starts serving the --http address.
 func (s *server) serveHTTP(ctx context.Context) error {
-	cfg := consoleConfig(s.node, s.log, s.httpListener, s.flags.anonymous())
+	_, port, _ := net.SplitHostPort(s.httpListener.Addr().String()) // a listener's address has a port
+	served := routes.New(routes.Config{Node: s.node})
+	routes.DescribeGateway(served.OpenAPI())
+	cfg := webconsole.Config{Node: s.node, API: served, Log: s.log, Port: port}
+	cfg.Open = s.flags.anonymous() // if NATS lets anonymous clients change audiences, the console need not be stricter
 	cfg.RequireAuth, cfg.Loopback, cfg.OIDC = s.flags.requireAuth, isLocal(s.flags.http), s.oidc
 	cfg.Setup = s.flags.logFormat != "json" // only the text banner shows the code
 	mux := http.NewServeMux()
@@ -86,13 +88,4 @@ func listen(flag, address string) (*listener.Listener, error) {
 		return nil, &remedyError{fmt.Errorf("--%s: %w", flag, err), fmt.Sprintf("the port may be in use; choose another address with --%s, or disable it with --%s ''", flag, flag)}
 	}
 	return &listener.Listener{Listener: l}, nil
-}
-
-// consoleConfig configures a node's console on a listener. Open means that NATS lets anonymous clients change
-// audiences, so the console need not be stricter.
-func consoleConfig(n *node.Node, log *slog.Logger, at *listener.Listener, open bool) webconsole.Config {
-	_, port, _ := net.SplitHostPort(at.Addr().String()) // a listener's address has a port
-	served := routes.New(routes.Config{Node: n})
-	routes.DescribeGateway(served.OpenAPI())
-	return webconsole.Config{Node: n, API: served, Log: log, Port: port, Open: open}
 }

@@ -27,7 +27,7 @@ func TestDirectoriesAndRestoresFollowTheInstallationName(t *testing.T) {
 	t.Parallel()
 	data, file, staging := t.TempDir(), filepath.Join(t.TempDir(), "backup.zip"), t.TempDir()
 	interrupt(t, serveOn(t, data, "--installation", "production").call)
-	for _, args := range [][]string{{"backup", file, "--stopped", data}, {"restore", "--copied", data}} {
+	for _, args := range [][]string{{"backup", file, "--stopped", data}, {"restore", "--copied", data}, {"erasures", "export", file, "--data", data}} {
 		code, _, said := usherRun(t, append(args, "--installation", "staging")...)
 		if want := `"production", not "staging"`; code != exitFailed || !strings.Contains(said, want) {
 			t.Fatalf("%s: got exit code %d and %q, want %d and %s", args[0], code, said, exitFailed, want)

@@ -34,27 +34,18 @@ func (t *tracingFlags) start(ctx context.Context, term *terminal, log *slog.Logg
 	})
 }
 
-// The standard variables that this command reads. The OpenTelemetry SDK reads the others.
-const (
-	envDisabled       = "OTEL_SDK_DISABLED"
-	envExporter       = "OTEL_TRACES_EXPORTER"
-	envEndpoint       = "OTEL_EXPORTER_OTLP_ENDPOINT"
-	envTracesEndpoint = "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
-	envProtocol       = "OTEL_EXPORTER_OTLP_PROTOCOL"
-	envTracesProtocol = "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"
-)
-
+// wanted reads the standard variables that enable tracing. The OpenTelemetry SDK reads those that configure it.
 func (t *tracingFlags) wanted(term *terminal) bool {
-	disabled, _ := term.env(envDisabled)
+	disabled, _ := term.env("OTEL_SDK_DISABLED")
 	if strings.EqualFold(disabled, "true") {
 		return false
 	}
 	if t.endpoint != "" {
 		return true
 	}
-	exporter, _ := term.env(envExporter)
-	all, _ := term.env(envEndpoint)
-	traces, _ := term.env(envTracesEndpoint)
+	exporter, _ := term.env("OTEL_TRACES_EXPORTER")
+	all, _ := term.env("OTEL_EXPORTER_OTLP_ENDPOINT")
+	traces, _ := term.env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
 	return exporter != "none" && (all != "" || traces != "")
 }
 
@@ -66,7 +57,7 @@ func (t *tracingFlags) check(term *terminal) error {
 			return usagef("--otlp-endpoint %q: expected a URL such as http://127.0.0.1:4318", t.endpoint)
 		}
 	}
-	for _, name := range []string{envProtocol, envTracesProtocol} {
+	for _, name := range []string{"OTEL_EXPORTER_OTLP_PROTOCOL", "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"} {
 		if protocol, ok := term.env(name); ok && protocol != "http/protobuf" && t.wanted(term) {
 			return usagef("%s=%s: only http/protobuf is supported; collectors accept it on port 4318", name, protocol)
 		}
@@ -80,11 +71,14 @@ func (t *tracingFlags) check(term *terminal) error {
 // tracesMax bounds the wait for the collector at shutdown.
 const tracesMax = 3 * time.Second
 
-func stopTracing(t *tracing.Tracer) error {
-	if t == nil {
-		return nil
+// stopTracing exports the remaining spans. An unreachable collector does not fail the command.
+func (s *server) stopTracing() {
+	if s.tracer == nil {
+		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), tracesMax)
 	defer cancel()
-	return t.Stop(ctx)
+	if err := s.tracer.Stop(ctx); err != nil {
+		s.log.Warn("trace export failed", "err", err)
+	}
 }

@@ -254,13 +254,13 @@ func TestTracingFlags(t *testing.T) {
 	}{
 		{name: "by default"},
 		{name: "by flag", flags: tracingFlags{endpoint: "http://127.0.0.1:4318"}, want: true},
-		{name: "by environment", env: map[string]string{envEndpoint: "http://c:4318"}, want: true},
-		{name: "by environment, for traces", env: map[string]string{envTracesEndpoint: "http://c:4318/v1/traces"}, want: true},
-		{name: "exporter none", env: map[string]string{envEndpoint: "http://c:4318", envExporter: "none"}},
-		{name: "disabled", flags: tracingFlags{endpoint: "http://c:4318"}, env: map[string]string{envDisabled: "true"}},
+		{name: "by environment", env: map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "http://c:4318"}, want: true},
+		{name: "by environment, for traces", env: map[string]string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": "http://c:4318/v1/traces"}, want: true},
+		{name: "exporter none", env: map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "http://c:4318", "OTEL_TRACES_EXPORTER": "none"}},
+		{name: "disabled", flags: tracingFlags{endpoint: "http://c:4318"}, env: map[string]string{"OTEL_SDK_DISABLED": "true"}},
 		{name: "no URL", flags: tracingFlags{endpoint: "127.0.0.1:4318"}, err: "--otlp-endpoint", want: true},
-		{name: "grpc", env: map[string]string{envEndpoint: "http://c:4317", envProtocol: "grpc"}, err: "http/protobuf", want: true},
-		{name: "grpc, and none", env: map[string]string{envProtocol: "grpc"}},
+		{name: "grpc", env: map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "http://c:4317", "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}, err: "http/protobuf", want: true},
+		{name: "grpc, and none", env: map[string]string{"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}},
 		{name: "keys of nothing", flags: tracingFlags{keys: true}, err: "--otlp-keys"},
 	} {
 		term := &terminal{env: func(name string) (string, bool) { v, ok := tt.env[name]; return v, ok }}

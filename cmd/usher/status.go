@@ -19,7 +19,6 @@ import (
 )
 
 func newStatus(term *terminal) *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the status of nodes and partitions",
@@ -30,14 +29,14 @@ when a node joins, and exclude nodes that have left or do not respond.`,
   usher status --json | jq .total.lag`,
 		Args: cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	return natsCommand(cmd, func(ctx context.Context, nc *nats.Conn, _ []string) error {
 		s, err := node.Status(ctx, nc)
 		if err != nil {
 			return err
 		}
 		s.Destinations = destination.WithWebhookNames(ctx, nc, s.Destinations)
-		if asJSON {
+		if term.asJSON {
 			return term.object(s)
 		}
 		printCluster(term, s)

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -113,9 +112,6 @@ func syncTraits(ctx context.Context, term *terminal, flags syncFlags, source str
 	if flags.dryRun {
 		return s.preview(ctx)
 	}
-	if err := flags.validate(); err != nil {
-		return err
-	}
 	client, err := flags.client(usher.WithPacing())
 	if err != nil {
 		return err
@@ -180,24 +176,15 @@ func (f *syncFlags) newJob(term *terminal, source string) (*syncJob, error) {
 
 // explainSync adds a remedy to the errors of a run.
 func explainSync(err error) error {
-	switch {
-	case errors.Is(err, traitsync.ErrInUse):
-		return &remedyError{err, "wait for it to finish, or give this sync its own --state-name"}
-	case errors.Is(err, traitsync.ErrShape):
-		return &remedyError{err, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"}
-	case errors.Is(err, table.ErrIncomplete):
-		return &remedyError{err, "nothing was sent; run the sync again when the export has finished"}
-	case errors.Is(err, traitsync.ErrBadRows):
-		return &remedyError{err, "nothing was sent; repair the rows, and check that --key names the user id"}
-	case errors.Is(err, nats.ErrPermissionViolation):
-		return &remedyError{err, "this command needs producer permissions; see deploy/nats/users.conf"}
-	case errors.Is(err, traitsync.ErrNotSent):
-		return &remedyError{err, "run the sync again to send the rest"}
-	case errors.Is(err, table.ErrColumn):
-		return &remedyError{err, "check --key and --columns, or key and columns in the YAML file"}
-	default:
-		return err
-	}
+	return remedies{
+		{traitsync.ErrInUse, "wait for it to finish, or give this sync its own --state-name"},
+		{traitsync.ErrShape, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"},
+		{table.ErrIncomplete, "nothing was sent; run the sync again when the export has finished"},
+		{traitsync.ErrBadRows, "nothing was sent; repair the rows, and check that --key names the user id"},
+		{nats.ErrPermissionViolation, "this command needs producer permissions; see deploy/nats/users.conf"},
+		{traitsync.ErrNotSent, "run the sync again to send the rest"},
+		{table.ErrColumn, "check --key and --columns, or key and columns in the YAML file"},
+	}.addTo(err)
 }
 
 func (s *syncJob) preview(ctx context.Context) error {

@@ -118,7 +118,7 @@ func reportTests(term *terminal, documents *documents, all []*testRun) error {
 		}
 	}
 	if len(all) == 0 {
-		term.say("no tests in %s", countDefinitions(documents.parsed.Definitions))
+		term.say("no tests in %s", formatKinds(countKinds(documents.parsed.Definitions)))
 	} else if !term.asJSON {
 		term.print("%s: %d passed, %d failed", count(len(all), "test"), len(all)-failed, failed)
 	}

@@ -62,10 +62,7 @@ type Result struct {
 
 // Latency is the time from an event's scheduled send to a subscriber's receipt of its transition.
 type Latency struct {
-	P50     float64 `json:"p50Ms"`
-	P99     float64 `json:"p99Ms"`
-	Max     float64 `json:"maxMs"`
-	Samples int     `json:"samples"`
+	Percentiles
 	// SendDelayP99 is how late the producer sent events. The latencies include it.
 	SendDelayP99 float64 `json:"sendDelayP99Ms"`
 	// AchievedRate is the events evaluated per second. Unless it sustained the offered rate,

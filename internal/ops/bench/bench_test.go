@@ -103,7 +103,7 @@ func TestLatencyCountsFromTheSchedule(t *testing.T) {
 		{At: start}, {EventID: "m-4", At: start.Add(time.Hour)},
 	}
 	for elapsed, rate := range map[time.Duration]float64{801 * ms: 2, 2 * time.Second: 1} {
-		want := Latency{P50: 4, P99: 301, Max: 301, Samples: 2, SendDelayP99: 300, AchievedRate: rate, Sustained: rate == 2}
+		want := Latency{Percentiles: Percentiles{P50: 4, P99: 301, Max: 301, Samples: 2}, SendDelayP99: 300, AchievedRate: rate, Sustained: rate == 2}
 		if got, err := latency(arrivals, schedule, 1, elapsed); err != nil || got != want {
 			t.Errorf("after %v: got %+v, %v, want %+v", elapsed, got, err, want)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // The rows that [CustomerSettings.Rows] selects from. Every run has the rows idle, load and restart.
@@ -175,7 +176,8 @@ func (in *installation) measure(row *Row, run func(*Row) error) error {
 	}
 	in.commandCPU = 0
 	row.Processes = make([]Usage, len(in.processes))
-	stop := inBackground(in.ctx, func(ctx context.Context) { in.sampleMemory(ctx, row) })
+	in.sampleMemory(row)
+	stop := retry.Every(sampleInterval, func(time.Time) { in.sampleMemory(row) })
 	err := run(row)
 	stop()
 	if err != nil {
@@ -197,33 +199,17 @@ func (in *installation) measure(row *Row, run func(*Row) error) error {
 // sampleInterval is how often resident memory is read.
 const sampleInterval = 100 * time.Millisecond
 
-// sampleMemory records the row's peaks until ctx ends.
-func (in *installation) sampleMemory(ctx context.Context, row *Row) {
-	for tick := time.Tick(sampleInterval); ctx.Err() == nil; <-tick {
-		var total int64
-		for i, p := range in.processes {
-			_, resident := p.usage()
-			row.Processes[i].MemoryBytes = max(row.Processes[i].MemoryBytes, resident)
-			total += resident
-		}
-		row.MemoryBytes = max(row.MemoryBytes, total)
-		if pid := in.commandPID.Load(); pid != 0 {
-			_, resident, _ := usageOf(int(pid)) // it may have ended
-			row.CommandMemoryBytes = max(row.CommandMemoryBytes, resident)
-		}
+// sampleMemory updates the row's peaks.
+func (in *installation) sampleMemory(row *Row) {
+	var total int64
+	for i, p := range in.processes {
+		_, resident := p.usage()
+		row.Processes[i].MemoryBytes = max(row.Processes[i].MemoryBytes, resident)
+		total += resident
 	}
-}
-
-// inBackground runs work until stop is called, which waits for it.
-func inBackground(ctx context.Context, work func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		work(ctx)
-	}()
-	return func() {
-		cancel()
-		<-done
+	row.MemoryBytes = max(row.MemoryBytes, total)
+	if pid := in.commandPID.Load(); pid != 0 {
+		_, resident, _ := usageOf(int(pid)) // it may have ended
+		row.CommandMemoryBytes = max(row.CommandMemoryBytes, resident)
 	}
 }

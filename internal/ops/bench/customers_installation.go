@@ -27,6 +27,7 @@ type installation struct {
 	traffic  traffic
 	members  map[membership.AudienceKey]int // expected
 
+	compacted  atomic.Bool   // a node has logged compactedMessage
 	commandCPU time.Duration // of the current row's commands
 	commandPID atomic.Int64  // of the running command, or 0
 	idleCores  float64       // used with only the visitors on the site; 0 until measured
@@ -51,19 +52,11 @@ func (in *installation) open() error {
 		return err
 	}
 	if in.History > 0 {
-		return inOrder(func() error { return in.operate("apply", in.definitions(historyAudiences)) }, in.until(in.balanced))
-	}
-	if err := in.operate("apply", in.definitions(shopAudiences)); err != nil {
-		return err
-	}
-	if err := in.await(in.balanced); err != nil {
-		return err
-	}
-	if err := in.traffic.showCoupon(); err != nil {
-		return err
+		return inOrder(func() error { return in.operate("apply", in.definitions(historyAudiences)) }, in.awaitBalance)
 	}
 	in.members = map[membership.AudienceKey]int{promotion: visitors}
-	return inOrder(in.until(in.hasMembers), func() error { return in.idle(new(Row)) }) // a warm-up
+	apply := func() error { return in.operate("apply", in.definitions(shopAudiences)) }
+	return inOrder(apply, in.awaitBalance, in.traffic.showCoupon, in.until(in.hasMembers), in.warmUp)
 }
 
 // startNodes starts all nodes, and connects to them: an embedded server has a new port each time.
@@ -99,22 +92,31 @@ func (in *installation) applying(text string) func() error {
 	}
 }
 
-// balanced returns nil if every node serves its share of the partitions.
-func (in *installation) balanced() error {
-	s, err := node.Status(in.ctx, in.operator)
-	if err != nil {
-		return err
-	}
-	in.build = s.Build
-	if !s.Ready || len(s.Members) != len(in.nodes) {
-		return errors.New("not all nodes are ready")
-	}
-	for i := range s.Members {
-		if m := &s.Members[i]; m.Partitions < in.Partitions/len(in.nodes) {
-			return fmt.Errorf("%s has only %d partitions", m.Name, m.Partitions)
+// awaitStatus is [installation.await] for a condition on the nodes' status.
+func (in *installation) awaitStatus(condition func(*node.ClusterStatus) error) error {
+	return in.await(func() error {
+		s, err := node.Status(in.ctx, in.operator)
+		if err != nil {
+			return err
 		}
-	}
-	return nil
+		return condition(s)
+	})
+}
+
+// awaitBalance waits until every node serves its share of the partitions.
+func (in *installation) awaitBalance() error {
+	return in.awaitStatus(func(s *node.ClusterStatus) error {
+		in.build = s.Build
+		if !s.Ready || len(s.Members) != len(in.nodes) {
+			return errors.New("not all nodes are ready")
+		}
+		for i := range s.Members {
+			if m := &s.Members[i]; m.Partitions < in.Partitions/len(in.nodes) {
+				return fmt.Errorf("%s has only %d partitions", m.Name, m.Partitions)
+			}
+		}
+		return nil
+	})
 }
 
 // hasMembers returns nil if the audiences have their expected sizes.
@@ -132,11 +134,7 @@ func (in *installation) hasMembers() error {
 }
 
 // applied returns nil if no partition is working on a change of the definitions.
-func (in *installation) applied() error {
-	s, err := node.Status(in.ctx, in.operator)
-	if err != nil {
-		return err
-	}
+func applied(s *node.ClusterStatus) error {
 	for i := range s.Partitions {
 		if p := &s.Partitions[i]; p.Replay != nil || p.Revision != s.Applied() {
 			return fmt.Errorf("partition %d is applying a change", p.Partition)
@@ -204,7 +202,7 @@ func (in *installation) await(condition func() error) error {
 
 // settle waits until an operation's background work has ended, and checks the members.
 func (in *installation) settle() error {
-	if err := inOrder(in.until(in.hasMembers), in.until(in.applied)); err != nil {
+	if err := inOrder(in.until(in.hasMembers), func() error { return in.awaitStatus(applied) }); err != nil {
 		return err
 	}
 	for busy := (busyClock{in: in}); busy.quietFor() < quietTime; {

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/usher-audiences/usher/internal/parallel"
 )
 
 // measured is a node or a server whose use of the machine is measured, across its restarts.
@@ -32,7 +32,6 @@ type measured struct {
 	pid        int           // 0 while it is stopped
 	earlierCPU time.Duration // of its processes that have ended
 	signal     os.Signal     // that was sent to end it
-	compacted  bool          // it has logged compactedMessage
 	log        tail
 }
 
@@ -149,7 +148,7 @@ func (in *installation) startNode(i int) error {
 	n.mu.Unlock()
 	in.children.Go(func() {
 		defer close(ended)
-		n.readLog(log, ready)
+		in.readLog(n, log, ready)
 		err := cmd.Wait()
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -175,7 +174,7 @@ func (in *installation) startNode(i int) error {
 const compactedMessage = "old copies of erased data were removed"
 
 // readLog reads a node's log to its end. It sends the NATS URL when the node is ready, and keeps the last problems.
-func (m *measured) readLog(log io.Reader, ready chan<- string) {
+func (in *installation) readLog(m *measured, log io.Reader, ready chan<- string) {
 	for lines := bufio.NewReader(log); ; {
 		line, err := lines.ReadBytes('\n')
 		if err != nil {
@@ -189,7 +188,7 @@ func (m *measured) readLog(log io.Reader, ready chan<- string) {
 			ready <- entry.NATS
 			ready = nil
 		case strings.HasPrefix(entry.Msg, compactedMessage):
-			m.compacted = true
+			in.compacted.Store(true)
 		case entry.Level != "INFO":
 			_, _ = m.log.Write(line) // never fails
 		}
@@ -215,21 +214,12 @@ func (in *installation) signalNode(i int, signal os.Signal) error {
 
 // eachNode calls do for all nodes at once.
 func (in *installation) eachNode(do func(i int) error) error {
-	var all errgroup.Group
-	for i := range in.nodes {
-		all.Go(func() error { return do(i) })
-	}
-	return all.Wait()
+	return parallel.Each(len(in.nodes), len(in.nodes), do)
 }
 
-// compacted returns nil if a node has finished the rewrite after an erasure.
-func (in *installation) compacted() error {
-	done := slices.ContainsFunc(in.nodes, func(n *measured) bool {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return n.compacted
-	})
-	if !done {
+// hasCompacted returns nil if a node has finished the rewrite after an erasure.
+func (in *installation) hasCompacted() error {
+	if !in.compacted.Load() {
 		return errors.New("no node has removed the old copies of erased data")
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -48,7 +49,7 @@ type operation struct {
 func (in *installation) operations() []operation {
 	customers := func() (probe, bool) { return in.traffic.nextCustomer(in.Customers) }
 	return []operation{
-		{name: "idle", title: "Only the visitors on the site", run: in.idle},
+		{name: "idle", title: "Only the visitors on the site", run: in.idle(idleTime)},
 		{name: "load", title: "Loading the customers", run: in.load},
 		{name: "restart", title: "Restart", run: in.restart},
 		{name: "new-100", title: "New visitors, 100/s", option: RowReturning, run: in.arrivals(fastArrivals, in.traffic.nextNewVisitor)},
@@ -91,9 +92,12 @@ func (in *installation) until(condition func() error) func() error {
 // sending sends probes while work runs, and awaits their transitions.
 func (in *installation) sending(rate int, next func() (probe, bool), latency *Percentiles, work func() error) error {
 	var took []time.Duration
-	stop := inBackground(in.ctx, func(ctx context.Context) { in.traffic.send(ctx, rate, next, &took) })
+	ctx, stop := context.WithCancel(in.ctx)
+	var sender sync.WaitGroup
+	sender.Go(func() { in.traffic.send(ctx, rate, next, &took) })
 	err := work()
 	stop()
+	sender.Wait()
 	if err == nil {
 		err = in.await(func() error { return in.traffic.complete(&took) })
 	}
@@ -134,11 +138,15 @@ func (in *installation) settled(run func(*Row) error) func(*Row) error {
 // idleTime is the length of the row from which the cost of the visitors is known.
 const idleTime = 3 * time.Second
 
-func (in *installation) idle(row *Row) error {
-	return timed(row, func() error {
-		return in.withVisitors(row, func() error { return retry.Sleep(in.ctx, idleTime) })
-	})
+// idle returns an operation in which only the visitors send events.
+func (in *installation) idle(length time.Duration) func(*Row) error {
+	wait := func() error { return retry.Sleep(in.ctx, length) }
+	return func(row *Row) error {
+		return timed(row, func() error { return in.withVisitors(row, wait) })
+	}
 }
+
+func (in *installation) warmUp() error { return in.idle(idleTime)(new(Row)) }
 
 // load ends by stopping the nodes, which makes them save every customer within this row.
 func (in *installation) load(row *Row) error {
@@ -179,7 +187,7 @@ func (in *installation) restart(row *Row) error {
 		if err != nil {
 			return err
 		}
-		return in.await(in.balanced)
+		return in.awaitBalance()
 	})(row)
 }
 
@@ -201,15 +209,14 @@ func (in *installation) saved(run func(*Row) error) func(*Row) error {
 			return err
 		}
 		read := make(map[int]uint64) // at the first check: deadlines may add messages later
-		return in.await(func() error {
-			s, err := node.Status(in.ctx, in.operator)
-			for i := 0; err == nil && i < len(s.Partitions); i++ {
-				p := &s.Partitions[i]
-				if read[p.Partition] = cmp.Or(read[p.Partition], p.Seq); p.CheckpointSeq < read[p.Partition] {
-					err = fmt.Errorf("partition %d is saved up to %d of %d", p.Partition, p.CheckpointSeq, read[p.Partition])
+		return in.awaitStatus(func(s *node.ClusterStatus) error {
+			for _, p := range s.Partitions {
+				read[p.Partition] = cmp.Or(read[p.Partition], p.Seq)
+				if p.CheckpointSeq < read[p.Partition] {
+					return fmt.Errorf("partition %d is saved up to %d of %d", p.Partition, p.CheckpointSeq, read[p.Partition])
 				}
 			}
-			return err
+			return nil
 		})
 	}
 }
@@ -221,13 +228,8 @@ func (in *installation) addUnmatched(row *Row) error {
 		return err
 	}
 	in.members["wish-list"] = 0
-	return timed(row, in.applying(`{audience: wish-list, when: {event: Product Saved, within: 7d}}`), in.until(func() error {
-		s, err := node.Status(in.ctx, in.operator)
-		if err == nil && !s.InForce(before.Applied()+1) {
-			return errors.New("the new audience is not active")
-		}
-		return err
-	}))
+	active := in.untilStatus("the new audience is not active", func(s *node.ClusterStatus) bool { return s.InForce(before.Applied() + 1) })
+	return timed(row, in.applying(`{audience: wish-list, when: {event: Product Saved, within: 7d}}`), active)
 }
 
 // addTraitAudience lasts until the audience has all its members.
@@ -265,7 +267,7 @@ func (in *installation) erase(row *Row) error {
 		return err
 	}
 	in.members[proPlan]--
-	err := timed(row, func() error { return in.operate("forget", key) }, in.until(in.compacted))
+	err := timed(row, func() error { return in.operate("forget", key) }, in.until(in.hasCompacted))
 	if err != nil {
 		return err
 	}
@@ -284,7 +286,7 @@ func (in *installation) expectStored(key string, want bool) error {
 // restartEach restarts one node after the other, each when the one before has its partitions and members again.
 func (in *installation) restartEach() error {
 	for i := range in.nodes {
-		err := inOrder(func() error { return in.stopNode(i) }, func() error { return in.startNode(i) }, in.until(in.balanced), in.until(in.hasMembers))
+		err := inOrder(func() error { return in.stopNode(i) }, func() error { return in.startNode(i) }, in.awaitBalance, in.until(in.hasMembers))
 		if err != nil {
 			return err
 		}

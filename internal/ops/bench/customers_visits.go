@@ -36,18 +36,14 @@ func (in *installation) visits(row *Row) (err error) {
 	visits := min(in.Customers/2, visitsMax)
 	row.Events = visits * visitEvents
 	in.members[returning] = min(in.traffic.returned+visits, in.Customers-1)
-	evaluated := func() error {
-		s, err := node.Status(in.ctx, in.operator)
-		if err != nil {
-			return err
-		}
+	evaluated := func(s *node.ClusterStatus) error {
 		row.Cached = s.Total.Sessions
 		if n := int(s.Total.Messages - before.Total.Messages); n != row.Events || s.Total.Rejected > 0 {
 			return fmt.Errorf("%d of %d events were read, and %d rejected", n, row.Events, s.Total.Rejected)
 		}
 		return in.hasMembers()
 	}
-	return timed(row, func() error { return in.sendCustomerVisits(visits) }, in.until(evaluated), in.stopNodes)
+	return timed(row, func() error { return in.sendCustomerVisits(visits) }, func() error { return in.awaitStatus(evaluated) }, in.stopNodes)
 }
 
 // sendCustomerVisits takes the customers in the reverse order of [traffic.nextCustomer], so that they are not cached.

@@ -47,8 +47,8 @@ func (in *installation) age(report *CustomerReport, progress func(string)) error
 	}
 	progress("waiting until the nodes are idle")
 	in.idleCores = agedIdleCores
-	warmUp := func() error { return in.idle(new(Row)) } // meanwhile a node begins to remove old copies of the erased customer
-	if err := inOrder(in.until(in.balanced), warmUp, in.settle); err != nil {
+	// During the warm-up, a node begins to remove old copies of the erased customer.
+	if err := inOrder(in.awaitBalance, in.warmUp, in.settle); err != nil {
 		return err
 	}
 	in.idleCores = 0

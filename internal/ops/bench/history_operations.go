@@ -16,7 +16,6 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/ops/aged"
 	"github.com/usher-audiences/usher/internal/ops/workload"
-	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -42,7 +41,7 @@ func (in *installation) historyOperations() []operation {
 		return op
 	}
 	return []operation{
-		{name: "idle", title: "Only the live events (baseline)", run: in.baseline},
+		{name: "idle", title: "Only the live events (baseline)", run: in.idle(time.Duration(in.Seconds * float64(time.Second)))},
 		row("diff", "diff of a 10-minute audience", in.inspecting(viewers("draft", 20, "count: 2, within: 10m"), "diff")),
 		row("backtest", "The console's backtest", in.backtest),
 		row("simulate", "simulate --from 1h", in.inspecting(proViewers, "simulate", "--from", "1h", "--audiences")),
@@ -63,12 +62,6 @@ func (in *installation) historyOperations() []operation {
 // viewers defines an audience. Each row has its own price, so that it inherits no state from another's condition.
 func viewers(name string, price int, bounds string) string {
 	return fmt.Sprintf(`{audience: %s, when: {event: Product Viewed, where: {price: {gte: %d}}, %s}}`, name, price, bounds)
-}
-
-func (in *installation) baseline(row *Row) error {
-	return timed(row, func() error {
-		return in.withVisitors(row, func() error { return retry.Sleep(in.ctx, time.Duration(in.Seconds*float64(time.Second))) })
-	})
 }
 
 // inspecting times a command that changes nothing. Its last argument is a file with the draft.
@@ -159,7 +152,7 @@ func (in *installation) withSpare(work func() error) error {
 	spare := &measured{name: spareName, dir: filepath.Join(in.dir, spareName)}
 	in.nodes = append(slices.Clip(nodes), spare)
 	in.processes = append(slices.Clip(processes), spare)
-	return inOrder(func() error { return in.startNode(len(nodes)) }, in.until(in.balanced), in.settle, work)
+	return inOrder(func() error { return in.startNode(len(nodes)) }, in.awaitBalance, in.settle, work)
 }
 
 // backfilled reports whether a partition has activated a revision after the given one.
@@ -222,16 +215,12 @@ const (
 
 // thenStartNodes runs work, and starts the nodes that it has stopped.
 func (in *installation) thenStartNodes(work func() error) error {
-	return inOrder(work, in.startNodes, in.until(in.balanced), in.settle)
+	return inOrder(work, in.startNodes, in.awaitBalance, in.settle)
 }
 
 // publishVisits ends by stopping the nodes, which makes them save every visitor within this row.
 func (in *installation) publishVisits(row *Row) error {
-	nc, err := in.connect("producer", 1)
-	if err != nil {
-		return err
-	}
-	producer, err := workload.Plain(nc)
+	producer, err := workload.Plain(in.traffic.producer)
 	if err != nil {
 		return err
 	}

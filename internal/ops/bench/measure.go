@@ -8,11 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -111,12 +110,7 @@ func reevaluate(ctx context.Context, access bus.Config, events int) ([]byte, err
 			expected[i]++ // an event is in one partition only
 		}
 	}
-	partitions, ctx := errgroup.WithContext(ctx)
-	partitions.SetLimit(readersMax)
-	for p := range logs.Settings.Partitions {
-		partitions.Go(func() error { return reevaluatePartition(ctx, logs, p, count) })
-	}
-	return expected, partitions.Wait()
+	return expected, parallel.Each(logs.Settings.Partitions, readersMax, func(p int) error { return reevaluatePartition(ctx, logs, p, count) })
 }
 
 func reevaluatePartition(ctx context.Context, logs *recorded.Installation, p int, emit func(*membership.Published)) error {
@@ -171,12 +165,10 @@ func latency(arrivals []workload.Arrival, schedule *workload.Schedule, first int
 	if len(took) == 0 {
 		return Latency{}, fmt.Errorf("none of the latency phase's %d events caused a transition: raise the rate, the duration or the number of users", events)
 	}
-	slices.Sort(took)
 	offered := float64(schedule.Rate)
 	achieved := min(offered, float64(events)/elapsed.Seconds())
 	return Latency{
-		P50: milliseconds(workload.Percentile(took, 50)), P99: milliseconds(workload.Percentile(took, 99)),
-		Max: milliseconds(took[len(took)-1]), Samples: len(took),
+		Percentiles:  percentiles(took),
 		SendDelayP99: milliseconds(workload.Percentile(slices.Sorted(slices.Values(schedule.Late)), 99)),
 		AchievedRate: achieved, Sustained: achieved >= sustainedShare*offered,
 	}, nil

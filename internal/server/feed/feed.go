@@ -87,7 +87,9 @@ func (f *Feed) Streams() int {
 	if f.hub == nil {
 		return 0
 	}
-	return f.hub.size()
+	f.hub.mu.Lock()
+	defer f.hub.mu.Unlock()
+	return f.hub.count
 }
 
 // errFull is returned when a limit on streams is reached.

@@ -244,12 +244,6 @@ func (h *hub) leave(s *stream) {
 	}
 }
 
-func (h *hub) size() int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.count
-}
-
 func (h *hub) all() []*stream {
 	h.mu.Lock()
 	defer h.mu.Unlock()

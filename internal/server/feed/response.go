@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"sync"
@@ -12,14 +13,15 @@ import (
 type response struct {
 	net.Conn // nil: only the methods below are called
 
-	mu    sync.Mutex // prevents writes after the handler has returned
-	w     http.ResponseWriter
-	ended chan struct{}
-	once  sync.Once
+	mu   sync.Mutex // prevents writes after the handler has returned
+	w    http.ResponseWriter
+	open context.Context // ends with the stream or the request
+	end  context.CancelFunc
 }
 
-func newResponse(w http.ResponseWriter) *response {
-	return &response{w: w, ended: make(chan struct{})}
+func newResponse(request context.Context, w http.ResponseWriter) *response {
+	open, end := context.WithCancel(request)
+	return &response{w: w, open: open, end: end}
 }
 
 // Write implements [net.Conn]. It sets and clears its own deadline, because net/http resets an HTTP/2 stream
@@ -27,10 +29,8 @@ func newResponse(w http.ResponseWriter) *response {
 func (r *response) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	select {
-	case <-r.ended:
+	if r.open.Err() != nil {
 		return 0, net.ErrClosed
-	default:
 	}
 	to := http.NewResponseController(r.w)
 	if err := to.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
@@ -51,18 +51,14 @@ func (r *response) SetWriteDeadline(time.Time) error { return nil }
 
 // Close implements [net.Conn].
 func (r *response) Close() error {
-	r.once.Do(func() { close(r.ended) })
+	r.end()
 	return nil
 }
 
 // wait returns when the stream has ended or the browser has gone, and no write is in progress.
-func (r *response) wait(gone <-chan struct{}) {
-	select {
-	case <-r.ended:
-	case <-gone:
-	}
-	_ = r.Close() // returns nil
-	r.mu.Lock()   // wait for a write in progress
+func (r *response) wait() {
+	<-r.open.Done()
+	r.mu.Lock() // wait for a write in progress
 	r.w = nil
 	r.mu.Unlock()
 }

@@ -101,7 +101,7 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 	}
 	var shared *response
 	if err = s.begin(r.Context(), r.Header.Get("Last-Event-ID")); err == nil {
-		shared, err = s.hijack(h, w)
+		shared, err = s.hijack(r.Context(), h, w)
 	}
 	if err != nil {
 		h.leave(s)
@@ -114,7 +114,7 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 	s.established = true
 	h.serve(f.closing, s)
 	if shared != nil {
-		shared.wait(r.Context().Done())
+		shared.wait()
 		h.leave(s)
 	}
 }
@@ -163,7 +163,7 @@ type stream struct {
 
 // hijack takes the connection from net/http, which would keep 30 KB and two goroutines for it. An HTTP/2
 // connection is shared, so hijack then returns a response, for which the caller must wait.
-func (s *stream) hijack(to *hub, w http.ResponseWriter) (*response, error) {
+func (s *stream) hijack(ctx context.Context, to *hub, w http.ResponseWriter) (*response, error) {
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
@@ -172,7 +172,7 @@ func (s *stream) hijack(to *hub, w http.ResponseWriter) (*response, error) {
 	early := s.buffered
 	s.buffered = nil
 	if errors.Is(err, http.ErrNotSupported) {
-		shared := newResponse(w)
+		shared := newResponse(ctx, w)
 		if !to.connect(s, shared) {
 			return nil, context.Canceled
 		}

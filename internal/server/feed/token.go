@@ -49,18 +49,13 @@ func signAnonymous(secret, id string) (string, error) {
 
 // verify checks a site's token of either kind.
 func verify(secret, token string) (visitor, error) {
-	v, err := parseToken(secret, token)
-	if errors.Is(err, jwt.ErrTokenSignatureInvalid) {
-		v, err = parseToken(anonymousSecret(secret), token)
-		v.anonymous = true
+	user, until, err := visitortoken.Read(secret, token)
+	anonymous := errors.Is(err, jwt.ErrTokenSignatureInvalid)
+	if anonymous {
+		user, until, err = visitortoken.Read(anonymousSecret(secret), token)
 	}
 	if err != nil {
 		return visitor{}, fmt.Errorf("%w: %w", ErrToken, err)
 	}
-	return v, nil
-}
-
-func parseToken(secret, token string) (visitor, error) {
-	user, until, err := visitortoken.Read(secret, token)
-	return visitor{key: usher.UserKey(user), until: until}, err
+	return visitor{key: usher.UserKey(user), anonymous: anonymous, until: until}, nil
 }

@@ -44,7 +44,7 @@ type Result struct {
 // with an error.
 func Run(ctx context.Context, client *usher.Client, source *eventlog.Reader, cfg Config) (Result, error) {
 	r := &replay{cfg: cfg, client: client, source: source, start: time.Now()}
-	err := r.run(ctx)
+	err := errors.Join(r.run(ctx), r.settle(ctx))
 	return r.result, err
 }
 
@@ -62,24 +62,19 @@ type replay struct {
 func (r *replay) run(ctx context.Context) error {
 	for {
 		line, err := r.source.Next()
-		if errors.Is(err, io.EOF) {
-			return r.settle(ctx)
-		}
 		var bad *eventlog.BadLine
 		switch {
+		case errors.Is(err, io.EOF):
+			return nil
 		case errors.As(err, &bad):
 			r.result.Bad++
-			if err := r.cfg.Invalid(bad); err != nil {
-				return errors.Join(err, r.settle(ctx))
-			}
-			continue
-		case err != nil:
-			return errors.Join(err, r.settle(ctx))
+			err = r.cfg.Invalid(bad)
+		case err == nil:
+			err = r.send(ctx, line)
 		}
-		if err := r.send(ctx, line); err != nil {
-			return errors.Join(err, r.settle(ctx))
+		if err != nil {
+			return err
 		}
-		r.cfg.Progress(r.sent)
 	}
 }
 
@@ -106,6 +101,7 @@ func (r *replay) send(ctx context.Context, e eventlog.Line) error {
 		return err
 	}
 	r.sent++
+	r.cfg.Progress(r.sent)
 	return nil
 }
 

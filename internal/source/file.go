@@ -215,10 +215,7 @@ func (in *input) sample() ([]byte, error) {
 	if errors.Is(err, io.EOF) {
 		return start, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	return start, nil
+	return start, err
 }
 
 // detect removes compression, decodes text to UTF-8 and returns the format.

@@ -190,14 +190,10 @@ func (c *apiClient) await(ctx context.Context, cancelPath string, poll func() (d
 			err = retry.Sleep(ctx, retry.Backoff(n, backoffMin, pollMax))
 		}
 		if err != nil {
-			c.cancel(ctx, cancelPath)
+			ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+			_, _ = c.send(ctx, cancelPath, struct{}{}) // err says why the read failed
+			stop()
 			return err
 		}
 	}
-}
-
-func (c *apiClient) cancel(ctx context.Context, path string) {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
-	defer stop()
-	_, _ = c.send(ctx, path, struct{}{}) // the caller reports why the read failed
 }

@@ -132,17 +132,13 @@ func readAddresses(ctx context.Context, nc *nats.Conn, r *Request) (*file, error
 		results = results[1:]
 	}
 	f.IDs, f.Checked, f.Known = len(f.ids), len(f.ids), len(f.ids)
-	f.warnOfMatches(shared)
-	return f, nil
-}
-
-func (f *file) warnOfMatches(shared int) {
 	if f.Unmatched > 0 {
 		f.warn(fmt.Sprintf("addresses that match no user are left out: %d. The list does not include a user who gets one later until it is uploaded again", f.Unmatched))
 	}
 	if shared > 0 {
 		f.warn(fmt.Sprintf("addresses that several users have: %d. All of those users are listed", shared))
 	}
+	return f, nil
 }
 
 func (f *file) warn(message string) { f.Warnings = append(f.Warnings, message) }

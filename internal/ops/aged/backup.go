@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -103,10 +104,8 @@ func (s *stream) write(m bus.Stored) {
 	s.err = s.archive.WriteHeader(&archive.Header{
 		Name: m.Subject, Timestamp: m.Time, Sequence: m.Seq, HeaderSize: int64(len(m.Header)), PayloadSize: int64(len(m.Data)),
 	})
-	for _, part := range [][]byte{m.Header, m.Data} {
-		if s.err == nil && len(part) > 0 {
-			_, s.err = s.archive.Write(part)
-		}
+	if s.err == nil {
+		_, s.err = s.archive.Write(slices.Concat(m.Header, m.Data))
 	}
 }
 

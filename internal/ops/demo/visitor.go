@@ -111,7 +111,7 @@ func (v *script) identify() {
 func (v *script) page(name string) { v.add(act{event: usher.Event{Type: usher.Page, Name: name}}) }
 
 func (v *script) view(category string) product {
-	p := v.pick(category)
+	p := shelved(category, v.shop.random.IntN(shelf))
 	v.add(act{event: usher.Event{Type: usher.Track, Event: "Product Viewed", Properties: p.properties()}})
 	return p
 }
@@ -202,10 +202,7 @@ func (p product) properties() map[string]any {
 // shelf is how many products a category has.
 const shelf = 12
 
-// pick chooses a random product of a category. A product's price never changes.
-func (v *script) pick(category string) product { return shelved(category, v.shop.random.IntN(shelf)) }
-
-// shelved returns the nth product of a category.
+// shelved returns the nth product of a category. A product's price never changes.
 func shelved(category string, n int) product {
 	low, step := prices(category)
 	return product{

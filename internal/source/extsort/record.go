@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // RecordMax bounds a key and a value, so that a damaged length cannot exhaust memory.
@@ -50,10 +51,7 @@ func (r *Reader) Next() error {
 		return fmt.Errorf("%w: %d and %d bytes", ErrRecord, key, value)
 	}
 	size := int(key + value)
-	if cap(r.buffer) < size {
-		r.buffer = make([]byte, size+size/2)
-	}
-	r.buffer = r.buffer[:size]
+	r.buffer = slices.Grow(r.buffer[:0], size)[:size]
 	if _, err := io.ReadFull(r.from, r.buffer); errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	} else if err != nil {

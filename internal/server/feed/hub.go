@@ -86,7 +86,10 @@ func newHub(nc *nats.Conn) (*hub, error) {
 		return nil, errors.Join(err, h.sub.Unsubscribe())
 	}
 	// Without the round trip the server may not know the subscription yet.
-	return h, nc.FlushTimeout(readMax)
+	if err := nc.FlushTimeout(readMax); err != nil {
+		return nil, errors.Join(err, h.sub.Unsubscribe(), h.announcements.Unsubscribe())
+	}
+	return h, nil
 }
 
 // close ends all streams, and stops the workers.

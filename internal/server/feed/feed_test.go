@@ -104,6 +104,12 @@ func (s *site) listen(token, last string, want int) *page {
 	if answer.StatusCode != want {
 		s.t.Fatalf("got status %d, want %d", answer.StatusCode, want)
 	}
+	if code, refused := map[int]string{http.StatusForbidden: "token", http.StatusServiceUnavailable: "unavailable"}[want]; refused {
+		var got struct{ Code string }
+		if err := json.NewDecoder(answer.Body).Decode(&got); err != nil || got.Code != code {
+			s.t.Errorf("got code %q (%v), want %q", got.Code, err, code)
+		}
+	}
 	return &page{t: s.t, body: bufio.NewScanner(answer.Body), close: closeAll}
 }
 

@@ -122,16 +122,16 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 // refuse writes an error. A bad token gets 403, so that the browser does not retry forever: it reconnects
 // only after a server error.
 func refuse(w http.ResponseWriter, err error) {
-	status := http.StatusServiceUnavailable
+	status, code := http.StatusServiceUnavailable, "unavailable"
 	switch {
 	case errors.Is(err, ErrToken):
-		status = http.StatusForbidden
+		status, code = http.StatusForbidden, "token"
 	case errors.Is(err, errFull):
 		w.Header().Set("Retry-After", "30")
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(map[string]string{"code": "token", "message": err.Error()}) // the browser has gone
+	_ = json.NewEncoder(w).Encode(map[string]string{"code": code, "message": err.Error()}) // the browser has gone
 }
 
 // stream is one browser's connection. Only the goroutine that is serving it may use its fields, except as

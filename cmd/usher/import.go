@@ -175,6 +175,7 @@ func confirmImport(ctx context.Context, term *terminal, flags *importFlags, r *i
 		term.say("known users: not counted, because no node responded")
 	}
 	fewestFirst := slices.SortedStableFunc(slices.Values(c.Conditions), func(a, b rules.SampledCondition) int { return a.Matched - b.Matched })
+	fewestFirst = slices.Compact(fewestFirst) // conditions that differ only in a threshold look the same
 	for _, condition := range fewestFirst[:min(len(fewestFirst), conditionsShown)] {
 		term.say("matching events: %d of %d sampled for %q", condition.Matched, condition.Sampled, condition.Condition)
 	}

@@ -351,7 +351,11 @@ func (uc *userCache) stepFailed(e *entry, d delivery, r *membership.Rejection, n
 		return // the original step already rejected it
 	}
 	if r.Reason == membership.ReasonPanic {
-		uc.m.emit(Alarm{Kind: StepPanicked, Key: e.key, Seq: d.f.at.seq, Detail: r.Detail})
+		alarm := Alarm{Kind: StepPanicked, Key: e.key, Detail: r.Detail}
+		if d.f != nil { // a late upgrade has no message
+			alarm.Seq = d.f.at.seq
+		}
+		uc.m.emit(alarm)
 	}
 	if d.kind != rules.TickInput {
 		uc.m.timers.set(e, next)

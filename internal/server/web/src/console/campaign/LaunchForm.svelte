@@ -3,6 +3,7 @@
   import type { Schemas } from '../api'
   import { type Channel, suggestedFields } from '../destinations/channel'
   import { fieldsOf, type Row } from '../destinations/form'
+  import type { Status } from '../destinations/words'
   import { live } from '../live.svelte'
   import { readFields, textOf, withChanges } from '../manage/document'
   import { Action, debounced, Latest } from '../manage/request.svelte'
@@ -23,12 +24,17 @@
   import Rule from './Rule.svelte'
 
   /** Stores an audience, its entity and a destination on a channel in one apply. */
-  let { channels, recipes, entities }: { channels: Channel[]; recipes: Recipe[]; entities: Entity[] } = $props()
+  let {
+    channels,
+    recipes,
+    entities,
+    destinations,
+  }: { channels: Channel[]; recipes: Recipe[]; entities: Entity[]; destinations: Status[] } = $props()
 
   let rule = $state('') // a recipe's name, or an audience's key
   let draft = $state.raw(new Draft())
   let name = $state('')
-  let channelName = $state(untrack(() => (channels.length === 1 ? channels[0]!.channel : '')))
+  let channelName = $state(untrack(defaultChannel))
   let rows = $state<Row[]>([])
   let suggested: Row[] = []
   const review = new Latest<Schemas['ChangeResult']>()
@@ -59,13 +65,26 @@
   const measured = $derived(['holdout', 'goal'].some((setting) => setting in readFields(draft.stored.yaml)))
   const holdout = $derived(textOf(plain(draft.doc, ['holdout', 'percent'])))
   const goal = $derived(textOf(plain(draft.doc, ['goal', 'event'])))
+  /** A new entity's missing history is harmless: its earlier keys have no owner to send to. */
+  const gaps = $derived(entity ? [] : (review.value?.incomplete ?? []).filter((c) => c.admits))
   const warnings = $derived([
     ...(review.value?.findings ?? []).filter((f) => f.severity === 'warning'),
-    ...(review.value?.incomplete ?? []).filter((c) => c.admits).map((c) => ({ message: c.problem!, remedy: c.remedy })),
+    ...gaps.map((c) => ({ message: c.problem!, remedy: c.remedy })),
+    ...destinations
+      .filter((d) => d.audience === key && d.mode === 'trigger')
+      .map((d) => ({ message: `These people already get the message ${d.name}, and would get both` })),
   ])
+
+  /** A channel that ignores opt-outs must be chosen deliberately. */
+  function defaultChannel(): string {
+    const [first, second] = channels
+    return first && !second && first.consent !== 'none' ? first.channel : ''
+  }
 
   async function choose(chosen: string) {
     rule = chosen
+    rows = [] // the fields of another rule would start the wrong message
+    suggested = []
     catalog.entity = undefined
     draft = new Draft()
     if (recipe) draft.text = fill(recipe.yaml, siteName)
@@ -181,10 +200,12 @@
       </section>
       <Reach {channel} {draft} />
       {#if entity}
-        <p class="notice">
-          This starts to follow new {nouns(entity.entity)}; earlier ones get no message. Each belongs to the user of its {entity.created_by},
-          and all its events need the property <code>{entity.id}</code>.
-        </p>
+        <div class="card panel">
+          <p>
+            Only {nouns(entity.entity)} from now on get a message, which goes to the user of their {entity.created_by} event.
+            All their events need the property <code>{entity.id}</code>.
+          </p>
+        </div>
       {/if}
       {#if unseen.length}
         <p class="warning">

@@ -19,6 +19,7 @@
   const before = {
     ...formOf({ ...spec, destination: spec.channel }),
     address: spec.address?.trait ?? 'email',
+    field: textOf(spec.address?.field),
     consent: textOf(spec.consent),
     exclude: textOf(spec.exclude),
     count: textOf(spec.limit?.count),
@@ -34,8 +35,13 @@
     const { to, url, secret, credentials, headers, rate } = documentOf(f)
     return {
       channel: f.name,
-      ...{ to, url, secret, credentials, headers, rate },
-      address: { ...spec.address, trait: f.address.trim() },
+      to,
+      url,
+      secret,
+      credentials,
+      headers,
+      rate,
+      address: { trait: f.address.trim(), field: f.field.trim() || undefined },
       consent: f.consent.trim(),
       exclude: f.exclude.trim(),
       limit: f.count && { count: Number(f.count), within: f.within.trim() },
@@ -65,6 +71,11 @@
           hint="Send it from your server or a source."
           bind:value={form.address}
           required
+        />
+        <TextField
+          label="Address field"
+          hint="Optional. For SMS through Klaviyo, enter profile.phone_number."
+          bind:value={form.field}
         />
         <TextField
           label="Consent trait"

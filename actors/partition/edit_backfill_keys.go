@@ -108,13 +108,15 @@ func (bf *backfiller) full(r *backfill) bool {
 	return bf.m.cfg.StoreBackfills && len(r.keys) >= bf.m.cfg.ReplaysMax && (r.f == nil || r.save == nil)
 }
 
-// saveIfDue begins to move all keys from memory to the store, if there are too many of them or of unsaved messages.
+// saveIfDue begins to move all keys from memory to the store, if there are too many of them, of unsaved messages
+// or of indexes.
 func (bf *backfiller) saveIfDue(r *backfill) {
 	most := bf.m.cfg.ReplaysMax * unsavedRangeFactor
 	if r.phase == readAhead {
 		most = bf.m.cfg.ReplaysMax / unsavedLiveDivisor
 	}
-	due := bf.full(r) || bf.m.cfg.StoreBackfills && r.unsaved > most
+	mustJoin := r.phase == readAhead && !r.store.joined && len(r.head.Indexes) > 1
+	due := mustJoin || bf.full(r) || bf.m.cfg.StoreBackfills && r.unsaved > most
 	if !due || r.waiting || r.save != nil {
 		return
 	}
@@ -149,7 +151,7 @@ func (bf *backfiller) onPacked(in ReplayPacked) {
 		s.data, s.wanted = in.States[next], in.Found[next]
 		next++
 	}
-	r.save.records = r.store.add(states, &r.head)
+	r.save.records = r.store.add(states, &r.head, r.save.atEnd)
 	r.save.keys, r.waiting = nil, false
 	bf.advance(r)
 }

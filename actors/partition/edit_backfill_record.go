@@ -16,7 +16,7 @@ import (
 // are named by their content, so concurrent owners cannot damage each other's.
 const (
 	pageRecord  = "p" // the temporary states of some keys at one log position
-	indexRecord = "i" // the pages of one save, with the hashes of their keys
+	indexRecord = "i" // the pages of one or more saves, with the hashes of their keys
 	headRecord  = "h" // a backfillHead
 )
 

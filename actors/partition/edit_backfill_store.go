@@ -13,6 +13,9 @@ import (
 //
 // A save writes new pages, their index and then the head, and finally deletes the pages whose keys all have a
 // newer state. A crash at any point leaves a head whose records are complete.
+//
+// Live messages may wait while the next owner reads the indexes, and NATS loads a whole file for each. So the
+// first save at the log's end joins them in one record.
 type backfillStore struct {
 	m        *Machine
 	revision uint64
@@ -22,6 +25,9 @@ type backfillStore struct {
 	byHash map[uint64]stateRef
 	pages  []*storedPage
 	wanted int // keys for which the backfill has found something
+
+	indexes [][]byte // all so far, until they are joined
+	joined  bool
 
 	cached      []*storedPage // saved pages that are in memory, oldest first
 	cachedBytes int
@@ -49,6 +55,8 @@ const (
 	pageBytes = 16 << 10
 	// stateBytesMin is the size of a small state.
 	stateBytesMin = 64
+	// indexEntryBytes is the size of a key's hash in an index.
+	indexEntryBytes = 9
 	// cacheBytesPerUser is the memory for pages, per user of SessionsMax.
 	cacheBytesPerUser = 256
 )
@@ -76,8 +84,13 @@ func (st *backfillStore) open(names []string, then func()) {
 				st.damaged(name)
 				return
 			}
+			if len(st.byHash) == 0 {
+				st.byHash = make(map[uint64]stateRef, len(data)/indexEntryBytes)
+			}
 			for arrived[i] = data; arrived[next] != nil; next++ {
-				st.addIndex(arrived[next])
+				for r := rules.NewSnapshotReader(arrived[next]); r.More(); {
+					st.addIndex(r.Binary())
+				}
 				delete(arrived, next)
 			}
 			if next == len(names) {
@@ -90,6 +103,9 @@ func (st *backfillStore) open(names []string, then func()) {
 
 // addIndex adds the pages of an index, and returns the deletions of those that they make obsolete.
 func (st *backfillStore) addIndex(index []byte) (deletions []BackfillRecord) {
+	if !st.joined {
+		st.indexes = append(st.indexes, index)
+	}
 	r := rules.NewSnapshotReader(index)
 	at := readPosition(r)
 	for r.More() {
@@ -128,7 +144,7 @@ type packedState struct {
 
 // add takes over the states of some keys at the head's position. It returns the records to write, after which
 // the caller must call onSaved.
-func (st *backfillStore) add(states []packedState, head *backfillHead) []BackfillRecord {
+func (st *backfillStore) add(states []packedState, head *backfillHead, atEnd bool) []BackfillRecord {
 	var pages []BackfillRecord
 	index := rules.NewSnapshotWriter(nil)
 	writePosition(index, head.position())
@@ -155,9 +171,19 @@ func (st *backfillStore) add(states []packedState, head *backfillHead) []Backfil
 	for i, p := range st.pages[st.savedPages:] {
 		p.data = pages[i].Data
 	}
-	name := recordName(indexRecord, st.head, index.Bytes())
+	indexes := [][]byte{index.Bytes()}
+	if atEnd && !st.joined {
+		indexes = st.indexes
+		st.indexes, st.joined = nil, true
+		head.Indexes = nil // their records stay, because another owner may be reading them
+	}
+	record := rules.NewSnapshotWriter(nil)
+	for _, one := range indexes {
+		record.Binary(one)
+	}
+	name := recordName(indexRecord, st.head, record.Bytes())
 	head.Indexes = append(head.Indexes, name)
-	return slices.Concat(pages, []BackfillRecord{{name, index.Bytes()}, {st.head, head.encode()}}, deletions)
+	return slices.Concat(pages, []BackfillRecord{{name, record.Bytes()}, {st.head, head.encode()}}, deletions)
 }
 
 func (st *backfillStore) onSaved() {

@@ -128,3 +128,33 @@ func TestBackfillSkipsUnrelatedVisitors(t *testing.T) {
 		}
 	}
 }
+
+func TestSuccessorReadsOneIndex(t *testing.T) {
+	t.Parallel()
+	const saves = 20
+	m := New(Config{Partitions: 1})
+	damaged := func(name string) { t.Errorf("record %s is damaged", name) }
+	first := newBackfillStore(m, 1, rules.Reach{}, damaged)
+	var head backfillHead
+	stored := map[string][]byte{}
+	for n := range saves {
+		head.Seq++
+		states := []packedState{{storedState{key: fmt.Append(nil, n)}, true}, {storedState{key: []byte("regular")}, true}}
+		for _, record := range first.add(states, &head, n == saves-1) {
+			stored[record.Name] = record.Data
+		}
+		first.onSaved()
+	}
+	successor := newBackfillStore(m, 1, rules.Reach{}, damaged)
+	successor.open(head.Indexes, func() {})
+	if len(m.out) != 1 {
+		t.Fatalf("reads: got %d, want 1", len(m.out))
+	}
+	read := m.out[0].(ReadBackfill)
+	m.backfiller.onResponse(BackfillResponse{ID: read.ID, Data: stored[read.Name]})
+	for key, want := range map[membership.UserKey]uint64{"0": 1, "7": 8, "regular": saves} {
+		if p, _ := successor.locate(key); p == nil || p.seq != want {
+			t.Errorf("page of %s: got %+v, want that of sequence %d", key, p, want)
+		}
+	}
+}

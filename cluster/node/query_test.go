@@ -145,6 +145,31 @@ func TestHindsight(t *testing.T) {
 	}
 }
 
+func TestYoungBacktestBeginsWithTheOldestLog(t *testing.T) {
+	t.Parallel()
+	nc := connect(t, startForTest(t, nil))
+	client, err := usher.FromConn(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := client.Publish(t.Context(), usher.Event{Event: "Product Added", UserID: "ann"}); err != nil {
+		t.Fatal(err)
+	}
+	now := time.Now().UnixMilli()
+	var begins [2]int64
+	for p := range begins {
+		request := previewRequest{Draft: Draft{Definitions: carts}, Partition: p, Since: now - 60_000, Until: now}
+		f, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, quickTimeouts())
+		if err != nil {
+			t.Fatal(err)
+		}
+		begins[p] = f.Past.Begins
+	}
+	if begins[0] != begins[1] {
+		t.Errorf("starts of the logs: got %v, want the same", begins)
+	}
+}
+
 // TestBacktestAppliesCaps: an audience of higher priority takes the only slot of one of two users.
 func TestBacktestAppliesCaps(t *testing.T) {
 	t.Parallel()

@@ -102,7 +102,10 @@ func (r *Installation) playSide(ctx context.Context, h *Hindsight, s *backtestSi
 	if err != nil {
 		return err
 	}
-	h.Begins = re.Horizons[p].At
+	h.Begins, err = r.completeSince(ctx, re.Horizons[p])
+	if err != nil {
+		return err
+	}
 	for _, u := range re.Unknown(key, since) {
 		u.Condition = strings.ReplaceAll(u.Condition, string(backtested), string(d.Audience))
 		if !slices.Contains(h.Unknown, u) {
@@ -110,6 +113,20 @@ func (r *Installation) playSide(ctx context.Context, h *Hindsight, s *backtestSi
 		}
 	}
 	return s.advance(run, until+1)
+}
+
+// completeSince returns the time from which a log lacks nothing. If it was never purged, that is the start of the
+// oldest log, however late its own first message came.
+func (r *Installation) completeSince(ctx context.Context, own rules.Horizon) (int64, error) {
+	since := own.At
+	for p := 0; own.Seq <= 1 && p < r.Settings.Partitions; p++ {
+		other, err := r.logs.Horizon(ctx, p)
+		if err != nil {
+			return 0, err
+		}
+		since = min(since, other.At)
+	}
+	return since, nil
 }
 
 // Alone compiles a draft with the definitions that it depends on, and nothing else.

@@ -84,6 +84,9 @@ components:
           type: integer
         key:
           type: string
+        lastMessage:
+          format: int64
+          type: integer
         linked:
           items:
             type: string

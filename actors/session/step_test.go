@@ -179,6 +179,21 @@ func TestPlaceholderKeyIsRejectedUnderItsRevision(t *testing.T) {
 	}
 }
 
+func TestEditDoesNotMoveLastMessage(t *testing.T) {
+	t.Parallel()
+	p := newUserSet(t, compileYAML(t, 1, anyEvent))
+	p.event("u", `{"type":"track","event":"A","userId":"u"}`)
+	s := p.keys["u"]
+	before := s.View()
+	edit := rules.Input{Kind: rules.RulesInput, Rules: compileYAML(t, 2, anyEvent), At: before.At + 1000, Seq: before.Seq + 1}
+	if _, err := s.Step(rules.NewEvaluator(), edit); err != nil {
+		t.Fatal(err)
+	}
+	if got := s.View(); got.At != edit.At || got.LastMessage != before.At {
+		t.Errorf("got the last input at %d and the last message at %d, want %d and %d", got.At, got.LastMessage, edit.At, before.At)
+	}
+}
+
 func TestPlaceholderIsNotMerged(t *testing.T) {
 	t.Parallel()
 	p := newUserSet(t, compileYAML(t, 1, anyEvent))

@@ -31,6 +31,8 @@ type View struct {
 	Traits      map[string]any       `json:"traits"`
 	Memberships []Membership         `json:"memberships"`
 	Conditions  []ConditionCount     `json:"conditions"`
+	// LastMessage is the ingestion time of the last event, trait update or merge. Edits and deadlines move only At.
+	LastMessage int64 `json:"lastMessage,omitempty"`
 	// Enrollments are the user's groups and results, by measured audience.
 	Enrollments map[membership.AudienceKey]rules.Enrollment `json:"enrollments,omitempty"`
 	// Entity is the name of the key's entity, if it is one. UserID and AnonymousID are then its owner's, who
@@ -98,6 +100,7 @@ func (s *Session) ViewAt(now int64) View {
 		Traits:      s.state.Traits.Map(),
 		Memberships: make([]Membership, 0, len(seen.Memberships)),
 		Conditions:  make([]ConditionCount, 0, len(seen.Conditions)),
+		LastMessage: s.lastMessageAt,
 		Enrollments: s.Enrollments(),
 		Entity:      s.set.ScopeOf(s.key),
 		OwnedAt:     s.owning().since,

@@ -60,7 +60,7 @@ func printInspection(term *terminal, a *actors.Inspection) {
 		printOwner(term, a)
 		return
 	}
-	term.print("%s: partition %d, last message %s", a.Key, a.Partition, instant(a.At))
+	term.print("%s: partition %d, last message %s", a.Key, a.Partition, instant(cmp.Or(a.LastMessage, a.At)))
 	printOwner(term, a)
 	if owner := cmp.Or(a.UserID, a.AnonymousID); a.Entity != "" && owner != "" {
 		term.print("belongs to %s since %s", oneLine(owner), instant(a.OwnedAt))

@@ -1542,6 +1542,8 @@ export interface components {
             /** Format: int64 */
             idle: number;
             key: string;
+            /** Format: int64 */
+            lastMessage?: number;
             linked?: string[];
             links?: components["schemas"]["RulesLink"][];
             /** Format: int64 */

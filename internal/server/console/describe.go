@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -18,7 +19,12 @@ type Line struct {
 }
 
 // describeRule describes an audience's rule in lines.
-func describeRule(d *audience.Definition) []Line { return describeCondition(d.When, 0, "") }
+func describeRule(d *audience.Definition) []Line {
+	if c, ok := d.When.(*audience.Trait); ok && c.Path == listdef.Trait(d.Audience) {
+		return []Line{{Text: "are on the uploaded list"}}
+	}
+	return describeCondition(d.When, 0, "")
+}
 
 // summarizeRule describes an audience's rule in one sentence.
 func summarizeRule(d *audience.Definition) string {

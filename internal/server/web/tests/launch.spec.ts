@@ -15,7 +15,6 @@ const { button, field, link } = operate
 const region = (page: Page, name: string) => page.getByRole('region', { name, exact: true })
 
 const minute = 60_000
-const day = 24 * 60 * minute
 const vendorKey = 'pk_stand_in'
 const cart = 'Abandoned checkout'
 const review = 'Review request'
@@ -141,10 +140,11 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
   })
   const identify = (userId: string, traits = {}) => ({ type: 'identify', userId, traits })
   const abandons = (userId?: string) => track('Checkout Started', userId, 16 * minute)
-  // Its wait must end after it arrives: an entry that such an old event causes at once counts as imported.
-  const order = (userId: string, id: string) => [
-    track('Order Completed', userId, 15 * day, id),
-    track('Order Fulfilled', userId, 14 * day - 6000, id),
+  // The fulfillment arrives last, because its wait is already over.
+  const order = (userId: string, id: string, ...later: string[]) => [
+    track('Order Completed', userId, 30 * minute, id),
+    ...later.map((event) => track(event, userId, 15 * minute, id)),
+    track('Order Fulfilled', userId, 16 * minute, id),
   ]
 
   await test.step('the traits are older than the log', async () => {
@@ -195,11 +195,17 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
     await region(page, 'Audiences').getByRole('link', { name: 'Launch a campaign' }).click()
     await field(page, 'Start from').selectOption('Review request for each order, unless refunded')
     await field(page, 'Name').fill(review)
+    await expect(page.getByText('Already on email: abandoned-checkout.')).toBeVisible()
+    // An event that is back-dated by 14 days would count as imported, and send nothing.
+    await button(page, '14 days').click()
+    await page.getByLabel('Unit').selectOption({ label: 'minutes' })
+    await button(page, 'Done').click()
     await sendTest(page, { order: 'example' })
     await expect(reach).toHaveText([String(subscribers.length)])
     await inspect('launch-order')
     await launch(page)
-    expect(await inputs()).toBe(9)
+    expect(await inputs()).toBe(12)
+    await expect(region(page, 'Lift').getByRole('link')).toHaveText('add a goal')
     await vendor.receives(message(cart, 'qa'), message(review, 'qa', 'example'))
   })
 
@@ -230,7 +236,7 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
 
   await test.step('the limit holds although the node is killed during a request', async () => {
     vendor.responds = false
-    await send(...order('frequent', 'A'), ...order('buys', 'refunded'), track('Order Refunded', 'buys', 0, 'refunded'))
+    await send(...order('frequent', 'A'), ...order('buys', 'refunded', 'Order Refunded'))
     await vendor.receives(message(review, 'frequent', 'A'))
     await restart('SIGKILL')
     await operate.search(page, review)
@@ -247,6 +253,10 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
     await operate.search(page, 'frequent')
     await expect(region(page, 'Deliveries').getByRole('listitem')).toContainText([atLimit, 'Delivered', 'Delivered'])
     await inspect('launch-customer')
+    await expect(page.getByText('Held out of')).toBeHidden()
+    await operate.search(page, heldOut[0]!)
+    await expect(page.getByText(`Held out of ${cart} since`)).toBeVisible()
+    expect(node.run('destinations', 'list')).toContain('the address trait of the channel email had no trusted value')
 
     await restart() // holdouts and conversions otherwise wait up to a minute for a snapshot
     await page.goto(node.console)
@@ -311,7 +321,17 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await expect(field(page, 'Field 2 name')).toHaveValue('properties.plan')
   await field(page, 'Field 1 value').fill('Cart')
   await inspect('launch-edited')
+  await field(page, 'Start from').selectOption('Review request for each order, unless refunded')
+  await build.carry(page, 'plan', 'a trait')
+  await build.typeName(page, 'plan')
+  await expect(page.getByText('Read from the order, not from its owner: plan.')).toBeVisible()
+  await field(page, 'Field 1 source').selectOption('formula')
+  await field(page, 'Field 1 value').fill('user.first_name')
+  await button(page, 'Send a test').click()
+  await expect(field(page, 'first_name')).toHaveAttribute('required')
+  await page.keyboard.press('Escape')
   await field(page, 'Start from').selectOption('Recipe: Birthday')
+  await expect(page.getByText('Needs these traits: birthday')).toBeVisible()
   await expect(field(page, 'Field 1 value')).toHaveValue('Birthday')
   await button(page, 'Launch').click()
   await expect(page.getByRole('alert')).toHaveText('The audience birthday already exists. Choose another name.')
@@ -320,8 +340,8 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await link(page, 'Launch a campaign').click()
   await field(page, 'Channel').selectOption('service')
   await field(page, 'Goal').fill('Renewed')
-  await expect(region(page, 'Reach').getByRole('definition')).toHaveText(['2', '1'])
-  await expect(region(page, 'Reach')).toContainText('of the 2 who match now')
+  await expect(region(page, 'Reach').getByRole('definition')).toHaveText(['2'])
+  await expect(region(page, 'Reach')).toContainText('Nothing is sent to the 2 users matching now.')
   await inspect('launch-existing')
   await launch(page)
   await expect(region(page, 'Rule')).toContainText(/plan.*pro.*Renewed/s)
@@ -333,6 +353,9 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await expect(page.getByText('already get the message birthday')).toBeVisible()
 
   await operate.openDestination(page, 'birthday')
+  await button(page, 'Delete').click()
+  await expect(page.getByRole('dialog')).toContainText('no longer count its deliveries')
+  await button(page, 'Cancel').click()
   await link(page, 'Edit').click()
   await field(page, 'Field 1 value').fill('Welcome')
   await inspect('message')

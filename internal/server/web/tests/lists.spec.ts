@@ -26,6 +26,11 @@ test('an upload that fires a trigger asks first', async ({ page }) => {
   await dialog.getByRole('button', { name: 'Upload and send' }).click()
   await link(page, 'Open the audience').click()
   await expect(members).toHaveText(['ann', 'bob', 'carl'])
+  await expect(page.getByRole('region', { name: 'Rule' })).toContainText('Users who are on the uploaded list.')
+  await members.first().click()
+  const explanation = page.getByRole('region', { name: 'Explanation' })
+  await expect(explanation).toContainText('This is an uploaded list.')
+  await expect(explanation).not.toContainText('list_guests')
 })
 
 test('a suppression list asks before users are removed, and not before they are added', async ({ page }) => {

@@ -8,6 +8,7 @@
   let { why, now }: { why: Why; now: number } = $props()
 
   const next = $derived(why.ahead?.find((a) => a.audience === why.audience && a.at > now))
+  const uploaded = $derived(why.when.condition === `trait list_${why.audience}`)
   const would = $derived((why.would ?? []).filter((w) => w.member !== why.member || (w.changes ?? 0) !== (next?.at ?? 0)))
 
   function what(w: Would): string {
@@ -36,7 +37,7 @@
       {/if}
     </p>
     {#if why.begins}<p class="quiet">Events before {when(why.begins, now)} are no longer kept, and are left out here.</p>{/if}
-    {#if would.length}
+    {#if would.length && !uploaded}
       <p class="head">What would change the membership</p>
       <ul class="would">
         {#each would as w, i (i)}<li><b>{what(w)}</b>: {outcome(w)}</li>{/each}
@@ -44,7 +45,7 @@
     {/if}
   </div>
   <div>
-    <ul><Condition of={why.when} {now} /></ul>
+    {#if uploaded}<p class="quiet">This is an uploaded list. To change who is on it, replace the list.</p>{:else}<ul><Condition of={why.when} {now} /></ul>{/if}
     {#each why.gates ?? [] as gate (gate.text)}
       <p class="quiet">{gate.text}{#if gate.until}, until {when(gate.until, now)}{/if}</p>
     {/each}

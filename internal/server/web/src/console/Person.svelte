@@ -255,12 +255,15 @@
           {:else if known.session}
             Session {number(known.sessions)}: active for {span(live.now - known.session.start)}, {count(known.session.events, 'event')}; times out at {when(known.session.ends, live.now)}
           {:else}
-            No active session; last seen {when(known.at, live.now)}, {count(known.sessions, 'session')} in total
+            No active session; last seen {when(known.lastMessage ?? known.at, live.now)}, {count(known.sessions, 'session')} in total
           {/if}
         </p>
         {#if traits.length}
           <dl>{#each traits as [name, v] (name)}<div><dt>{name}</dt><dd>{value(v)}</dd></div>{/each}</dl>
         {/if}
+        {#each Object.entries(known.enrollments ?? {}).filter(([, e]) => e.heldOut && e.at <= instant) as [audience, e] (audience)}
+          <p>Held out of <b>{live.nameOf(audience)}</b> since {when(e.at, live.now)}: gets none of its messages, for comparison.</p>
+        {/each}
         {#if owner}<p>Belongs to <a class="link" href={person(owner)}>{short(owner, 60)}</a>.</p>{/if}
         {#if known.signedInAs}<p>Merged into user <a class="link" href={person(known.signedInAs)}>{known.signedInAs}</a>, who now has this history.</p>{/if}
         {#if known.linked?.length}

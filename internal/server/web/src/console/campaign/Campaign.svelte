@@ -92,7 +92,13 @@
       {#if !shadow}
         <div class="manage">
           <Destinations {key} entities={noun !== 'user'} />
-          <Result {key} report={funnels.value?.lift} measured={row?.is.measured ?? false} failed={!!funnels.error} />
+          <Result
+            {key}
+            {noun}
+            report={funnels.value?.lift}
+            measured={row?.is.measured ?? false}
+            failed={!!funnels.error}
+          />
         </div>
       {/if}
       <Members {key} bind:trouble />

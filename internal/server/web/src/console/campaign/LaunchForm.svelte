@@ -61,6 +61,11 @@
   const unseen = $derived(
     placeholders(draft.text).filter((p) => p.kind !== 'trait' && !p.name.endsWith('*') && !catalog.of(p.kind, p.name)),
   )
+  const traits = $derived(placeholders(draft.text).filter((p) => p.kind === 'trait'))
+  const unseenTraits = $derived(recipe && !draft.scope ? traits.filter((p) => !catalog.traits.has(p.name)) : [])
+  const entityTraits = $derived(draft.scope ? traits : [])
+  const others = $derived(destinations.filter((d) => d.channel === channelName && d.audience !== key))
+  const names = (all: { name: string }[]) => all.map((one) => one.name).join(', ')
   /** Changing a stored holdout or goal would discard its results. */
   const measured = $derived(['holdout', 'goal'].some((setting) => setting in readFields(draft.stored.yaml)))
   const holdout = $derived(textOf(plain(draft.doc, ['holdout', 'percent'])))
@@ -209,8 +214,20 @@
       {/if}
       {#if unseen.length}
         <p class="warning">
-          Not received in the last hour: {unseen.map((p) => p.name).join(', ')}. Check that your site uses these names.
+          Not received in the last hour: {names(unseen)}. Check that your site uses these names.
         </p>
+      {/if}
+      {#if unseenTraits.length}
+        <p class="warning">Needs these traits: {names(unseenTraits)}. Check that your users have them.</p>
+      {/if}
+      {#if entityTraits.length}
+        <p class="warning">
+          Read from the {noun(draft.scope)}, not from its owner: {names(entityTraits)}. To send a trait of the owner,
+          define a user attribute for it, and add a field with the formula <code>user.NAME</code>.
+        </p>
+      {/if}
+      {#if others.length}
+        <p class="warning">Already on {channelName}: {names(others)}. Check that this campaign does not repeat one.</p>
       {/if}
       {#if launching.error || review.error}
         <p class="failure" role="alert">{launching.error || review.error}</p>

@@ -28,7 +28,7 @@
     {:else}
       Write the message in the other tool, which gets these fields and the address.
     {/if}
-    To send more, such as the cart, select “carry data” in the rule.
+    To send more, such as the cart, edit the rule and select “carry data”.
   </p>
   <Rows bind:rows noun="Field" choices={[...carried.map(carriedChoice), ...transitionChoices]} first="text" />
 </section>

@@ -6,16 +6,16 @@
   import { type Draft, type Forecast, parts } from '../rule/draft.svelte'
   import { without } from '../rule/sentence'
   import { type Mapping, plain } from '../rule/text'
-  import { number } from '../words'
+  import { count, number } from '../words'
 
   /** Counts whom a channel can reach, by previewing audiences that are never stored. */
   let { channel, draft }: { channel: Channel; draft: Draft } = $props()
 
   const counted = new Latest<Forecast | undefined>()
 
-  function reachable(audience: string, ...conditions: object[]) {
+  function reachable(audience: string) {
     const { address, consent, exclude } = channel
-    const all = [...conditions, { trait: address.trait, exists: true }]
+    const all: object[] = [{ trait: address.trait, exists: true }]
     if (consent !== 'none') all.push({ trait: consent, eq: true })
     if (exclude) all.push({ audience: exclude, is: 'not_member' })
     return { audience, when: { all }, carry: { address: { trait: address.trait, trusted_only: true } } }
@@ -27,11 +27,7 @@
     const rule = draft.stored.version
       ? { when: { audience: draft.key } }
       : without(plain(draft.doc, []) as Mapping, 'name', 'holdout', 'goal', 'carry')
-    return JSON.stringify([
-      reachable('reach--all'),
-      { ...rule, audience: 'reach--rule' },
-      reachable('reach--members', { audience: 'reach--rule' }),
-    ])
+    return JSON.stringify([reachable('reach--all'), { ...rule, audience: 'reach--rule' }])
   })
 
   $effect(() => {
@@ -62,13 +58,8 @@
         <dt>of all your users can be reached on {channel.channel}</dt>
         <dd class="figure">{number(size(counted.value, 'reach--all'))}</dd>
       </div>
-      {#if members}
-        <div>
-          <dt>of the {number(members)} who match now</dt>
-          <dd class="figure">{number(size(counted.value, 'reach--members'))}</dd>
-        </div>
-      {/if}
     </dl>
+    {#if members}<p class="warning">Nothing is sent to the {count(members, 'user')} matching now.</p>{/if}
   {:else}
     <Loading what="Counting people" />
   {/if}
@@ -76,7 +67,7 @@
     {#if draft.scope}
       Each {noun(draft.scope)} that starts to match after the launch sends a message to its owner, if they can be reached.
     {:else}
-      Only people who start to match after the launch get the message. Those who match now do not.
+      Only people who start to match after the launch get the message.
     {/if}
     {#if channel.limit}Anybody who is at the channel's limit then is skipped.{/if}
   </p>

@@ -4,7 +4,13 @@
   import { editor } from '../route.svelte'
 
   /** The conclusion of the lift report. `failed` says that it could not be read. */
-  let { key, report, measured, failed }: { key: string; report?: Report; measured: boolean; failed: boolean } = $props()
+  let {
+    key,
+    noun,
+    report,
+    measured,
+    failed,
+  }: { key: string; noun: string; report?: Report; measured: boolean; failed: boolean } = $props()
 </script>
 
 <section class="card panel" aria-label="Lift">
@@ -14,6 +20,8 @@
   </div>
   {#if report}
     <p>{report.summary}</p>
+  {:else if !measured && noun !== 'user'}
+    <p class="quiet">To count this campaign's conversions, <a href={editor(key)}>add a goal</a>.</p>
   {:else if !measured}
     <p class="quiet">To measure what this campaign causes, <a href={editor(key)}>add a holdout and a goal</a>.</p>
   {:else if failed}

@@ -81,7 +81,8 @@
       <a class="button" href="{destination(name)}?edit">Edit</a>
       <DeleteResource kind="destination" {name} back="#/destinations">
         This drops its {count(status.pending, 'pending transition')}, {count(status.deadLetters, 'dead letter')} and delivery
-        history. Users stay in the other tool.
+        history. Users stay in the other tool. The funnel and the lift report then no longer count its deliveries: to stop
+        it and keep them, select Pause.
       </DeleteResource>
     </div>
   {/if}

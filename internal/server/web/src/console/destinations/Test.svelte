@@ -101,7 +101,9 @@
           {required}
         />
       {/each}
-      {#each Object.keys(typed.user) as name (name)}<TextField label={name} bind:value={typed.user[name]!} />{/each}
+      {#each Object.keys(typed.user) as name (name)}
+        <TextField label={name} bind:value={typed.user[name]!} required={!!status.channel} />
+      {/each}
       {#if addresses.error}<p class="warning">{addresses.error}</p>{/if}
       <Field label="Other values" hint="Optional JSON. In the other tool, look for the user usher-test.">
         {#snippet children(control)}

@@ -41,4 +41,4 @@
     </section>
   </div>
 {/if}
-<Deliveries {key} {linked} owned={owned.map((e) => e.key)} />
+{#if found.value || found.error}<Deliveries {key} {linked} owned={owned.map((e) => e.key)} />{/if}

@@ -71,7 +71,8 @@ func (o *orphans) note(entity membership.UserKey, owner rules.Owner) {
 // noteTransition notes an entity by its transition, which outlives an expired entity.
 func (o *orphans) noteTransition(m *nats.Msg) {
 	var t struct{ Key, Scope, UserID, AnonymousID, Position string }
-	if !strings.Contains(m.Subject, ":") || json.Unmarshal(m.Data, &t) != nil || t.Scope == "" {
+	removal := strings.HasPrefix(m.Subject, strings.TrimSuffix(subject.RemovalsAll, ">"))
+	if removal || !strings.Contains(m.Subject, ":") || json.Unmarshal(m.Data, &t) != nil || t.Scope == "" {
 		return
 	}
 	if at, err := membership.ParsePosition(t.Position); err == nil {
@@ -133,7 +134,8 @@ func (b *Bus) eraseOrphans(ctx context.Context) (keys []membership.UserKey, err 
 	if err != nil {
 		return nil, err
 	}
-	_, err = b.findAll(ctx, subject.StreamTransitions, []string{subject.TransitionsAll, subject.ShadowAll}, func(m *nats.Msg, _ metadata) bool {
+	// With several filters, the server would walk all subjects of a file for each message.
+	_, err = b.findAll(ctx, subject.StreamTransitions, nil, func(m *nats.Msg, _ metadata) bool {
 		o.noteTransition(m)
 		return false
 	})

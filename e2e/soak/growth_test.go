@@ -56,7 +56,7 @@ func (s *soak) measure() {
 	}
 	s.must(streams.Err())
 	s.add("notes of replaced transitions", s.count(installationStream, ".replaced."))
-	s.must(filepath.Walk(filepath.Join(s.dir, "data"), func(path string, info fs.FileInfo, err error) error {
+	s.must(filepath.Walk(filepath.Join(s.dir, "data"), func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() { // the node deletes files meanwhile
 			s.add("bytes on disk", int(info.Size()))
 		}

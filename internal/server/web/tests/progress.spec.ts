@@ -1,4 +1,5 @@
 import { expect, test } from '@playwright/test'
+import { accessible } from './accessible'
 import { Node } from './node'
 
 test('a long backfill shows its progress and remaining time', async ({ page }) => {
@@ -20,4 +21,5 @@ test('a long backfill shows its progress and remaining time', async ({ page }) =
   const bar = page.getByRole('progressbar', { name: 'Reading past events for revision 7' })
   await expect(bar).toHaveJSProperty('value', 0.25)
   await expect(page.getByText('25%, about 3 min left')).toBeVisible()
+  await accessible(page)
 })

@@ -10,7 +10,7 @@
 </script>
 
 {#if change.elapsed >= shownAfter}
-  <p>
+  <p role="region" aria-label="Running change">
     <label for="change-progress">
       {backfilling ? 'Reading past events' : 'Updating users'} for revision {change.revision}
     </label>

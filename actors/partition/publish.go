@@ -67,6 +67,9 @@ func (pb *publisher) publishNext(e *entry, r *memberRecord) {
 		}
 		r.decided = t.Kind
 		if r.published(t.Position) || t.Kind == r.last() {
+			if p.next != nil && pb.losses > 0 && !r.published(t.Position) {
+				p.next.skipped = t
+			}
 			pb.dequeue(e, r)
 			continue
 		}
@@ -125,6 +128,11 @@ func (pb *publisher) onRegisterRead(in RegisterRead) {
 		return
 	}
 	r.first.attempt = 0
+	if t := r.first.skipped; t != nil {
+		r.first.skipped = nil
+		pb.expectAck(e)
+		r.first = &publication{transition: t, next: r.first}
+	}
 	sequence := in.Last.Sequence
 	if pb.m.eraser.erasedRecord(e, r, in.Last) {
 		in.Last = Register{}

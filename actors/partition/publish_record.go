@@ -24,6 +24,9 @@ type publication struct {
 	attempt    uint64       // ID of its unanswered Publish or ReadRegister; 0 if none
 	next       *publication // in the same record's queue
 	repairs    bool         // if published, it counts as a repair
+	// skipped is its predecessor, if a record that had lost it was already of that kind. It is tried again after a
+	// refusal, because an owner that is behind may have refilled the record with an older transition of the other kind.
+	skipped *membership.Transition
 }
 
 // restoredRecord converts a snapshot's record. If the record was ahead of the state, the snapshot has the

@@ -113,7 +113,7 @@ func (bf *backfiller) prepare(revision uint64) (ready bool) {
 // that is unfinished, another owner was ready for the change, and the store has more.
 func (bf *backfiller) start(plan *rules.Replay, set *rules.RuleSet) {
 	f, r := bf.m.editor.blocked, bf.current
-	overtaken := r != nil && r.phase != readAhead && bf.m.cfg.StoreBackfills
+	overtaken := r != nil && (r.phase != readAhead || r.source.behind) && bf.m.cfg.StoreBackfills
 	if r == nil || overtaken || r.set.Revision() != set.Revision() || r.reach != DecodeReach(f.message.Payload, f.at.logTime) {
 		r = bf.newBackfill(plan, set, bf.reach(f))
 		bf.current = r

@@ -32,7 +32,10 @@ type replayedMessage struct {
 }
 
 // backfillSave says how far an owner had read its log when it saved the backfill of a revision.
-type backfillSave struct{ revision, seq uint64 }
+type backfillSave struct {
+	revision, seq uint64
+	pending       int // the request's ID, until it is answered
+}
 
 // headOf decodes the header of a transfer.
 func headOf(payload []byte) *rules.Transfer {
@@ -49,7 +52,7 @@ func (w *world) notePrepared(o *owner, e partition.AppendRules) {
 	of := preparation{o.p, e.Revision}
 	if _, known := w.ready[of]; !known {
 		w.ready[of] = s.Seq
-		if o.saves[0].revision == e.Revision && o.saves[1].seq == s.Seq { // what arrived during a save is not history
+		if o.saves[0].revision == e.Revision && (o.saves[1].seq == s.Seq || o.saves[1].pending != 0) { // what arrived during a save is not history
 			w.ready[of] = o.saves[0].seq
 		}
 	}

@@ -113,6 +113,9 @@ func (o *owner) respond(ins ...partition.Input) {
 // step gives the machine one input and executes its effects.
 func (o *owner) step(in partition.Input) {
 	o.w.trace.input(o, in)
+	if response, ok := in.(partition.BackfillResponse); ok && response.ID == o.saves[1].pending {
+		o.saves[1].pending = 0
+	}
 	before, set := o.machine.Status(), o.machine.Rules()
 	// Effects are valid only until the next Step, which may come before all are executed.
 	effects := append([]partition.Effect(nil), o.machine.Step(in)...)
@@ -193,7 +196,7 @@ func (o *owner) execute(e partition.Effect) {
 		o.w.checkLiveWait(o, e)
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
 	case partition.SaveBackfill:
-		o.saves = [2]backfillSave{o.saves[1], {e.Revision, o.machine.Status().Seq}}
+		o.saves = [2]backfillSave{o.saves[1], {e.Revision, o.machine.Status().Seq, e.ID}}
 		o.requests = append(o.requests, request{owner: o, p: o.p, effect: e})
 	case partition.AppendRules:
 		o.w.notePrepared(o, e)

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/metrics"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,7 +33,7 @@ const benchKeys = 20_000
 type manualBus struct {
 	*testBus
 	deliver func(partition.Input)
-	at      uint64
+	at      atomic.Uint64
 	bodies  [][]byte
 }
 
@@ -46,7 +47,7 @@ func (h *manualBus) Pause()  {}
 func (h *manualBus) Resume() {}
 func (h *manualBus) Stop()   {}
 
-func (h *manualBus) End() uint64 { return h.at }
+func (h *manualBus) End() uint64 { return h.at.Load() }
 
 // AppendRules reads the revision back at once.
 func (h *manualBus) AppendRules(_ int, r partition.AppendRules, done func(partition.RulesAppended)) {
@@ -59,8 +60,7 @@ func (h *manualBus) send(kind partition.MessageKind, payload []byte) {
 }
 
 func (h *manualBus) message(kind partition.MessageKind, payload []byte) *partition.Message {
-	h.at++
-	return &partition.Message{Reading: 1, Seq: h.at, Time: time.Now().UnixNano(), Kind: kind, Payload: payload}
+	return &partition.Message{Reading: 1, Seq: h.at.Add(1), Time: time.Now().UnixNano(), Kind: kind, Payload: payload}
 }
 
 // next returns the benchmark's next message. Each key in turn gets nine events, then a trait update that
@@ -102,7 +102,7 @@ func BenchmarkMessage(b *testing.B) {
 		h.send(h.next(i))
 		i++
 	}
-	await(b, n, func(s PartitionStatus) bool { return s.Seq == h.at && s.Unacknowledged == 0 })
+	await(b, n, func(s PartitionStatus) bool { return s.Seq == h.End() && s.Unacknowledged == 0 })
 	s := n.Status().Total
 	if s.Messages != uint64(i) || s.Rejected != 0 || i > benchKeys && s.Transitions < uint64(i/20) {
 		b.Errorf("%d messages: %+v", i, s)
@@ -132,13 +132,13 @@ func BenchmarkIdleSession(b *testing.B) {
 			h.send(partition.EventMessage, fmt.Appendf(nil, `{"type":"track","event":"Product Added","userId":"user-%d","messageId":"m%d-%d"}`, i, i, j))
 		}
 	}
-	await(b, n, func(s PartitionStatus) bool { return s.Sessions == b.N && s.Seq == h.at })
+	await(b, n, func(s PartitionStatus) bool { return s.Sessions == b.N && s.Seq == h.End() })
 	b.ReportMetric(float64(heap()-before)/float64(b.N), "B/session")
 	began := pauses(b)
 	for i := range b.N {
 		h.send(partition.EventMessage, fmt.Appendf(nil, `{"type":"track","event":"Product Added","userId":"user-%d","messageId":"again%d"}`, i, i))
 	}
-	await(b, n, func(s PartitionStatus) bool { return s.Seq == h.at })
+	await(b, n, func(s PartitionStatus) bool { return s.Seq == h.End() })
 	runtime.GC() // at least one cycle marks all users
 	made, p99 := pausesSince(began, pauses(b))
 	b.ReportMetric(float64(made), "GC-pauses")
@@ -219,7 +219,7 @@ func BenchmarkMessageWithoutActors(b *testing.B) {
 		d.feed(h.message(h.next(i)))
 		i++
 	}
-	if s := d.m.Status(); s.Seq != h.at || s.Undone != 0 {
+	if s := d.m.Status(); s.Seq != h.End() || s.Undone != 0 {
 		b.Errorf("%d messages: %+v", i, s)
 	}
 }

@@ -26,7 +26,7 @@ func TestUserStateRetainsNoMessage(t *testing.T) {
 		h.send(partition.EventMessage, fmt.Appendf(nil, `{"type":"identify","userId":"user-%d","messageId":"m-%d","traits":{"name":"n-%d"},"context":{"note":%q}}`,
 			i, i, i, strings.Repeat("x", size)))
 	}
-	await(t, n, func(s PartitionStatus) bool { return s.Sessions == users && s.Seq == h.at && s.Unacknowledged == 0 })
+	await(t, n, func(s PartitionStatus) bool { return s.Sessions == users && s.Seq == h.End() && s.Unacknowledged == 0 })
 	if kept := (heap() - before) / users; kept > size/3 {
 		t.Errorf("%d bytes are kept of each user, whose events had %d", kept, size)
 	}

@@ -43,6 +43,6 @@ type Reader interface {
 	Resume()
 	// Stop ends the consumer. Messages in transit may still be delivered.
 	Stop()
-	// End returns the log's last known sequence.
+	// End returns the log's last known sequence. Any goroutine may call it.
 	End() uint64
 }

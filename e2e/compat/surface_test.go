@@ -339,7 +339,7 @@ func testJSONFields(t *testing.T, r *release) {
 		t.Fatalf("found only %d structs with JSON fields", len(before))
 	}
 	for _, old := range before {
-		if old.file == "bus/nats_api.go" && slices.Equal(old.fields, []any{"error", "state"}) { // a response of NATS, not of Usher
+		if slices.Contains([]string{"bus/nats_api.go", "bus/nats_pull.go", "bus/api.go", "bus/pull.go"}, old.file) { // the API of NATS, not of Usher
 			continue
 		}
 		candidates := after
@@ -355,6 +355,7 @@ func testJSONFields(t *testing.T, r *release) {
 type jsonStruct struct {
 	file, name string // name is package.Type, or empty for an anonymous struct
 	fields     []any
+	embeds     []string // the structs of its package whose fields it has too
 }
 
 // eachSourceFile parses the production code below dir. Paths are relative to it.
@@ -390,12 +391,28 @@ func jsonStructs(t *testing.T, dir string) (all []jsonStruct) {
 				names[node.Type] = file.Name.Name + "." + node.Name.Name
 			case *ast.StructType:
 				if fields := jsonFields(node); fields != nil {
-					all = append(all, jsonStruct{file: path, name: names[node], fields: fields})
+					all = append(all, jsonStruct{file: path, name: names[node], fields: fields, embeds: embedded(file, node)})
 				}
 			}
 		}
 	})
+	for i := range all {
+		for _, other := range all {
+			if slices.Contains(all[i].embeds, other.name) {
+				all[i].fields = append(all[i].fields, other.fields...)
+			}
+		}
+	}
 	return all
+}
+
+func embedded(file *ast.File, s *ast.StructType) (names []string) {
+	for _, field := range s.Fields.List {
+		if typ, ok := field.Type.(*ast.Ident); ok && field.Names == nil && field.Tag == nil {
+			names = append(names, file.Name.Name+"."+typ.Name)
+		}
+	}
+	return names
 }
 
 func jsonFields(s *ast.StructType) (names []any) {

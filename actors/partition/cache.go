@@ -114,7 +114,9 @@ func (uc *userCache) onSnapshotRead(in SnapshotRead) {
 	case e.phase == loading && e.loaded == nil:
 		e.storedRevision = in.Revision
 		if in.Data == nil {
-			uc.activate(e, &Snapshot{Revision: uc.m.editor.blankRevision(e), Next: membership.Never})
+			if !uc.m.editor.awaitIndexes(e, func() { uc.onSnapshotRead(in) }) {
+				uc.activate(e, &Snapshot{Revision: uc.m.editor.blankRevision(e), Next: membership.Never})
+			}
 			return
 		}
 		uc.m.scanner.saved.add(e.key)

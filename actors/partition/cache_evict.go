@@ -61,6 +61,7 @@ func (uc *userCache) excess() int {
 // snapshots first, then the least recently used actors.
 func (uc *userCache) evict() {
 	uc.packed.fit(uc.packedRoom())
+	uc.packed.ageDaily(uc.m.now)
 	uc.evictBeyond(&uc.visitors, uc.m.cfg.SessionsMax)
 	if room := uc.transientRoom(); uc.transient.len > room {
 		uc.evictBeyond(&uc.transient, room-room/transientBatches)
@@ -206,11 +207,12 @@ func (uc *userCache) unpack(e *entry) bool {
 // Each is the snapshot that this machine last saved or read. If another owner has saved a later one, the
 // effect is the same as if the actor had stayed active: the next save detects it (rule 5).
 //
-// Snapshots are kept in generations, youngest first. When the youngest has filled its share, the oldest is
-// dropped. That approximates LRU without a list.
+// Snapshots are kept in generations, youngest first. When the youngest has filled its share, and once a day, the
+// oldest is dropped. That approximates LRU without a list.
 type packedSnapshots struct {
 	generations [4]generation
-	aged        int // generations dropped so far
+	aged        int   // generations dropped so far
+	day         int64 // of the last call of ageDaily
 	len         int
 	scratch     []byte
 }
@@ -293,6 +295,15 @@ func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision ui
 // fit drops the oldest generations until at most room snapshots remain.
 func (p *packedSnapshots) fit(room int) {
 	for p.len > 0 && p.len > room {
+		p.age()
+	}
+}
+
+// ageDaily keeps a quiet site's cache from filling with visitors who never return, or have expired.
+func (p *packedSnapshots) ageDaily(now int64) {
+	const day = 24 * 60 * 60 * 1000
+	if now/day != p.day {
+		p.day = now / day
 		p.age()
 	}
 }

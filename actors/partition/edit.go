@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"slices"
+
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -129,6 +131,11 @@ func (ed *editor) sendMissed(e *entry, revision uint64) {
 			ed.m.cache.send(e, c.input(e.key), c.f)
 		}
 	}
+}
+
+// awaitIndexes reports whether blankRevision must wait for a stored backfill. If so, it calls retry afterwards.
+func (ed *editor) awaitIndexes(e *entry, retry func()) bool {
+	return slices.ContainsFunc(ed.changes, func(c *change) bool { return c.backfill != nil && c.stored.store.awaitIndex(e.key, retry) })
 }
 
 // blankRevision returns the revision at which a user without a snapshot starts. If a change has a backfill

@@ -17,7 +17,7 @@ import (
 //     after every few messages.
 //  3. The revision is appended once all partitions are that far (rule 23).
 //  4. Its rules message blocks reading until the backfill has reached it (start). After a crash, that takes the
-//     store's index and the few messages since the last save.
+//     newest indexes and the few messages since the last save.
 //
 // Every owner finds the same backfill (rule 21), for three reasons. The rules message determines both
 // ends of the span. The log keeps that span until the message is done ([PurgeBefore]). And the stored
@@ -58,7 +58,7 @@ type backfill struct {
 	erased map[membership.UserKey]logPos       // erasure positions; a key's earlier messages are skipped
 	result rules.Backfills
 
-	waiting bool          // for a page or for [ReplayPacked], so no message can be stepped
+	waiting bool          // for the store or for [ReplayPacked], so no message can be stepped
 	resting bool          // a [Rest] is unanswered
 	unsaved int           // messages read since the last save began
 	save    *backfillSave // nil if none is in progress
@@ -179,7 +179,7 @@ func (bf *backfiller) begin() {
 		}
 		r.head = head
 		r.source.verify = true
-		r.store.open(head.Indexes, func() { bf.beginReading(r) })
+		r.store.open(&head, func() { bf.beginReading(r) })
 	})
 }
 

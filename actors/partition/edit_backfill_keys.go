@@ -23,16 +23,15 @@ func (bf *backfiller) load(r *backfill, key membership.UserKey, seq uint64) *bac
 	if k := r.keys[key]; k != nil {
 		return k
 	}
-	p, _ := bf.locate(r, key)
-	if p != nil && p.data == nil {
-		r.waiting = true
-		r.store.fetch(p, func() {
-			r.waiting = false
-			bf.advance(r)
-		})
+	r.waiting = bf.awaitState(r, key, func() {
+		r.waiting = false
+		bf.advance(r)
+	})
+	if r.waiting {
 		bf.prefetch(r)
 		return nil
 	}
+	p, _ := bf.locate(r, key)
 	k := &backfillKey{key: bf.m.cache.intern(key), loaded: seq, first: seq}
 	r.keys[k.key] = k
 	if p == nil {
@@ -50,6 +49,15 @@ func (bf *backfiller) load(r *backfill, key membership.UserKey, seq uint64) *bac
 		k.dormant = decodeDormant(state.data)
 	}
 	return k
+}
+
+// awaitState reports whether a record must be read before a key can be loaded. If so, it calls retry afterwards.
+func (bf *backfiller) awaitState(r *backfill, key membership.UserKey, retry func()) bool {
+	if r.store.awaitIndex(key, retry) {
+		return true
+	}
+	p, _ := bf.locate(r, key)
+	return r.store.awaitPage(p, retry)
 }
 
 // prefetchMax is the number of waiting messages whose pages are read together.
@@ -71,9 +79,13 @@ func (bf *backfiller) prefetch(r *backfill) {
 		if msg.Kind == TransferMessage {
 			key = GivenTo(msg.Payload)
 		}
-		if p, _ := bf.locate(r, key); p != nil && p.data == nil && r.keys[key] == nil {
-			r.store.fetch(p, func() {})
-		}
+		bf.prefetchKey(r, key)
+	}
+}
+
+func (bf *backfiller) prefetchKey(r *backfill, key membership.UserKey) {
+	if key != "" && r.keys[key] == nil && !r.store.awaitIndex(key, func() { bf.prefetchKey(r, key) }) {
+		bf.awaitState(r, key, func() {})
 	}
 }
 
@@ -115,8 +127,8 @@ func (bf *backfiller) saveIfDue(r *backfill) {
 	if r.phase == readAhead {
 		most = bf.m.cfg.ReplaysMax / unsavedLiveDivisor
 	}
-	mustJoin := r.phase == readAhead && !r.store.joined && len(r.head.Indexes) > 1
-	due := mustJoin || bf.full(r) || bf.m.cfg.StoreBackfills && r.unsaved > most
+	needsDirectory := r.phase == readAhead && r.store.lacksDirectory()
+	due := needsDirectory || bf.full(r) || bf.m.cfg.StoreBackfills && r.unsaved > most
 	if !due || r.waiting || r.save != nil {
 		return
 	}

@@ -16,7 +16,7 @@ import (
 // are named by their content, so concurrent owners cannot damage each other's.
 const (
 	pageRecord  = "p" // the temporary states of some keys at one log position
-	indexRecord = "i" // the pages of one or more saves, with the hashes of their keys
+	indexRecord = "i" // the pages of a save, with the hashes of their keys; or a bucket of the directory
 	headRecord  = "h" // a backfillHead
 )
 
@@ -107,6 +107,8 @@ type backfillHead struct {
 	Changes    []ReplayChange `json:"changes"`    // rule changes seen
 	Incomplete string         `json:"incomplete"` // why the log does not cover the span; empty if it does
 	Indexes    []string       `json:"indexes"`    // oldest first
+	Buckets    []string       `json:"buckets"`    // of the directory
+	Covered    int            `json:"covered"`    // the number of indexes in the directory
 	Damaged    bool           `json:"damaged"`    // a record is missing, so the next owner starts over
 }
 

@@ -25,6 +25,22 @@ func (bf *backfiller) resultPage(r *backfill, key membership.UserKey) *storedPag
 	return nil
 }
 
+// addResult completes the delivery of a rule change with its key's stored backfill. If a record must be read
+// first, it returns false and calls retry afterwards.
+func (bf *backfiller) addResult(r *backfill, d *Deliver, retry func()) bool {
+	if r.store.awaitIndex(d.Key, retry) {
+		return false
+	}
+	p := bf.resultPage(r, d.Key)
+	if r.store.awaitPage(p, retry) {
+		return false
+	}
+	if p != nil {
+		d.Input.Backfill = bf.storedResult(r, p, d.Key)
+	}
+	return true
+}
+
 // storedResult returns a key's backfill from a page in memory.
 func (bf *backfiller) storedResult(r *backfill, p *storedPage, key membership.UserKey) *rules.Backfill {
 	state, found := p.find(key)
@@ -41,8 +57,7 @@ func (bf *backfiller) storedResult(r *backfill, p *storedPage, key membership.Us
 // queuedEffect is an effect on a user's actor that waits for a page, or follows one that does.
 type queuedEffect struct {
 	effect   Effect
-	backfill *backfill   // set with page
-	page     *storedPage // that holds the backfill for the effect's rule change; nil if it needs none
+	backfill *backfill // of the effect's rule change; nil if there is none
 }
 
 // deliver emits an input for a user's actor, and adds a rule change's stored backfill.
@@ -51,11 +66,11 @@ func (ed *editor) deliver(e *entry, in rules.Input, f *flight) {
 	if in.Kind == rules.RulesInput {
 		for _, c := range ed.changes {
 			if c.f == f && f.inFlight {
-				q.backfill, q.page = c.stored, ed.m.backfiller.resultPage(c.stored, e.key)
+				q.backfill = c.stored
 			}
 		}
 	}
-	if q.page == nil && ed.queued[e] == nil {
+	if q.backfill == nil && ed.queued[e] == nil {
 		ed.m.emitDeliver(e, in)
 		return
 	}
@@ -74,13 +89,9 @@ func (ed *editor) enqueue(e *entry, q queuedEffect) {
 func (ed *editor) emitQueued(e *entry) {
 	for queue := ed.queued[e]; len(queue) > 0; queue = queue[1:] {
 		q := queue[0]
-		if q.page != nil && q.page.data == nil {
+		if q.backfill != nil && !ed.m.backfiller.addResult(q.backfill, q.effect.(*Deliver), func() { ed.emitQueued(e) }) {
 			ed.queued[e] = queue
-			q.backfill.store.fetch(q.page, func() { ed.emitQueued(e) })
 			return
-		}
-		if q.page != nil {
-			q.effect.(*Deliver).Input.Backfill = ed.m.backfiller.storedResult(q.backfill, q.page, e.key)
 		}
 		ed.m.emit(q.effect)
 	}
@@ -95,9 +106,8 @@ func (sw *sweeper) queuePage(s *sweep) {
 		if p.wanted == 0 {
 			continue
 		}
-		if p.data == nil {
+		if r.store.awaitPage(p, func() { s.fetching = false }) {
 			s.fetching = true
-			r.store.fetch(p, func() { s.fetching = false })
 			return
 		}
 		for state := range p.states() {

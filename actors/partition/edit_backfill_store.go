@@ -13,9 +13,6 @@ import (
 //
 // A save writes new pages, their index and then the head, and finally deletes the pages whose keys all have a
 // newer state. A crash at any point leaves a head whose records are complete.
-//
-// Live messages may wait while the next owner reads the indexes, and NATS loads a whole file for each. So the
-// first save at the log's end joins them in one record.
 type backfillStore struct {
 	m        *Machine
 	revision uint64
@@ -26,12 +23,14 @@ type backfillStore struct {
 	pages  []*storedPage
 	wanted int // keys for which the backfill has found something
 
-	indexes [][]byte // all so far, until they are joined
-	joined  bool
+	indexes []*lazyRecord // one for each save, oldest first
+	unread  int           // of those; byHash lacks their keys
+	covered int           // the first so many are in the directory
+	buckets []*lazyRecord // of the directory, if an earlier owner wrote it
 
 	cached      []*storedPage // saved pages that are in memory, oldest first
 	cachedBytes int
-	savedPages  int // those after them are being saved, and stay in memory
+	saving      []*storedPage // they stay in memory meanwhile
 }
 
 // stateRef locates a key's newest state.
@@ -46,6 +45,7 @@ type storedPage struct {
 
 	name         string
 	logTime      int64
+	index        int      // the number of its save
 	keys, wanted int      // whose newest state it holds
 	readers      []func() // waiting for its data
 }
@@ -55,8 +55,6 @@ const (
 	pageBytes = 16 << 10
 	// stateBytesMin is the size of a small state.
 	stateBytesMin = 64
-	// indexEntryBytes is the size of a key's hash in an index.
-	indexEntryBytes = 9
 	// cacheBytesPerUser is the memory for pages, per user of SessionsMax.
 	cacheBytesPerUser = 256
 )
@@ -75,66 +73,18 @@ func (st *backfillStore) write(records []BackfillRecord, then func()) {
 	st.m.emit(SaveBackfill{ID: id, Revision: st.revision, Records: records})
 }
 
-// open reads the indexes of a stored backfill, and then calls then.
-func (st *backfillStore) open(names []string, then func()) {
-	arrived, next := make(map[int][]byte), 0
-	for i, name := range names {
-		st.read(name, func(data []byte) {
-			if recordName(indexRecord, st.head, data) != name {
-				st.damaged(name)
-				return
-			}
-			if len(st.byHash) == 0 {
-				st.byHash = make(map[uint64]stateRef, len(data)/indexEntryBytes)
-			}
-			for arrived[i] = data; arrived[next] != nil; next++ {
-				for r := rules.NewSnapshotReader(arrived[next]); r.More(); {
-					st.addIndex(r.Binary())
-				}
-				delete(arrived, next)
-			}
-			if next == len(names) {
-				st.savedPages = len(st.pages)
-				then()
-			}
-		})
-	}
-}
-
-// addIndex adds the pages of an index, and returns the deletions of those that they make obsolete.
-func (st *backfillStore) addIndex(index []byte) (deletions []BackfillRecord) {
-	if !st.joined {
-		st.indexes = append(st.indexes, index)
-	}
-	r := rules.NewSnapshotReader(index)
-	at := readPosition(r)
-	for r.More() {
-		p := &storedPage{page: page{seq: at.Seq}, name: r.Text(), logTime: at.At}
-		st.pages = append(st.pages, p)
-		for range r.List() {
-			hash := r.Uint()
-			ref := stateRef{page: int32(len(st.pages) - 1), wanted: hash&wantedBit != 0}
-			st.count(ref, 1)
-			if old, known := st.byHash[hash&^wantedBit]; known {
-				st.count(old, -1)
-				if st.pages[old.page].keys == 0 {
-					deletions = append(deletions, BackfillRecord{Name: st.pages[old.page].name})
-				}
-			}
-			st.byHash[hash&^wantedBit] = ref
-		}
-	}
-	return deletions
-}
-
-func (st *backfillStore) count(ref stateRef, n int) {
+// count adds n keys to a page, and returns how many it has.
+func (st *backfillStore) count(ref stateRef, n int) int {
 	p := st.pages[ref.page]
 	p.keys += n
 	if ref.wanted {
 		p.wanted += n
 		st.wanted += n
 	}
+	return p.keys
 }
+
+func (st *backfillStore) pageSize() int { return min(pageBytes, st.m.cfg.ReplaysMax*stateBytesMin) }
 
 // packedState is a state to store.
 type packedState struct {
@@ -145,13 +95,15 @@ type packedState struct {
 // add takes over the states of some keys at the head's position. It returns the records to write, after which
 // the caller must call onSaved.
 func (st *backfillStore) add(states []packedState, head *backfillHead, atEnd bool) []BackfillRecord {
-	var pages []BackfillRecord
+	var buckets, pages []BackfillRecord
+	if atEnd && st.lacksDirectory() {
+		buckets = st.addDirectory(head)
+	}
 	index := rules.NewSnapshotWriter(nil)
 	writePosition(index, head.position())
-	size := min(pageBytes, st.m.cfg.ReplaysMax*stateBytesMin)
 	for len(states) > 0 {
 		w, n := newPageWriter(head.Seq), 0
-		for ; n < len(states) && len(w.Bytes()) < size; n++ {
+		for ; n < len(states) && len(w.Bytes()) < st.pageSize(); n++ {
 			states[n].write(w)
 		}
 		name := recordName(pageRecord, st.head, w.Bytes())
@@ -167,30 +119,21 @@ func (st *backfillStore) add(states []packedState, head *backfillHead, atEnd boo
 		}
 		states = states[n:]
 	}
-	deletions := st.addIndex(index.Bytes())
-	for i, p := range st.pages[st.savedPages:] {
+	name := recordName(indexRecord, st.head, index.Bytes())
+	head.Indexes = append(head.Indexes, name)
+	st.indexes = append(st.indexes, &lazyRecord{name: name})
+	deletions := st.addIndex(len(st.indexes)-1, index.Bytes())
+	st.saving = st.pages[len(st.pages)-len(pages):]
+	for i, p := range st.saving {
 		p.data = pages[i].Data
 	}
-	indexes := [][]byte{index.Bytes()}
-	if atEnd && !st.joined {
-		indexes = st.indexes
-		st.indexes, st.joined = nil, true
-		head.Indexes = nil // their records stay, because another owner may be reading them
-	}
-	record := rules.NewSnapshotWriter(nil)
-	for _, one := range indexes {
-		record.Binary(one)
-	}
-	name := recordName(indexRecord, st.head, record.Bytes())
-	head.Indexes = append(head.Indexes, name)
-	return slices.Concat(pages, []BackfillRecord{{name, record.Bytes()}, {st.head, head.encode()}}, deletions)
+	return slices.Concat(buckets, pages, []BackfillRecord{{name, index.Bytes()}, {st.head, head.encode()}}, deletions)
 }
 
 func (st *backfillStore) onSaved() {
-	for _, p := range st.pages[st.savedPages:] {
+	for _, p := range st.saving {
 		st.cache(p)
 	}
-	st.savedPages = len(st.pages)
 }
 
 // cache keeps a saved page in memory, at the expense of the oldest others.
@@ -204,7 +147,7 @@ func (st *backfillStore) cache(p *storedPage) {
 	st.cached = append(st.cached, p)
 }
 
-// locate returns the page with a key's newest state, or nil.
+// locate returns the page with a key's newest state, or nil. [backfillStore.awaitIndex] must precede it.
 func (st *backfillStore) locate(key membership.UserKey) (p *storedPage, wanted bool) {
 	if len(st.byHash) == 0 {
 		return nil, false
@@ -226,11 +169,14 @@ func (st *backfillStore) supersede(key membership.UserKey) {
 	st.byHash[hash] = ref
 }
 
-// fetch reads a page that is not in memory, and calls then while it is.
-func (st *backfillStore) fetch(p *storedPage, then func()) {
+// awaitPage reports whether a page, which may be nil, must be read. If so, it calls then while that is in memory.
+func (st *backfillStore) awaitPage(p *storedPage, then func()) bool {
+	if p == nil || p.data != nil {
+		return false
+	}
 	p.readers = append(p.readers, then)
 	if len(p.readers) > 1 {
-		return
+		return true
 	}
 	st.read(p.name, func(data []byte) {
 		if _, ok := decodePage(data); !ok {
@@ -244,6 +190,7 @@ func (st *backfillStore) fetch(p *storedPage, then func()) {
 			then()
 		}
 	})
+	return true
 }
 
 // find returns a key's state from a page in memory. An erasure may have removed it.

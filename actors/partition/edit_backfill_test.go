@@ -129,9 +129,10 @@ func TestBackfillSkipsUnrelatedVisitors(t *testing.T) {
 	}
 }
 
-func TestSuccessorReadsOneIndex(t *testing.T) {
+// TestSuccessorReadsLittle checks that what a key waits for after a takeover does not grow with the number of users.
+func TestSuccessorReadsLittle(t *testing.T) {
 	t.Parallel()
-	const saves = 20
+	const saves, keysPerSave = 100, 1000
 	m := New(Config{Partitions: 1})
 	damaged := func(name string) { t.Errorf("record %s is damaged", name) }
 	first := newBackfillStore(m, 1, rules.Reach{}, damaged)
@@ -139,22 +140,54 @@ func TestSuccessorReadsOneIndex(t *testing.T) {
 	stored := map[string][]byte{}
 	for n := range saves {
 		head.Seq++
-		states := []packedState{{storedState{key: fmt.Append(nil, n)}, true}, {storedState{key: []byte("regular")}, true}}
+		states := []packedState{{storedState{key: []byte("regular")}, true}}
+		if n < saves/2 {
+			states = append(states, packedState{storedState{key: []byte("lapsed")}, true})
+		}
+		for i := range keysPerSave {
+			states = append(states, packedState{storedState{key: fmt.Appendf(nil, "%d-%d", n, i)}, true})
+		}
 		for _, record := range first.add(states, &head, n == saves-1) {
 			stored[record.Name] = record.Data
 		}
 		first.onSaved()
 	}
-	successor := newBackfillStore(m, 1, rules.Reach{}, damaged)
-	successor.open(head.Indexes, func() {})
-	if len(m.out) != 1 {
-		t.Fatalf("reads: got %d, want 1", len(m.out))
-	}
-	read := m.out[0].(ReadBackfill)
-	m.backfiller.onResponse(BackfillResponse{ID: read.ID, Data: stored[read.Name]})
-	for key, want := range map[membership.UserKey]uint64{"0": 1, "7": 8, "regular": saves} {
-		if p, _ := successor.locate(key); p == nil || p.seq != want {
-			t.Errorf("page of %s: got %+v, want that of sequence %d", key, p, want)
+	respond := func() (reads int) {
+		for _, e := range m.out {
+			read := e.(ReadBackfill)
+			if size := len(stored[read.Name]); size > 2*pageBytes {
+				t.Errorf("size of a record: got %d, want at most %d", size, 2*pageBytes)
+			}
+			m.backfiller.onResponse(BackfillResponse{ID: read.ID, Data: stored[read.Name]})
 		}
+		reads, m.out = len(m.out), nil
+		return reads
+	}
+	successor, opened := newBackfillStore(m, 1, rules.Reach{}, damaged), false
+	successor.open(&head, func() { opened = true })
+	if reads := respond(); reads != 1 || !opened {
+		t.Fatalf("got %d reads, opened: %t; want 1, true", reads, opened)
+	}
+	for _, c := range []struct {
+		key        membership.UserKey
+		seq, reads int
+	}{{"regular", saves, 0}, {"new", 0, 1}, {"7-0", 8, 2}, {"lapsed", saves / 2, 2}, {"0-0", 1, 2}, {"lapsed", saves / 2, 0}} {
+		reads, seq := 0, 0
+		for successor.awaitIndex(c.key, func() {}) {
+			reads += respond()
+		}
+		if p, _ := successor.locate(c.key); p != nil {
+			seq = int(p.seq)
+		}
+		if seq != c.seq || reads > c.reads {
+			t.Errorf("%s: got the page of sequence %d after %d reads, want %d after at most %d", c.key, seq, reads, c.seq, c.reads)
+		}
+	}
+	for successor.unread > 0 {
+		successor.loadNextIndex(func() {})
+		respond()
+	}
+	if want := saves*keysPerSave + 2; successor.wanted != want {
+		t.Errorf("keys with a result: got %d, want %d", successor.wanted, want)
 	}
 }

@@ -74,6 +74,9 @@ const probedDecisionsMax = 500
 // begin starts a sweep's search for the stored users whom its change affects.
 func (sw *sweeper) begin(s *sweep) {
 	s.begun = true
+	if r := s.change.stored; r != nil {
+		s.pages, s.paged = r.store.pages, r.store.wanted
+	}
 	if from := sw.m.ruleSets.byRevision[s.change.before]; from != nil && sw.m.cfg.Unaffected != nil {
 		scope := rules.ScopeOf(from, s.change.rules)
 		if scope.Dormant && sw.queueWithoutScan(s) {

@@ -44,7 +44,7 @@ type sweep struct {
 
 	pages    []*storedPage // of the backfill, whose users follow those of the scan
 	paged    int           // the number of those users
-	fetching bool          // the first of them is being read
+	fetching bool          // the first of them, or an index, is being read
 
 	probed, loaded int // users so far; loaded includes those that have caught up
 	turnBegan      int // loaded at the last [Rested]
@@ -57,7 +57,6 @@ type sweep struct {
 func (sw *sweeper) start(c *change) {
 	s := &sweep{change: c}
 	if c.backfill != nil {
-		s.pages, s.paged = c.stored.store.pages, c.stored.store.wanted
 		s.unseen = make(map[membership.UserKey]struct{})
 		for key := range c.backfill.Keys() { // a set; the order does not matter
 			s.unseen[key] = struct{}{}
@@ -158,10 +157,10 @@ func (sw *sweeper) pump() {
 		return
 	}
 	s := sw.queue[0]
-	if !s.begun && sw.leaving.Len() == 0 { // otherwise the scan would have them loaded twice
+	if !s.begun && !s.lacksIndexes() && sw.leaving.Len() == 0 { // otherwise the scan would have them loaded twice
 		sw.begin(s)
 	}
-	if len(s.behind) > 0 && !s.resting {
+	if (len(s.behind) > 0 || s.lacksIndexes() && !s.fetching) && !s.resting {
 		s.resting = true
 		sw.m.emit(Rest{})
 	}
@@ -186,6 +185,11 @@ func (sw *sweeper) pump() {
 		sw.m.log.release(s.change.f)
 		sw.pump()
 	}
+}
+
+// lacksIndexes reports whether the sweep cannot yet tell which users have a stored backfill.
+func (s *sweep) lacksIndexes() bool {
+	return s.change.stored != nil && s.change.stored.store.unread > 0
 }
 
 // loadsPerTurn is the number of users that a sweep loads before it yields to the node's other partitions.
@@ -240,13 +244,17 @@ const (
 	behindAudiencesMax = 10_000
 )
 
-// onRested begins a turn, and delivers the change to the next few deferred users.
+// onRested begins a turn, reads the next index, and delivers the change to the next few deferred users.
 func (sw *sweeper) onRested() {
 	if len(sw.queue) == 0 || !sw.queue[0].resting {
 		return
 	}
 	s := sw.queue[0]
 	s.resting = false
+	if s.lacksIndexes() && !s.fetching {
+		s.fetching = true
+		s.change.stored.store.loadNextIndex(func() { s.fetching = false })
+	}
 	most := min(behindMax, behindAudiencesMax/(len(s.change.rules.Audiences())+1))
 	n := min(len(s.behind), max(1, most))
 	for _, e := range s.behind[:n] {

@@ -81,8 +81,7 @@ const (
 // It reports whether the revision can be appended.
 func (bf *backfiller) prepare(revision uint64) (ready bool) {
 	if r := bf.current; r != nil && r.set.Revision() == revision {
-		caughtUp := r.phase == readAhead && len(r.source.live) == 0 && !r.source.behind
-		return caughtUp && !r.resting && !r.waiting && (r.save == nil || r.savedEnd) && bf.recalls[revision] == nil
+		return r.caughtUp() && !r.resting && !r.waiting && (r.save == nil || r.savedEnd) && bf.recalls[revision] == nil
 	}
 	if bf.dropSkipped(revision) {
 		return false
@@ -292,6 +291,11 @@ func (bf *backfiller) onRested() {
 
 // statesInUse reports whether the backfill is using the driver's temporary states.
 func (bf *backfiller) statesInUse() bool { return bf.current != nil && bf.current.phase != notBegun }
+
+// caughtUp reports whether the backfill has stepped every message that the partition has read.
+func (r *backfill) caughtUp() bool {
+	return r.phase == readAhead && len(r.source.live) == 0 && !r.source.behind
+}
 
 // blocks reports whether a rules message waits for the backfill.
 func (r *backfill) blocks() bool { return r != nil && r.f != nil }

@@ -141,7 +141,7 @@ func (bf *backfiller) saveIfDue(r *backfill) {
 		}
 	}
 	clear(r.keys)
-	r.save = &backfillSave{id: pack.ID, seq: r.head.Seq, atEnd: r.phase == readAhead, keys: keys}
+	r.save = &backfillSave{id: pack.ID, seq: r.head.Seq, atEnd: r.caughtUp(), keys: keys}
 	r.unsaved, r.waiting = 0, true
 	bf.m.emit(pack)
 }
@@ -163,7 +163,7 @@ func (bf *backfiller) onPacked(in ReplayPacked) {
 		s.data, s.wanted = in.States[next], in.Found[next]
 		next++
 	}
-	r.save.records = r.store.add(states, &r.head, r.save.atEnd)
+	r.save.records = r.store.add(states, &r.head, r.phase == readAhead)
 	r.save.keys, r.waiting = nil, false
 	bf.advance(r)
 }

@@ -191,3 +191,28 @@ func TestSuccessorReadsLittle(t *testing.T) {
 		t.Errorf("keys with a result: got %d, want %d", successor.wanted, want)
 	}
 }
+
+// TestBackfillBehindTheLog checks a backfill that has reached the log's end, but not stepped the live messages since.
+func TestBackfillBehindTheLog(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		source        backfillSource
+		ready, reused bool
+	}{
+		"caught up":      {backfillSource{done: true}, true, true},
+		"a few messages": {backfillSource{done: true, live: []Message{{Kind: TickMessage, Seq: 1}}}, false, true},
+		"too many":       {backfillSource{done: true, behind: true}, false, false}, // the store may have more
+	} {
+		set := ruleSetOf(t, 1, "{event: Bought, within: 7d}")
+		plan, change := rules.NewReplay(ruleSetOf(t, 0, ""), set), EncodeRules(1, "")
+		m := New(Config{Partitions: 1, StoreBackfills: true})
+		r := m.backfiller.newBackfill(plan, set, DecodeReach(change, 0))
+		r.phase, r.source, m.backfiller.current = readAhead, c.source, r
+		ready := m.backfiller.prepare(1)
+		m.editor.blocked = &flight{message: Message{Payload: change}}
+		m.backfiller.start(plan, set)
+		if reused := m.backfiller.current == r; ready != c.ready || reused != c.reused {
+			t.Errorf("%s: ready for the change: %t, continued at it: %t; want %t, %t", name, ready, reused, c.ready, c.reused)
+		}
+	}
+}

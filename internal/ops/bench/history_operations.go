@@ -11,11 +11,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/ops/aged"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -183,6 +185,9 @@ func (in *installation) killing(edit string, due func(*node.OwnedPartition, uint
 			}
 			revision++
 		}
+		if err := in.awaitHeartbeat(); err != nil {
+			return err
+		}
 		survivors := len(in.nodes) - 1
 		return timed(row,
 			func() error { return in.signalNode(survivors, os.Kill) },
@@ -191,6 +196,24 @@ func (in *installation) killing(edit string, due func(*node.OwnedPartition, uint
 			}),
 		)
 	}
+}
+
+// awaitHeartbeat returns just after the spare node has renewed its lease, so that every failover waits a whole one.
+func (in *installation) awaitHeartbeat() error {
+	conn, err := bus.Connect(in.ctx, bus.Config{URL: in.urls[0], User: "usher", Password: in.password})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	key, _ := subject.BucketKey(spareName) // the name is valid
+	record, began := leader.Query{Last: "$KV." + subject.BucketMembers + "." + key}, time.Now()
+	return in.await(func() error {
+		m, err := leader.Get(in.ctx, conn.NATS(), "KV_"+subject.BucketMembers, record)
+		if err == nil && (m == nil || m.Time.Before(began)) {
+			return errors.New("the spare node sends no heartbeat")
+		}
+		return err
+	})
 }
 
 // untilStatus returns a step that awaits a status.

@@ -67,7 +67,7 @@ type Expected struct {
 	anySession bool     // the session's id and bounds are uncertain
 	anyData    []string // fields that are not certain
 
-	orMergedWith []membership.UserKey // the other right values of MergedWith
+	orCauses []cause // that are right too
 }
 
 // Rejected is a message that must be in the rejected stream.

@@ -101,9 +101,7 @@ func compareRecord(name string, wanted []Expected, stored []membership.Published
 				want.Cause = got.Cause
 			}
 		}
-		if slices.Contains(wanted[place].orMergedWith, got.MergedWith) {
-			want.MergedWith = got.MergedWith
-		}
+		wanted[place].chooseCause(&want, got)
 		if wrong := cmp.Or(unequal(&want, got), wrongData(&wanted[place], got)); wrong != "" {
 			differ(Wrong, "%s: %s", describe(got), wrong)
 		}
@@ -117,6 +115,19 @@ func compareRecord(name string, wanted []Expected, stored []membership.Published
 		}
 	}
 	return out
+}
+
+// chooseCause gives want the stored transition's cause, if that is one of the other right ones.
+func (e *Expected) chooseCause(want, got *membership.Published) {
+	for _, why := range e.orCauses {
+		if why.word != got.Cause || why.with != got.MergedWith {
+			continue
+		}
+		want.Cause, want.MergedWith = why.word, why.with
+		if why.event != nil {
+			want.MessageID, want.EventName = why.event.messageID, why.event.name
+		}
+	}
 }
 
 // differBySession reports whether two causes differ only in whether a session started or ended at that

@@ -360,7 +360,7 @@ func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 			return out
 		}
 		if !given.surelyRetained(stays.entries) {
-			defer k.wait.keepMergedWith()()
+			defer k.wait.keepCause()()
 		}
 	}
 	k.checkRuleChange(p, stays.entries, len(out) > 0)

@@ -107,19 +107,25 @@ func (k *keyAudit) resume(why cause) {
 // note keeps the cause of the deferred evaluation: the latest import, else merge, else message.
 func (w *wait) note(why cause) {
 	ranked := []membership.Cause{membership.CauseMerge, membership.CauseImport}
-	if why.word != "" && slices.Index(ranked, why.word) >= slices.Index(ranked, w.why.word) {
-		w.why = why
+	replace := func(c *cause) {
+		if why.word != "" && slices.Index(ranked, why.word) >= slices.Index(ranked, c.word) {
+			*c = why
+		}
+	}
+	replace(&w.why)
+	for i := range w.why.or {
+		replace(&w.why.or[i])
 	}
 }
 
-// keepMergedWith precedes the merge of a part of a history of which the engine may retain nothing. It then
-// merges nothing, and still names the wait's previous merge. The result is called after the merge. w may be nil.
-func (w *wait) keepMergedWith() (after func()) {
-	if w == nil || w.why.word != membership.CauseMerge {
+// keepCause precedes the merge of a part of a history of which the engine may retain nothing. It then
+// merges nothing, and the wait keeps its cause. The result is called after the merge. w may be nil.
+func (w *wait) keepCause() (after func()) {
+	if w == nil {
 		return func() {}
 	}
-	earlier := append(slices.Clip(w.why.orWith), w.why.with)
-	return func() { w.why.orWith = earlier }
+	earlier := append(slices.Clip(w.why.or), w.why)
+	return func() { w.why.or = earlier }
 }
 
 // moveRecord moves a waiting member whose audience became a shadow, or ceased to be one.

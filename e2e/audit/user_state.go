@@ -86,12 +86,12 @@ type recordKey struct {
 type cause struct {
 	word      membership.Cause // empty for time alone
 	event     *entry
-	ended     *session             // the session that ends at this evaluation
-	with      membership.UserKey   // the other key of a merge
-	orWith    []membership.UserKey // see wait.keepMergedWith
-	old       bool                 // its event or link is dated more than importedAfter ago
-	direct    bool                 // it is for the user's own, current message
-	noSession bool                 // a wait ends while no session is open
+	ended     *session           // the session that ends at this evaluation
+	with      membership.UserKey // the other key of a merge
+	or        []cause            // see wait.keepCause
+	old       bool               // its event or link is dated more than importedAfter ago
+	direct    bool               // it is for the user's own, current message
+	noSession bool               // a wait ends while no session is open
 }
 
 func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit {
@@ -482,7 +482,7 @@ func (k *keyAudit) emit(key membership.AudienceKey, a *lifecycle, kind membershi
 		t.SessionID = cmp.Or(v.id(), strconv.FormatInt(v.begin, 10))
 		t.anySession = k.inexact[inexactSessions] && v.begin <= k.inexactAt
 	}
-	t.orMergedWith = why.orWith
+	t.orCauses = why.or
 	t.Imported = kind == membership.Entered && why.marksImported()
 	if why.event != nil {
 		t.MessageID, t.EventName = why.event.messageID, why.event.name

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"net/http"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -63,8 +64,9 @@ func (s *soak) measure() {
 		return nil
 	}))
 	for range 2 { // the second collection empties the pools
-		s.fetch(http.MethodGet, s.console+"/debug/pprof/heap?gc=1", "")
+		s.write("heap.pprof", s.fetch(http.MethodGet, s.console+"/debug/pprof/heap?gc=1", ""))
 	}
+	s.add("objects of the node", s.ownObjects("heap.pprof"))
 	metrics := s.fetch(http.MethodGet, s.console+"/metrics", "")
 	for _, name := range []string{"go_memstats_heap_alloc_bytes", "go_memstats_heap_objects", "go_goroutines"} {
 		found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(metrics)
@@ -75,6 +77,21 @@ func (s *soak) measure() {
 		s.must(err)
 		s.add(name, int(value))
 	}
+}
+
+// ownObjects counts the objects in a heap profile, without two kinds that would hide a leak: the embedded server's,
+// whose caches vary by 10,000 from day to day, and the 32,768 maps of the actor registry, which are filled on first use.
+func (s *soak) ownObjects(profile string) int {
+	cmd := exec.CommandContext(s.t.Context(), "go", "tool", "pprof", "-top", "-sample_index=inuse_objects", "-nodefraction=0",
+		"-ignore=nats-server|concurrent-map", filepath.Join(s.dir, profile))
+	out, err := cmd.CombinedOutput()
+	found := regexp.MustCompile(`accounting for (\d+),`).FindSubmatch(out)
+	if found == nil {
+		s.t.Fatalf("pprof: %v\n%s", err, out)
+	}
+	n, err := strconv.Atoi(string(found[1]))
+	s.must(err)
+	return n
 }
 
 // received returns how many messages the node has received from NATS.
@@ -167,15 +184,16 @@ func (s *soak) judgeGrowth(young, old startCost) {
 	for _, name := range []string{"visitors' SNAPSHOTS", "visitors' TRANSITIONS"} {
 		atMost(name, s.costs.least(name, purged)*103/100) // less than a day's worth
 	}
+	atMost("objects of the node", s.costs.least("objects of the node", steady)*11/10) // less than two for each visitor since
 	atMost("notes of replaced transitions", expiring/erasureEvery+1)
 	// Customers' orders, devices and transitions are kept for longer. They are a quarter of the growth.
-	for _, name := range []string{"bytes of SNAPSHOTS", "bytes of TRANSITIONS", "go_memstats_heap_objects"} {
+	for _, name := range []string{"bytes of SNAPSHOTS", "bytes of TRANSITIONS"} {
 		daily := (s.costs.least(name, expiring) - s.costs.least(name, steady)) / (expiring - steady)
 		atMost(name, s.costs.least(name, purged)+(s.day-purged)*daily/2)
 	}
 	// Only a gross leak shows in these. In so small an installation, they are mostly caches and unused space,
 	// which are freed in blocks of megabytes.
-	for _, name := range []string{"go_memstats_heap_alloc_bytes", "bytes on disk"} {
+	for _, name := range []string{"go_memstats_heap_alloc_bytes", "go_memstats_heap_objects", "bytes on disk"} {
 		peak := 0
 		for day := expiring; day <= purged; day++ {
 			peak = max(peak, s.costs[name][day])

@@ -15,7 +15,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -25,9 +24,6 @@ import (
 // file is valid exactly while the marker lists its token: a stream that lost its tail, was restored or was
 // recreated lacks it, and so does the marker that a rolled-back or truncated file finds. Storing an empty
 // marker discards the shard's copies on all nodes, also on stopped ones.
-//
-// Consumers do not see purges, so the marker also lists each partition's last [expiry]. A file has applied
-// those that precede its token.
 
 const (
 	// tokensMax bounds a marker. The oldest tokens, usually of nodes that are gone, drop out.
@@ -46,7 +42,6 @@ const (
 var (
 	errCopyPaused = errors.New("the disk has failed")
 	errDiverged   = errors.New("the stream no longer has what was copied")
-	errNoCopies   = errors.New("no node has a copy")
 )
 
 // localShard follows one stream for the copies of its partitions. Its consumer has no filter, for which the
@@ -81,45 +76,6 @@ type follower struct {
 // partition, which every reader of the stream skips.
 func copyMarker(layout subject.SnapshotLayout, p int) string {
 	return layout.Prefix(layout.Shard(p)) + scanMarker
-}
-
-// expiry describes a finished purge of a partition's expired users.
-type expiry struct {
-	p      int
-	seq    uint64 // the stream was searched up to this sequence
-	silent int64  // for users who had been inactive since this ingestion time
-}
-
-const expiryToken = "expired:%d:%d:%d"
-
-// parseExpiry returns a token's expiry if it is one of partition p.
-func parseExpiry(token string, p int) (x expiry, ok bool) {
-	_, err := fmt.Sscanf(token, expiryToken, &x.p, &x.seq, &x.silent)
-	return x, err == nil && x.p == p
-}
-
-// covers reports whether the purge has removed a snapshot.
-func (x expiry) covers(r recordfile.Record) bool {
-	return r.Seq <= x.seq && partition.Forgettable(r.Data, &partition.Checkpoint{LogTime: x.silent}, 0)
-}
-
-// announceExpiry makes all nodes remove the purged users from their copies.
-func (b *Bus) announceExpiry(ctx context.Context, x expiry) error {
-	layout := b.inst.Snapshots()
-	_, err := b.changeMarker(ctx, layout.Stream(x.p), copyMarker(layout, x.p), func(tokens []string) ([]string, error) {
-		if len(tokens) == 0 {
-			return nil, errNoCopies
-		}
-		tokens = slices.DeleteFunc(tokens, func(token string) bool {
-			_, earlier := parseExpiry(token, x.p)
-			return earlier
-		})
-		return append(tokens, fmt.Sprintf(expiryToken, x.p, x.seq, x.silent)), nil
-	})
-	if errors.Is(err, errNoCopies) {
-		return nil
-	}
-	return err
 }
 
 // DiscardLocalCopies makes every node discard its local copy, because a restored stream reuses sequences.
@@ -267,10 +223,10 @@ func (s *localShard) runRound(ctx context.Context) error {
 	return nil
 }
 
-// commit commits the files with a new token, which replaces others in the marker. The first of those must
-// still be there, and the new one takes its place, before any later expiry. It returns the marker's sequence.
+// commit commits the files with a new token, which replaces others in the marker. Those must still be
+// there, and the new one takes the place of the first, before any later expiry. It returns the marker's sequence.
 func (s *localShard) commit(ctx context.Context, all []follower, cursor uint64, replaced []string) (uint64, error) {
-	token := rand.Text()
+	token := fmt.Sprintf("%s@%d", rand.Text(), cursor)
 	for _, f := range all {
 		f.listing.Lock()
 		if f.expiry.seq > 0 {
@@ -284,8 +240,9 @@ func (s *localShard) commit(ctx context.Context, all []follower, cursor uint64, 
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(commitWait, cancel) })()
 	return s.updateMarker(lasting, func(tokens []string) ([]string, error) {
-		if i := slices.Index(tokens, replaced[0]); i >= 0 {
-			tokens[i] = token
+		gone := func(t string) bool { return t != "" && !slices.Contains(tokens, t) }
+		if !slices.ContainsFunc(replaced, gone) {
+			tokens[slices.Index(tokens, replaced[0])] = token
 		} else if !slices.Contains(tokens, token) { // a refusal may answer a repeated request
 			return nil, errDiverged
 		}
@@ -365,7 +322,7 @@ func (pc *localPartition) validate(tokens []string) (follower, bool) {
 	pc.shard.mu.Lock()
 	defer pc.shard.mu.Unlock()
 	if pc.checkFile(); pc.file != nil {
-		if token := pc.file.Last().Token; token != "" && !slices.Contains(tokens, token) {
+		if token := pc.file.Last().Token; token != "" && (!slices.Contains(tokens, token) || cursorOf(token) == noCursor) {
 			pc.shard.bus.log.Info("the local copy of a partition is out of date and is read again", "partition", pc.p)
 			pc.discard()
 		}

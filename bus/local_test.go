@@ -344,3 +344,33 @@ func TestExpiryReachesEveryCopy(t *testing.T) {
 	stopped.start()
 	expire(stopped, "ann")
 }
+
+// TestCopyThatMissedAPurgedSnapshot stops a node whose copy has a member. That user then exits and expires.
+func TestCopyThatMissedAPurgedSnapshot(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	owner, stopped := s.newCopier(), s.newCopier()
+	save := func(next, silent int64) {
+		data := partition.EncodeSnapshot(&partition.Snapshot{Next: next, Silent: silent, State: []byte("state")})
+		call(func(done func(partition.SnapshotSaved)) {
+			owner.SaveSnapshot(0, partition.SaveSnapshot{Key: "ann", Data: data, Revision: readSnapshot(owner.Bus, "ann").Revision}, done)
+		})
+	}
+	save(1000, membership.Never)
+	stopped.takeOver(map[membership.UserKey]int64{"ann": 1000})
+	stopped.Close()
+	save(membership.Never, 1000)
+	owner.takeOver(map[membership.UserKey]int64{"ann": membership.Never})
+	call(func(done func(partition.CheckpointSaved)) {
+		owner.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: partition.Checkpoint{Seq: 1, LogTime: 5000}}, done)
+	})
+	if n, err := owner.ForgetKeys(t.Context(), 0, 1000); n != 0 || err != nil {
+		t.Errorf("purged %d users, %v; want 0 while a copy may be about to read the snapshot", n, err)
+	}
+	if n, err := owner.ForgetKeysAt(t.Context(), 0, 1000, time.Now().Add(time.Hour)); n != 1 || err != nil {
+		t.Errorf("purged %d users, %v; want 1", n, err)
+	}
+	owner.takeOver(nil)
+	stopped.start()
+	stopped.takeOver(nil)
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -20,7 +21,7 @@ import (
 func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (forgotten int, err error) {
 	for n := expiryBatchMax; n == expiryBatchMax && err == nil; {
 		err = b.retry(ctx, b.cfg.Patience, "purge expired users", func() (err error) {
-			n, err = b.forgetKeys(ctx, p, inactive)
+			n, err = b.forgetKeys(ctx, p, inactive, b.Now())
 			forgotten += n
 			return err
 		})
@@ -28,8 +29,11 @@ func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (
 	return forgotten, err
 }
 
+// copyDelayMax is how long a purge spares a snapshot that some local copy has not read.
+const copyDelayMax = 5 * followEvery
+
 // forgetKeys purges one batch, and announces the purge after the last.
-func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (int, error) {
+func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis, now time.Time) (int, error) {
 	c, err := b.Checkpoint(ctx, p)
 	if err != nil || c == nil {
 		return 0, err
@@ -39,10 +43,19 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (
 	if err != nil {
 		return 0, fmt.Errorf("look for expired users: %w", err)
 	}
+	copied, err := b.copiedUpTo(ctx, p)
+	if err != nil {
+		return 0, err
+	}
+	x := expiry{p: p, seq: state.Last, silent: c.LogTime - int64(inactive)}
 	var found, inParts []messageRef
 	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{b.inst.Snapshots().Prefix(p) + "*"}}
 	cfg.limiter = &b.limiters.records // a snapshot may be megabytes, too large for the timeout of small requests
 	err = b.sweep(ctx, stream, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
+		if meta.seq > state.Last || meta.seq > copied && now.Sub(time.Unix(0, meta.time)) < copyDelayMax {
+			x.seq = min(x.seq, meta.seq-1)
+			return errEnough
+		}
 		if partition.Forgettable(m.Data, c, inactive) {
 			at := messageRef{strings.Clone(m.Subject), meta.seq}
 			found = append(found, at)
@@ -55,6 +68,9 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (
 		}
 		return nil
 	})
+	if err == nil && len(found) > 0 {
+		err = b.discardCopiesBefore(ctx, p, found[len(found)-1].seq)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("look for expired users: %w", err)
 	}
@@ -63,7 +79,7 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (
 		b.purgeParts(p, at.subject, at.seq)
 	}
 	if err == nil && forgotten < expiryBatchMax {
-		err = b.announceExpiry(ctx, expiry{p: p, seq: state.Last, silent: c.LogTime - int64(inactive)})
+		err = b.announceExpiry(ctx, x)
 	}
 	return forgotten, err
 }

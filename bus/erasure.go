@@ -217,7 +217,9 @@ func (b *Bus) eraseMessages(ctx context.Context, p int, stream string, seqs []ui
 	x.left.Add(int64(len(seqs)))
 	for i, seq := range seqs {
 		b.overwriting.Lock()
+		began := time.Now()
 		err := b.eraseMessage(ctx, stream, seq)
+		time.Sleep(min(time.Since(began), pacedPauseMax)) // the other streams need the disk too
 		b.overwriting.Unlock()
 		if err != nil {
 			x.left.Add(int64(i - len(seqs)))

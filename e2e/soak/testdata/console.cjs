@@ -33,6 +33,8 @@ const pages = {
   'destinations?new': /Send to/,
   'destinations/reminder': /Delivered/,
   'destinations/reminder?edit': /Only to members of/,
+  channels: /Connect a channel/,
+  launch: /Launch a campaign/,
   upload: /Upload a list/,
   'settings/keys': /server/,
   'settings/tokens': /token/,

@@ -2,22 +2,25 @@ package bus
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // Consumers do not see purges, so the marker of the local copies also lists each partition's last [expiry]. A file
 // has applied those that precede its token.
 //
 // A file that never read a purged snapshot may hold an earlier one, in which the user has not expired. So a token
-// ends with its file's cursor, and a purge first removes the tokens that are behind it.
+// ends with its file's cursor, and a purge begins only when no token is behind it.
 
 var errNoCopies = errors.New("no node has a copy")
 
@@ -33,19 +36,30 @@ func cursorOf(token string) uint64 {
 	return cursor
 }
 
-// copiedUpTo returns the sequence up to which all copies have read p's shard.
-func (b *Bus) copiedUpTo(ctx context.Context, p int) (uint64, error) {
-	layout, least := b.inst.Snapshots(), uint64(noCursor)
-	tokens, _, err := b.recordWait(ctx, layout.Stream(p), copyMarker(layout, p))
-	for token := range strings.FieldsSeq(string(tokens)) {
-		least = min(least, cursorOf(token))
-	}
-	return least, err
-}
+func newToken(cursor uint64) string { return fmt.Sprintf("%s@%d", rand.Text(), cursor) }
 
-// discardCopiesBefore discards the copies of p's shard that have not read a sequence.
-func (b *Bus) discardCopiesBefore(ctx context.Context, p int, seq uint64) error {
-	return b.replaceTokens(ctx, p, func(token string) bool { return cursorOf(token) < seq })
+// copyDelayMax is the time in which a running node's copy reads a message.
+const copyDelayMax = followEvery + 3*lagCheckEvery
+
+// awaitCopies waits until all copies of p's shard have read a message, and discards those that are overdue.
+func (b *Bus) awaitCopies(ctx context.Context, p int, seq uint64, stored time.Time) error {
+	if b.local != nil && seq > 0 {
+		_ = b.local.partitions[p].shard.catchUp(ctx, nil) // after a failure, it is treated like any other
+	}
+	layout := b.inst.Snapshots()
+	behind := func(token string) bool { return cursorOf(token) < seq }
+	for {
+		tokens, _, err := b.recordWait(ctx, layout.Stream(p), copyMarker(layout, p))
+		if err != nil || !slices.ContainsFunc(strings.Fields(string(tokens)), behind) {
+			return err
+		}
+		if b.Now().Sub(stored).Abs() > copyDelayMax {
+			return b.replaceTokens(ctx, p, behind)
+		}
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
 }
 
 // expiry describes a finished purge of a partition's expired users.

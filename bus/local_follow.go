@@ -2,7 +2,6 @@ package bus
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -189,8 +188,12 @@ func (s *localShard) catchUp(ctx context.Context, pc *localPartition) error {
 // runRound stores the marker, reads up to it, and commits. The first marker has a token of its own, so that
 // the second detects a loss in between.
 func (s *localShard) runRound(ctx context.Context) error {
+	state, err := s.bus.streamState(ctx, s.stream)
+	if err != nil {
+		return err
+	}
 	var all []follower
-	begun := rand.Text()
+	begun := newToken(state.Last) // for new files, which can miss only the replacements after this
 	cursor, err := s.updateMarker(ctx, func(tokens []string) (_ []string, err error) {
 		all, err = s.openFiles(ctx, tokens)
 		return append(tokens, begun), err
@@ -226,7 +229,7 @@ func (s *localShard) runRound(ctx context.Context) error {
 // commit commits the files with a new token, which replaces others in the marker. Those must still be
 // there, and the new one takes the place of the first, before any later expiry. It returns the marker's sequence.
 func (s *localShard) commit(ctx context.Context, all []follower, cursor uint64, replaced []string) (uint64, error) {
-	token := fmt.Sprintf("%s@%d", rand.Text(), cursor)
+	token := newToken(cursor)
 	for _, f := range all {
 		f.listing.Lock()
 		if f.expiry.seq > 0 {

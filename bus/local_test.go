@@ -364,10 +364,8 @@ func TestCopyThatMissedAPurgedSnapshot(t *testing.T) {
 	call(func(done func(partition.CheckpointSaved)) {
 		owner.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: partition.Checkpoint{Seq: 1, LogTime: 5000}}, done)
 	})
-	if n, err := owner.ForgetKeys(t.Context(), 0, 1000); n != 0 || err != nil {
-		t.Errorf("purged %d users, %v; want 0 while a copy may be about to read the snapshot", n, err)
-	}
-	if n, err := owner.ForgetKeysAt(t.Context(), 0, 1000, time.Now().Add(time.Hour)); n != 1 || err != nil {
+	owner.SetAhead(time.Hour) // so the stopped node is overdue
+	if n, err := owner.ForgetKeys(t.Context(), 0, 1000); n != 1 || err != nil {
 		t.Errorf("purged %d users, %v; want 1", n, err)
 	}
 	owner.takeOver(nil)

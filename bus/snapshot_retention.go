@@ -16,12 +16,12 @@ import (
 // ForgetKeys deletes the snapshots of p's expired users, who had been inactive for the given time at the
 // checkpoint ([partition.Forgettable]). It returns their number.
 //
-// It announces the purge to the local copies even if it finds nobody, because the previous one may have been
-// interrupted.
+// It may first wait about a minute for the local copies. It announces the purge to them even if it finds nobody,
+// because the previous one may have been interrupted.
 func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (forgotten int, err error) {
 	for n := expiryBatchMax; n == expiryBatchMax && err == nil; {
 		err = b.retry(ctx, b.cfg.Patience, "purge expired users", func() (err error) {
-			n, err = b.forgetKeys(ctx, p, inactive, b.Now())
+			n, err = b.forgetKeys(ctx, p, inactive)
 			forgotten += n
 			return err
 		})
@@ -29,11 +29,8 @@ func (b *Bus) ForgetKeys(ctx context.Context, p int, inactive audience.Millis) (
 	return forgotten, err
 }
 
-// copyDelayMax is how long a purge spares a snapshot that some local copy has not read.
-const copyDelayMax = 5 * followEvery
-
 // forgetKeys purges one batch, and announces the purge after the last.
-func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis, now time.Time) (int, error) {
+func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis) (int, error) {
 	c, err := b.Checkpoint(ctx, p)
 	if err != nil || c == nil {
 		return 0, err
@@ -43,22 +40,14 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis, n
 	if err != nil {
 		return 0, fmt.Errorf("look for expired users: %w", err)
 	}
-	copied, err := b.copiedUpTo(ctx, p)
-	if err != nil {
-		return 0, err
-	}
-	x := expiry{p: p, seq: state.Last, silent: c.LogTime - int64(inactive)}
 	var found, inParts []messageRef
+	var newest metadata // of those
 	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{b.inst.Snapshots().Prefix(p) + "*"}}
 	cfg.limiter = &b.limiters.records // a snapshot may be megabytes, too large for the timeout of small requests
 	err = b.sweep(ctx, stream, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
-		if meta.seq > state.Last || meta.seq > copied && now.Sub(time.Unix(0, meta.time)) < copyDelayMax {
-			x.seq = min(x.seq, meta.seq-1)
-			return errEnough
-		}
 		if partition.Forgettable(m.Data, c, inactive) {
 			at := messageRef{strings.Clone(m.Subject), meta.seq}
-			found = append(found, at)
+			found, newest = append(found, at), meta
 			if m.Header.Get(headerParts) != "" {
 				inParts = append(inParts, at)
 			}
@@ -68,18 +57,18 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, inactive audience.Millis, n
 		}
 		return nil
 	})
-	if err == nil && len(found) > 0 {
-		err = b.discardCopiesBefore(ctx, p, found[len(found)-1].seq)
-	}
 	if err != nil {
 		return 0, fmt.Errorf("look for expired users: %w", err)
+	}
+	if err := b.awaitCopies(ctx, p, newest.seq, time.Unix(0, newest.time)); err != nil {
+		return 0, fmt.Errorf("wait for the local copies: %w", err)
 	}
 	forgotten, err := b.purgeUpTo(ctx, stream, found)
 	for _, at := range inParts {
 		b.purgeParts(p, at.subject, at.seq)
 	}
 	if err == nil && forgotten < expiryBatchMax {
-		err = b.announceExpiry(ctx, x)
+		err = b.announceExpiry(ctx, expiry{p: p, seq: state.Last, silent: c.LogTime - int64(inactive)})
 	}
 	return forgotten, err
 }

@@ -32,7 +32,7 @@ type editor struct {
 	blocked   *flight   // the rules message that waits for its rule set or backfill; nil if none
 	blockedOn uint64    // its revision
 
-	queued map[*entry][]queuedEffect // of the users who wait for a page of a backfill
+	queued map[*entry][]queuedEffect // of the users who wait for a record of a backfill
 }
 
 // change is a revision that the log has activated since the checkpoint.

@@ -62,7 +62,7 @@ type backfill struct {
 	resting bool          // a [Rest] is unanswered
 	unsaved int           // messages read since the last save began
 	save    *backfillSave // nil if none is in progress
-	// savedEnd reports that a save at the log's end has finished. Under load, another always follows it at once.
+	// savedEnd reports that the last finished save began at the log's end. Under load, another follows it at once.
 	savedEnd bool
 }
 

@@ -18,7 +18,7 @@ type backfillKey struct {
 	dormant dormantKey
 }
 
-// load brings a key into memory for the message at seq. It returns nil while the key's page is being read.
+// load brings a key into memory for the message at seq. It returns nil while a record is being read.
 func (bf *backfiller) load(r *backfill, key membership.UserKey, seq uint64) *backfillKey {
 	if k := r.keys[key]; k != nil {
 		return k

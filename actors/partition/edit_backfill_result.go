@@ -54,7 +54,7 @@ func (bf *backfiller) storedResult(r *backfill, p *storedPage, key membership.Us
 	return b
 }
 
-// queuedEffect is an effect on a user's actor that waits for a page, or follows one that does.
+// queuedEffect is an effect on a user's actor that waits for a record, or follows one that does.
 type queuedEffect struct {
 	effect   Effect
 	backfill *backfill // of the effect's rule change; nil if there is none

@@ -25,7 +25,7 @@ type backfillStore struct {
 
 	indexes []*lazyRecord // one for each save, oldest first
 	unread  int           // of those; byHash lacks their keys
-	covered int           // the first so many are in the directory
+	covered int           // the number of indexes in the directory
 	buckets []*lazyRecord // of the directory, if an earlier owner wrote it
 
 	cached      []*storedPage // saved pages that are in memory, oldest first

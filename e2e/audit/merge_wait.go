@@ -124,7 +124,9 @@ func (w *wait) keepCause() (after func()) {
 	if w == nil {
 		return func() {}
 	}
-	earlier := append(slices.Clip(w.why.or), w.why)
+	kept := w.why
+	kept.or = nil
+	earlier := append(slices.Clip(w.why.or), kept)
 	return func() { w.why.or = earlier }
 }
 

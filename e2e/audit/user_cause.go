@@ -162,6 +162,11 @@ func (c cause) delayed(wait membership.Cause) cause {
 	case wait != "" && c.word != membership.CauseRuleChanged && c.word != membership.CauseImport:
 		c.word = wait
 	}
+	others := c.or
+	c.or = nil
+	for _, other := range others {
+		c.or = append(c.or, other.delayed(wait))
+	}
 	return c
 }
 

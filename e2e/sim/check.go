@@ -108,6 +108,7 @@ func (w *world) verdict(p int, log []partition.Message) (audit.Verdict, *referen
 		verdict, err := t.readLog(w.withErasedTicks(p, log))
 		return verdict, t, err
 	}
+	w.excludeRedated(p, w.withErasedTicks(p, log))
 	verdict, err := audit.WithAnswers(w.auditConfig(p, log), read(w.takenOnce(p, w.withErasedTicks(p, log))))
 	return verdict, nil, err
 }

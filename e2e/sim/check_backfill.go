@@ -130,6 +130,35 @@ func redated(in rules.Input, log, missing []partition.Message) rules.Input {
 	return in
 }
 
+// asReplayed returns a live input with the times that a backfill gave it, if the erasures explain those. A message
+// that is erased during a backfill may or may not have been read.
+func (w *world) asReplayed(of preparation, in rules.Input, log []partition.Message) (then rules.Input, explained bool) {
+	for gone := range len(w.erased[of.p]) + 1 {
+		if then = redated(in, log, w.erased[of.p][:gone]); then.At == w.replayedAt[replayedMessage{of, in.Seq}] {
+			return then, true
+		}
+	}
+	return in, false
+}
+
+// excludeRedated excludes the keys with a [redated] message from the audit, which has one time for each message.
+func (w *world) excludeRedated(p int, log []partition.Message) {
+	live, logTime := make(map[uint64]int64), int64(0)
+	for i := range log {
+		logTime = partition.LogTime(logTime, &log[i])
+		live[log[i].Seq] = logTime
+	}
+	for m, at := range w.replayedAt { // into a set; the order does not matter
+		if m.p != p || at == live[m.seq] {
+			continue
+		}
+		if _, explained := w.asReplayed(m.preparation, rules.Input{At: live[m.seq], Seq: m.seq}, log); explained {
+			w.faults["message redated by a backfill"]++
+			w.unverifiable[w.keyAt[logPlace{p, m.seq}]] = true
+		}
+	}
+}
+
 // changing reports whether some owner has not reached the newest definitions yet.
 func (w *world) changing() bool {
 	newest := uint64(len(w.bus.Definitions()))

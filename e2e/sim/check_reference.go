@@ -53,11 +53,8 @@ func (w *world) newReference(p int) (*reference, error) {
 func (t *reference) readLog(log []partition.Message) (audit.Verdict, error) {
 	t.redate = func(revision uint64, in rules.Input) rules.Input {
 		of := preparation{t.p, revision}
-		// A message that is erased during a backfill may or may not have been read.
-		for gone := range len(t.w.erased[t.p]) + 1 {
-			if then := redated(in, log, t.w.erased[t.p][:gone]); then.At == t.w.replayedAt[replayedMessage{of, in.Seq}] {
-				return then
-			}
+		if then, explained := t.w.asReplayed(of, in, log); explained {
+			return then
 		}
 		return redated(in, log, t.w.unread[of])
 	}

@@ -114,7 +114,7 @@ func (uc *userCache) onSnapshotRead(in SnapshotRead) {
 	case e.phase == loading && e.loaded == nil:
 		e.storedRevision = in.Revision
 		if in.Data == nil {
-			if !uc.m.editor.awaitIndexes(e, func() { uc.onSnapshotRead(in) }) {
+			if !uc.m.editor.awaitIndexes(in) {
 				uc.activate(e, &Snapshot{Revision: uc.m.editor.blankRevision(e), Next: membership.Never})
 			}
 			return

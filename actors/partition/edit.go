@@ -133,9 +133,12 @@ func (ed *editor) sendMissed(e *entry, revision uint64) {
 	}
 }
 
-// awaitIndexes reports whether blankRevision must wait for a stored backfill. If so, it calls retry afterwards.
-func (ed *editor) awaitIndexes(e *entry, retry func()) bool {
-	return slices.ContainsFunc(ed.changes, func(c *change) bool { return c.backfill != nil && c.stored.store.awaitIndex(e.key, retry) })
+// awaitIndexes reports whether blankRevision must wait for a stored backfill. If so, the read is handled again
+// afterwards.
+func (ed *editor) awaitIndexes(in SnapshotRead) bool {
+	return slices.ContainsFunc(ed.changes, func(c *change) bool {
+		return c.backfill != nil && c.stored.store.awaitIndex(in.Key, func() { ed.m.cache.onSnapshotRead(in) })
+	})
 }
 
 // blankRevision returns the revision at which a user without a snapshot starts. If a change has a backfill

@@ -23,15 +23,15 @@ func (bf *backfiller) load(r *backfill, key membership.UserKey, seq uint64) *bac
 	if k := r.keys[key]; k != nil {
 		return k
 	}
-	r.waiting = bf.awaitState(r, key, func() {
+	p, waiting := bf.awaitState(r, key, func() {
 		r.waiting = false
 		bf.advance(r)
 	})
-	if r.waiting {
+	if waiting {
+		r.waiting = true
 		bf.prefetch(r)
 		return nil
 	}
-	p, _ := bf.locate(r, key)
 	k := &backfillKey{key: bf.m.cache.intern(key), loaded: seq, first: seq}
 	r.keys[k.key] = k
 	if p == nil {
@@ -51,13 +51,13 @@ func (bf *backfiller) load(r *backfill, key membership.UserKey, seq uint64) *bac
 	return k
 }
 
-// awaitState reports whether a record must be read before a key can be loaded. If so, it calls retry afterwards.
-func (bf *backfiller) awaitState(r *backfill, key membership.UserKey, retry func()) bool {
+// awaitState returns the page with a key's state, or nil. If a record must be read first, it calls retry afterwards.
+func (bf *backfiller) awaitState(r *backfill, key membership.UserKey, retry func()) (p *storedPage, waiting bool) {
 	if r.store.awaitIndex(key, retry) {
-		return true
+		return nil, true
 	}
-	p, _ := bf.locate(r, key)
-	return r.store.awaitPage(p, retry)
+	p, _ = bf.locate(r, key)
+	return p, r.store.awaitPage(p, retry)
 }
 
 // prefetchMax is the number of waiting messages whose pages are read together.

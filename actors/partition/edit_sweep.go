@@ -157,7 +157,7 @@ func (sw *sweeper) pump() {
 		return
 	}
 	s := sw.queue[0]
-	if !s.begun && !s.lacksIndexes() && sw.leaving.Len() == 0 { // otherwise the scan would have them loaded twice
+	if !s.begun && !s.lacksIndexes() && sw.leaving.Len() == 0 { // otherwise the scan would load the leaving members twice
 		sw.begin(s)
 	}
 	if (len(s.behind) > 0 || s.lacksIndexes() && !s.fetching) && !s.resting {

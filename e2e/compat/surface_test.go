@@ -339,7 +339,8 @@ func testJSONFields(t *testing.T, r *release) {
 		t.Fatalf("found only %d structs with JSON fields", len(before))
 	}
 	for _, old := range before {
-		if slices.Contains([]string{"bus/nats_api.go", "bus/nats_pull.go", "bus/api.go", "bus/pull.go"}, old.file) { // the API of NATS, not of Usher
+		ofNATS := []string{"[error state]", "[seq filter]", "[seq no_erase]", "[batch max_bytes expires idle_heartbeat]"}
+		if strings.HasPrefix(old.file, "bus/") && slices.Contains(ofNATS, fmt.Sprint(old.fields)) { // its API, not Usher's
 			continue
 		}
 		candidates := after

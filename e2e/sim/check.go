@@ -108,8 +108,9 @@ func (w *world) verdict(p int, log []partition.Message) (audit.Verdict, *referen
 		verdict, err := t.readLog(w.withErasedTicks(p, log))
 		return verdict, t, err
 	}
-	w.excludeRedated(p, w.withErasedTicks(p, log))
-	verdict, err := audit.WithAnswers(w.auditConfig(p, log), read(w.takenOnce(p, w.withErasedTicks(p, log))))
+	full := w.withErasedTicks(p, log)
+	w.excludeRedated(p, full)
+	verdict, err := audit.WithAnswers(w.auditConfig(p, log), read(w.takenOnce(p, full)))
 	return verdict, nil, err
 }
 

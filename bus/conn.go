@@ -82,6 +82,8 @@ type Conn struct {
 	offset    atomic.Int64 // the servers' clock minus this machine's, in nanoseconds
 
 	ingest *ingest.Sender
+	// ownCopy is the newest local copy of its buses. A node purges on another bus than the one that keeps it.
+	ownCopy atomic.Pointer[localCopy]
 
 	// definitions holds those of the revision read last, by digest. They are immutable, so loading
 	// the next revision reads only the new ones.

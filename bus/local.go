@@ -109,6 +109,7 @@ func (b *Bus) KeepLocalCopy(ctx context.Context, cfg LocalCopy) error {
 		return err
 	}
 	b.local = c
+	b.ownCopy.Store(c)
 	b.tasks.Go(func() {
 		defer func() { _ = lock.Close() }()
 		var jobs sync.WaitGroup

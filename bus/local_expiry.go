@@ -43,12 +43,9 @@ const copyDelayMax = followEvery + 3*lagCheckEvery
 
 // awaitCopies waits until all copies of p's shard have read a message, and discards those that are overdue.
 func (b *Bus) awaitCopies(ctx context.Context, p int, seq uint64, stored time.Time) error {
-	if b.local != nil && seq > 0 {
-		_ = b.local.partitions[p].shard.catchUp(ctx, nil) // after a failure, it is treated like any other
-	}
 	layout := b.inst.Snapshots()
 	behind := func(token string) bool { return cursorOf(token) < seq }
-	for {
+	for attempts := 1; ; attempts++ {
 		tokens, _, err := b.recordWait(ctx, layout.Stream(p), copyMarker(layout, p))
 		if err != nil || !slices.ContainsFunc(strings.Fields(string(tokens)), behind) {
 			return err
@@ -56,7 +53,10 @@ func (b *Bus) awaitCopies(ctx context.Context, p int, seq uint64, stored time.Ti
 		if b.Now().Sub(stored).Abs() > copyDelayMax {
 			return b.replaceTokens(ctx, p, behind)
 		}
-		if err := retry.Sleep(ctx, time.Second); err != nil {
+		if own := b.ownCopy.Load(); own != nil && attempts == 1 {
+			own.bus.start(func() { _ = own.partitions[p].shard.catchUp(own.bus.ctx, nil) }) // a failure only prolongs the wait
+		}
+		if err := retry.Sleep(ctx, backoff(attempts)); err != nil {
 			return err
 		}
 	}

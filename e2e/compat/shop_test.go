@@ -37,7 +37,12 @@ func TestStoredShop(t *testing.T) {
 		old.stop(t)
 
 		// The subtests share the receiver, so they take turns.
-		t.Run("data directory", func(t *testing.T) { s.verify(t, s.serve(t, current, data)) })
+		t.Run("data directory", func(t *testing.T) {
+			n := s.serve(t, current, data)
+			s.verify(t, n)
+			wantRefills(t, n, 2) // one for each partition, because the release's copy may hold expired users
+			testutil.Must(t, wantInLocalCopy(data, "capped"))
+		})
 		t.Run("backup", func(t *testing.T) {
 			restored := t.TempDir()
 			run(t, current, "restore", backup, "--data", restored)
@@ -45,6 +50,7 @@ func TestStoredShop(t *testing.T) {
 			n := s.serve(t, current, restored)
 			n.run(t, "destinations", "resume", "mail")
 			s.verify(t, n)
+			wantRefills(t, n, 0)
 		})
 	})
 }
@@ -139,9 +145,14 @@ func (s *shop) verify(t *testing.T, n *node) {
 	n.run(t, "forget", "--by-address", "bob@example.com")
 	awaitMembers(t, c, "placed", "order:1")
 	awaitMembers(t, c, "team", "account:acme")
+}
 
-	if log := n.Err.String(); strings.Contains(log, "local copy") {
-		t.Errorf("want no complaint about the local copy, got:\n%s", log)
+// wantRefills checks how often a node has read a local copy again, and that it has logged nothing else about one.
+func wantRefills(t *testing.T, n *node, want int) {
+	t.Helper()
+	log := n.Err.String()
+	if strings.Count(log, "local copy") != want || strings.Count(log, "is read again") != want {
+		t.Errorf("want %d refills of a local copy and no complaint about one, got:\n%s", want, log)
 	}
 }
 

@@ -154,7 +154,9 @@ func TestLegacyMode(t *testing.T) {
 func TestEditorsCannotDeclareAConsent(t *testing.T) {
 	t.Parallel()
 	nobody := serveConsole(t, console.Config{Node: startInstallation(t), Open: true, Loopback: true})
-	for scope, want := range map[auth.Scope]int{auth.Edit: http.StatusForbidden, auth.Admin: http.StatusOK} {
+	// The editor is first, because an unchanged definition needs no scope.
+	for _, scope := range []auth.Scope{auth.Edit, auth.Admin} {
+		want := map[auth.Scope]int{auth.Edit: http.StatusForbidden, auth.Admin: http.StatusOK}[scope]
 		response := nobody.withToken(t, scope).send(t, "POST /console/change/apply", `{"text": "consent: news"}`)
 		if text := response.text(t); response.StatusCode != want {
 			t.Errorf("%s: got %d %s, want %d", scope, response.StatusCode, text, want)

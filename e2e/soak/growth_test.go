@@ -51,6 +51,7 @@ func (s *soak) measure() {
 		name := strings.TrimRight(info.Config.Name, "_0123456789")
 		s.add("bytes of "+name, int(info.State.Bytes))
 		s.add("consumers", info.State.Consumers)
+		s.add("subjects", int(info.State.NumSubjects))
 		if name == "SNAPSHOTS" || name == subject.StreamTransitions {
 			s.add("visitors' "+name, s.count(info.Config.Name, ".visitor"))
 		}
@@ -66,7 +67,10 @@ func (s *soak) measure() {
 	for range 2 { // the second collection empties the pools
 		s.write("heap.pprof", s.fetch(http.MethodGet, s.console+"/debug/pprof/heap?gc=1", ""))
 	}
-	s.add("objects of the node", s.ownObjects("heap.pprof"))
+	// Two bounded kinds would hide a leak: the 32,768 maps of the actor registry, which are filled on first use, and the
+	// caches of the server's files, which vary by 50,000 objects from day to day.
+	s.add("objects of the node", s.objects("-ignore=nats-server|concurrent-map"))
+	s.add("objects of the server", s.objects("-focus=nats-server", "-ignore=msgBlock"))
 	metrics := s.fetch(http.MethodGet, s.console+"/metrics", "")
 	for _, name := range []string{"go_memstats_heap_alloc_bytes", "go_memstats_heap_objects", "go_goroutines"} {
 		found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(metrics)
@@ -79,11 +83,10 @@ func (s *soak) measure() {
 	}
 }
 
-// ownObjects counts the objects in a heap profile, without two kinds that would hide a leak: the embedded server's,
-// whose caches vary by 10,000 from day to day, and the 32,768 maps of the actor registry, which are filled on first use.
-func (s *soak) ownObjects(profile string) int {
-	cmd := exec.CommandContext(s.t.Context(), "go", "tool", "pprof", "-top", "-sample_index=inuse_objects", "-nodefraction=0",
-		"-ignore=nats-server|concurrent-map", filepath.Join(s.dir, profile))
+// objects counts those in the last heap profile that pass pprof's filters.
+func (s *soak) objects(filters ...string) int {
+	cmd := exec.CommandContext(s.t.Context(), "go", "tool", "pprof", "-top", "-sample_index=inuse_objects", "-nodefraction=0")
+	cmd.Args = append(append(cmd.Args, filters...), filepath.Join(s.dir, "heap.pprof"))
 	out, err := cmd.CombinedOutput()
 	found := regexp.MustCompile(`accounting for (\d+),`).FindSubmatch(out)
 	if found == nil {
@@ -187,13 +190,16 @@ func (s *soak) judgeGrowth(young, old startCost) {
 	atMost("objects of the node", s.costs.least("objects of the node", steady)*11/10) // less than two for each visitor since
 	atMost("notes of replaced transitions", expiring/erasureEvery+1)
 	// Customers' orders, devices and transitions are kept for longer. They are a quarter of the growth.
-	for _, name := range []string{"bytes of SNAPSHOTS", "bytes of TRANSITIONS", "go_memstats_heap_objects"} {
+	for _, name := range []string{"bytes of SNAPSHOTS", "bytes of TRANSITIONS", "subjects"} {
 		daily := (s.costs.least(name, expiring) - s.costs.least(name, steady)) / (expiring - steady)
 		atMost(name, s.costs.least(name, purged)+(s.day-purged)*daily/2)
 	}
+	// The server's index takes a leaf, its suffix and at most one inner node for each subject.
+	subjects := s.costs.least("subjects", s.day) - s.costs.least("subjects", steady)
+	atMost("objects of the server", s.costs.least("objects of the server", steady)+3*subjects)
 	// Only a gross leak shows in these. In so small an installation, they are mostly caches and unused space,
 	// which are freed in blocks of megabytes.
-	for _, name := range []string{"go_memstats_heap_alloc_bytes", "bytes on disk"} {
+	for _, name := range []string{"go_memstats_heap_alloc_bytes", "go_memstats_heap_objects", "bytes on disk"} {
 		peak := 0
 		for day := expiring; day <= purged; day++ {
 			peak = max(peak, s.costs[name][day])

@@ -89,7 +89,7 @@ func (in *installation) start(line string) *program.Program {
 	cmd := exec.Command(in.binary, strings.Fields(line)...)
 	cmd.Dir = in.dir
 	cmd.Stdin = strings.NewReader(secret)
-	cmd.Env = []string{in.clock.Variable(), "GODEBUG=memprofilerate=4096"} // see ownObjects
+	cmd.Env = []string{in.clock.Variable(), "GODEBUG=memprofilerate=4096"} // for soak.objects
 	if !regexp.MustCompile(`^(serve|demo|bench|restore|erasures import)\b`).MatchString(line) {
 		cmd.Env = append(cmd.Env, "USHER_NATS="+in.url)
 	}

@@ -138,7 +138,8 @@ func TestPlaceholdersInProducers(t *testing.T) {
 		}
 	}
 	log := write(t, "log.jsonl", `{"event": "Product Added", "userId": "guest", "anonymousId": "a3"}`+"\n")
-	for _, key := range []string{"a1", "a2"} {
+	mustRun(t, "publish", "a4", `{"event": "Product Added", "userId": "undefined", "anonymousId": "a4"}`, "--nats", i.url)
+	for _, key := range []string{"a1", "a2", "a4"} {
 		watched.await(t, "entered cart +"+key+" ")
 	}
 	if out, _ := mustRun(t, "simulate", "--audiences", write(t, "cart.yaml", cartText), "--log", log, "--placeholders", "guest"); !strings.Contains(out, `"key":"a3"`) {

@@ -100,12 +100,13 @@ func publish(ctx context.Context, term *terminal, flags publishFlags, key usher.
 	if err != nil {
 		return usagef("invalid event: %w", err)
 	}
-	if owner != key {
-		return usagef("the event belongs to %s, not to %s: pass the same key, or omit userId", oneLine(string(owner)), oneLine(string(key)))
-	}
+	given := key
 	payload = []byte(rules.IgnorePlaceholders(string(payload), list))
 	if key, err = rules.KeyOf(payload, membership.JSON); err != nil {
 		return usagef("invalid event: %w", err)
+	}
+	if given != key && given != owner {
+		return usagef("the event belongs to %s, not to %s: pass the same key, or omit userId", oneLine(string(key)), oneLine(string(given)))
 	}
 	if list.Has(string(key)) {
 		term.say("warning: %q is a placeholder id, so nodes reject the event; see `usher placeholders`", key)

@@ -404,13 +404,15 @@ func (b *Batch) coverage() (added []history.Imported, endsEarly time.Time) {
 			continue
 		}
 		for _, s := range t.Events {
-			oldest := membership.Never
+			oldest, names := membership.Never, 0
 			for name, u := range b.usages {
 				if u != nil && s.Matches(name.call, name.name) {
 					oldest = min(oldest, u.oldest)
+					names++
 				}
 			}
-			if oldest != membership.Never {
+			partial := names == 1 && s == rules.Selector{Call: audience.Track, Name: "*"} // a table of orders is not all activity
+			if oldest != membership.Never && !partial {
 				added = append(added, history.Imported{ID: t.ID, Events: s, Since: cmp.Or(b.options.CoversFrom, oldest)})
 			}
 		}

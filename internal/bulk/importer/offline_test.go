@@ -410,3 +410,15 @@ func (o *offline) expectEqual(reference *offline, end int64, about string) {
 		}
 	}
 }
+
+func TestOneEventNameDoesNotCoverAllEvents(t *testing.T) {
+	o := newOffline(t, compile(t, 1, `{audience: inactive, when: {not: {event: "*", within: 30d}}}`))
+	ordered := order("userId", "u", cutoff-1000, 1)
+	for want, lines := range [][]string{{ordered}, {ordered, strings.Replace(ordered, "Order", "Visit", 1)}} {
+		b := o.plan(cutoff, lines)
+		if got, _ := b.coverage(); len(got) != want {
+			t.Errorf("%d names: got the coverage %v, want %d", len(lines), got, want)
+		}
+		b.Close()
+	}
+}

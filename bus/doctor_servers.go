@@ -55,7 +55,7 @@ func (e *examination) servers() {
 	if len(e.statistics) == 0 {
 		e.version(e.nc.ConnectedServerName(), e.nc.ConnectedServerVersion())
 		e.add(Note, checkVersion, subject.Servers, "no server responds on this subject, so only the connected server is checked, without clocks and storage limits",
-			"import it from the system account and allow it for operators, as in deploy/nats/users.conf")
+			"with separate NATS servers, import it from the system account and allow it for operators, as in deploy/nats/users.conf")
 		return
 	}
 	versions := make(map[string]bool)

@@ -63,7 +63,8 @@ func (c *Conn) retry(ctx context.Context, timeout time.Duration, what string, tr
 		case !now.Before(storageDeadline):
 			return err
 		}
-		if bits.OnesCount(uint(attempts)) == 1 {
+		raced := attempts == 1 && isCode(err, codeConflict) // as all partitions do at the first start
+		if bits.OnesCount(uint(attempts)) == 1 && !raced {
 			c.log.Warn("retrying", "what", what, "attempts", attempts, "err", err)
 		}
 		if err := retry.Sleep(ctx, backoff(attempts)); err != nil {

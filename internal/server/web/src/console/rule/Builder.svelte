@@ -266,8 +266,9 @@
 {/if}
 
 {#if asks === 'delete'}
-  <Ask title="Delete {draft.name || key}?" yes="Delete" act={takeAway} cancel={() => (asks = undefined)}>
-    <p>{row?.size ? `${people(row.size)} will exit immediately, also in connected tools.` : 'This audience has no members.'}</p>
+  <Ask title="Delete {row?.status === 'shadow' ? `the shadow ${key}` : draft.name || key}?" yes="Delete" act={takeAway} cancel={() => (asks = undefined)}>
+    {#if row?.status === 'shadow'}<p>Connected tools are not affected.</p>
+    {:else}<p>{row?.size ? `${people(row.size)} will exit immediately, also in connected tools.` : 'This audience has no members.'}</p>{/if}
     {#if endsMeasurement(read(draft.stored.yaml), read(''))}<p>Its lift results are discarded.</p>{/if}
     <Discards {key} />
   </Ask>

@@ -95,7 +95,7 @@ func WithTakeover(after time.Duration) ConsumeOption {
 // server receives the acknowledgement. When ctx ends, Consume waits for running handlers, whose context ends
 // 10 s later.
 //
-// A consumer more than 64 transitions behind one membership misses the older
+// A consumer more than 64 transitions behind one membership may miss the older
 // ones; the next transition then has [Transition.AfterGap] set.
 //
 // An error from do is retried with exponential backoff ([WithBackoff]). After the last attempt
@@ -510,7 +510,7 @@ const (
 	// freshFor is how long after its arrival a transition gets its first attempt
 	// without a check that the stream still has it.
 	freshFor = 100 * time.Millisecond
-	// recordHistoryMax is how many transitions of one audience and user the stream keeps.
+	// recordHistoryMax is how many transitions of one audience and user the stream is sure to keep.
 	recordHistoryMax = 64
 )
 

@@ -97,8 +97,8 @@ type Transition struct {
 	// watcher with [WithMembers].
 	Current bool
 	// AfterGap is set by [Client.Consume] if earlier transitions of this audience
-	// and user were dropped before the consumer read them. The stream keeps the
-	// last 64.
+	// and user were dropped before the consumer read them. The stream keeps at least
+	// the last 64.
 	AfterGap bool
 
 	wire       []byte

@@ -40,6 +40,7 @@ type Bus struct {
 	barrier         revisionBarrier
 	transitionCache transitionCache
 	scanning        chan struct{} // semaphore of the snapshot scans
+	trims           chan string   // the subjects of membership records that are due for a trim
 	inParts         sync.Map      // the subjects of snapshots that had parts when last seen
 	erasers         sync.Map      // *eraser, by partition
 	// overwriting is held while a message is erased. The server rewrites its file, and its stream stores nothing meanwhile.
@@ -57,6 +58,8 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	b := &Bus{Conn: c, inst: inst, sets: &ruleSetCache{defs: c.Definitions()}, scanning: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	b.saves = newSaveScheduler(runtime.GOMAXPROCS(0))
 	b.ctx, b.stop = context.WithCancel(ctx)
+	b.trims = make(chan string, trimsMax)
+	b.start(b.runTrims)
 	return b, nil
 }
 

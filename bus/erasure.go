@@ -266,18 +266,12 @@ func (b *Bus) transitionsOn(ctx context.Context, filter string) (all []*storedMe
 		return nil, err
 	}
 	for _, subj := range subjects {
-		if err := leader.Index(ctx, b.nc, subject.StreamTransitions, subj); err != nil {
+		history, err := leader.History(ctx, b.nc, subject.StreamTransitions, subj)
+		if err != nil {
 			return nil, err
 		}
-		for q := (getQuery{Seq: 1, Next: subj}); ; {
-			m, err := b.getLimitedWait(ctx, &b.limiters.records, subject.StreamTransitions, q)
-			if err != nil {
-				return nil, err
-			}
-			if m == nil {
-				break
-			}
-			all, q.Seq = append(all, m), m.Seq+1
+		for _, m := range history {
+			all = append(all, (*storedMessage)(m))
 		}
 	}
 	return all, nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -124,15 +125,15 @@ func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards
 	return users, nil
 }
 
-// noteReplaced records, for each full membership record, the last transition that its limit removed. Each
-// transition names its predecessor. The transitions of a subject must be adjacent and in order.
+// noteReplaced records, for each full membership record, the last transition that the stream's limit may have removed.
+// The transitions of a subject must be adjacent and in order.
 func (b *Bus) noteReplaced(ctx context.Context, transitions []*storedMessage) error {
-	for i := 0; i+registerMessagesMax <= len(transitions); i++ {
-		if transitions[i].Subject != transitions[i+registerMessagesMax-1].Subject {
+	for i := 0; i+registerKept <= len(transitions); i++ {
+		first := i == 0 || transitions[i].Subject != transitions[i-1].Subject
+		if !first || transitions[i].Subject != transitions[i+registerKept-1].Subject {
 			continue
 		}
-		header, _ := transitions[i].header() // nil if it is invalid
-		seq, _ := strconv.ParseUint(header.Get(nats.ExpectedLastSubjSeqHdr), 10, 64)
+		seq := (*leader.Message)(transitions[i]).Predecessor()
 		if seq == 0 {
 			continue
 		}

@@ -34,14 +34,14 @@ func (s *site) saveAt(key membership.UserKey, at int64) {
 	})
 }
 
-// toggle stores n transitions of a key, from a position on.
+// toggle stores n transitions of a key, from a position on. Their numbers stay too low for a trim.
 func (s *site) toggle(key membership.UserKey, from int64, n int) {
 	for i, last := 0, uint64(0); i < n; i++ {
 		t := &membership.Transition{
 			Kind: membership.Entered + membership.TransitionKind(i%2), Audience: "vip", Key: key,
-			Position: membership.Position{At: from + int64(i), Seq: 1}, ExpiresAt: membership.Never,
+			Position: membership.Position{At: from, Seq: uint64(i + 1)}, ExpiresAt: membership.Never,
 		}
-		p := partition.Publish{Register: partition.RegisterKey{Audience: "vip", Key: key}, Expected: last, N: uint64(i + 1), Transition: t}
+		p := partition.Publish{Register: partition.RegisterKey{Audience: "vip", Key: key}, Expected: last, N: uint64(i%100 + 1), Transition: t}
 		last = call(func(done func(partition.Published)) { s.bus.Publish(p, done) }).Seq
 	}
 }
@@ -79,7 +79,7 @@ func (s *site) eraseAndCrash() string {
 	for _, key := range []membership.UserKey{"gone", "back"} {
 		s.saveAt(key, 1)
 		s.saveAt(key, 2)
-		s.toggle(key, 1, 67)
+		s.toggle(key, 1, 203)
 		stone := partition.Tombstone{Hash: list.Hashes(key)[0], Seq: 100, Time: 100, LogTime: 100, Request: partition.Place{Life: 1, Number: 1}}
 		call(func(done func(partition.TombstonesStored)) {
 			s.bus.StoreTombstones(0, partition.StoreTombstones{Tombstones: []partition.Tombstone{stone}}, done)

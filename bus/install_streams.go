@@ -17,9 +17,6 @@ import (
 )
 
 const (
-	// registerMessagesMax is how many transitions a membership record keeps. A consumer that lags further
-	// sees a gap in n.
-	registerMessagesMax = 64
 	// The retention of rejected messages, which are kept only for inspection.
 	rejectedBytesMax = 1 << 30
 	rejectedAgeMax   = 30 * 24 * time.Hour

@@ -59,7 +59,7 @@ func TestInstallRepairs(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := stream.CachedInfo().Config
-	if got.RePublish == nil || got.MaxMsgsPerSubject != 64 || got.MaxAge != 0 || got.Description != "kept" {
+	if got.RePublish == nil || got.MaxMsgsPerSubject != 200 || got.MaxAge != 0 || got.Description != "kept" {
 		t.Errorf("the stream is %+v", got)
 	}
 }

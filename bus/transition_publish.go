@@ -50,6 +50,9 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 		if outcome == partition.Stored && b.cfg.Acknowledged != nil {
 			b.cfg.Acknowledged(p.Transition, p.Stored)
 		}
+		if outcome == partition.Stored {
+			b.trimIfDue(subj, p.N)
+		}
 		report(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
 	})
 }

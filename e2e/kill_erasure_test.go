@@ -7,8 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	clusternode "github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -49,6 +54,7 @@ func (k *killing) eraseAndKill() {
 	for _, key := range keys {
 		send(key, "", erasedMark)
 	}
+	k.lowerRecordLimit(c.Conn())
 	for range 34 {
 		for _, key := range keys[:2] {
 			send(key, "Product Added", erasedMark)
@@ -86,6 +92,18 @@ func (k *killing) eraseAndKill() {
 	send(back, "", "after-erasure")
 	flush()
 	k.erased, k.back = k.erased+len(keys), append(k.back, back)
+}
+
+// lowerRecordLimit sets the limit of release 0.3.0 until the next start. Unlike a trim, a crash can undo its removals.
+func (k *killing) lowerRecordLimit(nc *nats.Conn) {
+	js, err := jetstream.New(nc)
+	testutil.Must(k.t, err)
+	stream, err := js.Stream(k.t.Context(), subject.StreamTransitions)
+	testutil.Must(k.t, err)
+	cfg := stream.CachedInfo().Config
+	cfg.MaxMsgsPerSubject = 64
+	_, err = js.UpdateStream(k.t.Context(), cfg)
+	testutil.Must(k.t, err)
 }
 
 // forget runs an erasure to its end. It reads whole logs while the node recovers, so it has the long timeout.

@@ -288,7 +288,7 @@ func TestConsumeRetriesDisplaced(t *testing.T) {
 	}, usher.WithBackoff(10*time.Millisecond, 10*time.Millisecond), usher.WithAttempts(1_000_000), usher.FromMembers())()
 	publish(t, i, "Added", "u")
 	failed.await(t, 1)
-	for range 33 {
+	for range 101 {
 		publish(t, i, "Bought", "u")
 		i.Await(usher.Exited, "carts", "u")
 		publish(t, i, "Added", "u")

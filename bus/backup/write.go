@@ -143,7 +143,7 @@ func (w *writer) stream(ctx context.Context, name string, stopped bool) (Stream,
 		w.progress(Progress{Stream: name, Done: out.Messages, Of: max(state.Messages, out.Messages)})
 		return a.message(m)
 	}
-	if noted || name == subject.StreamTransitions { // a membership record keeps its last 64 transitions
+	if noted || name == subject.StreamTransitions { // a membership record keeps at least its last 64 transitions
 		err = w.conn.CopyTo(ctx, name, state.Last, each)
 	} else {
 		err = w.conn.Copy(ctx, name, each)

@@ -30,7 +30,7 @@ type Timeline struct {
 	Linked []*Event `json:"linked,omitempty"`
 	// Unanswered lists those ids whose events could not be read at the moment.
 	Unanswered []membership.UserKey `json:"unanswered,omitempty"`
-	// Changes are the user's published transitions, latest first, and at most 64 per audience. Shadows are
+	// Changes are the user's published transitions, latest first, and at most 200 per audience. Shadows are
 	// those of shadow audiences. Only the first page has them.
 	Changes []json.RawMessage `json:"changes,omitempty" raw:"transitions"`
 	Shadows []json.RawMessage `json:"shadows,omitempty" raw:"transitions"`
@@ -220,13 +220,12 @@ func (j *Journal) transitions(ctx context.Context, pattern string) ([]json.RawMe
 	if err != nil {
 		return nil, err
 	}
-	latestFirst := func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(b.Sequence, a.Sequence) }
-	slices.SortFunc(last, latestFirst)
-	records, failed := parallel.Map(min(len(last), registersMax), atOnce, func(i int) ([]*jetstream.RawStreamMsg, error) {
-		return j.register(ctx, last[i].Subject)
+	slices.SortFunc(last, func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(b.Sequence, a.Sequence) })
+	records, failed := parallel.Map(min(len(last), registersMax), atOnce, func(i int) ([]*leader.Message, error) {
+		return leader.History(ctx, j.streams.Conn(), subject.StreamTransitions, last[i].Subject)
 	})
 	all := slices.Concat(records...)
-	slices.SortFunc(all, latestFirst)
+	slices.SortFunc(all, func(a, b *leader.Message) int { return cmp.Compare(b.Seq, a.Seq) })
 	var bodies []json.RawMessage
 	size := 0
 	for _, m := range all {
@@ -238,14 +237,4 @@ func (j *Journal) transitions(ctx context.Context, pattern string) ([]json.RawMe
 		}
 	}
 	return bodies, errors.Join(failed, ctx.Err())
-}
-
-// registerMax exceeds the number of transitions that a membership record keeps.
-const registerMax = 100
-
-func (j *Journal) register(ctx context.Context, register string) ([]*jetstream.RawStreamMsg, error) {
-	if err := leader.Index(ctx, j.streams.Conn(), subject.StreamTransitions, register); err != nil {
-		return nil, err
-	}
-	return collect(jetstreamext.GetBatch(ctx, j.streams, subject.StreamTransitions, registerMax, jetstreamext.GetBatchSubject(register)))
 }

@@ -5,13 +5,16 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
 // startRoles starts an installation with separate accounts. Its client is an
@@ -202,17 +205,18 @@ func TestGaps(t *testing.T) {
 		t.Errorf("a gap before %+v", tr)
 	}
 	stop()
-	for range 50 {
+	for range 63 {
 		s.pay("busy")
 		s.add("busy")
 	}
-	s.until("all are stored", func() bool {
-		members, err := s.client.Members(t.Context(), "cart")
-		return err == nil && len(members) == 1 && members[0].N == 101
+	s.pay("busy")
+	s.until("the record is trimmed", func() bool {
+		history, err := leader.History(t.Context(), s.client.Conn(), subject.StreamTransitions, subject.Transition("cart", "busy"))
+		return err == nil && len(history) == 64 && strings.Contains(string(history[63].Data), `"n":128`)
 	})
 	s.background(consume)
-	for n := uint64(38); n <= 101; n++ {
-		if tr := <-transitions; tr.N != n || tr.AfterGap != (n == 38) {
+	for n := uint64(65); n <= 128; n++ {
+		if tr := <-transitions; tr.N != n || tr.AfterGap != (n == 65) {
 			t.Errorf("got n %d with AfterGap %v, want n %d", tr.N, tr.AfterGap, n)
 		}
 	}

@@ -159,7 +159,7 @@ const leaverPrefix = "leaver"
 func (s *soak) addLeaver() {
 	s.leaver = fmt.Sprint(leaverPrefix, s.leavers)
 	s.leavers++
-	events := slices.Repeat([]string{track("userId", s.leaver, "Comparison Opened", ""), track("userId", s.leaver, "Comparison Closed", "")}, 34)
+	events := slices.Repeat([]string{track("userId", s.leaver, "Comparison Opened", ""), track("userId", s.leaver, "Comparison Closed", "")}, 65)
 	s.send(s.serverKey, append(events, fmt.Sprintf(`{"type": "identify", "userId": %q, "traits": {"points": 100}}`, s.leaver)))
 }
 

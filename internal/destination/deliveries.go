@@ -113,14 +113,15 @@ func transitionsOf(ctx context.Context, js jetstream.JetStream, key usher.UserKe
 	slices.SortFunc(latest, newestFirst)
 	var transitions []*record
 	for _, last := range latest[:min(len(latest), membershipsMax)] {
-		if err := leader.Index(ctx, js.Conn(), subject.StreamTransitions, last.subject); err != nil {
+		history, err := leader.History(ctx, js.Conn(), subject.StreamTransitions, last.subject)
+		if err != nil {
 			return nil, fmt.Errorf("read a user's transitions: %w", err)
 		}
-		own, err := collectRecords(jetstreamext.GetBatch(ctx, js, subject.StreamTransitions, recordTransitionsMax, jetstreamext.GetBatchSubject(last.subject)))
-		if err != nil {
-			return nil, err
+		for _, m := range history {
+			if r, err := newRecord(m.Subject, m.Seq, m.Time, m.Header(), m.Data); err == nil {
+				transitions = append(transitions, r)
+			}
 		}
-		transitions = append(transitions, own...)
 	}
 	return transitions, nil
 }

@@ -15,7 +15,7 @@ const (
 	// freshFor is how long after its arrival a mirror sends a transition without
 	// checking that its user was not erased.
 	freshFor = 100 * time.Millisecond
-	// recordTransitionsMax is how many transitions a membership record keeps.
+	// recordTransitionsMax is how many transitions a membership record is sure to keep.
 	recordTransitionsMax = 64
 )
 

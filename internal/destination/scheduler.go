@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/gap"
 )
 
 const (
@@ -100,11 +101,11 @@ func (s *scheduler) dropDisplaced(newest *delivery) (dropped []*delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lane := s.lanes[newest.Key]
-	if len(lane) <= recordTransitionsMax {
+	if len(lane) <= gap.StoredMax {
 		return nil
 	}
 	kept := slices.DeleteFunc(lane[1:], func(d *delivery) bool {
-		displaced := d.subject == newest.subject && d.N+recordTransitionsMax <= newest.N
+		displaced := d.subject == newest.subject && d.N+gap.StoredMax <= newest.N
 		if displaced {
 			dropped = append(dropped, d)
 		}

@@ -443,15 +443,15 @@ func TestDisplacedAreDropped(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		r := newRig(t, storedConfig(preset.Config{}), preset.Limits{}, always(http.StatusOK))
 		r.extend(time.Time{})
-		for range 101 {
+		for range 237 {
 			r.toggle("busy")
 		}
-		if dropped := r.dropDisplaced(&delivery{record: r.stream[101]}); len(dropped) != 36 {
+		if dropped := r.dropDisplaced(&delivery{record: r.stream[237]}); len(dropped) != 36 {
 			t.Errorf("%d dropped", len(dropped))
 		}
 		r.extend(time.Now().Add(time.Hour))
 		pass(time.Minute)
-		if _, delivered := r.seen(); len(delivered) != 65 || delivered[64] != "busy entered" {
+		if _, delivered := r.seen(); len(delivered) != 201 || delivered[200] != "busy entered" {
 			t.Errorf("delivered %v", delivered)
 		}
 	})

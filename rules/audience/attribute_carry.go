@@ -108,7 +108,7 @@ func (l *linter) carry(d *Definition, when analysis) {
 // carryReaders notes, once, which credentials can read carried data.
 func (l *linter) carryReaders(defs []*Definition) {
 	if i := slices.IndexFunc(defs, func(d *Definition) bool { return len(d.Carry) > 0 }); i >= 0 {
-		l.note(defs[i].Carry[0].Value.Place, "carried data is stored with up to 64 transitions per membership: every subscriber and gateway credential "+
+		l.note(defs[i].Carry[0].Value.Place, "carried data is stored with up to 200 transitions per membership: every subscriber and gateway credential "+
 			"and every destination of the audience can read it; browsers cannot", "")
 	}
 }

@@ -1,7 +1,10 @@
 // Package gap detects transitions that the stream dropped before a consumer
-// received them. A membership record keeps its last 64 transitions, and each
+// received them. A membership record keeps at least its last 64 transitions, and each
 // names the stream sequence of its predecessor.
 package gap
+
+// StoredMax is the most transitions that a membership record can hold.
+const StoredMax = 200
 
 // wordsMax bounds the memory of a Detector: 1 MB, for 8 million sequences.
 const wordsMax = 1 << 17

@@ -71,35 +71,6 @@ func isUserWildcard(filter string) bool {
 	return strings.Contains(filter, ".*.") && !strings.HasSuffix(filter, "*") && !strings.HasSuffix(filter, ">")
 }
 
-const (
-	indexStride = 8000 // about the number of transitions in one of the server's files
-	stepsMax    = 64   // beyond it, steps become longer
-	stepTimeout = 10 * time.Second
-)
-
-// Index prepares a read of all messages on one subject. It makes the server index the files between the first
-// and the last in short steps, between which it can store messages.
-func Index(ctx context.Context, nc *nats.Conn, stream, subject string) error {
-	get := func(q Query) (*Message, error) {
-		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-		defer cancel()
-		return Get(ctx, nc, stream, q)
-	}
-	first, err := get(Query{Seq: 1, Next: subject})
-	if first == nil {
-		return err
-	}
-	last, err := get(Query{Last: subject})
-	if last == nil {
-		return err
-	}
-	stride := max(indexStride, (max(last.Seq, first.Seq)-first.Seq)/stepsMax)
-	for seq := last.Seq; seq > first.Seq+stride && err == nil; seq -= stride {
-		_, err = get(Query{Seq: seq - stride, Next: subject})
-	}
-	return err
-}
-
 // Denied reports whether the connection's last error is the server's refusal of a [Get].
 func Denied(nc *nats.Conn, stream string) bool {
 	err := nc.LastError()

@@ -30,17 +30,19 @@ func TestReadsOfOneUser(t *testing.T) {
 	defer nc.Close()
 	js, err := jetstream.New(nc)
 	check(t, err)
-	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "T", Subjects: []string{"t.>"}})
+	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "T", Subjects: []string{"t.>"}})
 	check(t, err)
 	own := map[int]string{2: "t.vip.ann", 5: "t.new.ann", 20_000: "t.vip.ann"}
+	last := map[string]uint64{}
 	for seq := 1; seq <= 21_000; seq++ {
 		subj, ok := own[seq]
 		if !ok {
 			subj = fmt.Sprint("t.vip.", seq)
 		}
-		if _, err = js.PublishAsync(subj, nil); seq%1000 == 0 {
+		if _, err = js.PublishAsync(subj, nil, jetstream.WithExpectLastSequencePerSubject(last[subj])); seq%1000 == 0 {
 			<-js.PublishAsyncComplete()
 		}
+		last[subj] = uint64(seq)
 		check(t, err)
 	}
 	requests := make(chan *nats.Msg, 100)
@@ -64,10 +66,25 @@ func TestReadsOfOneUser(t *testing.T) {
 			t.Errorf("from %d: got %+v after searches from %v, want sequence %d", from, m, searched, want)
 		}
 	}
-	for subj, want := range map[string][]uint64{"t.vip.ann": {1, 12_000, 4000}, "t.new.ann": {1}, "t.old.ann": {1}} {
-		check(t, leader.Index(t.Context(), nc, "T", subj))
-		if got := searches(); !slices.Equal(got, want) {
-			t.Errorf("%s: got searches from %v, want %v", subj, got, want)
+	for subj, want := range map[string][]uint64{"t.vip.ann": {2, 20_000}, "t.new.ann": {5}, "t.old.ann": nil} {
+		history, err := leader.History(t.Context(), nc, "T", subj)
+		check(t, err)
+		var got []uint64
+		for _, m := range history {
+			got = append(got, m.Seq)
 		}
+		if searched := searches(); !slices.Equal(got, want) || searched != nil {
+			t.Errorf("%s: got %v after searches from %v, want %v without a search", subj, got, searched, want)
+		}
+	}
+
+	for _, previous := range []uint64{20_000, 21_001} {
+		_, err = js.Publish(t.Context(), "t.vip.ann", nil, jetstream.WithExpectLastSequencePerSubject(previous))
+		check(t, err)
+	}
+	check(t, stream.DeleteMsg(t.Context(), 21_001))
+	history, err := leader.History(t.Context(), nc, "T", "t.vip.ann")
+	if check(t, err); !slices.EqualFunc(history, []uint64{2, 20_000, 21_002}, func(m *leader.Message, seq uint64) bool { return m.Seq == seq }) {
+		t.Errorf("with a missing predecessor: got %d messages, want 2, 20000 and 21002", len(history))
 	}
 }

@@ -50,11 +50,19 @@ func BenchmarkRegularVisitor(b *testing.B) {
 	s.restart(func() error { return nil }) // the server also drops a file's index after two idle minutes
 	next()
 	var slowest time.Duration
-	for range 297 {
+	for n := 4; n <= 300; n++ {
 		began := time.Now()
 		next()
 		slowest = max(slowest, time.Since(began))
-		time.Sleep(10 * time.Millisecond)
+		if n%64 == 32 { // visits leave time for a trim
+			testutil.Eventually(b, func() error {
+				state, err := s.conn.StreamState(b.Context(), subject.StreamTransitions)
+				if own := int(state.Messages) - b.N; err == nil && own > 96 {
+					return fmt.Errorf("got %d transitions, want at most 96", own)
+				}
+				return err
+			})
+		}
 	}
 	b.ReportMetric(slowest.Seconds()*1000, "slowest-ms")
 }

@@ -14,6 +14,7 @@ import (
 	table "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/source/traitsync"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 // syncJob is one sync, which runs once or on a schedule.
@@ -95,6 +96,9 @@ func (s *syncJob) compareColumns(ctx context.Context, request *syncs.Columns) (*
 		return nil, err
 	}
 	defer nc.Close()
+	if err := natsconf.Check(ctx, nc); err != nil { // older files would leave the request unanswered
+		return nil, err
+	}
 	return node.Ask[syncs.Columns](ctx, nc, syncs.SubjectColumns, request, syncs.EntityTimeout)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
@@ -48,8 +49,14 @@ func TestShardMigrationSurvivesKill(t *testing.T) {
 
 	// A new node waits while the release runs, whose saves in the meantime are kept.
 	serveArgs := asNode(c, "serve", "--http", "", "--lease", "10s")
+	polls, err := js.Conn().SubscribeSync(subject.RequestStatus)
+	testutil.Must(t, err)
 	killed := start(t, current, serveArgs...)
-	testutil.Eventually(t, func() error { return wantMessages(t, js, 2, "KV_usher_members") })
+	for range 3 {
+		_, err = polls.NextMsg(testutil.Timeout)
+		testutil.Must(t, err)
+	}
+	testutil.Must(t, polls.Unsubscribe())
 	n.run(t, "publish", "last", `{"event": "Bought", "properties": {"price": 60}}`)
 	testutil.Eventually(t, func() error { return wantMessages(t, js, *crowd+3, "KV_usher_snapshots") })
 	n.Signal(t, syscall.SIGTERM)

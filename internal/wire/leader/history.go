@@ -91,8 +91,11 @@ func (r subjectReader) count(ctx context.Context) (int, error) {
 		Error *jetstream.APIError
 		State jetstream.StreamState
 	}
-	if err = json.Unmarshal(m.Data, &response); response.Error != nil {
+	if err := json.Unmarshal(m.Data, &response); err != nil {
+		return 0, err
+	}
+	if response.Error != nil {
 		return 0, response.Error
 	}
-	return int(response.State.Subjects[r.subject]), err
+	return int(response.State.Subjects[r.subject]), nil
 }

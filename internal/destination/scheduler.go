@@ -95,7 +95,7 @@ func (s *scheduler) add(deliveries ...*delivery) {
 	s.signal()
 }
 
-// dropDisplaced removes and returns the deliveries that the stream has dropped in
+// dropDisplaced removes and returns the deliveries that the stream is sure to have dropped in
 // favor of a user's newest one. The server no longer counts them as pending.
 func (s *scheduler) dropDisplaced(newest *delivery) (dropped []*delivery) {
 	s.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sort"
 	"strconv"
 	"time"
 
@@ -29,20 +30,20 @@ func (m *Message) Predecessor() uint64 {
 // server reads none of the files in between. It searches only for those before a missing one, which a crash can restore.
 func History(ctx context.Context, nc *nats.Conn, stream, subject string) ([]*Message, error) {
 	r := subjectReader{nc, stream, subject}
-	before, err := r.count(ctx)
+	before, err := r.state(ctx)
 	if err != nil {
 		return nil, err
 	}
 	all, err := r.chain(ctx)
-	if len(all) == 0 || len(all) >= before {
+	if len(all) == 0 || r.missing(before, all) <= 0 {
 		return all, err
 	}
-	after, err := r.count(ctx) // a deletion meanwhile is no reason to search
+	after, err := r.state(ctx) // a deletion meanwhile is no reason to search
 	if err != nil {
 		return nil, err
 	}
 	q := Query{Seq: 1, Next: subject}
-	for i := range min(before, after) - len(all) {
+	for i := range min(r.missing(before, all), r.missing(after, all)) {
 		m, err := r.get(ctx, q)
 		if m == nil || m.Seq >= all[i].Seq {
 			return all, err
@@ -79,23 +80,29 @@ func (r subjectReader) chain(ctx context.Context) (all []*Message, err error) {
 	}
 }
 
-func (r subjectReader) count(ctx context.Context) (int, error) {
+// missing returns how many of the messages that a state has counted are not in a chain.
+func (r subjectReader) missing(state *jetstream.StreamState, chain []*Message) int {
+	counted := sort.Search(len(chain), func(i int) bool { return chain[i].Seq > state.LastSeq })
+	return int(state.Subjects[r.subject]) - counted
+}
+
+func (r subjectReader) state(ctx context.Context) (*jetstream.StreamState, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	body, _ := json.Marshal(map[string]string{"subjects_filter": r.subject}) // cannot fail: strings
 	m, err := r.nc.RequestWithContext(ctx, "$JS.API.STREAM.INFO."+r.stream, body)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	var response struct {
 		Error *jetstream.APIError
 		State jetstream.StreamState
 	}
 	if err := json.Unmarshal(m.Data, &response); err != nil {
-		return 0, err
+		return nil, err
 	}
 	if response.Error != nil {
-		return 0, response.Error
+		return nil, response.Error
 	}
-	return int(response.State.Subjects[r.subject]), nil
+	return &response.State, nil
 }

@@ -506,13 +506,9 @@ func (c *dispatcher) heartbeat(ctx context.Context) {
 	}
 }
 
-const (
-	// freshFor is how long after its arrival a transition gets its first attempt
-	// without a check that the stream still has it.
-	freshFor = 100 * time.Millisecond
-	// recordHistoryMax is how many transitions of one audience and user the stream is sure to keep.
-	recordHistoryMax = 64
-)
+// freshFor is how long after its arrival a transition gets its first attempt
+// without a check that the stream still has it.
+const freshFor = 100 * time.Millisecond
 
 // errErased reports that the user was erased while the transition waited in memory.
 var errErased = errors.New("the user was erased")
@@ -561,5 +557,5 @@ func (c *dispatcher) isErased(ctx context.Context, d *delivery) (erased bool, er
 		return err == nil, err
 	}
 	last, unreadable := c.client.decode(record, m.Data, nil)
-	return unreadable == nil && last.N < d.transition.N+recordHistoryMax, nil
+	return unreadable == nil && last.N < d.transition.N+gap.Kept, nil
 }

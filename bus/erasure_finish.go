@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/gap"
 	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -128,9 +129,9 @@ func (b *Bus) finishErasures(ctx context.Context, erased *BlockedKeys, allShards
 // noteReplaced records, for each full membership record, the last transition that the stream's limit may have removed.
 // The transitions of a subject must be adjacent and in order.
 func (b *Bus) noteReplaced(ctx context.Context, transitions []*storedMessage) error {
-	for i := 0; i+registerKept <= len(transitions); i++ {
+	for i := 0; i+gap.Kept <= len(transitions); i++ {
 		first := i == 0 || transitions[i].Subject != transitions[i-1].Subject
-		if !first || transitions[i].Subject != transitions[i+registerKept-1].Subject {
+		if !first || transitions[i].Subject != transitions[i+gap.Kept-1].Subject {
 			continue
 		}
 		seq := (*leader.Message)(transitions[i]).Predecessor()

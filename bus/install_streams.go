@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/gap"
 )
 
 const (
@@ -70,7 +71,7 @@ func transitionsConfig(i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.StreamTransitions, Subjects: []string{subject.TransitionsAll, subject.ShadowAll, subject.RemovalsAll},
 		Discard: jetstream.DiscardOld, MaxBytes: -1, Replicas: i.Replicas,
-		MaxMsgsPerSubject: registerMessagesMax, AllowDirect: true, Duplicates: duplicateWindow, FirstSeq: transitionsFirst,
+		MaxMsgsPerSubject: gap.StoredMax, AllowDirect: true, Duplicates: duplicateWindow, FirstSeq: transitionsFirst,
 		Compression: jetstream.S2Compression,
 		RePublish:   &jetstream.RePublish{Source: subject.TransitionsAll, Destination: subject.AudiencesAll},
 	}

@@ -11,19 +11,12 @@ import (
 // To enforce a limit per subject, the server searches every file between a record's two oldest messages, and stores
 // nothing meanwhile. A regular visitor's are days apart. So owners trim the records before they reach that limit.
 
-const (
-	// registerKept is how many transitions a membership record keeps at least. A consumer that lags further may see a
-	// gap in n.
-	registerKept = 64
-	// registerMessagesMax is the stream's limit. It leaves room for one missed trim.
-	registerMessagesMax = gap.StoredMax
-	// trimsMax bounds the records that wait for a trim.
-	trimsMax = 4096
-)
+// trimsMax bounds the records that wait for a trim. Any other waits until its next one is due.
+const trimsMax = 4096
 
-// trimIfDue queues a membership record whenever it has grown by registerKept, given its last transition's n.
+// trimIfDue queues a membership record whenever it has grown by gap.Kept, given its last transition's n.
 func (b *Bus) trimIfDue(record string, n uint64) {
-	if n <= registerKept || n%registerKept != 0 {
+	if n <= gap.Kept || n%gap.Kept != 0 {
 		return
 	}
 	select {
@@ -49,7 +42,7 @@ func (b *Bus) runTrims() {
 // trim deletes the oldest transitions first, so that an interruption leaves the others connected.
 func (b *Bus) trim(ctx context.Context, record string) error {
 	history, err := leader.History(ctx, b.nc, subject.StreamTransitions, record)
-	for i := 0; i < len(history)-registerKept && err == nil; i++ {
+	for i := 0; i < len(history)-gap.Kept && err == nil; i++ {
 		err = b.deleteMessage(ctx, subject.StreamTransitions, history[i].Seq, false)
 	}
 	return err

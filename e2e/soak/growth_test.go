@@ -190,7 +190,7 @@ func (s *soak) judgeGrowth(young, old startCost) {
 	atMost("objects of the node", s.costs.least("objects of the node", steady)*11/10) // less than two for each visitor since
 	atMost("notes of replaced transitions", expiring/erasureEvery+1)
 	// Customers' orders, devices and transitions are kept for longer. They are a quarter of the growth.
-	for _, name := range []string{"bytes of SNAPSHOTS", "bytes of TRANSITIONS", "subjects"} {
+	for _, name := range []string{"bytes of SNAPSHOTS", "bytes of TRANSITIONS", "subjects", "go_memstats_heap_objects"} {
 		daily := (s.costs.least(name, expiring) - s.costs.least(name, steady)) / (expiring - steady)
 		atMost(name, s.costs.least(name, purged)+(s.day-purged)*daily/2)
 	}
@@ -199,7 +199,7 @@ func (s *soak) judgeGrowth(young, old startCost) {
 	atMost("objects of the server", s.costs.least("objects of the server", steady)+3*subjects)
 	// Only a gross leak shows in these. In so small an installation, they are mostly caches and unused space,
 	// which are freed in blocks of megabytes.
-	for _, name := range []string{"go_memstats_heap_alloc_bytes", "go_memstats_heap_objects", "bytes on disk"} {
+	for _, name := range []string{"go_memstats_heap_alloc_bytes", "bytes on disk"} {
 		peak := 0
 		for day := expiring; day <= purged; day++ {
 			peak = max(peak, s.costs[name][day])

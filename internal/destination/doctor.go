@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/wire/gap"
 )
 
 const (
@@ -88,7 +89,7 @@ func (s *Status) findings() []bus.Finding {
 		add(bus.Warning, fmt.Sprintf("dead letters: %d", s.DeadLetters), "fix the cause, then run "+redrive+"; or drop them with "+discard)
 	}
 	if s.Gaps > 0 {
-		add(bus.Note, fmt.Sprintf("gaps: %d; a user was more than %d transitions ahead, and the older ones were dropped", s.Gaps, recordTransitionsMax),
+		add(bus.Note, fmt.Sprintf("gaps: %d; a user was more than %d transitions ahead, and the older ones were dropped", s.Gaps, gap.Kept),
 			"the latest ones were kept, so a mirror is still correct; `linger` or `cooldown` makes an audience change less often")
 	}
 	return findings

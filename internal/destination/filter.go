@@ -8,16 +8,13 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/gap"
 	"github.com/usher-audiences/usher/internal/wire/pause"
 )
 
-const (
-	// freshFor is how long after its arrival a mirror sends a transition without
-	// checking that its user was not erased.
-	freshFor = 100 * time.Millisecond
-	// recordTransitionsMax is how many transitions a membership record is sure to keep.
-	recordTransitionsMax = 64
-)
+// freshFor is how long after its arrival a mirror sends a transition without
+// checking that its user was not erased.
+const freshFor = 100 * time.Millisecond
 
 // filter decides whether a transition is sent.
 type filter struct {
@@ -147,7 +144,7 @@ func (f *filter) latest(ctx context.Context, r *record) (last *record, erased bo
 	if err != nil || last == nil {
 		return nil, err == nil, err
 	}
-	if last.seq == r.seq || last.N >= r.N+recordTransitionsMax {
+	if last.seq == r.seq || last.N >= r.N+gap.Kept {
 		return last, false, nil
 	}
 	same, err := f.read(ctx, query{Seq: r.seq})
@@ -167,7 +164,7 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 		}
 	}
 	entry := d.record
-	for range mergeChainMax + recordTransitionsMax { // each merge and each changed value is a step
+	for range mergeChainMax + gap.Kept { // each merge and each changed value is a step
 		if err := f.barrier(ctx, CaughtUpRequest{Key: entry.Key, Anonymous: entry.UserID == "" || entry.Scope != ""}); err != nil {
 			return verdict{}, err
 		}

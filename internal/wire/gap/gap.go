@@ -3,8 +3,12 @@
 // names the stream sequence of its predecessor.
 package gap
 
-// StoredMax is the most transitions that a membership record can hold.
-const StoredMax = 200
+const (
+	// Kept is how many of its last transitions a membership record is sure to keep.
+	Kept = 64
+	// StoredMax is the stream's limit for a record. It leaves room for one missed trim.
+	StoredMax = 200
+)
 
 // wordsMax bounds the memory of a Detector: 1 MB, for 8 million sequences.
 const wordsMax = 1 << 17

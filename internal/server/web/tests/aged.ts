@@ -8,7 +8,8 @@ async function jetStream<T>(node: Node, subject: string, request = {}): Promise<
   const { hostname, port } = new URL(node.nats)
   const input = connect(Number(port), hostname)
   const body = JSON.stringify(request)
-  input.write(`CONNECT {}\r\nSUB _INBOX.aged 1\r\nPUB $JS.API.${subject} _INBOX.aged ${body.length}\r\n${body}\r\n`)
+  const inbox = `_INBOX.${crypto.randomUUID()}`
+  input.write(`CONNECT {}\r\nSUB ${inbox} 1\r\nPUB $JS.API.${subject} ${inbox} ${body.length}\r\n${body}\r\n`)
   try {
     for await (const line of createInterface({ input })) if (line.startsWith('{')) return JSON.parse(line)
     throw new Error(`no response on ${subject}`)

@@ -23,6 +23,9 @@ const (
 	// shareAfter is how many consecutive calls of Share must see more nodes before this node's share shrinks.
 	// So a rebalance still has all the cores.
 	shareAfter = 10
+	// coresMin is the least share. On one core, live events queue behind the collector and background work for
+	// seconds. Go's default in a container has the same floor.
+	coresMin = 2
 	// memoryPart is the fraction of the available memory that Go may use. The rest is for memory that it does
 	// not see: the files that NATS writes, and socket buffers.
 	memoryPart = 0.8
@@ -78,6 +81,7 @@ type Tuner struct {
 	log     *slog.Logger
 	machine string // of the machine; empty if unknown
 	cores   int    // Go's default, which a container may limit; 0 if GOMAXPROCS is set
+	cpus    int    // the machine's cores
 	memory  uint64 // available bytes; 0 if unknown, or if GOMEMLIMIT is set
 	nodes   int    // nodes on this machine
 	more    int    // consecutive calls of Share that saw more nodes
@@ -98,7 +102,7 @@ type Tuner struct {
 // Start sets the memory limit and the collector's target. It leaves alone whatever
 // GOMAXPROCS, GOMEMLIMIT and GOGC set. The caller must call [Tuner.Restore].
 func Start(log *slog.Logger, getenv func(string) string) *Tuner {
-	t := &Tuner{log: log, machine: node.MachineName(), nodes: 1}
+	t := &Tuner{log: log, machine: node.MachineName(), cpus: runtime.NumCPU(), nodes: 1}
 	t.before.cores, t.before.memory, t.before.percent = runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1), -1
 	if getenv("GOMAXPROCS") == "" {
 		t.cores = t.before.cores
@@ -150,7 +154,7 @@ func (t *Tuner) Share(peers []cluster.Peer) {
 	if t.cores == 0 {
 		return
 	}
-	n := coreShare(t.cores, runtime.NumCPU(), nodes)
+	n := coreShare(t.cores, t.cpus, nodes)
 	if runtime.GOMAXPROCS(n) != n {
 		t.log.Info("sharing CPU cores with other nodes on this machine", "nodes", nodes, "cores", n)
 	}
@@ -231,7 +235,7 @@ func (t *Tuner) Restore() {
 
 // coreShare returns a node's cores: an equal share of the total, but no more than it would use alone.
 func coreShare(alone, total, nodes int) int {
-	return min(alone, (total+nodes-1)/nodes)
+	return min(alone, max(coresMin, (total+nodes-1)/nodes))
 }
 
 // memoryShare returns one node's memory limit, in bytes.

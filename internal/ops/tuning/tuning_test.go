@@ -12,7 +12,7 @@ import (
 
 func TestCoreShare(t *testing.T) {
 	for _, c := range []struct{ alone, machine, nodes, want int }{
-		{2, 2, 1, 2}, {2, 2, 2, 1}, {2, 2, 3, 1},
+		{2, 2, 1, 2}, {2, 2, 2, 2}, {4, 4, 2, 2}, {4, 4, 5, 2}, {1, 4, 2, 1},
 		{16, 16, 3, 6}, // none is left idle
 		{4, 16, 3, 4},  // a container's limit is less than the share
 		{8, 16, 3, 6},
@@ -27,10 +27,11 @@ func TestCoreShare(t *testing.T) {
 func TestMachineIsShared(t *testing.T) {
 	t.Setenv("GOMAXPROCS", "")
 	t.Setenv("GOMEMLIMIT", "")
-	alone := runtime.GOMAXPROCS(0)
+	const alone = 8
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(alone))
 	m := Start(slog.New(slog.DiscardHandler), os.Getenv)
 	defer m.Restore()
-	m.machine, m.memory = "here", 1<<30 // not every system tells
+	m.machine, m.cpus, m.memory = "here", alone, 1<<30 // not every system tells
 	m.limitMemory()
 	here, elsewhere := cluster.Peer{Machine: "here"}, cluster.Peer{Machine: "elsewhere"}
 	for _, c := range []struct {
@@ -48,7 +49,7 @@ func TestMachineIsShared(t *testing.T) {
 		for range shareAfter {
 			m.Share(c.peers)
 		}
-		if got, want := runtime.GOMAXPROCS(0), coreShare(alone, runtime.NumCPU(), c.nodes); got != want {
+		if got, want := runtime.GOMAXPROCS(0), alone/c.nodes; got != want {
 			t.Errorf("with %d members: GOMAXPROCS is %d, want %d", len(c.peers), got, want)
 		}
 		if got, want := debug.SetMemoryLimit(-1), memoryShare(1<<30, c.nodes); got != want {
@@ -66,13 +67,14 @@ func TestMachineIsShared(t *testing.T) {
 
 // TestMachineAsTold: settings from the environment are left unchanged.
 func TestMachineAsTold(t *testing.T) {
-	for name, value := range map[string]string{"GOMAXPROCS": "2", "GOMEMLIMIT": "1GiB", "GOGC": "50"} {
+	for name, value := range map[string]string{"GOMAXPROCS": "8", "GOMEMLIMIT": "1GiB", "GOGC": "50"} {
 		t.Setenv(name, value)
 	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
 	cores, limit, percent := runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1), gcPercent()
 	m := Start(slog.New(slog.DiscardHandler), os.Getenv)
 	defer m.Restore()
-	m.machine = "here"
+	m.machine, m.cpus = "here", cores
 	for range shareAfter {
 		m.Share([]cluster.Peer{{Machine: "here"}, {Machine: "here"}})
 	}

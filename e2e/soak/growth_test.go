@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
@@ -64,11 +65,12 @@ func (s *soak) measure() {
 		}
 		return nil
 	}))
+	s.fillCaches()
 	for range 2 { // the second collection empties the pools
 		s.write("heap.pprof", s.fetch(http.MethodGet, s.console+"/debug/pprof/heap?gc=1", ""))
 	}
 	// Two bounded kinds would hide a leak: the 32,768 maps of the actor registry, which are filled on first use, and the
-	// caches of the server's files, which vary by 50,000 objects from day to day.
+	// caches of the server's files.
 	s.add("objects of the node", s.objects("-ignore=nats-server|concurrent-map"))
 	s.add("objects of the server", s.objects("-focus=nats-server", "-ignore=msgBlock"))
 	metrics := s.fetch(http.MethodGet, s.console+"/metrics", "")
@@ -81,6 +83,16 @@ func (s *soak) measure() {
 		s.must(err)
 		s.add(name, int(value))
 	}
+}
+
+// fillCaches reads every stream. The server drops the index of an idle file by a timer that the shifted clock does not
+// move, so the heap would otherwise lack up to 50,000 objects on some days.
+func (s *soak) fillCaches() {
+	names := s.js.StreamNames(s.t.Context())
+	for name := range names.Name() {
+		s.must(s.conn.Copy(s.t.Context(), name, func(bus.Stored) error { return nil }))
+	}
+	s.must(names.Err())
 }
 
 // objects counts those in the last heap profile that pass pprof's filters.

@@ -355,6 +355,25 @@ func TestFolder(t *testing.T) {
 	}
 }
 
+// Between two tasks of a Spark job, its working folder has no files.
+func TestEmptyStagingFolder(t *testing.T) {
+	t.Parallel()
+	dir := folderOf(t, map[string]string{"part-00000.csv": "id\nu\n"})
+	if err := os.MkdirAll(filepath.Join(dir, "_temporary", "0"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := readFailure(t, Table{From: dir, Key: "id"}); !errors.Is(err, ErrIncomplete) {
+		t.Errorf("got %v, want %v", err, ErrIncomplete)
+	}
+	rows, _ := all(t, Table{From: dir, Key: "id", Accept: true})
+	wantRows(t, rows, []string{"u {}"})
+	if err := os.WriteFile(filepath.Join(dir, "_SUCCESS"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	rows, _ = all(t, Table{From: dir, Key: "id"})
+	wantRows(t, rows, []string{"u {}"})
+}
+
 func TestRootConfinesFiles(t *testing.T) {
 	t.Parallel()
 	dir := folderOf(t, map[string]string{"allowed/in/a.csv": "id\nu\n", "other.csv": "id\nv\n"})

@@ -36,7 +36,7 @@ type store interface {
 	with(ctx context.Context, e entry, in *input, read func(*input) error) error
 }
 
-// entry is a file of a store.
+// entry is a file of a store, or a staging folder, whose name ends with a slash.
 type entry struct {
 	name    string // relative, with slashes
 	size    int64
@@ -75,7 +75,8 @@ func readParts(ctx context.Context, s store, base *input, read func(*input) erro
 }
 
 var (
-	unfinished = regexp.MustCompile(`(?i)(^|/)(_temporary|\.spark-staging[^/]*)/|\.(tmp|temp|part|partial|filepart|crdownload|inprogress|_copying_)$|` +
+	staging    = regexp.MustCompile(`(?i)(^|/)(_temporary|\.spark-staging[^/]*)/`)
+	unfinished = regexp.MustCompile(staging.String() + `|\.(tmp|temp|part|partial|filepart|crdownload|inprogress|_copying_)$|` +
 		`\.inprogress\.|(^|/)\.[^/]+\.(csv|tsv|jsonl?|ndjson|parquet|gz)\.\w{6}$`)
 	auxiliary = regexp.MustCompile(`(?i)(^|/)([._]|~\$)|(\.(crc|md|md5|sha256)|_\$folder\$|(^|/)(readme(\.txt)?|thumbs\.db|desktop\.ini))$`)
 	versioned = regexp.MustCompile(`(^|/)(_delta_log|\.hoodie)/|\.metadata\.json$`)
@@ -90,6 +91,7 @@ func selectParts(ctx context.Context, s store, entries []entry, base *input) (pa
 	for _, e := range entries {
 		dir, name := path.Split(e.name)
 		switch {
+		case name == "": // a staging folder, which a finished writer may have left
 		case unfinished.MatchString(e.name):
 			return nil, false, fmt.Errorf("%w: %s is still being written", ErrIncomplete, e.name)
 		case versioned.MatchString(e.name):
@@ -123,6 +125,9 @@ func selectParts(ctx context.Context, s store, entries []entry, base *input) (pa
 	}
 	if base.Accept {
 		return parts, marked, nil
+	}
+	if i := slices.IndexFunc(entries, func(e entry) bool { return staging.MatchString(e.name) }); i >= 0 && !marked {
+		return nil, false, fmt.Errorf("%w: it has the folder %s and no _SUCCESS file; if its writer has finished, delete that folder", ErrIncomplete, entries[i].name)
 	}
 	return parts, marked, checkNumbers(parts)
 }
@@ -221,6 +226,9 @@ func (f folder) walk(entries []entry, dir string, depth int) ([]entry, error) {
 		case len(entries) >= filesMax || depth > depthMax:
 			err = errManyFiles
 		case info.IsDir():
+			if staging.MatchString(name + "/") {
+				entries = append(entries, entry{name: name + "/"})
+			}
 			entries, err = f.walk(entries, name, depth+1)
 		case !info.Mode().IsRegular():
 			err = fmt.Errorf("%s is not a regular file", name)

@@ -113,13 +113,13 @@ func openS3(t Table) (*bucket, error) {
 func (b *bucket) list(ctx context.Context) ([]entry, error) {
 	var entries []entry
 	for object := range b.client.ListObjectsIter(ctx, b.bucket, minio.ListObjectsOptions{Prefix: b.base, Recursive: true}) {
-		switch {
+		switch name := strings.TrimPrefix(object.Key, b.base); {
 		case object.Err != nil:
 			return nil, object.Err
 		case len(entries) >= filesMax:
 			return nil, errManyFiles
-		case !strings.HasSuffix(object.Key, "/"):
-			entries = append(entries, entry{strings.TrimPrefix(object.Key, b.base), object.Size, object.ETag})
+		case !strings.HasSuffix(object.Key, "/") || staging.MatchString(name):
+			entries = append(entries, entry{name, object.Size, object.ETag})
 		}
 	}
 	return entries, context.Cause(ctx)

@@ -232,6 +232,29 @@ test('a draft tells why of a person, and is there when one comes back', async ({
   await expect(yaml(page)).toContainText('gte: 100')
 })
 
+test('a new audience is not compared with an active version', async ({ page }) => {
+  await using node = await new Node().start()
+  node.run('publish', 'u_60', '{"event": "Product Added", "properties": {"price": 60}}')
+  node.run('publish', 'u_120', added)
+  await page.goto(node.console + '#/edit')
+  await yaml(page).fill(bigCart)
+  await word(page, 'price is at least 100').click()
+  await expect(page.getByRole('figure').getByRole('status')).toHaveText('50 matching, 50 not matching')
+})
+
+test('an empty shadow is not compared with the time before it existed', async ({ page }) => {
+  await using node = await new Node().start()
+  node.apply(bigCart)
+  node.apply(bigCart.replace('big-cart', 'big-cart-next') + 'status: shadow\n')
+  const at = [-600_000, -300_000, 1000, 2000].map((ms) => Date.now() + ms)
+  const none = [0, 0, 0, 0]
+  const empty = { size: none, entered: none, exited: none, timed: none }
+  const audiences = { 'big-cart': { ...empty, entered: [0, 4, 0, 1] }, 'big-cart-next': empty }
+  await page.route(/\/sizes\b/, (route) => route.fulfill({ json: { at, audiences } }))
+  await page.goto(node.console + '#/edit/big-cart-next')
+  await expect(page.getByRole('region', { name: 'Shadow comparison' })).toContainText('1 → 0')
+})
+
 test('a shadow is compared with the audience that it may replace', async ({ page }) => {
   await using node = await new Node().start()
   node.apply(bigCart)

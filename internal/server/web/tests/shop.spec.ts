@@ -24,6 +24,15 @@ async function enter(page: Page) {
 const shop = (page: Page, name: string | RegExp) => page.getByRole('button', { name, exact: typeof name === 'string' }).click()
 const audience = (page: Page, key: string) => page.locator(`[data-audience=${key}]`)
 
+test('the shop works on a machine without a network', async ({ page }) => {
+  await page.addInitScript(() => Object.defineProperty(Navigator.prototype, 'onLine', { get: () => false }))
+  await enter(page)
+  await shop(page, 'Laptops')
+  await shop(page, /Fjord 14/)
+  await shop(page, 'Add to cart')
+  await expect(audience(page, 'unpaid-cart')).toHaveClass(/member/)
+})
+
 test('the page reacts to clicks alone, and to silence', async ({ page }) => {
   const wrong = await enter(page)
   await expect(page.getByText('Still comparing plans?')).toBeHidden()

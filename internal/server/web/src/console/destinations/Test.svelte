@@ -96,7 +96,9 @@
       {#each Object.keys(typed.data) as name (name)}
         <TextField
           label={name}
-          hint={status.channel ? 'An example value.' : 'Enter your own: the test goes there.'}
+          hint={status.channel
+            ? 'An example, sent as text. Put a number under Other values instead.'
+            : 'Enter your own: the test goes there.'}
           bind:value={typed.data[name]!}
           {required}
         />

@@ -1,8 +1,9 @@
 <script lang="ts">
   import { onMount } from 'svelte'
   import type { Schemas } from '../api'
-  import { keepAsking, question } from '../ask'
+  import { ask, keepAsking, question } from '../ask'
   import Chart from '../Chart.svelte'
+  import type { Stored } from '../drafts'
   import { type Curve, live } from '../live.svelte'
   import Loading from '../Loading.svelte'
   import { nouns } from '../nouns'
@@ -31,14 +32,16 @@
         return { at, curve: audiences[audience] }
       }
       const [a, b, of, beside] = await Promise.all([members(is, would), members(would, is), curve(is), curve(would)])
+      const shadow = await ask<Stored>('console/definition', { key: would }, signal)
       only = { is: a, would: b }
-      if (of.curve && beside.curve && of.at.at(-1) === beside.at.at(-1)) past = since({ at: of.at, is: of.curve, would: beside.curve })
+      if (of.curve && beside.curve && of.at.at(-1) === beside.at.at(-1)) past = since({ at: of.at, is: of.curve, would: beside.curve }, Date.parse(shadow.at ?? ''))
     }),
   )
 
   /** From when the shadow began: before that there is nothing to compare. */
-  function since(p: NonNullable<typeof past>) {
-    const began = p.would.size.findIndex((n, i) => n + p.would.entered[i]! > 0)
+  function since(p: NonNullable<typeof past>, applied: number) {
+    const entered = p.would.size.findIndex((n, i) => n + p.would.entered[i]! > 0)
+    const began = entered >= 0 ? entered : p.at.filter((at) => at < applied).length
     const from = Math.max(0, Math.min(began, p.at.length - 2))
     const cut = (c: Curve): Curve => ({ size: c.size.slice(from), entered: c.entered.slice(from), exited: c.exited.slice(from), timed: c.timed.slice(from) })
     return { at: p.at.slice(from), is: cut(p.is), would: cut(p.would) }

@@ -21,7 +21,7 @@
     return () => ended.abort()
   })
 
-  const before = $derived(given(value(plain(read(draft.stored.yaml), path))))
+  const before = $derived(draft.stored.version ? given(value(plain(read(draft.stored.yaml), path))) : undefined)
   const now = $derived(given(value(plain(draft.doc, path))))
   const all = $derived(seen ?? told?.spread ?? [])
   const share = $derived(told ? told.of / told.done : 1)

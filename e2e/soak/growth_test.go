@@ -3,6 +3,7 @@
 package soak
 
 import (
+	"encoding/json"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,27 +68,22 @@ func (s *soak) measure() {
 		return nil
 	}))
 	s.fillCaches()
-	for range 2 { // the second collection empties the pools
-		s.write("heap.pprof", s.fetch(http.MethodGet, s.console+"/debug/pprof/heap?gc=1", ""))
-	}
+	var heap runtime.MemStats
+	s.ask("soak.heap", &heap)
+	s.add("go_memstats_heap_alloc_bytes", int(heap.HeapAlloc))
+	s.add("go_memstats_heap_objects", int(heap.HeapObjects))
+	s.write("heap.pprof", s.fetch(http.MethodGet, s.console+"/debug/pprof/heap", ""))
 	// Two bounded kinds would hide a leak: the 32,768 maps of the actor registry, which are filled on first use, and the
 	// caches of the server's files.
 	s.add("objects of the node", s.objects("-ignore=nats-server|concurrent-map"))
 	s.add("objects of the server", s.objects("-focus=nats-server", "-ignore=msgBlock"))
-	metrics := s.fetch(http.MethodGet, s.console+"/metrics", "")
-	for _, name := range []string{"go_memstats_heap_alloc_bytes", "go_memstats_heap_objects", "go_goroutines"} {
-		found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(metrics)
-		if found == nil {
-			s.t.Fatalf("/metrics lacks %s", name)
-		}
-		value, err := strconv.ParseFloat(found[1], 64)
-		s.must(err)
-		s.add(name, int(value))
-	}
+	var goroutines int
+	s.ask("soak.goroutines", &goroutines)
+	s.add("go_goroutines", goroutines)
 }
 
 // fillCaches reads every stream. The server drops the index of an idle file by a timer that the shifted clock does not
-// move, so the heap would otherwise lack up to 50,000 objects on some days.
+// move, so the heap would otherwise depend on the machine's speed.
 func (s *soak) fillCaches() {
 	names := s.js.StreamNames(s.t.Context())
 	for name := range names.Name() {
@@ -109,12 +106,16 @@ func (s *soak) objects(filters ...string) int {
 	return n
 }
 
+// ask reads one of the node's probes.
+func (s *soak) ask(probe string, value any) {
+	response, err := s.conn.NATS().Request(probe, nil, testutil.Timeout)
+	s.must(err)
+	s.must(json.Unmarshal(response.Data, value))
+}
+
 // received returns how many messages the node has received from NATS.
-func (s *soak) received() int {
-	response, err := s.conn.NATS().Request("soak.received", nil, testutil.Timeout)
-	s.must(err)
-	n, err := strconv.Atoi(string(response.Data))
-	s.must(err)
+func (s *soak) received() (n int) {
+	s.ask("soak.received", &n)
 	return n
 }
 

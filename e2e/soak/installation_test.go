@@ -48,13 +48,44 @@ type installation struct {
 	ran []string // the command lines so far
 }
 
-// build makes the purges follow the wall clock, and has a node report how many messages it has received.
+// probeSource answers [soak.ask]. The heap is read directly after a collection, because /metrics also counts the
+// garbage since then. The second collection empties the pools.
+const probeSource = `package bus
+
+import (
+	"encoding/json"
+	"runtime"
+
+	"github.com/nats-io/nats.go"
+)
+
+func (b *Bus) probe(m *nats.Msg) {
+	var value any
+	switch m.Subject {
+	case "soak.received":
+		value = b.nc.Stats().InMsgs
+	case "soak.goroutines":
+		value = runtime.NumGoroutine()
+	case "soak.heap":
+		var heap runtime.MemStats
+		runtime.GC()
+		runtime.GC()
+		runtime.ReadMemStats(&heap)
+		value = heap
+	}
+	data, _ := json.Marshal(value)
+	m.Respond(data)
+}
+`
+
+// build makes the purges follow the wall clock, and adds the probes.
 func build(t *testing.T) string {
 	const file = "../../bus/log_retention.go"
 	binary, err := program.BuildWithClock("../../cmd/usher",
 		program.Edit{File: file, Old: "swept[p] = time.Now()", New: "swept[p] = time.Now().Round(0)"},
 		program.Edit{File: file, Old: "t := time.NewTicker(r.Every)", New: `t, last := time.NewTicker(time.Second/10), time.Now().Round(0); ` +
-			`b.nc.Subscribe("soak.received", func(m *nats.Msg) { m.Respond(fmt.Append(nil, b.nc.Stats().InMsgs)) })`},
+			`b.nc.Subscribe("soak.*", b.probe)`},
+		program.Edit{File: "../../bus/probe.go", New: probeSource},
 		program.Edit{File: file, Old: "case <-t.C:", New: "case <-t.C: for time.Since(last) < r.Every && ctx.Err() == nil { <-t.C }; last = time.Now().Round(0)"},
 	)
 	testutil.Must(t, err)

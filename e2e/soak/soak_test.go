@@ -98,7 +98,7 @@ func install(t *testing.T) *soak {
 	s.addLeaver()
 	s.settle()
 	s.erase()
-	s.skip(2 * time.Hour) // so that the daily work is due each morning
+	s.skip(3 * time.Hour) // so that the daily work is due each morning
 	return s
 }
 
@@ -113,7 +113,7 @@ func (s *soak) liveDay(disturb func()) {
 	began := time.Now()
 	s.day++
 	s.export()
-	s.skip(23 * time.Hour)
+	s.skip(22 * time.Hour)
 	s.browse()
 	s.shop()
 	s.awaitDailySearch()
@@ -123,6 +123,7 @@ func (s *soak) liveDay(disturb func()) {
 	s.skip(time.Hour)
 	s.browse()
 	s.settle()
+	s.skip(time.Hour) // an edit also saves whichever visitors of the last hour are still active
 	s.run("apply --yes " + s.defineLoyal(loyalPoints-5) + " " + s.defineBrowsing())
 	s.measureEdit(s.defineLoyal(loyalPoints))
 	if s.day%erasureEvery == 0 {

@@ -123,8 +123,9 @@ func (s *soak) liveDay(disturb func()) {
 	s.skip(time.Hour)
 	s.browse()
 	s.settle()
+	s.run("apply --yes " + s.defineLoyal(loyalPoints-3) + " " + s.defineBrowsing())
 	s.skip(time.Hour) // an edit also saves whichever visitors of the last hour are still active
-	s.run("apply --yes " + s.defineLoyal(loyalPoints-5) + " " + s.defineBrowsing())
+	s.run("apply --yes " + s.defineLoyal(loyalPoints-5))
 	s.measureEdit(s.defineLoyal(loyalPoints))
 	if s.day%erasureEvery == 0 {
 		s.erase()

@@ -35,7 +35,7 @@ func (s *soak) reports() []command {
 		{"cost", "browsing"},
 		{"lift reminder", "(?i)treated"},
 		{"members loyal --traits email", member + "@example.com"},
-		{"events --names 2h", "Checkout Started"},
+		{"events --names 3h", "Checkout Started"},
 		{"explain loyal " + member, "is a member"},
 		{"explain subscribed customer0 --at " + s.now().Add(-time.Hour).UTC().Format(time.RFC3339), "newsletter.*true"},
 		{"find " + address(7), `customer7\b`},

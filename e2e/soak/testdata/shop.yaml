@@ -25,10 +25,6 @@
   require: subscribed
   url: RECEIVER/mail
   map: {to: {formula: user.email}, about: checkout}
-- destination: review
-  audience: review
-  mode: trigger
-  require: subscribed
-  url: RECEIVER/mail
-  map: {to: {formula: user.email}, about: {formula: key}}
+- {channel: letters, url: RECEIVER/mail, address: {trait: email}, consent: newsletter, limit: {count: 1, within: 7d}}
+- {destination: review, audience: review, channel: letters, map: {about: {formula: key}}}
 - {destination: crm, audience: loyal, url: RECEIVER/mirror, on_erasure: remove}

@@ -113,7 +113,8 @@ func openS3(t Table) (*bucket, error) {
 func (b *bucket) list(ctx context.Context) ([]entry, error) {
 	var entries []entry
 	for object := range b.client.ListObjectsIter(ctx, b.bucket, minio.ListObjectsOptions{Prefix: b.base, Recursive: true}) {
-		switch name := strings.TrimPrefix(object.Key, b.base); {
+		name := strings.TrimPrefix(object.Key, b.base)
+		switch {
 		case object.Err != nil:
 			return nil, object.Err
 		case len(entries) >= filesMax:

@@ -97,7 +97,7 @@
         <TextField
           label={name}
           hint={status.channel
-            ? 'An example, sent as text. Put a number under Other values instead.'
+            ? 'An example, sent as text. For a number, leave it empty and use Other values.'
             : 'Enter your own: the test goes there.'}
           bind:value={typed.data[name]!}
           {required}

@@ -19,6 +19,7 @@
   const few = 8 // people
   const sum = (all: number[]) => all.reduce((a, b) => a + b, 0)
 
+  let shadow: (Stored & { key: string }) | undefined
   let only = $state.raw<{ is: Only; would: Only }>()
   let past = $state.raw<{ at: number[]; is: Curve; would: Curve }>()
   const many = $derived(nouns(live.row(is)?.is.scope))
@@ -32,7 +33,7 @@
         return { at, curve: audiences[audience] }
       }
       const [a, b, of, beside] = await Promise.all([members(is, would), members(would, is), curve(is), curve(would)])
-      const shadow = await ask<Stored>('console/definition', { key: would }, signal)
+      if (shadow?.key !== would) shadow = { key: would, ...(await ask<Stored>('console/definition', { key: would }, signal)) }
       only = { is: a, would: b }
       if (of.curve && beside.curve && of.at.at(-1) === beside.at.at(-1)) past = since({ at: of.at, is: of.curve, would: beside.curve }, Date.parse(shadow.at ?? ''))
     }),

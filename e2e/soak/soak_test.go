@@ -64,6 +64,7 @@ func TestSoak(t *testing.T) {
 	s.disturbedDays()
 	s.audit()
 	t.Logf("%d messages arrived when they were due", s.recipients.received)
+	s.browse() // the console lists the events of the last hour
 	s.openEveryPage()
 	s.runEveryCommand()
 	s.restore()

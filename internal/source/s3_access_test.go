@@ -34,6 +34,19 @@ func serveRestrictedS3(t *testing.T) string {
 	return server.URL
 }
 
+func TestS3EmptyStagingFolder(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `<ListBucketResult><Contents><Key>users/_temporary/0/</Key></Contents>`+
+			`<Contents><Key>users/a.csv</Key><Size>5</Size></Contents></ListBucketResult>`)
+	}))
+	t.Cleanup(server.Close)
+	err := readFailure(t, Table{From: "s3://key:secret@exports/users/?region=us-east-1&endpoint=" + server.URL, Key: "id"})
+	if want := "the folder _temporary/0/"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error with %q", err, want)
+	}
+}
+
 func TestS3WorkloadIdentity(t *testing.T) {
 	t.Parallel()
 	url, token := serveRestrictedS3(t), file(t, "token", []byte("hunter2\n"))

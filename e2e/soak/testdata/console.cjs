@@ -33,7 +33,7 @@ const pages = {
   'destinations?new': /Send to/,
   'destinations/reminder': /Delivered/,
   'destinations/reminder?edit': /Only to members of/,
-  channels: /letters/,
+  channels: /Connect a channel/,
   'destinations/review': /Delivered/,
   launch: /Launch a campaign/,
   upload: /Upload a list/,

@@ -233,7 +233,7 @@ func (t *Tuner) Restore() {
 	}
 }
 
-// coreShare returns a node's cores: an equal share of the total, but no more than it would use alone.
+// coreShare returns a node's cores: an equal share of at least coresMin, but no more than it would use alone.
 func coreShare(alone, total, nodes int) int {
 	return min(alone, max(coresMin, (total+nodes-1)/nodes))
 }

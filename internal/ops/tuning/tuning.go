@@ -51,8 +51,8 @@ const (
 	// starts to collect just before its goal. One large allocation, such as NATS's index of a stream, then
 	// exceeds it, and every goroutine that allocates waits until the whole heap is marked.
 	reserve = 50
-	// reserveBytesMax bounds it. A running NATS server writes no index of over a million subjects.
-	reserveBytesMax = 384 << 20
+	// reserveBytes suffices for that in a large heap. A running NATS server writes no index of over a million subjects.
+	reserveBytes = 384 << 20
 	// roomFirst is the headroom, in percent, until a node is ready.
 	roomFirst = 200
 )
@@ -72,6 +72,12 @@ func roomPercent(live uint64, limit int64, allocs float64) int {
 	room := math.Sqrt(part * float64(live) * min(allocs/full, 1))
 	room = min(room, max(roomBytesMax, float64(live)/2))
 	return min(max(int(100*room/float64(live)), roomMin), roomMax)
+}
+
+// reservePercent returns the reserve for a live heap in bytes and its headroom. Go may start its own collection 70% of
+// the way to its goal. The headroom must end before that, or the forced collection would directly follow Go's.
+func reservePercent(live uint64, room int) int {
+	return int(min(reserve, max(100*reserveBytes/max(live, 1), uint64(room)*2/3)))
 }
 
 // Tuner limits the process to its share of the machine or container. Go would use all
@@ -173,9 +179,8 @@ func (t *Tuner) Tune() {
 		t.cycles, t.grown = cycles, 0
 	}
 	room := roomPercent(live, debug.SetMemoryLimit(-1), t.allocs)
-	beyond := int(min(reserve, 100*reserveBytesMax/max(live, 1)))
 	// Each change briefly stops the world, so skip small ones.
-	if percent := room + beyond; percent < t.percent*9/10 || percent > t.percent*11/10 {
+	if percent := room + reservePercent(live, room); percent < t.percent*9/10 || percent > t.percent*11/10 {
 		t.percent = percent
 		debug.SetGCPercent(percent)
 	}

@@ -144,6 +144,18 @@ func TestCollectionStartsWellBeforeTheGoal(t *testing.T) {
 	}
 }
 
+func TestForcedCollectionPrecedesGosOwn(t *testing.T) {
+	const earliestTrigger, staleGoal = 0.7, 1.1
+	for live := uint64(1 << 30); live <= 32<<30; live += 1 << 28 {
+		for _, allocs := range []float64{0, 1 << 24, 1 << 30} {
+			room := roomPercent(live, 64<<30, allocs)
+			if own := float64(room+reservePercent(live, room)) / staleGoal * earliestTrigger; own <= float64(room) {
+				t.Fatalf("%d bytes live, %g a second: Go may collect after %.0f%% of growth, want more than %d%%", live, allocs, own, room)
+			}
+		}
+	}
+}
+
 // TestBurstIsGivenBack to the system, and not kept for the next one.
 func TestBurstIsGivenBack(t *testing.T) {
 	t.Setenv("GOGC", "")

@@ -147,8 +147,11 @@ func (a *partitionActor) resumeReader() {
 // scanBatchesMax is how many batches of snapshot scans may wait in a partition actor's mailbox.
 const scanBatchesMax = 2
 
-// scanThrottled starts a scan that proceeds no faster than the actor takes its batches.
+// scanThrottled starts a scan that follows the node's takeovers, and proceeds no faster than the actor takes its batches.
 func (a *partitionActor) scanThrottled(e partition.ScanSnapshots) {
+	start := make(chan struct{})
+	e.Start = start
+	a.node.pacer.afterHold(func() { close(start) })
 	var started atomic.Bool // a bus that answers within the call may be on the actor's goroutine
 	a.node.config.Bus.ScanSnapshots(a.number, e, func(in partition.SnapshotsScanned) {
 		a.inbox.scanSent(started.Load())

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/usher-audiences/usher/actors/partition"
 )
 
 // TestPace checks that background work gets its share of the processors, a smaller one while batches start
@@ -73,6 +75,43 @@ func TestBackgroundWorkWaitsForEveryTakeover(t *testing.T) {
 					t.Errorf("a batch of %v beside a takeover of %v: began after %v, want %v", cost, slowest, got, want)
 				}
 			}
+		}
+	})
+}
+
+// slowLogBus opens the log of partition 1 late, and counts the scans that may start.
+type slowLogBus struct {
+	*testBus
+	started atomic.Int32
+}
+
+func (b *slowLogBus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
+	time.AfterFunc(time.Millisecond+time.Duration(p)*holdMax/2, func() { b.testBus.ReadCheckpoint(p, done) })
+}
+
+func (b *slowLogBus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
+	go func() {
+		if s.Start != nil {
+			<-s.Start
+		}
+		b.started.Add(1)
+		b.testBus.ScanSnapshots(p, s, each)
+	}()
+}
+
+func TestScansStartAfterTheLastTakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &slowLogBus{testBus: newTestBus(t, 2, "")}
+		n, err := Start(t.Context(), config(b, 2))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer drain(t, n)
+		if pass(holdMax / 4); b.started.Load() != 0 {
+			t.Errorf("during the second takeover: got %d scans, want 0", b.started.Load())
+		}
+		if pass(holdMax / 2); b.started.Load() != 2 {
+			t.Errorf("after it: got %d scans, want 2", b.started.Load())
 		}
 	})
 }

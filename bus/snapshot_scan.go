@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -42,7 +43,9 @@ const (
 func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
 	b.local.beginScan(p, s.Scan <= 1) // an owner numbers its scans from 1
 	b.start(func() {
+		b.local.yieldIfBehind(b.ctx, p, s.Start)
 		copied := b.local.caughtUp(b.ctx, p)
+		awaitStart(b.ctx, s.Start)
 		select {
 		case b.scanning <- struct{}{}:
 			defer func() { <-b.scanning }()
@@ -67,6 +70,17 @@ func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partitio
 			}
 		}
 	})
+}
+
+// awaitStart waits for a [partition.ScanSnapshots.Start], if there is one, until ctx ends.
+func awaitStart(ctx context.Context, start <-chan struct{}) {
+	if start == nil {
+		return
+	}
+	select {
+	case <-start:
+	case <-ctx.Done():
+	}
 }
 
 type snapshotScan struct {

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"fmt"
 	"sync/atomic"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -38,6 +40,49 @@ func TestScanOutlastsSlowServer(t *testing.T) {
 	}
 	if asked.Load() >= askedMax {
 		t.Errorf("the scan asked for %d consumers, and for none of them often enough", asked.Load())
+	}
+}
+
+func TestScanYieldsToTakeovers(t *testing.T) {
+	t.Parallel()
+	_, c := newServerConn(t)
+	if _, err := c.Install(t.Context(), Installation{Partitions: 1}); err != nil {
+		t.Fatal(err)
+	}
+	b, err := c.Open(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(b.Close)
+	b.local = newLocalCopy(b, LocalCopy{Dir: t.TempDir(), Wanted: func() []int { return []int{0} }}) // it does not follow
+	t.Cleanup(b.local.shards[0].close)
+	data, stored := partition.EncodeSnapshot(&partition.Snapshot{AppliedAt: 1, AppliedSeq: 1, Next: membership.Never}), 0
+	for _, step := range []struct {
+		name  string
+		saves int
+		waits int
+	}{{"new", 2 * followLag, 1}, {"nearly current", 10, 1}, {"during a sweep", 2 * followLag, 2}} {
+		for range step.saves {
+			stored++
+			name, _ := subject.BucketKey(fmt.Sprint("u", stored))
+			if _, err := c.js.Publish(t.Context(), b.inst.Snapshots().Prefix(0)+name, data); err != nil {
+				t.Fatal(err)
+			}
+		}
+		// Each value lets the scan pass one wait.
+		start, done, found := make(chan struct{}, 3), make(chan struct{}), 0
+		for range cap(start) {
+			start <- struct{}{}
+		}
+		b.ScanSnapshots(0, partition.ScanSnapshots{Scan: 1, Start: start}, func(in partition.SnapshotsScanned) {
+			if found += len(in.Heads); in.Done {
+				close(done)
+			}
+		})
+		<-done
+		if waits := cap(start) - len(start); waits != step.waits || found != stored {
+			t.Errorf("%s: got %d waits and %d snapshots, want %d and %d", step.name, waits, found, step.waits, stored)
+		}
 	}
 }
 

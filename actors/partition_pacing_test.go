@@ -79,17 +79,17 @@ func TestBackgroundWorkWaitsForEveryTakeover(t *testing.T) {
 	})
 }
 
-// slowLogBus opens the log of partition 1 late, and counts the scans that may start.
-type slowLogBus struct {
+// slowTakeoverBus reads the checkpoint of partition 1 late, and counts the scans that may start.
+type slowTakeoverBus struct {
 	*testBus
 	started atomic.Int32
 }
 
-func (b *slowLogBus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
+func (b *slowTakeoverBus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
 	time.AfterFunc(time.Millisecond+time.Duration(p)*holdMax/2, func() { b.testBus.ReadCheckpoint(p, done) })
 }
 
-func (b *slowLogBus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
+func (b *slowTakeoverBus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
 	go func() {
 		if s.Start != nil {
 			<-s.Start
@@ -101,16 +101,18 @@ func (b *slowLogBus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(p
 
 func TestScansStartAfterTheLastTakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &slowLogBus{testBus: newTestBus(t, 2, "")}
+		b := &slowTakeoverBus{testBus: newTestBus(t, 2, "")}
 		n, err := Start(t.Context(), config(b, 2))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer drain(t, n)
-		if pass(holdMax / 4); b.started.Load() != 0 {
+		pass(holdMax / 4)
+		if b.started.Load() != 0 {
 			t.Errorf("during the second takeover: got %d scans, want 0", b.started.Load())
 		}
-		if pass(holdMax / 2); b.started.Load() != 2 {
+		pass(holdMax / 2)
+		if b.started.Load() != 2 {
 			t.Errorf("after it: got %d scans, want 2", b.started.Load())
 		}
 	})

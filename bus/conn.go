@@ -90,6 +90,7 @@ type Conn struct {
 	definitions atomic.Value
 	limiters    limiters
 	pacedScans  atomic.Int64 // that are running
+	yielding    atomic.Int32 // local copies that wait for takeovers
 	searches    atomic.Int64 // the logs that any of its buses is searching for erased keys
 	mu          sync.Mutex
 	pulls       map[*pull]struct{} // reset after a reconnect

@@ -137,27 +137,15 @@ func (c *localCopy) beginScan(p int, newOwner bool) {
 	pc.serving = pc.serving && !newOwner
 }
 
-// yieldMax bounds the wait of yieldIfBehind. A longer takeover has a backlog, whose users load faster from the copy.
-const yieldMax = 500 * time.Millisecond
-
-// yieldIfBehind lets takeovers go first if a copy has fallen far behind, as it does during a sweep. Their requests
-// would queue behind its records, and it would catch up too late to serve them.
-func (c *localCopy) yieldIfBehind(ctx context.Context, p int, start <-chan struct{}) {
+// farBehind reports whether a copy is known to lack many of the records up to a sequence, as it does during a sweep.
+func (c *localCopy) farBehind(p int, last uint64) bool {
 	if c == nil {
-		return
+		return false
 	}
 	s := c.partitions[p].shard
 	s.mu.Lock()
-	end := s.end
-	s.mu.Unlock()
-	if end == 0 { // unknown, as after a start
-		return
-	}
-	if state, err := c.bus.streamState(ctx, s.stream); err == nil && state.Last > end+followLag {
-		ctx, cancel := context.WithTimeout(ctx, yieldMax)
-		defer cancel()
-		awaitStart(ctx, start)
-	}
+	defer s.mu.Unlock()
+	return s.end > 0 && last > s.end+followLag
 }
 
 // caughtUp returns a partition's file once it has every save that was acknowledged before beginScan. It

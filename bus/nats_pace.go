@@ -22,13 +22,17 @@ func inBackground(ctx context.Context) context.Context {
 }
 
 // paced adds a pause after each batch of a background scan. It is long enough for a batch of each other such scan,
-// and half a batch more, up to pacedPauseMax.
+// and half a batch more, up to pacedPauseMax. It is that long while a local copy yields to takeovers.
 func (c *Conn) paced(each func(*nats.Msg, metadata) error) func(*nats.Msg, metadata) error {
 	began := time.Now()
 	return func(m *nats.Msg, meta metadata) error {
 		if meta.delivery%pacedBatch == 0 {
 			took, others := time.Since(began), c.pacedScans.Load()-1
-			time.Sleep(min(took*time.Duration(others)+took/2, pacedPauseMax))
+			pause := took*time.Duration(others) + took/2
+			if pause > pacedPauseMax || c.yielding.Load() > 0 {
+				pause = pacedPauseMax
+			}
+			time.Sleep(pause)
 			began = time.Now()
 		}
 		return each(m, meta)

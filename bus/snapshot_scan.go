@@ -1,7 +1,6 @@
 package bus
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -28,6 +28,10 @@ const (
 	scanRoundsMax = 20
 	// scanWaitMax bounds each increase of a scan's timeout.
 	scanWaitMax = 10 * time.Minute
+	// A shard of up to smallShard records is scanned during takeovers, which then need no read for a new key.
+	smallShard = 1000
+	// yieldMax bounds a copy's wait for takeovers. A longer one has a backlog, whose users load faster from the copy.
+	yieldMax = 500 * time.Millisecond
 )
 
 // ScanSnapshots reports the head of every stored snapshot of p.
@@ -39,13 +43,11 @@ const (
 // after an attempt without progress.
 //
 // At most GOMAXPROCS scans run at once. More would be no faster, and would delay the reading of the logs,
-// which users wait for.
+// which users wait for. For the same reason, a large one waits for s.Start.
 func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
 	b.local.beginScan(p, s.Scan <= 1) // an owner numbers its scans from 1
 	b.start(func() {
-		b.local.yieldIfBehind(b.ctx, p, s.Start)
-		copied := b.local.caughtUp(b.ctx, p)
-		awaitStart(b.ctx, s.Start)
+		copied := b.prepareScan(p, s.Start)
 		select {
 		case b.scanning <- struct{}{}:
 			defer func() { <-b.scanning }()
@@ -72,15 +74,30 @@ func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partitio
 	})
 }
 
-// awaitStart waits for a [partition.ScanSnapshots.Start], if there is one, until ctx ends.
-func awaitStart(ctx context.Context, start <-chan struct{}) {
+// prepareScan returns p's local copy, or nil, once it has caught up and the takeovers have ended. A copy that is far
+// behind lets them go first: their requests would queue behind its records, and it would be too late to serve them.
+func (b *Bus) prepareScan(p int, start <-chan struct{}) *recordfile.File {
 	if start == nil {
-		return
+		return b.local.caughtUp(b.ctx, p)
 	}
+	state, err := b.streamState(b.ctx, b.inst.Snapshots().Stream(p))
+	if err != nil || state.Messages <= smallShard {
+		return b.local.caughtUp(b.ctx, p)
+	}
+	if b.local.farBehind(p, state.Last) {
+		b.yielding.Add(1)
+		select {
+		case <-start:
+		case <-time.After(yieldMax):
+		}
+		b.yielding.Add(-1)
+	}
+	copied := b.local.caughtUp(b.ctx, p)
 	select {
 	case <-start:
-	case <-ctx.Done():
+	case <-b.ctx.Done():
 	}
+	return copied
 }
 
 type snapshotScan struct {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -57,25 +58,29 @@ func TestScanYieldsToTakeovers(t *testing.T) {
 	b.local = newLocalCopy(b, LocalCopy{Dir: t.TempDir(), Wanted: func() []int { return []int{0} }}) // it does not follow
 	t.Cleanup(b.local.shards[0].close)
 	data, stored := partition.EncodeSnapshot(&partition.Snapshot{AppliedAt: 1, AppliedSeq: 1, Next: membership.Never}), 0
-	for _, step := range []struct {
-		name  string
-		saves int
-		waits int
-	}{{"new", 2 * followLag, 1}, {"nearly current", 10, 1}, {"during a sweep", 2 * followLag, 2}} {
-		for range step.saves {
+	save := func(n int) {
+		for range n {
 			stored++
 			name, _ := subject.BucketKey(fmt.Sprint("u", stored))
 			if _, err := c.js.Publish(t.Context(), b.inst.Snapshots().Prefix(0)+name, data); err != nil {
 				t.Fatal(err)
 			}
 		}
+	}
+	for _, step := range []struct {
+		name  string
+		saves int
+		waits int
+	}{{"small", 10, 0}, {"far behind", 2 * followLag, 2}, {"nearly current", 10, 1}} {
+		save(step.saves)
 		// Each value lets the scan pass one wait.
 		start, done, found := make(chan struct{}, 3), make(chan struct{}), 0
 		for range cap(start) {
 			start <- struct{}{}
 		}
 		b.ScanSnapshots(0, partition.ScanSnapshots{Scan: 1, Start: start}, func(in partition.SnapshotsScanned) {
-			if found += len(in.Heads); in.Done {
+			found += len(in.Heads)
+			if in.Done {
 				close(done)
 			}
 		})
@@ -83,6 +88,17 @@ func TestScanYieldsToTakeovers(t *testing.T) {
 		if waits := cap(start) - len(start); waits != step.waits || found != stored {
 			t.Errorf("%s: got %d waits and %d snapshots, want %d and %d", step.name, waits, found, step.waits, stored)
 		}
+	}
+
+	// A takeover that does not end gets the copy, but no scan.
+	save(2 * followLag)
+	var batches atomic.Int32
+	b.ScanSnapshots(0, partition.ScanSnapshots{Scan: 1, Start: make(chan struct{})}, func(partition.SnapshotsScanned) { batches.Add(1) })
+	for tick := time.Tick(time.Millisecond); b.local.fileFor(0, membership.UserKey(fmt.Sprint("u", stored))) == nil; {
+		<-tick
+	}
+	if got := batches.Load(); got != 0 {
+		t.Errorf("during a long takeover: got %d batches, want 0", got)
 	}
 }
 

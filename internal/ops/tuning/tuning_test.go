@@ -144,7 +144,7 @@ func TestCollectionStartsWellBeforeTheGoal(t *testing.T) {
 	}
 }
 
-func TestForcedCollectionPrecedesGosOwn(t *testing.T) {
+func TestLargeHeapIsNotCollectedTwice(t *testing.T) {
 	const earliestTrigger, staleGoal = 0.7, 1.1
 	for live := uint64(1 << 30); live <= 32<<30; live += 1 << 28 {
 		for _, allocs := range []float64{0, 1 << 24, 1 << 30} {

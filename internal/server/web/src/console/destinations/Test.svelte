@@ -26,6 +26,7 @@
   let data = $state('')
   let result = $state.raw<Schemas['DestinationTestResult']>()
   let typed = $state<Record<'data' | 'user', Record<string, string>>>({ data: {}, user: {} })
+  let needed = $state.raw<string[]>([])
   const addresses = new Latest<Schemas['ControlAddress'][]>()
   const required = $derived(addresses.value?.some((a) => a.required) && !Object.values(typed.data).some(Boolean))
 
@@ -37,6 +38,7 @@
     const text = draft?.() ?? (await getResource('destination', status.name)).text
     typed.user = blank(text.match(/(?<=formula\b.*\buser\.\??)\w+/g) ?? [])
     if (status.channel) {
+      needed = text.match(/(?<=formula\b.*\buser\.)\w+/g) ?? []
       typed.data = blank(text.match(/(?<=formula\b.*\bdata\.\??)\w+/g) ?? [])
       testAddresses = (await getChannel(status.channel)).test_addresses ?? []
       sendTo = testAddresses[0] ?? ''
@@ -104,7 +106,7 @@
         />
       {/each}
       {#each Object.keys(typed.user) as name (name)}
-        <TextField label={name} bind:value={typed.user[name]!} required={!!status.channel} />
+        <TextField label={name} bind:value={typed.user[name]!} required={needed.includes(name)} />
       {/each}
       {#if addresses.error}<p class="warning">{addresses.error}</p>{/if}
       <Field label="Other values" hint="Optional JSON. In the other tool, look for the user usher-test.">

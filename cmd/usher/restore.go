@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/ops/backupfile"
 	"github.com/usher-audiences/usher/internal/ops/datadir"
 )
@@ -195,7 +196,7 @@ func replace(ctx context.Context, term *terminal, conn *bus.Conn, file *backup.F
 	return err
 }
 
-// reportRestored names what has returned to an earlier state: write keys, accounts and destinations.
+// reportRestored names what has returned to an earlier state: write keys, accounts, secrets and destinations.
 func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 	term.say("credentials are as they were in the backup: write keys and look-up tokens revoked since then work again, and so do removed accounts and old passwords")
 	if keys, err := conn.WriteKeys().List(ctx); err == nil {
@@ -209,6 +210,9 @@ func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 		}
 	}
 	term.say("review them with `usher keys`, `usher tokens` and `usher accounts`")
+	if stored, _ := secret.NewStore(conn, secret.Keys{}).List(ctx); len(stored) > 0 {
+		term.say("stored secrets need the original key: put %s in the data directory, or pass `usher serve --secrets-key-file` or USHER_SECRETS_KEY", secret.KeyFile)
+	}
 	reportPaused(ctx, term, conn)
 }
 

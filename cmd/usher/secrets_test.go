@@ -63,7 +63,9 @@ func TestStoredSecretFromSetToRestore(t *testing.T) {
 	r.node.end(t)
 	r.printed.WriteString(r.node.err.String())
 	r.dir = t.TempDir()
-	mustRun(t, "restore", backup, "--data", r.dir)
+	if _, said := mustRun(t, "restore", backup, "--data", r.dir); !strings.Contains(said, "secrets.key") {
+		t.Errorf("restore does not name the key:\n%s", said)
+	}
 	restored := serveOn(t, r.dir, "--destination-allow-private", r.receiver)
 	r.url = restored.url
 	r.run(exitOK, "", "destinations", "resume", "crm")

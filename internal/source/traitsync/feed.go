@@ -177,7 +177,7 @@ var (
 	ErrInUse = errors.New("another sync is running with this state directory")
 	// ErrShape is returned, before anything is sent, when a table has lost a column
 	// or most of its rows since the run before.
-	ErrShape = errors.New("a source table lost a column or most of its rows")
+	ErrShape = errors.New("a source table may be incomplete")
 	// ErrBadRows is returned, before anything is sent, when no row of a table is usable
 	// or a row of a list cannot be read.
 	ErrBadRows = errors.New("unusable rows")

@@ -1,6 +1,6 @@
 // Package recordfile keeps the latest value of each key in one append-only file, with an index in memory.
 //
-// It is meant for data that can be fetched again. Nothing is synced to disk, and any failure deletes the
+// It is meant for data that can be fetched again. Commits are not synced to disk, and any failure deletes the
 // file. Values are in no other file, so deleting it removes all of their versions.
 package recordfile
 
@@ -23,6 +23,9 @@ const (
 	readAhead, readOne = 256 << 10, 2 << 10
 	// garbageMin is how many bytes of replaced records are not worth a compaction.
 	garbageMin = 4 << 20
+	// unsyncedMax bounds a compaction's output in the page cache. The kernel would write whole files at once, and an
+	// embedded server's syncs, and so live events, would wait for that.
+	unsyncedMax = 4 << 20
 	// compacting is the suffix of the file that a compaction writes.
 	compacting = ".new"
 )
@@ -312,9 +315,14 @@ func (f *File) Rewrite(keep func(next *File, r Record)) {
 	if next == nil {
 		return
 	}
+	var synced int64
 	end, err := f.each(func(r Record) error {
 		keep(next, r)
-		return nil
+		if next.written-synced < unsyncedMax {
+			return nil
+		}
+		synced = next.written
+		return next.file.Sync()
 	})
 	f.mu.Lock()
 	unused := f.file

@@ -135,6 +135,19 @@ func TestCompactionKeepsConcurrentWrites(t *testing.T) {
 }
 
 // Windows allows this only if every descriptor of the file does.
+func TestRewriteThatSyncsKeepsEveryRecord(t *testing.T) {
+	t.Parallel()
+	const keys, repeats = 100, 20_000
+	f := open(t, filepath.Join(t.TempDir(), "file"))
+	for n := range uint64(keys) {
+		f.Put(version(fmt.Sprint("customer-", n), n+1, repeats))
+	}
+	f.Rewrite(func(next *recordfile.File, r recordfile.Record) { next.Put(r) })
+	if got := len(contents(t, f, repeats)); got != keys {
+		t.Errorf("got %d records, want %d", got, keys)
+	}
+}
+
 func TestFileIsReplacedAndRenamedWhileItIsRead(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -147,16 +147,25 @@ func (a *partitionActor) resumeReader() {
 // scanBatchesMax is how many batches of snapshot scans may wait in a partition actor's mailbox.
 const scanBatchesMax = 2
 
+// deferredScanner is a bus that can put off a scan's work until start is closed.
+type deferredScanner interface {
+	ScanSnapshotsAfter(start <-chan struct{}, p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned))
+}
+
 // scanThrottled starts a scan that follows the node's takeovers, and proceeds no faster than the actor takes its batches.
 func (a *partitionActor) scanThrottled(e partition.ScanSnapshots) {
-	start := make(chan struct{})
-	e.Start = start
-	a.node.pacer.afterHold(func() { close(start) })
 	var started atomic.Bool // a bus that answers within the call may be on the actor's goroutine
-	a.node.config.Bus.ScanSnapshots(a.number, e, func(in partition.SnapshotsScanned) {
+	each := func(in partition.SnapshotsScanned) {
 		a.inbox.scanSent(started.Load())
 		a.post(in)
-	})
+	}
+	if b, ok := a.node.config.Bus.(deferredScanner); ok {
+		start := make(chan struct{})
+		a.node.pacer.afterHold(func() { close(start) })
+		b.ScanSnapshotsAfter(start, a.number, e, each)
+	} else {
+		a.node.config.Bus.ScanSnapshots(a.number, e, each)
+	}
 	started.Store(true)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus"
 )
 
 // TestPace checks that background work gets its share of the processors, a smaller one while batches start
@@ -79,6 +80,8 @@ func TestBackgroundWorkWaitsForEveryTakeover(t *testing.T) {
 	})
 }
 
+var _ deferredScanner = (*bus.Bus)(nil)
+
 // slowTakeoverBus reads the checkpoint of partition 1 late, and counts the scans that may start.
 type slowTakeoverBus struct {
 	*testBus
@@ -89,13 +92,11 @@ func (b *slowTakeoverBus) ReadCheckpoint(p int, done func(partition.CheckpointRe
 	time.AfterFunc(time.Millisecond+time.Duration(p)*holdMax/2, func() { b.testBus.ReadCheckpoint(p, done) })
 }
 
-func (b *slowTakeoverBus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
+func (b *slowTakeoverBus) ScanSnapshotsAfter(start <-chan struct{}, p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
 	go func() {
-		if s.Start != nil {
-			<-s.Start
-		}
+		<-start
 		b.started.Add(1)
-		b.testBus.ScanSnapshots(p, s, each)
+		b.ScanSnapshots(p, s, each)
 	}()
 }
 

@@ -43,11 +43,17 @@ const (
 // after an attempt without progress.
 //
 // At most GOMAXPROCS scans run at once. More would be no faster, and would delay the reading of the logs,
-// which users wait for. For the same reason, a large one waits for s.Start.
+// which users wait for.
 func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
+	b.ScanSnapshotsAfter(nil, p, s, each)
+}
+
+// ScanSnapshotsAfter is [Bus.ScanSnapshots], but a large scan waits until start, if it is not nil, is closed. A node
+// closes it when live messages no longer wait for a takeover.
+func (b *Bus) ScanSnapshotsAfter(start <-chan struct{}, p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
 	b.local.beginScan(p, s.Scan <= 1) // an owner numbers its scans from 1
 	b.start(func() {
-		copied := b.prepareScan(p, s.Start)
+		copied := b.prepareScan(p, start)
 		select {
 		case b.scanning <- struct{}{}:
 			defer func() { <-b.scanning }()

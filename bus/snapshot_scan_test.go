@@ -78,7 +78,7 @@ func TestScanYieldsToTakeovers(t *testing.T) {
 		for range cap(start) {
 			start <- struct{}{}
 		}
-		b.ScanSnapshots(0, partition.ScanSnapshots{Scan: 1, Start: start}, func(in partition.SnapshotsScanned) {
+		b.ScanSnapshotsAfter(start, 0, partition.ScanSnapshots{Scan: 1}, func(in partition.SnapshotsScanned) {
 			found += len(in.Heads)
 			if in.Done {
 				close(done)
@@ -93,7 +93,7 @@ func TestScanYieldsToTakeovers(t *testing.T) {
 	// A takeover that does not end gets the copy, but no scan.
 	save(2 * followLag)
 	var batches atomic.Int32
-	b.ScanSnapshots(0, partition.ScanSnapshots{Scan: 1, Start: make(chan struct{})}, func(partition.SnapshotsScanned) { batches.Add(1) })
+	b.ScanSnapshotsAfter(make(chan struct{}), 0, partition.ScanSnapshots{Scan: 1}, func(partition.SnapshotsScanned) { batches.Add(1) })
 	for tick := time.Tick(time.Millisecond); b.local.fileFor(0, membership.UserKey(fmt.Sprint("u", stored))) == nil; {
 		<-tick
 	}

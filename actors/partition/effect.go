@@ -35,9 +35,6 @@ type ReadRuleSet struct {
 type ScanSnapshots struct {
 	Scan    int
 	Records bool
-	// Start may be set by the driver, which closes it when live messages no longer wait for a takeover. Until then, a bus
-	// should put off work that grows with the number of snapshots.
-	Start <-chan struct{}
 }
 
 // Read asks for the log's messages after the cursor: [LogOpened], then each [Message]. If the cursor's

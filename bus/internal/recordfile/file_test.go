@@ -134,7 +134,6 @@ func TestCompactionKeepsConcurrentWrites(t *testing.T) {
 	}
 }
 
-// Windows allows this only if every descriptor of the file does.
 func TestRewriteThatSyncsKeepsEveryRecord(t *testing.T) {
 	t.Parallel()
 	const keys, repeats = 100, 20_000
@@ -148,6 +147,7 @@ func TestRewriteThatSyncsKeepsEveryRecord(t *testing.T) {
 	}
 }
 
+// Windows allows this only if every descriptor of the file does.
 func TestFileIsReplacedAndRenamedWhileItIsRead(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -3,6 +3,7 @@ package rules
 import (
 	"fmt"
 
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -174,6 +175,25 @@ func DecodeHead(payload []byte) (*Transfer, error) {
 	return t, nil
 }
 
+// DecodeMovedEnrollment returns a transfer's head, and the enrollment in a measurement that it moves. The head is nil
+// if it moves none, is malformed, or was sent under a revision before since.
+func DecodeMovedEnrollment(payload []byte, since, measurement uint64, within audience.Millis) (*Transfer, Enrollment) {
+	r := NewSnapshotReader(payload)
+	t := &Transfer{empty: true}
+	if t.readHead(r); t.Kind != PastTransfer {
+		return nil, Enrollment{}
+	}
+	t.readCounted(r)
+	r.readSignatures(t.version)
+	var history State
+	history.ReadThroughTrials(r)
+	e, enrolled := history.Enrollment(measurement, within)
+	if !enrolled || r.Err() != nil || r.revision < since {
+		return nil, Enrollment{}
+	}
+	return t, e
+}
+
 // DecodeTransfer decodes a transfer. It drops the state of conditions that the rule set does not have, after
 // migrating it to their successors. The error is a *[membership.Rejection].
 func (rs *RuleSet) DecodeTransfer(payload []byte) (*Transfer, error) {
@@ -217,10 +237,7 @@ func (rs *RuleSet) decodeTransfer(payload []byte, successors bool) (*Transfer, e
 	r.lenient = true
 	t := &Transfer{from: rs, payload: payload}
 	t.readHead(r)
-	n := r.List()
-	for range n {
-		t.Counted = append(t.Counted, r.Uint())
-	}
+	t.readCounted(r)
 	if r.readSignatures(t.version); !successors {
 		r.signatures = nil
 	}
@@ -271,6 +288,12 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 		if optional > 1 {
 			t.Imports = ReadImportLedger(r)
 		}
+	}
+}
+
+func (t *Transfer) readCounted(r *SnapshotReader) {
+	for range r.List() {
+		t.Counted = append(t.Counted, r.Uint())
 	}
 }
 

@@ -101,6 +101,9 @@ func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced
 		return nil
 	})
 	stopMeter()
+	if err == nil && d.Measured() {
+		err = c.addMerges(ctx, conn, asOf)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -171,6 +174,10 @@ func (c *collector) add(key membership.UserKey, state []byte) {
 			c.Merged[key] = user
 		}
 	}
+	c.set(key, e, enrolled)
+}
+
+func (c *collector) set(key membership.UserKey, e rules.Enrollment, enrolled bool) {
 	hash := c.hash(key)
 	switch i, seen := c.index[hash]; {
 	case seen && enrolled:

@@ -176,11 +176,12 @@ func DecodeHead(payload []byte) (*Transfer, error) {
 }
 
 // DecodeMovedEnrollment returns a transfer's head, and the enrollment in a measurement that it moves. The head is nil
-// if it moves none, is malformed, or was sent under a revision before since.
-func DecodeMovedEnrollment(payload []byte, since, measurement uint64, within audience.Millis) (*Transfer, Enrollment) {
+// if it moves none, is malformed, or was sent before firstRevision.
+func DecodeMovedEnrollment(payload []byte, firstRevision, measurement uint64, within audience.Millis) (*Transfer, Enrollment) {
 	r := NewSnapshotReader(payload)
 	t := &Transfer{empty: true}
-	if t.readHead(r); t.Kind != PastTransfer {
+	t.readHead(r)
+	if t.Kind != PastTransfer {
 		return nil, Enrollment{}
 	}
 	t.readCounted(r)
@@ -188,7 +189,7 @@ func DecodeMovedEnrollment(payload []byte, since, measurement uint64, within aud
 	var history State
 	history.ReadThroughTrials(r)
 	e, enrolled := history.Enrollment(measurement, within)
-	if !enrolled || r.Err() != nil || r.revision < since {
+	if !enrolled || r.Err() != nil || r.revision < firstRevision {
 		return nil, Enrollment{}
 	}
 	return t, e

@@ -1,10 +1,7 @@
 package measure
 
 import (
-	"cmp"
 	"context"
-	"slices"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -15,54 +12,83 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// merge is an enrollment that an identity merge moves to another key.
+// merge is an enrollment that an identity merge moves to another key. The two keys are saved at different times, so
+// both of their snapshots may have it, or neither.
 type merge struct {
-	*rules.Transfer
-	enrollment rules.Enrollment
-	logged     time.Time
+	from, to       membership.UserKey
+	sent, received membership.Position // each in its key's log
+	enrollment     rules.Enrollment
 }
 
-// addMerges applies the identity merges since an instant. The two keys of one are saved at different times, so that
-// both of their snapshots may have its enrollment, or neither.
-func (c *collector) addMerges(ctx context.Context, conn *bus.Conn, since time.Time) error {
+// readMerges returns the merges that a snapshot may lack.
+func (c *collector) readMerges(ctx context.Context, conn *bus.Conn) (merges []merge, err error) {
 	partitions, err := conn.Partitions(ctx)
-	erased := conn.BlockedKeys()
-	if err == nil {
-		err = erased.Refresh(ctx)
+	if err != nil {
+		return nil, err
 	}
-	var merges []merge
-	for p := 0; p < partitions && err == nil; p++ {
-		recent := bus.Range{Filters: []string{subject.Log(p, subject.KindTransfers)}, Since: since.UnixMilli()}
-		err = conn.Scan(ctx, subject.LogStream(p), recent, func(m *jetstream.RawStreamMsg) error {
-			logged := partition.Message{Seq: m.Sequence, Time: m.Time.UnixNano(), Kind: partition.TransferMessage, Payload: m.Data}
-			if t, err := partition.DecodeTransfer(m.Data); err == nil && t.Recalled() == 0 {
+	erased := conn.BlockedKeys()
+	if err := erased.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	for p := range partitions {
+		accepted := make(map[int]membership.Position) // by sender, which repeats transfers after a failover
+		recent := bus.Range{Filters: []string{subject.Log(p, subject.KindTransfers)}, Since: c.savedUntil}
+		err := conn.Scan(ctx, subject.LogStream(p), recent, func(m *jetstream.RawStreamMsg) error {
+			if t, err := partition.DecodeTransfer(m.Data); err == nil && t.Recalled() == 0 && t.Position.Compare(accepted[t.Sender]) > 0 {
+				accepted[t.Sender] = t.Position
 				head, e := rules.DecodeMovedEnrollment(t.Payload, c.firstRevision, c.measurement, c.within)
+				logged := partition.Message{Seq: m.Sequence, Time: m.Time.UnixNano(), Kind: partition.TransferMessage, Payload: m.Data}
 				if head != nil && !erased.Hides(head.To, &logged) {
-					merges = append(merges, merge{head, e, m.Time})
+					sent := membership.Position{At: t.Position.At, Seq: t.Position.Seq}
+					received := membership.Position{At: m.Time.UnixMilli(), Seq: m.Sequence}
+					merges = append(merges, merge{head.From, head.To, sent, received, e})
 				}
 			}
 			return nil
 		})
+		if err != nil {
+			return nil, err
+		}
 	}
-	c.move(merges)
-	return err
+	return merges, nil
 }
 
-// move applies merges in causal order. A key keeps the earlier of two enrollments.
-func (c *collector) move(merges []merge) {
-	slices.SortFunc(merges, func(a, b merge) int { return cmp.Or(cmp.Compare(a.Link.Rank, b.Link.Rank), a.logged.Compare(b.logged)) })
-	received := make(map[membership.UserKey]bool)
-	for _, m := range merges {
-		// Any other enrollment of the sender is that of a device's next visitor.
-		if own, enrolled := c.Of(m.From); !enrolled || own.At == m.enrollment.At || received[m.From] {
-			c.set(m.From, own, false)
-			if c.traced != nil && c.traced(m.From) {
-				c.Merged[m.From] = m.To
+// saved reports whether a key's snapshot reflects its step at a position.
+func (c *collector) saved(key membership.UserKey, p membership.Position) bool {
+	return p.At < c.savedUntil || c.applied[c.hash(key)].Compare(p) >= 0
+}
+
+// dropDoubled removes each enrollment that its recipient has from a sender that still has it. It repeats, because that
+// sender has then received its own earlier merges.
+func (c *collector) dropDoubled(merges []merge) {
+	for again := true; again; {
+		again = false
+		for _, m := range merges {
+			if !c.saved(m.to, m.received) || c.saved(m.from, m.sent) {
+				continue
+			}
+			c.set(m.from, m.enrollment, false)
+			c.applied[c.hash(m.from)], again = m.sent, true
+			if c.traced != nil && c.traced(m.from) {
+				c.Merged[m.from] = m.to
 			}
 		}
-		if own, enrolled := c.Of(m.To); !enrolled || m.enrollment.At < own.At {
-			c.set(m.To, m.enrollment, true)
-			received[m.To] = true
+	}
+}
+
+// addMissed adds each enrollment that has left its sender and not reached its recipient. It stays separate from the
+// recipient's own, as before the merge.
+func (c *collector) addMissed(merges []merge) {
+	for _, m := range merges {
+		if !c.saved(m.from, m.sent) || c.saved(m.to, m.received) {
+			continue
+		}
+		if _, enrolled := c.Of(m.to); !enrolled {
+			c.set(m.to, m.enrollment, true)
+		} else if _, enrolled := c.Of(m.from); !enrolled {
+			c.set(m.from, m.enrollment, true)
+		} else {
+			c.enrollments = append(c.enrollments, m.enrollment)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package measure
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -14,34 +13,42 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// play steps calls a minute apart and logs their transfers. It returns each key's snapshot after each of its steps.
+// play logs and steps calls and their transfers. It returns each key's snapshots, from before its first step on.
 func (s *store) play(calls ...string) map[string][][]byte {
 	check := func(err error) {
 		if err != nil {
 			s.tb.Fatal(err)
 		}
 	}
+	stream, err := s.js.Stream(s.tb.Context(), subject.LogStream(0))
+	check(err)
+	log := func(kind subject.Kind, data []byte) membership.Position {
+		ack, err := s.js.Publish(s.tb.Context(), subject.Log(0, kind), data)
+		check(err)
+		m, err := stream.GetMsg(s.tb.Context(), ack.Sequence)
+		check(err)
+		return membership.Position{At: m.Time.UnixMilli(), Seq: m.Sequence}
+	}
 	users, versions := map[membership.UserKey]*session.Session{}, map[string][][]byte{}
-	at, seq := time.Now().UnixMilli()-30*day, uint64(0)
-	var step func(membership.UserKey, rules.Input)
-	step = func(key membership.UserKey, in rules.Input) {
+	at := time.Now().UnixMilli() - 30*day // for the rules, so that the goal's windows are closed
+	var step func(membership.UserKey, membership.Position, rules.Input)
+	step = func(key membership.UserKey, p membership.Position, in rules.Input) {
 		if users[key] == nil {
-			users[key] = session.New(key, s.set, session.Config{})
+			users[key], versions[string(key)] = session.New(key, s.set, session.Config{}), [][]byte{s.snapshot(string(key))}
 		}
-		seq++
-		in.At, in.Seq = at, seq
+		in.At, in.Seq = at, p.Seq
 		out, err := users[key].Step(s.ev, in)
 		check(err)
 		versions[string(key)] = append(versions[string(key)], partition.EncodeSnapshot(&partition.Snapshot{
-			Evaluation: rules.EvaluationVersion, Revision: 1, Next: membership.Never, Silent: membership.Never, State: users[key].Encode(nil),
+			Evaluation: rules.EvaluationVersion, Revision: 1, AppliedAt: p.At, AppliedSeq: p.Seq, State: users[key].Encode(nil),
 		}))
 		for _, sent := range out.Transfers {
-			data := partition.EncodeTransfer(&partition.Transfer{Position: membership.Position{At: at, Seq: seq}, Payload: sent.Payload})
-			_, err := s.js.Publish(s.tb.Context(), subject.Log(15-int(seq%16), subject.KindTransfers), data) // later ones are read first
-			check(err)
+			p.Order++
+			data := partition.EncodeTransfer(&partition.Transfer{Position: p, Payload: sent.Payload})
 			t, err := s.set.DecodeTransfer(sent.Payload)
 			check(err)
-			step(sent.To, rules.Input{Kind: rules.TransferInput, Transfer: t})
+			step(sent.To, log(subject.KindTransfers, data), rules.Input{Kind: rules.TransferInput, Transfer: t})
+			log(subject.KindTransfers, data) // as after a failover
 		}
 	}
 	for _, call := range calls {
@@ -49,61 +56,80 @@ func (s *store) play(calls ...string) map[string][][]byte {
 		e, err := s.set.DecodeEvent([]byte(call), membership.JSON)
 		check(err)
 		key, _ := rules.SenderOf([]byte(call))
-		step(key, rules.Input{Kind: rules.EventInput, Event: e})
+		step(key, log(subject.KindEvents, []byte(call)), rules.Input{Kind: rules.EventInput, Event: e})
 	}
 	return versions
 }
 
 const (
 	visitorEnters = `{"anonymousId":"device","event":"Checkout Started"}`
+	visitorBuys   = `{"anonymousId":"device","event":"Order Completed","properties":{"total":20}}`
 	userEnters    = `{"userId":"ann","event":"Checkout Started"}`
+	userBuys      = `{"userId":"ann","event":"Order Completed","properties":{"total":50}}`
 	signIn        = `{"type":"identify","anonymousId":"device","userId":"ann"}`
 	rename        = `{"type":"alias","previousId":"ann","userId":"anna"}`
+	renameBack    = `{"type":"alias","previousId":"anna","userId":"ann"}`
 )
 
-func (s *store) expectEnrolled(when string, want int) {
+func (s *store) totals() (enrolled int, revenue float64) {
 	s.tb.Helper()
 	s.flush()
 	r, err := Read(s.tb.Context(), s.conn, "checkout", nil)
 	if err != nil {
 		s.tb.Fatal(err)
 	}
-	if got := r.Treated.Enrolled + r.HeldOut.Enrolled; got != want {
-		s.tb.Errorf("%s: got %d enrolled, want %d", when, got, want)
-	}
+	return r.Treated.Enrolled + r.HeldOut.Enrolled, r.Treated.Revenue + r.HeldOut.Revenue
 }
 
-func TestMergedUserCountsOnceWhicheverKeyIsSaved(t *testing.T) {
+func TestMergedEnrollmentCountsOnceWhicheverKeyIsSaved(t *testing.T) {
 	t.Parallel()
-	for name, calls := range map[string][]string{
-		"sign-in":           {visitorEnters, signIn},
-		"the visitor first": {visitorEnters, userEnters, signIn, rename},
-		"the user first":    {userEnters, visitorEnters, signIn, rename},
+	for name, c := range map[string]struct {
+		calls    []string
+		before   []int // the steps of the device, ann and anna before the first merge
+		enrolled []int // by the keys that are saved; the device is the lowest bit
+		revenue  float64
+	}{
+		"sign-in":           {[]string{visitorEnters, visitorBuys, signIn}, []int{2, 0}, []int{1, 1, 1, 1}, 20},
+		"next visitor":      {[]string{visitorEnters, visitorBuys, userEnters, signIn, visitorEnters}, []int{2, 1}, []int{2, 3, 1, 2}, 20},
+		"renamed back":      {[]string{visitorEnters, visitorBuys, signIn, rename, renameBack}, []int{2, 0, 0}, []int{1, 1, 1, 1, 1, 1, 1, 1}, 20},
+		"the visitor first": {[]string{visitorEnters, visitorBuys, userEnters, userBuys, signIn, rename}, []int{2, 2, 0}, []int{2, 2, 1, 1, 1, 1, 1, 1}, 70},
+		"the user first":    {[]string{userEnters, userBuys, visitorEnters, visitorBuys, signIn, rename}, []int{2, 2, 0}, []int{2, 2, 1, 1, 1, 1, 1, 1}, 70},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStore(t)
-			versions := s.play(calls...)
-			keys := []string{"device", "ann", "anna"}[:len(versions)]
-			for saved := range 1 << len(keys) {
-				for i, key := range keys {
-					s.put(key, versions[key][(saved>>i&1)*(len(versions[key])-1)])
+			versions := s.play(c.calls...)
+			for saved, want := range c.enrolled {
+				for i, steps := range c.before {
+					key := []string{"device", "ann", "anna"}[i]
+					if saved>>i&1 == 1 {
+						steps = len(versions[key]) - 1
+					}
+					s.put(key, versions[key][steps])
 				}
-				s.expectEnrolled(fmt.Sprintf("saved %03b", saved), 1)
+				if enrolled, revenue := s.totals(); enrolled != want || revenue != c.revenue {
+					t.Errorf("saved %03b: got %d users and revenue %v, want %d and %v", saved, enrolled, revenue, want, c.revenue)
+				}
 			}
 		})
 	}
 }
 
-func TestMergeKeepsNextVisitorAndEndsWithMeasurement(t *testing.T) {
+func TestMergedEnrollmentEndsWithItsMeasurement(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
-	device := s.play(visitorEnters, signIn, visitorEnters)["device"]
-	s.put("device", device[len(device)-1])
-	s.expectEnrolled("a shared device", 2)
+	device := s.play(visitorEnters, signIn)["device"]
 	for _, text := range []string{strings.Replace(stored, "7d", "8d", 1), stored} {
 		if _, err := s.conn.Definitions().Apply(t.Context(), parse(t, text), bus.ApplyOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		s.expectEnrolled("a new measurement", 0)
+	}
+	swept, err := partition.DecodeSnapshot(device[len(device)-1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	swept.Revision = 3
+	s.put("device", partition.EncodeSnapshot(swept))
+	if enrolled, _ := s.totals(); enrolled != 0 {
+		t.Errorf("got %d users, want 0", enrolled)
 	}
 }

@@ -89,7 +89,7 @@ func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced
 		return nil, err
 	}
 	c := newCollector(d)
-	c.traced = traced
+	c.traced, c.savedUntil = traced, asOf.UnixMilli()
 	if c.firstRevision, err = unsavedStart(ctx, conn, d); err != nil {
 		return nil, err
 	}
@@ -101,11 +101,16 @@ func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced
 		return nil
 	})
 	stopMeter()
-	if err == nil && d.Measured() {
-		err = c.addMerges(ctx, conn, asOf)
-	}
 	if err != nil {
 		return nil, err
+	}
+	if d.Measured() && d.Scope == "" {
+		merges, err := c.readMerges(ctx, conn)
+		if err != nil {
+			return nil, err
+		}
+		c.dropDoubled(merges)
+		c.addMissed(merges)
 	}
 	now, err := FindAudience(ctx, conn, d.Audience)
 	if err != nil {
@@ -125,6 +130,9 @@ type collector struct {
 
 	firstRevision uint64 // snapshots of earlier revisions precede the measurement
 
+	savedUntil int64                             // every snapshot reflects the messages before this instant
+	applied    map[[2]uint64]membership.Position // of the snapshots that reflect later ones
+
 	seeds       [2]maphash.Seed
 	index       map[[2]uint64]int
 	enrollments []rules.Enrollment // At is Never for a key that has lost its enrollment
@@ -139,7 +147,8 @@ func newCollector(d *audience.Definition) *collector {
 	c := &collector{
 		definition: d, measurement: rules.MeasurementID(d),
 		seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, index: make(map[[2]uint64]int),
-		Merged: make(map[membership.UserKey]membership.UserKey),
+		applied: make(map[[2]uint64]membership.Position),
+		Merged:  make(map[membership.UserKey]membership.UserKey),
 	}
 	if d.Goal != nil {
 		c.within = d.Goal.Within
@@ -154,10 +163,12 @@ func (c *collector) addRecord(key membership.UserKey, data []byte) {
 		c.unreadable++
 		return
 	}
-	if c.firstRevision > 0 {
-		if head, err := partition.DecodeSnapshotHead(data); err == nil && head.Revision < c.firstRevision {
-			return
-		}
+	head, err := partition.DecodeSnapshotHead(data)
+	if err == nil && head.Revision < c.firstRevision {
+		return
+	}
+	if head.Applied.At >= c.savedUntil {
+		c.applied[c.hash(key)] = head.Applied
 	}
 	c.add(key, state)
 }

@@ -135,7 +135,7 @@ func read(ctx context.Context, conn *bus.Conn, destinations *destination.Service
 		return nil, err
 	}
 	if d.Measured() || d.Scope == "" && slices.ContainsFunc(p.users, user.mayHaveSignedIn) {
-		all, err := measure.Collect(ctx, conn, d, p.has, progress)
+		all, err := measure.Collect(ctx, conn, d, p.precedes, progress)
 		if err != nil {
 			return nil, err
 		}

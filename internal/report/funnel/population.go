@@ -102,6 +102,12 @@ func (p *population) has(key membership.UserKey) bool {
 	return found
 }
 
+// precedes reports whether a key has a user whom a merge at an instant can cover, unlike a device's next visitor.
+func (p *population) precedes(key membership.UserKey, merged int64) bool {
+	i, found := p.byKey[key]
+	return found && (p.users[i].entry == none || p.entries[p.users[i].entry].At <= merged)
+}
+
 // mayHaveSignedIn reports whether u is a visitor who has exited, so that no transition would record a merge.
 func (u user) mayHaveSignedIn() bool {
 	return u.anonymous && u.membership == none && u.mergedInto == none

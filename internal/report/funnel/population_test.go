@@ -78,3 +78,12 @@ func TestSnapshotsMayLagBehindAMerge(t *testing.T) {
 		}
 	}
 }
+
+func TestMergeDoesNotCoverNextVisitor(t *testing.T) {
+	t.Parallel()
+	for history, want := range map[string]bool{"+a": true, "+a -a": true, "+a -a/u +u/a": false, "+a -a/u +u/a +a": false, "+a -a +a": false} {
+		if got := replay(history).precedes("a", 1); got != want {
+			t.Errorf("%s: got %v, want %v", history, got, want)
+		}
+	}
+}

@@ -20,17 +20,13 @@ type merge struct {
 	enrollment     rules.Enrollment
 }
 
-// readMerges returns the merges that a snapshot may lack.
-func (c *collector) readMerges(ctx context.Context, conn *bus.Conn) (merges []merge, err error) {
-	partitions, err := conn.Partitions(ctx)
-	if err != nil {
-		return nil, err
-	}
+// readMerges returns the merges that a snapshot may lack, given the checkpoints from before the snapshots were read.
+func (c *collector) readMerges(ctx context.Context, conn *bus.Conn, checkpoints []*partition.Checkpoint) (merges []merge, err error) {
 	erased := conn.BlockedKeys()
 	if err := erased.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	for p := range partitions {
+	for p, checkpoint := range checkpoints {
 		accepted := make(map[int]membership.Position) // by sender, which repeats transfers after a failover
 		recent := bus.Range{Filters: []string{subject.Log(p, subject.KindTransfers)}, Since: c.savedUntil}
 		err := conn.Scan(ctx, subject.LogStream(p), recent, func(m *jetstream.RawStreamMsg) error {
@@ -40,8 +36,7 @@ func (c *collector) readMerges(ctx context.Context, conn *bus.Conn) (merges []me
 				logged := partition.Message{Seq: m.Sequence, Time: m.Time.UnixNano(), Kind: partition.TransferMessage, Payload: m.Data}
 				if head != nil && !erased.Hides(head.To, &logged) {
 					sent := membership.Position{At: t.Position.At, Seq: t.Position.Seq}
-					received := membership.Position{At: m.Time.UnixMilli(), Seq: m.Sequence}
-					merges = append(merges, merge{head.From, head.To, sent, received, e})
+					merges = append(merges, merge{head.From, head.To, sent, receivedAt(m, t, checkpoint), e})
 				}
 			}
 			return nil
@@ -51,6 +46,16 @@ func (c *collector) readMerges(ctx context.Context, conn *bus.Conn) (merges []me
 		}
 	}
 	return merges, nil
+}
+
+// receivedAt returns a transfer's position in its log, or the log's start if the checkpoint has it or an earlier copy.
+func receivedAt(m *jetstream.RawStreamMsg, t *partition.Transfer, checkpoint *partition.Checkpoint) membership.Position {
+	for _, taken := range checkpoint.Taken {
+		if taken.Sender == t.Sender && taken.Position.Compare(t.Position) >= 0 {
+			return membership.Position{}
+		}
+	}
+	return membership.Position{At: m.Time.UnixMilli(), Seq: m.Sequence}
 }
 
 // saved reports whether a key's snapshot reflects its step at a position.
@@ -69,7 +74,7 @@ func (c *collector) dropDoubled(merges []merge) {
 			}
 			c.set(m.from, m.enrollment, false)
 			c.applied[c.hash(m.from)], again = m.sent, true
-			if c.traced != nil && c.traced(m.from) {
+			if c.traced != nil && c.traced(m.from, m.sent.At) {
 				c.Merged[m.from] = m.to
 			}
 		}

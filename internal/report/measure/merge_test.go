@@ -133,3 +133,23 @@ func TestMergedEnrollmentEndsWithItsMeasurement(t *testing.T) {
 		t.Errorf("got %d users, want 0", enrolled)
 	}
 }
+
+func TestRepeatOfSavedMergeAddsNobody(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	s.play(visitorEnters, signIn)
+	c := newCollector(parse(t, stored)[0])
+	c.savedUntil = 1
+	for sender, want := range []int{0, 1} { // the transfers are those of partition 0
+		taken := partition.Taken{Sender: sender, Position: membership.Position{At: membership.Never}}
+		merges, err := c.readMerges(t.Context(), s.conn, []*partition.Checkpoint{{Taken: []partition.Taken{taken}}})
+		if err != nil || len(merges) != 1 {
+			t.Fatalf("got %v, %v; want one merge", merges, err)
+		}
+		c.applied[c.hash("device")] = merges[0].sent
+		c.addMissed(merges)
+		if len(c.enrollments) != want {
+			t.Errorf("the checkpoint has the transfers of %d: got %d added, want %d", sender, len(c.enrollments), want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -78,9 +79,13 @@ func (c *collector) Of(key membership.UserKey) (e rules.Enrollment, enrolled boo
 }
 
 // Collect reads an audience's enrollments, of which an unmeasured one has none. It fails if the measurement
-// changes meanwhile. Traced selects the keys of Merged, and may be nil.
-func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced func(membership.UserKey) bool, progress func(Progress)) (*Enrollments, error) {
+// changes meanwhile. Traced selects the keys of Merged, given the latest time at which one was merged, and may be nil.
+func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced func(membership.UserKey, int64) bool, progress func(Progress)) (*Enrollments, error) {
 	asOf, err := conn.SavedUntil(ctx, conn.Now())
+	if err != nil {
+		return nil, err
+	}
+	checkpoints, err := readCheckpoints(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +95,7 @@ func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced
 	}
 	c := newCollector(d)
 	c.traced, c.savedUntil = traced, asOf.UnixMilli()
-	if c.firstRevision, err = unsavedStart(ctx, conn, d); err != nil {
+	if c.firstRevision, err = unsavedStart(ctx, conn, d, checkpoints); err != nil {
 		return nil, err
 	}
 	var scanned atomic.Uint64
@@ -105,7 +110,7 @@ func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced
 		return nil, err
 	}
 	if d.Measured() && d.Scope == "" {
-		merges, err := c.readMerges(ctx, conn)
+		merges, err := c.readMerges(ctx, conn, checkpoints)
 		if err != nil {
 			return nil, err
 		}
@@ -138,7 +143,7 @@ type collector struct {
 	enrollments []rules.Enrollment // At is Never for a key that has lost its enrollment
 	unreadable  int
 
-	traced func(membership.UserKey) bool // nil for none
+	traced func(membership.UserKey, int64) bool // nil for none
 	// Merged maps each traced key that has no enrollment to the user into whom it was merged, if any.
 	Merged map[membership.UserKey]membership.UserKey
 }
@@ -180,7 +185,7 @@ func (c *collector) add(key membership.UserKey, state []byte) {
 		c.unreadable++
 		return
 	}
-	if !enrolled && c.traced != nil && c.traced(key) {
+	if !enrolled && c.traced != nil && c.traced(key, membership.Never) {
 		if user, _ := session.DecodeMergedInto(state); user != "" { // the state was just read without an error
 			c.Merged[key] = user
 		}
@@ -225,14 +230,14 @@ func (c *collector) report(asOf time.Time) *Report {
 // unsavedStart returns the revision that started a measurement, if older snapshots may still be
 // stored, and otherwise 0. Those can hold a discarded measurement with the same identity: that of
 // an audience that was deleted and recreated, or edited and changed back.
-func unsavedStart(ctx context.Context, conn *bus.Conn, d *audience.Definition) (uint64, error) {
+func unsavedStart(ctx context.Context, conn *bus.Conn, d *audience.Definition, checkpoints []*partition.Checkpoint) (uint64, error) {
 	newest, err := conn.Definitions().Newest(ctx)
 	if err != nil {
 		return 0, err
 	}
-	saved, err := savedRevision(ctx, conn, newest)
-	if err != nil {
-		return 0, err
+	saved := newest
+	for _, checkpoint := range checkpoints {
+		saved = min(saved, checkpoint.Revision)
 	}
 	identity := d.Measurement()
 	for revision := newest; revision > max(saved, 1); revision-- {
@@ -247,23 +252,20 @@ func unsavedStart(ctx context.Context, conn *bus.Conn, d *audience.Definition) (
 	return 0, nil
 }
 
-// savedRevision returns the revision, at most newest, that all stored snapshots reflect.
-func savedRevision(ctx context.Context, conn *bus.Conn, newest uint64) (uint64, error) {
+// readCheckpoints returns each partition's checkpoint, or an empty one.
+func readCheckpoints(ctx context.Context, conn *bus.Conn) (all []*partition.Checkpoint, err error) {
 	partitions, err := conn.Partitions(ctx)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	for p := range partitions {
 		checkpoint, err := conn.Checkpoint(ctx, p)
 		if err != nil {
-			return 0, fmt.Errorf("read the checkpoint of partition %d: %w", p, err)
+			return nil, fmt.Errorf("read the checkpoint of partition %d: %w", p, err)
 		}
-		if checkpoint == nil {
-			return 0, nil
-		}
-		newest = min(newest, checkpoint.Revision)
+		all = append(all, cmp.Or(checkpoint, &partition.Checkpoint{}))
 	}
-	return newest, nil
+	return all, nil
 }
 
 // Progress is how far a report has come, in snapshots.

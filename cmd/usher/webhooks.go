@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"sync"
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
@@ -130,12 +131,26 @@ func runWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []des
 
 // changeWebhooks carries out --parked, --discard, --resume or --skip.
 func changeWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []destination.Config, flags *webhooksFlags) error {
-	var failed error
+	var all sync.WaitGroup
+	failures := make([]error, len(hooks))
+	pending := make([]uint64, len(hooks))
+	resume := !flags.parked && !flags.discard
 	for i := range hooks {
+		switch engine, err := destination.New(nc, hooks[i]); {
+		case err != nil:
+			failures[i] = err
+		case resume: // all at once, because a running one takes seconds to confirm
+			all.Go(func() { pending[i], failures[i] = engine.Resume(ctx, flags.skip) })
+		default:
+			failures[i] = settleParked(ctx, term, engine, hooks[i].Destination.Name, flags.parked)
+		}
+	}
+	all.Wait()
+	var failed error
+	for i, err := range failures {
 		name := hooks[i].Destination.Name
-		engine, err := destination.New(nc, hooks[i])
-		if err == nil {
-			err = changeWebhook(ctx, term, engine, name, flags)
+		if resume {
+			err = sayResumed(term, name, flags.skip, pending[i], err)
 		}
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("webhook %s: %w", name, err))
@@ -144,28 +159,28 @@ func changeWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []
 	return failed
 }
 
-func changeWebhook(ctx context.Context, term *terminal, engine *destination.Engine, name string, flags *webhooksFlags) error {
-	if flags.parked {
+func settleParked(ctx context.Context, term *terminal, engine *destination.Engine, name string, send bool) error {
+	if send {
 		result, err := engine.Redrive(ctx)
 		term.print("%s: %s sent%s", name, count(result.Sent, "parked transition"), result.Unsent())
 		return cmp.Or(err, result.Err, context.Cause(ctx))
 	}
-	if flags.discard {
-		result, err := engine.Discard(ctx)
-		if err != nil {
-			return err
-		}
-		return sayDiscarded(term, name, &result)
+	result, err := engine.Discard(ctx)
+	if err != nil {
+		return err
 	}
-	pending, err := engine.Resume(ctx, flags.skip)
+	return sayDiscarded(term, name, &result)
+}
+
+func sayResumed(term *terminal, name string, skip bool, pending uint64, err error) error {
 	switch {
-	case errors.Is(err, control.ErrUnchanged) && flags.skip:
+	case errors.Is(err, control.ErrUnchanged) && skip:
 		term.print("%s: unchanged; it is a mirror, which only --resume continues", name)
 	case errors.Is(err, control.ErrUnchanged):
 		term.print("%s: unchanged; it is not paused", name)
 	case err != nil:
 		return err
-	case flags.skip:
+	case skip:
 		term.print("%s: skips the entries up to now, and sends later ones", name)
 	default:
 		term.print("%s: resumed, with %s", name, count(pending, "pending transition"))

@@ -162,6 +162,39 @@ func TestRestoredMirrorAddsNobodyWhoLeft(t *testing.T) {
 	}
 }
 
+// TestSkipOutlastsConcurrentReport stores a configuration that was read before the skip, as a running webhook may.
+func TestSkipOutlastsConcurrentReport(t *testing.T) {
+	t.Parallel()
+	s, r := start(t), receive(t, always(http.StatusOK))
+	e := s.webhook(s.client, preset.Config{URL: r.URL, Mode: preset.Trigger})
+	s.background(e.Run)
+	s.await("crm", is(destination.StateRunning))
+	js, err := jetstream.New(s.client.Conn())
+	s.must(err)
+	read := func() jetstream.ConsumerConfig {
+		consumer, err := js.Consumer(t.Context(), subject.StreamTransitions, "crm_cart")
+		s.must(err)
+		return consumer.CachedInfo().Config
+	}
+	stale, done := read(), make(chan error, 1)
+	go func() {
+		_, err := e.Resume(t.Context(), true)
+		done <- err
+	}()
+	const key = "usher_skip_until"
+	var want string
+	s.until("the skip is stored", func() bool {
+		want = read().Metadata[key]
+		return want != ""
+	})
+	_, err = js.UpdateConsumer(t.Context(), subject.StreamTransitions, stale)
+	s.must(err)
+	s.must(<-done)
+	if got := read().Metadata[key]; got != want {
+		t.Errorf("got a skip until %q, want %q", got, want)
+	}
+}
+
 // A start time would be wrong on a replica that is still catching up after a restore.
 func TestNewDestinationStartsAtTheLeadersSequence(t *testing.T) {
 	t.Parallel()

@@ -117,7 +117,7 @@ func (in *inspector) webhooks(ctx context.Context) ([]Status, error) {
 func (in *inspector) fill(ctx context.Context, s *Status, info *jetstream.ConsumerInfo) (err error) {
 	r := readReport(&info.Config)
 	s.Counts, s.State = r.Counts, r.State
-	if info.NumWaiting == 0 && pinOf(info) == "" {
+	if unattended(info) {
 		s.State = StateStopped
 	}
 	if s.Pending = info.NumPending + uint64(info.NumAckPending); s.Pending > 0 {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -13,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/wire/pause"
 )
 
@@ -135,19 +137,42 @@ func (e *Engine) Resume(ctx context.Context, skip bool) (pending uint64, err err
 		return 0, err
 	}
 	info := consumer.CachedInfo()
-	metadata := info.Config.Metadata
+	until := info.Config.Metadata[skipKey]
 	switch trigger := e.cfg.Destination.Mode == preset.Trigger; {
 	case skip && trigger:
-		metadata[skipKey] = info.TimeStamp.Format(time.RFC3339Nano)
+		until = info.TimeStamp.Format(time.RFC3339Nano)
 	case skip || !e.readSwitch(info):
 		return 0, control.ErrUnchanged
 	case !trigger:
-		metadata[skipKey] = metadata[bus.RestoredKey]
+		until = info.Config.Metadata[bus.RestoredKey]
 	}
-	r := readReport(&info.Config)
-	r.State = StateRunning
-	metadata[reportKey] = r.encode()
-	delete(metadata, bus.RestoredKey)
-	_, err = e.js.UpdateConsumer(ctx, subject.StreamTransitions, info.Config)
-	return info.NumPending + uint64(info.NumAckPending), err
+	return info.NumPending + uint64(info.NumAckPending), e.storeResumed(ctx, consumer, until)
+}
+
+// storeResumed removes a webhook's restore mark and sets its skipKey. NATS has no conditional update of a consumer, so a
+// running process can undo that with a configuration that it read up to leaseFor earlier. It is then repeated.
+func (e *Engine) storeResumed(ctx context.Context, consumer jetstream.Consumer, until string) (err error) {
+	info := consumer.CachedInfo()
+	before, running := maps.Clone(info.Config.Metadata), !unattended(info)
+	for stored := time.Now(); ; {
+		if metadata := info.Config.Metadata; metadata[skipKey] == before[skipKey] && metadata[bus.RestoredKey] == before[bus.RestoredKey] {
+			r := readReport(&info.Config)
+			r.State = StateRunning
+			metadata[reportKey], metadata[skipKey] = r.encode(), until
+			delete(metadata, bus.RestoredKey)
+			if _, err := e.js.UpdateConsumer(ctx, subject.StreamTransitions, info.Config); err != nil {
+				return err
+			}
+			stored = time.Now()
+		}
+		if !running || time.Since(stored) > leaseFor {
+			return nil
+		}
+		if err := retry.Sleep(ctx, recoveryPollEvery); err != nil {
+			return err
+		}
+		if info, err = consumer.Info(ctx); err != nil {
+			return err
+		}
+	}
 }

@@ -42,6 +42,9 @@ func pinOf(info *jetstream.ConsumerInfo) string {
 	return info.PriorityGroups[0].PinnedClientID
 }
 
+// unattended reports whether no process reads a consumer.
+func unattended(info *jetstream.ConsumerInfo) bool { return info.NumWaiting == 0 && pinOf(info) == "" }
+
 // settings are a consumer's desired configuration. A zero field means no opinion.
 type settings struct {
 	ackWait time.Duration

@@ -48,6 +48,7 @@ type user struct {
 	entry      int32 // the last transition, if that is an entry
 
 	enrolledAt int64
+	outlasted  int64 // the time of the latest merge that left the key a member
 
 	anonymous, enrolled, heldOut, converted bool
 }
@@ -105,7 +106,10 @@ func (p *population) has(key membership.UserKey) bool {
 // precedes reports whether a key has a user whom a merge at an instant can cover, unlike a device's next visitor.
 func (p *population) precedes(key membership.UserKey, merged int64) bool {
 	i, found := p.byKey[key]
-	return found && (p.users[i].entry == none || p.entries[p.users[i].entry].At <= merged)
+	if !found || merged <= p.users[i].outlasted {
+		return false
+	}
+	return p.users[i].entry == none || p.entries[p.users[i].entry].At <= merged
 }
 
 // mayHaveSignedIn reports whether u is a visitor who has exited, so that no transition would record a merge.
@@ -141,6 +145,11 @@ func (p *population) add(t *transition, seq uint64, stored time.Time) {
 		p.memberships[u.membership].ended, u.membership = t.At.UnixMilli(), none
 	}
 	if from, into := t.merge(); p.has(from) {
+		// An anonymous member is merged by its own exit. Without one, it rests on activity after the sign-in.
+		if device := &p.users[p.byKey[from]]; device.anonymous && device.membership != none {
+			device.outlasted = t.At.UnixMilli()
+			return
+		}
 		p.merge(from, into)
 		p.former[from] = span{p.byKey[from], t.At.UnixMilli()}
 		delete(p.byKey, from) // its later entries are another user's, as on a shared device

@@ -40,6 +40,10 @@ func TestMergedIDsAreOneUser(t *testing.T) {
 		"+a +u/a -a/u":                     1,
 		"+u +a -a/u":                       1,
 		"+a -a/u +u/a +a -a/v +v/a":        2, // a shared device
+		"+a +u/a":                          2, // the device's activity after the sign-in keeps it a member
+		"+a -a/u +a +u/a":                  2, // its next visitor enters before the user does
+		"+a +u/a -a/v +v/a":                2,
+		"+a -a +u/a":                       1,
 		"+u -u/a +a":                       2, // the merged history ends the user's membership
 		"+u -u/v +v/u -v/u +u/v":           1, // renamed, and back
 		"+a1 +a2 -a1/u +u/a1 -a2/u -u +u ": 1,
@@ -81,7 +85,9 @@ func TestSnapshotsMayLagBehindAMerge(t *testing.T) {
 
 func TestMergeDoesNotCoverNextVisitor(t *testing.T) {
 	t.Parallel()
-	for history, want := range map[string]bool{"+a": true, "+a -a": true, "+a -a/u +u/a": false, "+a -a/u +u/a +a": false, "+a -a +a": false} {
+	for history, want := range map[string]bool{
+		"+a": true, "+a -a": true, "+a -a/u +u/a": false, "+a -a/u +u/a +a": false, "+a -a +a": false, "+a +u/a": false,
+	} {
 		if got := replay(history).precedes("a", 1); got != want {
 			t.Errorf("%s: got %v, want %v", history, got, want)
 		}

@@ -55,7 +55,8 @@ publishes a transition whenever a user enters or exits an audience.
   usher watch                      print transitions
 
 Every flag has an environment variable: --sessions-max is USHER_SESSIONS_MAX.
-The command line takes precedence.
+--config FOLDER, or USHER_CONFIG, reads such variables from FOLDER/usher.env.
+The command line takes precedence over that file, and both over the environment.
 
 Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 130 interrupted.`,
@@ -64,9 +65,7 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 		SilenceUsage:  true,
 		Args:          noCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			return flagsFromEnvironment(cmd, term)
-		},
+
 		CompletionOptions:          cobra.CompletionOptions{HiddenDefaultCmd: true},
 		SuggestionsMinimumDistance: 2,
 	}
@@ -77,6 +76,7 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 		}
 		return &usageError{err: err}
 	})
+	addConfigFlag(root, term)
 	addCommands(root, term)
 	root.SetHelpCommandGroupID(groupStart)
 	addConnectionHelp(root)
@@ -105,7 +105,7 @@ func addCommands(root *cobra.Command, term *terminal) {
 	group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newEvents)
 	group("Erase users", newForget, newErasures)
 	group("Control access", newKeys, newTokens, newSecrets, newAccounts, newAuth, newAudit)
-	group("Operate", newStatus, newDoctor, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate)
+	group("Operate", newCluster, newStatus, newDoctor, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate)
 }
 
 // asUsage makes wrong arguments a usage error.
@@ -130,26 +130,29 @@ func noCommand(cmd *cobra.Command, args []string) error {
 	return &usageError{err: err}
 }
 
-// flagsFromEnvironment sets each flag that was not given from USHER_<FLAG>, unless one of its alternatives
-// was given.
 func flagsFromEnvironment(cmd *cobra.Command, term *terminal) error {
+	return flagsFrom(cmd, term, "the environment", term.env)
+}
+
+// flagsFrom sets each flag that is not yet set from USHER_<FLAG> in a source, unless one of its alternatives is set.
+func flagsFrom(cmd *cobra.Command, term *terminal, source string, lookup func(string) (string, bool)) error {
 	given := make(map[string]bool)
 	cmd.Flags().Visit(func(f *pflag.Flag) { given[f.Name] = true })
 	var failed error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		name := environmentName(f.Name)
-		value, ok := term.env(name)
+		value, ok := lookup(name)
 		if given[f.Name] || !ok || failed != nil {
 			return
 		}
 		for _, other := range f.Annotations[alternatives] {
 			if given[other] {
-				term.say("ignoring %s from the environment because --%s is set", name, other)
+				term.say("ignoring %s from %s because --%s is set", name, source, other)
 				return
 			}
 		}
 		if err := cmd.Flags().Set(f.Name, value); err != nil {
-			failed = usagef("%s=%q in the environment: %w", name, value, err)
+			failed = usagef("%s=%q in %s: %w", name, value, source, err)
 		}
 	})
 	return failed

@@ -1,0 +1,93 @@
+package clusterdir
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/usher-audiences/usher/deploy"
+)
+
+const serverHeader = `# The NATS server of %s. Start it with "usher cluster server FOLDER", or in this
+# folder with "nats-server -c nats.conf".
+`
+
+var (
+	headerComment  = regexp.MustCompile(`\A(#.*\n)+`)
+	include        = regexp.MustCompile(`(?m)^[^#\n]*\binclude "([^"]+)"`)
+	variable       = regexp.MustCompile(`\$USHER_\w+`)
+	partitionCount = regexp.MustCompile(`(partition\(|--partitions |<key>\. )` + strconv.Itoa(DefaultPartitions) + `\b`)
+)
+
+// serverFiles returns deploy/nats/cluster-tls.conf as nats.conf, and the files that it includes. Their variables
+// are filled in, because an included file sees only those of the environment.
+func (a *authority) serverFiles(host Host) ([]file, error) {
+	values := a.serverValues(host)
+	var files []file
+	for pending := []string{"cluster-tls.conf"}; len(pending) > 0; pending = pending[1:] {
+		name := pending[0]
+		source, err := deploy.Files.ReadFile("nats/" + name)
+		if err != nil {
+			return nil, err
+		}
+		text, err := fillIn(string(source), values)
+		if err != nil {
+			return nil, fmt.Errorf("deploy/nats/%s: %w", name, err)
+		}
+		text = partitionCount.ReplaceAllString(text, "${1}"+strconv.Itoa(a.Partitions))
+		for _, found := range include.FindAllStringSubmatch(text, -1) {
+			pending = append(pending, found[1])
+		}
+		if len(files) == 0 {
+			name = serverFile
+			text = fmt.Sprintf(serverHeader, host) + headerComment.ReplaceAllString(text, "")
+		}
+		files = append(files, file{name, []byte(text), private})
+	}
+	return files, nil
+}
+
+// serverValues returns the value of each variable of deploy/nats, in the server's syntax.
+func (a *authority) serverValues(host Host) map[string]string {
+	values := map[string]string{
+		"USHER_NATS_NAME":            host.Folder(),
+		"USHER_NATS_LISTEN":          host.listen(anyAddress, clientPort),
+		"USHER_NATS_HTTP":            host.listen(loopback, monitoringPort),
+		"USHER_NATS_ROUTE_LISTEN":    host.listen(anyAddress, routePort),
+		"USHER_NATS_ROUTE_ADVERTISE": host.address(routePort),
+		"USHER_NATS_STORE":           dataFolder,
+		"USHER_NATS_CA":              caFile,
+		"USHER_NATS_CERT":            certFile,
+		"USHER_NATS_KEY":             keyFile,
+	}
+	maps.Copy(values, a.Passwords)
+	for name, value := range values {
+		values[name] = strconv.Quote(value)
+	}
+	var routes []string
+	for _, peer := range a.Hosts {
+		routes = append(routes, strconv.Quote("nats://usher:"+a.Passwords[routePassword]+"@"+peer.address(routePort)))
+	}
+	values["USHER_NATS_ROUTES"] = "[" + strings.Join(routes, ", ") + "]"
+	return values
+}
+
+// fillIn replaces the variables outside comments. Such a line loses its comment, which gives an example value.
+func fillIn(text string, values map[string]string) (string, error) {
+	var filled strings.Builder
+	for line := range strings.Lines(text) {
+		code, _, _ := strings.Cut(line, "#")
+		for _, name := range variable.FindAllString(code, -1) {
+			value, ok := values[name[1:]]
+			if !ok {
+				return "", fmt.Errorf("no value for %s", name)
+			}
+			code = strings.Replace(code, name, value, 1)
+			line = strings.TrimRight(code, " \r\n") + "\n"
+		}
+		filled.WriteString(line)
+	}
+	return filled.String(), nil
+}

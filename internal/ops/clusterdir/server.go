@@ -1,0 +1,97 @@
+package clusterdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/usher-audiences/usher/internal/wire/filelock"
+)
+
+// ErrNoServer is wrapped by the error for a folder that is not a host's.
+var ErrNoServer = errors.New("has no " + serverFile)
+
+// listenMax bounds the wait for a server's ports, which open after it has recovered its streams.
+const listenMax = time.Minute
+
+// Server is a running NATS server.
+type Server struct {
+	server *server.Server
+	lock   *filelock.File
+}
+
+// CheckHostFolder returns an error unless a folder has a server's configuration.
+func CheckHostFolder(folder string) error {
+	if _, err := os.Stat(folder); err != nil {
+		return err
+	}
+	_, err := os.Stat(filepath.Join(folder, serverFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s %w", folder, ErrNoServer)
+	}
+	return err
+}
+
+// StartServer starts the server of a host's folder, and does not wait for the other hosts. As in nats-server,
+// the log goes to standard error, and a fatal error such as a port in use ends the process.
+//
+// It briefly changes the working directory, so nothing else may run meanwhile.
+func StartServer(folder string) (*Server, error) {
+	options, err := readOptions(folder)
+	if err != nil {
+		return nil, fmt.Errorf("NATS configuration in %s: %w", folder, err)
+	}
+	options.NoSigs = true
+	options.Logtime = true // the default of nats-server
+	if err := os.MkdirAll(options.StoreDir, folderMode); err != nil {
+		return nil, err
+	}
+	lock, err := filelock.Open(filepath.Join(options.StoreDir, "nats.lock"), errors.New("the server of this folder is already running"))
+	if err != nil {
+		return nil, err
+	}
+	s, err := server.NewServer(options)
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	s.ConfigureLogger()
+	s.Start()
+	started := &Server{server: s, lock: lock}
+	if !s.ReadyForConnections(listenMax) {
+		return nil, errors.Join(errors.New("the NATS server does not accept connections: see its log"), started.Stop())
+	}
+	return started, nil
+}
+
+// readOptions reads the configuration from inside its folder, because the server resolves paths against the
+// working directory.
+func readOptions(folder string) (options *server.Options, err error) {
+	before, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Chdir(folder); err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.Chdir(before)) }()
+	if options, err = server.ProcessConfigFile(serverFile); err != nil {
+		return nil, err
+	}
+	if options.ConfigFile, err = filepath.Abs(serverFile); err != nil {
+		return nil, err
+	}
+	options.StoreDir, err = filepath.Abs(options.StoreDir)
+	return options, err
+}
+
+// Stop stops the server, and waits until its files are closed.
+func (s *Server) Stop() error {
+	s.server.Shutdown()
+	s.server.WaitForShutdown()
+	return s.lock.Close()
+}

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 
 	"github.com/usher-audiences/usher/internal/wire/ingest"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -92,7 +93,8 @@ func WithPacing() Option {
 // if no server accepts the connection. It does not check that Usher is installed there. The caller must call
 // [Client.Close].
 //
-// If the connection is lost later, the client reconnects indefinitely, with 250 ms between attempts.
+// If the connection is lost later, the client reconnects indefinitely, with 250 ms between attempts. It pings
+// the server every 2 s, and tries the next one after 6 to 8 s without any data.
 func Connect(url string, options ...Option) (*Client, error) {
 	var s clientConfig
 	s.nats = []nats.Option{
@@ -104,7 +106,7 @@ func Connect(url string, options ...Option) (*Client, error) {
 	for _, o := range options {
 		o(&s)
 	}
-	nc, err := nats.Connect(url, s.nats...)
+	nc, err := nats.Connect(url, natslink.Options(s.nats...)...)
 	if err != nil {
 		return nil, fmt.Errorf("%w at %s: %w", ErrConnect, url, err)
 	}
@@ -119,7 +121,7 @@ func Connect(url string, options ...Option) (*Client, error) {
 
 // FromConn returns a client that uses an existing NATS connection. The caller still owns the connection, and
 // closes it after [Client.Close]. Connection options ([WithToken], [WithUser], [WithTLS] and [WithNATS]) are
-// ignored.
+// ignored. With the default [nats.PingInterval], a connection takes minutes to leave a silent server.
 func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 	var s clientConfig
 	for _, o := range options {

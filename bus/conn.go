@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/ingest"
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -63,12 +64,6 @@ func (c *Config) validate() error {
 // NodeName is the connection name that distinguishes nodes from other clients.
 const NodeName = "usher node"
 
-// A connection counts as lost after pingsMax unanswered pings at this interval.
-const (
-	pingInterval = 2 * time.Second
-	pingsMax     = 2
-)
-
 // Conn is a connection to NATS that reconnects indefinitely. When it breaks, the writes in flight are
 // reported as in doubt at once.
 type Conn struct {
@@ -104,7 +99,7 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	}
 	c := &Conn{cfg: cfg, log: cfg.Logger, limiters: newLimiters(cfg.RequestTimeout), pulls: make(map[*pull]struct{})}
 	err := c.retry(ctx, cfg.ConnectPatience, "connect to NATS", func() (err error) {
-		c.nc, err = nats.Connect(cfg.URL, c.options()...)
+		c.nc, err = nats.Connect(cfg.URL, natslink.Options(c.options()...)...)
 		return err
 	})
 	if err != nil {
@@ -176,13 +171,9 @@ func (c *Conn) options() []nats.Option {
 		// Fail publishes at once while disconnected. A buffer would send them long after their responses have
 		// timed out.
 		nats.ReconnectBufSize(-1),
-		// A frozen or unreachable server is silent, which the library's defaults detect only after minutes.
-		nats.PingInterval(pingInterval),
-		nats.MaxPingsOutstanding(pingsMax),
-		nats.FlusherTimeout(pingInterval * pingsMax),
 		// A password rotation may reach the servers before this client, or the reverse.
 		nats.IgnoreAuthErrorAbort(),
-		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { c.disconnected(err) }),
+		nats.DisconnectErrHandler(c.disconnected),
 		nats.ReconnectHandler(func(*nats.Conn) { c.reconnected() }),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
 			if !natsconf.IsProbe(err) && !ingest.IsProbe(err) {
@@ -217,11 +208,13 @@ func reconnectDelay(rounds int) time.Duration {
 	return 200*time.Millisecond + rand.N(100*time.Millisecond)
 }
 
-func (c *Conn) disconnected(err error) {
-	if err == nil { // closed on purpose
+func (c *Conn) disconnected(nc *nats.Conn, err error) {
+	if err == nil && nc.IsClosed() { // closed on purpose
 		return
 	}
-	c.log.Warn("connection to NATS lost", "err", err)
+	if err != nil { // otherwise a monitor is moving the connection, and has logged why
+		c.log.Warn("connection to NATS lost", "err", err)
+	}
 	c.req.failAll(nats.ErrDisconnected)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 // Severity is how bad a finding is.
@@ -152,7 +153,7 @@ func (e *examination) reach(ctx context.Context) bool {
 	for _, url := range urls {
 		url = strings.TrimSpace(url)
 		begun := time.Now()
-		nc, err := nats.Connect(url, e.options()...)
+		nc, err := nats.Connect(url, natslink.Options(e.options()...)...)
 		if err != nil {
 			e.unreachable(url, err, len(urls))
 			continue

@@ -17,6 +17,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/filelock"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 var (
@@ -241,6 +242,7 @@ func (c *Config) options() (*server.Options, error) {
 		JetStreamLimits: server.JSLimitOpts{DefaultMaxConsumers: consumersMax},
 		SyncInterval:    syncInterval, SyncAlways: c.SyncAlways,
 		WriteDeadline: writeDeadline, WriteTimeout: server.WriteTimeoutPolicyRetry,
+		PingInterval: natslink.PingInterval, MaxPingsOut: natslink.PingsMax,
 		Username: c.User, Password: c.Password, Authorization: c.Token,
 	}
 	if c.hasRoles() {

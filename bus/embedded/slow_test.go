@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 // notes records log output.
@@ -83,7 +85,7 @@ func TestDeafSubscriber(t *testing.T) {
 	}
 }
 
-// TestAsDeployed checks that deploy/nats has the same settings for clients that do not read.
+// TestAsDeployed checks that deploy/nats has the same settings for clients that do not read, or are silent.
 func TestAsDeployed(t *testing.T) {
 	t.Setenv("USHER_NATS_STORE", t.TempDir())
 	deployed, err := server.ProcessConfigFile(filepath.Join("..", "..", "deploy", "nats", "storage.conf"))
@@ -92,5 +94,13 @@ func TestAsDeployed(t *testing.T) {
 	}
 	if deployed.WriteDeadline != 2*time.Second || deployed.WriteTimeout != server.WriteTimeoutPolicyRetry {
 		t.Errorf("a client that reads nothing is cut off after %v, policy %v", deployed.WriteDeadline, deployed.WriteTimeout)
+	}
+	if deployed.PingInterval != natslink.PingInterval || deployed.MaxPingsOut != natslink.PingsMax {
+		t.Errorf("pings: got %d every %v, want %d every %v", deployed.MaxPingsOut, deployed.PingInterval, natslink.PingsMax, natslink.PingInterval)
+	}
+	values, err := os.ReadFile(filepath.Join("..", "..", "deploy", "helm", "nats-values.yaml"))
+	want := fmt.Sprintf("    ping_interval: %v\n    ping_max: %d\n", natslink.PingInterval, natslink.PingsMax)
+	if err != nil || !strings.Contains(string(values), want) {
+		t.Errorf("nats-values.yaml lacks %q (%v)", want, err)
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 const defaultURL = "nats://127.0.0.1:4222"
@@ -118,7 +119,7 @@ func (a *connFlags) conn() (*nats.Conn, error) {
 	}
 	options = append(options, nats.MaxReconnects(-1),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the failed request returns the error too
-	nc, err := nats.Connect(a.url, options...)
+	nc, err := nats.Connect(a.url, natslink.Options(options...)...)
 	if err != nil {
 		return nil, a.withRemedy(fmt.Errorf("%w at %s: %w", usher.ErrConnect, a.url, err))
 	}

@@ -29,6 +29,8 @@ config:
     max_payload: << 1MB >>
     write_deadline: 2s
     write_timeout: retry
+    ping_interval: 2s
+    ping_max: 3
     usher$include: ../usher-nats/account.conf
 
 container:

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 const (
@@ -114,7 +115,7 @@ func (s *system) connect(user string, server int) (*nats.Conn, error) {
 	if s.password != "" {
 		options = append(options, nats.UserInfo(user, s.password))
 	}
-	nc, err := nats.Connect(s.urls[server%len(s.urls)], options...)
+	nc, err := nats.Connect(s.urls[server%len(s.urls)], natslink.Options(options...)...)
 	if err != nil {
 		return nil, fmt.Errorf("connect as %s: %w", user, err)
 	}

@@ -38,7 +38,7 @@ func (g *gatewayFlags) add(f *pflag.FlagSet, prefix string) {
 	f.StringVar(&g.key, prefix+"https-key", "", "private key `FILE` of that certificate")
 	f.BoolVar(&g.anyKey, prefix+"any-key", false, "accept events with any write key or none, as if it were a public key; for trials only")
 	f.BoolVar(&g.addresses, prefix+"addresses", false, "store visitors' IP addresses as context.ip; by default they are removed")
-	f.DurationVar(&g.notice, prefix+"notice", time.Second, "how long a stopping gateway keeps serving while /healthz fails, so that load balancers can drain it")
+	f.DurationVar(&g.notice, prefix+"notice", time.Second, "how long a stopping gateway keeps serving while /readyz and /healthz fail, so that load balancers can drain it")
 	f.Var(&g.publicURL, prefix+"public-url", "`URL` at which clients reach the gateway, including a reverse proxy's path prefix (default: derived from each request)")
 }
 

@@ -18,14 +18,16 @@ func TestGatewayHealth(t *testing.T) {
 	address := g.err.await(t, `events +(\S+)`)[1]
 	check := func(status int, says string) {
 		t.Helper()
-		answer, err := http.Get(address + "/healthz")
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, err := io.ReadAll(answer.Body)
-		_ = answer.Body.Close()
-		if err != nil || answer.StatusCode != status || string(body) != says+"\n" {
-			t.Errorf("got %s %q, %v, want %d %q", answer.Status, body, err, status, says)
+		for _, path := range []string{"/healthz", "/readyz"} {
+			answer, err := http.Get(address + path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			body, err := io.ReadAll(answer.Body)
+			_ = answer.Body.Close()
+			if err != nil || answer.StatusCode != status || string(body) != says+"\n" {
+				t.Errorf("%s: got %s %q, %v, want %d %q", path, answer.Status, body, err, status, says)
+			}
 		}
 	}
 	check(http.StatusOK, "ok")

@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus/gateway"
 	"github.com/usher-audiences/usher/internal/api/ofrep"
 	"github.com/usher-audiences/usher/internal/server/feed"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 // Config configures a [Server].
@@ -25,7 +26,7 @@ type Config struct {
 	AnyKey    bool          // accept any write key, or none
 	Addresses bool          // keep visitors' IP addresses in events
 	PublicURL *url.URL      // nil derives it from each request
-	Notice    time.Duration // how long a stopping server keeps serving while /healthz fails
+	Notice    time.Duration // how long a stopping server keeps serving while its health checks fail
 	Logger    *slog.Logger
 }
 
@@ -40,6 +41,7 @@ type Server struct {
 	keys         *gateway.StoredKeys // nil with AnyKey
 	placeholders *bus.PlaceholderFollower
 	notice       time.Duration
+	readiness    *readiness
 }
 
 // Start serves on a listener. It closes the listener if it fails.
@@ -51,7 +53,8 @@ func Start(l net.Listener, conn *bus.Conn, cfg Config) (*Server, error) {
 	if s.URL = "http://" + l.Addr().String(); cfg.TLS != nil {
 		s.URL = "https://" + l.Addr().String()
 	}
-	s.server = gateway.Serve(l, s.handler, conn.Connected, cfg.TLS)
+	s.readiness = &readiness{conn: conn, monitor: natslink.StartMonitor(conn.NATS(), natslink.MonitorConfig{Logger: cfg.Logger}), next: s.handler}
+	s.server = gateway.Serve(l, s.readiness, conn.Connected, cfg.TLS)
 	return s, nil
 }
 
@@ -87,6 +90,8 @@ func (s *Server) Stop(drain time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), s.notice+drain)
 	defer cancel()
 	defer s.unfollow()
+	defer s.readiness.monitor.Stop()
+	s.readiness.draining.Store(true)
 	return s.server.Stop(ctx, s.notice, s.feed.Close)
 }
 

@@ -37,11 +37,11 @@ spec:
             httpGet: {path: /healthz, port: events}
             periodSeconds: 2
             failureThreshold: 150
-          # /healthz also fails while NATS is down, which a restart would not fix.
+          # /healthz and /readyz also fail while NATS is down or cut off, which a restart would not fix.
           livenessProbe:
             tcpSocket: {port: events}
           readinessProbe:
-            httpGet: {path: /healthz, port: events}
+            httpGet: {path: /readyz, port: events}
             periodSeconds: 2
             timeoutSeconds: 2
 ---

@@ -9,13 +9,16 @@ import (
 	"io"
 	"strings"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -45,7 +48,8 @@ hypothetical event or trait update. --audiences with --log works offline, on a
 file in the format of usher simulate.
 
 Without --at or --log, warnings about values of the wrong type cover the user's
-whole partition since its last failover or rebalance.`,
+whole partition since its last failover or rebalance. With operator permissions,
+the user's rejected messages of the last hour are noted on standard error.`,
 		Example: `  usher explain high-intent u_42
   usher explain high-intent u_42 --then '{"event": "Order Completed"}'
   usher explain high-intent u_42 --then '{"traits": {"plan": "pro"}}'
@@ -60,11 +64,10 @@ whole partition since its last failover or rebalance.`,
 			if err != nil {
 				return flags.withRemedy(err)
 			}
-			if term.asJSON {
-				return term.object(x)
+			if err := printResult(term, x, printExplanation); err != nil {
+				return err
 			}
-			printExplanation(term, x)
-			flags.sayHistory(cmd.Context(), term, membership.AudienceKey(args[0]))
+			flags.sayNotes(cmd.Context(), term, x)
 			return nil
 		},
 	}
@@ -125,19 +128,32 @@ func explain(ctx context.Context, term *terminal, flags *explainFlags, audience 
 	return x, err
 }
 
-// sayHistory reports the audience's incomplete history, if the credentials may read it.
-func (f *explainFlags) sayHistory(ctx context.Context, term *terminal, audience membership.AudienceKey) {
+// sayNotes reports what an explanation of the present may lack, as far as the credentials may read it: the
+// audience's incomplete history, and the user's rejected messages.
+func (f *explainFlags) sayNotes(ctx context.Context, term *terminal, x *membership.Explanation) {
 	if f.log != "" || f.at != "" {
 		return
 	}
-	conn, err := f.bus(ctx)
+	nc, err := f.conn()
 	if err != nil {
 		return
 	}
-	defer conn.Close()
-	if conn.Records("history").Permitted(ctx) == nil {
-		sayHistory(ctx, term, conn, audience)
+	defer nc.Close()
+	if !term.asJSON && mayReadDefinitions(ctx, nc) {
+		if conn, err := f.bus(ctx); err == nil {
+			defer conn.Close()
+			sayHistory(ctx, term, conn, x.Audience)
+		}
 	}
+	sayRejections(ctx, term, nc, x.Key, x.Partition)
+}
+
+// mayReadDefinitions asks on a plain connection, because a subscriber's [connFlags.bus] fails only after a
+// timeout.
+func mayReadDefinitions(ctx context.Context, nc *nats.Conn) bool {
+	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
+	defer cancel()
+	return leader.Permitted(ctx, nc, "KV_"+subject.BucketDefinitions)
 }
 
 // explainFile explains a membership from the event log of --log.

@@ -23,7 +23,8 @@ func newTimeline(term *terminal) *cobra.Command {
 		Short: "Show a user's events and transitions",
 		Long: `Print the latest retained events, trait updates and transitions of the user KEY
 (a user id or anonymous id), oldest first. Events from merged ids are included
-and labelled with their id.`,
+and labelled with their id. The user's rejected messages of the last hour are
+noted on standard error.`,
 		Example: `  usher timeline u_42
   usher timeline u_42 --last 500 --json | jq .changes`,
 		Args: cobra.ExactArgs(1),
@@ -46,6 +47,7 @@ func timeline(ctx context.Context, term *terminal, nc *nats.Conn, last int, key 
 	if err != nil {
 		return err
 	}
+	defer sayRejections(ctx, term, nc, key, t.Partition)
 	if term.asJSON {
 		return term.object(t)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher"
@@ -24,7 +25,10 @@ func newWatch(term *terminal) *cobra.Command {
 audience, user, cause and reasons.
 
 With --members, the current members come first, followed without a gap by all
-changes. Otherwise only new transitions are printed, with the lowest latency.`,
+changes. Otherwise only new transitions are printed, with the lowest latency.
+
+With operator permissions, rejected messages are noted on standard error: those
+of the last hour, and then new ones.`,
 		Example: `  usher watch
   usher watch high-intent --members
   usher watch --json | jq -r 'select(.type == "entered") | .key'`,
@@ -59,8 +63,13 @@ func watch(ctx context.Context, term *terminal, flags *connFlags, audience usher
 	}
 	defer w.Stop()
 	term.say("watching %s; press Ctrl-C to stop", cmp.Or(audience, "all audiences"))
-	if why := flags.diagnoseSilence(ctx, audience); why != "" {
-		term.say("%s", why)
+	if nc, err := flags.conn(); err == nil { // the watcher reports errors of its own connection
+		defer nc.Close()
+		if why := flags.diagnoseSilence(ctx, nc, audience); why != "" {
+			term.say("%s", why)
+		}
+		stop := followRejections(ctx, term, nc)
+		defer stop()
 	}
 	for t, err := range w.All() {
 		if err != nil {
@@ -82,14 +91,10 @@ const diagnoseTimeout = 500 * time.Millisecond
 
 // diagnoseSilence returns the reason why no transition can arrive now, if one is certain: no node is running,
 // or the audience does not exist. Otherwise the watcher would wait without a hint.
-func (a *connFlags) diagnoseSilence(ctx context.Context, audience usher.AudienceKey) string {
-	nc, err := a.conn()
-	if err != nil {
-		return "" // the watcher reports errors of its own connection
-	}
-	defer nc.Close()
+func (a *connFlags) diagnoseSilence(ctx context.Context, nc *nats.Conn, audience usher.AudienceKey) string {
 	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
 	defer cancel()
+	var err error
 	if audience == "" {
 		_, err = node.Status(ctx, nc)
 	} else {

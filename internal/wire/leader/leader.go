@@ -76,3 +76,12 @@ func Denied(nc *nats.Conn, stream string) bool {
 	err := nc.LastError()
 	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), Prefix+stream)
 }
+
+// Permitted reports false if the server refuses a [Get] on the stream, without waiting for a timeout: the
+// refusal arrives before the response to a flush. Other failures are left to the next request. The context
+// needs a deadline.
+func Permitted(ctx context.Context, nc *nats.Conn, stream string) bool {
+	_ = nc.PublishRequest(Prefix+stream, nc.NewInbox(), []byte(`{"seq": 1}`))
+	_ = nc.FlushWithContext(ctx)
+	return !Denied(nc, stream)
+}

@@ -30,10 +30,13 @@ func newPublish(term *terminal) *cobra.Command {
 		Long: `Publish one event for the user KEY and wait until it is stored. JSON is a
 Segment-spec event, or - for standard input. Missing fields get defaults: userId
 (KEY, unless that is the anonymousId), type (track) and messageId. With
---traits, JSON is an object of traits to merge; null deletes a trait.`,
-		Example: `  usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'
-  usher publish u_42 '{"type": "page", "name": "Pricing"}'
-  usher publish u_42 '{"type": "identify", "anonymousId": "a_9"}'   # merges a_9 into u_42
+--traits, JSON is an object of traits to merge; null deletes a trait.
+
+Other NATS clients add no defaults, so a body that they publish on events.KEY
+needs its userId or anonymousId. See docs/nats-api.md.`,
+		Example: `  usher publish u_42 '{"event": "Product Added", "userId": "u_42", "properties": {"price": 120}}'
+  usher publish u_42 '{"type": "page", "userId": "u_42", "name": "Pricing"}'
+  usher publish u_42 '{"type": "identify", "userId": "u_42", "anonymousId": "a_9"}'   # merges a_9 into u_42
   usher publish u_42 --traits '{"plan": "pro"}'`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -33,52 +33,55 @@ markdown_extensions:
         - {name: mermaid, class: mermaid, format: !!python/name:pymdownx.superfences.fence_code_format ""}
 
 nav:
-  - Start:
+  - Learn:
       - Overview: README.md
       - docs/demo.md
       - docs/install.md
-      - First run: docs/first-run.md
       - Tutorial: docs/tutorial.md
       - docs/concepts.md
       - docs/alternatives.md
+      - All pages: docs/README.md
   - Guides:
-      - docs/campaigns.md
-      - docs/builder.md
-      - docs/audiences.md
-      - docs/recipes.md
-      - docs/backtests.md
-      - docs/attributes.md
-      - Entities: docs/entities.md
-      - docs/measurement.md
-      - docs/identity.md
-      - docs/consent.md
-      - docs/console.md
-      - docs/ci.md
-  - Data in:
-      - docs/gateway.md
-      - docs/sync-guide.md
-      - docs/sources.md
-      - docs/import.md
-  - Data out:
-      - docs/send.md
-      - docs/kafka.md
-      - Browser: docs/browser.md
-      - docs/banner-troubleshooting.md
-      - docs/openfeature.md
-      - docs/go-sdk.md
-      - docs/any-language.md
-  - Operate:
-      - deploy/README.md
-      - docs/existing-nats.md
-      - docs/operations.md
-      - docs/backup.md
-      - docs/move.md
-      - docs/upgrade.md
-      - docs/upgrade-older.md
-      - docs/security.md
-      - SECURITY.md
-      - docs/privacy.md
-      - docs/audit.md
+      - Define:
+          - docs/audiences.md
+          - docs/recipes.md
+          - docs/backtests.md
+          - docs/attributes.md
+          - Entities: docs/entities.md
+          - docs/identity.md
+          - docs/consent.md
+          - docs/measurement.md
+          - docs/ci.md
+      - Use the console:
+          - docs/console.md
+          - docs/builder.md
+          - docs/campaigns.md
+      - Data in:
+          - First run: docs/first-run.md
+          - docs/gateway.md
+          - docs/sync-guide.md
+          - docs/sources.md
+          - docs/import.md
+      - Data out:
+          - docs/send.md
+          - docs/kafka.md
+          - Browser: docs/browser.md
+          - docs/banner-troubleshooting.md
+          - docs/openfeature.md
+          - docs/go-sdk.md
+          - docs/any-language.md
+      - Operate:
+          - deploy/README.md
+          - docs/existing-nats.md
+          - docs/operations.md
+          - docs/backup.md
+          - docs/move.md
+          - docs/upgrade.md
+          - docs/upgrade-older.md
+          - docs/security.md
+          - SECURITY.md
+          - docs/privacy.md
+          - docs/audit.md
   - Reference:
       - rules/SPEC.md
       - docs/guarantees.md
@@ -93,6 +96,7 @@ nav:
       - docs/benchmarks.md
       - CHANGELOG.md
   - Internals:
+      - docs/tour.md
       - docs/architecture.md
       - docs/protocol.md
       - docs/cluster.md

@@ -28,4 +28,22 @@
 //
 // A daily sweep deletes expired exits, entries first. A TTL would expose the older entry below the expired
 // exit.
+//
+// # Files
+//
+//   - conn, bus, errors: the connection, and the [partition.Bus] on it
+//   - nats: requests to JetStream, with their limits, retries and batches; the servers' clock
+//   - install: the streams, buckets and stored settings of an installation
+//   - log: appending to, reading and purging the partitions' logs; rejected messages
+//   - transition: membership records, their retention, and their consumers
+//   - snapshot: saved users and checkpoints
+//   - shard: the streams that hold snapshots, and the migration to them
+//   - local: a node's copy of its partitions' snapshots, on its own disk
+//   - backfill: the stored pages of a backfill
+//   - definitions: revisions of the audiences, and their history
+//   - records: accounts, write keys, the state of syncs and other small records
+//   - erasure: removing a user from every stream, and the erasure list
+//   - scan: reading a range of a stream
+//   - doctor: checks of the servers, the streams and the nodes
+//   - trace: spans from a log's message to its transitions
 package bus

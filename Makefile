@@ -8,9 +8,9 @@ GO ?= go
 GOLANGCI_VERSION := 2.12.2
 GOLANGCI := bin/golangci-lint-$(GOLANGCI_VERSION)
 
-# All builds share one cache, whichever directory the repository is cloned into.
-# GOFLAGS cannot hold a path with a space.
-export GOFLAGS := $(filter-out -trimpath -toolexec=%,$(shell $(GO) env GOFLAGS)) -trimpath $(if $(word 2,$(CURDIR)),,-toolexec=$(CURDIR)/.ci/go-tool)
+# Tests keep the caller's Go settings, so they reuse what `go run` and `go install` have compiled.
+# The tool wrapper does not change the build cache's keys. GOFLAGS cannot hold a path with a space.
+export GOFLAGS := $(filter-out -toolexec=%,$(shell $(GO) env GOFLAGS)) $(if $(word 2,$(CURDIR)),,-toolexec=$(CURDIR)/.ci/go-tool)
 export GO
 
 # What the longer targets take from the command line.
@@ -35,17 +35,18 @@ CALM ?= 25s
 RELEASES ?=
 DAYS ?= 40
 
-# The binary is static. Tests share its build cache, except that the race detector needs cgo.
-export CGO_ENABLED := $(if $(RACE),1,0)
-race race-all race-build: export CGO_ENABLED := 1
+# The settings of a release. Every package is compiled again for them.
+STATIC := CGO_ENABLED=0 GOFLAGS='$(GOFLAGS) -trimpath'
+# The race detector needs cgo.
+race race-all race-build $(if $(RACE),sim): export CGO_ENABLED := 1
 # Otherwise each test binary sleeps for a second before it exits.
 race: export GORACE := atexit_sleep_ms=0
 
 WEB := internal/server/web
 TEST := .ci/go-test
 LANES := .ci/lanes
-# The linter's cache holds absolute paths, which -trimpath leaves out of its keys. If
-# clones shared it, nolint comments would be looked up in another clone's files.
+# The linter's cache holds absolute paths, which its keys may lack. If clones
+# shared it, nolint comments would be looked up in another clone's files.
 LINT := GOGC=300 GOLANGCI_LINT_CACHE=$(CURDIR)/bin/lint-cache $(GOLANGCI) run
 
 # Package lists. Those of e2e start real programs, except for sim and audit.
@@ -71,14 +72,18 @@ PROPERTIES := '^Test(Law|Any|Equivalent|OrderOfFiles|NamesOfAudiences|UnrelatedA
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "%-14s %s\n", $$1, $$2}'
 
-# The flags are those of e2e/program.Build, which reuses this binary.
 .PHONY: build
 build: ## build bin/usher: static, without symbols for a debugger
-	$(GO) build -ldflags='-s -w' -o bin/usher ./cmd/usher
+	$(STATIC) $(GO) build -ldflags='-s -w' -o bin/usher ./cmd/usher
+
+# The flags are those of e2e/program.Build, which reuses this binary.
+.PHONY: test-binary
+test-binary:
+	$(GO) build -ldflags='-s -w' -o bin/test/usher ./cmd/usher
 
 .PHONY: test
 test: ## unit tests, simulation, differential test, README test and a kill test; needs only Go
-	@$(LANES) 'fmt-check build' 'unit smoke | idle: sim-smoke'
+	@$(LANES) 'fmt-check test-binary' 'unit smoke | idle: sim-smoke'
 
 .PHONY: check
 check: fmt-check $(GOLANGCI) ## lint and test the packages that differ from BASE=HEAD, and their dependents
@@ -96,7 +101,7 @@ test-rest: ## linter, race detector, chaos, browsers, SDKs, databases; installs 
 
 .PHONY: release-check
 release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds, live alerts, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) build 'compat | idle: sim' race-all alerts-live soak
+	@RELEASES=all SEEDS=1000 $(LANES) test-binary 'compat | idle: sim' race-all alerts-live soak
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
@@ -110,19 +115,20 @@ alerts-live: bin/prometheus bin/prometheus-node-exporter ## real faults under a 
 # A stage pairs suites that mostly wait with work that needs CPU.
 .PHONY: stage-e2e stage-static stage-clients stage-race
 
+# This stage tests the program as it is released.
 stage-e2e:
-	@$(LANES) build 'e2e-packages | e2e-root | idle: install lint'
+	@$(STATIC) $(LANES) test-binary 'e2e-packages | e2e-root | idle: install lint'
 
 # web-check rewrites files that Go embeds, so nothing compiles beside it.
 stage-static:
 	@$(LANES) 'web-check | alerts site workflows'
 
 stage-clients:
-	@$(LANES) 'build install' \
+	@$(LANES) 'test-binary install' \
 		'browser | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: sim-rest race-build'
 
 stage-race:
-	@$(LANES) build 'race | bench-once'
+	@$(LANES) test-binary 'race | bench-once'
 
 # Steps of `make test`.
 
@@ -241,14 +247,14 @@ web-check: web ## fail if the committed web pages differ from what the sources b
 	if [ -n "$$changed" ]; then echo "commit the output of 'make web':"; echo "$$changed"; exit 1; fi
 
 .PHONY: browser
-browser: build bin/installed/web bin/installed/sdk bin/installed/chromium ## the web pages and the npm package in Chromium
-	cd $(WEB) && USHER=$(CURDIR)/bin/usher CHROMIUM=$$(command -v chromium) npm test
+browser: test-binary bin/installed/web bin/installed/sdk bin/installed/chromium ## the web pages and the npm package in Chromium
+	cd $(WEB) && USHER=$(CURDIR)/bin/test/usher CHROMIUM=$$(command -v chromium) npm test
 
 # Longer runs and tools that no tier includes.
 
 .PHONY: pictures
-pictures: build bin/installed/web bin/installed/chromium ## regenerate the screenshots in the documentation
-	cd $(WEB) && USHER=$(CURDIR)/bin/usher CHROMIUM=$$(command -v chromium) PICTURES=$(CURDIR)/docs/pictures npm test
+pictures: test-binary bin/installed/web bin/installed/chromium ## regenerate the screenshots in the documentation
+	cd $(WEB) && USHER=$(CURDIR)/bin/test/usher CHROMIUM=$$(command -v chromium) PICTURES=$(CURDIR)/docs/pictures npm test
 
 .PHONY: vet
 vet: ## go vet

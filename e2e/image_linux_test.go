@@ -61,7 +61,7 @@ func layOut(t *testing.T) *image {
 	return i
 }
 
-// link adds the libraries that the program needs here. Under make it needs
+// link adds the libraries that the program needs here. In `make stage-e2e` it needs
 // none, like the image's.
 func (i *image) link(t *testing.T, binary string) {
 	t.Helper()

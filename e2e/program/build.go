@@ -15,7 +15,7 @@ import (
 // Build builds a Go program, named by import path or by directory, into a new directory, and returns the
 // binary's path. The caller removes the directory. flags are passed to go build.
 //
-// A binary of the same name in the repository's bin directory is reused if go build finds it up to date, so
+// A binary of the same name in the repository's bin/test directory is reused if go build finds it up to date, so
 // that the Makefile links usher once for all tests.
 func Build(source string, flags ...string) (string, error) {
 	dir, err := os.MkdirTemp("", "usher-e2e-")
@@ -31,13 +31,13 @@ func Build(source string, flags ...string) (string, error) {
 	return binary, nil
 }
 
-// seedFromBin copies the binary's namesake from bin. On failure go build links a new one.
+// seedFromBin copies the binary's namesake from bin/test. On failure go build links a new one.
 func seedFromBin(binary string) {
 	goMod, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		return
 	}
-	built := filepath.Join(filepath.Dir(strings.TrimSpace(string(goMod))), "bin", filepath.Base(binary))
+	built := filepath.Join(filepath.Dir(strings.TrimSpace(string(goMod))), "bin", "test", filepath.Base(binary))
 	// A file that this process opened for writing could leak into a child of a
 	// parallel test, and running it would fail with "text file busy".
 	if exec.Command("cp", built, binary).Run() != nil {

@@ -37,7 +37,7 @@ func buildBinary() (string, error) {
 	}
 	// Build under a temporary name, because several packages may build at once.
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
-	if _, err := command(root, "go", "build", "-trimpath", "-o", partial, serverModule); err != nil {
+	if _, err := command(root, "go", "build", "-o", partial, serverModule); err != nil {
 		return "", err
 	}
 	return path, os.Rename(partial, path)

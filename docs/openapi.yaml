@@ -3051,7 +3051,7 @@ components:
           format: date-time
           type: string
         summary:
-          description: The result in one sentence, and a second if it is diluted.
+          description: The result in one sentence, and a second if treated users got nothing.
           type: string
         treated:
           $ref: "#/components/schemas/MeasureArm"

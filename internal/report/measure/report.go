@@ -34,6 +34,10 @@ const (
 	conversionsMin = 10
 )
 
+// dilutedPercentMin is the share of treated users without a delivery from which a summary calls the result
+// diluted. The measured effect shrinks by about that share, so less is lost in the interval's width.
+const dilutedPercentMin = 5
+
 // Report is the result of an audience's current measurement.
 type Report struct {
 	Audience       membership.AudienceKey `json:"audience"`
@@ -52,7 +56,7 @@ type Report struct {
 	RateDifference    *Interval `json:"rateDifference,omitempty" doc:"Treated minus held out, with the 95% Newcombe interval."`
 	RevenueDifference *Interval `json:"revenueDifference,omitempty" doc:"Revenue per user, treated minus held out, with the 95% normal interval. Absent until each group has 10 conversions."`
 	Verdict           Verdict   `json:"verdict" enum:"too_early,higher,lower,inconclusive,no_holdout,no_goal"`
-	Summary           string    `json:"summary" doc:"The result in one sentence, and a second if it is diluted."`
+	Summary           string    `json:"summary" doc:"The result in one sentence, and a second if treated users got nothing."`
 	Diluted           bool      `json:"diluted,omitempty" doc:"The comparison includes treated users who got nothing: delivery.missed or, without delivery, unreached."`
 	Delivery          *Delivery `json:"delivery,omitempty" doc:"Absent without a stored destination, or with more entries than a funnel reads."`
 }
@@ -73,9 +77,15 @@ func (r *Report) SetDelivery(d *Delivery) {
 	r.Delivery = d
 	r.Diluted = missed > 0 && r.HoldoutPercent > 0
 	r.Summary = r.sentence()
-	if r.Diluted {
-		r.Summary += fmt.Sprintf(" The result is diluted, and understates the effect of a delivery: %d of the %d treated users %s.", missed, r.Treated.Enrolled, why)
+	if !r.Diluted {
+		return
 	}
+	who := fmt.Sprintf("%d of the %d treated users %s", missed, r.Treated.Enrolled, why)
+	if 100*missed < dilutedPercentMin*r.Treated.Enrolled {
+		r.Summary += fmt.Sprintf(" %s, which matters little.", who)
+		return
+	}
+	r.Summary += fmt.Sprintf(" The result is diluted, and understates the effect of a delivery: %s.", who)
 }
 
 // Goal describes an audience's goal.

@@ -136,3 +136,18 @@ func TestHalvesRoundAsInTheConsole(t *testing.T) {
 		}
 	}
 }
+
+func TestSummaryCallsOnlyASizeableShareDiluted(t *testing.T) {
+	t.Parallel()
+	for missed, want := range map[int]string{
+		1:  " 1 of the 274 treated users got nothing from a trigger in time, which matters little.",
+		13: " 13 of the 274 treated users got nothing from a trigger in time, which matters little.",
+		14: " The result is diluted, and understates the effect of a delivery: 14 of the 274 treated users got nothing from a trigger in time.",
+	} {
+		r := Report{HoldoutPercent: 50, Treated: Arm{Enrolled: 274}, Verdict: NoGoal}
+		r.SetDelivery(&Delivery{Mode: "trigger", Delivered: 274 - missed, Missed: missed})
+		if got := strings.TrimPrefix(r.Summary, r.sentence()); got != want || !r.Diluted {
+			t.Errorf("%d missed: got %q and the field diluted %t, want %q and true", missed, got, r.Diluted, want)
+		}
+	}
+}

@@ -3082,7 +3082,7 @@ export interface components {
              * @description The first enrollment.
              */
             started?: string;
-            /** @description The result in one sentence, and a second if it is diluted. */
+            /** @description The result in one sentence, and a second if treated users got nothing. */
             summary: string;
             treated: components["schemas"]["MeasureArm"];
             /**

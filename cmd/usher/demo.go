@@ -5,9 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
 	"time"
@@ -29,14 +30,15 @@ func newDemo(term *terminal) *cobra.Command {
 	var flags demoFlags
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Run a demo shop with simulated visitors",
-		Long: `Run a temporary node with example audiences and simulated visitors, and show
-their transitions. All data is removed on exit.
+		Short: "Run a demo shop on a cluster of three nodes",
+		Long: `Run a temporary cluster of three nodes with example audiences and simulated
+visitors, and show their transitions. All data is removed on exit.
 
 The demo prints two addresses: a shop where your clicks are real events, and the
-console. In the shop, abandon a checkout to get a reminder in the page's inbox,
-and open the lift report of the simulated visitors. Sessions time out after 8
-seconds, so that you can watch them end.
+console. In the shop, stop the node that holds your actor and continue on
+another. Abandon a checkout to get a reminder in the page's inbox, and open the
+lift report of the simulated visitors. Sessions time out after 8 seconds, so
+that you can watch them end.
 
 The demo keeps running beyond --for while the shop or the console is open.
 In a terminal, press q to quit. Otherwise it prints one line per transition.`,
@@ -59,20 +61,30 @@ In a terminal, press q to quit. Otherwise it prints one line per transition.`,
 	return cmd
 }
 
+// runDemoNode runs the process of one of a demo's nodes, and returns its exit code.
+func runDemoNode() int {
+	signal.Ignore(os.Interrupt) // Ctrl-C reaches every process of the demo, which then stops its nodes
+	if err := demo.RunNode(os.Stdin, os.Stdout, os.Stderr); err != nil {
+		fmt.Fprintln(os.Stderr, "usher demo:", err)
+		return 1
+	}
+	return 0
+}
+
 func runDemo(ctx context.Context, term *terminal, flags demoFlags) error {
 	shop, err := net.Listen("tcp", flags.http)
 	if err != nil {
 		return &remedyError{err, "choose another address with --http"}
 	}
-	log := slog.New(slog.NewTextHandler(term.err, &slog.HandlerOptions{Level: slog.LevelError}))
-	d, err := demo.Start(ctx, demo.Config{Shop: shop, Seed: flags.seed, Kinds: resourceKinds(), Logger: log})
+	d, err := demo.Start(ctx, demo.Config{Shop: shop, Seed: flags.seed, Log: term.err})
 	if err != nil {
 		return err
 	}
 	if term.outTerminal && !flags.plain {
 		err = showDemo(ctx, term, d, flags.length)
 	} else {
-		term.say("usher demo: %s, NATS at %s, seed %d, for %v", count(len(d.Tally.Rows()), "audience"), d.NATSURL, flags.seed, flags.length)
+		term.say("usher demo: %s, %s, NATS at %s, seed %d, for %v",
+			count(d.Nodes(), "node"), count(len(d.Tally.Rows()), "audience"), d.NATSURL, flags.seed, flags.length)
 		term.say("shop: %s", d.ShopURL)
 		term.say("console: %s", d.ConsoleURL)
 		err = d.Play(ctx, flags.length, func(t usher.Transition) { term.print("%s", formatTransition(t)) })

@@ -12,6 +12,7 @@ import (
 	_ "time/tzdata" // TZ works without zone files, as in the container image
 
 	"github.com/usher-audiences/usher/internal/ops/bench"
+	"github.com/usher-audiences/usher/internal/ops/demo"
 )
 
 func main() {
@@ -19,6 +20,9 @@ func main() {
 		os.Exit(bench.Child(os.Stdin, os.Stdout, os.Stderr, os.Getenv))
 	}
 	useTimeZone()
+	if len(os.Args) == 2 && os.Args[1] == demo.NodeArgument {
+		os.Exit(runDemoNode())
+	}
 	os.Exit(run(untilSignal(), os.Args[1:], systemTerminal()))
 }
 

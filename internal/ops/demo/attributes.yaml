@@ -5,3 +5,17 @@ public: true
 attribute: favorite_category
 value: {event: Product Viewed, per: category, keep: 1, within: 1h}
 public: true
+---
+# The shop page reads its cart and its count from the visitor's actor, so they show what a failover keeps.
+attribute: cart
+value:
+  last: {formula: "{'id': properties.product_id, 'at': time}"} # the time keeps a repeated product in the list
+  of: Product Added
+  keep: 100
+  within: 1h
+  since: Order Completed
+public: true
+---
+attribute: pricing_views
+value: {page: Pricing, within: 2m, since: Order Completed}
+public: true

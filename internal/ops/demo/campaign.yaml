@@ -17,7 +17,6 @@ audience: cart-reminder
 url: INBOX_URL
 mode: trigger
 map:
-  id: {formula: id}
   to: {formula: key}
   subject: {formula: '"Still thinking about " + data.cart.map(p, p.name).join(" and ") + "?"'}
   cart: {formula: data.cart}
@@ -43,7 +42,17 @@ audience: cart-reminder-simulated
 url: INBOX_URL
 mode: trigger
 map:
-  id: {formula: id}
   to: {formula: key}
   subject: Your cart is waiting
   cart: {formula: data.cart}
+---
+consent: newsletter
+---
+# For the campaigns that you launch in the console.
+channel: inbox
+description: The inbox on the shop page. Tests appear there too.
+url: INBOX_URL
+address: {trait: email}
+consent: newsletter
+limit: {count: 3, within: 1m}
+test_addresses: [team@shop.example]

@@ -3,27 +3,28 @@ package demo
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
 	"github.com/usher-audiences/usher/rules"
 )
 
 func TestDocumentsHaveNoWarnings(t *testing.T) {
 	t.Parallel()
-	documents, err := parseDocuments(nodeconfig.Kinds(), "http://127.0.0.1:1")
+	documents, err := parseDocuments("http://127.0.0.1:1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(documents.Resources) != 3 {
-		t.Errorf("%d resources, want two destinations and a sync", len(documents.Resources))
+	if len(documents.Resources) != 4 {
+		t.Errorf("%d resources, want two destinations, a channel and a sync", len(documents.Resources))
 	}
 	for _, finding := range rules.Judge(documents.Definitions, 8000) {
 		if !finding.Note {
@@ -59,22 +60,45 @@ func TestOnlyARemindedVisitorOrdersMoreOften(t *testing.T) {
 func TestInbox(t *testing.T) {
 	t.Parallel()
 	in := &inbox{simulated: new(campaign).remind}
-	mine := `{"id": "1", "to": "me", "subject": "Hello", "cart": [{"name": "Hat"}]}`
+	const reminder = `{"to": "me", "subject": "Hello", "cart": [{"name": "Hat", "price": 9}]}`
 	for _, tc := range []struct {
-		body   string
-		status int
-	}{{mine, 200}, {mine, 200}, {`{"id": "2", "to": "other"}`, 200}, {`{"id": "3", "to": "simulated-0001"}`, 200}, {`{"to": "me"}`, 400}, {`[`, 400}} {
-		w := httptest.NewRecorder()
-		if in.receive(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(tc.body))); w.Code != tc.status {
-			t.Errorf("%s: status %d, want %d", tc.body, w.Code, tc.status)
+		id, body string
+		status   int
+	}{
+		{"1", reminder, 200},
+		{"1", reminder, 200},
+		{"2", `{"to": "other"}`, 200},
+		{"3", `{"to": "simulated-0001"}`, 200},
+		{"4", `{"to": "ada.archer@example.com"}`, 200},
+		{"5", `{"to": "me@visitors.example", "campaign": "Welcome", "cart": 3}`, 200},
+		{"6", `{"to": "team@shop.example"}`, 200},
+		{"", `{"to": "me"}`, 400},
+		{"7", `{}`, 400},
+		{"8", `[`, 400},
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(tc.body))
+		r.Header.Set("Webhook-Id", tc.id)
+		in.receive(w, r)
+		if w.Code != tc.status {
+			t.Errorf("%s: got status %d, want %d", tc.body, w.Code, tc.status)
 		}
 	}
 	w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
 	r.SetPathValue("key", "me")
 	in.list(w, r)
-	var got []reminder
-	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || len(got) != 1 || string(got[0].Cart) != `[{"name":"Hat"}]` || len(in.reminders) != 2 {
-		t.Errorf("listed %s of %d reminders: %v", w.Body, len(in.reminders), err)
+	var listed []message
+	if err := json.Unmarshal(w.Body.Bytes(), &listed); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, m := range listed {
+		got = append(got, fmt.Sprint(m.Subject, " ", m.Cart, " ", m.Test))
+	}
+	if want := []string{"(no subject) [] true", "Welcome [] false", "Hello [{Hat 9}] false"}; !slices.Equal(got, want) {
+		t.Errorf("listed: got %q, want %q", got, want)
+	}
+	if len(in.messages) != 4 {
+		t.Errorf("kept: got %d messages, want 4", len(in.messages))
 	}
 }
 

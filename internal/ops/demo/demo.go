@@ -1,15 +1,18 @@
-// Package demo implements `usher demo`: a temporary node, a shop page with an inbox, the console, and
+// Package demo implements `usher demo`: a temporary cluster, a shop page with an inbox, the console, and
 // simulated visitors.
 //
-// The page's clicks and the simulated visitors take the same paths as any site's events, and
-// reminders are delivered by stored destinations over HTTP.
+// The demo's own process runs a NATS server, the shop with its event gateway, and the simulated visitors. Each
+// node is a child process, which the shop page can kill. The page's clicks and the simulated visitors take the
+// same paths as any site's events, and reminders are delivered by stored destinations over HTTP.
 package demo
 
 import (
 	"context"
+	"crypto/rand"
 	"embed"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -24,29 +27,20 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/destination/catalog"
-	"github.com/usher-audiences/usher/internal/destination/outbound"
-	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/retry"
-	"github.com/usher-audiences/usher/internal/server/console"
 	"github.com/usher-audiences/usher/internal/server/listener"
-	"github.com/usher-audiences/usher/internal/source/traitsync"
-	"github.com/usher-audiences/usher/rules/audience"
 )
 
-const (
-	partitions = 4
-	stopMax    = 30 * time.Second
-)
+// partitions gives each of the first nodes two.
+const partitions = 6
 
 // Config configures a demo.
 type Config struct {
-	Shop   net.Listener // serves the shop page; the demo closes it
-	Seed   uint64
-	Kinds  control.Kinds // must include destinations and syncs
-	Logger *slog.Logger
+	Shop net.Listener // serves the shop page; the demo closes it
+	Seed uint64
+	Log  io.Writer // gets the errors of the NATS server and the nodes
 }
 
 // Demo is a running demo.
@@ -55,14 +49,15 @@ type Demo struct {
 	Tally                        *Tally
 
 	seed     uint64
-	node     *node.Node
+	cluster  *cluster
+	conn     *bus.Conn // of the shop's gateway
 	client   *usher.Client
 	campaign campaign
 	usage    usage
 	closers  []func() error // in order of opening
 }
 
-// Start starts the node and serves the pages. The caller must call [Demo.Stop].
+// Start starts the cluster and serves the pages. The caller must call [Demo.Stop].
 func Start(ctx context.Context, cfg Config) (*Demo, error) {
 	d := &Demo{seed: cfg.Seed}
 	if err := d.start(ctx, cfg); err != nil {
@@ -79,6 +74,13 @@ func (d *Demo) start(ctx context.Context, cfg Config) error {
 		return err
 	}
 	d.closers = append(d.closers, func() error { return os.RemoveAll(dir) })
+	exports := filepath.Join(dir, "exports")
+	if err := exportCustomers(exports); err != nil {
+		return err
+	}
+	if err := d.startServer(filepath.Join(dir, "data"), cfg.Log); err != nil {
+		return err
+	}
 	// Deliveries have a loopback address of their own, because the shop's may be public.
 	mail := &inbox{simulated: d.campaign.remind}
 	deliveries, err := d.listen()
@@ -86,95 +88,91 @@ func (d *Demo) start(ctx context.Context, cfg Config) error {
 		return err
 	}
 	deliveries.Serve(http.HandlerFunc(mail.receive))
-	if err := d.startNode(ctx, cfg, dir, deliveries.URL()); err != nil {
-		return err
-	}
 	operators, err := d.listen()
 	if err != nil {
 		return err
 	}
+	_, consolePort, _ := net.SplitHostPort(operators.Addr().String()) // a TCP address has one
+	d.cluster = &cluster{log: cfg.Log, spec: nodeSpec{
+		NATSURL: d.NATSURL, InboxURL: deliveries.URL(), GatewayURL: shop.listener.LocalURL(), Exports: exports,
+		SecretsKey: rand.Text() + rand.Text(), ConsolePort: consolePort, CSRF: rand.Text(),
+	}}
+	d.closers = append(d.closers, d.cluster.close)
+	if err := d.cluster.start(ctx); err != nil {
+		return err
+	}
+	if err := d.connect(ctx); err != nil {
+		return err
+	}
 	operators.Limit(partitions, listener.ConsoleShare)
-	_, port, _ := net.SplitHostPort(operators.Addr().String()) // a TCP address has one
-	backend := console.New(console.Config{
-		Node: d.node, Log: slog.New(slog.DiscardHandler), Port: port, Gateway: shop.listener.LocalURL(),
-		Open: true, OpenAdmin: true, Loopback: true,
-	})
-	d.closers = append(d.closers, func() error { backend.Close(); return nil })
-	operators.Serve(d.usage.track(backend))
-	d.ShopURL, d.ConsoleURL, d.NATSURL = shop.listener.URL(), operators.URL(), d.node.URL()
+	operators.Serve(d.usage.track(consoleProxy(d.cluster)))
+	d.ShopURL, d.ConsoleURL = shop.listener.URL(), operators.URL()
 	return shop.serve(d, mail)
 }
 
-// listen opens a free loopback port.
+// listen opens a free loopback port until the demo stops.
 func (d *Demo) listen() (*listener.Listener, error) {
+	l, err := listenOnLoopback()
+	if err == nil {
+		d.closers = append(d.closers, l.Stop)
+	}
+	return l, err
+}
+
+func listenOnLoopback() (*listener.Listener, error) {
 	bound, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	l := &listener.Listener{Listener: bound}
-	d.closers = append(d.closers, l.Stop)
-	return l, nil
+	return &listener.Listener{Listener: bound}, nil
 }
 
-func (d *Demo) startNode(ctx context.Context, cfg Config, dir, inboxURL string) error {
-	documents, err := parseDocuments(cfg.Kinds, inboxURL)
-	if err != nil {
-		return err
-	}
-	var policy outbound.Policy
-	if err := policy.AllowPrivateHost(inboxURL); err != nil {
-		return err
-	}
-	sources, err := exportCustomers(filepath.Join(dir, "exports"))
-	if err != nil {
-		return err
-	}
-	d.node, err = node.Start(ctx, node.Config{
-		Name:            "demo",
-		Server:          embedded.Config{Data: filepath.Join(dir, "data"), Listen: "127.0.0.1:0", Elsewhere: listener.ConsoleShare + listener.GatewayShare},
-		Installation:    bus.Installation{Partitions: partitions, Idle: audience.Millis(Idle.Milliseconds())},
-		Documents:       documents,
-		Kinds:           cfg.Kinds,
-		OpenDestination: func(c preset.Config) (preset.Sender, error) { return catalog.Open(c, policy) },
-		SyncEngine:      sources,
-		Logger:          cfg.Logger,
-		CheckpointEvery: time.Second, // lift reports read saved state
+// startServer starts the NATS server, which holds everything that survives a node.
+func (d *Demo) startServer(data string, log io.Writer) error {
+	server, err := embedded.Start(embedded.Config{
+		Data: data, Listen: "127.0.0.1:0", Partitions: partitions,
+		Elsewhere: listener.ConsoleShare + listener.GatewayShare, Logger: errorLogger(log),
 	})
 	if err != nil {
 		return err
 	}
-	d.closers = append(d.closers, d.stopNode)
-	if err := d.node.AwaitReady(ctx); err != nil {
-		return err
-	}
-	if _, err := d.node.Control().SetAddressIndex(ctx, control.Actor{}, []string{"email"}); err != nil {
-		return err
-	}
-	if d.client, err = usher.Connect(d.node.URL()); err != nil {
-		return err
-	}
-	d.closers = append(d.closers, func() error { d.client.Close(); return nil })
-	d.Tally = NewTally(documents.Definitions...)
+	d.closers = append(d.closers, server.Shutdown)
+	d.NATSURL = server.ClientURL()
 	return nil
 }
 
-// exportCustomers writes the file that shop.yaml syncs into a new directory, and returns that as a source.
-func exportCustomers(dir string) (*traitsync.Catalog, error) {
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return nil, err
-	}
-	if err := os.WriteFile(filepath.Join(dir, "customers.csv"), customersCSV(), 0o600); err != nil {
-		return nil, err
-	}
-	sources := new(traitsync.Catalog)
-	return sources, sources.AddDirectory("shop=" + dir)
+func errorLogger(to io.Writer) *slog.Logger {
+	return slog.New(slog.NewTextHandler(to, &slog.HandlerOptions{Level: slog.LevelError}))
 }
 
-func (d *Demo) stopNode() error {
-	ctx, cancel := context.WithTimeout(context.Background(), stopMax)
-	defer cancel()
-	return d.node.Stop(ctx)
+// connect opens the connections of the shop and of the simulated visitors, and starts the tally.
+func (d *Demo) connect(ctx context.Context) error {
+	documents, err := parseDocuments(d.cluster.spec.InboxURL)
+	if err != nil {
+		return err
+	}
+	d.Tally = NewTally(documents.Definitions...)
+	if d.conn, err = bus.Connect(ctx, bus.Config{URL: d.NATSURL}); err != nil {
+		return err
+	}
+	d.closers = append(d.closers, func() error { d.conn.Close(); return nil })
+	if d.client, err = usher.Connect(d.NATSURL); err != nil {
+		return err
+	}
+	d.closers = append(d.closers, func() error { d.client.Close(); return nil })
+	return nil
 }
+
+// exportCustomers writes the file that shop.yaml syncs into a new directory.
+func exportCustomers(dir string) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "customers.csv"), customersCSV(), 0o600)
+}
+
+// Nodes returns the number of running nodes.
+func (d *Demo) Nodes() int { return len(d.cluster.pids()) }
 
 // Stop stops everything and removes the data.
 func (d *Demo) Stop() error {
@@ -264,7 +262,7 @@ func Audiences() (map[string][]byte, error) {
 }
 
 // parseDocuments returns everything that the demo applies, with its destinations aimed at the inbox.
-func parseDocuments(kinds control.Kinds, inboxURL string) (*control.Documents, error) {
+func parseDocuments(inboxURL string) (*control.Documents, error) {
 	files, err := Audiences()
 	if err != nil {
 		return nil, err
@@ -272,7 +270,7 @@ func parseDocuments(kinds control.Kinds, inboxURL string) (*control.Documents, e
 	files["attributes.yaml"] = []byte(attributesText)
 	files["shop.yaml"] = []byte(shopText)
 	files["campaign.yaml"] = []byte(strings.ReplaceAll(campaignText, "INBOX_URL", inboxURL))
-	return kinds.Parse(files)
+	return nodeconfig.Kinds().Parse(files)
 }
 
 // unusedMin is how long both pages must have been closed before the demo ends. It covers a reload.

@@ -18,5 +18,5 @@ description: The shop's customer list, a CSV file.
 directory: shop
 path: customers.csv
 key: id
-columns: [name, email]
+columns: [name, email, newsletter]
 every: 30s

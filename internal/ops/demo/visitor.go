@@ -30,10 +30,10 @@ func lastNames() []string {
 // customersCSV returns the shop's customer list, with the keys of [newPeople].
 func customersCSV() []byte {
 	title := func(name string) string { return strings.ToUpper(name[:1]) + name[1:] }
-	rows := []byte("id,name,email\n")
+	rows := []byte("id,name,email,newsletter\n")
 	for _, first := range firstNames() {
 		for _, last := range lastNames() {
-			rows = fmt.Appendf(rows, "%s-%s,%s %s,%[1]s.%[2]s@example.com\n", first, last, title(first), title(last))
+			rows = fmt.Appendf(rows, "%s-%s,%s %s,%[1]s.%[2]s@example.com,true\n", first, last, title(first), title(last))
 		}
 	}
 	return rows

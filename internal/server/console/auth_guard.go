@@ -107,7 +107,7 @@ func (con *Console) anonymous(r *http.Request) (caller, error) {
 		return caller{}, err
 	}
 	open := !con.RequireAuth && !policy.Closed
-	c := caller{Principal: auth.Principal{Kind: auth.KindLocal, Scope: auth.Read}, csrf: con.localCSRF}
+	c := caller{Principal: auth.Principal{Kind: auth.KindLocal, Scope: auth.Read}, csrf: con.LocalCSRF}
 	switch {
 	case open && !con.offersSignIn(policy) && Here(r) && !isCrossOrigin(r):
 		if con.Open && con.OpenAdmin {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -33,6 +34,9 @@ type Config struct {
 	// Loopback says that the address is a loopback one, so that a request without a
 	// credential must use a loopback name.
 	Loopback bool
+	// LocalCSRF is the CSRF token of local users without an account. Consoles that are served at one address
+	// must share it. Default: a random one.
+	LocalCSRF string
 	// Setup lets a local user create the first account with [Console.SetupCode]. It has no
 	// effect without Open, or with RequireAuth.
 	Setup bool
@@ -53,7 +57,6 @@ type Console struct {
 	tokens    *auth.Verifier
 	sessions  *auth.Sessions
 	policy    *auth.PolicyReader
-	localCSRF string // the CSRF token of local users without an account
 	setupCode string
 	settingUp sync.Mutex
 	routes    []auth.Route
@@ -69,8 +72,9 @@ func New(cfg Config) *Console {
 	if cfg.API == nil {
 		cfg.API = routes.New(routes.Config{Node: n})
 	}
+	cfg.LocalCSRF = cmp.Or(cfg.LocalCSRF, rand.Text())
 	con := &Console{
-		Config: cfg, node: n, localCSRF: rand.Text(), setupCode: rand.Text(),
+		Config: cfg, node: n, setupCode: rand.Text(),
 		tokens: auth.NewVerifier(auth.NewTokens(n.Conn())), sessions: auth.NewSessions(n.Conn()), policy: auth.NewPolicyReader(n.Conn()),
 	}
 	var ctx context.Context

@@ -3,13 +3,14 @@
   import { euros } from './goods'
   import type { Visitor } from './visitor.svelte'
 
-  /** The reminders that the demo's destination has delivered for this visitor. */
+  /** The messages that the demo's destination and campaigns have delivered for this visitor, and test messages. */
   let { you }: { you: Visitor } = $props()
 
   interface Reminder {
     id: string
     subject: string
-    cart: { name: string; price: number }[]
+    cart: { name: string; price: number }[] | null
+    test: boolean
   }
 
   let reminders = $state.raw<Reminder[]>([])
@@ -18,7 +19,7 @@
     if (!you.id || document.hidden) return
     const response = await fetch(`inbox/${encodeURIComponent(you.id)}`)
     if (response.ok) reminders = await response.json()
-    you.done.reminder = reminders.length > 0
+    you.done.reminder = reminders.some((r) => !r.test)
   }
 
   onMount(() => {
@@ -30,16 +31,14 @@
 <ul aria-live="polite">
   {#each reminders as reminder (reminder.id)}
     <li>
-      <b>{reminder.subject}</b>
-      {#each reminder.cart as item, i (i)}<p><span>{item.name}</span>{euros(item.price)}</p>{/each}
+      <b>{reminder.test ? 'Test: ' : ''}{reminder.subject}</b>
+      {#each reminder.cart ?? [] as item, i (i)}<p><span>{item.name}</span>{euros(item.price)}</p>{/each}
     </li>
   {/each}
 </ul>
 <p class="note">
   {#if reminders.length}
-    Sent over HTTP by the destination <a href="console#/destinations/cart-reminder" target="_blank" rel="noopener">
-      cart-reminder
-    </a>.
+    Sent over HTTP by a <a href="console#/destinations" target="_blank" rel="noopener">destination</a>.
   {:else}
     Empty. Leave a checkout unpaid for ten seconds to get a reminder.
   {/if}

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import Actor from './Actor.svelte'
   import Inbox from './Inbox.svelte'
   import { instant, type Visitor } from './visitor.svelte'
   import { clock, milliseconds, nameOf, ours, passed, reason, span } from './words'
@@ -18,11 +19,16 @@
     <ol>
       <li class:done={you.favorite} data-try="browse">Open a product to see recommendations</li>
       <li class:done={you.done.pricing} data-try="pricing">View Pricing three times<span>{you.done.pricing ? 3 : Math.min(you.pricing, 3)} of 3</span></li>
+      <li class:done={you.done.failover} data-try="failover">Stop the node that holds your actor</li>
       <li class:done={you.done.checkout} data-try="checkout">Start checkout, then wait ten seconds<span>{you.done.checkout ? '10 s' : silent ? silent + ' s' : ''}</span></li>
       <li class:done={you.done.reminder} data-try="reminder">Find the reminder in your inbox</li>
       <li class:done={you.done.paid} data-try="paid">Pay to exit all audiences</li>
     </ol>
     <p class="lift">Do reminders work? Open the <a href="console#/lift/cart-reminder-simulated" target="_blank" rel="noopener">lift report of the simulated visitors</a>.</p>
+  </section>
+  <section aria-label="Your actor">
+    <h2>Your actor</h2>
+    <Actor {you} />
   </section>
   <section aria-label="Your inbox">
     <h2>Your inbox</h2>

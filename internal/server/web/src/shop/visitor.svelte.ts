@@ -31,7 +31,7 @@ export class Visitor {
   page = $state<Page>('home')
   category = $state<Product['category']>('laptops')
   product = $state<Product>()
-  cart = $state<Product[]>([])
+  cart = $state<Product[]>([]) // the attribute cart
   looked = $state<Product[]>([]) // the attribute recent_products
   favorite = $state<{ key: string; value: number }>() // the attribute favorite_category
   members = $state<Record<string, Told>>({})
@@ -39,8 +39,8 @@ export class Visitor {
   now = $state(Date.now())
   connected = $state(false)
   id = $state('') // by which Usher knows you
-  pricing = $state(0) // looks at the prices since the last order
-  done = $state({ pricing: false, checkout: false, reminder: false, paid: false })
+  pricing = $state(0) // the attribute pricing_views
+  done = $state({ pricing: false, checkout: false, reminder: false, paid: false, failover: false })
   #paid = false
 
   #sdk = AnalyticsBrowser.load({ writeKey: 'demo', cdnURL: location.origin })
@@ -53,6 +53,10 @@ export class Visitor {
       this.looked = ids.flatMap((id) => products.filter((p) => p.id === id))
     })
     window.usher.on<{ key: string; value: number }[]>('changed', 'favorite_category', (top) => (this.favorite = top?.[0]))
+    window.usher.on<{ id: string }[]>('changed', 'cart', (added = []) => {
+      this.cart = added.flatMap(({ id }) => products.filter((p) => p.id === id)).reverse()
+    })
+    window.usher.on<number>('changed', 'pricing_views', (views = 0) => (this.pricing = views))
     void this.#begin()
   }
 
@@ -61,6 +65,7 @@ export class Visitor {
     // A shop knows the plan of who visits it; here everybody has the free one.
     await analytics.identify(undefined, { plan: 'free' })
     this.id = analytics.user().anonymousId()!
+    void fetch(`inbox/${encodeURIComponent(this.id)}/subscribe`, { method: 'POST' })
     window.usher.connect({ anonymousId: this.id })
     this.connected = true
   }
@@ -68,7 +73,6 @@ export class Visitor {
   go(page: Page, name: string) {
     this.page = page
     scrollTo(0, 0)
-    if (page === 'pricing') this.pricing++
     this.#did(page === 'home' ? 'You opened' : 'You viewed', name, () => this.#sdk.page(undefined, name))
   }
 
@@ -80,7 +84,6 @@ export class Visitor {
   }
 
   put(product: Product) {
-    this.cart.push(product)
     this.#did('You added', product.name, () => this.#sdk.track('Product Added', about(product)))
   }
 
@@ -93,8 +96,6 @@ export class Visitor {
 
   pay() {
     const value = this.total
-    this.cart = []
-    this.pricing = 0
     this.#paid = true
     this.page = 'thanks'
     scrollTo(0, 0)

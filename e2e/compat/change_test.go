@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -61,7 +60,7 @@ type changingSite struct {
 	users     []string // sorted
 }
 
-// newChangingSite has a release store users who read twice. Every third one first read before signing in.
+// newChangingSite has a release store the readers, and stops it.
 func newChangingSite(t *testing.T, r *release) *changingSite {
 	t.Helper()
 	s := &changingSite{cluster: servers.Start(t, servers.Config{Partitions: 2}), localCopy: t.TempDir()}
@@ -74,27 +73,36 @@ func newChangingSite(t *testing.T, r *release) *changingSite {
 	testutil.Must(t, err)
 	s.client = connect(t, s.old)
 
-	s.old.apply(t, beforeChange)
-	for i := range readers {
-		user, device := fmt.Sprintf("u%02d", i), fmt.Sprint("device", i)
-		s.users = append(s.users, user)
-		if i%3 == 0 {
-			publish(t, s.client, usher.Event{AnonymousID: device, Event: "Read"}, usher.Event{AnonymousID: device, Event: "Viewed"},
-				usher.Event{Type: usher.Identify, AnonymousID: device, UserID: user})
-		} else {
-			publish(t, s.client, usher.Event{UserID: user, Event: "Read"}, usher.Event{UserID: user, Event: "Viewed"})
-		}
-		publish(t, s.client, usher.Event{UserID: user, Event: "Read"})
-	}
-	awaitMembers(t, s.client, "viewer", strings.Join(s.users, " "))
+	s.users = storeReaders(t, s.old)
 	s.old.stop(t)
 	return s
+}
+
+// storeReaders stores revision 1 and users who read twice, and returns them sorted. Every third one first read
+// before signing in.
+func storeReaders(t *testing.T, n *node) (users []string) {
+	t.Helper()
+	n.apply(t, beforeChange)
+	c := connect(t, n)
+	for i := range readers {
+		user, device := fmt.Sprintf("u%02d", i), fmt.Sprint("device", i)
+		users = append(users, user)
+		if i%3 == 0 {
+			publish(t, c, usher.Event{AnonymousID: device, Event: "Read"}, usher.Event{AnonymousID: device, Event: "Viewed"},
+				usher.Event{Type: usher.Identify, AnonymousID: device, UserID: user})
+		} else {
+			publish(t, c, usher.Event{UserID: user, Event: "Read"}, usher.Event{UserID: user, Event: "Viewed"})
+		}
+		publish(t, c, usher.Event{UserID: user, Event: "Read"})
+	}
+	awaitMembers(t, c, "viewer", strings.Join(users, " "))
+	return users
 }
 
 func (s *changingSite) storeChange(t *testing.T) {
 	t.Helper()
 	s.old.apply(t, change, "--count=false", "--wait", "0")
-	testutil.Must(t, s.wantRevisions(t, 1))
+	testutil.Must(t, wantRevisions(t, s.conn, 1))
 }
 
 // pauseAheadOfChange has this build pause an audience before any log has the release's change.
@@ -117,45 +125,32 @@ func (s *changingSite) pauseAheadOfChange(t *testing.T) {
 func (s *changingSite) interruptSweep(t *testing.T, entries int) {
 	t.Helper()
 	n := serveOn(t, s.old.usher, s.cluster, "--local-copy", s.localCopy, "--drain-timeout", "1s")
-	stream, err := s.js.Stream(t.Context(), subject.StreamTransitions)
-	testutil.Must(t, err)
-	info := stream.CachedInfo()
-	limited := info.Config
-	limited.Discard = jetstream.DiscardNew
-	limited.MaxMsgs = int64(info.State.Msgs) + int64(entries)
-	_, err = s.js.UpdateStream(t.Context(), limited)
-	testutil.Must(t, err)
-
+	limit := limitTransitions(t, s.conn, entries)
 	n.apply(t, change, "--count=false", "--wait", "0")
-	testutil.Eventually(t, func() error { return s.wantRevisions(t, 2) })
-	testutil.Eventually(t, func() error { return wantMessages(t, s.js, int(limited.MaxMsgs), limited.Name) })
+	testutil.Eventually(t, func() error { return wantRevisions(t, s.conn, 2) })
+	testutil.Eventually(t, func() error { return wantMessages(t, s.js, limit, subject.StreamTransitions) })
 	testutil.Eventually(t, func() error {
 		if entries > 0 && s.sweptUsers(t) == 0 {
 			return fmt.Errorf("got no snapshot with the change, want some after %d entries", entries)
 		}
 		return nil
 	})
-	n.Signal(t, syscall.SIGTERM)
-	n.End(t) // it cannot drain
-	testutil.Must(t, s.wantRevisions(t, 2))
+	n.interrupt(t)
+	testutil.Must(t, wantRevisions(t, s.conn, 2))
 	t.Logf("the release saved %d of %d users with the change", s.sweptUsers(t), readers)
-	_, err = s.js.UpdateStream(t.Context(), info.Config)
-	testutil.Must(t, err)
 }
 
 // wantRevisions returns an error unless both logs end at a revision, and some checkpoint precedes the change.
-func (s *changingSite) wantRevisions(t *testing.T, want uint64) error {
+func wantRevisions(t *testing.T, conn *bus.Conn, want uint64) error {
 	t.Helper()
 	var logged, saved []uint64
 	for p := range 2 {
-		log, err := s.js.Stream(t.Context(), subject.LogStream(p))
-		testutil.Must(t, err)
-		m, err := log.GetLastMsgForSubject(t.Context(), subject.Log(p, subject.KindRules))
+		m, err := openStream(t, conn, subject.LogStream(p)).GetLastMsgForSubject(t.Context(), subject.Log(p, subject.KindRules))
 		testutil.Must(t, err)
 		revision, err := partition.DecodeRules(m.Data)
 		testutil.Must(t, err)
 		logged = append(logged, revision)
-		checkpoint, err := s.conn.Checkpoint(t.Context(), p)
+		checkpoint, err := conn.Checkpoint(t.Context(), p)
 		testutil.Must(t, err)
 		saved = append(saved, checkpoint.Revision)
 	}
@@ -168,15 +163,12 @@ func (s *changingSite) wantRevisions(t *testing.T, want uint64) error {
 // sweptUsers counts the users whose snapshots have the change.
 func (s *changingSite) sweptUsers(t *testing.T) (swept int) {
 	t.Helper()
-	_, last, err := s.conn.CountSnapshots(t.Context())
-	testutil.Must(t, err)
-	testutil.Must(t, s.conn.EachSnapshot(t.Context(), last, func(key usher.UserKey, data []byte) error {
-		head, err := partition.DecodeSnapshotHead(data)
-		if head.Revision == 2 && slices.Contains(s.users, string(key)) {
+	heads := snapshotHeads(t, s.conn)
+	for _, user := range s.users {
+		if heads[user].Revision == 2 {
 			swept++
 		}
-		return err
-	}))
+	}
 	return swept
 }
 
@@ -187,19 +179,26 @@ func (s *changingSite) verify(t *testing.T) {
 	publish(t, s.client, waiting, waiting)
 	n := serveOn(t, current, s.cluster, "--local-copy", s.localCopy)
 	defer n.stop(t)
-	everyone := strings.Join(s.users, " ") + " waiting"
-	awaitMembers(t, s.client, "twice", everyone)
-	n.apply(t, "{audience: later, when: {event: Read, within: 2d}}") // it waits for the change before it
-	awaitMembers(t, s.client, "later", everyone)
+	wantChangeCompletes(t, n, s.users)
+}
 
-	entries, err := s.client.Members(t.Context(), "twice")
+// wantChangeCompletes checks that the change counts each event of the readers and of the user "waiting" once.
+func wantChangeCompletes(t *testing.T, n *node, users []string) {
+	t.Helper()
+	c := connect(t, n)
+	everyone := strings.Join(users, " ") + " waiting"
+	awaitMembers(t, c, "twice", everyone)
+	n.apply(t, "{audience: later, when: {event: Read, within: 2d}}") // it waits for the change before it
+	awaitMembers(t, c, "later", everyone)
+
+	entries, err := c.Members(t.Context(), "twice")
 	testutil.Must(t, err)
 	for _, e := range entries {
 		if e.Key != "waiting" && (e.N != 1 || e.Cause != usher.CauseRuleChanged) {
 			t.Errorf("%s: got transition %d with cause %s, want 1 with %s", e.Key, e.N, e.Cause, usher.CauseRuleChanged)
 		}
-		publish(t, s.client, usher.Event{UserID: string(e.Key), Event: "Read"})
+		publish(t, c, usher.Event{UserID: string(e.Key), Event: "Read"})
 	}
-	awaitMembers(t, s.client, "thrice", everyone)
-	awaitMembers(t, s.client, "twice", "")
+	awaitMembers(t, c, "thrice", everyone)
+	awaitMembers(t, c, "twice", "")
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/rules"
 )
 
 // TestStoredData has each release write a data directory and a backup, and
@@ -74,6 +75,9 @@ func testRollBackUpgrade(t *testing.T, r *release) {
 	awaitMembers(t, connect(t, n), "viewer", "halfway late leaver merged")
 	n.run(t, "forget", "erased")
 	n.stop(t)
+	if r == latest {
+		wantReleaseRefuses(t, r, c, fmt.Sprint("evaluation ", rules.EvaluationVersion))
+	}
 
 	run(t, current, asNode(c, "restore", backup, "--replace")...)
 	n = serveOn(t, r.binary, c)

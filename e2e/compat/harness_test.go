@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -32,7 +33,7 @@ var scratch string
 var releases = flag.String("releases", "latest", "the releases to test against: latest or all")
 
 // migrationTests matches the tests whose data only an older release can write.
-const migrationTests = "^TestMigrate|^TestShardMigration"
+const migrationTests = "^TestMigrate|^TestShardMigration|^TestUpgradeConvertsPauses"
 
 // selectTests applies -releases to the migration tests.
 func selectTests() error {
@@ -86,7 +87,8 @@ var (
 	release15 = newRelease("5b0725c", 15)
 	release16 = newRelease("267fcace", 16)
 	release17 = newRelease("e300e6f5", 17)
-	latest    = release17
+	release18 = newRelease("e60301b4", 18)
+	latest    = release18
 
 	current artifact = sync.OnceValues(func() (string, error) {
 		built, err := program.Build(root + "/cmd/usher")
@@ -107,11 +109,17 @@ func eachRelease(t *testing.T, test func(*testing.T, *release)) {
 // eachReleaseSince is eachRelease for a feature that the releases before oldest lack.
 func eachReleaseSince(t *testing.T, oldest *release, test func(*testing.T, *release)) {
 	t.Helper()
-	for _, r := range []*release{release15, release16, release17} {
-		selected := r == latest || *releases == "all"
-		if !selected || r.evaluation < oldest.evaluation {
-			continue
-		}
+	selected := []*release{latest}
+	if *releases == "all" {
+		selected = []*release{release15, release16, release17, release18}
+	}
+	eachOf(t, slices.DeleteFunc(selected, func(r *release) bool { return r.evaluation < oldest.evaluation }), test)
+}
+
+// eachOf runs a parallel subtest for each of the given releases.
+func eachOf(t *testing.T, list []*release, test func(*testing.T, *release)) {
+	t.Helper()
+	for _, r := range list {
 		t.Run(r.commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
@@ -248,6 +256,13 @@ func (n *node) stop(t *testing.T) {
 	if code := n.End(t); code != 0 {
 		t.Fatalf("shutdown: exit code %d\n%s", code, n.Err)
 	}
+}
+
+// interrupt stops a node that may be unable to drain, so its exit code does not matter.
+func (n *node) interrupt(t *testing.T) {
+	t.Helper()
+	n.Signal(t, syscall.SIGTERM)
+	n.End(t)
 }
 
 // send sends an HTTP request, with a write key or an API token unless that is empty.

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
@@ -50,14 +51,7 @@ func TestReleaseNATSFiles(t *testing.T) {
 }
 
 func testReleaseNATSFiles(t *testing.T, r *release) {
-	source := r.source.path(t)
-	c := servers.Start(t, servers.Config{Edit: func(name, text string) string {
-		old, err := os.ReadFile(filepath.Join(source, "deploy", "nats", name))
-		if err != nil {
-			return text // the release includes no such file
-		}
-		return strings.ReplaceAll(string(old), "partition(16,", "partition(2,")
-	}})
+	c := servers.Start(t, servers.Config{Edit: releaseFiles(t, r)})
 	n := serveBackupRestore(t, c)
 	useRoles(t, c, n)
 	useCommands(t, n)
@@ -74,6 +68,34 @@ func testReleaseNATSFiles(t *testing.T, r *release) {
 			t.Errorf("the server denied a request: %s", line)
 		}
 	}
+}
+
+// releaseFiles returns an edit that replaces each file of deploy/nats by a release's, for two partitions.
+func releaseFiles(t *testing.T, r *release) func(name, text string) string {
+	t.Helper()
+	source := r.source.path(t)
+	return func(name, text string) string {
+		old, err := os.ReadFile(filepath.Join(source, "deploy", "nats", name))
+		if err != nil {
+			return text // the release includes no such file
+		}
+		return regexp.MustCompile(`partition\(\d+,`).ReplaceAllString(string(old), "partition(2,")
+	}
+}
+
+// TestReleaseClusterFiles runs this build on three servers with the latest release's cluster.conf. Its
+// accounts are those that TestReleaseNATSFiles covers.
+func TestReleaseClusterFiles(t *testing.T) {
+	t.Parallel()
+	c := servers.Start(t, servers.Config{Servers: 3, Edit: releaseFiles(t, latest)})
+	n := serveOn(t, current, c, "--replicas", "3")
+	n.run(t, "apply", audiences)
+	publish(t, client(t, c.Connect(t, "producer")), usher.Event{UserID: "ann", Event: "Viewed"})
+	awaitMembers(t, client(t, c.Connect(t, "subscriber")), "viewer", "ann")
+	testutil.Eventually(t, func() error { // until the replicas have caught up
+		_, err := command(".", current.path(t), append([]string{"doctor", "--nats", n.nats}, n.login...)...)
+		return err
+	})
 }
 
 // wantOutdated checks that every role, and `usher doctor`, recognizes the release's files.

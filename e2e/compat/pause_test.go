@@ -81,7 +81,7 @@ func TestPauseSurvivesRollback(t *testing.T) {
 // TestUpgradeConvertsPauses continues from a restore by 0.3.0, which sets no switch.
 func TestUpgradeConvertsPauses(t *testing.T) {
 	t.Parallel()
-	eachReleaseSince(t, release16, func(t *testing.T, r *release) {
+	eachOf(t, []*release{release16, release17}, func(t *testing.T, r *release) {
 		got, data := newReceiver(t), t.TempDir()
 		run(t, release17.binary, "restore", got.backUpPending(t, serveData(t, r.binary, t.TempDir(), got.allowed())), "--data", data)
 		n := serveData(t, r.binary, data, got.allowed())

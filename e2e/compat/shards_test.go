@@ -67,7 +67,7 @@ func TestShardMigrationSurvivesKill(t *testing.T) {
 		t.Fatalf("%v\n%s", err, killed.Err)
 	}
 	t.Log("after the kill:", wantMessages(t, js, *crowd+1, "SNAPSHOTS_0", "SNAPSHOTS_1"))
-	wantReleaseRefuses(t, c, "evaluation "+strconv.Itoa(rules.EvaluationVersion))
+	wantReleaseRefuses(t, release15, c, "evaluation "+strconv.Itoa(rules.EvaluationVersion))
 
 	// A backup of the half-migrated installation is restored at the end.
 	backup := filepath.Join(t.TempDir(), "half.zip")
@@ -80,7 +80,7 @@ func TestShardMigrationSurvivesKill(t *testing.T) {
 	wantCrowdKept(t, n)
 	other.Kill(t)
 	n.stop(t)
-	wantReleaseRefuses(t, c, "KV_usher_snapshots")
+	wantReleaseRefuses(t, release15, c, "KV_usher_snapshots")
 	if old := start(t, release15.binary, asNode(c, "backup", filepath.Join(t.TempDir(), "empty.zip"))...); old.End(t) == 0 {
 		t.Error("the release wrote a backup without the snapshots")
 	}
@@ -106,9 +106,9 @@ func wantMessages(t *testing.T, js jetstream.JetStream, want int, streams ...str
 	return nil
 }
 
-func wantReleaseRefuses(t *testing.T, c *servers.Cluster, reason string) {
+func wantReleaseRefuses(t *testing.T, r *release, c *servers.Cluster, reason string) {
 	t.Helper()
-	old := start(t, release15.binary, asNode(c, "serve", "--http", "")...)
+	old := start(t, r.binary, asNode(c, "serve", "--http", "")...)
 	if code := old.End(t); code == 0 || !strings.Contains(old.Err.String(), reason) {
 		t.Errorf("the release ended with code %d, want a refusal that names %q:\n%s", code, reason, old.Err)
 	}

@@ -40,7 +40,11 @@ func TestStoredShop(t *testing.T) {
 		t.Run("data directory", func(t *testing.T) {
 			n := s.serve(t, current, data)
 			s.verify(t, n)
-			wantRefills(t, n, 2) // one for each partition, because the release's copy may hold expired users
+			refills := 0
+			if r == release17 {
+				refills = 2 // one for each partition, because its copy may hold expired users
+			}
+			wantRefills(t, n, refills)
 			testutil.Must(t, wantInLocalCopy(data, "capped"))
 		})
 		t.Run("backup", func(t *testing.T) {

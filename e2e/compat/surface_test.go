@@ -258,6 +258,11 @@ func statuses(t *testing.T, usher artifact, of *release) map[string]int {
 	try(http.MethodGet, n.http, admin, "", `/v1/secrets /v1/audiences/viewer/funnel`)
 	try(http.MethodDelete, n.http, admin, "", `/v1/secrets/new`)
 	try(http.MethodPost, n.http, admin, `{}`, `/v1/find`)
+	if of == release17 {
+		return got
+	}
+
+	try(http.MethodGet, n.http, admin, "", `/v1/resources/channel`)
 	return got
 }
 
@@ -392,7 +397,7 @@ func jsonStructs(t *testing.T, dir string) (all []jsonStruct) {
 				names[node.Type] = file.Name.Name + "." + node.Name.Name
 			case *ast.StructType:
 				if fields := jsonFields(node); fields != nil {
-					all = append(all, jsonStruct{file: path, name: names[node], fields: fields, embeds: embedded(file, node)})
+					all = append(all, jsonStruct{file: path, name: names[node], fields: fields, embeds: embeddedStructs(file, node)})
 				}
 			}
 		}
@@ -407,7 +412,7 @@ func jsonStructs(t *testing.T, dir string) (all []jsonStruct) {
 	return all
 }
 
-func embedded(file *ast.File, s *ast.StructType) (names []string) {
+func embeddedStructs(file *ast.File, s *ast.StructType) (names []string) {
 	for _, field := range s.Fields.List {
 		if typ, ok := field.Type.(*ast.Ident); ok && field.Names == nil && field.Tag == nil {
 			names = append(names, file.Name.Name+"."+typ.Name)

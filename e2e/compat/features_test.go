@@ -100,6 +100,7 @@ func (f *features) populate(t *testing.T, n *node) {
 	for i := range measuredUsers {
 		publish(t, c, usher.Event{UserID: fmt.Sprint("m", i), Event: "Browsed"})
 		if i%2 == 0 {
+			awaitClock(t, time.Now().Add(time.Millisecond)) // a goal event in the enrollment's millisecond does not convert
 			publish(t, c, usher.Event{UserID: fmt.Sprint("m", i), Event: "Paid", Properties: map[string]any{"total": 10 + i}})
 		}
 	}

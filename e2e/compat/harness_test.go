@@ -15,6 +15,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/program"
@@ -291,6 +292,17 @@ func request(t *testing.T, method, url, credential, body string, cookies ...*htt
 	resp := send(t, method, url, credential, body, cookies...)
 	defer resp.Body.Close()
 	return resp.StatusCode
+}
+
+// awaitClock waits until the clock, which the servers share, has passed an instant.
+func awaitClock(t *testing.T, instant time.Time) {
+	t.Helper()
+	testutil.Eventually(t, func() error {
+		if now := time.Now(); !now.After(instant) {
+			return fmt.Errorf("got the time %v, want one after %v", now, instant)
+		}
+		return nil
+	})
 }
 
 func readFile(t *testing.T, path ...string) string {

@@ -12,7 +12,6 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -81,12 +80,7 @@ func populateVisitors(t *testing.T, n *node) {
 	}
 	overdue := time.Now().Add(2 * time.Second)
 	awaitMembers(t, c, "checking-out", "visitor-a visitor-b")
-	testutil.Eventually(t, func() error {
-		if left := time.Until(overdue); left > 0 {
-			return fmt.Errorf("a deadline is still %v ahead", left)
-		}
-		return nil
-	})
+	awaitClock(t, overdue)
 }
 
 func describe(audience usher.AudienceKey, kind usher.TransitionType, cause usher.Cause, at time.Time) string {

@@ -25,6 +25,7 @@ type (
 // Records refer to the conditions and decisions of one rule set by index; [State.Write] writes stable ids
 // instead.
 type State struct {
+	// Traits is the trait cache: the latest value of each trait, as the log delivered it.
 	Traits Traits
 
 	known bool // some message has reached the key

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/usher-audiences/usher/e2e/program"
@@ -115,9 +116,7 @@ func TestDemoKeepsBetweenOneAndSixNodesThatEndWithIt(t *testing.T) {
 	t.Parallel()
 	binary, err := build()
 	testutil.Must(t, err)
-	cmd := exec.Command(binary, "demo", "--for", "10m")
-	cmd.Env = []string{"TMPDIR=" + t.TempDir()} // a killed demo leaves its data
-	p := program.Start(t, cmd)
+	p := program.Start(t, exec.Command("env", "TMPDIR="+t.TempDir(), binary, "demo", "--for", "10m")) // a killed demo leaves its data
 	shop := p.Await(t, p.Err, `shop: (\S+)`)[1]
 	refuses := func(path, want string) {
 		t.Helper()
@@ -151,4 +150,25 @@ func TestDemoKeepsBetweenOneAndSixNodesThatEndWithIt(t *testing.T) {
 	// The nodes share the demo's standard error, so the wait for its end includes theirs.
 	p.Signal(t, os.Kill)
 	p.End(t)
+}
+
+func TestDemoRemovesItsDataWhenItsReaderOrTerminalGoes(t *testing.T) {
+	t.Parallel()
+	binary, err := build()
+	testutil.Must(t, err)
+	for name, script := range map[string]string{
+		"reader":   `"$0" demo --for 10m | head -n 1`,
+		"terminal": `exec "$0" demo --for 10m`,
+	} {
+		dir := t.TempDir()
+		p := program.Start(t, exec.Command("env", "TMPDIR="+dir, "sh", "-c", script, binary))
+		p.Await(t, p.Out, "entered")
+		if name == "terminal" {
+			p.Signal(t, syscall.SIGHUP)
+		}
+		p.End(t)
+		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+			t.Errorf("without its %s: got %v and error %v, want no files", name, left, err)
+		}
+	}
 }

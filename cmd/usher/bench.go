@@ -5,9 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/signal"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -162,15 +160,6 @@ func checkBench(s *bench.Settings, duration time.Duration) error {
 		return usagef("--users, --events, and --rate times --duration must add up to at most %d events, which are held in memory", benchEventsMax)
 	}
 	return nil
-}
-
-// untilHangUp lets a benchmark clean up also when the terminal is closed, or a reader of the progress exits.
-func untilHangUp(ctx context.Context) (_ context.Context, stop func()) {
-	signal.Ignore(syscall.SIGPIPE)
-	if signal.Ignored(syscall.SIGHUP) { // as under nohup
-		return ctx, func() {}
-	}
-	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
 func warnOfRAMDisk(term *terminal, m *bench.Machine, dir string) {

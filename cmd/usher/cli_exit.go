@@ -92,6 +92,16 @@ func untilSignal() context.Context {
 	return ctx
 }
 
+// untilHangUp lets a command remove its temporary data also when the terminal is closed, or a reader of its
+// output exits.
+func untilHangUp(ctx context.Context) (_ context.Context, stop func()) {
+	signal.Ignore(syscall.SIGPIPE)
+	if signal.Ignored(syscall.SIGHUP) { // as under nohup
+		return ctx, func() {}
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
+}
+
 // endedBySignal returns the cause of ctx, or nil for SIGTERM, which asks for an orderly stop.
 func endedBySignal(ctx context.Context) error {
 	var stopped *interruption

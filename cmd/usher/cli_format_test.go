@@ -1,12 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
 	"testing"
 	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/ops/demo"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 func TestLine(t *testing.T) {
@@ -82,8 +84,12 @@ func TestTally(t *testing.T) {
 // TestTerminalView draws the demo's screen without a terminal.
 func TestTerminalView(t *testing.T) {
 	t.Parallel()
-	n := demo.NewTally(definition(t, buyersText))
-	m := &demoModel{tally: n, length: time.Minute, pages: demoPages{"http://x", "http://y"}, width: 80, height: 24}
+	definitions := []*audience.Definition{definition(t, buyersText)}
+	for i := range 7 { // more than fit
+		definitions = append(definitions, definition(t, fmt.Sprintf("{audience: other-%d, when: {event: A}}", i)))
+	}
+	n := demo.NewTally(definitions...)
+	m := &demoModel{tally: n, nodes: func() int { return 3 }, length: time.Minute, pages: demoPages{"http://x", "http://y"}, width: 80, height: 24}
 	entered := usher.Transition{
 		Type: usher.Entered, Audience: "buyers", Key: "ada-lopez", Cause: usher.CauseEvent, Event: "Order Completed",
 		Because: []usher.Reason{{Condition: "event Order Completed", Observed: 1, Needs: ">= 1", True: true}},
@@ -95,7 +101,10 @@ func TestTerminalView(t *testing.T) {
 	if len(lines) > 24 {
 		t.Errorf("%d lines on a screen of 24", len(lines))
 	}
-	for _, want := range []string{`buyers .*█ +1 +1 in, 0 out`, `▲ entered ada-lopez +Order Completed +1 \(>= 1\): event Order Completed`, `q quits`} {
+	for _, want := range []string{
+		`buyers .*█ +1 +1 in, 0 out`, `▲ entered ada-lopez +Order Completed +1 \(>= 1\): event Order Completed`,
+		`3 nodes`, `q quits`, `shop: http://x +console: http://y`,
+	} {
 		if !regexp.MustCompile(want).MatchString(screen) {
 			t.Errorf("no %q on the screen:\n%s", want, screen)
 		}

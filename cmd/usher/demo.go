@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -72,6 +73,8 @@ func runDemoNode() int {
 }
 
 func runDemo(ctx context.Context, term *terminal, flags demoFlags) error {
+	ctx, stop := untilHangUp(ctx)
+	defer stop()
 	shop, err := net.Listen("tcp", flags.http)
 	if err != nil {
 		return &remedyError{err, "choose another address with --http"}
@@ -83,15 +86,30 @@ func runDemo(ctx context.Context, term *terminal, flags demoFlags) error {
 	if term.outTerminal && !flags.plain {
 		err = showDemo(ctx, term, d, flags.length)
 	} else {
-		term.say("usher demo: %s, %s, NATS at %s, seed %d, for %v",
-			count(d.Nodes(), "node"), count(len(d.Tally.Rows()), "audience"), d.NATSURL, flags.seed, flags.length)
-		term.say("shop: %s", d.ShopURL)
-		term.say("console: %s", d.ConsoleURL)
-		err = d.Play(ctx, flags.length, func(t usher.Transition) { term.print("%s", formatTransition(t)) })
+		err = printDemo(ctx, term, d, flags)
 	}
 	stopErr := d.Stop()
 	printDemoSummary(term, d.Tally, flags.seed)
 	return errors.Join(stopErr, err)
+}
+
+// printDemo plays the demo with one line per transition, until it ends or nobody reads them.
+func printDemo(ctx context.Context, term *terminal, d *demo.Demo, flags demoFlags) error {
+	term.say("usher demo: %s, %s, NATS at %s, seed %d, for %v",
+		count(d.Nodes(), "node"), count(len(d.Tally.Rows()), "audience"), d.NATSURL, flags.seed, flags.length)
+	term.say("shop: %s", d.ShopURL)
+	term.say("console: %s", d.ConsoleURL)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	err := d.Play(ctx, flags.length, func(t usher.Transition) {
+		if _, err := fmt.Fprintln(term.out, oneLine(formatTransition(t))); err != nil {
+			cancel(err)
+		}
+	})
+	if errors.Is(err, syscall.EPIPE) {
+		return nil
+	}
+	return err
 }
 
 func printDemoSummary(term *terminal, t *demo.Tally, seed uint64) {

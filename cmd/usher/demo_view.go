@@ -30,7 +30,10 @@ type demoPages struct{ shop, console string }
 func showDemo(ctx context.Context, term *terminal, d *demo.Demo, length time.Duration) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	m := &demoModel{tally: d.Tally, length: length, pages: demoPages{d.ShopURL, d.ConsoleURL}, cancel: cancel, width: 100, height: 40, style: newStyle(true)}
+	m := &demoModel{
+		tally: d.Tally, nodes: d.Nodes, length: length, pages: demoPages{d.ShopURL, d.ConsoleURL},
+		cancel: cancel, width: 100, height: 40, style: newStyle(true),
+	}
 	// The command handles signals, so the view must not.
 	program := tea.NewProgram(m, tea.WithInput(term.in), tea.WithOutput(term.out), tea.WithoutSignalHandler())
 	played := make(chan error, 1)
@@ -50,6 +53,7 @@ var errViewClosed = errors.New("the view was closed")
 
 type demoModel struct {
 	tally         *demo.Tally
+	nodes         func() int
 	length        time.Duration
 	pages         demoPages
 	cancel        context.CancelCauseFunc
@@ -119,14 +123,10 @@ func (m *demoModel) screen() string {
 		lines = append(lines, m.audience(r, most)...)
 	}
 	lines = append(lines, m.style.faint.Render("latest"))
-	room := max(0, m.height-len(lines)-2)
+	room := max(0, m.height-len(lines))
 	for _, t := range m.feed[max(0, len(m.feed)-room):] {
 		lines = append(lines, m.feedLine(t))
 	}
-	for len(lines) < m.height-2 {
-		lines = append(lines, "")
-	}
-	lines = append(lines, m.style.faint.Render("q quits   shop: "+m.pages.shop+"   console: "+m.pages.console))
 	cut := lipgloss.NewStyle().MaxWidth(m.width)
 	for i := range lines {
 		lines[i] = cut.Render(lines[i])
@@ -134,6 +134,7 @@ func (m *demoModel) screen() string {
 	return strings.Join(lines[:min(len(lines), m.height)], "\n")
 }
 
+// header has the addresses, because a small screen shows only its first lines.
 func (m *demoModel) header() []string {
 	f := m.tally.Figures()
 	rate := 0.0
@@ -141,8 +142,9 @@ func (m *demoModel) header() []string {
 		rate = float64(f.Events) / s
 	}
 	return []string{
-		m.style.title.Render("usher demo") + fmt.Sprintf("  %v of %v   %.0f events/s   %s",
-			f.Elapsed.Truncate(time.Second), m.length, rate, count(f.Transitions, "transition")),
+		m.style.title.Render("usher demo") + fmt.Sprintf("  %v of %v   %s   %.0f events/s   %s   q quits",
+			f.Elapsed.Truncate(time.Second), m.length, count(m.nodes(), "node"), rate, count(f.Transitions, "transition")),
+		m.style.title.Render("shop: "+m.pages.shop) + "   console: " + m.pages.console,
 		fmt.Sprintf("event to transition: p50 %s, p99 %s   time-based exits within %s",
 			shortDuration(f.P50), shortDuration(f.P99), shortDuration(f.Late99)),
 		"",

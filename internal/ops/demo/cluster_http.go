@@ -34,11 +34,10 @@ func (c clusterRoutes) mount(mux *http.ServeMux) {
 // placement is the cluster, as seen by one visitor.
 type placement struct {
 	Partition int         `json:"partition"` // the visitor's
-	Nodes     []placeNode `json:"nodes"`
-	NodesMax  int         `json:"nodesMax"`
+	Nodes     []nodeShare `json:"nodes"`
 }
 
-type placeNode struct {
+type nodeShare struct {
 	Name       string `json:"name"`
 	PID        int    `json:"pid,omitempty"` // absent if the node has ended, or the demo did not start it
 	Responds   bool   `json:"responds"`
@@ -53,11 +52,11 @@ func (c clusterRoutes) placement(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := placement{Partition: rules.KeyGroup(visitorKey(r), partitions), Nodes: []placeNode{}, NodesMax: nodesMax}
+	found := placement{Partition: rules.KeyGroup(visitorKey(r), partitions), Nodes: []nodeShare{}}
 	pids := c.cluster.pids()
 	for i := range status.Members {
 		m := &status.Members[i]
-		n := placeNode{Name: m.Name, PID: pids[m.Name], Responds: m.Answers, Partitions: []int{}}
+		n := nodeShare{Name: m.Name, PID: pids[m.Name], Responds: m.Answers, Partitions: []int{}}
 		for p := range status.Partitions {
 			if status.Partitions[p].Owner == m.Name {
 				n.Partitions = append(n.Partitions, p)

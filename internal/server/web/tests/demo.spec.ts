@@ -76,7 +76,8 @@ test("a count, a cart and a banner survive their visitor's node", async ({ page 
   // Now as a member. With one node left, the page cannot stop it.
   const second = await stopHolder(page)
   await expect(actor.getByRole('status')).toContainText(`${second.name} was killed`)
-  await expect(page.getByRole('button', { name: /^Stop node/ })).toBeDisabled()
+  await stopHolder(page)
+  await expect(actor.getByRole('status')).toContainText('is the last node')
   await button(page, 'Add a node').click()
   await expect(actor.getByRole('status')).toContainText('node-4 joined')
   await expect(actor.getByRole('listitem')).toHaveCount(2)
@@ -101,6 +102,21 @@ test("a count, a cart and a banner survive their visitor's node", async ({ page 
   await button(cluster, 'Check again').click()
   await expect(cluster.getByText(/^no message.* since the nodes joined/)).toBeVisible()
   expect(errors).toEqual([])
+})
+
+test('a checkout during a failover has the whole cart, and the page notices the end of the demo', async ({ page }) => {
+  await page.getByRole('button', { name: /Fjord 14/ }).click()
+  await button(page, 'Add to cart').click()
+  await expect(region(page, 'Your actor')).toContainText('1 cart item')
+  await button(page, 'Books').click()
+  await page.getByRole('button', { name: /Knots/ }).click()
+  await stopHolder(page)
+  await expect(region(page, 'Your actor').getByRole('status')).not.toBeEmpty()
+  await button(page, 'Add to cart').click()
+  await button(page, 'Go to checkout').click()
+  await expect(region(page, 'Your inbox')).toContainText('Still thinking about Fjord 14 and Knots for everyone?')
+  await demo.stop()
+  await expect(page.getByText('The demo has ended.')).toBeVisible()
 })
 
 test('a campaign that is launched in the console reaches the inbox, across a failover', async ({ page }) => {

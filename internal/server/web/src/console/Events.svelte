@@ -91,7 +91,7 @@
     <kbd aria-hidden="true">f</kbd>
   </div>
   {#if events?.length === 0 && !text.trim()}
-    <Empty title="No events received yet." command={`usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'`}>Publish a test event from a terminal, or connect an event source.</Empty>
+    <Empty title="No events received yet." command={`usher publish u_42 '{"event": "Product Added", "userId": "u_42", "properties": {"price": 120}}'`}>Publish a test event from a terminal, or connect an event source.</Empty>
   {:else if events}
     <ul>
       {#each events as e (id(e))}

@@ -84,7 +84,7 @@
       </Empty>
     {:else if live.rows}
       {#if onlyTraits || (!seen && rows.every((r) => !r.members))}
-        <Empty title="No events received yet." command={`usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'`}>
+        <Empty title="No events received yet." command={`usher publish u_42 '{"event": "Product Added", "userId": "u_42", "properties": {"price": 120}}'`}>
           Publish a test event from a terminal, or connect an event source.
           {#snippet other()}<a class="button main" href="#/start">Connect your site</a>{/snippet}
         </Empty>

@@ -15,7 +15,6 @@
   interface Placement {
     partition: number
     nodes: Node[]
-    nodesMax: number
   }
 
   interface Failover {
@@ -27,17 +26,20 @@
   const pollEvery = 400
 
   let placement = $state.raw<Placement>()
+  let ended = $state(false)
   let busy = $state(false)
   let outcome = $state('')
 
   const path = $derived(`cluster/visitors/${encodeURIComponent(you.id)}`)
   const holds = (node: Node): boolean => node.partitions.some((p) => p === placement?.partition)
   const holder = $derived(placement?.nodes.find((node) => node.responds && holds(node)))
-  const running = $derived(placement?.nodes.filter((node) => node.responds).length ?? 0)
   const count = (n: number, noun: string): string => `${n} ${noun}${n === 1 ? '' : 's'}`
 
   async function request<T>(method: string, url: string): Promise<T> {
-    const response = await fetch(url, { method }).catch(() => Promise.reject(new Error('The demo is not responding.')))
+    const response = await fetch(url, { method }).catch(() => undefined)
+    ended = !response
+    you.connected = !ended
+    if (!response) throw new Error('The demo is not responding.')
     const body = await response.json()
     if (!response.ok) throw new Error(body.message)
     return body
@@ -83,10 +85,14 @@
   }
 </script>
 
-{#if placement}
-  <p data-holder={holder?.name}>
-    {#if holder}Runs on <b>{holder.name}</b>{:else}<b>Waits for a node</b>{/if}, in partition {placement.partition}. It
-    holds {count(you.cart.length, 'cart item')} and {count(you.pricing, 'Pricing view')}.
+{#if ended}
+  <p><b>The demo has ended.</b> Start it again with <code>usher demo</code>.</p>
+{:else if placement}
+  <p>
+    {#if holder}Runs on <b>{holder.name}</b>{:else}<b>Waits for a node</b>{/if}, in partition {placement.partition}.
+    {#if you.pricing !== undefined}
+      It holds {count(you.stored, 'cart item')} and {count(you.pricing, 'Pricing view')}.
+    {/if}
   </p>
   <ul aria-label="Nodes">
     {#each placement.nodes as node (node.name)}
@@ -102,10 +108,10 @@
     {/each}
   </ul>
   <div class="actions">
-    <button disabled={busy || !holder?.pid || running < 2} onclick={() => holder && stop(holder.name)}>
+    <button disabled={busy || !holder?.pid} onclick={() => holder && stop(holder.name)}>
       Stop {holder?.name ?? 'the node'}
     </button>
-    <button disabled={busy || running >= placement.nodesMax} onclick={add}>Add a node</button>
+    <button disabled={busy} onclick={add}>Add a node</button>
     <a href="console#/installation" target="_blank" rel="noopener">cluster page ›</a>
   </div>
 {/if}

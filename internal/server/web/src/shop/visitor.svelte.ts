@@ -31,7 +31,8 @@ export class Visitor {
   page = $state<Page>('home')
   category = $state<Product['category']>('laptops')
   product = $state<Product>()
-  cart = $state<Product[]>([]) // the attribute cart
+  cart = $state<Product[]>([]) // the attribute cart, and clicks that it does not show yet
+  stored = $state(0) // the items of the attribute alone
   looked = $state<Product[]>([]) // the attribute recent_products
   favorite = $state<{ key: string; value: number }>() // the attribute favorite_category
   members = $state<Record<string, Told>>({})
@@ -39,7 +40,7 @@ export class Visitor {
   now = $state(Date.now())
   connected = $state(false)
   id = $state('') // by which Usher knows you
-  pricing = $state(0) // the attribute pricing_views
+  pricing = $state<number>() // the attribute pricing_views, once a node has sent it
   done = $state({ pricing: false, checkout: false, reminder: false, paid: false, failover: false })
   #paid = false
 
@@ -55,6 +56,7 @@ export class Visitor {
     window.usher.on<{ key: string; value: number }[]>('changed', 'favorite_category', (top) => (this.favorite = top?.[0]))
     window.usher.on<{ id: string }[]>('changed', 'cart', (added = []) => {
       this.cart = added.flatMap(({ id }) => products.filter((p) => p.id === id)).reverse()
+      this.stored = added.length
     })
     window.usher.on<number>('changed', 'pricing_views', (views = 0) => (this.pricing = views))
     void this.#begin()
@@ -84,6 +86,7 @@ export class Visitor {
   }
 
   put(product: Product) {
+    this.cart.push(product)
     this.#did('You added', product.name, () => this.#sdk.track('Product Added', about(product)))
   }
 
@@ -96,6 +99,7 @@ export class Visitor {
 
   pay() {
     const value = this.total
+    this.cart = []
     this.#paid = true
     this.page = 'thanks'
     scrollTo(0, 0)

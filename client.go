@@ -24,6 +24,8 @@ type Client struct {
 	js         jetstream.JetStream
 	ownsConn   bool // Close also closes nc
 	sender     *ingest.Sender
+	monitor    *natslink.Monitor // nil unless ownsConn
+	doubts     doubts
 	propagator propagation.TextMapPropagator // nil disables tracing
 
 	placeholders membership.Placeholders
@@ -94,7 +96,8 @@ func WithPacing() Option {
 // [Client.Close].
 //
 // If the connection is lost later, the client reconnects indefinitely, with 250 ms between attempts. It pings
-// the server every 2 s, and tries the next one after 6 to 8 s without any data.
+// the server every 2 s, and tries the next one after 6 to 8 s without any data. It also leaves a server that
+// is cut off from its cluster, if another one in url is not.
 func Connect(url string, options ...Option) (*Client, error) {
 	var s clientConfig
 	s.nats = []nats.Option{
@@ -116,6 +119,7 @@ func Connect(url string, options ...Option) (*Client, error) {
 		return nil, err
 	}
 	c.ownsConn = true
+	c.monitor = natslink.StartMonitor(nc, nil, c.doubts.check)
 	return c, nil
 }
 
@@ -135,7 +139,7 @@ func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 		return nil, fmt.Errorf("jetstream on %s: %w", nc.ConnectedUrl(), err)
 	}
 	c := &Client{nc: nc, js: js, propagator: s.propagator, placeholders: s.placeholders}
-	c.sender = ingest.NewSender(nc, ingest.Config{Paced: s.paced})
+	c.sender = ingest.NewSender(nc, ingest.Config{Paced: s.paced, Failed: c.doubts.publishFailed})
 	return c, nil
 }
 
@@ -149,6 +153,7 @@ func (c *Client) Conn() *nats.Conn { return c.nc }
 func (c *Client) Close() {
 	c.sender.Close()
 	if c.ownsConn {
+		c.monitor.Stop()
 		c.nc.Close()
 	}
 }

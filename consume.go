@@ -113,6 +113,7 @@ func (c *Client) Consume(ctx context.Context, name string, audience AudienceKey,
 	if err != nil {
 		return err
 	}
+	c.doubts.listens.Store(true)
 	consumer, err := c.ensureConsumer(ctx, durable, audience, &cfg)
 	if err == nil {
 		err = newDispatcher(c, consumer, cfg, do).run(ctx)

@@ -211,6 +211,9 @@ func (c *Client) roundTrip(ctx context.Context, subj string, body []byte) (*nats
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		m, err := c.nc.RequestWithContext(attempt, subj, body)
 		cancel()
+		if err != nil || m.Header.Get(headerErrorCode) == codeUnavailable {
+			c.doubts.lookupFailed.Store(true)
+		}
 		if err == nil || ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
 			return m, err
 		}

@@ -67,6 +67,7 @@ func (c *Client) Watch(ctx context.Context, audience AudienceKey, options ...Wat
 	if audience != AllAudiences && !validAudience(audience) {
 		return nil, fmt.Errorf("watch %q: %w", audience, ErrAudience)
 	}
+	c.doubts.listens.Store(true)
 	var w *Watcher
 	var err error
 	if cfg.members {

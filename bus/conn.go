@@ -118,6 +118,9 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	}
 	err = c.retry(ctx, cfg.ConnectPatience, "get JetStream account info", func() error {
 		_, err := c.js.AccountInfo(ctx)
+		if err != nil && Passes(err) && natslink.Move(ctx, nc, c.log, natslink.ReachLeader) {
+			_, err = c.js.AccountInfo(ctx)
+		}
 		return err
 	})
 	if err != nil {

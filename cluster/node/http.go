@@ -154,7 +154,7 @@ func httpError(err error) error {
 func (n *Node) Operators() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", healthHandler(n.Alive))
-	mux.HandleFunc("GET /readyz", healthHandler(n.Ready))
+	mux.HandleFunc("GET /readyz", healthHandler(n.responsive))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(n.metrics, promhttp.HandlerOpts{}))
 	routes := api.New()
 	n.AddRoutes(routes)

@@ -164,7 +164,7 @@ func newStatusCollector(status func() nodeStatus) *collector {
 func nodeMetrics(c *collector) []metricOf[nodeStatus] {
 	type s = *nodeStatus
 	return []metricOf[nodeStatus]{
-		{c.declare(gauge, "ready", "1 while the node has a valid lease and serves all of its partitions, as /readyz reports."), func(s s) float64 { return oneIf(s.Ready) }},
+		{c.declare(gauge, "ready", "1 while the node has a valid lease and serves all of its partitions."), func(s s) float64 { return oneIf(s.Ready) }},
 		{c.declare(gauge, "nats_connected", "1 while the node is connected to NATS."), func(s s) float64 { return oneIf(s.connected) }},
 		{c.declare(counter, "nats_reconnects_total", "Reconnections to NATS."), func(s s) float64 { return float64(s.reconnects) }},
 		{c.declare(gauge, "nats_clock_ahead_seconds", "Offset of the NATS servers' clock from this machine's; positive if NATS is ahead."), func(s s) float64 { return s.ahead.Seconds() }},

@@ -20,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -64,6 +65,9 @@ type Node struct {
 	failure  context.Context // ends with the first error that the node cannot survive
 	fail     context.CancelCauseFunc
 
+	lastStored atomic.Pointer[time.Time] // when storing last returned nil
+
+	stopping atomic.Bool
 	stopOnce sync.Once
 	stopErr  error
 }
@@ -81,6 +85,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 		config: c, log: c.Logger, started: time.Now(), instruments: newInstruments(c.Tracer), trend: newTrend(),
 		cancel: func() {}, ready: make(chan struct{}), dataLost: make(chan struct{}, 1),
 	}
+	n.lastStored.Store(&n.started)
 	n.failure, n.fail = context.WithCancelCause(context.Background())
 	if err := n.start(ctx); err != nil {
 		return nil, errors.Join(err, n.Stop(ctx))
@@ -148,6 +153,9 @@ func (n *Node) run(ctx context.Context) {
 	logged := time.Now()
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
+	monitor := natslink.StartMonitor(n.conn.NATS(), n.log, natslink.Always(n.reachCluster))
+	defer monitor.Stop()
+	jobs.Go(func() { n.noteStoring(ctx) })
 	jobs.Go(func() { n.conn.KeepTime(ctx) })
 	jobs.Go(func() { n.watchStreams(ctx) })
 	jobs.Go(func() { n.keepAddressIndex(ctx) })
@@ -247,6 +255,7 @@ func (n *Node) Stop(ctx context.Context) error {
 }
 
 func (n *Node) shutDown(ctx context.Context) error {
+	n.stopping.Store(true)
 	if n.services != nil {
 		n.services.batches.Drain()
 	}
@@ -366,58 +375,4 @@ func (n *Node) Status() actors.Status {
 		raise(alarmSecretUnreadable, count)
 	}
 	return s
-}
-
-// Ready returns nil if the node has a valid lease and serves all of its partitions, and otherwise the reason.
-func (n *Node) Ready() error {
-	if err := n.caughtUp(); err != nil {
-		return err
-	}
-	if m := n.term.Load(); m == nil || !m.member.Leased() {
-		return errors.New("the lease has expired: NATS does not store this node's heartbeats")
-	}
-	for _, p := range n.Status().Partitions {
-		if p.Stalled {
-			return fmt.Errorf("the log of partition %d rejects writes (full or unavailable): timed entries and exits are delayed", p.Partition)
-		}
-	}
-	return nil
-}
-
-// caughtUp returns nil once the node has read the logs of all its partitions.
-func (n *Node) caughtUp() error {
-	if err := n.Err(); err != nil {
-		return err
-	}
-	if err := n.conn.Connected(); err != nil {
-		return err
-	}
-	m := n.term.Load()
-	switch {
-	case m == nil:
-		return errors.New("not a member of the cluster")
-	case !n.settled(m):
-		return errors.New("waiting for partitions to be handed over to this node")
-	case !m.actors.Ready():
-		return errors.New("partitions are catching up with their logs, or draining")
-	}
-	for _, p := range m.actors.Status().Partitions {
-		if p.Revision < n.revision { // an event sent now would not count for a new audience
-			return fmt.Errorf("partition %d has not activated revision %d yet", p.Partition, n.revision)
-		}
-	}
-	return nil
-}
-
-// Alive returns nil unless the process has failed and must be restarted.
-func (n *Node) Alive() error {
-	if err := n.Err(); err != nil {
-		return err
-	}
-	for _, p := range n.Status().Partitions {
-		if p.State == "failed" {
-			return fmt.Errorf("partition %d failed too often", p.Partition)
-		}
-	}
-	return nil
 }

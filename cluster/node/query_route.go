@@ -162,6 +162,7 @@ func (s *services) unavailable(q ownerQuery, err error) error {
 func (s *services) listen(m *memberTerm) error {
 	answers := map[string]handler{
 		"status":     s.ownReport,
+		"ping":       func(context.Context, []byte) (any, error) { return struct{}{}, nil },
 		"count":      decoding(s.pollJob),
 		"candidates": s.candidatesHandler(m),
 		"pace":       func(ctx context.Context, _ []byte) (any, error) { return awaitBacklog(ctx, m.actors), nil },

@@ -113,6 +113,15 @@ func (a *connFlags) client(more ...usher.Option) (*usher.Client, error) {
 
 // conn connects without the SDK, for queries to the nodes.
 func (a *connFlags) conn() (*nats.Conn, error) {
+	nc, err := a.dial()
+	if err == nil {
+		natslink.LeaveMinority(context.Background(), nc)
+	}
+	return nc, err
+}
+
+// dial is conn on any server, for an optional query. Unlike conn, it sends nothing that a producer may not.
+func (a *connFlags) dial() (*nats.Conn, error) {
 	options, err := a.natsOptions()
 	if err != nil {
 		return nil, err

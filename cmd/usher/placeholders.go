@@ -89,7 +89,7 @@ const placeholdersTimeout = 5 * time.Second
 
 // resolve returns the installation's list if it can be read, else the flag's or the default.
 func (l *placeholderList) resolve(ctx context.Context, term *terminal, a *connFlags) (membership.Placeholders, error) {
-	nc, err := a.conn()
+	nc, err := a.dial()
 	if err != nil {
 		return l.Placeholders, err
 	}

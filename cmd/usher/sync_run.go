@@ -91,7 +91,7 @@ func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func
 
 // compareColumns asks a node on a connection of its own, because a dry run has none.
 func (s *syncJob) compareColumns(ctx context.Context, request *syncs.Columns) (*syncs.Columns, error) {
-	nc, err := s.flags.conn()
+	nc, err := s.flags.dial()
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	presets "github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 type webhooksFlags struct {
@@ -67,6 +68,7 @@ restore, webhooks wait for --resume or --skip. See docs/destinations.md.`,
 			if len(chosen) > 0 {
 				return flags.withRemedy(changeWebhooks(cmd.Context(), term, client.Conn(), hooks, &flags))
 			}
+			defer natslink.StartMonitor(client.Conn(), log, natslink.Always(natslink.ReachLeader)).Stop()
 			return flags.withRemedy(runWebhooks(cmd.Context(), term, client.Conn(), hooks))
 		},
 	}

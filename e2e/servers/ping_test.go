@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/wire/natslink"
@@ -82,5 +83,36 @@ func TestServerDropsSilentClient(t *testing.T) {
 	got, err := io.ReadAll(conn)
 	if err != nil || !strings.Contains(string(got), "Stale Connection") {
 		t.Errorf("got %q, %v; want the server to close a stale connection", got, err)
+	}
+}
+
+// TestSDKLeavesCutOffServer: the first server still answers its clients' pings, but has lost its routes. The
+// producer may not ask for the cluster's leader, and the watcher sends no request that could fail.
+func TestSDKLeavesCutOffServer(t *testing.T) {
+	t.Parallel()
+	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 2, ProxyRoutes: true})
+	install(t, c, bus.Installation{Partitions: 2})
+	connect := func(user string) *usher.Client {
+		client, err := usher.Connect(c.URL(), usher.WithUser(user, user), usher.WithNATS(nats.DontRandomize()))
+		testutil.Must(t, err)
+		t.Cleanup(client.Close)
+		return client
+	}
+	producer, subscriber := connect("producer"), connect("subscriber")
+	watcher, err := subscriber.Watch(t.Context(), usher.AllAudiences)
+	testutil.Must(t, err)
+	defer watcher.Stop()
+	c.Isolate(0)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+	defer cancel()
+	testutil.Must(t, producer.Publish(ctx, usher.Event{UserID: "ada", Event: "Login"}))
+	testutil.Eventually(t, func() error {
+		if got := subscriber.Conn().ConnectedServerName(); got == "" || got == c.Server(0).Name {
+			return fmt.Errorf("the watcher is on server %q, want another one", got)
+		}
+		return nil
+	})
+	if err := producer.Conn().LastError(); err != nil {
+		t.Errorf("the producer's connection: got %v, want no error", err)
 	}
 }

@@ -53,7 +53,8 @@ func Start(l net.Listener, conn *bus.Conn, cfg Config) (*Server, error) {
 	if s.URL = "http://" + l.Addr().String(); cfg.TLS != nil {
 		s.URL = "https://" + l.Addr().String()
 	}
-	s.readiness = &readiness{conn: conn, monitor: natslink.StartMonitor(conn.NATS(), natslink.MonitorConfig{Logger: cfg.Logger}), next: s.handler}
+	monitor := natslink.StartMonitor(conn.NATS(), cfg.Logger, natslink.Always(natslink.ReachLeader))
+	s.readiness = &readiness{conn: conn, monitor: monitor, next: s.handler}
 	s.server = gateway.Serve(l, s.readiness, conn.Connected, cfg.TLS)
 	return s, nil
 }

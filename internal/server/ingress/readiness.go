@@ -38,5 +38,8 @@ func (r *readiness) check() error {
 	if err := r.conn.Connected(); err != nil {
 		return err
 	}
-	return r.monitor.Err()
+	if r.monitor.CutOff() {
+		return errors.New("the NATS server does not reach a majority of its cluster")
+	}
+	return nil
 }

@@ -134,6 +134,9 @@ func (s *Sender) list(l *lane) {
 // settle records the outcome of an attempt.
 func (s *Sender) settle(it *item, err error, now time.Time) {
 	l := it.lane
+	if err != nil && !permanent(err) && s.failed != nil {
+		s.failed(it.Subject())
+	}
 	if err == nil || permanent(err) || it.abandoned() || s.giveUp(it, now) {
 		s.finish(it, err)
 	} else {

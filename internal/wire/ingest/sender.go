@@ -53,6 +53,8 @@ type Config struct {
 	Plain bool
 	// Paced makes Enqueue wait for the nodes, so that live events do not queue behind a bulk load.
 	Paced bool
+	// Failed, if not nil, is called after each attempt that failed for a transient reason. It must not block.
+	Failed func(subject string)
 }
 
 // Sender publishes messages and retries them with backoff until a log acknowledges them, so
@@ -62,7 +64,8 @@ type Sender struct {
 	nc        *nats.Conn
 	timeout   Timeout
 	unbatched bool
-	pacer     *pacer // nil unless paced
+	failed    func(subject string) // may be nil
+	pacer     *pacer               // nil unless paced
 	closeWait time.Duration
 	inbox     string
 	closing   chan struct{}
@@ -117,7 +120,7 @@ type call struct {
 // NewSender returns a sender, which subscribes only when it is first used.
 func NewSender(nc *nats.Conn, config Config) *Sender {
 	s := &Sender{
-		nc: nc, timeout: config.Timeout, unbatched: config.Plain, closeWait: closeWaitMax, inbox: nc.NewInbox() + ".",
+		nc: nc, timeout: config.Timeout, unbatched: config.Plain, failed: config.Failed, closeWait: closeWaitMax, inbox: nc.NewInbox() + ".",
 		closing: make(chan struct{}), plain: make(map[uint64]*item), batches: make(map[uint64]*batch),
 		schedule: schedule{lanes: make(map[subject.Token]*lane), links: make(map[subject.Token]*item)},
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control/auth/sso"
+	"github.com/usher-audiences/usher/internal/ops/repeats"
 	"github.com/usher-audiences/usher/internal/ops/tracing"
 	"github.com/usher-audiences/usher/internal/ops/tuning"
 	webconsole "github.com/usher-audiences/usher/internal/server/console"
@@ -61,9 +62,9 @@ GOMEMLIMIT to override that.`,
 
 func newLogger(term *terminal, format string) *slog.Logger {
 	if format == "json" {
-		return slog.New(slog.NewJSONHandler(&visibleWriter{to: term.err}, nil))
+		return slog.New(repeats.Limit(slog.NewJSONHandler(&visibleWriter{to: term.err}, nil)))
 	}
-	return slog.New(slog.NewTextHandler(term.err, nil))
+	return slog.New(repeats.Limit(slog.NewTextHandler(term.err, nil)))
 }
 
 func serve(ctx context.Context, term *terminal, flags serveFlags) error {

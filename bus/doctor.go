@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
@@ -62,7 +64,7 @@ const denialPoll = 20 * time.Millisecond
 // Examine checks the servers that cfg names, and the installation on them, with the credentials of cfg. It
 // returns both good and bad findings, and changes nothing.
 func Examine(ctx context.Context, cfg Config) []Finding {
-	e := &examination{cfg: cfg}
+	e := &examination{cfg: cfg, network: newNetwork()}
 	if err := e.cfg.validate(); err != nil {
 		e.add(Failure, checkReach, "", err.Error(), "")
 		return e.findings
@@ -71,14 +73,22 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 		return e.findings
 	}
 	defer e.nc.Close()
+	reportPings := e.observePings(ctx)
+	e.examine(ctx)
+	reportPings()
+	return e.findings
+}
+
+// examine runs the checks that need a connection. It stops after a fault that would make the rest fail.
+func (e *examination) examine(ctx context.Context) {
 	e.servers()
 	e.clocks(ctx)
 	if !e.jetStream(ctx) {
-		return e.findings
+		return
 	}
 	e.access()
 	if !e.installation(ctx) {
-		return e.findings
+		return
 	}
 	e.mapping(ctx)
 	streams := e.streams(ctx)
@@ -95,13 +105,12 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 		e.identities(ctx)
 		e.authMode(ctx)
 	}
-	return e.findings
 }
 
 // Health runs those checks of [Examine] that describe a present fault, on this connection. It leaves out
 // advice and past events, and reads no event or snapshot.
 func (c *Conn) Health(ctx context.Context) []Finding {
-	e := &examination{cfg: c.cfg, nc: c.nc, js: c.js}
+	e := &examination{cfg: c.cfg, nc: c.nc, js: c.js, network: newNetwork()}
 	if err := c.Connected(); err != nil {
 		e.unreachable("", err, 1)
 		return e.findings
@@ -124,6 +133,7 @@ type examination struct {
 	js         jetstream.JetStream
 	inst       Installation
 	statistics []serverStatistics // empty without permission to read them
+	network    network
 }
 
 func (e *examination) add(s Severity, check, about, found, remedy string) {
@@ -150,11 +160,13 @@ func (e *examination) options() []nats.Option {
 // reach connects to each configured server, and keeps one connection.
 func (e *examination) reach(ctx context.Context) bool {
 	urls := strings.Split(e.cfg.URL, ",")
+	var conns []*nats.Conn
 	for _, url := range urls {
 		url = strings.TrimSpace(url)
 		begun := time.Now()
 		nc, err := nats.Connect(url, natslink.Options(e.options()...)...)
 		if err != nil {
+			e.network.unreachable = append(e.network.unreachable, len(e.findings))
 			e.unreachable(url, err, len(urls))
 			continue
 		}
@@ -165,15 +177,14 @@ func (e *examination) reach(ctx context.Context) bool {
 		e.add(Fine, checkReach, nc.ConnectedServerName(), fmt.Sprintf("%s: connected in %v, %s",
 			nc.ConnectedUrlRedacted(), time.Since(begun).Round(100*time.Microsecond), tls), "")
 		e.natsFiles(ctx, nc)
-		if e.nc == nil {
-			e.nc = nc
-		} else {
-			nc.Close()
-		}
+		e.network.connected[nc.ConnectedServerName()] = url
+		conns = append(conns, nc)
 	}
-	if e.nc == nil {
+	if len(conns) == 0 {
 		return false
 	}
+	e.keepWidest(conns)
+	e.cfg.URL = cmp.Or(e.network.connected[e.nc.ConnectedServerName()], e.cfg.URL) // for the checks that connect again
 	var err error
 	if e.js, err = jetstream.New(e.nc, jetstream.WithDefaultTimeout(examineMax)); err != nil {
 		e.add(Failure, checkJetStream, "", err.Error(), "")
@@ -273,7 +284,7 @@ func (e *examination) jetStream(ctx context.Context) bool {
 		return false
 	}
 	if err != nil {
-		remedy := "a majority of the servers must be up and have free disk space (docs/operations.md#a-lost-server)"
+		remedy := "a majority of the servers must be up, reach each other and have free disk space (docs/operations.md#a-lost-server)"
 		if wrapped := jetStreamError(&e.cfg, err); errors.Is(wrapped, ErrNoJetStream) {
 			err, remedy = ErrNoJetStream, enableJetStream
 		}
@@ -324,8 +335,7 @@ func (e *examination) installation(ctx context.Context) bool {
 		return false
 	}
 	if err != nil {
-		e.add(Failure, checkInstalled, subject.BucketInstallation, "cannot read the installation record: "+err.Error(),
-			"check that these credentials can publish on $JS.API.STREAM.INFO.* and $JS.API.DIRECT.GET.>, and see the streams check")
+		e.add(Failure, checkInstalled, subject.BucketInstallation, "cannot read the installation record: "+err.Error(), natsconf.ReadRemedy(err))
 		return false
 	}
 	e.add(Fine, checkInstalled, "", fmt.Sprintf("%d partitions, %d replicas, session timeout %v",

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -39,7 +41,7 @@ func (e *examination) identities(ctx context.Context) {
 	defer cancel()
 	s, err := sampleIdentities(ctx, e.cfg, &e.inst)
 	if err != nil {
-		e.add(Note, checkIdentity, "", "cannot read the latest events: "+err.Error(), "use operator credentials (deploy/nats/users.conf) while a node is running")
+		e.add(Note, checkIdentity, "", "cannot read the latest events: "+err.Error(), natsconf.ReadRemedy(err))
 		return
 	}
 	e.identityFindings(s)
@@ -114,12 +116,17 @@ type pairSighting struct {
 	covered int64
 }
 
-func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (*identitySample, error) {
+func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (_ *identitySample, err error) {
 	conn, err := Connect(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
+	defer func() {
+		if denial := conn.nc.LastError(); err != nil && errors.Is(denial, nats.ErrPermissionViolation) {
+			err = denial // a denied request only times out
+		}
+	}()
 	manifest, err := conn.Definitions().Manifest(ctx)
 	if err != nil {
 		return nil, err

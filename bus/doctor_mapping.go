@@ -132,7 +132,7 @@ func (e *examination) probeFailed(subj string, err error) {
 			"producers and operators must import and be allowed to publish on events.* and traits.*, as in deploy/nats/users.conf")
 		return
 	}
-	e.add(Failure, checkMapping, subj, "a publish on this subject got no response: "+err.Error(), "see the streams check, and make sure that these credentials can subscribe to "+subject.InboxPrefix+".>")
+	e.add(Warning, checkMapping, subj, "a publish on this subject got no response, so the mapping cannot be checked: "+err.Error(), "see the streams check, then retry")
 }
 
 func formatStream(name string) string { return cmp.Or(name, "no stream") }

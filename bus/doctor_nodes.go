@@ -17,8 +17,11 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// alarmSecret is a state rather than a count of past events: it clears with its cause.
-const alarmSecret = "secret_unreadable"
+// These alarms are states rather than counts of past events: they clear with their cause.
+const (
+	alarmSecret       = "secret_unreadable"
+	alarmApplyBlocked = "apply_blocked"
+)
 
 // nodes checks the nodes by their own reports, because a dead node's records outlast it. It returns their
 // status, or nil.
@@ -98,6 +101,7 @@ type memberResponse struct {
 
 // statusResponse holds the fields of the response on usher.status that the checks use.
 type statusResponse struct {
+	Node       string           `json:"node"` // that responded
 	Members    []memberResponse `json:"members"`
 	Partitions []struct {
 		Owner string `json:"owner"`
@@ -143,7 +147,7 @@ func (e *examination) serving(status *statusResponse) {
 	for _, m := range status.Members {
 		names = append(names, m.Name)
 		if !m.Answers {
-			wrong = append(wrong, m.Name+" does not respond")
+			wrong = append(wrong, m.Name+" does not respond to "+status.Node)
 		} else if !m.Leased {
 			wrong = append(wrong, m.Name+" has no valid lease")
 		}
@@ -166,7 +170,7 @@ func (e *examination) serving(status *statusResponse) {
 		wrong = append(wrong, fmt.Sprintf("%d of %d partitions are not served: %s", unserved, len(status.Partitions), strings.Join(words, ", ")))
 	}
 	if len(wrong) > 0 {
-		e.add(Warning, checkMembers, "", strings.Join(wrong, "; "), "this clears within seconds after a node starts or stops; otherwise check `usher status` and that node's log")
+		e.add(Warning, checkMembers, "", strings.Join(wrong, "; "), "this clears within seconds after a node starts or stops; otherwise check `usher status`, that node's log, and the route between the nodes' servers")
 	} else {
 		e.add(Fine, checkMembers, "", fmt.Sprintf("all %d partitions are owned, by %s", len(status.Partitions), strings.Join(names, ", ")), "")
 	}
@@ -176,11 +180,17 @@ func (e *examination) serving(status *statusResponse) {
 	}
 }
 
-// alarms reports the faults that the nodes have detected and survived.
+// alarms reports the faults that the nodes have detected and survived. Their counts last until a node restarts,
+// so they do not show a present fault.
 func (e *examination) alarms(by map[string]uint64) {
 	for _, kind := range slices.Sorted(maps.Keys(by)) {
-		if by[kind] > 0 && kind != alarmSecret {
-			e.add(Failure, checkMembers, kind, fmt.Sprintf("%d alarms since the nodes joined; see their logs", by[kind]), "docs/operations.md#"+kind+" explains the cause and the remedy")
+		remedy := "docs/operations.md#" + kind + " explains the cause and the remedy"
+		switch {
+		case by[kind] == 0 || kind == alarmSecret: // nodes reports that one
+		case kind == alarmApplyBlocked:
+			e.add(Failure, checkMembers, kind, "a node has not applied its --audiences; see its log", remedy)
+		default:
+			e.add(Note, checkMembers, kind, fmt.Sprintf("%d alarms since the nodes joined; see their logs", by[kind]), remedy)
 		}
 	}
 }

@@ -78,14 +78,16 @@ func (e *examination) authMode(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
 	defer cancel()
 	strict := false
+	var denial error
 	conn, err := Connect(ctx, e.cfg)
 	if err == nil {
 		defer conn.Close()
 		strict, err = conn.StrictAuth(ctx)
+		denial = conn.nc.LastError()
 	}
 	switch {
 	case err != nil:
-		e.add(Note, checkAuth, "", "cannot read the authentication mode: "+err.Error(), "use operator credentials (deploy/nats/users.conf)")
+		e.add(Note, checkAuth, "", "cannot read the authentication mode: "+err.Error(), natsconf.ReadRemedy(err, denial))
 	case strict:
 		e.add(Fine, checkAuth, "", "strict mode: the first account or token closes the HTTP data routes to callers without a credential", "")
 	default:
@@ -101,7 +103,7 @@ func (e *examination) natsFiles(ctx context.Context, nc *nats.Conn) {
 		e.add(Warning, checkPermissions, nc.ConnectedServerName(),
 			err.Error()+": features that use newer subjects, such as attributes and export, are refused", natsconf.Remedy())
 	case err != nil:
-		e.add(Note, checkPermissions, nc.ConnectedServerName(), err.Error(), "")
+		e.add(Note, checkReach, nc.ConnectedServerName(), err.Error(), natsconf.ReadRemedy(err))
 	}
 }
 
@@ -120,6 +122,10 @@ func (e *examination) access() {
 	_ = sub.Unsubscribe() // it fails only without a subscription or a connection
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		e.add(Fine, checkPermissions, subject.TransitionsAll, "these credentials cannot subscribe to it, as intended", "")
+		return
+	}
+	if err != nil {
+		e.add(Note, checkReach, e.nc.ConnectedServerName(), "the server did not confirm a subscription: "+err.Error(), natsconf.ReadRemedy(err))
 		return
 	}
 	e.add(Warning, checkPermissions, subject.TransitionsAll, "these credentials can subscribe to it, and would see transitions that the stream then refuses",

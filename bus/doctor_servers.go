@@ -31,10 +31,14 @@ const (
 type serverStatistics struct {
 	Server struct {
 		Name    string    `json:"name"`
+		Cluster string    `json:"cluster"`
 		Version string    `json:"ver"`
 		Time    time.Time `json:"time"`
 	} `json:"server"`
 	Statistics struct {
+		Routes []struct {
+			Name string `json:"name"`
+		} `json:"routes"`
 		JetStream *struct {
 			Config struct {
 				MaxStore int64  `json:"max_storage"`
@@ -58,6 +62,7 @@ func (e *examination) servers() {
 			"with separate NATS servers, import it from the system account and allow it for operators, as in deploy/nats/users.conf")
 		return
 	}
+	e.routes()
 	versions := make(map[string]bool)
 	for i := range e.statistics {
 		s := &e.statistics[i]

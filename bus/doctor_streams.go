@@ -24,6 +24,8 @@ const (
 	fullPercent = 80
 	// silentMax is how long a replica may be silent. A healthy one reports every second.
 	silentMax = 5 * time.Second
+	// streamTimeoutsMax is the number of unanswered requests after which the remaining streams are skipped.
+	streamTimeoutsMax = 3
 	// idleConsumerAge is how long a durable consumer may go unused before it counts as abandoned.
 	idleConsumerAge = 7 * 24 * time.Hour
 )
@@ -35,31 +37,71 @@ func (e *examination) streams(ctx context.Context) (found []jetstream.Stream) {
 			"start a node with --replicas 3 to update every stream")
 	}
 	before := len(e.findings)
+	var down []string // the streams that cannot be used for now
+	timeouts := 0
 	for _, want := range streamConfigs(&e.inst) {
 		stream, err := e.stream(ctx, want.Name)
-		if err != nil {
-			e.noStream(want.Name, err)
-			continue
+		if errors.Is(err, context.DeadlineExceeded) {
+			timeouts++
 		}
-		found = append(found, stream)
-		info := stream.CachedInfo()
-		e.settings(&info.Config, &want)
-		e.replicas(info, want.Replicas)
-		if info.Config.MaxBytes > 0 && want.Discard == jetstream.DiscardNew {
-			e.fullStream(info)
+		switch {
+		case err == nil:
+			found = append(found, stream)
+			e.checkStream(stream.CachedInfo(), &want)
+			if leaderless(stream.CachedInfo()) {
+				down = append(down, want.Name)
+			}
+		case Passes(err):
+			down = append(down, want.Name)
+		default:
+			e.noStream(want.Name, err)
+		}
+		if timeouts == streamTimeoutsMax {
+			break
 		}
 	}
-	if !slices.ContainsFunc(e.findings[before:], func(f Finding) bool { return f.Severity != Note }) {
+	e.unavailable(down, timeouts == streamTimeoutsMax)
+	e.absentServers()
+	healthy := len(e.network.absent) == 0 && !slices.ContainsFunc(e.findings[before:], func(f Finding) bool { return f.Severity != Note })
+	if healthy {
 		e.add(Fine, checkStreams, "", fmt.Sprintf("%d of %[1]d streams are healthy, none is missing", len(found)), "")
 	}
 	return found
 }
 
+func leaderless(info *jetstream.StreamInfo) bool {
+	return info.Cluster != nil && info.Cluster.Leader == ""
+}
+
+func (e *examination) checkStream(info *jetstream.StreamInfo, want *jetstream.StreamConfig) {
+	e.settings(&info.Config, want)
+	e.replicas(info, want.Replicas)
+	if info.Config.MaxBytes > 0 && want.Discard == jetstream.DiscardNew {
+		e.fullStream(info)
+	}
+}
+
+// unavailable reports the streams without a working leader together, because they share their cause.
+func (e *examination) unavailable(streams []string, gaveUp bool) {
+	if len(streams) == 0 {
+		return
+	}
+	found := "these streams have no leader or do not respond, and cannot be read or written: " + strings.Join(streams, ", ")
+	if gaveUp {
+		found += "; the remaining ones were not checked"
+	}
+	if e.failed(checkNetwork) {
+		e.add(Warning, checkReplicas, "", found, "restore the route. Until then, a stream repeats its election until a server that reaches all others wins")
+		return
+	}
+	e.add(Failure, checkReplicas, "", found, "an election takes seconds, so check again. A majority of a stream's servers must be up and reach each other; `nats stream info` lists them")
+}
+
 // balance checks the spread of leaders and shards. It gives no advice while a replica is missing, because a
 // move would then take a healthy one away.
 func (e *examination) balance(streams []jetstream.Stream) {
-	if e.failed(checkReplicas) {
-		e.add(Note, checkShards, "", "the balance of shards and leaders is not checked", "correct the replicas first")
+	if e.failed(checkReplicas) || e.failed(checkNetwork) || len(e.network.absent) > 0 {
+		e.add(Note, checkShards, "", "the balance of shards and leaders is not checked", "correct the servers' faults first")
 		return
 	}
 	leaders := make(map[string]int)
@@ -122,27 +164,18 @@ func (e *examination) replicas(info *jetstream.StreamInfo, want int) {
 		e.add(Failure, checkReplicas, name, fmt.Sprintf("%d replicas, but the installation has %d", have, want),
 			fmt.Sprintf("restart a node with --replicas %d to update the stream", want))
 	}
-	if info.Cluster == nil {
-		return
-	}
-	if info.Cluster.Leader == "" {
-		e.add(Failure, checkReplicas, name, "the stream has no leader and cannot be read or written", "a majority of its servers must be up and connected to each other")
+	if info.Cluster == nil || leaderless(info) {
 		return
 	}
 	if held := len(info.Cluster.Replicas) + 1; held < info.Config.Replicas {
 		e.add(Failure, checkReplicas, name, fmt.Sprintf("only %d of its %d replicas have a server", held, info.Config.Replicas), "add a server (docs/operations.md#a-lost-server)")
 	}
 	for _, r := range info.Cluster.Replicas {
-		lost := "start " + r.Name + ", or check its routes and its disk; if it was replaced under a new name, remove it from the cluster " +
-			"(docs/operations.md#a-lost-server). One more failure may stop the stream"
-		answers := slices.ContainsFunc(e.statistics, func(s serverStatistics) bool { return s.Server.Name == r.Name })
+		unheard := len(e.statistics) > 0 && !e.responds(r.Name)
+		silent := !r.Current && r.Active > silentMax
 		switch {
-		case len(e.statistics) > 0 && !answers:
-			e.add(Failure, checkReplicas, name, "its replica on "+r.Name+" is on a server that does not respond", lost)
-		case r.Offline:
-			e.add(Failure, checkReplicas, name, "its replica on "+r.Name+" is offline", lost)
-		case !r.Current && r.Active > silentMax:
-			e.add(Failure, checkReplicas, name, fmt.Sprintf("its replica on %s has been silent for %v", r.Name, r.Active.Round(time.Second)), lost)
+		case unheard || silent || r.Offline:
+			e.network.absent[r.Name]++
 		case !r.Current && r.Lag > lagMax:
 			e.add(Warning, checkReplicas, name, fmt.Sprintf("its replica on %s is %d operations behind", r.Name, r.Lag), "is the disk of "+r.Name+" or its network slow? If it does not catch up, restart it")
 		case !r.Current:

@@ -28,16 +28,15 @@ func TestAtLeast(t *testing.T) {
 	}
 }
 
-// TestAlarmFindings checks that every alarm is an error, even if the fault has been repaired.
-func TestAlarmFindings(t *testing.T) {
+func TestPastAlarmIsANote(t *testing.T) {
 	t.Parallel()
 	e := &examination{}
-	e.alarms(map[string]uint64{"log_gap": 1, "register_differed": 6000, "step_panicked": 0, "transitions_lost": 2})
+	e.alarms(map[string]uint64{"apply_blocked": 1, "log_gap": 1, "register_differed": 6000, "step_panicked": 0, "transitions_lost": 2})
 	var got []string
 	for _, f := range e.findings {
 		got = append(got, f.About+" "+string(f.Severity))
 	}
-	if want := []string{"log_gap error", "register_differed error", "transitions_lost error"}; !slices.Equal(got, want) {
+	if want := []string{"apply_blocked error", "log_gap note", "register_differed note", "transitions_lost note"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -23,6 +23,7 @@ The command is read-only.
 
   reachability   connection and credentials of every server in --nats
   version        supported and matching server versions
+  network        broken routes between servers, and their ping settings
   jetstream      JetStream, its limits and max_payload
   storage        limits of servers, account and logs; an embedded server's disk
   clock          clock skew between the servers and this machine

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -125,6 +126,9 @@ func TestDoctorOnCluster(t *testing.T) {
 	awaitWell(t, c)
 	well := examine(t, c, "operator")
 	well.free(t)
+	if well.has(bus.Warning, "network", "", "") {
+		t.Errorf("the shipped ping settings get a warning:\n%s", well)
+	}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		well.expect(t, bus.Fine, "reachability", name, "with TLS")
 		well.expect(t, bus.Fine, "version", name, "2.15")
@@ -170,8 +174,18 @@ func TestDoctorOnCluster(t *testing.T) {
 	c.Server(1).Kill()
 	c.AwaitReady(t) // the other two
 	killed := examine(t, c, "operator")
-	killed.expect(t, bus.Failure, "reachability", c.Server(1).Address(), "")
-	killed.expect(t, bus.Failure, "replicas", "", "its replica on n2 is on a server that does not respond")
+	killed.expect(t, bus.Failure, "reachability", c.Server(1).Address(), "15 streams lack their replica on n2")
+	if faults := slices.DeleteFunc(killed, func(f bus.Finding) bool { return !isFault(f) }); len(faults) != 1 {
+		t.Errorf("one lost server: got these errors, want one:\n%s", faults)
+	}
+}
+
+// TestDoctorFindsRarePings examines servers with the settings of release 0.4.0.
+func TestDoctorFindsRarePings(t *testing.T) {
+	t.Parallel()
+	pings := regexp.MustCompile(`(?m)^ping_.*$`)
+	c := servers.Start(t, servers.Config{Servers: 3, Edit: func(_, text string) string { return pings.ReplaceAllString(text, "") }})
+	examine(t, c, "operator").expect(t, bus.Warning, "network", "n1, n2, n3", "pings are rare")
 }
 
 // awaitWell waits until doctor finds no fault and every replica has caught up.
@@ -334,7 +348,7 @@ func TestDoctorOnNodes(t *testing.T) {
 
 	nc := c.Connect(t, "usher")
 	if _, err := nc.Subscribe(subject.RequestStatus, func(m *nats.Msg) {
-		if err := m.Respond(fmt.Appendf(nil, `{"members": [{"name": "a", "answers": true, "leased": true, "evaluation": %d}, {"name": "b", "evaluation": %d}],
+		if err := m.Respond(fmt.Appendf(nil, `{"node": "a", "members": [{"name": "a", "answers": true, "leased": true, "evaluation": %d}, {"name": "b", "evaluation": %d}],
 			"partitions": [{"owner": "a", "state": "serving"}, {"state": "unowned"}, {"owner": "b", "state": "silent"}, {"owner": "b", "state": "silent"}]}`,
 			rules.EvaluationVersion+1, rules.EvaluationVersion)); err != nil {
 			t.Error(err)
@@ -347,7 +361,7 @@ func TestDoctorOnNodes(t *testing.T) {
 	}
 	two := examine(t, c, "operator")
 	two.expect(t, bus.Failure, "members", "evaluation", fmt.Sprintf("nodes run different evaluation versions: %d (b) and %d (a)", rules.EvaluationVersion, rules.EvaluationVersion+1))
-	two.expect(t, bus.Warning, "members", "", "b does not respond; 3 of 4 partitions are not served: 2 silent b, 1 unowned")
+	two.expect(t, bus.Warning, "members", "", "b does not respond to a; 3 of 4 partitions are not served: 2 silent b, 1 unowned")
 }
 
 // An empty message ends a server's responses to another account, such as the operator's.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/wire/gap"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 const (
@@ -26,7 +27,7 @@ func (s *Service) Examine(ctx context.Context) []bus.Finding {
 	defer cancel()
 	all, err := s.Statuses(ctx)
 	if err != nil {
-		return []bus.Finding{{Severity: bus.Warning, Check: checkName, Found: "not checked: " + err.Error(), Remedy: "see the other checks, and use an operator's credentials"}}
+		return []bus.Finding{{Severity: bus.Warning, Check: checkName, Found: "not checked: " + err.Error(), Remedy: natsconf.ReadRemedy(err, s.conn.NATS().LastError())}}
 	}
 	var findings []bus.Finding
 	for i := range all {

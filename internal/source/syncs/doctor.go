@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 const (
@@ -19,7 +20,7 @@ func (s *Service) Examine(ctx context.Context) []bus.Finding {
 	defer cancel()
 	all, err := s.Statuses(ctx)
 	if err != nil {
-		return []bus.Finding{{Severity: bus.Warning, Check: checkName, Found: "not checked: " + err.Error(), Remedy: "see the other checks, and use an operator's credentials"}}
+		return []bus.Finding{{Severity: bus.Warning, Check: checkName, Found: "not checked: " + err.Error(), Remedy: natsconf.ReadRemedy(err, s.conn.NATS().LastError())}}
 	}
 	findings := make([]bus.Finding, len(all))
 	for i := range all {

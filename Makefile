@@ -97,15 +97,19 @@ test-all: test test-rest ## test and test-rest
 
 .PHONY: test-rest
 test-rest: ## linter, race detector, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
-	@$(LANES) 'stage-e2e stage-static stage-clients stage-race'
+	@$(LANES) 'stage-e2e stage-static stage-clients stage-race stage-network'
 
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds, live alerts, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) test-binary 'compat | idle: sim' race-all alerts-live soak
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds, live alerts, all network faults, the soak test
+	@RELEASES=all SEEDS=1000 $(LANES) test-binary 'compat | idle: sim' race-all alerts-live network soak
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
 	CHROMIUM=$$(command -v chromium) $(GO) test -count=1 -vet=off -v -timeout 2h -tags soak ./e2e/soak -days=$(DAYS)
+
+.PHONY: network
+network: bin/installed/network ## real network faults between three namespaces; needs root: SCENARIO=Isolated LASTING=120s
+	$(TEST) ./e2e/network -- -tags network -v -timeout 1h -run '$(SCENARIO)' $(if $(LASTING),-lasting=$(LASTING))
 
 .PHONY: alerts-live
 alerts-live: bin/prometheus bin/prometheus-node-exporter ## real faults under a real Prometheus; needs root for a tmpfs; SPEEDUP=1 keeps the rules' delays
@@ -113,7 +117,7 @@ alerts-live: bin/prometheus bin/prometheus-node-exporter ## real faults under a 
 
 # The stages of test-rest. Each is also a job of .github/workflows/ci.yml, so it must work on a new clone.
 # A stage pairs suites that mostly wait with work that needs CPU.
-.PHONY: stage-e2e stage-static stage-clients stage-race
+.PHONY: stage-e2e stage-static stage-clients stage-race stage-network
 
 # This stage tests the program as it is released.
 stage-e2e:
@@ -129,6 +133,9 @@ stage-clients:
 
 stage-race:
 	@$(LANES) test-binary 'race | bench-once'
+
+stage-network:
+	@SCENARIO=Isolated $(LANES) test-binary network
 
 # Steps of `make test`.
 

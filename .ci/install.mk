@@ -2,7 +2,7 @@
 # their program is missing, which needs root; everything else goes into bin.
 # A file in bin/installed records each completed step.
 
-INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow nginx java python node web sdk oidc schemathesis mkdocs)
+INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow network nginx java python node web sdk oidc schemathesis mkdocs)
 
 # $(call apt,CONDITION,PACKAGES) installs PACKAGES unless the shell CONDITION holds.
 # RUNLEVEL=1 keeps their services from starting.
@@ -35,6 +35,10 @@ bin/installed/fakesnow:
 	python3 -m venv bin/fakesnow
 	bin/fakesnow/bin/pip install -q --no-compile 'fakesnow[server]==0.12.1' starlette==1.11.2 uvicorn==0.58.0 \
 		snowflake-connector-python==4.8.1 duckdb==2.0.1 sqlglot==30.22.0 pyarrow==27.0.0
+	@touch $@
+
+bin/installed/network:
+	$(call apt,PATH=$$PATH:/usr/sbin command -v nft && command -v ip,iproute2 nftables)
 	@touch $@
 
 bin/installed/nginx:

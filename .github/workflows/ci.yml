@@ -48,6 +48,20 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make stage-${{ matrix.stage }} RETRY=true
 
+  # A container may not create network namespaces, so this stage runs on the machine itself.
+  network:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache: false # root would own the cached files
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: sudo --preserve-env=HOME env "PATH=$PATH" make stage-network RETRY=true
+
   # Windows restricts truncating, replacing and deleting open files.
   windows:
     runs-on: windows-latest

@@ -1,0 +1,116 @@
+//go:build network && linux
+
+package network
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
+)
+
+// binaryVariable holds the path of usher. It is set only inside the namespaces.
+const binaryVariable = "NETWORK_TEST_BINARY"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(binaryVariable) != "" && os.Getpid() == 1 {
+		os.Exit(m.Run())
+	}
+	err := runUnshared()
+	if err == nil {
+		return
+	}
+	if !errors.As(err, new(*exec.ExitError)) { // otherwise the tests, or unshare, have said why
+		fmt.Fprintln(os.Stderr, err)
+	}
+	os.Exit(1)
+}
+
+// runUnshared builds usher while the network is still there, and runs this program again without it.
+func runUnshared() error {
+	if os.Geteuid() != 0 {
+		return errors.New("the network tests create namespaces: run them as root")
+	}
+	binary, err := program.Build("../../cmd/usher")
+	if err != nil {
+		return err
+	}
+	cmd := exec.Command("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
+	cmd.Args = append(cmd.Args, os.Args...)
+	cmd.Env = append(os.Environ(), binaryVariable+"="+binary, "PATH="+os.Getenv("PATH")+":/usr/sbin")
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.SysProcAttr = program.DieWithParent()
+	return errors.Join(cmd.Run(), os.RemoveAll(filepath.Dir(binary)))
+}
+
+// clientAddress is the test's own address, at which the nodes reach the receiver.
+const clientAddress = "10.77.0.1"
+
+// host is a network namespace behind the router.
+type host struct {
+	namespace string
+	address   string // also the name of its server and its node
+
+	server, node *program.Program
+}
+
+// newHosts creates three hosts, each in a subnet of its own, so that all their packets cross the router.
+func newHosts(t *testing.T) []*host {
+	t.Helper()
+	system(t, "mount", "-t", "tmpfs", "tmpfs", "/run") // where ip keeps the namespaces
+	t.Cleanup(func() { system(t, "umount", "--lazy", "/run") })
+	testutil.Must(t, os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600))
+	ip := func(format string, args ...any) { system(t, "ip", strings.Fields(fmt.Sprintf(format, args...))...) }
+	ip("link set lo up")
+	ip("address replace %s/32 dev lo", clientAddress)
+	var hosts []*host
+	for i := 1; i <= 3; i++ {
+		h := &host{namespace: fmt.Sprint("host", i), address: fmt.Sprintf("10.77.%d.2", i)}
+		ip("netns add %s", h.namespace)
+		ip("link add name %s type veth peer name eth0 netns %[1]s", h.namespace)
+		t.Cleanup(func() { ip("link delete %s", h.namespace) })
+		ip("address add 10.77.%d.1/24 dev %s", i, h.namespace)
+		ip("link set %s up", h.namespace)
+		ip("-n %s link set lo up", h.namespace)
+		ip("-n %s address add %s/24 dev eth0", h.namespace, h.address)
+		ip("-n %s link set eth0 up", h.namespace)
+		ip("-n %s route add default via 10.77.%d.1", h.namespace, i)
+		hosts = append(hosts, h)
+	}
+	t.Cleanup(func() { filter(t) })
+	return hosts
+}
+
+// filter replaces the router's rules. They apply to the packets between hosts, and to those of the clients.
+func filter(t *testing.T, rules ...string) {
+	t.Helper()
+	script := []string{"flush ruleset", "add table ip faults"}
+	for _, hook := range []string{"forward", "input", "output"} {
+		script = append(script, fmt.Sprintf("add chain ip faults %s { type filter hook %[1]s priority 0; }", hook))
+		for _, rule := range rules {
+			script = append(script, "add rule ip faults "+hook+" "+rule)
+		}
+	}
+	system(t, "nft", strings.Join(script, "; "))
+}
+
+// drop returns the rule that drops every packet from one host to another.
+func drop(from, to *host) string {
+	return fmt.Sprintf("ip saddr %s ip daddr %s drop", from.address, to.address)
+}
+
+// refuseClients is the end of a rule that makes a client pass over a server at once.
+const refuseClients = "tcp dport 4222 tcp flags syn reject with tcp reset"
+
+func system(t *testing.T, name string, args ...string) {
+	t.Helper()
+	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s %q: %v\n%s", name, args, err, out)
+	}
+}

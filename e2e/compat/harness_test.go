@@ -158,7 +158,7 @@ func (r *release) build() (string, error) {
 		return "", err
 	}
 	partial := fmt.Sprint(path, ".", os.Getpid()) // an interrupted build must not be reused
-	if _, err := command(source, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", partial, "./cmd/usher"); err != nil {
+	if _, err := command(source, "go", "build", "-ldflags=-s -w", "-o", partial, "./cmd/usher"); err != nil {
 		return "", err
 	}
 	return path, os.Rename(partial, path)

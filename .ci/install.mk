@@ -2,7 +2,7 @@
 # their program is missing, which needs root; everything else goes into bin.
 # A file in bin/installed records each completed step.
 
-INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow network nginx java python node web sdk oidc schemathesis mkdocs)
+INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow network nginx deployment java python node web sdk oidc schemathesis mkdocs)
 
 # $(call apt,CONDITION,PACKAGES) installs PACKAGES unless the shell CONDITION holds.
 # RUNLEVEL=1 keeps their services from starting.
@@ -43,6 +43,11 @@ bin/installed/network:
 
 bin/installed/nginx:
 	$(call apt,PATH=$$PATH:/usr/sbin command -v nginx,nginx-light)
+	@touch $@
+
+bin/installed/deployment:
+	$(call apt,command -v busybox,busybox)
+	$(call apt,command -v systemd-analyze,systemd)
 	@touch $@
 
 bin/installed/java: e2e/sdks/testdata/segment-java/pom.xml e2e/sdks/testdata/segment-kotlin/pom.xml
@@ -117,6 +122,11 @@ bin/helm:
 	else \
 		echo "The chart's test needs Helm: install micromamba, or put helm on the PATH." >&2; exit 1; \
 	fi
+
+# Only `make release-check` needs a Kubernetes API server.
+bin/kubernetes:
+	@command -v micromamba >/dev/null || { echo "Kubernetes is installed with micromamba: put that on the PATH." >&2; exit 1; }
+	micromamba create -q -y -p $(CURDIR)/$@ -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16
 
 # conda-forge has a prebuilt linter. Compiling it takes minutes.
 $(GOLANGCI):

@@ -25,6 +25,8 @@ COPY --from=build --chown=65532:65532 /out/data /usher-sync
 USER 65532:65532
 VOLUME /data
 EXPOSE 4222 8080 8081
+# Asks /readyz of whichever node or gateway the container runs. A start may include a migration.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=10m CMD ["/usr/local/bin/usher", "health", "--pid", "1"]
 ENTRYPOINT ["/usr/local/bin/usher"]
 # To try it:
 #

@@ -28,6 +28,11 @@ x-usher: &usher
   build:
     context: ..
     dockerfile: deploy/Dockerfile
+  healthcheck:
+    test: [CMD, /usr/local/bin/usher, health, --pid, "1"]
+    interval: 5s
+    timeout: 5s
+    start_period: 10m
   # Time for SIGTERM's drain, as in the systemd unit.
   stop_grace_period: 60s
   restart: unless-stopped
@@ -40,6 +45,12 @@ x-nats: &nats
   profiles: [cluster]
   image: nats:2.15.2-alpine
   command: [--config, /etc/usher-nats/cluster.conf]
+  # Healthy once the cluster has a leader, even if some of this server's streams are catching up.
+  healthcheck:
+    test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:8222/healthz?js-meta-only=true"]
+    interval: 5s
+    timeout: 5s
+    start_period: 10m
   restart: unless-stopped
 
 # A password without a value here is passed through. NATS does not start if one is unset.
@@ -63,7 +74,10 @@ x-nats-environment: &nats-environment
 x-node: &node
   <<: *usher
   profiles: [cluster]
-  depends_on: [n1, n2, n3]
+  depends_on:
+    n1: {condition: service_healthy}
+    n2: {condition: service_healthy}
+    n3: {condition: service_healthy}
   environment:
     USHER_NATS: &servers nats://n1:4222,nats://n2:4222,nats://n3:4222
     USHER_USER: usher
@@ -136,7 +150,9 @@ services:
   gateway:
     <<: *usher
     profiles: [cluster]
-    depends_on: [node1, node2]
+    depends_on:
+      node1: {condition: service_healthy}
+      node2: {condition: service_healthy}
     command: [gateway, "--listen=0.0.0.0:8080", --log-format=json]
     environment:
       USHER_NATS: *servers
@@ -147,6 +163,10 @@ services:
   prometheus:
     profiles: [observe]
     image: prom/prometheus:v3.7.3
+    healthcheck:
+      test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:9090/-/ready"]
+      interval: 5s
+      start_period: 5m
     ports:
       - 127.0.0.1:9090:9090
     volumes:
@@ -157,6 +177,12 @@ services:
   grafana:
     profiles: [observe]
     image: grafana/grafana:12.2.0
+    depends_on:
+      prometheus: {condition: service_healthy}
+    healthcheck:
+      test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:3000/api/health"]
+      interval: 5s
+      start_period: 5m
     environment:
       # Anonymous users can view; only admin can edit.
       GF_AUTH_ANONYMOUS_ENABLED: "true"

@@ -105,7 +105,7 @@ func addCommands(root *cobra.Command, term *terminal) {
 	group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newEvents)
 	group("Erase users", newForget, newErasures)
 	group("Control access", newKeys, newTokens, newSecrets, newAccounts, newAuth, newAudit)
-	group("Operate", newCluster, newStatus, newDoctor, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate)
+	group("Operate", newCluster, newStatus, newDoctor, newHealth, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate)
 }
 
 // asUsage makes wrong arguments a usage error.

@@ -95,6 +95,25 @@ func (c container) await(t *testing.T, what string, condition func() bool) {
 	}
 }
 
+// isHealthy runs a health check as if inside the container, where its process has the id 1. Alpine's
+// programs are those of BusyBox.
+func (c container) isHealthy(check []string) bool {
+	cmd := exec.Command("busybox", check...)
+	if filepath.Base(check[0]) == "usher" {
+		args := strings.Replace(strings.Join(check[1:], " "), "--pid 1", fmt.Sprint("--pid ", c.Cmd.Process.Pid), 1)
+		cmd = exec.Command(must(build()), strings.Fields(args)...)
+	}
+	cmd.Dir = c.Cmd.Dir
+	cmd.Env = append([]string{}, c.env...)
+	out, err := cmd.Output()
+	return err == nil && !strings.Contains(string(out), "nothing to check")
+}
+
+func (c container) awaitHealthy(t *testing.T, check []string) {
+	t.Helper()
+	c.await(t, fmt.Sprint(check), func() bool { return c.isHealthy(check) })
+}
+
 // status returns the status of an HTTP request, or 0 if there is no response.
 func status(method, url, body string) int {
 	response, err := (&http.Client{Timeout: time.Minute}).Do(must(http.NewRequest(method, url, strings.NewReader(body))))

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,6 +38,7 @@ func flagsFromConfig(cmd *cobra.Command, term *terminal, path string) error {
 	if err != nil {
 		return usagef("read the settings: %w", err)
 	}
+	warnOfUnknownSettings(cmd.Root(), term, settings)
 	variables := settings.Values
 	flags := make(map[string]string)
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -66,6 +69,26 @@ func flagsFromConfig(cmd *cobra.Command, term *terminal, path string) error {
 	}
 	warnOfExpiry(term, flags["USHER_TLS_CERT"])
 	return nil
+}
+
+// warnOfUnknownSettings finds mistyped names. One file serves many commands, so a flag of any command is known.
+func warnOfUnknownSettings(root *cobra.Command, term *terminal, settings clusterdir.Settings) {
+	known := map[string]bool{"USHER_SECRETS_KEY": true, apiTokenVariable: true, oidcSecretVariable: true}
+	walkCommands(root, func(cmd *cobra.Command) {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { known[environmentName(f.Name)] = true })
+	})
+	for _, name := range slices.Sorted(maps.Keys(settings.Values)) {
+		if strings.HasPrefix(strings.ToUpper(name), "USHER_") && !known[name] {
+			term.say("warning: %s in %s is not the variable of any flag", name, settings.Path)
+		}
+	}
+}
+
+func walkCommands(cmd *cobra.Command, visit func(*cobra.Command)) {
+	visit(cmd)
+	for _, sub := range cmd.Commands() {
+		walkCommands(sub, visit)
+	}
 }
 
 // isPath reports whether a flag's value names a file or a directory.

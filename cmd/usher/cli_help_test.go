@@ -34,13 +34,6 @@ func TestCLIReference(t *testing.T) {
 	}
 }
 
-func walkCommands(cmd *cobra.Command, visit func(*cobra.Command)) {
-	visit(cmd)
-	for _, sub := range cmd.Commands() {
-		walkCommands(sub, visit)
-	}
-}
-
 func TestConnectionFlagsAreShownOnce(t *testing.T) {
 	t.Parallel()
 	const creds = "NATS credentials FILE"

@@ -2,13 +2,17 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/ops/clusterdir"
 )
 
@@ -38,6 +42,7 @@ func addClusterDirFlag(cmd *cobra.Command, dir *string) {
 
 func newClusterInit(term *terminal) *cobra.Command {
 	var cfg clusterdir.Config
+	var keyFile string
 	cmd := &cobra.Command{
 		Use:   "init HOST HOST HOST...",
 		Short: "Write the configuration, certificates and passwords of a cluster",
@@ -65,6 +70,9 @@ secret or a configuration file, and lists those that differ from its own.`,
 			if !cmd.Flags().Changed("partitions") {
 				cfg.Partitions = 0
 			}
+			if cfg.SecretsKey, err = readSecretsKey(keyFile); err != nil {
+				return usagef("--secrets-key-file: %w", err)
+			}
 			cfg.Now = time.Now()
 			result, err := clusterdir.Init(cfg)
 			if err == nil {
@@ -75,7 +83,23 @@ secret or a configuration file, and lists those that differ from its own.`,
 	}
 	addClusterDirFlag(cmd, &cfg.Dir)
 	cmd.Flags().IntVar(&cfg.Partitions, "partitions", clusterdir.DefaultPartitions, "number of partitions; fixed at installation")
+	cmd.Flags().StringVar(&keyFile, "secrets-key-file", "", "`FILE` with the key for stored secrets, when moving an installation (default: generated)")
 	return cmd
+}
+
+// readSecretsKey returns "" without a file.
+func readSecretsKey(file string) (string, error) {
+	if file == "" {
+		return "", nil
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return "", err
+	}
+	if (secret.Keys{File: file}).Check() != nil {
+		return "", fmt.Errorf("%s is not a key for stored secrets, such as secrets.key in a node's --data", file)
+	}
+	return strings.TrimSpace(string(text)), nil
 }
 
 func printClusterInit(term *terminal, cfg clusterdir.Config, result clusterdir.Result) {
@@ -134,6 +158,7 @@ systemd units run the same as two processes: "usher cluster server FOLDER" and
 			if err != nil {
 				return err
 			}
+			term.say("the node starts once NATS has a leader; the first time, that needs all hosts")
 			err = serve(cmd.Context(), term, flags)
 			return errors.Join(err, nats.Stop())
 		},

@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
 	"go.yaml.in/yaml/v4"
@@ -212,15 +211,9 @@ func TestHelmChart(t *testing.T) {
 	if got := status(http.MethodGet, "http://"+n["usher-0:8081"]+"/v1/audiences", ""); got != http.StatusUnauthorized {
 		t.Errorf("a request without credentials: status %d, want 401", got)
 	}
-	stop := func(c container) {
-		c.Signal(t, syscall.SIGTERM)
-		if code := c.End(t); code != 0 {
-			t.Errorf("%s: exit code %d after SIGTERM\n%s", c.Cmd.Args, code, c.Err)
-		}
-	}
-	stop(first)
+	first.stop(t)
 	checkEventPath(t, second, n["gateway:8080"], "ben")
-	stop(gateway)
+	gateway.stop(t)
 }
 
 func TestHelmOptions(t *testing.T) {

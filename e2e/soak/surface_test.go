@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/e2e/servers"
 )
 
 // command is a command line, and an expression that its output must match.
@@ -105,6 +106,8 @@ func (s *soak) runEveryCommand() {
 		s.expectExit(0, c)
 	}
 
+	s.runClusterCommands()
+
 	watch := s.start("watch loyal --members")
 	watch.Await(s.t, watch.Out, s.leaver)
 	watch.Kill(s.t)
@@ -117,6 +120,23 @@ func (s *soak) runEveryCommand() {
 	s.send(s.serverKey, []string{track("userId", "customer4", "Product Wished", "")})
 	receiver.Await(s.t, receiver.Out, "customer4")
 	for _, p := range []*program.Program{webhooks, receiver, gateway} {
+		p.Kill(s.t)
+	}
+}
+
+// runClusterCommands starts a separate cluster, with one node.
+func (s *soak) runClusterCommands() {
+	hosts := servers.LoopbackHosts(3)
+	s.run("cluster init --dir cluster --partitions 1 " + strings.Join(hosts, " "))
+	s.run("cluster renew --dir cluster")
+	running := []*program.Program{
+		s.start("cluster start --lease 10s cluster/" + hosts[0]),
+		s.start("cluster server cluster/" + hosts[1]),
+		s.start("cluster server cluster/" + hosts[2]),
+	}
+	running[0].Await(s.t, running[0].Err, "usher is ready")
+	s.expectExit(0, command{fmt.Sprint("health --pid ", running[0].Cmd.Process.Pid), "^ready"})
+	for _, p := range running {
 		p.Kill(s.t)
 	}
 }

@@ -74,7 +74,7 @@ func createAuthority(cfg Config) (*authority, error) {
 	}
 	a := &authority{
 		layout:  layout{Hosts: cfg.Hosts, Partitions: cmp.Or(cfg.Partitions, DefaultPartitions)},
-		secrets: secrets{Passwords: make(map[string]string), SecretsKey: rand.Text() + rand.Text()},
+		secrets: secrets{Passwords: make(map[string]string), SecretsKey: cmp.Or(cfg.SecretsKey, rand.Text()+rand.Text())},
 	}
 	for _, variable := range passwordVariables() {
 		a.Passwords[variable] = rand.Text()
@@ -165,6 +165,9 @@ func (a *authority) validate() (err error) {
 func (a *authority) adopt(cfg Config) error {
 	if cfg.Partitions != 0 && cfg.Partitions != a.Partitions {
 		return fmt.Errorf("the cluster in %s has %d partitions, not %d: that number is fixed at installation", cfg.Dir, a.Partitions, cfg.Partitions)
+	}
+	if cfg.SecretsKey != "" && cfg.SecretsKey != a.SecretsKey {
+		return fmt.Errorf("the cluster in %s already has another key for stored secrets", cfg.Dir)
 	}
 	remaining := 0
 	for _, host := range a.Hosts {

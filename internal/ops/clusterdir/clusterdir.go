@@ -43,6 +43,8 @@ type Config struct {
 	Hosts []Host
 	// Partitions is 0 for the number that Dir already has, or else [DefaultPartitions].
 	Partitions int
+	// SecretsKey is the text of an existing key for stored secrets, or empty for Dir's own.
+	SecretsKey string
 	// Now is when new certificates become valid.
 	Now time.Time
 }

@@ -100,8 +100,8 @@ test-rest: ## linter, race detector, chaos, browsers, SDKs, databases; installs 
 	@$(LANES) 'stage-e2e stage-static stage-clients stage-race stage-network'
 
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds, live alerts, all network faults, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) test-binary 'compat | idle: sim' race-all alerts-live network soak
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds, live alerts, all network faults, Kubernetes, the soak test
+	@RELEASES=all SEEDS=1000 $(LANES) test-binary 'compat | idle: sim' race-all alerts-live network kubernetes soak
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
@@ -221,8 +221,12 @@ nginx: bin/installed/nginx ## the console and the gateway behind nginx
 	$(TEST) ./cmd/usher -- -tags nginx -run '^TestBehindNginx'
 
 .PHONY: deployment
-deployment: bin/helm ## lint the Helm chart; run its commands and those of the Compose cluster as processes
-	$(TEST) ./e2e/deployment -- -tags sdks
+deployment: bin/helm bin/installed/deployment ## run the commands of the Helm chart, the Compose cluster and `usher cluster` as processes
+	$(TEST) ./e2e/deployment -- -tags sdks -parallel 2
+
+.PHONY: kubernetes
+kubernetes: bin/kubernetes ## install and upgrade the Helm chart on a real API server; needs the git history
+	$(TEST) ./e2e/deployment -- -tags sdks,kubernetes -run '^TestKubernetes'
 
 .PHONY: test-sdks
 test-sdks: databases languages event-sdks ## databases, languages and event-sdks

@@ -20,7 +20,7 @@ nats:
   tlsSecret: ""
   clientCertificate: false
 
-# Fixed at installation.
+# Fixed at installation: an upgrade with another number is refused.
 partitions: 64
 
 passwords:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -49,6 +50,9 @@ func TestFormats(t *testing.T) {
 				continue
 			}
 			if was == nil && version < 18 && strings.Contains(s.name, "slot") {
+				continue
+			}
+			if was == nil && version < overdueSince && strings.HasPrefix(s.name, "overdue ") {
 				continue
 			}
 			again, err := s.read(was)
@@ -131,7 +135,33 @@ func examples(t *testing.T) []stored {
 	for _, s := range []*session.Session{device, user} {
 		out = append(out, storedState("session "+string(s.Key()), s, set))
 	}
-	return slices.Concat(out, messages(user.Encode(nil)), entityExamples(t))
+	return slices.Concat(out, messages(user.Encode(nil)), entityExamples(t), overdueExamples(t))
+}
+
+// overdueSince is the first evaluation version with overdue links.
+const overdueSince = 19
+
+// overdueExamples returns the state of a user whose merge has timed out, and the history that they then hand over.
+func overdueExamples(t *testing.T) []stored {
+	t.Helper()
+	const at = 1_767_225_600_000
+	set := compiled(t, 7, "audience: buyers\nwhen: {event: Order Completed, within: lifetime}\n")
+	user, ev := session.New("u_1", set, session.Config{}), rules.NewEvaluator()
+	call, err := set.DecodeEvent([]byte(`{"type":"identify","userId":"u_1","anonymousId":"a_9","traits":{"plan":"free"}}`), membership.JSON)
+	testutil.Must(t, err)
+	_, err = user.Step(ev, rules.Input{At: at, Seq: 1, Event: call})
+	testutil.Must(t, err)
+	link := &rules.Transfer{Kind: rules.LinkTransfer, To: "u_1", From: "u_2", Link: rules.Link{User: "u_2", At: at + rules.MergeTimeout}}
+	out, err := user.Step(ev, rules.Input{Kind: rules.TransferInput, At: link.Link.At, Seq: 2, Transfer: link})
+	testutil.Must(t, err)
+	history := stored{"overdue past", out.Transfers[0].Payload, func(data []byte) ([]byte, error) {
+		again, err := set.DecodeTransfer(data)
+		if err != nil {
+			return nil, err
+		}
+		return set.AppendTransfer(nil, again), nil
+	}}
+	return []stored{storedState("overdue state", user, set), history}
 }
 
 // entitiesSince is the first evaluation version with entities.

@@ -63,6 +63,9 @@ type Transfer struct {
 	Partial bool
 	// Rename marks a link whose key was the previousId of a server's alias call.
 	Rename bool
+	// Overdue marks a history or response whose sender has stopped waiting for another id's history, and may yet
+	// forward it.
+	Overdue bool
 	// Imported says that an import caused it.
 	Imported bool
 	// Imports lists the imported events of a history.
@@ -147,7 +150,7 @@ func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 		w.Text(string(key))
 	}
 	w.Bool(t.Partial)
-	w.Bool(t.Rename)
+	w.Bool(t.Rename || t.Overdue) // no kind has both
 	if optional > 0 {
 		w.Bool(t.Imported)
 	}
@@ -284,7 +287,12 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 		}
 	}
 	if t.version >= 6 { // since evaluation 16
-		t.Partial, t.Rename = r.Bool(), r.Bool()
+		t.Partial = r.Bool()
+		if t.Kind == LinkTransfer {
+			t.Rename = r.Bool()
+		} else {
+			t.Overdue = r.Bool() // never set before evaluation 19
+		}
 		t.Imported = optional > 0 && r.Bool()
 		if optional > 1 {
 			t.Imports = ReadImportLedger(r)

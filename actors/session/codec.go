@@ -197,8 +197,13 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 		w.List(0)
 		return
 	}
-	standing := min(1, len(ls.standing)+len(ls.withholder.key)) // an optional last field
-	w.List(5 + 4*len(ls.known) + standing)
+	optional := 0 // last fields, which are the standing links and the overdue ones
+	if len(ls.overdue.refs) > 0 {
+		optional = 2
+	} else if len(ls.standing) > 0 || ls.withholder.key != "" {
+		optional = 1
+	}
+	w.List(5 + 4*len(ls.known) + optional)
 	w.Int(ls.rank)
 	w.Int(ls.droppedUntil)
 	w.Text(string(ls.rename.to))
@@ -213,8 +218,11 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 		w.Int(l.Rank)
 		w.Bool(l.Public)
 	}
-	if standing > 0 {
+	if optional > 0 {
 		ls.writeStanding(w)
+	}
+	if optional > 1 {
+		ls.overdue.write(w)
 	}
 }
 
@@ -243,8 +251,12 @@ func (s *Session) readLinks(r *rules.SnapshotReader, version uint64) {
 		l.Public = width == 4 && r.Bool()
 		s.linked.known = append(s.linked.known, l)
 	}
-	if version >= 5 && (n-head)%width == 1 { // since evaluation 17
+	optional := (n - head) % width
+	if version >= 5 && optional > 0 { // since evaluation 17
 		s.linked.readStanding(r)
+	}
+	if version >= 5 && optional > 1 { // since evaluation 19
+		s.linked.overdue.read(r)
 	}
 }
 

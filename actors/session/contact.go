@@ -26,6 +26,9 @@ type Contact struct {
 	Links       []rules.Link `json:"links,omitempty"`
 	LinksSince  int64        `json:"linksSince,omitempty"`
 	Member      bool         `json:"member,omitempty"`
+	// OverdueSince is the ingestion time at which an identity merge last timed out, while the history of any such
+	// merge may still arrive and change the memberships. Otherwise it is 0.
+	OverdueSince int64 `json:"overdueSince,omitempty"`
 	// Attributes are computed like carried fields, without the traits that a public key set.
 	Attributes membership.Values `json:"attributes,omitempty"`
 
@@ -49,6 +52,7 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 	}
 	c := Contact{Stored: s.seq > 0, UserID: s.userID, AnonymousID: s.anonymousID, OwnedAt: s.owning().since}
 	c.Links, c.LinksSince = s.Links()
+	c.OverdueSince = s.links().overdue.since
 	now, state := max(now, s.at), &s.state
 	if s.expired(now) {
 		state = &rules.State{}

@@ -46,6 +46,7 @@ type links struct {
 	rename     rename
 	standing   []standingLink // of this key as a user, oldest first
 	withholder linkRef        // the standing link to this key; zero if there is none
+	overdue    overdue
 }
 
 // SignedInAs returns the user into which the key was last merged, or "" if it never was.
@@ -232,6 +233,7 @@ const transferInitial = 96
 
 func (st *step) send(t *rules.Transfer) {
 	t.Imported = st.importing && t.Kind != rules.AnswerTransfer
+	t.Overdue = st.s.marksOverdue(t)
 	payload := st.s.set.AppendTransfer(make([]byte, 0, transferInitial+len(t.Body())), t)
 	for len(payload) > rules.TransferMax && st.ev.Halve(t) {
 		payload = st.s.set.AppendTransfer(payload[:0], t)
@@ -275,6 +277,7 @@ func (st *step) applyTransfer(t *rules.Transfer) {
 	from := linkRef{t.From, t.Link.At}
 	switch {
 	case t.Kind == rules.LinkTransfer && t.From == t.To:
+		st.trackOverdue(t)
 		st.applySelfLink(t.Link)
 	case t.Kind == rules.LinkTransfer:
 		if !st.applyLink(t) && !st.deferResponse(t.Link) {
@@ -284,13 +287,16 @@ func (st *step) applyTransfer(t *rules.Transfer) {
 	case t.Kind == rules.AnswerTransfer && t.Partial:
 		st.applyRelease(t)
 	case t.Kind == rules.AnswerTransfer:
+		st.trackOverdue(t)
 		st.applyResponse(from)
 	case t.Recalled:
 		st.mergeHistory(t)
 	case t.Partial:
+		st.trackOverdue(t)
 		st.await(from)
 		st.mergeHistory(t)
 	default:
+		st.trackOverdue(t)
 		st.mergeHistory(t)
 		st.applyResponse(from)
 	}

@@ -58,6 +58,9 @@ func (st *step) await(ref linkRef) {
 	if st.s.wait != nil {
 		w = *st.s.wait
 	}
+	if len(w.awaited) == linksMax && !slices.Contains(w.awaited, ref) {
+		st.giveUp(w.awaited[0], st.in.At) // withRef drops it
+	}
 	w.awaited = withRef(w.awaited, ref)
 	st.s.wait = &w
 }
@@ -90,8 +93,8 @@ func (st *step) stopAwaiting(ref linkRef) {
 	st.s.wait = &w
 }
 
-// applyResponse handles the response to a link. The last response ends the wait; one after the deadline has no
-// effect.
+// applyResponse handles the response to a link. The last response ends the wait; one after the deadline
+// changes no decision.
 func (st *step) applyResponse(ref linkRef) {
 	st.stopAwaiting(ref)
 	w := st.s.wait
@@ -107,8 +110,12 @@ func (st *step) applyResponse(ref linkRef) {
 }
 
 // resume ends the wait and makes the deferred decisions. At the deadline, owed responses are dropped: only a
-// message can emit transfers, and the waiting users have deadlines of their own.
+// message can emit transfers, and the waiting users have deadlines of their own. The links that are still
+// awaited become overdue.
 func (st *step) resume(e evaluation) {
+	for _, ref := range st.s.wait.awaited {
+		st.giveUp(ref, e.at)
+	}
 	e.trigger = cmp.Or(st.s.wait.trigger, e.trigger)
 	st.s.wait = nil
 	st.ev.Resume()

@@ -42,6 +42,7 @@ func (w *world) newReference(p int) (*reference, error) {
 		d.sets[revision] = w.configure(set)
 	}
 	d.current, d.partition, d.logged = d.sets[0], p, true
+	d.open = &openLinks{latest: make(map[membership.UserKey]map[membership.UserKey]int64)}
 	return &reference{
 		driver: d, w: w, p: p, lastTaken: make(map[int]membership.Position),
 		taken: make(map[transferPlace]string), from: make(map[transferPlace]membership.UserKey),
@@ -66,6 +67,7 @@ func (t *reference) readLog(log []partition.Message) (audit.Verdict, error) {
 	if err := t.tick(math.MaxInt64); err != nil { // fire the deadlines that are due at the last message
 		return audit.Verdict{}, err
 	}
+	t.w.faults["user flagged by an overdue merge"] += t.open.flagged
 	v := audit.Verdict{Rejected: t.rejected}
 	for _, p := range t.transitions {
 		v.Transitions = append(v.Transitions, audit.Expected{Published: p})

@@ -43,6 +43,7 @@ type driver struct {
 	logged    bool
 	sentAt    int64 // the sender's log time of the current transfer
 	sent      []sentTransfer
+	open      *openLinks       // nil unless logged
 	remote    []remoteBackfill // found by backfills, for other partitions' logs
 	partition int
 	rules     []byte                  // the latest rules message; nil if backfills may read the whole log
@@ -229,6 +230,11 @@ func (d *driver) deliver(s *session.Session, in rules.Input) error {
 	}
 	if out.Skipped {
 		return fmt.Errorf("step %q at %d seq %d was skipped", s.Key(), in.At, in.Seq)
+	}
+	if d.open != nil {
+		if err := d.open.check(s, d.scratch, &in, &out); err != nil {
+			return err
+		}
 	}
 	d.long.Note(s.Key(), new(s.Extent(&in)), partitions)
 	heard := delivery{key: s.Key(), input: in}

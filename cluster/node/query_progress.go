@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/destination"
@@ -48,13 +49,13 @@ func (s *services) caughtUp(ctx context.Context, r *destination.CaughtUpRequest)
 	if r.Anonymous && !s.allTransferred(ctx) {
 		return response, nil
 	}
-	progress, err := call[actors.Progress](ctx, s.routed(s.userProgressRoute()), &keyRequest{r.Key})
+	user, err := s.readContact(ctx, r.Key, session.ContactQuery{})
 	switch {
 	case err != nil && !retryable(err):
 		return nil, err
-	case err != nil || *progress == actors.PartitionBehind:
+	case err != nil || user.Progress == actors.PartitionBehind:
 		response.Behind = destination.BehindPartition
-	case *progress == actors.UserBehind:
+	case user.Progress == actors.UserBehind:
 		response.Behind = destination.BehindUser
 	default:
 		response.Behind = ""
@@ -71,6 +72,16 @@ func (s *services) allTransferred(ctx context.Context) bool {
 	if fresh := asked.Sub(c.passed) < transfersFreshFor; fresh || c.ended.After(asked) {
 		return fresh
 	}
+	passed := s.transferRound(ctx)
+	c.ended = time.Now()
+	if passed {
+		c.passed = asked
+	}
+	return passed
+}
+
+// transferRound reports whether every partition has stored the transfers of all messages that are in its log now.
+func (s *services) transferRound(ctx context.Context) bool {
 	behind := make([]bool, s.node.installation.Partitions)
 	var all sync.WaitGroup
 	for p := range behind {
@@ -80,18 +91,7 @@ func (s *services) allTransferred(ctx context.Context) bool {
 		})
 	}
 	all.Wait()
-	if c.ended = time.Now(); slices.Contains(behind, true) {
-		return false
-	}
-	c.passed = asked
-	return true
-}
-
-func (s *services) userProgressRoute() ownerRoute {
-	return keyRoute("user-progress", requestedKey, func(ctx context.Context, n *actors.Node, r *keyRequest) (any, error) {
-		now := s.node.conn.Now().UnixMilli()
-		return s.awaitLogEnd(ctx, s.partition(ownerQuery{key: r.Key}), func(seq uint64) (actors.Progress, error) { return n.UserProgress(ctx, r.Key, seq, now) })
-	})
+	return !slices.Contains(behind, true)
 }
 
 func (s *services) transferProgressRoute() ownerRoute {

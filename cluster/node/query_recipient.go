@@ -149,9 +149,24 @@ func (s *services) contact(ctx context.Context, r *destination.RecipientRequest,
 	if p := r.Policy; p != nil {
 		q.Address, q.Consent, q.Exclude = p.Address.Trait, p.Consent, p.Exclude
 	}
-	found, err := call[contact](ctx, s.routed(s.contactRoute()), &contactRequest{key, q})
+	found, err := s.readContact(ctx, key, q)
 	if err != nil || found.Progress != actors.CaughtUp {
 		return nil, cmp.Or(err, errBehind)
+	}
+	return found, nil
+}
+
+// readContact asks a key's owner. Every trigger's look-up passes here. A user is behind while the history of a
+// timed-out merge may be on its way.
+func (s *services) readContact(ctx context.Context, key membership.UserKey, q session.ContactQuery) (*contact, error) {
+	settled := s.merges.settledUntil(s.node.conn.Now()) // first, so that the owner reads what that pass has stored
+	found, err := call[contact](ctx, s.routed(s.contactRoute()), &contactRequest{key, q})
+	if err != nil {
+		return nil, err
+	}
+	if found.OverdueSince > settled {
+		s.merges.request()
+		found.Progress = actors.UserBehind
 	}
 	found.key = key
 	return found, nil

@@ -46,6 +46,7 @@ type services struct {
 	erasures    erasureJobs
 	erased      erasedEvents
 	transfers   transferCheck
+	merges      *settler
 	flagNames   atomic.Pointer[flagNames]
 
 	stopping    sync.Mutex             // keeps new work from starting while stop waits
@@ -65,6 +66,7 @@ func startServices(n *Node) (*services, error) {
 	s := &services{
 		node: n, nc: nc, log: n.log,
 		slots: semaphore.NewWeighted(requestsMax), forwardedSlots: semaphore.NewWeighted(requestsMax), previewJobs: make(map[string]*previewJob),
+		merges:    newSettler(),
 		erasures:  erasureJobs{byID: make(map[string]*erasureJob)},
 		previewer: previewer{slot: semaphore.NewWeighted(1), backtestSlot: semaphore.NewWeighted(1)}, doctorCache: doctorCache{slot: semaphore.NewWeighted(1)},
 	}
@@ -87,6 +89,7 @@ func startServices(n *Node) (*services, error) {
 	// reconnection sends them.
 	_ = nc.FlushTimeout(queryTimeout)
 	s.running.Go(func() { n.conn.RejectStrays(s.ctx, n.installation.Partitions, func() { n.strays.Add(1) }) })
+	s.running.Go(func() { s.merges.run(s.ctx, s.transferRound) })
 	health := newHealthCollector()
 	n.metrics.MustRegister(health)
 	s.running.Go(func() { health.run(s.ctx, n.health) })

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -34,7 +35,8 @@ func startRoles(t *testing.T) (*site, *usher.Client) {
 // webhook returns the prepared engine of the webhook "crm".
 func (s *site) webhook(client *usher.Client, d preset.Config) *destination.Engine {
 	s.Helper()
-	d.Name, d.Audience = "crm", "cart"
+	d.Name = "crm"
+	d.Audience = cmp.Or(d.Audience, "cart")
 	sender, err := open(d)
 	s.must(err)
 	e, err := destination.New(client.Conn(), destination.Config{Destination: d, Sender: sender})

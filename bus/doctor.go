@@ -171,8 +171,9 @@ func (e *examination) reach(ctx context.Context) bool {
 			continue
 		}
 		tls := "without TLS"
-		if _, err := nc.TLSConnectionState(); err == nil {
+		if state, err := nc.TLSConnectionState(); err == nil {
 			tls = "with TLS"
+			e.certificates(nc.ConnectedServerName(), state.PeerCertificates, time.Now())
 		}
 		e.add(Fine, checkReach, nc.ConnectedServerName(), fmt.Sprintf("%s: connected in %v, %s",
 			nc.ConnectedUrlRedacted(), time.Since(begun).Round(100*time.Microsecond), tls), "")

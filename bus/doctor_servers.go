@@ -2,6 +2,7 @@ package bus
 
 import (
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -194,5 +195,22 @@ func severityOfSkew(skew time.Duration) Severity {
 		return Warning
 	default:
 		return Fine
+	}
+}
+
+// expiryNoticeShare is the part of a certificate's validity in which its end is reported: 60 days of two years.
+// Automatic renewal happens earlier, so it causes no warning however short the validity is.
+const expiryNoticeShare = 12
+
+// certificates warns if a certificate that a server presents is about to expire.
+func (e *examination) certificates(server string, chain []*x509.Certificate, now time.Time) {
+	for _, c := range chain {
+		if c.NotAfter.Sub(now) > c.NotAfter.Sub(c.NotBefore)/expiryNoticeShare {
+			continue
+		}
+		e.add(Warning, checkReach, server,
+			fmt.Sprintf("its TLS certificate expires at %s, and no client can connect after that", c.NotAfter.UTC().Format(time.RFC3339)),
+			"give the server a renewed certificate, and restart it; with the folders of `usher cluster`, see `usher cluster renew --help`")
+		return
 	}
 }

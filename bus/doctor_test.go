@@ -2,6 +2,7 @@ package bus
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -162,6 +163,23 @@ func TestPasses(t *testing.T) {
 	} {
 		if got := Passes(tt.err); got != tt.want {
 			t.Errorf("%v passes: %v, want %v", tt.err, got, tt.want)
+		}
+	}
+}
+
+func TestDoctorWarnsInTheLastTwelfthOfACertificate(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	for _, tc := range []struct {
+		validity, left time.Duration
+		warnings       int
+	}{{730 * day, 61 * day, 0}, {730 * day, 60 * day, 1}, {90 * day, 30 * day, 0}, {day, 8 * time.Hour, 0}, {day, time.Hour, 1}} {
+		var e examination
+		end := now.Add(tc.left)
+		e.certificates("n1", []*x509.Certificate{{NotBefore: end.Add(-tc.validity), NotAfter: end}}, now)
+		if len(e.findings) != tc.warnings {
+			t.Errorf("%v of %v left: got %+v, want %d warnings", tc.left, tc.validity, e.findings, tc.warnings)
 		}
 	}
 }

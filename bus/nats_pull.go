@@ -250,7 +250,8 @@ func (p *pull) arrived(n int) {
 func (p *pull) status(m *nats.Msg) {
 	code, what := m.Header.Get("Status"), m.Header.Get("Description")
 	switch {
-	case code == "100": // a heartbeat
+	case code == "100":
+		p.checkHeartbeat(m)
 	case code == "404", code == "408", code == "409" && endsRequest(what):
 		n, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
 		if err != nil {
@@ -264,6 +265,18 @@ func (p *pull) status(m *nats.Msg) {
 		p.arrived(n)
 	default:
 		p.fail(goneError(code, what))
+	}
+}
+
+// checkHeartbeat fails the pull if the consumer has sent more messages than have arrived, as after a route
+// between two servers was briefly down. Otherwise only the stream's next message would reveal the gap.
+func (p *pull) checkHeartbeat(m *nats.Msg) {
+	sent, err := strconv.ParseUint(m.Header.Get("Nats-Last-Consumer"), 10, 64)
+	p.delivery.Lock()
+	defer p.delivery.Unlock()
+	if err == nil && sent > p.last && !p.dead {
+		p.dead = true
+		p.fail(errOutOfOrder)
 	}
 }
 

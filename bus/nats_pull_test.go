@@ -2,6 +2,7 @@ package bus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -146,5 +147,17 @@ func TestSweepReplacesUnreachableConsumer(t *testing.T) {
 	found, err := c.findAll(t.Context(), "S", nil, func(*nats.Msg, metadata) bool { return true })
 	if err != nil || len(found) != 1 {
 		t.Errorf("found %v, %v; want one message", found, err)
+	}
+}
+
+func TestHeartbeatRevealsLostLastDeliveries(t *testing.T) {
+	t.Parallel()
+	for sent, want := range map[string]error{"7": nil, "8": errOutOfOrder, "": nil} {
+		p := &pull{last: 7}
+		p.lost, p.fail = context.WithCancelCause(t.Context())
+		p.status(&nats.Msg{Header: nats.Header{"Status": {"100"}, "Nats-Last-Consumer": {sent}}})
+		if got := context.Cause(p.lost); !errors.Is(got, want) {
+			t.Errorf("7 received and %q sent: got %v, want %v", sent, got, want)
+		}
 	}
 }

@@ -62,12 +62,6 @@ func (o *outage) stall() {
 	}})
 }
 
-// heal ends a stall. The partition's next message shows its reader the gap.
-func (o *outage) heal() {
-	o.link.Heal()
-	o.asGuest("passer-by", "Page Viewed")
-}
-
 func userID(name string) string  { return inPartition(name, 0, 1)[0] }
 func guestID(name string) string { return inPartition(name+"-device", 1, 1)[0] }
 
@@ -174,7 +168,7 @@ func TestTriggersWaitForTimedOutMerges(t *testing.T) {
 	})
 	o.expect("during the outage", map[string]*receiver{"redriven": redriven}, "bystander", "latecomer")
 
-	o.heal()
+	o.link.Heal()
 	awaitRedrive()
 	o.expect("after the outage", coupons, "returning", "bystander", "latecomer", "browser", "new-browser")
 	for _, name := range []string{"push", "campaign", "crm", "samples", "redriven"} {
@@ -202,7 +196,7 @@ func TestTriggerOutlastsAnUnansweredMerge(t *testing.T) {
 	o.awaitEntry("ann")
 	o.signUp("bystander")
 	o.expect("during the outage", push, "bystander")
-	o.heal()
+	o.link.Heal()
 	o.expect("after the outage", push, "bystander", "ann")
 
 	o.stall()
@@ -210,5 +204,5 @@ func TestTriggerOutlastsAnUnansweredMerge(t *testing.T) {
 	o.send(userID("ann"), `{"type": "identify", "userId": %q, "traits": {"plan": "trial"}}`, userID("ann"))
 	o.signUp("ann")
 	o.until("her second entry is sent", func() bool { return push["push"].count() == 3 })
-	o.heal()
+	o.link.Heal()
 }

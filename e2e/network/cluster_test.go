@@ -35,8 +35,8 @@ const (
 	partitions = 6
 	// sessionTimeout is short, so that the auditor need not wait long for the last deadline.
 	sessionTimeout = 4 * time.Second
-	// waitMax bounds every wait. It is below the 90 s in which NATS drops a silent route by default.
-	waitMax = 80 * time.Second
+	// waitMax bounds every wait. Only a failing test reaches it.
+	waitMax = testutil.Timeout
 	// attemptMax bounds one request.
 	attemptMax = 3 * time.Second
 )

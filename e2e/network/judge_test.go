@@ -11,7 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/stored"
@@ -30,8 +33,9 @@ func (s *shop) judge() {
 	s.awaitQuiet()
 	s.audit()
 	s.model.judge()
-	s.await("doctor finds no error", func(context.Context) error {
-		if faults, code := s.faults(); code != 0 {
+	s.await("doctor finds no error, and sees the servers' pings", func(context.Context) error {
+		faults, code := s.faults()
+		if code != 0 || slices.ContainsFunc(faults, func(f bus.Finding) bool { return f.Check == "network" }) {
 			return fmt.Errorf("exit code %d: %+v", code, faults)
 		}
 		return nil
@@ -91,6 +95,7 @@ func (s *shop) awaitQuiet() {
 func (s *shop) audit() {
 	s.t.Helper()
 	conn := s.connectAsNode()
+	s.awaitReplicas(conn)
 	logged := map[any]bool{}
 	report, err := stored.Judge(s.t.Context(), conn.NATS(), stored.Installation{
 		Partitions: partitions, Idle: audience.Millis(sessionTimeout.Milliseconds()), Revisions: s.revisions(conn),
@@ -112,6 +117,35 @@ func (s *shop) audit() {
 		if !logged[id] {
 			s.t.Errorf("event %q was acknowledged, but is in no log", id)
 		}
+	}
+}
+
+// awaitReplicas waits until the victim has caught up, because the auditor may read any replica.
+func (s *shop) awaitReplicas(conn *bus.Conn) {
+	s.t.Helper()
+	js, err := jetstream.New(conn.NATS())
+	testutil.Must(s.t, err)
+	names := []string{subject.StreamTransitions, subject.StreamRejected}
+	for p := range partitions {
+		names = append(names, subject.LogStream(p))
+	}
+	for _, name := range names {
+		s.await("the replicas of "+name+" are current", func(ctx context.Context) error {
+			stream, err := js.Stream(ctx, name)
+			if err != nil {
+				return err
+			}
+			replicas := stream.CachedInfo().Cluster.Replicas
+			if len(replicas) != len(s.hosts)-1 {
+				return fmt.Errorf("got %d followers, want %d", len(replicas), len(s.hosts)-1)
+			}
+			for _, r := range replicas {
+				if !r.Current || r.Lag > 0 {
+					return fmt.Errorf("got replica %+v, want a current one", r)
+				}
+			}
+			return nil
+		})
 	}
 }
 

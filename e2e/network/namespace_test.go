@@ -81,6 +81,9 @@ func newHosts(t *testing.T) []*host {
 		ip("-n %s address add %s/24 dev eth0", h.namespace, h.address)
 		ip("-n %s link set eth0 up", h.namespace)
 		ip("-n %s route add default via 10.77.%d.1", h.namespace, i)
+		// A busy connection's send buffer grows to 4 MB. A small one would fill during a fault, and the
+		// servers' write deadline would then detect what only their pings should.
+		system(t, "ip", "netns", "exec", h.namespace, "sh", "-c", "echo 4096 4194304 4194304 >/proc/sys/net/ipv4/tcp_wmem")
 		hosts = append(hosts, h)
 	}
 	t.Cleanup(func() { filter(t) })

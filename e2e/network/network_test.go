@@ -38,14 +38,17 @@ func (s *shop) isolate() (since time.Time) {
 	return time.Now()
 }
 
-// survive requires that the two healthy hosts take over, while the fault lasts.
-func (s *shop) survive(since time.Time) {
+// survive requires that the two healthy hosts take over, while the fault lasts. The processes at the stranded
+// URLs reach no healthy server.
+func (s *shop) survive(since time.Time, stranded ...string) {
 	s.t.Helper()
 	stop := s.watchReadiness(since)
 	s.awaitWorking(since, s.healthy)
 	s.awaitSteady(since, s.healthy)
 	s.awaitOK(roamingGateway + "/readyz")
-	s.awaitUnready(since, "the gateway that knows only the victim", pinnedGateway+"/readyz")
+	for _, url := range stranded {
+		s.awaitUnready(since, url)
+	}
 	s.outlast(since, *lasting, s.healthy)
 	stop()
 }
@@ -53,8 +56,7 @@ func (s *shop) survive(since time.Time) {
 func TestHealthyHostsWorkWhileOneIsIsolated(t *testing.T) {
 	s := workingShop(t)
 	since := s.isolate()
-	s.survive(since)
-	s.awaitUnready(since, "the isolated node", s.victim.url("/readyz"))
+	s.survive(since, pinnedGateway, s.victim.url(""))
 	s.awaitOK(s.victim.url("/healthz"))
 	s.awaitDiagnosis(s.victim.address)
 	filter(t)
@@ -66,7 +68,7 @@ func TestHealthyHostsWorkWhileOneIsIsolated(t *testing.T) {
 func TestClientsLeaveServerBehindOneWayCut(t *testing.T) {
 	s := workingShop(t)
 	filter(t, drop(s.victim, s.healthy[0]), drop(s.victim, s.healthy[1]))
-	s.survive(time.Now())
+	s.survive(time.Now(), pinnedGateway)
 	s.awaitOK(pinnedGateway + "/healthz")
 	for range 6 { // each command starts on a random server
 		s.operate("keys", "list")
@@ -113,7 +115,7 @@ func TestNodeLeavesFrozenServer(t *testing.T) {
 	s.victim.server.Signal(t, syscall.SIGSTOP)
 	testutil.Must(t, program.AwaitStopped(s.victim.server.Cmd.Process.Pid))
 	since := time.Now()
-	s.survive(since)
+	s.survive(since, pinnedGateway)
 	s.awaitServing(s.bystander.Conn())
 	s.awaitDiagnosis(s.victim.address)
 	s.victim.server.Signal(t, syscall.SIGCONT)

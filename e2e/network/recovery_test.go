@@ -207,15 +207,15 @@ func (s *shop) watchReadiness(since time.Time) (stop func()) {
 }
 
 // awaitUnready waits until a process that can store nothing says so.
-func (s *shop) awaitUnready(since time.Time, what, url string) {
+func (s *shop) awaitUnready(since time.Time, url string) {
 	s.t.Helper()
-	s.await(what+" is not ready", func(ctx context.Context) error {
-		if _, err := get(ctx, url); err == nil || !strings.Contains(err.Error(), "503") {
+	s.await(url+" is not ready", func(ctx context.Context) error {
+		if _, err := get(ctx, url+"/readyz"); err == nil || !strings.Contains(err.Error(), "503") {
 			return errors.Join(errors.New("want status 503"), err)
 		}
 		return nil
 	})
-	s.t.Logf("%s was not ready by %.1f s", what, time.Since(since).Seconds())
+	s.t.Logf("%s was not ready by %.1f s", url, time.Since(since).Seconds())
 }
 
 func (s *shop) awaitOK(url string) {

@@ -60,7 +60,7 @@ func try(ctx context.Context, nc *nats.Conn, url string, check Check) (name stri
 	// The handlers belong to nc.
 	options.ConnectedCB = nil
 	options.DisconnectedErrCB = nil
-	options.DisconnectedCB = nil //nolint:staticcheck // an SDK user may still set it
+	options.DisconnectedCB = nil
 	options.ClosedCB = nil
 	trial, err := options.Connect()
 	if err != nil {

@@ -189,7 +189,10 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 		s.Problem = d.invalid.Error()
 		return s, nil //nolint:nilerr // the status reports it
 	}
-	info := in.consumers[d.durable()]
+	info, err := in.consumer(ctx, d.durable())
+	if err != nil {
+		return s, err
+	}
 	s.NoConsumer = info == nil
 	if info != nil {
 		if err := in.fill(ctx, &s, info); err != nil {

@@ -55,6 +55,7 @@ type inspector struct {
 	js        jetstream.JetStream
 	consumers map[string]*jetstream.ConsumerInfo // of the transitions, by name
 	count     int                                // of all consumers of the transitions
+	listed    int                                // of those that responded
 	now       time.Time                          // by the servers' clock
 	parked    jetstream.Stream                   // nil until it is needed
 }
@@ -70,6 +71,7 @@ func inspect(ctx context.Context, js jetstream.JetStream) (*inspector, error) {
 	}
 	list := stream.ListConsumers(ctx)
 	for info := range list.Info() {
+		in.listed++
 		if info.Config.Metadata[reportKey] != "" {
 			in.consumers[info.Name] = info
 		}
@@ -78,6 +80,22 @@ func inspect(ctx context.Context, js jetstream.JetStream) (*inspector, error) {
 		return nil, fmt.Errorf("list the consumers: %w", err)
 	}
 	return in, nil
+}
+
+// consumer returns a destination's consumer, or nil if it has none. A cluster's list leaves out the consumers
+// that are electing a leader, so only a complete list shows that one does not exist.
+func (in *inspector) consumer(ctx context.Context, durable string) (info *jetstream.ConsumerInfo, err error) {
+	if info = in.consumers[durable]; info != nil || in.listed >= in.count {
+		return info, nil
+	}
+	c, err := in.js.Consumer(ctx, subject.StreamTransitions, durable)
+	switch {
+	case err == nil:
+		info = c.CachedInfo()
+	case !errors.Is(err, jetstream.ErrConsumerNotFound):
+		return nil, fmt.Errorf("the consumer %s does not respond, as during an election in NATS: %w", durable, err)
+	}
+	return info, nil
 }
 
 // Webhooks returns the status of the destinations of webhooks files, by name. It

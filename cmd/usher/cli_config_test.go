@@ -1,6 +1,10 @@
 package main
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -91,5 +95,24 @@ func TestClusterMistakesAreUsageErrors(t *testing.T) {
 	}
 	if _, err := os.Stat(unused); err == nil {
 		t.Errorf("a refused command created %s", unused)
+	}
+}
+
+func TestClusterInitWarnsOfADroppedHostAndAnEvenNumber(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if _, said := mustRun(t, "cluster", "init", "a", "b", "c", "--dir", dir); strings.Contains(said, "warning") {
+		t.Errorf("three new hosts: got %q, want no warning", said)
+	}
+	_, said := mustRun(t, "cluster", "init", "a", "b", "cc", "d", "--dir", dir)
+	wantParts(t, said, "warning: c is no longer a host", "warning: 4 servers survive no more failures than 3")
+}
+
+func TestAnotherHostsCertificateHasItsOwnRemedy(t *testing.T) {
+	t.Parallel()
+	mismatch := &tls.CertificateVerificationError{Err: x509.HostnameError{Certificate: new(x509.Certificate), Host: "n1"}}
+	got, _ := errors.AsType[*remedyError](new(connFlags).withRemedy(fmt.Errorf("connect: %w", mismatch)))
+	if got == nil || !strings.Contains(got.remedy, "another host's") {
+		t.Errorf("got %+v, want a remedy about another host's certificate", got)
 	}
 }

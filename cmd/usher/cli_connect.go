@@ -221,6 +221,8 @@ func (a *connFlags) withRemedy(err error) error {
 		return &remedyError{err, "the server does not use TLS: use a nats:// URL without --tls-ca, --tls-cert and --tls-key"}
 	case errors.As(err, new(*source.ReadError)) && strings.Contains(err.Error(), "tls"):
 		return err // the --tls flags are for NATS, not for a source
+	case errors.As(err, new(x509.HostnameError)):
+		return &remedyError{err, "the certificate is another host's: connect to a name or address that it lists; with `usher cluster`, start each host's folder on that host"}
 	case strings.Contains(err.Error(), "tls: "), strings.Contains(err.Error(), "tls error: "):
 		return &remedyError{err, "pass the server's CA with --tls-ca and, if the server requires a client certificate, --tls-cert and --tls-key"}
 	case errors.Is(err, node.ErrNobody):

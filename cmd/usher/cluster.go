@@ -104,6 +104,12 @@ func readSecretsKey(file string) (string, error) {
 
 func printClusterInit(term *terminal, cfg clusterdir.Config, result clusterdir.Result) {
 	term.say("wrote %s in %s", count(len(result.Written), "file"), cfg.Dir)
+	for _, host := range result.Dropped {
+		term.say("warning: %s is no longer a host of this cluster; if that is a mistake, repeat the command with it", host)
+	}
+	if n := len(cfg.Hosts); n%2 == 0 {
+		term.say("warning: %d servers survive no more failures than %d; for more capacity, add a node without a server", n, n-1)
+	}
 	if len(result.Kept) > 0 {
 		term.say("kept these files, which differ from what would be written; to replace one, delete it and repeat the command:")
 	}

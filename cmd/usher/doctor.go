@@ -21,7 +21,7 @@ func newDoctor(term *terminal) *cobra.Command {
 		Long: `Check the NATS servers and the installation, and suggest a fix for each problem.
 The command is read-only.
 
-  reachability   connection, credentials and certificate of each server in --nats
+  reachability   connection, credentials and certificate of each --nats server
   version        supported and matching server versions
   network        broken routes between servers, and their ping settings
   jetstream      JetStream, its limits and max_payload

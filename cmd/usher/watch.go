@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 func newWatch(term *terminal) *cobra.Command {
@@ -65,6 +66,8 @@ func watch(ctx context.Context, term *terminal, flags *connFlags, audience usher
 	term.say("watching %s; press Ctrl-C to stop", cmp.Or(audience, "all audiences"))
 	if nc, err := flags.conn(); err == nil { // the watcher reports errors of its own connection
 		defer nc.Close()
+		monitor := natslink.StartMonitor(nc, nil, natslink.Always(natslink.ReachLeader))
+		defer monitor.Stop()
 		if why := flags.diagnoseSilence(ctx, nc, audience); why != "" {
 			term.say("%s", why)
 		}

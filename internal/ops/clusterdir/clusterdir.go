@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -54,6 +55,8 @@ type Result struct {
 	Written []string
 	// Kept lists the existing files that differ from what Init would have written.
 	Kept []string
+	// Dropped lists the hosts of an earlier Init that this one left out. Their folders stay.
+	Dropped []Host
 	// Expires is when the new certificates expire, or zero if there is none.
 	Expires time.Time
 }
@@ -67,6 +70,7 @@ func Init(cfg Config) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	dropped := slices.DeleteFunc(slices.Clone(a.Hosts), func(host Host) bool { return slices.Contains(cfg.Hosts, host) })
 	if err := a.adopt(cfg); err != nil {
 		return Result{}, err
 	}
@@ -74,7 +78,7 @@ func Init(cfg Config) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	w := writer{dir: cfg.Dir, issuer: issuer}
+	w := writer{Result: Result{Dropped: dropped}, dir: cfg.Dir, issuer: issuer}
 	for _, f := range a.folders() {
 		files, err := a.files(f)
 		if err != nil {

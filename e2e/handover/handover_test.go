@@ -43,7 +43,13 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	s := &site{t: t, servers: servers.Start(t, servers.Config{Servers: 1, Partitions: *partitions}), folder: t.TempDir(), copies: t.TempDir()}
+	return newEditedSite(t, nil)
+}
+
+// newEditedSite is newSite with an edit of the server's configuration.
+func newEditedSite(t *testing.T, edit func(name, text string) string) *site {
+	t.Helper()
+	s := &site{t: t, servers: servers.Start(t, servers.Config{Servers: 1, Partitions: *partitions, Edit: edit}), folder: t.TempDir(), copies: t.TempDir()}
 	s.nc = s.servers.Connect(t, "operator")
 	if err := os.WriteFile(filepath.Join(s.folder, "lamp.yaml"), []byte(lamp), 0o600); err != nil {
 		t.Fatal(err)

@@ -93,8 +93,8 @@ func (c *cluster) spawn() (*process, io.Reader, error) {
 		return nil, nil, refusal(fmt.Sprintf("The demo runs at most %d nodes, one for each partition.", nodesMax))
 	}
 	executable, err := os.Executable()
-	if err != nil {
-		return nil, nil, err
+	if err != nil { // as in a chroot without /proc
+		executable = os.Args[0]
 	}
 	cmd := exec.Command(executable, NodeArgument) //nolint:noctx // the node outlives the request that adds it
 	cmd.Stderr = c.log

@@ -34,6 +34,9 @@ export RETRY ?=
 CALM ?= 25s
 RELEASES ?=
 DAYS ?= 40
+VISITORS ?= 5000
+ERASURES ?= 3
+AGAINST ?= e60301b4
 
 # The settings of a release. Every package is compiled again for them.
 STATIC := CGO_ENABLED=0 GOFLAGS='$(GOFLAGS) -trimpath'
@@ -322,6 +325,11 @@ handover: ## latency during a rebalance and a failover: USERS=100000 RATE=2000 S
 .PHONY: bench
 bench: ## benchmarks: BENCH=regexp PKG=./rules
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -timeout 2h $(PKG)
+
+.PHONY: life
+life: ## the cost of a visitor's whole life, at VISITORS=5000 a day, against 0.4.0 or AGAINST=commit; needs the git history
+	$(GO) test -vet=off -v -timeout 0 -tags life -bench Life -benchtime 1x ./e2e/life \
+		-life.visitors=$(VISITORS) -life.erasures=$(ERASURES) -life.base=$(AGAINST)
 
 .PHONY: fuzz
 fuzz: ## every fuzz test for FUZZTIME=30s each

@@ -1,0 +1,83 @@
+//go:build life
+
+package life
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
+)
+
+// root is the repository's directory.
+const root = "../.."
+
+// checkOut returns a directory with the source of a commit.
+func checkOut(b *testing.B, commit string) string {
+	archive, dir := filepath.Join(b.TempDir(), "source.tar"), b.TempDir()
+	for _, cmd := range []*exec.Cmd{
+		exec.Command("git", "-C", root, "archive", "-o", archive, "--", commit),
+		exec.Command("tar", "-C", dir, "-xf", archive),
+	} {
+		if out, err := cmd.CombinedOutput(); err != nil {
+			b.Fatalf("%v: %v\n%s-life.base must be a commit of this repository; in a shallow clone, run `git fetch --unshallow`", cmd, err, out)
+		}
+	}
+	return dir
+}
+
+// build builds the usher in a directory, with a shifted clock and the probes.
+func build(b *testing.B, dir string) string {
+	edits := probeEdits(b)
+	back, err := os.Getwd()
+	testutil.Must(b, err)
+	b.Chdir(dir) // which selects the module
+	defer b.Chdir(back)
+	binary, err := program.BuildWithClock("./cmd/usher", edits...)
+	testutil.Must(b, err)
+	b.Cleanup(func() { testutil.Must(b, os.RemoveAll(filepath.Dir(binary))) })
+	return binary
+}
+
+// probeEdits attaches the probes. It must fit both this source and the commits that it is compared with.
+func probeEdits(b *testing.B) []program.Edit {
+	add := func(file, source string) program.Edit {
+		text, err := os.ReadFile(source)
+		testutil.Must(b, err)
+		return program.Edit{File: file, New: string(text)}
+	}
+	after := func(file, text, addition string) program.Edit {
+		return program.Edit{File: file, Old: text, New: text + addition}
+	}
+	const (
+		imports = "\t\"github.com/usher-audiences/usher/internal/probe\"\n"
+
+		purges    = "bus/log_retention.go"
+		rewrites  = "bus/erasure_compact.go"
+		actor     = "actors/partition_actor.go"
+		deadlines = "actors/partition/timer.go"
+		scheduled = "; probe.Scheduled(a.number, a.timers.checkpoint)"
+	)
+	return []program.Edit{
+		add("internal/probe/probe.go", "testdata/probe.go"),
+		add("bus/probe.go", "testdata/bus.go"),
+
+		after(purges, "import (\n", imports),
+		after(purges, "t := time.NewTicker(r.Every)", "; b.serveProbes(ctx)"),
+		after(purges, "swept[p] = time.Now()", ".Round(0)"), // by the wall clock
+		{File: purges, Old: "case <-t.C:", New: "case <-probe.Purges.Next():"},
+
+		after(rewrites, "import (\n", imports),
+		{File: rewrites, Old: "retry.Sleep(ctx, pause)", New: "probe.Rewrites.Sleep(ctx, pause)"},
+
+		after(actor, "import (\n", imports),
+		after(actor, "a.timers.checkpointIn(offset)", scheduled),
+		after(actor, "a.timers.checkpointIn(a.node.config.CheckpointEvery)", scheduled),
+
+		after(deadlines, "import (\n", imports),
+		after(deadlines, "next := tm.earliest()", "; probe.SetDeadline(tm.m.cfg.Partition, next)"),
+	}
+}

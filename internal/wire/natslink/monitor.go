@@ -57,6 +57,9 @@ func (m *Monitor) clustered() bool { return m.nc.ConnectedClusterName() != "" }
 
 func (m *Monitor) run(ctx context.Context) {
 	for range retry.Ticks(ctx, PingInterval) {
+		if m.nc.IsClosed() {
+			return
+		}
 		check := m.due()
 		if check == nil || !m.clustered() || m.verify(ctx, check) == nil {
 			continue

@@ -3,7 +3,6 @@
 package alerts
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +12,7 @@ import (
 )
 
 // BenchmarkLeases runs clusters side by side that differ only in their lease, and counts their evictions and
-// failed readiness probes. An iteration takes a second. Run it on a busy machine.
+// failed readiness checks. An iteration takes a second. Run it on a busy machine.
 func BenchmarkLeases(b *testing.B) {
 	const nodes, eventsPerSecond = 3, 20
 	leases := []string{"1s", "3s", "5s"}
@@ -32,7 +31,8 @@ func BenchmarkLeases(b *testing.B) {
 			for event := range eventsPerSecond {
 				testutil.Must(b, producer.Publish(order(second*eventsPerSecond+event)))
 			}
-			if status, _ := get("http://" + in.nodes[second%nodes].http + "/readyz"); status != http.StatusOK {
+			// Unlike /readyz, the metric shows even a brief expiry of the lease.
+			if _, metrics := get("http://" + in.nodes[second%nodes].http + "/metrics"); !strings.Contains(metrics, "\nusher_ready 1\n") {
 				unready[i]++
 			}
 		})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/replicas"
 )
 
 const (
@@ -265,21 +265,20 @@ func (e *examination) shards(streams []*jetstream.StreamInfo) {
 			servers = append(servers, s.Server.Name)
 		}
 	}
-	p, err := newShardPlacement(&e.inst, streams, servers...)
-	if err != nil {
-		e.add(Note, checkShards, "", err.Error(), "check again shortly")
+	placement := replicas.NewPlacement(streams, servers...)
+	shards := replicas.Shards(e.inst.Snapshots(), e.inst.Partitions)
+	if !placement.Settled(shards) {
+		e.add(Note, checkShards, "", "a snapshot shard is moving or has no leader", "check again shortly")
 		return
 	}
 	var shares []string
-	for _, server := range slices.Sorted(maps.Keys(p.held)) {
-		shares = append(shares, fmt.Sprintf("%s %.0f%%", server, 100*float64(p.held[server])/float64(e.inst.Partitions)))
+	for _, server := range placement.Servers() {
+		shares = append(shares, fmt.Sprintf("%s %.0f%%", server, placement.Share(shards, server)))
 	}
-	found := "share of the snapshots per server: " + strings.Join(shares, ", ")
-	move := p.nextMove(rand.IntN)
-	if move == nil {
-		e.add(Fine, checkShards, "", found, "")
-		return
+	severity := Warning
+	if placement.Even(shards) {
+		severity = Fine
 	}
-	e.add(Warning, checkShards, "", found, fmt.Sprintf("move a replica, as the nodes' user, and check again (docs/cluster.md): `nats --inbox-prefix _USHER request '%s' '{\"peer\":%q}'`",
-		apiPeerEvacuate+move.stream, move.from))
+	e.add(severity, checkShards, "", "share of the snapshots per server: "+strings.Join(shares, ", "),
+		"run `usher cluster spread` with the nodes' credentials (docs/cluster.md#spread-streams-after-adding-servers)")
 }

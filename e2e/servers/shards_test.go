@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -17,10 +15,12 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/wire/replicas"
 )
 
 // TestShardsOnFiveServers checks that no server holds more than 70% of the snapshots: in a new
-// installation, after its own moves and those that doctor names, and after a migration by two nodes at once.
+// installation, after the moves of a restore, and after a migration by two nodes at once.
 func TestShardsOnFiveServers(t *testing.T) {
 	t.Parallel()
 	const partitions, users = 8, 800
@@ -50,19 +50,6 @@ func TestShardsOnFiveServers(t *testing.T) {
 	restored.Restoration().BalanceShards(t.Context(), &bus.Installation{Partitions: partitions, SnapshotShards: 8, Replicas: 3})
 	wantSpread("balanced as by a restore")
 
-	overload(t, c, js, layout)
-	remedy := regexp.MustCompile(`EVACUATE\.(\w+)' '\{"peer":"(\w+)"\}'`)
-	for {
-		found := examine(t, c, "operator")
-		if found.has(bus.Fine, "shards", "", "share of the snapshots") {
-			break
-		}
-		if move := remedy.FindStringSubmatch(fmt.Sprint([]bus.Finding(found))); move != nil {
-			evacuate(t, js, move[1], move[2])
-		}
-	}
-	wantSpread("after doctor's moves")
-
 	unshard(t, js, layout)
 	store(subject.Unsharded)
 	var nodes sync.WaitGroup
@@ -89,18 +76,39 @@ func TestRestoreDoesNotMoveUnreplicatedShards(t *testing.T) {
 	}
 }
 
-// overload moves shards off the servers that hold the least, until doctor warns.
+// overload moves shards off the servers that hold the least, until one holds too many and doctor warns.
 func overload(t *testing.T, c *servers.Cluster, js jetstream.JetStream, layout subject.SnapshotLayout) {
 	t.Helper()
-	for p := 0; !examine(t, c, "operator").has(bus.Warning, "shards", "", "share of the snapshots"); p++ {
-		held, _ := snapshotsHeld(t, js, layout)
-		on, _ := placementOf(t, js, layout.Stream(p), "")
-		evacuate(t, js, layout.Stream(p), slices.MinFunc(on, func(a, b string) int { return cmp.Compare(held[a], held[b]) }))
+	mover := replicas.Mover{JetStream: js, Streams: layout.Streams()}
+	for p := 0; ; p++ {
+		held, total := snapshotsHeld(t, js, layout)
+		if 100*slices.Max(slices.Collect(maps.Values(held))) > 70*total {
+			break
+		}
+		if p == 100 {
+			t.Fatalf("after %d moves: got %v of %d, want a server with more than 70%%", p, held, total)
+		}
+		on, _ := placementOf(t, js, layout.Stream(p))
+		least := slices.MinFunc(on, func(a, b string) int { return cmp.Compare(held[a], held[b]) })
+		_, err := mover.Move(t.Context(), replicas.Move{Stream: layout.Stream(p), From: least})
+		testutil.Must(t, err)
 	}
+	awaitShardsFinding(t, c, bus.Warning)
 }
 
-// placementOf waits until a stream is on three servers other than one, and counts its messages.
-func placementOf(t *testing.T, js jetstream.JetStream, stream, notOn string) (on []string, messages uint64) {
+// awaitShardsFinding waits until doctor reports the shares with a severity. It skips them while a server is slow.
+func awaitShardsFinding(t *testing.T, c *servers.Cluster, want bus.Severity) {
+	t.Helper()
+	testutil.Eventually(t, func() error {
+		if got := examine(t, c, "operator"); !got.has(want, "shards", "", "share of the snapshots") {
+			return fmt.Errorf("got no %s about the shards in:\n%s", want, got)
+		}
+		return nil
+	})
+}
+
+// placementOf waits until a stream is on three servers and not moving, and counts its messages.
+func placementOf(t *testing.T, js jetstream.JetStream, stream string) (on []string, messages uint64) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -114,7 +122,7 @@ func placementOf(t *testing.T, js jetstream.JetStream, stream, notOn string) (on
 		for _, replica := range info.Cluster.Replicas {
 			on = append(on, replica.Name)
 		}
-		if len(on) == 3 && !slices.Contains(on, notOn) && on[0] != "" {
+		if len(on) == 3 && info.Cluster.Desired == nil && on[0] != "" {
 			return on, info.State.Msgs
 		}
 	}
@@ -126,22 +134,13 @@ func snapshotsHeld(t *testing.T, js jetstream.JetStream, layout subject.Snapshot
 	t.Helper()
 	held = make(map[string]uint64)
 	for _, stream := range layout.Streams() {
-		on, messages := placementOf(t, js, stream, "")
+		on, messages := placementOf(t, js, stream)
 		for _, server := range on {
 			held[server] += messages
 		}
 		total += messages
 	}
 	return held, total
-}
-
-func evacuate(t *testing.T, js jetstream.JetStream, stream, from string) {
-	t.Helper()
-	m, err := js.Conn().Request("$JS.API.STREAM.PEER.EVACUATE."+stream, fmt.Appendf(nil, `{"peer":%q}`, from), time.Minute)
-	if err != nil || !strings.Contains(string(m.Data), `"success":true`) {
-		t.Fatalf("move %s off %s: %v, %v", stream, from, m, err)
-	}
-	placementOf(t, js, stream, from)
 }
 
 // unshard turns an installation into an empty one of a build without shards.

@@ -27,7 +27,7 @@ from that folder. deploy/README.md is the guide.`,
   usher doctor --config prod/operator
   usher serve --config prod/node           # a fourth node, on any machine`,
 	}
-	return withSubcommands(cmd, newClusterInit(term), newClusterStart(term), newClusterServer(term), newClusterRenew(term))
+	return withSubcommands(cmd, newClusterInit(term), newClusterStart(term), newClusterServer(term), newClusterRenew(term), newClusterSpread(term))
 }
 
 func addClusterDirFlag(cmd *cobra.Command, dir *string) {

@@ -153,8 +153,8 @@ func TestSweepReplacesUnreachableConsumer(t *testing.T) {
 func TestHeartbeatRevealsLostLastDeliveries(t *testing.T) {
 	t.Parallel()
 	for sent, want := range map[string]error{"7": nil, "8": errOutOfOrder, "": nil} {
-		p := &pull{last: 7}
-		p.lost, p.fail = context.WithCancelCause(t.Context())
+		lost, fail := context.WithCancelCause(t.Context())
+		p := &pull{last: 7, lost: lost, fail: fail}
 		p.status(&nats.Msg{Header: nats.Header{"Status": {"100"}, "Nats-Last-Consumer": {sent}}})
 		if got := context.Cause(p.lost); !errors.Is(got, want) {
 			t.Errorf("7 received and %q sent: got %v, want %v", sent, got, want)

@@ -25,7 +25,7 @@ func (n *Node) Ready() error {
 //
 // Until the node first becomes ready, it is [Node.Ready]. After that it ignores what a failover does to all
 // healthy nodes at once, because a load balancer would have none left: the partitions that a node takes over,
-// and the writes that fail while NATS elects its leaders. Look-ups wait for both.
+// and the writes that fail while NATS elects its leaders, even if the node must then rejoin. Look-ups wait.
 func (n *Node) responsive() error {
 	select {
 	case <-n.ready:
@@ -35,12 +35,12 @@ func (n *Node) responsive() error {
 	if n.stopping.Load() {
 		return errors.New("draining")
 	}
+	clustered := n.conn.NATS().ConnectedClusterName() != "" // false while it is disconnected
+	if clustered && time.Since(*n.lastStored.Load()) < natslink.ElectionMax {
+		return n.Err()
+	}
 	if _, err := n.currentTerm(); err != nil {
 		return err
-	}
-	clustered := n.conn.NATS().ConnectedClusterName() != ""
-	if clustered && time.Since(*n.lastStored.Load()) < natslink.ElectionMax {
-		return nil
 	}
 	return n.storing()
 }

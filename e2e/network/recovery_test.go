@@ -181,7 +181,7 @@ func (s *shop) outlast(since time.Time, age time.Duration, hosts []*host) {
 }
 
 // watchReadiness polls the healthy nodes' /readyz until stop is called. A node may be unready only after an
-// election that outlasts its allowance, or if a busy machine made it miss its lease and rejoin.
+// election that outlasts its allowance.
 func (s *shop) watchReadiness(since time.Time) (stop func()) {
 	var polls, unready int
 	end := retry.Every(250*time.Millisecond, func(time.Time) {
@@ -194,7 +194,7 @@ func (s *shop) watchReadiness(since time.Time) (stop func()) {
 			unready++
 			// The node samples its writes each second, and may have missed the last one before the fault.
 			longElection := time.Since(since) > natslink.ElectionMax-2*time.Second && !strings.Contains(err.Error(), "catching up")
-			if !longElection && !strings.Contains(err.Error(), "not a member") {
+			if !longElection {
 				s.t.Errorf("after %v: %v; want a healthy node to stay ready", time.Since(since), err)
 			}
 		}

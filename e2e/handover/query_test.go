@@ -222,7 +222,9 @@ func TestEmbedded(t *testing.T) {
 // go to the other, and while both are, until one is back. The server pings rarely, or it would
 // soon disconnect them, and they would count as stopped.
 func TestEditBesideFrozen(t *testing.T) {
-	s := newEditedSite(t, func(_, text string) string { return strings.Replace(text, `ping_interval: "2s"`, `ping_interval: "2m"`, 1) })
+	s := newEditedSite(t, func(_, text string) string {
+		return strings.Replace(text, `ping_interval: "2s"`, `ping_interval: "2m"`, 1)
+	})
 	a, b := s.start("a"), s.start("b")
 	s.await(func(owners []string) bool { return slices.Contains(owners, "a") && slices.Contains(owners, "b") })
 	l := s.load()

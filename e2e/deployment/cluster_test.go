@@ -59,12 +59,19 @@ func (s *site) init(hosts int) {
 func (s *site) folder(name string) string { return filepath.Join(s.dir, "prod", name) }
 
 // awaitClean waits until a doctor command finds no error or warning, and reports the nodes as the owners.
+// The warning about uneven stream leaders does not count, because elections are random.
 func (s *site) awaitClean(doctor string, nodes int) {
 	s.t.Helper()
-	want := regexp.MustCompile(fmt.Sprintf(`(?s)are owned, by [^,\n]+(, [^,\n]+){%d}\n.*\n0 errors, 0 warnings`, nodes-1))
+	want := regexp.MustCompile(fmt.Sprintf(`(?s)are owned, by [^,\n]+(, [^,\n]+){%d}\n.*\n0 errors, `, nodes-1))
+	unevenLeaders := regexp.MustCompile(`(?m)^warning .*stream leaders per server`)
 	testutil.Eventually(s.t, func() error {
 		p := s.start(doctor)
-		if code := p.End(s.t); code != 0 || !want.MatchString(p.Out.String()) {
+		code := p.End(s.t)
+		warnings := "0 errors, 0 warnings"
+		if unevenLeaders.MatchString(p.Out.String()) {
+			warnings = "0 errors, 1 warning"
+		}
+		if code != 0 || !want.MatchString(p.Out.String()) || !strings.Contains(p.Out.String(), warnings) {
 			return fmt.Errorf("doctor: got exit code %d, want 0, no warning and %d nodes\n%s%s", code, nodes, p.Out, p.Err)
 		}
 		return nil

@@ -7,6 +7,6 @@
 //
 // A node's timers do not follow the shifted clock. So both builds get the probes in testdata, through which the
 // benchmark starts each periodic job and learns when it has ended. The jobs' own code is unchanged. The probes are
-// attached by the text edits in build_test.go, which fail if their place has gone. Whoever adds a periodic job to the
-// product must attach it there too, or the benchmark leaves out its cost.
+// attached by the text edits in build_test.go, which fail if their place has gone. A new periodic job of the
+// product must be attached there too, or the benchmark leaves out its cost.
 package life

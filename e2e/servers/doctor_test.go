@@ -140,7 +140,11 @@ func TestDoctorOnCluster(t *testing.T) {
 	well.expect(t, bus.Fine, "permissions", "transitions.>", "cannot")
 	well.expect(t, bus.Fine, "permissions", "accounts", "isolated")
 	well.expect(t, bus.Fine, "streams", "", "15 of 15 streams")
-	well.expect(t, bus.Fine, "replicas", "leaders", "stream leaders")
+	leaders := bus.Fine
+	if regexp.MustCompile(`stream leaders per server:.* 1[1-5]\b`).MatchString(well.String()) { // elections are random
+		leaders = bus.Warning
+	}
+	well.expect(t, leaders, "replicas", "leaders", "stream leaders")
 	well.expect(t, bus.Failure, "members", "", "no node is running")
 
 	mustPersist(t, "spoil the transitions' stream", func(ctx context.Context) error {

@@ -22,7 +22,7 @@ const (
 	skewMax = day
 )
 
-// issuer signs certificates. Its own is made anew each time: a verifier compares only the name and the key, so
+// issuer signs certificates. Its own is created again each time: a verifier compares only the name and the key, so
 // all of them are interchangeable.
 type issuer struct {
 	key     *ecdsa.PrivateKey

@@ -190,7 +190,7 @@ func (m *Mover) moving(streams []*jetstream.StreamInfo) string {
 // Move makes a move, and returns as Await does. Call Await before the first.
 //
 // It judges by the placement rather than by the response. A request or its response can be lost in an election,
-// and NATS refuses a move that it is already making, whoever asked for it. So Move repeats the request for as long
+// and NATS refuses a move that it is already making, for any client. So Move repeats the request for as long
 // as the stream is healthy and still on that server.
 func (m *Mover) Move(ctx context.Context, move Move) (*Placement, error) {
 	waiter := *m

@@ -74,7 +74,8 @@ func BuildEdited(source string, edits ...Edit) (binary string, err error) {
 
 // buildRelinked is [BuildEdited] with further edits of one package, whose importers are not compiled again. These
 // must keep its export data: they cannot define a symbol, move a declaration or change an inlined function.
-// Otherwise the linker reports a fingerprint mismatch.
+// Otherwise the linker reports a fingerprint mismatch. It also would without -trimpath, because the export data
+// has the files' paths.
 func buildRelinked(source string, edits []Edit, pkg string, pkgEdits ...Edit) (binary string, err error) {
 	dir, err := os.MkdirTemp("", "usher-edited-")
 	if err != nil {
@@ -101,14 +102,14 @@ func buildRelinked(source string, edits []Edit, pkg string, pkgEdits ...Edit) (b
 	if err := os.WriteFile(file, append(archives, edited...), 0o600); err != nil { // a package's last line counts
 		return "", err
 	}
-	return Build(source, "-ldflags=-s -w -importcfg '"+file+"'", "-overlay", overlay)
+	return Build(source, "-trimpath", "-ldflags=-s -w -importcfg '"+file+"'", "-overlay", overlay)
 }
 
 // listArchives compiles packages, and returns their lines for the linker's -importcfg.
 func listArchives(args ...string) ([]byte, error) {
 	const format = "{{if .Export}}packagefile {{.ImportPath}}={{.Export}}{{end}}"
 	var stderr strings.Builder
-	cmd := exec.Command("go", append([]string{"list", "-export", "-f", format}, args...)...)
+	cmd := exec.Command("go", append([]string{"list", "-trimpath", "-export", "-f", format}, args...)...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {

@@ -41,7 +41,7 @@ type Change struct {
 	Removed   []ManifestEntry // with their last version
 	// Placeholders says that the list of placeholder ids changed.
 	Placeholders bool
-	// ForgetAnonymous says that the retention of anonymous visitors changed.
+	// ForgetAnonymous says that a retention of anonymous visitors changed, or that of the blank ones.
 	ForgetAnonymous bool
 	// Ahead says that the change only pauses or deletes audiences, and takes effect before the backfill of an
 	// earlier revision ends. Revision itself becomes active only after that.
@@ -271,6 +271,7 @@ type definitionSet struct {
 
 	placeholders    []string // as [Manifest.PlaceholderIDs]
 	forgetAnonymous audience.Millis
+	forgetBlank     audience.Millis
 }
 
 func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
@@ -281,6 +282,7 @@ func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
 
 		placeholders:    m.PlaceholderIDs,
 		forgetAnonymous: m.ForgetAnonymous,
+		forgetBlank:     m.ForgetBlank,
 	}
 	for i, e := range m.Audiences {
 		s.entries[e.Key], s.defs[e.Key] = e, defs[i]
@@ -339,14 +341,18 @@ func (s *definitionSet) changed() map[string]*audience.Definition {
 func (s *definitionSet) manifest(revision uint64) Manifest {
 	m := Manifest{Revision: revision, Evaluation: rules.EvaluationVersion}
 	m.Audiences = slices.SortedFunc(maps.Values(s.entries), func(a, b ManifestEntry) int { return strings.Compare(string(a.Key), string(b.Key)) })
-	m.PlaceholderIDs, m.ForgetAnonymous = s.placeholders, s.forgetAnonymous
+	m.PlaceholderIDs = s.placeholders
+	m.ForgetAnonymous, m.ForgetBlank = s.forgetAnonymous, s.forgetBlank
 	m.Digest = digestOf(&m)
 	return m
 }
 
 // difference compares two manifests, both sorted by key.
 func difference(before, after Manifest) Change {
-	c := Change{Placeholders: !sameIDs(before.PlaceholderIDs, after.PlaceholderIDs), ForgetAnonymous: before.ForgetAnonymous != after.ForgetAnonymous}
+	c := Change{
+		Placeholders:    !sameIDs(before.PlaceholderIDs, after.PlaceholderIDs),
+		ForgetAnonymous: before.ForgetAnonymous != after.ForgetAnonymous || before.ForgetBlank != after.ForgetBlank,
+	}
 	for _, e := range after.Audiences {
 		was, ok := before.entry(e.Key)
 		switch {
@@ -404,9 +410,9 @@ func (s *definitionSet) usesOf(removed []ManifestEntry) audience.Diagnostics {
 // it at a position of their logs. Revision 0 has the installation's initial value.
 
 // Configure returns a rule set with the revision's settings: its placeholder ids and its
-// retention of anonymous visitors.
+// retentions of anonymous visitors.
 func (m *Manifest) Configure(set *rules.RuleSet) *rules.RuleSet {
-	return set.WithPlaceholders(m.Placeholders()).WithForgetAnonymous(m.ForgetAnonymous)
+	return set.WithPlaceholders(m.Placeholders()).WithForgetAnonymous(m.ForgetAnonymous).WithForgetBlank(m.ForgetBlank)
 }
 
 // Manifest returns the manifest of the newest revision.
@@ -430,13 +436,24 @@ func (d *Definitions) SetForgetAnonymous(ctx context.Context, retention audience
 	})
 }
 
+// SetVisitorRetentions is [Definitions.SetForgetAnonymous] that also sets [Manifest.ForgetBlank], in the same revision.
+func (d *Definitions) SetVisitorRetentions(ctx context.Context, anonymous, blank audience.Millis) (Change, error) {
+	if anonymous < 0 || blank < 0 {
+		return Change{}, fmt.Errorf("retentions of anonymous visitors of %d and %d ms: must not be negative", anonymous, blank)
+	}
+	return d.change(ctx, ApplyOptions{}, func(set *definitionSet) error {
+		set.forgetAnonymous, set.forgetBlank = anonymous, blank
+		return nil
+	})
+}
+
 // initialManifest returns revision 0, which is not stored.
 func (d *Definitions) initialManifest(ctx context.Context) (Manifest, error) {
 	inst, err := d.conn.Installation(ctx)
 	if err != nil && !errors.Is(err, ErrNotInstalled) {
 		return Manifest{}, err
 	}
-	m := Manifest{Evaluation: rules.EvaluationVersion, ForgetAnonymous: inst.ForgetAnonymous}
+	m := Manifest{Evaluation: rules.EvaluationVersion, ForgetAnonymous: inst.ForgetAnonymous, ForgetBlank: inst.ForgetBlank}
 	m.Digest = digestOf(&m)
 	return m, nil
 }

@@ -34,6 +34,8 @@ type Manifest struct {
 	PlaceholderIDs []string `json:"placeholders,omitzero"`
 	// ForgetAnonymous is the retention of anonymous visitors. With 0 they expire like other users.
 	ForgetAnonymous audience.Millis `json:"forgetAnonymous,omitempty"`
+	// ForgetBlank is the shorter retention of anonymous visitors whose state no definition can use. 0 is none.
+	ForgetBlank audience.Millis `json:"forgetBlank,omitempty"`
 	// Interim is set if the revision only activates a pause or deletion ahead of pending edits.
 	Interim *Interim `json:"interim,omitempty"`
 
@@ -105,6 +107,9 @@ func digestOf(m *Manifest) string {
 	}
 	if m.ForgetAnonymous != 0 {
 		fmt.Fprintf(h, "forget anonymous %d\n", m.ForgetAnonymous)
+	}
+	if m.ForgetBlank != 0 {
+		fmt.Fprintf(h, "forget blank %d\n", m.ForgetBlank)
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }

@@ -31,6 +31,8 @@ type Installation struct {
 	// ForgetAnonymous is the retention of anonymous visitors with which the installation was
 	// created; 0 or less for none. [Definitions.SetForgetAnonymous] changes it for later revisions.
 	ForgetAnonymous audience.Millis `json:"forgetAnonymous,omitempty"`
+	// ForgetBlank is the [Manifest.ForgetBlank] with which the installation was created.
+	ForgetBlank audience.Millis `json:"forgetBlank,omitempty"`
 	// NoActivity names track events that neither start nor extend a session, such as a background tab's
 	// heartbeat. "Tab *" matches every name with that prefix. The list can never change, for the same reason.
 	NoActivity []string `json:"noActivity,omitempty"`
@@ -258,7 +260,7 @@ func (c *Conn) mergeSettings(have, want Installation) (Installation, error) {
 		have.Partitions, have.Idle = cmp.Or(want.Partitions, have.Partitions), cmp.Or(want.Idle, have.Idle)
 		have.NoActivity, have.LinkCalls = want.NoActivity, want.LinkCalls
 		have.SnapshotShards = min(want.SnapshotShards, have.Partitions)
-		have.ForgetAnonymous = max(want.ForgetAnonymous, 0)
+		have.ForgetAnonymous, have.ForgetBlank = max(want.ForgetAnonymous, 0), max(want.ForgetBlank, 0)
 	}
 	if have.ForgetKeys == 0 { // also in a record from a build without expiry
 		have.ForgetKeys = cmp.Or(want.ForgetKeys, forgetKeysDefault)

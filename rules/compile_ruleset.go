@@ -34,6 +34,7 @@ type RuleSet struct {
 
 	placeholders    membership.Placeholders
 	forgetAnonymous audience.Millis
+	forgetBlank     audience.Millis
 
 	conds          []condition // by id
 	bySignature    map[uint64][]condIndex

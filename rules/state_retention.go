@@ -24,6 +24,20 @@ func (rs *RuleSet) WithForgetAnonymous(retention audience.Millis) *RuleSet {
 // ForgetAnonymous returns the revision's retention of anonymous visitors, 0 if it has none.
 func (rs *RuleSet) ForgetAnonymous() audience.Millis { return rs.forgetAnonymous }
 
+// WithForgetBlank returns the rule set with a shorter retention for blank visitors: anonymous ones whose state no
+// definition can use any more. With 0, which [Compile] sets, they expire like other anonymous visitors.
+func (rs *RuleSet) WithForgetBlank(retention audience.Millis) *RuleSet {
+	if retention == rs.forgetBlank {
+		return rs
+	}
+	with := *rs
+	with.forgetBlank = retention
+	return &with
+}
+
+// ForgetBlank returns the revision's retention of blank visitors, 0 if it has none.
+func (rs *RuleSet) ForgetBlank() audience.Millis { return rs.forgetBlank }
+
 // NeededUntil returns the instant before which an anonymous visitor must not expire: a window still
 // counts one of their events, or a linger, cooldown or window of max_entries still runs.
 // No session is open after quiet.

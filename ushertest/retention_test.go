@@ -180,6 +180,48 @@ func TestForgetAnonymousIsARevision(t *testing.T) {
 	}
 }
 
+func TestBlankRetentionFollowsTheLog(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	on, off := true, false
+	fresh, explicit := t.TempDir(), t.TempDir()
+	for _, step := range []struct {
+		name, data      string
+		blank           *bool
+		anonymous, keep time.Duration
+		want            time.Duration
+		revision        uint64
+	}{
+		{name: "a new installation", data: fresh, want: 5 * day},
+		{name: "a restart", data: fresh, want: 5 * day},
+		{name: "a longer log", data: fresh, keep: 10 * day, want: 12 * day, revision: 1},
+		{name: "an inherited retention", data: fresh, want: 12 * day, revision: 1},
+		{name: "a shorter log", data: fresh, keep: day, want: 3 * day, revision: 2},
+		{name: "a given anonymous retention", data: fresh, anonymous: 30 * day, revision: 3},
+		{name: "a restart while it is off", data: fresh, revision: 3},
+		{name: "both flags", data: fresh, anonymous: 60 * day, blank: &on, want: 3 * day, revision: 4},
+		{name: "switched off", data: fresh, blank: &off, revision: 5},
+		{name: "a new installation with a long log", data: t.TempDir(), keep: 10 * day, want: 12 * day},
+		{name: "a new installation with an anonymous retention", data: explicit, anonymous: 30 * day},
+		{name: "an opt-in", data: explicit, blank: &on, want: 5 * day, revision: 1},
+	} {
+		n, err := node.Start(t.Context(), node.Config{
+			Server: embedded.Config{Data: step.data, Listen: "127.0.0.1:0"}, Installation: bus.Installation{Partitions: 1},
+			ForgetAnonymous: step.anonymous, ForgetBlank: step.blank, Retention: bus.Retention{Keep: step.keep},
+		})
+		if err != nil {
+			t.Fatalf("%s: %v", step.name, err)
+		}
+		m, err := n.Conn().Definitions().Manifest(t.Context())
+		if err := errors.Join(err, n.Stop(t.Context())); err != nil {
+			t.Fatalf("%s: %v", step.name, err)
+		}
+		if got := time.Duration(m.ForgetBlank) * time.Millisecond; got != step.want || m.Revision != step.revision {
+			t.Errorf("%s: got %v in revision %d, want %v in revision %d", step.name, got, m.Revision, step.want, step.revision)
+		}
+	}
+}
+
 func TestWatchersReceiveExpiry(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t, func(c *node.Config) { c.Installation.Idle = 100 })

@@ -16,7 +16,6 @@ import (
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/source/syncs"
-	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -60,6 +59,10 @@ type Config struct {
 	// ForgetAnonymous is the retention of anonymous visitors, which the node stores in a revision if
 	// it differs. Negative means none. Default: unchanged, and 30 days in a new installation.
 	ForgetAnonymous time.Duration
+	// ForgetBlank says whether anonymous visitors whose state no definition can use expire early: after the
+	// retention of the logs and two days. Default: false if ForgetAnonymous is set. Otherwise it is unchanged, and
+	// true in a new installation.
+	ForgetBlank *bool
 	// CheckRetention, if set, can refuse the given or inherited retention of the logs before anything is written.
 	CheckRetention func(keep time.Duration) error
 
@@ -112,20 +115,4 @@ func InventName() string {
 		host = "usher"
 	}
 	return host + "-" + strings.ToLower(rand.Text()[:6])
-}
-
-// wantedInstallation returns the configured installation, with the retention of anonymous visitors
-// that a new one gets. The default grows with a long retention of the logs.
-func (c *Config) wantedInstallation() bus.Installation {
-	want := c.Installation
-	shortest := cmp.Or(c.Retention.Keep, bus.KeepDefault) + 48*time.Hour
-	want.ForgetAnonymous = cmp.Or(c.forgetAnonymous(), want.ForgetAnonymous)
-	if want.ForgetAnonymous == 0 && !want.Recreate {
-		want.ForgetAnonymous = max(rules.ForgetAnonymousDefault, audience.Millis(shortest.Milliseconds()))
-	}
-	return want
-}
-
-func (c *Config) forgetAnonymous() audience.Millis {
-	return audience.Millis(c.ForgetAnonymous.Milliseconds())
 }

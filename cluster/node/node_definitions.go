@@ -74,7 +74,7 @@ func (n *Node) checkDefinitions(ctx context.Context) error {
 
 // applyDefinitions applies the start-up settings and definitions, if there are any.
 func (n *Node) applyDefinitions(ctx context.Context) error {
-	if err := n.settleForgetAnonymous(ctx); err != nil {
+	if err := n.settleVisitorRetentions(ctx, n.config.Retention.Keep); err != nil {
 		return err
 	}
 	documents := n.config.Documents
@@ -151,19 +151,4 @@ func (n *Node) blockedByStored(ctx context.Context, documents *control.Documents
 	}
 	newest, err := n.conn.Definitions().Newest(ctx)
 	return err == nil && newest > 0 && (len(references) > 0 || documents.CheckComplete() == nil)
-}
-
-// settleForgetAnonymous stores the configured retention of anonymous visitors if it differs from
-// the installation's.
-func (n *Node) settleForgetAnonymous(ctx context.Context) error {
-	if n.config.ForgetAnonymous == 0 {
-		return nil
-	}
-	retention := max(n.config.forgetAnonymous(), 0)
-	change, err := n.Control().SetForgetAnonymous(ctx, n.actor(), retention)
-	if err == nil && !change.Empty() {
-		n.revision = change.Revision
-		n.log.Info("retention of anonymous visitors changed", "retention", retention.String(), "revision", change.Revision)
-	}
-	return err
 }

@@ -150,6 +150,10 @@ func (n *Node) storeRetention(ctx context.Context, plan *bus.InstallPlan, upgrad
 	for {
 		r, err := n.planRetention(ctx, plan, upgrade)
 		changed := r.after.Keep != r.before.Keep || r.after.ForgetExits != r.before.ForgetExits
+		if err == nil && r.after.Keep > r.before.Keep && !upgrade {
+			// Visitors must outlive the log (rule 11), also if this node stops after the next write.
+			err = n.settleVisitorRetentions(ctx, r.after.Keep)
+		}
 		if err == nil && (changed || r.revision == 0) {
 			err = n.conn.SwapRetention(ctx, r.after, r.revision)
 		}

@@ -11,11 +11,17 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-const forgetAnonymousUsage = "idle time after which an anonymous visitor expires, or off"
+const (
+	forgetAnonymousUsage = "idle time after which an anonymous visitor expires, or off"
+	forgetBlankUsage     = "expire anonymous visitors whose state no definition can use"
+	// forgetBlankOffline is the retention of blank visitors in an installation with the default --retention.
+	forgetBlankOffline = audience.Millis((bus.KeepDefault + 48*time.Hour) / time.Millisecond)
+)
 
 // retentionValue is the value of --forget-anonymous.
 type retentionValue struct {
@@ -86,6 +92,7 @@ type sessionFlags struct {
 	linkCalls  bool
 
 	forgetAnonymous retentionValue
+	forgetBlank     bool
 }
 
 const (
@@ -99,6 +106,7 @@ func (v *sessionFlags) addSessionFlags(f *pflag.FlagSet, when string) {
 	f.StringArrayVar(&v.noActivity, "no-activity", nil, when+noActivityUsage)
 	f.BoolVar(&v.linkCalls, "link-calls", false, when+linkCallsUsage)
 	f.Var(&v.forgetAnonymous, "forget-anonymous", when+forgetAnonymousUsage+" (default: off)")
+	f.BoolVar(&v.forgetBlank, "forget-blank", false, when+forgetBlankUsage+" after "+forgetBlankOffline.String())
 }
 
 func (v *sessionFlags) sessionConfig() session.Config {
@@ -107,6 +115,9 @@ func (v *sessionFlags) sessionConfig() session.Config {
 
 // configure returns the rule set with the settings that a revision has in a live installation.
 func (v *sessionFlags) configure(set *rules.RuleSet) *rules.RuleSet {
+	if v.forgetBlank {
+		set = set.WithForgetBlank(forgetBlankOffline)
+	}
 	return set.WithForgetAnonymous(audience.Millis(max(v.forgetAnonymous.duration.Milliseconds(), 0)))
 }
 

@@ -230,10 +230,10 @@ func explainStart(err error, external bool) error {
 func (s *server) banner(ctx context.Context) {
 	var audiences int
 	var revision uint64
-	var forgetAnonymous audience.Millis
+	var forgetAnonymous, forgetBlank audience.Millis
 	if manifest, definitions, err := s.node.Conn().Definitions().Current(ctx); err == nil {
 		audiences, revision = countKinds(definitions)[audience.KindAudience], manifest.Revision
-		forgetAnonymous = manifest.ForgetAnonymous
+		forgetAnonymous, forgetBlank = manifest.ForgetAnonymous, manifest.ForgetBlank
 	}
 	address := "none"
 	if s.httpListener != nil {
@@ -267,6 +267,9 @@ func (s *server) banner(ctx context.Context) {
 	s.term.say("  sessions   end after %v without activity", time.Duration(in.Idle)*time.Millisecond)
 	if forgetAnonymous > 0 {
 		s.term.say("  anonymous  visitors expire after %v without a message", forgetAnonymous)
+	}
+	if forgetBlank > 0 && (forgetAnonymous == 0 || forgetBlank < forgetAnonymous) {
+		s.term.say("  blank      visitors, whose state no definition can use, expire after %v", forgetBlank)
 	}
 	if audiences == 0 {
 		s.term.say("  audiences  none yet: `usher apply FILE` adds some")

@@ -90,7 +90,7 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	flags.placeholders.addTo(f)
 	flags.addLogFlags(cmd)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
-	markAlternatives(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
+	markAlternatives(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "forget-blank", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
 	markAlternatives(f, []string{"from", "diff"}, columnFlagNames())
 	return cmd
 }
@@ -109,6 +109,8 @@ func (s *simulateFlags) check(cmd *cobra.Command) error {
 		return usagef("--%s apply to a file and cannot be combined with --from", strings.Join(columnFlagNames(), ", --"))
 	case s.from > 0 && changed("forget-anonymous"):
 		return usagef("--forget-anonymous applies to a file and cannot be combined with --from")
+	case s.from > 0 && changed("forget-blank"):
+		return usagef("--forget-blank applies to a file and cannot be combined with --from")
 	case s.from > 0:
 		return nil
 	case s.diff:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -280,14 +281,35 @@ func (s *Service) keepTexts(ctx context.Context, actor Actor, d *Documents) erro
 
 // SetForgetAnonymous stores a revision with another retention of anonymous visitors, unless
 // it is the current one. With 0 they expire like other users.
-func (s *Service) SetForgetAnonymous(ctx context.Context, actor Actor, retention audience.Millis) (change bus.Change, err error) {
+func (s *Service) SetForgetAnonymous(ctx context.Context, actor Actor, retention audience.Millis) (bus.Change, error) {
+	before, err := s.conn.Definitions().Manifest(ctx)
+	if err != nil {
+		return bus.Change{}, err
+	}
+	return s.SetVisitorRetentions(ctx, actor, retention, before.ForgetBlank)
+}
+
+// SetVisitorRetentions is [Service.SetForgetAnonymous] that also sets the retention of blank visitors.
+func (s *Service) SetVisitorRetentions(ctx context.Context, actor Actor, anonymous, blank audience.Millis) (bus.Change, error) {
 	definitions := s.conn.Definitions()
 	before, err := definitions.Manifest(ctx)
-	if err != nil || before.ForgetAnonymous == retention {
-		return bus.Change{Revision: before.Revision}, err
+	if err != nil {
+		return bus.Change{}, err
 	}
-	entry := &Entry{Action: "retention.edit", Detail: fmt.Sprintf("anonymous visitors: %v, before %v", retention, before.ForgetAnonymous)}
-	return s.revise(ctx, actor, entry, func(ctx context.Context) (bus.Change, error) { return definitions.SetForgetAnonymous(ctx, retention) })
+	var changes []string
+	if anonymous != before.ForgetAnonymous {
+		changes = append(changes, fmt.Sprintf("anonymous visitors: %v, before %v", anonymous, before.ForgetAnonymous))
+	}
+	if blank != before.ForgetBlank {
+		changes = append(changes, fmt.Sprintf("blank visitors: %v, before %v", blank, before.ForgetBlank))
+	}
+	if len(changes) == 0 {
+		return bus.Change{Revision: before.Revision}, nil
+	}
+	entry := &Entry{Action: "retention.edit", Detail: strings.Join(changes, "; ")}
+	return s.revise(ctx, actor, entry, func(ctx context.Context) (bus.Change, error) {
+		return definitions.SetVisitorRetentions(ctx, anonymous, blank)
+	})
 }
 
 // revise records and signs the revision that store makes, if it makes one.

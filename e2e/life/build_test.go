@@ -31,7 +31,7 @@ func checkOut(b *testing.B, commit string) string {
 
 // build builds the usher in a directory, with a shifted clock and the probes.
 func build(b *testing.B, dir string) string {
-	edits := probeEdits(b)
+	edits := append(probeEdits(b), program.LastingNodeRecords("."))
 	back, err := os.Getwd()
 	testutil.Must(b, err)
 	b.Chdir(dir) // which selects the module

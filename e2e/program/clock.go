@@ -66,6 +66,12 @@ func BuildWithClock(source string, edits ...Edit) (binary string, err error) {
 		Edit{File: filepath.Join(in, "zz_clock.go"), New: declaration})
 }
 
+// LastingNodeRecords is an edit of the repository at root for tests that skip time. A skip has no heartbeats, so a
+// server that checks for expired messages before the next one would delete a live node's record.
+func LastingNodeRecords(root string) Edit {
+	return Edit{File: root + "/cluster/nats_join.go", Old: "recordTTLMin = 5 * time.Minute", New: "recordTTLMin = 365 * 24 * time.Hour"}
+}
+
 // Clock shifts the wall clock of the programs that are started with its [Clock.Variable].
 type Clock struct{ path string }
 

@@ -38,6 +38,7 @@ func printHistoryBench(term *terminal, r *bench.CustomerReport) {
 		count(r.Settings.History, "event"), count(r.Settings.Customers, "customer"), bench.HistoryRate, r.Log.Messages, r.Log.Hours)
 	term.print("")
 	const share, columns = "%-33s %8s %8s", "%-33s %8s %8s %11s %12s %13s %12s"
+	const moment = "%-33s %8s"
 	cell := func(v float64, digits int) string {
 		if v == 0 {
 			return "-"
@@ -52,6 +53,11 @@ func printHistoryBench(term *terminal, r *bench.CustomerReport) {
 		if p := row.Preview; p.Seconds > 0 {
 			term.print(share, "  checks and preview", cell(p.Seconds, 1), cell(p.CPUSeconds, 1))
 			term.print(share, "  the edit", cell(row.Seconds-p.Seconds, 1), cell(row.CPUSeconds-p.CPUSeconds, 1))
+		}
+		if m := row.Moments; m.Members > 0 {
+			term.print(moment, "  live for visitors", cell(m.Live, 1))
+			term.print(moment, "  the last of "+count(m.Members, "member"), cell(m.LastMember, 1))
+			term.print(moment, "  complete", cell(m.Complete, 1))
 		}
 		if row.Name == bench.RowEvents {
 			term.print(share, "  scaled to the log, with these", "", cell(row.CPUSeconds*(bench.EventsSample+1), 1))

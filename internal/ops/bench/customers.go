@@ -88,6 +88,8 @@ type Row struct {
 	CommandMemoryBytes int64 `json:"commandMemoryBytes,omitempty"`
 	// Preview is the part of an edit's Seconds and CPUSeconds before its revision was stored.
 	Preview Share `json:"preview,omitzero"`
+	// Moments are those of an edit whose members are followed.
+	Moments Moments `json:"moments,omitzero"`
 }
 
 // Share is a part of an operation.

@@ -53,6 +53,8 @@ func (in *installation) historyOperations() []operation {
 		row("session", "New audience, open session", in.adding(viewers("browsing", 21, "count: 2"))),
 		row("delete", "Deleting an audience of 1%", in.deleteSmall),
 		{name: RowEvents, title: "A tenth as many events, live", option: RowEvents, run: in.publishVisits, around: in.thenStartNodes},
+		row("7d-rare", "Rare audience, within 7 days", in.addRare),
+		{name: "7d-delete", title: "Deleting the rare audience", option: "7d-delete", run: in.settled(in.deleteRare), around: in.withRare},
 		row("7d", "New audience, within 7 days", in.addWeekly),
 		failover("kill", "Owner killed", "", nil),
 		failover("kill-during", "Owner killed during a backfill", viewers("keen", 23, "count: 8, within: 7d"), backfilling),

@@ -23,6 +23,7 @@ type stepper interface {
 	Unsaved() *partition.Unsaved
 	HasRead(seq uint64) bool
 	HasTransferred(seq uint64) bool
+	HasStored(seq uint64) bool
 	Busy(key membership.UserKey) bool
 }
 

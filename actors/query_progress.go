@@ -64,8 +64,17 @@ func (n *Node) Contact(ctx context.Context, key membership.UserKey, seq uint64, 
 // TransferProgress reports whether a partition has read its log up to seq, and has stored
 // the resulting transfers in other logs. The errors are those of [Node.Inspect].
 func (n *Node) TransferProgress(ctx context.Context, number int, seq uint64) (Progress, error) {
+	return n.partitionProgress(ctx, number, func(m stepper) bool { return m.HasTransferred(seq) })
+}
+
+// TransitionProgress is [Node.TransferProgress] for the transitions of those messages, except a sweep's.
+func (n *Node) TransitionProgress(ctx context.Context, number int, seq uint64) (Progress, error) {
+	return n.partitionProgress(ctx, number, func(m stepper) bool { return m.HasStored(seq) })
+}
+
+func (n *Node) partitionProgress(ctx context.Context, number int, reached func(stepper) bool) (Progress, error) {
 	serve := func(a *partitionActor, ctx actor.Context) {
-		if !a.stopped && a.machine.HasTransferred(seq) {
+		if !a.stopped && reached(a.machine) {
 			ctx.Respond(CaughtUp)
 			return
 		}

@@ -118,6 +118,16 @@ func (m *Machine) HasTransferred(seq uint64) bool {
 	return m.HasRead(seq)
 }
 
+// HasStored reports whether the transitions of the messages up to seq are stored. It does not wait for a sweep.
+func (m *Machine) HasStored(seq uint64) bool {
+	for f := m.log.inFlight.first; f != nil && f.before.seq < seq; f = f.next {
+		if f.message.Kind != RulesMessage {
+			return false
+		}
+	}
+	return m.HasRead(seq)
+}
+
 // Busy reports whether a user has an input that is not stepped, or a transition that is
 // not stored.
 func (m *Machine) Busy(key membership.UserKey) bool {

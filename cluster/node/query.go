@@ -16,7 +16,8 @@ import (
 // [api.NewQuery]. The receiver is nil when the queries are only described.
 func (s *services) queries() []api.Query {
 	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.recipientQuery(), s.historyQuery(), s.sizeHistoryQuery(),
-		s.paceQuery(), s.entityQuery(), s.columnsQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery(), s.findQuery())
+		s.paceQuery(), s.entityQuery(), s.columnsQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery(), s.findQuery(),
+		s.transitionsStoredQuery())
 }
 
 // firstQueries are those of the first release, which have subjects of their own.

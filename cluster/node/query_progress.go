@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/wire/leader"
+	"github.com/usher-audiences/usher/internal/wire/logend"
 )
 
 const (
@@ -82,11 +83,16 @@ func (s *services) allTransferred(ctx context.Context) bool {
 
 // transferRound reports whether every partition has stored the transfers of all messages that are in its log now.
 func (s *services) transferRound(ctx context.Context) bool {
+	return s.allCaughtUp(ctx, s.transferProgressRoute())
+}
+
+// allCaughtUp asks every partition for its progress.
+func (s *services) allCaughtUp(ctx context.Context, route ownerRoute) bool {
 	behind := make([]bool, s.node.installation.Partitions)
 	var all sync.WaitGroup
 	for p := range behind {
 		all.Go(func() {
-			progress, err := call[actors.Progress](ctx, s.routed(s.transferProgressRoute()), &partitionRequest{p})
+			progress, err := call[actors.Progress](ctx, s.routed(route), &partitionRequest{p})
 			behind[p] = err != nil || *progress != actors.CaughtUp
 		})
 	}
@@ -95,13 +101,22 @@ func (s *services) transferRound(ctx context.Context) bool {
 }
 
 func (s *services) transferProgressRoute() ownerRoute {
-	return ownerRoute{"transfer-progress", queryTimeout, func(body []byte) (ownerQuery, error) {
+	return s.progressRoute("transfer-progress", (*actors.Node).TransferProgress)
+}
+
+func (s *services) transitionProgressRoute() ownerRoute {
+	return s.progressRoute("transition-progress", (*actors.Node).TransitionProgress)
+}
+
+// progressRoute checks a partition against the end that its log has at the request.
+func (s *services) progressRoute(name string, check func(*actors.Node, context.Context, int, uint64) (actors.Progress, error)) ownerRoute {
+	return ownerRoute{name, queryTimeout, func(body []byte) (ownerQuery, error) {
 		var r partitionRequest
 		if err := json.Unmarshal(body, &r); err != nil || r.Partition < 0 || r.Partition >= s.node.installation.Partitions {
 			return ownerQuery{}, fmt.Errorf("%w: there is no such partition", errRequest)
 		}
 		return ownerQuery{partition: r.Partition, serve: func(ctx context.Context, n *actors.Node) (any, error) {
-			return s.awaitLogEnd(ctx, r.Partition, func(seq uint64) (actors.Progress, error) { return n.TransferProgress(ctx, r.Partition, seq) })
+			return s.awaitLogEnd(ctx, r.Partition, func(seq uint64) (actors.Progress, error) { return check(n, ctx, r.Partition, seq) })
 		}}, nil
 	}}
 }
@@ -141,6 +156,13 @@ func (s *services) logEnd(ctx context.Context, p int) (uint64, error) {
 		return 0, nil
 	}
 	return m.Seq, nil
+}
+
+// transitionsStoredQuery tells a bulk writer whether lists of members reflect every message that is in the logs now.
+func (s *services) transitionsStoredQuery() api.Query {
+	return api.NewQuery(api.Spec{Subject: logend.Subject}, func(ctx context.Context, _ *struct{}) (*logend.Response, error) {
+		return &logend.Response{Stored: s.allCaughtUp(ctx, s.transitionProgressRoute())}, nil
+	})
 }
 
 const unsavedSubject = subject.AdminPrefix + "unsaved"

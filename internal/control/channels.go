@@ -118,9 +118,14 @@ func withInfluences(all []*audience.Definition, keys ...membership.AudienceKey) 
 	return found
 }
 
-// AddOnly reports whether a [Restricted] caller may add to a list although a channel excludes it. That is not so if
-// another exclusion reads the list, since it may negate it.
-func (s *Service) AddOnly(ctx context.Context, all []*audience.Definition, list membership.AudienceKey) (bool, error) {
+// Exclusion says how the channels' exclusions depend on a list.
+type Exclusion struct {
+	Direct bool // a channel excludes the list
+	Read   bool // a channel excludes an audience that reads the list, and may negate it
+}
+
+// ExclusionOf returns how the stored channels depend on a list, under some definitions.
+func (s *Service) ExclusionOf(ctx context.Context, all []*audience.Definition, list membership.AudienceKey) (Exclusion, error) {
 	channels, err := s.Resources(ctx, KindChannel)
 	var needs []membership.AudienceKey
 	for i := range channels {
@@ -129,5 +134,5 @@ func (s *Service) AddOnly(ctx context.Context, all []*audience.Definition, list 
 	readsList := func(key membership.AudienceKey) bool {
 		return key != list && slices.Contains(withInfluences(all, key), list)
 	}
-	return Restricted(ctx) && slices.Contains(needs, list) && !slices.ContainsFunc(needs, readsList), err
+	return Exclusion{Direct: slices.Contains(needs, list), Read: slices.ContainsFunc(needs, readsList)}, err
 }

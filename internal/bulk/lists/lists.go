@@ -4,25 +4,29 @@
 // the tag, and the audience's condition names the tag. So a list stores nothing that
 // erasure and backups do not already cover, a page cannot add itself to it, and an upload
 // replaces the previous one even for members whom look-ups do not show yet.
+//
+// A new tag is a change of the definitions, and waits for earlier edits. So a list that
+// decides whom a channel may reach keeps its tag: see exclusion.go.
 package lists
 
 import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/destination/catalog"
-	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -67,12 +71,14 @@ type Result struct {
 type list struct {
 	key     usher.AudienceKey
 	version uint64 // 0 if it is new
+	active  bool   // it exists, and is neither paused nor a shadow
 	tags    []string
 	entity  string // empty for users
 	scopes  membership.Scopes
 	fields  map[string]json.RawMessage
 
 	definitions []*audience.Definition // all that are stored
+	revision    uint64                 // of those
 }
 
 func (l *list) trait() string { return listdef.Trait(l.key) }
@@ -123,11 +129,8 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 	if err != nil {
 		return nil, err
 	}
-	removed, err := u.compare(ctx, f)
-	if err == nil {
-		err = u.keepExcluded(ctx, len(removed))
-	}
-	if f.addTriggers(l, triggers); err != nil || r.DryRun {
+	removed, err := u.plan(ctx, f, triggers)
+	if err != nil || r.DryRun {
 		return &f.Result, err
 	}
 	if f.IDs == 0 && f.Erased == 0 {
@@ -148,10 +151,12 @@ func load(ctx context.Context, conn *bus.Conn, key usher.AudienceKey, r *Request
 	if err != nil {
 		return nil, err
 	}
-	l := &list{key: key, entity: r.Entity, scopes: manifest.Scopes(), definitions: all, fields: map[string]json.RawMessage{"audience": marshal(key), "public": marshal(false)}}
+	l := &list{key: key, entity: r.Entity, scopes: manifest.Scopes(), definitions: all, revision: manifest.Revision}
+	l.fields = map[string]json.RawMessage{"audience": marshal(key), "public": marshal(false)}
 	i := slices.IndexFunc(all, func(d *audience.Definition) bool { return d.Audience == key })
 	if i >= 0 {
 		l.version, l.fields = manifest.Audiences[i].Version, nil
+		l.active = all[i].Status == audience.Active
 		if err := json.Unmarshal(all[i].Canonical(), &l.fields); err != nil {
 			return nil, err
 		}
@@ -202,17 +207,68 @@ type upload struct {
 	svc   *control.Service
 	actor control.Actor
 	tag   string
+	// immediate is set if the traits change without a wait for the definition.
+	immediate bool
 }
+
+// plan decides how the list is replaced, completes the result, and returns the members that the file lacks.
+func (u *upload) plan(ctx context.Context, f *file, triggers []Trigger) (removed []usher.UserKey, err error) {
+	f.Added, f.Replaces = f.IDs, u.version > 0
+	keepsTag, err := u.keepsTag(ctx)
+	switch {
+	case err != nil:
+	case keepsTag:
+		removed, err = u.planInPlace(ctx, f)
+	case f.Replaces:
+		removed, err = u.compare(ctx, f)
+	}
+	if errors.Is(err, errPending) {
+		return nil, control.Refusef(control.CodeConflict, "the list %s waits for an earlier edit: upload it again when that is active", u.key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.addTriggers(u.list, triggers)
+	if !f.Replaces && len(f.Triggers) == 0 {
+		err = u.planCreation(ctx, f)
+	}
+	return removed, err
+}
+
+// planCreation lets a new list pass an earlier edit's backfill, which may outlast the upload. Its users then enter
+// when it becomes active.
+func (u *upload) planCreation(ctx context.Context, f *file) error {
+	status, err := node.Status(ctx, u.svc.Conn().NATS())
+	if err != nil || status.InForce(u.revision) {
+		return nil //nolint:nilerr // the wait for the list's revision reports a failure
+	}
+	definitions := u.svc.Conn().Definitions()
+	_, applied, err := definitions.RuleSet(ctx, status.Applied())
+	if err != nil {
+		return err
+	}
+	_, newest, err := definitions.RuleSet(ctx, u.revision)
+	if err != nil {
+		return err
+	}
+	u.immediate = rules.NewReplay(applied, newest) != nil
+	if u.immediate {
+		f.warn("the list gets its members when an earlier edit has been backfilled")
+	}
+	return nil
+}
+
+// errPending means that a stored list is not active yet.
+var errPending = errors.New("the list is not active")
 
 // compare counts the changes, and returns the members that the file lacks.
 func (u *upload) compare(ctx context.Context, f *file) (removed []usher.UserKey, err error) {
-	f.Added, f.Replaces = f.IDs, u.version > 0
-	if !f.Replaces {
-		return nil, nil
-	}
 	for after := usher.UserKey(""); ; {
 		request := map[string]any{"audience": u.key, "shadows": true, "after": after}
 		page, err := node.Ask[node.MembersPage](ctx, u.svc.Conn().NATS(), subject.RequestMembers, request, queryTimeout)
+		if errors.Is(err, actors.ErrAudience) {
+			return nil, errPending
+		}
 		if err != nil {
 			return nil, fmt.Errorf("read the current members: %w", err)
 		}
@@ -229,38 +285,32 @@ func (u *upload) compare(ctx context.Context, f *file) (removed []usher.UserKey,
 	}
 }
 
-// keepExcluded lets an editor only add to a channel's exclusion. The upload keeps the list's tag, so it
-// changes no definition, and cannot drop a member whom look-ups do not show yet.
-func (u *upload) keepExcluded(ctx context.Context, removed int) error {
-	addOnly, err := u.svc.AddOnly(ctx, u.definitions, u.key)
-	if addOnly && removed > 0 {
-		return control.Refusef(control.CodeForbidden, "a channel excludes the list %s, and only an administrator can remove its members: include the %d that are missing", u.key, removed)
-	}
-	if addOnly && len(u.tags) == 1 {
-		u.tag = u.tags[0]
-	}
-	return err
-}
-
 // replace accepts both the old tags and the new one while the traits change, so that
 // users who are on both lists have no transition.
 func (u *upload) replace(ctx context.Context, ids, removed []usher.UserKey) error {
-	revision, err := u.define(ctx, slices.Compact(append(slices.Clone(u.tags), u.tag)), false)
+	tags := u.tags
+	if !slices.Contains(tags, u.tag) {
+		tags = append(slices.Clone(tags), u.tag)
+	}
+	revision, err := u.define(ctx, tags, false)
 	if err != nil {
 		return err
 	}
 	// The later of two concurrent uploads has the later timestamp, so its tag stays.
 	at := u.svc.Conn().Now().UTC()
 	// Entries before the revision is active would have the cause rule_changed, which triggers skip.
-	if _, err = node.AwaitRevision(ctx, u.svc.Conn().NATS(), revision); err == nil {
+	if !u.immediate {
+		_, err = node.AwaitRevision(ctx, u.svc.Conn().NATS(), revision)
+	}
+	if err == nil {
 		err = u.setTrait(ctx, ids, u.tag, at)
 	}
 	if err == nil {
 		// A member who is listed under a renamed ID looks removed, so the removal is dated earlier.
 		err = u.setTrait(ctx, removed, nil, at.Add(-time.Millisecond))
 	}
-	if err == nil && len(u.tags) > 0 {
-		_, err = u.define(ctx, []string{u.tag}, false)
+	if err == nil && len(tags) > len(u.tags) && len(u.tags) > 0 {
+		err = u.dropOldTags(ctx)
 	}
 	if err != nil { // no longer a refusal, so it must lose its code
 		return fmt.Errorf("the list is stored only in part; upload it again: %s", err.Error())
@@ -312,74 +362,4 @@ func (u *upload) setTrait(ctx context.Context, ids []usher.UserKey, value any, a
 		}
 	}
 	return client.Flush(ctx)
-}
-
-// Trigger is a destination in trigger mode.
-type Trigger struct {
-	Destination string            `json:"destination"`
-	Audience    usher.AudienceKey `json:"audience"`
-	Messages    int               `json:"messages" doc:"How many messages the upload causes at most."`
-}
-
-func storedTriggers(ctx context.Context, svc *control.Service) (triggers []Trigger, err error) {
-	destinations, err := svc.Resources(ctx, catalog.Kind)
-	for i := range destinations {
-		d := &destinations[i]
-		if cfg, err := catalog.Parse(d.Name, d.Spec); err == nil && cfg.Mode == preset.Trigger { // an invalid one sends nothing
-			triggers = append(triggers, Trigger{Destination: d.Name, Audience: cfg.Audience})
-		}
-	}
-	return triggers, err
-}
-
-// addTriggers lists the triggers that the upload fires. An audience that includes the list
-// may gain the added users, and one that excludes it the removed ones.
-func (r *Result) addTriggers(l *list, triggers []Trigger) {
-	affected := control.WithDependents(l.definitions, l.key)
-	conditions := make(map[usher.AudienceKey]audience.Condition)
-	for _, d := range l.definitions {
-		conditions[d.Audience] = d.When
-		if d.Status != audience.Active {
-			delete(affected, d.Audience)
-		}
-	}
-	for _, t := range triggers {
-		for key := range affected {
-			if t.Audience != key && (t.Audience != usher.AllAudiences || l.entity != "") {
-				continue
-			}
-			needs := make(map[audience.Membership]bool)
-			addMemberships(needs, conditions, &audience.Membership{Audience: key}, false)
-			if needs[audience.Membership{Audience: l.key}] {
-				t.Messages += r.Added
-			}
-			if needs[audience.Membership{Audience: l.key, NotMember: true}] {
-				t.Messages += r.Removed
-			}
-		}
-		if t.Messages > 0 {
-			r.Triggers = append(r.Triggers, t)
-			r.Warnings = append(r.Warnings, fmt.Sprintf("this upload fires the trigger %s; messages: up to %d", t.Destination, t.Messages))
-		}
-	}
-}
-
-// addMemberships collects the memberships and non-memberships that help to satisfy c, also through other audiences.
-func addMemberships(found map[audience.Membership]bool, conditions map[usher.AudienceKey]audience.Condition, c audience.Condition, negated bool) {
-	switch c := c.(type) {
-	case nil: // a new list
-		return
-	case *audience.Membership:
-		if m := (audience.Membership{Audience: c.Audience, NotMember: negated != c.NotMember}); !found[m] {
-			found[m] = true
-			addMemberships(found, conditions, conditions[c.Audience], m.NotMember)
-		}
-	case *audience.Not:
-		negated = !negated
-	case *audience.Group:
-		negated = negated != (c.Kind == audience.None)
-	}
-	for _, inner := range c.Inner() {
-		addMemberships(found, conditions, inner, negated)
-	}
 }

@@ -331,6 +331,15 @@ life: ## the cost of a visitor's whole life, at VISITORS=5000 a day, against 0.4
 	$(GO) test -vet=off -v -timeout 0 -tags life -bench Life -benchtime 1x ./e2e/life \
 		-life.visitors=$(VISITORS) -life.erasures=$(ERASURES) -life.base=$(AGAINST)
 
+# These two have other defaults for other targets. The command line overrides them.
+versus-kafka: EVENTS = 900000
+versus-kafka: AGAINST =
+
+.PHONY: versus-kafka
+versus-kafka: bin/installed/kafka ## CPU and latency beside Kafka Streams; needs Linux: EVENTS=900000 ROWS=plain,exactly-once AGAINST=commit FLAGS=-kafka.latency=false
+	$(GO) test -vet=off -v -timeout 0 -tags kafka -bench VersusKafka -benchtime 1x ./e2e/kafka \
+		-kafka.events=$(EVENTS) -kafka.against=$(AGAINST) $(if $(ROWS),-kafka.rows=$(ROWS)) $(FLAGS)
+
 .PHONY: fuzz
 fuzz: ## every fuzz test for FUZZTIME=30s each
 	@packages=$$($(GO) list ./...); \

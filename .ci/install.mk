@@ -128,6 +128,14 @@ bin/kubernetes:
 	@command -v micromamba >/dev/null || { echo "Kubernetes is installed with micromamba: put that on the PATH." >&2; exit 1; }
 	micromamba create -q -y -p $(CURDIR)/$@ -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16
 
+# Only `make versus-kafka` needs Kafka. Its broker needs Java 17.
+bin/installed/kafka: e2e/kafka/testdata/pom.xml $(wildcard e2e/kafka/testdata/*.java) | bin/installed
+	$(call apt,command -v javac && command -v mvn,default-jdk-headless maven)
+	rm -rf bin/kafka
+	mvn -q -B -f $< dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=$(CURDIR)/bin/kafka/lib
+	javac -proc:none -cp 'bin/kafka/lib/*' -d bin/kafka/classes $(filter %.java,$^)
+	@touch $@
+
 # conda-forge has a prebuilt linter. Compiling it takes minutes.
 $(GOLANGCI):
 	@if command -v micromamba >/dev/null && \

@@ -86,7 +86,7 @@ func (n *Node) partitionProgress(ctx context.Context, number int, reached func(s
 // queryCaughtUp is queryUser for a read that needs a user who has caught up. Otherwise the response is a [Progress].
 func (n *Node) queryCaughtUp(ctx context.Context, key membership.UserKey, seq uint64, now int64, read func(*userActor, *inspectUser) any) (any, error) {
 	return n.queryUser(ctx, &userQuery{key: key, background: true, upTo: &seq, read: func(a *userActor, m *inspectUser) any {
-		if a.state.Waiting() || a.state.Next() <= now {
+		if a.state.Waiting() || a.state.Overdue(a.shared.evaluator, now) {
 			return UserBehind
 		}
 		return read(a, m)

@@ -139,10 +139,11 @@ func (a *userActor) saveToTrail(at int64, seq uint64) {
 func (a *userActor) capture(memberships bool) {
 	s := a.state
 	at, seq := s.Applied()
+	next, silent := s.Schedule(a.shared.evaluator)
 	a.shared.encoded = s.Encode(a.shared.encoded[:0])
 	captured := partition.Captured{
 		Key: s.Key(), State: slices.Clone(a.shared.encoded),
-		AppliedAt: at, AppliedSeq: seq, Next: s.Next(), Silent: s.Silent(), Revision: s.Rules().Revision(), Trail: a.trail.encode(),
+		AppliedAt: at, AppliedSeq: seq, Next: next, Silent: silent, Revision: s.Rules().Revision(), Trail: a.trail.encode(),
 	}
 	if memberships {
 		captured.Memberships = s.Memberships()

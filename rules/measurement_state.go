@@ -61,6 +61,9 @@ func (s *State) putMeasurement(t measurementState) {
 	s.measurements = &all
 }
 
+// MeasurementTouched reports whether the step since [Evaluator.Begin] may have changed an enrollment or the goal events.
+func (e *Evaluator) MeasurementTouched() bool { return e.state.measurements != e.saved.measurements }
+
 // addGoals adds goal events. Beyond goalsMax it drops the oldest outside the enrollment's
 // window. If all are inside, the newest two become one, which keeps the user's result.
 func (t *measurementState) addGoals(m *measurement, more ...goalEvent) {

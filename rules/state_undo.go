@@ -29,12 +29,30 @@ type edit struct {
 func (e *Evaluator) save() {
 	st, u := e.state, &e.undo
 	e.saved.copyRecords(st)
-	if u.state, u.edited = nil, false; len(st.references) <= 4*e.unindexedMax {
+	if u.state, u.edited = nil, false; e.copiesOccurrences() {
 		e.saved.copyOccurrences(st)
 		return
 	}
 	clear(u.values)
 	*u = undoLog{st, len(st.moments), false, u.edits[:0], u.references[:0], u.bits[:0], u.values[:0]}
+}
+
+// copiesOccurrences reports whether the state is small enough to be saved whole.
+func (e *Evaluator) copiesOccurrences() bool { return len(e.state.references) <= 4*e.unindexedMax }
+
+// Try calls run, which may advance time and evaluate, and then undoes its changes, also if it panics. It must directly
+// follow [Evaluator.Begin]. It does nothing for a state with many occurrences, all of which a deadline would read.
+func (e *Evaluator) Try(run func()) {
+	if !e.copiesOccurrences() {
+		return
+	}
+	summaries := e.state.summaries
+	e.state.summaries = nil // they must not see a later time
+	defer func() {
+		e.Restore()
+		e.state.summaries = summaries
+	}()
+	run()
 }
 
 // logging reports whether changes to the current state have to be logged.

@@ -50,6 +50,7 @@ func (uc *userCache) onCaptured(in Captured) {
 		s.Registers = append(s.Registers, r)
 	}
 	e.dirty, e.writing = false, s
+	uc.m.timers.postpone(e, s.Next) // the deadlines before it have no output
 	uc.m.reconciler.onCaptured(e, &in)
 	e.captures, e.capturedTransfers = e.captures+1, e.transfers
 	if e.save = awaitingTransfers; e.transfers == 0 {

@@ -155,7 +155,7 @@ type Captured struct {
 	State      []byte
 	AppliedAt  int64
 	AppliedSeq uint64
-	Next       int64
+	Next       int64 // as in [Snapshot]: it may be later than the last [Stepped] reported
 	Silent     int64
 	Revision   uint64
 	Trail      []byte // as in [Snapshot]

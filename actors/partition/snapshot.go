@@ -16,7 +16,7 @@ import (
 type Snapshot struct {
 	AppliedAt  int64  // ingestion time of the last input applied, Unix milliseconds
 	AppliedSeq uint64 // its sequence
-	Next       int64  // next deadline, Unix milliseconds; membership.Never if none
+	Next       int64  // next deadline that may have an output, Unix milliseconds; membership.Never if none
 	Silent     int64  // ingestion time from which the key counts as inactive, Unix milliseconds; membership.Never while it must not expire
 	Revision   uint64 // of the rule set the state was encoded under
 	Evaluation int    // the version that evaluated and encoded it

@@ -33,6 +33,13 @@ func (x *timerIndex) set(e *entry, at int64) { x.active.Set(e, &e.timer, at) }
 // atLatest gives the entry a deadline unless an earlier one is known.
 func (x *timerIndex) atLatest(e *entry, at int64) { x.set(e, min(at, e.timer.At())) }
 
+// postpone moves the entry's deadline to a later instant. One that was taken as due stays taken.
+func (x *timerIndex) postpone(e *entry, to int64) {
+	if to > e.timer.At() {
+		x.set(e, to)
+	}
+}
+
 // idleAtLatest is atLatest for a key without an entry.
 func (x *timerIndex) idleAtLatest(key membership.UserKey, at int64) {
 	if at == membership.Never {

@@ -50,6 +50,8 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 	if d, ok := s.set.Definition(q.Exclude); q.Exclude != "" && (!ok || d.Status != audience.Active || d.Scope != s.set.ScopeOf(s.key)) {
 		return Contact{}, false
 	}
+	applied := s.at
+	s = s.asOf(ev, now)
 	c := Contact{Stored: s.seq > 0, UserID: s.userID, AnonymousID: s.anonymousID, OwnedAt: s.owning().since}
 	c.Links, c.LinksSince = s.Links()
 	c.OverdueSince = s.links().overdue.since
@@ -64,7 +66,7 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 	if q.Channel != "" {
 		c.Address, c.Consents = state.Traits.Trusted(q.Address), rules.Grants(state.Traits.Trusted(q.Consent))
 		c.Slots, c.HasSlot = s.usage(q.Channel, q.Message, now)
-		c.Applied = s.at
+		c.Applied = applied
 	}
 	if q.Attributes {
 		ev.Begin(state, s.key, s.set, s.idle)
@@ -77,6 +79,7 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 // UserTraits returns the traits of a user as of now: none for an entity, or once the state has expired. They
 // are valid until the next step.
 func (s *Session) UserTraits(now int64) rules.Traits {
+	s = s.asOf(nil, now)
 	if s.Entity() != nil || s.expired(max(now, s.at)) {
 		return nil
 	}

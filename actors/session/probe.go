@@ -30,34 +30,80 @@ func (p *Probe) Unaffected(key membership.UserKey, state []byte, from *rules.Rul
 	s.Init(key, from, p.cfg)
 	revision, err := s.read(p.filter.Reader(state, from, change.Rules))
 	state = p.filter.Reduced()
-	if err != nil || s.next <= change.At || s.lags && !s.recordTraits(p.ev) {
+	if err != nil || s.lags && !s.recordTraits(p.ev) {
 		return false
 	}
-	at, seq, before := s.at, s.seq, s.schedule()
-	out, err := s.StepIn(&p.scratch, p.ev, change)
-	if err != nil || s.set != change.Rules || len(out.Transitions)+len(out.HeldOut)+len(out.Transfers) > 0 || s.schedule() != before {
+	at, seq, before, head := s.at, s.seq, s.instants(), p.headOf(s)
+	if head.next <= change.At {
+		return false
+	}
+	overtaken := s.next <= change.At || s.state.Known() && s.expired(change.At)
+	if !p.stepQuietly(s, change) || s.set != change.Rules {
+		return false
+	}
+	if overtaken {
+		return p.catchesUp(state, head)
+	}
+	if s.instants() != before {
 		return false
 	}
 	s.at, s.seq = at, seq // as a later load finds it
 	s.restoreDeadline()
-	if s.schedule() != before || !s.stable(p.ev) {
+	if s.instants() != before || !s.stable(p.ev) || p.headOf(s) != head {
 		return false
 	}
 	if p.stepped = s.encode(p.stepped[:0], revision); bytes.Equal(p.stepped, state) {
 		return true
 	}
-	loaded, _, err := decode(key, state, change.Rules, p.cfg)
-	if err != nil || !loaded.recordTraits(p.ev) {
+	loaded := p.load(state)
+	if loaded == nil {
 		return false
 	}
 	p.loaded = loaded.encode(p.loaded[:0], revision)
 	return bytes.Equal(p.stepped, p.loaded)
 }
 
-// schedule holds the instants that follow from a state and its rule set.
-type schedule struct{ next, silent, anonymousExpiry int64 }
+// catchesUp is Unaffected for a user whose omitted deadlines or expiry precede the change. The change has fired them
+// under the old rule set, and a load would fire them under the new one. Both must give the same state.
+func (p *Probe) catchesUp(state []byte, stored head) bool {
+	s, loaded := &p.user, p.load(state)
+	if loaded == nil || !loaded.stable(p.ev) || p.headOf(loaded) != stored {
+		return false
+	}
+	if !p.stepQuietly(loaded, rules.Input{Kind: rules.TickInput, At: s.at, Seq: s.seq}) {
+		return false
+	}
+	p.stepped, p.loaded = s.Encode(p.stepped[:0]), loaded.Encode(p.loaded[:0])
+	return bytes.Equal(p.stepped, p.loaded)
+}
 
-func (s *Session) schedule() schedule { return schedule{s.next, s.Silent(), s.storedExpiry()} }
+// load decodes a state under the rule set that the probe's user has just got. It returns nil if that fails.
+func (p *Probe) load(state []byte) *Session {
+	loaded, _, err := decode(p.user.key, state, p.user.set, p.cfg)
+	if err != nil || !loaded.recordTraits(p.ev) {
+		return nil
+	}
+	return loaded
+}
+
+// stepQuietly applies an input, and reports whether that succeeded without an output.
+func (p *Probe) stepQuietly(s *Session, in rules.Input) bool {
+	out, err := s.StepIn(&p.scratch, p.ev, in)
+	return err == nil && len(out.Transitions)+len(out.HeldOut)+len(out.Transfers) == 0
+}
+
+// head is the result of [Session.Schedule].
+type head struct{ next, silent int64 }
+
+func (p *Probe) headOf(s *Session) head {
+	next, silent := s.Schedule(p.ev)
+	return head{next, silent}
+}
+
+// instants holds the instants that follow from a state and its rule set, without a look past its next deadline.
+type instants struct{ next, silent, anonymousExpiry int64 }
+
+func (s *Session) instants() instants { return instants{s.next, s.Silent(), s.storedExpiry()} }
 
 // Lags reports whether the state was decoded under a later revision than its own and has had no input since.
 // [Session.Applied] then precedes that revision's activation.

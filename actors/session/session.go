@@ -116,7 +116,7 @@ func (s *Session) Key() membership.UserKey { return s.key }
 // Applied returns the ingestion time and sequence of the last applied input.
 func (s *Session) Applied() (at int64, seq uint64) { return s.at, s.seq }
 
-// Next returns the next deadline, membership.Never if there is none.
+// Next returns the next deadline, membership.Never if there is none. See also [Session.Schedule].
 func (s *Session) Next() int64 { return s.next }
 
 // Heard returns the ingestion time of the last event or trait update, or 0 if there was none.

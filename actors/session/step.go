@@ -40,12 +40,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	}
 	before := s.header
 	oldest := before.messageIDs.oldest()
-	ev.Begin(&s.state, s.key, s.set, s.idle)
-	if since := s.links().droppedUntil; since > 0 {
-		ev.Owned(since + 1)
-	}
-	ev.Imported(s.imported)
-	ev.At(s.at)
+	s.begin(ev)
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = &membership.Rejection{Reason: membership.ReasonPanic, Detail: fmt.Sprintf("%v at %s", cause, panicLocation())}
@@ -74,6 +69,16 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 		Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: cmp.Or(st.rejected, st.refused), Order: st.order, Next: s.next,
 		Duplicate: st.duplicate, Anew: st.wasReset, Expired: st.expired, Uncopied: st.uncopied, Erase: s.erasing(), Ignored: ev.Ignored(),
 	}, nil
+}
+
+// begin starts a step of the evaluator over the state.
+func (s *Session) begin(ev *rules.Evaluator) {
+	ev.Begin(&s.state, s.key, s.set, s.idle)
+	if since := s.links().droppedUntil; since > 0 {
+		ev.Owned(since + 1)
+	}
+	ev.Imported(s.imported)
+	ev.At(s.at)
 }
 
 // panicLocation returns the file and line that panicked. It must be called during recovery, when the panicking
@@ -112,6 +117,8 @@ type step struct {
 	expired   int64                 // see Output
 	duplicate bool                  // the event is a duplicate
 	importing bool                  // the input is an import, or a transfer that one caused
+	trial     bool                  // the step will be undone, so it builds no transitions
+	changed   bool                  // a trial has changed a membership
 
 	passedSlots *rules.Transfer // see passSlots
 }
@@ -377,6 +384,10 @@ func (st *step) evaluate(e evaluation) {
 // emit appends the transitions of an evaluation.
 func (st *step) emit(e *evaluation, changes []rules.Change) {
 	if len(changes) == 0 {
+		return
+	}
+	if st.trial {
+		st.changed = true
 		return
 	}
 	order := 0

@@ -75,8 +75,15 @@ type ConditionCount struct {
 // View returns the user's state as of the last applied input.
 func (s *Session) View() View { return s.ViewAt(s.at) }
 
-// ViewAt is like [Session.View], but closes a session that has ended by now without needing a deadline.
+// ViewAt is like [Session.View], but includes what has happened by now without an output: a session may have ended,
+// and events may have left their windows.
 func (s *Session) ViewAt(now int64) View {
+	v := s.asOf(nil, now).view(now)
+	v.At = s.at
+	return v
+}
+
+func (s *Session) view(now int64) View {
 	at := s.at
 	if end := s.state.SessionEnd(s.idle); end <= now && end < s.next {
 		at = max(at, end)
@@ -161,11 +168,12 @@ func (s *Session) DelayedEntries() []membership.AudienceKey {
 }
 
 // Explain shows why the user is or is not a member of an audience at now, which is clamped to the time from
-// the last applied input to just before the next deadline. It returns false if the active rule set lacks the
-// audience.
+// the last applied input to just before the next deadline with an output. It returns false if the active
+// rule set lacks the audience.
 //
 // by is the evaluator that has stepped the state, and knows which values were incomparable. It may be nil.
 func (s *Session) Explain(now int64, audience membership.AudienceKey, by *rules.Evaluator) (membership.Explanation, bool) {
+	s = s.asOf(nil, now)
 	now = max(s.at, min(now, s.next-1))
 	if s.expired(now) {
 		return rules.Explain(&rules.State{}, s.key, s.set, s.idle, now, audience, by)
@@ -179,6 +187,12 @@ func (s *Session) Explain(now int64, audience membership.AudienceKey, by *rules.
 // the last applied input counts as that input's. A public profile has only the data that a browser may see.
 // The evaluator must not be in the middle of a step.
 func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membership.Profile {
+	p := s.asOf(ev, now).profile(ev, now, public)
+	p.Position = s.Position()
+	return p
+}
+
+func (s *Session) profile(ev *rules.Evaluator, now int64, public bool) membership.Profile {
 	now = max(now, s.at)
 	state, expired := &s.state, s.expired(now)
 	if expired {
@@ -187,7 +201,7 @@ func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membershi
 	ev.Begin(state, s.key, s.set, s.idle)
 	ev.At(now)
 	p := membership.Profile{Attributes: ev.Attributes(public), Memberships: []membership.AudienceKey{}}
-	p.Position, p.Identified = s.Position(), public && s.Identified()
+	p.Identified = public && s.Identified()
 	for _, m := range rules.Memberships(state, s.set) {
 		if d, _ := s.set.Definition(m.Audience); !m.Shadow && (!public || d.Public()) {
 			p.Memberships = append(p.Memberships, m.Audience)
@@ -207,6 +221,7 @@ func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membershi
 // EmptyFields returns the carried fields that an entry into an audience would lack at now.
 // The evaluator must not be in the middle of a step.
 func (s *Session) EmptyFields(ev *rules.Evaluator, now int64, audience membership.AudienceKey) []rules.EmptyField {
+	s = s.asOf(ev, now)
 	ev.Begin(&s.state, s.key, s.set, s.idle)
 	ev.At(max(now, s.at))
 	return ev.EmptyFields(audience)

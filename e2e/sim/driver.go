@@ -50,6 +50,8 @@ type driver struct {
 	pending   []rules.EncodedTransfer // transfers that are not delivered yet
 	// skips, if not nil, may replace a key's state instead of the step of a rule change.
 	skips func(s *session.Session, change rules.Input) bool
+	// stepped, if not nil, checks a state after each of its steps.
+	stepped func(s *session.Session) error
 	// redate, if not nil, returns an input as a revision's backfill reads it.
 	redate func(revision uint64, in rules.Input) rules.Input
 	order  int // of the current message's next transition
@@ -233,6 +235,11 @@ func (d *driver) deliver(s *session.Session, in rules.Input) error {
 	}
 	if d.open != nil {
 		if err := d.open.check(s, d.scratch, &in, &out); err != nil {
+			return err
+		}
+	}
+	if d.stepped != nil {
+		if err := d.stepped(s); err != nil {
 			return err
 		}
 	}

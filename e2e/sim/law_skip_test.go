@@ -51,6 +51,19 @@ func drawManyEdits(seed uint64) *twinCase {
 	return c
 }
 
+// compileWithRetentions compiles a case's revisions. For half of the seeds they have changing retentions of visitors.
+func compileWithRetentions(t *testing.T, c *twinCase, seed uint64) map[uint64]*rules.RuleSet {
+	t.Helper()
+	sets, err := compileAll(c.revisions)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for revision, set := range sets {
+		sets[revision] = set.WithForgetAnonymous(audience.Millis(seed / 2 % 2 * (1 + revision/3%3) * 40 * 60 * 1000))
+	}
+	return sets
+}
+
 // skipper skips the users of a driver as a sweep does, and compares each with a copy that gets the change.
 type skipper struct {
 	t     *testing.T
@@ -62,13 +75,17 @@ type skipper struct {
 
 func (k *skipper) skips(s *session.Session, change rules.Input) bool {
 	state, how := s.Encode(nil), "probed"
-	if rules.ScopeOf(s.Rules(), change.Rules).Dormant && change.Backfill == nil && s.Next() > change.At+rules.MergeTimeout {
+	next, _ := s.Schedule(rules.NewEvaluator())
+	if rules.ScopeOf(s.Rules(), change.Rules).Dormant && change.Backfill == nil && next > change.At+rules.MergeTimeout {
 		how = "dormant"
 	} else if !k.probe.Unaffected(s.Key(), state, s.Rules(), change) {
 		k.seen["affected"]++
 		return false
 	}
 	k.seen[how]++
+	if s.Next() <= change.At {
+		k.seen[how+" after an omitted deadline"]++
+	}
 	decode := func(set *rules.RuleSet) *session.Session {
 		decoded, err := session.DecodeUnaffected(s.Key(), state, set, k.cfg)
 		if err != nil {
@@ -92,13 +109,7 @@ func TestLawSkippedUsers(t *testing.T) {
 	cases := lawCases()
 	for _, seed := range cases[:1+len(cases)/4] { // each compiles ten revisions
 		c := drawManyEdits(seed)
-		sets, err := compileAll(c.revisions)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for revision, set := range sets {
-			sets[revision] = set.WithForgetAnonymous(audience.Millis(seed / 2 % 2 * (1 + revision/3%3) * 40 * 60 * 1000))
-		}
+		sets := compileWithRetentions(t, c, seed)
 		cfg := session.Config{Forget: idleRetention, NoActivity: generate.NoActivity()}
 		eager, lazy := newDriverOf(nil, cfg, sets), newDriverOf(nil, cfg, sets)
 		lazy.skips = (&skipper{t, fmt.Sprint("case ", seed), cfg, session.NewProbe(cfg), seen}).skips
@@ -115,6 +126,6 @@ func TestLawSkippedUsers(t *testing.T) {
 	}
 	t.Log(seen)
 	if len(cases) > 1 {
-		checkCovered(t, "user", seen, []string{"affected", "probed", "dormant"})
+		checkCovered(t, "user", seen, []string{"affected", "probed", "dormant", "probed after an omitted deadline", "dormant after an omitted deadline"})
 	}
 }

@@ -24,9 +24,13 @@ func (o *owner) runUser(e partition.Effect) partition.Input {
 	case partition.Capture:
 		s := o.sessions[e.Key]
 		at, seq := s.Applied()
+		next, silent := s.Schedule(o.scratch)
+		if next != s.Next() {
+			o.w.faults["deadline omitted"]++
+		}
 		captured := partition.Captured{
 			Key: e.Key, State: s.Encode(nil), AppliedAt: at, AppliedSeq: seq,
-			Next: s.Next(), Silent: s.Silent(), Revision: s.Rules().Revision(),
+			Next: next, Silent: silent, Revision: s.Rules().Revision(),
 		}
 		if e.Memberships {
 			captured.Memberships = s.Memberships()

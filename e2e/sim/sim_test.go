@@ -104,7 +104,7 @@ func faultKinds() []string {
 	return []string{
 		"crash", "crash during recovery", "pause", "two owners", "three owners", "drain", "change of rules",
 		"stop ahead of a change", "stop too late to pass a change",
-		"user skipped by a change", "unrelated events skipped", "snapshot of an earlier revision loaded",
+		"deadline omitted", "user skipped by a change", "unrelated events skipped", "snapshot of an earlier revision loaded",
 		"the server's clock steps", "a node's clock steps", "slow load", "session unpacked", "panic in a step", "producer retries", "repeated before a change of rules",
 		"stale snapshot read from the local copy", "local copy lost", "local copy truncated", "local copy rolled back", "rolled-back record noticed",
 		"write refused", "write delayed", "acknowledgement lost, stored", "acknowledgement lost, not stored",

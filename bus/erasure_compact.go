@@ -2,68 +2,133 @@ package bus
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nuid"
 
-	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // A server compacts a file only when less than half of it is live, and never compacts the file that it is
-// writing. An erased user's earlier snapshots would stay on disk until their neighbours changed. So after an
-// erasure all records of the shard are rewritten. Their old files are then empty, and the server deletes
-// them.
+// writing. An erased user's earlier snapshots would stay on disk until their neighbours changed. So an erasure marks
+// its shard, and a compaction cleans the marked shards up to a new boundary. It also rewrites the other streams that
+// name keys. That work grows with the installation, so a large one does it once for a day's erasures.
 
 const (
 	// erasedKey is in the installation's bucket from an erasure until its old copies have left the disk. In a
-	// sharded installation, a dot and the shard follow.
+	// sharded installation, a dot and the shard follow. Its value may be the time of an earlier erasure that still waits.
 	erasedKey = "erased"
-	// fillKey is a padding record, which fills a file so that the server starts another.
-	fillKey = "=fill"
-	// fileMax is the largest file that the server writes for a bucket, in bytes.
-	fileMax = 8 << 20
-	fillMax = 1 << 20
-	// rewriteBatchMax and rewriteBytesMax bound the writes of a rewrite that are in flight, so that saves do
-	// not queue behind them.
-	rewriteBatchMax = 128
-	rewriteBytesMax = 1 << 20
-	// compactEvery is how often a node checks for new erasures.
-	compactEvery = 2 * time.Second
-	// compactRest is the pause after a compaction, as a multiple of its duration, so that many erasures do
-	// not keep the servers busy.
-	compactRest = 20
-	// searchWaitMax bounds the wait for erasures in progress, which one compaction can then cover too.
-	searchWaitMax = 10 * time.Minute
+	// compactionKind and requestKey name the record that requests a compaction now. Operators can store it.
+	compactionKind, requestKey = "compaction", "request"
+
+	// promptSnapshotsMax is the number of snapshots up to which an installation compacts after each erasure.
+	promptSnapshotsMax = 10_000
+	// compactionWithin is the time after an erasure by which its compaction should have ended. It begins an hour earlier.
+	compactionWithin = 24 * time.Hour
+	compactionDelay  = compactionWithin - time.Hour
+	// compactionPoll is how often the requester looks whether a compaction has ended.
+	compactionPoll = 200 * time.Millisecond
 	// checkpointWaitMax bounds the wait for checkpoints to drop finished erasures.
 	checkpointWaitMax = 10 * time.Second
 )
 
-// markErased requests a compaction of a partition's shard.
-func (b *Bus) markErased(ctx context.Context, p int) error {
-	return b.storeWithRetry(ctx, &nats.Msg{Subject: b.erasedSubject(p), Data: []byte("true")})
+var errSearchDue = errors.New("the search for data that a crash has restored is not done")
+
+// Compaction is the pending removal of erased users' old copies from the servers' files. It is zero if none is pending.
+type Compaction struct {
+	Since time.Time // when the oldest erasure that waits for it was made, at the earliest
+	Due   time.Time // when it begins, if a node runs
+	// Overdue says that it should have ended by now.
+	Overdue bool
 }
 
-// markOldShards requests a compaction of the shards that have had none since an instant. Otherwise a crash could
-// restore a snapshot that an expired one had replaced. Without the expired exits, it would publish its entries again.
-func (b *Bus) markOldShards(ctx context.Context, before time.Time) error {
-	layout := b.inst.Snapshots()
-	for shard, stream := range layout.Streams() {
-		first, err := b.getMessageWait(ctx, stream, getQuery{Seq: 1, Next: layout.ShardPrefix(shard) + ">"})
-		if err == nil && first != nil && first.Time.Before(before) {
-			err = b.markErased(ctx, shard)
+// PendingCompaction returns when the old copies of erased data will be removed.
+func (c *Conn) PendingCompaction(ctx context.Context) (Compaction, error) {
+	pending, err := c.scheduledCompaction(ctx)
+	if err != nil || pending.Due.IsZero() {
+		return Compaction{}, err
+	}
+	request, err := c.compactionRequest(ctx)
+	if request.Data != nil && request.Time.Before(pending.Due) {
+		pending.Due = request.Time
+	}
+	pending.Overdue = c.Now().Sub(pending.Since) > compactionWithin
+	return pending, err
+}
+
+// Compact has the nodes remove the old copies of all confirmed erasures now, and waits until they have. The request
+// is stored, so it outlasts ctx and the nodes.
+func (c *Conn) Compact(ctx context.Context) error {
+	if err := c.Records(compactionKind).Put(ctx, requestKey, []byte("true")); err != nil {
+		return err
+	}
+	for {
+		request, err := retried(ctx, c, "wait for the compaction", func() (Record, error) { return c.compactionRequest(ctx) })
+		if err != nil || request.Data == nil {
+			return err
 		}
-		if err != nil {
+		if err := retry.Sleep(ctx, compactionPoll); err != nil {
 			return err
 		}
 	}
-	return nil
+}
+
+func (c *Conn) compactionRequest(ctx context.Context) (Record, error) {
+	return c.Records(compactionKind).Get(ctx, requestKey)
+}
+
+// scheduledCompaction is [Conn.PendingCompaction] without regard to a request.
+func (c *Conn) scheduledCompaction(ctx context.Context) (Compaction, error) {
+	marks, err := c.erasureMarks(ctx)
+	if err != nil || len(marks) == 0 {
+		return Compaction{}, err
+	}
+	since := waitingSince(slices.MinFunc(marks, func(a, b *storedMessage) int { return waitingSince(a).Compare(waitingSince(b)) }))
+	inst, err := c.Installation(ctx)
+	if err != nil {
+		return Compaction{}, err
+	}
+	var snapshots uint64
+	for _, stream := range inst.Snapshots().Streams() {
+		state, err := c.streamState(ctx, stream)
+		if err != nil {
+			return Compaction{}, err
+		}
+		snapshots += state.Messages
+	}
+	if snapshots <= promptSnapshotsMax {
+		return Compaction{Since: since, Due: since}, nil
+	}
+	return Compaction{Since: since, Due: since.Add(compactionDelay)}, nil
+}
+
+// waitingSince returns the time of the oldest erasure that a mark stands for.
+func waitingSince(mark *storedMessage) time.Time {
+	since, err := time.Parse(time.RFC3339Nano, string(mark.Data))
+	if err != nil {
+		return mark.Time
+	}
+	return since
+}
+
+func markValue(since time.Time) []byte { return since.UTC().AppendFormat(nil, time.RFC3339Nano) }
+
+// markErased requests a compaction of a partition's shard. A new mark keeps the time of the one that it replaces, or
+// steady erasures would put the compaction off for ever.
+func (b *Bus) markErased(ctx context.Context, p int) error {
+	mark := &nats.Msg{Subject: b.erasedSubject(p), Data: []byte("true")}
+	earlier, err := b.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: mark.Subject})
+	if err != nil {
+		return err
+	}
+	if earlier != nil {
+		mark.Data = markValue(waitingSince(earlier))
+	}
+	return b.storeWithRetry(ctx, mark)
 }
 
 func (b *Bus) erasedSubject(p int) string {
@@ -74,35 +139,11 @@ func (b *Bus) erasedSubject(p int) string {
 	return bucketSubject(subject.BucketInstallation, key)
 }
 
-// runCompactions compacts the streams after erasures whenever responsible reports true, until ctx ends.
-func (b *Bus) runCompactions(ctx context.Context, stoppedServer string, responsible func() bool) {
-	var finished finishedErasures
-	for pause := compactEvery; retry.Sleep(ctx, pause) == nil; {
-		if !responsible() {
-			finished = finishedErasures{}
-		} else if err := b.finishErasuresIfDue(ctx, stoppedServer, &finished); err != nil && ctx.Err() == nil {
-			b.logRetry(1, err, "finish erasures")
-		}
-		for waited := time.Duration(0); b.searches.Load() > 0 && waited < searchWaitMax; waited += compactEvery {
-			if retry.Sleep(ctx, compactEvery) != nil {
-				return
-			}
-		}
-		begun := time.Now()
-		if responsible() {
-			if err := b.compactAfterErasure(ctx, finished); err != nil && ctx.Err() == nil {
-				b.logRetry(1, err, "remove old copies of erased data")
-			}
-		}
-		pause = max(compactEvery, compactRest*time.Since(begun))
-	}
-}
-
 // erasureMarks returns the marks of erasures whose old copies may still be on disk. One from before the
 // migration names no shard, and needs none: only current records were copied.
-func (b *Bus) erasureMarks(ctx context.Context) (marks []*storedMessage, err error) {
+func (c *Conn) erasureMarks(ctx context.Context) (marks []*storedMessage, err error) {
 	for _, filter := range []string{erasedKey, erasedKey + ".*"} {
-		err := b.eachRecord(ctx, subject.BucketInstallation, filter, func(m *storedMessage) error {
+		err := c.eachRecord(ctx, subject.BucketInstallation, filter, func(m *storedMessage) error {
 			marks = append(marks, m)
 			return nil
 		})
@@ -113,33 +154,36 @@ func (b *Bus) erasureMarks(ctx context.Context) (marks []*storedMessage, err err
 	return marks, nil
 }
 
-// compactAfterErasure rewrites the marked shards. The marks stay while a search for leftovers is due, because
+// isMarked reports whether one of the marks is a shard's.
+func (b *Bus) isMarked(marks []*storedMessage, shard int) bool {
+	return slices.ContainsFunc(marks, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) })
+}
+
+// compactAfterErasure cleans the marked shards. The marks stay while a search for leftovers is due, because
 // they tell it where to look.
 func (b *Bus) compactAfterErasure(ctx context.Context, finished finishedErasures) error {
+	begun := b.Now()
 	marks, err := b.erasureMarks(ctx)
 	if err != nil || len(marks) == 0 {
 		return err
 	}
-	begun, layout := time.Now(), b.inst.Snapshots()
 	indexed := []string{subject.StreamTransitions, subject.StreamStrays}
-	for shard, stream := range layout.Streams() {
-		if !slices.ContainsFunc(marks, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) }) {
+	var cleanings []*cleaning
+	for shard, stream := range b.inst.Snapshots().Streams() {
+		if !b.isMarked(marks, shard) {
 			continue
 		}
-		if err := b.rewriteRecords(ctx, stream, layout.ShardPrefix(shard), 2); err != nil {
+		c, err := b.newFullCleaning(ctx, shard)
+		if err != nil {
 			return err
 		}
+		cleanings = append(cleanings, c)
 		indexed = append(indexed, stream)
 	}
-	if layout != subject.Unsharded {
-		if err := b.rewriteRecords(ctx, subject.StreamSyncState, subject.SyncStatePrefix, 2); err != nil {
-			return err
-		}
-	}
-	if err := b.awaitCleanCheckpoints(ctx); err != nil {
+	if err := b.clean(ctx, cleanings); err != nil {
 		return err
 	}
-	if err := b.rewriteRecords(ctx, bucketStream(subject.BucketCheckpoints), bucketSubject(subject.BucketCheckpoints, ""), 1); err != nil {
+	if err := b.rewriteKeyedRecords(ctx); err != nil {
 		return err
 	}
 	remains := b.inst.Replicas > 1 // copies may remain in the servers' Raft logs
@@ -151,28 +195,56 @@ func (b *Bus) compactAfterErasure(ctx context.Context, finished finishedErasures
 		remains = remains || !dropped
 	}
 	if finished.searched.IsZero() || finished.reconnects != b.nc.Stats().Reconnects {
-		return nil
+		return errSearchDue
 	}
-	return b.finishCompaction(ctx, marks, remains, time.Since(begun))
+	return b.finishCompaction(ctx, marks, remains, begun)
 }
 
-// finishCompaction removes the marks that a compaction has covered, and logs what is left on disk.
-func (b *Bus) finishCompaction(ctx context.Context, marks []*storedMessage, inRaftLogs bool, took time.Duration) error {
-	for _, mark := range marks { // a later mark stays
+// rewriteKeyedRecords rewrites the state of syncs and the checkpoints, whose earlier versions name erased keys.
+func (b *Bus) rewriteKeyedRecords(ctx context.Context) error {
+	if b.inst.Snapshots() != subject.Unsharded {
+		if err := b.rewriteRecords(ctx, subject.StreamSyncState, subject.SyncStatePrefix); err != nil {
+			return err
+		}
+	}
+	if err := b.awaitCleanCheckpoints(ctx); err != nil {
+		return err
+	}
+	return b.rewriteRecords(ctx, bucketStream(subject.BucketCheckpoints), bucketSubject(subject.BucketCheckpoints, ""))
+}
+
+// finishCompaction removes the marks that a compaction has covered, and logs what is left on disk. A later mark
+// stays, and waits from the compaction's beginning.
+func (b *Bus) finishCompaction(ctx context.Context, marks []*storedMessage, inRaftLogs bool, begun time.Time) error {
+	for _, mark := range marks {
 		if _, err := b.purge(ctx, bucketStream(subject.BucketInstallation), mark.Subject, mark.Seq+1); err != nil {
 			return err
 		}
 	}
 	later, err := b.erasureMarks(ctx)
-	switch log := b.log.With("took", took.Round(time.Millisecond).String()); {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	for _, mark := range later {
+		if !waitingSince(mark).Before(begun) {
+			continue
+		}
+		if err := b.storeWithRetry(ctx, expecting(mark.Subject, markValue(begun), mark.Seq)); err != nil {
+			return err
+		}
+	}
+	const (
+		removed = "old copies of erased data were removed from the files of snapshots, checkpoints and syncs; "
+		remains = "events and transitions that had been purged or trimmed before the erasure stay readable until NATS drops their files"
+	)
+	log := b.log.With("took", b.Now().Sub(begun).Round(time.Millisecond).String())
+	switch {
 	case len(later) > 0:
 		log.Info("compacted after erasures; old copies of erased data remain for those that finished meanwhile, until the next pass")
 	case inRaftLogs:
-		log.Info("old copies of erased data were removed from the streams; the servers' replication logs follow at their next compaction, usually within minutes")
+		log.Info(removed + "the servers' replication logs and indexes follow at their next compaction, usually within minutes; " + remains)
 	default:
-		log.Info("old copies of erased data were removed from disk")
+		log.Info(removed + remains)
 	}
 	return nil
 }
@@ -194,128 +266,6 @@ func (b *Bus) dropIndex(ctx context.Context, stream string) (dropped bool, err e
 			return false, err
 		}
 	}
-}
-
-// rewriteRecords rewrites a stream's records, except those that are replaced meanwhile. A record's subject
-// has that many tokens after prefix; longer ones belong to parts.
-//
-// It reads with one unfiltered consumer, in the order of the files. For a request with a wildcard, the server
-// walks the stream's whole subject index.
-func (b *Bus) rewriteRecords(ctx context.Context, stream, prefix string, tokens int) error {
-	state, err := b.streamState(ctx, stream)
-	if err != nil || state.Last == 0 { // it never had a record
-		return err
-	}
-	if err := b.beginFile(ctx, stream, prefix); err != nil {
-		return err
-	}
-	if state, err = b.streamState(ctx, stream); err != nil {
-		return err
-	}
-	r := rewriter{bus: b, stream: stream, dots: strings.Count(prefix, ".") + tokens - 1, end: state.Last}
-	err = b.readThrough(ctx, stream, r.end, func(m *nats.Msg, meta metadata) error { return r.add(ctx, m, meta.seq) })
-	if err != nil {
-		return fmt.Errorf("rewrite %s: %w", stream, err)
-	}
-	return r.flush(ctx)
-}
-
-// rewriter stores a stream's records again, in batches.
-type rewriter struct {
-	bus    *Bus
-	stream string
-	dots   int    // in the subject of a record
-	end    uint64 // the stream's last sequence when the rewrite began
-	batch  []*nats.Msg
-	bytes  int // of the batch's data
-}
-
-// add rewrites a message that was read at seq, now or with its batch.
-func (r *rewriter) add(ctx context.Context, m *nats.Msg, seq uint64) error {
-	_, _, backfill := backfillRecordOf(m.Subject)
-	switch {
-	case strings.Count(m.Subject, ".") != r.dots && !backfill || m.Header.Get(headerOperation) != "":
-		return nil
-	case m.Header.Get(headerParts) != "":
-		return r.bus.rewriteWithParts(ctx, r.stream, messageRef{m.Subject, seq}, r.end)
-	}
-	again := expecting(m.Subject, m.Data, seq)
-	for name, values := range m.Header {
-		if name != nats.ExpectedLastSubjSeqHdr && name != nats.ExpectedLastSeqHdr { // the migration sets the latter
-			again.Header[name] = values
-		}
-	}
-	r.batch, r.bytes = append(r.batch, again), r.bytes+len(m.Data)
-	if len(r.batch) < rewriteBatchMax && r.bytes < rewriteBytesMax {
-		return nil
-	}
-	return r.flush(ctx)
-}
-
-// flush stores the batch. A refusal counts as success: the record was replaced or deleted.
-func (r *rewriter) flush(ctx context.Context) error {
-	batch := r.batch
-	r.batch, r.bytes = nil, 0
-	return r.bus.storeAll(ctx, &r.bus.limiters.snapshots, batch)
-}
-
-// rewriteWithParts saves a large snapshot again and removes its old parts, which are at or before last. One
-// part can keep the server from ever compacting its file, especially a compressed one.
-func (b *Bus) rewriteWithParts(ctx context.Context, stream string, at messageRef, last uint64) error {
-	data, seq, err := b.recordWait(ctx, stream, at.subject)
-	if err != nil || seq != at.seq { // the writer that replaced it removes its parts
-		return err
-	}
-	shard := slices.Index(b.inst.Snapshots().Streams(), stream) // stands in for the partition
-	if shard < 0 {
-		return fmt.Errorf("%s has parts, but is not a snapshot", at.subject)
-	}
-	id, saved := nuid.Next(), make(chan partition.Outcome, 1)
-	size := min(len(data), int(b.nc.MaxPayload())-snapshotHeadersMax)
-	b.saveInParts(shard, at.subject, id,
-		&partition.SaveSnapshot{Data: data, Revision: seq}, size, func(outcome partition.Outcome, _ uint64) { saved <- outcome })
-	select {
-	case outcome := <-saved:
-		if outcome == partition.Doubt {
-			return fmt.Errorf("%s: the snapshot was not acknowledged", at.subject)
-		}
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	return b.purgeUnusedParts(ctx, stream, at.subject, id, last)
-}
-
-// purgeUnusedParts removes the parts at or before last if the record names those of id, and
-// otherwise those of id. A refusal does not tell which: it may answer a repeated request.
-func (b *Bus) purgeUnusedParts(ctx context.Context, stream, subj, id string, last uint64) error {
-	m, err := b.getMessageWait(ctx, stream, getQuery{Last: subj})
-	var header nats.Header
-	if err == nil && m != nil {
-		header, err = m.header()
-	}
-	switch {
-	case err != nil:
-	case strings.HasPrefix(header.Get(headerParts), id+" "):
-		_, err = b.purge(ctx, stream, subj+".>", last+1)
-	default:
-		_, err = b.purge(ctx, stream, subj+"."+id+".>", 0)
-	}
-	return err
-}
-
-// beginFile makes the server start a new file for the stream.
-func (b *Bus) beginFile(ctx context.Context, stream, prefix string) error {
-	padding := &nats.Msg{
-		Subject: prefix + fillKey,
-		Data:    make([]byte, max(1, min(fillMax, int(b.nc.MaxPayload())-snapshotHeadersMax))),
-	}
-	for range fileMax/len(padding.Data) + 1 {
-		if err := b.storeWithRetry(ctx, padding); err != nil {
-			return err
-		}
-	}
-	_, err := b.purge(ctx, stream, padding.Subject, 0)
-	return err
 }
 
 // awaitCleanCheckpoints waits until no checkpoint lists an erasure, which includes its key. Owners remove the

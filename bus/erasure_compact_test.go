@@ -60,7 +60,7 @@ func TestSaysWhereErasedMayBe(t *testing.T) {
 	for !strings.Contains(line, "old copies of erased data") {
 		line = <-said
 	}
-	if !strings.Contains(line, "were removed from the streams; the servers' replication logs follow") {
+	if !strings.Contains(line, "the servers' replication logs and indexes follow") {
 		t.Errorf("the index of subjects is still there, and it says: %s", line)
 	}
 	cancel()

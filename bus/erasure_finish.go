@@ -233,7 +233,7 @@ func (b *Bus) findErasedSnapshots(ctx context.Context, erased *BlockedKeys, foun
 		return err
 	}
 	for shard, stream := range layout.Streams() {
-		if !allShards && !slices.ContainsFunc(marks, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) }) {
+		if !allShards && !b.isMarked(marks, shard) {
 			continue
 		}
 		state, err := b.streamState(ctx, stream)

@@ -9,12 +9,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -112,34 +110,6 @@ func (s *site) crash() {
 	})
 }
 
-func TestCrashRestoresNoEarlierStateOfAnExpiredUser(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, 1)
-	inst, err := s.conn.Installation(t.Context())
-	testutil.Must(t, err)
-	snapshots := inst.Snapshots().Stream(0)
-	var revision uint64
-	save := func(key membership.UserKey, silent int64) uint64 {
-		data := partition.EncodeSnapshot(&partition.Snapshot{Silent: silent, Next: membership.Never})
-		return call(func(done func(partition.SnapshotSaved)) {
-			s.bus.SaveSnapshot(0, partition.SaveSnapshot{Key: key, Data: data, Revision: revision}, done)
-		}).Revision
-	}
-	save("stays", membership.Never)
-	revision = save("gone", membership.Never) // as a member
-	save("gone", 1)
-	s.retainWith(bus.Retention{Keep: 1, OwnerPause: 1, ForgetExits: time.Second, Every: 100 * time.Millisecond}, "old copies of erased data")
-	call(func(done func(partition.CheckpointSaved)) {
-		s.bus.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: partition.Checkpoint{Seq: 1, LogTime: 100}}, done)
-	})
-	_, err = s.bus.ForgetKeys(t.Context(), 0, 10)
-	testutil.Must(t, err)
-	s.crash()
-	if got := s.keys(snapshots); !slices.Equal(got, []string{"stays"}) {
-		t.Errorf("snapshots after the crash: got %v, want [stays]", got)
-	}
-}
-
 // TestReplacedTransitionsGoFirst checks that restored transitions do not wait for the search of all transitions.
 func TestReplacedTransitionsGoFirst(t *testing.T) {
 	t.Parallel()
@@ -204,10 +174,6 @@ func (s *site) retainUntil(text string) uint64 { return s.retainAfter("", text) 
 
 // retainAfter is retainUntil after a server's clean stop.
 func (s *site) retainAfter(stoppedServer, text string) uint64 {
-	return s.retainWith(bus.Retention{StoppedServer: stoppedServer}, text)
-}
-
-func (s *site) retainWith(r bus.Retention, text string) uint64 {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
 	said := cancelOn{text, cancel}
@@ -221,7 +187,7 @@ func (s *site) retainWith(r bus.Retention, text string) uint64 {
 		s.t.Fatal(err)
 	}
 	defer b.Close()
-	if err := b.Retain(ctx, r); err != nil {
+	if err := b.Retain(ctx, bus.Retention{StoppedServer: stoppedServer}); err != nil {
 		s.t.Error(err)
 	}
 	return conn.NATS().Stats().InMsgs

@@ -1,6 +1,19 @@
 package bus
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // SetAhead overrides the offset of the servers' clock.
 func (c *Conn) SetAhead(d time.Duration) { c.offset.Store(int64(d)) }
+
+// BeginCleaning makes a boundary in the first shard, and returns a function that cleans up to it. That returns the
+// number of dropped records.
+func (b *Bus) BeginCleaning(ctx context.Context) (func() (int, error), error) {
+	c, err := b.newFullCleaning(ctx, 0)
+	return func() (int, error) {
+		err := b.clean(ctx, []*cleaning{c})
+		return c.dropped, err
+	}, err
+}

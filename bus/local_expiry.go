@@ -65,7 +65,7 @@ func (b *Bus) awaitCopies(ctx context.Context, p int, seq uint64, stored time.Ti
 // expiry describes a finished purge of a partition's expired users.
 type expiry struct {
 	p      int
-	seq    uint64 // the stream was searched up to this sequence
+	seq    uint64 // the shard was cleaned up to this sequence
 	silent int64  // for users who had been inactive since this ingestion time
 }
 
@@ -77,17 +77,27 @@ func parseExpiry(token string, p int) (x expiry, ok bool) {
 	return x, err == nil && x.p == p
 }
 
-// covers reports whether the purge has removed a snapshot.
-func (x expiry) covers(r recordfile.Record) bool {
-	return r.Seq <= x.seq && partition.Forgettable(r.Data, &partition.Checkpoint{LogTime: x.silent}, 0)
+// expired reports whether a snapshot's user had been inactive for long enough.
+func (x expiry) expired(snapshot []byte) bool {
+	return partition.Forgettable(snapshot, &partition.Checkpoint{LogTime: x.silent}, 0)
 }
 
-// announceExpiry makes all nodes remove the purged users from their copies.
-func (b *Bus) announceExpiry(ctx context.Context, x expiry) error {
-	return b.replaceTokens(ctx, x.p, func(token string) bool {
-		_, earlier := parseExpiry(token, x.p)
-		return earlier
-	}, fmt.Sprintf(expiryToken, x.p, x.seq, x.silent))
+// covers reports whether the purge has removed a snapshot.
+func (x expiry) covers(r recordfile.Record) bool { return r.Seq <= x.seq && x.expired(r.Data) }
+
+// announceExpiries makes all nodes remove the purged users of a shard's partitions from their copies.
+func (b *Bus) announceExpiries(ctx context.Context, shard int, all []expiry) error {
+	var tokens []string
+	for _, x := range all {
+		tokens = append(tokens, fmt.Sprintf(expiryToken, x.p, x.seq, x.silent))
+	}
+	earlier := func(token string) bool {
+		return slices.ContainsFunc(all, func(x expiry) bool {
+			_, ok := parseExpiry(token, x.p)
+			return ok
+		})
+	}
+	return b.replaceTokens(ctx, shard, earlier, tokens...)
 }
 
 // replaceTokens removes and adds tokens in the marker of p's shard, unless that is empty.

@@ -19,7 +19,6 @@ import (
 	"github.com/usher-audiences/usher/bus/bustest"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/testutil/disksearch"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -311,16 +310,21 @@ func TestExpiryReachesEveryCopy(t *testing.T) {
 		})
 		want[key] = membership.Never
 	}
-	for n := range 200 {
-		save(membership.UserKey(fmt.Sprint("u", n)), 5000)
+	cleanings := make(map[membership.UserKey]func() (int, error))
+	for _, key := range []membership.UserKey{"ann", "bob"} {
+		save(key, 1000)
+		var err error
+		cleanings[key], err = owner.BeginCleaning(t.Context())
+		owner.must(err)
 	}
-	save("ann", 1000)
-	save("bob", 2000)
+	for n := range 200 {
+		save(membership.UserKey(fmt.Sprint("u", n)), membership.Never)
+	}
 	owner.takeOver(want)
 	stopped.takeOver(want)
 	stopped.Close()
 	call(func(done func(partition.CheckpointSaved)) {
-		owner.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: partition.Checkpoint{Seq: 1, LogTime: 5000}}, done)
+		owner.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: partition.Checkpoint{Seq: 1, LogTime: time.Now().UnixMilli()}}, done)
 	})
 	stream, err := s.js.Stream(t.Context(), subject.SnapshotLayout(1).Stream(0))
 	owner.must(err)
@@ -336,7 +340,7 @@ func TestExpiryReachesEveryCopy(t *testing.T) {
 		}
 	}
 	for purged, key := range []membership.UserKey{"ann", "bob"} {
-		if n, err := owner.ForgetKeys(t.Context(), 0, audience.Millis(4000-1000*purged)); n != purged || err != nil {
+		if n, err := cleanings[key](); n != purged || err != nil {
 			t.Fatalf("purged %d users, %v; want %d", n, err, purged)
 		}
 		expire(owner, key)

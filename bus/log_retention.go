@@ -25,13 +25,12 @@ type Retention struct {
 	Keep time.Duration
 	// ForgetExits is how long after an exit its membership record is deleted. Default 90 days.
 	ForgetExits time.Duration
-	// Every is how often the logs are purged. Default one hour. Expired exits and users are purged once a
-	// day.
+	// Every is how often the logs are purged, and the snapshot shards checked for a due cleaning. Default one hour.
 	Every time.Duration
-	// Owns reports which partitions this node owns. It purges their logs and expired users, and the expired
+	// Owns reports which partitions this node owns. It purges their logs, and the expired users and
 	// exits if it owns partition 0. Default: all.
 	Owns func(partition int) bool
-	// OwnerPause is the longest pause that an owner is assumed to survive, and the interval at
+	// OwnerPause is the longest pause that an owner is assumed to survive, and the shortest interval at
 	// which exits and keys are purged. Default 24 hours, which only tests may shorten.
 	OwnerPause time.Duration
 	// StoppedServer is the ID of a server whose files the connected one has opened as a clean stop left them.
@@ -50,8 +49,6 @@ const (
 	forgetExitsDefault = 90 * 24 * time.Hour
 	// ownerPauseMax is the longest pause after which a partition's owner may continue with its state.
 	ownerPauseMax = 24 * time.Hour
-	// expiryBatchMax is how many of a partition's expired users are purged in one pass.
-	expiryBatchMax = 250_000
 )
 
 func (r *Retention) validate(inst *Installation) error {
@@ -111,23 +108,20 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	ctx, cancel := context.WithCancel(inBackground(ctx))
 	defer cancel()
 	defer context.AfterFunc(b.ctx, cancel)()
-	var compacting sync.WaitGroup
-	compacting.Go(func() { b.runCompactions(ctx, r.StoppedServer, func() bool { return r.Owns(0) }) })
-	defer compacting.Wait()
+	var cleaner sync.WaitGroup
+	cleaner.Go(func() { b.runCleaner(ctx, r) })
+	defer cleaner.Wait()
 	t := time.NewTicker(r.Every)
 	defer t.Stop()
-	swept := make([]time.Time, b.inst.Partitions)
+	var exitsRest restPeriod
 	for first := true; ; first = false {
 		stored, _, err := b.Retention(ctx)
 		if err == nil {
 			longest := r
 			longest.Keep, longest.ForgetExits = max(r.Keep, stored.Keep), max(r.ForgetExits, stored.ForgetExits)
 			b.purgeLogs(ctx, longest)
-			for p := range swept { // not at startup, when a node has more urgent reads
-				if !first && r.Owns(p) && time.Since(swept[p]) >= r.OwnerPause {
-					swept[p] = time.Now()
-					b.purgeExpired(ctx, longest, p)
-				}
+			if !first && r.Owns(0) && exitsRest.over() { // not at startup, when a node has more urgent reads
+				exitsRest = restFor(b.purgeExits(ctx, longest))
 			}
 		} else if ctx.Err() == nil {
 			b.log.Error("could not read the retention; will retry", "err", err)
@@ -140,16 +134,21 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	}
 }
 
-// purgeExpired purges p's expired users and, for partition 0, the expired exits.
-func (b *Bus) purgeExpired(ctx context.Context, r Retention, p int) {
-	if p == 0 {
-		if n, err := b.forgetExpiredExits(ctx, &r); err != nil && ctx.Err() == nil {
-			b.log.Error("could not purge expired exits; retrying tomorrow", "forgotten", n, "err", err)
-		}
+// purgeExits purges the expired exits, and returns the time until the next purge. Its two reads of all transitions
+// cost more than its deletions, so it runs only twice in a cleaning cycle.
+func (b *Bus) purgeExits(ctx context.Context, r Retention) time.Duration {
+	cycle, err := b.cycle(ctx, r)
+	forgotten := 0
+	if err == nil {
+		forgotten, err = b.forgetExpiredExits(ctx, &r)
 	}
-	if n, err := b.ForgetKeys(ctx, p, b.inst.ForgetKeys); err != nil && ctx.Err() == nil {
-		b.log.Error("could not purge expired users; retrying tomorrow", "partition", p, "forgotten", n, "err", err)
+	if err == nil {
+		return max(r.OwnerPause, cycle/2)
 	}
+	if ctx.Err() == nil {
+		b.log.Error("could not purge expired exits; retrying tomorrow", "forgotten", forgotten, "err", err)
+	}
+	return r.OwnerPause
 }
 
 func (b *Bus) purgeLogs(ctx context.Context, r Retention) {

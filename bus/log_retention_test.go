@@ -144,7 +144,7 @@ func TestForgetKeysLeavesTheSaved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	maps.DeleteFunc(info.State.Subjects, func(name string, _ uint64) bool { return strings.HasSuffix(name, ".=scan") }) // a marker
+	maps.DeleteFunc(info.State.Subjects, func(name string, _ uint64) bool { return strings.Contains(name, ".=") }) // the markers
 	if got := len(info.State.Subjects); got != want {
 		t.Errorf("%d snapshots are left, want the %d that were saved meanwhile", got, want)
 	}

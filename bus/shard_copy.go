@@ -76,7 +76,7 @@ func newShardCopy(m *shardMigration, target *Installation) *shardCopy {
 func (c *shardCopy) route(m *nats.Msg) (to *copyTarget, subj string) {
 	key := strings.TrimPrefix(m.Subject, subject.Unsharded.ShardPrefix(0))
 	first, name, _ := strings.Cut(key, ".")
-	if key == fillKey || name == scanMarker || m.Header.Get(headerOperation) != "" {
+	if key == fillKey || key == cleaningKey || name == scanMarker || m.Header.Get(headerOperation) != "" {
 		return nil, ""
 	}
 	if rest, ok := strings.CutPrefix(key, unshardedSyncPrefix); ok {

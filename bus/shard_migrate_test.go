@@ -400,65 +400,7 @@ func TestErasureRewritesOneShard(t *testing.T) {
 	}
 	delete(s.users, "user7")
 	s.wantMigrated()
-	if s.partition("bot") == p {
-		t.Fatal("the parts of the large snapshot would keep the file")
-	}
 	s.awaitOffDisk("state of user 7.")
-}
-
-func TestCompactionReportsLaterErasure(t *testing.T) {
-	t.Parallel()
-	s := newOldSite(t, 1, 1)
-	check(t, s.migrate(nil))
-	var log strings.Builder
-	s.conn.log = slog.New(slog.NewTextHandler(&log, nil))
-	b := s.open()
-	check(t, b.markErased(t.Context(), 0))
-	for _, erasedMeanwhile := range []bool{true, false} {
-		marks, err := b.erasureMarks(t.Context())
-		if check(t, err); erasedMeanwhile {
-			check(t, b.markErased(t.Context(), 0))
-		}
-		check(t, b.finishCompaction(t.Context(), marks, false, 0))
-		if strings.Contains(log.String(), "were removed") == erasedMeanwhile {
-			t.Errorf("another erasure: %t, but the log says %s", erasedMeanwhile, &log)
-		}
-	}
-}
-
-// The rewrite moves every record, also a marker and the last of a batch, without a request to read each one.
-// A save that overtakes it stays.
-func TestRewriteMovesEveryRecord(t *testing.T) {
-	t.Parallel()
-	const users = 3*rewriteBatchMax + 7
-	s := newOldSite(t, 1, users)
-	check(t, s.migrate(nil))
-	b := s.open()
-	stream, prefix := b.inst.Snapshots().Stream(0), b.inst.Snapshots().ShardPrefix(0)
-	check(t, b.storeWithRetry(t.Context(), &nats.Msg{Subject: b.inst.Snapshots().Prefix(0) + scanMarker}))
-	before, err := b.streamState(t.Context(), stream)
-	check(t, err)
-	gets, err := b.nc.SubscribeSync("$JS.API.STREAM.MSG.GET." + stream)
-	check(t, err)
-	check(t, b.rewriteRecords(t.Context(), stream, prefix, 2))
-	after, err := b.streamState(t.Context(), stream)
-	check(t, err)
-	if after.First <= before.Last || after.Messages != before.Messages {
-		t.Errorf("the stream was %+v, and is %+v", before, after)
-	}
-	if n, _, err := gets.Pending(); err != nil || n == 0 || n > users/4 {
-		t.Errorf("%d requests to read %d records, %v", n, users, err)
-	}
-
-	subj := b.snapshotSubject(0, "user1")
-	data, seq, err := b.recordWait(t.Context(), stream, subj)
-	check(t, err)
-	r := rewriter{bus: b, stream: stream, dots: strings.Count(subj, "."), end: after.Last}
-	check(t, r.add(t.Context(), &nats.Msg{Subject: subj, Data: data}, seq))
-	s.users["user1"] = []byte("saved meanwhile")
-	check(t, b.storeWithRetry(t.Context(), expecting(subj, s.users["user1"], seq)))
-	check(t, r.flush(t.Context()))
-	s.wantUsers()
 }
 
 func TestMigrationLogsProgress(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -29,18 +30,29 @@ const (
 	removalsMax = 8
 )
 
-// exitCutoffs are the instants before which a stored exit has expired.
+// exitCutoffs are the instants before which a stored exit has expired. Each is at or after the one before.
 type exitCutoffs struct {
 	all       time.Time
-	anonymous time.Time // for exits without a user id; not before all
+	anonymous time.Time // for exits without a user id
+	blank     time.Time // for those of them that nothing holds
+	holds     *exitHolds
 }
 
-func (c exitCutoffs) expired(data []byte, stored time.Time) bool {
+// expired reports whether a transition that was stored before c.blank is an expired exit.
+func (c exitCutoffs) expired(m *nats.Msg, record recordID, meta metadata) bool {
+	if kind, _, ok := cutPlainString(m.Data, `{"type":"`); ok && string(kind) != membership.Exited.String() {
+		return false // without decoding it
+	}
 	var t struct{ Type, Key, UserID, AnonymousID string }
-	if json.Unmarshal(data, &t) != nil || t.Type != membership.Exited.String() {
+	if json.Unmarshal(m.Data, &t) != nil || t.Type != membership.Exited.String() {
 		return false
 	}
-	return stored.Before(c.all) || stored.Before(c.anonymous) && t.UserID == "" && t.AnonymousID == t.Key
+	stored := time.Unix(0, meta.time)
+	if stored.Before(c.all) {
+		return true
+	}
+	anonymous := t.UserID == "" && t.AnonymousID == t.Key
+	return anonymous && (stored.Before(c.anonymous) || !c.holds.holds(record, m.Subject, meta.seq))
 }
 
 // recordID is a hash of a record's subject, long enough to rule out collisions.
@@ -55,25 +67,50 @@ func recordIDOf(subj string) recordID {
 // before an instant, up to and including that exit, and returns how many. A
 // record found empty is continued with its n.
 func (b *Bus) ForgetExits(ctx context.Context, before time.Time) (int, error) {
-	return b.forgetExits(ctx, exitCutoffs{before, before})
+	return b.forgetExits(ctx, exitCutoffs{all: before, anonymous: before, blank: before})
 }
 
-// forgetExpiredExits applies the retention of exits, and that of anonymous visitors.
+// forgetExpiredExits applies the retention of exits, and those of anonymous visitors.
+//
+// An exit stays until its step is saved and every shard is cleaned past it. Until then, a replay or a snapshot that a
+// crash has restored could publish its entry again.
 func (b *Bus) forgetExpiredExits(ctx context.Context, r *Retention) (int, error) {
 	manifest, err := b.sets.defs.Manifest(ctx)
 	if err != nil {
 		return 0, err
 	}
-	anonymous := r.ForgetExits
-	if manifest.ForgetAnonymous > 0 {
-		// The node that stored it may keep its logs for a shorter time.
-		anonymous = min(anonymous, max(time.Duration(manifest.ForgetAnonymous)*time.Millisecond, r.Keep+r.OwnerPause))
-	}
-	now := time.Now()
-	if err := b.markOldShards(ctx, now.Add(-anonymous/2)); err != nil {
+	cleaned, err := b.cleanedUntil(ctx)
+	if err != nil || cleaned.IsZero() {
 		return 0, err
 	}
-	return b.forgetExits(ctx, exitCutoffs{now.Add(-r.ForgetExits), now.Add(-anonymous)})
+	limit, err := b.SavedUntil(ctx, cleaned)
+	if err != nil {
+		return 0, err
+	}
+	now := time.Now()
+	cutoff := func(retention time.Duration) time.Time {
+		if at := now.Add(-retention); at.Before(limit) {
+			return at
+		}
+		return limit
+	}
+	anonymous := r.shorter(r.ForgetExits, manifest.ForgetAnonymous)
+	cutoffs := exitCutoffs{all: cutoff(r.ForgetExits), anonymous: cutoff(anonymous), blank: cutoff(r.shorter(anonymous, manifest.ForgetBlank))}
+	if cutoffs.blank.After(cutoffs.anonymous) {
+		if cutoffs.holds, err = b.readExitHolds(ctx); err != nil {
+			return 0, fmt.Errorf("look for the readers of exits: %w", err)
+		}
+	}
+	return b.forgetExits(ctx, cutoffs)
+}
+
+// shorter applies a revision's retention, if it has one, to that of some exits. The node that stored it may keep its
+// logs for a shorter time than this one.
+func (r *Retention) shorter(exits time.Duration, stored audience.Millis) time.Duration {
+	if stored == 0 {
+		return exits
+	}
+	return min(exits, max(durationOf(stored), r.Keep+r.OwnerPause))
 }
 
 func (b *Bus) forgetExits(ctx context.Context, cutoffs exitCutoffs) (forgotten int, err error) {
@@ -103,13 +140,14 @@ func (b *Bus) findExits(ctx context.Context, cutoffs exitCutoffs, from uint64) (
 	removals := strings.TrimSuffix(subject.RemovalsAll, ">")
 	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: from}
 	err = b.sweep(ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
-		record, stored := recordIDOf(m.Subject), time.Unix(0, meta.time)
+		record := recordIDOf(m.Subject)
 		delete(exits, record)
-		collecting := next == 0 && stored.Before(cutoffs.anonymous)
+		cutoffs.holds.note(record, meta.seq)
+		collecting := next == 0 && time.Unix(0, meta.time).Before(cutoffs.blank)
 		if meta.seq > state.Last || !collecting && len(exits) == 0 {
 			return errEnough
 		}
-		if collecting && !strings.HasPrefix(m.Subject, removals) && cutoffs.expired(m.Data, stored) {
+		if collecting && !strings.HasPrefix(m.Subject, removals) && cutoffs.expired(m, record, meta) {
 			exits[record] = meta.seq
 			if len(exits) == exitsMax {
 				next = meta.seq + 1

@@ -118,13 +118,13 @@ func (c *churn) await(done func(churnLevel) bool) churnLevel {
 }
 
 // wave sends n visitors, and returns the level once their entries are stored. It then waits until
-// only the known user is left, with two records, and the marker of a scan.
+// only the known user is left, with two records, the marker of a scan and the cleanings' record.
 func (c *churn) wave(n int) churnLevel {
 	c.tb.Helper()
 	entered := c.node.Status().Total.Transitions + uint64(n)
 	c.visit(n)
 	peak := c.await(func(churnLevel) bool { return c.node.Status().Total.Transitions >= entered })
-	c.await(func(l churnLevel) bool { return l.snapshots == 2 && l.records == 2 && l.members == 1 && l.timers <= 1 })
+	c.await(func(l churnLevel) bool { return l.snapshots == 3 && l.records == 2 && l.members == 1 && l.timers <= 1 })
 	return peak
 }
 

@@ -199,7 +199,8 @@ func inactiveUsersExpire(t *tester) {
 	for i := range many {
 		t.save(0, membership.UserKey(fmt.Sprintf("key %d", i)), inactiveSince(int64(i+1)), 0)
 	}
-	held, younger := t.save(0, "held", inactiveSince(membership.Never), 0), t.save(0, "younger", inactiveSince(3001), 0)
+	t.save(0, "held", inactiveSince(membership.Never), 0)
+	t.save(0, "younger", inactiveSince(3001), 0)
 	t.save(1, "another", inactiveSince(1), 0)
 	t.Damage(0, "damaged")
 	t.scan(0) // leaves a marker among the snapshots
@@ -219,9 +220,9 @@ func inactiveUsersExpire(t *tester) {
 	if _, damaged := heads["damaged"]; len(heads) != 3 || !damaged {
 		t.Errorf("%d snapshots are left, want 3, the damaged one among them", len(heads))
 	}
-	for key, want := range map[membership.UserKey]uint64{"held": held.Revision, "younger": younger.Revision, "key 7": 0} {
-		if got := t.snapshot(0, key).Revision; got != want {
-			t.Errorf("the snapshot of %q has revision %d, want %d", key, got, want)
+	for key, want := range map[membership.UserKey][]byte{"held": inactiveSince(membership.Never), "younger": inactiveSince(3001), "key 7": nil} {
+		if got := t.snapshot(0, key).Data; !bytes.Equal(got, want) {
+			t.Errorf("the snapshot of %q: got %q, want %q", key, got, want)
 		}
 	}
 	if t.snapshot(1, "another").Data == nil {

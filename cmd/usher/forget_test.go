@@ -131,7 +131,7 @@ func TestForgetLeavesNoKey(t *testing.T) {
 	}
 	i := serveOn(t, data)
 	mustRun(t, "forget", key, "--nats", i.url)
-	i.err.await(t, "were removed from disk")
+	i.err.await(t, "checkpoints and syncs; events and transitions .* stay readable")
 	for _, form := range forms {
 		if n := onDisk(t, data, form); n > 0 {
 			t.Errorf("%s still stands %d times on disk", form, n)

@@ -12,8 +12,14 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
-// root is the repository's directory.
-const root = "../.."
+const (
+	// root is the repository's directory.
+	root = "../.."
+	// imports is the line that imports the probes.
+	imports = "\t\"github.com/usher-audiences/usher/internal/probe\"\n"
+	// purges is the file with the loop that purges logs and exits.
+	purges = "bus/log_retention.go"
+)
 
 // checkOut returns a directory with the source of a commit.
 func checkOut(b *testing.B, commit string) string {
@@ -31,7 +37,7 @@ func checkOut(b *testing.B, commit string) string {
 
 // build builds the usher in a directory, with a shifted clock and the probes.
 func build(b *testing.B, dir string) string {
-	edits := append(probeEdits(b), program.LastingNodeRecords("."))
+	edits := append(probeEdits(b, dir), program.LastingNodeRecords("."))
 	back, err := os.Getwd()
 	testutil.Must(b, err)
 	b.Chdir(dir) // which selects the module
@@ -43,35 +49,24 @@ func build(b *testing.B, dir string) string {
 }
 
 // probeEdits attaches the probes. It must fit both this source and the commits that it is compared with.
-func probeEdits(b *testing.B) []program.Edit {
+func probeEdits(b *testing.B, dir string) []program.Edit {
 	add := func(file, source string) program.Edit {
 		text, err := os.ReadFile(source)
 		testutil.Must(b, err)
 		return program.Edit{File: file, New: string(text)}
 	}
-	after := func(file, text, addition string) program.Edit {
-		return program.Edit{File: file, Old: text, New: text + addition}
-	}
 	const (
-		imports = "\t\"github.com/usher-audiences/usher/internal/probe\"\n"
-
-		purges    = "bus/log_retention.go"
-		rewrites  = "bus/erasure_compact.go"
 		actor     = "actors/partition_actor.go"
 		deadlines = "actors/partition/timer.go"
 		scheduled = "; probe.Scheduled(a.number, a.timers.checkpoint)"
 	)
-	return []program.Edit{
+	return append(rewriteEdits(dir),
 		add("internal/probe/probe.go", "testdata/probe.go"),
 		add("bus/probe.go", "testdata/bus.go"),
 
 		after(purges, "import (\n", imports),
 		after(purges, "t := time.NewTicker(r.Every)", "; b.serveProbes(ctx)"),
-		after(purges, "swept[p] = time.Now()", ".Round(0)"), // by the wall clock
-		{File: purges, Old: "case <-t.C:", New: "case <-probe.Purges.Next():"},
-
-		after(rewrites, "import (\n", imports),
-		{File: rewrites, Old: "retry.Sleep(ctx, pause)", New: "probe.Rewrites.Sleep(ctx, pause)"},
+		program.Edit{File: purges, Old: "case <-t.C:", New: "case <-probe.Purges.Next():"},
 
 		after(actor, "import (\n", imports),
 		after(actor, "a.timers.checkpointIn(offset)", scheduled),
@@ -79,5 +74,26 @@ func probeEdits(b *testing.B) []program.Edit {
 
 		after(deadlines, "import (\n", imports),
 		after(deadlines, "next := tm.earliest()", "; probe.SetDeadline(tm.m.cfg.Partition, next)"),
+	)
+}
+
+// rewriteEdits attaches the loop that rewrites the shards. Up to 0.4.0, it did so only for marked ones, and the
+// other loop purged the expired users.
+func rewriteEdits(dir string) []program.Edit {
+	const cleaner, rewrites = "bus/cleaning_schedule.go", "bus/erasure_compact.go"
+	if _, err := os.Stat(filepath.Join(dir, cleaner)); err == nil {
+		return []program.Edit{
+			after(cleaner, "import (\n", imports),
+			{File: cleaner, Old: "for retry.Sleep(ctx, cleanerEvery)", New: "for probe.Rewrites.Sleep(ctx, cleanerEvery)"},
+		}
 	}
+	return []program.Edit{
+		after(purges, "swept[p] = time.Now()", ".Round(0)"), // by the wall clock
+		after(rewrites, "import (\n", imports),
+		{File: rewrites, Old: "retry.Sleep(ctx, pause)", New: "probe.Rewrites.Sleep(ctx, pause)"},
+	}
+}
+
+func after(file, text, addition string) program.Edit {
+	return program.Edit{File: file, Old: text, New: text + addition}
 }

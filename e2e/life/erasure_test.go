@@ -25,6 +25,7 @@ type erasureCost struct {
 // each, scaled to all calls. The next day's purge and rewrite are added, because a build may put work off until then.
 func (in *installation) measureErasures(calls int) erasureCost {
 	in.beginDay()
+	in.rewrite() // so that no call is charged with the daily work
 	var (
 		confirmed []time.Duration
 		total     time.Duration

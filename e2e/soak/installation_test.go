@@ -83,7 +83,6 @@ func build(t *testing.T) string {
 	const file = "../../bus/log_retention.go"
 	binary, err := program.BuildWithClock("../../cmd/usher",
 		program.LastingNodeRecords("../.."),
-		program.Edit{File: file, Old: "swept[p] = time.Now()", New: "swept[p] = time.Now().Round(0)"},
 		program.Edit{File: file, Old: "t := time.NewTicker(r.Every)", New: `t, last := time.NewTicker(time.Second/10), time.Now().Round(0); ` +
 			`b.nc.Subscribe("soak.*", b.probe)`},
 		program.Edit{File: "../../bus/probe.go", New: probeSource},

@@ -19,14 +19,15 @@ import (
 func newErasures(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "erasures",
-		Short: "Export or import the erasure list, or unblock a user",
+		Short: "Manage the erasure list and the old copies of erased data",
 		Long: `The erasure list holds a keyed hash and a time for each user whom ` + "`usher forget`" + `
 erased. It keeps resent events and synced traits from bringing the user back.
 docs/privacy.md has the whole procedure.`,
-		Example: `  usher erasures export erasures.json
+		Example: `  usher erasures status
+  usher erasures export erasures.json
   usher erasures unblock u_42`,
 	}
-	return withSubcommands(cmd, newErasuresExport(term), newErasuresImport(term), newErasuresLift(term))
+	return withSubcommands(cmd, newErasuresStatus(term), newErasuresCompact(term), newErasuresExport(term), newErasuresImport(term), newErasuresLift(term))
 }
 
 // erasuresCommand completes a command that uses a running server, or the directory of a stopped embedded one.

@@ -48,9 +48,9 @@ merged into another user belongs to that user and stays.
 exit code is then 1, as it is if nobody has one of the addresses.
 
 Unreadable messages in KEY's partition are deleted too, since they may be KEY's.
-Earlier copies of the state leave the disk shortly afterwards. Older backups
-keep everything. If the command fails or is interrupted, run it again.
-docs/privacy.md has the whole procedure.`,
+Earlier copies of the state leave the disk within a day, or at once with
+` + "`usher erasures compact`" + `. Older backups keep everything. If the command fails
+or is interrupted, run it again. docs/privacy.md has the whole procedure.`,
 		Example: `  usher forget u_42 --linked
   usher forget --by-address ann@example.com --linked
   usher forget --ids requests.txt --linked --json`,
@@ -144,6 +144,7 @@ func forget(ctx context.Context, term *terminal, svc *control.Service, flags for
 	if sum.Done > 1 {
 		term.say("%s: %d erased, %d unknown", count(sum.Done, "id"), sum.Done-sum.Unknown, sum.Unknown)
 	}
+	sayIfCompactionWaits(ctx, term, svc.Conn())
 	return nil
 }
 

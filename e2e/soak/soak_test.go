@@ -206,12 +206,10 @@ func (s *soak) awaitDailySearch() {
 func (s *soak) erase() {
 	s.run("forget --linked " + s.leaver)
 	s.addLeaver()
-	testutil.Eventually(s.t, func() error {
-		if n := s.count(installationStream, ".erased."); n > 0 {
-			return fmt.Errorf("shards that await a compaction: got %d, want 0", n)
-		}
-		return nil
-	})
+	s.run("erasures compact")
+	if n := s.count(installationStream, ".erased."); n > 0 {
+		s.t.Errorf("shards that await a compaction: got %d, want 0", n)
+	}
 }
 
 // restore continues from a backup, which must have the members and nothing of an erased user.

@@ -71,6 +71,7 @@ func (s *soak) changes() []command {
 		{"destinations skip reminder", ""},
 		{"destinations redrive reminder", ""},
 		{"destinations discard reminder --yes", ""},
+		{"erasures status", "no erasure awaits"},
 		{"erasures unblock leaver0", ""},
 		{"keys update page --drop-crawlers", ""},
 		{"keys revoke page", ""},

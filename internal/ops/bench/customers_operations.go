@@ -267,11 +267,20 @@ func (in *installation) erase(row *Row) error {
 		return err
 	}
 	in.members[proPlan]--
-	err := timed(row, func() error { return in.operate("forget", key) }, in.until(in.hasCompacted))
+	err := timed(row, func() error { return in.operate("forget", key) }, in.compactNow, in.until(in.hasCompacted))
 	if err != nil {
 		return err
 	}
 	return in.expectStored(key, false)
+}
+
+// compactNow requests the compaction that a large installation puts off. A release without the command needs none.
+func (in *installation) compactNow() error {
+	const firstEvaluation = 19
+	if in.build.Evaluation < firstEvaluation {
+		return nil
+	}
+	return in.operate("erasures", "compact")
 }
 
 // expectStored checks whether a customer's state has their email address.

@@ -37,7 +37,7 @@ type cleaningSite struct {
 	bus *Bus
 }
 
-func newCleaningSite(t *testing.T, partitions int, sharded bool) *cleaningSite {
+func newCleaningSite(t testing.TB, partitions int, sharded bool) *cleaningSite {
 	s := &cleaningSite{oldSite: newOldSite(t, partitions, 10)}
 	if sharded {
 		check(t, s.migrate(nil))
@@ -366,4 +366,29 @@ func TestCleaningCycleDividesTheShortestRetention(t *testing.T) {
 			t.Errorf("%v: got %v, want %v", c.retentions, got, c.want)
 		}
 	}
+}
+
+// BenchmarkCleaning drops b.N expired visitors. It also reports how long their purge stops the shard, and how long a
+// boundary takes. Use -benchtime 200000x.
+func BenchmarkCleaning(b *testing.B) {
+	s := newCleaningSite(b, 1, true)
+	data := partition.EncodeSnapshot(&partition.Snapshot{Silent: longAgo, Next: membership.Never, State: make([]byte, 200)})
+	r := rewriter{bus: s.bus}
+	for i := range b.N {
+		check(b, r.add(b.Context(), &nats.Msg{Subject: s.bus.snapshotSubject(0, membership.UserKey(fmt.Sprint("visitor", i))), Data: data}, 0))
+	}
+	check(b, r.flush(b.Context()))
+	b.ResetTimer()
+	c := s.beginCleaning()
+	bounded := b.Elapsed()
+	check(b, c.copyForward(b.Context()))
+	_, err := c.verify(b.Context())
+	check(b, err)
+	verified := b.Elapsed()
+	purged, err := s.bus.purge(b.Context(), c.stream, "", c.upTo.End+1)
+	if err != nil || int(purged) != b.N {
+		b.Fatalf("purged snapshots: got %d, %v; want %d", purged, err, b.N)
+	}
+	b.ReportMetric(float64(bounded.Milliseconds()), "boundary-ms")
+	b.ReportMetric(float64((b.Elapsed() - verified).Milliseconds()), "purge-ms")
 }

@@ -86,6 +86,12 @@ func TestPurgeRespectsLongerStoredRetention(t *testing.T) {
 	n.Stop()
 	b, err := s.conn.Open(t.Context())
 	testutil.Must(t, err)
+	inst, err := s.conn.Installation(t.Context())
+	testutil.Must(t, err)
+	for p := range inst.Partitions { // an exit is not deleted before every shard is cleaned past it
+		_, err := b.ForgetKeys(t.Context(), p, inst.ForgetKeys)
+		testutil.Must(t, err)
+	}
 	var passes atomic.Int64
 	short := bus.Retention{Keep: 1, OwnerPause: 1, ForgetExits: 3, Every: 10 * time.Millisecond, Owns: func(p int) bool {
 		passes.Add(int64(p))

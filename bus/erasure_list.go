@@ -41,13 +41,10 @@ func erasuresSubject(p int, rest string) string {
 func (b *Bus) ReadErasures(p int, done func(partition.ErasuresRead)) {
 	var in partition.ErasuresRead
 	b.retryInBackground("read the erasure list", func(ctx context.Context) (err error) {
-		for in, err = b.readErasures(ctx, p); err == nil && len(in.Secrets) == 0; in, err = b.readErasures(ctx, p) {
-			secret := make([]byte, secretSize)
-			_, _ = rand.Read(secret) // does not fail
-			if err := b.storeSecrets(ctx, [][]byte{secret}, 0); err != nil {
-				return err
-			}
+		if _, err := b.ensureSecrets(ctx); err != nil {
+			return err
 		}
+		in, err = b.readErasures(ctx, p)
 		return err
 	}, func() { done(in) }, "partition", p)
 }
@@ -123,6 +120,21 @@ func (c *Conn) readSecrets(ctx context.Context) (secrets [][]byte, revision uint
 		return nil, 0, fmt.Errorf("%s is damaged: restore a backup", secretsSubject())
 	}
 	return secrets, m.Seq, nil
+}
+
+// ensureSecrets returns the installation's secrets, and creates the first if there is none.
+func (c *Conn) ensureSecrets(ctx context.Context) ([][]byte, error) {
+	for {
+		secrets, _, err := c.readSecrets(ctx)
+		if err != nil || len(secrets) > 0 {
+			return secrets, err
+		}
+		secret := make([]byte, secretSize)
+		_, _ = rand.Read(secret) // does not fail
+		if err := c.storeSecrets(ctx, [][]byte{secret}, 0); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // storeSecrets does nothing if the record has another revision by now.

@@ -1,7 +1,9 @@
 package bus
 
 import (
+	"bytes"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,7 +30,7 @@ import (
 // reads and writes of a partition's owner, and local_follow.go how a copy catches up with its stream.
 //
 // A copy is never repaired. Whenever it may be wrong, its file is deleted and filled again, and NATS answers
-// meanwhile. That is too slow for every erasure, so an open file is rewritten without the erased users instead.
+// meanwhile. That is too slow for every erasure, so an open file's records of the erased users are overwritten instead.
 
 // LocalCopyDir is the default directory of the local copy, below an embedded server's data directory.
 const LocalCopyDir = "local-copy"
@@ -75,8 +77,10 @@ type localPartition struct {
 	erasures uint64 // the revision of the erasure list that the file obeys
 	wantedAt time.Time
 
-	file *recordfile.File       // nil unless it is open
-	list *partition.ErasureList // at least as new as erasures; set with file
+	file    *recordfile.File       // nil unless it is open
+	list    *partition.ErasureList // at least as new as erasures; set with file
+	secrets [][]byte               // of the list, when the file was opened; the first is the file's
+	edited  uint64                 // see [partition.ErasuresRead]; at that time too
 
 	scans   int                         // counts the owner's scans
 	current bool                        // the file has caught up since the last scan began
@@ -243,47 +247,58 @@ func (pc *localPartition) checkErasures(ctx context.Context) error {
 }
 
 // scrub makes the open file obey a later revision of the erasure list, and reports whether that succeeded. The file
-// serves reads meanwhile.
+// serves reads meanwhile. Its index has the same keyed hashes as the list, so a node needs neither the erased keys nor
+// a search. The file gets its new name last: after a crash before that, it is deleted like any other that is out of date.
 func (pc *localPartition) scrub(ctx context.Context, revision uint64) bool {
 	s := pc.shard
 	s.mu.Lock()
-	file := pc.file
+	file, secrets, edited := pc.file, pc.secrets, pc.edited
 	s.mu.Unlock()
 	if file == nil || revision < pc.erasures {
 		return false
 	}
-	list, err := s.bus.ErasureList(ctx, pc.p)
-	if err != nil {
+	in, err := s.bus.readErasures(ctx, pc.p)
+	imported := in.Edited != edited || !slices.EqualFunc(in.Secrets, secrets, bytes.Equal) // the hashes may be another secret's
+	if err != nil || imported {
 		return false
 	}
-	forSaves, err := s.bus.ErasureList(ctx, pc.p) // a list is not safe for concurrent use
-	if err != nil {
-		return false
-	}
+	list := partition.NewErasureList(in.Secrets, in.Tombstones)
+	forSaves := partition.NewErasureList(in.Secrets, in.Tombstones) // a list is not safe for concurrent use
 	s.mu.Lock()
 	pc.list = forSaves
 	s.mu.Unlock()
 
-	var withheld []string
-	s.bus.overwriting.Lock()
-	file.Rewrite(func(next *recordfile.File, r recordfile.Record) {
-		if withholds(list, r) {
-			withheld = append(withheld, r.Key)
-			r = recordfile.Record{Kind: recordfile.Withheld, Seq: r.Seq}
-		}
-		next.Put(r)
-	})
-	s.bus.overwriting.Unlock()
+	withheld, ok := eraseListed(file, list)
+	s.mu.Lock() // waits for a concurrent put, which may have kept a key
+	ok = ok && !slices.ContainsFunc(withheld, file.Has)
+	s.mu.Unlock()
+	if !ok || file.Sync() != nil {
+		return false
+	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	path := filepath.Join(s.Dir, fmt.Sprintf(copyName, pc.p, revision))
-	if slices.ContainsFunc(withheld, file.Has) || file.Rename(path) != nil { // a concurrent put may have kept a key
+	if file.Rename(path) != nil {
 		return false
 	}
 	pc.path, pc.erasures = path, revision
-	s.end = 0 // makes a round due, which commits the new file
 	return true
+}
+
+// eraseListed overwrites the snapshots that a list withholds, and returns the keys that have none left. It fails if
+// the list is damaged.
+func eraseListed(file *recordfile.File, list *partition.ErasureList) (withheld []string, ok bool) {
+	for _, t := range list.Latest() {
+		hash, err := hex.DecodeString(t.Hash)
+		if err != nil || len(t.Hash) != hashDigits {
+			return nil, false
+		}
+		if key, gone := file.Erase(hash, func(r recordfile.Record) bool { return withholds(list, r) }); gone {
+			withheld = append(withheld, key)
+		}
+	}
+	return withheld, true
 }
 
 // withholds reports whether a snapshot must stay off the disk: its key was erased, and it is not from after

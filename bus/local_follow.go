@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -373,12 +374,16 @@ func (pc *localPartition) open(ctx context.Context) error {
 	if paused {
 		return errCopyPaused
 	}
-	list, err := s.bus.ErasureList(ctx, pc.p)
+	secrets, err := s.bus.ensureSecrets(ctx)
+	if err != nil {
+		return err
+	}
+	in, err := s.bus.readErasures(ctx, pc.p)
 	if err != nil {
 		return err
 	}
 	_ = os.MkdirAll(s.Dir, 0o700) // it may have been deleted; Open reports a failure
-	file, err := recordfile.Open(path)
+	file, err := recordfile.Open(path, secrets[0])
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -390,7 +395,9 @@ func (pc *localPartition) open(ctx context.Context) error {
 		file.Close()
 		return recordfile.Remove(path)
 	}
-	pc.file, pc.list, s.own = file, list, nil
+	pc.file, pc.list = file, partition.NewErasureList(in.Secrets, in.Tombstones)
+	pc.secrets, pc.edited = secrets, in.Edited
+	s.own = nil
 	return nil
 }
 

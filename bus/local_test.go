@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/bustest"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/disksearch"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -262,6 +263,54 @@ func TestErasureReachesEveryCopy(t *testing.T) {
 		if c.takeOver(want); c.holds(key) || c.holds(secret) || !c.holds("his address") || readSnapshot(c.Bus, key).Data != nil {
 			t.Errorf("copy %d has the erased user, or lacks the other", i)
 		}
+	}
+}
+
+// A node that does not own the partition learns only the key's hash.
+func TestErasureOverwritesACopyInPlace(t *testing.T) {
+	t.Parallel()
+	const key = "ann@example.com"
+	s := newSite(t, 1)
+	c := s.newCopier()
+	saveSnapshot(t, s.bus, "bob", 1, []byte("his address"))
+	for n := range int64(3) {
+		saveSnapshot(t, s.bus, key, n+1, []byte("her address"))
+		c.takeOver(map[membership.UserKey]int64{key: n + 1, "bob": 1})
+	}
+	old := filepath.Join(c.dir, "0-0.snapshots")
+	link := filepath.Join(t.TempDir(), "link") // so that no new file gets its identity
+	c.must(os.Link(old, link))
+	before, err := os.Stat(link)
+	c.must(err)
+	in := call(func(done func(partition.ErasuresRead)) { s.bus.ReadErasures(0, done) })
+	tombstone := partition.Tombstone{Hash: partition.NewErasureList(in.Secrets, nil).Hashes(key)[0], Seq: 5, Time: 5, LogTime: 5}
+	call(func(done func(partition.TombstonesStored)) {
+		s.bus.StoreTombstones(0, partition.StoreTombstones{Tombstones: []partition.Tombstone{tombstone}}, done)
+	})
+	var names []string
+	testutil.Eventually(t, func() error {
+		names, _ = filepath.Glob(filepath.Join(c.dir, "*.snapshots"))
+		if len(names) != 1 || names[0] == old {
+			return fmt.Errorf("got the files %v, want one with a later revision", names)
+		}
+		return nil
+	})
+	after, err := os.Stat(names[0])
+	c.must(err)
+	if !os.SameFile(before, after) || c.holds(key) || c.holds("her address") || !c.holds("his address") {
+		t.Errorf("the same file: got %t, want it without ann and with bob", os.SameFile(before, after))
+	}
+
+	// A crash before the file has its new name may have left any of the records.
+	c.Close()
+	c.must(os.Rename(names[0], old))
+	c.start()
+	if c.holds("his address") {
+		t.Error("a file with an unfinished erasure was kept, want it deleted")
+	}
+	c.takeOver(map[membership.UserKey]int64{key: 3, "bob": 1}) // NATS still has her
+	if c.holds(key) {
+		t.Error("the new file has the erased user")
 	}
 }
 

@@ -1,13 +1,15 @@
 // Package recordfile keeps the latest value of each key in one append-only file, with an index in memory.
 //
 // It is meant for data that can be fetched again. Commits are not synced to disk, and any failure deletes the
-// file. Values are in no other file, so deleting it removes all of their versions.
+// file. Values are in no other file, so deleting it removes all of their versions. [File.Erase] removes those of one key.
 package recordfile
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"hash/maphash"
+	"hash"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -41,8 +43,8 @@ type Commit struct {
 
 // File is safe for concurrent use. After its first failure it is deleted and holds nothing: see [File.Err].
 type File struct {
-	path  string
-	seeds [2]maphash.Seed
+	path   string
+	secret []byte
 
 	mu      sync.Mutex
 	file    *os.File
@@ -52,9 +54,13 @@ type File struct {
 	buffer  []byte // records that follow those
 	garbage int64  // estimated bytes of replaced records
 	last    Commit
+	erased  int // counts the records that were overwritten
+
+	mac     hash.Hash
+	scratch []byte // for mac
 }
 
-// digest is a key's hash. With 96 bits and random seeds, a collision among a billion keys has a probability
+// digest begins a key's HMAC-SHA-256. With 96 bits and a random secret, a collision among a billion keys has a probability
 // below one in 10¹¹. It has no pointer, so the garbage collector does not scan the index.
 type digest [12]byte
 
@@ -70,10 +76,13 @@ func placeOf(at int64, seq uint64) (p place) {
 func (p place) at() int64   { return int64(binary.LittleEndian.Uint64(p[:]) << 16 >> 16) }
 func (p place) seq() uint64 { return binary.LittleEndian.Uint64(p[4:]) >> 16 }
 
-func (f *File) digestOf(key string) (d digest) {
-	binary.LittleEndian.PutUint64(d[:], maphash.String(f.seeds[0], key))
-	binary.LittleEndian.PutUint32(d[8:], uint32(maphash.String(f.seeds[1], key)))
-	return d
+// digestOf needs the lock.
+func (f *File) digestOf(key string) digest {
+	f.mac.Reset()
+	f.scratch = append(f.scratch[:0], key...)
+	_, _ = f.mac.Write(f.scratch) // does not fail
+	f.scratch = f.mac.Sum(f.scratch[:0])
+	return digest(f.scratch)
 }
 
 // slotOf returns a record's key in the index. A withheld record has one of its own.
@@ -86,9 +95,10 @@ func (f *File) slotOf(r *Record) digest {
 	return d
 }
 
-// Open opens or creates a file, and cuts off all that follows its last commit before any damage.
-func Open(path string) (*File, error) {
-	f, err := open(path, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, 0)
+// Open opens or creates a file, and cuts off all that follows its last commit before any damage. The secret
+// is that of the hashes which [File.Erase] takes, and is not stored.
+func Open(path string, secret []byte) (*File, error) {
+	f, err := open(path, secret, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +114,7 @@ func Open(path string) (*File, error) {
 }
 
 // open uses an [os.Root], as view does, because Windows can rename or delete only those open files that came from one.
-func open(path string, seeds [2]maphash.Seed, flags int) (*File, error) {
+func open(path string, secret []byte, flags int) (*File, error) {
 	dir, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return nil, err
@@ -114,7 +124,7 @@ func open(path string, seeds [2]maphash.Seed, flags int) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &File{path: path, seeds: seeds, file: file, index: make(map[digest]place)}, nil
+	return &File{path: path, secret: secret, mac: hmac.New(sha256.New, secret), file: file, index: make(map[digest]place)}, nil
 }
 
 // load indexes the committed records.
@@ -130,6 +140,10 @@ func (f *File) load(size int64) {
 		r, err := in.next()
 		if err != nil {
 			return
+		}
+		if r.Kind == filler {
+			f.garbage += int64(r.size())
+			continue
 		}
 		if r.Kind != commit {
 			pending = append(pending, entry{f.slotOf(&r), placeOf(at, r.Seq), int32(r.size())})
@@ -156,11 +170,16 @@ func (f *File) set(slot digest, p place, size int) {
 
 // Put stores a record unless the key has the same or a higher sequence. It returns the key's sequence.
 func (f *File) Put(r Record) uint64 {
-	slot := f.slotOf(&r)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if have := f.index[slot].seq(); have >= r.Seq || f.err != nil {
-		return have
+	slot := f.slotOf(&r)
+	have, found := f.index[slot]
+	if have.seq() >= r.Seq || f.err != nil {
+		return have.seq()
+	}
+	r.previous = 0
+	if found {
+		r.previous = have.at() + 1
 	}
 	f.set(slot, placeOf(f.written+int64(len(f.buffer)), r.Seq), r.size())
 	if f.buffer = r.appendTo(f.buffer); len(f.buffer) >= bufferMax {
@@ -208,12 +227,12 @@ func (f *File) Has(key string) bool {
 	return found
 }
 
-// Get reads a key's record. It may miss one during a compaction.
+// Get reads a key's record. It may miss one during a compaction or an erasure.
 func (f *File) Get(key string) (Record, bool) {
 	f.mu.Lock()
 	p, found := f.index[f.digestOf(key)]
 	found = found && (p.at() < f.written || f.flush())
-	file, end := f.file, f.written
+	file, end, erased := f.file, f.written, f.erased
 	f.mu.Unlock()
 	if !found {
 		return Record{}, false
@@ -222,14 +241,14 @@ func (f *File) Get(key string) (Record, bool) {
 	if err == nil && (r.Key != key || r.Seq != p.seq()) {
 		err = errDamaged
 	}
-	if err != nil && !errors.Is(err, os.ErrClosed) {
+	if err != nil && !errors.Is(err, os.ErrClosed) && f.erasedCount() == erased {
 		_ = f.abort(err) // it returns err
 	}
 	return r, err == nil
 }
 
 // Each visits the records that are current when it is called, until visit returns an error. A record's data
-// is valid only during its visit.
+// is valid only during its visit. It may fail, without harm to the file, if one of those records is erased meanwhile.
 func (f *File) Each(visit func(Record) error) error {
 	_, err := f.each(visit)
 	return err
@@ -237,6 +256,7 @@ func (f *File) Each(visit func(Record) error) error {
 
 // each also returns the file's size at the call.
 func (f *File) each(visit func(Record) error) (int64, error) {
+	erased := f.erasedCount()
 	file, offsets, end, err := f.view()
 	if err != nil {
 		return 0, err
@@ -248,6 +268,9 @@ func (f *File) each(visit func(Record) error) (int64, error) {
 		var r Record
 		if err = in.skipTo(at); err == nil {
 			r, err = in.next()
+		}
+		if (err != nil || r.Kind == filler) && f.erasedCount() != erased {
+			return 0, errOverwritten
 		}
 		if err != nil {
 			return 0, f.abort(err)
@@ -284,7 +307,7 @@ func (f *File) Compact() {
 	due := f.garbage >= max(garbageMin, f.written/2)
 	f.mu.Unlock()
 	if due {
-		f.Rewrite(func(next *File, r Record) { next.Put(r) })
+		f.rewrite(func(Record) bool { return false })
 	}
 }
 
@@ -298,26 +321,30 @@ func (f *File) Delete(unwanted func(Record) bool) {
 		return nil
 	})
 	if errors.Is(err, errFound) { // any other error has failed the file
-		f.Rewrite(func(next *File, r Record) {
-			if !unwanted(r) {
-				next.Put(r)
-			}
-		})
+		f.rewrite(unwanted)
 	}
 }
 
 var errFound = errors.New("found")
 
-// Rewrite is a compaction in which keep decides what the new file gets of each current record, and of each that is
-// stored meanwhile. keep must not use f.
-func (f *File) Rewrite(keep func(next *File, r Record)) {
+// rewrite is a compaction that leaves out the unwanted records, among the current ones and those that are stored
+// meanwhile. unwanted must not use f.
+func (f *File) rewrite(unwanted func(Record) bool) {
 	next := f.beginCompaction()
 	if next == nil {
 		return
 	}
+	keep := func(r Record) {
+		if r.Kind == Withheld {
+			r.Data = nil // the padding of an erased record
+		}
+		if !unwanted(r) {
+			next.Put(r)
+		}
+	}
 	var synced int64
 	end, err := f.each(func(r Record) error {
-		keep(next, r)
+		keep(r)
 		if next.written-synced < unsyncedMax {
 			return nil
 		}
@@ -343,7 +370,7 @@ func (f *File) beginCompaction() *File {
 	if f.err != nil {
 		return nil
 	}
-	next, err := open(f.path+compacting, f.seeds, os.O_TRUNC)
+	next, err := open(f.path+compacting, f.secret, os.O_TRUNC)
 	if err != nil {
 		f.fail(err)
 	}
@@ -351,14 +378,14 @@ func (f *File) beginCompaction() *File {
 }
 
 // replaceWith copies the records from an offset on to next, and continues with that file.
-func (f *File) replaceWith(next *File, from int64, keep func(*File, Record)) error {
+func (f *File) replaceWith(next *File, from int64, keep func(Record)) error {
 	for in := newReader(f.file, from, f.written, readAhead); in.at < f.written; {
 		r, err := in.next()
 		if err != nil {
 			return err
 		}
 		if r.Kind != commit {
-			keep(next, r)
+			keep(r)
 		}
 	}
 	if !next.flush() {

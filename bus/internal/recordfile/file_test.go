@@ -14,6 +14,8 @@ import (
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 )
 
+const secret = "secret"
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -23,7 +25,7 @@ func must(t *testing.T, err error) {
 
 func open(t *testing.T, path string) *recordfile.File {
 	t.Helper()
-	f, err := recordfile.Open(path)
+	f, err := recordfile.Open(path, []byte(secret))
 	must(t, err)
 	t.Cleanup(f.Close)
 	return f
@@ -134,16 +136,16 @@ func TestCompactionKeepsConcurrentWrites(t *testing.T) {
 	}
 }
 
-func TestRewriteThatSyncsKeepsEveryRecord(t *testing.T) {
+func TestRewriteThatSyncsKeepsTheOtherRecords(t *testing.T) {
 	t.Parallel()
 	const keys, repeats = 100, 20_000
 	f := open(t, filepath.Join(t.TempDir(), "file"))
 	for n := range uint64(keys) {
 		f.Put(version(fmt.Sprint("customer-", n), n+1, repeats))
 	}
-	f.Rewrite(func(next *recordfile.File, r recordfile.Record) { next.Put(r) })
-	if got := len(contents(t, f, repeats)); got != keys {
-		t.Errorf("got %d records, want %d", got, keys)
+	f.Delete(func(r recordfile.Record) bool { return r.Seq == 1 })
+	if got := len(contents(t, f, repeats)); got != keys-1 {
+		t.Errorf("got %d records, want %d", got, keys-1)
 	}
 }
 

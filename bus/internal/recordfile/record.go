@@ -20,6 +20,7 @@ const (
 	Partial                  // the beginning of the key's value
 	Withheld                 // only a sequence: the key and its value must not be stored
 	commit                   // a [Commit]
+	filler                   // takes the place of an erased version
 )
 
 // Record is one version of a key's value.
@@ -28,11 +29,19 @@ type Record struct {
 	Seq  uint64 // a higher one replaces a lower one
 	Key  string
 	Data []byte
+
+	previous int64 // the offset of the key's previous version plus one, or 0 if there is none
 }
 
-// A stored record is a header, the key and the data. The header has, in little-endian order, the CRC-32 of
-// all that follows it (4 bytes), the record's size (4), the sequence (8), the key's length (2) and the kind (1).
-const headerSize = 19
+// A stored record is a header, the key and the data. The header has, in little-endian order, the CRC-32C of
+// all that follows it (4 bytes), the record's size (4), the sequence (8), the key's length (2), the kind (1) and
+// the link to the key's previous version (6).
+const headerSize = 25
+
+// checksum uses another polynomial than the earlier format without links, so a file of that format opens empty.
+func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var errDamaged = errors.New("damaged record")
 
@@ -49,8 +58,12 @@ func (r *Record) appendTo(b []byte) []byte {
 	b = binary.LittleEndian.AppendUint32(b, uint32(r.size()))
 	b = binary.LittleEndian.AppendUint64(b, r.Seq)
 	b = binary.LittleEndian.AppendUint16(b, uint16(len(r.Key)))
-	b = append(append(append(b, byte(r.Kind)), r.Key...), r.Data...)
-	binary.LittleEndian.PutUint32(b[start:], crc32.ChecksumIEEE(b[start+4:]))
+	b = append(b, byte(r.Kind))
+	b = binary.LittleEndian.AppendUint32(b, uint32(r.previous))
+	b = binary.LittleEndian.AppendUint16(b, uint16(r.previous>>32))
+	b = append(b, r.Key...)
+	b = append(b, r.Data...)
+	binary.LittleEndian.PutUint32(b[start:], checksum(b[start+4:]))
 	return b
 }
 
@@ -93,7 +106,7 @@ func (r *reader) next() (Record, error) {
 	if _, err := io.ReadFull(r.in, b); err != nil {
 		return Record{}, err
 	}
-	if crc32.ChecksumIEEE(b[4:]) != binary.LittleEndian.Uint32(b) {
+	if checksum(b[4:]) != binary.LittleEndian.Uint32(b) {
 		return Record{}, errDamaged
 	}
 	r.at += int64(size)
@@ -101,5 +114,11 @@ func (r *reader) next() (Record, error) {
 		r.sinceYield = 0
 		runtime.Gosched()
 	}
-	return Record{Kind: Kind(b[18]), Seq: binary.LittleEndian.Uint64(b[8:]), Key: string(b[headerSize:keyEnd]), Data: b[keyEnd:]}, nil
+	return Record{
+		Kind:     Kind(b[18]),
+		Seq:      binary.LittleEndian.Uint64(b[8:]),
+		Key:      string(b[headerSize:keyEnd]),
+		Data:     b[keyEnd:],
+		previous: int64(binary.LittleEndian.Uint32(b[19:])) | int64(binary.LittleEndian.Uint16(b[23:]))<<32,
+	}, nil
 }

@@ -130,11 +130,12 @@ func (n *Node) start(ctx context.Context) error {
 func (n *Node) partitionMachine(number int) stepper {
 	c := n.config
 	_, stagedErasure := c.Bus.(partition.StagedErasureBus)
+	_, filterLog := c.Bus.(partition.FilterBus)
 	_, erasureList := c.Bus.(partition.ErasureBus)
 	_, storeBackfills := c.Bus.(partition.BackfillBus)
 	return partition.New(partition.Config{
 		ErasureList: erasureList, StagedErasure: stagedErasure, StoreBackfills: storeBackfills, NoActivity: c.Session.NoActivity, Forget: c.Session.Forget,
-		Partition: number, Partitions: c.Partitions,
+		Partition: number, Partitions: c.Partitions, FilterLog: filterLog,
 		SessionsMax: int(n.cacheShare.Load()), RestAfter: passivateAfter, RescanAfter: audience.Millis(c.RescanAfter.Milliseconds()), Keep: audience.Millis(c.Keep.Milliseconds()),
 		ReplaysMax: min(max(c.SessionsMax/c.Partitions/4, backfillKeysMin), backfillKeysMax),
 		Unaffected: session.NewProbe(c.Session).Unaffected,

@@ -190,6 +190,8 @@ func (a *partitionActor) onErasureList(e partition.Effect) bool {
 		bus.(partition.StagedErasureBus).EraseState(a.number, e, func(in partition.Erased) { a.post(in) })
 	case partition.EraseLog:
 		bus.(partition.StagedErasureBus).EraseLog(a.number, e, func(in partition.LogErased) { a.post(in) })
+	case partition.StoreFilter:
+		a.node.config.Bus.(partition.FilterBus).StoreFilter(a.number, e)
 	case partition.DeleteDropped:
 		bus.DeleteDropped(a.number, e, func(in partition.DroppedDeleted) { a.post(in) })
 	case partition.Dropped:

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/leader"
+	"github.com/usher-audiences/usher/internal/wire/logfilter"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -62,7 +63,7 @@ func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
 	})
 }
 
-// EraseLog is the part of [Bus.Erase] that searches whole streams. It reads each once for all erasures.
+// EraseLog is the part of [Bus.Erase] that searches streams. It searches each once for all erasures.
 func (b *Bus) EraseLog(p int, e partition.EraseLog, done func(partition.LogErased)) {
 	batch := make([]*pendingErasure, len(e.Erasures))
 	for i := range batch {
@@ -163,15 +164,10 @@ func (b *Bus) eraseLog(ctx context.Context, p int, batch []*pendingErasure, runn
 	for _, e := range batch {
 		byKey[e.Key], latest = append(byKey[e.Key], e), max(latest, e.Before.Seq)
 	}
-	err := b.eraseFrom(ctx, p, subject.LogStream(p), func(m *nats.Msg, meta metadata) bool { // filters would cost more than they save
-		key, readable := ownerOf(m)
-		return !readable && meta.seq < latest || byKey.covers(key, func(at membership.Position) bool { return meta.seq < at.Seq })
-	})
-	if err != nil {
+	if err := b.eraseLogged(ctx, p, byKey, latest); err != nil {
 		return err
 	}
-	err = b.eraseFrom(ctx, p, subject.StreamRejected, func(m *nats.Msg, meta metadata) bool { return byKey.coversRejected(p, latest, m, meta) })
-	if err != nil {
+	if err := b.eraseRejected(ctx, p, byKey, latest); err != nil {
 		return err
 	}
 	if err := b.eraseBackfills(ctx, p, byKey); err != nil {
@@ -204,12 +200,33 @@ func (es erasureBatch) coversRejected(p int, latest uint64, m *nats.Msg, meta me
 	return covered
 }
 
-func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, match func(*nats.Msg, metadata) bool) error {
-	found, err := b.findAll(inBackground(ctx), stream, nil, match)
-	if err != nil {
-		return fmt.Errorf("erase from %s: %w", stream, err)
+// eraseLogged deletes the batch's messages from p's log, and the unreadable ones before the latest erasure.
+func (b *Bus) eraseLogged(ctx context.Context, p int, es erasureBatch, latest uint64) error {
+	terms := []logfilter.Term{logfilter.Unreadable}
+	for key := range es {
+		terms = append(terms, logfilter.TermOf(string(key)))
 	}
-	return b.eraseMessages(ctx, p, stream, found)
+	found, err := b.searchLog(ctx, p, logSearch{terms: terms, match: func(m *nats.Msg, meta metadata) bool {
+		key, readable := ownerOf(m)
+		if !readable {
+			return meta.seq < latest
+		}
+		return es.covers(key, func(at membership.Position) bool { return meta.seq < at.Seq })
+	}})
+	if err != nil {
+		return fmt.Errorf("erase from %s: %w", subject.LogStream(p), err)
+	}
+	return b.eraseMessages(ctx, p, subject.LogStream(p), found)
+}
+
+func (b *Bus) eraseRejected(ctx context.Context, p int, es erasureBatch, latest uint64) error {
+	found, err := b.findAll(inBackground(ctx), subject.StreamRejected, nil, func(m *nats.Msg, meta metadata) bool {
+		return es.coversRejected(p, latest, m, meta)
+	})
+	if err != nil {
+		return fmt.Errorf("erase from %s: %w", subject.StreamRejected, err)
+	}
+	return b.eraseMessages(ctx, p, subject.StreamRejected, found)
 }
 
 func (b *Bus) eraseMessages(ctx context.Context, p int, stream string, seqs []uint64) error {

@@ -1,7 +1,6 @@
 package bus
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/wire/logfilter"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -59,10 +59,16 @@ func (b *Bus) eraseCopies(ctx context.Context, batch []*pendingErasure, running 
 // are running, it waits for that.
 func (b *Bus) eraseCopiesIn(ctx context.Context, p int, byActor map[string]partition.Erase, running bool) error {
 	decoder, _ := rules.Compile(0, nil) // cannot fail: no definitions
-	found, err := b.findAll(inBackground(ctx), subject.LogStream(p), []string{subject.Log(p, subject.KindTransfers)}, func(m *nats.Msg, _ metadata) bool {
-		const member = `"actor":"` // the last of a copy
-		actor, _, _ := bytes.Cut(m.Data[min(bytes.LastIndex(m.Data, []byte(member))+len(member), len(m.Data)):], []byte(`"`))
-		e, erased := byActor[string(actor)]
+	var terms []logfilter.Term
+	for actor := range byActor {
+		terms = append(terms, logfilter.TermOf(actor))
+	}
+	transfers := subject.Log(p, subject.KindTransfers)
+	found, err := b.searchLog(ctx, p, logSearch{terms: terms, kind: subject.KindTransfers, match: func(m *nats.Msg, _ metadata) bool {
+		if m.Subject != transfers {
+			return false
+		}
+		e, erased := byActor[string(logfilter.ActorIn(m.Data))]
 		if !erased {
 			return false
 		}
@@ -72,7 +78,7 @@ func (b *Bus) eraseCopiesIn(ctx context.Context, p int, byActor map[string]parti
 		}
 		t, err := decoder.DecodeRecorded(envelope.Payload, 0, 0)
 		return err == nil && t.Kind == rules.CopyTransfer && t.Sender.Key() == "" && envelope.Position.Compare(e.Before) < 0
-	})
+	}})
 	if err != nil || len(found) == 0 {
 		return err
 	}

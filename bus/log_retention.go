@@ -196,6 +196,9 @@ func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, er
 	if unwanted <= 0 {
 		return 0, nil
 	}
+	if err := b.purgeFilters(ctx, p, unwanted); err != nil && ctx.Err() == nil {
+		b.log.Warn("could not purge the filters of a log; will retry", "partition", p, "err", err)
+	}
 	first, err := b.firstSince(ctx, stream, time.Unix(0, unwanted))
 	if err != nil {
 		return 0, err

@@ -70,6 +70,8 @@ type Config struct {
 	// StagedErasure restarts an erased key before the log is searched. It needs ErasureList and a
 	// [StagedErasureBus].
 	StagedErasure bool
+	// FilterLog reports the keys in each range of the log: see [StoreFilter]. It needs a [FilterBus].
+	FilterLog bool
 	// ErasureList records each erasure in the log and drops the key's late messages: see [ErasureList]. The
 	// driver must then be an [ErasureBus].
 	ErasureList bool

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/usher-audiences/usher/internal/wire/logfilter"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -45,7 +46,8 @@ type logReader struct {
 	started   bool           // a message was read, or a loss confirmed; no later message is checked for a gap
 	suspected *suspectedLoss // nil unless a loss is being confirmed
 
-	spareEvents []*rules.Event // for reuse
+	spareEvents []*rules.Event      // for reuse
+	terms       logfilter.Collector // see erasure_index.go
 }
 
 // logPos is a position in the log, with the fields that a checkpoint there needs.
@@ -112,6 +114,7 @@ func (lr *logReader) onMessage(msg Message) {
 	default:
 		lr.reject(f, &membership.Rejection{Reason: membership.ReasonUnknownType, Detail: fmt.Sprintf("message kind %q", msg.Kind)})
 	}
+	lr.index(&msg)
 	lr.release(f)
 }
 
@@ -147,6 +150,7 @@ func (lr *logReader) onEvent(f *flight) {
 		lr.rejectInvalid(f, err)
 		return
 	}
+	lr.indexUnder(&f.message, ev.Key)
 	if !lr.m.eraser.admits(ev, f) {
 		lr.spareEvent(ev)
 		lr.m.eraser.discard(f)
@@ -186,6 +190,7 @@ func (lr *logReader) onTraits(f *flight) {
 		lr.rejectInvalid(f, err)
 		return
 	}
+	lr.indexUnder(&f.message, tr.Key)
 	if lr.m.eraser.list.dropsDated(&f.message, tr.Key, tr.Timestamp) {
 		lr.m.eraser.discard(f)
 		return

@@ -60,6 +60,9 @@ func (lr *logReader) onOpened(in LogOpened) {
 	if in.Reading != lr.reading {
 		return
 	}
+	if !in.Intact {
+		lr.restartIndex()
+	}
 	if in.Intact || lr.read.seq <= lr.m.eraser.edited || lr.m.without(RuleCursor) {
 		if !lr.opened {
 			lr.goal = in.Last

@@ -207,6 +207,7 @@ func (mg *merger) receive(f *flight) {
 		mg.m.log.reject(f, err)
 		return
 	}
+	mg.m.log.indexUnder(&f.message, given.To)
 	if erased || mg.m.eraser.followsErasedLink(given, f.at.logTime) {
 		return
 	}

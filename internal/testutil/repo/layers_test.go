@@ -90,6 +90,7 @@ func pure() map[string][]string {
 		"actors/session":           {msgpack},
 		"actors/partition":         {msgpack, "github.com/klauspost/compress/s2"},
 		"actors/dryrun":            {},
+		"internal/wire/logfilter":  {"github.com/FastFilter/xorfilter", "github.com/cespare/xxhash/v2", "github.com/minio/highwayhash"},
 		"internal/wire/sdkevent":   {"github.com/go-json-experiment/json"},
 	}
 }

@@ -73,3 +73,6 @@ func (u usage) since(before usage) cost {
 
 // cores returns the mean number of cores that the work kept busy.
 func (c cost) cores() float64 { return c.work.Seconds() / c.took.Seconds() }
+
+// jitCores returns the same for Java's compiler.
+func (c cost) jitCores() float64 { return c.jit.Seconds() / c.took.Seconds() }

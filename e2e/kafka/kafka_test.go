@@ -35,16 +35,16 @@ type guarantee struct {
 
 const (
 	// tunedApplication sends each record at once. The consumers need nothing: by default, a fetch returns with the first byte.
-	tunedApplication = "producer.linger.ms=0\n"
+	tunedApplication = "producer.linger.ms=0"
 	// tunedCommits shortens transactions, because a subscriber sees a transition only after its commit.
-	tunedCommits = "commit.interval.ms=5\npoll.ms=5\nstatestore.cache.max.bytes=0\nproducer.retry.backoff.ms=1\n"
+	tunedCommits = "commit.interval.ms=5,poll.ms=5,statestore.cache.max.bytes=0,producer.retry.backoff.ms=1"
 
 	// The producer's linger.ms: Kafka's default, and that for latency.
 	defaultLinger, tunedLinger = 5, 0
 )
 
 var (
-	exactlyOnce = guarantee{name: "exactly_once_v2", isolation: "read_committed", tuned: tunedApplication + tunedCommits}
+	exactlyOnce = guarantee{name: "exactly_once_v2", isolation: "read_committed", tuned: tunedApplication + "," + tunedCommits}
 	atLeastOnce = guarantee{name: "at_least_once", isolation: "read_uncommitted", tuned: tunedApplication}
 )
 
@@ -80,8 +80,7 @@ func startKafka(b *testing.B, g guarantee) *kafkaSystem {
 	s.startBroker()
 	s.app = s.java("versus.Application", s.brokerAddress, filepath.Join(s.dir, "state"), g.name)
 	s.appURL = s.app.Await(b, s.app.Out, `(http://\S+)\n`)[1]
-	_, err := post(b.Context(), s.appURL+"/start", "")
-	testutil.Must(b, err)
+	testutil.Must(b, s.startTopology(b.Context(), *streamsSettings))
 	s.load = s.java("versus.Load", s.brokerAddress, g.isolation)
 	s.loadURL = s.load.Await(b, s.load.Out, `(http://\S+)\n`)[1]
 	progress("Kafka runs with %s, as processes %v", g.name, s.servers())
@@ -148,11 +147,16 @@ func post(ctx context.Context, url, body string) ([]byte, error) {
 	return result, err
 }
 
-// tuneForLatency restarts the application within its JVM, which keeps its compiled code.
+// startTopology starts or restarts the application within its JVM, which keeps its compiled code. Each argument has
+// further settings, with commas. A later setting replaces an earlier one.
+func (s *kafkaSystem) startTopology(ctx context.Context, settings ...string) error {
+	_, err := post(ctx, s.appURL+"/start", strings.ReplaceAll(strings.Join(settings, ","), ",", "\n"))
+	return err
+}
+
 func (s *kafkaSystem) tuneForLatency(ctx context.Context) error {
 	s.linger = tunedLinger
-	_, err := post(ctx, s.appURL+"/start", s.guarantee.tuned)
-	return err
+	return s.startTopology(ctx, s.guarantee.tuned, *tunedSettings)
 }
 
 func (s *kafkaSystem) send(ctx context.Context, t *traffic, rate int) (time.Time, error) {

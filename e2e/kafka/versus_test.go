@@ -28,13 +28,20 @@ var (
 	serveFlags = flag.String("kafka.serve", "", "further flags of usher serve, such as --pprof")
 	latency    = flag.Bool("kafka.latency", true, "measure latency too")
 	together   = flag.Bool("kafka.together", false, "measure the CPU of all rows at once, so that a noisy host affects them alike")
+
+	streamsSettings = flag.String("kafka.streams", "", "further settings of Kafka Streams, with commas, such as statestore.cache.max.bytes=0")
+	tunedSettings   = flag.String("kafka.tuned", "", "the same for the rows that are tuned for latency, such as commit.interval.ms=2")
 )
 
 const (
 	// Latency is measured on pacedEvents at pacedRate a second.
-	pacedEvents, pacedRate = 10_000, 1000
-	// These come first. Small requests use other code than the large ones at full speed, which Java must compile too.
-	pacedWarmUpEvents, pacedWarmUpRate = 12_000, 2000
+	pacedEvents, pacedRate = 6000, 1000
+
+	// Small requests use other code than the large ones at full speed. So rounds of them come first, until Java's
+	// compiler takes less than quietJIT cores from the servers. That matters most where no batch delays an event.
+	warmUpRoundEvents, warmUpRate         = 8000, 2000
+	warmUpRoundsMax, tunedWarmUpRoundsMax = 2, 10
+	quietJIT                              = 0.1
 )
 
 // row is a system and its results. A latency that was not measured is nil.
@@ -153,22 +160,28 @@ func measureIdle(b *testing.B, rows []*row) {
 }
 
 func (r *row) measureLatency(b *testing.B) {
-	r.paced = r.warmUpAndPace(b, 3)
+	r.paced = r.warmUpAndPace(b, "default settings", 100, warmUpRoundsMax)
 	if k, ok := r.system.(*kafkaSystem); ok {
 		testutil.Must(b, k.tuneForLatency(b.Context()))
-		r.tuned = r.warmUpAndPace(b, 5)
+		r.tuned = r.warmUpAndPace(b, "tuned settings", 200, tunedWarmUpRoundsMax)
 	}
 }
 
-// warmUpAndPace uses two seeds from the given one. The visitors of a seed must be new to the system.
-func (r *row) warmUpAndPace(b *testing.B, seed uint64) *pacedResult {
-	progress("%s: latency", r.name)
-	if _, err := runPaced(b.Context(), r.system, drawPaced(seed+1, pacedWarmUpEvents), pacedWarmUpRate); err != nil {
-		b.Fatalf("%s: warm-up for latency: %v", r.name, err)
+// warmUpAndPace measures the events of a seed, after a warm-up with the following seeds. All must be new to the system.
+func (r *row) warmUpAndPace(b *testing.B, settings string, seed, roundsMax uint64) *pacedResult {
+	run := func(phase string, t *traffic, rate int) *pacedResult {
+		result, err := runPaced(b.Context(), r.system, t, rate)
+		if err != nil {
+			b.Fatalf("%s: %s with %s: %v", r.name, phase, settings, err)
+		}
+		progress("%s: %s with %s had %.2f cores of JIT", r.name, phase, settings, result.cost.jitCores())
+		return result
 	}
-	result, err := runPaced(b.Context(), r.system, drawPaced(seed, pacedEvents), pacedRate)
-	if err != nil {
-		b.Fatalf("%s: latency: %v", r.name, err)
+	for round := range roundsMax {
+		result := run("warm-up for latency", drawPaced(seed+1+round, warmUpRoundEvents), warmUpRate)
+		if result.cost.jitCores() < quietJIT {
+			break
+		}
 	}
-	return result
+	return run("latency", drawPaced(seed, pacedEvents), pacedRate)
 }

@@ -46,12 +46,16 @@ public final class Application {
   }
 
   private Topology topology() {
+    var users = Stores.keyValueStoreBuilder(Stores.persistentKeyValueStore("users"), Serdes.String(), Serdes.ByteArray());
+    var timers = Stores.keyValueStoreBuilder(Stores.persistentKeyValueStore("timers"), Serdes.ByteArray(), Serdes.ByteArray());
+    if (!"0".equals(settings.get(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG))) {
+      users.withCachingEnabled();
+    }
     return new Topology()
         .addSource("source", Serdes.String().deserializer(), Serdes.ByteArray().deserializer(), EVENTS)
         .addProcessor("audiences", () -> new Audiences(commitRequest), "source")
-        .addStateStore(Stores.keyValueStoreBuilder(Stores.persistentKeyValueStore("users"), Serdes.String(), Serdes.ByteArray())
-            .withCachingEnabled(), "audiences")
-        .addStateStore(Stores.keyValueStoreBuilder(Stores.persistentKeyValueStore("timers"), Serdes.ByteArray(), Serdes.ByteArray()), "audiences")
+        .addStateStore(users, "audiences")
+        .addStateStore(timers, "audiences")
         .addSink("sink", TRANSITIONS, Serdes.String().serializer(), Serdes.ByteArray().serializer(), "audiences");
   }
 

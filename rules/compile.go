@@ -165,11 +165,12 @@ func (c *compiler) finish() {
 	c.rs.traits = newTraitIndex(c.rs.conds)
 	c.rs.sessionIndex = newSessionIndex(c.rs.conds)
 	c.rs.indexContext()
-	blank := NewEvaluator()
-	blank.Begin(&State{}, "", c.rs, 1)
+	empty := NewEvaluator()
+	empty.Begin(&State{}, "", c.rs, 1)
 	for i := range c.rs.conds {
-		c.rs.conds[i].describe(blank, condIndex(i))
+		c.rs.conds[i].describe(empty, condIndex(i))
 		c.rs.sessionSpan = max(c.rs.sessionSpan, c.rs.conds[i].spans.session)
+		c.rs.blankness.add(&c.rs.conds[i])
 		c.rs.widenWindow(&c.rs.conds[i])
 	}
 }

@@ -43,6 +43,7 @@ type RuleSet struct {
 	first          []decisionIndex // decided at a key's first message
 
 	sessionSpan int64 // the maximum over all conditions
+	blankness   blankness
 
 	paths        *pathSet
 	events       *eventIndex

@@ -33,6 +33,7 @@ type Replay struct {
 	// readsEveryEvent is set if an event that no new condition selects can affect one.
 	readsEveryEvent bool
 	forgetAnonymous audience.Millis // of the new rule set
+	forgetBlank     audience.Millis // likewise
 }
 
 // replayTarget maps a part of the replayed state to the new rule set.
@@ -47,7 +48,7 @@ func NewReplay(from, to *RuleSet) *Replay {
 	if len(w.conds) == 0 {
 		return nil
 	}
-	r := &Replay{Set: w.set(), to: to, forgetAnonymous: to.forgetAnonymous}
+	r := &Replay{Set: w.set(), to: to, forgetAnonymous: to.forgetAnonymous, forgetBlank: to.forgetBlank}
 	r.Spans = slices.Compact(slices.Sorted(maps.Values(w.conds)))
 	slices.Reverse(r.Spans)
 	r.assignTargets(w)
@@ -208,7 +209,7 @@ func (c *condition) dependsOnEveryEvent() bool {
 func (r *Replay) Sparse(reach Reach, forget audience.Millis) bool {
 	oldest := reach.Until - reach.Before(r.Spans[0]) + int64(Margin(reach.Keep)) // the change may be a margin late
 	outlasts := func(retention audience.Millis) bool { return retention == 0 || int64(retention) > oldest }
-	return !r.readsTraits && outlasts(forget) && outlasts(r.forgetAnonymous)
+	return !r.readsTraits && outlasts(forget) && outlasts(r.forgetAnonymous) && outlasts(r.forgetBlank)
 }
 
 // Ignores reports whether a sparse backfill may skip an event of a key that has no state yet. The caller must still

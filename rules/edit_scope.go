@@ -31,8 +31,10 @@ func ScopeOf(from, to *RuleSet) EditScope {
 // [Evaluator.RecordTraits] supplies the new ones.
 func (diff *ruleDiff) keepsRecords() bool {
 	from, to := diff.from, diff.to
-	if from.evaluation != to.evaluation || from.forgetAnonymous != to.forgetAnonymous || !slices.EqualFunc(from.entities, to.entities, sameRetention) ||
-		!slices.Equal(from.consents, to.consents) || len(diff.migrations)+len(diff.held) > 0 {
+	if from.evaluation != to.evaluation || !slices.Equal(from.consents, to.consents) || len(diff.migrations)+len(diff.held) > 0 {
+		return false
+	}
+	if from.forgetAnonymous != to.forgetAnonymous || !sameBlankExpiry(from, to) || !slices.EqualFunc(from.entities, to.entities, sameRetention) {
 		return false
 	}
 	for _, c := range diff.added {

@@ -1,6 +1,9 @@
 package session
 
-import "github.com/usher-audiences/usher/rules/membership"
+import (
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 // Silent returns the ingestion time from which the user's retention counts: that of their last event or trait
 // update, or the end of a later cooldown. It is membership.Never while the user is a member of an audience,
@@ -92,12 +95,16 @@ func (s *Session) withExpiry(next int64) int64 {
 // That instant is a deadline only if something must happen then: an exit, the end of other
 // deadlines, or the reduction of an enrolled visitor's snapshot. Most visitors need no timer.
 // Their next input finds them expired, whether or not their snapshot was purged meanwhile.
+// A blank visitor expires after the shorter retention, and never needs a timer for that.
+
+// expiresVisitors reports whether a rule set has either retention of anonymous visitors.
+func expiresVisitors(rs *rules.RuleSet) bool { return rs.ForgetAnonymous() > 0 || rs.ForgetBlank() > 0 }
 
 // anonymous reports whether the key is subject to the retention of anonymous visitors. An id that
 // was merged into a user is not: its links and messageIds route and deduplicate late events.
 // An entity is only while it is transient, unless its definitions need it for longer.
 func (s *Session) anonymous() bool {
-	if s.set.ForgetAnonymous() == 0 || s.userID != "" || s.lastMessageAt == 0 || s.wait != nil {
+	if s.userID != "" || s.lastMessageAt == 0 || s.wait != nil {
 		return false
 	}
 	if s.Entity() != nil {
@@ -109,8 +116,35 @@ func (s *Session) anonymous() bool {
 // anonymousExpiry returns when an anonymous visitor expires, if that is at or before limit, and
 // otherwise membership.Never. The result is after last, the latest instant that was evaluated.
 func (s *Session) anonymousExpiry(last, limit int64) int64 {
+	return min(s.fullExpiry(last, limit), s.blankExpiry(last, limit))
+}
+
+// blankExpiry is anonymousExpiry under the retention of blank visitors. It follows the last deadline, because a state
+// is not blank before that. A tick does not move it: one at or after it finds the visitor expired.
+func (s *Session) blankExpiry(last, limit int64) int64 {
+	at := max(s.lastMessageAt+int64(s.set.ForgetBlank()), last+1)
+	if s.set.ForgetBlank() == 0 || at > limit || !s.anonymous() || s.hasLastingHeader() {
+		return membership.Never
+	}
+	if at = max(at, s.state.BlankFrom(s.set, s.idle, s.lastMessageAt)); at > limit {
+		return membership.Never
+	}
+	return at
+}
+
+// hasLastingHeader reports whether anything outside the rules' state keeps a visitor from being blank. A slot does not
+// keep one who has expired already: it is no message, and would be dropped if the snapshot had been purged.
+func (s *Session) hasLastingHeader() bool {
+	o := s.owning()
+	hasSlots := len(o.slots) > 0 && s.state.Known()
+	isEntity := s.Entity() != nil || o.retired || o.erasing
+	return isEntity || s.linked != nil || s.imported != nil || len(o.owned) > 0 || hasSlots
+}
+
+// fullExpiry is anonymousExpiry under the retention of all anonymous visitors.
+func (s *Session) fullExpiry(last, limit int64) int64 {
 	at := max(s.lastMessageAt+int64(s.set.ForgetAnonymous()), last+1)
-	if at > limit || !s.anonymous() {
+	if s.set.ForgetAnonymous() == 0 || at > limit || !s.anonymous() {
 		return membership.Never
 	}
 	if at = max(at, s.state.NeededUntil(s.set, s.lastMessageAt+int64(s.idle)), s.listedUntil(), s.awaitedUntil()); at > limit {
@@ -146,7 +180,7 @@ func (s *Session) withAnonymousExpiry(next int64) int64 {
 	if s.set.ForgetAnonymous() == 0 || next == membership.Never && !s.state.Enrolled() && s.state.FreeSince(s.set) != membership.Never {
 		return next
 	}
-	return min(next, s.anonymousExpiry(s.at, next))
+	return min(next, s.fullExpiry(s.at, next))
 }
 
 // expire ends an anonymous visitor's memberships and discards their state.

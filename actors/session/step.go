@@ -269,7 +269,7 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 	known := st.s.state.Known()
 	st.ev.Attribute(rules.RuleChangeWait)
 	st.ev.Replace(rs, b)
-	if !known && st.s.state.Known() && rs.ForgetAnonymous() > 0 {
+	if !known && st.s.state.Known() && expiresVisitors(rs) {
 		st.s.lastMessageAt = st.in.At // the backfill revived the key, and its retention starts here
 	}
 	rescoped := rs.ScopeOf(st.s.key) != st.s.set.ScopeOf(st.s.key)

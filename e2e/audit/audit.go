@@ -33,9 +33,11 @@ type Config struct {
 	// shows as a difference.
 	Forget audience.Millis
 	Knew   func(key membership.UserKey, seq uint64) bool
-	// ForgetAnonymous is the retention of anonymous visitors, by revision. Expired holds the instants at
-	// which the engine expired them; it matters only where the specification leaves room.
+	// ForgetAnonymous is the retention of anonymous visitors, by revision, and ForgetBlank that of the blank
+	// ones. Expired holds the instants at which the engine expired them; it matters only where the
+	// specification leaves room.
 	ForgetAnonymous map[uint64]audience.Millis
+	ForgetBlank     map[uint64]audience.Millis
 	Expired         map[membership.UserKey][]int64
 	// LinkCalls makes every call with both a userId and an anonymousId merge the two.
 	LinkCalls bool

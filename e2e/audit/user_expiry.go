@@ -14,8 +14,19 @@ import (
 
 // expiryBounds returns the earliest and the latest instant at which the key expires as an
 // anonymous visitor, not before from. Both are membership.Never if it does not.
+//
+// A blank visitor's expiry causes no transition, so it lowers only the earliest instant.
 func (k *keyAudit) expiryBounds(from int64) (earliest, latest int64) {
-	retention := int64(k.cfg.ForgetAnonymous[k.rules.revision])
+	earliest, latest = k.boundsAfter(int64(k.cfg.ForgetAnonymous[k.rules.revision]), from)
+	if retention := int64(k.cfg.ForgetBlank[k.rules.revision]); retention > 0 && k.mayBeBlank() {
+		asBlank, _ := k.boundsAfter(max(retention, k.sessionsMatterFor()), from)
+		earliest = min(earliest, asBlank)
+	}
+	return earliest, latest
+}
+
+// boundsAfter is expiryBounds for one retention.
+func (k *keyAudit) boundsAfter(retention, from int64) (earliest, latest int64) {
 	if retention == 0 || k.lastMessageAt == 0 || k.backfill || k.expired || !k.isAnonymous() {
 		return membership.Never, membership.Never
 	}

@@ -18,6 +18,7 @@ type Audiences struct {
 	drawn    int
 	deleted  []membership.AudienceKey
 	scope    string // the entity that the audiences are for, which starts their keys
+	gated    bool   // see Gated
 }
 
 // Audiences returns an empty set. start is roughly when the traffic begins, in Unix milliseconds.
@@ -26,6 +27,18 @@ func (s *Source) Audiences(language Language, start int64) *Audiences {
 		generator: generator{Source: s, language: language, start: start},
 		versions:  make(map[membership.AudienceKey]uint64),
 	}
+}
+
+// Gated makes most audiences also need a recent event, so that a silent key soon is a member of none.
+func (a *Audiences) Gated() *Audiences {
+	a.gated = true
+	return a
+}
+
+// Sessionless makes most conditions counts and aggregates over windows that do not depend on sessions.
+func (a *Audiences) Sessionless() *Audiences {
+	a.sessionless = true
+	return a
 }
 
 // Grow draws n more audiences and returns the next revision.
@@ -156,7 +169,15 @@ func (a *Audiences) draw(key membership.AudienceKey) audience.Condition {
 			a.others = append(a.others, v.Audience)
 		}
 	}
-	return a.condition(2)
+	if !a.gated || a.chance(10) {
+		return a.condition(2)
+	}
+	recent := &audience.Count{
+		Match:  audience.Match{Call: audience.Track},
+		Count:  []audience.Operator{{Op: audience.OpGte, Operand: 1.0}},
+		Within: a.sliding(),
+	}
+	return &audience.Group{Kind: audience.All, Of: []audience.Condition{recent, a.condition(1)}}
 }
 
 // backfill draws how far back new conditions count.

@@ -36,9 +36,10 @@ func (d *generator) condition(depth int) audience.Condition {
 // generator draws the conditions of one set of audiences.
 type generator struct {
 	*Source
-	language Language
-	start    int64                    // roughly when the traffic begins, in Unix milliseconds
-	others   []membership.AudienceKey // the audiences that a condition may refer to
+	language    Language
+	start       int64                    // roughly when the traffic begins, in Unix milliseconds
+	others      []membership.AudienceKey // the audiences that a condition may refer to
+	sessionless bool                     // see [Audiences.Sessionless]
 }
 
 func (d *generator) members(depth int) []audience.Condition {
@@ -70,6 +71,9 @@ func (d *generator) leaf(depth int) audience.Condition {
 			return d.count()
 		}
 		return &audience.Trait{Comparison: d.traitComparison()}
+	}
+	if d.sessionless && d.chance(90) {
+		return pick(d.Source, d.count, d.count, d.aggregate)()
 	}
 	if d.long && d.chance(35) {
 		return d.LongSequence()
@@ -166,6 +170,9 @@ func (d *generator) match() audience.Match {
 }
 
 func (d *generator) window() audience.Window {
+	if d.sessionless {
+		return pick(d.Source, audience.Window{Lifetime: true}, d.sliding(), d.sliding(), d.sliding(), d.sliding(), d.sliding())
+	}
 	if d.language == Whole && d.chance(15) {
 		return audience.Window{This: d.period(), Zone: d.timeZone()}
 	}
@@ -179,6 +186,8 @@ func (d *generator) window() audience.Window {
 	}
 	return audience.Window{Last: d.duration()}
 }
+
+func (d *generator) sliding() audience.Window { return audience.Window{Last: d.duration()} }
 
 func (d *generator) since() *audience.Match {
 	if !d.chance(15) {

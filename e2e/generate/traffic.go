@@ -45,6 +45,8 @@ type Traffic struct {
 	Merged bool
 	// Visitors is how many of the users, the last ones, send no userId. Most of their traits are public.
 	Visitors int
+	// FewTraits leaves out most of the visitors' traits, so that they can become blank.
+	FewTraits bool
 	// Entities, if not nil, adds the ids of entities to events. It draws from its own source.
 	Entities *Entities
 }
@@ -79,8 +81,10 @@ func (t *Traffic) Next(now int64) Message {
 	t.published++
 	user := pick(t.Source, t.users...)
 	doc := map[string]any{"userId": user}
+	visitor := slices.Index(t.users, user) >= len(t.users)-t.Visitors
+	traitless := visitor && t.FewTraits && t.chance(95)
 	switch {
-	case slices.Index(t.users, user) >= len(t.users)-t.Visitors:
+	case visitor:
 		if doc = map[string]any{"anonymousId": user}; t.chance(90) {
 			doc["origin"] = "public"
 		}
@@ -92,7 +96,7 @@ func (t *Traffic) Next(now int64) Message {
 	case t.chance(21):
 		doc["anonymousId"] = devices()[0]
 	}
-	if t.chance(15) {
+	if !traitless && t.chance(15) {
 		doc["traits"] = t.traits(now)
 		if now%3 == 0 && !t.SignIns && !t.Merged { // the auditor does not follow imports through merges
 			doc["imported"] = true
@@ -104,6 +108,9 @@ func (t *Traffic) Next(now int64) Message {
 		return m
 	}
 	fault := t.event(user, doc, now)
+	if traitless {
+		dropTraits(doc)
+	}
 	if t.chance(20) {
 		doc["origin"] = pick(t.Source, "public", "public", "server")
 		if doc["userId"] != nil && t.published%2 == 0 {
@@ -126,6 +133,14 @@ func (t *Traffic) Next(now int64) Message {
 		t.invalidate(&m, doc)
 	}
 	return m
+}
+
+// dropTraits removes a call's traits.
+func dropTraits(doc map[string]any) {
+	delete(doc, "traits")
+	if context, ok := doc["context"].(map[string]any); ok {
+		delete(context, "traits")
+	}
 }
 
 // devices returns the anonymous ids.

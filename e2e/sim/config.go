@@ -24,6 +24,8 @@ type Config struct {
 	Imports bool
 	// SmallEdits adds many rule changes that affect few users.
 	SmallEdits bool
+	// Blank draws audiences and traffic that leave many anonymous visitors blank.
+	Blank bool
 	// Loss makes a stream lose its tail, which weakens the checks.
 	Loss    Loss
 	Upgrade Upgrade

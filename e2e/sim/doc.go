@@ -8,6 +8,7 @@
 //	go test ./e2e/sim -run TestSimulation -seed 307 -v     # one seed, traced
 //	go test ./e2e/sim -run TestSignIns -links 5000         # identity merges
 //	go test ./e2e/sim -run TestEntities -entities 5000     # copies, owners and their erasure
+//	go test ./e2e/sim -run TestBlankVisitors -seeds 1000   # early expiry, in 300 runs
 //	go test ./e2e/sim -run TestLosses -losses 1000         # lost stream tails
 //	go test ./e2e/sim -run TestTwin -cases 100000          # differential test
 //	go test ./e2e/sim -run TestTwin -case 533 -v           # one case, shrunk
@@ -24,6 +25,8 @@
 //
 // TestEntities adds shared and owned entities to those runs. In every seed the auditor checks the copies and the
 // entities' transitions, and that no entity outlives the erasure of its owner.
+//
+// TestBlankVisitors draws audiences and traffic under which anonymous visitors expire early, and purges their snapshots.
 //
 // TestLosses removes a stream's tail and checks the guarantees that remain. TestEachRuleMatters disables the
 // rules of docs/protocol.md one at a time, and requires a seed to fail. For rule 11 it covers erasure and the

@@ -51,7 +51,7 @@ type driver struct {
 	// skips, if not nil, may replace a key's state instead of the step of a rule change.
 	skips func(s *session.Session, change rules.Input) bool
 	// stepped, if not nil, checks a state after each of its steps.
-	stepped func(s *session.Session) error
+	stepped func(s *session.Session, out *session.Output) error
 	// redate, if not nil, returns an input as a revision's backfill reads it.
 	redate func(revision uint64, in rules.Input) rules.Input
 	order  int // of the current message's next transition
@@ -239,7 +239,7 @@ func (d *driver) deliver(s *session.Session, in rules.Input) error {
 		}
 	}
 	if d.stepped != nil {
-		if err := d.stepped(s); err != nil {
+		if err := d.stepped(s, &out); err != nil {
 			return err
 		}
 	}

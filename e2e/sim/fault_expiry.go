@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -67,20 +68,48 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 func (w *world) purgeIdleKeys() {
 	for p := range partitions {
 		if w.cfg.Loss == LoseNothing && !w.behind(p) {
+			w.countBlankSnapshots(p)
 			w.faults["snapshot of a silent key removed"] += w.bus.ForgetKeys(p, idleRetention)
 		}
 	}
 }
 
-// behind reports whether an owner of p, or a write in flight, may date from before an idle key's last
-// message.
-func (w *world) behind(p int) bool {
-	var c partition.Checkpoint
+// countBlankSnapshots counts the snapshots that a purge of p removes only because their visitors were blank.
+func (w *world) countBlankSnapshots(p int) {
+	checkpoint := w.storedCheckpoint(p)
+	for _, key := range w.keys() {
+		w.bus.ReadSnapshot(p, partition.ReadSnapshot{Key: membership.UserKey(key)}, func(in partition.SnapshotRead) {
+			snapshot, err := partition.DecodeSnapshot(in.Data)
+			if err != nil || !partition.Forgettable(in.Data, &checkpoint, idleRetention) {
+				return
+			}
+			b, err := session.DecodeBaseline(in.Key, snapshot.State, w.userConfig())
+			if err == nil && b.Known && w.expiresEarly(snapshot.Revision, checkpoint.LogTime-b.Heard) {
+				w.faults["snapshot of a blank visitor removed"]++
+			}
+		})
+	}
+}
+
+// expiresEarly reports whether only a blank visitor can expire after so many milliseconds of silence.
+func (w *world) expiresEarly(revision uint64, silence int64) bool {
+	return silence < int64(cmp.Or(w.forgetAnonymous(revision), idleRetention)) && silence < int64(idleRetention)
+}
+
+// storedCheckpoint returns p's checkpoint, or the zero value if it has none.
+func (w *world) storedCheckpoint(p int) (c partition.Checkpoint) {
 	w.bus.ReadCheckpoint(p, func(in partition.CheckpointRead) {
 		if in.Checkpoint != nil {
 			c = *in.Checkpoint
 		}
 	})
+	return c
+}
+
+// behind reports whether an owner of p, or a write in flight, may date from before an idle key's last
+// message.
+func (w *world) behind(p int) bool {
+	c := w.storedCheckpoint(p)
 	requests, shortest := w.delayed, idleRetention
 	if w.hasVisitors() {
 		shortest = forgetAnonymousMin
@@ -111,14 +140,14 @@ func (w *world) changeOverdue() bool {
 // initialAudiences returns how many audiences a run starts with. Some runs have few, because with many nearly
 // every key is a member of one, and never expires.
 func (w *world) initialAudiences() int {
-	if w.cfg.Seed%4 == 0 {
+	if w.cfg.Seed%4 == 0 || w.cfg.Blank {
 		return 1 + w.source.IntN(3)
 	}
 	return audiencesMin
 }
 
 // In half of the runs some keys are anonymous visitors, and revisions set, change and
-// remove their retention.
+// remove their two retentions.
 
 const (
 	// visitors is how many of the keys never send a userId in the ordinary traffic.
@@ -128,27 +157,41 @@ const (
 	forgetAnonymousMin audience.Millis = 65 * 60 * 1000
 )
 
-func (w *world) hasVisitors() bool { return w.cfg.Loss == LoseNothing && w.cfg.Seed%8 >= 4 }
+func (w *world) hasVisitors() bool {
+	return w.cfg.Loss == LoseNothing && (w.cfg.Seed%8 >= 4 || w.cfg.Blank)
+}
 
 // forgetAnonymous is a revision's retention of anonymous visitors. It follows from the seed.
 func (w *world) forgetAnonymous(revision uint64) audience.Millis {
 	if !w.hasVisitors() {
 		return 0
 	}
+	if w.cfg.Blank { // it must not hide the shorter retention
+		return [...]audience.Millis{0, 100 * 60 * 1000}[w.cfg.Seed/2%2]
+	}
 	choices := [...]audience.Millis{forgetAnonymousMin, forgetAnonymousMin, 90 * 60 * 1000, 0, forgetAnonymousMin, 3 * 60 * 60 * 1000, 0}
 	return choices[(w.cfg.Seed/8+revision)%uint64(len(choices))]
 }
 
-// configure gives a rule set the settings of its revision.
-func (w *world) configure(set *rules.RuleSet) *rules.RuleSet {
-	return set.WithForgetAnonymous(w.forgetAnonymous(set.Revision()))
+// forgetBlank is a revision's retention of blank visitors. It follows from the seed.
+func (w *world) forgetBlank(revision uint64) audience.Millis {
+	if !w.hasVisitors() {
+		return 0
+	}
+	choices := [...]audience.Millis{forgetAnonymousMin, forgetAnonymousMin, forgetAnonymousMin, 0, forgetAnonymousMin, 80 * 60 * 1000}
+	return choices[(w.cfg.Seed+revision/2)%uint64(len(choices))]
 }
 
-// retentions returns each revision's retention of anonymous visitors, for the auditor.
-func (w *world) retentions() map[uint64]audience.Millis {
+// configure gives a rule set the settings of its revision.
+func (w *world) configure(set *rules.RuleSet) *rules.RuleSet {
+	return set.WithForgetAnonymous(w.forgetAnonymous(set.Revision())).WithForgetBlank(w.forgetBlank(set.Revision()))
+}
+
+// retentions returns a retention of each revision, for the auditor.
+func (w *world) retentions(of func(revision uint64) audience.Millis) map[uint64]audience.Millis {
 	all := make(map[uint64]audience.Millis)
 	for revision := range uint64(len(w.bus.Definitions()) + 1) {
-		all[revision] = w.forgetAnonymous(revision)
+		all[revision] = of(revision)
 	}
 	return all
 }

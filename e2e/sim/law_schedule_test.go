@@ -57,7 +57,7 @@ func TestLawOmittedDeadlines(t *testing.T) {
 		c := drawManyEdits(seed)
 		cfg := session.Config{Forget: idleRetention, NoActivity: generate.NoActivity()}
 		d := newDriverOf(nil, cfg, compileWithRetentions(t, c, seed))
-		d.stepped = func(s *session.Session) error { return checkSchedule(s, cfg.Forget, seen) }
+		d.stepped = func(s *session.Session, _ *session.Output) error { return checkSchedule(s, cfg.Forget, seen) }
 		for i := range c.log {
 			if err := d.read(&c.log[i], c.applied[c.log[i].Seq]); err != nil {
 				t.Fatalf("case %d: %v", seed, err)

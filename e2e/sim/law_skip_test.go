@@ -51,7 +51,7 @@ func drawManyEdits(seed uint64) *twinCase {
 	return c
 }
 
-// compileWithRetentions compiles a case's revisions. For half of the seeds they have changing retentions of visitors.
+// compileWithRetentions compiles a case's revisions. For most seeds they have changing retentions of visitors.
 func compileWithRetentions(t *testing.T, c *twinCase, seed uint64) map[uint64]*rules.RuleSet {
 	t.Helper()
 	sets, err := compileAll(c.revisions)
@@ -59,7 +59,9 @@ func compileWithRetentions(t *testing.T, c *twinCase, seed uint64) map[uint64]*r
 		t.Fatal(err)
 	}
 	for revision, set := range sets {
-		sets[revision] = set.WithForgetAnonymous(audience.Millis(seed / 2 % 2 * (1 + revision/3%3) * 40 * 60 * 1000))
+		anonymous := audience.Millis(seed / 2 % 2 * (1 + revision/3%3) * 40 * 60 * 1000)
+		blank := audience.Millis(seed / 4 % 2 * (revision / 4 % 3) * 35 * 60 * 1000)
+		sets[revision] = set.WithForgetAnonymous(anonymous).WithForgetBlank(blank)
 	}
 	return sets
 }

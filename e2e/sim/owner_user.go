@@ -69,7 +69,11 @@ func (o *owner) deliver(e *partition.Deliver) partition.Input {
 		o.w.fault("panic in a step")
 		in.Event = nil
 	}
+	heard, revision := s.Heard(), s.Rules().Revision()
 	out, err := s.Step(o.scratch, in)
+	if out.Expired != 0 && o.w.expiresEarly(revision, out.Expired-heard) {
+		o.w.faults["blank visitor expired"]++
+	}
 	answer := &partition.Stepped{Key: e.Key, Skipped: out.Skipped, Next: out.Next, Transitions: slices.Clone(out.Transitions), Transfers: out.Transfers, Left: out.Left, Erase: out.Erase}
 	answer.Extent = s.Extent(&in)
 	if err != nil {

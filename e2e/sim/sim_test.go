@@ -251,6 +251,29 @@ func TestSmallEdits(t *testing.T) {
 	}
 }
 
+// TestBlankVisitors runs seeds in which anonymous visitors often expire early, with edits of both sizes and with merges.
+func TestBlankVisitors(t *testing.T) {
+	first, n := *firstFlag, uint64(1+*seedsFlag/10)
+	if *seedFlag >= 0 {
+		first, n = uint64(*seedFlag), 1
+	}
+	faults := make(map[string]int)
+	for _, cfg := range []Config{{Language: drawn()}, {SmallEdits: true, Language: drawn()}, {SignIns: true}} {
+		cfg.Blank = true
+		for _, r := range runSeeds(first, n, cfg) {
+			if add(faults, r.report.Faults); r.report.Red() {
+				t.Errorf("seed %d, small edits %t, merges %t: %v\n%s", r.seed, cfg.SmallEdits, cfg.SignIns, r.report.Err, lines(r.report.Differences))
+			}
+		}
+	}
+	t.Log("\n" + table(faults))
+	if *seedFlag < 0 {
+		checkCovered(t, "fault", faults, []string{
+			"blank visitor expired", "snapshot of a blank visitor removed", "forgotten key came back", "crash", "change of rules", "user skipped by a change",
+		})
+	}
+}
+
 // TestLosses runs seeds that lose the tail of a stream.
 func TestLosses(t *testing.T) {
 	first, n := *firstFlag, uint64(*lossesFlag)

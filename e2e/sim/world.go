@@ -120,6 +120,10 @@ func newWorld(cfg Config) *world {
 		w.traffic.Visitors, w.expired = visitors, make(map[membership.UserKey][]int64)
 	}
 	w.audiences = generate.New(cfg.Seed, 3).Audiences(cfg.Language, start)
+	if cfg.Blank {
+		w.audiences.Gated().Sessionless()
+		w.traffic.FewTraits = true
+	}
 	if cfg.Language == generate.Whole && cfg.Seed%5 == 3 {
 		w.values = generate.New(cfg.Seed, 29).Values(start)
 	}

@@ -24,18 +24,18 @@ const anonymousView = `{"event":"View","anonymousId":"a","properties":{"price":1
 // visitor is the key "a" under the retentions of a new installation.
 type visitor struct {
 	*session.Session
-	t   *testing.T
+	t   testing.TB
 	ev  *rules.Evaluator
 	seq uint64
 }
 
-func withRetentions(t *testing.T, revision uint64, definitions string) *rules.RuleSet {
+func withRetentions(t testing.TB, revision uint64, definitions string) *rules.RuleSet {
 	t.Helper()
 	return compileYAML(t, revision, definitions).WithForgetAnonymous(keepOthers).WithForgetBlank(keepBlank)
 }
 
 // newVisitor returns a visitor who has sent events at the start.
-func newVisitor(t *testing.T, set *rules.RuleSet, events ...string) *visitor {
+func newVisitor(t testing.TB, set *rules.RuleSet, events ...string) *visitor {
 	t.Helper()
 	v := &visitor{Session: session.New("a", set, session.Config{Forget: keepUsers}), t: t, ev: rules.NewEvaluator()}
 	for _, body := range events {
@@ -96,7 +96,7 @@ func TestWhenAVisitorIsBlank(t *testing.T) {
 		{"an ended membership", member, anonymousView, keepBlank},
 		{"an ended sequence", "audience: b\nwhen: {sequence: [{event: View}, {event: Add}], within: 1d}", anonymousView, keepBlank},
 		{"a lifetime without an event", "audience: b\nwhen: {event: Add, within: lifetime}", anonymousView, keepBlank},
-		{"an entity's session number", "{entity: cart, id: cart_id}\n---\n{audience: b, scope: cart, when: {session: number, gt: 1}}", anonymousView, keepBlank},
+		{"an entity's session number", "{entity: cart, id: cart_id, events: [View, Add]}\n---\n{audience: b, scope: cart, when: {session: number, gt: 1}}", anonymousView, keepBlank},
 
 		{"a long window", fmt.Sprintf(thrice, "9d"), anonymousView, 9 * oneDay},
 		{"a calendar window", fmt.Sprintf(thrice, "{this: week}"), anonymousView, 8 * oneDay},
@@ -122,7 +122,7 @@ func TestWhenAVisitorIsBlank(t *testing.T) {
 		{"a public trait", never, `{"type":"identify","anonymousId":"a","traits":{"x":1},"origin":"public"}`, keepOthers},
 		{"a withdrawal", "consent: ads", `{"type":"identify","anonymousId":"a","traits":{"ads":false},"origin":"public"}`, keepOthers},
 		{"a dedupId", never, `{"event":"View","anonymousId":"a","dedupId":"o-1"}`, keepOthers},
-		{"an owned entity", "{entity: cart, id: cart_id, owned: true}", `{"event":"View","anonymousId":"a","origin":"public","properties":{"cart_id":"c"}}`, keepOthers},
+		{"an owned entity", "{entity: cart, id: cart_id, events: [View, Add], owned: true}", `{"event":"View","anonymousId":"a","origin":"public","properties":{"cart_id":"c"}}`, keepOthers},
 		{"a user id", never, `{"event":"View","userId":"a"}`, keepUsers},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -251,9 +251,25 @@ func TestWhichDeadlineIsStored(t *testing.T) {
 	}
 }
 
+// BenchmarkSchedule measures what a save adds for a visitor with one deadline to omit, beside the snapshot's encoding.
+func BenchmarkSchedule(b *testing.B) {
+	v := newVisitor(b, withRetentions(b, 1, "audience: b\nwhen: {all: [{event: View, within: 1d}, {trait: plan, eq: pro}]}"), anonymousView)
+	b.Run("schedule", func(b *testing.B) {
+		for b.Loop() {
+			v.Schedule(v.ev)
+		}
+	})
+	b.Run("encode", func(b *testing.B) {
+		var encoded []byte
+		for b.Loop() {
+			encoded = v.Encode(encoded[:0])
+		}
+	})
+}
+
 func TestEntityKeepsEveryDeadline(t *testing.T) {
 	t.Parallel()
-	set := withRetentions(t, 1, "{entity: cart, id: cart_id}\n---\n{audience: b, scope: cart, when: {all: [{event: View, within: 1d}, {event: Add}]}}")
+	set := withRetentions(t, 1, "{entity: cart, id: cart_id, events: [View, Add]}\n---\n{audience: b, scope: cart, when: {all: [{event: View, within: 1d}, {event: Add}]}}")
 	v := newVisitor(t, set)
 	event, err := set.DecodeEvent([]byte(`{"event":"View","anonymousId":"a","properties":{"cart_id":"c"}}`), membership.JSON)
 	if err != nil {

@@ -9,6 +9,38 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// The auditor takes an early expiry only for a visitor who may be blank. It then counts a resent event again.
+func TestEarlyExpiryNeedsABlankVisitor(t *testing.T) {
+	t.Parallel()
+	const start, retention = 1_000_000, 10_000
+	view := func(seq uint64, at int64) Message {
+		return Message{Seq: seq, Time: at * 1_000_000, Kind: subject.KindEvents, Payload: []byte(`{"event":"View","anonymousId":"a","messageId":"m"}`)}
+	}
+	viewed := func(key membership.AudienceKey, times float64, within audience.Window) audience.Versioned {
+		return audience.Versioned{Version: 1, Definition: &audience.Definition{Audience: key, When: &audience.Count{
+			Match: audience.Match{Call: audience.Track, Names: []string{"View"}}, Count: []audience.Operator{{Op: audience.OpGte, Operand: times}}, Within: within,
+		}}}
+	}
+	for name, c := range map[string]struct {
+		within      audience.Window
+		reported    int64
+		transitions int
+	}{
+		"blank":           {audience.Window{Last: 5000}, retention, 3},
+		"too early":       {audience.Window{Last: 5000}, retention - 1, 2},
+		"within a window": {audience.Window{Last: 2 * retention}, retention, 2},
+		"a lifetime":      {audience.Window{Lifetime: true}, retention, 2},
+	} {
+		v, err := Partition(Config{
+			Partitions: 1, Idle: 1000, Revisions: map[uint64][]audience.Versioned{0: {viewed("now", 1, audience.Window{Last: 100}), viewed("twice", 2, c.within)}},
+			ForgetBlank: map[uint64]audience.Millis{0: retention}, Expired: map[membership.UserKey][]int64{"a": {start + c.reported}},
+		}, slices.Values([]Message{view(1, start), view(2, start+3*retention)}))
+		if err != nil || len(v.Transitions) != c.transitions {
+			t.Errorf("%s: got %d transitions, %v; want %d", name, len(v.Transitions), err, c.transitions)
+		}
+	}
+}
+
 // The auditor takes a reported expiry only between the bounds that it derives itself.
 func TestReportedExpiryIsBounded(t *testing.T) {
 	t.Parallel()

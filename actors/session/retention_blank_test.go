@@ -99,6 +99,7 @@ func TestWhenAVisitorIsBlank(t *testing.T) {
 		{"an entity's session number", "{entity: cart, id: cart_id, events: [View, Add]}\n---\n{audience: b, scope: cart, when: {session: number, gt: 1}}", anonymousView, keepBlank},
 
 		{"a long window", fmt.Sprintf(thrice, "9d"), anonymousView, 9 * oneDay},
+		{"an omitted deadline", "audience: b\nwhen: {all: [{event: View, within: 40d}, {event: Add}]}", anonymousView, 40 * oneDay},
 		{"a calendar window", fmt.Sprintf(thrice, "{this: week}"), anonymousView, 8 * oneDay},
 		{"a value's window", "attribute: b\nvalue: {max: price, of: View, within: 9d}", anonymousView, 9 * oneDay},
 		{"a long membership", "audience: b\nwhen: {event: View, within: 9d}", anonymousView, 9*oneDay + 1},
@@ -176,8 +177,9 @@ func TestSlotOfABlankVisitor(t *testing.T) {
 // A sweep must rewrite each snapshot whose expiry an edit moves, and must not revive a visitor who has expired.
 func TestEditsReachBlankVisitors(t *testing.T) {
 	t.Parallel()
-	const shop = "audience: b\nwhen: {all: [{event: View, within: 1d}, {trait: plan, eq: pro}]}\n---\n"
+	const shop = "audience: b\nwhen: {all: [{event: View, within: 1d}, {event: View, within: 3d}, {trait: plan, eq: pro}]}\n---\n"
 	const unrelated = shop + "audience: c\nwhen: {event: Other, within: 1d}"
+	const meanwhile = shop + "audience: c\nwhen: {all: [{event: View, within: 3d}, {not: {event: View, within: 1d}}]}"
 	const numbered = shop + "audience: c\nwhen: {all: [{event: Other, within: 1d}, {session: number, gt: 1}]}"
 	from := withRetentions(t, 1, shop)
 	for _, c := range []struct {
@@ -189,6 +191,7 @@ func TestEditsReachBlankVisitors(t *testing.T) {
 	}{
 		{"unrelated, after an omitted deadline", withRetentions(t, 2, unrelated), 2, true, true, keepBlank},
 		{"unrelated, after the expiry", withRetentions(t, 2, unrelated), 6, true, true, 0},
+		{"true only before the edit", withRetentions(t, 2, meanwhile), 4, false, false, keepBlank},
 		{"a session number", withRetentions(t, 2, numbered), 2, false, false, keepOthers},
 		{"a session number, after the expiry", withRetentions(t, 2, numbered), 6, false, false, 0},
 		{"a longer retention", withRetentions(t, 2, unrelated).WithForgetBlank(7 * oneDay), 2, false, false, 7 * oneDay},

@@ -52,14 +52,19 @@ const anyLink = -1
 // noteResponse removes the open link to which a transfer responds.
 func noteResponse(open map[membership.UserKey]int64, t *rules.Transfer) {
 	at, isOpen := open[t.From]
-	if !isOpen || t.Recalled || (at != t.Link.At && at != anyLink) {
+	if !isOpen || t.Recalled {
+		return
+	}
+	if t.Kind == rules.PastTransfer && t.Partial { // a later link replaces an earlier one, since an id responds in order
+		open[t.From] = anyLink
+		return
+	}
+	if at != t.Link.At && at != anyLink {
 		return
 	}
 	isSelfLink := t.Kind == rules.LinkTransfer && t.From == t.To
-	switch {
-	case t.Kind == rules.PastTransfer && t.Partial:
-		open[t.From] = anyLink
-	case isSelfLink, t.Kind == rules.PastTransfer, t.Kind == rules.AnswerTransfer && !t.Partial:
+	isAnswer := t.Kind == rules.AnswerTransfer && !t.Partial
+	if isSelfLink || isAnswer || t.Kind == rules.PastTransfer {
 		delete(open, t.From)
 	}
 }

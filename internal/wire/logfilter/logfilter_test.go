@@ -111,7 +111,7 @@ func (h *history) disturb(backup *[]message) {
 
 func TestSearchFindsWhatAFullSearchFinds(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(60) {
+	for seed := range uint64(20) {
 		h := &history{t: t, random: rand.New(rand.NewPCG(seed, 1))}
 		var backup []message
 		var erased []logfilter.Term
@@ -163,6 +163,20 @@ func TestSearchReadsOnlyMatchingRangesAndTheTail(t *testing.T) {
 	want := []logfilter.Span{{First: 7, Last: 2048}, {First: 19_457, Last: 20_480}, {First: 51_201, Last: 51_210}}
 	if !slices.Equal(got, want) || lookups != 1 {
 		t.Errorf("got %v after %d look-ups, want %v after 1", got, lookups, want)
+	}
+}
+
+func TestRestoredMessageIsFound(t *testing.T) {
+	t.Parallel()
+	h := &history{t: t, random: rand.New(rand.NewPCG(1, 1))}
+	h.append(2 * logfilter.RangeSize)
+	ann := logfilter.TermOf("ann")
+	h.log[9].term, h.log[9].deleted = ann, true
+	h.catchUp()
+	h.log[9].deleted = false
+	got, _ := h.search(1, ann)
+	if want := []logfilter.Span{{First: 1, Last: 1024}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -31,7 +31,7 @@ func Absent(set *rules.RuleSet, key membership.UserKey, audience membership.Audi
 
 // Explain explains a membership as of the instant at, in Unix milliseconds, after every message that the
 // user's partition has read. The instant is clamped to the time between the user's last message and next
-// deadline. The error wraps [ErrAudience] if the audience does not exist, or [ErrScope]; the others are those of
+// deadline with an output. The error wraps [ErrAudience] if the audience does not exist, or [ErrScope]; the others are those of
 // [Node.Inspect].
 func (n *Node) Explain(ctx context.Context, key membership.UserKey, audience membership.AudienceKey, at int64) (*membership.Explanation, error) {
 	x, _, err := n.explain(ctx, key, audience, at, false)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-var entitiesFlag = flag.Int("entities", 10, "seeds of TestEntities")
+var entitiesFlag = flag.Int("entities", 20, "seeds of TestEntities")
 
 // TestEntities is the simulation with entities beside identity merges.
 func TestEntities(t *testing.T) {

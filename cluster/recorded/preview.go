@@ -36,6 +36,7 @@ type Preview struct {
 	spread       *distribution // nil unless a distribution was requested
 	dormant      *rules.Replay // the backfill of a change that moves only the users whom it finds; else nil
 	exactMax     uint64        // exactCountMax; tests lower it
+	rateMax      float64       // countRateMax; likewise
 	// recalled holds the backfills of anonymous history, by revision and partition. It stays empty if there
 	// are no identity merges.
 	recalled map[uint64][][]dryrun.Message
@@ -72,7 +73,8 @@ func (r *Installation) newPreview(ctx context.Context, drafts []*audience.Defini
 	if drafts, err = listdef.Resolve(h.current, drafts, prune); err != nil {
 		return nil, err
 	}
-	v := &Preview{installation: r, history: h, drafts: drafts, exactMax: exactCountMax, sessions: r.conn.OpenSessions(ctx), recalled: make(map[uint64][][]dryrun.Message)}
+	v := &Preview{installation: r, history: h, drafts: drafts, exactMax: exactCountMax, rateMax: countRateMax}
+	v.sessions, v.recalled = r.conn.OpenSessions(ctx), make(map[uint64][][]dryrun.Message)
 	v.scoped = slices.ContainsFunc(drafts, func(d *audience.Definition) bool { return d.Scope != "" })
 	kept := h.current
 	if prune {

@@ -69,7 +69,7 @@ func (v *Preview) affectedSince(ctx context.Context, p int) (since int64, share 
 
 // Total counts all partitions with count, which calls [Preview.Count], and reports the running total. If a limit
 // other than 0 passes first, the last report is extrapolated from the partitions so far or from a sample, and is
-// [Forecast.Rough]. A small installation is always counted.
+// [Forecast.Rough]. A small installation is always counted, and a very large one is sampled at once.
 func (v *Preview) Total(ctx context.Context, limit time.Duration, count func(context.Context, int) (*Forecast, error), report func(*Forecast)) error {
 	partitions, counting := v.installation.Settings.Partitions, ctx
 	size, err := v.size(ctx, 0)
@@ -77,6 +77,13 @@ func (v *Preview) Total(ctx context.Context, limit time.Duration, count func(con
 		return err
 	}
 	if limit > 0 && size*uint64(partitions) > v.exactMax {
+		reads, err := v.readsOfFirst(ctx, size)
+		if err != nil {
+			return err
+		}
+		if reads > v.rateMax*max(limit, time.Second).Seconds() {
+			return v.extrapolate(ctx, &Forecast{}, report)
+		}
 		var cancel context.CancelFunc
 		counting, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
@@ -96,6 +103,28 @@ func (v *Preview) Total(ctx context.Context, limit time.Duration, count func(con
 		report(copied)
 	}
 	return nil
+}
+
+// countRateMax is the messages or users per second that a count can read at best. A count that needs more for its
+// first partition would be abandoned, and only delay the change.
+const countRateMax = 200_000
+
+// readsOfFirst estimates how many messages or users the count of the first partition reads, from its size. That
+// includes the anonymous history in all logs.
+func (v *Preview) readsOfFirst(ctx context.Context, size uint64) (float64, error) {
+	_, share, err := v.affectedSince(ctx, 0)
+	if err != nil {
+		return 0, err
+	}
+	newest, err := v.history.At(ctx, v.history.Newest)
+	if err != nil {
+		return 0, err
+	}
+	passes := 1
+	if v.linked && rules.NewReplay(newest, v.next) != nil {
+		passes += v.installation.Settings.Partitions
+	}
+	return share * float64(size) * float64(passes), nil
 }
 
 func (v *Preview) extrapolate(ctx context.Context, part *Forecast, report func(*Forecast)) (err error) {

@@ -2,6 +2,7 @@ package recorded_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -71,6 +72,20 @@ func TestSlowCountEndsWithAnEstimate(t *testing.T) {
 		if leave := got.Moves("viewers").Leave; !got.Rough || got.Done != got.Of || leave < people*9/10 || leave > people*11/10 {
 			t.Errorf("after %d partitions: got %d exits in %+v, want a final estimate of about %d", counted, leave, got, people)
 		}
+	}
+}
+
+func TestHopelessCountIsNotBegun(t *testing.T) {
+	t.Parallel()
+	v, err := storedViewers(t).Moves(t.Context(), parsed(t, "{audience: viewers, when: {event: Liked, within: 1h}}"), false)
+	testutil.Must(t, err)
+	v.TreatAsLarge()
+	v.CountPerSecond(1)
+	count := func(context.Context, int) (*recorded.Forecast, error) { return nil, errors.New("a count was begun") }
+	var got *recorded.Forecast
+	testutil.Must(t, v.Total(t.Context(), time.Second, count, func(f *recorded.Forecast) { got = f }))
+	if !got.Rough || got.Done != got.Of || got.Moves("viewers").Leave == 0 {
+		t.Errorf("got %+v, want a final estimate with exits", got)
 	}
 }
 

@@ -946,6 +946,8 @@ components:
         elapsed:
           format: int64
           type: integer
+        live:
+          type: boolean
         remaining:
           format: int64
           type: integer
@@ -1019,6 +1021,10 @@ components:
           $ref: "#/components/schemas/ChangeProgress"
         commit:
           type: string
+        completeRevision:
+          format: int64
+          minimum: 0
+          type: integer
         destinations:
           items:
             $ref: "#/components/schemas/DestinationStatus"
@@ -1034,6 +1040,10 @@ components:
           $ref: "#/components/schemas/Latency"
         lateness:
           $ref: "#/components/schemas/Latency"
+        liveRevision:
+          format: int64
+          minimum: 0
+          type: integer
         members:
           items:
             $ref: "#/components/schemas/MemberStatus"

@@ -45,6 +45,10 @@ type ClusterStatus struct {
 	Lateness     *Latency                       `json:"lateness,omitempty"` // likewise, from a deadline to its transition
 	LastHandOver *ChangeOfHands                 `json:"lastHandOver,omitempty"`
 	Change       *ChangeProgress                `json:"change,omitempty"` // absent unless a definition change is under way
+	// LiveRevision is the newest revision that every log has, and CompleteRevision the newest that has also reached
+	// every stored user. Both are absent while a partition's owner is unknown or silent.
+	LiveRevision     uint64 `json:"liveRevision,omitempty"`
+	CompleteRevision uint64 `json:"completeRevision,omitempty"`
 	// Destinations has the stored ones, and then all webhooks as one without a name.
 	Destinations []destination.Status `json:"destinations,omitempty"`
 	Syncs        []syncs.Status       `json:"syncs,omitempty"` // the stored ones
@@ -251,6 +255,7 @@ func clusterStatus(name string, peers []cluster.Peer, report []*nodeReport, reco
 		}
 	}
 	s.Change = changeProgress(s.Partitions)
+	s.LiveRevision, s.CompleteRevision = liveRevision(s.Partitions), s.Applied()
 	return s
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
@@ -11,6 +12,8 @@ type ChangeProgress struct {
 	actors.ChangeStatus
 	// Remaining estimates the milliseconds until the stage ends. It is absent until there is a basis for that.
 	Remaining int64 `json:"remaining,omitempty"`
+	// Live reports that every log has the change, so that it applies to each visitor who sends an event.
+	Live bool `json:"live,omitempty"`
 }
 
 // estimateAfter is how long a stage must have run before its rate is extrapolated.
@@ -38,6 +41,8 @@ func changeProgress(partitions []OwnedPartition) *ChangeProgress {
 			done++
 		}
 	}
+	lacks := func(p OwnedPartition) bool { return max(p.Revision, p.Stopped) < all.Revision }
+	all.Live = all.Stage == actors.StageSweep && !slices.ContainsFunc(partitions, lacks)
 	all.Done = done / float64(len(partitions))
 	if all.Done > 0 && all.Elapsed >= estimateAfter.Milliseconds() {
 		all.Remaining = int64(float64(all.Elapsed) * (1 - all.Done) / all.Done)
@@ -50,4 +55,14 @@ func precedes(a, b *actors.ChangeStatus) bool {
 		return a.Revision < b.Revision
 	}
 	return a.Stage == actors.StageBackfill && b.Stage == actors.StageSweep
+}
+
+// liveRevision returns the newest revision that every partition has activated.
+func liveRevision(partitions []OwnedPartition) (revision uint64) {
+	for i := range partitions {
+		if i == 0 || partitions[i].Revision < revision {
+			revision = partitions[i].Revision
+		}
+	}
+	return revision
 }

@@ -19,13 +19,15 @@ func TestChangeProgressCoversEarliestStage(t *testing.T) {
 		a, b status
 		want ChangeProgress
 	}{
-		"taking turns":     {status{Change: backfill(2, 0, 3000)}, status{Change: backfill(2, 0.5, 4000)}, ChangeProgress{*backfill(2, 0.25, 4000), 12_000}},
-		"one is unowned":   {status{}, status{Change: sweep(0.5)}, ChangeProgress{*sweep(0.25), 27_000}},
-		"one is finished":  {status{Revision: 2}, status{Change: sweep(0.5)}, ChangeProgress{*sweep(0.75), 3000}},
-		"a later stage":    {status{Change: sweep(0)}, status{Change: backfill(2, 0, 3000)}, ChangeProgress{*backfill(2, 0.5, 3000), 3000}},
-		"a later revision": {status{Change: backfill(3, 0, 1)}, status{Change: sweep(0)}, ChangeProgress{*sweep(0.5), 9000}},
-		"just begun":       {status{}, status{Change: backfill(2, 0.5, 10)}, ChangeProgress{*backfill(2, 0.25, 10), 0}},
-		"nothing done":     {status{}, status{Change: sweep(0)}, ChangeProgress{*sweep(0), 0}},
+		"taking turns":     {status{Change: backfill(2, 0, 3000)}, status{Change: backfill(2, 0.5, 4000)}, ChangeProgress{*backfill(2, 0.25, 4000), 12_000, false}},
+		"one is unowned":   {status{}, status{Change: sweep(0.5)}, ChangeProgress{*sweep(0.25), 27_000, false}},
+		"one is finished":  {status{Revision: 2}, status{Change: sweep(0.5)}, ChangeProgress{*sweep(0.75), 3000, false}},
+		"live":             {status{Revision: 2}, status{Revision: 2, Change: sweep(0.5)}, ChangeProgress{*sweep(0.75), 3000, true}},
+		"a live stop":      {status{Stopped: 3, Change: sweep(0)}, status{Stopped: 3, Change: sweep(0)}, ChangeProgress{*sweep(0), 0, true}},
+		"a later stage":    {status{Change: sweep(0)}, status{Change: backfill(2, 0, 3000)}, ChangeProgress{*backfill(2, 0.5, 3000), 3000, false}},
+		"a later revision": {status{Change: backfill(3, 0, 1)}, status{Change: sweep(0)}, ChangeProgress{*sweep(0.5), 9000, false}},
+		"just begun":       {status{}, status{Change: backfill(2, 0.5, 10)}, ChangeProgress{*backfill(2, 0.25, 10), 0, false}},
+		"nothing done":     {status{}, status{Change: sweep(0)}, ChangeProgress{*sweep(0), 0, false}},
 	} {
 		got := changeProgress([]OwnedPartition{{PartitionStatus: c.a}, {PartitionStatus: c.b}})
 		if got == nil || *got != c.want {

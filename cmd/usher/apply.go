@@ -53,9 +53,10 @@ overwrite a concurrent change, or if an edit of holdout or goal would end a
 measurement, whose result it prints. It also asks before it deletes an entity,
 or declares one whose prefix existing users have; --yes confirms all of these.
 It returns when the revision is active on every partition and its transitions
-are stored. Meanwhile it shows the progress and the remaining time. Unless you
-set --wait, only time without progress counts toward that limit. To cancel a
-backfill, delete the audience or apply its active version again.
+are stored. Meanwhile it shows the progress, the remaining time, and when the
+change is live for visitors. Unless you set --wait, only time without progress
+counts toward that limit. To cancel a backfill, delete the audience or apply its
+active version again.
 
 If counting takes over 4 seconds, the preview is an estimate from a sample, and
 apply asks before it changes or deletes any definition. It is exact with
@@ -325,15 +326,21 @@ func awaitRevision(ctx context.Context, term *terminal, in admin.Installation, c
 		return nil
 	}
 	start := time.Now()
-	status, err := awaitApplied(ctx, term, in, change, limit)
+	say := serialized(term.say)
+	stopAnnouncing := announceLive(ctx, say, in, revision)
+	status, err := awaitApplied(ctx, say, in, change, limit)
+	announced := stopAnnouncing()
 	switch {
 	case err == nil && !status.InForce(revision):
 		term.say("stopped on %s after %s; any other pending edits become active with revision %d",
 			count(len(status.Partitions), "partition"), shortDuration(time.Since(start)), revision)
 		return nil
 	case err == nil:
-		term.say("revision %d active on %s after %s", revision,
-			count(len(status.Partitions), "partition"), shortDuration(time.Since(start)))
+		text := fmt.Sprintf("revision %d active on %s after %s", revision, count(len(status.Partitions), "partition"), shortDuration(time.Since(start)))
+		if announced && status.Applied() >= revision {
+			text += ", and complete"
+		}
+		term.say("%s", text)
 		if status.InForce(revision + 1) {
 			term.say("a later change is active too, and may have cancelled this one; `usher get` lists the current versions")
 		}

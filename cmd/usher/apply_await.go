@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
@@ -61,8 +62,21 @@ func (l waitLimit) awaitChange(ctx context.Context, in admin.Installation, chang
 	}
 }
 
+// sayFunc is [terminal.say].
+type sayFunc func(format string, args ...any)
+
+// serialized returns a say that several goroutines may call.
+func serialized(say sayFunc) sayFunc {
+	var mu sync.Mutex
+	return func(format string, args ...any) {
+		mu.Lock()
+		defer mu.Unlock()
+		say(format, args...)
+	}
+}
+
 // awaitApplied is [node.AwaitChange] with periodic messages about what it waits for.
-func awaitApplied(ctx context.Context, term *terminal, in admin.Installation, change *bus.Change, limit waitLimit) (*node.ClusterStatus, error) {
+func awaitApplied(ctx context.Context, say sayFunc, in admin.Installation, change *bus.Change, limit waitLimit) (*node.ClusterStatus, error) {
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	timeout := time.AfterFunc(limit.Duration, giveUp)
@@ -80,16 +94,45 @@ func awaitApplied(ctx context.Context, term *terminal, in admin.Installation, ch
 		cancel()
 		switch {
 		case err == nil:
-			term.say("%s%s", formatWait(status, change), formatSilentNodes(status))
+			say("%s%s", formatWait(status, change), formatSilentNodes(status))
 			if limit.renewed && status.Change != nil && status.Change.Done != done {
 				done = status.Change.Done
 				timeout.Reset(limit.Duration)
 			}
 		case errors.Is(err, node.ErrNoAnswer):
-			term.say("revision %d is stored, but no node responds; run `usher doctor`", change.Revision)
+			say("revision %d is stored, but no node responds; run `usher doctor`", change.Revision)
 		case errors.Is(err, admin.ErrUnreachable) && ctx.Err() == nil:
-			term.say("revision %d is stored; still waiting: %v", change.Revision, err)
+			say("revision %d is stored; still waiting: %v", change.Revision, err)
 		}
+	}
+}
+
+// liveEvery is how often a wait checks whether its change is live.
+const liveEvery = 200 * time.Millisecond
+
+// announceLive says when a revision became live for visitors, unless the wait ends within sweepWait of that. The
+// returned function ends it, and reports whether it said so.
+func announceLive(ctx context.Context, say sayFunc, in admin.Installation, revision uint64) (stop func() (said bool)) {
+	ctx, cancel := context.WithCancel(ctx)
+	began, said := time.Now(), make(chan bool, 1)
+	go func() {
+		defer close(said)
+		for live := false; !live; {
+			if retry.Sleep(ctx, liveEvery) != nil {
+				return
+			}
+			status, err := in.Status(ctx)
+			live = err == nil && status.InForce(revision)
+		}
+		took := time.Since(began)
+		if retry.Sleep(ctx, sweepWait) == nil {
+			say("revision %d is live for visitors after %s; updating stored users", revision, shortDuration(took))
+			said <- true
+		}
+	}()
+	return func() bool {
+		cancel()
+		return <-said
 	}
 }
 
@@ -152,6 +195,9 @@ func formatChange(c *node.ChangeProgress) string {
 	}
 	if c.Stage == actors.StageBackfill {
 		text += "; stored users are updated next"
+	}
+	if c.Live {
+		text += "; live for visitors"
 	}
 	return text
 }

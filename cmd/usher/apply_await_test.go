@@ -75,6 +75,51 @@ func TestStopWaitsOnlyForExits(t *testing.T) {
 	}
 }
 
+// lateSweep is an installation whose change is live after two seconds, and complete after a given time.
+type lateSweep struct {
+	admin.Installation
+	began    time.Time
+	complete time.Duration
+}
+
+func (s *lateSweep) Status(context.Context) (*node.ClusterStatus, error) {
+	p := actors.PartitionStatus{Revision: 1}
+	switch elapsed := time.Since(s.began); {
+	case elapsed >= s.complete:
+		p.Revision = 2
+	case elapsed >= 2*time.Second:
+		p.Revision, p.Applying = 2, 2
+	}
+	return &node.ClusterStatus{Ready: true, Partitions: []node.OwnedPartition{{PartitionStatus: p}}}, nil
+}
+
+func (s *lateSweep) AwaitChange(ctx context.Context, _ *bus.Change) (*node.ClusterStatus, error) {
+	select {
+	case <-time.After(s.complete - time.Since(s.began)):
+		return s.Status(ctx)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func TestApplySaysWhenALongChangeIsLiveAndComplete(t *testing.T) {
+	t.Parallel()
+	for complete, want := range map[time.Duration]string{
+		2500 * time.Millisecond: "revision 2 active on 1 partition after 2500 ms\n",
+		4 * time.Second: "revision 2 is live for visitors after 2000 ms; updating stored users\n" +
+			"revision 2 active on 1 partition after 4000 ms, and complete\n",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var said strings.Builder
+			in := &lateSweep{began: time.Now(), complete: complete}
+			err := awaitRevision(t.Context(), &terminal{err: &said}, in, &bus.Change{Revision: 2}, waitLimit{Duration: time.Hour})
+			if err != nil || said.String() != want {
+				t.Errorf("complete after %v: got %q, %v; want %q", complete, said.String(), err, want)
+			}
+		})
+	}
+}
+
 func TestFormatWait(t *testing.T) {
 	t.Parallel()
 	reading := &actors.ChangeStatus{Revision: 2, Stage: actors.StageBackfill, Done: 0.5}

@@ -80,6 +80,9 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 	for _, kind := range slices.Sorted(maps.Keys(s.Alarms)) {
 		term.print("ALARM %s: %d (see docs/operations.md#%[1]s and the nodes' logs)", kind, s.Alarms[kind])
 	}
+	if s.LiveRevision > 0 {
+		term.print("%s", formatRevisions(s))
+	}
 	if s.Change != nil {
 		term.print("%s", formatChange(s.Change))
 	}
@@ -112,6 +115,14 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 			term.print("%9s %s", "", formatStage(p.Change))
 		}
 	}
+}
+
+// formatRevisions names the newest revisions that are live and complete.
+func formatRevisions(s *node.ClusterStatus) string {
+	if s.CompleteRevision == s.LiveRevision {
+		return fmt.Sprintf("revision %d is live for visitors and complete", s.LiveRevision)
+	}
+	return fmt.Sprintf("revision %d is live for visitors; revision %d is complete", s.LiveRevision, s.CompleteRevision)
 }
 
 // printStuck names the logs that reject writes, and the partitions whose identity merges wait for them.

@@ -97,6 +97,15 @@ func TestPrintReplay(t *testing.T) {
 	}
 }
 
+func TestStatusNamesTheLiveAndTheCompleteRevision(t *testing.T) {
+	t.Parallel()
+	for complete, want := range map[uint64]string{3: "revision 4 is live for visitors; revision 3 is complete", 4: "revision 4 is live for visitors and complete"} {
+		if text := printed(&node.ClusterStatus{LiveRevision: 4, CompleteRevision: complete}); !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+}
+
 // TestColumns: a name may be longer than most.
 func TestColumns(t *testing.T) {
 	t.Parallel()

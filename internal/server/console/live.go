@@ -318,6 +318,8 @@ type figures struct {
 	PeopleSince int64 `json:"peopleSince,omitempty"`
 
 	Change *node.ChangeProgress `json:"change,omitempty"`
+	// CompleteRevision is as in [node.ClusterStatus].
+	CompleteRevision uint64 `json:"completeRevision,omitempty"`
 }
 
 // peopleWindow is the period that a node's count of active users covers.
@@ -327,7 +329,7 @@ func figuresOf(s *node.ClusterStatus, now time.Time, recent time.Duration) figur
 	f := figures{
 		At: now.UnixMilli(), Recent: recent.Milliseconds(), People: s.Total.Present, Waiting: s.Total.Lag,
 		Latency: s.Latency, Ready: s.Ready, Nodes: len(s.Members), Rejected: s.Total.Rejected, Seen: s.Total.Messages,
-		Change: s.Change,
+		Change: s.Change, CompleteRevision: s.CompleteRevision,
 	}
 	if h := s.LastHandOver; h != nil && now.Sub(time.UnixMilli(h.At)) < peopleWindow {
 		f.PeopleSince = h.At

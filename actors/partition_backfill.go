@@ -30,8 +30,7 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 	case partition.ReplaySkipped:
 		a.backfill.Skipped(e.Key, e.At, e.MessageIDs)
 	case partition.ReplayPack:
-		states, found := a.backfill.Pack(e.Keys)
-		a.shared.results = append(a.shared.results, partition.ReplayPacked{ID: e.ID, States: states, Found: found})
+		a.shared.results = append(a.shared.results, a.packBackfill(e))
 	case partition.ReplayUnpack:
 		if err := a.backfill.Unpack(e.Key, e.State); err != nil {
 			a.raiseAlarm(partition.Alarm{Kind: partition.BackfillShort, Key: e.Key, Detail: err.Error()})
@@ -63,15 +62,24 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 	return true
 }
 
+func (a *partitionActor) packBackfill(e partition.ReplayPack) partition.ReplayPacked {
+	packed := partition.ReplayPacked{ID: e.ID, Promising: make([]bool, len(e.Keys))}
+	for i, key := range e.Keys {
+		packed.Promising[i] = a.backfill.Promising(key)
+	}
+	packed.States, packed.Found = a.backfill.Pack(e.Keys)
+	return packed
+}
+
 const (
 	// A partition's backfill holds a quarter of its share of SessionsMax in memory, within these bounds. Live events
 	// wait while that many keys are encoded.
 	backfillKeysMin, backfillKeysMax = 64, 4096
-	// backfillReadMax bounds the messages of one backfill read while live events are served, because those
-	// queue behind it on the same connection.
-	backfillReadMax = 1000
+	// backfillReadMax bounds the messages of one backfill read while live events are served. Each read needs a
+	// consumer, whose creation costs the server as much as several hundred messages.
+	backfillReadMax = 4000
 	// backfillReadCost estimates the server's CPU time for such a read.
-	backfillReadCost = 6 * time.Millisecond
+	backfillReadCost = 20 * time.Millisecond
 )
 
 func (a *partitionActor) readRange(e partition.ReadRange) {

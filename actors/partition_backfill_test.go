@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,4 +145,60 @@ func TestEditLoadsOnlyAffectedUsers(t *testing.T) {
 		}
 		drain(t, n)
 	})
+}
+
+// TestSweepServesMembersFirst counts the users that a sweep has loaded when it decides its last transition. Every
+// user has a backfill, and the members' events are spread over the log.
+func TestSweepServesMembersFirst(t *testing.T) {
+	t.Parallel()
+	const stored, every = 600, 50
+	const fans = "audience: fans\nwhen: {event: Liked, count: 3, within: 1d}\n"
+	for name, c := range map[string]struct {
+		before, after string
+		sessionsMax   int
+	}{
+		"entries from a stored backfill":    {soon, soon + "---\n" + fans, 256},
+		"entries from a backfill in memory": {soon, soon + "---\n" + fans, 100_000},
+		"exits from an edited audience":     {fans, "audience: fans\nwhen: {event: [Liked, Loved], count: 4, within: 1d}\n", 256},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newTestBus(t, 1, c.before)
+			first := begin(t, config(b, 1))
+			for i, key := range userKeys(stored) {
+				b.event(t, key, "Liked")
+				if i%every == every-1 {
+					b.event(t, key, "Liked")
+					b.event(t, key, "Liked")
+				}
+			}
+			pass(time.Minute)
+			drain(t, first)
+
+			cfg := config(b, 1)
+			cfg.SessionsMax = c.sessionsMax
+			var loads, loadsBefore, transitions atomic.Int64
+			n := startWrapped(t, cfg, func(_ int, m stepper, in partition.Input) []partition.Effect {
+				effects := m.Step(in)
+				for _, e := range effects {
+					switch e.(type) {
+					case partition.ReadSnapshot:
+						loads.Add(1)
+					case partition.Publish:
+						transitions.Add(1)
+						loadsBefore.Store(loads.Load())
+					}
+				}
+				return effects
+			})
+			pass(time.Minute)
+			b.define(t, c.after)
+			pass(time.Minute)
+			const members = stored / every
+			if transitions.Load() != members || loads.Load() < stored || loadsBefore.Load() > 3*members {
+				t.Errorf("%s: got %d transitions within %d of %d loads, want %d within %d of at least %d",
+					name, transitions.Load(), loadsBefore.Load(), loads.Load(), members, 3*members, stored)
+			}
+			drain(t, n)
+		})
+	}
 }

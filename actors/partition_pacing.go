@@ -25,7 +25,9 @@ const (
 	// interpolated.
 	lateShare = 32
 	delayMax  = 6 * time.Millisecond
-	// timerSlack is not counted as a delay: timers have a resolution of a millisecond, and batches delay each other.
+	// timerResolution is the shortest pause that a timer can make.
+	timerResolution = time.Millisecond
+	// timerSlack is not counted as a delay: timers fire late, and batches delay each other.
 	timerSlack = 3 * time.Millisecond
 )
 
@@ -107,7 +109,7 @@ func (a *partitionActor) afterPause(cost time.Duration, begin func()) {
 // after calls begin after the pause for a batch of the given cost.
 func (p *pacer) after(cost time.Duration, begin func()) {
 	wait := p.charge(cost)
-	if wait <= 0 {
+	if wait < timerResolution { // the next pause includes what is left of this one
 		p.afterHold(begin)
 		return
 	}

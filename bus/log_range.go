@@ -44,7 +44,7 @@ func (b *Bus) readRange(ctx context.Context, stream string, r partition.ReadRang
 		cfg = consumerConfig{Deliver: deliverAfter, Start: &since}
 	}
 	size, full, most := 0, false, cmp.Or(r.Max, rangeMax)
-	cfg.Want = most
+	cfg.Want = min(most, pullMax) // live messages queue behind one pull on the connection
 	err = b.sweep(ctx, stream, cfg, min(state.Last, r.Below), func(m *nats.Msg, meta metadata) error {
 		if meta.seq <= r.After {
 			return nil

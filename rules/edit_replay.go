@@ -34,6 +34,9 @@ type Replay struct {
 	readsEveryEvent bool
 	forgetAnonymous audience.Millis // of the new rule set
 	forgetBlank     audience.Millis // likewise
+
+	favoured   []bool // by condition: an audience that needs a backfill asks for it to be true
+	backfilled []bool // by decision: it is such an audience
 }
 
 // replayTarget maps a part of the replayed state to the new rule set.
@@ -52,6 +55,7 @@ func NewReplay(from, to *RuleSet) *Replay {
 	r.Spans = slices.Compact(slices.Sorted(maps.Values(w.conds)))
 	slices.Reverse(r.Spans)
 	r.assignTargets(w)
+	r.planHints(w)
 	return r
 }
 

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -25,6 +26,19 @@ type EditScope struct {
 func ScopeOf(from, to *RuleSet) EditScope {
 	diff := newRuleDiff(from, to)
 	return EditScope{Decisions: len(diff.reevaluate), Dormant: diff.keepsRecords() && diff.addsDormantOnly()}
+}
+
+// EditedAudiences returns the audiences of both rule sets whose rule or lifecycle differs. keepsRecords reports that
+// every record of a stored state keeps its meaning, so that their members may be unaffected.
+func EditedAudiences(from, to *RuleSet) (keys []membership.AudienceKey, keepsRecords bool) {
+	diff := newRuleDiff(from, to)
+	for _, d := range diff.reevaluate {
+		dec := &to.decisions[d]
+		if _, existed := from.decisionByName[dec.name]; existed && dec.audience.Definition != nil {
+			keys = append(keys, dec.audience.Audience)
+		}
+	}
+	return keys, diff.keepsRecords()
 }
 
 // keepsRecords reports whether every record of a stored state keeps its meaning and its order, and
@@ -226,4 +240,28 @@ func (f *TraitFilter) skip(r *SnapshotReader) bool {
 	r.Bool()
 	new(position).read(r)
 	return true
+}
+
+// removedMax bounds the conditions for which a [RemovedFilter] searches.
+const removedMax = 8
+
+// RemovedFilter recognizes, without decoding them, stored states that have a record of a condition which a change
+// removes. The change affects those. The filter may err either way.
+type RemovedFilter [][]byte
+
+// NewRemovedFilter returns the filter for a change of rule set.
+func NewRemovedFilter(from, to *RuleSet) (f RemovedFilter) {
+	for i := 0; i < len(from.conds) && len(f) < removedMax; i++ {
+		if _, kept := to.condition(from.conds[i].id); !kept {
+			w := NewSnapshotWriter(nil)
+			w.Uint(from.conds[i].id)
+			f = append(f, w.Bytes())
+		}
+	}
+	return f
+}
+
+// Matches reports whether an encoded state names a removed condition.
+func (f RemovedFilter) Matches(state []byte) bool {
+	return slices.ContainsFunc(f, func(id []byte) bool { return bytes.Contains(state, id) })
 }

@@ -25,6 +25,7 @@
 //	edit_append.go        appender      which revision the log gets next
 //	edit_ruleset.go       ruleSetCache  compiled revisions
 //	edit_sweep.go         sweeper       the pass over all users after a change
+//	edit_order.go                       how a sweep serves members first
 //	edit_skip.go                        how a sweep skips unaffected users
 //	edit_backfill.go      backfiller    history for new conditions
 //	edit_backfill_store.go              how a backfill outlives its owner, in bounded memory
@@ -46,7 +47,8 @@
 // A change that only adds audiences which need a new event condition loads just the users with such events,
 // if they are few. Any other change of up to 500 audiences is tried on each scanned snapshot without an actor,
 // and loads and saves only the users whose state it changes. A larger one loads and saves every user. The members
-// of a paused or deleted audience come from the member index, and leave before any pending sweep ends.
+// of a paused or deleted audience come from the member index, and leave before any pending sweep ends. A sweep
+// begins with the users who probably enter or exit.
 //
 // # Memory
 //

@@ -104,7 +104,8 @@ func (st *backfillStore) addIndex(number int, data []byte) (deletions []Backfill
 	r := rules.NewSnapshotReader(data)
 	at, index := readPosition(r), st.indexes[number]
 	for r.More() {
-		st.pages = append(st.pages, &storedPage{page: page{seq: at.Seq}, name: r.Text(), logTime: at.At, index: number})
+		name, promising := r.Text(), r.Bool()
+		st.pages = append(st.pages, &storedPage{page: page{seq: at.Seq}, name: name, logTime: at.At, index: number, promising: promising})
 		for range r.List() {
 			hash := r.Uint()
 			ref := stateRef{page: int32(len(st.pages) - 1), wanted: hash&wantedBit != 0}

@@ -161,6 +161,7 @@ func (bf *backfiller) onPacked(in ReplayPacked) {
 			continue
 		}
 		s.data, s.wanted = in.States[next], in.Found[next]
+		s.promising = s.wanted && next < len(in.Promising) && in.Promising[next]
 		next++
 	}
 	r.save.records = r.store.add(states, &r.head, r.phase == readAhead)

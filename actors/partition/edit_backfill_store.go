@@ -47,6 +47,7 @@ type storedPage struct {
 	logTime      int64
 	index        int      // the number of its save
 	keys, wanted int      // whose newest state it holds
+	promising    bool     // its keys are probable members: see edit_order.go
 	readers      []func() // waiting for its data
 }
 
@@ -89,7 +90,7 @@ func (st *backfillStore) pageSize() int { return min(pageBytes, st.m.cfg.Replays
 // packedState is a state to store.
 type packedState struct {
 	storedState
-	wanted bool
+	wanted, promising bool
 }
 
 // add takes over the states of some keys at the head's position. It returns the records to write, after which
@@ -101,14 +102,15 @@ func (st *backfillStore) add(states []packedState, head *backfillHead, atEnd boo
 	}
 	index := rules.NewSnapshotWriter(nil)
 	writePosition(index, head.position())
-	for len(states) > 0 {
-		w, n := newPageWriter(head.Seq), 0
-		for ; n < len(states) && len(w.Bytes()) < st.pageSize(); n++ {
+	for states = promisingFirst(states); len(states) > 0; {
+		w, n, promising := newPageWriter(head.Seq), 0, states[0].promising
+		for ; n < len(states) && len(w.Bytes()) < st.pageSize() && states[n].promising == promising; n++ {
 			states[n].write(w)
 		}
 		name := recordName(pageRecord, st.head, w.Bytes())
 		pages = append(pages, BackfillRecord{name, w.Bytes()})
 		index.Text(name)
+		index.Bool(promising)
 		index.List(n)
 		for _, s := range states[:n] {
 			hash := indexHash(membership.UserKey(s.key))
@@ -128,6 +130,19 @@ func (st *backfillStore) add(states []packedState, head *backfillHead, atEnd boo
 		p.data = pages[i].Data
 	}
 	return slices.Concat(buckets, pages, []BackfillRecord{{name, index.Bytes()}, {st.head, head.encode()}}, deletions)
+}
+
+// promisingFirst returns the promising states and then the others, each in their order.
+func promisingFirst(states []packedState) []packedState {
+	ordered := make([]packedState, 0, len(states))
+	for _, promising := range [...]bool{true, false} {
+		for _, s := range states {
+			if s.promising == promising {
+				ordered = append(ordered, s)
+			}
+		}
+	}
+	return ordered
 }
 
 func (st *backfillStore) onSaved() {

@@ -140,12 +140,12 @@ func TestSuccessorReadsLittle(t *testing.T) {
 	stored := map[string][]byte{}
 	for n := range saves {
 		head.Seq++
-		states := []packedState{{storedState{key: []byte("regular")}, true}}
+		states := []packedState{{storedState: storedState{key: []byte("regular")}, wanted: true}}
 		if n < saves/2 {
-			states = append(states, packedState{storedState{key: []byte("lapsed")}, true})
+			states = append(states, packedState{storedState: storedState{key: []byte("lapsed")}, wanted: true})
 		}
 		for i := range keysPerSave {
-			states = append(states, packedState{storedState{key: fmt.Appendf(nil, "%d-%d", n, i)}, true})
+			states = append(states, packedState{storedState: storedState{key: fmt.Appendf(nil, "%d-%d", n, i)}, wanted: true})
 		}
 		for _, record := range first.add(states, &head, n == saves-1) {
 			stored[record.Name] = record.Data

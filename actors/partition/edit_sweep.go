@@ -16,7 +16,7 @@ import (
 // Busy entries get the change at once, in order with their other inputs. Idle active users are marked
 // as behind, and catch up before their next input or a few at a time. Stored users are found by a scan
 // and loaded while the cache has spare capacity; see [editor.sendMissed]. Those whom the change does not
-// affect are skipped; see edit_skip.go.
+// affect are skipped (edit_skip.go), and probable members come first (edit_order.go).
 //
 // Invariant: sweeps run one at a time in log order, and each holds its rules message in flight.
 type sweeper struct {
@@ -31,10 +31,11 @@ type sweeper struct {
 // sweep is the progress of one change.
 type sweep struct {
 	change  *change
-	begun   bool
-	scan    int // ID of its scan; 0 if it has none
+	ordered bool // the likely members are queued
+	begun   bool // so is the search for the others
+	scan    int  // ID of its scan; 0 if it has none
 	scanned bool
-	keys    keyindex.List // found by the scan and not yet loaded
+	keys    keyindex.List // of the current pass, not yet loaded
 	loading int           // entries that it waits for
 	behind  []*entry      // active users whose change is deferred
 	resting bool          // a [Rest] is unanswered
@@ -42,15 +43,16 @@ type sweep struct {
 	// snapshot, but still need the change.
 	unseen map[membership.UserKey]struct{}
 
-	pages    []*storedPage // of the backfill, whose users follow those of the scan
-	paged    int           // the number of those users
+	pages    []*storedPage // of the backfill, whose users follow the keys
+	paged    int           // the number of users on pages that are still to be queued
 	fetching bool          // the first of them, or an index, is being read
 
 	probed, loaded int // users so far; loaded includes those that have caught up
 	turnBegan      int // loaded at the last [Rested]
 
-	from   *rules.RuleSet                             // the rule set before the change, if stored states are probed
-	packed map[membership.UserKey]membership.Position // see [sweptRevisions]
+	from    *rules.RuleSet                             // the rule set before the change, if stored states are probed
+	packed  map[membership.UserKey]membership.Position // see [sweptRevisions]
+	removed rules.RemovedFilter                        // of the states that need no probe
 }
 
 // start delivers or defers a change for the users in memory, and queues a sweep for the others.
@@ -127,7 +129,8 @@ func (sw *sweeper) onScanned(in SnapshotsScanned) {
 		switch {
 		case h.Unusable && sw.m.without(RuleRebuild):
 		case h.Revision < s.change.revision:
-			if sw.m.backfiller.resultPage(s.change.stored, h.Key) == nil && !sw.skips(s, h) {
+			paged := sw.m.backfiller.resultPage(s.change.stored, h.Key) != nil
+			if !paged && (s.removed.Matches(h.Record) || !sw.skips(s, h)) {
 				s.keys.Push(string(h.Key))
 			}
 		case !h.Unusable && sw.m.cache.entries[h.Key] == nil:
@@ -157,9 +160,7 @@ func (sw *sweeper) pump() {
 		return
 	}
 	s := sw.queue[0]
-	if !s.begun && !s.lacksIndexes() && sw.leaving.Len() == 0 { // otherwise the scan would load the leaving members twice
-		sw.begin(s)
-	}
+	sw.advance(s)
 	if (len(s.behind) > 0 || s.lacksIndexes() && !s.fetching) && !s.resting {
 		s.resting = true
 		sw.m.emit(Rest{})
@@ -209,9 +210,7 @@ func (sw *sweeper) hasTurn(s *sweep) bool {
 
 // hasNext reports whether the sweep knows another user to load.
 func (sw *sweeper) hasNext(s *sweep) bool {
-	if s.scanned {
-		sw.queuePage(s)
-	}
+	sw.advance(s)
 	return s.keys.Len() > 0
 }
 

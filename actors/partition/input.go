@@ -252,6 +252,8 @@ type ReplayPacked struct {
 	ID     int
 	States [][]byte
 	Found  []bool
+	// Promising says which keys a sweep should load first: see [rules.Replay.Promising]. It may be nil.
+	Promising []bool
 }
 
 // Replayed answers [ReplayEnd] with the initial state of each stepped key's new conditions.

@@ -251,6 +251,20 @@ func (r *Replay) omits(k *backfillKey) bool {
 	return true
 }
 
+// Promising reports whether the change probably makes a key in memory a member: see [rules.Replay.Promising].
+func (r *Replay) Promising(key membership.UserKey) bool {
+	k := r.keys[key]
+	if k == nil {
+		return false
+	}
+	for span, s := range k.sessions {
+		if s != nil && r.plan.Promising(span, &s.state) {
+			return true
+		}
+	}
+	return false
+}
+
 // Of advances a key to the position of the change, and returns the initial state of its new conditions. It
 // works lazily, because doing so for all keys at once would block the partition for seconds.
 func (r *Replay) Of(key membership.UserKey) *rules.Backfill {

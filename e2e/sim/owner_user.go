@@ -117,8 +117,12 @@ func (o *owner) replayed(e partition.Effect) {
 		o.w.faults["unrelated events skipped"]++
 		o.replay.Skipped(e.Key, e.At, e.MessageIDs)
 	case partition.ReplayPack:
-		states, found := o.replay.Pack(e.Keys)
-		o.respond(partition.ReplayPacked{ID: e.ID, States: states, Found: found})
+		packed := partition.ReplayPacked{ID: e.ID}
+		for _, key := range e.Keys {
+			packed.Promising = append(packed.Promising, o.replay.Promising(key))
+		}
+		packed.States, packed.Found = o.replay.Pack(e.Keys)
+		o.respond(packed)
 	case partition.ReplayUnpack:
 		o.w.faults["backfill exceeds its memory"]++
 		if err := o.replay.Unpack(e.Key, e.State); err != nil {

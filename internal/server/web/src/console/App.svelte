@@ -86,8 +86,8 @@
   <p class="alert" role="status">Disconnected since {clock(live.lost)}. Reconnecting.</p>
 {:else if live.trouble}
   <p class="alert" role="status">The cluster is not responding: {live.trouble}</p>
-{:else if live.figures?.change}
-  <ChangeProgress change={live.figures.change} />
+{:else if live.figures}
+  <ChangeProgress change={live.figures.change} complete={live.figures.completeRevision ?? 0} />
 {/if}
 <main class:stale={live.lost !== undefined}>
   {#if route.view === 'people'}

@@ -95,6 +95,7 @@ export interface Figures {
   rejected: number
   seen: number
   change?: Schemas['ChangeProgress']
+  completeRevision?: number
 }
 
 export interface Happening {

@@ -1928,6 +1928,7 @@ export interface components {
             done: number;
             /** Format: int64 */
             elapsed: number;
+            live?: boolean;
             /** Format: int64 */
             remaining?: number;
             /** Format: int64 */
@@ -1960,6 +1961,8 @@ export interface components {
             };
             change?: components["schemas"]["ChangeProgress"];
             commit?: string;
+            /** Format: int64 */
+            completeRevision?: number;
             destinations?: components["schemas"]["DestinationStatus"][];
             /** Format: int64 */
             evaluation: number;
@@ -1967,6 +1970,8 @@ export interface components {
             lastHandOver?: components["schemas"]["ChangeOfHands"];
             latency?: components["schemas"]["Latency"];
             lateness?: components["schemas"]["Latency"];
+            /** Format: int64 */
+            liveRevision?: number;
             members: components["schemas"]["MemberStatus"][];
             node: string;
             partitions: components["schemas"]["OwnedPartition"][];

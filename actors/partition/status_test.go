@@ -58,3 +58,27 @@ func TestSweepProgressCountsActiveUsers(t *testing.T) {
 		}
 	}
 }
+
+func TestHasStoredWaitsForTransitionsButNotForASweep(t *testing.T) {
+	t.Parallel()
+	s := &script{snapshots: map[string][]byte{}}
+	for _, line := range []string{
+		"machine", "start now=1000", "checkpoint", "rules revision=0", "scanned all=true", "opened last=0",
+		"put-rules seq=1 at=1000 revision=1", "rules revision=1 trait=gold",
+	} {
+		s.step(t, strings.Fields(line))
+	}
+	for _, step := range []struct {
+		line string
+		want bool
+	}{
+		{"event key=alice seq=2 at=1000", false},
+		{"stepped key=alice entered=vip at=1000 seq=2", false},
+		{"published audience=vip key=alice stored seq=7", true},
+	} {
+		s.step(t, strings.Fields(step.line))
+		if got, sweeps := s.machine.HasStored(2), s.machine.Status().Sweeps; got != step.want || sweeps != 1 {
+			t.Errorf("%s: got %t during %d sweeps, want %t during 1", step.line, got, sweeps, step.want)
+		}
+	}
+}

@@ -58,6 +58,10 @@ func (s *site) upload(scope auth.Scope, ids ...string) *lists.Result {
 	return result
 }
 
+func hasWarning(result *lists.Result, text string) bool {
+	return slices.ContainsFunc(result.Warnings, func(w string) bool { return strings.Contains(w, text) })
+}
+
 func TestExcludedListChangesAtOnceDuringABackfill(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -103,8 +107,8 @@ func TestExcludedListLosesTheMembersOfARecentUpload(t *testing.T) {
 
 	others := names("u", 500)
 	s.upload(auth.Admin, others...)
-	if got := s.upload(auth.Admin, "bob"); got.Removed != len(others) {
-		t.Errorf("removed users: got %d, want %d", got.Removed, len(others))
+	if got := s.upload(auth.Admin, "bob"); got.Removed != len(others) || hasWarning(got, "may stay on it") {
+		t.Errorf("got %d removed users and the warnings %q, want %d and none about members", got.Removed, got.Warnings, len(others))
 	}
 	s.until("only bob is listed", func() bool {
 		members, err := s.client.Members(t.Context(), "dnc")
@@ -121,7 +125,7 @@ func TestListThatIsCreatedDuringABackfillExcludesItsUsers(t *testing.T) {
 
 	warns := func(result *lists.Result, text string) {
 		t.Helper()
-		if !slices.ContainsFunc(result.Warnings, func(w string) bool { return strings.Contains(w, text) }) {
+		if !hasWarning(result, text) {
 			t.Errorf("warnings: got %q, want one with %q", result.Warnings, text)
 		}
 	}

@@ -25,6 +25,8 @@ const (
 	resendAfter = 2 * time.Second
 	// stalledMax is how long a stream may lack a leader, or NATS may refuse a move.
 	stalledMax = time.Minute
+	// requestsMin is how often a move is requested at least. One wait for a lagging replica can exceed stalledMax.
+	requestsMin = 3
 
 	// A replica reports every second. NATS calls it current until long after it has stopped.
 	silentAfter = 3 * time.Second
@@ -114,7 +116,7 @@ func (m *Mover) poll(ctx context.Context, check func([]*jetstream.StreamInfo) (r
 	}
 }
 
-// list returns the account's streams, or an error unless each of the mover's has a leader.
+// list returns the account's streams in the cluster of the mover's, or an error unless each of the mover's has a leader.
 func (m *Mover) list(ctx context.Context) (streams []*jetstream.StreamInfo, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -130,7 +132,15 @@ func (m *Mover) list(ctx context.Context) (streams []*jetstream.StreamInfo, err 
 			return nil, fmt.Errorf("%s has no leader or does not respond", name)
 		}
 	}
-	return streams, nil
+	return sameCluster(streams, find(streams, m.Streams[0])), nil
+}
+
+// sameCluster drops the streams of a supercluster's other clusters. NATS moves no replica there, so their servers
+// would seem empty for ever.
+func sameCluster(streams []*jetstream.StreamInfo, as *jetstream.StreamInfo) []*jetstream.StreamInfo {
+	return slices.DeleteFunc(streams, func(info *jetstream.StreamInfo) bool {
+		return info.Cluster != nil && info.Cluster.Name != as.Cluster.Name
+	})
 }
 
 func find(streams []*jetstream.StreamInfo, name string) *jetstream.StreamInfo {
@@ -197,10 +207,12 @@ func (m *Mover) Move(ctx context.Context, move Move) (*Placement, error) {
 	waiter.Streams = append(slices.Clone(m.Streams), move.Stream)
 	var refusal error
 	var requested time.Time
+	requests := 0
 	for begun := time.Now(); ; {
 		if time.Since(requested) > resendAfter {
 			refusal = m.request(ctx, move)
 			requested = time.Now()
+			requests++
 		}
 		if err := retry.Sleep(ctx, pollInterval); err != nil {
 			return nil, err
@@ -209,7 +221,7 @@ func (m *Mover) Move(ctx context.Context, move Move) (*Placement, error) {
 		if err != nil || !slices.Contains(p.holders[move.Stream], move.From) {
 			return p, err
 		}
-		if time.Since(begun) > stalledMax {
+		if time.Since(begun) > stalledMax && requests >= requestsMin {
 			return nil, errors.Join(fmt.Errorf("NATS does not move %s off %s: has another server joined the cluster, with room for it?", move.Stream, move.From), refusal)
 		}
 	}

@@ -188,7 +188,7 @@ func (p *Placement) roomMoves(g Group) (moves []Move) {
 	least := slices.MinFunc(p.servers, func(a, b string) int { return cmp.Compare(held[a], held[b]) })
 	for _, stream := range spareStreams() {
 		for _, server := range p.holders[stream] {
-			if held[server] == held[least] {
+			if held[server] == held[least] && len(p.destinations(stream)) > 0 {
 				moves = append(moves, Move{Stream: stream, From: server})
 			}
 		}

@@ -94,6 +94,31 @@ func TestBalanceGivesUpIfNATSAvoidsTheFreeServer(t *testing.T) {
 	}
 }
 
+func TestBalanceLeavesAStreamThatIsOnEveryServer(t *testing.T) {
+	t.Parallel()
+	shards := Shards(8, 8)
+	streams := append(unreplicated("e", 50), streamOn(spareStreams()[0], fiveServers()...))
+	for _, name := range shards.Streams {
+		streams = append(streams, streamOn(name, "a", "b", "c"))
+	}
+	_, _ = NewPlacement(streams).Balance(shards, func(p *Placement, m Move) (*Placement, error) { // it stays uneven
+		if m.Stream == spareStreams()[0] {
+			t.Fatalf("got the move %+v, which has no destination", m)
+		}
+		return p.Predict(m), nil
+	})
+}
+
+func TestServersOfOtherClustersAreNoDestinations(t *testing.T) {
+	t.Parallel()
+	own, remote := streamOn("A", "a", "b", "c"), streamOn("B", "x", "y", "z")
+	own.Cluster.Name, remote.Cluster.Name = "east", "west"
+	got := NewPlacement(sameCluster([]*jetstream.StreamInfo{remote, own}, own)).Servers()
+	if want := []string{"a", "b", "c"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 func TestMoverWaitsUntilEachStreamWasCurrent(t *testing.T) {
 	t.Parallel()
 	for fault, apply := range map[string]func(*jetstream.ClusterInfo){

@@ -46,12 +46,16 @@ type Review struct {
 }
 
 // Review compares resources, and references to holdouts and entities, with the definitions that would follow
-// a plan, whichever side its documents change. It leaves out the warnings that [Documents.Warnings] has. The result
-// is incomplete, not nil, after an error.
+// a plan, whichever side its documents change. It notes the definitions that keep anonymous visitors, and leaves
+// out the warnings that [Documents.Warnings] has. The result is incomplete, not nil, after an error.
 func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 	d := plan.Documents
+	notes, err := s.visitorNotes(ctx, plan)
+	if err != nil {
+		s.log.Warn("the retention of anonymous visitors was not reviewed", "err", err)
+	}
 	docs, definitions, err := s.readers(ctx, d, plan)
-	review := &Review{Fit: Fit{Warnings: s.recreationWarnings(d, plan)}, Definitions: definitions}
+	review := &Review{Fit: Fit{Warnings: d.Sorted(append(s.recreationWarnings(d, plan), notes...))}, Definitions: definitions}
 	if definitions == nil {
 		return review, err
 	}

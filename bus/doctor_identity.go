@@ -45,12 +45,20 @@ func (e *examination) identities(ctx context.Context) {
 		return
 	}
 	e.identityFindings(s)
-	if s.forgetAnonymous == 0 {
-		e.add(Note, checkIdentity, "forget-anonymous", "anonymous visitors are kept like known users, so storage and memory grow with them",
-			"start a node with `usher serve --forget-anonymous 30d` (docs/identity.md)")
-	} else {
-		e.add(Fine, checkIdentity, "forget-anonymous", fmt.Sprintf("anonymous visitors expire after %v", s.forgetAnonymous), "")
+	e.visitorRetentions(s.decoder.ForgetAnonymous(), s.decoder.ForgetBlank())
+}
+
+func (e *examination) visitorRetentions(anonymous, blank audience.Millis) {
+	severity, found := Fine, fmt.Sprintf("anonymous visitors expire after %v", anonymous)
+	if anonymous == 0 {
+		severity, found = Note, "anonymous visitors are kept like known users, so storage and memory grow with them"
 	}
+	if blank > 0 {
+		found += fmt.Sprintf("; those whom no definition needs expire after %v", blank)
+	} else {
+		found += "; --forget-blank is off"
+	}
+	e.add(severity, checkIdentity, "forget-anonymous", found, "start a node with `usher serve --forget-anonymous 30d` (docs/identity.md)")
 }
 
 func (e *examination) identityFindings(s *identitySample) {
@@ -97,8 +105,6 @@ type identitySample struct {
 	list      membership.Placeholders
 	linkCalls bool
 
-	forgetAnonymous audience.Millis
-
 	messages     int
 	placeholders map[string]int
 	anonymous    map[string]int64 // when each id last sent an event without a user id
@@ -136,7 +142,7 @@ func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (_ *i
 		return nil, err
 	}
 	s := &identitySample{
-		decoder: set, list: manifest.Placeholders(), linkCalls: inst.LinkCalls, forgetAnonymous: manifest.ForgetAnonymous,
+		decoder: set, list: manifest.Placeholders(), linkCalls: inst.LinkCalls,
 		placeholders: make(map[string]int), anonymous: make(map[string]int64), pairs: make(map[idPair]*pairSighting),
 		taken: make(map[string]int), withoutID: make(map[string]int),
 	}

@@ -37,7 +37,8 @@ type serverStatistics struct {
 		Time    time.Time `json:"time"`
 	} `json:"server"`
 	Statistics struct {
-		Routes []struct {
+		MemoryLimit int64 `json:"gomemlimit"` // 0 if it has none
+		Routes      []struct {
 			Name string `json:"name"`
 		} `json:"routes"`
 		JetStream *struct {

@@ -192,12 +192,27 @@ func start(cfg *Config, opts *server.Options, broken chan string) (*server.Serve
 		}
 	}
 	s.Start()
-	if err := ready(s, log.fatal); err != nil {
+	err = ready(s, log.fatal)
+	if err == nil && !cfg.hasRoles() {
+		err = importStatistics(s)
+	}
+	if err != nil {
 		s.Shutdown()
 		s.WaitForShutdown()
 		return nil, err
 	}
 	return s, nil
+}
+
+// importStatistics lets `usher doctor` see the memory limit of a server without the accounts of deploy/nats, as
+// those do. Its system account exists only once it has started.
+func importStatistics(s *server.Server) error {
+	const statistics = "$SYS.REQ.SERVER.PING.STATSZ"
+	global := s.GlobalAccount()
+	if err := s.SystemAccount().AddServiceExport(statistics, []*server.Account{global}); err != nil {
+		return err
+	}
+	return global.AddServiceImport(s.SystemAccount(), subject.Servers, statistics)
 }
 
 // ready waits until the server is usable, or returns why it failed to start.

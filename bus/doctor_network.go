@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
@@ -36,7 +37,7 @@ func (e *examination) keepWidest(conns []*nats.Conn) {
 	var asking sync.WaitGroup
 	for i, nc := range conns {
 		if len(conns) > 1 {
-			asking.Go(func() { views[i] = len((&examination{nc: nc}).queryServers()) })
+			asking.Go(func() { views[i] = len((&examination{nc: nc}).queryServers(subject.Servers)) })
 		}
 	}
 	asking.Wait()

@@ -57,7 +57,7 @@ type serverStatistics struct {
 
 // servers checks each server of the cluster or, without permission for that, only the connected one.
 func (e *examination) servers() {
-	e.statistics = e.queryServers()
+	e.statistics = e.queryServers(subject.Servers)
 	if len(e.statistics) == 0 {
 		e.version(e.nc.ConnectedServerName(), e.nc.ConnectedServerVersion())
 		e.add(Note, checkVersion, subject.Servers, "no server responds on this subject, so only the connected server is checked, without clocks and storage limits",
@@ -89,10 +89,10 @@ func (e *examination) servers() {
 }
 
 // queryServers returns the statistics of every responding server, sorted by name.
-func (e *examination) queryServers() []serverStatistics {
+func (e *examination) queryServers(subj string) []serverStatistics {
 	sent := time.Now()
 	var all []serverStatistics
-	for _, m := range e.requestAll(subject.Servers, nil) {
+	for _, m := range e.requestAll(subj, nil) {
 		s := serverStatistics{sent: sent, received: m.received}
 		if json.Unmarshal(m.Data, &s) == nil && s.Server.Name != "" {
 			all = append(all, s)

@@ -60,7 +60,15 @@ func (e *examination) memory(ctx context.Context, streams []jetstream.Stream) {
 	for _, stream := range streams {
 		infos = append(infos, stream.CachedInfo())
 	}
-	e.memoryFinding(outlook, infos, e.nc.ConnectedServerName())
+	statistics := e.statistics
+	if len(statistics) == 0 && e.nc.ConnectedClusterName() == "" {
+		statistics = e.queryServers(natsconf.EmbeddedStatistics)
+	}
+	limits := make(map[string]int64)
+	for i := range statistics {
+		limits[statistics[i].Server.Name] = statistics[i].Statistics.MemoryLimit
+	}
+	e.memoryFinding(outlook, &serverMemory{streams: infos, connected: e.nc.ConnectedServerName(), limits: limits})
 }
 
 func projectVisitors(ctx context.Context, cfg Config, inst *Installation) (_ *visitorOutlook, err error) {
@@ -130,6 +138,13 @@ func visitorExitRetention(set *rules.RuleSet, r *Retention, consumers []*jetstre
 	}
 }
 
+// serverMemory is what the servers hold, and their memory.
+type serverMemory struct {
+	streams   []*jetstream.StreamInfo
+	connected string
+	limits    map[string]int64 // of the servers that report; 0 if one has none
+}
+
 // serverNeed is the memory for one server's subjects, in bytes.
 type serverNeed struct {
 	server             string
@@ -181,13 +196,13 @@ func (e *examination) presentSubjects(streams []*jetstream.StreamInfo) (present 
 }
 
 // tightestServer returns the need of the server that will run out first. Without a cluster, that is the connected one.
-func (e *examination) tightestServer(streams []*jetstream.StreamInfo, connected string, present, projected subjectCounts) serverNeed {
-	placement := replicas.NewPlacement(streams)
+func (e *examination) tightestServer(m *serverMemory, present, projected subjectCounts) serverNeed {
+	placement := replicas.NewPlacement(m.streams)
 	shards := replicas.Shards(e.inst.Snapshots(), e.inst.Partitions)
 	transitions := replicas.Others([]string{subject.StreamTransitions})
 	servers := placement.Servers()
 	if len(servers) == 0 {
-		servers = []string{connected}
+		servers = []string{m.connected}
 	}
 	var needs []serverNeed
 	for _, server := range servers {
@@ -200,19 +215,13 @@ func (e *examination) tightestServer(streams []*jetstream.StreamInfo, connected 
 		memory := func(c subjectCounts) float64 {
 			return sizing.Memory(share(shards)*c.snapshots + share(transitions)*c.records)
 		}
-		n := serverNeed{server: server, present: memory(present), projected: memory(projected)}
-		for i := range e.statistics {
-			if s := &e.statistics[i]; s.Server.Name == server {
-				n.limit = s.Statistics.MemoryLimit
-			}
-		}
-		needs = append(needs, n)
+		needs = append(needs, serverNeed{server: server, present: memory(present), projected: memory(projected), limit: m.limits[server]})
 	}
 	return slices.MaxFunc(needs, moreUrgent)
 }
 
-func (e *examination) memoryFinding(o *visitorOutlook, streams []*jetstream.StreamInfo, connected string) {
-	present := e.presentSubjects(streams)
+func (e *examination) memoryFinding(o *visitorOutlook, m *serverMemory) {
+	present := e.presentSubjects(m.streams)
 	projected := subjectCounts{o.Snapshots, o.Records}
 	found := fmt.Sprintf("%v snapshots and membership records are stored", present)
 	doubt := o.doubt()
@@ -225,7 +234,7 @@ func (e *examination) memoryFinding(o *visitorOutlook, streams []*jetstream.Stre
 			found += ", or more, because they cover less than a day"
 		}
 	}
-	need := e.tightestServer(streams, connected, present, projected)
+	need := e.tightestServer(m, present, projected)
 	found += fmt.Sprintf("; %s needs up to %s for its share, ", need.server, formatBytes(int64(max(need.present, need.projected))))
 	if need.limit > 0 {
 		found += "and its memory limit is " + formatBytes(need.limit)
@@ -239,14 +248,14 @@ func (e *examination) memoryFinding(o *visitorOutlook, streams []*jetstream.Stre
 		causes, remedies = o.causes()
 		found = strings.Join(append([]string{found}, causes...), ". ")
 	}
-	e.add(severity, checkMemory, "", found, strings.Join(append(remedies, e.memoryRemedy(&need)), "; or "))
+	e.add(severity, checkMemory, "", found, strings.Join(append(remedies, m.remedy(&need)), "; or "))
 }
 
-func (e *examination) memoryRemedy(need *serverNeed) string {
+func (m *serverMemory) remedy(need *serverNeed) string {
 	switch {
 	case need.limit > 0:
 		return "give the servers more memory (docs/operations.md#sizing)"
-	case len(e.statistics) == 0:
+	case len(m.limits) == 0:
 		return "check that the servers have that much memory: doctor sees their GOMEMLIMIT only through the " + subject.Servers + " import (docs/operations.md#sizing)"
 	default:
 		return "check that the servers have that much memory, and state it in their GOMEMLIMIT, which doctor compares (docs/operations.md#sizing)"

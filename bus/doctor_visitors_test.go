@@ -76,13 +76,9 @@ func TestMemoryFindingComparesEachServersShareWithItsLimit(t *testing.T) {
 		{"a change", three, map[string]int64{"a": gb}, 10, 1e7, sizing.Projection{New: 99, Sampled: 200, Unread: 50}, Fine, "50 of 200"},
 	} {
 		e := &examination{inst: Installation{Partitions: 2, SnapshotShards: 2}}
-		for server, limit := range tt.limits {
-			var s serverStatistics
-			s.Server.Name, s.Statistics.MemoryLimit = server, limit
-			e.statistics = append(e.statistics, s)
-		}
 		tt.sample.Snapshots = tt.projected
-		e.memoryFinding(&visitorOutlook{Projection: &tt.sample, set: &rules.RuleSet{}, now: time.Now()}, placedStreams(tt.stored, tt.on...), "a")
+		outlook := &visitorOutlook{Projection: &tt.sample, set: &rules.RuleSet{}, now: time.Now()}
+		e.memoryFinding(outlook, &serverMemory{streams: placedStreams(tt.stored, tt.on...), limits: tt.limits})
 		if got := e.findings[0]; got.Severity != tt.want || !strings.Contains(got.Found+got.Remedy, tt.says) {
 			t.Errorf("%s: got %+v, want %s with %q", tt.name, got, tt.want, tt.says)
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/filelock"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
@@ -204,15 +205,15 @@ func start(cfg *Config, opts *server.Options, broken chan string) (*server.Serve
 	return s, nil
 }
 
-// importStatistics lets `usher doctor` see the memory limit of a server without the accounts of deploy/nats, as
-// those do. Its system account exists only once it has started.
+// importStatistics lets `usher doctor` see the memory limit of a server without the accounts of deploy/nats.
+// Its system account exists only once it has started.
 func importStatistics(s *server.Server) error {
 	const statistics = "$SYS.REQ.SERVER.PING.STATSZ"
 	global := s.GlobalAccount()
 	if err := s.SystemAccount().AddServiceExport(statistics, []*server.Account{global}); err != nil {
 		return err
 	}
-	return global.AddServiceImport(s.SystemAccount(), subject.Servers, statistics)
+	return global.AddServiceImport(s.SystemAccount(), natsconf.EmbeddedStatistics, statistics)
 }
 
 // ready waits until the server is usable, or returns why it failed to start.

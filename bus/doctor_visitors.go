@@ -268,7 +268,7 @@ func (o *visitorOutlook) doubt() string {
 	case 100*o.Unread > unreadPercentMax*o.Sampled:
 		return fmt.Sprintf("%d of %d sampled snapshots cannot be read with the newest definitions, as during a change", o.Unread, o.Sampled)
 	case o.New < newVisitorsMin:
-		return fmt.Sprintf("a sample of %d snapshots has only %d new anonymous visitors of the last day", o.Sampled, o.New)
+		return fmt.Sprintf("a sample of %d snapshots has fewer than %d new anonymous visitors of the last day", o.Sampled, newVisitorsMin)
 	default:
 		return ""
 	}

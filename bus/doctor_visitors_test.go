@@ -71,7 +71,7 @@ func TestMemoryFindingComparesEachServersShareWithItsLimit(t *testing.T) {
 		{"small, without the import", three, nil, 10, 1e5, sizing.Projection{New: 99}, Fine, "limit is unknown"},
 		{"large, without the import", three, nil, 10, 1e7, sizing.Projection{New: 99}, Warning, subject.Servers},
 		{"large and steady, without a limit", three, map[string]int64{"a": 0}, 4e6, 1e7, sizing.Projection{New: 99}, Note, "state it in their GOMEMLIMIT"},
-		{"few visitors", three, map[string]int64{"a": gb}, 10, 1e7, sizing.Projection{New: 3}, Fine, "only 3 new anonymous visitors"},
+		{"few visitors", three, map[string]int64{"a": gb}, 10, 1e7, sizing.Projection{New: 3}, Fine, "fewer than 30 new"},
 		{"full already", three, map[string]int64{"a": gb}, 1e6, 0, sizing.Projection{}, Warning, "3.0 million"},
 		{"a change", three, map[string]int64{"a": gb}, 10, 1e7, sizing.Projection{New: 99, Sampled: 200, Unread: 50}, Fine, "50 of 200"},
 	} {

@@ -37,7 +37,7 @@ The command is read-only.
   members        node health, partition ownership, versions and alarms
   rejected       rejected messages and their reasons
   identity       placeholder ids, heavily linked ids and missed merges
-  memory         the subjects that present traffic will leave, and what keeps them
+  memory         the subjects that traffic will leave, and what keeps them
   destinations   lag, failures, skips and dead letters, also of webhooks
   syncs          stored syncs that fail, are stale or skip rows
   history        conditions whose history does not cover their window

@@ -57,7 +57,10 @@ func (s *soak) updateArchive() {
 
 // auditConfig returns what the partitions' configurations have in common.
 func (s *soak) auditConfig() audit.Config {
-	cfg := audit.Config{Partitions: partitions, Revisions: map[uint64][]audience.Versioned{}, ForgetAnonymous: map[uint64]audience.Millis{}}
+	cfg := audit.Config{
+		Partitions: partitions, Revisions: map[uint64][]audience.Versioned{},
+		ForgetAnonymous: map[uint64]audience.Millis{}, ForgetBlank: map[uint64]audience.Millis{},
+	}
 	newest, err := s.conn.Definitions().Newest(s.t.Context())
 	s.must(err)
 	for revision := uint64(1); revision <= newest; revision++ {
@@ -69,6 +72,7 @@ func (s *soak) auditConfig() audit.Config {
 		}
 		cfg.Revisions[revision] = versioned
 		cfg.ForgetAnonymous[revision] = manifest.ForgetAnonymous
+		cfg.ForgetBlank[revision] = manifest.ForgetBlank
 	}
 	return cfg
 }

@@ -185,7 +185,13 @@ func (c costs) least(name string, day int) int {
 
 // judgeGrowth checks that the costs have levelled off.
 func (s *soak) judgeGrowth(young, old startCost) {
-	const steady, expiring, purged = 15, 30, 35 // the days from which the shop, and then the visitors, are in balance
+	const (
+		first, filled    = 4, 7   // the days between which blank visitors accumulate
+		steady           = 15     // from then on, they and the shop are in balance
+		expiring, purged = 30, 35 // the same for the other visitors, and for the notes of erasures
+		blankDaysMax     = 8      // until the data of a blank visitor is gone, on the best of three days
+	)
+	early := func(name string) int { return (s.costs[name][filled] - s.costs[name][first]) / (filled - first) }
 	atMost := func(name string, limit int) {
 		if got := s.costs.least(name, s.day); got == 0 || got > limit {
 			s.t.Errorf("%s at the end: got %d, want 1 to %d", name, got, limit)
@@ -198,14 +204,13 @@ func (s *soak) judgeGrowth(young, old startCost) {
 		atMost(name, s.costs.least(name, steady)*5/4)
 	}
 	for _, name := range []string{"visitors' SNAPSHOTS", "visitors' TRANSITIONS"} {
-		atMost(name, s.costs.least(name, purged)*103/100) // less than a day's worth
+		atMost(name, blankDaysMax*early(name))
 	}
 	atMost("objects of the node", s.costs.least("objects of the node", steady)*11/10) // less than two for each visitor since
 	atMost("notes of replaced transitions", expiring/erasureEvery+1)
-	// Customers' orders, devices and transitions are kept for longer. They are a quarter of the growth.
+	// Customers' orders, devices and transitions are kept for longer. They are a quarter of the early growth.
 	for _, name := range []string{"bytes of SNAPSHOTS", "bytes of TRANSITIONS", "subjects", "go_memstats_heap_objects"} {
-		daily := (s.costs.least(name, expiring) - s.costs.least(name, steady)) / (expiring - steady)
-		atMost(name, s.costs.least(name, purged)+(s.day-purged)*daily/2)
+		atMost(name, s.costs.least(name, steady)+(s.day-steady)*early(name)/2)
 	}
 	// The server's index takes a leaf, its suffix and at most one inner node for each subject.
 	subjects := s.costs.least("subjects", s.day) - s.costs.least("subjects", steady)

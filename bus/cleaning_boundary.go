@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/bus/subject"
 )
 
 const (
@@ -60,20 +62,26 @@ func (r *cleaningRecord) passed(upTo boundary) {
 	r.Boundaries = slices.DeleteFunc(r.Boundaries, func(b boundary) bool { return b.Start <= upTo.Start })
 }
 
-func (b *Bus) cleaningSubject(shard int) string {
-	return b.inst.Snapshots().ShardPrefix(shard) + cleaningKey
+func cleaningSubject(layout subject.SnapshotLayout, shard int) string {
+	return layout.ShardPrefix(shard) + cleaningKey
 }
 
-// readCleaningRecord returns a shard's record with its sequence. An unreadable one is empty, which only delays the
-// next cleaning.
-func (b *Bus) readCleaningRecord(ctx context.Context, shard int) (cleaningRecord, uint64, error) {
-	data, seq, err := b.recordWait(ctx, b.inst.Snapshots().Stream(shard), b.cleaningSubject(shard))
+// decodeCleaningRecord decodes the record at a sequence. An unreadable one is empty, which only delays the next
+// cleaning.
+func decodeCleaningRecord(data []byte, seq uint64) cleaningRecord {
 	var r cleaningRecord
 	if json.Unmarshal(data, &r) != nil {
-		return cleaningRecord{}, seq, err
+		return cleaningRecord{}
 	}
 	r.Boundaries = slices.DeleteFunc(r.Boundaries, func(b boundary) bool { return b.End >= seq }) // of another stream
-	return r, seq, err
+	return r
+}
+
+// readCleaningRecord returns a shard's record with its sequence.
+func (b *Bus) readCleaningRecord(ctx context.Context, shard int) (cleaningRecord, uint64, error) {
+	layout := b.inst.Snapshots()
+	data, seq, err := b.recordWait(ctx, layout.Stream(shard), cleaningSubject(layout, shard))
+	return decodeCleaningRecord(data, seq), seq, err
 }
 
 // changeCleaningRecord changes a shard's record by compare-and-set. The change must be safe to repeat.
@@ -88,7 +96,7 @@ func (b *Bus) changeCleaningRecord(ctx context.Context, shard int, change func(*
 		if err != nil {
 			return err
 		}
-		reply, err := b.compareAndSet(ctx, expecting(b.cleaningSubject(shard), data, seq))
+		reply, err := b.compareAndSet(ctx, expecting(cleaningSubject(b.inst.Snapshots(), shard), data, seq))
 		if err != nil || !reply.refused() {
 			return err
 		}

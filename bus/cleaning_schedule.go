@@ -131,7 +131,11 @@ func (b *Bus) cycle(ctx context.Context, r Retention) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	return cleaningCycle(durationOf(manifest.ForgetBlank), durationOf(manifest.ForgetAnonymous), r.ForgetExits, b.inst.forgetKeys()), nil
+	return cycleOf(&b.inst, &manifest, r.ForgetExits), nil
+}
+
+func cycleOf(inst *Installation, m *Manifest, forgetExits time.Duration) time.Duration {
+	return cleaningCycle(durationOf(m.ForgetBlank), durationOf(m.ForgetAnonymous), forgetExits, inst.forgetKeys())
 }
 
 // cleaningCycle returns the longest cycle that divides the shortest retention, so that the users who have that

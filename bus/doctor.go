@@ -104,6 +104,7 @@ func (e *examination) examine(ctx context.Context) {
 	if !e.failed(checkPermissions) {
 		e.identities(ctx)
 		e.memory(ctx, streams)
+		e.cleanings(ctx)
 		e.authMode(ctx)
 	}
 }

@@ -38,6 +38,8 @@ The command is read-only.
   rejected       rejected messages and their reasons
   identity       placeholder ids, heavily linked ids and missed merges
   memory         the subjects that traffic will leave, and what keeps them
+  expiry         snapshot shards whose expired users are overdue for deletion
+  erasures       when the old copies of erased data leave the disk
   destinations   lag, failures, skips and dead letters, also of webhooks
   syncs          stored syncs that fail, are stale or skip rows
   history        conditions whose history does not cover their window

@@ -17,8 +17,9 @@ const (
 	Day audience.Millis = 24 * 60 * 60 * 1000
 	// Horizon ends a projection. A subject that stays longer counts for this long.
 	Horizon = 365 * Day
-	// purgeDelay is about how long an expired subject waits for the daily cleaning.
-	purgeDelay = Day
+	// purgeDelay is about how long an expired subject waits for its cleaning: less for a blank visitor's snapshot, and
+	// more without --forget-blank.
+	purgeDelay = 3 * Day
 
 	// SubjectMemory is a server's resident memory for one subject after a crash, in bytes. It follows from the run
 	// with ten million users in docs/benchmarks.md.

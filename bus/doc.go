@@ -19,14 +19,14 @@
 // The migration to snapshot shards copies records in order, each with its expected sequence, so a shard's
 // length is the resume point and a late writer is refused. Its lease only avoids duplicate work.
 //
-// The local copy needs no general key-value store: a takeover reads every record anyway, and deleting one
-// file provably removes an erased user. Nodes follow each shard with an unfiltered consumer; on a single
+// The local copy needs no general key-value store: a takeover reads every record anyway, and an erasure can
+// overwrite each of a user's records. Nodes follow each shard with an unfiltered consumer; on a single
 // server they skip their own saves.
 //
 // A request's timeout restarts while the server still answers earlier ones, so that a long queue does not
 // cause retries.
 //
-// A daily sweep deletes expired exits, entries first. A TTL would expose the older entry below the expired
+// A periodic purge deletes expired exits, entries first. A TTL would expose the older entry below the expired
 // exit.
 //
 // # Files
@@ -38,6 +38,7 @@
 //   - transition: membership records, their retention, and their consumers
 //   - snapshot: saved users and checkpoints
 //   - shard: the streams that hold snapshots, and the migration to them
+//   - cleaning: removing expired and replaced snapshots from a shard's old end
 //   - local: a node's copy of its partitions' snapshots, on its own disk
 //   - backfill: the stored pages of a backfill
 //   - definitions: revisions of the audiences, and their history

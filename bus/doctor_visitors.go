@@ -231,7 +231,7 @@ func (e *examination) memoryFinding(o *visitorOutlook, m *serverMemory) {
 	} else {
 		found += fmt.Sprintf(", and about %s new anonymous visitors a day will make that about %v", formatAbout(o.PerDay), projected)
 		if age := o.now.Sub(time.UnixMilli(o.Earliest)); age < 23*time.Hour {
-			found += ", or more, because they cover less than a day"
+			found += ", or more, because Usher has seen less than a day of traffic"
 		}
 	}
 	need := e.tightestServer(m, present, projected)
@@ -294,10 +294,14 @@ func (o *visitorOutlook) causes() (causes, remedies []string) {
 			causes = append(causes, "The anonymous id of a visitor who signs in stays as long as a known user"+share)
 		}
 	}
+	var keepBlank string
+	if o.set.ForgetBlank() > 0 {
+		keepBlank = ", and pass --forget-blank too" // --forget-anonymous alone turns it off
+	}
 	if o.set.ForgetAnonymous() == 0 {
-		remedies = append(remedies, "start a node with --forget-anonymous 30d")
+		remedies = append(remedies, "start a node with --forget-anonymous 30d"+keepBlank)
 	} else if slices.ContainsFunc(all, func(c sizing.Cause) bool { return c.Keeper != nil && c.Keeper.For == 0 && c.Keeper.Until == "" }) {
-		remedies = append(remedies, "shorten --forget-anonymous")
+		remedies = append(remedies, "shorten --forget-anonymous"+keepBlank)
 	}
 	return causes, remedies
 }

@@ -85,7 +85,7 @@ func withDependencies(set *rules.RuleSet, names []string) (keys []membership.Aud
 
 func describeKept(k *rules.Keeper, set *rules.RuleSet, short audience.Millis) string {
 	if set.ForgetBlank() == 0 {
-		return fmt.Sprintf("%s; --forget-blank is off, and would not expire them after %v", sizing.Describe(k, set), short)
+		return fmt.Sprintf("%s; even with --forget-blank, which is off, they would not expire after %v", sizing.Describe(k, set), short)
 	}
 	return fmt.Sprintf("%s; otherwise they could expire after %v", sizing.Describe(k, set), short)
 }

@@ -128,7 +128,8 @@ func (p *Projection) addVisitor(future *Future, seen int64, merged bool, weight 
 		p.blame(causeID{}, weight, snapshots)
 	} else {
 		for _, k := range future.KeptBy {
-			p.blame(causeID{keeper: k}, weight, snapshots)
+			own := Subjects(weight, Stay(k, p.cfg.Rules)) // another keeper may hold the visitor for longer
+			p.blame(causeID{keeper: k}, weight, min(own, snapshots))
 		}
 	}
 	for _, r := range future.Records {

@@ -214,7 +214,8 @@ type packedSnapshots struct {
 	aged        int   // generations dropped so far
 	day         int64 // of the last call of ageDaily
 	len         int
-	scratch     []byte
+	scratch     []byte // for a compressed snapshot
+	joined      []byte // for a key and its record
 }
 
 // generation holds the snapshots that were packed at about the same time.
@@ -257,8 +258,11 @@ func (p *packedSnapshots) addTo(id int, key membership.UserKey, data []byte, rev
 	} else if g.seen = append(g.seen, data...); len(g.seen) >= dictSize {
 		g.dict, g.seen = s2.MakeDict(g.seen, nil), nil
 	}
-	record := make([]byte, 0, binary.MaxVarintLen64+len(data))
-	g.records[key] = string(append(binary.AppendUvarint(record, head), data...))
+	p.joined = append(p.joined[:0], key...)
+	p.joined = binary.AppendUvarint(p.joined, head)
+	p.joined = append(p.joined, data...)
+	joined := string(p.joined) // one object for the collector to mark, rather than two
+	g.records[membership.UserKey(joined[:len(key)])] = joined[len(key):]
 	p.len++
 }
 

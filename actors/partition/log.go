@@ -47,6 +47,7 @@ type logReader struct {
 	suspected *suspectedLoss // nil unless a loss is being confirmed
 
 	spareEvents []*rules.Event      // for reuse
+	spareFlight *flight             // of an event that is done, for reuse; or nil
 	terms       logfilter.Collector // see erasure_index.go
 }
 
@@ -128,7 +129,8 @@ func (lr *logReader) blocked() bool {
 
 // advance moves the read position to msg and returns its flight, which the caller must release.
 func (lr *logReader) advance(msg Message) *flight {
-	f := &flight{before: lr.read, message: msg, pending: 1}
+	f := lr.newFlight()
+	*f = flight{before: lr.read, message: msg, pending: 1}
 	ms := msg.Time / int64(time.Millisecond)
 	if !lr.m.without(RuleLogTime) {
 		ms = LogTime(lr.read.logTime, &msg)

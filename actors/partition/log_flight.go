@@ -107,9 +107,24 @@ func (lr *logReader) release(f *flight) {
 		return
 	}
 	f.pending--
-	if f.pending == 0 {
-		lr.inFlight.remove(f)
+	if f.pending > 0 {
+		return
 	}
+	lr.inFlight.remove(f)
+	if f.message.Kind == EventMessage {
+		lr.spareFlight = f
+	}
+}
+
+// newFlight returns memory for a flight. That of an event is reused, because whatever refers to it also holds
+// it. Rule changes and markers are referred to after they are done.
+func (lr *logReader) newFlight() *flight {
+	f := lr.spareFlight
+	if f == nil {
+		return new(flight)
+	}
+	lr.spareFlight = nil
+	return f
 }
 
 // steppedUpTo returns the last sequence up to which no message can cause another transfer. It passes each

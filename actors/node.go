@@ -53,7 +53,6 @@ type Node struct {
 	scanStarts pacer // of the starts of background scans
 	config     Config
 	log        *slog.Logger
-	props      *actor.Props // of all user actors
 	supervisor *actor.PID
 	newMachine func(number int) stepper
 	plans      planCache
@@ -96,7 +95,6 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 func newNode(c Config) *Node {
 	return &Node{
 		config: c, log: c.Logger,
-		props:  actor.PropsFromProducer(func() actor.Actor { return new(userActor) }, actor.WithMailbox(newSyncMailbox)),
 		stats:  make([]partitionStats, c.Partitions),
 		alarms: newCounterMap[partition.AlarmKind](), rejects: newCounterMap[string](),
 		failure: make(chan error, 1), stopped: make(chan struct{}), sweepTurns: newTurns(),
@@ -105,7 +103,8 @@ func newNode(c Config) *Node {
 
 func (n *Node) start(ctx context.Context) error {
 	c := n.config.Cluster
-	if err := c.Join(ctx, SessionKind, n.props, supervisorName); err != nil {
+	kind := userProps(func() *userActor { return new(userActor) })
+	if err := c.Join(ctx, SessionKind, kind, supervisorName); err != nil {
 		c.Leave() // a failed Join may have started goroutines
 		return fmt.Errorf("join the cluster: %w", err)
 	}

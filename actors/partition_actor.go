@@ -42,6 +42,8 @@ type partitionActor struct {
 	root *actor.RootContext
 	self *actor.PID
 
+	userProps   *actor.Props
+	spawning    *userActor // the actor that userProps produces
 	users       map[membership.UserKey]activeUser
 	passivating map[string]membership.UserKey // by actor id: poisoned, not yet terminated
 	pending     map[uint64]pendingQuery       // queries that await the machine, by ID
@@ -141,6 +143,7 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 func (a *partitionActor) start(ctx actor.Context) {
 	a.root, a.self = ctx.ActorSystem().Root, ctx.Self()
 	a.callbacks = a.newCallbacks()
+	a.userProps = userProps(func() *userActor { return a.spawning })
 	a.timers = newPartitionTimers(a.root, a.self, a.node.config.Now)
 	// Stagger the checkpoints, so that the partitions do not all save at once.
 	offset := a.node.config.CheckpointEvery * time.Duration(a.number+1) / time.Duration(a.node.config.Partitions)
@@ -232,12 +235,13 @@ func (a *partitionActor) spawn(ctx actor.Context, u *userActor) *actor.PID {
 	if err != nil {
 		panic(fmt.Sprintf("activate %q: %v", key, err))
 	}
-	pid, err := ctx.SpawnNamed(a.node.props, string(token))
+	a.spawning = u
+	pid, err := ctx.SpawnNamed(a.userProps, string(token))
+	a.spawning = nil
 	if err != nil {
 		panic(fmt.Sprintf("activate %q: %v", key, err))
 	}
 	a.users[key] = activeUser{pid: pid}
-	ctx.Send(pid, (*initUser)(u))
 	return pid
 }
 
@@ -278,7 +282,7 @@ func (a *partitionActor) passivate(ctx actor.Context, key membership.UserKey) {
 		return
 	}
 	a.passivating[u.pid.Id] = key
-	ctx.Poison(u.pid)
+	ctx.Stop(u.pid) // its mailbox is always empty
 }
 
 func (a *partitionActor) terminated(ctx actor.Context, id string) {
@@ -352,6 +356,7 @@ func (a *partitionActor) stop() {
 	}
 	clear(a.pending)
 	a.inbox.close()
+	a.dispatcher.close()
 	if x := a.shared.addresses; x != nil {
 		x.closed.Store(true)
 	}

@@ -171,11 +171,21 @@ func (a *partitionActor) scanThrottled(e partition.ScanSnapshots) {
 
 // dispatcher is a partition actor's dispatcher. A mailbox run that the log reader triggers executes on the
 // reader's own goroutine, which is otherwise idle; waking another would add to the event's latency. Every
-// other run gets a new goroutine, because its sender also serves other partitions.
+// other run goes to a worker, because its sender also serves other partitions. A worker stays for the next run,
+// since a new goroutine would have to grow its stack each time.
 type dispatcher struct {
+	runs   chan func() // to a waiting worker
+	closed chan struct{}
+	close  func() // ends the workers after their runs; it is idempotent
+
 	mu        sync.Mutex
 	reading   bool   // the reader is sending to the actor
 	scheduled func() // the run that was scheduled meanwhile
+}
+
+func newDispatcher() *dispatcher {
+	closed := make(chan struct{})
+	return &dispatcher{runs: make(chan func()), closed: closed, close: sync.OnceFunc(func() { close(closed) })}
 }
 
 // throughput is the number of messages after which a mailbox run yields the processor.
@@ -192,7 +202,23 @@ func (d *dispatcher) Schedule(run func()) {
 		d.scheduled = run
 		return
 	}
-	go run()
+	select {
+	case d.runs <- run:
+	default:
+		go d.work(run)
+	}
+}
+
+// work executes a run, and then further ones until the dispatcher is closed.
+func (d *dispatcher) work(run func()) {
+	for {
+		run()
+		select {
+		case run = <-d.runs:
+		case <-d.closed:
+			return
+		}
+	}
 }
 
 // runInline calls send, and then executes the mailbox run that it scheduled, if any, on the caller's goroutine.

@@ -186,7 +186,7 @@ func (s *supervisor) spawn(ctx actor.Context, p *supervised) {
 	p.failure, p.stopping = "", false
 	s.node.stats[p.number].reset()
 	s.node.stats[p.number].set(starting)
-	t := new(dispatcher)
+	t := newDispatcher()
 	props := actor.PropsFromProducer(func() actor.Actor { return newPartitionActor(s.node, p.number, t) }, actor.WithDispatcher(t))
 	pid, err := ctx.SpawnNamed(props, strconv.Itoa(p.number)+"-"+strconv.Itoa(p.generation))
 	if err != nil {

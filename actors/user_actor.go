@@ -43,7 +43,6 @@ type userActor struct {
 // The user actor's own messages. It also takes the machine's *Deliver and Capture, which stay valid because a send
 // returns only after the actor has handled the message.
 type (
-	initUser    userActor
 	indexUser   struct{} // updates the entries in the address index
 	inspectUser struct {
 		partition.Inspect
@@ -60,8 +59,6 @@ func (a *userActor) handle(ctx actor.Context, message any) {
 	switch m := message.(type) {
 	case *partition.Deliver:
 		a.step(m.Input)
-	case *initUser:
-		*a = userActor(*m)
 	case partition.Capture:
 		a.capture(m.Memberships)
 	case indexUser:

@@ -18,7 +18,11 @@ type syncMailbox struct {
 	busy    bool
 }
 
-func newSyncMailbox() actor.Mailbox { return new(syncMailbox) }
+// userProps returns the props of user actors, each of which is the result of produce.
+func userProps(produce func() *userActor) *actor.Props {
+	mailbox := actor.WithMailbox(func() actor.Mailbox { return new(syncMailbox) })
+	return actor.PropsFromProducer(func() actor.Actor { return produce() }, mailbox)
+}
 
 // RegisterHandlers implements [actor.Mailbox]. The dispatcher is not used.
 func (m *syncMailbox) RegisterHandlers(invoker actor.MessageInvoker, _ actor.Dispatcher) {

@@ -32,8 +32,11 @@ type entryPath struct {
 	ofPage   []string // tried first for a page call
 }
 
+// entryPathCount is the length of entryPaths, for code that must not allocate them.
+const entryPathCount = 8
+
 func entryPaths() []entryPath {
-	return []entryPath{
+	return (&[entryPathCount]entryPath{
 		{"entry.page", []string{"context.page.path", "context.page.url"}, []string{"path", "url"}},
 		{"entry.referrer", []string{"context.page.referrer"}, []string{"referrer"}},
 		{"campaign.source", []string{"context.campaign.source"}, nil},
@@ -42,7 +45,7 @@ func entryPaths() []entryPath {
 		{"campaign.term", []string{"context.campaign.term"}, nil},
 		{"campaign.content", []string{"context.campaign.content"}, nil},
 		{"device.type", []string{"context.device.type"}, nil},
-	}
+	})[:]
 }
 
 func sessionPropertyOf(name string) (sessionProperty, bool) {

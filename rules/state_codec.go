@@ -224,7 +224,7 @@ func (s *State) readSessions(r *SnapshotReader) {
 		v.id, v.idOf = r.Text(), r.momentOf(v.begin)
 		v.entryOf, v.paged = r.momentOf(v.begin), r.Bool()
 		for range (fields - 8) / 2 {
-			v.entered = append(v.entered, entryText{int(r.Count(int64(len(entryPaths()) - 1))), r.Text()})
+			v.entered = append(v.entered, entryText{int(r.Count(entryPathCount - 1)), r.Text()})
 		}
 		if k := len(s.sessions); k > 0 && s.sessions[k-1].begin >= v.begin {
 			r.Fail("sessions out of order")

@@ -20,34 +20,21 @@ var ErrSnapshot = errors.New("rules: not a snapshot of this rule set")
 
 // SnapshotWriter appends MessagePack values. The encoding is deterministic: maps are sorted, and every
 // integer has its shortest form.
-type SnapshotWriter struct {
-	enc *msgpack.Encoder
-	out []byte
-}
+//
+// The library takes an encoder and several calls for each value, so the writer has its own code, and the reader
+// for the most frequent forms.
+type SnapshotWriter struct{ out []byte }
 
 // NewSnapshotWriter returns a writer that appends to dst.
 func NewSnapshotWriter(dst []byte) *SnapshotWriter { return &SnapshotWriter{out: dst} }
 
-// encoder returns the library's encoder. A sweep reads and writes every stored snapshot, and the library takes
-// several calls for each value, so the writer and the reader handle the most frequent forms themselves.
-func (w *SnapshotWriter) encoder() *msgpack.Encoder {
-	if w.enc == nil {
-		w.enc = msgpack.NewEncoder(appender{w})
+// length writes a length with the code for 16 bits or, if it needs more, the one for 32.
+func (w *SnapshotWriter) length(n int, code16, code32 byte) {
+	if n <= math.MaxUint16 {
+		w.out = binary.BigEndian.AppendUint16(append(w.out, code16), uint16(n))
+		return
 	}
-	return w.enc
-}
-
-// appender is the encoder's output. It cannot fail, so the encoder's errors are ignored.
-type appender struct{ w *SnapshotWriter }
-
-func (a appender) Write(p []byte) (int, error) {
-	a.w.out = append(a.w.out, p...)
-	return len(p), nil
-}
-
-func (a appender) WriteByte(c byte) error {
-	a.w.out = append(a.w.out, c)
-	return nil
+	w.out = binary.BigEndian.AppendUint32(append(w.out, code32), uint32(n))
 }
 
 // Bytes returns dst with the written values appended.
@@ -59,17 +46,29 @@ func (w *SnapshotWriter) List(n int) {
 		w.out = append(w.out, msgpcode.FixedArrayLow|byte(n))
 		return
 	}
-	_ = w.encoder().EncodeArrayLen(n)
+	w.length(n, msgpcode.Array16, msgpcode.Array32)
 }
 
 // Int writes an integer.
 func (w *SnapshotWriter) Int(n int64) {
-	if n >= 0 {
+	switch {
+	case n >= 0:
 		w.Uint(uint64(n))
-		return
+	case n >= fixedIntMin:
+		w.out = append(w.out, byte(n))
+	case n >= math.MinInt8:
+		w.out = append(w.out, msgpcode.Int8, byte(n))
+	case n >= math.MinInt16:
+		w.out = binary.BigEndian.AppendUint16(append(w.out, msgpcode.Int16), uint16(n))
+	case n >= math.MinInt32:
+		w.out = binary.BigEndian.AppendUint32(append(w.out, msgpcode.Int32), uint32(n))
+	default:
+		w.out = binary.BigEndian.AppendUint64(append(w.out, msgpcode.Int64), uint64(n))
 	}
-	_ = w.encoder().EncodeInt(n)
 }
+
+// fixedIntMin is the lowest integer that MessagePack writes in one byte.
+const fixedIntMin = -32
 
 // Uint writes an unsigned integer.
 func (w *SnapshotWriter) Uint(n uint64) {
@@ -98,15 +97,38 @@ func (w *SnapshotWriter) Bool(b bool) {
 
 // Text writes a string.
 func (w *SnapshotWriter) Text(s string) {
-	if len(s) <= int(msgpcode.FixedStrMask) {
-		w.out = append(append(w.out, msgpcode.FixedStrLow|byte(len(s))), s...)
-		return
+	switch n := len(s); {
+	case n <= int(msgpcode.FixedStrMask):
+		w.out = append(w.out, msgpcode.FixedStrLow|byte(n))
+	case n <= math.MaxUint8:
+		w.out = append(w.out, msgpcode.Str8, byte(n))
+	default:
+		w.length(n, msgpcode.Str16, msgpcode.Str32)
 	}
-	_ = w.encoder().EncodeString(s)
+	w.out = append(w.out, s...)
 }
 
-// Binary writes a byte string.
-func (w *SnapshotWriter) Binary(b []byte) { _ = w.encoder().EncodeBytes(b) }
+// Binary writes a byte string, or nil for a nil slice.
+func (w *SnapshotWriter) Binary(b []byte) {
+	switch n := len(b); {
+	case b == nil:
+		w.out = append(w.out, msgpcode.Nil)
+	case n <= math.MaxUint8:
+		w.out = append(w.out, msgpcode.Bin8, byte(n))
+	default:
+		w.length(n, msgpcode.Bin16, msgpcode.Bin32)
+	}
+	w.out = append(w.out, b...)
+}
+
+// object begins a map of n pairs.
+func (w *SnapshotWriter) object(n int) {
+	if n <= int(msgpcode.FixedMapMask) {
+		w.out = append(w.out, msgpcode.FixedMapLow|byte(n))
+		return
+	}
+	w.length(n, msgpcode.Map16, msgpcode.Map32)
+}
 
 // Plain writes a value of one of encoding/json's types.
 func (w *SnapshotWriter) Plain(x any) {
@@ -125,13 +147,13 @@ func (w *SnapshotWriter) Plain(x any) {
 			w.Plain(y)
 		}
 	case map[string]any:
-		_ = w.encoder().EncodeMapLen(len(x))
+		w.object(len(x))
 		for _, k := range slices.Sorted(maps.Keys(x)) {
 			w.Text(k)
 			w.Plain(x[k])
 		}
 	default:
-		_ = w.encoder().EncodeNil()
+		w.out = append(w.out, msgpcode.Nil)
 	}
 }
 

@@ -10,6 +10,22 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
+func TestSnapshotMapsAndNilAgreeWithLibrary(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{0, 15, 16, 1<<16 - 1, 1 << 16} {
+		var want bytes.Buffer
+		e := msgpack.NewEncoder(&want)
+		err := errors.Join(e.EncodeMapLen(size), e.EncodeBytes(nil), e.EncodeNil())
+		w := NewSnapshotWriter(nil)
+		w.object(size)
+		w.Binary(nil)
+		w.Plain(nil)
+		if err != nil || !bytes.Equal(w.Bytes(), want.Bytes()) {
+			t.Errorf("%d pairs: got %x, want %x (%v)", size, w.Bytes(), want.Bytes(), err)
+		}
+	}
+}
+
 // TestSnapshotValuesAgreeWithLibrary covers both sides of each boundary between two forms.
 func TestSnapshotValuesAgreeWithLibrary(t *testing.T) {
 	t.Parallel()

@@ -259,7 +259,9 @@ func (c *Config) options() (*server.Options, error) {
 		SyncInterval:    syncInterval, SyncAlways: c.SyncAlways,
 		WriteDeadline: writeDeadline, WriteTimeout: server.WriteTimeoutPolicyRetry,
 		PingInterval: natslink.PingInterval, MaxPingsOut: natslink.PingsMax,
-		Username: c.User, Password: c.Password, Authorization: c.Token,
+		// Most subjects name a user or a request, and are matched once. Each connection has its own cache for the others.
+		NoSublistCache: true,
+		Username:       c.User, Password: c.Password, Authorization: c.Token,
 	}
 	if c.hasRoles() {
 		if err := c.addAccounts(opts); err != nil {

@@ -97,6 +97,7 @@ func New(c Config) (*Member, error) {
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return logger }),
 		actor.WithDeadLetterRequestLogging(false),
 	)
+	compactRegistry(m.system.ProcessRegistry)
 	if m.name == "" {
 		m.name = m.system.ID
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,6 +18,16 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 )
+
+// compactRegistry leaves a new actor system's registry one of its 1,024 buckets, each of which has 32 locked
+// maps. Spread over 32,768 maps, nearly every start and stop of an actor misses the CPU's caches several times.
+func compactRegistry(r *actor.ProcessRegistryValue) {
+	buckets := r.LocalPIDs.LocalPIDs
+	for _, bucket := range buckets[1:] {
+		bucket.IterCb(buckets[0].Set) // the system's own processes
+	}
+	r.LocalPIDs.LocalPIDs = slices.Clone(buckets[:1])
+}
 
 // provider implements protoactor's ClusterProvider.
 type provider struct {

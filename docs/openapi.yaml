@@ -79,6 +79,8 @@ components:
           type: integer
         erasing:
           type: boolean
+        expired:
+          type: boolean
         idle:
           format: int64
           type: integer

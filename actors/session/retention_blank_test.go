@@ -289,6 +289,16 @@ func TestEntityKeepsEveryDeadline(t *testing.T) {
 	}
 }
 
+func TestViewMarksAnExpiredVisitor(t *testing.T) {
+	t.Parallel()
+	v := newVisitor(t, withRetentions(t, 1, "audience: b\nwhen: {event: View, within: 1d, count: 2}"), anonymousView)
+	for after, want := range map[int64]bool{2 * oneDay: false, keepOthers - 1: true} {
+		if got := v.ViewAt(start + after).Expired; got != want {
+			t.Errorf("expired after %d ms: got %t, want %t", after, got, want)
+		}
+	}
+}
+
 // A look-up must not show whether a deadline without an output got a tick.
 func TestLookUpsPassOmittedDeadlines(t *testing.T) {
 	t.Parallel()

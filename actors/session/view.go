@@ -33,6 +33,8 @@ type View struct {
 	Conditions  []ConditionCount     `json:"conditions"`
 	// LastMessage is the ingestion time of the last event, trait update or merge. Edits and deadlines move only At.
 	LastMessage int64 `json:"lastMessage,omitempty"`
+	// Expired says that the state is only stored until its deletion: the next message starts a new history.
+	Expired bool `json:"expired,omitempty"`
 	// Enrollments are the user's groups and results, by measured audience.
 	Enrollments map[membership.AudienceKey]rules.Enrollment `json:"enrollments,omitempty"`
 	// Entity is the name of the key's entity, if it is one. UserID and AnonymousID are then its owner's, who
@@ -108,6 +110,7 @@ func (s *Session) view(now int64) View {
 		Memberships: make([]Membership, 0, len(seen.Memberships)),
 		Conditions:  make([]ConditionCount, 0, len(seen.Conditions)),
 		LastMessage: s.lastMessageAt,
+		Expired:     s.state.Known() && s.expired(max(now, s.at)),
 		Enrollments: s.Enrollments(),
 		Entity:      s.set.ScopeOf(s.key),
 		OwnedAt:     s.owning().since,

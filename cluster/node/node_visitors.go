@@ -57,9 +57,13 @@ func (n *Node) settleVisitorRetentions(ctx context.Context, keep time.Duration) 
 		return nil
 	}
 	change, err := n.Control().SetVisitorRetentions(ctx, n.actor(), anonymous, blank)
-	if err == nil && !change.Empty() {
-		n.revision = change.Revision
-		n.log.Info("retention of anonymous visitors changed", "retention", anonymous.String(), "blank", blank.String(), "revision", change.Revision)
+	if err != nil || change.Empty() {
+		return err
 	}
-	return err
+	n.revision = change.Revision
+	n.log.Info("retention of anonymous visitors changed", "retention", anonymous.String(), "blank", blank.String(), "revision", change.Revision)
+	if blank == 0 && stored.ForgetBlank > 0 && n.config.ForgetBlank == nil {
+		n.log.Warn("blank visitors no longer expire early, because --forget-anonymous applies to all visitors; add --forget-blank to keep both")
+	}
+	return nil
 }

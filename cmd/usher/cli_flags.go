@@ -54,6 +54,27 @@ func (v *retentionValue) Set(text string) error {
 	return nil
 }
 
+// switchValue is a boolean that may also be written as on or off.
+type switchValue bool
+
+// switchVar is [pflag.FlagSet.BoolVar] for a [switchValue].
+func switchVar(f *pflag.FlagSet, p *bool, name, usage string) {
+	f.VarPF((*switchValue)(p), name, "", usage).NoOptDefVal = "true"
+}
+
+func (v *switchValue) Type() string     { return "bool" }
+func (v *switchValue) IsBoolFlag() bool { return true }
+func (v *switchValue) String() string   { return strconv.FormatBool(bool(*v)) }
+
+func (v *switchValue) Set(text string) error {
+	on, err := strconv.ParseBool(text)
+	if err != nil && text != "on" && text != "off" {
+		return errors.New("expected true, false, on or off")
+	}
+	*v = switchValue(on || text == "on")
+	return nil
+}
+
 // daysValue is a duration that may also be written in days, as in a definition.
 type daysValue time.Duration
 
@@ -106,7 +127,7 @@ func (v *sessionFlags) addSessionFlags(f *pflag.FlagSet, when string) {
 	f.StringArrayVar(&v.noActivity, "no-activity", nil, when+noActivityUsage)
 	f.BoolVar(&v.linkCalls, "link-calls", false, when+linkCallsUsage)
 	f.Var(&v.forgetAnonymous, "forget-anonymous", when+forgetAnonymousUsage+" (default: off)")
-	f.BoolVar(&v.forgetBlank, "forget-blank", false, when+forgetBlankUsage+" after "+forgetBlankOffline.String())
+	switchVar(f, &v.forgetBlank, "forget-blank", when+forgetBlankUsage+" after "+forgetBlankOffline.String())
 }
 
 func (v *sessionFlags) sessionConfig() session.Config {

@@ -61,6 +61,9 @@ func printInspection(term *terminal, a *actors.Inspection) {
 		return
 	}
 	term.print("%s: partition %d, last message %s", a.Key, a.Partition, instant(cmp.Or(a.LastMessage, a.At)))
+	if a.Expired {
+		term.print("expired: what follows only awaits its deletion, and the next message starts a new history")
+	}
 	printOwner(term, a)
 	if owner := cmp.Or(a.UserID, a.AnonymousID); a.Entity != "" && owner != "" {
 		term.print("belongs to %s since %s", oneLine(owner), instant(a.OwnedAt))

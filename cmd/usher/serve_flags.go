@@ -103,7 +103,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	daysVar(f, &s.forgetExits, "forget-exits", 90*24*time.Hour, "how long exits are retained; stored for all nodes, and unchanged if omitted")
 	daysVar(f, &s.forgetKeys, "forget-keys", 365*24*time.Hour, "idle time after which a user without memberships expires; fixed at installation")
 	f.Var(&s.forgetAnonymous, "forget-anonymous", forgetAnonymousUsage+"; a change is stored as a revision (default: unchanged; for a new installation, 30d)")
-	f.BoolVar(&s.forgetBlank, "forget-blank", false, forgetBlankUsage+" after --retention and two days; a change is stored as a revision (default: false with --forget-anonymous; otherwise unchanged, and true for a new installation)")
+	switchVar(f, &s.forgetBlank, "forget-blank", forgetBlankUsage+" after --retention and two days; a change is stored as a revision (default: false with --forget-anonymous; otherwise unchanged, and true for a new installation)")
 	f.DurationVar(&s.idle, "idle", 30*time.Minute, idleUsage+"; fixed at installation")
 	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; fixed at installation")
 	f.BoolVar(&s.linkCalls, "link-calls", false, linkCallsUsage+"; fixed at installation")

@@ -49,6 +49,7 @@ func TestExpiryFlagsAreComparedWithTheInheritedRetention(t *testing.T) {
 	wantNamed(t, []nonsense{
 		{serve + " --forget-exits 48h", exitUsage, "(--keep) 1h0m0s"},
 		{serve + " --forget-anonymous 48h", exitUsage, "(--keep) 1h0m0s"},
+		{serve + " --forget-blank=5d", exitUsage, "expected true, false, on or off"},
 	})
-	serveOn(t, data, "--forget-exits", "49h", "--forget-anonymous", "49h", "--forget-keys", "4d")
+	serveOn(t, data, "--forget-exits", "49h", "--forget-anonymous", "49h", "--forget-keys", "4d", "--forget-blank=off")
 }

@@ -1539,6 +1539,7 @@ export interface components {
             /** Format: int64 */
             erased?: number;
             erasing?: boolean;
+            expired?: boolean;
             /** Format: int64 */
             idle: number;
             key: string;

@@ -189,6 +189,13 @@ func (l *trustedContext) yield(e *Evaluator, c condIndex) valueResult {
 // spans has no lookback, because imported events do not change the context.
 func (l *trustedContext) spans() spans { return spans{} }
 
+func (l *trustedContext) keeper(c condIndex) Keeper {
+	return Keeper{
+		Who: "whose trusted events have that context", Why: contextWhy, Remedy: contextRemedy,
+		keeps: func(s *State, _ int64) bool { return len(s.referencesTo(c)) > 0 },
+	}
+}
+
 func (l *trustedContext) affectedBy(k *lingerCheck, c condIndex, at int64, _ polarity) bool {
 	return k.hasActivity(c, k.sessionBefore(at))
 }

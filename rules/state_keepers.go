@@ -221,8 +221,14 @@ func (f *keeperSearch) rule(at decisionIndex) {
 	}
 }
 
+const contextWhy, contextRemedy = "it remembers a context value", "read the value from a recent event instead, such as with where"
+
+// keepingLeaf is a [statefulLeaf] whose spans do not tell whom it keeps.
+type keepingLeaf interface {
+	keeper(c condIndex) Keeper
+}
+
 func (f *keeperSearch) condition(at condIndex) {
-	const contextWhy, contextRemedy = "it remembers a context value", "read the value from a recent event instead, such as with where"
 	c := &f.set.conds[at]
 	known := func(s *State, _ int64) bool { return s.known }
 	if span := mergeHorizonIdles*f.idle + audience.Millis(c.spans.session); c.scoped && span > f.short {
@@ -238,11 +244,8 @@ func (f *keeperSearch) condition(at condIndex) {
 		}
 	case *contextLeaf:
 		f.add(Keeper{Why: contextWhy, Remedy: contextRemedy, keeps: known})
-	case *trustedContext:
-		f.add(Keeper{
-			Who: "whose trusted events have that context", Why: contextWhy, Remedy: contextRemedy,
-			keeps: func(s *State, _ int64) bool { return len(s.referencesTo(at)) > 0 },
-		})
+	case keepingLeaf:
+		f.add(l.keeper(at))
 	case statefulLeaf:
 		f.events(at)
 	}

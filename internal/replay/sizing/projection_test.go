@@ -23,7 +23,7 @@ func TestAKeeperIsBlamedOnlyForItsOwnStay(t *testing.T) {
 	for _, c := range p.Causes() {
 		got[c.Keeper.Key] = c.Subjects
 	}
-	want := map[membership.AudienceKey]float64{"fortnight": 150, "returning": 310, "quarter": 1000}
+	want := map[membership.AudienceKey]float64{"fortnight": Subjects(10, 14*Day), "returning": Subjects(10, 30*Day), "quarter": Subjects(10, 99*Day)}
 	if !maps.Equal(got, want) {
 		t.Errorf("subjects by definition, for 10 visitors a day: got %v, want %v", got, want)
 	}

@@ -101,11 +101,15 @@ func (s *kafkaSystem) startBroker() {
 }
 
 func freeAddresses(b *testing.B, count int) (addresses []string) {
+	var listeners []net.Listener // open together, so that their ports differ
 	for range count {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		testutil.Must(b, err)
-		defer listener.Close()
+		listeners = append(listeners, listener)
 		addresses = append(addresses, listener.Addr().String())
+	}
+	for _, listener := range listeners {
+		testutil.Must(b, listener.Close())
 	}
 	return addresses
 }

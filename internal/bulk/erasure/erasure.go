@@ -164,6 +164,10 @@ func (e *eraser) eraseBatch(ctx context.Context, batch []membership.UserKey, lin
 	result, err := node.Erase(ctx, e.nc, batch, func(now node.ErasureProgress) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
+		if now.Deleted == 0 && now.Left == 0 {
+			e.progressf("%d of %d ids done; current batch: searching, or waiting for stored users to be updated (see `usher status`)", e.Done, e.Total)
+			return
+		}
 		e.progressf("%d of %d ids done; current batch: %d messages deleted, %d more found", e.Done, e.Total, now.Deleted, now.Left)
 	})
 	if err != nil {

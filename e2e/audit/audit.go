@@ -39,6 +39,9 @@ type Config struct {
 	ForgetAnonymous map[uint64]audience.Millis
 	ForgetBlank     map[uint64]audience.Millis
 	Expired         map[membership.UserKey][]int64
+	// Unread reports whether a message of a key is beyond the reach of a revision's backfill. It may be nil. It decides
+	// only whether the backfill knows that message as the original of a duplicate.
+	Unread func(revision uint64, key membership.UserKey, at int64) bool
 	// LinkCalls makes every call with both a userId and an anonymousId merge the two.
 	LinkCalls bool
 	// Placeholders are the placeholder ids of the revisions that do not have the default list.

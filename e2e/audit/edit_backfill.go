@@ -176,6 +176,9 @@ func (k *keyAudit) replay(cfg *Config, f *ruleSet, steps []step, span int64) *ke
 			hear(s.message.Seq)
 			r.apply(s)
 		}
+		if cfg.Unread != nil && s.at <= f.plan.until-f.plan.margin && cfg.Unread(f.revision, k.key, s.at) {
+			r.messageIDs = nil
+		}
 	}
 	hear(f.seq)
 	r.advanceTo(f.at)

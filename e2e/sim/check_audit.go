@@ -25,6 +25,10 @@ func (w *world) auditConfig(p int, log []partition.Message) audit.Config {
 		ForgetAnonymous: w.retentions(w.forgetAnonymous), ForgetBlank: w.retentions(w.forgetBlank), Expired: w.expired,
 		Knew:     func(key membership.UserKey, seq uint64) bool { return w.hadState[stepID{logPlace{p, seq}, key}] },
 		Panicked: func(seq uint64) bool { return panicked[seq] },
+		Unread: func(revision uint64, key membership.UserKey, at int64) bool {
+			begun, ok := w.backfillsBegun[preparation{p, revision}]
+			return ok && !begun.Plan.Reads(begun.Reach, key, at)
+		},
 	}
 }
 

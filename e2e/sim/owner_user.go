@@ -99,6 +99,7 @@ func (o *owner) replayed(e partition.Effect) {
 		o.w.faults["log replayed"]++
 		o.replay, o.ahead = session.NewReplay(e.Plan, e.Reach, o.w.userConfig()), o.machine.Status().Replay.Ahead
 		o.dropped = false
+		o.w.backfillsBegun[preparation{o.p, o.replay.Revision()}] = e
 		o.w.noteBackfill(o)
 	case partition.ReplayStep:
 		in := e.Input

@@ -259,8 +259,11 @@ func TestBlankVisitors(t *testing.T) {
 	}
 	faults := make(map[string]int)
 	for _, cfg := range []Config{{Language: drawn()}, {SmallEdits: true, Language: drawn()}, {SignIns: true}} {
-		cfg.Blank = true
+		cfg.Blank, cfg.Trace = true, *seedFlag >= 0 && testing.Verbose()
 		for _, r := range runSeeds(first, n, cfg) {
+			if r.report.Red() && r.report.Trace != "" {
+				t.Log("\n" + r.report.Trace)
+			}
 			if add(faults, r.report.Faults); r.report.Red() {
 				t.Errorf("seed %d, small edits %t, merges %t: %v\n%s", r.seed, cfg.SmallEdits, cfg.SignIns, r.report.Err, lines(r.report.Differences))
 			}

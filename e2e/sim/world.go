@@ -46,16 +46,17 @@ type world struct {
 	unverifiable map[membership.UserKey]bool // keys whose exact transitions cannot be checked
 	queryID      uint64                      // id of the latest query, erasure or reconciliation
 
-	hadState     map[stepID]bool                            // the step found an existing state
-	expired      map[membership.UserKey][]int64             // when the engine expired anonymous visitors
-	firstSeen    map[membership.UserKey]uint64              // sequence of each key's first message since its last erasure
-	damaged      map[membership.UserKey]bool                // keys whose stored snapshot is unreadable
-	beforeDamage map[membership.UserKey]*partition.Snapshot // the damaged snapshot, until one as recent replaces it
-	ended        [partitions][]*owner
-	erased       [partitions][]partition.Message
-	erasedFrom   [partitions]bool   // a key was erased while the partition had two owners
-	retries      []generate.Message // published and not acknowledged
-	healing      bool
+	backfillsBegun map[preparation]partition.ReplayBegin
+	hadState       map[stepID]bool                            // the step found an existing state
+	expired        map[membership.UserKey][]int64             // when the engine expired anonymous visitors
+	firstSeen      map[membership.UserKey]uint64              // sequence of each key's first message since its last erasure
+	damaged        map[membership.UserKey]bool                // keys whose stored snapshot is unreadable
+	beforeDamage   map[membership.UserKey]*partition.Snapshot // the damaged snapshot, until one as recent replaces it
+	ended          [partitions][]*owner
+	erased         [partitions][]partition.Message
+	erasedFrom     [partitions]bool   // a key was erased while the partition had two owners
+	retries        []generate.Message // published and not acknowledged
+	healing        bool
 
 	merges          int
 	lastMergeAt     any // timestamp of the last merge call, or nil
@@ -97,13 +98,14 @@ func newWorld(cfg Config) *world {
 		cfg: cfg, source: generate.New(cfg.Seed, 1), stops: generate.New(cfg.Seed, 53),
 		now:    start * millisecond,
 		faults: make(map[string]int), kinds: make(map[string]int),
-		keyAt:      make(map[logPlace]membership.UserKey),
-		hadState:   make(map[stepID]bool),
-		firstSeen:  make(map[membership.UserKey]uint64),
-		links:      linkModel{counted: make(map[string]uint64), recreatedBy: make(map[membership.UserKey][]uint64), last: make(map[membership.UserKey]int64), reordered: make(map[membership.UserKey]bool), expiredAt: make(map[membership.UserKey]int64)},
-		replayedAt: make(map[replayedMessage]int64),
-		unread:     make(map[preparation][]partition.Message),
-		removed:    make(map[logPlace]partition.Message), erasures: make(map[membership.UserKey][]partition.Erase),
+		keyAt:          make(map[logPlace]membership.UserKey),
+		hadState:       make(map[stepID]bool),
+		backfillsBegun: make(map[preparation]partition.ReplayBegin),
+		firstSeen:      make(map[membership.UserKey]uint64),
+		links:          linkModel{counted: make(map[string]uint64), recreatedBy: make(map[membership.UserKey][]uint64), last: make(map[membership.UserKey]int64), reordered: make(map[membership.UserKey]bool), expiredAt: make(map[membership.UserKey]int64)},
+		replayedAt:     make(map[replayedMessage]int64),
+		unread:         make(map[preparation][]partition.Message),
+		removed:        make(map[logPlace]partition.Message), erasures: make(map[membership.UserKey][]partition.Erase),
 		unverifiable: make(map[membership.UserKey]bool), damaged: make(map[membership.UserKey]bool),
 		ready: make(map[preparation]uint64), prepared: make(map[preparation]uint64), skippedKeys: make(map[preparation][]membership.UserKey),
 		deleted: make(map[logPlace]bool), purgedSnapshots: make(map[membership.UserKey][]byte),

@@ -245,11 +245,9 @@ func (s *site) retain(p int, before int64) {
 
 func (s *site) forgetKeys(p int, silent audience.Millis) int {
 	s.t.Helper()
-	forgotten := 0
-	s.persist("forget keys", func(ctx context.Context) error {
-		n, err := s.bus.ForgetKeys(ctx, p, silent)
-		forgotten += n
-		return err
-	})
+	forgotten, err := s.bus.ForgetKeys(s.t.Context(), p, silent) // it retries, and outlasts an attempt of persist
+	if err != nil {
+		s.t.Errorf("forget keys: %v", err)
+	}
 	return forgotten
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -31,8 +32,12 @@ func TestRetentionIsInheritedAndItsChangeAudited(t *testing.T) {
 	s.wantRetention(day, 200*day)
 	page, err := n.Control().Audit(t.Context(), &control.AuditQuery{Limit: 10})
 	testutil.Must(t, err)
-	if want := "--retention 24h0m0s, before 480h0m0s"; len(page.Records) != 1 || page.Records[0].Detail != want {
-		t.Errorf("audit log: got %+v, want only %q", page.Records, want)
+	var got []string
+	for i := range page.Records {
+		got = append(got, page.Records[i].Detail)
+	}
+	if want := []string{"blank visitors: 3d, before 22d", "--retention 24h0m0s, before 480h0m0s"}; !slices.Equal(got, want) {
+		t.Errorf("audit log: got %q, want %q", got, want)
 	}
 }
 

@@ -385,6 +385,8 @@ type Input struct {
 	Follows bool
 	// Order is the index of the next transition at that position.
 	Order int
+	// QuietBefore, in a change of evaluation version, is the first deadline that had an output under the earlier one.
+	QuietBefore int64
 }
 
 // TraitUpdate is the decoded body of a traits.<key> message.

@@ -207,7 +207,7 @@ func (uc *userCache) begin(e *entry, revision uint64, next int64) {
 	e.phase = active
 	e.evicting, e.used = false, uc.m.now
 	uc.listOf(e).push(e)
-	uc.m.upgrader.reevaluate(e)
+	uc.m.upgrader.reevaluate(e, next)
 	uc.m.upgrader.onActive(e)
 	uc.m.editor.sendMissed(e, revision)
 	uc.sendHeld(e)

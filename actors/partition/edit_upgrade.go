@@ -99,12 +99,12 @@ func (up *upgrader) onActive(e *entry) {
 }
 
 // reevaluate sends this version's rule set to a user whose snapshot is of another evaluation version, or
-// has missed a change.
-func (up *upgrader) reevaluate(e *entry) {
+// has missed a change. next is the snapshot's deadline.
+func (up *upgrader) reevaluate(e *entry, next int64) {
 	if e.upgradeTo == nil {
 		return
 	}
-	in := rules.Input{Kind: rules.RulesInput, Rules: e.upgradeTo, Follows: true, Order: upgradeOrder}
+	in := rules.Input{Kind: rules.RulesInput, Rules: e.upgradeTo, Follows: true, Order: upgradeOrder, QuietBefore: next}
 	e.upgradeTo = nil
 	var f *flight
 	if up.current != nil {

@@ -289,6 +289,36 @@ func TestEntityKeepsEveryDeadline(t *testing.T) {
 	}
 }
 
+// The edited definition stands in for an evaluation version that decides the same state differently.
+func TestUpgradeDoesNotReviseOmittedDeadlines(t *testing.T) {
+	t.Parallel()
+	const conditions = ": [{event: View, within: 1d}, {event: View, within: 3d}]}"
+	old, next := withRetentions(t, 1, "audience: b\nwhen: {any"+conditions), withRetentions(t, 1, "audience: b\nwhen: {all"+conditions)
+	const upgradeAt = start + 2*oneDay
+	v := newVisitor(t, old, anonymousView)
+	stored, _ := v.Schedule(v.ev)
+	for _, c := range []struct {
+		name            string
+		quietBefore, at int64
+		cause           membership.Cause
+	}{
+		{"an omitted deadline", stored, upgradeAt, membership.CauseRuleChanged},
+		{"a deadline that was still to fire", start + oneDay, start + oneDay, membership.CauseWindow},
+	} {
+		s, err := session.Decode("a", v.Encode(nil), next, session.Config{Forget: keepUsers})
+		if err != nil {
+			t.Fatal(err)
+		}
+		out, err := s.Step(v.ev, rules.Input{Kind: rules.RulesInput, Rules: next, Follows: true, At: upgradeAt, Seq: 2, QuietBefore: c.quietBefore})
+		if err != nil || len(out.Transitions) != 1 {
+			t.Fatalf("%s: got %+v and %v, want one exit", c.name, out.Transitions, err)
+		}
+		if got := &out.Transitions[0]; got.Position.At != c.at || got.Cause != c.cause || out.Next <= upgradeAt+1 {
+			t.Errorf("%s: got an exit at %d by %s, then the deadline %d; want one at %d by %s", c.name, got.Position.At, got.Cause, out.Next, c.at, c.cause)
+		}
+	}
+}
+
 func TestViewMarksAnExpiredVisitor(t *testing.T) {
 	t.Parallel()
 	v := newVisitor(t, withRetentions(t, 1, "audience: b\nwhen: {event: View, within: 1d, count: 2}"), anonymousView)

@@ -62,6 +62,19 @@ func (s *Session) nextTick() rules.Input {
 	return rules.Input{Kind: rules.TickInput, At: max(s.next, s.at+1), Seq: s.seq}
 }
 
+// firstRevised returns the first omitted deadline that has an output only under the evaluation version that the input
+// brings, or 0. That deadline has passed under the earlier version. So the step defers its decisions from there on, and the
+// difference is published like any other of the upgrade: at its position, with the cause that triggers skip.
+func (s *Session) firstRevised(ev *rules.Evaluator, in *rules.Input) int64 {
+	if s.next >= in.QuietBefore || s.next > in.At || s.needsEveryDeadline() {
+		return 0
+	}
+	if first, _ := s.Schedule(ev); first < in.QuietBefore && first <= in.At {
+		return first
+	}
+	return 0
+}
+
 // Overdue reports whether a deadline up to now may have an output that no step has produced yet. The evaluator must not
 // be in the middle of a step.
 func (s *Session) Overdue(ev *rules.Evaluator, now int64) bool {

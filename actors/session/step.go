@@ -38,6 +38,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if rejection := s.set.Admit(&in); rejection != nil {
 		return Output{Next: s.next}, rejection
 	}
+	revised := s.firstRevised(ev, &in)
 	before := s.header
 	oldest := before.messageIDs.oldest()
 	s.begin(ev)
@@ -52,7 +53,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 			out = Output{Next: s.next}
 		}
 	}()
-	st := step{s: s, ev: ev, in: in, out: m.transitions[:0], reasons: m.reasons[:0], order: in.Order}
+	st := step{s: s, ev: ev, in: in, out: m.transitions[:0], reasons: m.reasons[:0], order: in.Order, revised: revised}
 	st.fireDeadlines()
 	st.expireIfSilent()
 	if rejection := st.applyWatching(); rejection != nil {
@@ -119,6 +120,7 @@ type step struct {
 	importing bool                  // the input is an import, or a transfer that one caused
 	trial     bool                  // the step will be undone, so it builds no transitions
 	changed   bool                  // a trial has changed a membership
+	revised   int64                 // see [Session.firstRevised]
 
 	passedSlots *rules.Transfer // see passSlots
 }
@@ -146,9 +148,12 @@ func (st *step) fireDeadlines() {
 		if st.ev.Expire() {
 			e.cause, e.sessionID = membership.CauseSessionEnd, st.s.state.LatestVisit()
 		}
-		if w := st.s.wait; w != nil && w.until <= at {
+		switch w := st.s.wait; {
+		case st.revised != 0 && at >= st.revised:
+			st.emit(&e, st.ev.Defer(st.in.At+1))
+		case w != nil && w.until <= at:
 			st.resume(e)
-		} else {
+		default:
 			st.evaluate(e)
 		}
 	}
@@ -276,6 +281,9 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 	if st.s.set = rs; rescoped {
 		st.changeScope()
 		return
+	}
+	if st.revised != 0 {
+		st.ev.Resume()
 	}
 	st.evaluate(st.onMessage(membership.CauseRuleChanged))
 }

@@ -80,6 +80,7 @@ func (b *influence) condition(c audience.Condition, at int64, sign int) {
 		if c.Kind == audience.None {
 			sign = -sign
 		}
+	case *audience.AtLeast: // only its members read events
 	default:
 		b.history(c, at)
 	}

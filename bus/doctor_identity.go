@@ -53,12 +53,14 @@ func (e *examination) visitorRetentions(anonymous, blank audience.Millis) {
 	if anonymous == 0 {
 		severity, found = Note, "anonymous visitors are kept like known users, so storage and memory grow with them"
 	}
+	flags := "--forget-anonymous 30d"
 	if blank > 0 {
+		flags += " --forget-blank" // the first alone turns it off
 		found += fmt.Sprintf("; those whom no definition needs expire after %v", blank)
 	} else {
 		found += "; --forget-blank is off"
 	}
-	e.add(severity, checkIdentity, "forget-anonymous", found, "start a node with `usher serve --forget-anonymous 30d` (docs/identity.md)")
+	e.add(severity, checkIdentity, "forget-anonymous", found, "start a node with `usher serve "+flags+"` (docs/identity.md)")
 }
 
 func (e *examination) identityFindings(s *identitySample) {

@@ -84,3 +84,12 @@ func TestMemoryFindingComparesEachServersShareWithItsLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestRetentionRemedyKeepsEarlyExpiry(t *testing.T) {
+	t.Parallel()
+	var e examination
+	e.visitorRetentions(0, 1000)
+	if got, want := e.findings[0].Remedy, "--forget-anonymous 30d --forget-blank"; !strings.Contains(got, want) {
+		t.Errorf("remedy: got %q, want %q in it", got, want)
+	}
+}

@@ -45,7 +45,7 @@ type partitionActor struct {
 	userProps   *actor.Props
 	spawning    *userActor // the actor that userProps produces
 	users       map[membership.UserKey]activeUser
-	passivating map[string]membership.UserKey // by actor id: poisoned, not yet terminated
+	passivating map[string]membership.UserKey // by actor id: stopped, not yet terminated
 	pending     map[uint64]pendingQuery       // queries that await the machine, by ID
 	lastQueryID uint64
 	reader      partition.Reader

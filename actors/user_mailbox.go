@@ -43,8 +43,8 @@ func (m *syncMailbox) PostUserMessage(message any) {
 	m.invoke(actor.MessageInvoker.InvokeUserMessage, message)
 }
 
-// PostSystemMessage invokes the actor, or queues the message if the actor is busy. That happens when the
-// actor stops itself while it handles a poison pill.
+// PostSystemMessage invokes the actor, or queues the message if the actor is busy. That happens if the
+// actor stops itself while it handles a message.
 func (m *syncMailbox) PostSystemMessage(message any) {
 	if m.busy {
 		m.waiting = append(m.waiting, message)

@@ -53,7 +53,7 @@ type Register struct {
 //
 // Deleting it needs no log position and no notice to the machine. The snapshot covers the key's messages up
 // to the checkpoint. Any later message finds the state expired and resets it, on any owner, with or without
-// the snapshot. The caller must delete by revision, so that a newer snapshot stays.
+// the snapshot. The caller must spare a newer snapshot, and delete those that this one replaced first (rule 11c).
 func Forgettable(snapshot []byte, stored *Checkpoint, silent audience.Millis) bool {
 	r := rules.NewSnapshotReader(snapshot)
 	s := readHead(r)

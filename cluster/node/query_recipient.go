@@ -97,7 +97,7 @@ func (s *services) slot(r *destination.RecipientRequest, user *contact) *destina
 		return err
 	}
 	take := func(ctx context.Context) (bool, error) {
-		if err := reserve(ctx, s.node.conn.Now().Add(r.Policy.Within).UnixMilli()); err != nil {
+		if err := reserve(ctx, r.SlotUntil(s.node.conn.Now())); err != nil {
 			return false, fmt.Errorf("reserve a slot of the channel's limit: %w", err)
 		}
 		after, err := s.contact(ctx, r, user.key)

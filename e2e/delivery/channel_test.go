@@ -182,7 +182,7 @@ func (s *site) wantEach(r *receiver, users []string, want int) {
 
 func TestOnlySurelyUndeliveredMessagesReleaseTheirSlot(t *testing.T) {
 	t.Parallel()
-	responses := map[string][]int{"rejected": {400}, "retried": {503, 200}, "unsure": {503, 400}}
+	responses := map[string][]int{"rejected": {400}, "retried": {503, 200}, "unsure": {500, 503, 400}, "unavailable": {503, 400}}
 	s, r := start(t), receive(t, func(c *call) int {
 		if len(responses[c.Key]) == 0 {
 			return http.StatusOK
@@ -193,18 +193,21 @@ func TestOnlySurelyUndeliveredMessagesReleaseTheirSlot(t *testing.T) {
 	})
 	s.applyActive(channelRules+campaigns("a", "b")+`- {audience: broken, when: {event: broken, within: 1d}}
 - {destination: broken, audience: broken, channel: email, map: {x: {formula: data.missing}}}`, r.URL, oneADay)
-	s.subscribe("rejected", "retried", "unsure")
+	s.subscribe("rejected", "retried", "unsure", "unavailable")
 	s.enter("broken", "rejected", "failed")
-	s.track("a", "rejected", "retried", "unsure")
-	for user, want := range map[string][2]string{"rejected": {"failed", "delivered"}, "retried": {"delivered", "limit_reached"}, "unsure": {"failed", "limit_reached"}} {
+	s.track("a", "rejected", "retried", "unsure", "unavailable")
+	for user, want := range map[string][2]string{
+		"rejected": {"failed", "delivered"}, "retried": {"delivered", "limit_reached"},
+		"unsure": {"failed", "limit_reached"}, "unavailable": {"failed", "delivered"},
+	} {
 		s.ends("a", user, want[0])
 		s.enter("b", user, want[1])
 	}
 	redriven, err := s.service.Redrive(t.Context(), "a")
-	if err != nil || redriven.Sent != 1 || redriven.Skipped[destination.SkipLimitReached] != 1 {
-		t.Errorf("the redrive: got %+v, %v; want one sent and one over the limit", redriven, err)
+	if err != nil || redriven.Sent != 1 || redriven.Skipped[destination.SkipLimitReached] != 2 {
+		t.Errorf("the redrive: got %+v, %v; want one sent and two over the limit", redriven, err)
 	}
-	s.wantMail(r, "b rejected@", "a retried@", "a unsure@")
+	s.wantMail(r, "b rejected@", "a retried@", "a unsure@", "b unavailable@")
 }
 
 func TestLimitCountsAPersonAcrossSignInsOrdersAndRestarts(t *testing.T) {

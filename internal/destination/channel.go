@@ -20,6 +20,15 @@ type Slot struct {
 	Release func(context.Context) error
 }
 
+// SlotUntil returns when a slot that is taken now expires, in Unix milliseconds. It is dated at the entry, so that
+// entries which are one period apart do not collide by the time that sending takes. A late message is backdated by at
+// most a tenth of the period, which keeps a backlog within the limit.
+func (r *RecipientRequest) SlotUntil(now time.Time) int64 {
+	within := r.Policy.Within
+	age := min(max(now.Sub(r.Entered), 0), within/10)
+	return now.Add(within - age).UnixMilli()
+}
+
 // messageID identifies a destination's message in the slots of its recipient.
 func (f *filter) messageID(d *delivery) string {
 	return digest(fmt.Sprintln(f.cfg.Name, d.subject, d.N, d.At.UnixMilli()))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -31,17 +32,22 @@ type RecipientRequest struct {
 	Require usher.AudienceKey `json:"require,omitempty"`
 	// Attributes asks for the recipient's attributes.
 	Attributes bool `json:"attributes,omitempty"`
-	// Channel, its Policy and the Message's ID are passed only within a node, because subscribers may use the subject.
+	// Channel, its Policy, the Message's ID and the time at which it Entered are passed only within a node, because
+	// subscribers may use the subject.
 	Channel string         `json:"-"`
 	Message string         `json:"-"`
+	Entered time.Time      `json:"-"`
 	Policy  *preset.Policy `json:"-"`
 }
 
-// Recipient is the response on [SubjectRecipient]. If Behind or Skip is set, no other field is.
+// Recipient is the response on [SubjectRecipient]. If Behind or Skip is set, the recipient is not described.
 type Recipient struct {
 	// Behind means that the recipient's state may be about to change.
 	Behind bool `json:"behind,omitempty"`
 	Skip   Skip `json:"skip,omitempty"`
+	// OptedOut is set with any Skip if the recipient or their address has opted out of the channel's consent.
+	// The entry is then not tried again.
+	OptedOut bool `json:"-"`
 	// UserID is empty for an anonymous recipient. AnonymousID is that of an entity's owner.
 	UserID      string `json:"userId,omitempty"`
 	AnonymousID string `json:"anonymousId,omitempty"`
@@ -80,7 +86,7 @@ func recipientRequest(cfg *preset.Config, attributes bool, entry *summary) (Reci
 func (f *filter) addressed(ctx context.Context, d *delivery, entry *record) (verdict, error) {
 	v, userID := verdict{send: entry}, entry.UserID
 	if request, needed := recipientRequest(f.cfg, f.attributes, &entry.summary); needed {
-		request.Message = f.messageID(d)
+		request.Message, request.Entered = f.messageID(d), d.At
 		to, err := f.recipient(ctx, request)
 		switch {
 		case err != nil:

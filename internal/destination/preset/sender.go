@@ -131,12 +131,12 @@ type Result struct {
 }
 
 // Undelivered reports whether item i of n was surely not accepted. A receiver may have accepted one before it failed
-// with 5xx, and if every item of a delivered batch has failed, it may not have said which one did.
+// with a 5xx other than 503, and if every item of a delivered batch has failed, it may not have said which one did.
 func (r *Result) Undelivered(i, n int) bool {
 	if r.Outcome == Delivered {
 		return r.Failed[i] != nil && (n == 1 || len(r.Failed) < n)
 	}
-	return r.Outcome != Retry || r.Unsent
+	return r.Outcome != Retry || r.Unsent || r.Status == http.StatusServiceUnavailable
 }
 
 // Classify returns the usual meaning of an HTTP status.

@@ -81,10 +81,9 @@ func (s *site) signIn(device, user string) {
 	s.send(user, `{"type":"identify","userId":%q,"anonymousId":%q,"origin":"public"}`, user, device)
 }
 
-// ends waits until a key's page shows how a campaign's latest message ended, and compares the skip reason or the outcome.
-func (s *site) ends(campaign, key, want string) {
+// awaitOutcome waits until a key's page shows how a campaign's latest message ended.
+func (s *site) awaitOutcome(campaign, key string) (last destination.Delivery) {
 	s.Helper()
-	var last destination.Delivery
 	s.until(campaign+" has ended for "+key, func() bool {
 		all, _ := s.service.Deliveries(s.Context(), []usher.UserKey{usher.UserKey(key)})
 		i := slices.IndexFunc(all, func(d destination.Delivery) bool { return d.Destination == campaign })
@@ -93,7 +92,13 @@ func (s *site) ends(campaign, key, want string) {
 		}
 		return i >= 0 && last.Outcome != destination.OutcomePending
 	})
-	if last.Reason != want && string(last.Outcome) != want {
+	return last
+}
+
+// ends compares the skip reason or the outcome of a campaign's latest message.
+func (s *site) ends(campaign, key, want string) {
+	s.Helper()
+	if last := s.awaitOutcome(campaign, key); last.Reason != want && string(last.Outcome) != want {
 		s.Fatalf("%s for %s: got %s %s, want %s", campaign, key, last.Outcome, last.Reason, want)
 	}
 }

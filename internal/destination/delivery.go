@@ -125,6 +125,8 @@ const (
 	SkipNoConsent         Skip = "no_consent"          // the recipient has not granted the channel's consent
 	SkipExcluded          Skip = "excluded"            // the recipient is in the channel's exclusion
 	SkipLimitReached      Skip = "limit_reached"       // the recipient has had as many messages as the channel allows
+	SkipBadAddress        Skip = "bad_address"         // the channel's vendor cannot use the address
+	SkipSuppressed        Skip = "suppressed"          // the address is blocked on every channel
 
 	// skipIgnored is for transitions that the destination never sends. It is not counted.
 	skipIgnored Skip = "ignored"
@@ -135,12 +137,13 @@ func Skips() []Skip {
 	return []Skip{
 		SkipAnonymous, SkipLeft, SkipErased, SkipExpired, SkipRuleChanged, SkipReconciled, SkipImported, SkipMerged, SkipSuperseded,
 		SkipNoAddress, SkipUnregistered, SkipDiscarded, SkipNotRequiredMember, SkipNoConsent, SkipExcluded, SkipLimitReached,
+		SkipBadAddress, SkipSuppressed,
 	}
 }
 
 // unreachable reports whether a sign-in may end the reason.
 func (s Skip) unreachable() bool {
-	return s == SkipNoAddress || s == SkipNoConsent || s == SkipNotRequiredMember
+	return s == SkipNoAddress || s == SkipBadAddress || s == SkipNoConsent || s == SkipNotRequiredMember
 }
 
 // outcome is the end of a delivery: it was skipped, failed for good, or else delivered.

@@ -58,7 +58,8 @@ func schemaChannel() schema {
 	for _, name := range []string{"destination", "audience", "body", "mode", "require", "from", "users", "on_erasure", "max_age"} {
 		delete(fields, name)
 	}
-	fields["address"] = object(schema{"trait": schemaRef("path"), "field": schemaRef("path")}, "trait")
+	region := schema{"type": "string", "pattern": "^[A-Za-z]{2}$", "description": "The country of phone numbers without a country code, such as US."}
+	fields["address"] = object(schema{"trait": schemaRef("path"), "field": schemaRef("path"), "region": region}, "trait")
 	fields["consent"] = schema{"type": "string", "description": "A declared consent, or none for service messages."}
 	fields["exclude"] = schemaRef("key")
 	fields["limit"] = object(schema{"count": schema{"type": "integer", "minimum": 1, "maximum": CapCountMax}, "within": schemaRef("duration")}, "count", "within")

@@ -29,15 +29,29 @@ type entry struct {
 	// On a channel, address is the default address field, and content lists the fields that a campaign may map.
 	address string
 	content []string
+	// kinds has the address fields in which the vendor needs an e-mail address or a phone number.
+	kinds map[string]preset.AddressKind
 }
 
 func presets() []entry {
 	return []entry{
-		{plainHTTP, []string{"usher", "segment"}, signed.New, "to", nil},
-		{"segment", []string{"track", "identify"}, segment.New, "context.traits.email", []string{"event", "properties"}},
-		{"braze", []string{"attribute", "event"}, braze.New, "email", []string{"name", "properties"}},
-		{"klaviyo", nil, klaviyo.New, "profile.email", []string{"metric", "properties", "value", "value_currency"}},
-		{"fcm", nil, fcm.New, "token", []string{"notification", "data", "android", "apns", "webpush", "fcm_options"}},
+		{name: plainHTTP, bodies: []string{"usher", "segment"}, format: signed.New, address: "to"},
+		{
+			name: "segment", bodies: []string{"track", "identify"}, format: segment.New,
+			address: "context.traits.email", content: []string{"event", "properties"},
+			kinds: map[string]preset.AddressKind{"context.traits.email": preset.EmailAddress},
+		},
+		{
+			name: "braze", bodies: []string{"attribute", "event"}, format: braze.New,
+			address: "email", content: []string{"name", "properties"},
+			kinds: map[string]preset.AddressKind{"email": preset.EmailAddress, "phone": preset.PhoneNumber},
+		},
+		{
+			name: "klaviyo", format: klaviyo.New,
+			address: "profile.email", content: []string{"metric", "properties", "value", "value_currency"},
+			kinds: map[string]preset.AddressKind{"profile.email": preset.EmailAddress, klaviyo.PhoneField: preset.PhoneNumber},
+		},
+		{name: "fcm", format: fcm.New, address: "token", content: []string{"notification", "data", "android", "apns", "webpush", "fcm_options"}},
 	}
 }
 

@@ -16,6 +16,8 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/destination/preset/klaviyo"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -68,8 +70,8 @@ func ChannelResource() control.Kind {
 func (r *reader) policyField(cfg *preset.Config, name string, n *yaml.Node) {
 	switch p := cfg.Policy; name {
 	case "address":
-		given := r.members(n, "address, such as {trait: email},", "trait", "field")
-		p.Address = preset.AddressSource{Trait: given["trait"].Value, Field: given["field"].Value}
+		given := r.members(n, "address, such as {trait: email},", "trait", "field", "region")
+		p.Address = preset.AddressSource{Trait: given["trait"].Value, Field: given["field"].Value, Region: strings.ToUpper(given["region"].Value)}
 	case "consent":
 		p.Consent = r.text(n, name)
 	case "exclude":
@@ -106,11 +108,30 @@ func checkChannel(channel *preset.Config) error {
 		return preset.Invalid("address", "name the trait that holds it, as in address: {trait: email}")
 	case p.Address.Field != "" && !pathPattern.MatchString(p.Address.Field):
 		return preset.Invalid("address", "field must be a path in the payload, such as profile.phone_number")
+	case p.Address.Region != "" && !address.IsRegion(p.Address.Region):
+		return preset.Invalid("address", "region must be a country's ISO 3166 code, such as US or GB")
 	case p.Consent == "":
 		return preset.Invalid("consent", "is required: name a declared consent, or write consent: none for service messages")
 	}
+	deriveAddressKind(channel)
 	_, err := join(preset.Config{}, *channel)
 	return err
+}
+
+// deriveAddressKind completes a channel's policy from its preset and its map.
+func deriveAddressKind(channel *preset.Config) {
+	e, p := presets()[slices.Index(Names(), channel.To)], channel.Policy
+	field := cmp.Or(p.Address.Field, e.address)
+	p.Kind = e.kinds[field]
+	if p.Kind != preset.PhoneNumber || field != klaviyo.PhoneField || p.Address.Region != "" {
+		return
+	}
+	switch country := klaviyo.Country(channel.Map["profile"]).(type) {
+	case string:
+		p.Country = strings.ToUpper(country)
+	case preset.Formula: // only the encoder knows each recipient's country
+		p.Kind = preset.AnyAddress
+	}
 }
 
 // OnChannel returns the trigger that a campaign and its channel's stored document make. The document is nil if
@@ -129,14 +150,14 @@ func OnChannel(campaign preset.Config, document []byte) (preset.Config, error) {
 func join(campaign, channel preset.Config) (preset.Config, error) {
 	e := presets()[slices.Index(Names(), channel.To)]
 	field := cmp.Or(channel.Policy.Address.Field, e.address)
-	var address any = preset.Formula("user." + preset.AddressAttribute)
+	var nested any = preset.Formula("user." + preset.AddressAttribute)
 	for _, name := range slices.Backward(strings.Split(field, ".")) {
-		address = map[string]any{name: address}
+		nested = map[string]any{name: nested}
 	}
 	cfg := channel
 	cfg.Name, cfg.Channel, cfg.Audience = campaign.Name, channel.Name, campaign.Audience
 	cfg.Require, cfg.KnownOnly, cfg.MaxAge = campaign.Require, campaign.KnownOnly, campaign.MaxAge
-	cfg.Map, cfg.Address = address.(map[string]any), []string{"map." + field}
+	cfg.Map, cfg.Address = nested.(map[string]any), []string{"map." + field}
 	mapping.Merge(cfg.Map, channel.Map)
 	fixed := slices.Collect(maps.Keys(cfg.Map))
 	for _, name := range slices.Sorted(maps.Keys(campaign.Map)) {

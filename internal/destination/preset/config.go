@@ -104,12 +104,19 @@ type Policy struct {
 	Limit         int
 	Within        time.Duration
 	TestAddresses []string
+
+	// Kind is what the vendor needs in the address field, and Country the region that the channel's map gives the
+	// vendor's profiles. The parser derives both.
+	Kind    AddressKind
+	Country string
 }
 
 // AddressSource names the trait that holds a channel's address, and its path in the payload if that is not the preset's.
 type AddressSource struct {
 	Trait string `json:"trait"`
 	Field string `json:"field,omitempty"`
+	// Region is the country in which a phone number without a country code is read, such as US.
+	Region string `json:"region,omitempty"`
 }
 
 const (

@@ -25,6 +25,19 @@ const (
 	eventMax      = 5_000_000
 )
 
+// PhoneField is the place of a phone number in the map.
+const PhoneField = "profile.phone_number"
+
+// Country returns the country in a profile's map, or the formula that may give it.
+func Country(profile any) any {
+	for _, name := range []string{"location", "country"} {
+		if fields, isObject := profile.(map[string]any); isObject {
+			profile = fields[name]
+		}
+	}
+	return profile
+}
+
 // New returns the format of a destination with `to: klaviyo`.
 func New(cfg *preset.Config) (*outbound.Format, error) {
 	fields := []string{"metric", "profile", "properties", "value", "value_currency", "backfill"}
@@ -34,6 +47,7 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 		}
 	}
 	names := outbound.NewFieldNames(cfg.Map, slices.Concat(fields, identifiers(), []string{"name", "time", "unique_id"})...)
+	needsNumber := cfg.Policy != nil && cfg.Policy.Address.Field == PhoneField
 	const mediaType = "application/vnd.api+json"
 	return &outbound.Format{
 		Limits: preset.Limits{Items: 1, Bytes: eventMax, Rate: 3500.0 / 60}, // the steady limit
@@ -41,7 +55,7 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 		Header:        map[string]string{"Content-Type": mediaType, "Accept": mediaType, "Revision": revision},
 		SecretHeaders: []string{"Authorization"},
 		Addresses:     []string{"map.profile.email", "map.profile.phone_number"}, Recipient: outbound.ByAddressOrID,
-		Encode:    encode,
+		Encode:    func(m *outbound.Message) ([]byte, error) { return encode(m, needsNumber) },
 		Authorize: outbound.HeaderAuthorizer(func(key string) string { return "Klaviyo-API-Key " + key }),
 		Classify: func(response *outbound.Response, batch []preset.Item, result *preset.Result) {
 			outbound.BlockWrongEndpoint(response, batch, result)
@@ -63,7 +77,7 @@ func isHistory(m *outbound.Message) bool {
 	return m.Initial || m.Imported || m.Cause == usher.CauseRuleChanged || m.Cause == usher.CauseReconciled
 }
 
-func encode(m *outbound.Message) ([]byte, error) {
+func encode(m *outbound.Message, needsNumber bool) ([]byte, error) {
 	profile := map[string]any{}
 	if m.UserID != "" {
 		profile["external_id"] = m.UserID
@@ -79,8 +93,7 @@ func encode(m *outbound.Message) ([]byte, error) {
 	profile, _ = event["profile"].(map[string]any)
 	properties, ok := event["properties"].(map[string]any)
 	if number := profile["phone_number"]; number != nil { // Klaviyo refuses the whole event unless it is E.164
-		location, _ := profile["location"].(map[string]any)
-		country, _ := location["country"].(string)
+		country, _ := Country(profile).(string)
 		profile["phone_number"] = address.E164(address.Of(number), strings.ToUpper(country))
 	}
 	maps.DeleteFunc(profile, func(_ string, value any) bool { return value == nil || value == "" })
@@ -94,6 +107,8 @@ func encode(m *outbound.Message) ([]byte, error) {
 		return nil, errors.New("map.backfill: must be true or false")
 	case hasLongText(event):
 		return nil, fmt.Errorf("a text has more than %d bytes, which is Klaviyo's limit", textMax)
+	case needsNumber && profile["phone_number"] == nil:
+		return nil, fmt.Errorf("%w: map.%s is not a complete phone number", preset.ErrNoAddress, PhoneField)
 	case !slices.ContainsFunc(identifiers(), func(name string) bool { return profile[name] != nil }):
 		return nil, fmt.Errorf("%w has no Klaviyo identifier: set `users: known`, or map profile.email, profile.phone_number with its country code, or profile.anonymous_id", outbound.ErrAnonymous)
 	}

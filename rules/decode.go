@@ -122,6 +122,8 @@ func (x *extractor) traitsField(name string) bool {
 	switch name {
 	case "traits":
 		x.traits = x.sc.rest()
+	case "context":
+		x.context = x.sc.rest()
 	case "initial":
 		x.initial = x.sc.rest()
 	case "owner":
@@ -383,7 +385,7 @@ func (x *extractor) finishFlat() {
 
 // finishTraits sets the traits of an identify call: its own, or else those in its context.
 func (x *extractor) finishTraits() {
-	x.ev.Traits = objectAt(x.traits)
+	x.ev.Traits, x.ev.context = objectAt(x.traits), x.context
 	if len(x.ev.Traits) > 0 {
 		return
 	}

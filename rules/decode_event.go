@@ -45,7 +45,8 @@ type Event struct {
 	// only for a key that is already stored.
 	Withdrawal bool
 
-	noID string // the name of a secondary id that is neither text nor a number
+	context string // the message from its context on, if it sets traits
+	noID    string // the name of a secondary id that is neither text nor a number
 	// values holds the extracted values, one per path of the rule set from. body is kept to extract them
 	// again for another rule set.
 	values []value
@@ -58,7 +59,7 @@ type Event struct {
 func (ev *Event) reset(rs *RuleSet, body string) {
 	ev.UserID, ev.AnonymousID, ev.PreviousID, ev.MessageID = "", "", "", ""
 	ev.SessionID, ev.Name, ev.Traits, ev.Public, ev.Import = "", "", nil, false, nil
-	ev.Verified, ev.Withdrawal, ev.DedupID = false, false, ""
+	ev.Verified, ev.Withdrawal, ev.DedupID, ev.context = false, false, "", ""
 	ev.noID, ev.values, ev.from, ev.body = "", ev.values[:0], rs, body
 }
 
@@ -178,6 +179,7 @@ func decodeTraits(payload []byte, enc membership.Encoding, scratch *Event, value
 	if !values && strings.HasPrefix(x.traits, "{") {
 		return u, nil
 	}
+	u.context = x.context
 	u.initial, _ = valueAt(x.initial).more.([]any)
 	switch traits := valueAt(x.traits); traits.kind {
 	case objectValue:

@@ -56,7 +56,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if diff.from.evaluation < archiveEvaluation && rs.evaluation >= archiveEvaluation {
 		e.inferSessions()
 	}
-	if diff.from.evaluation != rs.evaluation || !slices.Equal(diff.from.consents, rs.consents) {
+	if diff.from.evaluation != rs.evaluation || !diff.from.consents.equal(rs.consents) {
 		e.applyConsents()
 	}
 	if b != nil {

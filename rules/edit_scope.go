@@ -45,7 +45,7 @@ func EditedAudiences(from, to *RuleSet) (keys []membership.AudienceKey, keepsRec
 // [Evaluator.RecordTraits] supplies the new ones.
 func (diff *ruleDiff) keepsRecords() bool {
 	from, to := diff.from, diff.to
-	if from.evaluation != to.evaluation || !slices.Equal(from.consents, to.consents) || len(diff.migrations)+len(diff.held) > 0 {
+	if from.evaluation != to.evaluation || !from.consents.equal(to.consents) || len(diff.migrations)+len(diff.held) > 0 {
 		return false
 	}
 	if from.forgetAnonymous != to.forgetAnonymous || !sameBlankExpiry(from, to) || !slices.EqualFunc(from.entities, to.entities, sameRetention) {
@@ -232,7 +232,7 @@ func (f *TraitFilter) skip(r *SnapshotReader) bool {
 	start := r.at
 	fields, name := r.List(), r.Binary()
 	if r.err == nil && (fields != traitFields || f.from.traits.byName[string(name)] != nil || f.to.traits.byName[string(name)] != nil ||
-		f.to.consents.has(string(name))) {
+		f.to.consents.find(string(name)) != nil) {
 		r.at = start
 		return false
 	}

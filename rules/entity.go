@@ -70,8 +70,8 @@ func (c *compiler) draftDeclarations(defs []audience.Versioned) []audience.Versi
 		if d.IsDeclaration() {
 			c.rs.declarations = append(c.rs.declarations, d)
 		}
-		if name := d.Consent(); name != "" {
-			c.rs.consents = append(c.rs.consents, name)
+		if d.Consent() != "" {
+			c.rs.consents = append(c.rs.consents, ConsentOf(d.Definition))
 		}
 		if d.Entity == nil {
 			continue

@@ -67,6 +67,8 @@ type Evaluator struct {
 	ignored      []string // see Ignored
 	waits        waitTracker
 
+	receivedTraits bool // the step has applied an update or a merge; see OptOuts
+
 	touched   []condIndex         // conditions to recompute
 	isTouched []bool              // by condition
 	queue     heap[decisionIndex] // decisions to make, in evaluation order
@@ -93,7 +95,7 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.ledger, e.liveCopy = nil, nil
 	e.save()
 	e.traitBuffers.begin()
-	e.ignored = e.ignored[:0]
+	e.ignored, e.receivedTraits = e.ignored[:0], false
 	e.sessionEnded, e.valueScratch.publicTouched = false, false
 	e.waits.cause, e.waits.direct = OwnWait, false
 	clear(e.waits.restoring)
@@ -309,7 +311,7 @@ func (e *Evaluator) Update(u *TraitUpdate, at int64, seq uint64, partition int) 
 
 // Identify is [Evaluator.Merge] for the traits of an identify call, which may be verified.
 func (e *Evaluator) Identify(ev *Event, at int64, seq uint64, partition int) *membership.Rejection {
-	return e.merge(&TraitUpdate{Traits: ev.Traits}, setBy{public: ev.Public, untrusted: !ev.trusted()}, at, seq, partition)
+	return e.merge(&TraitUpdate{Traits: ev.Traits, context: ev.context}, setBy{public: ev.Public, untrusted: !ev.trusted()}, at, seq, partition)
 }
 
 func (e *Evaluator) merge(u *TraitUpdate, by setBy, at int64, seq uint64, partition int) *membership.Rejection {
@@ -321,6 +323,7 @@ func (e *Evaluator) merge(u *TraitUpdate, by setBy, at int64, seq uint64, partit
 	if rejection != nil {
 		return rejection
 	}
+	e.receivedTraits = true
 	for name, sent := range u.Traits { // marks only; their order does not matter
 		e.noteIgnored(name, sent, by.public)
 		e.set.traits.changed(e, name, before, e.state.Traits)
@@ -400,8 +403,9 @@ type TraitUpdate struct {
 	Imported    bool           // the values were loaded in bulk, and did not just change
 	Owner       string         // the user id that claims the key, if that is an owned entity
 
-	initial      []any // the names of single values that may not have just changed
-	changedAfter int64 // the other values changed at an unknown time after this; 0 if they did at Timestamp
+	initial      []any  // the names of single values that may not have just changed
+	changedAfter int64  // the other values changed at an unknown time after this; 0 if they did at Timestamp
+	context      string // the message from its context on, or ""
 }
 
 // heap is a binary min-heap.

@@ -279,9 +279,15 @@ func (p *position) read(r *SnapshotReader) {
 // from its key, or if more follow: its consent mark, and the value that it hides, each if it has one.
 const traitFields = 4
 
+// neverGrantedBit is added to a stored consent mark.
+const neverGrantedBit = 8
+
 func (t *trait) writeTrait(w *SnapshotWriter) {
-	fields := traitFields
-	if t.mark != unmarked {
+	fields, mark := traitFields, uint64(t.mark)
+	if t.neverGranted {
+		mark |= neverGrantedBit
+	}
+	if mark != 0 {
 		fields++
 	}
 	if t.hidden != nil {
@@ -298,8 +304,8 @@ func (t *trait) writeTrait(w *SnapshotWriter) {
 	if fields > traitFields {
 		w.Bool(t.untrusted)
 	}
-	if t.mark != unmarked {
-		w.Uint(uint64(t.mark))
+	if mark != 0 {
+		w.Uint(mark)
 	}
 	if t.hidden != nil {
 		t.hidden.writeTrait(w)
@@ -317,7 +323,11 @@ func readTrait(r *SnapshotReader, mayHide bool) trait {
 		optional--
 	}
 	if optional > 0 && !r.listFollows() {
-		t.mark = consentMark(r.Count(int64(loadedValue)))
+		mark := r.Count(neverGrantedBit | int64(lastMark))
+		t.mark, t.neverGranted = consentMark(mark&^neverGrantedBit), mark&neverGrantedBit != 0
+		if t.mark > lastMark {
+			r.Fail("the consent mark %d", mark)
+		}
 		optional--
 	}
 	if optional > 0 && mayHide {

@@ -32,6 +32,8 @@ type setBy struct {
 	// brought it to the user.
 	untrusted bool
 	mark      consentMark
+	// neverGranted is set for a consent's withdrawal that replaced no grant, and so may mean "never asked".
+	neverGranted bool
 }
 
 // The authority of a value's source.
@@ -95,21 +97,17 @@ func (ts Traits) mergeInto(out Traits, u *TraitUpdate, p position, by setBy, dec
 		i, known := ts.search(name)
 		out, ts = append(out, ts[:i]...), ts[i:]
 		t := trait{name: strings.Clone(name), value: clonePlain(u.Traits[name]), position: p, setBy: by}
-		consent := declared.has(name)
-		if consent {
-			overtaken := known && Withdraws(ts[0].value) && ts[0].mark != loadedValue && u.changedAfter <= ts[0].ingested
-			if u.Imported || u.changedAfter > 0 && (overtaken || Withdraws(t.value)) || slices.Contains(u.initial, any(name)) {
-				t.mark = loadedValue
-			}
+		var stored *trait
+		if known {
+			stored, ts = &ts[0], ts[1:]
+		}
+		if c := declared.find(name); c != nil {
 			var counts bool
-			if t, counts = t.asConsent(); !counts {
+			if t, counts = c.receive(stored, t, u); !counts {
 				continue
 			}
-		}
-		if known && consent {
-			t, ts = ts[0].updatedConsent(t, false), ts[1:]
 		} else if known {
-			t, ts = ts[0].updated(t), ts[1:]
+			t = stored.updated(t)
 		}
 		out = append(out, t)
 	}
@@ -143,8 +141,8 @@ func (ts Traits) join(others Traits, declared consents) (joined Traits, left []s
 			}
 			at, found := ts.search(others[i].name)
 			next, without := others[i].detached(), size
-			if found && declared.has(next.name) {
-				next, without = ts[at].updatedConsent(next, true), size-ts[at].pinnedSize(public)
+			if c := declared.find(next.name); found && c != nil {
+				next, without = c.resolve(&ts[at], next, true), size-ts[at].pinnedSize(public)
 			} else if found {
 				next, without = ts[at].updated(next), size-ts[at].pinnedSize(public)
 			}

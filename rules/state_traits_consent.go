@@ -12,54 +12,72 @@ import (
 // declaration. A withdrawal from any source is stored as a server's value: no page replaces or evicts it, and
 // carried fields read it.
 
-// consentMark says why the event time of a consent does not decide against a conflicting value.
+// consentMark says how the event time of a consent counts against a conflicting value.
 type consentMark uint8
 
 const (
 	unmarked consentMark = iota
 	// pageWithdrawal counts as of its ingestion. Its event time still decides which merge takes it.
 	pageWithdrawal
-	// loadedValue was copied from another system, where it may be of any age.
+	// loadedValue may be of any age: it was copied from another system, or it only restates a default.
 	loadedValue
+	// renewedGrant is known to be a new decision, and not a resent profile.
+	renewedGrant
+
+	lastMark = renewedGrant
 )
 
-// consents are the names of the declared traits, sorted.
-type consents []string
-
-func (c consents) has(name string) bool {
-	_, found := slices.BinarySearch(c, name)
-	return found
-}
-
-// consents returns the declarations that apply to the current key. Entities have none.
-func (e *Evaluator) consents() consents {
-	if e.scope != 0 {
-		return nil
-	}
-	return e.set.consents
-}
-
-// Withdraws reports whether a decoded JSON value withdraws a consent.
-func Withdraws(value any) bool { return isBoolean(value, false) }
-
-// Grants reports whether a decoded JSON value grants a consent, if its source may.
-func Grants(value any) bool { return isBoolean(value, true) }
-
-func isBoolean(x any, want bool) bool {
-	v := valueOf(x)
-	truth, ok := v.asBoolean()
-	return ok && truth == want
-}
-
-// asConsent returns the trait as it counts under a declaration, and false if it does not count.
-func (t *trait) asConsent() (trait, bool) {
+// receive returns a consent's value after an update, and false if it has none. stored is nil if it had none.
+func (c *Consent) receive(stored *trait, next trait, u *TraitUpdate) (trait, bool) {
+	next.mark = c.markOf(stored, &next, u)
+	next, counts := c.read(&next)
+	next.neverGranted = c.Withdraws(next.value) && !c.Grants(nil)
 	switch {
-	case Withdraws(t.value) && t.public:
-		return trait{name: t.name, value: false, position: t.position, setBy: setBy{mark: pageWithdrawal}}, true
-	case Withdraws(t.value):
-		return trait{name: t.name, value: t.value, position: t.position, setBy: setBy{mark: t.mark}}, true
+	case stored == nil:
+		return next, counts
+	case !counts:
+		return *stored, true
+	}
+	return c.resolve(stored, next, false), true
+}
+
+// markOf returns the mark of a value that arrives in an update.
+func (c *Consent) markOf(stored, next *trait, u *TraitUpdate) consentMark {
+	changedCell, grants := u.changedAfter > 0, c.Grants(next.value)
+	overtaken := stored != nil && c.Withdraws(stored.value) && stored.mark != loadedValue && u.changedAfter <= stored.ingested
+	switch {
+	case u.Imported || slices.Contains(u.initial, any(c.Name)):
+		return loadedValue
+	case changedCell && (overtaken || c.Withdraws(next.value)):
+		return loadedValue
+	case !grants || next.public:
+		return unmarked
+	case changedCell || u.renews(c.Name):
+		return renewedGrant
+	case c.Grants(nil) && (stored == nil || next.value == nil):
+		return loadedValue
+	}
+	return unmarked
+}
+
+// renews reports whether an update's context.renews lists a trait.
+func (u *TraitUpdate) renews(name string) bool {
+	names, _ := valueAt(memberAt(u.context, "renews")).more.([]any)
+	return slices.Contains(names, any(name))
+}
+
+// read returns a trait as it counts under the declaration, and false if it does not count. The trait may have
+// been stored under another declaration, or under none.
+func (c *Consent) read(t *trait) (trait, bool) {
+	switch i := indexOfValue(c.Withdrawn, t.value); {
+	case i >= 0 && t.public:
+		return trait{name: t.name, value: c.Withdrawn[i], position: t.position, setBy: setBy{mark: pageWithdrawal}}, true
+	case i >= 0:
+		return trait{name: t.name, value: t.value, position: t.position, setBy: setBy{mark: t.mark, neverGranted: t.neverGranted}}, true
 	case t.hidden != nil:
-		return t.hidden.asConsent()
+		return c.read(t.hidden)
+	case t.mark == pageWithdrawal && c.Grants(t.value): // it was trusted only as a withdrawal
+		return *t, false
 	}
 	return *t, !t.untrusted
 }
@@ -78,29 +96,67 @@ func (t *trait) decided() position {
 	return p
 }
 
-// undoes reports whether a value prevails over a withdrawal. A verified page's does not, because browser SDKs
-// resend the traits that they have cached.
-func (t *trait) undoes(withdrawal *trait) bool {
-	return Grants(t.value) && !t.public && t.mark != loadedValue && withdrawal.decidedBefore(t)
+// datedGrant reports whether a value is a server's grant of a known date. A verified page's is not, because
+// browser SDKs resend the traits that they have cached.
+func (c *Consent) datedGrant(t *trait) bool {
+	return c.Grants(t.value) && !t.public && t.mark != loadedValue
 }
 
-// updatedConsent is [trait.updated] for two results of [trait.asConsent]. merged says that next is another id's.
-func (t *trait) updatedConsent(next trait, merged bool) trait {
-	var replaced bool
-	switch refused, refuses := Withdraws(t.value), Withdraws(next.value); {
-	case refused && refuses:
-		replaced = t.decidedBefore(&next)
-	case refused:
-		replaced = !merged && next.undoes(t)
-	case refuses:
-		replaced = !t.undoes(&next)
-	default:
-		replaced = t.overriddenBy(&next)
+// undoesOptOuts reports whether a value prevails over an earlier opt-out.
+func (c *Consent) undoesOptOuts(t *trait) bool {
+	return c.datedGrant(t) && (!c.Explicit || t.mark == renewedGrant)
+}
+
+// undoes reports whether a value prevails over a withdrawal.
+func (c *Consent) undoes(t, withdrawal *trait) bool {
+	if withdrawal.neverGranted {
+		return c.datedGrant(t) && withdrawal.decidedBefore(t)
 	}
-	if replaced {
+	return c.undoesOptOuts(t) && withdrawal.decidedBefore(t)
+}
+
+// resolve is [trait.updated] for two results of [Consent.read]. merged says that next is another id's.
+func (c *Consent) resolve(stored *trait, next trait, merged bool) trait {
+	kept := *stored
+	switch refused, refuses := c.Withdraws(kept.value), c.Withdraws(next.value); {
+	case refused && refuses:
+		if kept.decidedBefore(&next) {
+			kept = next
+		}
+		kept.neverGranted = stored.neverGranted && next.neverGranted
+	case refused && merged: // another id's grant says nothing about this one's withdrawal
+	case refused:
+		if c.undoes(&next, &kept) {
+			return next
+		}
+		if c.Grants(next.value) && next.decidedBefore(&kept) { // it is late, and the withdrawal replaces it
+			kept.neverGranted = false
+		}
+	case refuses:
+		if !c.undoes(&kept, &next) {
+			next.neverGranted = next.neverGranted && !c.Grants(kept.value)
+			return next
+		}
+	case c.Grants(kept.value) && c.Grants(next.value) && kept.authority() == next.authority():
+		return c.repeated(stored, next)
+	case kept.overriddenBy(&next):
 		return next
 	}
-	return *t
+	return kept
+}
+
+// repeated resolves two grants of equal trust. Servers resend whole profiles, so only a renewal moves the date.
+// Otherwise a login would outrank a withdrawal that preceded it and is still on its way.
+func (c *Consent) repeated(stored *trait, next trait) trait {
+	later := stored.overriddenBy(&next)
+	if next.mark == renewedGrant && (later || !c.undoesOptOuts(stored)) {
+		return next
+	}
+	kept := *stored
+	if later {
+		kept.value, kept.bytes = next.value, 0
+	}
+	return kept
 }
 
 // under returns a copy of the traits as they count under some declarations.
@@ -111,8 +167,8 @@ func (ts Traits) under(declared consents) Traits {
 			t = *t.hidden
 		}
 		counts := true
-		if declared.has(t.name) {
-			t, counts = t.asConsent()
+		if c := declared.find(t.name); c != nil {
+			t, counts = c.read(&t)
 		}
 		if counts {
 			out = append(out, t)
@@ -134,8 +190,8 @@ func (e *Evaluator) applyConsents() {
 func (e *Evaluator) noteIgnored(name string, sent any, public bool) {
 	ts := e.state.Traits
 	var ignored bool
-	if e.consents().has(name) {
-		ignored = Grants(sent) && !Grants(ts.valueFor(name, name))
+	if c := e.consents().find(name); c != nil {
+		ignored = c.Grants(sent) && !c.Grants(ts.valueFor(name, name))
 	} else if public && e.scope == 0 && ts.ownedAbove(name, pageAuthority) {
 		current, _ := ts.Lookup(name)
 		ignored = !equalPlain(sent, current)
@@ -152,7 +208,11 @@ func (e *Evaluator) Ignored() *membership.Rejection {
 	}
 	const namesMax = 5
 	slices.Sort(e.ignored)
-	return &membership.Rejection{Reason: membership.ReasonTraitIgnored, Detail: fmt.Sprintf(
+	detail := fmt.Sprintf(
 		"ignored %q: a public key cannot change a server's trait or grant a consent, and only a server's later grant undoes a withdrawal",
-		e.ignored[:min(len(e.ignored), namesMax)])}
+		e.ignored[:min(len(e.ignored), namesMax)])
+	if slices.ContainsFunc(e.consents(), func(c Consent) bool { return c.Explicit && slices.Contains(e.ignored, audience.ClipWord(c.Name)) }) {
+		detail += "; under resubscribe: explicit, it must list the consent in context.renews"
+	}
+	return &membership.Rejection{Reason: membership.ReasonTraitIgnored, Detail: detail}
 }

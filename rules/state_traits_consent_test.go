@@ -22,7 +22,7 @@ func TestUpgradeRestoresATraitThatAGuestHadReplaced(t *testing.T) {
 }
 
 func TestPageWithdrawalIsPinnedButKeepsAVisitorAnonymous(t *testing.T) {
-	st := State{Traits: Traits{{name: "news", value: false, setBy: setBy{public: true, untrusted: true}}}.under(consents{"news"})}
+	st := State{Traits: Traits{{name: "news", value: false, setBy: setBy{public: true, untrusted: true}}}.under(consents{{Name: "news", ConsentValues: defaultConsent.ConsentValues}})}
 	if known, evictable := st.HasServerTraits(), st.Traits[0].evictable(false); known || evictable {
 		t.Errorf("got server traits %v and evictable %v, want neither", known, evictable)
 	}

@@ -39,6 +39,10 @@ type Contact struct {
 	Slots    int   `json:"slots,omitempty"`
 	HasSlot  bool  `json:"hasSlot,omitempty"` // one of them is the message's
 	Applied  int64 `json:"applied,omitempty"` // see [Session.Applied]
+	// OptedOut is set if a withdrawal has replaced a grant. GrantedAt is the date of a grant that could undo an
+	// opt-out, or 0.
+	OptedOut  bool  `json:"optedOut,omitempty"`
+	GrantedAt int64 `json:"grantedAt,omitempty"`
 }
 
 // Contact returns the key's contact data as of now. It returns false if the query's audience is not one
@@ -64,7 +68,12 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 		c.Excluded = c.Excluded || m.Audience == q.Exclude
 	}
 	if q.Channel != "" {
-		c.Address, c.Consents = state.Traits.Trusted(q.Address), rules.Grants(state.Traits.Trusted(q.Consent))
+		c.Address = state.Traits.Trusted(q.Address)
+		consent := s.set.ConsentStatus(state.Traits, q.Consent)
+		c.Consents, c.OptedOut = consent.Granted, consent.OptedOut
+		if consent.Granted {
+			c.GrantedAt = consent.At
+		}
 		c.Slots, c.HasSlot = s.usage(q.Channel, q.Message, now)
 		c.Applied = applied
 	}

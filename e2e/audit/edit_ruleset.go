@@ -20,7 +20,7 @@ type ruleSet struct {
 	defs       map[membership.AudienceKey]audience.Versioned
 	order      []membership.AudienceKey // of evaluation
 	caps       []*audience.Definition   // also in defs: see lowerCaps
-	consents   []string                 // the declared traits
+	consents   declarations             // the declared traits
 
 	// from is the revision since which a condition counts events, in every log. identity is its canonical
 	// form.

@@ -86,6 +86,9 @@ type body struct {
 	verified    bool        // an event with a valid visitor token
 	imports     *importBody // of an import message, which is no event
 
+	renews       []any // the consents in context.renews
+	changedAfter int64 // of a sync's update, or 0
+
 	groupID     any
 	groupTraits bool    // an entity's group call, which sets traits
 	origin      *origin // of a copy
@@ -121,14 +124,18 @@ func decode(m *Message, partition, partitions int) (*body, error) {
 	if b.update = m.Kind == subject.KindTraits; b.update && !isMap {
 		return nil, rejection(membership.ReasonNotJSON)
 	}
+	if context, isObject := doc["context"].(map[string]any); isObject {
+		b.renews, _ = context["renews"].([]any)
+	}
 	if b.update {
 		b.initial, _ = doc["initial"].([]any)
+		b.changedAfter, _ = strconv.ParseInt(idOf(doc["changedAfter"]), 10, 64) // 0 if it is no number
 	} else if err := b.event(doc); err != nil {
 		return nil, err
 	}
 	if !b.update && b.call == audience.Identify && doc["withdrawal"] == true {
 		b.update, b.withdrawal, b.verified = true, true, false
-		b.messageID, b.dedupID = "", ""
+		b.messageID, b.dedupID, b.renews = "", "", nil
 	}
 	if stamp := doc["timestamp"]; stamp != nil && stamp != "" {
 		at, isInstant := parseTimestamp(stamp)

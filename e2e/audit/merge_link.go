@@ -479,7 +479,7 @@ func (k *keyAudit) joinLate(from membership.UserKey, p *linkedHistory) []transfe
 		}}}
 	}
 	k.checkRuleChange(p, list{p.late}, false)
-	if slices.ContainsFunc(p.late.declared, func(name string) bool { return !slices.Contains(k.rules.consents, name) }) {
+	if !p.late.declared.within(k.rules.consents) {
 		k.markInexact(map[string]bool{inexactTraits: true}) // only its sender knew the declaration
 	}
 	k.mergeState(&linkedHistory{firsts: p.firsts, entries: list{p.late}, goals: p.goals, inexact: p.inexact, at: p.at})

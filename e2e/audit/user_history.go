@@ -24,10 +24,10 @@ type entry struct {
 	untrustedMerge bool   // a merge by a public key brought it
 	countOnly      bool   // a state may have reduced its session to a count
 
-	declared []string // the consents that were declared at its ingestion
-	struck   []string // the traits of its message that it no longer sets
-	consent  string   // the trait, if the entry is only the value of a consent
-	fromPage bool     // that value is a public key's withdrawal
+	declared declarations // the consents that were declared at its ingestion
+	struck   []string     // the traits of its message that it no longer sets
+	consent  string       // the trait, if the entry is only the value of a consent
+	consentValue
 }
 
 // compare orders entries by event time, then by log position.

@@ -273,7 +273,7 @@ func (k *keyAudit) record(e *entry) {
 		k.noteInput(oldEvent)
 	}
 	wasOpen := k.openSession(k.now) != nil
-	if slices.ContainsFunc(k.rules.consents, e.sets) {
+	if k.rules.consents.setBy(e) {
 		k.reset(k.list.joined(list{e}, k.rules.consents, false))
 	} else {
 		k.insert(e)
@@ -313,7 +313,7 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	k.position.Order = max(k.position.Order, rules.firstOrder)
 	k.noteInput(membership.CauseRuleChanged)
 	before, left := k.rules, k.collectInherited(rules)
-	if !slices.Equal(before.consents, rules.consents) {
+	if !rules.consents.within(before.consents) {
 		k.reset(k.list.joined(nil, rules.consents, false))
 	}
 	k.adopt(rules)

@@ -15,6 +15,14 @@ const ConsentDefinitions = `
 - {consent: newsletter}
 `
 
+// ConsentDeclaration draws a declaration of the trait of [Source.WithConsent]. The values of some contradict
+// those of others.
+func (s *Source) ConsentDeclaration() string {
+	values := pick(s, "", "", ", granted: [true, null, weekly]", ", withdrawn: [weekly, false]", ", withdrawn: true, granted: [false, null]",
+		", withdrawn: weekly, granted: t")
+	return "{consent: newsletter" + values + pick(s, "", ", resubscribe: explicit") + "}"
+}
+
 // Declares draws whether a revision has the declaration of [ConsentDefinitions].
 func (s *Source) Declares() bool { return s.chance(70) }
 
@@ -37,6 +45,17 @@ func (s *Source) WithConsent(payload []byte) []byte {
 	doc["withdrawal"] = s.chance(10)
 	if s.chance(25) {
 		doc["initial"] = []string{pick(s, "newsletter", "newsletter", "plan")}
+	}
+	if s.chance(25) {
+		context, _ := doc["context"].(map[string]any)
+		if context == nil {
+			context = make(map[string]any)
+		}
+		context["renews"] = []string{pick(s, "newsletter", "newsletter", "plan")}
+		doc["context"] = context
+	}
+	if s.chance(20) {
+		doc["changedAfter"] = pick[int64](s, 1, 1<<45) // before, or after, every message
 	}
 	varied, err := json.Marshal(doc)
 	if err != nil {

@@ -13,12 +13,18 @@ import (
 // withConsent adds a consent trait to the messages, its audiences to every revision, and its declaration to most.
 func (c *twinCase) withConsent(t *testing.T, seed uint64) *twinCase {
 	t.Helper()
-	defs, err := rules.Parse("consent.yaml", []byte(generate.ConsentDefinitions))
-	if err != nil {
-		t.Fatal(err)
+	parse := func(text string) []*audience.Definition {
+		defs, err := rules.Parse("consent.yaml", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return defs
 	}
-	source := generate.New(seed, 55)
+	source, defs := generate.New(seed, 55), parse(generate.ConsentDefinitions)
 	for revision := range uint64(len(c.revisions)) {
+		if revision == 0 || !source.Declares() {
+			defs[len(defs)-1] = parse(source.ConsentDeclaration())[0]
+		}
 		for _, d := range defs {
 			if d.IsAudience() || source.Declares() {
 				c.revisions[revision+1] = append(slices.Clip(c.revisions[revision+1]), audience.Versioned{Definition: d, Version: 1})
@@ -33,7 +39,7 @@ func (c *twinCase) withConsent(t *testing.T, seed uint64) *twinCase {
 	return c
 }
 
-// The logs have late events, merges, and edits that add and remove the declaration, in one partition and in several.
+// The logs have late events, merges, and edits that add, change and remove the declaration, in one partition and in several.
 func TestConsentsAgreeWithTheAuditor(t *testing.T) {
 	t.Parallel()
 	first, last := valueCases()

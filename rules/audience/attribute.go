@@ -134,7 +134,7 @@ func (d *Definition) canonicalHead() canonicalObject {
 	case KindCap:
 		return d.Cap.canonical(name)
 	case KindConsent:
-		return canonicalObject{{KindConsent, canonicalText(name)}}
+		return d.ConsentValues.canonical(name)
 	case KindAttribute:
 		out := canonicalObject{{"attribute", canonicalText(name)}, {"value", d.When.canonical(canonicalForm{})}}
 		canonicalSet(&out, "public", d.Exposed)

@@ -36,6 +36,8 @@ type Definition struct {
 	Tests        []Test
 	Place        Place
 
+	ConsentValues ConsentValues // of a consent
+
 	defaultWindows []Place     // the conditions without within, if it has a scope
 	doubts         Diagnostics // warnings about its YAML
 }

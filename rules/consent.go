@@ -1,0 +1,132 @@
+package rules
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// Consent is the declaration of a trait that records a permission. Its lists include the defaults.
+type Consent struct {
+	Name string
+	audience.ConsentValues
+}
+
+// defaultConsent applies to a trait that is not declared.
+var defaultConsent = ConsentOf(nil)
+
+// ConsentOf returns what a consent's definition declares. For nil it returns the default values.
+func ConsentOf(d *audience.Definition) Consent {
+	if d == nil {
+		return Consent{ConsentValues: audience.ConsentValues{}.WithDefaults()}
+	}
+	return Consent{Name: d.Consent(), ConsentValues: d.ConsentValues.WithDefaults()}
+}
+
+// Withdraws reports whether a decoded JSON value withdraws the consent.
+func (c Consent) Withdraws(value any) bool { return indexOfValue(c.Withdrawn, value) >= 0 }
+
+// Grants reports whether a decoded JSON value grants the consent, if its source may. Nil is an unset trait.
+func (c Consent) Grants(value any) bool { return indexOfValue(c.Granted, value) >= 0 }
+
+// Equal reports whether two declarations are the same.
+func (c Consent) Equal(other Consent) bool {
+	return c.Name == other.Name && c.Explicit == other.Explicit &&
+		slices.Equal(c.Withdrawn, other.Withdrawn) && slices.Equal(c.Granted, other.Granted)
+}
+
+// Withdraws reports whether a decoded JSON value withdraws a consent that names no values.
+func Withdraws(value any) bool { return defaultConsent.Withdraws(value) }
+
+// Grants reports whether a decoded JSON value grants a consent that names no values, if its source may.
+func Grants(value any) bool { return defaultConsent.Grants(value) }
+
+// indexOfValue returns the index of the first declared value that x matches as it would under eq, or -1. A list
+// or an object matches none.
+func indexOfValue(declared []any, x any) int {
+	v := valueOf(x)
+	if !v.scalar() {
+		if x == nil {
+			return slices.Index(declared, nil)
+		}
+		return -1
+	}
+	return slices.IndexFunc(declared, func(one any) bool {
+		operand := valueOf(one)
+		return v.is(&operand, caseExact)
+	})
+}
+
+// consents are the declarations of a rule set, sorted by name.
+type consents []Consent
+
+// find returns a trait's declaration, or nil.
+func (cs consents) find(name string) *Consent {
+	if i, found := slices.BinarySearchFunc(cs, name, func(c Consent, name string) int { return strings.Compare(c.Name, name) }); found {
+		return &cs[i]
+	}
+	return nil
+}
+
+func (cs consents) equal(other consents) bool { return slices.EqualFunc(cs, other, Consent.Equal) }
+
+// consents returns the declarations that apply to the current key. Entities have none.
+func (e *Evaluator) consents() consents {
+	if e.scope != 0 {
+		return nil
+	}
+	return e.set.consents
+}
+
+// ConsentStatus is what a user's trusted traits say about one consent.
+type ConsentStatus struct {
+	Granted bool
+	// OptedOut is set for a withdrawal that has replaced a grant, or whose predecessor is unknown.
+	OptedOut bool
+	// At is the date of the opt-out, or of a grant that could undo one, in Unix milliseconds. Otherwise it is 0.
+	At int64
+}
+
+// ConsentStatus returns the status of a consent in a user's traits.
+func (rs *RuleSet) ConsentStatus(ts Traits, name string) ConsentStatus {
+	c := rs.consents.find(name)
+	if c == nil {
+		c = &defaultConsent
+	}
+	var t *trait
+	if i, found := ts.search(name); found {
+		t = ts[i].trusted()
+	}
+	switch {
+	case t == nil:
+		return ConsentStatus{Granted: c.Grants(nil)}
+	case c.Withdraws(t.value) && !t.neverGranted:
+		return ConsentStatus{OptedOut: true, At: t.decided().at}
+	case c.undoesOptOuts(t):
+		return ConsentStatus{Granted: true, At: t.at}
+	}
+	return ConsentStatus{Granted: c.Grants(t.value)}
+}
+
+// OptOut is a withdrawal that has replaced a grant.
+type OptOut struct {
+	Consent string
+	At      int64 // the withdrawal's date, in Unix milliseconds
+}
+
+// OptOuts returns the consents that a message or a merge has opted out since [Evaluator.Begin], sorted by name. A
+// repeated withdrawal is no new opt-out.
+func (e *Evaluator) OptOuts() []OptOut {
+	if !e.receivedTraits {
+		return nil
+	}
+	var out []OptOut
+	for _, c := range e.consents() {
+		now := e.set.ConsentStatus(e.state.Traits, c.Name)
+		if now.OptedOut && !e.set.ConsentStatus(e.saved.Traits, c.Name).OptedOut {
+			out = append(out, OptOut{Consent: c.Name, At: now.At})
+		}
+	}
+	return out
+}

@@ -112,6 +112,7 @@ func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
 	case PastTransfer:
 		t.history = &State{}
 		t.history.Read(r, rs)
+		t.distrustTraits()
 	case CopyTransfer:
 		fields := r.List()
 		t.body, t.Sender, t.dedupID = r.Text(), Owner{r.Text(), r.Text(), t.Link.At}, r.Text()

@@ -110,7 +110,8 @@ type Transfer struct {
 	from    *RuleSet
 	version uint64
 	payload []byte
-	empty   bool // see Nothing
+	empty   bool   // see Nothing
+	trusted Traits // see TrustedTraits
 }
 
 // EncodedTransfer is a transfer in wire format.

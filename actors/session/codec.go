@@ -197,10 +197,13 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 		w.List(0)
 		return
 	}
-	optional := 0 // last fields, which are the standing links and the overdue ones
-	if len(ls.overdue.refs) > 0 {
+	optional := 0 // last fields, which are the standing links, the overdue ones and the aside
+	switch {
+	case !ls.aside.empty():
+		optional = 3
+	case len(ls.overdue.refs) > 0:
 		optional = 2
-	} else if len(ls.standing) > 0 || ls.withholder.key != "" {
+	case len(ls.standing) > 0 || ls.withholder.key != "":
 		optional = 1
 	}
 	w.List(5 + 4*len(ls.known) + optional)
@@ -223,6 +226,9 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 	}
 	if optional > 1 {
 		ls.overdue.write(w)
+	}
+	if optional > 2 {
+		ls.aside.write(w)
 	}
 }
 
@@ -257,6 +263,9 @@ func (s *Session) readLinks(r *rules.SnapshotReader, version uint64) {
 	}
 	if version >= 5 && optional > 1 { // since evaluation 19
 		s.linked.overdue.read(r)
+	}
+	if version >= 5 && optional > 2 {
+		s.linked.aside.read(r)
 	}
 }
 

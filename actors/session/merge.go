@@ -47,6 +47,7 @@ type links struct {
 	standing   []standingLink // of this key as a user, oldest first
 	withholder linkRef        // the standing link to this key; zero if there is none
 	overdue    overdue
+	aside      aside
 }
 
 // SignedInAs returns the user into which the key was last merged, or "" if it never was.
@@ -263,10 +264,11 @@ func (st *step) sendHistory(history *rules.State, l rules.Link, outgoing route, 
 	if history == nil {
 		return
 	}
+	newPast := rules.NewPast
 	if l.Public {
-		st.s.set.Distrust(history)
+		newPast = st.s.set.NewPublicPast
 	}
-	t := rules.NewPast(st.s.key, l, history)
+	t := newPast(st.s.key, l, history)
 	t.Counted, t.Late, t.Passed = counted, late, outgoing.passed[:len(outgoing.passed)-1]
 	t.Partial, t.Imports = st.deferResponse(l), imports
 	st.send(t)
@@ -351,6 +353,7 @@ func (st *step) mergeHistory(t *rules.Transfer) {
 		st.ev.Attribute(rules.OldEventWait)
 	}
 	st.rejected = cmp.Or(st.ev.Join(t), overlap)
+	st.setAside(t)
 	on := st.onMessage(membership.CauseMerge)
 	if t.Late {
 		on.cause = membership.CauseEvent
@@ -408,6 +411,7 @@ func (s *Session) addLink(l rules.Link) rules.Link {
 	if l.Rank = l.At; l.At < ls.rank {
 		l.Rank = ls.rank + 1
 	}
+	ls.aside = aside{} // see setsAside
 	s.linked = ls.with(l)
 	return l
 }

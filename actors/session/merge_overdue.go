@@ -77,7 +77,7 @@ func (o *overdue) write(w *rules.SnapshotWriter) {
 
 func (o *overdue) read(r *rules.SnapshotReader) {
 	n := r.List()
-	if n%2 != 1 || n == 1 || n/2 > linksMax {
+	if n%2 != 1 || n/2 > linksMax {
 		r.Fail("overdue links of %d fields", n)
 		return
 	}

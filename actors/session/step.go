@@ -337,6 +337,7 @@ func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
 		on.cause = membership.CauseSessionStart
 	}
 	st.evaluate(on)
+	st.confirmSignIns(e, eventTime)
 	st.sendLinks(e, others, eventTime)
 	return nil
 }

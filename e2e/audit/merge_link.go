@@ -237,6 +237,7 @@ func (k *keyAudit) addLink(l link) (rank int64) {
 		l.rank = k.rank + 1
 	}
 	k.rank = l.rank
+	k.pageSignIns, k.serverSignIns = nil, nil
 	k.links = append(k.links, l)
 	slices.SortStableFunc(k.links, func(a, b link) int { return cmp.Compare(a.at, b.at) })
 	if len(k.links) <= linksMax {
@@ -310,11 +311,12 @@ func (k *keyAudit) restart(user membership.UserKey) {
 // others.
 func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 	k.rank = max(k.rank, p.rank)
+	trusted := p.trustedTraits()
 	if k.mergeMessageIDs(p.messageIDs); p.public {
 		p.markUntrusted()
 	}
 	if p.late != nil {
-		return k.joinLate(from, p)
+		return k.joinLate(from, p, trusted)
 	}
 	k.migrateLifecycles(p)
 	var out []transfer
@@ -370,6 +372,7 @@ func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 	k.joinLingers(&stays)
 	k.checkSessionNumber(&stays)
 	k.mergeState(&stays)
+	k.setAside(from, trusted)
 	k.merge(from, p.linkedAt, stays.lifecycles)
 	return out
 }
@@ -470,7 +473,7 @@ func (k *keyAudit) mergeState(p *linkedHistory) {
 }
 
 // joinLate receives an event that happened before a link and arrived after it.
-func (k *keyAudit) joinLate(from membership.UserKey, p *linkedHistory) []transfer {
+func (k *keyAudit) joinLate(from membership.UserKey, p *linkedHistory, trusted list) []transfer {
 	if l := k.owner(p.late.o, p); l != nil {
 		given, lacks := k.withHistory(list{p.late}, nil), k.inheritedInTransit(p)
 		maps.Copy(lacks, p.inexact)
@@ -483,6 +486,7 @@ func (k *keyAudit) joinLate(from membership.UserKey, p *linkedHistory) []transfe
 		k.markInexact(map[string]bool{inexactTraits: true}) // only its sender knew the declaration
 	}
 	k.mergeState(&linkedHistory{firsts: p.firsts, entries: list{p.late}, goals: p.goals, inexact: p.inexact, at: p.at})
+	k.setAside(from, trusted)
 	k.evaluate(cause{word: membership.CauseEvent, with: from})
 	return nil
 }

@@ -22,6 +22,7 @@ type entry struct {
 	seq            uint64
 	revision       uint64 // of the definitions that were active in its log
 	untrustedMerge bool   // a merge by a public key brought it
+	confirmed      string // the trait, if the entry is only its value as a server's sign-in has confirmed it
 	countOnly      bool   // a state may have reduced its session to a count
 
 	declared declarations // the consents that were declared at its ingestion
@@ -33,7 +34,7 @@ type entry struct {
 // compare orders entries by event time, then by log position.
 func (e *entry) compare(other *entry) int {
 	return cmp.Or(cmp.Compare(e.o, other.o), cmp.Compare(e.at, other.at),
-		cmp.Compare(e.partition, other.partition), cmp.Compare(e.seq, other.seq), cmp.Compare(e.consent, other.consent))
+		cmp.Compare(e.partition, other.partition), cmp.Compare(e.seq, other.seq), cmp.Compare(e.consent, other.consent), cmp.Compare(e.confirmed, other.confirmed))
 }
 
 // list is sorted entries without duplicates.

@@ -40,6 +40,8 @@ type keyAudit struct {
 	// stranded has the group's duplicates that a link covered without transferring any history.
 	stranded *list
 
+	pageSignIns, serverSignIns []signIn
+
 	inexact       map[string]bool // state that a merge or an edit cannot have passed on in full
 	inexactAt     int64
 	uncertainties map[membership.AudienceKey][]uncertainty
@@ -224,6 +226,7 @@ func (k *keyAudit) apply(s step) []transfer {
 	} else {
 		k.userID, k.anonymousID = cmp.Or(e.userID, k.userID), cmp.Or(e.anonymousID, k.anonymousID)
 		k.record(e)
+		k.noteSignIns(e, others)
 	}
 	for _, key := range others {
 		out = append(out, transfer{from: k.key, to: key, link: &link{to: k.key, at: e.o, public: e.public, rename: e.renames(key)}})

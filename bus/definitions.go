@@ -43,6 +43,8 @@ type Change struct {
 	Placeholders bool
 	// ForgetAnonymous says that a retention of anonymous visitors changed, or that of the blank ones.
 	ForgetAnonymous bool
+	// Channels says that [Manifest.Channels] changed.
+	Channels bool
 	// Ahead says that the change only pauses or deletes audiences, and takes effect before the backfill of an
 	// earlier revision ends. Revision itself becomes active only after that.
 	Ahead bool
@@ -64,7 +66,7 @@ type plan struct {
 
 // Empty reports whether nothing changed.
 func (c *Change) Empty() bool {
-	return len(c.Added)+len(c.Changed)+len(c.Removed) == 0 && !c.Placeholders && !c.ForgetAnonymous
+	return len(c.Added)+len(c.Changed)+len(c.Removed) == 0 && !c.Placeholders && !c.ForgetAnonymous && !c.Channels
 }
 
 // applyAttemptsMax is how often a change is tried when it conflicts with others.
@@ -272,6 +274,7 @@ type definitionSet struct {
 	placeholders    []string // as [Manifest.PlaceholderIDs]
 	forgetAnonymous audience.Millis
 	forgetBlank     audience.Millis
+	channels        []rules.Channel
 }
 
 func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
@@ -283,6 +286,7 @@ func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
 		placeholders:    m.PlaceholderIDs,
 		forgetAnonymous: m.ForgetAnonymous,
 		forgetBlank:     m.ForgetBlank,
+		channels:        m.Channels,
 	}
 	for i, e := range m.Audiences {
 		s.entries[e.Key], s.defs[e.Key] = e, defs[i]
@@ -341,7 +345,7 @@ func (s *definitionSet) changed() map[string]*audience.Definition {
 func (s *definitionSet) manifest(revision uint64) Manifest {
 	m := Manifest{Revision: revision, Evaluation: rules.EvaluationVersion}
 	m.Audiences = slices.SortedFunc(maps.Values(s.entries), func(a, b ManifestEntry) int { return strings.Compare(string(a.Key), string(b.Key)) })
-	m.PlaceholderIDs = s.placeholders
+	m.PlaceholderIDs, m.Channels = s.placeholders, s.channels
 	m.ForgetAnonymous, m.ForgetBlank = s.forgetAnonymous, s.forgetBlank
 	m.Digest = digestOf(&m)
 	return m
@@ -352,6 +356,7 @@ func difference(before, after Manifest) Change {
 	c := Change{
 		Placeholders:    !sameIDs(before.PlaceholderIDs, after.PlaceholderIDs),
 		ForgetAnonymous: before.ForgetAnonymous != after.ForgetAnonymous || before.ForgetBlank != after.ForgetBlank,
+		Channels:        !slices.Equal(before.Channels, after.Channels),
 	}
 	for _, e := range after.Audiences {
 		was, ok := before.entry(e.Key)
@@ -409,10 +414,11 @@ func (s *definitionSet) usesOf(removed []ManifestEntry) audience.Diagnostics {
 // The retention of anonymous visitors is a part of each revision, so that partitions change
 // it at a position of their logs. Revision 0 has the installation's initial value.
 
-// Configure returns a rule set with the revision's settings: its placeholder ids and its
+// Configure returns a rule set with the revision's settings: its placeholder ids, its channels and its
 // retentions of anonymous visitors.
 func (m *Manifest) Configure(set *rules.RuleSet) *rules.RuleSet {
-	return set.WithPlaceholders(m.Placeholders()).WithForgetAnonymous(m.ForgetAnonymous).WithForgetBlank(m.ForgetBlank)
+	set = set.WithPlaceholders(m.Placeholders()).WithChannels(m.Channels, nil)
+	return set.WithForgetAnonymous(m.ForgetAnonymous).WithForgetBlank(m.ForgetBlank)
 }
 
 // Manifest returns the manifest of the newest revision.

@@ -36,6 +36,8 @@ type Manifest struct {
 	ForgetAnonymous audience.Millis `json:"forgetAnonymous,omitempty"`
 	// ForgetBlank is the shorter retention of anonymous visitors whose state no definition can use. 0 is none.
 	ForgetBlank audience.Millis `json:"forgetBlank,omitempty"`
+	// Channels lists what steps need of the stored channels, by name.
+	Channels []rules.Channel `json:"channels,omitempty"`
 	// Interim is set if the revision only activates a pause or deletion ahead of pending edits.
 	Interim *Interim `json:"interim,omitempty"`
 
@@ -110,6 +112,9 @@ func digestOf(m *Manifest) string {
 	}
 	if m.ForgetBlank != 0 {
 		fmt.Fprintf(h, "forget blank %d\n", m.ForgetBlank)
+	}
+	for _, c := range m.Channels {
+		fmt.Fprintf(h, "channel %q %q %q %q\n", c.Name, c.Address, c.Consent, c.Region)
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }

@@ -70,7 +70,11 @@ func (s *ruleSetCache) read(ctx context.Context, revision uint64, evaluation int
 	if err != nil {
 		return nil, nil, err
 	}
-	if slot.compiled, err = compileManifest(&m, defs, evaluation); err != nil {
+	set, err := compileManifest(&m, defs, evaluation)
+	if err != nil {
+		return nil, nil, err
+	}
+	if slot.compiled, err = s.defs.withAddressSecret(ctx, set); err != nil {
 		return nil, nil, err
 	}
 	slot.manifest = &m

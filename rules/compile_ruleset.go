@@ -35,6 +35,8 @@ type RuleSet struct {
 	placeholders    membership.Placeholders
 	forgetAnonymous audience.Millis
 	forgetBlank     audience.Millis
+	channels        []Channel
+	addressSecret   []byte
 
 	conds          []condition // by id
 	bySignature    map[uint64][]condIndex

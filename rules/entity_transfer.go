@@ -101,6 +101,8 @@ func (t *Transfer) writeBody(w *SnapshotWriter, rs *RuleSet) {
 		w.List(2)
 		w.Int(int64(t.Limit))
 		WriteSlots(w, t.Slots)
+	case t.Kind == AddressTransfer:
+		w.Binary(t.AddressChange)
 	default:
 		w.Plain(nil)
 	}
@@ -131,6 +133,8 @@ func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
 	case SlotTransfer:
 		r.Fields(2)
 		t.Limit, t.Slots = int(r.Int()), ReadSlots(r)
+	case AddressTransfer:
+		t.AddressChange = r.Binary()
 	default:
 		r.Plain(1)
 	}

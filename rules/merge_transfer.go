@@ -34,6 +34,8 @@ const (
 	ErasureTransfer
 	// SlotTransfer reserves a slot for a message to a user, or with From gives them a merged id's slots.
 	SlotTransfer
+	// AddressTransfer changes the record of an e-mail address or phone number. It has no From.
+	AddressTransfer
 )
 
 // Link is an identity merge: a key's activity up to At belongs to User.
@@ -101,6 +103,8 @@ type Transfer struct {
 	// releases that of its message.
 	Slots []Slot
 	Limit int
+	// AddressChange is the encoded body of an AddressTransfer.
+	AddressChange []byte
 
 	body, dedupID string // of a copy
 
@@ -277,7 +281,7 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 	if optional < 0 || optional > 2 || optional > 0 && t.version < 6 {
 		r.Fail("%d fields in version %d", fields, t.version)
 	}
-	t.Kind = TransferKind(r.Count(int64(SlotTransfer)))
+	t.Kind = TransferKind(r.Count(int64(AddressTransfer)))
 	t.To, t.From = membership.UserKey(r.Text()), membership.UserKey(r.Text())
 	t.Link = Link{User: membership.UserKey(r.Text()), At: r.Int(), Rank: r.Int()}
 	t.Late = r.Bool()

@@ -3,6 +3,7 @@ package session
 import (
 	"fmt"
 
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -13,6 +14,8 @@ const (
 	snapshotVersion = 5
 	// ownershipVersion adds a field, and is written only by the keys that need it.
 	ownershipVersion = 6
+	// recordVersion adds one more, for an address.
+	recordVersion = 7
 )
 
 // Encode appends the user's snapshot to dst. It is MessagePack, and equal states give equal bytes.
@@ -23,6 +26,9 @@ func (s *Session) encode(dst []byte, revision uint64) []byte {
 	fields, version := 11, uint64(snapshotVersion)
 	if s.ownership != nil {
 		fields, version = 12, ownershipVersion
+	}
+	if s.record != nil {
+		fields, version = 13, recordVersion
 	}
 	if s.imported != nil {
 		fields++
@@ -41,8 +47,12 @@ func (s *Session) encode(dst []byte, revision uint64) []byte {
 	}
 	s.writeLinks(w)
 	s.writeWait(w)
-	if s.ownership != nil {
-		s.ownership.write(w)
+	if version >= ownershipVersion {
+		o := s.owning()
+		o.write(w)
+	}
+	if s.record != nil {
+		s.record.Write(w)
 	}
 	if s.imported != nil {
 		s.imported.Write(w)
@@ -158,7 +168,7 @@ func DecodeMergedInto(state []byte) (membership.UserKey, error) {
 // readHead reads the fields before the rules' state, and returns the revision.
 func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 	fields, version := r.List(), r.Uint()
-	if version < 2 || version > ownershipVersion {
+	if version < 2 || version > recordVersion {
 		r.Fail("version %d, not %d", version, snapshotVersion)
 	}
 	required := 10 + max(int(version)-4, 0)
@@ -182,8 +192,11 @@ func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 	if version >= 5 { // since evaluation 16
 		s.readWait(r)
 	}
-	if version == ownershipVersion {
+	if version >= ownershipVersion {
 		s.ownership = readOwnership(r)
+	}
+	if version == recordVersion {
+		s.record = new(address.ReadRecord(r))
 	}
 	if hasLedger {
 		s.imported = rules.ReadImportLedger(r)

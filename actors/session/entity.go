@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -102,6 +103,8 @@ func (st *step) sendCopies(e *rules.Event) {
 // entity was declared or deleted, and has no effect.
 func (st *step) routeTransfer(t *rules.Transfer) *membership.Rejection {
 	switch entity := st.s.Entity(); {
+	case address.IsKey(st.s.key):
+		return st.applyToAddress(t)
 	case t.Kind == rules.ErasureTransfer:
 		st.applyErasure(t, entity)
 	case t.Kind == rules.CopyTransfer:

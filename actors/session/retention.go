@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -27,6 +28,9 @@ func (s *Session) Silent() int64 {
 
 // silentSince is [Session.Silent] regardless of enrollments, which outlive the rest.
 func (s *Session) silentSince() int64 {
+	if address.IsKey(s.key) {
+		return s.addressSilent()
+	}
 	if s.next != membership.Never {
 		return membership.Never
 	}
@@ -104,7 +108,7 @@ func expiresVisitors(rs *rules.RuleSet) bool { return rs.ForgetAnonymous() > 0 |
 // was merged into a user is not: its links and messageIds route and deduplicate late events.
 // An entity is only while it is transient, unless its definitions need it for longer.
 func (s *Session) anonymous() bool {
-	if s.userID != "" || s.lastMessageAt == 0 || s.wait != nil {
+	if s.userID != "" || s.lastMessageAt == 0 || s.wait != nil || address.IsKey(s.key) {
 		return false
 	}
 	if s.Entity() != nil {

@@ -3,6 +3,7 @@ package session
 import (
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -89,7 +90,8 @@ type header struct {
 	linked        *links     // nil if the key was never part of an identity merge
 	wait          *mergeWait // nil unless decisions are deferred
 	imported      *rules.ImportLedger
-	ownership     *ownership // nil unless the key owns an entity, or is owned
+	ownership     *ownership      // nil unless the key owns an entity, or is owned
+	record        *address.Record // nil unless the key is an address with a refusal
 }
 
 // New returns the empty state of a key.

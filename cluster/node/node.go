@@ -20,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/internal/wire/natslink"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -30,27 +31,28 @@ var ErrStorage = errors.New("the embedded NATS server has stopped storing data a
 
 // Node is a running Usher node. It is safe for concurrent use.
 type Node struct {
-	config       Config
-	log          *slog.Logger
-	server       *embedded.Server // nil with an external server
-	conn         *bus.Conn
-	connConfig   bus.Config // the settings of conn
-	installation bus.Installation
-	revision     uint64 // of the definitions that were applied at start
-	instruments  instruments
-	metrics      *prometheus.Registry
-	services     *services
-	started      time.Time
-	rates        *rates
-	trend        *Trend
-	destinations *destination.Service
-	syncs        *syncs.Service
-	secrets      *secret.Store
-	strays       atomic.Uint64 // messages that this node rejected because their subject has no valid key
-	unreadable   atomic.Uint64 // stored secrets that this node cannot decrypt
-	applyBlocked atomic.Bool   // stored resources kept the start-up definitions from being applied
-	intact       bool          // the embedded server's files were as a clean stop had left them
-	sawLoss      atomic.Bool   // the node has detected data loss
+	config        Config
+	log           *slog.Logger
+	server        *embedded.Server // nil with an external server
+	conn          *bus.Conn
+	connConfig    bus.Config // the settings of conn
+	installation  bus.Installation
+	revision      uint64 // of the definitions that were applied at start
+	instruments   instruments
+	metrics       *prometheus.Registry
+	services      *services
+	started       time.Time
+	rates         *rates
+	trend         *Trend
+	destinations  *destination.Service
+	syncs         *syncs.Service
+	secrets       *secret.Store
+	addressSecret address.Secret
+	strays        atomic.Uint64 // messages that this node rejected because their subject has no valid key
+	unreadable    atomic.Uint64 // stored secrets that this node cannot decrypt
+	applyBlocked  atomic.Bool   // stored resources kept the start-up definitions from being applied
+	intact        bool          // the embedded server's files were as a clean stop had left them
+	sawLoss       atomic.Bool   // the node has detected data loss
 
 	term           atomic.Pointer[memberTerm] // nil while the node is not in the cluster
 	joined         bool                       // the node has joined at least once
@@ -129,6 +131,9 @@ func (n *Node) start(ctx context.Context) error {
 		if err := n.applyDefinitions(ctx); err != nil {
 			return err
 		}
+	}
+	if n.addressSecret, err = n.conn.Definitions().AddressSecret(ctx); err != nil {
+		return err
 	}
 	n.secrets = secret.NewStore(n.conn, keys)
 	n.syncs = syncs.NewService(n.conn, syncs.Config{Engine: n.config.SyncEngine, Secrets: n.secrets, Node: n.config.Name, Logger: n.log})

@@ -77,6 +77,13 @@ func (n *Node) applyDefinitions(ctx context.Context) error {
 	if err := n.settleVisitorRetentions(ctx, n.config.Retention.Keep); err != nil {
 		return err
 	}
+	listed, err := n.Control().ListChannels(ctx, n.actor())
+	if err != nil {
+		return err
+	}
+	if !listed.Empty() {
+		n.revision = listed.Revision
+	}
 	documents := n.config.Documents
 	if documents == nil {
 		return nil

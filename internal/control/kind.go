@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -52,6 +53,8 @@ type Spec struct {
 	// channel's JSON, which is nil if there is none.
 	Channel string
 	Suits   func(channel []byte) error
+	// Listed is what each revision lists of a channel.
+	Listed *rules.Channel
 }
 
 // Kinds are the kinds of resource that a program knows.

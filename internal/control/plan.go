@@ -130,6 +130,9 @@ func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
 	if err := s.planResources(ctx, r, plan); err != nil {
 		return nil, err
 	}
+	if err := s.planChannelList(ctx, plan); err != nil {
+		return nil, err
+	}
 	var named Definitions
 	if r.Documents != nil {
 		named = byKey(r.Documents.Definitions)

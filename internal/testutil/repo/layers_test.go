@@ -91,6 +91,7 @@ func pure() map[string][]string {
 		"actors/partition":         {msgpack, "github.com/klauspost/compress/s2"},
 		"actors/dryrun":            {},
 		"internal/wire/logfilter":  {"github.com/FastFilter/xorfilter", "github.com/cespare/xxhash/v2", "github.com/minio/highwayhash"},
+		"internal/wire/address":    {"github.com/nyaruka/phonenumbers", "golang.org/x/net/idna", "golang.org/x/text"},
 		"internal/wire/sdkevent":   {"github.com/go-json-experiment/json"},
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -45,7 +46,7 @@ func (c *Conn) CountSnapshots(ctx context.Context) (count uint64, ends SnapshotE
 // errMarker restarts a scan behind an empty record, which ends a response to another account.
 var errMarker = errors.New("empty record")
 
-// EachSnapshot visits the snapshots up to the ends, shard by shard in the order in which they
+// EachSnapshot visits the snapshots of users and entities up to the ends, shard by shard in the order in which they
 // are stored, so that the server reads its files sequentially. A key is visited at most once, and
 // not if its snapshot is replaced first or is older than its erasure. Of a snapshot in parts, data is only the main record.
 func (c *Conn) EachSnapshot(ctx context.Context, ends SnapshotEnds, visit func(key membership.UserKey, data []byte) error) error {
@@ -83,7 +84,7 @@ func (r *shardReader) read(ctx context.Context, last, limit uint64) error {
 		}
 		name, ok := r.layout.Key(m.Subject)
 		key := membership.UserKey(name)
-		if _, erased := r.erased.listOf(key).Covers(key, m.Data); ok && !erased {
+		if _, erased := r.erased.listOf(key).Covers(key, m.Data); ok && !erased && !address.IsKey(key) {
 			failed = r.visit(key, m.Data)
 		}
 		return failed

@@ -3,6 +3,7 @@ package partition
 import (
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -116,7 +117,10 @@ func (rb *rebuilder) collect(in RangeRead) {
 		r.logTime = LogTime(r.logTime, &msg)
 		if msg.Kind != RulesMessage {
 			in := rules.Input{At: r.logTime}
-			if key, ok := rb.decode(rb.m.editor.active, &msg, &in); !ok || key != r.e.key || r.accepted.duplicate(&msg, -1) {
+			if key, ok := rb.decode(rb.m.editor.active, &msg, &in); !ok || key != r.e.key {
+				continue
+			}
+			if !address.IsKey(r.e.key) && r.accepted.duplicate(&msg, -1) { // most changes of an address have no position
 				continue
 			}
 			if _, erased := rb.m.eraser.erasedSince(r.e.key, membership.Position{At: r.logTime, Seq: msg.Seq}, r.below-1); erased {

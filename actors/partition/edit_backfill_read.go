@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -238,5 +239,5 @@ func (bf *backfiller) decode(set *rules.RuleSet, msg *Message, in *rules.Input) 
 	if err == nil {
 		err = bf.m.routed(key)
 	}
-	return key, err == nil && !dropped
+	return key, err == nil && !dropped && !address.IsKey(key)
 }

@@ -3,6 +3,7 @@ package partition
 import (
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -121,7 +122,13 @@ func (sw *sweeper) queueWithoutScan(s *sweep) bool {
 // skips reports whether the change leaves a scanned user as they are. A user in memory may be ahead of the
 // snapshot, and is not judged by it.
 func (sw *sweeper) skips(s *sweep, h *SnapshotHead) bool {
-	if s.from == nil || h.Unusable || h.Evaluation != sw.m.cfg.Evaluation || sw.m.cache.entries[h.Key] != nil {
+	if h.Unusable || h.Evaluation != sw.m.cfg.Evaluation || sw.m.cache.entries[h.Key] != nil {
+		return false
+	}
+	if address.IsKey(h.Key) && sw.m.cfg.Unaffected != nil { // no definition reads its state
+		return true
+	}
+	if s.from == nil {
 		return false
 	}
 	state, err := DecodeSnapshotState(h.Record)

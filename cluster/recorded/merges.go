@@ -7,6 +7,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -71,10 +72,10 @@ func (r *Installation) Merges(ctx context.Context, progress func(read int)) (*Me
 
 func (m *Merges) addSnapshot(ctx context.Context, h *History, stored bus.Stored) error {
 	name, ok := h.installation.Settings.Snapshots().Key(stored.Subject)
-	if !ok || len(stored.Data) == 0 {
+	key := membership.UserKey(name)
+	if !ok || len(stored.Data) == 0 || address.IsKey(key) {
 		return nil
 	}
-	key := membership.UserKey(name)
 	if snapshot, unusable := partition.DecodeSnapshot(stored.Data); unusable == nil {
 		set, err := h.At(ctx, snapshot.Revision)
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/replay"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -101,7 +102,7 @@ func (r *Installation) snapshots(ctx context.Context, p int, keys keySet, each f
 	err = r.records(ctx, p, keys, func(m *jetstream.RawStreamMsg) error {
 		name, named := layout.Key(m.Subject)
 		key := membership.UserKey(name)
-		if !named || len(m.Data) == 0 || seen[key] || keys != nil && !keys[key] {
+		if !named || address.IsKey(key) || len(m.Data) == 0 || seen[key] || keys != nil && !keys[key] {
 			return nil
 		}
 		if _, gone := erased.Covers(key, m.Data); gone {
@@ -173,7 +174,7 @@ func (r *Installation) joinParts(ctx context.Context, stream string, m *jetstrea
 func (r *Installation) storedKeys(ctx context.Context, p int) (keys []membership.UserKey, err error) {
 	layout := r.Settings.Snapshots()
 	err = r.conn.Scan(ctx, layout.Stream(p), bus.Range{Filters: []string{layout.Prefix(p) + "*"}, Headers: true}, func(m *jetstream.RawStreamMsg) error {
-		if key, named := layout.Key(m.Subject); named {
+		if key, named := layout.Key(m.Subject); named && !address.IsKey(membership.UserKey(key)) {
 			keys = append(keys, membership.UserKey(key))
 		}
 		return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -97,7 +98,7 @@ func (d *Decoder) Decode(m partition.Message) *Message {
 
 func (d *Decoder) decodeTransfer(in *Message) {
 	t, err := partition.DecodeTransfer(in.Body)
-	if err != nil || d.DropsTransfer(t.Payload) {
+	if err != nil || d.DropsTransfer(t.Payload) || isForAddress(t.Payload) {
 		return
 	}
 	if d.taken == nil {
@@ -113,6 +114,12 @@ func (d *Decoder) decodeTransfer(in *Message) {
 		return
 	}
 	in.Kind, in.Body = rules.TransferInput, t.Payload
+}
+
+// isForAddress reports whether a transfer's recipient is an address, which no replay may take for a user.
+func isForAddress(payload []byte) bool {
+	t, err := rules.DecodeHead(payload)
+	return err == nil && address.IsKey(t.To)
 }
 
 // DropsTransfer reports whether a transfer's recipient has been erased since its link.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -55,7 +56,9 @@ func (f *Future) record(key membership.AudienceKey, shadow bool, kind membership
 }
 
 // IsVisitor reports whether a key is an anonymous id, also one that was merged into a user.
-func IsVisitor(s *session.Session) bool { return !s.Identified() && s.Entity() == nil }
+func IsVisitor(s *session.Session) bool {
+	return !s.Identified() && s.Entity() == nil && !address.IsKey(s.Key())
+}
 
 // Follow advances a state until it expires, which uses it up. Stored are the records in its snapshot.
 func (f *Follower) Follow(s *session.Session, stored []partition.Register) (Future, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -45,6 +46,7 @@ type partitionActor struct {
 	userProps   *actor.Props
 	spawning    *userActor // the actor that userProps produces
 	users       map[membership.UserKey]activeUser
+	addressKeys int                           // of those, which are no users
 	passivating map[string]membership.UserKey // by actor id: stopped, not yet terminated
 	pending     map[uint64]pendingQuery       // queries that await the machine, by ID
 	lastQueryID uint64
@@ -187,7 +189,7 @@ func (a *partitionActor) publishStatus() {
 	if s.Sweeps == 0 {
 		a.endTurn()
 	}
-	a.stats.setMachineStatus(s, len(a.users))
+	a.stats.setMachineStatus(s, len(a.users)-a.addressKeys)
 	a.stats.members.setRules(s.Counted, a.machine.Rules())
 }
 
@@ -221,6 +223,9 @@ func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 	a.stats.activations.Add(1)
 	u := &userActor{shared: &a.shared, state: s, trail: trailOf(e, s), minute: s.Heard() / presenceMinute}
 	u.indexActivated()
+	if address.IsKey(e.Key) {
+		a.addressKeys++
+	}
 	if e.Transient {
 		a.users[e.Key] = activeUser{transient: u}
 		return
@@ -276,6 +281,9 @@ func (a *partitionActor) passivate(ctx actor.Context, key membership.UserKey) {
 		panic(fmt.Sprintf("passivate %q, which has no actor", key))
 	}
 	delete(a.users, key)
+	if address.IsKey(key) {
+		a.addressKeys--
+	}
 	if u.pid == nil {
 		a.stats.passivations.Add(1)
 		a.shared.results = append(a.shared.results, partition.Passivated{Key: key})

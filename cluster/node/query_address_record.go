@@ -104,9 +104,7 @@ func (s *services) changeAddressesQuery() api.Query {
 		if err := checkAddresses(r.Addresses); err != nil {
 			return nil, err
 		}
-		now := s.node.conn.Now().UnixMilli()
-		dateUpTo(r.Change.OptOuts, now)
-		dateUpTo(r.Change.Lists, now)
+		dateUpTo(r.Change.OptOuts, s.node.conn.Now().UnixMilli())
 		err := eachAddress(ctx, r.Addresses, func(ctx context.Context, i int) error {
 			key := s.node.addressSecret.Key(r.Addresses[i])
 			return s.appendTransfer(ctx, key, partition.EncodeRepeatable(r.Change.Transfer(key)))
@@ -147,7 +145,7 @@ func checkAddresses(addresses []string) error {
 }
 
 // dateUpTo replaces the missing and future times with now.
-func dateUpTo[K comparable](times map[K]int64, now int64) {
+func dateUpTo(times map[string]int64, now int64) {
 	for name, at := range times {
 		if at <= 0 || at > now {
 			times[name] = now

@@ -14,7 +14,7 @@ const (
 	BatchMax = 1000
 )
 
-// ChangeRequest applies one change to some [Canonical] addresses. A time that is 0 or in the future means now.
+// ChangeRequest applies one change to some [Canonical] addresses. An opt-out's time that is 0 or in the future means now.
 type ChangeRequest struct {
 	Addresses []string `json:"addresses"`
 	Change    Change   `json:"change"`

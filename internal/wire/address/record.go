@@ -14,13 +14,13 @@ import (
 type Record struct {
 	BlockedAt int64                            `json:"blockedAt,omitempty"` // 0 unless it is blocked
 	OptOuts   map[string]int64                 `json:"optOuts,omitempty"`   // the latest of each consent
-	Lists     map[membership.AudienceKey]int64 `json:"lists,omitempty"`     // the latest upload that named it
+	Lists     map[membership.AudienceKey]int64 `json:"lists,omitempty"`     // the number of the latest upload that named it
 }
 
 // Change is an edit of a [Record]. Its removals apply first. Applying it twice in a row is harmless.
 type Change struct {
 	Block bool `json:"block,omitempty"`
-	// OptOuts and Lists replace only earlier times.
+	// OptOuts and Lists replace only lower values.
 	OptOuts map[string]int64                 `json:"optOuts,omitempty"`
 	Lists   map[membership.AudienceKey]int64 `json:"lists,omitempty"`
 

@@ -81,7 +81,7 @@ func (d *differ) compareUser(ctx context.Context, p *userRows, before *ledgerEnt
 		return d.out.keep(p.key, *before)
 	}
 	d.dirty = true
-	one := d.update(p.key, cells, before)
+	one := d.update(p.key, cells, before, false)
 	one.settled.hash = now
 	if p.supersedesUnranked() {
 		one.pending, one.settled.cells = one.pending.with(supersededCell, digestMin), one.settled.cells.with(supersededCell, digestMin)
@@ -93,8 +93,9 @@ func (d *differ) compareUser(ctx context.Context, p *userRows, before *ledgerEnt
 	return d.out.change(ctx, one)
 }
 
-// update builds the message that changes a user's traits from the ledger's entry to the cells.
-func (d *differ) update(key []byte, cells []cell, before *ledgerEntry) change {
+// update builds the message that changes a user's traits from the ledger's entry to the cells. deleted says that
+// they have no row any more.
+func (d *differ) update(key []byte, cells []cell, before *ledgerEntry, deleted bool) change {
 	one := change{key: string(key)}
 	which, was := changedCells, cellDigests(nil)
 	if before == nil {
@@ -116,8 +117,8 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry) change {
 			send = slices.Insert(send, 0, cells[0])
 		}
 		var marks []byte
-		if !one.imported {
-			marks = d.consentMarks(send, was)
+		if !one.imported && d.Entity == "" {
+			marks = d.consentMarks(send, was, deleted)
 		}
 		one.payload = message(key, send, at, one.imported, marks)
 		if len(one.payload) > usher.MessageMax { // the names do not fit, so the whole update is marked
@@ -129,16 +130,16 @@ func (d *differ) update(key []byte, cells []cell, before *ledgerEntry) change {
 }
 
 // consentMarks returns the members of an update that keep its cells from undoing a later opt-out. A cell that is sent for
-// the first time, or again, may not have changed in the source. Any other did at some time since the last run.
-func (d *differ) consentMarks(send []cell, before cellDigests) (marks []byte) {
+// the first time, or again, may not have changed in the source, and a deleted row is nobody's decision. Any other
+// cell changed at some time since the last run. A sync may not read the definitions, so any scalar may be a consent.
+func (d *differ) consentMarks(send []cell, before cellDigests, deleted bool) (marks []byte) {
 	var initial []string
 	for _, c := range send {
-		if text := string(bytes.Trim(c.value, `"`)); !rules.Grants(text) && !rules.Withdraws(text) { // a scalar reads like its text
-			continue
-		}
-		if before.of(c.name) < digestMin || d.shape.LastRun.IsZero() {
+		switch composite := bytes.HasPrefix(c.value, []byte("[")) || bytes.HasPrefix(c.value, []byte("{")); {
+		case composite:
+		case deleted || before.of(c.name) < digestMin || d.shape.LastRun.IsZero():
 			initial = append(initial, c.name)
-		} else {
+		case marks == nil:
 			marks = fmt.Appendf(nil, `,"changedAfter":%d`, d.shape.LastRun.UnixMilli())
 		}
 	}
@@ -190,7 +191,7 @@ func (d *differ) gone(ctx context.Context, key []byte, before ledgerEntry) error
 		cells[i].name = name
 	}
 	d.dirty = true
-	one := d.update(key, cells, &before)
+	one := d.update(key, cells, &before, true)
 	one.settled = ledgerEntry{hash: hashUnset}
 	return d.out.change(ctx, one)
 }

@@ -100,13 +100,18 @@ func TestStoredSyncImports(t *testing.T) {
 
 func TestGrantsThatMayBeOldAreMarked(t *testing.T) {
 	t.Parallel()
-	cells, err := rowCells([]byte(`{"first":true,"resent":"t","back":1,"changed":true,"refused":false}`))
+	cells, err := rowCells([]byte(`{"first":true,"resent":"t","back":1,"changed":true,"refused":false,"ads":"granted","rows":[1]}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	before := ledgerEntry{cells: cellDigests{cellsFormat}.with("resent", inDoubt).with("back", cleared).with("changed", digestMin)}
 	d := differ{reading: &reading{}, shape: &shape{LastRun: time.UnixMilli(5)}}
-	if got, want := string(d.update([]byte("u"), cells, &before).payload), `"changedAfter":5,"initial":["first","resent","back","refused"],`; !strings.Contains(got, want) {
+	if got, want := string(d.update([]byte("u"), cells, &before, false).payload), `"changedAfter":5,"initial":["first","resent","back","refused","ads"],`; !strings.Contains(got, want) {
 		t.Errorf("got %s, want it with %s", got, want)
+	}
+	for deleted, want := range map[bool]string{false: `"changedAfter":5,`, true: `"initial":["changed"],`} {
+		if got := string(d.update([]byte("u"), []cell{{name: "changed"}}, &before, deleted).payload); !strings.Contains(got, want) {
+			t.Errorf("an emptied cell, of a deleted row %v: got %s, want it with %s", deleted, got, want)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -34,6 +35,8 @@ type placeholdersRecord struct {
 	Entities membership.Scopes `json:"entities,omitempty"`
 	// Consents lets a gateway pass on the withdrawals in the calls that it drops.
 	Consents []string `json:"consents,omitempty"`
+	// Withdrawn has the withdrawing values of the consents that name some.
+	Withdrawn map[string][]any `json:"withdrawn,omitempty"`
 }
 
 // Placeholders returns the revision's placeholder ids.
@@ -88,16 +91,39 @@ func (d *Definitions) EditPlaceholders(ctx context.Context, edit func(membership
 // one. An equal list is rewritten only if the revision has just changed it, so that a
 // slower writer of an earlier revision cannot overwrite it.
 func (d *Definitions) copyPlaceholders(ctx context.Context, m *Manifest, changed bool) error {
-	next := &placeholdersRecord{m.Revision, m.PlaceholderIDs, m.Scopes(), m.namesOf(audience.KindConsent)}
+	withdrawn, err := d.withdrawingValues(ctx, m)
+	if err != nil {
+		return err
+	}
+	next := &placeholdersRecord{m.Revision, m.PlaceholderIDs, m.Scopes(), m.namesOf(audience.KindConsent), withdrawn}
 	return d.conn.retry(ctx, d.conn.cfg.Patience, "store the placeholder ids for gateways", func() error {
 		return updateJSON(ctx, d.conn, subject.BucketKeys, placeholdersKey, func(have placeholdersRecord) (*placeholdersRecord, error) {
-			same := sameIDs(have.IDs, next.IDs) && slices.Equal(have.Entities, next.Entities) && slices.Equal(have.Consents, next.Consents)
+			same := sameIDs(have.IDs, next.IDs) && slices.Equal(have.Entities, next.Entities) && slices.Equal(have.Consents, next.Consents) &&
+				maps.EqualFunc(have.Withdrawn, next.Withdrawn, slices.Equal)
 			if have.Revision >= m.Revision || !changed && same {
 				return nil, nil
 			}
 			return next, nil
 		})
 	})
+}
+
+// withdrawingValues returns [placeholdersRecord.Withdrawn] for a revision.
+func (d *Definitions) withdrawingValues(ctx context.Context, m *Manifest) (map[string][]any, error) {
+	withdrawn := make(map[string][]any)
+	if len(m.namesOf(audience.KindConsent)) == 0 {
+		return withdrawn, nil
+	}
+	defs, err := d.load(ctx, m.Audiences) // all, because it replaces the connection's cache
+	if err != nil {
+		return nil, err
+	}
+	for _, def := range defs {
+		if values := def.ConsentValues.Withdrawn; values != nil {
+			withdrawn[def.Consent()] = values
+		}
+	}
+	return withdrawn, nil
 }
 
 // repairPlaceholders copies a revision's list for the gateways, in case its author
@@ -196,6 +222,10 @@ func (f *PlaceholderFollower) Scopes() membership.Scopes { return f.record.Load(
 
 // Consents returns the names of the consent traits that were read last.
 func (f *PlaceholderFollower) Consents() []string { return f.record.Load().Consents }
+
+// Withdrawn returns the withdrawing values of those among [PlaceholderFollower.Consents] that name some. The caller
+// must not change them.
+func (f *PlaceholderFollower) Withdrawn() map[string][]any { return f.record.Load().Withdrawn }
 
 // Placeholders returns the list that was read last.
 func (f *PlaceholderFollower) Placeholders() membership.Placeholders { return *f.current.Load() }

@@ -27,6 +27,14 @@ func ConsentOf(d *audience.Definition) Consent {
 // Withdraws reports whether a decoded JSON value withdraws the consent.
 func (c Consent) Withdraws(value any) bool { return indexOfValue(c.Withdrawn, value) >= 0 }
 
+// Withdrawal returns the declared withdrawal that a decoded JSON value matches, and false if it matches none.
+func (c Consent) Withdrawal(value any) (declared any, ok bool) {
+	if i := indexOfValue(c.Withdrawn, value); i >= 0 {
+		return c.Withdrawn[i], true
+	}
+	return nil, false
+}
+
 // Grants reports whether a decoded JSON value grants the consent, if its source may. Nil is an unset trait.
 func (c Consent) Grants(value any) bool { return indexOfValue(c.Granted, value) >= 0 }
 

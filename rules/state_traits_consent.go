@@ -69,10 +69,10 @@ func (u *TraitUpdate) renews(name string) bool {
 // read returns a trait as it counts under the declaration, and false if it does not count. The trait may have
 // been stored under another declaration, or under none.
 func (c *Consent) read(t *trait) (trait, bool) {
-	switch i := indexOfValue(c.Withdrawn, t.value); {
-	case i >= 0 && t.public:
-		return trait{name: t.name, value: c.Withdrawn[i], position: t.position, setBy: setBy{mark: pageWithdrawal}}, true
-	case i >= 0:
+	switch declared, withdraws := c.Withdrawal(t.value); {
+	case withdraws && t.public:
+		return trait{name: t.name, value: declared, position: t.position, setBy: setBy{mark: pageWithdrawal}}, true
+	case withdraws:
 		return trait{name: t.name, value: t.value, position: t.position, setBy: setBy{mark: t.mark, neverGranted: t.neverGranted}}, true
 	case t.hidden != nil:
 		return c.read(t.hidden)

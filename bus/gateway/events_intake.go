@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strconv"
 
 	"github.com/usher-audiences/usher/bus"
@@ -57,7 +56,8 @@ type intake struct {
 	decoded rules.Event
 	token   checkedToken // the latest: the events of a batch usually share one
 
-	consents []string // the declared traits
+	consents  []string         // the declared traits
+	withdrawn map[string][]any // their values, unless only false withdraws
 
 	events   []bus.Event
 	order    ordering
@@ -76,6 +76,9 @@ func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
 	}
 	if follower, ok := g.cfg.Placeholders.(interface{ Consents() []string }); ok {
 		in.consents = follower.Consents()
+	}
+	if follower, ok := g.cfg.Placeholders.(interface{ Withdrawn() map[string][]any }); ok {
+		in.withdrawn = follower.Withdrawn()
 	}
 	return in
 }
@@ -106,6 +109,10 @@ func (in *intake) addAll(ctx context.Context, events []sdkevent.Event) error {
 
 func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
 	e.Normalize(in.src)
+	if e.OnlyWithdraws() {
+		in.addWithdrawals(e)
+		return Dropped, &membership.Rejection{Reason: reasonConsent, Detail: "the call is marked as a withdrawal, so only its withdrawals of declared consents count"}
+	}
 	for _, category := range in.key.Consent {
 		if !e.Consents(category) {
 			in.addWithdrawals(e)
@@ -149,7 +156,13 @@ func (in *intake) addWithdrawals(e *sdkevent.Event) {
 	if why != nil || ev.Call != audience.Identify {
 		return
 	}
-	withdrawn := slices.DeleteFunc(slices.Clone(in.consents), func(name string) bool { return !rules.Withdraws(ev.Traits[name]) })
+	withdrawn := make(map[string]any)
+	for _, name := range in.consents {
+		declared := audience.ConsentValues{Withdrawn: in.withdrawn[name]}.WithDefaults()
+		if value, withdraws := (rules.Consent{ConsentValues: declared}).Withdrawal(ev.Traits[name]); withdraws {
+			withdrawn[name] = value
+		}
+	}
 	if len(withdrawn) > 0 {
 		message.Payload = e.Withdrawal(ev.UserID != "", withdrawn)
 		in.events = append(in.events, message)

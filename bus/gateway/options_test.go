@@ -136,7 +136,33 @@ func (p placeholderList) Placeholders() membership.Placeholders { return p.list 
 
 type declaredConsents struct{ placeholderList }
 
-func (declaredConsents) Consents() []string { return []string{"news", "sms"} }
+func (declaredConsents) Consents() []string { return []string{"ads", "news", "sms", "unsubscribed"} }
+
+func (declaredConsents) Withdrawn() map[string][]any {
+	return map[string][]any{"ads": {"denied", "never"}, "unsubscribed": {true}}
+}
+
+func TestMarkedCallsKeepOnlyDeclaredWithdrawals(t *testing.T) {
+	t.Parallel()
+	for traits, want := range map[string]string{
+		`{"ads": "never", "news": 0, "unsubscribed": "t", "paid": false}`: `{"ads":"never","news":false,"unsubscribed":true}`,
+		`{"ads": false, "unsubscribed": false, "paid": false}`:            "",
+	} {
+		log := &store{}
+		g := newGateway(t, gateway.Config{Log: log, Keys: fixedKey{Public: true}, Placeholders: declaredConsents{}})
+		call := `{"type": "identify", "userId": "u", "anonymousId": "a", "withdrawal": true, "traits": ` + traits + "}"
+		reason, got := dropReason(t, post(t, g, "/v1/batch", call)), ""
+		for _, e := range log.events {
+			got += string(e.Payload)
+		}
+		if want != "" {
+			want = `{"type":"identify","origin":"public","userId":"u","traits":` + want + `,"withdrawal":true}`
+		}
+		if reason != "no_consent" || got != want {
+			t.Errorf("%s: got %q and the log %s, want no_consent and %s", traits, reason, got, want)
+		}
+	}
+}
 
 func TestDroppedCallsKeepOnlyTheirWithdrawals(t *testing.T) {
 	t.Parallel()

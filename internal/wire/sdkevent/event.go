@@ -24,6 +24,7 @@ type Event struct {
 	originalTimestamp, sentAt, receivedAt    []byte
 	properties, traits, context              []byte
 	batchContext                             []byte
+	withdrawal                               []byte // see OnlyWithdraws; never stored as it was sent
 
 	visitorToken []byte // taken out of the context, so that it is never stored
 	verified     []byte
@@ -95,6 +96,8 @@ func (e *Event) field(name []byte) *[]byte {
 		return &e.traits
 	case "context":
 		return &e.context
+	case "withdrawal":
+		return &e.withdrawal
 	default:
 		return nil
 	}
@@ -243,14 +246,16 @@ func (e *Event) Consents(category string) bool {
 	return listed("allowedConsentIds") && !listed("deniedConsentIds")
 }
 
-// Withdrawal returns the JSON of an identify call that only withdraws some consents. Its one id is the userId if
+// OnlyWithdraws reports whether the event is an identify call whose sender has refused tracking.
+func (e *Event) OnlyWithdraws() bool {
+	return string(e.withdrawal) == "true" && string(e.kind) == `"identify"`
+}
+
+// Withdrawal returns the JSON of an identify call that only sets some withdrawals. Its one id is the userId if
 // identified is set, and otherwise the anonymousId.
-func (e *Event) Withdrawal(identified bool, consents []string) []byte {
-	var traits object
-	for _, name := range consents {
-		traits.add(name, []byte("false"))
-	}
-	kept := Event{kind: e.kind, origin: e.origin, timestamp: e.timestamp, traits: traits.close()}
+func (e *Event) Withdrawal(identified bool, withdrawn map[string]any) []byte {
+	traits, _ := json.Marshal(withdrawn) // declared values always encode
+	kept := Event{kind: e.kind, origin: e.origin, timestamp: e.timestamp, traits: traits}
 	if identified {
 		kept.userID = e.userID
 	} else {

@@ -93,6 +93,9 @@ func validate(ctx context.Context, term *terminal, flags *validateFlags, paths [
 	if err != nil {
 		return err
 	}
+	if set != nil {
+		warnings = documents.parsed.Sorted(append(warnings, documents.parsed.WarningsIfComplete()...))
+	}
 	if flags.log != "" || flags.from > 0 {
 		t, err := documents.trial(ctx, term, flags, set)
 		if err != nil {

@@ -20,6 +20,8 @@ type Fit struct {
 	Errors, Warnings audience.Diagnostics
 	Addresses        []Address
 	Triggers         []Trigger
+	// IfComplete are further warnings, which hold only if no definition was missing.
+	IfComplete audience.Diagnostics
 }
 
 // Trigger is a destination that sends an audience's new entries, and so skips those that an edit causes.
@@ -172,7 +174,9 @@ func (s *Service) storedReaders(ctx context.Context, d *Documents, plan *Plan) (
 			return len(r.Audiences) == 0 || slices.Contains(r.Audiences, def.Audience) || slices.Contains(r.Needs, def.Audience)
 		})
 		if at < 0 {
-			at = slices.IndexFunc(changed, func(def *audience.Definition) bool { return def.Attribute() != "" || def.Cap != nil })
+			at = slices.IndexFunc(changed, func(def *audience.Definition) bool {
+				return def.Attribute() != "" || def.Cap != nil || def.Consent() != ""
+			})
 		}
 		return changed[max(at, 0)].Place, at >= 0
 	})
@@ -203,19 +207,22 @@ func (d *Documents) fitWarnings() (found audience.Diagnostics) {
 	definitions := byKey(d.Definitions)
 	for _, doc := range d.Resources {
 		if doc.Spec.Fit != nil && len(doc.Spec.Audiences) > 0 {
-			found = append(found, doc.fit(definitions).Warnings...)
+			fit := doc.fit(definitions)
+			found = append(found, fit.Warnings[:len(fit.Warnings)-len(fit.IfComplete)]...)
 		}
 	}
 	return found
 }
 
+// fit gives the findings the document's place, and appends IfComplete to the warnings.
 func (doc *Document) fit(definitions Definitions) Fit {
 	fit := doc.Spec.Fit(definitions)
-	for _, found := range []audience.Diagnostics{fit.Errors, fit.Warnings} {
+	for _, found := range []audience.Diagnostics{fit.Errors, fit.Warnings, fit.IfComplete} {
 		for i := range found {
 			found[i].Place = doc.Place
 		}
 	}
+	fit.Warnings = append(fit.Warnings, fit.IfComplete...)
 	return fit
 }
 

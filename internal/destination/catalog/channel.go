@@ -59,6 +59,7 @@ func ChannelResource() control.Kind {
 				if d := all[key]; d != nil && (!d.IsAudience() || d.Scope != "" || d.Status != audience.Active || d.Holdout != nil) {
 					fit.Errors = audience.Diagnostics{{Message: fmt.Sprintf("channel %s excludes %s, which must be an active audience of users, without a holdout", cfg.Name, key)}}
 				}
+				fit.IfComplete = exclusionWarnings(cfg.Name, cfg.Policy.Consent, key, all)
 				return fit
 			}
 		}

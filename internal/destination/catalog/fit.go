@@ -48,7 +48,7 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 		}
 		f.checkCaps()
 	}
-	f.checkConsents(cfg.Require, map[usher.AudienceKey]bool{})
+	f.checkConsents()
 	for _, formula := range f.encoder.Formulas() {
 		for _, read := range formula.Reads {
 			f.checkRead(&formula, read)

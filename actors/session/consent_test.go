@@ -112,3 +112,56 @@ func TestDeclarationReachesStoredGrantsThatNoRuleReads(t *testing.T) {
 		}
 	}
 }
+
+func TestContactDatesOnlyGrantsThatCanUndoAnOptOut(t *testing.T) {
+	t.Parallel()
+	const grant, refusal = `"traits":{"news":true}`, `"traits":{"news":false}`
+	const renewal, changedCell = `"context":{"renews":["news"]},` + grant, `"changedAfter":9999999999999,` + grant
+	const explicit, unset = ", resubscribe: explicit", ", granted: [true, null]"
+	type status struct {
+		granted, optedOut bool
+		datedBy           int64 // the number of the update, or 0
+	}
+	for _, c := range []struct {
+		keys    string
+		updates []string
+		want    status
+	}{
+		{"", []string{grant, grant}, status{true, false, 1}},
+		{"", []string{grant, renewal, grant}, status{true, false, 2}},
+		{"", []string{`"imported":true,` + grant, grant}, status{true, false, 0}},
+		{"", []string{refusal, refusal}, status{}},
+		{"", []string{grant, stranger + refusal, refusal}, status{optedOut: true}},
+		{"", []string{refusal, `"timestamp":"2020-01-01T00:00:00Z",` + grant}, status{optedOut: true}},
+		{"", []string{grant, refusal, grant}, status{true, false, 3}},
+		{"", []string{grant, `"traits":{"news":"pending"}`}, status{}},
+		{explicit, []string{grant}, status{true, false, 0}},
+		{explicit, []string{grant, refusal, grant}, status{optedOut: true}},
+		{explicit, []string{grant, refusal, renewal}, status{true, false, 3}},
+		{explicit, []string{grant, refusal, changedCell}, status{true, false, 3}},
+		{unset, []string{`"traits":{"plan":"pro"}`}, status{granted: true}},
+		{unset, []string{grant}, status{granted: true}},
+		{unset, []string{refusal}, status{optedOut: true}},
+	} {
+		r := newValuesRun(t, "{consent: news"+c.keys+"}", session.Config{})
+		began := r.at
+		for _, u := range c.updates {
+			r.update(u)
+		}
+		contact, _ := r.s.Contact(r.ev, r.at, session.ContactQuery{Channel: "c", Address: "email", Consent: "news"})
+		if got := (status{contact.Consents, contact.OptedOut, max(0, contact.GrantedAt-began)}); got != c.want {
+			t.Errorf("%q, %s: got %+v, want %+v", c.keys, c.updates, got, c.want)
+		}
+	}
+}
+
+func TestExplicitConsentReportsAResentGrant(t *testing.T) {
+	t.Parallel()
+	r := newValuesRun(t, "{consent: news, resubscribe: explicit}", session.Config{})
+	r.update(`"traits":{"news":true}`)
+	r.update(`"traits":{"news":false}`)
+	got := r.update(`"traits":{"news":true}`).Ignored
+	if got == nil || got.Reason != membership.ReasonTraitIgnored || !strings.Contains(got.Detail, "context.renews") {
+		t.Errorf("got %v, want trait_ignored with the remedy context.renews", got)
+	}
+}

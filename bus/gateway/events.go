@@ -55,7 +55,7 @@ func (g *Gateway) events(kind string) http.HandlerFunc {
 		if !ok {
 			return
 		}
-		if wait := g.rates.take(&key, len(batch.Events), received); wait > 0 {
+		if wait := g.rates.take(&key, batch.Sender(), len(batch.Events), received); wait > 0 {
 			w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(wait.Seconds()))))
 			Refuse(w, http.StatusTooManyRequests, codeRate, fmt.Sprintf("rate limit exceeded: this write key allows %d events per second", key.Rate))
 			return

@@ -66,7 +66,7 @@ func New(cfg Config) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Gateway{cfg: cfg, log: cfg.Logger, routes: http.NewServeMux(), decoder: decoder, rates: rateLimiter{byName: make(map[string]*tokenBucket)}}
+	g := &Gateway{cfg: cfg, log: cfg.Logger, routes: http.NewServeMux(), decoder: decoder}
 	g.addEvents()
 	g.addSettings()
 	g.routes.HandleFunc("GET /v1/plugin.js", servePlugin)

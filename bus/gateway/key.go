@@ -4,12 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/usher-audiences/usher/bus"
 )
@@ -64,41 +61,4 @@ func allowsOrigin(key *Key, origin string) bool {
 		scheme, domain, wild := strings.Cut(allowed, "*")
 		return origin == allowed || wild && strings.HasPrefix(origin, scheme) && strings.HasSuffix(origin, domain)
 	})
-}
-
-// rateLimiter enforces each key's rate.
-type rateLimiter struct {
-	mu     sync.Mutex
-	byName map[string]*tokenBucket
-}
-
-// tokenBucket is a key's remaining allowance of events. A batch may overdraw it, and later requests then wait
-// longer.
-type tokenBucket struct {
-	left float64
-	at   time.Time
-}
-
-// take returns 0 if that many events are allowed now, and otherwise how long to wait.
-func (a *rateLimiter) take(key *Key, events int, now time.Time) time.Duration {
-	if key.Rate == 0 {
-		return 0
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	rate := float64(key.Rate)
-	bucket := a.byName[key.Name]
-	if bucket == nil {
-		bucket = &tokenBucket{left: rate, at: now}
-		a.byName[key.Name] = bucket
-	}
-	if now.After(bucket.at) { // a slow upload is overtaken by requests that began later
-		bucket.left = min(rate, bucket.left+rate*now.Sub(bucket.at).Seconds())
-		bucket.at = now
-	}
-	if bucket.left <= 0 {
-		return time.Duration(math.Ceil((1 - bucket.left) / rate * float64(time.Second)))
-	}
-	bucket.left -= float64(events)
-	return 0
 }

@@ -142,6 +142,22 @@ func TestRate(t *testing.T) {
 	}
 }
 
+func TestOnlyTheLoopingDeviceGets429(t *testing.T) {
+	t.Parallel()
+	k := startKeyed(t)
+	key := k.create(&bus.WriteKey{Name: "app", Public: true, Rate: 1})
+	const loop, visitor = `{"type":"screen","name":"Home","anonymousId":"loop"}`, `{"type":"screen","name":"Home","anonymousId":"visitor"}`
+	batch := strings.Repeat(loop+",", 200) + loop
+	for _, step := range []struct {
+		events string
+		want   int
+	}{{batch, http.StatusOK}, {loop, http.StatusTooManyRequests}, {visitor + "," + loop, http.StatusOK}} {
+		if got := k.send(key, "", "/v1/batch", `{"batch":[`+step.events+`]}`); got.Code != step.want {
+			t.Errorf("%.60s: got %d, want %d", step.events, got.Code, step.want)
+		}
+	}
+}
+
 // TestPublicTraits checks that no event with a public key can make its visitor a customer.
 func TestPublicTraits(t *testing.T) {
 	t.Parallel()

@@ -51,6 +51,9 @@ func (n *Node) explain(ctx context.Context, key membership.UserKey, audience mem
 			return explained{err: Absent(a.state.Rules(), key, audience)}
 		}
 		x.Partition = m.partition
+		if x.Since != nil {
+			x.Since = new(m.enteredAt(audience, *x.Since))
+		}
 		if !copied {
 			return explained{explanation: &x}
 		}

@@ -72,6 +72,9 @@ func (n *Node) inspection(a *userActor, m *inspectUser) any {
 	if len(a.state.Rules().Attributes()) > 0 {
 		in.Profile = new(a.state.Profile(a.shared.evaluator, now, false).Attributes)
 	}
+	for i, member := range in.Memberships {
+		in.Memberships[i].Since = m.enteredAt(member.Audience, member.Since)
+	}
 	in.Baseline = a.state.Baseline()
 	in.Erasing = in.Erasing || m.Erasing
 	for i, r := range m.Registers {

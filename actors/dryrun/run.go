@@ -211,7 +211,7 @@ func (r *Run) applyTransfers(ts []rules.EncodedTransfer, after rules.Input) erro
 // finishStep emits a step's transitions, and sets the user's next deadline.
 func (r *Run) finishStep(u *user, ts []membership.Transition, next int64) {
 	for i := range ts {
-		r.out = membership.Published{Transition: ts[i], N: u.nextN(ts[i].Audience)}
+		r.out = membership.Published{Transition: ts[i], N: u.count(&ts[i])}
 		r.emit(&r.out)
 	}
 	r.timers.Set(u, &u.timer, next)

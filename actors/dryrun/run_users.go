@@ -26,16 +26,23 @@ func (u *user) Before(other *user) bool { return u.session.Key() < other.session
 type transitionCounter struct {
 	audience membership.AudienceKey
 	n        uint64
+	at       int64 // of the latest
 }
 
-// nextN returns the n of the user's next transition of an audience.
-func (u *user) nextN(audience membership.AudienceKey) uint64 {
-	i := slices.IndexFunc(u.counters, func(r transitionCounter) bool { return r.audience == audience })
+// counter returns the index of an audience's counter, or -1.
+func (u *user) counter(audience membership.AudienceKey) int {
+	return slices.IndexFunc(u.counters, func(r transitionCounter) bool { return r.audience == audience })
+}
+
+// count notes a transition of the user, and returns its n.
+func (u *user) count(t *membership.Transition) uint64 {
+	i := u.counter(t.Audience)
 	if i < 0 {
 		i = len(u.counters)
-		u.counters = append(u.counters, transitionCounter{audience: audience})
+		u.counters = append(u.counters, transitionCounter{audience: t.Audience})
 	}
 	u.counters[i].n++
+	u.counters[i].at = t.Position.At
 	return u.counters[i].n
 }
 
@@ -101,6 +108,11 @@ func (r *Run) Explain(key membership.UserKey, now int64, audience membership.Aud
 		s = session.New(key, r.set, r.config)
 	}
 	x, ok := s.Explain(now, audience, r.ev)
+	if u := r.users[key]; u != nil && x.Since != nil {
+		if i := u.counter(audience); i >= 0 { // after a merge, the state has the time of the merged id's entry
+			x.Since = new(max(*x.Since, u.counters[i].at))
+		}
+	}
 	if r.part.Give == nil && x.SignedInAs != "" {
 		x.SignedInAs, _ = session.Holder(key, func(key membership.UserKey) ([]rules.Link, int64, error) {
 			if s := r.Session(key); s != nil {

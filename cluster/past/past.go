@@ -103,6 +103,9 @@ func (r *Reader) Now(ctx context.Context, q *Question, x *membership.Explanation
 		return nil, err
 	}
 	if len(q.Then) > 0 {
+		if x.Since != nil && projected.Since != nil { // the copy lacks the time of a merge
+			projected.Since = new(max(*x.Since, *projected.Since))
+		}
 		projected.Partition, x = x.Partition, projected
 	}
 	x.Ahead, x.Would = projected.Ahead, projected.Would

@@ -62,7 +62,7 @@ func (s *services) entityQuery() api.Query {
 // columnsQuery compares the columns of a sync with the definitions.
 func (s *services) columnsQuery() api.Query {
 	return api.NewQuery(api.Spec{Subject: syncs.SubjectColumns}, func(ctx context.Context, r *syncs.Columns) (*syncs.Columns, error) {
-		warning, err := syncs.CompareColumns(ctx, s.node.Control(), r.Entity, r.Paths)
+		warning, err := syncs.CompareColumns(ctx, s.node.Control(), r)
 		return &syncs.Columns{Warning: warning}, err
 	})
 }

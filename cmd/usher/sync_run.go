@@ -55,10 +55,13 @@ func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func
 		t.Warn = func(message string) { say("warning: " + message) }
 	})
 	bad := 0
+	var columns syncs.Columns
 	result, err := s.Run(ctx, to, traitsync.Options{
 		Accept: s.flags.accept, Again: s.flags.again, Preview: preview, Progress: &p, Placeholders: s.flags.placeholders.Placeholders,
+		OnTexts: columns.AddTexts,
 		OnTraits: func(entity string, paths []string) {
-			switch compared, err := s.compareColumns(ctx, &syncs.Columns{Entity: entity, Paths: paths}); {
+			columns.Entity, columns.Paths = entity, paths
+			switch compared, err := s.compareColumns(ctx, &columns); {
 			case err != nil:
 				say("note: no node compared the columns with the definitions, which must spell them exactly alike")
 			case compared.Warning != "":

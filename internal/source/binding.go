@@ -12,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher/internal/source/naming"
+	"github.com/usher-audiences/usher/internal/source/textsample"
 )
 
 // binding holds the decisions about a source's columns, each made when the column first appears: its type, and
@@ -29,8 +30,9 @@ type binding struct {
 // column is one member of the rows' objects.
 type column struct {
 	check
-	name string // in the object
-	kind string // the declared type, or ""
+	name  string // in the object
+	kind  string // the declared type, or ""
+	texts []string
 }
 
 func newBinding(t Table) *binding {
@@ -139,11 +141,15 @@ func (b *binding) convert(row *Row) ([]byte, error) {
 func (b *binding) inspect(row *Row) {
 	expected := b.columns // most rows have them in this order
 	for name, value := range Members(row.Object) {
+		var c *column
 		if len(expected) > 0 && expected[0].name == string(name) {
-			expected[0].inspect(&b.table, row.Place, value)
-			expected = expected[1:]
+			c, expected = expected[0], expected[1:]
 		} else {
-			b.column(name, row).inspect(&b.table, row.Place, value)
+			c = b.column(name, row)
+		}
+		c.inspect(&b.table, row.Place, value)
+		if b.table.OnTexts != nil {
+			c.texts = textsample.Add(c.texts, value)
 		}
 	}
 }
@@ -152,5 +158,8 @@ func (b *binding) inspect(row *Row) {
 func (b *binding) finish() {
 	for _, c := range b.columns {
 		c.finish(&b.table)
+		if len(c.texts) > 0 {
+			b.table.OnTexts(c.name, c.texts)
+		}
 	}
 }

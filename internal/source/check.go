@@ -25,7 +25,7 @@ type check struct {
 	dated  bool   // the column is named like a date, and all its values so far may be dates
 	timed  bool   // the column is the time of events, which may be written like 20270131
 	bare   string // the first of those that is only digits
-	yesNo  string // a value, while all are yes or no
+	yesNo  string // a word such as yes or WAHR, while all values are booleans
 	other  bool
 }
 
@@ -73,7 +73,10 @@ func (c *check) inspect(t *Table, at Place, value jsontext.Value) {
 	text := string(unquoted(value))
 	if !c.other {
 		_, isBoolean := parseBoolean(text)
-		c.yesNo, c.other = text, !isBoolean || !strings.ContainsAny(text[:1], "yYnN")
+		c.other = !isBoolean
+		if _, isWord := booleanWord(text); isWord {
+			c.yesNo = text
+		}
 	}
 	if what, remedy := c.doubt(text); what != "" {
 		c.done = true

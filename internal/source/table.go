@@ -37,6 +37,8 @@ type Table struct {
 	Sheet string
 	// Warn receives each warning about values that may be misread. It may be nil.
 	Warn func(message string)
+	// OnTexts, if set beside Warn, receives a sample of each column that has text, after the last row.
+	OnTexts func(column string, texts []string)
 	// Stdin is read when From is "-". If it is nil, that source is refused.
 	Stdin io.Reader
 	// Env looks up credentials that From does not contain. If it is nil, none are used.

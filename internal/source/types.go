@@ -114,16 +114,6 @@ func unescape(text string) string {
 
 func isEscaped(text string) bool { return len(unescape(text)) < len(text) }
 
-func parseBoolean(text string) (truth, ok bool) {
-	switch strings.ToLower(text) {
-	case "true", "t", "yes", "y", "on", "1":
-		return true, true
-	case "false", "f", "no", "n", "off", "0":
-		return false, true
-	}
-	return false, false
-}
-
 func isCurrency(unit string) bool {
 	switch unit {
 	case "USD", "EUR", "GBP", "CHF", "JPY", "CNY", "INR", "CAD", "AUD", "BRL", "MXN", "SEK", "NOK", "DKK", "PLN", "CZK", "kr", "zł", "₹", "R$":

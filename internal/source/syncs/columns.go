@@ -2,6 +2,7 @@ package syncs
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source/naming"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -18,79 +20,122 @@ const SubjectColumns = subject.ImportPrefix + "columns"
 
 // Columns is a request on [SubjectColumns], and its response.
 type Columns struct {
-	Entity  string   `json:"entity,omitempty"`
-	Paths   []string `json:"paths,omitempty"`   // of the traits that the sync sets
-	Warning string   `json:"warning,omitempty"` // set in the response
+	Entity  string              `json:"entity,omitempty"`
+	Paths   []string            `json:"paths,omitempty"`   // of the traits that the sync sets
+	Texts   map[string][]string `json:"texts,omitempty"`   // by path
+	Warning string              `json:"warning,omitempty"` // set in the response
 }
 
-// CompareColumns returns a warning about the columns that an installation reads under another spelling, or "".
-// A sync does not rename them: the other trait may hold newer values from another producer, such as opt-outs.
-func CompareColumns(ctx context.Context, svc *control.Service, entity string, paths []string) (string, error) {
-	read, err := traitsRead(ctx, svc, entity)
+// AddTexts notes the texts of a path.
+func (c *Columns) AddTexts(path string, texts []string) {
+	if c.Texts == nil {
+		c.Texts = make(map[string][]string)
+	}
+	c.Texts[path] = texts
+}
+
+// CompareColumns returns a warning about the columns that an installation reads under another spelling, or whose
+// values it cannot read, or "".
+func CompareColumns(ctx context.Context, svc *control.Service, columns *Columns) (string, error) {
+	uses, err := traitsRead(ctx, svc, columns.Entity)
 	if err != nil {
 		return "", err
 	}
-	columns := make(map[string]string)
+	warnings := misreadValues(uses, columns.Texts)
+	if pairs := misspelled(uses, columns.Paths); pairs != nil {
+		const remedy = ", which the installation reads: rename the column, or select it with the trait's spelling in --columns or columns"
+		warnings = slices.Insert(warnings, 0, clip(strings.Join(pairs, ", and "))+remedy)
+	}
+	return strings.Join(warnings[:min(len(warnings), warningsMax)], "; "), nil
+}
+
+// warningsMax bounds the parts of a warning, which a stored sync keeps with its last run.
+const warningsMax = 5
+
+// misspelled pairs columns with the traits that differ from them only in case and separators. A sync does not
+// rename them: the other trait may hold newer values from another producer, such as opt-outs.
+func misspelled(uses traitUses, paths []string) (pairs []string) {
+	columns, unset := make(map[string]string), maps.Clone(uses)
 	for _, path := range paths {
 		columns[naming.Plain(path)] = path
-		delete(read, path)
+		delete(unset, path)
 	}
-	var pairs []string
-	for _, trait := range slices.Sorted(maps.Keys(read)) {
+	for _, trait := range slices.Sorted(maps.Keys(unset)) {
 		if column, ok := columns[naming.Plain(trait)]; ok {
 			pairs = append(pairs, fmt.Sprintf("column %q does not set the trait %q", column, trait))
 		}
 	}
-	if pairs == nil {
-		return "", nil
-	}
-	return clip(strings.Join(pairs, ", and ")) + ", which the installation reads: rename the column, or select it with the trait's spelling in --columns or columns", nil
+	return pairs
 }
 
-// traitsRead returns the paths that a scope's definitions and the address index read, and their parents.
-func traitsRead(ctx context.Context, svc *control.Service, scope string) (map[string]bool, error) {
+// traitUses has the paths that an installation reads, and their parents.
+type traitUses map[string]*traitUse
+
+// traitsRead returns the traits that a scope's definitions read, and for users also the address index and the channels.
+func traitsRead(ctx context.Context, svc *control.Service, scope string) (traitUses, error) {
 	_, definitions, err := svc.Conn().Definitions().Current(ctx)
 	if err != nil {
 		return nil, err
 	}
-	index, err := svc.AddressIndex(ctx)
-	if err != nil {
-		return nil, err
-	}
-	read := make(map[string]bool)
-	if scope == "" {
-		for _, trait := range index.Traits {
-			read[trait] = true
-		}
-	}
+	uses := make(traitUses)
 	for _, d := range definitions {
 		if d.Scope != scope {
 			continue
 		}
 		if d.Consent() != "" {
-			read[d.Consent()] = true
+			uses.add(d.Consent()).consent = new(rules.ConsentOf(d))
 		}
 		for _, root := range d.Roots() {
 			audience.Walk(root, func(c audience.Condition) {
 				if trait, ok := c.(*audience.Trait); ok {
-					addPaths(read, "", &trait.Comparison)
+					uses.addComparison("", &trait.Comparison)
 				}
 			})
 		}
 	}
-	return read, nil
+	if scope != "" {
+		return uses, nil
+	}
+	return uses, uses.addAddresses(ctx, svc)
 }
 
-func addPaths(read map[string]bool, prefix string, c *audience.Comparison) {
-	for name := range strings.SplitSeq(c.Path, ".") {
-		read[prefix+name] = true
-		prefix += name + "."
+func (u traitUses) addAddresses(ctx context.Context, svc *control.Service) error {
+	index, err := svc.AddressIndex(ctx)
+	if err != nil {
+		return err
 	}
+	for _, trait := range index.Traits {
+		u.add(trait)
+	}
+	channels, err := svc.Resources(ctx, control.KindChannel)
+	for i := range channels {
+		var channel struct{ Address struct{ Trait string } }
+		if json.Unmarshal(channels[i].Spec, &channel) == nil { // an invalid one sends nothing
+			u.add(channel.Address.Trait)
+		}
+	}
+	return err
+}
+
+// add notes a path and its parents, and returns the path's use.
+func (u traitUses) add(path string) *traitUse {
+	for end := range len(path) + 1 {
+		if whole := end == len(path) || path[end] == '.'; whole && u[path[:end]] == nil {
+			u[path[:end]] = &traitUse{}
+		}
+	}
+	return u[path]
+}
+
+func (u traitUses) addComparison(prefix string, c *audience.Comparison) {
+	use := u.add(prefix + c.Path)
 	for _, op := range c.Operators {
 		if rows, ok := op.Operand.(*audience.Rows); ok {
 			for i := range rows.Where {
-				addPaths(read, prefix, &rows.Where[i])
+				u.addComparison(prefix+c.Path+".", &rows.Where[i])
 			}
+		} else if op.Op != audience.OpExists {
+			use.compared(op.Operand)
 		}
 	}
 }

@@ -45,6 +45,8 @@ type Job struct {
 	Log     *slog.Logger
 	// OnTraits, if set, receives the entity and the paths of the traits before anything is sent.
 	OnTraits func(entity string, paths []string)
+	// OnTexts, if set, receives some texts of each path that has any, before OnTraits.
+	OnTexts func(path string, texts []string)
 }
 
 // RunError is a failure with a known cause.

@@ -76,7 +76,7 @@ func (s *Service) Preview(ctx context.Context, actor control.Actor, r *PreviewRe
 		preview, err = s.config.Engine.Preview(ctx, text, cmp.Or(r.Limit, previewRows))
 	}()
 	if err == nil {
-		warning, err := CompareColumns(ctx, s.control, preview.Entity, preview.Columns)
+		warning, err := CompareColumns(ctx, s.control, &Columns{Entity: preview.Entity, Paths: preview.Columns, Texts: preview.texts()})
 		if warning != "" {
 			preview.Warnings = append(preview.Warnings, warning)
 		}

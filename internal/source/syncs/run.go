@@ -82,9 +82,12 @@ func (l *leasedRun) perform(ctx context.Context) {
 			return fmt.Errorf("%d nodes in a row stopped responding during this run", takeoversMax)
 		}
 		defer recovered(&err)
+		var columns Columns
+		job.OnTexts = columns.AddTexts
 		job.OnTraits = func(entity string, paths []string) {
+			columns.Entity, columns.Paths = entity, paths
 			var err error
-			if result.Warning, err = CompareColumns(ctx, l.control, entity, paths); err != nil {
+			if result.Warning, err = CompareColumns(ctx, l.control, &columns); err != nil {
 				log.Warn("the columns of a sync were not compared with the definitions", "err", err)
 			}
 		}

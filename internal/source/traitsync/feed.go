@@ -54,6 +54,8 @@ type Options struct {
 	Bad func(error)
 	// OnTraits, if set, receives the entity and the paths of the traits before anything is sent.
 	OnTraits func(entity string, paths []string)
+	// OnTexts, if set, receives some texts of each path that has any, before OnTraits.
+	OnTexts func(path string, texts []string)
 	// Progress, if set, is updated during the run.
 	Progress *Progress
 	// Placeholders are ids that are no key: a row with one is bad.

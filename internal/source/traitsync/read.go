@@ -90,6 +90,14 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 		}
 		t.Accept = r.options.Accept
 		t.OnParts = func(count int, marked bool) { found.Parts[name] = parts{count, marked, r.Unset || number > 0} }
+		if r.options.OnTexts != nil {
+			t.OnTexts = func(column string, texts []string) {
+				if number > 0 {
+					column = name + "." + column
+				}
+				r.options.OnTexts(column, texts)
+			}
+		}
 		names, n, err := r.table(ctx, byte(number), t)
 		if err == nil {
 			err = r.check(t, number, n)

@@ -156,6 +156,7 @@ func (r *storedRun) reading(ctx context.Context, from source.Position, mark *wat
 		in.People.Cursor = &source.Cursor{Column: r.spec.Cursor, From: from.String()}
 	}
 	in.options = Options{Accept: r.job.Options.Accept, Again: r.job.Options.Resend, Progress: new(Progress), Placeholders: placeholders, OnTraits: r.job.OnTraits}
+	in.options.OnTexts = r.job.OnTexts
 	in.options.Bad = func(err error) {
 		if result.Bad <= badRowsLogged {
 			r.job.Log.Warn("a sync skipped a row", "err", err)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/parallel"
-	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -216,7 +215,7 @@ func (d *Definitions) Carried(ctx context.Context, e ManifestEntry) ([]audience.
 	if err != nil {
 		return nil, err
 	}
-	if parsed, _ := rules.Parse(string(e.Key), docs[0]); len(parsed) == 1 {
+	if parsed, _ := audience.Parse(string(e.Key), docs[0]); len(parsed) == 1 {
 		return parsed[0].Carry, nil
 	}
 	return nil, nil

@@ -329,7 +329,7 @@ func (d *Definitions) load(ctx context.Context, entries []ManifestEntry) ([]*aud
 		return nil, err
 	}
 	for i, e := range missing {
-		parsed, err := rules.Parse(string(e.Key), docs[i])
+		parsed, err := audience.Parse(string(e.Key), docs[i]) // it may be older than a limit of rules.Parse
 		if err == nil && len(parsed) != 1 {
 			err = fmt.Errorf("%d documents, expected 1", len(parsed))
 		}

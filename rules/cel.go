@@ -31,7 +31,7 @@ func (t *celTest) holds(vars *celVars) (holds, failed bool) {
 }
 
 // Parse is [audience.Parse], but if a file has errors it also reports those of its CEL expressions. Otherwise
-// CEL errors are left to [Compile].
+// CEL errors are left to [Compile], except that an expression is too costly to compile.
 func Parse(file string, src []byte) ([]*audience.Definition, error) {
 	defs, _, err := ParseResources(file, src, nil)
 	return defs, err
@@ -41,13 +41,20 @@ func Parse(file string, src []byte) ([]*audience.Definition, error) {
 // kinds: see [audience.ParseResources].
 func ParseResources(file string, src []byte, kinds []string) ([]*audience.Definition, []audience.Resource, error) {
 	var c celCompiler
-	return audience.ParseResources(file, src, kinds, func(m *audience.Match) audience.Diagnostics {
+	defs, resources, err := audience.ParseResources(file, src, kinds, func(m *audience.Match) audience.Diagnostics {
+		if err := celfunc.CheckLimits(m.CEL); err != nil {
+			return audience.Diagnostics{costlyExpression(cmp.Or(m.CELAt, m.Place), err)}
+		}
 		_, refused := c.test(m.CEL)
 		for i := range refused {
 			refused[i] = celPlaced(refused[i], m)
 		}
 		return refused
 	})
+	if refused := costlyExpressions(defs); refused != nil {
+		return nil, nil, refused.WithSource(file, src)
+	}
+	return defs, resources, err
 }
 
 // celCompiler compiles the CEL expressions of one rule set, each text once.

@@ -13,7 +13,7 @@ import (
 
 // Judge lints definitions. It is [audience.Judge] with this package's semantics for comparisons and CEL.
 func Judge(defs []*audience.Definition, idle audience.Millis) audience.Diagnostics {
-	return audience.Judge(defs, idle, &lintSemantics{})
+	return append(audience.Judge(defs, idle, &lintSemantics{}), costlyExpressions(defs)...)
 }
 
 // lintSemantics evaluates comparisons and CEL expressions for the linter.

@@ -184,10 +184,12 @@ func TestResourceLimit(t *testing.T) {
 	t.Parallel()
 	f := install(t)
 	documents := []string{buyers}
-	for i := range ResourcesMax + 1 {
+	for i := range ResourcesMax {
 		documents = append(documents, hook(fmt.Sprint("h", i), "x"))
 	}
-	f.refused(f.request(documents...), CodeLimit)
+	r := f.request(documents...)
+	r.Documents.Resources = append(r.Documents.Resources, f.request(hook("more", "x")).Documents.Resources...)
+	f.refused(r, CodeLimit)
 	f.expectActions()
 }
 

@@ -34,14 +34,14 @@ type Documents struct {
 func (ks Kinds) Parse(sources map[string][]byte) (*Documents, error) {
 	d := &Documents{Sources: sources, texts: map[*audience.Definition]string{}}
 	var wrong audience.Diagnostics
-	for _, file := range d.Files() {
-		definitions, resources, err := rules.ParseResources(file, sources[file], ks.names())
-		var found audience.Diagnostics
-		if err != nil && !errors.As(err, &found) {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-		if err != nil {
-			wrong = append(wrong, found...)
+	files, err := ks.read(d.Files(), sources)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		file, definitions, resources := f.name, f.definitions, f.resources
+		if f.wrong != nil {
+			wrong = append(wrong, f.wrong...)
 			continue
 		}
 		texts := sourceTexts(sources[file], definitions, resources)

@@ -30,6 +30,9 @@ type Kind struct {
 	Admin bool
 	// RecreationRisk, if set, says what harm a resource can do when it replaces a deleted one, whose state it lacks.
 	RecreationRisk string
+	// Limit, if set, refuses a new document, given as JSON, before Parse compiles it. A stored document may be older
+	// than the limit, so Parse must take it, with a warning.
+	Limit func(src []byte) error
 	// Parse validates one whole document, given as JSON, without I/O. The lines of an
 	// [audience.Diagnostics] error, and of warnings, refer to src; the service translates
 	// them to the user's file. Parse must refuse literal secrets: documents are stored,
@@ -94,6 +97,9 @@ func (k *Kind) validate(r *audience.Resource) (*Document, audience.Diagnostics) 
 	}
 	if !validName(r.Name) {
 		return nil, wrong("a name has 1 to 64 letters, digits, dashes and underscores, and starts with a letter or digit")
+	}
+	if err := k.checkLimits(r.JSON); err != nil {
+		return nil, wrong(err.Error())
 	}
 	spec, err := k.Parse(r.File, r.JSON)
 	var found audience.Diagnostics

@@ -32,6 +32,12 @@ const (
 	// aliasNodesMax bounds the nodes to which the aliases of one YAML document expand, so that a small file
 	// cannot become a huge one.
 	aliasNodesMax = 10_000
+	// The aliases of a whole file may expand to aliasSizeMax bytes, plus aliasGrowthMax times the file's size. A
+	// node counts as aliasNodeSize bytes besides its text.
+	aliasSizeMax, aliasGrowthMax, aliasNodeSize = 8 << 20, 16, 32
+	// resourceMax bounds [Resource.JSON] while it is written. With its line breaks and escapes, a resource within
+	// its own limit stays below.
+	resourceMax = 512 << 10
 	// diagnosticsMax bounds the errors listed for one file.
 	diagnosticsMax = 100
 )

@@ -83,6 +83,8 @@ type parser struct {
 	conditions int
 	// defaultWindows are the conditions without within in the definition being read.
 	defaultWindows []Place
+	// aliasSize is the size of all that the aliases of the file have expanded to: see [aliasSizeMax].
+	aliasSize int
 	// expressions are the matches whose where is CEL.
 	expressions []Match
 }

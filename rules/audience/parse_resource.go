@@ -32,6 +32,10 @@ func (p *parser) resource(n *parserNode, kinds []string) (Resource, bool) {
 			r := Resource{Place: n.Place, Kind: kind}
 			r.Name, _ = p.str(n.fields[i].value, kind)
 			p.writeResource(&r, n)
+			if len(r.JSON) > resourceMax {
+				p.report(r.Place, kind+" "+strconv.Quote(ClipWord(r.Name))+" is far larger than the limit of a resource", "")
+				p.oversized = true
+			}
 			return r, true
 		}
 	}
@@ -39,6 +43,9 @@ func (p *parser) resource(n *parserNode, kinds []string) (Resource, bool) {
 }
 
 func (p *parser) writeResource(r *Resource, n *parserNode) {
+	if len(r.JSON) > resourceMax {
+		return
+	}
 	switch n.kind {
 	case parserMap:
 		r.addLine(n.Place, "{")
@@ -71,6 +78,9 @@ func (p *parser) writeResource(r *Resource, n *parserNode) {
 }
 
 func (r *Resource) addLine(at Place, text string) {
+	if len(r.JSON) > resourceMax {
+		return
+	}
 	if len(r.lines) > 0 {
 		r.JSON = append(r.JSON, "\n "...)
 	}

@@ -158,6 +158,10 @@ func (r *yamlReader) node(n *yaml.Node, depth int) *parserNode {
 		if r.aliasNodesLeft < 0 {
 			return r.giveUp(out, fmt.Sprintf("aliases expand to more than %d values", aliasNodesMax))
 		}
+		r.p.aliasSize += aliasNodeSize + len(n.Value)
+		if r.p.aliasSize > aliasSizeMax+aliasGrowthMax*len(r.p.src) {
+			return r.giveUp(out, "the aliases of this file expand to far more than its size")
+		}
 	}
 	if n.Kind != yaml.AliasNode && n.Style&yaml.TaggedStyle != 0 {
 		r.p.report(out.Place, fmt.Sprintf("tag %s is not supported", n.ShortTag()), "remove it")
@@ -214,6 +218,9 @@ func (r *yamlReader) field(key, value *yaml.Node, out *parserNode, depth int) {
 		r.p.report(at, "merge keys (<<) are not supported", "repeat the entries; an alias can only replace a whole value")
 		out.kind = parserBroken // do not also report the merged keys as missing
 		return
+	}
+	if len(r.aliased) > 0 {
+		r.p.aliasSize += len(key.Value)
 	}
 	n := r.node(value, depth+1)
 	n.unquotedKey = key.Style == 0

@@ -43,13 +43,14 @@ func campaignFields() []string {
 // ChannelResource returns the kind of stored resource that channels are. List it after [Resource], whose documents
 // can have the same key.
 func ChannelResource() control.Kind {
-	return control.Kind{Name: control.KindChannel, Admin: true, Parse: func(file string, src []byte) (control.Spec, error) {
+	return control.Kind{Name: control.KindChannel, Admin: true, Limit: checkLimits, Parse: func(file string, src []byte) (control.Spec, error) {
 		cfg, err := parse(control.KindChannel, file, src)
 		if err != nil {
 			return control.Spec{}, err
 		}
 		joined, _ := join(preset.Config{}, cfg) // parse has reported any error
 		spec := control.Spec{JSON: Marshal(cfg), Needs: needs(&joined)}
+		spec.Warnings = append(spec.Warnings, limitWarnings(control.KindChannel, cfg.Name, file, src)...)
 		if cfg.Policy.Consent != preset.NoConsent {
 			spec.Needs = append(spec.Needs, audience.JoinKey(audience.KindConsent, cfg.Policy.Consent))
 		}

@@ -16,7 +16,7 @@ import (
 // Resource returns the kind of stored resource that destinations are. Changing one without a channel
 // needs the admin scope, because it sends personal data out of the installation.
 func Resource() control.Kind {
-	return control.Kind{Name: Kind, Admin: true, Parse: func(file string, src []byte) (control.Spec, error) {
+	return control.Kind{Name: Kind, Admin: true, Limit: checkLimits, Parse: func(file string, src []byte) (control.Spec, error) {
 		cfg, err := Parse(file, src)
 		if err != nil {
 			return control.Spec{}, err
@@ -32,6 +32,7 @@ func Resource() control.Kind {
 		}
 		spec.Needs = needs(&cfg)
 		spec.Warnings = warnings(&cfg, spec.JSON, audience.Place{File: file})
+		spec.Warnings = append(spec.Warnings, limitWarnings(Kind, cfg.Name, file, src)...)
 		spec.Fit = func(definitions control.Definitions) control.Fit { return fit(&cfg, definitions) }
 		return spec, nil
 	}}

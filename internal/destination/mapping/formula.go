@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/overloads"
@@ -14,21 +15,22 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-func (c *compiler) program(text string) (cel.Program, *cel.Ast, error) {
+// environment is the same for all formulas, and costs more than most of them.
+var environment = sync.OnceValues(newEnv)
+
+func compileFormula(text string) (cel.Program, *cel.Ast, error) {
 	if len(text) > audience.StringMax {
 		return nil, nil, fmt.Errorf("the formula has %d bytes: the limit is %d", len(text), audience.StringMax)
 	}
-	if c.env == nil {
-		var err error
-		if c.env, err = newEnv(); err != nil {
-			return nil, nil, err
-		}
+	env, err := environment()
+	if err != nil {
+		return nil, nil, err
 	}
-	checked, issues := c.env.Compile(text)
+	checked, issues := env.Compile(text)
 	if issues.Err() != nil {
 		return nil, nil, compileError(issues.Errors()[0])
 	}
-	program, err := c.env.Program(checked, cel.CostLimit(audience.CELCostMax))
+	program, err := env.Program(checked, cel.CostLimit(audience.CELCostMax))
 	return program, checked, err
 }
 

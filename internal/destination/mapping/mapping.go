@@ -58,15 +58,15 @@ func Compile(name string, fields map[string]any) (*Template, error) {
 }
 
 type compiler struct {
-	env      *cel.Env
 	formulas []Formula
 }
 
 func (c *compiler) node(path []string, value any) (any, error) {
-	below := func(name string) []string { return append(slices.Clip(path), name) }
+	below := func(name string) []string { return append(path, name) } // siblings share it, so a formula keeps a copy
 	switch value := value.(type) {
 	case preset.Formula:
-		program, checked, err := c.program(string(value))
+		path := slices.Clone(path)
+		program, checked, err := compileFormula(string(value))
 		if err != nil {
 			return nil, &preset.FieldError{Path: path, Err: err}
 		}

@@ -54,15 +54,16 @@ func (f *Formula) Value(in *Input) (any, error) {
 func describe(f *formula, checked *ast.AST) Formula {
 	out, data, attributes := Formula{Path: f.path, compiled: f}, map[string]bool{}, map[string]bool{}
 	users := []string{"key", "userId", "anonymousId"}
+	isUser := userIdentifiers(checked)
 	ast.PreOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		switch operand, name, guarded := selection(e); {
 		case operand == nil:
 			out.ReadsUser = out.ReadsUser || slices.Contains(users, e.AsIdent())
 			out.ReadsType = out.ReadsType || e.AsIdent() == "entered"
-			out.ReadsAttributes = out.ReadsAttributes || isUser(checked, e)
+			out.ReadsAttributes = out.ReadsAttributes || isUser[e.ID()]
 		case isData(operand):
 			data[name] = data[name] || guarded
-		case isUser(checked, operand):
+		case isUser[operand.ID()]:
 			attributes[name] = attributes[name] || guarded
 		case operand.AsIdent() == "transition":
 			out.ReadsUser = out.ReadsUser || slices.Contains(users, name)
@@ -83,23 +84,21 @@ func sortedReads(optional map[string]bool) (reads []Read) {
 	return reads
 }
 
-// isUser reports whether an expression is the variable user, and not a macro's variable of that name, as in
-// data.seats.map(user, user.name).
-func isUser(checked *ast.AST, e ast.Expr) bool {
-	if e.AsIdent() != "user" {
-		return false
-	}
-	shadowed := false
-	ast.PreOrderVisit(checked.Expr(), ast.NewExprVisitor(func(outer ast.Expr) {
-		loop := outer.AsComprehension()
-		if outer.Kind() != ast.ComprehensionKind || loop.IterVar() != "user" && loop.AccuVar() != "user" {
-			return
-		}
-		for _, body := range []ast.Expr{loop.LoopStep(), loop.Result()} {
-			ast.PreOrderVisit(body, ast.NewExprVisitor(func(inner ast.Expr) { shadowed = shadowed || inner.ID() == e.ID() }))
+// userIdentifiers returns the ids of the expressions that are the variable user, and not a macro's variable of that
+// name, as in data.seats.map(user, user.name).
+func userIdentifiers(checked *ast.AST) map[int64]bool {
+	ids := map[int64]bool{}
+	shadow := ast.NewExprVisitor(func(e ast.Expr) { delete(ids, e.ID()) })
+	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		switch loop := e.AsComprehension(); {
+		case e.AsIdent() == "user":
+			ids[e.ID()] = true
+		case e.Kind() == ast.ComprehensionKind && (loop.IterVar() == "user" || loop.AccuVar() == "user"):
+			ast.PreOrderVisit(loop.LoopStep(), shadow)
+			ast.PreOrderVisit(loop.Result(), shadow)
 		}
 	}))
-	return !shadowed
+	return ids
 }
 
 // isData reports whether an expression is data or transition.data.

@@ -53,9 +53,10 @@ func newEndpoint(template, defaultPath string, params []string, values secrets) 
 	if defaultPath != "" && strings.Trim(e.url.Path, "/") == "" {
 		e.url.Path, e.url.RawPath = defaultPath, ""
 	}
+	request := e.url.RequestURI()
 	for _, name := range params {
 		marker := e.markers[name]
-		if n := strings.Count(e.url.RequestURI(), marker); n == 0 || n != strings.Count(marked, marker) {
+		if n := strings.Count(request, marker); n == 0 || n != strings.Count(marked, marker) {
 			return nil, preset.Invalid("url", "{%s} must appear in the path or query, and nowhere else", name)
 		}
 	}

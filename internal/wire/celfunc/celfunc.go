@@ -51,7 +51,7 @@ func (library) CompileOptions() []cel.EnvOption {
 }
 
 func (library) ProgramOptions() []cel.ProgramOption {
-	return []cel.ProgramOption{cel.CostTracking(library{})}
+	return []cel.ProgramOption{cel.CostTracking(library{}), decimalArithmetic()}
 }
 
 // CallCost charges the added functions by size, like CEL's own.

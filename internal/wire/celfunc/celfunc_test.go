@@ -53,3 +53,42 @@ func TestLargeInputsFail(t *testing.T) {
 		}
 	}
 }
+
+func TestAmountsAreDecimal(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		"64.07 - 14.07 >= 50.0", "0.1 + 0.2 == 0.3", "int(19.99 * 100.0) == 1999", "0.3 / 0.1 == 3.0", "dyn(1.1) * dyn(1.1) == 1.21",
+		"9000000050.10 - 9000000000.10 == 50.0", "1234567.89 * 1234.56789 == 1524157875.0190521", "49.99 + 0.009999999999 < 50.0",
+		"[0.7].map(x, x + 0.1) == [0.8]", "string(0.0 * -1.5) == '-0'",
+		// Other operands are as in standard CEL.
+		"100.0 / 3.0 * 3.0 == 100.0", "9007199254740990.0 + 1.0 == 9007199254740991.0", "999999999999999.0 * 9.0 == 8999999999999991.0",
+		"9223372036854775806 + 1 == 9223372036854775807", "7 / 2 == 3", "math.isInf(0.1 / 0.0)", "1e-300 * 1e-5 > 0.0", "'a' + 'b' == 'ab'",
+		"timestamp(60) - timestamp(0) == duration('1m')",
+	} {
+		if got, err := holds(t, text); !got {
+			t.Errorf("%s: got false, %v; want true", text, err)
+		}
+	}
+	if _, err := holds(t, "dyn(1.5) * dyn(2) == 3.0"); err == nil {
+		t.Error("a double times an integer: got no error, want one")
+	}
+}
+
+func TestCheckLimits(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]bool{
+		strings.Repeat("[", 32) + strings.Repeat("]", 32):                                       true,
+		"[" + strings.Repeat("{'a': [x.?b.orValue({})]}, ", 100) + "]":                          true,
+		"rows.filter(r, r.n > 0.0).sortBy(r, r.n).map(r, {r.sku: [r.n]}).reverse().slice(0, 3)": true,
+		strings.Repeat("(", 100):                                            true, // left to the compiler
+		strings.Repeat("[", 33) + strings.Repeat("]", 33):                   false,
+		strings.Repeat("optional.of(", 33) + "1" + strings.Repeat(")", 33):  false,
+		"x" + strings.Repeat(".map(x, [x])", 20):                            false,
+		"x" + strings.Repeat(".map(x, {x: x})", 7):                          false,
+		strings.Repeat("[{}].all(m, ", 7) + "true" + strings.Repeat(")", 7): false,
+	} {
+		if err := celfunc.CheckLimits(text); (err == nil) != want {
+			t.Errorf("%.60s: got %v, want accepted: %v", text, err, want)
+		}
+	}
+}

@@ -52,6 +52,7 @@ type matchCheck struct {
 	property   *valueCheck
 	formula    *formulaCheck // in place of property
 	cel        *celExpression
+	key        *keyCheck                  // set with per
 	reads      map[string]int             // by path of the expression: how many events had it
 	failed     int                        // how many events the expression failed on
 	badSamples samples                    // values from those events
@@ -152,6 +153,7 @@ func (sg *matchCheck) wantKey(per *audience.Per) {
 	if per != nil && per.Path != "" {
 		of := &audience.Comparison{Place: per.Place, Path: per.Path, Operators: []audience.Operator{{Op: audience.OpExists, Operand: true}}}
 		sg.where = append(sg.where, newValueCheck(of, "", newCheckedPath(per.Path)))
+		sg.key = &keyCheck{per: per}
 	}
 }
 
@@ -266,7 +268,7 @@ func (s *Sightings) checkEvent(sg *matchCheck, decoded func() map[string]any, no
 
 // enough reports whether further events would add no evidence.
 func (sg *matchCheck) enough() bool {
-	reads := sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *valueCheck) bool { return v.reads })
+	reads := sg.key != nil || sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *valueCheck) bool { return v.reads })
 	return sg.seen && (!reads || sg.named >= checkedEventsMax)
 }
 
@@ -276,6 +278,9 @@ func (s *Sightings) satisfied(sg *matchCheck, decoded func() map[string]any, now
 		return true
 	}
 	body, all := decoded(), true
+	if sg.key != nil {
+		sg.key.take(body)
+	}
 	for _, v := range sg.where {
 		all = v.take(body, now) && all
 	}
@@ -345,6 +350,7 @@ func (s *Sightings) Findings() audience.Diagnostics {
 			ds = append(ds, sg.findings()...)
 		}
 	}
+	ds = append(ds, s.longKeys()...)
 	for _, v := range s.ofEvents {
 		if d, found := v.finding("event", nil); found && s.events > 0 {
 			ds = append(ds, d)

@@ -45,6 +45,8 @@ type Config struct {
 	// stay. Uploaded lists always keep their members.
 	Audiences []*audience.Definition
 	Prune     bool
+	// KeepCampaigns makes Prune spare the campaigns that were launched outside Documents, and what they need.
+	KeepCampaigns bool
 	// Documents are applied instead of Audiences, with their comments and resources.
 	Documents *control.Documents
 	// Kinds are the kinds of stored resource that [Node.Control] accepts.

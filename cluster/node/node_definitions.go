@@ -109,7 +109,7 @@ func (n *Node) applyDefinitions(ctx context.Context) error {
 func (n *Node) applyAtStart(ctx context.Context, documents *control.Documents) (*control.Plan, error) {
 	svc, actor := n.Control(), n.actor()
 	for attempt := 1; ; attempt++ {
-		r := &control.Request{Documents: documents, Prune: n.config.Prune, Confirm: n.reviewAtStart}
+		r := &control.Request{Documents: documents, Prune: n.config.Prune, KeepCampaigns: n.config.KeepCampaigns, Confirm: n.reviewAtStart}
 		plan, err := svc.Apply(ctx, actor, r)
 		if control.CodeOf(err) != control.CodeConflict || attempt == startAttemptsMax {
 			return plan, err
@@ -121,6 +121,9 @@ func (n *Node) reviewAtStart(ctx context.Context, plan *control.Plan) error {
 	_, losses, _ := n.Control().ReviewHistory(ctx, plan) // advice must not prevent a start
 	for _, l := range losses {
 		n.log.Warn("the start-up definitions discard imported events", "definition", l.Key, "problem", l.Problem, "remedy", l.Remedy)
+	}
+	for _, name := range plan.DeletedCampaigns() {
+		n.log.Warn("the start-up definitions delete a campaign that was launched outside them; --keep-campaigns spares it", "campaign", name)
 	}
 	return n.saveEndedMeasurements(ctx, plan)
 }

@@ -29,7 +29,8 @@ type applyFlags struct {
 	count  bool
 	wait   waitLimit
 
-	estimate bool // a slow preview may end with an estimate
+	keepCampaigns bool
+	estimate      bool // a slow preview may end with an estimate
 }
 
 func newApply(term *terminal) *cobra.Command {
@@ -47,6 +48,9 @@ it. The files may also define attributes, entities and resources, such as
 destinations. --prune deletes resources only of the kinds that they define,
 and names those that it leaves. apply warns if it reactivates a paused audience.
 
+--prune also deletes the campaigns that editors have launched, and names them.
+--keep-campaigns spares those, with their audiences and measurements.
+
 apply first previews how many users would enter and exit each audience. It asks
 for confirmation if more than a tenth of the members would exit, if it would
 overwrite a concurrent change, or if an edit of holdout or goal would end a
@@ -56,7 +60,7 @@ It returns when the revision is active on every partition and its transitions
 are stored. Meanwhile it shows the progress, the remaining time, and when the
 change is live for visitors. Unless you set --wait, only time without progress
 counts toward that limit. To cancel a backfill, delete the audience or apply its
-active version again.
+active version again. The apply that waits for it then exits with 1.
 
 If counting takes over 4 seconds, the preview is an estimate from a sample, and
 apply asks before it changes or deletes any definition. It is exact with
@@ -91,6 +95,7 @@ conditions that no recent event satisfies.`,
 	f.BoolVar(&term.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&flags.count, "count", true, "preview entries and exits first; --count never estimates, and --count=false skips the preview")
 	f.BoolVar(&flags.prune, "prune", false, "delete audiences that the given files do not define, except uploaded lists")
+	f.BoolVar(&flags.keepCampaigns, "keep-campaigns", false, keepCampaignsUsage)
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per audience")
 	f.DurationVar(&flags.wait.Duration, "wait", time.Hour, "how long to wait until the change is active and its transitions are stored; 0 does not wait")
 	return cmd
@@ -115,6 +120,7 @@ func planFiles(ctx context.Context, term *terminal, flags *applyFlags, paths []s
 	return flags.withInstallation(ctx, term, func(in admin.Installation) error {
 		review := &applyReview{term: term, in: in, documents: documents, flags: flags}
 		request := &admin.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun, Fields: flags.fields, Confirm: review.confirm}
+		request.KeepCampaigns = flags.keepCampaigns
 		request.Run = func(ctx context.Context, doing string, step func() (*control.Plan, error)) (*control.Plan, error) {
 			return withProgress(ctx, term, doing, step)
 		}
@@ -203,6 +209,7 @@ func sayUnintended(term *terminal, plan *admin.Plan) {
 	for _, key := range plan.Reactivates {
 		term.say("warning: %s is paused, and this change reactivates it\n  to keep it paused, add `status: paused` to its definition", key)
 	}
+	sayLaunched(term, plan)
 	for _, item := range plan.Unpruned {
 		term.say("warning: --prune neither deletes nor stops %s, because the files define no %s\n  `usher delete %[1]s` deletes it", item.Ref(), item.Kind)
 	}
@@ -330,6 +337,11 @@ func awaitRevision(ctx context.Context, term *terminal, in admin.Installation, c
 	stopAnnouncing := announceLive(ctx, say, in, revision)
 	status, err := awaitApplied(ctx, say, in, change, limit)
 	announced := stopAnnouncing()
+	if err == nil && status.InForce(revision+1) {
+		if err := checkNotCancelled(ctx, in, revision, limit.edits); err != nil {
+			return err
+		}
+	}
 	switch {
 	case err == nil && !status.InForce(revision):
 		term.say("stopped on %s after %s; any other pending edits become active with revision %d",
@@ -342,7 +354,7 @@ func awaitRevision(ctx context.Context, term *terminal, in admin.Installation, c
 		}
 		term.say("%s", text)
 		if status.InForce(revision + 1) {
-			term.say("a later change is active too, and may have cancelled this one; `usher get` lists the current versions")
+			term.say("a later change is active too; `usher get` lists the current versions")
 		}
 		return nil
 	case errors.Is(err, node.ErrNobody):

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/server/admin"
 )
@@ -22,8 +23,9 @@ const progressEvery = 5 * time.Second
 // waitLimit bounds the wait for a stored change.
 type waitLimit struct {
 	time.Duration
-	renewed bool // it starts again whenever a change makes progress
-	stops   bool // the change only pauses or deletes audiences, so their members' exits end the wait
+	renewed bool           // it starts again whenever a change makes progress
+	stops   bool           // the change only pauses or deletes audiences, so their members' exits end the wait
+	edits   []control.Item // the wait fails if a later change cancels one
 }
 
 // Such a wait looks for remaining members every exitsEvery. It includes the update of the other users if that takes
@@ -33,6 +35,7 @@ const exitsEvery, sweepWait = 50 * time.Millisecond, time.Second
 // of returns the limit for a plan's change.
 func (l waitLimit) of(plan *admin.Plan) waitLimit {
 	l.stops = len(plan.Stops) > 0 && !plan.Referred
+	l.edits = editsOf(plan)
 	return l
 }
 

@@ -83,7 +83,11 @@ func (r *applyReview) impact(ctx context.Context, plan *admin.Plan) (*recorded.F
 			return leaving, nil
 		}
 	}
-	return r.previewImpact(ctx, r.documents.parsed.Definitions, plan)
+	drafts, err := r.drafts(plan)
+	if err != nil {
+		return nil, err
+	}
+	return r.previewImpact(ctx, drafts, plan)
 }
 
 // countMembers returns the forecast that all members of some audiences exit. It reads no user state, and so

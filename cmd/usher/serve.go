@@ -177,6 +177,7 @@ func (s *server) start(ctx context.Context) error {
 	cfg.Kinds = resourceKinds()
 	if s.documents != nil {
 		cfg.Documents, cfg.Prune = s.documents.parsed, s.flags.prune
+		cfg.KeepCampaigns = s.flags.keepCampaigns
 	}
 	if s.node, err = node.Start(ctx, cfg); err != nil {
 		return s.flags.withRemedy(explainStart(err, s.flags.external))

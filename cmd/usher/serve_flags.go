@@ -33,6 +33,7 @@ type serveFlags struct {
 	sessionsMax    int
 	audiences      string
 	prune          bool
+	keepCampaigns  bool
 	logFormat      string
 	sync           string
 	keep           time.Duration
@@ -87,6 +88,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.IntVar(&s.sessionsMax, "sessions-max", 500_000, "maximum users cached in memory; idle ones are compressed, the least recently used are evicted")
 	f.StringVar(&s.audiences, "audiences", "", "apply the definitions in `DIR` at start")
 	f.BoolVar(&s.prune, "prune", false, "with --audiences: delete audiences that DIR does not define")
+	f.BoolVar(&s.keepCampaigns, "keep-campaigns", false, keepCampaignsUsage)
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
 	f.StringVar(&s.token, "token", "", "token that clients must present; with --nats, the token to connect with")
 	f.StringVar(&s.user, "user", "", "user name that clients must present; with --nats, the user to connect as")

@@ -39,6 +39,8 @@ type Request struct {
 	// Prune also deletes the definitions that Documents lack, and likewise the resources
 	// of each kind of which Documents have at least one. It leaves uploaded lists.
 	Prune bool
+	// KeepCampaigns makes Prune spare the [Launched] campaigns, with the definitions and channels that they need.
+	KeepCampaigns bool
 	// Upload marks the upload of a list. No other request changes a list's condition.
 	Upload bool
 	// ReservePrefixes allows a plan with [Plan.TakenPrefixes], which is otherwise refused with [CodeInUse].

@@ -35,6 +35,9 @@ type Plan struct {
 	// Joined are the added resources that have a [Resource.Start], once the plan is stored.
 	Joined []Ref
 
+	// Launched is set for a request with [Request.Prune].
+	Launched Launched
+
 	writes   []resourceWrite
 	channels []Resource // as stored before the change
 }
@@ -109,21 +112,28 @@ func (r Ref) Key() (membership.AudienceKey, bool) {
 // Ref returns the item's kind and name.
 func (i Item) Ref() Ref { return Ref{i.Kind, i.Name} }
 
-func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
-	if (r.Documents == nil) == (len(r.Delete) == 0) {
+func (s *Service) plan(ctx context.Context, given *Request) (*Plan, error) {
+	if (given.Documents == nil) == (len(given.Delete) == 0) {
 		return nil, Refusef(CodeInvalid, "give either documents to apply or names to delete")
 	}
-	r, change, err := s.planKeepingLists(ctx, r)
+	launched, err := s.findLaunched(ctx, given)
+	if err != nil {
+		return nil, err
+	}
+	r, change, err := s.planKeepingLists(ctx, launched.addTo(given))
 	if errors.Is(err, bus.ErrUnknownAudience) && len(r.Delete) == 1 {
 		err = cmp.Or(r.checkVersion(r.Delete[0], 0), err) // a conflict, if the caller has seen it
 	}
 	if err != nil {
 		return nil, err
 	}
+	if len(launched.Spared) > 0 && launched.revision != change.Revision { // a spared copy would undo that change
+		return s.plan(ctx, given)
+	}
 	if err := r.checkExpected(&change); err != nil {
 		return nil, err
 	}
-	plan := &Plan{Documents: r.Documents, Definitions: change}
+	plan := &Plan{Documents: r.Documents, Definitions: change, Launched: launched}
 	if plan.EndsMeasurements, err = s.endedMeasurements(ctx, r, &change); err != nil {
 		return nil, err
 	}

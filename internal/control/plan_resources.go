@@ -140,7 +140,7 @@ func (s *Service) planOthers(ctx context.Context, r *Request, plan *Plan, kind s
 	for i := range stored {
 		switch other := &stored[i]; {
 		case named[other.Name]:
-		case prune:
+		case prune && (!r.KeepCampaigns || !plan.Launched.include(other)):
 			err = s.planWrite(ctx, r, plan, Ref{kind, other.Name}, nil)
 		default:
 			total++
@@ -202,11 +202,12 @@ func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref
 	if doc != nil {
 		next.Spec, next.Text, next.Audiences, next.Needs = doc.Spec.JSON, doc.Text, doc.Spec.Audiences, doc.Spec.Needs
 		next.Channel = doc.Spec.Channel
+		next.Deployed = next.Channel != "" && (old.Deployed || r.Prune)
 	}
 	direct := old.exists() && old.Channel == "" || doc != nil && next.Channel == ""
 	item := Item{Kind: ref.Kind, Name: ref.Name, Change: change, Version: next.Version}
 	plan.Resources = append(plan.Resources, item)
-	if change != Unchanged || next.Text != old.Text {
+	if change != Unchanged || next.Text != old.Text || next.Deployed != old.Deployed {
 		plan.writes = append(plan.writes, resourceWrite{item, next, revision, kind.Admin && direct})
 	}
 	return nil

@@ -30,6 +30,8 @@ type Resource struct {
 	Audiences []membership.AudienceKey `json:"audiences,omitempty"`
 	Needs     []membership.AudienceKey `json:"needs,omitempty" doc:"The other definitions that it uses."`
 	Channel   string                   `json:"channel,omitempty"`
+	// Deployed is set for a campaign once a request with [Request.Prune] has included it.
+	Deployed bool `json:"deployed,omitempty" doc:"The campaign belongs to files that were applied with prune."`
 	// Created is when the name was last added. It tells a recreated resource from an edited one.
 	Created time.Time `json:"created"`
 	// Start precedes Created if a change of the resource's audiences was being applied then. It is

@@ -47,6 +47,8 @@ type Request struct {
 	Delete    []string // as [control.ParseRef] reads them
 	Prune     bool
 	DryRun    bool
+	// KeepCampaigns is that of [control.Request].
+	KeepCampaigns bool
 	// Fields asks for [Plan.Differences].
 	Fields bool
 	// Confirm and Run are those of [control.Request]. Both are optional.

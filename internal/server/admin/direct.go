@@ -33,7 +33,7 @@ func NewDirect(svc *control.Service, actor control.Actor) *Direct {
 
 // controlRequest allows taken prefixes, because the plan shows them for confirmation.
 func (r *Request) controlRequest() *control.Request {
-	request := &control.Request{Documents: r.Documents, Prune: r.Prune, DryRun: r.DryRun, ReservePrefixes: true, Run: r.Run}
+	request := &control.Request{Documents: r.Documents, Prune: r.Prune, KeepCampaigns: r.KeepCampaigns, DryRun: r.DryRun, ReservePrefixes: true, Run: r.Run}
 	for _, name := range r.Delete {
 		request.Delete = append(request.Delete, control.ParseRef(name))
 	}

@@ -31,6 +31,7 @@ type Query struct {
 	Name    string `query:"name" doc:"A definition's key, or KIND/NAME of a resource. Without it, all definitions and, with a format, all resources."`
 	Format  string `query:"format" enum:"yaml,json" doc:"The format of each text. Without it there is none."`
 	History bool   `query:"history" doc:"Also report the definitions' incomplete history."`
+	Skipped uint64 `query:"skipped" doc:"Also report whether this revision was skipped."`
 }
 
 // Listing has the definitions by key, and then the resources by kind and name.
@@ -39,6 +40,7 @@ type Listing struct {
 	Documents    []Document          `json:"documents"`
 	Incomplete   []history.Condition `json:"incomplete,omitempty"`
 	HistoryError string              `json:"historyError,omitempty" doc:"Why incomplete is unknown."`
+	Skipped      bool                `json:"skipped,omitempty" doc:"A later change interrupted the backfill of the revision in the request, which so never became active."`
 }
 
 // Document is a stored definition or resource.
@@ -62,6 +64,11 @@ func (d *Direct) List(ctx context.Context, q *Query) (*Listing, error) {
 		return nil, err
 	}
 	listing.Revision = manifest.Revision
+	if q.Skipped < manifest.Revision {
+		if listing.Skipped, err = d.skipped(ctx, q.Skipped); err != nil {
+			return nil, err
+		}
+	}
 	for i, def := range definitions {
 		if q.Name != "" && q.Name != string(def.Audience) {
 			continue

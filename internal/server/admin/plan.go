@@ -82,6 +82,9 @@ type Plan struct {
 	TakenPrefixes    []TakenPrefix            `json:"takenPrefixes,omitempty" doc:"The added entities whose prefix existing users have."`
 	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose lift results are discarded."`
 
+	Launched []Campaign `json:"launched,omitempty" doc:"With prune, the campaigns that were launched outside the files."`
+	Spared   string     `json:"spared,omitempty" doc:"As YAML, the stored definitions that keepCampaigns spares."`
+
 	Incomplete      []history.Condition `json:"incomplete,omitempty" doc:"The new conditions whose history does not cover their window."`
 	DiscardsImports []history.Loss      `json:"discardsImports,omitempty"`
 	HistoryError    string              `json:"historyError,omitempty" doc:"Why incomplete and discardsImports are unknown."`
@@ -156,9 +159,11 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 		return nil, err
 	}
 	if r.Prune {
+		plan.describeLaunched(&planned.Launched)
 		if plan.Unpruned, err = d.unpruned(ctx, r.Documents); err != nil {
 			return nil, err
 		}
+		plan.Unpruned = slices.DeleteFunc(plan.Unpruned, plan.launched)
 	}
 	return plan, ctx.Err()
 }

@@ -59,6 +59,8 @@ type Change struct {
 	Files  map[string][]byte `json:"files,omitempty" doc:"Definition files by name, in base64."`
 	Delete []string          `json:"delete,omitempty" doc:"Instead of files: the keys of definitions, and resources as KIND/NAME."`
 	Prune  bool              `json:"prune,omitempty" doc:"Delete the definitions that the files lack, and likewise the resources of the kinds that they have."`
+
+	KeepCampaigns bool `json:"keepCampaigns,omitempty" doc:"With prune, spare the campaigns that no pruning change has included, and what they need."`
 }
 
 // PlanRequest asks for the plan of a change.
@@ -115,7 +117,7 @@ func (r *Remote) Apply(ctx context.Context, request *Request) (*Plan, error) {
 }
 
 func (r *Request) change() (Change, error) {
-	change, size := Change{Delete: r.Delete, Prune: r.Prune}, 0
+	change, size := Change{Delete: r.Delete, Prune: r.Prune, KeepCampaigns: r.KeepCampaigns}, 0
 	if r.Documents == nil {
 		return change, nil
 	}
@@ -227,6 +229,9 @@ func (r *Remote) PreviewLarge(ctx context.Context, definitions []*audience.Defin
 // List implements [Installation].
 func (r *Remote) List(ctx context.Context, q *Query) (*Listing, error) {
 	parameters := url.Values{"name": {q.Name}, "history": {strconv.FormatBool(q.History)}}
+	if q.Skipped > 0 {
+		parameters.Set("skipped", strconv.FormatUint(q.Skipped, 10))
+	}
 	if q.Format != "" {
 		parameters.Set("format", q.Format)
 	}

@@ -42,7 +42,7 @@ func (r *controlRoutes) addChanges() {
 func (c *call) direct() *admin.Direct { return admin.NewDirect(c.Service, c.actor) }
 
 func (c *call) request(change *admin.Change) (r *admin.Request, err error) {
-	r = &admin.Request{Delete: change.Delete, Prune: change.Prune}
+	r = &admin.Request{Delete: change.Delete, Prune: change.Prune, KeepCampaigns: change.KeepCampaigns}
 	if len(change.Files) > 0 {
 		if r.Documents, err = c.Kinds().Parse(change.Files); err != nil {
 			return nil, err

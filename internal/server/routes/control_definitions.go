@@ -128,6 +128,8 @@ type applyRequest struct {
 	Wait     bool    `json:"wait,omitempty" doc:"Wait up to 10 s until the revision is active and its transitions are stored."`
 
 	ReservePrefixes bool `json:"reservePrefixes,omitempty" doc:"Declare an entity although existing users have its prefix. Otherwise that fails with in_use."`
+
+	KeepCampaigns bool `json:"keepCampaigns,omitempty" doc:"With prune, spare the campaigns that no pruning change has included, and what they need."`
 }
 
 type changeResult struct {
@@ -184,6 +186,7 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 		return nil, control.Refusef(control.CodeInvalid, "the text defines no audience, so prune would delete all of them")
 	}
 	request := &control.Request{Documents: documents, Prune: in.Body.Prune, DryRun: in.Body.DryRun, Revision: in.Body.Revision, ReservePrefixes: in.Body.ReservePrefixes}
+	request.KeepCampaigns = in.Body.KeepCampaigns
 	return c.change(ctx, request, in.Body.Wait)
 }
 
@@ -214,6 +217,10 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	result.EndsMeasurements = plan.EndsMeasurements
 	for _, key := range plan.EndsMeasurements {
 		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: "this change ends the measurement of " + string(key) + " and discards its lift result"})
+	}
+	for _, name := range plan.DeletedCampaigns() {
+		message := "prune deletes the campaign " + name + ", which was launched outside this text"
+		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: message, Remedy: "set keepCampaigns to spare it"})
 	}
 	for _, taken := range plan.TakenPrefixes {
 		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: taken.String(), Remedy: "choose another name, or set reservePrefixes"})

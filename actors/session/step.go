@@ -56,6 +56,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	st := step{s: s, ev: ev, in: in, out: m.transitions[:0], reasons: m.reasons[:0], order: in.Order, revised: revised}
 	st.fireDeadlines()
 	st.expireIfSilent()
+	traits := s.state.Traits
 	if rejection := st.applyWatching(); rejection != nil {
 		return Output{}, rejection
 	}
@@ -63,6 +64,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if st.passedSlots != nil {
 		st.send(st.passedSlots)
 	}
+	st.sendOptOuts(traits)
 	s.at, s.seq, s.imported, s.lags = in.At, in.Seq, ev.Ledger(), false
 	s.next = s.withOwnDeadlines(st.deadline())
 	m.transitions, m.reasons = st.out, st.reasons

@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -77,7 +78,7 @@ func (n *Node) applyDefinitions(ctx context.Context) error {
 	if err := n.settleVisitorRetentions(ctx, n.config.Retention.Keep); err != nil {
 		return err
 	}
-	listed, err := n.Control().ListChannels(ctx, n.actor())
+	listed, err := n.Control().ListChannels(ctx, n.actor(), catalog.ChannelResource())
 	if err != nil {
 		return err
 	}

@@ -46,6 +46,10 @@ type Config struct {
 	LinkCalls bool
 	// Placeholders are the placeholder ids of the revisions that do not have the default list.
 	Placeholders map[uint64][]string
+	// Channels are those of each revision, and AddressSecret keys the hashes of addresses. Without channels, the
+	// opt-outs that steps send are not checked.
+	Channels      map[uint64][]Channel
+	AddressSecret []byte
 	// Until advances time to this instant after the last message, in Unix milliseconds. 0 does not advance
 	// it.
 	Until int64
@@ -91,9 +95,10 @@ type Verdict struct {
 	// Enrollments are those at the end of the log, and HeldOut the transitions that are not stored.
 	Enrollments   []Enrollment
 	HeldOut       []HeldOut
-	Judged        []membership.UserKey // every key that had a message or a transfer, in any order
-	Claims        []Claim              // those of one entity are in order
-	Copies        int                  // of events, that the log holds for entities
+	Judged        []membership.UserKey                 // every key that had a message or a transfer, in any order
+	Claims        []Claim                              // those of one entity are in order
+	Addresses     map[membership.UserKey]AddressRecord // of the addresses that the log changes
+	Copies        int                                  // of events, that the log holds for entities
 	Keys          int
 	Messages      int
 	Blocked       int   // how often a cap began to block an entry
@@ -135,6 +140,10 @@ type timeline struct {
 	copies      map[source]*head                         // the recipients of the transfers that concern entities
 	exprs       expressions
 	verdict     Verdict
+
+	addressSources map[source]bool // of the changes of addresses in this log
+	loggedOptOuts  []optOut        // that steps have sent to this log
+	wantedOptOuts  []optOut        // that steps must send to any log; only the first timeline has them
 }
 
 // Partition computes the expected results of a standalone log. An identity merge takes effect right after its
@@ -157,6 +166,9 @@ func Installation(cfgs []Config, logs []iter.Seq[Message]) ([]Verdict, error) {
 	}
 	auditLogs(tls, true)
 	auditEntities(tls, true)
+	if len(cfgs[0].Channels) > 0 {
+		tls[0].verdict.Transfers = append(tls[0].verdict.Transfers, compareOptOuts(tls)...)
+	}
 	return verdictsOf(tls), nil
 }
 
@@ -186,7 +198,11 @@ func newTimeline(cfg *Config, exprs expressions, revisions map[uint64][]audience
 		cfg: cfg, exprs: exprs, revisions: revisions, ruleSets: []*ruleSet{newRuleSet(nil, 0, 0, 0, revisions[0])},
 		steps: make(map[membership.UserKey][]step), sources: make(map[source]head),
 		remoteLinks: make(map[uint64]map[membership.UserKey][]link), late: make(map[membership.UserKey][]lateBackfill),
-		verdict: Verdict{uncertainties: make(map[membership.UserKey]map[membership.AudienceKey][]uncertainty)},
+		addressSources: make(map[source]bool),
+		verdict: Verdict{
+			Addresses:     make(map[membership.UserKey]AddressRecord),
+			uncertainties: make(map[membership.UserKey]map[membership.AudienceKey][]uncertainty),
+		},
 	}
 }
 
@@ -272,6 +288,9 @@ func (tl *timeline) panicked(seq uint64) bool { return tl.cfg.Panicked != nil &&
 // addTransfer appends a transfer, unless it is a duplicate.
 func (tl *timeline) addTransfer(s step) error {
 	from, h, err := sourceOf(s.message)
+	if h.kind == addressKind {
+		return tl.addAddressChange(s, from, h.to)
+	}
 	if h.kind >= copyKind {
 		tl.addScopedTransfer(s, from, &h)
 		return nil

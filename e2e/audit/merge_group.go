@@ -24,7 +24,8 @@ type identityGroup struct {
 	differences []Difference
 	refused     []refusedLink
 	stranded    list
-	alone       bool // see [WithAnswers]
+	optOuts     []optOut // that its keys must send
+	alone       bool     // see [WithAnswers]
 }
 
 // auditLogs divides the logs into identity groups and audits each.
@@ -63,6 +64,7 @@ func auditGroups(logs []*timeline, groups []*identityGroup, stray []Difference) 
 	first.Transfers = stray
 	for f := range results {
 		first.Transfers = append(first.Transfers, f.differences...)
+		logs[0].wantedOptOuts = append(logs[0].wantedOptOuts, f.optOuts...)
 		manyGoals := slices.ContainsFunc(slices.Collect(maps.Values(f.keys)), func(k *keyAudit) bool { return k.manyGoals })
 		for _, k := range f.keys {
 			tl := logs[f.home(k.key)]
@@ -188,6 +190,7 @@ func (f *identityGroup) apply(log int, s *step) bool {
 	}
 	if s.source == nil {
 		k := f.key(s.body.key, log, s)
+		defer f.followOptOuts(k, log, s)()
 		f.send(log, s, k.apply(*s))
 		return true
 	}
@@ -204,7 +207,9 @@ func (f *identityGroup) apply(log int, s *step) bool {
 		g.unlogged = !f.stored(along, first) && !f.stored(along, second)
 	}
 	if !s.lost {
-		f.send(log, s, f.key(g.to, log, s).receive(g, s.at, s.message.Seq))
+		k := f.key(g.to, log, s)
+		defer f.followOptOuts(k, log, s)()
+		f.send(log, s, k.receive(g, s.at, s.message.Seq))
 	}
 	return true
 }

@@ -42,6 +42,9 @@ func (w *world) auditAll(stored [][]membership.Published) ([]audit.Difference, e
 	for p := range partitions {
 		log := w.fullLog(p)
 		cfgs[p], logs[p] = w.auditConfig(p, log), read(log)
+		if w.cfg.Addresses {
+			auditChannels(&cfgs[p])
+		}
 	}
 	verdicts, err := audit.Installation(cfgs, logs)
 	if err != nil {
@@ -52,6 +55,7 @@ func (w *world) auditAll(stored [][]membership.Published) ([]audit.Difference, e
 		certain, kept := verdicts[p].Certain(stored[p])
 		out = append(out, audit.Compare(certain, kept)...)
 		out = append(out, w.checkEnrollments(p, &verdicts[p])...)
+		out = append(out, w.checkAddresses(p, &verdicts[p])...)
 		out = append(out, audit.CompareRejected(ofEntities(verdicts[p].Rejected), ofEntities(w.rejected(p)))...)
 		w.faults["transition judged by the auditor"] += len(kept)
 		w.faults["transition that the auditor is not certain of"] += len(stored[p]) - len(kept)

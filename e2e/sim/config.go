@@ -20,6 +20,8 @@ type Config struct {
 	SignIns bool
 	// Entities adds entities with their audiences, copies and erasures. It needs SignIns.
 	Entities bool
+	// Addresses adds channels, opt-outs and the records of addresses. It needs SignIns.
+	Addresses bool
 	// Imports adds import messages. The auditor cannot check them together with SignIns.
 	Imports bool
 	// SmallEdits adds many rule changes that affect few users.

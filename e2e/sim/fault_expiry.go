@@ -7,6 +7,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -43,6 +44,9 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 	}
 	for _, t := range out.Transfers {
 		w.wrote[[2]membership.UserKey{key, t.To}] = append(w.wrote[[2]membership.UserKey{key, t.To}], in.At)
+		if address.IsKey(t.To) { // such a transfer does not name its sender
+			w.keyAt[logPlace{p, in.Seq}] = key
+		}
 	}
 	if in.Kind == rules.TickInput || out.Skipped {
 		return
@@ -184,6 +188,9 @@ func (w *world) forgetBlank(revision uint64) audience.Millis {
 
 // configure gives a rule set the settings of its revision.
 func (w *world) configure(set *rules.RuleSet) *rules.RuleSet {
+	if w.cfg.Addresses {
+		set = withChannels(set)
+	}
 	return set.WithForgetAnonymous(w.forgetAnonymous(set.Revision())).WithForgetBlank(w.forgetBlank(set.Revision()))
 }
 

@@ -79,6 +79,9 @@ func (w *world) next() generate.Message {
 	if w.cfg.Imports && w.chance(10) {
 		return w.drawImport()
 	}
+	if w.cfg.Addresses && w.chance(25) {
+		return w.drawProfile()
+	}
 	if w.entities != nil && w.declared() && w.chance(6) {
 		return w.entities.Direct((w.now + w.server) / millisecond)
 	}

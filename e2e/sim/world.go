@@ -166,6 +166,9 @@ func (w *world) define(defs []audience.Versioned) {
 	if w.entities != nil {
 		defs = w.entities.Extend(uint64(len(w.bus.Definitions())+1), defs)
 	}
+	if w.cfg.Addresses {
+		defs = withConsent(defs)
+	}
 	if w.cfg.SignIns {
 		defs = slices.Concat(defs, ledgerAudiences(uint64(len(w.bus.Definitions())+1), !w.cfg.SmallEdits))
 	}

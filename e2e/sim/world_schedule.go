@@ -61,6 +61,9 @@ func (w *world) faultCount() int {
 // produce publishes a message, or publishes one again whose acknowledgement
 // was lost.
 func (w *world) produce() {
+	if w.cfg.Addresses && w.chance(4) {
+		w.writeToAddress()
+	}
 	var m generate.Message
 	if n := len(w.retries); n > 0 && w.chance(40) {
 		m = take(&w.retries, w.source.IntN(n))

@@ -29,12 +29,8 @@ func (s *Service) planChannelList(ctx context.Context, plan *Plan) (err error) {
 }
 
 // ListChannels stores a revision with the stored channels that the newest lacks, as after an upgrade from a release
-// whose revisions listed none.
-func (s *Service) ListChannels(ctx context.Context, actor Actor) (bus.Change, error) {
-	kind, unknown := s.kinds.Find(KindChannel)
-	if unknown != nil {
-		return bus.Change{}, nil //nolint:nilerr // the program has no channels
-	}
+// whose revisions listed none. kind is that of channels.
+func (s *Service) ListChannels(ctx context.Context, actor Actor, kind Kind) (bus.Change, error) {
 	stored, err := s.Resources(ctx, KindChannel)
 	if err != nil || len(stored) == 0 {
 		return bus.Change{}, err

@@ -49,7 +49,7 @@ func ChannelResource() control.Kind {
 			return control.Spec{}, err
 		}
 		joined, _ := join(preset.Config{}, cfg) // parse has reported any error
-		spec := control.Spec{JSON: Marshal(cfg), Needs: needs(&joined)}
+		spec := control.Spec{JSON: Marshal(cfg), Needs: needs(&joined), Listed: listed(cfg.Name, joined.Policy)}
 		spec.Warnings = append(spec.Warnings, limitWarnings(control.KindChannel, cfg.Name, file, src)...)
 		if cfg.Policy.Consent != preset.NoConsent {
 			spec.Needs = append(spec.Needs, audience.JoinKey(audience.KindConsent, cfg.Policy.Consent))

@@ -31,7 +31,8 @@ type AddressRecord struct {
 	OptOuts   map[string]int64
 }
 
-// optOut is a consent's opt-out that one message sends to one address.
+// optOut is a consent's opt-out that one message sends to one address. Without a recipient, it says that the auditor
+// is not certain what the message sends.
 type optOut struct {
 	partition int
 	seq       uint64
@@ -85,6 +86,10 @@ func (f *identityGroup) followOptOuts(k *keyAudit, log int, s *step) func() {
 		before[i] = k.reachOn(c)
 	}
 	return func() {
+		if k.inexact[inexactTraits] { // a merge has lost a replaced value
+			f.optOuts = append(f.optOuts, optOut{partition: log, seq: s.message.Seq})
+			return
+		}
 		for i, c := range channels {
 			was, is := before[i], k.reachOn(c)
 			isNew := func(address string) bool { return !slices.Contains(was.addresses, address) }
@@ -166,16 +171,18 @@ func compareOptOuts(logs []*timeline) (differences []Difference) {
 	for _, tl := range logs {
 		logged = append(logged, tl.loggedOptOuts...)
 	}
+	wanted := logs[0].wantedOptOuts
 	report := func(kind DifferenceKind, these, others []optOut) {
 		for _, o := range these {
-			if !slices.Contains(others, o) {
+			uncertain := slices.Contains(wanted, optOut{partition: o.partition, seq: o.seq})
+			if !uncertain && !slices.Contains(others, o) {
 				differences = append(differences, Difference{Kind: kind, Detail: fmt.Sprintf(
 					"the opt-out of %s at %d, from message %d of partition %d to %q", o.consent, o.at, o.seq, o.partition, o.to)})
 			}
 		}
 	}
-	report(Lost, logs[0].wantedOptOuts, logged)
-	report(Unexpected, logged, logs[0].wantedOptOuts)
+	report(Lost, wanted, logged)
+	report(Unexpected, logged, wanted)
 	slices.SortFunc(differences, func(a, b Difference) int { return cmp.Compare(a.Detail, b.Detail) })
 	return differences
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"flag"
 	"iter"
 	"slices"
 	"testing"
@@ -11,9 +12,11 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
+var addressesFlag = flag.Int("addresses", 10, "seeds of TestAddresses")
+
 // TestAddresses is the simulation with opt-outs that reach addresses, beside identity merges.
 func TestAddresses(t *testing.T) {
-	first, n := *firstFlag, uint64(*entitiesFlag)
+	first, n := *firstFlag, uint64(*addressesFlag)
 	if *seedFlag >= 0 {
 		first, n = uint64(*seedFlag), 1
 	}

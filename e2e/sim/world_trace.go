@@ -123,7 +123,7 @@ func describeTransfer(payload []byte) string {
 	t, what := headOf(payload), "past"
 	switch {
 	case t.Kind >= rules.CopyTransfer:
-		what = [...]string{"copy", "owned entities", "erasure"}[t.Kind-rules.CopyTransfer]
+		what = [...]string{"copy", "owned entities", "erasure", "slots", "change of an address"}[t.Kind-rules.CopyTransfer]
 	case t.Kind == rules.LinkTransfer:
 		what = "link"
 	case t.Kind == rules.AnswerTransfer:

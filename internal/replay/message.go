@@ -98,7 +98,7 @@ func (d *Decoder) Decode(m partition.Message) *Message {
 
 func (d *Decoder) decodeTransfer(in *Message) {
 	t, err := partition.DecodeTransfer(in.Body)
-	if err != nil || d.DropsTransfer(t.Payload) || isForAddress(t.Payload) {
+	if err != nil || d.DropsTransfer(t.Payload) {
 		return
 	}
 	if d.taken == nil {
@@ -116,16 +116,11 @@ func (d *Decoder) decodeTransfer(in *Message) {
 	in.Kind, in.Body = rules.TransferInput, t.Payload
 }
 
-// isForAddress reports whether a transfer's recipient is an address, which no replay may take for a user.
-func isForAddress(payload []byte) bool {
-	t, err := rules.DecodeHead(payload)
-	return err == nil && address.IsKey(t.To)
-}
-
-// DropsTransfer reports whether a transfer's recipient has been erased since its link.
+// DropsTransfer reports whether a transfer's recipient has been erased since its link, or is an address, which
+// no replay may take for a user.
 func (d *Decoder) DropsTransfer(payload []byte) bool {
 	t, err := rules.DecodeHead(payload)
-	return err == nil && (t.Link.At <= partition.ErasedAt(d.Legacy, t.To) || d.Erased.DropsTransfer(t, math.MaxUint64))
+	return err == nil && (address.IsKey(t.To) || t.Link.At <= partition.ErasedAt(d.Legacy, t.To) || d.Erased.DropsTransfer(t, math.MaxUint64))
 }
 
 // ErrEnough is returned by a callback to stop reading.

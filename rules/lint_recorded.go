@@ -50,7 +50,8 @@ type matchCheck struct {
 	where []*valueCheck
 	// property is the value that an aggregate reads, or nil.
 	property   *valueCheck
-	formula    *formulaCheck // in place of property
+	formula    *formulaCheck  // in place of property
+	currencies *currencyCheck // nil unless it aggregates money
 	cel        *celExpression
 	key        *keyCheck                  // set with per
 	reads      map[string]int             // by path of the expression: how many events had it
@@ -293,6 +294,9 @@ func (s *Sightings) satisfied(sg *matchCheck, decoded func() map[string]any, now
 	if sg.cel != nil {
 		all = sg.evaluateCEL(body, &s.vars) && all
 	}
+	if all && sg.currencies != nil {
+		sg.currencies.take(body)
+	}
 	for _, top := range []string{"properties", "context", "traits"} {
 		object, _ := body[top].(map[string]any)
 		if sg.known[top] == nil {
@@ -341,6 +345,7 @@ func (sg *matchCheck) failure() audience.Diagnostic {
 // compared.
 func (s *Sightings) Findings() audience.Diagnostics {
 	ds := s.uncomparable(false) // the findings below cover the unsatisfied conditions
+	ds = append(ds, s.currencyFindings()...)
 	for _, sg := range s.matches {
 		switch {
 		case sg.seen:

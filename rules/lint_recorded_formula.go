@@ -22,10 +22,12 @@ type formulaCheck struct {
 func (s *Sightings) aggregated(sg *matchCheck, c *audience.Aggregate) {
 	if c.Formula == "" {
 		sg.property = newPropertyCheck(c)
+		sg.currencies = newCurrencyCheck(c, c.Property)
 		return
 	}
 	if formula, _ := s.cel.compiler.formula(c); formula != nil {
 		sg.formula = &formulaCheck{of: c, formula: formula, paths: s.cel.expression(c.Formula).paths}
+		sg.currencies = newCurrencyCheck(c, sg.formula.paths...)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
+	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -203,7 +204,7 @@ func (s *identitySample) add(m *partition.Message, covered int64) {
 	}
 	others, _ := ev.Others()
 	for _, other := range others {
-		if s.list.Has(ev.UserID) || s.list.Has(string(other)) {
+		if s.list.Has(ev.UserID) || s.list.Has(string(other)) || sharedid.Is(string(other)) {
 			continue
 		}
 		pair := idPair{strings.Clone(ev.UserID), strings.Clone(string(other))}

@@ -372,6 +372,11 @@ func (st *step) applyLink(t *rules.Transfer) (sent bool) {
 	if l.User == s.key || s.links().dropped(l.At) {
 		return false
 	}
+	if s.isShared() {
+		st.rejected = &membership.Rejection{Reason: membership.ReasonSignIn, Detail: fmt.Sprintf(
+			"strangers share the anonymous id %q, so it is not merged into %q", s.key, l.User)}
+		return false
+	}
 	if l.Public && s.userID != "" {
 		st.rejected = &membership.Rejection{Reason: membership.ReasonSignIn, Detail: fmt.Sprintf(
 			"a call with a public key cannot merge the user %q into %q: renaming a user requires a server key", s.key, l.User)}

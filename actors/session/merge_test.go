@@ -217,8 +217,8 @@ func TestMergeExitUpdatesReferences(t *testing.T) {
 func TestRetryAfterForwarding(t *testing.T) {
 	p := newUserSet(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added}\n"))
 	p.event("browser", `{"type":"track","event":"Product Added","messageId":"m","anonymousId":"browser"}`)
-	p.signsIn("guest", "u", start+10_000)
-	p.give(p.give(p.signsIn("browser", "guest", start+5_000)))
+	p.signsIn("visitor", "u", start+10_000)
+	p.give(p.give(p.signsIn("browser", "visitor", start+5_000)))
 	if out := p.event("u", `{"type":"track","event":"Product Added","messageId":"m","userId":"u"}`); !out.Duplicate {
 		t.Error("the event counted twice")
 	}

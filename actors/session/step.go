@@ -38,6 +38,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if rejection := s.set.Admit(&in); rejection != nil {
 		return Output{Next: s.next}, rejection
 	}
+	dropSharedID(&in)
 	revised := s.firstRevised(ev, &in)
 	before := s.header
 	oldest := before.messageIDs.oldest()
@@ -264,6 +265,9 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 		return
 	case rs.Revision() == st.s.set.Revision() && rs.Evaluation() == st.s.set.Evaluation():
 		b = nil
+	}
+	if rs.Evaluation() != st.s.set.Evaluation() {
+		st.s.unlinkShared()
 	}
 	if b != nil && (st.s.retiredUnder(rs) || st.s.hasOtherOwner(rs, b)) {
 		b = nil

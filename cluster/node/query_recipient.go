@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -112,6 +113,12 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 	entity, err := s.contact(ctx, &destination.RecipientRequest{}, r.Key)
 	if err != nil {
 		return nil, "", err
+	}
+	if sharedid.Only(entity.UserID, entity.AnonymousID) { // that id's profile is a stranger's
+		if r.Policy != nil || r.Require != "" || r.Attributes {
+			return nil, destination.SkipAnonymous, nil
+		}
+		return new(contact), "", nil
 	}
 	first := membership.UserKey(cmp.Or(entity.UserID, entity.AnonymousID))
 	if first == "" && r.Ownerless {

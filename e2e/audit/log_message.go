@@ -438,7 +438,15 @@ func (tl *timeline) admit(b *body) error {
 			*id = ""
 		}
 	}
+	if b.userID != "" && ofStrangers(b.anonymousID) {
+		b.anonymousID = ""
+	}
 	return nil
+}
+
+// ofStrangers reports whether an anonymous id is one of those that SPEC.md calls shared.
+func ofStrangers(id string) bool {
+	return slices.Contains([]string{"guest", "0", "nan", "false", "anonymousid"}, strings.ToLower(strings.TrimSpace(id)))
 }
 
 func (tl *timeline) isPlaceholder(revision uint64, id string) bool {

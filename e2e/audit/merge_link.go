@@ -142,7 +142,7 @@ func (k *keyAudit) applyLink(l link, unstored bool) []transfer {
 		*k.refused = append(*k.refused, refusedLink{k.now, k.namedAt})
 		return nil
 	}
-	if k.ownerUnknown(l.at) {
+	if k.ownerUnknown(l.at) || k.userID == "" && ofStrangers(string(k.key)) {
 		return nil
 	}
 	return k.handOver(l, k.rename(l), unstored)

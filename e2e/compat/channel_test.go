@@ -32,7 +32,7 @@ const (
 // campaigns each have an audience and an event of their name. The release sends the first three.
 var campaigns = []string{"first", "second", "third", "fourth", "fifth"}
 
-// TestStoredChannel has a release use up a channel's limit for the user "full" and the visitor "guest", and half of
+// TestStoredChannel has a release use up a channel's limit for the user "full" and the visitor "guest-1", and half of
 // it for "half". The user "withdrawn" opts out from a page. This build must send what the release would have sent.
 func TestStoredChannel(t *testing.T) {
 	t.Parallel()
@@ -94,17 +94,17 @@ func populateChannel(t *testing.T, n *node, mail *inbox) (publicKey string) {
 	for _, user := range []usher.UserKey{"full", "half", "withdrawn"} {
 		testutil.Must(t, c.UpdateTraits(t.Context(), user, map[string]any{"email": user + "@x", "newsletter": true}))
 	}
-	publish(t, c, usher.Event{Type: usher.Identify, AnonymousID: "guest", Traits: map[string]any{"email": "guest@x", "newsletter": true}})
-	awaitMembers(t, c, "subscribed", "full guest half withdrawn")
+	publish(t, c, usher.Event{Type: usher.Identify, AnonymousID: "guest-1", Traits: map[string]any{"email": "guest@x", "newsletter": true}})
+	awaitMembers(t, c, "subscribed", "full guest-1 half withdrawn")
 	publicKey = strings.TrimSpace(n.run(t, "keys", "create", "site", "--public"))
 	identifyFromPage(t, n, publicKey, false)
-	awaitMembers(t, c, "subscribed", "full guest half")
+	awaitMembers(t, c, "subscribed", "full guest-1 half")
 
 	enter(t, n, "first", "full", "half")
 	enter(t, n, "second", "full")
-	publish(t, c, usher.Event{AnonymousID: "guest", Event: "first"}, usher.Event{AnonymousID: "guest", Event: "second"})
+	publish(t, c, usher.Event{AnonymousID: "guest-1", Event: "first"}, usher.Event{AnonymousID: "guest-1", Event: "second"})
 	wantStatus(t, n, "[{name: first, delivered: 3, pending: 0}, {name: second, delivered: 2, pending: 0}]")
-	mail.take(t, "first full full@x", "first guest guest@x", "first half half@x", "second full full@x", "second guest guest@x")
+	mail.take(t, "first full full@x", "first guest-1 guest@x", "first half half@x", "second full full@x", "second guest-1 guest@x")
 	return publicKey
 }
 
@@ -112,7 +112,7 @@ func populateChannel(t *testing.T, n *node, mail *inbox) (publicKey string) {
 func verifyLimit(t *testing.T, n *node, mail *inbox) {
 	t.Helper()
 	c := connect(t, n)
-	publish(t, c, usher.Event{Type: usher.Identify, AnonymousID: "guest", UserID: "signed-in"})
+	publish(t, c, usher.Event{Type: usher.Identify, AnonymousID: "guest-1", UserID: "signed-in"})
 	awaitMembers(t, c, "subscribed", "full half signed-in")
 	enter(t, n, "fourth", "full", "half", "signed-in")
 	wantStatus(t, n, "[{name: fourth, delivered: 1, pending: 0, skipped: {limit_reached: 2}}]")

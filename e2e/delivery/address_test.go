@@ -104,10 +104,10 @@ func TestExitNamesTheAddressOfItsEntry(t *testing.T) {
 		s.set(user, fmt.Sprintf(`"news": true, "email": "%s@old"`, user))
 	}
 	s.set("blank", `"news": true`)
-	s.identify(usher.Event{AnonymousID: "guest"}, `"news": true, "email": "guest@old"`)
+	s.identify(usher.Event{AnonymousID: "guest-1"}, `"news": true, "email": "guest@old"`)
 	s.listed(list, "guest@old", "moves@old", "stays@old", "unset@old")
 
-	s.identify(usher.Event{AnonymousID: "guest", UserID: "registered"}, "")
+	s.identify(usher.Event{AnonymousID: "guest-1", UserID: "registered"}, "")
 	s.set("moves", `"email": "moves@new"`)
 	s.set("moves", `"news": false`)
 	s.set("unset", `"news": null, "email": null`)
@@ -262,4 +262,16 @@ func TestRemovalOnErasure(t *testing.T) {
 	if got := other.got(); slices.Contains(got, "running exited") {
 		t.Errorf("a mirror that asked for no removals got %v", got)
 	}
+}
+
+// TestSharedIDIsNotSent gives the id that strangers share one visitor's address and another's subscription.
+func TestSharedIDIsNotSent(t *testing.T) {
+	t.Parallel()
+	s, list := startNews(t, ""), receive(t, always(http.StatusOK))
+	s.apply(mailingList, list.URL, "")
+	s.identify(usher.Event{AnonymousID: "guest"}, `"email": "ann@example.com"`)
+	s.identify(usher.Event{AnonymousID: "guest"}, `"news": true`)
+	s.set("0", `"news": true, "email": "first-user@example.com"`)
+	s.await("list", func(s *destination.Status) bool { return s.Skipped[destination.SkipAnonymous] == 1 })
+	s.listed(list, "first-user@example.com")
 }

@@ -20,7 +20,7 @@ import (
 // The users of these laws, and their ids before a merge.
 const (
 	ada, bob       = "ada", "bob"
-	browser, guest = "browser", "guest"
+	browser, guest = "browser", "guest-1"
 )
 
 // ids are those that a message carries.

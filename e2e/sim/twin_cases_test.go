@@ -176,9 +176,9 @@ func TestDividedVisit(t *testing.T) {
 		at   int64
 		body string
 	}{
-		{0, `"event":"Began","userId":"guest"`},
-		{27, `"type":"identify","userId":"guest","previousId":"ada"`},
-		{28, fmt.Sprintf(`"type":"identify","userId":"ada","previousId":"guest","timestamp":%d`, start+21*minute)},
+		{0, `"event":"Began","userId":"guest-1"`},
+		{27, `"type":"identify","userId":"guest-1","previousId":"ada"`},
+		{28, fmt.Sprintf(`"type":"identify","userId":"ada","previousId":"guest-1","timestamp":%d`, start+21*minute)},
 		{35, `"event":"Bought","userId":"ada"`},
 	} {
 		c.now = start + m.at*minute

@@ -108,7 +108,7 @@ type Skip string
 
 // The reasons.
 const (
-	SkipAnonymous    Skip = "anonymous"    // the destination takes known users only
+	SkipAnonymous    Skip = "anonymous"    // the destination takes known users only, or strangers share the id
 	SkipLeft         Skip = "left"         // the user left before the trigger was sent
 	SkipErased       Skip = "erased"       // the user was erased
 	SkipExpired      Skip = "expired"      // max_age passed

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/gap"
 	"github.com/usher-audiences/usher/internal/wire/pause"
+	"github.com/usher-audiences/usher/internal/wire/sharedid"
 )
 
 // freshFor is how long after its arrival a mirror sends a transition without
@@ -54,6 +55,8 @@ func (f *filter) onArrival(r *record) Skip {
 	case r.Cause == usher.CauseChanged && (trigger || f.byID && r.Type == usher.Exited):
 		return skipIgnored
 	case f.cfg.KnownOnly && r.UserID == "" && (!trigger || r.Scope == ""): // an entity's owner may have signed in since
+		return SkipAnonymous
+	case r.Type == usher.Entered && sharedid.Only(r.UserID, string(r.Key)): // its address and its history are of different people
 		return SkipAnonymous
 	case trigger:
 		return f.ineligible(r)

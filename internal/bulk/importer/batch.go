@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/wire/sdkevent"
+	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -293,6 +294,7 @@ func (b *Batch) addMerges(ev *rules.Event, ingested int64) (signsIn bool, err er
 		return false, nil
 	}
 	others, _ := ev.Others() // an unusable id assigns nothing
+	others = slices.DeleteFunc(others, func(key membership.UserKey) bool { return sharedid.Is(string(key)) })
 	for _, key := range others {
 		if err := b.anonymous.add(&record{key: string(key), at: ev.Timestamp, user: ev.UserID, ingested: ingested}); err != nil {
 			return false, err

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -92,7 +93,11 @@ func (b *Batch) scoped(ev *rules.Event, body []byte) (_ *rules.Event, _ []byte, 
 			continue
 		case rules.Creates(c.Entity, ev):
 			b.claims++
-			text, _ := json.Marshal(rules.Owner{UserID: ev.UserID, AnonymousID: ev.AnonymousID, At: ev.Timestamp}) // text and a number
+			owner := rules.Owner{UserID: ev.UserID, AnonymousID: ev.AnonymousID, At: ev.Timestamp}
+			if owner.UserID != "" && sharedid.Is(owner.AnonymousID) {
+				owner.AnonymousID = ""
+			}
+			text, _ := json.Marshal(owner) // text and a number
 			sender = string(text)
 		}
 		b.withID++

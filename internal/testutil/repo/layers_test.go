@@ -87,6 +87,7 @@ func pure() map[string][]string {
 		"cluster/placement":        {},
 		"actors/internal/keyindex": {},
 		"internal/wire/wallclock":  {},
+		"internal/wire/sharedid":   {},
 		"actors/session":           {msgpack},
 		"actors/partition":         {msgpack, "github.com/klauspost/compress/s2"},
 		"actors/dryrun":            {},

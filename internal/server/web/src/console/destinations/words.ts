@@ -94,7 +94,7 @@ const skips: Record<string, string> = {
   reconciled: 'Entered because of a repair',
   imported: 'Entered because of an imported or old event',
   merged: 'The membership continues under another ID',
-  anonymous: 'Anonymous, and the destination takes known users only',
+  anonymous: 'Anonymous, and the destination takes known users only, or strangers share the id',
   erased: 'The user was erased',
   superseded: 'A later entry or exit replaced it',
   discarded: 'An operator skipped it',

@@ -279,6 +279,7 @@ func (r *Restoration) convertPauses(ctx context.Context, evaluation int) error {
 }
 
 // markWebhooks also sets the state in each webhook's report, which a runner that ignores the mark overwrites.
+// A webhook of 0.1.0 has no report, and looks like a consumer of the Go SDK. So those get the mark too, and ignore it.
 func (r *Restoration) markWebhooks(ctx context.Context, at time.Time) error {
 	consumers, err := r.conn.Durables(ctx, subject.StreamTransitions)
 	if err != nil {
@@ -287,12 +288,18 @@ func (r *Restoration) markWebhooks(ctx context.Context, at time.Time) error {
 	for _, c := range consumers {
 		var report map[string]json.RawMessage
 		_ = json.Unmarshal([]byte(c.Config.Metadata[DestinationKey]), &report) // other consumers have none
-		if report == nil || strings.HasPrefix(c.Name, StoredDestinationPrefix) {
+		mayBeWebhook := report != nil || c.Config.PriorityPolicy == jetstream.PriorityPolicyPinned
+		if !mayBeWebhook || strings.HasPrefix(c.Name, StoredDestinationPrefix) {
 			continue
 		}
-		report["state"] = json.RawMessage(`"paused"`)
-		data, _ := json.Marshal(report) // it was decoded
-		c.Config.Metadata[DestinationKey] = string(data)
+		if c.Config.Metadata == nil {
+			c.Config.Metadata = make(map[string]string)
+		}
+		if report != nil {
+			report["state"] = json.RawMessage(`"paused"`)
+			data, _ := json.Marshal(report) // it was decoded
+			c.Config.Metadata[DestinationKey] = string(data)
+		}
 		c.Config.Metadata[RestoredKey] = at.Format(time.RFC3339Nano)
 		err := r.retry(ctx, "update consumer "+c.Name, func() error {
 			_, err := r.conn.js.UpdateConsumer(ctx, subject.StreamTransitions, c.Config)

@@ -235,6 +235,41 @@ func TestOldMarkDoesNotPauseRunningMirror(t *testing.T) {
 	s.await("crm", func(s *destination.Status) bool { return s.Delivered == 1 })
 }
 
+// TestRestorePausesWebhooksWithoutReport restores the consumer of a webhook as 0.1.0 left it: that of the Go SDK's Consume.
+func TestRestorePausesWebhooksWithoutReport(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []preset.Mode{preset.Mirror, preset.Trigger} {
+		r := receive(t, always(http.StatusOK))
+		webhook := preset.Config{URL: r.URL, Mode: mode}
+		s := startSite(t, t.TempDir())
+		s.applyFirst("{audience: cart, when: {event: Product Added, within: 1d}}")
+		s.webhook(s.client, webhook)
+		js, err := jetstream.New(s.client.Conn())
+		s.must(err)
+		consumer, err := js.Consumer(t.Context(), subject.StreamTransitions, "crm_cart")
+		s.must(err)
+		config := consumer.CachedInfo().Config
+		delete(config.Metadata, bus.DestinationKey)
+		_, err = js.UpdateConsumer(t.Context(), subject.StreamTransitions, config)
+		s.must(err)
+		s.add("ann")
+		file := s.backup()
+		s.stop()
+
+		s = startSite(t, restore(s.site, file))
+		e := s.webhook(s.client, webhook)
+		stop := s.background(e.Run)
+		status := s.await("crm", func(s *destination.Status) bool { return s.Restored && s.Pending == 1 || s.Delivered > 0 })
+		if status.State != destination.StatePaused || len(r.got()) > 0 {
+			t.Fatalf("%s: got the state %s and the requests %v, want a pause", mode, status.State, r.got())
+		}
+		_, err = e.Resume(t.Context(), false)
+		s.must(err)
+		s.until("the restored entry is sent", func() bool { return len(r.got()) == 1 })
+		stop()
+	}
+}
+
 func TestTriggerSendsNothingOncePauseReturns(t *testing.T) {
 	t.Parallel()
 	s, r := start(t), receive(t, always(http.StatusOK))

@@ -56,6 +56,9 @@ type report struct {
 
 func readReport(cfg *jetstream.ConsumerConfig) (r report) {
 	_ = json.Unmarshal([]byte(cfg.Metadata[reportKey]), &r) // absent: all zero
+	if cfg.Metadata[reportKey] == "" && cfg.Metadata[bus.RestoredKey] != "" {
+		r.State = StatePaused // a restored webhook of 0.1.0, which wrote no report
+	}
 	return r
 }
 

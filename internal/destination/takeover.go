@@ -226,7 +226,7 @@ func (s *subscription) report(t *term) string {
 // created. A failure is repaired at the next poll.
 func (e *Engine) update(ctx context.Context, info *jetstream.ConsumerInfo, want settings) {
 	cfg := info.Config
-	text := cmp.Or(want.report, cfg.Metadata[reportKey], (&report{State: StateRunning}).encode())
+	text := cmp.Or(want.report, cfg.Metadata[reportKey], (&report{State: cmp.Or(readReport(&cfg).State, StateRunning)}).encode())
 	window := min(cmp.Or(want.window, cfg.MaxAckPending), int(e.windowMax.Load()))
 	if cfg.AckWait == want.ackWait && cfg.MaxAckPending == window && cfg.MaxDeliver == -1 && cfg.Metadata[reportKey] == text {
 		return

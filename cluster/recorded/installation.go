@@ -102,6 +102,11 @@ func (r *Installation) decoder(ctx context.Context, p int) (*replay.Decoder, err
 	return &replay.Decoder{Erased: erased, Legacy: checkpoint.Nobody}, err
 }
 
+// ErasureList returns a partition's erasures as they are stored now.
+func (r *Installation) ErasureList(ctx context.Context, p int) (*partition.ErasureList, error) {
+	return r.conn.ErasureList(ctx, p)
+}
+
 // checkpoint returns a partition's checkpoint, which is zero if it has none.
 func (r *Installation) checkpoint(ctx context.Context, p int) (*partition.Checkpoint, error) {
 	c, err := r.conn.Checkpoint(ctx, p)

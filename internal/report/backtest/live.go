@@ -61,11 +61,18 @@ func (l *Live) Run(ctx context.Context) (all []membership.Published, err error) 
 	if l.replay, err = l.history.Replay(ctx, l.from); err != nil {
 		return nil, err
 	}
-	all, err = l.pass(ctx)
-	if err == nil && l.audiences != nil && l.copies.findMissing(len(l.complete)) {
-		return l.pass(ctx)
+	if all, err = l.pass(ctx); err != nil {
+		return nil, err
 	}
-	return all, err
+	erased, err := l.readErasures(ctx)
+	if err != nil {
+		return nil, err
+	}
+	erased.dropCopies(l.copies)
+	if l.audiences != nil && l.copies.findMissing(len(l.complete)) {
+		all, err = l.pass(ctx)
+	}
+	return erased.withoutErased(all, l.simulatedMembers), err
 }
 
 func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
@@ -223,12 +230,21 @@ func (l *Live) stored(ctx context.Context, simulated []membership.Published) (li
 			live = append(live, *t)
 		}
 	})
+	if err != nil {
+		return nil, nil, err
+	}
+	erased, err := l.readErasures(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	live = erased.withoutErased(live, l.liveMembers)
+	simulated = erased.withoutErased(simulated, l.simulatedMembers)
 	sortTransitions(live)
 	kept = slices.DeleteFunc(simulated, func(t membership.Published) bool {
 		from, cut := first[recordOf(&t)]
 		return cut && t.Position.At < from
 	})
-	return live, kept, err
+	return live, kept, nil
 }
 
 func sortTransitions(ts []membership.Published) {

@@ -33,7 +33,7 @@ func (s *services) firstQueries() []api.Query {
 		}, s.members, MemberAnswer{}, AllCounts{}),
 		api.NewLenientQuery[sizesRequest, Sizes](read(subject.RequestSizes, "Get recent audience sizes, entries and exits"), s.sizes),
 		api.NewLenientQuery[struct{}, ClusterStatus](read(subject.RequestStatus, "Get the status and latency of nodes and partitions"), s.status),
-		api.NewLenientQuery[struct{}, Examination](read(subject.RequestDoctor, "Run the checks of usher doctor"), s.doctor),
+		api.NewLenientQuery[doctorRequest, Examination](read(subject.RequestDoctor, "Run the checks of usher doctor"), s.doctor),
 		api.NewLenientQuery[keyRequest, actors.Inspection](read(subject.RequestSession, "Get a user's state"), s.routed(inspectRoute())),
 		api.NewLenientQuery[past.Question, membership.Explanation](read(subject.RequestExplain, "Explain a membership now, at a past time or after a hypothetical event"), s.routed(s.explainRoute())),
 		api.NewLenientQuery[timelineRequest, journal.Timeline](read(subject.RequestTimeline, "Get a user's events and transitions"), s.timeline),

@@ -68,7 +68,7 @@ func startServices(n *Node) (*services, error) {
 		slots: semaphore.NewWeighted(requestsMax), forwardedSlots: semaphore.NewWeighted(requestsMax), previewJobs: make(map[string]*previewJob),
 		merges:    newSettler(),
 		erasures:  erasureJobs{byID: make(map[string]*erasureJob)},
-		previewer: previewer{slot: semaphore.NewWeighted(1), backtestSlot: semaphore.NewWeighted(1)}, doctorCache: doctorCache{slot: semaphore.NewWeighted(1)},
+		previewer: previewer{slot: semaphore.NewWeighted(1), backtestSlot: semaphore.NewWeighted(1)}, doctorCache: newDoctorCache(n),
 	}
 	var err error
 	if s.logs, err = journal.New(nc, n.installation.Partitions); err != nil {

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,17 +13,22 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/report/doctor"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Examine runs the checks of `usher doctor` with the node's credentials. The server checks use separate
 // connections: see [bus.Examine].
 func (n *Node) Examine(ctx context.Context) []bus.Finding {
+	return n.examine(ctx, doctor.NewSite(n.Control()))
+}
+
+func (n *Node) examine(ctx context.Context, site *doctor.Site) []bus.Finding {
 	c := n.connConfig
 	if n.server != nil {
 		_, address, _ := strings.Cut(n.server.ClientURL(), "://")
 		c.URL = "nats://" + address // only a label: the connection is in-process
 	}
-	return append(bus.Examine(ctx, c), doctor.ExamineProduct(ctx, n.conn, n.destinations)...)
+	return slices.Concat(bus.Examine(ctx, c), doctor.ExamineProduct(ctx, n.conn, n.destinations), site.Examine(ctx))
 }
 
 // Examination is the result of the checks of `usher doctor`, run with a node's credentials.
@@ -37,6 +44,15 @@ const doctorCacheFor = 2 * time.Second
 type doctorCache struct {
 	slot *semaphore.Weighted
 	last Examination
+	site *doctor.Site // has a cache of its own, which the console's pages share
+}
+
+func newDoctorCache(n *Node) doctorCache {
+	return doctorCache{slot: semaphore.NewWeighted(1), site: doctor.NewSite(n.Control())}
+}
+
+type doctorRequest struct {
+	Audience membership.AudienceKey `json:"audience,omitempty" doc:"Return only the warnings and errors of the definitions, events and destinations that affect this audience."`
 }
 
 // Doctor asks a node to check the servers and the installation.
@@ -44,14 +60,20 @@ func Doctor(ctx context.Context, nc *nats.Conn) (*Examination, error) {
 	return ask[Examination](ctx, nc, subject.RequestDoctor, struct{}{}, timeouts{attempt: 15 * time.Second, total: time.Minute})
 }
 
-func (s *services) doctor(ctx context.Context, _ []byte) (any, error) {
+func (s *services) doctor(ctx context.Context, body []byte) (any, error) {
 	e := &s.doctorCache
+	var r doctorRequest
+	_ = json.Unmarshal(body, &r) // the query has always accepted any body
+	if r.Audience != "" {
+		findings, err := e.site.Affecting(ctx, r.Audience, s.node.destinations.Examine(ctx))
+		return Examination{time.Now(), findings}, err
+	}
 	if err := e.slot.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
 	defer e.slot.Release(1)
 	if time.Since(e.last.At) > doctorCacheFor {
-		findings := s.node.Examine(ctx)
+		findings := s.node.examine(ctx, e.site)
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}

@@ -43,6 +43,8 @@ The command is read-only.
   destinations   lag, failures, skips and dead letters, also of webhooks
   syncs          stored syncs that fail, are stale or skip rows
   history        conditions whose history does not cover their window
+  definitions    the warnings of the stored definitions and resources
+  events         misspelled names, shared ids, repeated orders, mixed currencies
   auth           whether HTTP look-ups need a credential
 
 Use operator credentials (deploy/nats/users.conf). Checking servers other than
@@ -117,7 +119,7 @@ func findingsOf(ctx context.Context, flags *connFlags, byNode bool) ([]bus.Findi
 	if err != nil {
 		return nil, err
 	}
-	return doctor.Examine(ctx, cfg), ctx.Err()
+	return doctor.Examine(ctx, cfg, resourceKinds()), ctx.Err()
 }
 
 // similarMax is how many findings that differ only in their subject are printed without --all.

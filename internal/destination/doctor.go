@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/wire/gap"
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 const (
@@ -47,6 +48,17 @@ func (c *Counts) SkippedTotal() (n uint64) {
 	return n
 }
 
+// meanwhile says what becomes of the transitions while a destination does not send.
+func (s *Status) meanwhile() string {
+	switch {
+	case s.maxAge > 0:
+		return fmt.Sprintf("entries that wait longer than its max_age of %v expire unsent", audience.Millis(s.maxAge.Milliseconds()))
+	case s.Kind == KindWebhook: // only its runner knows its settings
+		return "transitions wait meanwhile, up to the max_age in its file, if any"
+	}
+	return "nothing is lost meanwhile"
+}
+
 func (s *Status) findings() []bus.Finding {
 	redrive, resume := "`usher destinations redrive "+s.Name+"`", "`usher destinations resume "+s.Name+"`"
 	discard, start := "`usher destinations discard "+s.Name+"`", "check the nodes' logs and their --destination flags"
@@ -72,19 +84,23 @@ func (s *Status) findings() []bus.Finding {
 	case s.State == StateStopped:
 		add(bus.Warning, found, start)
 	case s.State == StateBlocked:
-		add(bus.Failure, found, "correct its credentials or address; nothing is lost meanwhile")
+		add(bus.Failure, found, "correct its credentials or address; "+s.meanwhile())
 	case s.State == StateDisabled:
-		add(bus.Failure, found, "correct its URL, or run "+resume)
+		add(bus.Failure, found, "correct its URL, or run "+resume+"; "+s.meanwhile())
 	case s.State == StateOutage:
-		add(bus.Warning, found, "check the receiver; delivery resumes by itself and nothing is lost")
+		add(bus.Warning, found, "check the receiver; delivery resumes by itself, and "+s.meanwhile())
 	case s.Restored:
 		add(bus.Warning, found, s.Problem)
 	case s.State == StatePaused:
-		add(bus.Note, found, "run "+resume)
+		add(bus.Note, found, "run "+resume+"; "+s.meanwhile())
 	case s.Lag() >= lagWarning || s.Problem != "":
 		add(bus.Warning, found, cmp.Or(s.Problem, "check the receiver's errors and rate limit, and the destination's `rate`"))
 	default:
 		add(bus.Fine, found, "")
+	}
+	if s.maxAge > 0 && s.Lag() > s.maxAge && s.State != StatePaused {
+		add(bus.Warning, fmt.Sprintf("entries are expiring: the oldest has waited %v, and max_age is %v", s.Lag(), audience.Millis(s.maxAge.Milliseconds())),
+			"to send them late, raise max_age before delivery resumes")
 	}
 	if s.DeadLetters > 0 {
 		add(bus.Warning, fmt.Sprintf("dead letters: %d", s.DeadLetters), "fix the cause, then run "+redrive+"; or drop them with "+discard)

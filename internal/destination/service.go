@@ -185,6 +185,7 @@ func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
 func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 	cfg := &d.Destination
 	s := Status{Name: cfg.Name, Kind: KindStored, Audience: cfg.Audience, Channel: cfg.Channel, To: cfg.To, Mode: cfg.Mode, State: StateStopped, Restored: d.state.Restored}
+	s.maxAge = cfg.MaxAge
 	if d.invalid != nil {
 		s.Problem = d.invalid.Error()
 		return s, nil //nolint:nilerr // the status reports it

@@ -43,6 +43,8 @@ type Status struct {
 	Counts
 
 	NoConsumer bool `json:"noConsumer,omitempty" doc:"It has no consumer, so pending and lagSeconds are unknown."`
+
+	maxAge time.Duration // of a stored trigger; 0 if it has none
 }
 
 // States returns every state.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/source/syncs"
@@ -15,7 +16,7 @@ import (
 
 // Examine returns all findings. It skips the product's checks if the engine's did not get
 // as far as the nodes.
-func Examine(ctx context.Context, cfg bus.Config) []bus.Finding {
+func Examine(ctx context.Context, cfg bus.Config, kinds control.Kinds) []bus.Finding {
 	findings := bus.Examine(ctx, cfg)
 	if !slices.ContainsFunc(findings, func(f bus.Finding) bool { return f.Check == "members" }) {
 		return findings
@@ -25,7 +26,11 @@ func Examine(ctx context.Context, cfg bus.Config) []bus.Finding {
 		return append(findings, bus.Finding{Severity: bus.Warning, Check: "destinations", Found: "not checked: " + err.Error()})
 	}
 	defer conn.Close()
-	return append(findings, ExamineProduct(ctx, conn, destination.NewService(conn, destination.ServiceConfig{}))...)
+	findings = append(findings, ExamineProduct(ctx, conn, destination.NewService(conn, destination.ServiceConfig{}))...)
+	if slices.ContainsFunc(findings, func(f bus.Finding) bool { return f.Check == "permissions" && f.Severity == bus.Failure }) {
+		return findings // a denied read would only time out
+	}
+	return append(findings, NewSite(control.New(conn, control.Config{Kinds: kinds})).Examine(ctx)...)
 }
 
 // ExamineProduct runs the checks that follow [bus.Examine], for the command and for a node.

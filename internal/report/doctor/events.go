@@ -1,0 +1,231 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/replay"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const (
+	// sampleMax is how many of the latest log messages are read, over all partitions.
+	sampleMax = 50_000
+	// sampleAgeMax is the age from which an event is ignored, so that a quiet site's repaired fault is not reported for long.
+	sampleAgeMax = 24 * time.Hour
+)
+
+// sample holds what the checks need to know of the latest events.
+type sample struct {
+	decoder *rules.RuleSet // has only the entities
+	uses    []use
+	events  int
+
+	names   map[eventName]*occurrences
+	senders *senders
+	orders  *orders
+	amounts *rules.Sightings
+}
+
+// eventName is a call type with a name.
+type eventName struct {
+	call audience.CallType
+	name string
+}
+
+// occurrences counts events, and has the time of the latest.
+type occurrences struct {
+	count  int
+	latest time.Time
+}
+
+func (o *occurrences) add(at time.Time) {
+	o.count++
+	if at.After(o.latest) {
+		o.latest = at
+	}
+}
+
+func (o *occurrences) String() string {
+	return fmt.Sprintf("%d, the latest at %s", o.count, o.latest.UTC().Format(time.RFC3339))
+}
+
+// use is a place where a definition selects events.
+type use struct {
+	by    control.Ref
+	match *audience.Match
+	// counts says that a second copy of an event can change the result.
+	counts bool
+}
+
+func (u *use) selects(e eventName) bool {
+	return u.match.Call == e.call && (len(u.match.Names) == 0 || rules.Names(u.match.Names).Has(e.name))
+}
+
+func newSample(definitions []*audience.Definition, placeholders membership.Placeholders) (*sample, error) {
+	s := &sample{names: make(map[eventName]*occurrences), senders: newSenders(placeholders), orders: newOrders(placeholders)}
+	var entities []audience.Versioned
+	var aggregating []*audience.Definition
+	for _, d := range definitions {
+		if d.Status == audience.Paused {
+			continue
+		}
+		if d.Entity != nil {
+			entities = append(entities, audience.Versioned{Definition: d, Version: 1})
+		}
+		uses, aggregates := usesOf(d)
+		s.uses = append(s.uses, uses...)
+		if aggregates {
+			aggregating = append(aggregating, d)
+		}
+	}
+	var err error
+	if s.decoder, err = rules.Compile(0, entities); err != nil {
+		return nil, err
+	}
+	s.amounts = s.decoder.Sightings(aggregating)
+	return s, nil
+}
+
+// usesOf returns where a definition selects events, and whether it has an aggregate.
+func usesOf(d *audience.Definition) (uses []use, aggregates bool) {
+	add := func(m *audience.Match, counts bool) {
+		if m != nil {
+			uses = append(uses, use{control.RefOf(d.Audience), m, counts})
+		}
+	}
+	if e := d.Entity; e != nil {
+		for _, names := range [][]string{e.Events, e.CreatedBy} {
+			for _, call := range []audience.CallType{audience.Track, audience.Page, audience.Screen} {
+				if len(names) > 0 {
+					add(&audience.Match{Call: call, Names: names}, false)
+				}
+			}
+		}
+	}
+	audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
+		switch c := c.(type) {
+		case *audience.Count:
+			isGoal := d.Goal != nil && c.Place == d.Goal.Match.Place // a user converts once
+			add(&c.Match, !isGoal && !testsPresence(c.Count))
+			add(c.Since, false)
+		case *audience.Aggregate:
+			aggregates = true
+			add(&c.Match, c.Kind == audience.Sum || c.Kind == audience.Avg)
+			add(c.Since, false)
+		case *audience.Sequence:
+			for i := range c.Steps {
+				m := &c.Steps[i].Match
+				repeats := slices.ContainsFunc(c.Steps[:i], func(s audience.Step) bool { return slices.Equal(s.Match.Names, m.Names) })
+				add(m, repeats)
+			}
+		}
+	})
+	return uses, aggregates
+}
+
+// testsPresence reports whether a count's comparison only tells no event from some.
+func testsPresence(operators []audience.Operator) bool {
+	if len(operators) != 1 {
+		return false
+	}
+	n, _ := operators[0].Operand.(float64)
+	switch operators[0].Op {
+	case audience.OpGte, audience.OpLt:
+		return n == 1
+	case audience.OpGt, audience.OpLte, audience.OpEq, audience.OpNeq:
+		return n == 0
+	default:
+		return false
+	}
+}
+
+// read adds the last messages of each log.
+func (s *sample) read(ctx context.Context, conn *bus.Conn, partitions int) error {
+	share, since := uint64(sampleMax/partitions), conn.Now().Add(-sampleAgeMax)
+	for p := range partitions {
+		state, err := conn.StreamState(ctx, subject.LogStream(p))
+		if err != nil {
+			return err
+		}
+		if state.Messages == 0 {
+			continue
+		}
+		err = conn.Scan(ctx, subject.LogStream(p), bus.Range{After: state.Last - min(state.Last, share)}, func(m *jetstream.RawStreamMsg) error {
+			if m.Sequence > state.Last {
+				return replay.ErrEnough
+			}
+			if logged := replay.Logged(m); logged.Kind == subject.KindEvents && m.Time.After(since) {
+				s.add(m.Data, logged.Encoding, m.Time)
+			}
+			return nil
+		})
+		if err != nil && !errors.Is(err, replay.ErrEnough) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *sample) add(payload []byte, encoding membership.Encoding, at time.Time) {
+	ev, err := s.decoder.DecodeEvent(payload, encoding)
+	if err != nil || ev.Import != nil { // the check "rejected" reports invalid events
+		return
+	}
+	s.events++
+	name := eventName{ev.Call, strings.Clone(ev.Name)}
+	if s.names[name] == nil {
+		s.names[name] = new(occurrences)
+	}
+	s.names[name].add(at)
+	s.senders.add(ev, name)
+	s.orders.add(ev, name, payload, encoding, at)
+	s.amounts.Event(ev, at.UnixMilli())
+}
+
+func (s *sample) findings() []finding {
+	found := slices.Concat(s.misspelledNames(), s.senders.findings(s.uses), s.orders.findings(s.uses))
+	for _, w := range s.amounts.MixedCurrencies() {
+		found = append(found, findingOf(checkEvents, &w))
+	}
+	if len(found) == 0 {
+		return []finding{fine(checkEvents, fmt.Sprintf("no misspelled name, shared id, repeated order or mixed currencies in the latest %d events", s.events))}
+	}
+	return found
+}
+
+// affected returns the definitions of the chosen uses. Those of one definition are adjacent.
+func affected(uses []use, chosen func(*use) bool) (refs []control.Ref) {
+	for i := range uses {
+		if chosen(&uses[i]) {
+			refs = append(refs, uses[i].by)
+		}
+	}
+	return slices.Compact(refs)
+}
+
+// eventsWarning returns a warning that names the definitions that it affects.
+func eventsWarning(about, found, remedy string, affects []control.Ref) finding {
+	var names []string
+	for _, ref := range affects[:min(len(affects), namedMax)] {
+		names = append(names, ref.String())
+	}
+	if len(names) > 0 {
+		found += "; this affects " + strings.Join(names, ", ")
+	}
+	if len(affects) > namedMax {
+		found += fmt.Sprintf(" and %d more", len(affects)-namedMax)
+	}
+	return finding{bus.Finding{Severity: bus.Warning, Check: checkEvents, About: about, Found: found, Remedy: remedy}, affects}
+}

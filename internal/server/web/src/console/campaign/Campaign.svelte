@@ -14,6 +14,7 @@
   import { Funnels } from './funnels.svelte'
   import Result from './Result.svelte'
   import Rule from './Rule.svelte'
+  import Warnings from './Warnings.svelte'
 
   /** An audience as a campaign: whom it selects, and what became of them. */
   let { key }: { key: string } = $props()
@@ -73,6 +74,7 @@
   {:else if shadow}
     <p class="notice">In shadow mode, destinations and pages get none of its members.</p>
   {/if}
+  <Warnings {key} />
   {#if stored.value && yaml}
     <section class="card panel" aria-label="YAML"><pre>{stored.value.yaml}</pre></section>
   {:else if stored.value}

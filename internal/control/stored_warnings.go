@@ -9,9 +9,6 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// textsAtOnce is how many source texts are read concurrently.
-const textsAtOnce = 32
-
 // StoredWarnings returns what validating some stored definitions and resources together would warn of. An older
 // release may have accepted them silently. Each warning's file is the [Ref] of the object that it is about.
 func (s *Service) StoredWarnings(ctx context.Context, definitions []*audience.Definition, resources []Resource, idle audience.Millis) (audience.Diagnostics, error) {

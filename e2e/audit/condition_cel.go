@@ -50,7 +50,7 @@ func (x expressions) compile(env *cel.Env, text string) error {
 	if issues.Err() != nil {
 		return issues.Err()
 	}
-	program, err := env.Program(checked, cel.CostLimit(audience.CELCostMax))
+	program, err := env.Program(checked, cel.CostLimit(audience.CELCostMax), ownArithmetic())
 	x[text] = program
 	return err
 }

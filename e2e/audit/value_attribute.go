@@ -158,7 +158,7 @@ func parseFormula(text string) cel.Program {
 	if issues.Err() != nil {
 		panic(fmt.Sprintf("audit: formula %q: %v", text, issues.Err()))
 	}
-	program, err := env.Program(parsed, cel.CostLimit(audience.CELCostMax))
+	program, err := env.Program(parsed, cel.CostLimit(audience.CELCostMax), ownArithmetic())
 	if err != nil {
 		panic(fmt.Sprintf("audit: formula %q: %v", text, err))
 	}

@@ -295,5 +295,6 @@ func (d *generator) formula(c *audience.Aggregate) {
 		"properties.price * properties.cart.total", "event == 'Left' ? -properties.price : properties.price", "double(properties.price) * 1.1",
 		"100.0 / properties.price", "size(properties)", "has(properties.flag) ? 10 : -3", "properties.plan", "properties.price",
 		"properties.tags.map(t, t == 1 ? 9.5 : 0.1)", "[properties.price, 1.0 / properties.price]", "properties.sku",
+		"properties.price + 14.07 - 14.07 == properties.price ? properties.price * 0.07 : -1.0",
 	)
 }

@@ -17,6 +17,7 @@ func (v *Values) editFormulas() {
 		}
 		c := &audience.Formula{Value: audience.Value{With: v.with(len(v.attributes)), Formula: pick(d.Source,
 			"a > 1.5 * dyn(b)", "a < 0.5 * (dyn(b) - a)", "a >= 2.0 || b == null", "dyn(a) != dyn(b)", "dyn(a) != dyn(x0)", "math.abs(dyn(a) - 2.0) <= 1.0", "dyn(b)",
+			"dyn(a) * 0.1 + 0.2 == (dyn(a) + 2.0) / 10.0",
 		)}}
 		if old != nil && d.chance(60) {
 			audience.Walk(old.When, func(part audience.Condition) {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -208,6 +209,9 @@ func CheckPatterns(ctx context.Context, files map[string][]byte) error {
 	env, err := cel.NewEnv(cel.OptionalTypes(), cel.ClearMacros()) // the syntax of definitions and of destinations
 	var cost patternCost
 	for _, file := range slices.Sorted(maps.Keys(files)) {
+		if !bytes.Contains(files[file], []byte("matches")) && !bytes.Contains(files[file], []byte(`\`)) { // an escape may spell it
+			continue
+		}
 		audience.EachField(file, files[file], func(at audience.Place, key, text string) {
 			switch {
 			case err != nil || len(text) > audience.StringMax: // the parser refuses the latter

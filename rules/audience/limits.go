@@ -38,6 +38,9 @@ const (
 	// resourceMax bounds [Resource.JSON] while it is written. With its line breaks and escapes, a resource within
 	// its own limit stays below.
 	resourceMax = 512 << 10
+	// resourcesMax is how many resources of one kind an installation may have. A file with more than that for all
+	// its kinds together is not read to its end.
+	resourcesMax = 1000
 	// diagnosticsMax bounds the errors listed for one file.
 	diagnosticsMax = 100
 )

@@ -30,7 +30,7 @@ func ParseCEL(file string, src []byte, refuse func(*Match) Diagnostics) ([]*Defi
 // with a top-level key among kinds, such as "destination". It checks only their syntax.
 func ParseResources(file string, src []byte, kinds []string, refuse func(*Match) Diagnostics) ([]*Definition, []Resource, error) {
 	p := &parser{kinds: kindsByWord(), file: file, src: strings.TrimPrefix(string(src), byteOrderMark)}
-	p.cursor.src = p.src
+	p.cursor.src, p.resourceKinds = p.src, kinds
 	var defs []*Definition
 	var resources []Resource
 	for document := range p.documents() {
@@ -44,7 +44,7 @@ func ParseResources(file string, src []byte, kinds []string, refuse func(*Match)
 			} else {
 				defs = append(defs, p.definition(item))
 			}
-			if p.oversized {
+			if p.oversized || p.tooManyResources(len(resources)) {
 				return nil, nil, p.inOrder()
 			}
 		}
@@ -83,6 +83,8 @@ type parser struct {
 	conditions int
 	// defaultWindows are the conditions without within in the definition being read.
 	defaultWindows []Place
+	// resourceKinds are the keys that introduce a resource.
+	resourceKinds []string
 	// aliasSize is the size of all that the aliases of the file have expanded to: see [aliasSizeMax].
 	aliasSize int
 	// expressions are the matches whose where is CEL.

@@ -42,6 +42,15 @@ func (p *parser) resource(n *parserNode, kinds []string) (Resource, bool) {
 	return Resource{}, false
 }
 
+// tooManyResources reports a number of resources that no installation can have.
+func (p *parser) tooManyResources(n int) bool {
+	if n <= resourcesMax*len(p.resourceKinds) {
+		return false
+	}
+	p.report(Place{File: p.file}, "too many resources: the limit is "+strconv.Itoa(resourcesMax)+" of each kind", "")
+	return true
+}
+
 func (p *parser) writeResource(r *Resource, n *parserNode) {
 	if len(r.JSON) > resourceMax {
 		return

@@ -23,6 +23,8 @@ const (
 type sizeScanner struct {
 	src       string
 	documents int
+	kinds     []string // of resources
+	resources int      // documents that begin with a kind
 	lineStart int
 	document  scannedDocument
 	start     int // offset of the definition being scanned
@@ -45,11 +47,13 @@ func (p *parser) withinSize() bool {
 	if len(p.src) <= wordsMax {
 		return true
 	}
-	s := sizeScanner{src: p.src}
+	s := sizeScanner{src: p.src, kinds: p.resourceKinds}
 	for at := 0; at < len(s.src); {
 		switch at = s.next(at); {
 		case s.words > wordsMax:
 			p.report(p.placeOf(s.start), fmt.Sprintf("the definition has more than %d bytes, which is the limit", DefinitionMax), "shorten its lists or its tests")
+			return false
+		case p.tooManyResources(s.resources):
 			return false
 		case s.documents > documentsMax:
 			p.report(Place{File: p.file}, fmt.Sprintf("more than %d definitions: the limit is %d", documentsMax, AudiencesMax), "")
@@ -133,6 +137,9 @@ func (s *sizeScanner) quoted(at int) int {
 func (s *sizeScanner) word(at int, ends string) int {
 	end, d := s.skipTo(at, ends), &s.document
 	word := s.src[at:end]
+	if s.words == 0 && slices.Contains(s.kinds, word) {
+		s.resources++
+	}
 	if d.weekdays = word == "weekday" || d.weekdays && slices.Contains(weekdays(), word); !d.weekdays {
 		s.words++
 	}

@@ -1,0 +1,61 @@
+package catalog_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
+)
+
+func channelWith(name, address, fields string) string {
+	return fmt.Sprintf(`{"channel": %q, "url": "https://receiver.invalid/", "consent": "none", "address": {%s}, "map": {%s}}`+"\n", name, address, fields)
+}
+
+func path(names int) string { return strings.Repeat("a.", names-1) + "a" }
+
+func TestOversizedResourcesAreRefusedBeforeTheyAreCompiled(t *testing.T) {
+	t.Parallel()
+	kinds := control.Kinds{catalog.Resource(), catalog.ChannelResource()}
+	for i := range kinds {
+		kinds[i].Parse = func(string, []byte) (control.Spec, error) {
+			t.Error("a resource was compiled")
+			return control.Spec{JSON: []byte("{}")}, nil
+		}
+	}
+	const email = `"trait": "email"`
+	var channels strings.Builder
+	for i := range control.ResourcesMax + 1 {
+		channels.WriteString(channelWith(fmt.Sprint("c", i), email, ""))
+	}
+	aliases := func(bytes, n int) string {
+		return "---\ndestination: d\nmap: {a: &a " + strings.Repeat("x", bytes) + ", b: [" + strings.Repeat("*a, ", n) + "]}\n"
+	}
+	for want, text := range map[string]string{
+		"address.field has 29999 bytes":      channelWith("c", email+`, "field": "`+path(15_000)+`"`, ""),
+		"address.field has 101 levels":       channelWith("c", email+`, "field": "`+path(101)+`"`, ""),
+		"address.trait has 513 bytes":        channelWith("c", `"trait": "`+strings.Repeat("a", 513)+`"`, ""),
+		"too many resources of kind channel": channels.String(),
+		"1000 of each kind":                  strings.Repeat("- {channel: c}\n", 20_000),
+		"too many resources: the":            strings.Repeat("- {url: u, channel: c}\n", 2001),
+		"the limit is 65536":                 channelWith("c", email, `"a": "`+strings.Repeat("x", 70_000)+`"`),
+		"map: a: the expression has 20 maps": `{destination: d, map: {a: {formula: "[1]` + strings.Repeat(".map(x, {x: x})", 10) + ` + [1]` + strings.Repeat(".map(x, {x: x})", 10) + `"}}}`,
+		"far larger than the limit":          aliases(30_000, 100),
+		"expand to far more than its size":   strings.Repeat(aliases(500, 100), 400),
+	} {
+		if _, err := kinds.Parse(map[string][]byte{"f": []byte(text)}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %.300v, want an error with %q", err, want)
+		}
+	}
+}
+
+func TestStoredChannelBeyondALimitLoadsWithAWarning(t *testing.T) {
+	t.Parallel()
+	for names, want := range map[int]int{100: 0, 15_000: 1} {
+		spec, err := catalog.ChannelResource().Parse("f", []byte(channelWith("c", `"trait": "email", "field": "`+path(names)+`"`, "")))
+		if err != nil || len(spec.Warnings) != want {
+			t.Errorf("%d levels: got %.300v and %d warnings, want no error and %d", names, err, len(spec.Warnings), want)
+		}
+	}
+}

@@ -215,3 +215,29 @@ func TestMisspelledTraitOfAFormulaIsReported(t *testing.T) {
 		t.Errorf("got %v, want one finding that suggests spent", got)
 	}
 }
+
+func TestLongListAsTheKeyOfPerIsReported(t *testing.T) {
+	defs, err := audience.Parse("a.yaml", []byte("audience: a\nwhen: {event: A, per: items.sku, count: 2, within: 1d}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	set, err := Compile(1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := NewSightings(defs)
+	for _, step := range []struct{ members, findings int }{{1, 0}, {99, 0}, {250, 1}} {
+		items := strings.Repeat(`{"sku":"x"},`, step.members-1) + `{"sku":"y"}`
+		ev, err := set.DecodeEvent([]byte(celEvent(`{"items":[`+items+`]}`)), membership.JSON)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Event(ev, 0)
+		if got := s.Findings(); len(got) != step.findings {
+			t.Fatalf("after a list of %d: got %v, want %d findings", step.members, got, step.findings)
+		}
+	}
+	if got, want := s.Findings()[0].Message, "items.sku is a list of up to 250 members in 1 of 3"; !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

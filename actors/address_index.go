@@ -3,6 +3,7 @@ package actors
 import (
 	"context"
 	"hash/crc32"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -28,7 +29,7 @@ type addressIndex struct {
 	closed atomic.Bool // a pending scan skips its work
 
 	mu       sync.Mutex
-	hashes   []keyindex.Map // an addressEntry by key, for each trait, and last for the IDs that are addresses
+	hashes   []keyindex.Map // an addressEntry by key: for each trait, for the IDs that are addresses, and for each trait of entities
 	building bool
 	newer    keyindex.Map // while building: the keys for which the scan may be out of date
 }
@@ -37,8 +38,16 @@ type addressIndex struct {
 // the current address, if that is another. A half is 0 without an address.
 type addressEntry = int64
 
-// unreadEntry marks a user whose snapshot the scan could not read, and who is a candidate for every address.
+// unreadEntry marks a user who is a candidate for every address: the scan could not read their snapshot, or one entry
+// cannot hold their addresses.
 const unreadEntry addressEntry = -1
+
+func newAddressIndex(traits *[]string) *addressIndex {
+	return &addressIndex{traits: traits, hashes: make([]keyindex.Map, 2*len(*traits)+1), building: true}
+}
+
+// ofEntities reports whether the i-th of an index's n maps is one of entities.
+func ofEntities(i, n int) bool { return i > n/2 }
 
 func addressHash(normal string) uint32 {
 	if normal == "" {
@@ -64,17 +73,25 @@ func (a *userActor) idAddress() string {
 	return addressInID(a.state.Key())
 }
 
-// addressesAt returns the address that a server set in a trait, and the current one if it differs.
-func addressesAt(traits rules.Traits, path string) (trusted, untrusted string) {
+// addressesAt returns the address that a server set in a trait, and the distinct others: the current one, and those
+// that are set aside.
+func addressesAt(path string, traits rules.Traits, aside []rules.Traits) (trusted string, untrusted []string) {
 	current, fromServer := traits.Lookup(path)
-	if trusted, untrusted = address.Of(fromServer), address.Of(current); untrusted == trusted {
-		untrusted = ""
+	trusted = address.Of(fromServer)
+	add := func(value any) {
+		if other := address.Of(value); other != "" && other != trusted && !slices.Contains(untrusted, other) {
+			untrusted = append(untrusted, other)
+		}
+	}
+	add(current)
+	for _, guest := range aside {
+		add(guest.Trusted(path))
 	}
 	return trusted, untrusted
 }
 
 // update replaces a user's entries; without an address in the ID or traits, it removes them. It does nothing on a nil index.
-func (x *addressIndex) update(key membership.UserKey, inID string, traits rules.Traits) {
+func (x *addressIndex) update(key membership.UserKey, inID string, traits session.HeldTraits) {
 	if x == nil {
 		return
 	}
@@ -86,27 +103,42 @@ func (x *addressIndex) update(key membership.UserKey, inID string, traits rules.
 	x.set(key, inID, traits)
 }
 
-func (x *addressIndex) set(key membership.UserKey, inID string, traits rules.Traits) {
+// remove removes a key's entries. It does nothing on a nil index.
+func (x *addressIndex) remove(key membership.UserKey) { x.update(key, "", session.HeldTraits{}) }
+
+func (x *addressIndex) set(key membership.UserKey, inID string, traits session.HeldTraits) {
 	if ids := &x.hashes[len(*x.traits)]; inID == "" {
 		ids.Delete(string(key))
 	} else {
 		ids.Set(string(key), int64(addressHash(inID)))
 	}
 	for i, path := range *x.traits {
-		if trusted, untrusted := addressesAt(traits, path); trusted == "" && untrusted == "" {
-			x.hashes[i].Delete(string(key))
-		} else {
-			x.hashes[i].Set(string(key), int64(addressHash(trusted))<<32|int64(addressHash(untrusted)))
-		}
+		trusted, untrusted := addressesAt(path, traits.User, traits.Aside)
+		setAddresses(&x.hashes[i], key, trusted, untrusted)
+		trusted, untrusted = addressesAt(path, traits.Contact, nil)
+		setAddresses(&x.hashes[len(*x.traits)+1+i], key, trusted, untrusted)
+	}
+}
+
+func setAddresses(hashes *keyindex.Map, key membership.UserKey, trusted string, untrusted []string) {
+	switch upper := int64(addressHash(trusted)) << 32; {
+	case len(untrusted) > 1:
+		hashes.Set(string(key), unreadEntry)
+	case len(untrusted) == 1:
+		hashes.Set(string(key), upper|int64(addressHash(untrusted[0])))
+	case trusted != "":
+		hashes.Set(string(key), upper)
+	default:
+		hashes.Delete(string(key))
 	}
 }
 
 // addStored adds a scanned user, unless newer data is known.
 func (x *addressIndex) addStored(h *partition.SnapshotHead) {
-	var traits rules.Traits
+	var traits session.HeldTraits
 	state, err := partition.DecodeSnapshotState(h.Record)
 	if err == nil {
-		traits, err = session.StoredTraits(state)
+		traits, err = session.DecodeHeldTraits(state)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -137,7 +169,7 @@ func (x *addressIndex) snapshot() (hashes []*keyindex.Map) {
 
 func (a *userActor) indexAddresses() {
 	if x := a.shared.addresses; x != nil {
-		x.update(a.state.Key(), a.idAddress(), a.state.UserTraits(0))
+		x.update(a.state.Key(), a.idAddress(), a.state.HeldTraits(0))
 	}
 }
 
@@ -170,7 +202,7 @@ func (a *partitionActor) followAddressTraits(ctx actor.Context) {
 	if traits == nil || a.shared.addresses != nil || a.stopped || !a.machine.Status().Counted {
 		return
 	}
-	x := &addressIndex{traits: traits, hashes: make([]keyindex.Map, len(*traits)+1), building: true}
+	x := newAddressIndex(traits)
 	a.shared.addresses = x
 	for key := range a.users { // their snapshots may be behind
 		a.sendInPlace(ctx, key, indexUser{})

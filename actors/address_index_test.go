@@ -3,7 +3,6 @@ package actors
 import (
 	"testing"
 
-	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
@@ -11,8 +10,8 @@ import (
 // unreadable snapshot stays a candidate, and an unfinished index cannot be searched.
 func TestAddressScanAfterErasure(t *testing.T) {
 	t.Parallel()
-	x := &addressIndex{traits: &[]string{"email"}, hashes: make([]keyindex.Map, 2), building: true}
-	x.update("erased", "", nil)
+	x := newAddressIndex(&[]string{"email"})
+	x.remove("erased")
 	x.addStored(&partition.SnapshotHead{Key: "erased"})
 	x.addStored(&partition.SnapshotHead{Key: "unread"})
 	if x.snapshot() != nil {

@@ -104,7 +104,7 @@ func (a *partitionActor) onStorage(e partition.Effect) bool {
 	case partition.CompareRegisters:
 		bus.CompareRegisters(p, e, func(in partition.RegistersCompared) { a.post(in) })
 	case partition.Erase:
-		a.shared.addresses.update(e.Key, "", nil)
+		a.shared.addresses.remove(e.Key)
 		bus.Erase(p, e, func(in partition.Erased) { a.post(in) })
 	default:
 		return false
@@ -186,7 +186,7 @@ func (a *partitionActor) onErasureList(e partition.Effect) bool {
 	case partition.StoreTombstones:
 		bus.StoreTombstones(a.number, e, func(in partition.TombstonesStored) { a.post(in) })
 	case partition.EraseState:
-		a.shared.addresses.update(e.Key, "", nil)
+		a.shared.addresses.remove(e.Key)
 		bus.(partition.StagedErasureBus).EraseState(a.number, e, func(in partition.Erased) { a.post(in) })
 	case partition.EraseLog:
 		bus.(partition.StagedErasureBus).EraseLog(a.number, e, func(in partition.LogErased) { a.post(in) })

@@ -42,12 +42,16 @@ type Candidate struct {
 	Key membership.UserKey `json:"key"`
 	// Address is an index into the searched addresses, or -1 if the user may have any.
 	Address int  `json:"address"`
-	Trusted bool `json:"trusted"` // see [Address.Trusted]
+	Trusted bool `json:"trusted"`          // see [Address.Trusted]
+	Entity  bool `json:"entity,omitempty"` // see [Address.Entity]
 }
 
+// EntitiesPerUser is how many times more entities than users a search for one address returns.
+const EntitiesPerUser = 10
+
 // Candidates returns the users of a partition who may have one of some distinct, normalized addresses: for
-// each address and trait, at most limit trusted and limit untrusted ones. [Node.Addresses] tells whether they
-// do. The errors are [ErrIndexing] and those of [Node.Inspect].
+// each address and trait, at most limit trusted and limit untrusted ones, and [EntitiesPerUser] times as many
+// entities. [Node.Addresses] tells whether they do. The errors are [ErrIndexing] and those of [Node.Inspect].
 func (n *Node) Candidates(ctx context.Context, number int, addresses []string, limit int) ([]Candidate, error) {
 	index, err := responseAs[[]*keyindex.Map](n.request(ctx, n.supervisor, &partitionQuery{number, (*partitionActor).readAddressIndex}))
 	if err != nil {
@@ -65,15 +69,18 @@ func (n *Node) Candidates(ctx context.Context, number int, addresses []string, l
 	}
 	has := func(h uint32) bool { return h != 0 && filter[h&0xffff/8]&(1<<(h%8)) != 0 && wanted[h] != nil }
 	var found []Candidate
-	for _, hashes := range index {
-		counts := make(map[Candidate]int)
+	for at, hashes := range index {
+		counts, entity, limit := make(map[Candidate]int), ofEntities(at, len(index)), limit
+		if entity {
+			limit *= EntitiesPerUser
+		}
 		for key, e := range hashes.Where(func(e addressEntry) bool { return e == unreadEntry || has(uint32(e>>32)) || has(uint32(e)) }) {
 			if e == unreadEntry {
 				found = append(found, Candidate{Key: membership.UserKey(key), Address: -1})
 			}
 			for half, h := range [...]uint32{uint32(e >> 32), uint32(e)} {
 				for _, i := range wanted[h] {
-					c := Candidate{Address: i, Trusted: half == 0}
+					c := Candidate{Address: i, Trusted: half == 0, Entity: entity}
 					if counts[c]++; counts[c] <= limit {
 						c.Key = membership.UserKey(key)
 						found = append(found, c)
@@ -91,6 +98,8 @@ type Address struct {
 	Address string `json:"address"`
 	// Trusted says that a server set it. Any visitor can set the others with a public key.
 	Trusted bool `json:"trusted"`
+	// Entity says that the key is an entity, which has the address of the guest for whom it was created.
+	Entity bool `json:"entity,omitempty"`
 }
 
 // Addresses returns the addresses that a user now has in some traits, or as their ID. The errors are those of [Node.Inspect].
@@ -105,20 +114,24 @@ func (n *Node) Addresses(ctx context.Context, key membership.UserKey, traits []s
 }
 
 func (a *userActor) addresses(paths []string, now int64) (found []Address) {
-	traits := a.state.UserTraits(now)
+	traits := a.state.HeldTraits(now)
 	// Nothing else reports a purged snapshot. An expired state stays indexed, since a backlog may still renew it.
 	a.indexAddresses()
+	own, entity := traits.User, a.state.Entity() != nil
+	if entity {
+		own = traits.Contact
+	}
 	for _, path := range paths {
-		trusted, untrusted := addressesAt(traits, path)
+		trusted, untrusted := addressesAt(path, own, traits.Aside)
 		if trusted != "" {
-			found = append(found, Address{path, trusted, true})
+			found = append(found, Address{Trait: path, Address: trusted, Trusted: true, Entity: entity})
 		}
-		if untrusted != "" {
-			found = append(found, Address{path, untrusted, false})
+		for _, other := range untrusted {
+			found = append(found, Address{Trait: path, Address: other, Entity: entity})
 		}
 	}
 	if id := a.idAddress(); id != "" {
-		found = append(found, Address{"userId", id, false}) // nothing records whether a server chose the ID
+		found = append(found, Address{Trait: "userId", Address: id}) // nothing records whether a server chose the ID
 	}
 	return found
 }

@@ -89,12 +89,15 @@ func (t *Transfer) writeBody(w *SnapshotWriter, rs *RuleSet) {
 	case t.history != nil:
 		t.history.Write(w, rs)
 	case t.Kind == CopyTransfer:
-		w.List(copyFields)
+		w.List(copyFields + min(len(t.Contact), 1)) // an optional last field
 		for _, text := range [...]string{t.body, t.Sender.UserID, t.Sender.AnonymousID, t.dedupID} {
 			w.Text(text)
 		}
 		w.Int(t.Ingested)
 		w.Bool(t.SignedIn)
+		if len(t.Contact) > 0 {
+			WriteTraits(w, t.Contact)
+		}
 	case t.Kind == OwnedTransfer:
 		WriteOwned(w, t.Owned)
 	case t.Kind == SlotTransfer:
@@ -118,10 +121,13 @@ func (t *Transfer) readBody(r *SnapshotReader, rs *RuleSet) {
 	case CopyTransfer:
 		fields := r.List()
 		t.body, t.Sender, t.dedupID = r.Text(), Owner{r.Text(), r.Text(), t.Link.At}, r.Text()
-		if fields == copyFields {
+		if fields == copyFields || fields == copyFields+1 {
 			t.Ingested, t.SignedIn = r.Int(), r.Bool()
 		} else if fields != copyFields17 {
 			r.Fail("a copy of %d fields", fields)
+		}
+		if fields > copyFields {
+			t.Contact = ReadTraits(r)
 		}
 		t.Event = new(Event)
 		if rejection := rs.decodeInto(t.Event, t.body); rejection != nil {

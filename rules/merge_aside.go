@@ -50,7 +50,7 @@ func ReadTraits(r *SnapshotReader) (ts Traits) {
 		if r.err != nil {
 			return nil
 		}
-		ts = append(ts, t)
+		ts = append(ts, t.detached()) // it may share memory with a message
 	}
 	return ts
 }

@@ -30,7 +30,7 @@ const (
 	// OwnedTransfer gives a user the owned keys of a merged id, or of an import.
 	OwnedTransfer
 	// ErasureTransfer tells an owned entity that a user who wrote to it was erased at Link.At. Counted holds
-	// the hashes of the keys under which the user wrote.
+	// the hashes of the keys under which the user wrote. With Link.User, the entity goes to that user instead.
 	ErasureTransfer
 	// SlotTransfer reserves a slot for a message to a user, or with From gives them a merged id's slots.
 	SlotTransfer
@@ -97,6 +97,8 @@ type Transfer struct {
 	// Ingested is a copy's time in its sender's log, or 0 before evaluation 18. SignedIn says that the sender has a user id.
 	Ingested int64
 	SignedIn bool
+	// Contact is set in a copy that gives an entity its guest's addresses: see [RuleSet.ContactTraits].
+	Contact Traits
 	// Owned are the keys of an OwnedTransfer.
 	Owned []OwnedKey
 	// Slots are those of a SlotTransfer. Each is granted while its channel has fewer than Limit. An expired one

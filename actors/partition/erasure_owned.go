@@ -36,6 +36,12 @@ func OwnedErasures(owned []rules.OwnedKey, at int64, partitions int) []AppendTra
 	return all
 }
 
+// EncodeHandOver returns the transfer message that gives a writer's entity to a user, so that the writer's erasure
+// spares it. It may be stored more than once.
+func EncodeHandOver(entity membership.UserKey, writer uint64, to membership.UserKey, at int64) []byte {
+	return EncodeTransfer(&Transfer{Position: membership.Position{At: recallMark}, Payload: rules.EncodeHandOver(entity, writer, to, at)})
+}
+
 // ownedErasuresMax bounds the erasures in progress to which an entity adds its own, since a checkpoint names
 // them all. The other entities ask again at their deadlines.
 const ownedErasuresMax = 1024

@@ -32,7 +32,8 @@ type Contact struct {
 	// Attributes are computed like carried fields, without the traits that a public key set.
 	Attributes membership.Values `json:"attributes,omitempty"`
 
-	// The other fields answer a query with a channel. Address and Consents count only trusted values.
+	// The other fields answer a query with a channel. Address and Consents count only trusted values. Those
+	// of an entity are the ones that a guest gave it.
 	Address  any   `json:"address,omitempty"`
 	Consents bool  `json:"consents,omitempty"`
 	Excluded bool  `json:"excluded,omitempty"`
@@ -43,6 +44,8 @@ type Contact struct {
 	// opt-out, or 0.
 	OptedOut  bool  `json:"optedOut,omitempty"`
 	GrantedAt int64 `json:"grantedAt,omitempty"`
+	// WithdrawnAt is the date of any withdrawal, or 0.
+	WithdrawnAt int64 `json:"withdrawnAt,omitempty"`
 }
 
 // Contact returns the key's contact data as of now. It returns false if the query's audience is not one
@@ -68,8 +71,12 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 		c.Excluded = c.Excluded || m.Audience == q.Exclude
 	}
 	if q.Channel != "" {
-		c.Address = state.Traits.Trusted(q.Address)
-		consent := s.set.ConsentStatus(state.Traits, q.Consent)
+		traits := state.Traits
+		if s.Entity() != nil && !s.expired(now) {
+			traits = s.owning().contact
+		}
+		c.Address, c.WithdrawnAt = traits.Trusted(q.Address), s.set.WithdrawnAt(traits, q.Consent)
+		consent := s.set.ConsentStatus(traits, q.Consent)
 		c.Consents, c.OptedOut = consent.Granted, consent.OptedOut
 		if consent.Granted {
 			c.GrantedAt = consent.At
@@ -88,18 +95,11 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 // UserTraits returns the traits of a user as of now: none for an entity, or once the state has expired. They
 // are valid until the next step.
 func (s *Session) UserTraits(now int64) rules.Traits {
-	s = s.asOf(nil, now)
-	if s.Entity() != nil || s.expired(max(now, s.at)) {
-		return nil
-	}
-	return s.state.Traits
+	return s.HeldTraits(now).User
 }
 
 // StoredTraits is like [DecodeTraits], but keeps the origin of each value.
 func StoredTraits(state []byte) (rules.Traits, error) {
-	var s Session
-	r := rules.NewSnapshotReader(state)
-	s.readHead(r)
-	s.state.ReadThroughTraits(r)
-	return s.state.Traits, r.Err()
+	held, err := DecodeHeldTraits(state)
+	return held.User, err
 }

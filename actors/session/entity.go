@@ -93,6 +93,7 @@ func (st *step) sendCopies(e *rules.Event) {
 			t.Ingested = st.in.At
 			if c.Entity.Owned {
 				t.Counted = st.listWritten(c, e, eventTime)
+				t.Contact = st.guestContact(c, e, eventTime)
 			}
 			st.send(t)
 		}
@@ -105,6 +106,8 @@ func (st *step) routeTransfer(t *rules.Transfer) *membership.Rejection {
 	switch entity := st.s.Entity(); {
 	case address.IsKey(st.s.key):
 		return st.applyToAddress(t)
+	case t.Kind == rules.ErasureTransfer && t.Link.User != "":
+		st.applyHandOver(t)
 	case t.Kind == rules.ErasureTransfer:
 		st.applyErasure(t, entity)
 	case t.Kind == rules.CopyTransfer:
@@ -137,6 +140,7 @@ func (st *step) applyCopy(t *rules.Transfer, entity *audience.Entity) *membershi
 	} else if entity.Owned {
 		s.claim(t.Sender, !t.Link.Public)
 	}
+	st.keepContact(t)
 	s.lastMessageAt = st.in.At
 	s.setTransient(transient)
 	if st.duplicate = st.ev.Deduplicate(t.Event, st.in.Seq, st.in.Partition); st.duplicate {

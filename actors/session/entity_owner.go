@@ -24,6 +24,8 @@ type ownership struct {
 	ingested  int64   // when the owner's log received a claim under created_by; 0 for any other
 	wrote     []int64 // the event times of an untrusted owner's latest events under created_by
 	transient bool    // only anonymous visitors have written to it, with public keys
+
+	contact rules.Traits // see keepContact
 }
 
 // wroteMax bounds the events that can be retracted.
@@ -155,10 +157,15 @@ func (st *step) claimImported(owner *rules.Owner) {
 		s.userID, s.anonymousID = "", ""
 	}
 	if s.claim(claim, true); claim.Key() != "" {
-		entry := rules.OwnedKey{Key: s.key, Writer: hashID(string(claim.Key())), Until: st.expiryOf(s.key, false)}
-		link := rules.Link{User: membership.UserKey(claim.UserID), At: claim.At}
-		st.send(&rules.Transfer{Kind: rules.OwnedTransfer, To: claim.Key(), Link: link, Owned: []rules.OwnedKey{entry}})
+		st.notifyOwner(claim)
 	}
+}
+
+// notifyOwner has an owner who has sent no event list the entity.
+func (st *step) notifyOwner(owner rules.Owner) {
+	entry := rules.OwnedKey{Key: st.s.key, Writer: WriterHash(owner.Key()), Until: st.expiryOf(st.s.key, false)}
+	link := rules.Link{User: membership.UserKey(owner.UserID), At: owner.At}
+	st.send(&rules.Transfer{Kind: rules.OwnedTransfer, To: owner.Key(), Link: link, Owned: []rules.OwnedKey{entry}})
 }
 
 // applyErasure marks an entity for erasure if the erased user is or was its owner. An entity that has expired or
@@ -210,7 +217,11 @@ func DecodeOwnership(state []byte) (owned []rules.OwnedKey, owner rules.Owner, e
 const ownershipFields, ownershipFields17 = 9, 6
 
 func (o *ownership) write(w *rules.SnapshotWriter) {
-	w.List(ownershipFields + min(len(o.slots), 1)) // an optional last field
+	optional := min(len(o.slots), 1) // last fields, which are the slots and the contact
+	if len(o.contact) > 0 {
+		optional = 2
+	}
+	w.List(ownershipFields + optional)
 	rules.WriteOwned(w, o.owned)
 	w.Int(o.since)
 	w.Bool(o.trusted)
@@ -226,8 +237,11 @@ func (o *ownership) write(w *rules.SnapshotWriter) {
 	for _, at := range o.wrote {
 		w.Int(at)
 	}
-	if len(o.slots) > 0 {
+	if optional > 0 {
 		rules.WriteSlots(w, o.slots)
+	}
+	if optional > 1 {
+		rules.WriteTraits(w, o.contact)
 	}
 }
 
@@ -237,7 +251,7 @@ func readOwnership(r *rules.SnapshotReader) *ownership {
 	for range r.List() {
 		o.owners = append(o.owners, r.Uint())
 	}
-	if fields == ownershipFields || fields == ownershipFields+1 {
+	if fields >= ownershipFields && fields <= ownershipFields+2 {
 		o.ingested, o.transient = r.Int(), r.Bool()
 		for range r.List() {
 			o.wrote = append(o.wrote, r.Int())
@@ -247,6 +261,9 @@ func readOwnership(r *rules.SnapshotReader) *ownership {
 	}
 	if fields > ownershipFields {
 		o.slots = rules.ReadSlots(r)
+	}
+	if fields > ownershipFields+1 {
+		o.contact = rules.ReadTraits(r)
 	}
 	return o
 }

@@ -45,6 +45,10 @@ type View struct {
 	// Owned are the owned entities that a user has claimed. OwnedFull says that the list may have dropped some.
 	Owned     []membership.UserKey `json:"owned,omitempty"`
 	OwnedFull bool                 `json:"ownedFull,omitempty"`
+	// SetAside are the trusted traits of guests whom a page has signed in, until a server does so too. Contact has the
+	// addresses and consents of the guest for whom a server created an entity. No condition reads either.
+	SetAside []map[string]any `json:"setAside,omitempty"`
+	Contact  map[string]any   `json:"contact,omitempty"`
 }
 
 // OpenSession is the open session of a View.
@@ -118,6 +122,7 @@ func (s *Session) view(now int64) View {
 		Owned:       s.ownedKeys(),
 		OwnedFull:   len(s.owning().owned) == rules.OwnedMax,
 	}
+	s.showHeldTraits(&v)
 	if visit, open := seen.Visit, seen.Open; open {
 		v.Session = &OpenSession{
 			ID: visit.ID, Start: visit.Begin, LastActivity: visit.Last, Ends: visit.Last + int64(s.idle),

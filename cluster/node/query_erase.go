@@ -36,13 +36,16 @@ const (
 	progressEvery = time.Second
 	// ownedPoll is how often an erasure checks on an owned entity.
 	ownedPoll = 50 * time.Millisecond
+	// namedMax bounds the entities that a job names, so that its response fits one message.
+	namedMax = 2000
 )
 
-// erasureRequest is a request on usher.forget. One with neither Erase nor Lift is a keyRequest.
+// erasureRequest is a request on usher.forget. One without Erase, Lift or Spare is a keyRequest.
 type erasureRequest struct {
 	Erase []membership.UserKey `json:"erase,omitempty"` // all of one partition
 	Job   string               `json:"job,omitempty"`   // the same in each repetition
 	Lift  membership.UserKey   `json:"lift,omitempty"`
+	Spare *spareRequest        `json:"spare,omitempty"`
 	// Recorded says that the client writes the audit record.
 	Recorded bool `json:"recorded,omitempty"`
 }
@@ -56,6 +59,8 @@ type ErasureProgress struct {
 	Left    uint64 `json:"left"`
 	// Unknown are the keys of which nothing was stored. It is set when Done is.
 	Unknown []membership.UserKey `json:"unknown,omitempty"`
+	// Entities are the owned entities that were erased with each key, up to 2,000 in all. It is set when Done is.
+	Entities map[membership.UserKey][]membership.UserKey `json:"entities,omitempty"`
 }
 
 type liftAnswer struct {
@@ -88,6 +93,8 @@ func (s *services) erasureRoute() ownerRoute {
 	return ownerRoute{"forget", eraseTimeout, func(body []byte) (ownerQuery, error) {
 		var r erasureRequest
 		switch err := json.Unmarshal(body, &r); {
+		case err == nil && r.Spare != nil:
+			return s.spareQuery(r.Spare)
 		case err != nil || r.Lift == "" && len(r.Erase) == 0:
 			return keyRoute("forget", requestedKey, func(ctx context.Context, n *actors.Node, user *keyRequest) (any, error) {
 				if _, errs := s.eraseUsers(ctx, n, []membership.UserKey{user.Key}); errs[0] != nil {
@@ -139,12 +146,18 @@ type erasureJobs struct {
 // erasureJob is one batch of keys. Its fields are guarded by erasureJobs.mu.
 type erasureJob struct {
 	partition int
-	before    uint64                      // messages deleted when it began
-	found     map[membership.UserKey]bool // of the keys that are done
-	running   chan struct{}               // closed when the current attempt ends; nil between attempts
-	err       error                       // of the last attempt
+	before    uint64 // messages deleted when it began
+	done      map[membership.UserKey]erasedKey
+	running   chan struct{} // closed when the current attempt ends; nil between attempts
+	err       error         // of the last attempt
 	ended     time.Time
 	audited   bool // its record is in the audit log
+}
+
+// erasedKey is the result of one key's erasure.
+type erasedKey struct {
+	found    bool                 // some of its data was stored
+	entities []membership.UserKey // those on its list that were erased too
 }
 
 // erase starts or resumes a job, and waits briefly for it.
@@ -166,17 +179,31 @@ func (s *services) erase(ctx context.Context, n *actors.Node, r *erasureRequest)
 	s.erasures.mu.Lock()
 	defer s.erasures.mu.Unlock()
 	out := &ErasureProgress{Deleted: deleted - min(job.before, deleted), Left: left, Done: len(job.pending(r)) == 0}
-	for _, key := range r.Erase {
-		if out.Done && !job.found[key] {
-			out.Unknown = append(out.Unknown, key)
-		}
+	if out.Done {
+		job.report(r, out)
 	}
 	return out, job.err
 }
 
+// report fills in the results of a job that is done.
+func (j *erasureJob) report(r *erasureRequest, out *ErasureProgress) {
+	out.Entities = make(map[membership.UserKey][]membership.UserKey)
+	room := namedMax
+	for _, key := range r.Erase {
+		result := j.done[key]
+		if !result.found {
+			out.Unknown = append(out.Unknown, key)
+		}
+		if n := min(room, len(result.entities)); n > 0 {
+			out.Entities[key] = result.entities[:n]
+			room -= n
+		}
+	}
+}
+
 func (j *erasureJob) pending(r *erasureRequest) []membership.UserKey {
 	keys := slices.DeleteFunc(slices.Clone(r.Erase), func(key membership.UserKey) bool {
-		_, done := j.found[key]
+		_, done := j.done[key]
 		return done
 	})
 	slices.Sort(keys)
@@ -199,7 +226,7 @@ func (s *services) resume(n *actors.Node, r *erasureRequest, p int, deleted uint
 	}
 	job := jobs.byID[r.Job]
 	if job == nil {
-		job = &erasureJob{partition: p, before: deleted, found: make(map[membership.UserKey]bool), ended: time.Now()}
+		job = &erasureJob{partition: p, before: deleted, done: make(map[membership.UserKey]erasedKey), ended: time.Now()}
 		jobs.byID[r.Job] = job
 	}
 	if job.running != nil || busy >= jobsMax {
@@ -217,7 +244,7 @@ func (s *services) resume(n *actors.Node, r *erasureRequest, p int, deleted uint
 func (s *services) attemptJob(n *actors.Node, r *erasureRequest, job *erasureJob, keys []membership.UserKey) {
 	ctx, cancel := context.WithTimeout(s.ctx, jobMax)
 	defer cancel()
-	found, errs := s.eraseUsers(ctx, n, keys)
+	results, errs := s.eraseUsers(ctx, n, keys)
 	err := cmp.Or(errs...)
 	if err == nil && !job.audited { // only the running attempt uses it
 		err = s.recordDirect(ctx, r, control.ErasureEntry(len(r.Erase)))
@@ -227,19 +254,19 @@ func (s *services) attemptJob(n *actors.Node, r *erasureRequest, job *erasureJob
 	defer s.erasures.mu.Unlock()
 	for i, key := range keys {
 		if errs[i] == nil {
-			job.found[key] = found[i]
+			job.done[key] = results[i]
 		}
 	}
 	job.running, job.ended, job.err = nil, time.Now(), err
 }
 
-// eraseUsers erases keys of this node, and waits until their owned entities are erased too. It returns for each
-// key whether any of its data was stored, and its error.
-func (s *services) eraseUsers(ctx context.Context, n *actors.Node, keys []membership.UserKey) (found []bool, errs []error) {
-	found = make([]bool, len(keys))
+// eraseUsers erases keys of this node, and waits until their owned entities are erased too. It returns each
+// key's result and error.
+func (s *services) eraseUsers(ctx context.Context, n *actors.Node, keys []membership.UserKey) (results []erasedKey, errs []error) {
+	results = make([]erasedKey, len(keys))
 	manifest, err := s.node.conn.Definitions().Manifest(ctx)
 	if err != nil {
-		return found, slices.Repeat([]error{fmt.Errorf("%w: %w", actors.ErrUnavailable, err)}, len(keys))
+		return results, slices.Repeat([]error{fmt.Errorf("%w: %w", actors.ErrUnavailable, err)}, len(keys))
 	}
 	errs, entities := make([]error, len(keys)), len(manifest.Scopes()) > 0
 	var all sync.WaitGroup
@@ -251,21 +278,26 @@ func (s *services) eraseUsers(ctx context.Context, n *actors.Node, keys []member
 					return
 				}
 			}
-			found[i], errs[i] = n.Erase(ctx, key)
+			results[i].found, errs[i] = n.Erase(ctx, key)
+			listed := len(user.Owned)
 			if user.OwnedFull && errs[i] == nil {
 				var unlisted []membership.UserKey
 				unlisted, errs[i] = s.eraseUnlisted(ctx)
 				user.Owned = append(user.Owned, unlisted...)
 			}
-			for _, entity := range user.Owned {
+			for at, entity := range user.Owned {
+				var erased bool
 				if errs[i] == nil {
-					errs[i] = s.awaitOwnedErasure(ctx, entity)
+					erased, errs[i] = s.awaitOwnedErasure(ctx, entity)
+				}
+				if erased && at < listed {
+					results[i].entities = append(results[i].entities, entity)
 				}
 			}
 		})
 	}
 	all.Wait()
-	return found, errs
+	return results, errs
 }
 
 func (s *services) eraseUnlisted(ctx context.Context) ([]membership.UserKey, error) {
@@ -278,16 +310,16 @@ func (s *services) eraseUnlisted(ctx context.Context) ([]membership.UserKey, err
 
 // awaitOwnedErasure waits until an entity has learned of a user's erasure, and is erased if the user owned it.
 // Its partition does that in any case, so an error only delays the result.
-func (s *services) awaitOwnedErasure(ctx context.Context, key membership.UserKey) error {
+func (s *services) awaitOwnedErasure(ctx context.Context, key membership.UserKey) (erased bool, err error) {
 	end, err := s.logEnd(ctx, s.partition(ownerQuery{key: key}))
 	for {
 		if err != nil {
 			end, err = s.logEnd(ctx, s.partition(ownerQuery{key: key}))
 		} else if entity, unavailable := s.inspect(ctx, key); unavailable == nil && entity.Read >= end && !entity.Erasing {
-			return nil
+			return entity.Erased != 0 && entity.OwnedAt == 0, nil
 		}
 		if err := retry.Sleep(ctx, ownedPoll); err != nil {
-			return fmt.Errorf("%w: erase %q: %w", actors.ErrUnavailable, key, err)
+			return false, fmt.Errorf("%w: erase %q: %w", actors.ErrUnavailable, key, err)
 		}
 	}
 }

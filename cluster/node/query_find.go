@@ -32,9 +32,11 @@ const (
 
 	findBatchMax = 500 // addresses in a request
 	// MatchesMax bounds the trusted users that a search returns for one spelling of an address, and separately the others.
-	MatchesMax  = 20
-	checksMax   = 32 // concurrent checks of candidates
-	findTimeout = time.Minute
+	MatchesMax = 20
+	// EntityMatchesMax is the same for entities.
+	EntityMatchesMax = MatchesMax * actors.EntitiesPerUser
+	checksMax        = 32 // concurrent checks of candidates
+	findTimeout      = time.Minute
 	// addressIndexPoll is how often a node reads which traits are indexed. A search also does.
 	addressIndexPoll = 5 * time.Second
 	// indexWait is how long a search waits for an index. It is below queryTimeout.
@@ -56,6 +58,8 @@ type AddressResult struct {
 	More          bool           `json:"more,omitempty" doc:"Only 20 of the trusted users are listed."`
 	MoreUntrusted bool           `json:"moreUntrusted,omitempty" doc:"Only 20 of the other users are listed."`
 	Problem       string         `json:"problem,omitempty" doc:"Why the text was not searched for."`
+	Entities      []AddressMatch `json:"entities,omitempty" doc:"The orders and other owned entities that a server created for a guest with the address."`
+	MoreEntities  bool           `json:"moreEntities,omitempty" doc:"Only 200 of the entities are listed."`
 }
 
 // AddressMatch is a user who has an address.
@@ -112,11 +116,15 @@ type addressSearch struct {
 	extension string
 }
 
-// add lists a user once. Two extensions of one number belong to different people.
-func (s addressSearch) add(match AddressMatch, extension string) {
+// add lists a key once. Two extensions of one number belong to different people.
+func (s addressSearch) add(match AddressMatch, entity bool, extension string) {
+	list := &s.Users
+	if entity {
+		list = &s.Entities
+	}
 	same := extension == s.extension || extension == "" || s.extension == ""
-	if same && !slices.ContainsFunc(s.Users, func(m AddressMatch) bool { return m.Key == match.Key }) {
-		s.Users = append(s.Users, match)
+	if same && !slices.ContainsFunc(*list, func(m AddressMatch) bool { return m.Key == match.Key }) {
+		*list = append(*list, match)
 	}
 }
 
@@ -175,16 +183,25 @@ func selectCandidates(parts []*[]actors.Candidate, addresses []string, searches 
 		if seen[c] {
 			continue
 		}
-		kind := actors.Candidate{Address: c.Address, Trusted: c.Trusted}
+		kind, limit := actors.Candidate{Address: c.Address, Trusted: c.Trusted, Entity: c.Entity}, MatchesMax
+		if c.Entity {
+			limit = EntityMatchesMax
+		}
 		seen[c] = true
 		counts[kind]++
-		if c.Address < 0 || counts[kind] <= MatchesMax {
+		if c.Address < 0 || counts[kind] <= limit {
 			keys = append(keys, c.Key)
 			continue
 		}
 		for _, search := range searches[addresses[c.Address]] {
-			search.More = search.More || c.Trusted
-			search.MoreUntrusted = search.MoreUntrusted || !c.Trusted
+			switch {
+			case c.Entity:
+				search.MoreEntities = true
+			case c.Trusted:
+				search.More = true
+			default:
+				search.MoreUntrusted = true
+			}
 		}
 	}
 	return slices.Compact(keys)
@@ -213,7 +230,7 @@ func (s *services) checkCandidates(ctx context.Context, keys []membership.UserKe
 				base, extension := address.CutExtension(a.Address)
 				for _, search := range searches[base] {
 					if a.Trusted == trusted {
-						search.add(AddressMatch{key, a.Trait, trusted}, extension)
+						search.add(AddressMatch{key, a.Trait, trusted}, a.Entity, extension)
 					}
 				}
 			}

@@ -35,6 +35,8 @@ func (s *services) recipientQuery() api.Query {
 type contact struct {
 	actors.Contact
 	key membership.UserKey
+	// ofEntity says that the address and consent are an entity's: see guestRecipient.
+	ofEntity bool
 }
 
 // recipient returns the user whom a key's trigger reaches, after every message in that user's log.
@@ -101,7 +103,7 @@ func (s *services) slot(r *destination.RecipientRequest, user *contact) *destina
 		if err := reserve(ctx, r.SlotUntil(s.node.conn.Now())); err != nil {
 			return false, fmt.Errorf("reserve a slot of the channel's limit: %w", err)
 		}
-		after, err := s.contact(ctx, r, user.key)
+		after, err := s.reread(ctx, r, user)
 		return err == nil && after.HasSlot && after.skip(r) == "", err
 	}
 	return &destination.Slot{Held: user.HasSlot, Take: take, Release: func(ctx context.Context) error { return reserve(ctx, 0) }}
@@ -110,7 +112,7 @@ func (s *services) slot(r *destination.RecipientRequest, user *contact) *destina
 // owner returns the user who now has the history from which an entity got its owner. On a shared device,
 // that is the next person who signed in, not the last.
 func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (user *contact, skip destination.Skip, err error) {
-	entity, err := s.contact(ctx, &destination.RecipientRequest{}, r.Key)
+	entity, err := s.contact(ctx, entityRequest(r), r.Key)
 	if err != nil {
 		return nil, "", err
 	}
@@ -127,6 +129,7 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 	if first == "" {
 		return nil, destination.SkipNoAddress, nil
 	}
+	var path []*contact
 	holder, err := session.HolderAt(first, max(entity.OwnedAt, 1), func(key membership.UserKey) ([]rules.Link, int64, error) {
 		if user, err = s.contact(ctx, r, key); err != nil {
 			return nil, 0, err
@@ -134,6 +137,7 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 		if key != first && !user.Stored { // the erasure list no longer has this user
 			user.Erased = membership.Never
 		}
+		path = append(path, user)
 		return user.Links, max(user.Erased, user.LinksSince), nil
 	})
 	switch {
@@ -141,6 +145,11 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 		return nil, "", err
 	case holder == "" && user.Erased > user.LinksSince:
 		return nil, destination.SkipErased, nil
+	}
+	if guest := guestRecipient(r, entity, path, holder != ""); guest != nil {
+		return guest, "", nil
+	}
+	switch {
 	case holder == "": // the device has had more sign-ins than it remembers
 		return nil, destination.SkipNoAddress, nil
 	case holder == first:

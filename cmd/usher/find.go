@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,7 +21,8 @@ func newFind(term *terminal) *cobra.Command {
 		Use:   "find [ADDRESS...]",
 		Short: "Find users by e-mail address or phone number",
 		Long: `Print the key of each user who has an ADDRESS in an indexed trait, and exit with
-1 if nobody has one of them. Without ADDRESS, print the indexed traits.
+1 if nobody has one of them. Without ADDRESS, print the indexed traits. A guest's
+orders and other owned entities that hold the address follow the users.
 
 Case is ignored, as are the spaces and punctuation of a phone number. One
 without a country code matches its international form only if a --region is set.
@@ -92,7 +94,7 @@ func findUsers(ctx context.Context, term *terminal, svc *control.Service, addres
 	}
 	missing := 0
 	for i := range results {
-		if len(results[i].Users) == 0 {
+		if len(results[i].Users)+len(results[i].Entities) == 0 {
 			missing++
 		}
 		if !term.asJSON {
@@ -111,16 +113,19 @@ func findUsers(ctx context.Context, term *terminal, svc *control.Service, addres
 }
 
 func printMatches(term *terminal, text string, r *node.AddressResult) {
-	for _, m := range r.Users {
+	for _, m := range slices.Concat(r.Users, r.Entities) {
 		origin := "trusted"
 		if !m.Trusted {
 			origin = "untrusted"
 		}
 		term.print("%s\t%s\t%s\t%s", oneLine(string(m.Key)), m.Trait, origin, text)
 	}
+	if r.MoreEntities {
+		term.say("more entities have %s than are listed", text)
+	}
 	if r.More || r.MoreUntrusted {
 		term.say("more users have %s than are listed", text)
-	} else if len(r.Users) == 0 {
+	} else if len(r.Users)+len(r.Entities) == 0 {
 		term.say("no user has %s", text)
 	}
 }

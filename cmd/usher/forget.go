@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,13 +40,15 @@ Messages dated before the erasure are then dropped. Trait updates are dropped
 until the user is active again, or until ` + "`usher erasures unblock KEY`" + `.
 
 Ids that were merged into KEY keep their events and name KEY. --linked erases
-them too; for a shared device that includes the events of everyone who used it.
+them too; for a shared device that includes the events of everyone who used it,
+but not an order or other owned entity that a sign-in gave to another user.
 It reads every snapshot, so give many ids in one call. Activity of KEY that was
 merged into another user belongs to that user and stays.
 
 --by-address erases the users to whom a server or a sync gave an address (see
-'usher find'). Those who have it through a public key are named and left. The
-exit code is then 1, as it is if nobody has one of the addresses.
+'usher find'), and the guests' entities that hold it. Those who have it through
+a public key are named and left. The exit code is then 1, as it is if nobody has
+one of the addresses.
 
 Unreadable messages in KEY's partition are deleted too, since they may be KEY's.
 Earlier copies of the state leave the disk within a day, or at once with
@@ -67,7 +70,7 @@ or is interrupted, run it again. docs/privacy.md has the whole procedure.`,
 	cmd.Flags().BoolVar(&flags.linked, "linked", false, "also erase the ids that were merged into these users")
 	cmd.Flags().BoolVar(&flags.ids.byAddress, "by-address", false, "the arguments and --ids have e-mail addresses or phone numbers")
 	cmd.Flags().BoolVar(&flags.shared, "shared", false, "erase all users who share an address, instead of refusing")
-	cmd.Flags().BoolVar(&term.asJSON, "json", false, "write one JSON object per id: key, found, linked")
+	cmd.Flags().BoolVar(&term.asJSON, "json", false, "write one JSON object per id: key, found, linked, entities, spared")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, _ []string) error {
 		if flags.ids.byAddress {
 			return forgetByAddress(ctx, term, svc, flags, keys)
@@ -84,8 +87,8 @@ func forgetByAddress(ctx context.Context, term *terminal, svc *control.Service, 
 	for _, text := range owners.Unmatched {
 		term.say("no user has %s", oneLine(text))
 	}
-	if len(owners.Keys) > 0 {
-		term.say("erasing %q; to repeat this, give these keys, since their addresses are erased too", owners.Keys)
+	if all := slices.Concat(owners.Keys, owners.Entities); len(all) > 0 {
+		term.say("erasing %q; to repeat this, give these keys, since their addresses are erased too", all)
 		if err := forget(ctx, term, svc, flags, owners.Keys, owners); err != nil {
 			return err
 		}
@@ -122,9 +125,9 @@ func forget(ctx context.Context, term *terminal, svc *control.Service, flags for
 	}
 	say := term.sayEvery(plainInterval)
 	sum, err := erasure.Erase(ctx, svc, cliActor(), &erasure.Request{
-		Keys: keys, Linked: flags.linked,
+		Keys: keys, Entities: owners.Entities, Linked: flags.linked,
 		Each: func(r erasure.Result) error {
-			owners.Unspare(r.Key)
+			owners.Unspare(&r)
 			return printErased(term, r)
 		},
 		Progress: func(status string) { say("%s", status) },
@@ -159,6 +162,12 @@ func printErased(term *terminal, r erasure.Result) error {
 		if strings.Contains(string(r.Key), "@") {
 			term.say("to erase the user who has this address, add --by-address")
 		}
+	}
+	for _, entity := range r.Entities {
+		term.say("erased %s, which belonged to %s", oneLine(string(entity)), oneLine(string(r.Key)))
+	}
+	for _, entity := range r.Spared {
+		term.say("kept %s, which a sign-in on %s gave to another user", oneLine(string(entity)), oneLine(string(r.Key)))
 	}
 	return nil
 }

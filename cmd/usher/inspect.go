@@ -86,6 +86,12 @@ func printInspection(term *terminal, a *actors.Inspection) {
 	if len(a.Traits) > 0 {
 		term.print("traits %s", formatValue(a.Traits))
 	}
+	for _, traits := range a.SetAside {
+		term.print("set aside at a page's sign-in: %s", formatValue(traits))
+	}
+	if len(a.Contact) > 0 {
+		term.print("created for a guest with %s", formatValue(a.Contact))
+	}
 	if a.Profile != nil {
 		printAttributes(term, a.Profile)
 	}

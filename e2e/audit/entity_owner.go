@@ -14,6 +14,7 @@ type Claim struct {
 	At            int64  // log time there
 	EventTime     int64
 	First         bool // the entity had no owner
+	HandedOver    bool // it went to another user, so the sender's erasure spares it
 }
 
 // claim applies the ids of a copy's sender to an owned entity. The first userId is the owner, and until then the

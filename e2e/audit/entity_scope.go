@@ -143,6 +143,11 @@ func (tl *timeline) admitScoped(b *body, seq uint64) (own bool, err error) {
 
 // addScopedTransfer appends a copy, or a list of owned entities, unless it is a duplicate.
 func (tl *timeline) addScopedTransfer(s step, from source, h *head) {
+	if h.kind == erasureKind && h.along.to != "" {
+		s.body = &body{key: h.to, handOver: &handOver{h.writers, h.along.to}}
+		tl.scoped = append(tl.scoped, s)
+		return
+	}
 	if _, again := tl.copies[from]; again || h.kind == erasureKind || h.kind == slotKind {
 		return
 	}

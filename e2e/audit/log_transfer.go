@@ -22,7 +22,7 @@ type head struct {
 	along    link
 	response bool
 	kind     int
-	writers  []uint64 // of a copy: the hashes of the keys under which its sender lists the entity
+	writers  []uint64 // of a copy: the hashes of the keys under which its sender lists the entity; of an erasure, likewise
 }
 
 // responseKind is the second field of a transfer that is a response.
@@ -56,12 +56,11 @@ func sourceOf(m *Message) (from source, h head, err error) {
 	}, h, err
 }
 
-// decodeHead reads the kind, the recipient, the sender, and the link's instant and rank: fields 2 to 4, 6 and
-// 7.
+// decodeHead reads the kind, the recipient, the sender, and the link: fields 2 to 7.
 func decodeHead(payload string) (h head, err error) {
 	d := msgpack.NewDecoder(strings.NewReader(payload))
 	_, err = d.DecodeArrayLen()
-	var name, giver string
+	var name, giver, user string
 	var kind int
 	var along link
 	for field := 1; field <= 7 && err == nil; field++ {
@@ -72,6 +71,8 @@ func decodeHead(payload string) (h head, err error) {
 			name, err = d.DecodeString()
 		case 4:
 			giver, err = d.DecodeString()
+		case 5:
+			user, err = d.DecodeString()
 		case 6:
 			along.at, err = d.DecodeInt64()
 		case 7:
@@ -81,7 +82,10 @@ func decodeHead(payload string) (h head, err error) {
 		}
 	}
 	var writers []uint64
-	if kind == copyKind && err == nil {
+	if kind == erasureKind {
+		along.to = membership.UserKey(user)
+	}
+	if (kind == copyKind || kind == erasureKind) && err == nil {
 		var fields []msgpack.RawMessage
 		if err = msgpack.Unmarshal([]byte(payload), &fields); err == nil {
 			err = msgpack.Unmarshal(fields[len(fields)-3], &writers)

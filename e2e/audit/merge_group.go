@@ -286,7 +286,7 @@ func (f *identityGroup) key(key membership.UserKey, log int, s *step) *keyAudit 
 		k = k.recreate(tl.cfg, tl.ruleSets[k.current], s.at, s.message.Seq)
 		k.refused, k.stranded = &f.refused, &f.stranded
 	}
-	if !k.ignores(s.body) {
+	if !k.ignores(s.body) && (s.body == nil || s.body.handOver == nil) {
 		k.lastMessageAt = s.at
 	}
 	f.keys[key] = k

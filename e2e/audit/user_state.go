@@ -171,6 +171,10 @@ func (k *keyAudit) place(at int64, seq uint64) {
 // that link instead.
 func (k *keyAudit) apply(s step) []transfer {
 	k.advanceTo(s.at)
+	if s.body.handOver != nil {
+		k.changeOwner(s.body.handOver)
+		return nil
+	}
 	if k.ignores(s.body) {
 		return nil
 	}

@@ -52,6 +52,24 @@ func (o *owner) eraseOwnerInFlight() {
 	}
 }
 
+// handOverOrder sometimes gives the guest's order with the latest transition to a user, as the erasure of a shared
+// device does first.
+func (w *world) handOverOrder() {
+	if w.entities == nil || w.produced%25 != 0 {
+		return
+	}
+	users := w.traffic.Users()
+	for _, t := range slices.Backward(w.bus.Transitions()) {
+		if t.Scope == generate.Order && t.AnonymousID != "" {
+			w.faults["order handed over"]++
+			to := membership.UserKey(users[w.produced/25%len(users)])
+			body := partition.EncodeHandOver(t.Key, session.WriterHash(membership.UserKey(t.AnonymousID)), to, (w.now+w.server)/millisecond)
+			w.bus.Append(partitionOf(string(t.Key)), partition.TransferMessage, membership.JSON, body)
+			return
+		}
+	}
+}
+
 // eraseOwned reports an erasure to the entities that the user's snapshot lists, as package bus does.
 func (w *world) eraseOwned(e partition.Erase, snapshot []byte) {
 	state, _ := partition.DecodeSnapshotState(snapshot) // the caller has decoded it
@@ -128,7 +146,7 @@ func (w *world) checkClaims(claims []audit.Claim) (out []audit.Difference) {
 			w.faults["owner replaced"]++
 		}
 		user, erasure := w.erasureOf(&c)
-		if user == "" || w.unverifiable[c.Entity] || w.unverifiable[c.Owner] || w.unverifiable[user] {
+		if user == "" || c.HandedOver || w.unverifiable[c.Entity] || w.unverifiable[c.Owner] || w.unverifiable[user] {
 			continue
 		}
 		reclaimed := slices.ContainsFunc(claims[i+1:], func(later audit.Claim) bool { return later.Entity == c.Entity && later.First })

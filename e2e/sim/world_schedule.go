@@ -70,6 +70,7 @@ func (w *world) produce() {
 	} else {
 		m = w.next()
 		w.produced++
+		w.handOverOrder()
 		if m.Fault != "" {
 			w.faults["message: "+m.Fault]++
 		}

@@ -16,6 +16,8 @@ import (
 type Owners struct {
 	// Keys are the users to erase: those to whom a server gave one of the addresses.
 	Keys []membership.UserKey `json:"-"`
+	// Entities are those that a server created for a guest with one of the addresses.
+	Entities []membership.UserKey `json:"-"`
 
 	Unmatched  []string             `json:"unmatched,omitempty" doc:"The addresses that no user has."`
 	Spared     []membership.UserKey `json:"spared,omitempty" doc:"Users who were not erased, because their address came through a public key and may be another person's. Check them, and erase them by key."`
@@ -42,21 +44,29 @@ func FindOwners(ctx context.Context, nc *nats.Conn, addresses []membership.UserK
 			return nil, control.Refusef(control.CodeInvalid, "address %d: %s; nobody was erased", i+1, r.Problem)
 		case r.More:
 			return nil, control.Refusef(control.CodeLimit, "address %d: more than %d users have it, so erase them by key; nobody was erased", i+1, node.MatchesMax)
+		case r.MoreEntities:
+			return nil, control.Refusef(control.CodeLimit, "address %d: more than %d entities have it, so erase by key; nobody was erased", i+1, node.EntityMatchesMax)
 		case len(trusted) > 1 && !shared:
 			return nil, control.Refusef(control.CodeConflict, "address %d: the users %q have it; erase one by key, or all with --shared (over HTTP, shared); nobody was erased", i+1, trusted)
-		case len(r.Users) == 0 && !r.MoreUntrusted:
+		case len(r.Users)+len(r.Entities) == 0 && !r.MoreUntrusted:
 			o.Unmatched = append(o.Unmatched, texts[i])
 		}
 		o.Keys, o.Spared, o.MoreSpared = append(o.Keys, trusted...), append(o.Spared, untrusted...), o.MoreSpared || r.MoreUntrusted
+		for _, m := range r.Entities {
+			if m.Trusted {
+				o.Entities = append(o.Entities, m.Key)
+			} else {
+				o.Spared = append(o.Spared, m.Key)
+			}
+		}
 	}
+	o.Entities = slices.Compact(slices.Sorted(slices.Values(o.Entities)))
 	o.Keys, o.Spared = slices.Compact(slices.Sorted(slices.Values(o.Keys))), slices.Compact(slices.Sorted(slices.Values(o.Spared)))
 	return o, nil
 }
 
-// Unspare records that a key was erased. It may have been spared for one address, and yet have another or be a
-// merged id.
-func (o *Owners) Unspare(key membership.UserKey) {
-	if i, ok := slices.BinarySearch(o.Spared, key); ok {
-		o.Spared = slices.Delete(o.Spared, i, i+1)
-	}
+// Unspare records that a key and its entities were erased. Each may have been spared for one address, and yet have
+// another, or belong to a user who has.
+func (o *Owners) Unspare(r *Result) {
+	o.Spared = slices.DeleteFunc(o.Spared, func(key membership.UserKey) bool { return key == r.Key || slices.Contains(r.Entities, key) })
 }

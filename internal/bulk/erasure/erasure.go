@@ -26,6 +26,8 @@ const partitionsAtOnce = 64
 // Request names the users to erase. Its functions may be nil, and are never called concurrently.
 type Request struct {
 	Keys []membership.UserKey
+	// Entities are erased first, so that each is found, although one of Keys may own it.
+	Entities []membership.UserKey
 	// Linked also erases the ids that were merged into Keys.
 	Linked bool
 	// Each receives the result of each id. Its error ends the erasure.
@@ -36,9 +38,11 @@ type Request struct {
 
 // Result is the outcome for one id.
 type Result struct {
-	Key    membership.UserKey `json:"key"`
-	Found  bool               `json:"found" doc:"Something was stored under the id. It is on the erasure list either way."`
-	Linked bool               `json:"linked,omitempty" doc:"The id was not named, but merged into one that was."`
+	Key      membership.UserKey   `json:"key"`
+	Found    bool                 `json:"found" doc:"Something was stored under the id. It is on the erasure list either way."`
+	Linked   bool                 `json:"linked,omitempty" doc:"The id was not named, but merged into one that was."`
+	Entities []membership.UserKey `json:"entities,omitempty" doc:"The owned entities that were erased with the id. A request with thousands may not name all."`
+	Spared   []membership.UserKey `json:"spared,omitempty" doc:"The merged id's entities that stay, because a sign-in had given them to another user."`
 }
 
 // Summary counts ids. Total is larger than Done if the erasure was interrupted.
@@ -46,17 +50,24 @@ type Summary struct{ Total, Done, Unknown, Linked int }
 
 // Erase erases users, however long that takes. It is idempotent: after an error, repeat it.
 func Erase(ctx context.Context, svc *control.Service, actor control.Actor, r *Request) (Summary, error) {
-	partitions, err := prepare(ctx, svc, r.Keys)
+	partitions, err := prepare(ctx, svc, slices.Concat(r.Keys, r.Entities))
 	if err != nil {
 		return Summary{}, err
 	}
 	e := &eraser{request: r, conn: svc.Conn(), nc: svc.Conn().NATS(), partitions: partitions}
-	entry := control.ErasureEntry(len(r.Keys))
+	e.named, e.spared = make(map[membership.UserKey]bool), make(map[membership.UserKey][]membership.UserKey)
+	entry := control.ErasureEntry(len(r.Keys) + len(r.Entities))
 	err = svc.Audited(ctx, actor, entry, func() error {
 		ctx := control.WithRecorded(ctx)
-		// The named users first: when they are erased, every link that they gave is stored.
-		err := e.erase(ctx, r.Keys, false)
-		if err == nil && r.Linked {
+		for _, entity := range r.Entities {
+			e.named[entity] = true
+		}
+		err := e.erase(ctx, r.Entities, false)
+		if err == nil {
+			// The named users before the merged ids: when they are erased, every link that they gave is stored.
+			err = e.erase(ctx, r.Keys, false)
+		}
+		if err == nil && r.Linked && len(r.Keys) > 0 {
 			err = e.eraseLinked(ctx, r.Keys)
 		}
 		entry.Detail += fmt.Sprintf(", %d linked, %d erased, %d unknown", e.Linked, e.Done-e.Unknown, e.Unknown)
@@ -125,9 +136,11 @@ type eraser struct {
 	conn       *bus.Conn
 	nc         *nats.Conn
 	partitions int
+	spared     map[membership.UserKey][]membership.UserKey // entities, by merged id
 
-	mu sync.Mutex // guards Summary and the request's functions while batches run
+	mu sync.Mutex // guards the rest, and the request's functions, while batches run
 	Summary
+	named map[membership.UserKey]bool // the entities that a result has named
 }
 
 func (e *eraser) erase(ctx context.Context, keys []membership.UserKey, linked bool) error {
@@ -180,7 +193,14 @@ func (e *eraser) eraseBatch(ctx context.Context, batch []membership.UserKey, lin
 		return nil
 	}
 	for _, key := range batch {
-		if err := e.request.Each(Result{Key: key, Found: !slices.Contains(result.Unknown, key), Linked: linked}); err != nil {
+		r := Result{Key: key, Found: !slices.Contains(result.Unknown, key), Linked: linked, Spared: e.spared[key]}
+		for _, entity := range result.Entities[key] {
+			if !e.named[entity] {
+				e.named[entity] = true
+				r.Entities = append(r.Entities, entity)
+			}
+		}
+		if err := e.request.Each(r); err != nil {
 			return err
 		}
 	}

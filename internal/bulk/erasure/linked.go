@@ -30,6 +30,11 @@ func (e *eraser) eraseLinked(ctx context.Context, users []membership.UserKey) er
 		}
 		levels = append(levels, level)
 	}
+	for _, id := range slices.Concat(levels...) {
+		if err := e.spareEntities(ctx, id, seen); err != nil {
+			return err
+		}
+	}
 	for _, level := range slices.Backward(levels) {
 		e.Linked += len(level)
 		if err := e.erase(ctx, level, true); err != nil {

@@ -50,15 +50,15 @@ func (c *call) erase(ctx context.Context, in *struct{ Body eraseRequest }) (*era
 		if err != nil {
 			return nil, err
 		}
-		if out.Owners, keys = *owners, owners.Keys; len(keys) == 0 {
+		if out.Owners, keys = *owners, owners.Keys; len(keys)+len(owners.Entities) == 0 {
 			return out, nil
 		}
 	}
 	_, err := erasure.Erase(ctx, c.Service, c.actor, &erasure.Request{
-		Keys: keys, Linked: in.Body.Linked,
+		Keys: keys, Entities: out.Entities, Linked: in.Body.Linked,
 		Each: func(r erasure.Result) error {
 			out.Erased = append(out.Erased, r)
-			out.Unspare(r.Key)
+			out.Unspare(&r)
 			return nil
 		},
 	})

@@ -1,0 +1,68 @@
+package node
+
+import (
+	"context"
+	"reflect"
+	"slices"
+
+	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/wire/address"
+)
+
+// A guest's order has the address and consent that the guest had when a server created it. The user who holds the
+// guest's history is taken for the buyer only if they have that address too. Otherwise they may be either person, so
+// what they refuse still counts, and nothing that they permit or that describes them does.
+
+// entityRequest returns the part of a request that an entity answers: its owner, and its own address and consent.
+func entityRequest(r *destination.RecipientRequest) *destination.RecipientRequest {
+	if r.Policy == nil {
+		return &destination.RecipientRequest{}
+	}
+	policy := *r.Policy
+	policy.Exclude = ""
+	return &destination.RecipientRequest{Channel: r.Channel, Policy: &policy}
+}
+
+// guestRecipient returns the recipient at an entity's own address, or nil if the message goes to the holder. path lists
+// the keys that the owner's history has passed, and ends with the holder if that is known. The first key has the slots.
+func guestRecipient(r *destination.RecipientRequest, entity *contact, path []*contact, holderKnown bool) *contact {
+	holder := path[len(path)-1]
+	if r.Policy == nil || outbound.IsBlank(entity.Address) || holderKnown && shareAddress(entity.Address, holder.Address, r.Policy.Region()) {
+		return nil
+	}
+	to := *path[0]
+	to.ofEntity = true
+	to.UserID, to.AnonymousID, to.Attributes = "", entity.AnonymousID, nil
+	to.Address, to.Member = entity.Address, holder.Member
+	to.Consents, to.OptedOut, to.GrantedAt = entity.Consents, entity.OptedOut, entity.GrantedAt
+	for _, c := range path {
+		to.Excluded = to.Excluded || c.Excluded
+		if c.WithdrawnAt > 0 && c.WithdrawnAt >= entity.GrantedAt {
+			to.Consents, to.OptedOut = false, true
+		}
+	}
+	return &to
+}
+
+// shareAddress reports whether two values of an address trait, which may be lists, have an address in common.
+func shareAddress(a, b any, region string) bool {
+	return slices.ContainsFunc(address.Items(a), func(one any) bool {
+		canonical := address.Canonical(one, region)
+		return slices.ContainsFunc(address.Items(b), func(other any) bool {
+			return reflect.DeepEqual(one, other) || (canonical != "" && canonical == address.Canonical(other, region))
+		})
+	})
+}
+
+// reread returns a recipient's current state. It is empty if the message no longer goes to that key.
+func (s *services) reread(ctx context.Context, r *destination.RecipientRequest, user *contact) (*contact, error) {
+	if !user.ofEntity {
+		return s.contact(ctx, r, user.key)
+	}
+	after, skip, err := s.owner(ctx, r)
+	if err == nil && (skip != "" || after.key != user.key || !after.ofEntity) {
+		return new(contact), nil
+	}
+	return after, err
+}

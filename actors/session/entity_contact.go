@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -13,7 +14,7 @@ import (
 // guestContact returns the traits that the copy of an event gives to an owned entity, or nil.
 func (st *step) guestContact(c *rules.Copy, e *rules.Event, eventTime int64) rules.Traits {
 	s := st.s
-	if e.Public || e.UserID != "" || s.userID != "" || !rules.Creates(c.Entity, e) {
+	if e.Public || e.UserID != "" || s.userID != "" || sharedid.Is(e.AnonymousID) || !rules.Creates(c.Entity, e) {
 		return nil
 	}
 	owned, firstWrite := s.owning().owned, eventTime

@@ -53,6 +53,7 @@ func TestServerGivesAGuestsOrderTheirAddresses(t *testing.T) {
 		"a user's order":                    {createdByPlacing, []string{`"userId":"ann",` + guestsTraits, `"userId":"ann",` + placed}, "map[]"},
 		"no creating event":                 {createdByPlacing, []string{placed, guest, shipped}, "map[]"},
 		"another guest's claim":             {createdByPlacing, []string{`"anonymousId":"e",` + ofOrder("Placed", 1), guest, placed}, "map[]"},
+		"an id of many guests":              {createdByPlacing, []string{`"anonymousId":"guest",` + guestsTraits, `"anonymousId":"guest",` + ofOrder("Placed", 1)}, "map[]"},
 		"a repeated order":                  {createdByPlacing, []string{guest, placed, next, placed}, guestsContact},
 		"a sign-in after the order":         {createdByPlacing, []string{guest, placed, signsIn}, guestsContact},
 		"an order from before a sign-in":    {createdByPlacing, []string{guest, signsIn, next, backdated + placed}, "map[]"},

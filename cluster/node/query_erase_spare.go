@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/partition"
@@ -37,9 +36,8 @@ func (s *services) spareQuery(r *spareRequest) (ownerQuery, error) {
 		}
 	}
 	return ownerQuery{key: r.Entity, serve: func(ctx context.Context, _ *actors.Node) (any, error) {
-		js, _ := jetstream.New(s.nc) // only an option can fail
 		body := partition.EncodeHandOver(r.Entity, session.WriterHash(r.From), r.To, s.node.conn.Now().UnixMilli())
-		if _, err := js.Publish(ctx, subject.Log(s.partition(ownerQuery{key: r.Entity}), subject.KindTransfers), body); err != nil {
+		if err := s.appendTransfer(ctx, r.Entity, body); err != nil {
 			return nil, fmt.Errorf("%w: spare an entity: %w", actors.ErrUnavailable, err)
 		}
 		return struct{}{}, nil

@@ -64,7 +64,8 @@ func (w *world) handOverOrder() {
 			w.faults["order handed over"]++
 			to := membership.UserKey(users[w.produced/25%len(users)])
 			body := partition.EncodeHandOver(t.Key, session.WriterHash(membership.UserKey(t.AnonymousID)), to, (w.now+w.server)/millisecond)
-			w.bus.Append(partitionOf(string(t.Key)), partition.TransferMessage, membership.JSON, body)
+			p := partitionOf(string(t.Key))
+			w.keyAt[logPlace{p, w.bus.Append(p, partition.TransferMessage, membership.JSON, body)}] = t.Key
 			return
 		}
 	}

@@ -139,7 +139,12 @@ func (q *userQuery) serve(a *partitionActor, ctx actor.Context) {
 	}
 	a.lastQueryID++
 	_, active := a.users[q.key]
-	a.pending[a.lastQueryID] = pendingQuery{caller: ctx.Sender(), query: q, read: a.machine.Status().Seq, active: active}
+	status := a.machine.Status()
+	revision := status.Revision
+	if status.Pending > 0 { // an interim revision lacks the edits that it has passed
+		revision = status.Pending - 1
+	}
+	a.pending[a.lastQueryID] = pendingQuery{caller: ctx.Sender(), query: q, read: status.Seq, revision: revision, active: active}
 	if q.erase {
 		a.feed(ctx, partition.Forget{Key: q.key, ID: a.lastQueryID})
 		return
@@ -184,6 +189,8 @@ type pendingQuery struct {
 	query  *userQuery // nil for a reconciliation
 	read   uint64     // the partition's position when the query arrived
 	active bool       // the user's actor was running before the query, which may start it
+	// revision is the newest one whose edits were all active then.
+	revision uint64
 }
 
 func (a *partitionActor) takePending(id uint64) pendingQuery {

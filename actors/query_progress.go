@@ -36,6 +36,8 @@ type Contact struct {
 	Progress Progress `json:"progress"`
 	session.Contact
 	Erased int64 `json:"erased,omitempty"` // see [Inspection.Erased]
+	// Revision is the newest revision of the definitions whose edits all apply to the key.
+	Revision uint64 `json:"revision,omitempty"`
 }
 
 // Contact is [Node.UserProgress] that also reads the key's state, in the same step. The errors are those
@@ -46,7 +48,7 @@ func (n *Node) Contact(ctx context.Context, key membership.UserKey, seq uint64, 
 		if !ok {
 			return fmt.Errorf("%w: require %q or exclude %q", ErrAudience, q.Audience, q.Exclude)
 		}
-		found := Contact{Progress: CaughtUp, Contact: contact, Erased: m.Erased}
+		found := Contact{Progress: CaughtUp, Contact: contact, Erased: m.Erased, Revision: m.revision}
 		if m.Blocked { // a sync may still name them as an owner
 			found.Erased = membership.Never
 		}

@@ -54,7 +54,7 @@ func (s *services) caughtUp(ctx context.Context, r *destination.CaughtUpRequest)
 	switch {
 	case err != nil && !retryable(err):
 		return nil, err
-	case err != nil || user.Progress == actors.PartitionBehind:
+	case err != nil || user.Progress == actors.PartitionBehind, user.Progress == actors.CaughtUp && user.Revision < r.Revision:
 		response.Behind = destination.BehindPartition
 	case user.Progress == actors.UserBehind:
 		response.Behind = destination.BehindUser

@@ -166,7 +166,7 @@ func (s *services) contact(ctx context.Context, r *destination.RecipientRequest,
 		q.Address, q.Consent, q.Exclude = p.Address.Trait, p.Consent, p.Exclude
 	}
 	found, err := s.readContact(ctx, key, q)
-	if err != nil || found.Progress != actors.CaughtUp {
+	if err != nil || found.Progress != actors.CaughtUp || found.Revision < r.Revision {
 		return nil, cmp.Or(err, errBehind)
 	}
 	return found, nil

@@ -25,6 +25,7 @@ var (
 	outages = flag.Int("outages", 1, "destinations of BenchmarkBacklogMemory")
 	idlers  = flag.Int("idle", 20, "destinations of BenchmarkIdle")
 	samples = flag.Int("samples", 200, "transitions of BenchmarkLatency")
+	guests  = flag.Int("guests", 200, "open entries beside which BenchmarkLatency/guests measures")
 )
 
 // fill stores entries directly, which is much faster than deciding them. Each carries
@@ -74,15 +75,31 @@ func BenchmarkBatches(b *testing.B) {
 // BenchmarkLatency measures from an event's ingestion to a trigger's request, at 200 events
 // a second. That includes the decision, so it bounds the time from the transition.
 func BenchmarkLatency(b *testing.B) {
-	b.Run("known", func(b *testing.B) {
-		triggerLatency(b, false, func(id string) usher.Event { return usher.Event{Event: "Product Added", UserID: id} })
-	})
+	known := func(id string) usher.Event { return usher.Event{Event: "Product Added", UserID: id} }
+	b.Run("known", func(b *testing.B) { triggerLatency(b, false, 0, known) })
 	b.Run("anonymous", func(b *testing.B) {
-		triggerLatency(b, false, func(id string) usher.Event { return usher.Event{Event: "Product Added", AnonymousID: id} })
+		triggerLatency(b, false, 0, func(id string) usher.Event { return usher.Event{Event: "Product Added", AnonymousID: id} })
 	})
-	b.Run("limit", func(b *testing.B) {
-		triggerLatency(b, true, func(id string) usher.Event { return usher.Event{Event: "Product Added", UserID: id} })
-	})
+	b.Run("limit", func(b *testing.B) { triggerLatency(b, true, 0, known) })
+	b.Run("guests", func(b *testing.B) { triggerLatency(b, true, *guests, known) })
+}
+
+// enterUnreachable gives the campaign "push" open entries of guests, which it then checks at its full rate.
+func enterUnreachable(s *site, n int) {
+	s.Helper()
+	const stepMax = 10_000 // so that no single wait is long
+	entered := 0
+	for some := range slices.Chunk(names("visitor-", n), stepMax) {
+		for _, id := range some {
+			s.must(s.client.PublishAsync(s.Context(), usher.Event{Event: "Product Added", AnonymousID: id}))
+		}
+		s.must(s.client.Flush(s.Context()))
+		entered += len(some)
+		s.await("push", func(s *destination.Status) bool { return s.SkippedTotal() == uint64(entered) && s.Pending == 0 })
+	}
+	if got := s.funnel("cart").Open; got != n {
+		s.Fatalf("open entries: got %d, want %d", got, n)
+	}
 }
 
 // signUp makes users reachable, each with four merged devices, and waits for all merges.
@@ -103,7 +120,7 @@ func signUp(s *site, users ...string) {
 	}
 }
 
-func triggerLatency(b *testing.B, limit bool, event func(id string) usher.Event) {
+func triggerLatency(b *testing.B, limit bool, unreachable int, event func(id string) usher.Event) {
 	b.Helper()
 	s := startNode(b, b.TempDir(), func(c *node.Config) { c.Installation.Partitions = 16 })
 	s.applyCart()
@@ -121,6 +138,9 @@ func triggerLatency(b *testing.B, limit bool, event func(id string) usher.Event)
 	}
 	s.add("warm-up")
 	<-latencies
+	if unreachable > 0 {
+		enterUnreachable(s, unreachable)
+	}
 	var all []time.Duration
 	for b.Loop() {
 		users := names(fmt.Sprint("r", len(all), "u"), *samples)

@@ -232,8 +232,11 @@ func (s *Service) dateResources(ctx context.Context, actor Actor, plan *Plan) (e
 		return nil
 	}
 	var pending Pending
-	if slices.ContainsFunc(plan.writes, func(w resourceWrite) bool { return w.item.Change == Added }) {
+	if slices.ContainsFunc(plan.writes, func(w resourceWrite) bool { return w.item.Change == Added || w.item.Change == Changed }) {
 		if pending, err = s.pending(ctx, plan.Definitions.Revision); err != nil {
+			return err
+		}
+		if err := s.bindRules(ctx, plan, pending); err != nil {
 			return err
 		}
 	}

@@ -37,6 +37,7 @@ type Resource struct {
 	// Start precedes Created if a change of the resource's audiences was being applied then. It is
 	// when that change was stored, so a mirror that starts there gets all of its transitions.
 	Start   time.Time `json:"start,omitzero"`
+	Rule    Rule      `json:"rule,omitzero" doc:"Set if a definition that it reads was being changed when it was stored."`
 	Updated time.Time `json:"updated"`
 	By      string    `json:"by,omitempty"`
 }

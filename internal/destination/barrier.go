@@ -27,6 +27,8 @@ type CaughtUpRequest struct {
 	Key usher.UserKey `json:"key"`
 	// Anonymous also checks the other partitions, whose logs may merge the key into a user or hold an entity's events.
 	Anonymous bool `json:"anonymous,omitempty"`
+	// Revision, if set, is a revision of the definitions that must be active in the key's partition.
+	Revision uint64 `json:"revision,omitempty"`
 }
 
 // CaughtUp is the response on [SubjectCaughtUp].

@@ -3,7 +3,6 @@ package destination
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/usher-audiences/usher/internal/control"
@@ -31,7 +30,8 @@ func (r *RecipientRequest) SlotUntil(now time.Time) int64 {
 
 // messageID identifies a destination's message in the slots of its recipient.
 func (f *filter) messageID(d *delivery) string {
-	return digest(fmt.Sprintln(f.cfg.Name, d.subject, d.N, d.At.UnixMilli()))
+	r := d.identity()
+	return digest(fmt.Sprintln(f.cfg.Name, r.subject, r.N, r.At.UnixMilli()))
 }
 
 // reserve takes the slot that a verdict needs, if any. After a refusal, the next attempt finds the reason.
@@ -73,44 +73,4 @@ func (s *Service) channelOf(ctx context.Context, name string) (*control.Resource
 		return new(control.Resource), nil
 	}
 	return channel, err
-}
-
-// channelRate spaces the requests of a node's destinations on one channel. Any node may run any of them, so each
-// node has an equal part of the channel's rate.
-type channelRate struct {
-	mu    sync.Mutex
-	nodes int // that can be sending at once
-	pacer pacer
-}
-
-func (s *Service) rateOf(channel string) *channelRate {
-	rate, _ := s.rates.LoadOrStore(channel, &channelRate{nodes: 1})
-	return rate.(*channelRate)
-}
-
-// shareRates divides the channels' rates among the nodes. It restarts nothing.
-func (s *Service) shareRates(all []*stored) {
-	running := map[*channelRate]int{}
-	for _, d := range all {
-		if d.rate != nil && !d.state.Paused {
-			running[d.rate]++
-		}
-	}
-	nodes := max(len(s.peers()), 1)
-	for rate, destinations := range running {
-		rate.mu.Lock()
-		rate.nodes = min(destinations, nodes)
-		rate.mu.Unlock()
-	}
-}
-
-// start is [pacer.start] for a channel's limit. The caller holds c.mu, but not when it calls refund.
-func (c *channelRate) start(now time.Time, limit float64) (refund func()) {
-	c.pacer.limit = limit / float64(c.nodes)
-	undo := c.pacer.start(now)
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		undo()
-	}
 }

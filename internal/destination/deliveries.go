@@ -49,7 +49,15 @@ type Delivery struct {
 	Outcome     Outcome              `json:"outcome" enum:"pending,delivered,skipped,failed" doc:"A failed delivery is a dead letter."`
 	SettledAt   time.Time            `json:"settledAt,omitzero" doc:"When it was delivered, was skipped or failed."`
 	Reason      string               `json:"reason,omitempty" doc:"The skip reason, or the error."`
+	OpenUntil   time.Time            `json:"openUntil,omitzero" doc:"For a campaign's skipped entry that is still open: until when it is tried again."`
 	Exit        *Exit                `json:"exit,omitempty" doc:"For the skip reason left: the exit that cancelled the trigger."`
+}
+
+func (v *Delivery) setOutcome(e *logEntry, open openRule) {
+	v.Outcome, v.Reason, v.SettledAt = e.Outcome, e.Reason, time.UnixMilli(e.settled).UTC()
+	if until := open.until(e); until > 0 {
+		v.OpenUntil = time.UnixMilli(until).UTC()
+	}
 }
 
 // Exit is the transition that ended a membership.
@@ -165,7 +173,7 @@ func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*re
 	for _, r := range own {
 		v := Delivery{Destination: d.Destination.Name, Key: r.Key, Audience: r.Audience, Type: r.Type, At: r.At, Outcome: OutcomePending}
 		if e, recorded := entries[r.seq]; recorded {
-			v.Outcome, v.Reason, v.SettledAt = e.Outcome, e.Reason, time.UnixMilli(e.settled).UTC()
+			v.setOutcome(&e, d.openRule(s.conn.Now()))
 		} else if r.seq <= at.settled || r.stored.Before(at.since) || d.Destination.Mode == preset.Trigger && r.Type != usher.Entered {
 			continue
 		}

@@ -2,6 +2,7 @@ package destination
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -89,6 +90,10 @@ type delivery struct {
 	onlyCurrent bool
 	// initial is set if the transition is older than its destination.
 	initial bool
+	// reopened is set for the retry of an open entry, which is acknowledged already.
+	reopened *openEntry
+	// inPlaceOf is the guest's entry that a campaign sends this one for, or nil.
+	inPlaceOf *record
 
 	waitingSince time.Time // for the other half of an identity merge
 	busy         bool      // in a request
@@ -102,6 +107,9 @@ type delivery struct {
 	parts  *parts // nil unless it takes several requests
 	unused *Slot  // that the current attempt has taken
 }
+
+// identity returns the transition whose ID the delivery has.
+func (d *delivery) identity() *record { return cmp.Or(d.inPlaceOf, d.record) }
 
 // Skip is the reason why a transition was not sent.
 type Skip string
@@ -130,6 +138,8 @@ const (
 
 	// skipIgnored is for transitions that the destination never sends. It is not counted.
 	skipIgnored Skip = "ignored"
+	// skipSignedIn closes a guest's open entry, which keeps its reason: the user's entry takes its place.
+	skipSignedIn Skip = "signed_in"
 )
 
 // Skips returns every reason that is counted.
@@ -150,6 +160,8 @@ func (s Skip) unreachable() bool {
 type outcome struct {
 	*delivery
 	skip Skip
+	// openFor is for how many milliseconds after its time a skipped entry stays open, or 0.
+	openFor int64
 	// failure is stored with the dead letter, where erasure cannot reach it. It
 	// must not quote the transition or the response.
 	failure string

@@ -24,7 +24,7 @@
 // then two a second. Without one it takes a failed user, with backoff up to 30 seconds.
 //
 // A newly pinned engine briefly shortens the consumer's ack wait, to collect
-// everything that is unacknowledged. An engine that is idle for 5 seconds releases
+// everything that is unacknowledged. An engine that is idle for 5 seconds, without open entries, releases
 // the pin and leaves one long pull request, so the next transition pins a node. It
 // polls again only when the cluster's nodes change.
 package destination

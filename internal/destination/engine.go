@@ -21,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/retry"
 )
@@ -66,6 +67,7 @@ type Config struct {
 
 	host *host        // nil for a webhook
 	rate *channelRate // nil without a channel
+	rule control.Rule // zero for a webhook
 }
 
 // Engine delivers to one destination.
@@ -97,7 +99,7 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 	}
 	e := &Engine{
 		cfg: cfg, nc: nc, js: js, durable: cfg.durable(),
-		filter: &filter{cfg: d, read: streamReader(nc)},
+		filter: &filter{cfg: d, rule: cfg.rule, read: streamReader(nc)},
 		log:    cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)).With("destination", d.Name),
 	}
 	e.windowMax.Store(pendingMax)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/gap"
 	"github.com/usher-audiences/usher/internal/wire/pause"
@@ -20,6 +21,7 @@ const freshFor = 100 * time.Millisecond
 // filter decides whether a transition is sent.
 type filter struct {
 	cfg   *preset.Config
+	rule  control.Rule
 	joins bool // the receiver merges anonymous IDs into users
 	read  reader
 	// keyFields are the carried fields by which a mirror's receiver finds a person, if not by ID.
@@ -34,6 +36,8 @@ type filter struct {
 	// readSwitch lets a trigger obey a pause that its node has yet to notice. It is nil for a webhook and a redrive.
 	readSwitch func(context.Context) (pause.Switch, error)
 
+	// scheduler is that of a campaign's current term, or nil.
+	scheduler  atomic.Pointer[scheduler]
 	readDenied atomic.Bool
 	skipUntil  atomic.Int64 // the switch's SkipUntil in Unix milliseconds; 0 or less for none
 }
@@ -44,6 +48,8 @@ type verdict struct {
 	to   *Recipient // of send, if it was read
 	skip Skip
 	wait time.Duration
+
+	optedOut bool // with skip
 }
 
 // onArrival returns the reason to skip a transition that needs no look-up.
@@ -67,7 +73,7 @@ func (f *filter) onArrival(r *record) Skip {
 // ineligible returns why an entry's cause or age rules out a trigger.
 func (f *filter) ineligible(entry *record) Skip {
 	switch {
-	case entry.Cause == usher.CauseRuleChanged:
+	case entry.Cause == usher.CauseRuleChanged, entry.Version < f.rule.Version:
 		return SkipRuleChanged
 	case entry.Cause == usher.CauseReconciled:
 		return SkipReconciled
@@ -168,7 +174,8 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 	}
 	entry := d.record
 	for range mergeChainMax + gap.Kept { // each merge and each changed value is a step
-		if err := f.barrier(ctx, CaughtUpRequest{Key: entry.Key, Anonymous: entry.UserID == "" || entry.Scope != ""}); err != nil {
+		request := CaughtUpRequest{Key: entry.Key, Anonymous: entry.UserID == "" || entry.Scope != "", Revision: f.rule.Revision}
+		if err := f.barrier(ctx, request); err != nil {
 			return verdict{}, err
 		}
 		last, erased, err := f.latest(ctx, entry)

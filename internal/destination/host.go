@@ -1,6 +1,9 @@
 package destination
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // A node's destinations share about 64 MB: payloadBudget for the bodies of pending
 // transitions, and about 750 bytes for each transition of windowBudget.
@@ -9,11 +12,15 @@ const (
 	windowBudget  = 64 << 10
 	// windowMin is the window that a destination has whatever the others use.
 	windowMin = 128
+	// openBudget is how many open entries a node keeps, at 56 bytes each. Its campaigns have equal shares.
+	openBudget = 250_000
 )
 
 // host holds the resources that a node's stored destinations share. A webhook has none: its nil host grants
 // everything.
 type host struct {
+	campaigns atomic.Int64 // for which the node has the pin
+
 	mu       sync.Mutex
 	payloads int // bytes
 	windows  int // transitions
@@ -21,6 +28,9 @@ type host struct {
 }
 
 func newHost() *host { return &host{wakeup: make(chan struct{})} }
+
+// openShare returns how many open entries a campaign may keep.
+func (h *host) openShare() int { return openBudget / int(max(h.campaigns.Load(), 1)) }
 
 // keepPayload reserves memory for a body. Without it, the body is read again for each attempt.
 func (h *host) keepPayload(size int) bool {

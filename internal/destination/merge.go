@@ -15,6 +15,7 @@ import (
 // The trigger of a moved membership is always its original entry. If that is
 // still undelivered at the merge, the user's entry is sent in its place, and
 // otherwise the user's entry is skipped, unless the original could reach nobody.
+// The retry of a guest's open entry never follows a merge, so only one of the two can be sent.
 
 const (
 	// mergeWindow is the most time between the storing of an exit and of the entry
@@ -87,6 +88,8 @@ func (f *filter) mergeEntry(ctx context.Context, d *delivery) (verdict, error) {
 	switch {
 	case err != nil:
 		return verdict{}, err
+	case exit == nil && d.reopened != nil: // its first attempt has waited
+		return send, nil
 	case exit == nil && last != nil && last.Type == usher.Entered:
 		return await(d, mergeWait, send), nil
 	case exit == nil:
@@ -98,7 +101,7 @@ func (f *filter) mergeEntry(ctx context.Context, d *delivery) (verdict, error) {
 }
 
 // afterGuest lets a user's entry take the place of a guest's that was skipped as anonymous, or for lack of an address
-// or consent.
+// or consent. On a channel it closes the guest's entry and uses its ID, because an attempt may have preceded the skip.
 func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (verdict, error) {
 	send, merged := verdict{send: d.record}, verdict{skip: SkipMerged}
 	original, err := f.read(ctx, query{Seq: exit.predecessor})
@@ -111,6 +114,10 @@ func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (ver
 	case original == nil:
 		return send, nil
 	case !f.cfg.KnownOnly:
+		if s := f.scheduler.Load(); s != nil && s.holds(original) { // it may be in a request
+			return verdict{}, errBehind
+		}
+		f.outcomes.flush(ctx)
 		found, err := f.outcomes.find(ctx, []*record{original})
 		ended, known := found[original.seq]
 		if err != nil || !known { // the outcome is about to be stored, or the original is pending and sends this entry
@@ -118,6 +125,12 @@ func (f *filter) afterGuest(ctx context.Context, d *delivery, exit *record) (ver
 		}
 		if !Skip(ended.Reason).unreachable() {
 			return merged, nil
+		}
+		if ended.OpenFor > 0 {
+			f.outcomes.add(outcome{delivery: &delivery{record: original}, skip: Skip(ended.Reason)})
+		}
+		if f.cfg.Channel != "" {
+			d.inPlaceOf = original
 		}
 	}
 	if skip := f.ineligible(original); skip != "" {
@@ -137,6 +150,8 @@ func (f *filter) continuation(ctx context.Context, d *delivery, entry *record) (
 		return f.afterChange(ctx, d, exit)
 	case !exit.isMerge(usher.Exited):
 		return left, nil
+	case d.reopened != nil && exit.UserID == "":
+		return verdict{skip: skipSignedIn}, nil
 	}
 	last, err := f.otherSide(ctx, exit)
 	if err != nil {

@@ -82,6 +82,8 @@ type outcomeLog struct {
 	log            *slog.Logger
 	added          chan struct{} // has a value while entries wait
 
+	flushing sync.Mutex // held during a flush
+
 	mu        sync.Mutex
 	unflushed []logEntry
 }
@@ -106,9 +108,9 @@ func (l *outcomeLog) add(outcomes ...outcome) {
 		case o.skip == skipIgnored || o.skip == SkipErased || o.At.IsZero() || len(l.unflushed) >= unflushedMax:
 			continue
 		case o.skip != "":
-			e.ending = ending{OutcomeSkipped, string(o.skip)}
+			e.ending = ending{Outcome: OutcomeSkipped, Reason: string(o.skip), OpenFor: o.openFor, Guest: o.openFor > 0 && o.UserID == ""}
 		case o.failure != "":
-			e.ending = ending{OutcomeFailed, o.failure}
+			e.ending = ending{Outcome: OutcomeFailed, Reason: o.failure}
 		}
 		l.unflushed = append(l.unflushed, e)
 		notify(l.added)
@@ -141,14 +143,26 @@ func (l *outcomeLog) start(ctx context.Context) (stop func()) {
 	}
 }
 
-// flush stores the added entries. After a failure it keeps those that it has not stored.
-func (l *outcomeLog) flush(ctx context.Context) {
+// sync returns when the added entries are stored. It gives up after callTimeout, so that a log which cannot be
+// written stops no campaign.
+func (l *outcomeLog) sync(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for !l.flush(ctx) && retry.Sleep(ctx, flushEvery) == nil {
+		continue
+	}
+}
+
+// flush stores the added entries, and reports whether it has. After a failure it keeps those that it has not stored.
+func (l *outcomeLog) flush(ctx context.Context) bool {
+	l.flushing.Lock()
+	defer l.flushing.Unlock()
 	l.mu.Lock()
 	entries := l.unflushed
 	l.unflushed = nil
 	l.mu.Unlock()
 	if len(entries) == 0 {
-		return
+		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -165,6 +179,7 @@ func (l *outcomeLog) flush(ctx context.Context) {
 		l.unflushed = l.unflushed[:min(len(l.unflushed), unflushedMax)]
 		notify(l.added)
 	}
+	return err == nil
 }
 
 // store writes sorted entries, and returns those that it did not reach.

@@ -23,9 +23,9 @@ func TestPageRoundTrip(t *testing.T) {
 	t.Parallel()
 	entries := deliveredEntries(10, pageEntries)
 	for i := range 2 * pageReasonsMax {
-		entries[i].ending = ending{OutcomeFailed, fmt.Sprint("error ", i)}
+		entries[i].ending = ending{Outcome: OutcomeFailed, Reason: fmt.Sprint("error ", i)}
 	}
-	entries[500].ending = ending{OutcomeSkipped, string(SkipLeft)}
+	entries[500].ending = ending{Outcome: OutcomeSkipped, Reason: string(SkipNoAddress), OpenFor: 3_600_000, Guest: true}
 	data := encodePage(10, entries)
 	for i := pageReasonsMax; i < 2*pageReasonsMax; i++ {
 		entries[i].Reason = ""

@@ -18,6 +18,9 @@ var errPageDamaged = errors.New("a page of delivery outcomes is damaged")
 type ending struct {
 	Outcome Outcome `json:"outcome"`
 	Reason  string  `json:"reason,omitempty"`
+	// OpenFor is for how many milliseconds after its time a skipped entry is tried again. Guest lowers its priority.
+	OpenFor int64 `json:"openFor,omitempty"`
+	Guest   bool  `json:"guest,omitempty"`
 }
 
 // logEntry is the outcome of one transition. It names no user.

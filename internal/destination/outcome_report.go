@@ -34,6 +34,7 @@ type Entry struct {
 type EntryOutcome struct {
 	Outcome Outcome
 	Skip    Skip
+	Open    bool  // the skipped entry is still tried again
 	Settled int64 // Unix milliseconds, of a delivery or a failure
 }
 
@@ -42,8 +43,9 @@ type Outcomes struct {
 	Name string
 	Mode preset.Mode
 
-	log *outcomeLog
-	at  position
+	log  *outcomeLog
+	at   position
+	open openRule
 }
 
 // OutcomesOf returns the outcomes of each stored destination of an audience, in order of name.
@@ -61,7 +63,10 @@ func (s *Service) OutcomesOf(ctx context.Context, of *audience.Definition) ([]Ou
 		if err != nil {
 			return nil, fmt.Errorf("destination %s: %w", d.Destination.Name, err)
 		}
-		outcomes[i] = Outcomes{Name: d.Destination.Name, Mode: cmp.Or(d.Destination.Mode, preset.Mirror), log: s.outcomeLog(d.durable()), at: at}
+		outcomes[i] = Outcomes{
+			Name: d.Destination.Name, Mode: cmp.Or(d.Destination.Mode, preset.Mirror),
+			log: s.outcomeLog(d.durable()), at: at, open: d.openRule(s.conn.Now()),
+		}
 		wait = max(wait, 2*flushEvery-max(0, s.conn.Now().Sub(at.lastAck)))
 	}
 	// An outcome is stored shortly after its acknowledgement, and would look unrecorded until then.
@@ -86,7 +91,7 @@ func (o *Outcomes) Each(ctx context.Context, entries []Entry, visit func(entry i
 		j, found := slices.BinarySearchFunc(page, logEntry{seq: e.Seq}, bySequence)
 		switch found = found && page[j].at == e.At; {
 		case found && page[j].Outcome == OutcomeSkipped:
-			visit(i, EntryOutcome{Outcome: OutcomeSkipped, Skip: Skip(page[j].Reason)})
+			visit(i, EntryOutcome{Outcome: OutcomeSkipped, Skip: Skip(page[j].Reason), Open: o.open.until(&page[j]) > 0})
 		case found:
 			visit(i, EntryOutcome{Outcome: page[j].Outcome, Settled: page[j].settled})
 		case e.Changed && o.Mode == preset.Trigger:
@@ -166,10 +171,9 @@ func (s *Service) Activity(ctx context.Context, name string) (*Activity, error) 
 			return nil, err
 		}
 		if r != nil && r.At.UnixMilli() == e.at {
-			a.Recent = append(a.Recent, Delivery{
-				Destination: name, Key: r.Key, Audience: r.Audience, Type: r.Type, At: r.At,
-				Outcome: e.Outcome, Reason: e.Reason, SettledAt: time.UnixMilli(e.settled).UTC(),
-			})
+			v := Delivery{Destination: name, Key: r.Key, Audience: r.Audience, Type: r.Type, At: r.At}
+			v.setOutcome(&e, d.openRule(s.conn.Now()))
+			a.Recent = append(a.Recent, v)
 		}
 	}
 	return a, nil

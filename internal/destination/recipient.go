@@ -32,6 +32,8 @@ type RecipientRequest struct {
 	Require usher.AudienceKey `json:"require,omitempty"`
 	// Attributes asks for the recipient's attributes.
 	Attributes bool `json:"attributes,omitempty"`
+	// Revision is as in a [CaughtUpRequest].
+	Revision uint64 `json:"revision,omitempty"`
 	// Channel, its Policy, the Message's ID and the time at which it Entered are passed only within a node, because
 	// subscribers may use the subject.
 	Channel string         `json:"-"`
@@ -87,6 +89,7 @@ func (f *filter) addressed(ctx context.Context, d *delivery, entry *record) (ver
 	v, userID := verdict{send: entry}, entry.UserID
 	if request, needed := recipientRequest(f.cfg, f.attributes, &entry.summary); needed {
 		request.Message, request.Entered = f.messageID(d), d.At
+		request.Revision = f.rule.Revision
 		to, err := f.recipient(ctx, request)
 		switch {
 		case err != nil:
@@ -94,7 +97,7 @@ func (f *filter) addressed(ctx context.Context, d *delivery, entry *record) (ver
 		case to.Behind:
 			return verdict{}, errBehind
 		case to.Skip != "":
-			return verdict{skip: to.Skip}, nil
+			return verdict{skip: to.Skip, optedOut: to.OptedOut}, nil
 		}
 		v.to, userID = to, to.UserID
 	}

@@ -34,19 +34,24 @@ func (e *Engine) filterSubjects() []string {
 	if d.RemoveErased {
 		all = append(all, subject.Removals(e.durable))
 	}
+	if e.cfg.campaign() {
+		all = append(all, e.summonsSubject())
+	}
 	return all
 }
 
-// followEdit makes an existing consumer read removals, or no longer.
+// followEdit makes an existing consumer read removals or summonses, or no longer.
 func (e *Engine) followEdit(ctx context.Context, c jetstream.Consumer) (jetstream.Consumer, error) {
 	cfg := c.CachedInfo().Config
-	if slices.Contains(cfg.FilterSubjects, subject.Removals(e.durable)) == e.cfg.Destination.RemoveErased {
+	removals := slices.Contains(cfg.FilterSubjects, subject.Removals(e.durable))
+	summonses := slices.Contains(cfg.FilterSubjects, e.summonsSubject())
+	if removals == e.cfg.Destination.RemoveErased && summonses == e.cfg.campaign() {
 		return c, nil
 	}
 	cfg.FilterSubject, cfg.FilterSubjects = "", e.filterSubjects()
 	c, err := e.js.UpdateConsumer(ctx, subject.StreamTransitions, cfg)
 	if err != nil {
-		return nil, fmt.Errorf("apply on_erasure: %w", err)
+		return nil, fmt.Errorf("change the consumer's subjects: %w", err)
 	}
 	return c, nil
 }

@@ -104,6 +104,7 @@ func (t *tally) settle(outcomes []outcome) {
 		for _, o := range outcomes {
 			switch {
 			case o.skip == skipIgnored:
+			case o.skip != "" && o.reopened != nil: // its first skip was counted
 			case o.skip != "":
 				if c.Skipped == nil {
 					c.Skipped = make(map[Skip]uint64)

@@ -52,6 +52,7 @@ func (s *scheduler) perform(ctx context.Context, r *request) {
 	started := time.Now()
 	var result preset.Result
 	if len(p.items) > 0 {
+		s.announce(started)
 		result = s.sender.Write(ctx, p.items)
 	}
 	s.release(ctx, r.batch, p.send, &result)
@@ -87,7 +88,7 @@ func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 	for i, v := range s.check(ctx, batch) {
 		d := batch[i]
 		if v.send == nil && v.skip != "" {
-			s.skip(&p, d, v.skip)
+			s.skip(&p, d, v)
 			continue
 		}
 		if v.send != nil {
@@ -116,15 +117,15 @@ func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 // consent of a user who signs up, or the event that gives an entity its owner.
 const recipientWait = 10 * time.Second
 
-func (s *scheduler) skip(p *plan, d *delivery, why Skip) {
-	unreachable := why.unreachable() || why == SkipAnonymous
+func (s *scheduler) skip(p *plan, d *delivery, v verdict) {
+	unreachable := v.skip.unreachable() || v.skip == SkipAnonymous
 	incomplete := d.MergedWith != "" || d.UserID+d.AnonymousID == ""
 	if s.filter.cfg.Mode == preset.Trigger && unreachable && incomplete && time.Since(d.stored).Abs() < recipientWait {
 		d.due = time.Now().Add(retryWaitMin)
 		p.later = append(p.later, d)
 		return
 	}
-	p.settled = append(p.settled, outcome{delivery: d, skip: why})
+	p.settled = append(p.settled, s.skipped(d, v))
 }
 
 func (s *scheduler) check(ctx context.Context, batch []*delivery) []verdict {
@@ -179,12 +180,12 @@ func (s *scheduler) examine(ctx context.Context, d *delivery) (verdict, error) {
 // encode uses the delivery's own ID even if a later entry is sent in its place,
 // so that the receiver can deduplicate the two.
 func (s *scheduler) encode(d *delivery, send *record, to *Recipient) (preset.Item, error) {
-	t, err := d.transition()
+	t, err := d.identity().transition()
 	if err != nil {
 		return preset.Item{}, errUnreadable
 	}
 	id := t.ID()
-	if send != d.record {
+	if send != d.identity() {
 		if t, err = send.transitionAs(id); err != nil {
 			return preset.Item{}, errUnreadable
 		}
@@ -213,7 +214,7 @@ func (s *scheduler) unencoded(ctx context.Context, p *plan, d *delivery, send *r
 			p.later = append(p.later, d)
 			return
 		case name == "" || d.initial:
-			s.skip(p, d, SkipNoAddress)
+			s.skip(p, d, verdict{skip: SkipNoAddress})
 			return
 		}
 		err = fmt.Errorf("the address reads data.%s, which version %d of %s does not carry: correct the map, then redrive",

@@ -55,6 +55,7 @@ func (s *Service) Run(ctx context.Context) {
 		r.running.Go(func() { s.control.Watch(ctx, kind, func([]control.Resource) { notify(changed) }) })
 	}
 	r.running.Go(func() { s.volunteer(ctx) })
+	r.running.Go(func() { s.shareRates(ctx) })
 	poll, sweep := time.NewTicker(switchPollEvery), time.NewTicker(sweepEvery)
 	defer poll.Stop()
 	defer sweep.Stop()
@@ -69,7 +70,7 @@ func (s *Service) Run(ctx context.Context) {
 			r.sweep(ctx)
 		case <-poll.C:
 		}
-		r.noticeChanges(changed)
+		r.noticeChanges()
 		if len(r.workers) > 0 {
 			if latest, err := s.conn.Records(pause.Records).Latest(ctx); err == nil && latest != switched {
 				switched, stale = latest, true
@@ -79,14 +80,12 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// noticeChanges wakes the idle destinations after a reconnection, or when nodes join or leave, which also changes
-// their parts of the channels' rates.
-func (r *runner) noticeChanges(changed chan struct{}) {
+// noticeChanges wakes the idle destinations after a reconnection, or when nodes join or leave.
+func (r *runner) noticeChanges() {
 	peers, reconnects := r.peers(), r.conn.NATS().Stats().Reconnects
 	if reconnects != r.reconnects || !slices.Equal(peers, r.lastPeers) {
 		r.lastPeers, r.reconnects = peers, reconnects
 		r.host.wake()
-		notify(changed)
 	}
 }
 
@@ -96,7 +95,6 @@ func (r *runner) reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.shareRates(all)
 	before := r.workers
 	r.workers = make(map[string]*worker, len(all))
 	for _, d := range all {

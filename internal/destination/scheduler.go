@@ -42,6 +42,7 @@ type scheduler struct {
 	settle func(context.Context, []outcome)
 	// refused, if set, is called when this node may not send to the destination.
 	refused func(error)
+	open    *openEntries // nil unless it runs a campaign's consumer
 	tally   *tally
 	log     *slog.Logger
 
@@ -93,6 +94,13 @@ func (s *scheduler) add(deliveries ...*delivery) {
 		}
 	}
 	s.signal()
+}
+
+// holds reports whether a transition is in its user's lane.
+func (s *scheduler) holds(r *record) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.lanes[r.Key], func(d *delivery) bool { return d.seq == r.seq })
 }
 
 // dropDisplaced removes and returns the deliveries that the stream is sure to have dropped in

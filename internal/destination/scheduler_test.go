@@ -130,6 +130,9 @@ func (r *rig) move(key string, cause usher.Cause, mergedWith string) {
 		`{"type":%q,"audience":"cart","key":%q,"userId":%q,"n":%d,"position":"%d-%d-0","at":%q,"cause":%q,"mergedWith":%q}`,
 		[]usher.TransitionType{usher.Exited, usher.Entered}[n%2], key, userID, n, now.UnixMilli(), seq, now.Format(time.RFC3339Nano), cause, mergedWith))
 	stored.predecessor = predecessor
+	if userID == "" {
+		stored.AnonymousID = key
+	}
 	r.stream[seq], r.last[subject] = stored, stored
 	r.mu.Unlock()
 	d := &delivery{record: stored, arrived: now}

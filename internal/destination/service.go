@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -44,6 +45,7 @@ type ServiceConfig struct {
 // Service runs and manages the stored destinations. Statuses, Pause and Resume
 // also work on an operator's connection; Run and Redrive are for nodes.
 type Service struct {
+	id      string // in announcements
 	conn    *bus.Conn
 	js      jetstream.JetStream
 	control *control.Service
@@ -54,7 +56,7 @@ type Service struct {
 	log     *slog.Logger
 	parsed  parseCache
 	listed  atomic.Pointer[listing]
-	rates   sync.Map // a *channelRate by channel
+	rates   sync.Map // a *channelRate by its name
 
 	recipient func(context.Context, RecipientRequest) (*Recipient, error)
 }
@@ -62,6 +64,7 @@ type Service struct {
 // NewService returns a service. It starts nothing.
 func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 	s := &Service{conn: conn, peers: cfg.Peers, recipient: cfg.Recipient, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
+	s.id = rand.Text()
 	s.js, _ = jetstream.New(conn.NATS()) // only an option can fail
 	s.control = control.New(conn, control.Config{Logger: s.log})
 	s.history = &history{definitions: conn.Definitions(), versions: make(map[usher.AudienceKey][]*version)}
@@ -87,7 +90,7 @@ type stored struct {
 }
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
-	d = &stored{Config: Config{host: s.host}, updated: r.Updated}
+	d = &stored{Config: Config{host: s.host, rule: r.Rule}, updated: r.Updated}
 	channel, err := s.channelOf(ctx, r.Channel)
 	if err != nil {
 		return nil, err
@@ -101,7 +104,7 @@ func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err
 	d.Revision = fmt.Sprintf("%d-%d", r.Version, d.state.At.UnixNano())
 	if r.Channel != "" {
 		d.Revision += fmt.Sprint("-", channel.Version)
-		d.rate = s.rateOf(r.Channel)
+		d.rate = s.rateOf(&d.Destination)
 	}
 	return d, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -33,6 +34,8 @@ type subscription struct {
 	logGap   rate.Sometimes
 	repull   rate.Sometimes
 	running  sync.WaitGroup
+	// closedUpTo is a sequence up to which a campaign has no open entry.
+	closedUpTo atomic.Uint64
 
 	mu       sync.Mutex
 	term     *term // nil on standby
@@ -162,6 +165,9 @@ func (s *subscription) schedule(t *term, d *delivery) {
 			skip = skipIgnored
 		}
 	}
+	if d.subject == s.summonsSubject() {
+		skip = skipIgnored
+	}
 	if skip == "" {
 		t.scheduler.add(d)
 		return
@@ -174,9 +180,14 @@ func (s *subscription) schedule(t *term, d *delivery) {
 	_ = s.nc.Publish(d.reply, o.acknowledgement()) // if lost, it is redelivered and skipped again
 }
 
-// settle acknowledges the outcomes of a request.
+// settle records and acknowledges the outcomes of a request.
 func (s *subscription) settle(ctx context.Context, outcomes []outcome) {
 	s.outcomes.add(outcomes...)
+	s.complete(ctx, outcomes)
+}
+
+// complete acknowledges deliveries, and removes them from the term.
+func (s *subscription) complete(ctx context.Context, outcomes []outcome) {
 	if s.acknowledge(ctx, outcomes) != nil {
 		return // the term is over, and the next one sends them again
 	}

@@ -112,7 +112,8 @@ func (s *subscription) poll(ctx context.Context) (idle bool, err error) {
 	if unpinned && (pending || info.NumWaiting == 0) { // the waiting request may be lost
 		s.repull.Do(func() { notify(s.puller.again) })
 	}
-	return unpinned && !pending && info.NumWaiting > 0, nil
+	idle = unpinned && !pending && info.NumWaiting > 0
+	return idle && !s.summon(ctx, info), nil
 }
 
 // retire ends a node's term if it has been idle, and holds nothing that the next term would
@@ -122,7 +123,7 @@ func (s *subscription) retire(info *jetstream.ConsumerInfo, asked time.Time) boo
 	if s.cfg.host == nil || t == nil || t.scheduler == nil {
 		return false
 	}
-	if len(t.held) > 0 || info.NumPending > 0 || info.NumAckPending > 0 {
+	if len(t.held) > 0 || info.NumPending > 0 || info.NumAckPending > 0 || !t.scheduler.open.idle() {
 		t.busy = asked
 	}
 	if asked.Sub(t.busy) < idleAfter || !t.scheduler.rested(asked) || s.report(t) != info.Config.Metadata[reportKey] {
@@ -203,8 +204,10 @@ func (s *subscription) activate(ctx context.Context, t *term, info *jetstream.Co
 		s.schedule(t, t.held[seq])
 	}
 	ctx, t.stop = context.WithCancel(ctx)
+	stopRetries := s.retryOpen(ctx, t, info)
 	s.running.Go(func() {
 		t.scheduler.run(ctx)
+		stopRetries()
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.stopping--

@@ -52,6 +52,7 @@ type Stages struct {
 	Skipped     map[destination.Skip]int `json:"skipped" doc:"By the reason of the latest skip, except no_address."`
 	Earlier     int                      `json:"earlier" doc:"They entered before the destination was added, or there is none."`
 
+	Open       int `json:"open" doc:"Not a stage: the skipped users, and those without an address, whose entry is still tried again."`
 	Deliveries int `json:"deliveries" doc:"Not a stage: the delivered entries, of which a user can have several."`
 	Converted  int `json:"converted" doc:"Not a stage: the delivered users who have converted."`
 }
@@ -74,6 +75,7 @@ const (
 type result struct {
 	stage stage
 	skip  destination.Skip
+	open  bool // some entry is still tried again
 }
 
 func resultOf(o destination.EntryOutcome) result {
@@ -89,17 +91,19 @@ func resultOf(o destination.EntryOutcome) result {
 	case o.Outcome == destination.OutcomeEarlier:
 		return result{stage: earlier}
 	case o.Skip == destination.SkipNoAddress:
-		return result{stage: noAddress}
+		return result{stage: noAddress, open: o.Open}
 	case o.Skip == destination.SkipMerged:
-		return result{merged, o.Skip}
+		return result{stage: merged, skip: o.Skip}
 	}
-	return result{skipped, o.Skip}
+	return result{skipped, o.Skip, o.Open}
 }
 
 func (r *result) improve(other result) {
+	open := r.open || other.open
 	if other.stage >= r.stage {
 		*r = other
 	}
+	r.open = open
 }
 
 // Read returns an audience's funnel. The error wraps [bus.ErrUnknownAudience] if there is no such
@@ -234,7 +238,11 @@ func (r *Report) addDelivery(p *population, treated []int32, timely []stage) {
 func (s *Stages) count(p *population, users []int32, results []result, others int) {
 	s.Skipped, s.Unrecorded = make(map[destination.Skip]int), others
 	for _, u := range users {
-		switch r := results[u]; r.stage {
+		r := results[u]
+		if r.open && r.stage <= noAddress {
+			s.Open++
+		}
+		switch r.stage {
 		case delivered:
 			if s.Delivered++; p.users[u].converted {
 				s.Converted++

@@ -95,6 +95,9 @@
       {:else}
         No entry is stored as of {time(report.to)}.
       {/if}
+      {#if stages.open}
+        Still open: {count(stages.open, noun)}. Their message is sent if the missing address or consent arrives in time.
+      {/if}
       {#if report.lift}Holdouts and conversions are as of {time(report.lift.asOf)}.{/if}
       {#if report.lift?.goal}
         Also converted so far: {number(report.convertedTreated - stages.converted)} without a delivery{report.lift

@@ -23,8 +23,9 @@
   const all = $derived((found.value ?? []).flatMap((batch) => batch.deliveries).sort(newestFirst))
   let most = $state(page)
 
-  function why({ outcome, reason = '', exit }: Delivery): string {
+  function why({ outcome, reason = '', exit, openUntil }: Delivery): string {
     if (outcome !== 'skipped') return quoted(reason)
+    if (openUntil) return `${skipReason(reason)}. Still open: tried again until ${when(Date.parse(openUntil), live.now)}`
     if (!exit) return skipReason(reason)
     const what = exit.event && !byTime(exit.cause) ? exit.event : cause(exit.cause)
     return `${what} at ${when(Date.parse(exit.at), live.now)}, before the message was sent`

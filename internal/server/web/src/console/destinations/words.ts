@@ -99,6 +99,8 @@ const skips: Record<string, string> = {
   superseded: 'A later entry or exit replaced it',
   discarded: 'An operator skipped it',
   no_address: 'No verified address. Send it from your server or a source',
+  bad_address: 'The vendor cannot use the address. A phone number may lack its country code',
+  suppressed: 'The address is blocked, as after a bounce or a complaint',
   not_required_member: 'Not in the audience under “Only to members of”',
   no_consent: 'Has not agreed to these messages, or has opted out',
   excluded: 'On the channel’s “Never send to” list',

@@ -5,8 +5,10 @@
   import '../manage/manage.css'
   import { messageOf } from '../manage/request.svelte'
   import TextField from '../manage/TextField.svelte'
+  import { rest } from '../rest'
   import { person } from '../route.svelte'
   import { short } from '../words'
+  import AddressRecord from './AddressRecord.svelte'
   import IndexedTraits from './IndexedTraits.svelte'
   import { pending, search } from './search.svelte'
 
@@ -17,6 +19,7 @@
   let text = $state('')
   let status = $state('')
   let found = $state.raw<{ address: string; isKey: boolean; result: Schemas['AddressResult'] }>()
+  let record = $state.raw<Schemas['SuppressRecord']>()
   let running: AbortController | undefined
 
   $effect(() => {
@@ -30,7 +33,7 @@
   async function start(address: string) {
     running?.abort()
     const { signal } = (running = new AbortController())
-    ;[text, found, status] = [address, undefined, 'Searching…']
+    ;[text, found, record, status] = [address, undefined, undefined, 'Searching…']
     try {
       await find(address, signal)
     } catch (error) {
@@ -39,14 +42,29 @@
   }
 
   async function find(address: string, signal: AbortSignal) {
-    const [user, result] = await Promise.all([question('session', { key: address }, signal), matches(address, signal)])
+    const [user, result, refusals] = await Promise.all([
+      question('session', { key: address }, signal),
+      matches(address, signal),
+      recordOf(address, signal),
+    ])
+    record = refusals
     const isKey = user.seq > 0
     const users = result?.users.filter((m) => m.key !== address) ?? []
-    if (isKey && !users.length) location.hash = person(address)
-    else if (!isKey && users.length === 1 && users[0]!.trusted) location.hash = person(users[0]!.key)
-    else if (!result) status = 'No user has this ID, and addresses cannot be found until their traits are indexed.'
+    // A user's page does not show the record, so a refusal keeps the results open.
+    const refused = record?.blockedAt || record?.optOuts || record?.lists
+    if (!refused && isKey && !users.length) location.hash = person(address)
+    else if (!refused && !isKey && users.length === 1 && users[0]!.trusted) location.hash = person(users[0]!.key)
+    else if (!result && !isKey)
+      status = 'No user has this ID, and addresses cannot be found until their traits are indexed.'
     else
       [found, status] = [{ address, isKey, result: { ...result, users } }, isKey || users.length ? '' : nobody(address)]
+  }
+
+  /** Returns nothing if the record is empty. */
+  async function recordOf(address: string, signal: AbortSignal) {
+    const body = { addresses: [address] }
+    const { records } = await rest<Schemas['AddressRecords']>('POST', 'suppressions/search', body, signal)
+    return records.find((r) => Object.keys(r).length)
   }
 
   const nobody = (address: string) =>
@@ -96,6 +114,7 @@
       </ul>
       {#if found.result.more || found.result.moreUntrusted}<p class="quiet">More users have this address.</p>{/if}
     {/if}
+    {#if record}<AddressRecord {record} />{/if}
   </form>
   <IndexedTraits />
 </div>

@@ -100,13 +100,14 @@
   {:else if done}
     <p class="notice" role="status">
       Uploaded {count(done.ids, 'ID')}: {number(done.added)} added, {number(done.removed)} removed.
+      {#if done.addresses}Addresses listed: {number(done.addresses)}.{/if}
       <a href={audience(key)}>Open the audience</a>
     </p>
   {:else}
     <form class="card panel" onsubmit={upload}>
       <p class="quiet">
         The listed users become the members of an audience until you upload the list again. Use the user IDs that your
-        events send, not anonymous IDs.
+        events send. For a do-not-contact list, use addresses: they also hold for guests and future customers.
       </p>
       <div class="fields">
         {#if !existing}
@@ -143,6 +144,7 @@
       {#if checked}
         <p role="status">
           <b>{count(checked.ids, 'ID')}</b>{checked.ids ? `, beginning with ${checked.sample.join(', ')}` : ''}.
+          {#if checked.addresses}Addresses: {number(checked.addresses)}.{/if}
           {#if checked.duplicates}{count(checked.duplicates, 'duplicate')} ignored.{/if}
         </p>
         {#if checked.replaces}
@@ -157,7 +159,7 @@
         <p class="failure" role="alert">{error}</p>
       {/each}
       <div class="actions">
-        <button class="button main" disabled={!checked?.ids || uploading.busy}>
+        <button class="button main" disabled={!(checked?.ids || checked?.addresses) || uploading.busy}>
           {uploading.busy ? 'Uploading' : checked?.replaces ? 'Replace the list' : 'Upload the list'}
         </button>
         <a class="button" href={existing ? audience(existing) : '#/'}>Cancel</a>

@@ -13,6 +13,8 @@ type ContactQuery struct {
 	// With a Channel, Address and Consent name traits, Exclude an optional audience, and Message a [rules.Slot].
 	Channel, Address, Consent, Message string
 	Exclude                            membership.AudienceKey
+	// Notes names a further channel, whose slots are listed in [Contact.Noted].
+	Notes string
 }
 
 // Contact is the part of a key's state that a trigger reads before it sends.
@@ -40,6 +42,8 @@ type Contact struct {
 	Slots    int   `json:"slots,omitempty"`
 	HasSlot  bool  `json:"hasSlot,omitempty"` // one of them is the message's
 	Applied  int64 `json:"applied,omitempty"` // see [Session.Applied]
+
+	Noted []string `json:"noted,omitempty"` // the messages of the slots of [ContactQuery.Notes]
 	// OptedOut is set if a withdrawal has replaced a grant. GrantedAt is the date of a grant that could undo an
 	// opt-out, or 0.
 	OptedOut  bool  `json:"optedOut,omitempty"`
@@ -83,6 +87,7 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 		}
 		c.Slots, c.HasSlot = s.usage(q.Channel, q.Message, now)
 		c.Applied = applied
+		c.Noted = s.slotMessages(q.Notes, now)
 	}
 	if q.Attributes {
 		ev.Begin(state, s.key, s.set, s.idle)

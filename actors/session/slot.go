@@ -46,6 +46,16 @@ func (s *Session) usage(channel, message string, now int64) (used int, held bool
 	return used, held
 }
 
+// slotMessages returns the messages that have a slot of a channel at an instant.
+func (s *Session) slotMessages(channel string, now int64) (messages []string) {
+	for _, slot := range s.owning().slots {
+		if slot.Channel == channel && slot.Until > now {
+			messages = append(messages, slot.Message)
+		}
+	}
+	return messages
+}
+
 // handOverSlots moves all of the key's slots to the user who gets its history. Their times do not matter, because a
 // message that was sent while the link was on its way has reached the same person.
 func (st *step) handOverSlots(l rules.Link, outgoing route) {

@@ -26,6 +26,9 @@ type Draft struct {
 	MovesOnly bool `json:"movesOnly,omitempty"`
 	// Quick lets a preview job end with an estimate, marked rough, if counting a large installation takes over 4 s.
 	Quick bool `json:"quick,omitempty"`
+	// Channel names a stored channel. A member then also lacks a draft's carried fields if the channel cannot use their
+	// address, or does not have their consent.
+	Channel string `json:"channel,omitempty"`
 }
 
 // previewRequest is the request on usher.preview, for a draft's impact on one partition. Each partition is a
@@ -117,6 +120,9 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 			return nil, draftError(err)
 		}
 		f.draft, f.spread = r.Draft, spread
+	}
+	if f.preview.Reachable, err = s.reachable(ctx, r.Channel); err != nil {
+		return nil, err
 	}
 	if r.Estimate {
 		return f.preview.Estimate(ctx, r.Partition)

@@ -170,6 +170,9 @@ func (s *services) countAll(ctx context.Context, r *previewRequest, c *previewJo
 	if err != nil {
 		return err
 	}
+	if preview.Reachable, err = s.reachable(ctx, r.Channel); err != nil {
+		return err
+	}
 	var limit time.Duration
 	if r.Quick {
 		limit = quickCountMax

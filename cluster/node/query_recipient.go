@@ -5,18 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors"
-	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/destination/outbound"
-	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -58,55 +51,21 @@ func (s *services) recipient(ctx context.Context, r destination.RecipientRequest
 		skip = user.skip(&r)
 	}
 	if skip != "" {
-		return &destination.Recipient{Skip: skip}, nil
+		return &destination.Recipient{Skip: skip, OptedOut: user != nil && user.OptedOut}, nil
 	}
 	to := &destination.Recipient{UserID: user.UserID, AnonymousID: user.AnonymousID, Attributes: user.Attributes}
 	if r.Policy != nil {
-		to.Attributes, to.Slot = preset.WithAddress(user.Attributes, user.Address), s.slot(&r, user)
+		return s.channelRecipient(ctx, &r, user, to)
 	}
 	return to, nil
 }
 
-// skip decides whether a person gets a message, and returns the first reason against it.
+// skip returns the reason against a person that does not depend on a channel.
 func (c *contact) skip(r *destination.RecipientRequest) destination.Skip {
-	switch {
-	case r.Require != "" && !c.Member:
+	if r.Require != "" && !c.Member {
 		return destination.SkipNotRequiredMember
-	case r.Policy == nil:
-		return ""
-	case outbound.IsBlank(c.Address):
-		return destination.SkipNoAddress
-	case r.Policy.Consent != preset.NoConsent && !c.Consents:
-		return destination.SkipNoConsent
-	case c.Excluded:
-		return destination.SkipExcluded
-	case r.Policy.Limit > 0 && c.Slots >= r.Policy.Limit && !c.HasSlot:
-		return destination.SkipLimitReached
 	}
 	return ""
-}
-
-// slot returns a message's slot, or nil if its channel has no limit. It is taken and released in the user's log.
-func (s *services) slot(r *destination.RecipientRequest, user *contact) *destination.Slot {
-	if r.Policy.Limit == 0 {
-		return nil
-	}
-	reserve := func(ctx context.Context, until int64) error {
-		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-		defer cancel()
-		js, _ := jetstream.New(s.nc) // only an option can fail
-		body := partition.EncodeReservation(user.key, user.Applied, rules.Slot{Channel: r.Channel, Message: r.Message, Until: until}, r.Policy.Limit)
-		_, err := js.Publish(ctx, subject.Log(s.partition(ownerQuery{key: user.key}), subject.KindTransfers), body)
-		return err
-	}
-	take := func(ctx context.Context) (bool, error) {
-		if err := reserve(ctx, r.SlotUntil(s.node.conn.Now())); err != nil {
-			return false, fmt.Errorf("reserve a slot of the channel's limit: %w", err)
-		}
-		after, err := s.reread(ctx, r, user)
-		return err == nil && after.HasSlot && after.skip(r) == "", err
-	}
-	return &destination.Slot{Held: user.HasSlot, Take: take, Release: func(ctx context.Context) error { return reserve(ctx, 0) }}
 }
 
 // owner returns the user who now has the history from which an entity got its owner. On a shared device,
@@ -164,6 +123,7 @@ func (s *services) contact(ctx context.Context, r *destination.RecipientRequest,
 	q := session.ContactQuery{Audience: r.Require, Attributes: r.Attributes, Channel: r.Channel, Message: r.Message}
 	if p := r.Policy; p != nil {
 		q.Address, q.Consent, q.Exclude = p.Address.Trait, p.Consent, p.Exclude
+		q.Notes = unregisteredChannel
 	}
 	found, err := s.readContact(ctx, key, q)
 	if err != nil || found.Progress != actors.CaughtUp || found.Revision < r.Revision {

@@ -170,7 +170,7 @@ func (s *services) listen(m *memberTerm) error {
 	maps.Copy(answers, memberHandlers(m.actors))
 	for _, route := range []ownerRoute{
 		inspectRoute(), s.explainRoute(), s.erasureRoute(), memberRoute(), reconcileRoute(), s.unsavedRoute(), s.transitionProgressRoute(),
-		profileRoute(false), profileRoute(true), s.transferProgressRoute(), s.contactRoute(), addressesRoute(), s.addressRecordRoute(),
+		profileRoute(false), profileRoute(true), s.transferProgressRoute(), s.contactRoute(), addressesRoute(), s.addressRecordRoute(), guestRoute(),
 	} {
 		answers[route.name] = route.handler(func(ctx context.Context, q ownerQuery, _ []byte) (any, error) { return s.local(ctx, m, q) })
 	}

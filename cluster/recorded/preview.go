@@ -25,6 +25,9 @@ import (
 // Like a partition's new owner, it restores the snapshots and replays the rest of the log. It then changes
 // the rules.
 type Preview struct {
+	// Reachable, if set, makes [Forecast.Missing] also count the members for whom it is false at an instant.
+	Reachable func(user *session.Session, now int64) bool
+
 	installation *Installation
 	history      *History
 	drafts       []*audience.Definition

@@ -208,6 +208,12 @@ func (v *Preview) countMissing(run *dryrun.Run) {
 			if m.Shadow || carrying[m.Audience] == nil {
 				continue
 			}
+			if v.Reachable != nil && !v.Reachable(s, v.forecast.At) {
+				for _, field := range carrying[m.Audience].Carry {
+					v.forecast.addMissing(Missing{Audience: m.Audience, Field: field.Name, Members: 1})
+				}
+				continue
+			}
 			for _, field := range s.EmptyFields(ev, v.forecast.At, m.Audience) {
 				one := Missing{Audience: m.Audience, Field: field.Name, Members: 1}
 				if field.Public {

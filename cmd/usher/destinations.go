@@ -99,6 +99,9 @@ func listDestinations(term *terminal, all []destination.Status) {
 			term.print("%s: skipped without an address: %d; the field had no value when the user entered: it was not set, not yet carried, or set by a sender that the field does not trust; "+
 				"a trait from a public key needs a visitor token, or from_pages: true to accept any sender", s.Name, n)
 		}
+		if n := s.Skipped[destination.SkipBadAddress]; n > 0 {
+			term.print("%s: skipped with an address that the channel %s cannot use: %d; phone numbers without a country code need its address.region", s.Name, s.Channel, n)
+		}
 		if s.LastError != "" {
 			term.print("%s: last error, at %s: %s", s.Name, instant(s.LastErrorAt.UnixMilli()), oneLine(s.LastError))
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
-// Slot is a message's place within its recipient's limit. Each attempt takes it, after every other check. An attempt
+// Slot is a message's place within the limit of its recipient and of their address. Each attempt takes it, after every other check. An attempt
 // that surely delivered nothing releases it, unless it was Held before: an earlier attempt, also of another node,
 // may then have delivered the message.
 type Slot struct {
@@ -36,7 +36,11 @@ func (f *filter) messageID(d *delivery) string {
 
 // reserve takes the slot that a verdict needs, if any. After a refusal, the next attempt finds the reason.
 func (d *delivery) reserve(ctx context.Context, v verdict) (verdict, error) {
-	if v.to == nil || v.to.Slot == nil {
+	if v.to == nil {
+		return v, nil
+	}
+	d.unregister = v.to.Unregister
+	if v.to.Slot == nil {
 		return v, nil
 	}
 	if !v.to.Slot.Held {
@@ -48,14 +52,21 @@ func (d *delivery) reserve(ctx context.Context, v verdict) (verdict, error) {
 	return v, nil
 }
 
-// release frees the slots that an attempt has taken and surely not used. If that fails they expire.
+// release frees the slots that an attempt has taken and surely not used, and records a token that the vendor no longer
+// knows. If that fails, the slots expire and the token is tried once more.
 func (s *scheduler) release(ctx context.Context, batch, sent []*delivery, result *preset.Result) {
 	for i, d := range sent {
 		if !result.Undelivered(i, len(sent)) {
 			d.unused = nil
 		}
+		if result.Unregistered && d.unregister != nil && d.parts != nil {
+			if err := d.unregister(ctx, d.parts.current); err != nil {
+				s.warn(d, err)
+			}
+		}
 	}
 	for _, d := range batch {
+		d.unregister = nil // it holds the recipient's state
 		if d.unused == nil {
 			continue
 		}

@@ -106,6 +106,8 @@ type delivery struct {
 
 	parts  *parts // nil unless it takes several requests
 	unused *Slot  // that the current attempt has taken
+	// unregister is the current attempt's [Recipient.Unregister].
+	unregister func(context.Context, string) error
 }
 
 // identity returns the transition whose ID the delivery has.

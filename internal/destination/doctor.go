@@ -102,6 +102,7 @@ func (s *Status) findings() []bus.Finding {
 		add(bus.Warning, fmt.Sprintf("entries are expiring: the oldest has waited %v, and max_age is %v", s.Lag(), audience.Millis(s.maxAge.Milliseconds())),
 			"to send them late, raise max_age before delivery resumes")
 	}
+	findings = append(findings, s.badAddressFindings()...)
 	if s.DeadLetters > 0 {
 		add(bus.Warning, fmt.Sprintf("dead letters: %d", s.DeadLetters), "fix the cause, then run "+redrive+"; or drop them with "+discard)
 	}

@@ -57,6 +57,8 @@ type Recipient struct {
 	Attributes usher.Values `json:"attributes,omitempty"`
 	// Slot is set on a channel with a limit.
 	Slot *Slot `json:"-"`
+	// Unregister is set on a channel. It records that the vendor no longer knows one of the recipient's tokens.
+	Unregister func(ctx context.Context, token string) error `json:"-"`
 }
 
 func askRecipient(ctx context.Context, nc *nats.Conn, r RecipientRequest) (*Recipient, error) {

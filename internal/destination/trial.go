@@ -14,12 +14,17 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/destination/preset/klaviyo"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// sampleUser is the user of an invented transition.
-const sampleUser = "usher-test"
+const (
+	// sampleUser is the user of an invented transition.
+	sampleUser = "usher-test"
+	// sampleNumber is the address of a dry run that needs a phone number. Its range is reserved for fiction.
+	sampleNumber = "+12025550100"
+)
 
 // TestOptions select the transition of a test request.
 type TestOptions struct {
@@ -92,7 +97,14 @@ func (o *TestOptions) address(cfg *preset.Config) error {
 	if o.Key != "" || !o.DryRun && !slices.Contains(listed, to) { // a vendor would give the key's profile the test address
 		return control.Refusef(control.CodeInvalid, "a test on channel %s is an invented entry, and goes only to the test_addresses that an administrator has listed: %q", cfg.Channel, listed)
 	}
-	o.Attributes = preset.WithAddress(o.Attributes, to)
+	value, usable := cfg.Policy.Usable(to)
+	switch {
+	case !usable && !o.DryRun:
+		return control.Refusef(control.CodeInvalid, "the test is skipped as %s: %q is no complete %s; %s", SkipBadAddress, to, cfg.Policy.Kind, badAddressRemedy)
+	case !usable && cfg.Policy.Kind == preset.PhoneNumber, len(listed) == 0 && cfg.Policy.Address.Field == klaviyo.PhoneField:
+		value = sampleNumber
+	}
+	o.Attributes = preset.WithAddress(o.Attributes, value)
 	return nil
 }
 

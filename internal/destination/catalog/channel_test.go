@@ -47,6 +47,7 @@ func TestBadChannelsAndCampaignsAreRefused(t *testing.T) {
 		{mailURL + "consent: none, address: email", review, "{trait: email}, must be a mapping"},
 		{mailURL + "consent: none, address: {trait: [a]}", review, "trait must be text"},
 		{mailURL + "consent: none, address: {trait: a, field: a..b}", review, "field must be a path"},
+		{mailURL + "consent: none, address: {trait: a, region: UK}", review, "such as US or GB"},
 		{mailURL + "address: {trait: email}", review, "consent: is required"},
 		{mailURL + "address: {trait: email}, consent: news", review, `unknown consent "news"`},
 		{mailPolicy, review, "url: is required"},
@@ -108,6 +109,40 @@ func TestChannelsSupplyTheAddress(t *testing.T) {
 		item, err := encoder.EncodeFor("id", &entry, preset.WithAddress(nil, "A"))
 		if got := string(item.Split()[0].Body); err != nil || !strings.Contains(got, c[2]) || cfg.MaxAge != time.Hour {
 			t.Errorf("channel {%s}: got %s, max_age %v, %v; want %s, 1h", c[0], got, cfg.MaxAge, err, c[2])
+		}
+	}
+}
+
+func TestChannelsSendOnlyWhatTheirVendorCanUse(t *testing.T) {
+	t.Parallel()
+	const (
+		sms      = mailURL + "consent: none, credentials: '${KEY}', to: klaviyo, address: {trait: phone, field: profile.phone_number"
+		national = "(415) 555-0101"
+	)
+	var entry usher.Transition
+	testutil.Must(t, json.Unmarshal([]byte(`{"type":"entered","audience":"review","key":"ann","userId":"ann","position":"1-1-0"}`), &entry))
+	for _, c := range []struct{ channel, address, want string }{ // want is empty for a skip
+		{mailChannel, "n/a", "n/a"},
+		{mailChannel, "+1 415 555 0101", "+1 415 555 0101"},
+		{vendor + "klaviyo", "Ann@example.com", "Ann@example.com"},
+		{vendor + "klaviyo", "n/a", ""},
+		{vendor + "braze", "+14155550101", ""},
+		{vendor + "segment", "ann@", ""},
+		{sms + "}", national, ""},
+		{sms + "}", "+1 " + national, "+14155550101"},
+		{sms + ", region: us}", national, "+14155550101"},
+		{sms + "}, map: {profile: {location: {country: US}}}", national, "+14155550101"},
+		{sms + "}, map: {profile: {location: {country: {formula: '\"US\"'}}}}", national, "+14155550101"},
+		{sms + "}, map: {profile: {location: {country: {formula: '\"US\"'}}}}", "n/a", ""},
+	} {
+		cfg, err := joined(c.channel, "audience: review")
+		testutil.Must(t, err)
+		encoder, err := Encoder(cfg)
+		testutil.Must(t, err)
+		value, usable := cfg.Policy.Usable(c.address)
+		item, err := encoder.EncodeFor("id", &entry, preset.WithAddress(nil, value))
+		if sent := usable && err == nil; sent != (c.want != "") || !strings.Contains(string(item.Body), c.want) {
+			t.Errorf("%q on channel {%s}: got %s, usable: %t, %v; want %q", c.address, c.channel, item.Body, usable, err, c.want)
 		}
 	}
 }

@@ -19,7 +19,7 @@ const (
 // Region returns the country in which the channel reads a phone number without a country code, or "".
 func (p *Policy) Region() string { return cmp.Or(p.Address.Region, p.Country) }
 
-// Usable returns the value that the channel sends for an address, and false if the vendor cannot use it. A phone
+// Usable returns the value that the channel sends for an address, and whether the vendor can use it. A phone
 // number is sent in E.164 if the vendor needs that, or the channel has a region.
 func (p *Policy) Usable(value any) (any, bool) {
 	canonical := address.Canonical(value, p.Region())
@@ -28,10 +28,8 @@ func (p *Policy) Usable(value any) (any, bool) {
 	switch {
 	case p.Kind == EmailAddress:
 		return value, isEmail
-	case p.Kind == PhoneNumber:
-		return canonical, isNumber
-	case isNumber && p.Address.Region != "":
+	case isNumber && (p.Kind == PhoneNumber || p.Address.Region != ""):
 		return canonical, true
 	}
-	return value, true
+	return value, p.Kind == AnyAddress
 }

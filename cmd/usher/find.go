@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/bulk/known"
+	"github.com/usher-audiences/usher/internal/bulk/suppress"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/wire/address"
 )
@@ -27,7 +28,10 @@ orders and other owned entities that hold the address follow the users.
 Case is ignored, as are the spaces and punctuation of a phone number. One
 without a country code matches its international form only if a --region is set.
 A match is untrusted if the address came through a public key, or is only the
-user's ID.`,
+user's ID.
+
+What channels know of the address itself goes to standard error: a block, its
+opt-outs, its lists and its recent messages. That needs no index.`,
 		Example: `  usher find --index email,phone --region US
   usher find ann@example.com '+1 (415) 555-0100'`,
 		Args: cobra.ArbitraryArgs,
@@ -88,7 +92,16 @@ func printAddressIndex(ctx context.Context, term *terminal, svc *control.Service
 }
 
 func findUsers(ctx context.Context, term *terminal, svc *control.Service, addresses []string) error {
+	records, err := suppress.Records(ctx, svc, addresses)
+	if err != nil {
+		return err
+	}
 	results, err := known.ByAddress(ctx, svc.Conn().NATS(), addresses, false)
+	if err != nil || !term.asJSON {
+		for i := range records {
+			sayRecord(term, oneLine(addresses[i]), &records[i])
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -102,7 +115,8 @@ func findUsers(ctx context.Context, term *terminal, svc *control.Service, addres
 		} else if err := term.object(struct {
 			Address string `json:"address"`
 			node.AddressResult
-		}{addresses[i], results[i]}); err != nil {
+			Record suppress.Record `json:"record"`
+		}{addresses[i], results[i], records[i]}); err != nil {
 			return err
 		}
 	}

@@ -26,7 +26,7 @@ func TestByAddress(t *testing.T) {
 
 	file := write(t, "a.csv", "Name,E-mail\nA,ANN@example.com\nB,home@example.com\nC,new@example.com\nD,none\n")
 	if got := e.usher("upload", "vip", file, "--column", "E-mail", "--by-address", "--json"); !strings.Contains(got, `"sample":["ann","bob","cy"]`) ||
-		!strings.Contains(got, `"bad":2`) || !strings.Contains(got, `"unmatched":1`) {
+		!strings.Contains(got, `"bad":1`) || !strings.Contains(got, `"unmatched":1`) {
 		t.Errorf("upload: %s", got)
 	}
 	if got, want := e.usher("find", "ann@example.com"), "ann\temail\ttrusted\tann@example.com\neve\temail\tuntrusted\tann@example.com\n"; got != want {

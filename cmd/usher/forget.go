@@ -50,6 +50,9 @@ merged into another user belongs to that user and stays.
 a public key are named and left. The exit code is then 1, as it is if nobody has
 one of the addresses.
 
+An address's record stays, so its blocks, opt-outs and lists still hold. It is
+stored under a keyed hash, and names no user.
+
 Unreadable messages in KEY's partition are deleted too, since they may be KEY's.
 Earlier copies of the state leave the disk within a day, or at once with
 ` + "`usher erasures compact`" + `. Older backups keep everything. If the command fails
@@ -92,6 +95,7 @@ func forgetByAddress(ctx context.Context, term *terminal, svc *control.Service, 
 		if err := forget(ctx, term, svc, flags, owners.Keys, owners); err != nil {
 			return err
 		}
+		term.say("any block, opt-out or list entry of the address itself stays, under a keyed hash, so that channels still honor it")
 	}
 	if len(owners.Spared) == 0 && !owners.MoreSpared {
 		return unmatchedError(len(owners.Unmatched), len(addresses))

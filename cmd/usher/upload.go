@@ -24,8 +24,12 @@ at most 100,000 ids: one per line, an audience's CSV export, or CSV with
 
 The command reports how many ids are known users, and the rows that it leaves
 out. On a terminal it asks first if most ids are unknown, or if the upload fires
-a trigger.`,
+a trigger.
+
+With --by-address, the members are the users who have the addresses now. A
+channel that excludes the list also skips those addresses under any other id.`,
 		Example: `  usher upload do-not-contact opt-outs.csv --column user_id --dry-run
+  usher upload do-not-contact complaints.txt --by-address
   usher members buyers | usher upload buyers-in-may -`,
 		Args: cobra.ExactArgs(2),
 		PreRunE: func(_ *cobra.Command, args []string) (err error) {
@@ -86,6 +90,9 @@ func upload(ctx context.Context, term *terminal, svc *control.Service, key membe
 		return term.object(r)
 	}
 	term.print("%s: %d added, %d removed; %s left out", count(r.IDs, "id"), r.Added, r.Removed, count(r.Bad, "row"))
+	if request.ByAddress {
+		term.print("addresses listed: %d", r.Addresses)
+	}
 	if r.Checked > 0 {
 		term.print("known users: %d of %d checked", r.Known, r.Checked)
 	}

@@ -60,6 +60,7 @@ func (s *soak) changes() []command {
 		{"sync ids.csv --key id", "1 updated"},
 		{"import old.csv --partial --yes", ""},
 		{"upload listed ids.csv --column id --yes", ""},
+		{"suppress bounced@example.com", "blocked on every channel: 1"},
 		{"inspect customer1", "(?s)Oslo.*pro"},
 		{"members wishing", "(?s)customer2,.*customer3,"},
 		{"members listed", "customer1,"},

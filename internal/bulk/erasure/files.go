@@ -29,13 +29,20 @@ func ReadIDs(ctx context.Context, in io.Reader, column string, warn func(string)
 
 // ReadAddresses is [ReadIDs] for e-mail addresses and phone numbers.
 func ReadAddresses(ctx context.Context, in io.Reader, column string, warn func(string)) ([]string, error) {
+	return ReadCheckedAddresses(ctx, in, column, warn, func(text string) error {
+		_, err := address.Normalize(text)
+		return err
+	})
+}
+
+// ReadCheckedAddresses is [ReadAddresses] with the caller's check of each address.
+func ReadCheckedAddresses(ctx context.Context, in io.Reader, column string, warn func(string), check func(string) error) ([]string, error) {
 	checked := 0
 	return readList(ctx, in, column, warn, func(text string) error {
 		if checked++; checked == 1 && column == "" && addressHeader.MatchString(text) {
 			return source.ErrHeader
 		}
-		_, err := address.Normalize(text)
-		return err
+		return check(text)
 	})
 }
 

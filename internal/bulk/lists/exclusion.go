@@ -3,6 +3,7 @@ package lists
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -47,13 +48,17 @@ func (u *upload) keepsTag(ctx context.Context) (bool, error) {
 
 // planInPlace is [upload.compare] for a list that keeps its tag. An editor can only add to it.
 func (u *upload) planInPlace(ctx context.Context, f *file) (removed []usher.UserKey, err error) {
-	u.tag, u.immediate = u.tags[0], true
+	u.tag, u.immediate, u.addsOnly = u.tags[0], true, control.Restricted(ctx)
 	current := u.isApplied(ctx) && u.awaitLogEnds(ctx)
 	removed, err = u.compare(ctx, f)
 	if err != nil && !errors.Is(err, errPending) {
 		return nil, err
 	}
-	if len(removed) > 0 && control.Restricted(ctx) {
+	if len(removed) > 0 && u.addsOnly && f.byAddress { // a member's address may have changed, or be unknown to the editor
+		f.warn(fmt.Sprintf("members that the file lacks stay on the list: %d. A channel excludes it, so only an administrator can remove them", len(removed)))
+		f.Removed, removed = 0, nil
+	}
+	if len(removed) > 0 && u.addsOnly {
 		return nil, control.Refusef(control.CodeForbidden,
 			"a channel excludes the list %s, and only an administrator can remove its members: include the %d that are missing", u.key, len(removed))
 	}

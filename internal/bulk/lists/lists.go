@@ -1,4 +1,4 @@
-// Package lists makes an audience of an uploaded list of user IDs.
+// Package lists makes an audience of an uploaded list of user IDs or addresses.
 //
 // Each upload has a random tag. It sets the trait list_<audience> of the listed users to
 // the tag, and the audience's condition names the tag. So a list stores nothing that
@@ -41,7 +41,7 @@ const (
 type Request struct {
 	Text      string  `json:"text" minLength:"1" doc:"One user ID on each line, an audience's CSV export, or CSV with a header row if column is given. At most 100,000 IDs."`
 	Column    string  `json:"column,omitempty" doc:"The CSV column with the user IDs."`
-	ByAddress bool    `json:"byAddress,omitempty" doc:"The text has e-mail addresses or phone numbers. The list gets the users to whom a server or a sync gave them; other rows are bad."`
+	ByAddress bool    `json:"byAddress,omitempty" doc:"The text has e-mail addresses or phone numbers. The members are the users to whom a server or a sync gave them, or whose ID they are. A channel that excludes the list skips the addresses under any ID."`
 	Entity    string  `json:"entity,omitempty" doc:"The entity whose IDs or keys the text has. Default: unchanged, or users."`
 	Name      string  `json:"name,omitempty" doc:"The display name. Default: unchanged."`
 	Version   *uint64 `json:"version,omitempty" doc:"Fail with conflict unless the audience has this version; 0 means that it must not exist."`
@@ -56,7 +56,8 @@ type Result struct {
 	Bad        int             `json:"bad" doc:"Rows that were left out."`
 	BadRows    []BadRow        `json:"badRows" nullable:"false" doc:"The first 100 of them."`
 	Erased     int             `json:"erased" doc:"Bad rows that name an erased user, who cannot be listed."`
-	Unmatched  int             `json:"unmatched,omitempty" doc:"Bad rows with an address that no server or sync gave to a user."`
+	Unmatched  int             `json:"unmatched,omitempty" doc:"Rows with an address that no user has. It is listed all the same."`
+	Addresses  int             `json:"addresses,omitempty" doc:"Distinct addresses of an upload by address."`
 	Checked    int             `json:"checked" doc:"Usable IDs that were looked up: all, or 1,000 evenly spaced ones. 0 if the look-up failed."`
 	Known      int             `json:"known" doc:"Checked IDs of existing users. Being on a list does not count."`
 	Unknown    []usher.UserKey `json:"unknown,omitempty" doc:"The first of the other checked IDs. They are listed all the same."`
@@ -122,7 +123,7 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 	}
 	var f *file
 	if r.ByAddress {
-		f, err = readAddresses(ctx, svc.Conn().NATS(), r)
+		f, err = readAddresses(ctx, svc, r)
 	} else if f, err = read(ctx, r, l.keyOf, placeholders, erased.Has); err == nil {
 		f.countKnown(ctx, svc.Conn().NATS())
 	}
@@ -133,8 +134,8 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 	if err != nil || r.DryRun {
 		return &f.Result, err
 	}
-	if f.IDs == 0 && f.Erased == 0 {
-		return nil, control.Refusef(control.CodeInvalid, "the text has no usable user ID; a dry run lists its bad rows")
+	if f.IDs+f.Addresses+f.Erased == 0 {
+		return nil, control.Refusef(control.CodeInvalid, "the text has no usable user ID or address; a dry run lists its bad rows")
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), uploadTimeout)
 	defer cancel()
@@ -142,7 +143,10 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 		Action: "lists.upload", Items: []control.Item{{Kind: control.KindAudience, Name: string(key)}},
 		Detail: fmt.Sprintf("%d ids, %d added, %d removed, %d bad rows", f.IDs, f.Added, f.Removed, f.Bad),
 	}
-	return &f.Result, svc.Audited(ctx, actor, entry, func() error { return u.replace(ctx, f.ids, removed) })
+	if r.ByAddress {
+		entry.Detail += fmt.Sprintf(", %d addresses", f.Addresses)
+	}
+	return &f.Result, svc.Audited(ctx, actor, entry, func() error { return u.replace(ctx, f, removed) })
 }
 
 // load returns the definition that an upload starts from.
@@ -209,6 +213,10 @@ type upload struct {
 	tag   string
 	// immediate is set if the traits change without a wait for the definition.
 	immediate bool
+	// addsOnly is set for an editor's upload of a list that a channel excludes.
+	addsOnly bool
+	earlier  control.AddressUploads
+	guests   map[usher.UserKey]bool // the keys that are anonymous IDs
 }
 
 // plan decides how the list is replaced, completes the result, and returns the members that the file lacks.
@@ -224,6 +232,9 @@ func (u *upload) plan(ctx context.Context, f *file, triggers []Trigger) (removed
 	}
 	if errors.Is(err, errPending) {
 		return nil, control.Refusef(control.CodeConflict, "the list %s waits for an earlier edit: upload it again when that is active", u.key)
+	}
+	if err == nil {
+		err = u.planAddresses(ctx, f)
 	}
 	if err != nil {
 		return nil, err
@@ -287,7 +298,13 @@ func (u *upload) compare(ctx context.Context, f *file) (removed []usher.UserKey,
 
 // replace accepts both the old tags and the new one while the traits change, so that
 // users who are on both lists have no transition.
-func (u *upload) replace(ctx context.Context, ids, removed []usher.UserKey) error {
+func (u *upload) replace(ctx context.Context, f *file, removed []usher.UserKey) error {
+	if err := u.findGuests(ctx, slices.Concat(f.ids, removed)); err != nil {
+		return err
+	}
+	if err := u.dropDeletedAddresses(ctx, f); err != nil {
+		return err
+	}
 	tags := u.tags
 	if !slices.Contains(tags, u.tag) {
 		tags = append(slices.Clone(tags), u.tag)
@@ -298,12 +315,13 @@ func (u *upload) replace(ctx context.Context, ids, removed []usher.UserKey) erro
 	}
 	// The later of two concurrent uploads has the later timestamp, so its tag stays.
 	at := u.svc.Conn().Now().UTC()
+	err = u.storeAddresses(ctx, f)
 	// Entries before the revision is active would have the cause rule_changed, which triggers skip.
-	if !u.immediate {
+	if err == nil && !u.immediate {
 		_, err = node.AwaitRevision(ctx, u.svc.Conn().NATS(), revision)
 	}
 	if err == nil {
-		err = u.setTrait(ctx, ids, u.tag, at)
+		err = u.setTrait(ctx, f.ids, u.tag, at)
 	}
 	if err == nil {
 		// A member who is listed under a renamed ID looks removed, so the removal is dated earlier.
@@ -314,6 +332,25 @@ func (u *upload) replace(ctx context.Context, ids, removed []usher.UserKey) erro
 	}
 	if err != nil { // no longer a refusal, so it must lose its code
 		return fmt.Errorf("the list is stored only in part; upload it again: %s", err.Error())
+	}
+	return nil
+}
+
+// findGuests looks up which keys are anonymous IDs. An update that named one as a user ID would make it a user, and
+// its sign-ins from a page would then be refused.
+func (u *upload) findGuests(ctx context.Context, keys []usher.UserKey) error {
+	if u.entity != "" {
+		return nil
+	}
+	u.guests = map[usher.UserKey]bool{}
+	for batch := range slices.Chunk(keys, listdef.KeysMax) {
+		found, err := node.Ask[listdef.Keys](ctx, u.svc.Conn().NATS(), listdef.SubjectGuests, listdef.Keys{Keys: batch}, queryTimeout)
+		if err != nil {
+			return fmt.Errorf("look up the listed IDs: %w", err)
+		}
+		for _, key := range found.Keys {
+			u.guests[key] = true
+		}
 	}
 	return nil
 }
@@ -352,12 +389,17 @@ func (u *upload) setTrait(ctx context.Context, ids []usher.UserKey, value any, a
 	}
 	defer client.Close()
 	update := struct {
-		UserID    usher.UserKey   `json:"userId"`
-		Timestamp time.Time       `json:"timestamp"`
-		Traits    json.RawMessage `json:"traits"`
+		UserID      usher.UserKey   `json:"userId,omitempty"`
+		AnonymousID usher.UserKey   `json:"anonymousId,omitempty"`
+		Timestamp   time.Time       `json:"timestamp"`
+		Traits      json.RawMessage `json:"traits"`
 	}{Timestamp: at, Traits: marshal(map[string]any{u.trait(): value})}
-	for _, update.UserID = range ids {
-		if err := client.UpdateTraitsRawAsync(ctx, update.UserID, marshal(update)); err != nil {
+	for _, key := range ids {
+		update.UserID, update.AnonymousID = key, ""
+		if u.guests[key] {
+			update.UserID, update.AnonymousID = "", key
+		}
+		if err := client.UpdateTraitsRawAsync(ctx, key, marshal(update)); err != nil {
 			return err
 		}
 	}

@@ -9,11 +9,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/bulk/known"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source"
-	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -40,6 +38,10 @@ type file struct {
 	Result
 	ids    []usher.UserKey
 	listed map[usher.UserKey]bool
+
+	byAddress bool
+	addresses []string // canonical
+	unindexed bool     // no user can be found by address
 }
 
 func newFile() *file {
@@ -47,9 +49,8 @@ func newFile() *file {
 }
 
 var (
-	rounded      = regexp.MustCompile(`^\d[.,]\d+E\+\d+$`)
-	errErased    = errors.New("this user was erased and has not been active since")
-	errUnmatched = errors.New("no user has this address from a server or a sync")
+	rounded   = regexp.MustCompile(`^\d[.,]\d+E\+\d+$`)
+	errErased = errors.New("this user was erased and has not been active since")
 )
 
 // read parses an upload. erased reports whether a user's trait updates are dropped after an erasure.
@@ -78,65 +79,6 @@ func read(ctx context.Context, r *Request, keyOf func(string) (usher.UserKey, er
 	}
 	if f.IDs = len(f.ids); f.Erased > 0 {
 		f.warn(fmt.Sprintf("IDs of erased users are left out: %d. If such a user returns, the list does not include them until it is uploaded again", f.Erased))
-	}
-	return f, nil
-}
-
-// readAddresses parses an upload of addresses, and lists every user to whom a server gave one.
-func readAddresses(ctx context.Context, nc *nats.Conn, r *Request) (*file, error) {
-	f := newFile()
-	var rows []source.ID
-	var addresses []string
-	check := func(text string) error {
-		_, err := address.Normalize(text)
-		return err
-	}
-	err := source.IDList{Data: []byte(r.Text), Column: r.Column, Check: check, Warn: f.warn}.Read(ctx, func(row source.ID) error {
-		if rows = append(rows, row); row.Bad == nil {
-			addresses = append(addresses, row.Text)
-		}
-		if len(addresses) > IDsMax {
-			return errors.New("a list holds at most 100,000 addresses: sync a trait for a larger one")
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, control.Refusef(control.CodeInvalid, "%s", err)
-	}
-	results, err := known.ByAddress(ctx, nc, addresses, true)
-	if err != nil {
-		return nil, err
-	}
-	shared := 0
-	for _, row := range rows {
-		if row.Bad != nil {
-			f.reject(row)
-			continue
-		}
-		keys, _ := results[0].Keys()
-		switch {
-		case results[0].More:
-			row.Bad, keys = fmt.Errorf("more than %d users have this address", node.MatchesMax), nil
-			f.reject(row)
-		case len(keys) == 0:
-			row.Bad, f.Unmatched = errUnmatched, f.Unmatched+1
-			f.reject(row)
-		case len(keys) > 1:
-			shared++
-		}
-		for _, key := range keys {
-			if err := f.add(row, key); err != nil {
-				return nil, control.Refusef(control.CodeInvalid, "%s", err)
-			}
-		}
-		results = results[1:]
-	}
-	f.IDs, f.Checked, f.Known = len(f.ids), len(f.ids), len(f.ids)
-	if f.Unmatched > 0 {
-		f.warn(fmt.Sprintf("addresses that match no user are left out: %d. The list does not include a user who gets one later until it is uploaded again", f.Unmatched))
-	}
-	if shared > 0 {
-		f.warn(fmt.Sprintf("addresses that several users have: %d. All of those users are listed", shared))
 	}
 	return f, nil
 }

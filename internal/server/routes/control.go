@@ -31,6 +31,7 @@ func addControl(a *api.API, n *node.Node) {
 	r.addDestinations()
 	r.addSyncs()
 	r.addLists()
+	r.addSuppressions()
 	r.addErasures()
 	r.addAudit()
 }

@@ -239,7 +239,7 @@ func TestAddresses(t *testing.T) {
 	t.Parallel()
 	m := newManager(t)
 	m.expect("GET /v1/address-index", nil, 200, `"traits":[]`)
-	m.expect("PUT /v1/lists/vip", fields{"text": "ann@example.com", "byAddress": true}, 422, "no trait is indexed")
+	m.expect("PUT /v1/lists/vip", fields{"text": "ann@example.com", "byAddress": true, "dryRun": true}, 200, "no trait is indexed")
 	m.expect("PUT /v1/address-index", fields{"traits": []string{"ann@example.com"}}, 422)
 	m.expect("PUT /v1/address-index", fields{"traits": []string{"email", "email"}}, 200, `"traits":["email"]`)
 	m.expect("POST /v1/erasures", fields{"keys": []string{"ann@example.com"}, "byAddress": true}, 200, `"erased":[]`, `"unmatched":["ann@example.com"]`)

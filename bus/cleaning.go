@@ -226,9 +226,9 @@ func (c *cleaning) verify(ctx context.Context) (newest metadata, err error) {
 		case err != nil:
 			return err
 		case class == neededRecord || class == neededPart:
-			return fmt.Errorf("message %d has not been copied", meta.seq)
+			return c.objectIfStored(ctx, meta.seq, "has not been copied")
 		case class == unnamedPart && c.bus.Now().Sub(time.Unix(0, meta.time)).Abs() < partsWaitMax:
-			return fmt.Errorf("message %d may be a part of a save in progress", meta.seq)
+			return c.objectIfStored(ctx, meta.seq, "may be a part of a save in progress")
 		case class == droppedRecord:
 			newest = meta
 			c.dropped++
@@ -236,6 +236,16 @@ func (c *cleaning) verify(ctx context.Context) (newest metadata, err error) {
 		return nil
 	})
 	return newest, err
+}
+
+// objectIfStored returns an error unless the stream's leader has deleted the message. A consumer may read a replica
+// that has not yet stored the copy, and so still has the original.
+func (c *cleaning) objectIfStored(ctx context.Context, seq uint64, objection string) error {
+	m, err := c.bus.getMessageWait(ctx, c.stream, getQuery{Seq: seq})
+	if err != nil || m == nil {
+		return err
+	}
+	return fmt.Errorf("message %d %s", seq, objection)
 }
 
 func (c *cleaning) checkConnection() error {

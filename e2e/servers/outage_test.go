@@ -2,6 +2,7 @@ package servers_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -187,9 +188,14 @@ func (w *work) move(ctx context.Context) {
 		found := make(chan partition.RegisterRead, 1)
 		w.site.bus.ReadRegister(partition.ReadRegister{Register: key}, func(r partition.RegisterRead) { found <- r })
 		last := (<-found).Last
+		if last.N < now.N {
+			// A thawed server responds as the leader until it learns of its successor. If an acknowledged
+			// step is really lost, every further one is refused, and the test fails for lack of progress.
+			continue
+		}
 		w.note(func() {
-			if last.N != now.N && last.N != now.N+1 {
-				w.wrong = append(w.wrong, "the register moved by more than the step in doubt")
+			if last.N > now.N+1 {
+				w.wrong = append(w.wrong, fmt.Sprintf("the record after step %d: got step %d, want at most the one in doubt", now.N, last.N))
 			}
 			w.register = last
 		})

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -18,10 +17,12 @@ import (
 
 // A node that lacks a destination's secret or address permission leaves a redrive or a test
 // to another. It names the destination on subjectVolunteers, and sends the task to the first
-// node that responds with its inbox.
+// node that responds with its inbox. The others decline with an empty response, so that a slow node is not
+// mistaken for one that may not send.
 const (
 	subjectVolunteers = "usher.destinations.volunteers"
-	volunteerWait     = 3 * time.Second
+	// volunteerWait covers a node's look-up of the destination and of its host.
+	volunteerWait = 2 * callTimeout
 	// draftPrefix and a channel's name stand for a destination on it that is not stored.
 	draftPrefix = "channel/"
 )
@@ -65,17 +66,15 @@ func (s *Service) delegate(ctx context.Context, d *stored, batch []preset.Item) 
 	if !d.stored() {
 		name = draftPrefix + d.Destination.Channel
 	}
-	search, cancel := context.WithTimeout(ctx, volunteerWait)
-	defer cancel()
-	volunteer, err := nc.RequestWithContext(search, subjectVolunteers, []byte(name))
-	if err != nil {
-		return nil, nil // no node may send
+	volunteer := s.findVolunteer(ctx, name)
+	if volunteer == "" {
+		return nil, nil
 	}
 	// The other node's own limit ends a redrive, and its result is still wanted then.
-	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), redriveTimeout+stopGrace+callTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), redriveTimeout+stopGrace+callTimeout)
 	defer cancel()
 	body, _ := json.Marshal(task{name, batch}) // it has no value that can fail
-	m, err := nc.RequestWithContext(ctx, string(volunteer.Data), body)
+	m, err := nc.RequestWithContext(ctx, volunteer, body)
 	result := new(taskResult)
 	if err == nil {
 		err = json.Unmarshal(m.Data, result)
@@ -87,6 +86,31 @@ func (s *Service) delegate(ctx context.Context, d *stored, batch []preset.Item) 
 		return nil, errors.New(result.Error)
 	}
 	return result, nil
+}
+
+// findVolunteer returns the inbox of a node that may send to a destination, or "" if all decline or time runs out.
+func (s *Service) findVolunteer(ctx context.Context, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, volunteerWait)
+	defer cancel()
+	nc := s.conn.NATS()
+	responses, err := nc.SubscribeSync(nc.NewInbox())
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = responses.Unsubscribe() }() // it fails only on a closed connection
+	if err := nc.PublishRequest(subjectVolunteers, responses.Subject, []byte(name)); err != nil {
+		return ""
+	}
+	for range s.peers() {
+		m, err := responses.NextMsgWithContext(ctx)
+		if err != nil {
+			return ""
+		}
+		if len(m.Data) > 0 {
+			return string(m.Data)
+		}
+	}
+	return ""
 }
 
 // volunteer performs other nodes' tasks until ctx ends.
@@ -131,7 +155,7 @@ func (s *Service) respond(ctx context.Context, m *nats.Msg, inbox string) {
 		}
 		response, _ = json.Marshal(result) // it has no value that can fail
 	} else if d, err := s.findDelegated(ctx, string(m.Data)); err != nil || d.invalid != nil || s.permitted(ctx, &d.Destination) != nil {
-		return
+		response = nil
 	}
 	_ = m.Respond(response) // if lost, the caller times out
 }

@@ -121,6 +121,8 @@ func (h *History) first(ctx context.Context, p int) (*rules.RuleSet, error) {
 }
 
 // Run returns a dry run for a partition's log, with the rules that were active at its start.
+//
+// Deprecated: Its users start empty, which is wrong for those who are older than the log. Use [History.Replay].
 func (h *History) Run(ctx context.Context, p int, emit func(*membership.Published), give dryrun.Give) (*dryrun.Run, error) {
 	set, err := h.first(ctx, p)
 	if err != nil {
@@ -130,6 +132,8 @@ func (h *History) Run(ctx context.Context, p int, emit func(*membership.Publishe
 }
 
 // Replace activates the revision that a rules message of a partition's log names.
+//
+// Deprecated: [Replay.Play] follows a log's rule changes.
 func (h *History) Replace(ctx context.Context, run *dryrun.Run, p int, m *Message) error {
 	return replay.RuleSets(h.At).Replace(ctx, run, m.Message, h.installation.source(p, bus.Range{}))
 }

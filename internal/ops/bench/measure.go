@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/ops/workload"
 	"github.com/usher-audiences/usher/internal/parallel"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -110,24 +111,28 @@ func reevaluate(ctx context.Context, access bus.Config, events int) ([]byte, err
 			expected[i]++ // an event is in one partition only
 		}
 	}
-	return expected, parallel.Each(logs.Settings.Partitions, readersMax, func(p int) error { return reevaluatePartition(ctx, logs, p, count) })
+	readers := min(readersMax, logs.Settings.Partitions)
+	return expected, parallel.Each(readers, readers, func(first int) error { return replayEvery(ctx, logs, first, readers, count) })
 }
 
-func reevaluatePartition(ctx context.Context, logs *recorded.Installation, p int, emit func(*membership.Published)) error {
+// replayEvery replays the partitions first, first+step and so on. A replay is not safe for concurrent use, so each
+// reader prepares its own.
+func replayEvery(ctx context.Context, logs *recorded.Installation, first, step int, emit func(*membership.Published)) error {
 	history, err := logs.History(ctx, nil)
 	if err != nil {
 		return err
 	}
-	offline, err := history.Run(ctx, p, emit, nil)
+	prepared, err := history.Replay(ctx, 0)
 	if err != nil {
 		return err
 	}
-	return logs.Log(ctx, p, func(m *recorded.Message) error {
-		if m.Revision > 0 {
-			return history.Replace(ctx, offline, p, m)
+	observer := replay.Observer{Transition: emit, After: func(_ *replay.Message, rejected error) error { return rejected }}
+	for p := first; p < logs.Settings.Partitions; p += step {
+		if _, err := prepared.Play(ctx, p, observer); err != nil {
+			return err
 		}
-		return offline.Apply(m.Message)
-	})
+	}
+	return nil
 }
 
 // errInvalid marks a run whose results were not the expected ones.

@@ -8,6 +8,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -27,17 +28,18 @@ func (c *collector) readMerges(ctx context.Context, conn *bus.Conn, checkpoints 
 		return nil, err
 	}
 	for p, checkpoint := range checkpoints {
-		accepted := make(map[int]membership.Position) // by sender, which repeats transfers after a failover
+		var decoder replay.Decoder
 		recent := bus.Range{Filters: []string{subject.Log(p, subject.KindTransfers)}, Since: c.savedUntil}
 		err := conn.Scan(ctx, subject.LogStream(p), recent, func(m *jetstream.RawStreamMsg) error {
-			if t, err := partition.DecodeTransfer(m.Data); err == nil && t.Recalled() == 0 && t.Position.Compare(accepted[t.Sender]) > 0 {
-				accepted[t.Sender] = t.Position
-				head, e := rules.DecodeMovedEnrollment(t.Payload, c.firstRevision, c.measurement, c.within)
-				logged := partition.Message{Seq: m.Sequence, Time: m.Time.UnixNano(), Kind: partition.TransferMessage, Payload: m.Data}
-				if head != nil && !erased.Hides(head.To, &logged) {
-					sent := membership.Position{At: t.Position.At, Seq: t.Position.Seq}
-					merges = append(merges, merge{head.From, head.To, sent, receivedAt(m, t, checkpoint), e})
-				}
+			logged := replay.Logged(m)
+			in := decoder.Decode(logged)
+			if in.Kind != rules.TransferInput || in.Recalled > 0 {
+				return nil
+			}
+			head, e := rules.DecodeMovedEnrollment(in.Body, c.firstRevision, c.measurement, c.within)
+			if head != nil && !erased.Hides(head.To, &logged) {
+				sent := membership.Position{At: in.Origin.At.At, Seq: in.Origin.At.Seq}
+				merges = append(merges, merge{head.From, head.To, sent, receivedAt(in, checkpoint), e})
 			}
 			return nil
 		})
@@ -49,13 +51,13 @@ func (c *collector) readMerges(ctx context.Context, conn *bus.Conn, checkpoints 
 }
 
 // receivedAt returns a transfer's position in its log, or the log's start if the checkpoint has it or an earlier copy.
-func receivedAt(m *jetstream.RawStreamMsg, t *partition.Transfer, checkpoint *partition.Checkpoint) membership.Position {
+func receivedAt(m *replay.Message, checkpoint *partition.Checkpoint) membership.Position {
 	for _, taken := range checkpoint.Taken {
-		if taken.Sender == t.Sender && taken.Position.Compare(t.Position) >= 0 {
+		if taken.Sender == m.Origin.Sender && taken.Position.Compare(m.Origin.At) >= 0 {
 			return membership.Position{}
 		}
 	}
-	return membership.Position{At: m.Time.UnixMilli(), Seq: m.Sequence}
+	return membership.Position{At: m.At, Seq: m.Seq}
 }
 
 // saved reports whether a key's snapshot reflects its step at a position.

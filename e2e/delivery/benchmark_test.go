@@ -105,8 +105,9 @@ func enterUnreachable(s *site, n int) {
 // signUp makes users reachable, each with four merged devices, and waits for all merges.
 func signUp(s *site, users ...string) {
 	s.Helper()
-	s.subscribe(users...)
 	for _, user := range users {
+		// A complete address has a record, which the sender reads and reserves too.
+		s.send(user, `{"type":"identify","userId":%q,"traits":{"email":"%[1]s@example.com","newsletter":true}}`, user)
 		for _, device := range names(user+"-device", 4) {
 			s.send(device, `{"event":"Page Viewed","anonymousId":%q}`, device)
 			s.signIn(device, user)

@@ -37,7 +37,7 @@ func newApply(term *terminal) *cobra.Command {
 	var flags applyFlags
 	cmd := &cobra.Command{
 		Use:   "apply FILE|DIR...",
-		Short: "Create or update audiences, destinations and syncs",
+		Short: "Create or update audiences, channels, destinations and syncs",
 		Long: `Apply the definitions in the given files and directories as one atomic revision.
 If any document is invalid, all errors are listed and nothing changes.
 

@@ -54,6 +54,10 @@ publishes a transition whenever a user enters or exits an audience.
   usher apply audiences/           create or update audiences
   usher watch                      print transitions
 
+To message the members, apply a channel, which connects a vendor and says whom
+it may reach, and a campaign: a destination that sends an audience's new
+entries on that channel. 'usher destinations' tests and pauses campaigns.
+
 Every flag has an environment variable: --sessions-max is USHER_SESSIONS_MAX.
 --config FOLDER, or USHER_CONFIG, reads such variables from FOLDER/usher.env.
 The command line takes precedence over that file, and both over the environment.

@@ -16,7 +16,7 @@ func newDelete(term *terminal) *cobra.Command {
 	var flags applyFlags
 	cmd := &cobra.Command{
 		Use:   "delete AUDIENCE...",
-		Short: "Delete audiences, destinations or syncs",
+		Short: "Delete audiences, channels, destinations or syncs",
 		Long: `Delete audiences in one atomic revision. If one does not exist, none is deleted.
 Each member exits with cause rule_changed. The command asks for confirmation if
 there are members, and on a terminal also if imported events would be lost.

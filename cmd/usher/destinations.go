@@ -24,7 +24,7 @@ import (
 func newDestinations(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "destinations",
-		Short: "List, test, pause and redrive destinations",
+		Short: "List, test, pause and redrive destinations and campaigns",
 		Long: `Manage the stored destinations, which the nodes run. Create or change one with
 usher apply, and remove it with usher delete destination/NAME. See
 docs/destinations.md.`,

@@ -198,13 +198,13 @@ func TestSkipAndMaxAgeCloseEntriesAndReleaseThePin(t *testing.T) {
 	s.awaitDelivery("ann", "no_address")
 
 	s.apply("{destination: welcome, audience: welcome, channel: email, max_age: 1s}")
-	s.until("the campaign is idle", func() bool { return s.idle(1) })
+	s.awaitRestart("welcome")
 	s.track("Signed Up", "bob")
 	s.until("bob's entry has an outcome", func() bool {
 		all, _ := s.service.Deliveries(t.Context(), []usher.UserKey{"bob"})
 		return len(all) > 0 && all[0].Outcome == destination.OutcomeSkipped
 	})
 	s.subscribe("ann")
-	s.until("the campaign is idle again", func() bool { return s.idle(1) })
+	s.until("the campaign is idle", func() bool { return s.idle(1) })
 	s.wantMail(r)
 }

@@ -40,7 +40,7 @@ func TestTriggerStartsWithItsRule(t *testing.T) {
 		"a reference":    {"", []string{narrowEligible + campaign}, []string{"a vip@", "a later@"}},
 		"require":        {"", []string{narrowEligible + "- {destination: offer, audience: b, channel: email, require: eligible}"}, []string{"b vip@", "b later@"}},
 		"the exclusion":  {"", []string{"- {audience: blocked, when: {not: {trait: vip, eq: true}}}\n" + campaign}, []string{"a vip@", "a later@"}},
-		"a new message":  {campaign, []string{narrowEligible + "- {destination: offer, audience: a, channel: email, map: {coupon: 50}}"}, []string{"a vip@", "a later@"}},
+		"a new message":  {campaign, []string{narrowEligible + "- {destination: offer, audience: a, channel: email, map: {coupon: 50, audience: a}}"}, []string{"a vip@", "a later@"}},
 		"without a channel": {
 			"", []string{narrowEligible + "- {destination: offer, audience: a, mode: trigger, url: 'URL', map: {to: {formula: 'userId + \"@\"'}, audience: a}}"},
 			[]string{"a vip@", "a later@"},

@@ -55,6 +55,9 @@ func TestFormats(t *testing.T) {
 			if was == nil && version < overdueSince && strings.HasPrefix(s.name, "overdue ") {
 				continue
 			}
+			if was == nil && version < addressesSince && strings.HasPrefix(s.name, "address ") {
+				continue
+			}
 			again, err := s.read(was)
 			switch {
 			case version < rules.EvaluationVersion && err != nil:
@@ -135,7 +138,7 @@ func examples(t *testing.T) []stored {
 	for _, s := range []*session.Session{device, user} {
 		out = append(out, storedState("session "+string(s.Key()), s, set))
 	}
-	return slices.Concat(out, messages(user.Encode(nil)), entityExamples(t), overdueExamples(t))
+	return slices.Concat(out, messages(user.Encode(nil)), entityExamples(t), overdueExamples(t), addressExamples(t))
 }
 
 // overdueSince is the first evaluation version with overdue links.

@@ -121,3 +121,25 @@ func TestAddressRecordOutlastsItsUserAndIsNoUser(t *testing.T) {
 		}
 	}
 }
+
+func TestDamagedAddressRecordIsRebuiltFromTheLog(t *testing.T) {
+	t.Parallel()
+	const to = "gone@shop.example"
+	n := testnode.Start(t, node.Config{Installation: bus.Installation{Partitions: 1}})
+	s := connect(t, n)
+	s.must(s.changeRecords(address.Change{Block: true}, to))
+	s.must(s.changeRecords(address.Change{OptOuts: map[string]int64{"newsletter": 0}}, to))
+	n.Restart()
+	secret, err := n.Conn().Definitions().AddressSecret(t.Context())
+	s.must(err)
+	name, err := subject.BucketKey(string(address.Secret(secret).Key(to)))
+	s.must(err)
+	installation := n.Installation()
+	_, err = n.Conn().NATS().Request(installation.Snapshots().Prefix(0)+name, []byte("damaged"), testutil.Timeout)
+	s.must(err)
+
+	n.Restart()
+	if got := connect(t, n).recordOf(to); got.BlockedAt == 0 || got.OptOuts["newsletter"] == 0 {
+		t.Errorf("the record: got %+v, want a block and an opt-out", got)
+	}
+}

@@ -8,7 +8,7 @@ export type * from './types.js'
  * Returns a browser client and connects it. Create one per page. Outside a browser it never connects and reports no
  * memberships, so a module that a server also imports can call it.
  */
-export function createClient({ gateway, writeKey, waitForConsent, dataLayer, ...options }: ClientOptions): Client {
+export function createClient({ gateway, writeKey, dataLayer, ...options }: ClientOptions): Client {
   const loaded = new Set<Part>()
   const subscribers = new Set<() => void>()
   const notify = () => subscribers.forEach((subscriber) => subscriber())
@@ -19,7 +19,7 @@ export function createClient({ gateway, writeKey, waitForConsent, dataLayer, ...
   const base = `${gateway.replace(/\/+$/, '')}/v1`
   const query = `?writeKey=${encodeURIComponent(writeKey)}`
   const inBrowser = typeof document !== 'undefined' && typeof EventSource !== 'undefined'
-  const usher = inBrowser ? createTracker(base, query, !!waitForConsent, { onChange }) : offline()
+  const usher = inBrowser ? createTracker(base, query, options, { onChange }) : offline()
   usher.on('entered', '*', notify).on('exited', '*', notify).connect(options)
   if (inBrowser && dataLayer) followDataLayer(usher)
   return Object.assign(usher, {

@@ -64,7 +64,12 @@ export function createQueue(endpoint: string) {
   })
 
   return {
-    clear: () => void (queue = []),
+    /** Empties the queue, and returns its events as JSON text. */
+    clear() {
+      const unsent = queue
+      queue = []
+      return unsent
+    },
     add(event: object) {
       const text = JSON.stringify({ ...event, sentAt: undefined, writeKey: undefined })
       queue.push(text)

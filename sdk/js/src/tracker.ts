@@ -1,30 +1,36 @@
 import { createConnection, type Host } from './connection.js'
 import { createQueue, queueMax } from './queue.js'
-import type { Tracker } from './types.js'
+import type { ClientOptions, Tracker } from './types.js'
 
 type Call = { type: string; userId?: string; [field: string]: unknown }
+type Ids = { anonymousId?: string; userId?: string }
+type Options = Pick<ClientOptions, 'waitForConsent' | 'withdrawn'>
 
 // crypto.randomUUID exists only on HTTPS pages.
 const hexDigit = () => (crypto.getRandomValues(new Uint8Array(1))[0]! % 16).toString(16)
 const uuid = () => 'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replace(/x/g, hexDigit)
 
 /** Returns a connection that also sends events, and keeps the visitor's IDs on pages without an event SDK. */
-export function createTracker(base: string, query: string, waitForConsent: boolean, host: Host) {
+export function createTracker(base: string, query: string, { waitForConsent, withdrawn }: Options, host: Host) {
   const queue = createQueue(`${base}/batch${query}`)
   let granted = waitForConsent ? undefined : true // undefined until the visitor decides
   let consentManagement: object | undefined
   let held: Call[] = [] // calls that wait for that decision
+  let refuser: Ids = {} // who has refused tracking; only in memory, to address their withdrawals
   let fallback = '' // the cookie, if the browser refuses it
   const connection = createConnection(base, query, {
     ...host,
     ids: { getAnonymousId: () => readIds().anonymousId, getUserId: () => readIds().userId },
     paused: () => !granted,
-    onSignOut: () => (held = []),
+    onSignOut() {
+      held = []
+      refuser = {}
+    },
   })
   const signOut = connection.usher.reset
 
   // The IDs are never cached, so that a logout in another tab applies to the next event.
-  function readIds(): { anonymousId?: string; userId?: string } {
+  function readIds(): Ids {
     try {
       const [, anonymousId, user] = /(?:^|; )usher_visitor=([\w-]{36})\.([^;]*)/.exec(fallback || document.cookie) ?? []
       return { anonymousId, userId: user ? decodeURIComponent(user) : undefined }
@@ -56,6 +62,22 @@ export function createTracker(base: string, query: string, waitForConsent: boole
     if (call.type === 'identify') connection.followSdk(true)
   }
 
+  // Refusing to be tracked must not discard an opt-out. This sends one ID and the withdrawing traits, if there are any.
+  function sendWithdrawals({ type, traits }: Call, { userId, anonymousId }: Ids) {
+    const withdrawals = Object.entries(traits ?? {}).filter(([name, value]) =>
+      [withdrawn?.[name] ?? false].flat().includes(value),
+    )
+    const id = userId ? { userId } : anonymousId && { anonymousId }
+    if (type === 'identify' && id && withdrawals.length && !connection.hasSdk())
+      queue.add({ type, ...id, traits: Object.fromEntries(withdrawals), withdrawal: true })
+  }
+
+  function sendRefused(call: Call) {
+    const { userId } = call
+    if (userId || (userId === '' && refuser.userId)) refuser = { userId }
+    sendWithdrawals(call, refuser)
+  }
+
   function record(call: Call, messageId = uuid()) {
     const { pathname: path, href: url, search } = location
     const page = { path, url, search, title: document.title, referrer: document.referrer }
@@ -64,7 +86,8 @@ export function createTracker(base: string, query: string, waitForConsent: boole
     // One person's consent does not cover the previous person's calls.
     if (call.userId !== undefined && held.some(({ userId }) => userId && userId !== call.userId)) held = []
     if (granted) send(call)
-    else if (granted === undefined && held.length < queueMax) held.push(JSON.parse(JSON.stringify(call)))
+    else if (granted === false) sendRefused(call)
+    else if (held.length < queueMax) held.push(JSON.parse(JSON.stringify(call)))
   }
 
   function reset() {
@@ -84,7 +107,12 @@ export function createTracker(base: string, query: string, waitForConsent: boole
       connection.restart()
       connection.followSdk()
       if (granted) return calls.forEach(send)
-      queue.clear()
+      refuser = readIds()
+      for (const text of queue.clear()) {
+        const unsent = JSON.parse(text)
+        sendWithdrawals(unsent, unsent)
+      }
+      calls.forEach(sendRefused)
       writeIds()
       connection.clear()
     },

@@ -88,6 +88,8 @@ export interface ClientOptions extends ConnectOptions {
   writeKey: string
   /** Stores and sends nothing until `consent(true)`. */
   waitForConsent?: boolean
+  /** By trait, the values that withdraw a consent, if not `false`. Only withdrawals are sent after `consent(false)`. */
+  withdrawn?: Record<string, boolean | string | number | (boolean | string | number)[]>
   /** Tracks the GA4 e-commerce events in `window.dataLayer`. */
   dataLayer?: boolean
 }

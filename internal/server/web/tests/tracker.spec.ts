@@ -236,6 +236,41 @@ test('withdrawn consent discards the cookie, the memberships and unsent events',
   expect(sent.map((e) => e.event)).not.toContain('Browsed')
 })
 
+test('after a refusal, only the withdrawals of identify calls are sent', async ({ page, context }) => {
+  node.apply(`consent: newsletter
+---
+{consent: unsubscribed, withdrawn: true, granted: [false, null]}
+---
+{audience: opted-out, when: {all: [{trait: newsletter, eq: false}, {trait: unsubscribed, eq: true}, {trait: paid, eq: true}]}}`)
+  const id = randomUUID()
+  node.run('publish', id, '--traits', '{"newsletter": true, "paid": true}')
+  await open(page, `withdrawn: { unsubscribed: true, ads: ['denied', 'never'] }`)
+  const release = await holdEvents(page)
+  await page.evaluate(`usher.page()
+    usher.identify('${id}', { newsletter: false, unsubscribed: false, email: 'a@example.com' })
+    usher.consent(false)
+    usher.track('Browsed', { newsletter: false })
+    usher.identify(undefined, { plan: 'pro', newsletter: true })
+    usher.identify(undefined, { unsubscribed: true, ads: 'never', paid: false })
+    usher.identify(null, { newsletter: false })`)
+  release()
+  await expect.poll(() => node.run('members', 'opted-out')).toContain(id)
+  const call = { type: 'identify', userId: id, withdrawal: true }
+  expect(sent.filter((e) => e.type !== 'page')).toEqual([
+    { ...call, traits: { newsletter: false } },
+    { ...call, traits: { unsubscribed: true, ads: 'never', paid: false } },
+  ])
+  expect(await context.storageState()).toEqual({ cookies: [], origins: [] })
+})
+
+test('a refusal sends the withdrawals that waited for the decision', async ({ page, context }) => {
+  await open(page, 'waitForConsent: true')
+  await page.evaluate(`usher.page(); usher.identify('bea'); usher.identify(undefined, { sms: false, plan: 'pro' })
+    usher.consent(false)`)
+  await expect.poll(() => sent).toEqual([{ type: 'identify', userId: 'bea', traits: { sms: false }, withdrawal: true }])
+  expect(await context.cookies()).toEqual([])
+})
+
 test('a page with an event SDK gets no second visitor', async ({ page, context }) => {
   await open(page, `analytics: { getAnonymousId: () => '${randomUUID()}' }`)
   await page.evaluate(`usher.page(); ${add}; usher.reset()`)

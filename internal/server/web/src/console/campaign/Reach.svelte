@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { Channel } from '../destinations/channel'
+  import { type Channel, grantedCondition } from '../destinations/channel'
   import Loading from '../Loading.svelte'
   import { debounced, Latest } from '../manage/request.svelte'
   import { noun } from '../nouns'
@@ -13,27 +13,29 @@
 
   const counted = new Latest<Forecast | undefined>()
 
-  function reachable(audience: string) {
-    const { address, consent, exclude } = channel
+  async function reachable({ address, consent, exclude }: Channel, signal: AbortSignal) {
     const all: object[] = [{ trait: address.trait, exists: true }]
-    if (consent !== 'none') all.push({ trait: consent, eq: true })
+    if (consent !== 'none') all.push(await grantedCondition(consent, signal))
     if (exclude) all.push({ audience: exclude, is: 'not_member' })
-    return { audience, when: { all }, carry: { address: { trait: address.trait, trusted_only: true } } }
+    return { audience: 'reach--all', when: { all }, carry: { address: { trait: address.trait, trusted_only: true } } }
   }
 
-  const definitions = $derived.by(() => {
+  // It is text, so that an edit which leaves the rule as it is starts no new count.
+  const ruleText = $derived.by(() => {
     // A preview cannot join entities with their owners.
-    if (draft.scope) return JSON.stringify(reachable('reach--all'))
+    if (draft.scope) return '[]'
     const rule = draft.stored.version
       ? { when: { audience: draft.key } }
       : without(plain(draft.doc, []) as Mapping, 'name', 'holdout', 'goal', 'carry')
-    return JSON.stringify([reachable('reach--all'), { ...rule, audience: 'reach--rule' }])
+    return JSON.stringify([{ ...rule, audience: 'reach--rule' }])
   })
 
   $effect(() => {
-    const request = { definitions }
+    const chosen = channel
+    const rules: object[] = JSON.parse(ruleText)
     counted.value = undefined
     return debounced(counted, async (signal) => {
+      const request = { definitions: JSON.stringify([await reachable(chosen, signal), ...rules]) }
       let all: Forecast | undefined
       await parts(request, signal, (forecast) => (all = forecast))
       return all

@@ -27,6 +27,7 @@
     tests: [spec.test_addresses ?? []].flat().join(', '),
   }
   let form = $state(structuredClone(before))
+  const declaring = $state({ inverted: false, explicit: false })
   const saving = new Action()
   const navigate = navigateWhileShown()
   const undeclared = $derived(consents.includes(form.consent.trim()) ? '' : form.consent.trim())
@@ -53,7 +54,9 @@
     const text = withChanges(original, channelOf(before), channelOf($state.snapshot(form)))
     if (undeclared) {
       // A declaration discards data, so the channel is checked first.
-      const declaration = withChanges('', {}, { consent: undeclared })
+      const values = declaring.inverted ? { withdrawn: true, granted: [false, null] } : {}
+      const resubscribe = declaring.explicit ? 'explicit' : undefined
+      const declaration = withChanges('', {}, { consent: undeclared, ...values, resubscribe })
       await rest('POST', 'definitions', { text: `${declaration}---\n${text}`, dryRun: true })
       await rest('POST', 'definitions', { text: declaration, wait: true })
     }
@@ -79,7 +82,7 @@
         />
         <TextField
           label="Consent trait"
-          hint="True for those who agreed. Enter none for service messages."
+          hint="It records who agreed. Enter none for service messages."
           bind:value={form.consent}
           list="consents"
           required
@@ -113,6 +116,21 @@
         <p class="quiet">
           Your pages can then always opt a person out, but only your servers and verified users can opt in. Earlier
           opt-ins from unverified visitors are discarded for good.
+        </p>
+        <label class="check">
+          <input type="checkbox" bind:checked={declaring.inverted} />True means opted out
+        </label>
+        <p class="quiet">
+          {declaring.inverted
+            ? 'Everybody else gets messages, also those for whom it is not set.'
+            : 'Otherwise true means agreed, and only those people get messages.'}
+        </p>
+        <label class="check">
+          <input type="checkbox" bind:checked={declaring.explicit} />Keep opt-outs until an explicit renewal
+        </label>
+        <p class="quiet">
+          Choose this if your server resends whole profiles and may not know of an opt-out. Only a call with
+          <code>context.renews</code>, or a changed value in a sync, then subscribes a person again.
         </p>
       {/if}
     </section>

@@ -11,6 +11,6 @@
 </script>
 
 {presetName(to)}: sends to each person's verified <code>{address.trait}</code>,
-{#if consent === 'none'}even if they have opted out.{:else}if they have agreed to <code>{consent}</code>.{/if}
+{#if consent === 'none'}even if they have opted out.{:else}if the consent <code>{consent}</code> is granted.{/if}
 {#if exclude}Leaves out {live.nameOf(exclude)}.{/if}
 {#if limit}At most {count(limit.count, 'message')} per person in {span(limit.within)}, over all campaigns.{/if}

@@ -1,7 +1,8 @@
 // Channels, and the campaigns that send on them.
 
+import type { Schemas } from '../api'
 import { getResource, type Resource } from '../manage/resource'
-import { listAll } from '../rest'
+import { listAll, rest } from '../rest'
 import { carriedChoice, type Row } from './form'
 
 export interface Channel {
@@ -43,4 +44,12 @@ export function suggestedFields(channel: Channel, name: string, carried: string[
   return [{ field: title, source: 'text', value: name }, ...data].filter(
     (row) => !Object.hasOwn(channel.map ?? {}, row.field.split('.')[0]!),
   )
+}
+
+/** Returns the condition under which a declared consent is granted. */
+export async function grantedCondition(trait: string, signal?: AbortSignal): Promise<object> {
+  const path = `definitions/${encodeURIComponent(`consent:${trait}`)}`
+  const { definition } = await rest<Schemas['StoredDefinition']>('GET', path, undefined, signal)
+  const values = [(definition as { granted?: unknown }).granted ?? true].flat()
+  return { any: values.map((value) => (value === null ? { trait, exists: false } : { trait, eq: value })) }
 }

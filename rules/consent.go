@@ -116,25 +116,3 @@ func (rs *RuleSet) ConsentStatus(ts Traits, name string) ConsentStatus {
 	}
 	return ConsentStatus{Granted: c.Grants(t.value)}
 }
-
-// OptOut is a withdrawal that has replaced a grant.
-type OptOut struct {
-	Consent string
-	At      int64 // the withdrawal's date, in Unix milliseconds
-}
-
-// OptOuts returns the consents that a message or a merge has opted out since [Evaluator.Begin], sorted by name. A
-// repeated withdrawal is no new opt-out.
-func (e *Evaluator) OptOuts() []OptOut {
-	if !e.receivedTraits {
-		return nil
-	}
-	var out []OptOut
-	for _, c := range e.consents() {
-		now := e.set.ConsentStatus(e.state.Traits, c.Name)
-		if now.OptedOut && !e.set.ConsentStatus(e.saved.Traits, c.Name).OptedOut {
-			out = append(out, OptOut{Consent: c.Name, At: now.At})
-		}
-	}
-	return out
-}

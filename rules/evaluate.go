@@ -67,8 +67,6 @@ type Evaluator struct {
 	ignored      []string // see Ignored
 	waits        waitTracker
 
-	receivedTraits bool // the step has applied an update or a merge; see OptOuts
-
 	touched   []condIndex         // conditions to recompute
 	isTouched []bool              // by condition
 	queue     heap[decisionIndex] // decisions to make, in evaluation order
@@ -95,7 +93,7 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.ledger, e.liveCopy = nil, nil
 	e.save()
 	e.traitBuffers.begin()
-	e.ignored, e.receivedTraits = e.ignored[:0], false
+	e.ignored = e.ignored[:0]
 	e.sessionEnded, e.valueScratch.publicTouched = false, false
 	e.waits.cause, e.waits.direct = OwnWait, false
 	clear(e.waits.restoring)
@@ -323,7 +321,6 @@ func (e *Evaluator) merge(u *TraitUpdate, by setBy, at int64, seq uint64, partit
 	if rejection != nil {
 		return rejection
 	}
-	e.receivedTraits = true
 	for name, sent := range u.Traits { // marks only; their order does not matter
 		e.noteIgnored(name, sent, by.public)
 		e.set.traits.changed(e, name, before, e.state.Traits)

@@ -137,8 +137,7 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	e.noteInterrupted()
 	e.joinDedup(history)
 	e.Greet()
-	e.receivedTraits = true
-	traits, left := st.Traits.join(history.Traits, e.consents())
+	traits, left := st.Traits.join(history.Traits.meantFor(before), e.consents())
 	if st.Traits = traits; !t.Recalled && !t.Late {
 		e.joinLingers(history, before)
 	}

@@ -17,14 +17,17 @@ type consentMark uint8
 
 const (
 	unmarked consentMark = iota
-	// pageWithdrawal counts as of its ingestion. Its event time still decides which merge takes it.
+	// pageWithdrawal counts as of its ingestion, as does a forwarded one.
+	// Its event time still decides which merge takes it.
 	pageWithdrawal
 	// loadedValue may be of any age: it was copied from another system, or it only restates a default.
 	loadedValue
 	// renewedGrant is known to be a new decision, and not a resent profile.
 	renewedGrant
+	// sendersAddress is no consent, but the digest of an address: see [Evaluator.ForwardedWithdrawals].
+	sendersAddress
 
-	lastMark = renewedGrant
+	lastMark = sendersAddress
 )
 
 // receive returns a consent's value after an update, and false if it has none. stored is nil if it had none.

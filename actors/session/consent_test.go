@@ -165,3 +165,39 @@ func TestExplicitConsentReportsAResentGrant(t *testing.T) {
 		t.Errorf("got %v, want trait_ignored with the remedy context.renews", got)
 	}
 }
+
+func TestAServersWithdrawalUnderAGuestsIDReachesItsLastUser(t *testing.T) {
+	t.Parallel()
+	const guest = `"type":"identify","anonymousId":"a",`
+	channels := []rules.Channel{{Name: "mail", Address: "email", Consent: "news"}, {Name: "sms", Address: "phone", Consent: "texts"}}
+	for _, c := range []struct {
+		later   []string // the messages under the guest's id
+		reaches bool
+	}{
+		{[]string{guest + `"traits":{"news":false}`}, true},
+		{[]string{`"type":"identify","userId":"a","traits":{"news":false}`}, true},
+		{[]string{guest + `"withdrawal":true,"traits":{"news":false}`}, true},
+		{[]string{guest + `"traits":{"news":false,"email":" Ann@example.com","phone":"2"}`}, true},
+		{[]string{stranger + guest + `"traits":{"email":"bea@example.com"}`, guest + `"traits":{"news":false}`}, true},
+		{[]string{guest + `"traits":{"news":false,"email":"bea@example.com"}`}, false},
+		{[]string{guest + `"traits":{"email":"bea@example.com"}`, guest + `"traits":{"news":false}`}, false},
+		{[]string{stranger + guest + `"traits":{"news":false}`}, false},
+	} {
+		for _, signIn := range []string{"", stranger} {
+			user := newValuesRun(t, consentRules, session.Config{})
+			user.s = session.New("u", user.s.Rules().WithChannels(channels, nil), session.Config{})
+			user.send(`"type":"identify","traits":{"news":true,"email":"ann@example.com","phone":"1"}`)
+			device := user.anonymous()
+			user.deliver(device.deliver(user.exchange(signIn + guest + `"userId":"u"`)))
+			device.at = user.at
+			for _, message := range c.later {
+				user.deliver(device.exchange(message))
+			}
+			user.restart()
+			want := fmt.Sprintf("map[email:ann@example.com news:%v phone:1]", !c.reaches)
+			if got := fmt.Sprint(user.s.View().Traits); got != want {
+				t.Errorf("%s, after a sign-in by %q: got %s, want %s", c.later, signIn, got, want)
+			}
+		}
+	}
+}

@@ -234,7 +234,7 @@ func (st *step) applyWithdrawal(e *rules.Event) *membership.Rejection {
 }
 
 func (st *step) applyTraits(u *rules.TraitUpdate) *membership.Rejection {
-	eventTime := min(u.Timestamp, st.in.At)
+	eventTime, signedIn := min(u.Timestamp, st.in.At), st.s.lastLink()
 	if u.UserID != "" {
 		st.s.dropPublicLinks()
 		st.forwardRenamed(eventTime, st.in.At)
@@ -254,6 +254,7 @@ func (st *step) applyTraits(u *rules.TraitUpdate) *membership.Rejection {
 		return rejection
 	}
 	st.evaluate(st.onMessage(membership.CauseTraits))
+	st.forwardWithdrawals(signedIn, u.Traits, u.Public)
 	return nil
 }
 
@@ -310,6 +311,7 @@ func (st *step) applyEvent(e *rules.Event) *membership.Rejection {
 // applyNewEvent applies an event that is no duplicate.
 func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
 	s, eventTime := st.s, min(e.Timestamp, st.in.At)
+	signedIn := s.lastLink()
 	others := st.awaitMerges(e, eventTime)
 	if e.UserID != "" {
 		s.dropPublicLinks()
@@ -344,6 +346,7 @@ func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
 	}
 	st.evaluate(on)
 	st.confirmSignIns(e, eventTime)
+	st.forwardWithdrawals(signedIn, e.Traits, e.Public)
 	st.sendLinks(e, others, eventTime)
 	return nil
 }

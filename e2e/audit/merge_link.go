@@ -485,7 +485,7 @@ func (k *keyAudit) joinLate(from membership.UserKey, p *linkedHistory, trusted l
 	if !p.late.declared.within(k.rules.consents) {
 		k.markInexact(map[string]bool{inexactTraits: true}) // only its sender knew the declaration
 	}
-	k.mergeState(&linkedHistory{firsts: p.firsts, entries: list{p.late}, goals: p.goals, inexact: p.inexact, at: p.at})
+	k.mergeState(&linkedHistory{firsts: p.firsts, entries: list{k.ifMeant(p.late)}, goals: p.goals, inexact: p.inexact, at: p.at})
 	k.setAside(from, trusted)
 	k.evaluate(cause{word: membership.CauseEvent, with: from})
 	return nil

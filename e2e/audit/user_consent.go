@@ -126,6 +126,8 @@ type consentValue struct {
 	ageless  bool // SPEC.md calls it loaded
 	renewal  bool
 	unasked  bool // it is a withdrawal, but no opt-out
+	// addresses are those of the id that has passed the withdrawal on, by path.
+	addresses map[string]string
 }
 
 // valueIn returns a list's value of the trait as an entry of its own, or nil. If that value has just arrived

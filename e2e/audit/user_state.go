@@ -215,6 +215,7 @@ func (k *keyAudit) apply(s step) []transfer {
 		}
 	}
 	var out []transfer
+	signedIn := k.lastLink()
 	if k.noteUserID(e.userID); e.userID != "" {
 		k.namedAt, out = s.at, k.forward(e.o, s.at)
 	}
@@ -231,6 +232,7 @@ func (k *keyAudit) apply(s step) []transfer {
 		k.userID, k.anonymousID = cmp.Or(e.userID, k.userID), cmp.Or(e.anonymousID, k.anonymousID)
 		k.record(e)
 		k.noteSignIns(e, others)
+		out = append(out, k.passOnWithdrawals(e, signedIn)...)
 	}
 	for _, key := range others {
 		out = append(out, transfer{from: k.key, to: key, link: &link{to: k.key, at: e.o, public: e.public, rename: e.renames(key)}})

@@ -15,6 +15,9 @@ const ConsentDefinitions = `
 - {consent: newsletter}
 `
 
+// ConsentAddress is the trait in which [Source.WithConsent] sets addresses.
+const ConsentAddress = "mailbox"
+
 // ConsentDeclaration draws a declaration of the trait of [Source.WithConsent]. The values of some contradict
 // those of others.
 func (s *Source) ConsentDeclaration() string {
@@ -40,6 +43,9 @@ func (s *Source) WithConsent(payload []byte) []byte {
 		return payload
 	}
 	traits["newsletter"] = pick[any](s, true, true, true, true, "t", 1, false, false, "False", 0, nil, "weekly", []any{false, true})
+	if s.chance(40) {
+		traits[ConsentAddress] = pick[any](s, "token-a", " Token-A", "token-b", "", nil)
+	}
 	doc["origin"] = pick(s, "public", "server")
 	doc["verified"] = s.chance(30)
 	doc["withdrawal"] = s.chance(10)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -36,7 +37,27 @@ func (c *twinCase) withConsent(t *testing.T, seed uint64) *twinCase {
 			m.Payload = source.WithConsent(m.Payload)
 		}
 	}
+	c.channels = []rules.Channel{{Name: "push", Address: generate.ConsentAddress, Consent: "newsletter"}}
 	return c
+}
+
+// configure gives a driver's rule sets the case's channels.
+func (c *twinCase) configure(d *driver) {
+	for revision, set := range d.sets {
+		d.sets[revision] = set.WithChannels(c.channels, nil)
+	}
+	d.current = d.sets[0]
+}
+
+// auditedChannels returns the case's channels by revision.
+func (c *twinCase) auditedChannels() map[uint64][]audit.Channel {
+	all := make(map[uint64][]audit.Channel)
+	for revision := range c.revisions {
+		for _, channel := range c.channels {
+			all[revision] = append(all[revision], audit.Channel{Address: channel.Address, Consent: channel.Consent})
+		}
+	}
+	return all
 }
 
 // The logs have late events, merges, and edits that add, change and remove the declaration, in one partition and in several.

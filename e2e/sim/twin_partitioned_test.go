@@ -79,6 +79,7 @@ func (c *twinCase) newPartitioned(seed uint64) (*partitioned, error) {
 		if err != nil {
 			return nil, err
 		}
+		c.configure(d)
 		d.partition, d.logged = p, true
 		a.reads[p] = d
 	}
@@ -219,7 +220,7 @@ func (a *partitioned) compare(c *twinCase) (partitionedResult, error) {
 	}
 	cfgs, logs := make([]audit.Config, partitions), make([]iter.Seq[audit.Message], partitions)
 	for p := range partitions {
-		cfgs[p] = audit.Config{Partition: p, Partitions: partitions, Revisions: c.revisions, NoActivity: generate.NoActivity()}
+		cfgs[p] = audit.Config{Partition: p, Partitions: partitions, Revisions: c.revisions, NoActivity: generate.NoActivity(), Channels: c.auditedChannels()}
 		logs[p] = slices.Values(a.logs[p])
 	}
 	verdicts, err := audit.Installation(cfgs, logs)

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/e2e/generate"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -33,6 +34,7 @@ type twinCase struct {
 	now       int64
 	pace      pace
 	entities  *generate.Entities // extends each revision that is drawn; nil in most cases
+	channels  []rules.Channel    // of every revision
 }
 
 // pace is how time passes between the messages of a case, in milliseconds.
@@ -156,7 +158,8 @@ func (c *twinCase) compare(seed uint64) ([]audit.Difference, audit.Verdict, erro
 	if err != nil {
 		return nil, audit.Verdict{}, err
 	}
-	cfg := audit.Config{Partitions: 1, Revisions: c.revisions, NoActivity: generate.NoActivity()}
+	c.configure(d)
+	cfg := audit.Config{Partitions: 1, Revisions: c.revisions, NoActivity: generate.NoActivity(), Channels: c.auditedChannels()}
 	verdict, err := audit.Partition(cfg, slices.Values(c.log))
 	if err != nil {
 		return nil, verdict, err

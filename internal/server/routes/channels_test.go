@@ -152,3 +152,13 @@ func TestEditorCanOnlyAddToAnExcludedList(t *testing.T) {
 	m.expect(upload, fields{"text": "ann\nbob\nshop:1\ncy"}, 403, "only an administrator can change it")
 	m.expect("POST /v1/definitions", fields{"text": "{entity: shop, id: id, events: [A]}", "reservePrefixes": true}, 403, "exclusion")
 }
+
+func TestEditorCannotChangeAConsentsValues(t *testing.T) {
+	t.Parallel()
+	m, _ := withChannel(t)
+	m.applyText("consent: news", http.StatusOK)
+	m.scope = auth.Edit
+	for _, keys := range []string{"withdrawn: never", "granted: [true, null]", "resubscribe: explicit"} {
+		m.applyText("{consent: news, "+keys+"}", http.StatusForbidden, "changing a consent")
+	}
+}

@@ -18,7 +18,7 @@ func (s *Source) Placeholders() []string {
 	return pick(s, []string{}, []string{"Kiosk", "undefined"}, []string{"u0", "", "null"}, []string{"device", "u1"})
 }
 
-// Vary returns a JSON message with placeholder ids, nested traits in both spellings, a
+// Vary returns a JSON message with placeholder or shared ids, nested traits in both spellings, a
 // public origin, a dedupId or context.active added by chance. Other messages stay as they are.
 func (s *Source) Vary(payload []byte) []byte {
 	var doc map[string]any
@@ -30,6 +30,12 @@ func (s *Source) Vary(payload []byte) []byte {
 		if s.chance(6) {
 			doc[id] = pick(s, "undefined", "NULL", " ", "[object Object]")
 			delete(doc, "timestamp") // as in Traffic.Next: the call may now be a merge
+		}
+	}
+	for _, id := range []string{"anonymousId", "previousId"} {
+		if s.chance(6) {
+			doc[id] = pick[any](s, "guest", "guest", " NAN", 0)
+			delete(doc, "timestamp")
 		}
 	}
 	if traits, ok := doc["traits"].(map[string]any); ok {

@@ -275,3 +275,26 @@ func TestSharedIDIsNotSent(t *testing.T) {
 	s.await("list", func(s *destination.Status) bool { return s.Skipped[destination.SkipAnonymous] == 1 })
 	s.listed(list, "first-user@example.com")
 }
+
+// TestOrderOfSharedIDReachesOnlyItsOwnAddress has a stranger's address in the profile of the order's owner.
+func TestOrderOfSharedIDReachesOnlyItsOwnAddress(t *testing.T) {
+	t.Parallel()
+	s, profile, carried := startNode(t, t.TempDir()), receive(t, always(http.StatusOK)), receive(t, always(http.StatusOK))
+	s.applyFirst(`
+- {entity: order, id: order_id, events: [Placed], owned: true}
+- {audience: placed, scope: order, when: {event: Placed, within: 1d}, carry: {email: {last: email, of: Placed, within: 1d}}}`)
+	s.apply(`
+- {channel: email, url: '%s', address: {trait: email}, consent: none}
+- {destination: campaign, audience: placed, channel: email}
+- {destination: receipt, audience: placed, mode: trigger, url: '%s', map: {key: {formula: data.email}, type: {formula: transition.type}}}`, profile.URL, carried.URL)
+	s.await("campaign", is(destination.StateRunning))
+	s.await("receipt", is(destination.StateRunning))
+	s.identify(usher.Event{AnonymousID: "guest"}, `"email": "stranger@example.com"`)
+	order := usher.Event{AnonymousID: "guest", Event: "Placed", Properties: map[string]any{"order_id": "1", "email": "buyer@example.com"}}
+	s.must(s.client.Publish(t.Context(), order))
+	s.await("campaign", func(s *destination.Status) bool { return s.Skipped[destination.SkipAnonymous]+s.Delivered > 0 })
+	s.await("receipt", func(s *destination.Status) bool { return s.Delivered == 1 })
+	if got := carried.got(); len(profile.got()) > 0 || !slices.Equal(got, []string{"buyer@example.com entered"}) {
+		t.Errorf("got %v by the profile and %v by the order, want only the buyer's message", profile.got(), got)
+	}
+}

@@ -27,7 +27,7 @@ type Draft struct {
 	// Quick lets a preview job end with an estimate, marked rough, if counting a large installation takes over 4 s.
 	Quick bool `json:"quick,omitempty"`
 	// Channel names a stored channel. A member then also lacks a draft's carried fields if the channel cannot use their
-	// address, or does not have their consent.
+	// address.
 	Channel string `json:"channel,omitempty"`
 }
 

@@ -35,14 +35,15 @@
     const rules: object[] = JSON.parse(ruleText)
     counted.value = undefined
     return debounced(counted, async (signal) => {
-      const request = { definitions: JSON.stringify([await reachable(chosen, signal), ...rules]) }
+      const definitions = JSON.stringify([await reachable(chosen, signal), ...rules])
+      const request = { definitions, channel: chosen.channel }
       let all: Forecast | undefined
       await parts(request, signal, (forecast) => (all = forecast))
       return all
     })
   })
 
-  /** Leaves out the people whose address is not trusted. */
+  /** Leaves out the people whose address is not trusted, or of no use to the vendor. */
   function size({ audiences, missing = [] }: Forecast, key: string): number {
     const { enter = 0, delayed = 0 } = audiences[key] ?? {}
     return missing.filter((m) => m.audience === key).reduce((n, m) => n - m.members, enter - delayed)

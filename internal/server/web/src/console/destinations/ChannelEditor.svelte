@@ -20,6 +20,7 @@
     ...formOf({ ...spec, destination: spec.channel }),
     address: spec.address?.trait ?? 'email',
     field: textOf(spec.address?.field),
+    region: textOf(spec.address?.region),
     consent: textOf(spec.consent),
     exclude: textOf(spec.exclude),
     count: textOf(spec.limit?.count),
@@ -42,7 +43,7 @@
       credentials,
       headers,
       rate,
-      address: { trait: f.address.trim(), field: f.field.trim() || undefined },
+      address: { trait: f.address.trim(), field: f.field.trim() || undefined, region: f.region.trim() || undefined },
       consent: f.consent.trim(),
       exclude: f.exclude.trim(),
       limit: f.count && { count: Number(f.count), within: f.within.trim() },
@@ -79,6 +80,12 @@
           label="Address field"
           hint="Optional. For SMS through Klaviyo, enter profile.phone_number."
           bind:value={form.field}
+        />
+        <TextField
+          label="Country of phone numbers"
+          hint="Optional. A code such as US, for numbers without a country code."
+          bind:value={form.region}
+          pattern="[A-Za-z][A-Za-z]"
         />
         <TextField
           label="Consent trait"

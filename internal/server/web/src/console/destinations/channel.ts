@@ -8,7 +8,7 @@ import { carriedChoice, type Row } from './form'
 export interface Channel {
   channel: string
   to: string
-  address: { trait: string; field?: string }
+  address: { trait: string; field?: string; region?: string }
   /** A trait, or `none`. */
   consent: string
   exclude?: string

@@ -95,7 +95,6 @@ func forgetByAddress(ctx context.Context, term *terminal, svc *control.Service, 
 		if err := forget(ctx, term, svc, flags, owners.Keys, owners); err != nil {
 			return err
 		}
-		term.say("any block, opt-out or list entry of the address itself stays, under a keyed hash, so that channels still honor it")
 	}
 	if len(owners.Spared) == 0 && !owners.MoreSpared {
 		return unmatchedError(len(owners.Unmatched), len(addresses))
@@ -150,6 +149,9 @@ func forget(ctx context.Context, term *terminal, svc *control.Service, flags for
 	}
 	if sum.Done > 1 {
 		term.say("%s: %d erased, %d unknown", count(sum.Done, "id"), sum.Done-sum.Unknown, sum.Unknown)
+	}
+	if channels, _ := svc.Resources(ctx, control.KindChannel); len(channels) > 0 || flags.ids.byAddress { // a failure omits only a remark
+		term.say("any block, opt-out or list entry of an address stays, under a keyed hash, so that channels still honor it")
 	}
 	sayIfCompactionWaits(ctx, term, svc.Conn())
 	return nil

@@ -28,7 +28,7 @@ func (s *Service) AddressUploads(ctx context.Context, list membership.AudienceKe
 	return u, err
 }
 
-// BeginAddressUpload returns the number of a further upload. Concurrent ones may share it, and then count as one.
+// BeginAddressUpload returns the number of a further upload.
 func (s *Service) BeginAddressUpload(ctx context.Context, list membership.AudienceKey) (int64, error) {
 	u, err := s.editAddressUploads(ctx, list, func(u *AddressUploads) { u.Last++ })
 	return u.Last, err

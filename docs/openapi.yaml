@@ -409,6 +409,22 @@ components:
       required:
         - users
       type: object
+    AdminCampaign:
+      additionalProperties: false
+      properties:
+        by:
+          description: Who changed it last.
+          type: string
+        kept:
+          description: The change does not delete it.
+          type: boolean
+        name:
+          examples:
+            - destination/reminder
+          type: string
+      required:
+        - name
+      type: object
     AdminDifference:
       additionalProperties: false
       properties:
@@ -490,6 +506,9 @@ components:
           format: int64
           minimum: 0
           type: integer
+        skipped:
+          description: A later change interrupted the backfill of the revision in the request, which so never became active.
+          type: boolean
       required:
         - revision
         - documents
@@ -559,6 +578,11 @@ components:
           items:
             type: string
           type: array
+        launched:
+          description: With prune, the campaigns that were launched outside the files.
+          items:
+            $ref: "#/components/schemas/AdminCampaign"
+          type: array
         logWarnings:
           description: Likely mistakes that the recorded events show.
           items:
@@ -586,6 +610,9 @@ components:
           format: int64
           minimum: 0
           type: integer
+        spared:
+          description: As YAML, the stored definitions that keepCampaigns spares.
+          type: string
         stops:
           description: The audiences that the change pauses or deletes, if it does nothing else.
           items:
@@ -628,6 +655,9 @@ components:
             type: string
           description: Definition files by name, in base64.
           type: object
+        keepCampaigns:
+          description: With prune, spare the campaigns that no pruning change has included, and what they need.
+          type: boolean
         prune:
           description: Delete the definitions that the files lack, and likewise the resources of the kinds that they have.
           type: boolean
@@ -676,6 +706,9 @@ components:
             type: string
           description: Definition files by name, in base64.
           type: object
+        keepCampaigns:
+          description: With prune, spare the campaigns that no pruning change has included, and what they need.
+          type: boolean
         plan:
           description: The id of the change's plan.
           type: string
@@ -730,6 +763,9 @@ components:
       additionalProperties: false
       properties:
         dryRun:
+          type: boolean
+        keepCampaigns:
+          description: With prune, spare the campaigns that no pruning change has included, and what they need.
           type: boolean
         prune:
           description: Delete the definitions that the text lacks, and likewise the resources of the kinds that it has.
@@ -7738,6 +7774,10 @@ paths:
           application/json:
             schema:
               additionalProperties: {}
+              properties:
+                audience:
+                  description: Return only the warnings and errors of the definitions, events and destinations that affect this audience.
+                  type: string
               type: object
         required: true
       responses:
@@ -7836,6 +7876,16 @@ paths:
           schema:
             description: Also report the definitions' incomplete history.
             type: boolean
+        - description: Also report whether this revision was skipped.
+          explode: false
+          in: query
+          name: skipped
+          schema:
+            description: Also report whether this revision was skipped.
+            format: int64
+            maximum: 9007199254740991
+            minimum: 0
+            type: integer
       responses:
         "200":
           content:

@@ -99,6 +99,7 @@ type Verdict struct {
 	Claims        []Claim                              // those of one entity are in order
 	Addresses     map[membership.UserKey]AddressRecord // of the addresses that the log changes
 	Copies        int                                  // of events, that the log holds for entities
+	Contacts      int                                  // those of them with a guest's address
 	Keys          int
 	Messages      int
 	Blocked       int   // how often a cap began to block an entry

@@ -20,6 +20,7 @@ type origin struct {
 	seq     uint64 // in the sender's log
 	at      int64  // log time there
 	owned   bool
+	claims  bool     // the event can make its sender the owner
 	writers []uint64 // see head
 }
 
@@ -83,6 +84,7 @@ func copyFor(s *step, entity *audience.Entity, id string) *body {
 	}
 	if entity.Owned {
 		c.dedupID = b.dedupID
+		c.origin.claims = len(entity.CreatedBy) == 0 || named(b.name, entity.CreatedBy)
 	}
 	return c
 }
@@ -135,6 +137,11 @@ func matchCopies(logs []*timeline, usersAudited bool) (out []Difference) {
 			case c.origin.event.duplicate && usersAudited:
 				differ(Doubled, id, "the message is a duplicate")
 			default:
+				contact := tl.copies[*s.source].contact
+				if why := c.origin.contactDifference(contact); why != "" && usersAudited && len(tl.cfg.Channels) > 0 {
+					differ(Wrong, id, why)
+				}
+				tl.verdict.Contacts += min(len(contact), 1)
 				c.origin.writers = tl.copies[*s.source].writers
 				stored[id], s.body, s.source = true, c, nil
 				tl.verdict.Copies++

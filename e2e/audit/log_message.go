@@ -93,6 +93,7 @@ type body struct {
 	groupTraits bool      // an entity's group call, which sets traits
 	origin      *origin   // of a copy
 	ownedAlong  *link     // of a transfer of owned entities, which is no event either
+	contact     contact   // of a guest's event
 	handOver    *handOver // of a transfer that changes an entity's owner
 	ownsUntil   int64     // see timeline.markOwning
 	duplicate   bool      // its key has deduplicated it

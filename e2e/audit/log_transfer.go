@@ -22,7 +22,8 @@ type head struct {
 	along    link
 	response bool
 	kind     int
-	writers  []uint64 // of a copy: the hashes of the keys under which its sender lists the entity; of an erasure, likewise
+	writers  []uint64       // of a copy: the hashes of the keys under which its sender lists the entity; of an erasure, likewise
+	contact  map[string]any // of a copy
 }
 
 // responseKind is the second field of a transfer that is a response.
@@ -82,6 +83,7 @@ func decodeHead(payload string) (h head, err error) {
 		}
 	}
 	var writers []uint64
+	var contact map[string]any
 	if kind == erasureKind {
 		along.to = membership.UserKey(user)
 	}
@@ -90,9 +92,12 @@ func decodeHead(payload string) (h head, err error) {
 		if err = msgpack.Unmarshal([]byte(payload), &fields); err == nil {
 			err = msgpack.Unmarshal(fields[len(fields)-3], &writers)
 		}
+		if err == nil && kind == copyKind {
+			contact, err = decodeContact(fields[len(fields)-1])
+		}
 	}
 	if err != nil {
 		return head{}, fmt.Errorf("whose transfer it is: %w", err)
 	}
-	return head{membership.UserKey(name), membership.UserKey(giver), along, kind == responseKind, kind, writers}, nil
+	return head{membership.UserKey(name), membership.UserKey(giver), along, kind == responseKind, kind, writers, contact}, nil
 }

@@ -233,6 +233,9 @@ func (k *keyAudit) apply(s step) []transfer {
 		k.record(e)
 		k.noteSignIns(e, others)
 		out = append(out, k.passOnWithdrawals(e, signedIn)...)
+		if !k.backfill {
+			s.body.contact = k.contactOf(e)
+		}
 	}
 	for _, key := range others {
 		out = append(out, transfer{from: k.key, to: key, link: &link{to: k.key, at: e.o, public: e.public, rename: e.renames(key)}})

@@ -17,6 +17,12 @@ const SignInDefinitions = `
     trusted: {trait: email, trusted_only: true, on_change: true}
 `
 
+// OrderDefinitions declare the entity of [Traffic.NextOrder].
+const OrderDefinitions = `
+- {entity: order, id: id, events: [Ordered, Delivered], owned: true, created_by: Ordered}
+- {audience: ordered, scope: order, when: {event: Ordered, within: 1d}}
+`
+
 // NextSignIn returns a message of a site on which both pages and servers sign guests in: a sign-in, or the traits of
 // a guest or a user. With late, some are dated up to ten minutes ago.
 func (t *Traffic) NextSignIn(now int64, late bool) Message {
@@ -44,7 +50,28 @@ func (t *Traffic) NextSignIn(now int64, late bool) Message {
 		}
 	}
 	if late && t.chance(30) {
-		doc["timestamp"] = time.UnixMilli(now - int64(t.IntN(10*60*1000))).UTC().Format(time.RFC3339Nano)
+		t.backdate(doc, now)
 	}
 	return t.encode(key, kind, doc)
+}
+
+// NextOrder returns an event of an order, mostly from a server and for a guest. Some are dated up to ten minutes ago.
+func (t *Traffic) NextOrder(now int64) Message {
+	key := pick(t.Source, devices()...)
+	doc := map[string]any{
+		"event": pick(t.Source, "Ordered", "Ordered", "Delivered"), "anonymousId": key,
+		"origin": pick(t.Source, "public", "server", "server", "server"), "properties": map[string]any{"id": t.IntN(4)},
+	}
+	if t.chance(15) {
+		key = pick(t.Source, t.users...)
+		doc["userId"] = key
+	}
+	if t.chance(20) {
+		t.backdate(doc, now)
+	}
+	return t.encode(key, subject.KindEvents, doc)
+}
+
+func (t *Traffic) backdate(doc map[string]any, now int64) {
+	doc["timestamp"] = time.UnixMilli(now - int64(t.IntN(10*60*1000))).UTC().Format(time.RFC3339Nano)
 }

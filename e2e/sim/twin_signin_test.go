@@ -12,15 +12,19 @@ import (
 )
 
 // drawSignIns draws a case in which pages and servers sign in the same guests, up to days apart.
-func drawSignIns(t *testing.T, seed uint64, late bool) *twinCase {
+func drawSignIns(t *testing.T, seed uint64, late, orders bool) *twinCase {
 	t.Helper()
-	defs, err := rules.Parse("sign-ins.yaml", []byte(generate.SignInDefinitions+generate.ConsentDefinitions))
+	text := generate.SignInDefinitions + generate.ConsentDefinitions
+	if orders {
+		text += generate.OrderDefinitions
+	}
+	defs, err := rules.Parse("sign-ins.yaml", []byte(text))
 	testutil.Must(t, err)
 	source := generate.New(seed, 75)
 	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
 	var versioned []audience.Versioned
 	for _, d := range defs {
-		if d.IsAudience() || source.Declares() {
+		if d.Consent() == "" || source.Declares() {
 			versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
 		}
 	}
@@ -30,6 +34,9 @@ func drawSignIns(t *testing.T, seed uint64, late bool) *twinCase {
 	for range 5 + source.IntN(30) {
 		c.now += int64(source.IntN(gapMax))
 		m := traffic.NextSignIn(c.now, late)
+		if orders && source.IntN(3) == 0 {
+			m = traffic.NextOrder(c.now)
+		}
 		c.add(source, audit.Message{Kind: m.Kind, Encoding: m.Encoding, Payload: m.Payload})
 	}
 	c.now += 60 * 1000
@@ -44,7 +51,7 @@ func TestSignInsOfPagesAndServersAgreeWithTheAuditor(t *testing.T) {
 	failed := 0
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
 		late := seed%2 == 0
-		c := drawSignIns(t, seed, late)
+		c := drawSignIns(t, seed, late, false)
 		apart, err := c.comparePartitioned(seed)
 		diffs := apart.diffs
 		if err == nil && len(diffs) == 0 && !late {
@@ -60,5 +67,28 @@ func TestSignInsOfPagesAndServersAgreeWithTheAuditor(t *testing.T) {
 				return err == nil && len(apart.diffs) > 0
 			}))
 		}
+	}
+}
+
+func TestGuestsContactsAgreeWithTheAuditor(t *testing.T) {
+	t.Parallel()
+	first, last := valueCases()
+	failed, contacts := 0, 0
+	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
+		verdicts, err := drawSignIns(t, seed, false, true).auditOptOuts(seed)
+		if err != nil {
+			t.Fatalf("case %d: %v", seed, err)
+		}
+		if differences := verdicts[0].Transfers; len(differences) > 0 {
+			failed++
+			t.Errorf("case %d:\n%s", seed, lines(differences))
+		}
+		for p := range verdicts {
+			contacts += verdicts[p].Contacts
+		}
+	}
+	t.Logf("%d cases, %d copies with a contact", last-first, contacts)
+	if *caseFlag < 0 && contacts == 0 {
+		t.Error("copies with a contact: got 0, want at least 1")
 	}
 }

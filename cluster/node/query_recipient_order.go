@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"slices"
@@ -33,7 +34,8 @@ func guestRecipient(r *destination.RecipientRequest, entity *contact, path []*co
 	}
 	to := *path[0]
 	to.ofEntity = true
-	to.UserID, to.AnonymousID, to.Attributes = "", entity.AnonymousID, nil
+	to.UserID, to.Attributes = "", nil
+	to.AnonymousID = cmp.Or(entity.AnonymousID, string(entity.key)) // the guest's id may be erased, and Segment needs one
 	to.Address, to.Member = entity.Address, holder.Member
 	to.Consents, to.OptedOut, to.GrantedAt = entity.Consents, entity.OptedOut, entity.GrantedAt
 	for _, c := range path {

@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/bulk/erasure"
+	"github.com/usher-audiences/usher/internal/bulk/suppress"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
@@ -48,11 +50,12 @@ func (s *site) awaitMerged(device, user string) {
 	s.awaitState(user, func(v *actors.Inspection) bool { return slices.Contains(v.Linked, usher.UserKey(device)) })
 }
 
+// awaitState waits until a key's state meets a condition, and the next message would be dated after it.
 func (s *site) awaitState(key string, holds func(*actors.Inspection) bool) {
 	s.Helper()
 	s.until("the state of "+key+" is as expected", func() bool {
 		v, err := node.Inspect(s.Context(), s.client.Conn(), usher.UserKey(key))
-		return err == nil && holds(v)
+		return err == nil && holds(v) && time.Now().UnixMilli() > v.At
 	})
 }
 
@@ -134,6 +137,31 @@ func TestGuestsOrderReachesTheGuestWhoeverSignsIn(t *testing.T) {
 		"order:refuser": "refuser@example.com  <nil>", "order:same": "Same@Example.com sam Sam", "order:unnamed": "uma@example.com uma Uma",
 	})
 	s.enter("a", "bob", "delivered") // the guest's message has not used his slot
+}
+
+func TestAddressRecordAppliesToAnOrdersOwnAddress(t *testing.T) {
+	t.Parallel()
+	s, r := start(t), receive(t, always(http.StatusOK))
+	s.applyActive(channelRules+reviewRules, r.URL, oneADay)
+	ends := []struct{ device, address, want string }{
+		{"bounced", "bounced@example.com", "suppressed"},
+		{"unsubscribed", "unsubscribed@example.com", "no_consent"},
+		{"phone", "ann@example.com", "delivered"},
+		{"laptop", "ann@example.com", "limit_reached"},
+	}
+	for _, c := range ends {
+		s.guestOrders(c.device, c.address)
+		s.logsIn(c.device, "user-"+c.device, fmt.Sprintf(`"email":"user-%s@example.com","newsletter":true`, c.device))
+	}
+	for address, consent := range map[string]string{"bounced@example.com": "", "unsubscribed@example.com": "newsletter"} {
+		_, err := suppress.Apply(t.Context(), s.control, control.Actor{Name: "test"}, &suppress.Request{Addresses: []string{address}, Consent: consent})
+		testutil.Must(t, err)
+	}
+	for _, c := range ends {
+		s.deliverOrder(c.device)
+		s.ends("review", "order:"+c.device, c.want)
+	}
+	s.wantReviews(r, map[string]string{"order:phone": "ann@example.com  <nil>"})
 }
 
 func TestErasingADevicesNextUserSparesTheOrderOfItsFirst(t *testing.T) {

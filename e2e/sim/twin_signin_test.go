@@ -21,9 +21,14 @@ func drawSignIns(t *testing.T, seed uint64, late, orders bool) *twinCase {
 	defs, err := rules.Parse("sign-ins.yaml", []byte(text))
 	testutil.Must(t, err)
 	source := generate.New(seed, 75)
+	declaration, err := rules.Parse("consent.yaml", []byte(source.ConsentDeclaration()))
+	testutil.Must(t, err)
 	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
 	var versioned []audience.Versioned
 	for _, d := range defs {
+		if d.Consent() != "" {
+			d = declaration[0]
+		}
 		if d.Consent() == "" || source.Declares() {
 			versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
 		}

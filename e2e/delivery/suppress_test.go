@@ -69,6 +69,8 @@ func (s *site) awaitSkips(campaign string, reason destination.Skip, ids ...usher
 func TestListedAddressIsExcludedUnderEveryID(t *testing.T) {
 	t.Parallel()
 	s, r := start(t), receive(t, always(http.StatusOK))
+	_, err := s.control.SetAddressIndex(t.Context(), control.Actor{}, []string{"email"})
+	s.must(err)
 	s.uploadList("complaints", lists.Request{Text: "Ann@Example.com\nbob@example.com", ByAddress: true})
 	s.uploadList("vip", lists.Request{Text: "cy@example.com", ByAddress: true})
 	s.applyActive(strings.Replace(channelRules, "{trait: blocked, eq: true}",

@@ -225,7 +225,7 @@ func (w *town) family() {
 	w.checkOut(mother)
 	w.unsubscribe(father)
 	w.evaluated()
-	w.run("forget", father.id, "--yes")
+	w.run("forget", father.id)
 	w.checkOut(child)
 }
 

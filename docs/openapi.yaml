@@ -68,6 +68,9 @@ components:
           items:
             $ref: "#/components/schemas/SessionConditionCount"
           type: array
+        contact:
+          additionalProperties: {}
+          type: object
         enrollments:
           additionalProperties:
             $ref: "#/components/schemas/RulesEnrollment"
@@ -158,6 +161,11 @@ components:
         sessions:
           format: int64
           type: integer
+        setAside:
+          items:
+            additionalProperties: {}
+            type: object
+          type: array
         signedInAs:
           type: string
         traits:
@@ -389,11 +397,30 @@ components:
         - trait
         - trusted
       type: object
+    AddressRecords:
+      additionalProperties: false
+      properties:
+        records:
+          description: One for each address, in the request's order. It is empty if nothing is recorded.
+          items:
+            $ref: "#/components/schemas/SuppressRecord"
+          type: array
+      required:
+        - records
+      type: object
     AddressResult:
       additionalProperties: false
       properties:
+        entities:
+          description: The orders and other owned entities that a server created for a guest with the address.
+          items:
+            $ref: "#/components/schemas/AddressMatch"
+          type: array
         more:
           description: Only 20 of the trusted users are listed.
+          type: boolean
+        moreEntities:
+          description: Only 200 of the entities are listed.
           type: boolean
         moreUntrusted:
           description: Only 20 of the other users are listed.
@@ -1570,6 +1597,10 @@ components:
           description: "For the skip reason left: the exit that cancelled the trigger."
         key:
           type: string
+        openUntil:
+          description: "For a campaign's skipped entry that is still open: until when it is tried again."
+          format: date-time
+          type: string
         outcome:
           description: A failed delivery is a dead letter.
           enum:
@@ -1876,6 +1907,8 @@ components:
     Draft:
       additionalProperties: false
       properties:
+        channel:
+          type: string
         definitions:
           type: string
         movesOnly:
@@ -1934,6 +1967,11 @@ components:
     ErasureResult:
       additionalProperties: false
       properties:
+        entities:
+          description: The owned entities that were erased with the id. A request with thousands may not name all.
+          items:
+            type: string
+          type: array
         found:
           description: Something was stored under the id. It is on the erasure list either way.
           type: boolean
@@ -1942,6 +1980,11 @@ components:
         linked:
           description: The id was not named, but merged into one that was.
           type: boolean
+        spared:
+          description: The merged id's entities that stay, because a sign-in had given them to another user.
+          items:
+            type: string
+          type: array
       required:
         - key
         - found
@@ -2147,6 +2190,10 @@ components:
         noAddress:
           format: int64
           type: integer
+        open:
+          description: "Not a stage: the skipped users, and those without an address, whose entry is still tried again."
+          format: int64
+          type: integer
         pending:
           description: Not yet attempted, or waiting for a retry.
           format: int64
@@ -2169,6 +2216,7 @@ components:
         - noAddress
         - skipped
         - earlier
+        - open
         - deliveries
         - converted
       type: object
@@ -2822,7 +2870,7 @@ components:
       additionalProperties: false
       properties:
         byAddress:
-          description: The text has e-mail addresses or phone numbers. The list gets the users to whom a server or a sync gave them; other rows are bad.
+          description: The text has e-mail addresses or phone numbers. The members are the users to whom a server or a sync gave them, or whose ID they are. A channel that excludes the list skips the addresses under any ID.
           type: boolean
         column:
           description: The CSV column with the user IDs.
@@ -2853,6 +2901,10 @@ components:
       properties:
         added:
           description: IDs that were not members.
+          format: int64
+          type: integer
+        addresses:
+          description: Distinct addresses of an upload by address.
           format: int64
           type: integer
         bad:
@@ -2907,7 +2959,7 @@ components:
             type: string
           type: array
         unmatched:
-          description: Bad rows with an address that no server or sync gave to a user.
+          description: Rows with an address that no user has. It is listed all the same.
           format: int64
           type: integer
         warnings:
@@ -4581,6 +4633,82 @@ components:
         - revision
         - text
         - definition
+      type: object
+    SuppressRecord:
+      additionalProperties: false
+      properties:
+        blockedAt:
+          description: No channel has sent to it since.
+          format: date-time
+          type: string
+        lists:
+          description: The uploaded lists that have it.
+          items:
+            type: string
+          type: array
+        messages:
+          additionalProperties:
+            format: int64
+            type: integer
+          description: By channel, the messages that count towards its limit.
+          type: object
+        optOuts:
+          additionalProperties:
+            format: date-time
+            type: string
+          description: The latest opt-out of each consent. An ID with a later grant still gets messages.
+          type: object
+      type: object
+    SuppressRequest:
+      additionalProperties: false
+      properties:
+        addresses:
+          description: E-mail addresses or phone numbers.
+          items:
+            type: string
+          type: array
+        clear:
+          description: Lift the block, or with consent that opt-out. It needs the scope admin.
+          type: boolean
+        column:
+          description: The CSV column with the addresses.
+          type: string
+        consent:
+          description: "Opt out of this declared consent. Default: block on every channel."
+          type: string
+        dryRun:
+          description: Only check and count the addresses.
+          type: boolean
+        text:
+          description: "More of them: one on each line, or CSV with a header row if column is given. At most 100,000 in all."
+          type: string
+      type: object
+    SuppressResult:
+      additionalProperties: false
+      properties:
+        addresses:
+          description: Distinct addresses.
+          format: int64
+          type: integer
+        warnings:
+          items:
+            type: string
+          type: array
+      required:
+        - addresses
+      type: object
+    SuppressionSearch:
+      additionalProperties: false
+      properties:
+        addresses:
+          description: E-mail addresses or phone numbers.
+          items:
+            type: string
+          maxItems: 500
+          minItems: 1
+          type: array
+      required:
+        - addresses
       type: object
     SyncList:
       additionalProperties: false
@@ -9409,6 +9537,8 @@ paths:
             schema:
               additionalProperties: {}
               properties:
+                channel:
+                  type: string
                 count:
                   type: string
                 definitions:
@@ -10588,6 +10718,145 @@ paths:
       summary: Get the status and latency of nodes and partitions
       x-scope: read
       x-unknown-fields: warn
+  /v1/suppressions:
+    post:
+      description: It holds for every ID that has the address, from the response on. One bad address refuses the whole request. Repeat the request after a 503.
+      operationId: suppress
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SuppressRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SuppressResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Block e-mail addresses or phone numbers on every channel, or opt them out of a consent
+      x-scope: edit
+  /v1/suppressions/search:
+    post:
+      operationId: search-suppressions
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SuppressionSearch"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AddressRecords"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Read the blocks, opt-outs, lists and recent messages of addresses
+      x-scope: read
   /v1/sync-preview:
     post:
       description: The node that responds reads them, and sends nothing. An unreadable source gives 422 with the code `source_failed`.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -29,14 +28,20 @@ func TestMixedCurrencies(t *testing.T) {
 		`when: {event: View}, goal: {event: Order, within: 1d}`:                         "",
 	} {
 		definitions, err := rules.Parse("a.yaml", []byte("{audience: a, "+fields+"}"))
-		testutil.Must(t, err)
+		if err != nil {
+			t.Fatal(err)
+		}
 		s := rules.NewSightings(definitions)
 		decoder, err := rules.Compile(0, nil)
-		testutil.Must(t, err)
+		if err != nil {
+			t.Fatal(err)
+		}
 		for _, currency := range []string{`"EUR"`, `"JPY"`, `"eur"`, `""`, `null`} {
 			const order = `{"event":"Order","userId":"u","properties":{"total":9,"orderValue":9,"total_items":1,"jpy_total":9,"fx":1,"currency":%s}}`
 			ev, err := decoder.DecodeEvent(fmt.Appendf(nil, order, currency), membership.JSON)
-			testutil.Must(t, err)
+			if err != nil {
+				t.Fatal(err)
+			}
 			s.Event(ev, 1)
 		}
 		got := ""

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -51,7 +50,9 @@ func TestUpgradeUnlinksSharedID(t *testing.T) {
 	definition, _ := current.Definition("cart")
 	var err error
 	r.rs, err = rules.CompileFor(18, 1, []audience.Versioned{{Definition: definition, Version: 1}})
-	testutil.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	r.send(`"event":"Viewed","anonymousId":"other"`)
 	r.send(`"type":"identify","userId":"ann","anonymousId":"other"`)
 	signedIn := r.at - 5

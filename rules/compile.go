@@ -149,7 +149,7 @@ func (c *compiler) number() {
 		c.rs.conds[i] = d.condition
 		c.rs.conds[i].multiFeed = len(d.fedBy) > 1
 		if signature := c.rs.conds[i].stateSignature(); signature != 0 {
-			c.rs.conds[i].signature = signature
+			c.rs.conds[i].signature, c.rs.conds[i].familyID = signature, textID(d.family+d.variant)
 			c.rs.bySignature[signature] = append(c.rs.bySignature[signature], condIndex(i))
 		}
 		for _, f := range d.fedBy {
@@ -218,7 +218,7 @@ func (c *compiler) leaf(cond audience.Condition) *tree {
 		c.conds[text] = d
 		c.order = append(c.order, d)
 		if c.draft(d, cond); d.eventKey != "" {
-			d.eventKey = c.variant(d.eventKey)
+			d.eventKey, d.family = c.variant(d.eventKey), c.variant(d.family)
 		}
 	}
 	return &tree{kind: leafNode, draft: d}
@@ -236,6 +236,13 @@ func (c *compiler) draftFeeds(d *draft, match, after *audience.Match) {
 	if after != nil {
 		d.feed(c.matcher(after), since)
 	}
+}
+
+// setEvents describes the events that a count or an aggregate retains. what names their data.
+func (d *draft) setEvents(what string, match, after *audience.Match) {
+	d.eventKey = eventKeyOf(what, match, after)
+	d.family = eventKeyOf(what, unnamedMatch(match), unnamedMatch(after))
+	d.parts = selectionsOf(match, after)
 }
 
 // eventKeyOf identifies the events and data that a condition retains. Conditions with equal keys retain the

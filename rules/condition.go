@@ -18,8 +18,11 @@ type condition struct {
 	leaf      leaf
 	stateful  statefulLeaf // leaf, if it retains events; nil otherwise
 	eventKey  string       // equal for conditions that may inherit each other's state; empty if none may
-	signature uint64       // see stateSignature
-	value     *valueUse    // set for a value source, which has no result
+	family    string       // eventKey without event names, which parts has: see widens
+	parts     []selection
+	familyID  uint64    // signature without event names
+	signature uint64    // see stateSignature
+	value     *valueUse // set for a value source, which has no result
 
 	source audience.Condition // as it was first written
 
@@ -83,7 +86,7 @@ type statefulLeaf interface {
 	trim(e *Evaluator, c condIndex, i int)
 
 	// canInherit reports whether, after an edit, the state of an old condition with the same
-	// eventKey is usable, and whether that state is a total (see stateFormat.keepsTotal).
+	// family is usable, and whether that state is a total (see stateFormat.keepsTotal).
 	canInherit(old leaf) (useful, total bool)
 	// retainsEnoughFor reports whether the leaf retains as many events as a successor that
 	// inherits from it can distinguish.

@@ -58,7 +58,7 @@ func (c *compiler) aggregate(d *draft, cond *audience.Aggregate) *aggregateLeaf 
 	}
 	source := c.draftSource(l, cond)
 	d.reads = []*typedRead{l.read}
-	d.eventKey = eventKeyOf(source, &cond.Match, cond.Since)
+	d.setEvents(source, &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 	return l
 }
@@ -451,7 +451,7 @@ func (c *compiler) draftCountValue(d *draft, of *audience.Count) {
 	sum := &audience.Aggregate{Kind: audience.Sum, Within: of.Within, Since: of.Since}
 	d.setStateful(&aggregateValue{aggregateLeaf: newAggregateLeaf(sum, nil), counts: true})
 	d.value.numeric = true
-	d.eventKey = eventKeyOf("total count", &of.Match, of.Since)
+	d.setEvents("total count", &of.Match, of.Since)
 	c.draftFeeds(d, &of.Match, of.Since)
 }
 
@@ -463,7 +463,8 @@ func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate) {
 	l := &aggregateValue{aggregateLeaf: c.aggregate(d, &source), recent: keep > 0}
 	switch {
 	case l.recent:
-		l.keep, d.width, d.eventKey = keep, 1, "recent "+d.eventKey
+		l.keep, d.width = keep, 1
+		d.eventKey, d.family = "recent "+d.eventKey, "recent "+d.family
 	case l.kind == audience.Distinct:
 		l.keep, l.exact = audience.OccurrencesMax, false
 	}

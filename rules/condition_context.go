@@ -170,6 +170,7 @@ func (c *compiler) draftTrustedContext(d *draft, of *audience.ContextProperty) {
 	last := &audience.Aggregate{Kind: audience.Last, Property: "context." + of.Path, Within: audience.Window{Lifetime: true}}
 	l := &trustedContext{newAggregateLeaf(last, nil), c.comparison(&of.Comparison)}
 	d.width, d.eventKey = 1, c.draftSource(l.aggregateLeaf, last)
+	d.family, d.parts = d.eventKey, selectionsOf(&last.Match)
 	d.setStateful(l)
 	for call := audience.Track; call <= audience.Alias; call++ {
 		d.feed(c.matcher(&audience.Match{Call: call}), counted)

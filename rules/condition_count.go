@@ -103,7 +103,7 @@ func (c *compiler) draftCount(d *draft, cond *audience.Count) {
 	}
 	t := newThreshold(c.comparison(&audience.Comparison{Place: cond.Place, Path: "count", Operators: cond.Count}))
 	d.setStateful(&countLeaf{threshold: t, window: newWindow(cond.Within), keep: t.settled + 1})
-	d.eventKey = eventKeyOf("count", &cond.Match, cond.Since)
+	d.setEvents("count", &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 }
 

@@ -47,7 +47,7 @@ func (c *compiler) draftGroupedCount(d *draft, cond *audience.Count) {
 	t := newThreshold(l.compare)
 	l.perGroup, l.rising = t.settled+1, t.rising()
 	c.draftGroups(d, l, cond.Per, cond.Within)
-	d.eventKey = eventKeyOf("per "+cond.Per.Key()+" count", &cond.Match, cond.Since)
+	d.setEvents("per "+cond.Per.Key()+" count", &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 }
 
@@ -64,7 +64,7 @@ func (c *compiler) draftGroupedAggregate(d *draft, cond *audience.Aggregate) {
 	source := c.draftSource(l.of, cond)
 	c.draftGroups(d, l, cond.Per, cond.Within)
 	d.reads = []*typedRead{l.of.read}
-	d.eventKey = eventKeyOf("per "+cond.Per.Key()+" "+source, &cond.Match, cond.Since)
+	d.setEvents("per "+cond.Per.Key()+" "+source, &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 }
 

@@ -314,6 +314,8 @@ func (c *compiler) draftSequence(d *draft, cond *audience.Sequence) {
 	l.plan = newSequencePlan(l)
 	d.setStateful(l)
 	d.width, d.eventKey = len(l.paths), sequenceEventKey(cond)
+	d.family = sequenceEventKey(withoutNames(cond).(*audience.Sequence))
+	d.parts = selectionsOf(cond.Events()...)
 }
 
 // sequenceEventKey is equal for sequences that match the same chains of events.

@@ -135,7 +135,7 @@ func (e *Evaluator) applyBackfill(b *Backfill, inherited []inheritedState) {
 		e.restoreSessions(sessions)
 		e.limitArchive()
 		for _, rec := range from.sums {
-			if e.replaced.inheritsTotal(rec.cond) {
+			if e.replaced.skipsBackfill(rec.cond) {
 				continue
 			}
 			e.state.addSum(rec)
@@ -161,7 +161,7 @@ func (e *Evaluator) backfillOccurrences(from *State, since int64, inherited []in
 	for at := range from.records {
 		rec, own := &from.records[at], from.appendOccurrences(nil, at)
 		gone := len(own) - len(after(own, later(since, 1)))
-		if own = own[gone:]; len(own) == 0 || e.replaced.inheritsTotal(rec.cond) {
+		if own = own[gone:]; len(own) == 0 || e.replaced.skipsBackfill(rec.cond) {
 			continue
 		}
 		i, ok := e.state.search(rec.cond)
@@ -176,7 +176,7 @@ func (e *Evaluator) backfillOccurrences(from *State, since int64, inherited []in
 			if slices.Contains(repeats, o.moment) {
 				continue
 			}
-			if logged, ok := ingestedAt[logEntry{o.seq, o.part}]; !ok || logged <= o.at+int64(o.late) {
+			if logged, ok := ingestedAt[logEntry{o.seq, o.part}]; !ok || logged <= o.ingested() {
 				e.put(i, n, o, values[at*width:(at+1)*width]...)
 				n++
 			}
@@ -204,7 +204,7 @@ func ingestionTimes(inherited []inheritedState, c condIndex) (times map[logEntry
 			times = make(map[logEntry]int64, len(l.occs))
 		}
 		for _, o := range l.occs {
-			times[logEntry{o.seq, o.part}] = o.at + int64(o.late)
+			times[logEntry{o.seq, o.part}] = o.ingested()
 		}
 	}
 	return times

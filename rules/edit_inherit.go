@@ -1,22 +1,20 @@
 package rules
 
-import (
-	"slices"
-
-	"github.com/usher-audiences/usher/rules/membership"
-)
+import "slices"
 
 // State migration. Conditions that differ only in their window or comparison retain the same events. So after
-// an edit, a new condition inherits the occurrences of such conditions in the previous rule set. This needs
-// only the user's state, not the log.
+// an edit, a new condition inherits the occurrences of such conditions in the previous rule set, and of those that
+// it widens (see edit_names.go). This needs only the user's state, not the log.
 
 // migration is a new condition, and the old conditions whose state it inherits.
 type migration struct {
 	to   condIndex
 	from []condIndex
-	// total says that it inherits a complete lifetime total. A total cannot deduplicate, so no backfill may
-	// be added to it.
+	// total says that it inherits a lifetime total, which cannot deduplicate. All of from have the same names, and
+	// each key inherits from one of them.
 	total bool
+	// addsNames says that the total has more names than those. Only then is it backfilled, with their events alone.
+	addsNames bool
 }
 
 // inheritedState is the state that one old condition passes to a new one.
@@ -28,62 +26,85 @@ type inheritedState struct {
 	sum       *sumRecord
 }
 
-// heldMigration is a new held condition, and the old ones that differ from it only in duration.
-type heldMigration struct {
-	to   decisionIndex
-	from []decisionIndex
-}
-
 // planMigrations finds the old conditions from which each new one inherits.
 func (diff *ruleDiff) planMigrations() {
-	before := make(map[string][]condIndex)
-	for i := range diff.from.conds {
-		if eventKey := diff.from.conds[i].eventKey; eventKey != "" {
-			before[eventKey] = append(before[eventKey], condIndex(i))
-		}
-	}
+	before := newPredecessorIndex(diff.from)
 	for i := range diff.to.conds {
 		c := &diff.to.conds[i]
-		if _, kept := diff.from.condition(c.id); kept || c.eventKey == "" {
+		if _, kept := diff.from.condition(c.id); kept {
 			continue
 		}
 		h := migration{to: condIndex(i)}
-		for _, from := range before[c.eventKey] {
-			if useful, whole := c.stateful.canInherit(diff.from.conds[from].leaf); useful {
-				h.from, h.total = append(h.from, from), whole
+		h.from, h.total = before.of(c)
+		if diff.to.evaluation < widenEvaluation {
+			h.from = slices.DeleteFunc(h.from, func(old condIndex) bool { return diff.from.conds[old].eventKey != c.eventKey })
+			if h.total && len(h.from) > 1 {
+				continue
 			}
 		}
-		if len(h.from) > 0 && (!h.total || len(h.from) == 1) { // of several totals, the most complete is unknown
-			diff.migrations = append(diff.migrations, h)
-		}
-	}
-	held := make(map[string][]decisionIndex)
-	for i := range diff.from.decisions {
-		if inner := diff.from.decisions[i].inner; inner != "" {
-			held[inner] = append(held[inner], decisionIndex(i))
-		}
-	}
-	for i := range diff.to.decisions {
-		d := &diff.to.decisions[i]
-		if _, kept := diff.from.decisionByName[d.name]; kept || d.inner == "" {
+		if len(h.from) == 0 {
 			continue
 		}
-		if from, ok := held[d.inner]; ok {
-			diff.held = append(diff.held, heldMigration{to: decisionIndex(i), from: from})
+		if h.total {
+			diff.chooseTotals(&h)
+		}
+		diff.migrations = append(diff.migrations, h)
+	}
+	diff.planHeldMigrations()
+}
+
+// chooseTotals reduces a total's predecessors to those of one list of names.
+func (diff *ruleDiff) chooseTotals(h *migration) {
+	var sources []totalSource
+	for _, from := range h.from {
+		old := &diff.from.conds[from]
+		_, kept := diff.to.condition(old.id)
+		sources = append(sources, totalSource{old.parts[0].names, kept})
+	}
+	names := inheritedNames(sources)
+	h.from = slices.DeleteFunc(h.from, func(old condIndex) bool { return !slices.Equal(diff.from.conds[old].parts[0].names, names) })
+	h.addsNames = !names.covers(diff.to.conds[h.to].parts[0].names)
+}
+
+// sourcesOf returns the old conditions from which the current key inherits. Totals of the same events differ only
+// in how far back they reach, so it takes the most complete one. It runs under the old rule set.
+func (e *Evaluator) sourcesOf(h *migration) []condIndex {
+	if !h.total || len(h.from) == 1 {
+		return h.from
+	}
+	best := h.from[0]
+	for _, c := range h.from[1:] {
+		if e.reachesFurther(c, best) {
+			best = c
 		}
 	}
+	return []condIndex{best}
+}
+
+// reachesFurther reports whether a total covers more of the key's events than another of its kind.
+func (e *Evaluator) reachesFurther(c, other condIndex) bool {
+	st := e.state
+	if e.set.conds[c].sumsLifetime || st.summands(c) == 0 || st.summands(other) == 0 {
+		return st.summands(c) > st.summands(other)
+	}
+	return compareMoments(&st.occurrences(c)[0].moment, &st.occurrences(other)[0].moment) < 0 // a first drops later events
 }
 
 // collectInherited copies the state that new conditions inherit. It runs under the old rule set.
-func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held []membershipState) {
+func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState) {
 	for i := range diff.migrations {
 		h := &diff.migrations[i]
-		for _, from := range h.from {
-			at, ok := e.state.search(from)
-			if !ok {
+		for _, from := range e.sourcesOf(h) {
+			l := inheritedState{migration: h}
+			if i, ok := searchSum(e.state.sums, from); ok { // it has no record if all its events are added up
+				l.sum = new(e.state.sums[i])
+			}
+			at, recorded := e.state.search(from)
+			if recorded {
+				l.occs, l.truncated = e.occurrencesOf(at), e.state.records[at].truncated
+			} else if l.sum == nil {
 				continue
 			}
-			l := inheritedState{migration: h, occs: e.occurrencesOf(at), truncated: e.state.records[at].truncated}
 			if !h.total {
 				l.occs = after(l.occs, diff.from.conds[from].stateful.from(e))
 			}
@@ -91,25 +112,25 @@ func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held
 				l.values = slices.Clone(values[len(values)-len(l.occs)*diff.from.conds[from].width:])
 				rearrange(l.values, diff.from.conds[from].valueNames, diff.to.conds[h.to].valueNames)
 			}
-			if i, ok := searchSum(e.state.sums, from); ok {
-				sum := e.state.sums[i]
-				l.sum = &sum
-			}
 			out = append(out, l)
 		}
 	}
-	for _, h := range diff.held {
-		rec := membershipState{decision: h.to, wake: membership.Never}
-		for _, from := range h.from {
-			if i, ok := searchMember(e.state.members, from); ok && e.state.members[i].raw && (!rec.raw || e.state.members[i].since < rec.since) {
-				rec.raw, rec.since = true, e.state.members[i].since
-			}
-		}
-		if rec.raw {
-			held = append(held, rec)
+	return out
+}
+
+// inheritedLedger returns the current key's import ledger for the new rule set. It runs under the old one.
+func (e *Evaluator) inheritedLedger(diff *ruleDiff) *ImportLedger {
+	if e.ledger == nil {
+		return nil
+	}
+	successors := make(map[uint64][]condIndex) // by the id of the total that they inherit
+	for i := range diff.migrations {
+		if h := &diff.migrations[i]; h.total {
+			id := diff.from.conds[e.sourcesOf(h)[0]].id
+			successors[id] = append(successors[id], h.to)
 		}
 	}
-	return out, held
+	return e.ledger.under(diff.to, func(sum uint64) []condIndex { return successors[sum] })
 }
 
 // inherit gives new conditions their inherited state. Events that the backfill also supplied are
@@ -132,9 +153,9 @@ func (e *Evaluator) inherit(from []inheritedState, held []membershipState) {
 	}
 }
 
-// inheritsTotal reports whether a condition inherits a total, and so must take nothing from the backfill.
-func (diff *ruleDiff) inheritsTotal(c condIndex) bool {
-	return slices.ContainsFunc(diff.migrations, func(h migration) bool { return h.total && h.to == c })
+// skipsBackfill reports whether a condition inherits a total of all its events.
+func (diff *ruleDiff) skipsBackfill(c condIndex) bool {
+	return slices.ContainsFunc(diff.migrations, func(h migration) bool { return h.to == c && h.total && !h.addsNames })
 }
 
 // rearrange reorders the values of each occurrence from one condition's valueNames to another's.

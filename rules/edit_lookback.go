@@ -157,7 +157,7 @@ func (w *lookbackWalk) add(c *condition, admits bool) {
 // Origin describes the source of a new condition's state.
 type Origin struct {
 	ID uint64
-	// Backfill is how much of the log it asks for; 0 if it inherits a total instead.
+	// Backfill is how much of the log it asks for; 0 if it inherits a total of all its events instead.
 	Backfill audience.Millis
 	// Inherits lists the previous conditions that retain enough events to cover it for their spans.
 	Inherits []Inherited
@@ -167,6 +167,8 @@ type Origin struct {
 type Inherited struct {
 	ID   uint64
 	Span audience.Millis
+	// Narrower is set if it lacks some of the new condition's event names, and so covers only its own.
+	Narrower bool
 }
 
 // Origins returns the origin of each lookback that is new when to follows from.
@@ -185,12 +187,12 @@ func Origins(from, to *RuleSet) []Origin {
 			continue
 		}
 		o := Origin{ID: c.id}
-		if !migrations[at].total {
+		if h := migrations[at]; !h.total || h.addsNames {
 			o.Backfill = wants.conds[at]
 		}
 		for _, old := range migrations[at].from {
 			if before := &from.conds[old]; before.spans.lookback > 0 && before.stateful.retainsEnoughFor(c.leaf) {
-				o.Inherits = append(o.Inherits, Inherited{before.id, before.spans.lookback})
+				o.Inherits = append(o.Inherits, Inherited{before.id, before.spans.lookback, before.eventKey != c.eventKey})
 			}
 		}
 		all = append(all, o)

@@ -27,7 +27,7 @@ type ruleDiff struct {
 }
 
 // Replace activates another rule set for the key. Unchanged conditions keep their state. New ones inherit the
-// state of old conditions that retained the same events, and add the backfill b, which may be nil. Every
+// state of old conditions that retained the same events or some of them, and add the backfill b, which may be nil. Every
 // changed decision is made again.
 func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if e.diff == nil || e.diff.from != e.set || e.diff.to != rs {
@@ -44,7 +44,8 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if rescoped && scope == "" {
 		b = nil // the replay took the entity's messages for a user's
 	}
-	inherited, held := e.collectInherited(diff)
+	inherited, held := e.collectInherited(diff), e.collectHeld(diff, b)
+	ledger := e.inheritedLedger(diff)
 	if e.Heirless {
 		inherited, held = nil, nil
 	}
@@ -52,7 +53,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	e.waits.remap(diff)
 	e.state.dropEndedMeasurements(rs)
 	e.use(rs)
-	e.replaced, e.ledger = diff, e.ledger.under(rs, diff.sumSuccessors)
+	e.replaced, e.ledger = diff, ledger
 	if diff.from.evaluation < archiveEvaluation && rs.evaluation >= archiveEvaluation {
 		e.inferSessions()
 	}

@@ -51,7 +51,9 @@ func NewReplay(from, to *RuleSet) *Replay {
 	if len(w.conds) == 0 {
 		return nil
 	}
-	r := &Replay{Set: w.set(), to: to, forgetAnonymous: to.forgetAnonymous, forgetBlank: to.forgetBlank}
+	diff := &ruleDiff{from: from, to: to}
+	diff.planMigrations()
+	r := &Replay{Set: diff.countingAddedNames(w.set()), to: to, forgetAnonymous: to.forgetAnonymous, forgetBlank: to.forgetBlank}
 	r.Spans = slices.Compact(slices.Sorted(maps.Values(w.conds)))
 	slices.Reverse(r.Spans)
 	r.assignTargets(w)
@@ -95,26 +97,32 @@ func (w *replayPlanner) audience(d audience.Versioned) {
 			wanted = true
 		}
 	}
-	if d.Attribute() == "" {
-		w.leaves(w.to.decisionByName[string(d.Audience)], want)
-	}
-	for _, x := range w.to.expressionsOf(d.Definition) {
-		x.eachOwnSource(want)
-	}
+	w.to.eachOwnCondition(d, want)
 	if wanted {
 		w.audiences = append(w.audiences, d.Audience)
 	}
 }
 
-// leaves visits the leaves of a decision, those inside held and formula conditions included.
-func (w *replayPlanner) leaves(d decisionIndex, visit func(condIndex)) {
-	for _, c := range w.to.decisions[d].leaves {
+// eachOwnCondition visits a definition's conditions and value sources, but not those of the definitions that it
+// refers to.
+func (rs *RuleSet) eachOwnCondition(d audience.Versioned, visit func(condIndex)) {
+	if d.Attribute() == "" {
+		rs.eachLeaf(rs.decisionByName[string(d.Audience)], visit)
+	}
+	for _, x := range rs.expressionsOf(d.Definition) {
+		x.eachOwnSource(visit)
+	}
+}
+
+// eachLeaf visits the leaves of a decision, those inside held and formula conditions included.
+func (rs *RuleSet) eachLeaf(d decisionIndex, visit func(condIndex)) {
+	for _, c := range rs.decisions[d].leaves {
 		visit(c)
-		if l, ok := w.to.conds[c].leaf.(*attributeLeaf); ok && l.attribute.inline {
+		if l, ok := rs.conds[c].leaf.(*attributeLeaf); ok && l.attribute.inline {
 			l.attribute.value.eachOwnSource(visit)
 		}
-		if l, ok := w.to.conds[c].leaf.(*heldLeaf); ok {
-			w.leaves(l.decision, visit)
+		if l, ok := rs.conds[c].leaf.(*heldLeaf); ok {
+			rs.eachLeaf(l.decision, visit)
 		}
 	}
 }

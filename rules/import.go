@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"hash/fnv"
@@ -60,6 +61,9 @@ type ImportCutoff struct {
 	// Before for an event with a known live copy.
 	Live       int64    `json:"live"`
 	Conditions []uint64 `json:"conditions"`
+	// Events, if set, limits the cutoff to the events of one [Selector], given as its text. An edit that adds names
+	// leaves a condition with several cutoffs. Of those that apply to an event, the one with the earliest Live counts.
+	Events string `json:"events,omitempty"`
 }
 
 // finishImport reads an import message. Web pages cannot send one.
@@ -128,8 +132,8 @@ type Importer struct {
 
 // importTarget is a condition during one import message.
 type importTarget struct {
-	before int64
-	since  int64 // see ImportCutoff.Live
+	cutoffs []*ImportCutoff
+	before  int64 // the latest of them
 
 	state *State       // whose occurrences live holds
 	live  []occurrence // those before the cutoff that came from the log
@@ -137,15 +141,34 @@ type importTarget struct {
 	tied  int          // how many matched at that instant
 }
 
+// cutoffOf returns the cutoff for an event, or nil if the condition takes none of its name. t may be nil.
+func (t *importTarget) cutoffOf(ev *Event) (found *ImportCutoff) {
+	if t == nil {
+		return nil
+	}
+	for _, c := range t.cutoffs {
+		applies := c.Events == "" || audience.NameCovers(c.Events, Selector{ev.Call, ev.Name}.String())
+		if applies && (found == nil || c.Live < found.Live) {
+			found = c
+		}
+	}
+	return found
+}
+
 // Import begins an import message at its first event.
 func (e *Evaluator) Import(message *Import) *Importer {
 	im := &Importer{e: e, message: message, ordinal: message.Ordinal, ledger: e.ledger.clone(), targets: make(map[condIndex]*importTarget)}
 	im.added = make([]importEntry, 0, len(message.Events))
-	for _, cutoff := range message.Cutoffs {
+	for i := range message.Cutoffs {
+		cutoff := &message.Cutoffs[i]
 		for _, id := range cutoff.Conditions {
-			if c, ok := e.set.condition(id); ok && e.set.conds[c].spans.lookback > 0 {
-				im.targets[c] = &importTarget{before: min(cutoff.Before, e.now), since: cutoff.Live}
+			c, ok := e.set.condition(id)
+			if !ok || e.set.conds[c].spans.lookback == 0 {
+				continue
 			}
+			t := cmp.Or(im.targets[c], &importTarget{before: firstInstant})
+			t.cutoffs, t.before = append(t.cutoffs, cutoff), max(t.before, min(cutoff.Before, e.now))
+			im.targets[c] = t
 		}
 	}
 	im.advance(true)
@@ -199,8 +222,9 @@ func (im *Importer) Count() {
 	e.gatherFed()
 	copied := im.liveCopy()
 	for _, f := range e.fed {
-		if t := im.targets[f.cond]; t != nil && (im.mark.at < t.before || copied > 0 && im.mark.at <= e.now) {
-			im.feed(f, t, copied)
+		t := im.targets[f.cond]
+		if c := t.cutoffOf(ev); c != nil && (im.mark.at < min(c.Before, e.now) || copied > 0 && im.mark.at <= e.now) {
+			im.feed(f, t, c.Live, copied)
 		}
 	}
 	for i := range ev.values {
@@ -251,7 +275,7 @@ func (im *Importer) resolution() int64 {
 	return 1
 }
 
-func (im *Importer) feed(f fed, t *importTarget, copied int64) {
+func (im *Importer) feed(f fed, t *importTarget, liveSince, copied int64) {
 	e, cond := im.e, &im.e.set.conds[f.cond]
 	sums := cond.sumsLifetime
 	if t.state != e.state {
@@ -265,7 +289,7 @@ func (im *Importer) feed(f fed, t *importTarget, copied int64) {
 			t.tied = im.earlier
 		}
 	}
-	if copied > 0 && copied >= t.since || copied != 0 && t.tied < liveDuplicates(cond, f.as, t.live, t.at, t.at+im.resolution()) {
+	if copied > 0 && copied >= liveSince || copied != 0 && t.tied < liveDuplicates(cond, f.as, t.live, t.at, t.at+im.resolution()) {
 		t.tied++
 		return // it also arrived live
 	}

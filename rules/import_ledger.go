@@ -277,13 +277,3 @@ func (l *ImportLedger) under(rs *RuleSet, inheritors func(sum uint64) []condInde
 	}
 	return next.compact()
 }
-
-// sumSuccessors returns the new conditions that inherit all of a lifetime sum.
-func (diff *ruleDiff) sumSuccessors(sum uint64) (successors []condIndex) {
-	for _, h := range diff.migrations {
-		if h.total && diff.from.conds[h.from[0]].id == sum {
-			successors = append(successors, h.to)
-		}
-	}
-	return successors
-}

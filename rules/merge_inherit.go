@@ -2,14 +2,16 @@ package rules
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Definitions may change while a transfer is in flight, and an edited condition has a new id. So a transfer
-// carries each condition's state signature, and the receiver's conditions with the same signature inherit
-// that state, as after an edit (see edit_inherit.go).
+// carries each condition's state signature and event names. The receiver's conditions with the same signature inherit
+// that state, and so do those that widen it, as after an edit (see edit_inherit.go).
 
 // stateSignature identifies a condition's state. A condition with the same signature can inherit it
 // unchanged. It is 0 if the state cannot be inherited.
@@ -21,7 +23,7 @@ func (c *condition) stateSignature() uint64 {
 }
 
 // writeSignatures writes the revision, then the id and signature of each condition that has state in s or
-// shares a signature with one.
+// shares a signature with one, and then their selections, if there are any.
 func (s *State) writeSignatures(w *SnapshotWriter, rs *RuleSet) {
 	var conds []condIndex
 	if s != nil {
@@ -33,12 +35,45 @@ func (s *State) writeSignatures(w *SnapshotWriter, rs *RuleSet) {
 		}
 	}
 	conds = sortedSet(conds)
-	w.List(1 + 2*len(conds))
+	selections := rs.appendSelections(nil, conds)
+	w.List(1 + 2*len(conds) + min(len(selections), 1))
 	w.Uint(rs.revision)
 	for _, c := range conds {
 		w.Uint(rs.conds[c].id)
 		w.Uint(rs.conds[c].signature)
 	}
+	if len(selections) > 0 {
+		w.Binary(selections)
+	}
+}
+
+// selectionBytesMax bounds the event names in a transfer. Only conditions with the same names inherit the states of
+// those beyond it.
+const selectionBytesMax = TransferMax / 8
+
+// appendSelections appends the family and the event names of each signature among some conditions.
+func (rs *RuleSet) appendSelections(dst []byte, conds []condIndex) []byte {
+	for _, i := range conds {
+		c := &rs.conds[i]
+		if rs.bySignature[c.signature][0] != i {
+			continue
+		}
+		w := NewSnapshotWriter(dst)
+		w.Uint(c.signature)
+		w.Uint(c.familyID)
+		w.List(len(c.parts))
+		for _, part := range c.parts {
+			w.Uint(uint64(part.call))
+			w.List(len(part.names))
+			for _, name := range part.names {
+				w.Text(name)
+			}
+		}
+		if len(w.Bytes()) <= selectionBytesMax {
+			dst = w.Bytes()
+		}
+	}
+	return dst
 }
 
 func (r *SnapshotReader) readSignatures(version uint64) {
@@ -46,37 +81,101 @@ func (r *SnapshotReader) readSignatures(version uint64) {
 		r.Uint()
 		return
 	}
-	n := r.List()
+	n := r.List() - 1
 	r.revision = r.Uint()
-	r.signatures = make(map[uint64]uint64, n/2)
+	r.signatures = make(map[uint64]uint64, max(n/2, 0))
 	for range n / 2 {
 		id := r.Uint()
 		r.signatures[id] = r.Uint()
 	}
+	if n%2 == 1 { // since evaluation 19
+		r.selections = r.Binary()
+	}
 }
 
-// successorsOf returns the new conditions that inherit the state of a transfer's condition, which may itself
-// still be active. They have its signature, and the sender did not have them. A total is inherited only if it
-// was the only one with that signature and the edit is the next revision (see planMigrations). Otherwise the
-// successors were backfilled from the log, possibly with the same events.
-func (r *SnapshotReader) successorsOf(rs *RuleSet, id uint64) (successors []condIndex) {
-	signature := r.signatures[id]
-	if signature == 0 || rs.revision <= r.revision {
+// sentCondition is a condition of a transfer's sender. Family and parts are zero if the transfer omits them.
+type sentCondition struct {
+	id, signature, family uint64
+	parts                 []selection
+}
+
+// sentConditions returns the transfer's conditions, sorted by id.
+func (r *SnapshotReader) sentConditions() (all []sentCondition) {
+	bySignature := make(map[uint64]sentCondition)
+	in := NewSnapshotReader(r.selections)
+	for in.More() {
+		signature := in.Uint()
+		c := sentCondition{family: in.Uint()}
+		for range in.List() {
+			part := selection{call: audience.CallType(in.Count(int64(audience.Alias)))}
+			for range in.List() {
+				part.names = append(part.names, in.Text())
+			}
+			c.parts = append(c.parts, part)
+		}
+		bySignature[signature] = c
+	}
+	if err := in.Err(); err != nil {
+		r.Fail("event names: %v", err)
 		return nil
 	}
-	totals := 0
-	for _, other := range r.signatures { // counted; their order does not matter
-		if other == signature {
-			totals++
+	for _, id := range slices.Sorted(maps.Keys(r.signatures)) {
+		c := bySignature[r.signatures[id]]
+		c.id, c.signature = id, r.signatures[id]
+		all = append(all, c)
+	}
+	return all
+}
+
+// successorsOf returns the conditions that inherit the state of a transfer's condition, which may itself still be
+// active. They have its signature or widen it, and the sender has listed none of them.
+func (r *SnapshotReader) successorsOf(rs *RuleSet, id uint64) []condIndex {
+	if len(r.signatures) == 0 || rs.revision <= r.revision {
+		return nil
+	}
+	if r.successors == nil {
+		r.findSuccessors(rs)
+	}
+	return r.successors[id]
+}
+
+// findSuccessors fills r.successors. A total inherits from one condition, and only if the edit is the next revision.
+// Otherwise it may have been backfilled from the log, with the same events.
+func (r *SnapshotReader) findSuccessors(rs *RuleSet) {
+	r.successors = make(map[uint64][]condIndex)
+	sent := r.sentConditions()
+	for i := range rs.conds {
+		c := &rs.conds[i]
+		if _, listed := r.signatures[c.id]; listed || c.signature == 0 || c.keepsTotal && rs.revision != r.revision+1 {
+			continue
+		}
+		var from []sentCondition
+		for _, old := range sent {
+			if old.signature == c.signature {
+				old.parts = c.parts
+				from = append(from, old)
+			} else if old.family == c.familyID && widens(c.parts, old.parts) {
+				from = append(from, old)
+			}
+		}
+		if c.keepsTotal && len(from) > 1 {
+			from = []sentCondition{rs.chooseSentTotal(from)}
+		}
+		for _, old := range from {
+			r.successors[old.id] = append(r.successors[old.id], condIndex(i))
 		}
 	}
-	for _, c := range rs.bySignature[signature] {
-		_, there := r.signatures[rs.conds[c].id]
-		if !there && (!rs.conds[c].keepsTotal || totals == 1 && rs.revision == r.revision+1) {
-			successors = append(successors, c)
-		}
+}
+
+// chooseSentTotal returns the first total with the names that an edit would choose.
+func (rs *RuleSet) chooseSentTotal(from []sentCondition) sentCondition {
+	var sources []totalSource
+	for _, old := range from {
+		_, kept := rs.condition(old.id)
+		sources = append(sources, totalSource{old.parts[0].names, kept})
 	}
-	return successors
+	names := inheritedNames(sources)
+	return from[slices.IndexFunc(sources, func(s totalSource) bool { return slices.Equal(s.names, names) })]
 }
 
 // inFlightState is the state of a transfer's condition that has successors in the receiver's rule set.
@@ -100,34 +199,62 @@ func (s *State) inFlightStateOf(successors []condIndex, rec *conditionRecord, bi
 	return o
 }
 
-// inheritInFlight gives each successor the state of one of its predecessors.
+// inheritInFlight gives each successor the occurrences of its predecessors.
 func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
-	type record struct {
-		rec    conditionRecord
-		occs   []occurrence
-		values []any
-	}
-	var all []record
-	for i, rec := range s.records {
-		all = append(all, record{rec, s.appendOccurrences(nil, i), s.valuesOf(rec.cond)})
-	}
-	slices.SortStableFunc(from, func(a, b inFlightState) int { return cmp.Compare(len(b.occs), len(a.occs)) }) // prefer the one with the most occurrences
-	taken := make(map[condIndex]bool)
-	for i := range from {
-		for _, c := range from[i].successors {
-			if taken[c] || len(from[i].values) != rs.conds[c].width*len(from[i].occs) {
-				continue
+	slices.SortStableFunc(from, func(a, b inFlightState) int { return cmp.Compare(len(b.occs), len(a.occs)) }) // of an event in two, the fuller state counts
+	states := make(map[condIndex]inFlightState)
+	for _, old := range from {
+		for _, c := range old.successors {
+			if width := rs.conds[c].width; len(old.values) == width*len(old.occs) {
+				states[c] = states[c].with(old, width)
 			}
-			taken[c] = true
-			all = append(all, record{conditionRecord{cond: c, truncated: from[i].truncated, next: membership.Never}, from[i].occs, slices.Clone(from[i].values)})
 		}
 	}
-	if len(taken) == 0 {
+	if len(states) == 0 {
 		return
 	}
-	slices.SortFunc(all, func(a, b record) int { return cmp.Compare(a.rec.cond, b.rec.cond) })
-	s.records, s.references, s.bits, s.values = nil, nil, nil, nil
-	for i := range all {
-		s.append(&rs.conds[all[i].rec.cond], all[i].rec, all[i].occs, all[i].values)
+	records := make(map[condIndex]conditionRecord)
+	for c, st := range states { // fills a map; the order does not matter
+		records[c] = conditionRecord{cond: c, truncated: st.truncated, next: membership.Never}
 	}
+	for i, rec := range s.records {
+		records[rec.cond] = rec
+		states[rec.cond] = inFlightState{occs: s.appendOccurrences(nil, i), values: s.valuesOf(rec.cond)}
+	}
+	s.records, s.references, s.bits, s.values = nil, nil, nil, nil
+	for _, c := range slices.Sorted(maps.Keys(records)) {
+		s.append(&rs.conds[c], records[c], states[c].occs, states[c].values)
+	}
+}
+
+// with returns a copy of the state that also has the other's events. It drops the occurrences before the latest since,
+// and the oldest beyond what a record may hold.
+func (s inFlightState) with(other inFlightState, width int) inFlightState {
+	out := inFlightState{truncated: s.truncated || other.truncated}
+	limit := max(len(s.occs), len(other.occs), audience.OccurrencesMax)
+	take := func(from *inFlightState, keep bool) {
+		if keep && from.occs[0].since {
+			out.occs, out.values = out.occs[:0], out.values[:0]
+		}
+		if keep {
+			out.occs, out.values = append(out.occs, from.occs[0]), append(out.values, from.values[:width]...)
+		}
+		from.occs, from.values = from.occs[1:], from.values[width:]
+	}
+	for len(s.occs)+len(other.occs) > 0 {
+		switch {
+		case len(s.occs) == 0:
+			take(&other, true)
+		case len(other.occs) == 0:
+			take(&s, true)
+		case compareMoments(&s.occs[0].moment, &other.occs[0].moment) < 0:
+			take(&s, true)
+		default:
+			take(&other, s.occs[0].moment != other.occs[0].moment)
+		}
+	}
+	if surplus := len(out.occs) - limit; surplus > 0 {
+		out.occs, out.values, out.truncated = out.occs[surplus:], out.values[surplus*width:], true
+	}
+	return out
 }

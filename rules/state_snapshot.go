@@ -167,8 +167,10 @@ type SnapshotReader struct {
 	filter *TraitFilter    // nil if all traits are read
 	// lenient skips conditions and audiences that the rule set does not have.
 	lenient    bool
-	signatures map[uint64]uint64 // by id, of a transfer's conditions
-	revision   uint64            // of the rule set that wrote the transfer
+	signatures map[uint64]uint64      // by id, of a transfer's conditions
+	revision   uint64                 // of the rule set that wrote the transfer
+	selections []byte                 // of those conditions: see appendSelections
+	successors map[uint64][]condIndex // cache of successorsOf
 }
 
 // NewSnapshotReader returns a reader of src.

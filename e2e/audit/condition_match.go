@@ -50,6 +50,9 @@ func (k *keyAudit) matching(c audience.Condition, m *audience.Match) list {
 		events = selected(k.events, m)
 		k.selected[m] = events
 	}
+	if f := k.rules.backfills; f != nil {
+		events = f.withoutCounted(k.rules.identity[c], events)
+	}
 	from := k.rules.from[c]
 	if old := func(e *entry) bool { return e.revision < from }; slices.ContainsFunc(events, old) {
 		events = slices.DeleteFunc(slices.Clone(events), old)

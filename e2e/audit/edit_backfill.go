@@ -47,6 +47,7 @@ func (f *ruleSet) planBackfill(previous *ruleSet, keep int64, defs []audience.Ve
 	w.until, w.margin = f.at, margin(keep)
 	if len(w.conditions)+len(w.context) > 0 {
 		w.fresh = newRuleSet(nil, f.revision, 0, 0, defs)
+		w.fresh.backfills = f
 		f.plan = w
 	}
 }
@@ -70,6 +71,7 @@ func (k *keyAudit) backfillConditions(cfg *Config, f *ruleSet, steps []step) {
 			k.heldSince[id] = since
 		}
 		k.backfillMerged(f, id, f.plan.until-span)
+		k.backfilled[id] = f.withoutCounted(id, k.backfilled[id])
 	}
 	k.markDependents()
 	for path, span := range f.plan.context {
@@ -77,6 +79,15 @@ func (k *keyAudit) backfillConditions(cfg *Config, f *ruleSet, steps []step) {
 			k.replayed[path] = r.events[len(r.events)-1]
 		}
 	}
+}
+
+// withoutCounted returns the events that a condition takes from a backfill: all but those of the total that it widens.
+func (f *ruleSet) withoutCounted(id string, events list) list {
+	counted := f.inherited[id].counted
+	if counted == nil {
+		return events
+	}
+	return slices.DeleteFunc(slices.Clone(events), func(e *entry) bool { return named(e.name, counted.Names) })
 }
 
 // backfillMerged gives a new condition the events that are in other logs: those of ids that were merged into

@@ -12,14 +12,25 @@ import (
 // conditions with the same signature, whether or not they remain active.
 type inheritedState struct {
 	events    map[string]list
-	exclusive map[string]bool // see inheritance
-	heldSince map[string]int64
+	exclusive map[string]bool // the events replace the backfill, which they may already include
+	starts    []heldStart
+}
+
+// heldStart is the start of an old held condition, which a new one takes unless one of its doubtful conditions is
+// backfilled with an event.
+type heldStart struct {
+	id       string
+	since    int64
+	doubtful []string
 }
 
 // inheritance names the predecessors of a new condition.
 type inheritance struct {
-	from      []string // by identity
-	exclusive bool     // the state is a total that replaces the backfill, whose events it may already include
+	from  []string // by identity
+	total bool     // a key inherits from only one of them
+	// counted is set for a total with added names. It selects the names that the backfill skips.
+	counted  *audience.Match
+	doubtful map[string][]string // of a held condition, by predecessor: see heldEdit
 }
 
 // inheritances finds the new conditions that inherit state from an earlier rule set.
@@ -27,62 +38,92 @@ func (f *ruleSet) inheritances(before *ruleSet) map[string]inheritance {
 	if f.inherited != nil && f.previous == before {
 		return f.inherited
 	}
-	looks := make(map[string][]string)
-	for id, c := range before.distinct {
-		looks[stateSignature(c)] = append(looks[stateSignature(c)], id)
-	}
 	out := make(map[string]inheritance)
+	looks := before.bySignature()
 	for id, c := range f.distinct {
-		if _, kept := before.distinct[id]; kept || stateSignature(c) == "" {
+		if _, kept := before.distinct[id]; kept {
 			continue
 		}
-		var h inheritance
-		for _, other := range looks[stateSignature(c)] {
-			if takes, whole := canInherit(c, before.distinct[other]); takes {
-				h.from, h.exclusive = append(h.from, other), whole
-			}
-		}
-		if len(h.from) > 0 {
+		if h := f.inheritanceOf(c, before, looks); len(h.from) > 0 {
 			out[id] = h
 		}
 	}
 	return out
 }
 
+// bySignature lists the identities of the stateful conditions, sorted.
+func (f *ruleSet) bySignature() map[string][]string {
+	looks := make(map[string][]string)
+	for _, id := range slices.Sorted(maps.Keys(f.distinct)) {
+		if signature := stateSignature(f.distinct[id]); signature != "" {
+			looks[signature] = append(looks[signature], id)
+		}
+	}
+	return looks
+}
+
+// inheritanceOf finds a condition's predecessors. looks is the result of before.bySignature.
+func (f *ruleSet) inheritanceOf(c audience.Condition, before *ruleSet, looks map[string][]string) inheritance {
+	h := inheritance{doubtful: make(map[string][]string)}
+	for _, other := range looks[stateSignature(c)] {
+		old := before.distinct[other]
+		if held, is := c.(*audience.Held); is {
+			if edit := (heldEdit{before: before, after: f}); edit.onlyAddsNames(held.Of, old.(*audience.Held).Of, true) {
+				h.from, h.doubtful[other] = append(h.from, other), edit.doubtful
+			}
+		} else if takes, whole := canInherit(c, old); takes && onlyAddsNames(c, old) {
+			h.from, h.total = append(h.from, other), whole
+		}
+	}
+	if h.total {
+		h.from = f.widestTotals(before, h.from)
+		if old := matchesOf(before.distinct[h.from[0]])[0]; !includesNames(old, matchesOf(c)[0]) {
+			h.counted = old
+		}
+	}
+	return h
+}
+
 // collectInherited collects the state that the active rule set passes to the next.
 func (k *keyAudit) collectInherited(next *ruleSet) inheritedState {
-	b := inheritedState{events: make(map[string]list), exclusive: make(map[string]bool), heldSince: make(map[string]int64)}
+	b := inheritedState{events: make(map[string]list), exclusive: make(map[string]bool)}
 	for id, h := range next.inheritances(k.rules) {
-		if h.exclusive && len(h.from) > 1 {
-			continue // it is unknown which total is the most complete
-		}
 		for _, other := range h.from {
 			c := k.rules.distinct[other]
 			if _, held := c.(*audience.Held); held {
-				k.collectHeld(&b, id, other)
+				if since, holds := k.heldSince[other]; holds {
+					b.starts = append(b.starts, heldStart{id, since, h.doubtful[other]})
+				}
+				if k.dependsOnInexact(&audience.Definition{When: c}) {
+					k.inexact[id] = true
+				}
 				continue
 			}
-			for _, e := range k.inheritedEvents(c) {
+			for _, e := range k.inheritedEvents(c) { // totals of the same names: the most complete has the events of all
 				b.events[id] = b.events[id].with(e)
 			}
-			b.exclusive[id] = h.exclusive
+			b.exclusive[id] = h.total && h.counted == nil
 			if k.inexact[other] || k.passesPartly(c) || k.inexact[inexactSessions] && readsSessions(c) || k.inexact[inexactTraits] && readsZoneTrait(c) {
 				k.inexact[id] = true
 			}
+		}
+		hasAll := func(other string) bool { return len(k.inheritedEvents(k.rules.distinct[other])) == len(b.events[id]) }
+		if h.total && !slices.ContainsFunc(h.from, hasAll) {
+			k.inexact[id] = true
 		}
 	}
 	return b
 }
 
-func (k *keyAudit) collectHeld(b *inheritedState, id, other string) {
-	since, holds := k.heldSince[other]
-	if least, known := b.heldSince[id]; holds && (!known || since < least) {
-		b.heldSince[id] = since
-	}
-}
-
 // inherit adds the inherited state to the backfilled events.
 func (k *keyAudit) inherit(b inheritedState) {
+	starts := make(map[string]int64)
+	for _, s := range b.starts {
+		if least, known := starts[s.id]; !k.foundAny(s) && (!known || s.since < least) {
+			starts[s.id] = s.since
+		}
+	}
+	maps.Copy(k.heldSince, starts)
 	for id, events := range b.events {
 		if b.exclusive[id] {
 			k.backfilled[id] = nil
@@ -91,13 +132,33 @@ func (k *keyAudit) inherit(b inheritedState) {
 			k.backfilled[id] = k.backfilled[id].with(e)
 		}
 	}
-	maps.Copy(k.heldSince, b.heldSince)
+	k.markDependents()
 }
 
-// stateSignature identifies a condition's state, which one with the same signature can inherit. It is empty
-// for a stateless condition.
+// foundAny reports whether the backfill has an event of a start's doubtful conditions. The engine need not have
+// retained one that arrived late, or that an aggregate cannot read.
+func (k *keyAudit) foundAny(s heldStart) (found bool) {
+	surely := false
+	for _, id := range s.doubtful {
+		c := k.rules.distinct[id]
+		_, aggregates := c.(*audience.Aggregate)
+		for _, e := range k.backfilled[id] {
+			if matchesAny(c, e) {
+				found = true
+				surely = surely || e.o == e.at && !aggregates && audience.PerOf(c) == nil && !readsSessions(c)
+			}
+		}
+	}
+	if found && !surely {
+		k.markInexact(map[string]bool{s.id: true})
+	}
+	return found
+}
+
+// stateSignature identifies a condition's state, apart from its event names. It is empty for a stateless
+// condition.
 func stateSignature(c audience.Condition) string {
-	switch c := c.(type) {
+	switch c := anyNames(c).(type) {
 	case *audience.Count:
 		return text("count", canonicalMatch(&c.Match, nil), optional(c.Since), canonicalPer(c.Per))
 	case *audience.Aggregate:
@@ -109,7 +170,7 @@ func stateSignature(c audience.Condition) string {
 		}
 		return canonical(&same)
 	case *audience.Held:
-		return text("held", canonical(c.Of))
+		return "held"
 	}
 	return ""
 }

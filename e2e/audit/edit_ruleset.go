@@ -32,6 +32,7 @@ type ruleSet struct {
 	// inherited lists the conditions that inherit state from previous.
 	previous  *ruleSet
 	inherited map[string]inheritance
+	backfills *ruleSet // set if this is the fresh rule set of another's backfill
 
 	// read is the revision since which some definition reads each context path.
 	read map[string]uint64

@@ -274,9 +274,17 @@ func (k *keyAudit) inheritedInTransit(p *linkedHistory) map[string]bool {
 	if p.rules == nil || p.rules.revision == k.rules.revision {
 		return out
 	}
-	for id := range k.rules.inheritances(p.rules) {
-		if _, held := k.rules.distinct[id].(*audience.Held); !held {
-			out[id] = true
+	looks := p.rules.bySignature()
+	for id, c := range k.rules.distinct {
+		if _, held := c.(*audience.Held); held {
+			continue
+		}
+		_, kept := p.rules.distinct[id] // it inherits only from narrower conditions, and if it has no state of its own
+		for _, other := range looks[stateSignature(c)] {
+			old := p.rules.distinct[other]
+			if takes, _ := canInherit(c, old); takes && onlyAddsNames(c, old) && (!kept || !onlyAddsNames(old, c)) {
+				out[id] = true
+			}
 		}
 	}
 	return out

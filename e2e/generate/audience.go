@@ -86,6 +86,11 @@ func (a *Audiences) Change() (revision uint64, defs []audience.Versioned) {
 			changed.Status = pick(a.Source, audience.Active, audience.Paused, audience.Shadow)
 		case 4, 5:
 			changed.When = a.edit(changed.When)
+		case 6:
+			changed.When = a.addNames(changed.When)
+		case 7:
+			changed.When = a.addNames(a.edit(changed.When))
+			a.backfill(&changed)
 		default:
 			continue
 		}

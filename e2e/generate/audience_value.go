@@ -64,6 +64,9 @@ func (v *Values) editAttributes() {
 				value.Keep = 1 + d.IntN(4)
 			}
 			changed.When = &value
+		case 3:
+			value.Of = d.addNames(value.Of)
+			changed.When = &value
 		default:
 			continue
 		}

@@ -1,0 +1,133 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Discard is a condition or value that a change of rule set removes, and whose state no new one inherits. What it
+// remembers from before the backfill is lost, and a later change cannot restore it.
+type Discard struct {
+	ID    uint64
+	Key   membership.AudienceKey // the first definition that had it
+	Label string
+	// Span is how far back its state reaches at most, and Backfill how much of the log the edited definition asks for.
+	Span, Backfill audience.Millis
+	// Kept lists the conditions that stay, and count at least its events. Their history may be shorter.
+	Kept []Inherited
+
+	set  *RuleSet
+	cond condIndex
+	// unless is set for a held condition whose start is inherited unless the log has an event of these conditions.
+	unless []editedLeaf
+}
+
+// Discards returns what a change of rule set discards, in the order of the old definitions. It leaves out the
+// conditions that sessions bound.
+func Discards(from, to *RuleSet) []Discard {
+	diff := &ruleDiff{from: from, to: to}
+	diff.planMigrations()
+	done := make(map[condIndex]bool) // inherited, or listed
+	for _, h := range diff.migrations {
+		for _, c := range h.from {
+			done[c] = true
+		}
+	}
+	var all []Discard
+	for _, def := range append(from.Definitions(), from.Attributes()...) {
+		backfill := Everything
+		if edited, ok := to.definition(def.Audience); ok {
+			backfill = cmp.Or(edited.Backfill, Everything)
+		}
+		from.eachOwnCondition(def, func(i condIndex) {
+			c := &from.conds[i]
+			if _, kept := to.condition(c.id); kept || done[i] {
+				return
+			}
+			done[i] = true
+			d := Discard{ID: c.id, Key: def.Audience, Label: c.label, Span: c.reach(), Backfill: backfill, set: from, cond: i}
+			if l, held := c.leaf.(*heldLeaf); held && !diff.keepsStart(l.decision, &d) {
+				d.Span = Everything
+			}
+			if d.Span > 0 {
+				all = append(all, d)
+			}
+		})
+	}
+	diff.findKept(all)
+	return all
+}
+
+// reach returns how long a condition's events matter, or 0 if it retains none or only sessions bound that.
+func (c *condition) reach() audience.Millis { return cmp.Or(c.spans.lookback, c.spans.retention) }
+
+// keepsStart reports whether some held condition continues an old one for every key. If one does for some keys, it
+// sets d.unless.
+func (diff *ruleDiff) keepsStart(old decisionIndex, d *Discard) bool {
+	for _, to := range diff.to.heldDecisions() {
+		source, ok := diff.heldSource(old, to)
+		if !ok {
+			continue
+		}
+		if len(source.doubtful) == 0 {
+			return true
+		}
+		d.unless = source.doubtful
+	}
+	return false
+}
+
+// findKept sets [Discard.Kept].
+func (diff *ruleDiff) findKept(all []Discard) {
+	if len(all) == 0 {
+		return
+	}
+	byCondition := make(map[condIndex]*Discard, len(all))
+	for i := range all {
+		byCondition[all[i].cond] = &all[i]
+	}
+	before := newPredecessorIndex(diff.from)
+	for i := range diff.to.conds {
+		c := &diff.to.conds[i]
+		if _, kept := diff.from.condition(c.id); !kept || c.reach() == 0 {
+			continue
+		}
+		from, _ := before.of(c)
+		for _, old := range from {
+			if d := byCondition[old]; d != nil {
+				d.Kept = append(d.Kept, Inherited{ID: c.id, Span: c.reach()})
+			}
+		}
+	}
+}
+
+// Affects reports whether a state of the old rule set loses history at now, and whether that ends a pending wait of
+// an absence or a held condition. The backfill finds the events that were ingested after since.
+func (d *Discard) Affects(st *State, now, since int64) (history, wait bool) {
+	if l, held := d.set.conds[d.cond].leaf.(*heldLeaf); held {
+		i, ok := searchMember(st.members, l.decision)
+		logged := func(leaf editedLeaf) bool {
+			return slices.ContainsFunc(st.occurrences(leaf.from), func(o occurrence) bool { return o.ingested() > since })
+		}
+		if !ok || !st.members[i].raw || st.members[i].since > since || d.unless != nil && !slices.ContainsFunc(d.unless, logged) {
+			return false, false
+		}
+		return true, later(st.members[i].since, d.set.decisions[l.decision].held) > now
+	}
+	_, history = searchSum(st.sums, d.cond)
+	history = history || slices.ContainsFunc(st.occurrences(d.cond), func(o occurrence) bool {
+		return !o.since && o.ingested() <= since && (d.Span == Everything || o.at > now-int64(d.Span))
+	})
+	if l, ok := d.set.conds[d.cond].leaf.(*sequenceLeaf); ok && history && l.absence != nil {
+		i, _ := st.search(d.cond)
+		rec := &st.records[i]
+		wait = !rec.holds && rec.next != membership.Never && rec.next-l.wait() <= since
+	}
+	return history, wait
+}
+
+// ingested returns the event's ingestion time.
+func (m moment) ingested() int64 { return m.at + int64(m.late) }

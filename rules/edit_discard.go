@@ -18,10 +18,12 @@ type Discard struct {
 	Span, Backfill audience.Millis
 	// Kept lists the conditions that stay, and count at least its events. Their history may be shorter.
 	Kept []Inherited
+	// Partly is set for a held condition that only keys with events in the log can lose.
+	Partly bool
 
 	set  *RuleSet
 	cond condIndex
-	// unless is set for a held condition whose start is inherited unless the log has an event of these conditions.
+	// unless is set with Partly: the start is inherited unless the log has an event of these conditions.
 	unless []editedLeaf
 }
 
@@ -75,7 +77,7 @@ func (diff *ruleDiff) keepsStart(old decisionIndex, d *Discard) bool {
 		if len(source.doubtful) == 0 {
 			return true
 		}
-		d.unless = source.doubtful
+		d.Partly, d.unless = true, source.doubtful
 	}
 	return false
 }
@@ -112,7 +114,7 @@ func (d *Discard) Affects(st *State, now, since int64) (history, wait bool) {
 		logged := func(leaf editedLeaf) bool {
 			return slices.ContainsFunc(st.occurrences(leaf.from), func(o occurrence) bool { return o.ingested() > since })
 		}
-		if !ok || !st.members[i].raw || st.members[i].since > since || d.unless != nil && !slices.ContainsFunc(d.unless, logged) {
+		if !ok || !st.members[i].raw || st.members[i].since > since || d.Partly && !slices.ContainsFunc(d.unless, logged) {
 			return false, false
 		}
 		return true, later(st.members[i].since, d.set.decisions[l.decision].held) > now

@@ -427,7 +427,7 @@ func (s *Sightings) unnamed(m *audience.Match) audience.Diagnostic {
 		d.Nearest = audience.NearestWord(m.Names[0], names)
 	}
 	if d.Nearest == "" {
-		d.Remedy = "send it, or remove the condition"
+		d.Remedy = "send it, or check the name"
 	}
 	return d
 }
@@ -460,7 +460,7 @@ func (sg *matchCheck) findings() audience.Diagnostics {
 	}
 	if len(ds) == 0 && sg.failed < sg.named {
 		ds = append(ds, audience.Diagnostic{Place: sg.match.Place, Message: fmt.Sprintf("none of %d recorded events is %s", sg.named, sg.match.Label()),
-			Remedy: "change the comparison, or remove the condition"})
+			Remedy: "check the comparisons"})
 	}
 	if sg.failed > 0 {
 		ds = append(ds, sg.failure())

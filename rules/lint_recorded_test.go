@@ -63,9 +63,9 @@ a.yaml:7:39: no recorded event Product Viewed has context.device.type = phone
 a.yaml:8:7: the log has no event Prodct Viewed
   did you mean "Product Viewed"?
 a.yaml:12:27: the log has no event Login
-  send it, or remove the condition
+  send it, or check the name
 a.yaml:13:110: the log has no event Order Cancelled
-  send it, or remove the condition
+  send it, or check the name
 a.yaml:15:7: no recorded message has the trait pln
   did you mean "plan"?
 a.yaml:16:7: no recorded message has the trait address.city
@@ -74,7 +74,7 @@ a.yaml:18:38: no recorded event Product Viewed has properties.prise
   did you mean "price"?
   the expression fails without it, and is false
 a.yaml:19:7: none of 3 recorded events is event Product Viewed where properties.price > 300.0
-  change the comparison, or remove the condition
+  check the comparisons
 a.yaml:19:38: where fails on 1 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
   recorded values: properties.price "1,200"; double(x) reads a number that came as text
 a.yaml:20:38: where fails on 1 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
@@ -86,13 +86,13 @@ a.yaml:22:7: no recorded message has the trait plan in [Pro, free]
 a.yaml:24:7: no recorded event has context device.type = desktop
   recorded values: "desk"
 a.yaml:26:7: no recorded event has context app.name
-  send it, or remove the condition
+  send it, or check the name
 a.yaml:27:7: no recorded event has the session's campaign.source
-  send it, or remove the condition
+  send it, or check the name
 a.yaml:29:36: price of event Product *: 1 of 3 recorded values cannot be compared because they are not numbers or dates
   recorded values: "1,200"
 a.yaml:30:7: the log has no event Products *
-  send it, or remove the condition
+  send it, or check the name
 a.yaml:31:7: no recorded event Product Viewed has prise
   did you mean "price"?
 a.yaml:32:7: price of event Product Viewed: 1 of 3 recorded values cannot be compared because they are not numbers or dates

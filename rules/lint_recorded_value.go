@@ -168,7 +168,7 @@ func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bo
 	switch {
 	case d.Nearest != "":
 	case len(names) == 0:
-		d.Remedy = "send it, or remove the condition"
+		d.Remedy = "send it, or check the name"
 	default:
 		d.Remedy = "recorded values: " + strings.Join(names[:min(len(names), 2*samplesMax)], ", ")
 	}

@@ -77,6 +77,26 @@ func TestEditOvertakesHistory(t *testing.T) {
 			"audience: spender\nwhen: {sum: price, of: Bought, within: lifetime, gte: 50}\n",
 			[]string{"spender entered by merge"},
 		},
+		"a count with an added name": {
+			"audience: buyer\nwhen: {event: Bought, count: 2, within: lifetime}\n",
+			"audience: buyer\nwhen: {event: [Bought, bought], within: lifetime}\n",
+			[]string{"buyer entered by merge"},
+		},
+		"one of two totals, with an added name": {
+			"audience: spender\nwhen: {sum: price, of: Bought, within: lifetime, gte: 100}\n---\naudience: vip\nwhen: {sum: price, of: Bought, within: lifetime, gte: 500}\n",
+			"audience: spender\nwhen: {sum: price, of: [Bought, bought], within: lifetime, eq: 60}\n",
+			[]string{"spender entered by merge"},
+		},
+		"the events of two counts": {
+			"audience: buyer\nwhen: {event: Bought, count: 3, within: lifetime}\n---\naudience: other\nwhen: {event: Returned, count: 3, within: lifetime}\n",
+			"audience: buyer\nwhen: {event: [Bought, Returned], count: {eq: 2}, within: lifetime}\n",
+			[]string{"buyer entered by merge"},
+		},
+		"not with a removed name": {
+			"audience: buyer\nwhen: {event: [Bought, bought], count: 2, within: lifetime}\n",
+			"audience: buyer\nwhen: {event: Bought, within: lifetime}\n",
+			nil,
+		},
 		"beside one that stays": {
 			"audience: buyer\nwhen: {event: Bought, within: lifetime}\n",
 			"audience: buyer\nwhen: {event: Bought, within: lifetime}\n---\naudience: lately\nwhen: {event: Bought, within: 30d}\n",
@@ -94,6 +114,9 @@ func TestEditOvertakesHistory(t *testing.T) {
 			a := session.New("a", compileYAML(t, 1, c.before), e.config)
 			u := session.New("u", compileYAML(t, 2, c.after), e.config)
 			e.event(a, 0, "Bought", `,"properties":{"price":60}`)
+			if strings.Contains(c.before, "Returned") {
+				e.event(a, 1, "Returned", "")
+			}
 			e.event(u, 25*hour, "Seen", "")
 			e.event(a, 25*hour, "Seen", "")
 			if got := entries(e.signIn(a, u, hour, 25*hour)); !slices.Equal(got, c.want) {

@@ -119,12 +119,15 @@ func (n *Node) applyAtStart(ctx context.Context, documents *control.Documents) (
 }
 
 func (n *Node) reviewAtStart(ctx context.Context, plan *control.Plan) error {
-	_, losses, _ := n.Control().ReviewHistory(ctx, plan) // advice must not prevent a start
-	for _, l := range losses {
+	past, _ := n.Control().ReviewHistory(ctx, plan) // advice must not prevent a start
+	for _, l := range past.Losses {
 		n.log.Warn("the start-up definitions discard imported events", "definition", l.Key, "problem", l.Problem, "remedy", l.Remedy)
 	}
 	for _, name := range plan.DeletedCampaigns() {
 		n.log.Warn("the start-up definitions delete a campaign that was launched outside them; --keep-campaigns spares it", "campaign", name)
+	}
+	for _, d := range past.Discards {
+		n.log.Warn("the start-up definitions discard history", "definition", d.Key, "problem", d.Problem)
 	}
 	return n.saveEndedMeasurements(ctx, plan)
 }

@@ -211,6 +211,9 @@ func (v *Preview) applyDrafts(ctx context.Context, r *ruleChanger) (err error) {
 			}
 		}
 	})
+	if err := v.countDiscarded(ctx, r); err != nil {
+		return err
+	}
 	v.changing = true
 	if err := v.replace(r, v.next); err != nil {
 		return err

@@ -29,11 +29,12 @@ func TestOnlyADormantChangeSkipsUsers(t *testing.T) {
 	t.Parallel()
 	r := storedViewers(t)
 	for draft, partial := range map[string]bool{
-		"{audience: new, when: {event: 'V*', count: 2, within: 1h}}":                         true,
-		"{audience: new, when: {all: [{audience: viewers}, {event: 'V*', within: 1h}]}}":     true,
-		"{audience: new, when: {any: [{audience: viewers}, {event: Liked, within: 1h}]}}":    false,
-		"{audience: viewers, when: {event: Viewed, count: 2, within: 1h}}":                   false,
-		"{audience: viewers, description: Renamed, when: {event: Viewed, within: lifetime}}": false,
+		"{audience: new, when: {event: 'V*', since: Left, count: 2, within: 1h}}":                     true,
+		"{audience: new, when: {all: [{audience: viewers}, {event: 'V*', since: Left, within: 1h}]}}": true,
+		"{audience: new, when: {event: 'V*', within: 1h}}":                                            false, // it inherits
+		"{audience: new, when: {any: [{audience: viewers}, {event: Liked, within: 1h}]}}":             false,
+		"{audience: viewers, when: {event: Viewed, count: 2, within: 1h}}":                            false,
+		"{audience: viewers, description: Renamed, when: {event: Viewed, within: lifetime}}":          false,
 	} {
 		count := func(v *recorded.Preview, err error) *recorded.Forecast {
 			testutil.Must(t, err)
@@ -94,7 +95,7 @@ func TestEstimateCountsAShortWindow(t *testing.T) {
 	t.Parallel()
 	r := storedViewers(t)
 	for within, sampled := range map[string]bool{"10m": false, "7d": true} {
-		v, err := r.Moves(t.Context(), parsed(t, "{audience: new, when: {event: 'V*', within: "+within+"}}"), false)
+		v, err := r.Moves(t.Context(), parsed(t, "{audience: new, when: {event: 'V*', since: Left, within: "+within+"}}"), false)
 		testutil.Must(t, err)
 		v.CountUpTo(people / 10)
 		f, err := v.Estimate(t.Context(), 0)

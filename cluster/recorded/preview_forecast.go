@@ -30,6 +30,8 @@ type Forecast struct {
 	People []Mover `json:"people"`
 	// Missing has the carried fields of the drafts for which some members have no value.
 	Missing []Missing `json:"missing,omitempty"`
+	// Discards has the conditions whose history the change discards for some users, by their id in hexadecimal.
+	Discards map[string]Discarded `json:"discards,omitempty"`
 	// Large counts the users who were omitted because their snapshot was replaced while its parts were read.
 	Large int `json:"large,omitempty"`
 	// Messages has the last counted sequence of each partition's log.
@@ -92,6 +94,9 @@ func (f *Forecast) scale(by float64) {
 	for i, m := range f.Missing {
 		f.Missing[i].Members, f.Missing[i].Public = all(m.Members), all(m.Public)
 	}
+	for id, d := range f.Discards {
+		f.Discards[id] = Discarded{Users: all(d.Users), Waits: all(d.Waits)}
+	}
 	for i, n := range f.Conditions {
 		f.Conditions[i] = all(n)
 	}
@@ -124,6 +129,9 @@ func (f *Forecast) Add(other *Forecast) {
 	}
 	for _, m := range other.Missing {
 		f.addMissing(m)
+	}
+	for id, d := range other.Discards {
+		f.addDiscarded(id, d)
 	}
 	if f.Conditions == nil {
 		f.Conditions = make([]int, len(other.Conditions))

@@ -66,10 +66,12 @@ If counting takes over 4 seconds, the preview is an estimate from a sample, and
 apply asks before it changes or deletes any definition. It is exact with
 --count, and for such a change if there is neither a terminal nor --yes.
 
-A new condition knows only the retained log. apply reports those whose window
-reaches further back; see usher import. If the missing events would put users
-into an audience, it asks on a terminal, and otherwise only warns. So it does if
-an edit discards imported events, and names the import to repeat.
+A new condition knows only the retained log. An edited one keeps its history if
+it only gains event names, or has another threshold or window. apply reports the
+changed conditions whose window reaches further back; see usher import. If the
+missing events would put users into an audience, it asks on a terminal, and
+otherwise only warns. So it does if an edit discards earlier history or pending
+waits, which it counts, or imported events, whose import it names.
 
 With --json, each line has the counts members (before the change), enter and
 leave. They are null with --count=false, for an unchanged audience, and for an
@@ -164,7 +166,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 		r.repeated = true
 		sayPlanWarnings(r.term, plan.LogWarnings)
 		if plan.RecentEvents > 0 {
-			r.term.say("checked against %s from the last %.0f hours", count(plan.RecentEvents, "event"), backtest.RecentWindow.Hours())
+			r.term.say("checked against %s from the last %.0f hours; users may still meet a condition by earlier events", count(plan.RecentEvents, "event"), backtest.RecentWindow.Hours())
 		}
 	}
 	concerns := append(reviewHistory(r.term, plan), entityConcerns(r.term, plan)...)
@@ -181,7 +183,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 	}
 	if !r.flags.count {
 		r.reviewDestinations(ctx, plan)
-		return r.ask(ctx, concerns)
+		return r.ask(ctx, append(concerns, r.reviewDiscards(plan)...))
 	}
 	if newer := plan.Concurrent[r.concurrent:]; len(newer) > 0 {
 		r.term.say("%s changed concurrently; nothing was applied yet, recomputing the preview", listedItems(newer))
@@ -194,6 +196,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 	if err != nil {
 		return err
 	}
+	concerns = append(concerns, r.reviewDiscards(plan)...)
 	r.reviewDestinations(ctx, plan)
 	return r.ask(ctx, append(concerns, exitConcerns(plan, r.forecast, emptying)...))
 }

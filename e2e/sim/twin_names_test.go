@@ -191,11 +191,17 @@ func (c *renamedCase) wholeHistory() ([]membership.Published, error) {
 	return all, err
 }
 
-// sinceEdit lists the members right after the edit and all later transitions, sorted.
+// sinceEdit lists the members right after the edit and all later transitions, sorted. If the edit has ended a
+// membership that time restores, the entry has the edit's cause (change.restored), and is listed with that of time.
 func (c *renamedCase) sinceEdit(transitions []membership.Published) (all []string) {
-	for i := range transitions {
-		tr := &transitions[i]
+	ended := make(map[string]bool)
+	for _, tr := range transitions {
 		member := fmt.Sprint(tr.Audience, " has ", tr.Key)
+		byEdit := tr.Cause == membership.CauseRuleChanged
+		if byEdit && ended[member] || tr.Cause == membership.CauseWindow || tr.Cause == membership.CauseSessionEnd {
+			tr.Cause = membership.CauseDeadline
+		}
+		ended[member] = byEdit && tr.Kind == membership.Exited
 		switch {
 		case tr.Position.At > c.log[c.edit].Time/1_000_000:
 			all = append(all, fmt.Sprint(tr.Audience, " ", tr.Key, " ", tr.Kind, " at ", tr.Position.At, " by ", tr.Cause))

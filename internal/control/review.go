@@ -235,28 +235,26 @@ func byKey(definitions []*audience.Definition) Definitions {
 	return all
 }
 
-// ReviewHistory returns the conditions with incomplete history in the definitions that a plan adds or
-// changes, and those whose imported events it discards. Call it from [Request.Confirm], before the plan is stored.
-func (s *Service) ReviewHistory(ctx context.Context, plan *Plan) ([]history.Condition, []history.Loss, error) {
+// ReviewHistory returns the conditions with incomplete history that a plan adds or changes, and those whose
+// history it discards. Call it from [Request.Confirm], before the plan is stored.
+func (s *Service) ReviewHistory(ctx context.Context, plan *Plan) (history.Review, error) {
 	var keys []membership.AudienceKey
 	for _, e := range slices.Concat(plan.Definitions.Added, plan.Definitions.Changed) {
 		keys = append(keys, e.Key)
 	}
 	if len(keys)+len(plan.Definitions.Removed) == 0 {
-		return nil, nil, nil
+		return history.Review{}, nil
 	}
 	set, err := s.conn.Definitions().Planned(ctx, &plan.Definitions)
 	if err != nil || set == nil {
-		return nil, nil, err
+		return history.Review{}, err
 	}
 	h, err := history.Load(ctx, s.conn)
 	if err != nil {
-		return nil, nil, err
+		return history.Review{}, err
 	}
 	if err := h.Save(ctx, s.conn); err != nil {
 		s.log.Warn("the history record was not updated", "err", err)
 	}
-	now := s.conn.Now()
-	next := h.After(set, now.UnixMilli())
-	return next.Gaps(now, keys...), h.Losses(next, now), nil
+	return h.Review(ctx, s.conn, set, keys...)
 }

@@ -49,6 +49,7 @@ type History interface {
 	Rules() *rules.RuleSet
 	Keys() []membership.AudienceKey
 	Live(id uint64) int64
+	Earlier(id uint64) map[string]int64
 	Added(id uint64) int64
 	Existed(id, revision uint64) bool
 	AddedAfter(id, revision uint64) bool
@@ -94,6 +95,10 @@ type target struct {
 	rules.Lookback
 	live   int64 // it has counted the events ingested from then on
 	before int64 // its cutoff
+
+	// earlier are the targets for the events that it counted before an edit added names. Each has one selector.
+	earlier  []*target
+	selector string
 }
 
 type eventName struct {
@@ -169,10 +174,36 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 	}
 	for _, l := range h.Rules().Lookbacks() {
 		if l.Scope == o.Entity && (len(o.For) == 0 || wanted[l.ID]) {
-			b.targets = append(b.targets, &target{l, h.Live(l.ID), max(h.Live(l.ID), min(o.LiveSince, b.now))})
+			b.targets = append(b.targets, b.newTarget(l))
 		}
 	}
 	return b, nil
+}
+
+func (b *Batch) newTarget(l rules.Lookback) *target {
+	since := func(live int64) *target {
+		return &target{Lookback: l, live: live, before: max(live, min(b.options.LiveSince, b.now))}
+	}
+	t := since(b.history.Live(l.ID))
+	earlier := b.history.Earlier(l.ID)
+	for _, selector := range slices.Sorted(maps.Keys(earlier)) {
+		part := since(earlier[selector])
+		part.selector = selector
+		part.Events = slices.DeleteFunc(slices.Clone(l.Events), func(s rules.Selector) bool { return !audience.NameCovers(selector, s.String()) })
+		t.earlier = append(t.earlier, part)
+	}
+	return t
+}
+
+// of returns the target with the cutoff for an event that the condition counts.
+func (t *target) of(ev *rules.Event) *target {
+	found := t
+	for _, part := range t.earlier {
+		if part.live < found.live && audience.NameCovers(part.selector, rules.Selector{Call: ev.Call, Name: ev.Name}.String()) {
+			found = part
+		}
+	}
+	return found
 }
 
 // Close deletes the temporary files.
@@ -316,6 +347,7 @@ func (b *Batch) usage(ev *rules.Event) *usage {
 	u := &usage{from: membership.Never, earliest: membership.Never, oldest: membership.Never}
 	for _, t := range b.targets {
 		if t.counts(ev) {
+			t = t.of(ev)
 			const slack = 2 * hour // for clock skew and days of 25 hours
 			u.targets, u.from, u.before = append(u.targets, t), min(u.from, b.now-int64(t.Span)-slack), max(u.before, t.before)
 			u.earliest, u.live, u.addsUp = min(u.earliest, t.before), max(u.live, t.live), u.addsUp || t.AddsUp
@@ -354,21 +386,23 @@ func strip(body []byte, at int64) (string, error) {
 	return text, nil
 }
 
-// filled returns the conditions that count some event of the source, by id.
+// filled returns the targets that count some event of the source, by id and selector.
 func (b *Batch) filled() []*target {
-	byID := map[uint64]*target{}
+	all := map[*target]bool{}
 	for _, u := range b.usages {
 		if u != nil {
 			for _, t := range u.targets {
-				byID[t.ID] = t
+				all[t] = true
 			}
 		}
 	}
-	return slices.SortedFunc(maps.Values(byID), func(a, b *target) int { return cmp.Compare(a.ID, b.ID) })
+	return slices.SortedFunc(maps.Keys(all), func(a, b *target) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.selector, b.selector)) })
 }
 
 // Conditions returns how many conditions and values count some event of the source.
-func (b *Batch) Conditions() int { return len(b.filled()) }
+func (b *Batch) Conditions() int {
+	return len(slices.CompactFunc(b.filled(), func(a, b *target) bool { return a.ID == b.ID }))
+}
 
 // received returns, for each condition, the period of the events that it takes.
 func (b *Batch) received() map[uint64]history.Period {

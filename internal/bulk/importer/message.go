@@ -27,9 +27,11 @@ type message struct {
 func (b *Batch) cutoffs() ([]byte, error) {
 	cutoffs := []rules.ImportCutoff{}
 	for _, t := range b.filled() {
-		i := slices.IndexFunc(cutoffs, func(c rules.ImportCutoff) bool { return c.Before == t.before && c.Live == t.live })
+		i := slices.IndexFunc(cutoffs, func(c rules.ImportCutoff) bool {
+			return c.Before == t.before && c.Live == t.live && c.Events == t.selector
+		})
 		if i < 0 {
-			i, cutoffs = len(cutoffs), append(cutoffs, rules.ImportCutoff{Before: t.before, Live: t.live})
+			i, cutoffs = len(cutoffs), append(cutoffs, rules.ImportCutoff{Before: t.before, Live: t.live, Events: t.selector})
 		}
 		cutoffs[i].Conditions = append(cutoffs[i].Conditions, t.ID)
 	}

@@ -40,6 +40,7 @@ type offline struct {
 
 	added     int64  // when the conditions were added
 	recreated uint64 // the revision that last added them, if it matters
+	earlier   map[string]int64
 	options   Options
 	purged    int // how many messages of the log an import no longer finds
 	summaries []summary
@@ -49,6 +50,8 @@ func (o *offline) Rules() *rules.RuleSet  { return o.run.Rules() }
 func (*offline) Live(uint64) int64        { return cutoff }
 func (o *offline) Added(uint64) int64     { return o.added }
 func (*offline) Existed(_, _ uint64) bool { return true }
+
+func (o *offline) Earlier(uint64) map[string]int64 { return o.earlier }
 
 func (o *offline) AddedAfter(_, revision uint64) bool { return o.recreated > revision }
 

@@ -2,6 +2,7 @@ package history
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules"
@@ -80,12 +81,21 @@ func (h *History) limitToCopies() {
 	for _, l := range h.set.Lookbacks() {
 		c := h.record.Conditions[l.ID]
 		for _, s := range l.Events {
-			if since := h.record.Copying[l.Scope].since(s); since > c.Live {
-				c.Live, c.Imported = since, nil // imported history no longer ends where the live one begins
+			if since := h.record.Copying[l.Scope].since(s); since > c.live(s.String()) {
+				c.restart(s.String(), since)
 				h.record.Conditions[l.ID] = c
 			}
 		}
 	}
+}
+
+// restart moves the start of a selector's live history, and that of all events without an earlier one, to a later
+// instant. Their imported history no longer ends there.
+func (c *coverage) restart(selector string, since int64) {
+	before := *c
+	c.Live, c.Earlier, c.Imported = max(c.Live, since), maps.Clone(c.Earlier), maps.Clone(c.Imported)
+	maps.DeleteFunc(c.Earlier, func(events string, _ int64) bool { return audience.NameCovers(events, selector) })
+	maps.DeleteFunc(c.Imported, func(events string, _ int64) bool { return c.live(events) > before.live(events) })
 }
 
 // withScopes adds the definitions in the scope of each entity among keys.

@@ -8,11 +8,13 @@ package history
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // Always is the start of a history that lacks nothing.
@@ -28,7 +30,9 @@ type coverage struct {
 	Inherits bool `json:"h,omitempty"`
 	// Live is the start of the live traffic that it has counted.
 	Live int64 `json:"l"`
-	// Imported is the start of imported history, which ends at Live, by [rules.Selector].
+	// Earlier has an earlier start for the events that it counted before names were added, by [rules.Selector].
+	Earlier map[string]int64 `json:"e,omitempty"`
+	// Imported is the start of imported history, which ends where the live one begins, by [rules.Selector].
 	Imported map[string]int64 `json:"i,omitempty"`
 	// Holds is the period of the events that it has from each import, by [pastImport.ID]. It
 	// includes partial imports.
@@ -93,7 +97,7 @@ func Load(ctx context.Context, conn *bus.Conn) (*History, error) {
 
 // next returns the history after the next stored change.
 func (h *History) next(ctx context.Context, d *bus.Definitions) (*History, error) {
-	m, set, err := d.RuleSet(ctx, h.record.Revision+1)
+	m, set, err := asStored(ctx, d, h.record.Revision+1)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +110,7 @@ func (h *History) next(ctx context.Context, d *bus.Definitions) (*History, error
 		return nil, err
 	}
 	follows := m.Interim.Follows
-	if m, set, err = d.RuleSet(ctx, m.Revision+1); err != nil {
+	if m, set, err = asStored(ctx, d, m.Revision+1); err != nil {
 		return nil, err
 	}
 	// A pause or deletion has passed some edits, whose backfill is now measured from this revision.
@@ -123,6 +127,24 @@ func (h *History) next(ctx context.Context, d *bus.Definitions) (*History, error
 	}
 	h.limitToCopies()
 	return h, nil
+}
+
+// asStored returns a revision with the rule set of the evaluation version that stored it, which has decided what its
+// conditions inherit.
+func asStored(ctx context.Context, d *bus.Definitions, revision uint64) (bus.Manifest, *rules.RuleSet, error) {
+	m, defs, err := d.Revision(ctx, revision)
+	if err != nil {
+		return m, nil, err
+	}
+	versioned := make([]audience.Versioned, len(defs))
+	for i, def := range defs {
+		versioned[i] = audience.Versioned{Definition: def, Version: m.Audiences[i].Version}
+	}
+	set, err := rules.CompileFor(m.Evaluation, revision, versioned)
+	if err != nil {
+		return m, nil, fmt.Errorf("compile revision %d: %w", revision, err)
+	}
+	return m, m.Configure(set), nil
 }
 
 // restoreSkipped undoes the removals of the revisions that the logs have skipped after an active one.
@@ -178,6 +200,10 @@ func (h *History) After(set *rules.RuleSet, at int64) *History {
 			conditions[l.ID] = kept
 		}
 	}
+	events := make(map[uint64][]rules.Selector)
+	for _, l := range h.set.Lookbacks() {
+		events[l.ID] = l.Events
+	}
 	for _, o := range rules.Origins(h.set, set) {
 		c := coverage{Revision: set.Revision(), Added: at, Inherits: len(o.Inherits) > 0, Live: max(h.log.begins(at), at-int64(o.Backfill))}
 		for _, from := range o.Inherits {
@@ -186,7 +212,16 @@ func (h *History) After(set *rules.RuleSet, at int64) *History {
 				floor = at - int64(from.Span)
 			}
 			old := h.record.Conditions[from.ID]
-			c.Live = min(c.Live, max(old.Live, floor))
+			if from.Narrower {
+				for _, s := range events[from.ID] {
+					c.begin(s.String(), max(old.Live, floor))
+				}
+			} else {
+				c.Live = min(c.Live, max(old.Live, floor))
+			}
+			for selector, live := range old.Earlier {
+				c.begin(selector, max(live, floor))
+			}
 			for selector, since := range old.Imported {
 				c.extend(selector, max(since, floor))
 			}
@@ -202,6 +237,27 @@ func (h *History) After(set *rules.RuleSet, at int64) *History {
 	return next
 }
 
+// begin records the start of some events' live history in a new coverage, unless it has an earlier one.
+func (c *coverage) begin(selector string, live int64) {
+	if c.Earlier == nil {
+		c.Earlier = make(map[string]int64)
+	}
+	if known, ok := c.Earlier[selector]; !ok || live < known {
+		c.Earlier[selector] = live
+	}
+}
+
+// live returns the start of the live traffic that it has counted for all events of a selector.
+func (c *coverage) live(selector string) int64 {
+	since := c.Live
+	for events, live := range c.Earlier {
+		if audience.NameCovers(events, selector) {
+			since = min(since, live)
+		}
+	}
+	return since
+}
+
 // extend records that some events are counted from an earlier instant.
 func (c *coverage) extend(selector string, since int64) {
 	if since >= c.since(selector) {
@@ -215,13 +271,17 @@ func (c *coverage) extend(selector string, since int64) {
 
 func (c *coverage) since(selector string) int64 {
 	if imported, ok := c.Imported[selector]; ok {
-		return min(c.Live, imported)
+		return min(c.live(selector), imported)
 	}
-	return c.Live
+	return c.live(selector)
 }
 
 // Live returns the start of the live traffic that a condition has counted.
 func (h *History) Live(id uint64) int64 { return h.record.Conditions[id].Live }
+
+// Earlier returns earlier starts than [History.Live] for some of a condition's events, by [rules.Selector]. The
+// caller must not change the result.
+func (h *History) Earlier(id uint64) map[string]int64 { return h.record.Conditions[id].Earlier }
 
 // Added returns when a condition was added. It has the live traffic before that from a backfill.
 func (h *History) Added(id uint64) int64 { return h.record.Conditions[id].Added }

@@ -171,16 +171,29 @@ func (h *History) Losses(next *History, now time.Time) []Loss {
 	var losses []Loss
 	var back *History
 	reported := map[uint64]bool{}
+	widened := map[uint64][]uint64{} // the conditions that inherit from one, and have more names
+	for _, o := range rules.Origins(h.set, next.set) {
+		for _, from := range o.Inherits {
+			if from.Narrower {
+				widened[from.ID] = append(widened[from.ID], o.ID)
+			}
+		}
+	}
 	for _, key := range h.Keys() {
 		for _, l := range h.set.LookbacksOf(key) {
 			held := h.record.Conditions[l.ID].Holds
 			if _, kept := next.record.Conditions[l.ID]; kept || len(held) == 0 || reported[l.ID] {
 				continue
 			}
+			from := now.UnixMilli() - int64(l.Span)
+			holdsAll := func(id uint64) bool { return len(lostImports(held, next.record.Conditions[id].Holds, from)) == 0 }
+			if slices.ContainsFunc(widened[l.ID], holdsAll) {
+				continue // the rollback, which removes names, is the change that discards them
+			}
 			if back == nil {
 				back = next.After(h.set, now.UnixMilli())
 			}
-			if lost := lostImports(held, back.record.Conditions[l.ID].Holds, now.UnixMilli()-int64(l.Span)); len(lost) > 0 {
+			if lost := lostImports(held, back.record.Conditions[l.ID].Holds, from); len(lost) > 0 {
 				reported[l.ID] = true
 				losses = append(losses, Loss{key, fmt.Sprintf("this change discards imported events of %q, and undoing it does not restore them", l.Label), h.repeat(lost)})
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -86,11 +87,25 @@ func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now ti
 		c.Remedy += ", or wait until " + minute(at.Add(time.Minute-time.Millisecond))
 	}
 	c.Complete = false
-	c.Problem = fmt.Sprintf("%q has no history before %s", l.Label, minute(since))
+	c.Problem = fmt.Sprintf("%q has no history%s before %s", l.Label, covered.addedNames(l, from), minute(since))
 	if l.Admits {
 		c.Problem += ", so " + who + " with earlier events are wrongly included"
 	}
 	return c
+}
+
+// addedNames names the events whose history begins only at an instant, if an edit has added them to older ones.
+func (c *coverage) addedNames(l *rules.Lookback, from int64) string {
+	var names []string
+	for _, s := range l.Events {
+		if c.since(s.String()) == from {
+			names = append(names, strconv.Quote(s.Name))
+		}
+	}
+	if len(c.Earlier) == 0 || len(names) == len(l.Events) {
+		return ""
+	}
+	return " of " + strings.Join(names, " or ")
 }
 
 func minute(t time.Time) string { return t.Format("2006-01-02 15:04 MST") }

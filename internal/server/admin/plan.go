@@ -87,6 +87,7 @@ type Plan struct {
 
 	Incomplete      []history.Condition `json:"incomplete,omitempty" doc:"The new conditions whose history does not cover their window."`
 	DiscardsImports []history.Loss      `json:"discardsImports,omitempty"`
+	DiscardsHistory []history.Discard   `json:"discardsHistory,omitempty" doc:"The conditions whose history from before the retained log is discarded."`
 	HistoryError    string              `json:"historyError,omitempty" doc:"Why incomplete and discardsImports are unknown."`
 
 	LogWarnings  []Warning `json:"logWarnings,omitempty" doc:"Likely mistakes that the recorded events show."`
@@ -142,11 +143,12 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	}
 	plan.Stops, plan.Referred = planned.Definitions.Stops()
 	plan.Cancels = planned.Definitions.Cancels()
-	var err error
 	if !plan.Cancels { // otherwise the active conditions keep their history
-		if plan.Incomplete, plan.DiscardsImports, err = d.svc.ReviewHistory(ctx, planned); err != nil {
+		past, err := d.svc.ReviewHistory(ctx, planned)
+		if err != nil {
 			plan.HistoryError = err.Error()
 		}
+		plan.Incomplete, plan.DiscardsImports, plan.DiscardsHistory = past.Gaps, past.Losses, past.Discards
 	}
 	if r.Documents == nil {
 		return plan, ctx.Err()
@@ -160,6 +162,7 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	}
 	if r.Prune {
 		plan.describeLaunched(&planned.Launched)
+		var err error
 		if plan.Unpruned, err = d.unpruned(ctx, r.Documents); err != nil {
 			return nil, err
 		}
@@ -169,7 +172,9 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 }
 
 func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, plan *Plan) {
-	if short, err := backtest.CheckBackfill(ctx, d.conn, documents.Definitions, time.Now()); err == nil {
+	keys := plan.Definitions()
+	changed := slices.DeleteFunc(slices.Clone(documents.Definitions), func(def *audience.Definition) bool { return !slices.Contains(keys, def.Audience) })
+	if short, err := backtest.CheckBackfill(ctx, d.conn, changed, time.Now()); err == nil {
 		plan.LogWarnings = warnings(documents.Sorted(short))
 	}
 	if unseen, events, err := backtest.CheckRecent(ctx, d.conn, documents.Definitions, time.Now()); err == nil && len(unseen) > 0 {

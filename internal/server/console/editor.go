@@ -75,6 +75,8 @@ type finding struct {
 	Admits   bool   `json:"admits,omitempty"`  // missing history would include users: ask before applying
 	// Discards is set if applying would lose imported events: ask first.
 	Discards bool `json:"discards,omitempty"`
+	// History is set if applying would discard a condition's history: its id in the impact preview, which counts the users.
+	History string `json:"history,omitempty"`
 }
 
 // checkResponse is the result of checking a draft. Changes is the effect of applying it: added, changed or
@@ -137,8 +139,12 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 	if err != nil {
 		return "", nil, err
 	}
-	gaps, losses, _ := svc.ReviewHistory(ctx, plan) // advice must not prevent a change
-	for _, l := range losses {
+	past, _ := svc.ReviewHistory(ctx, plan) // advice must not prevent a change
+	gaps := past.Gaps
+	for _, d := range past.Discards {
+		out.Findings = append(out.Findings, finding{Severity: "warning", Message: d.Problem, Remedy: d.Remedy, History: d.ID})
+	}
+	for _, l := range past.Losses {
 		out.Findings = append(out.Findings, finding{Severity: "warning", Message: l.Problem, Remedy: l.Remedy, Discards: true})
 	}
 	if review, err := svc.Review(ctx, plan); err == nil {

@@ -143,6 +143,8 @@ type changeResult struct {
 
 	DiscardsImports []history.Loss `json:"discardsImports,omitempty" doc:"The conditions whose imported events the change discards."`
 
+	DiscardsHistory []history.Discard `json:"discardsHistory,omitempty" doc:"The conditions whose history from before the retained log the change discards."`
+
 	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose holdout or goal is edited or deleted, which discards their lift results."`
 }
 
@@ -192,14 +194,13 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 
 // change makes a request, if the caller's scope allows it.
 func (c *call) change(ctx context.Context, request *control.Request, wait bool) (*changeResult, error) {
-	var gaps []history.Condition
-	var losses []history.Loss
+	var past history.Review
 	review := &control.Review{}
 	request.Confirm = func(ctx context.Context, plan *control.Plan) error {
 		if err := c.Authorize(ctx, plan); err != nil { // also in a dry run
 			return err
 		}
-		gaps, losses, _ = c.ReviewHistory(ctx, plan) // advice must not prevent a change
+		past, _ = c.ReviewHistory(ctx, plan) // advice must not prevent a change
 		if request.Documents != nil {
 			review, _ = c.Review(ctx, plan)
 		}
@@ -209,7 +210,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	if err != nil {
 		return nil, err
 	}
-	result := &changeResult{Revision: plan.Definitions.Revision, Items: plan.Items(), Findings: []Finding{}, Incomplete: gaps}
+	result := &changeResult{Revision: plan.Definitions.Revision, Items: plan.Items(), Findings: []Finding{}, Incomplete: past.Gaps}
 	result.Changed = !request.DryRun && len(plan.Changes()) > 0
 	if request.Documents != nil {
 		result.Findings = Findings("warning", append(request.Documents.Warnings(c.node.Installation().Idle), review.Warnings...))
@@ -225,8 +226,11 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	for _, taken := range plan.TakenPrefixes {
 		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: taken.String(), Remedy: "choose another name, or set reservePrefixes"})
 	}
-	result.DiscardsImports = losses
-	for _, l := range losses {
+	result.DiscardsImports, result.DiscardsHistory = past.Losses, past.Discards
+	for _, d := range past.Discards {
+		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: string(d.Key) + ": " + d.Problem, Remedy: d.Remedy})
+	}
+	for _, l := range past.Losses {
 		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: string(l.Key) + ": " + l.Problem, Remedy: l.Remedy})
 	}
 	result.Active = wait && !request.DryRun && c.node.ChangeActivated(ctx, &plan.Definitions)

@@ -10,6 +10,7 @@
   import Ask from '../rule/Ask.svelte'
   import { catalog } from '../rule/catalog.svelte'
   import Definition from '../rule/Definition.svelte'
+  import { discardedHistory } from '../rule/discarded'
   import Discards from '../rule/Discards.svelte'
   import { Draft } from '../rule/draft.svelte'
   import { inWords } from '../rule/findings'
@@ -181,6 +182,9 @@
 {:else if asks === 'apply'}
   <Ask title="Change {name}?" yes="Apply the change" act={apply} cancel={() => (asks = undefined)}>
     <p>{changing}</p>
+    {#each discardedHistory(draft) as warning, i (i)}
+      <p>{warning}</p>
+    {/each}
     {#each draft.discarding as f, i (i)}
       <p>{inWords({ message: `Warning: ${f.message}`, remedy: `To load them again, ${f.remedy}` })}</p>
     {/each}

@@ -14,6 +14,7 @@
   import { catalog } from './catalog.svelte'
   import Compared from './Compared.svelte'
   import Definition from './Definition.svelte'
+  import { discardedHistory } from './discarded'
   import Discards from './Discards.svelte'
   import { Draft } from './draft.svelte'
   import { inWords } from './findings'
@@ -52,6 +53,7 @@
   const rescoped = $derived(draft.stored.version > 0 && draft.doc.errors.length === 0 && scopeOf(read(draft.stored.yaml)) !== draft.scope)
   const counting = $derived(draft.changed && draft.checked?.changes !== undefined && !draft.trouble && !down)
   const admitting = $derived(draft.checked?.findings.filter((f) => f.admits) ?? [])
+  const discarded = $derived(discardedHistory(draft))
 
   let recipes = $state.raw<Recipe[]>([])
   let cost = $state.raw<Schemas['RecordedCost']>()
@@ -133,7 +135,7 @@
   // Somebody who applies while it is still counted is asked when it is known.
   $effect(() => {
     if (asks === 'apply' && !ready) asks = undefined // the last edit turned out to be invalid
-    else if (asks === 'apply' && draft.counted && !restarts && emptied.length + admitting.length + draft.discarding.length === 0) untrack(() => void apply())
+    else if (asks === 'apply' && draft.counted && !restarts && emptied.length + admitting.length + draft.discarding.length + discarded.length === 0) untrack(() => void apply())
   })
 
   function begun() {
@@ -272,10 +274,11 @@
     {#if endsMeasurement(read(draft.stored.yaml), read(''))}<p>Its lift results are discarded.</p>{/if}
     <Discards {key} />
   </Ask>
-{:else if asks === 'apply' && (restarts || admitting.length || draft.discarding.length)}
-  <Ask title={restarts ? 'This ends the current measurement' : draft.discarding.length ? 'This discards imported history' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
+{:else if asks === 'apply' && (restarts || admitting.length || draft.discarding.length || discarded.length)}
+  <Ask title={restarts ? 'This ends the current measurement' : draft.discarding.length ? 'This discards imported history' : discarded.length ? 'This discards history' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
     {#if restarts}<p>Changing the holdout or the goal discards the results so far. Read the <a class="link" href="#/lift/{key}">lift report</a> first; your draft is kept.</p>{/if}
     {#each draft.discarding as f, i (i)}<p>{inWords({ message: `Warning: ${f.message}`, remedy: `To load them again, ${f.remedy}` })}</p>{/each}
+    {#each discarded as warning, i (i)}<p>{warning}</p>{/each}
     {#each admitting as f, i (i)}<p>{inWords({ message: f.message, remedy: `To correct this, ${f.remedy}` })}</p>{/each}
     {@render exits()}
     {#if !draft.counted}<p role="status">The impact is still being calculated.</p>{/if}

@@ -20,6 +20,8 @@ export interface Finding {
   admits?: boolean
   /** Applying would discard imported events. */
   discards?: boolean
+  /** Applying would discard the history of a condition, which has this id in the impact preview. */
+  history?: string
 }
 
 export interface Checked {
@@ -122,7 +124,7 @@ export class Draft {
       signal.throwIfAborted()
       this.checked = { ...checked, findings: checked.findings.filter(inWords).map((f) => ({ ...f, path: pathOf(text, f) })) }
       this.#preview = this.past = undefined
-      if (this.changed && checked.changes && this.kind === 'audience') await parts({ definitions: text }, signal, (forecast) => signal.aborted || (this.#preview = { text, version, forecast }))
+      if (this.changed && checked.changes && (this.kind === 'audience' || checked.findings.some((f) => f.history))) await parts({ definitions: text }, signal, (forecast) => signal.aborted || (this.#preview = { text, version, forecast }))
       this.trouble = ''
     } catch (error) {
       if (signal.aborted) return
@@ -202,7 +204,11 @@ function together(a: Forecast, b: Forecast): Forecast {
     const sum = audiences[key] ?? { members: 0, enter: 0, leave: 0 }
     audiences[key] = { members: sum.members + m.members, enter: sum.enter + m.enter, leave: sum.leave + m.leave, delayed: (sum.delayed ?? 0) + (m.delayed ?? 0) }
   }
-  return { at: b.at, done: a.done + b.done, of: a.of, audiences, conditions: a.conditions.map((n, i) => n + b.conditions[i]!), people: [...a.people, ...b.people].slice(0, peopleMax), missing: [...(a.missing ?? []), ...(b.missing ?? [])], spread: [...(a.spread ?? []), ...(b.spread ?? [])] }
+  const discards = { ...a.discards }
+  for (const [id, d] of Object.entries(b.discards ?? {})) {
+    discards[id] = { users: (discards[id]?.users ?? 0) + d.users, waits: (discards[id]?.waits ?? 0) + (d.waits ?? 0) }
+  }
+  return { at: b.at, done: a.done + b.done, of: a.of, audiences, discards, conditions: a.conditions.map((n, i) => n + b.conditions[i]!), people: [...a.people, ...b.people].slice(0, peopleMax), missing: [...(a.missing ?? []), ...(b.missing ?? [])], spread: [...(a.spread ?? []), ...(b.spread ?? [])] }
 }
 
 function joined(a: Hindsight, b: Hindsight): Hindsight {

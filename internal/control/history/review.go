@@ -1,0 +1,127 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Review is what a change of definitions means for their history.
+type Review struct {
+	// Gaps are the incomplete conditions that the change adds to a definition, or makes less complete.
+	Gaps     []Condition
+	Losses   []Loss
+	Discards []Discard
+}
+
+// Discard is a condition whose history from before the retained log a change discards.
+type Discard struct {
+	ID      string                 `json:"id" doc:"Its key in the discards of an impact preview, which counts the users."`
+	Key     membership.AudienceKey `json:"key" doc:"An audience, or attribute:NAME, that has the condition before the change."`
+	Problem string                 `json:"problem"`
+	Remedy  string                 `json:"remedy"`
+}
+
+// Review reviews the change to a rule set, which adds or edits the definitions with some keys.
+func (h *History) Review(ctx context.Context, conn *bus.Conn, set *rules.RuleSet, keys ...membership.AudienceKey) (Review, error) {
+	now := conn.Now()
+	next := h.After(set, now.UnixMilli())
+	r := Review{Gaps: h.newGaps(next, now, keys), Losses: h.Losses(next, now)}
+	if len(keys) == 0 { // a deletion alone is meant to discard
+		return r, nil
+	}
+	removed := rules.Discards(h.set, set)
+	if len(removed) == 0 {
+		return r, nil
+	}
+	purged, err := purgedUntil(ctx, conn)
+	r.Discards = h.discards(removed, now.UnixMilli(), purged)
+	return r, err
+}
+
+// purgedUntil returns the instant before which every log has been purged, or 0.
+func purgedUntil(ctx context.Context, conn *bus.Conn) (int64, error) {
+	installation, err := conn.Installation(ctx)
+	if err != nil {
+		return 0, err
+	}
+	streams, err := jetstream.New(conn.NATS())
+	if err != nil {
+		return 0, err
+	}
+	until := conn.Now().UnixMilli()
+	for p := range installation.Partitions {
+		stream, err := streams.Stream(ctx, subject.LogStream(p))
+		if err != nil {
+			return 0, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
+		}
+		state := stream.CachedInfo().State
+		if state.FirstSeq <= 1 {
+			return 0, nil
+		}
+		if state.Msgs > 0 {
+			until = min(until, state.FirstTime.UnixMilli())
+		}
+	}
+	return until, nil
+}
+
+func (h *History) newGaps(next *History, now time.Time, keys []membership.AudienceKey) (gaps []Condition) {
+	for _, key := range next.withScopes(keys) {
+		known := make(map[uint64]string)
+		for _, l := range h.set.LookbacksOf(key) {
+			known[l.ID] = h.describe(key, &l, now).Problem
+		}
+		for _, l := range next.set.LookbacksOf(key) {
+			if c := next.describe(key, &l, now); l.Span > spanMin && !c.Complete && c.Problem != known[l.ID] {
+				gaps = append(gaps, c)
+			}
+		}
+	}
+	return gaps
+}
+
+// discards describes the removed conditions that remember more than a backfill finds, unless one that stays does too.
+func (h *History) discards(removed []rules.Discard, now, purged int64) (all []Discard) {
+	for _, d := range removed {
+		backfilled := max(h.log.begins(now), purged, now-int64(d.Backfill))
+		remembered := max(h.earliest(d.ID), now-int64(d.Span))
+		covers := func(kept rules.Inherited) bool { return h.earliest(kept.ID) <= max(remembered, now-int64(kept.Span)) }
+		if remembered >= backfilled || slices.ContainsFunc(d.Kept, covers) {
+			continue
+		}
+		verb := "discards"
+		if d.Partly {
+			verb = "may discard"
+		}
+		all = append(all, Discard{
+			ID: strconv.FormatUint(d.ID, 16), Key: d.Key,
+			Problem: fmt.Sprintf("this change %s the history of %q from before %s, and undoing it does not restore that", verb, d.Label, minute(time.UnixMilli(backfilled).UTC())),
+			Remedy:  "to keep that history, leave the condition's event names and filters in place; you can add names",
+		})
+	}
+	return all
+}
+
+// earliest returns the start of the live traffic that a condition has counted under any of its names. For one that
+// is no lookback, it assumes the start of the installation.
+func (h *History) earliest(id uint64) int64 {
+	c, recorded := h.record.Conditions[id]
+	if !recorded {
+		return h.log.Started
+	}
+	since := c.Live
+	for _, live := range c.Earlier {
+		since = min(since, live)
+	}
+	return since
+}

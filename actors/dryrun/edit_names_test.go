@@ -15,7 +15,6 @@ import (
 
 // An edit happens on day 10, when the log holds three days.
 const (
-	oneDay     = 24 * 60 * 60 * 1000
 	dayZero    = 20_000 * oneDay
 	editedAt   = dayZero + 10*oneDay
 	logSpan    = 3 * oneDay
@@ -73,7 +72,7 @@ func (e *agedEdit) run(t *testing.T) (transitions []string, discarded string) {
 		}
 	}
 	change := dryrun.Change{At: editedAt, Seq: uint64(len(log) + 2), Rules: after, Reach: func(at int64) rules.Reach {
-		return rules.Reach{Until: at, Keep: logSpan, Fixed: true}
+		return rules.Reach{Until: at, Keep: audience.Millis(logSpan), Fixed: true}
 	}}
 	testutil.Must(t, run.Replace(change, func(_ int64, each func(dryrun.Message)) error {
 		for _, m := range log {
@@ -113,7 +112,7 @@ func TestEditAddsNames(t *testing.T) {
 		"a pattern":           {edit(f(count, "A", 300), f(count, "'*'", 270), orders...), []string{entersAtOnce}, ""},
 		"a total":             {edit(f(total, "A", 0), f(total, "[A, a]", 270), orders...), []string{entersAtOnce}, ""},
 		"a rollback":          {edit(f(total, "[A, a]", 275), f(total, "A", 200), orders...), []string{exitsAtOnce}, "history"},
-		"a rollback, if new":  {edit(f(total, "[A, a]", 170), f(total, "A", 100), orders[2:]...), nil, ""},
+		"a rollback, if new":  {edit(f(total, "[A, a]", 2), f(total, "A", 1), sent{8, 1, "A"}, sent{9, 1, "a"}), nil, ""},
 		"one of two totals":   {agedEdit{[]string{f(total, "A", 0), f(total, "A", 1)}, []string{f(total, "[A, a]", 270)}, orders}, []string{entersAtOnce}, ""},
 		"a tier's threshold":  {agedEdit{[]string{f(total, "A", 0), f(total, "A", 1)}, []string{f(total, "A", 200), f(total, "A", 1)}, orders}, []string{entersAtOnce}, ""},
 		"the widest total":    {agedEdit{[]string{f(total, "A", 0), f(total, "[A, a]", 1)}, []string{f(total, "[A, a, b]", 275), f(total, "A", 0)}, orders}, []string{entersAtOnce}, ""},

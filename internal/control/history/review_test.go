@@ -12,16 +12,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func spent(key, names string) string {
+func spentOn(key, names string) string {
 	return fmt.Sprintf("audience: %s\nwhen: {sum: total, of: %s, within: lifetime, gte: 5}\n", key, names)
 }
 
 func TestAddedNamesBeginLater(t *testing.T) {
 	t.Parallel()
-	h := apply(t, fresh(t), 10, spent("a", "A"))
+	h := apply(t, fresh(t), 10, spentOn("a", "A"))
 	old := h.set.Lookbacks()[0]
 	h.addImport(&Import{Received: map[uint64]Period{old.ID: {day, 6 * day}}, Covers: []Imported{{old.ID, old.Events[0], Always}}}, 1, 0)
-	next, now := apply(t, h, 100, spent("a", "[A, B]")), time.UnixMilli(100*day)
+	next, now := apply(t, h, 100, spentOn("a", "[A, B]")), time.UnixMilli(100*day)
 	id := next.set.Lookbacks()[0].ID
 	if live, earlier := next.Live(id), next.Earlier(id); live != 97*day || len(earlier) != 1 || earlier["track A"] != 7*day {
 		t.Errorf("got live since %d, and earlier %v; want day 97, and day 7 for A", live, earlier)
@@ -32,7 +32,7 @@ func TestAddedNamesBeginLater(t *testing.T) {
 	if losses := h.Losses(next, now); len(losses) > 0 {
 		t.Errorf("the edit: got %+v, want no loss", losses)
 	}
-	if losses := next.Losses(apply(t, next, 101, spent("a", "A")), now); len(losses) != 1 {
+	if losses := next.Losses(apply(t, next, 101, spentOn("a", "A")), now); len(losses) != 1 {
 		t.Errorf("its rollback: got %+v, want the loss of the import", losses)
 	}
 }
@@ -49,9 +49,9 @@ func TestAddedNamesOfAnEntityBeginWithTheirCopies(t *testing.T) {
 
 func TestEarlierEvaluationsInheritedNoAddedNames(t *testing.T) {
 	t.Parallel()
-	set, err := rules.CompileFor(18, 2, []audience.Versioned{{Definition: parse(t, spent("a", "[A, B]"))[0], Version: 2}})
+	set, err := rules.CompileFor(18, 2, []audience.Versioned{{Definition: parse(t, spentOn("a", "[A, B]"))[0], Version: 2}})
 	testutil.Must(t, err)
-	h := apply(t, fresh(t), 10, spent("a", "A")).After(set, 100*day)
+	h := apply(t, fresh(t), 10, spentOn("a", "A")).After(set, 100*day)
 	if earlier := h.Earlier(set.Lookbacks()[0].ID); len(earlier) > 0 {
 		t.Errorf("got %v, want no earlier history", earlier)
 	}
@@ -75,14 +75,14 @@ func TestDiscards(t *testing.T) {
 		onDay         int64
 		want          int
 	}{
-		"an added name":          {spent("a", "A"), spent("a", "[A, B]"), 100, 0},
-		"a removed name":         {spent("a", "[A, B]"), spent("a", "A"), 100, 1},
-		"a young installation":   {spent("a", "[A, B]"), spent("a", "A"), 2, 0},
-		"a short backfill":       {spent("a", "[A, B]"), spent("a", "A") + "backfill: {replay: 1h}", 2, 1},
-		"another key":            {spent("a", "A"), spent("b", "B"), 100, 1},
+		"an added name":          {spentOn("a", "A"), spentOn("a", "[A, B]"), 100, 0},
+		"a removed name":         {spentOn("a", "[A, B]"), spentOn("a", "A"), 100, 1},
+		"a young installation":   {spentOn("a", "[A, B]"), spentOn("a", "A"), 2, 0},
+		"a short backfill":       {spentOn("a", "[A, B]"), spentOn("a", "A") + "backfill: {replay: 1h}", 2, 1},
+		"another key":            {spentOn("a", "A"), spentOn("b", "B"), 100, 1},
 		"a shorter window":       {fmt.Sprintf(recent, "A", "90d"), fmt.Sprintf(recent, "A", "9d"), 100, 0},
 		"a window within a log":  {fmt.Sprintf(recent, "A", "1d"), fmt.Sprintf(recent, "B", "1d"), 100, 0},
-		"a wider one that stays": {spent("a", "A") + "---\n" + spent("b", "[A, B]"), spent("a", "[A, B]") + "---\n" + spent("b", "[A, B]"), 100, 0},
+		"a wider one that stays": {spentOn("a", "A") + "---\n" + spentOn("b", "[A, B]"), spentOn("a", "[A, B]") + "---\n" + spentOn("b", "[A, B]"), 100, 0},
 	} {
 		h := apply(t, fresh(t), 1, c.before)
 		next := apply(t, h, c.onDay, c.after)

@@ -8,14 +8,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Discard is a condition or value that a change of rule set removes, and whose state no new one inherits. What it
-// remembers from before the backfill is lost, and a later change cannot restore it.
+// Discard is a condition or value that a change of rule set removes, and whose state no new one inherits for its
+// whole window. What it remembers from before the backfill is lost, and a later change cannot restore it.
 type Discard struct {
 	ID    uint64
 	Key   membership.AudienceKey // the first definition that had it
 	Label string
 	// Span is how far back its state reaches at most, and Backfill how much of the log the edited definition asks for.
 	Span, Backfill audience.Millis
+	// Inherited is the longest window of a new condition that inherits from it, or 0.
+	Inherited audience.Millis
 	// Kept lists the conditions that stay, and count at least its events. Their history may be shorter.
 	Kept []Inherited
 	// Partly is set for a held condition that only keys with events in the log can lose.
@@ -32,13 +34,18 @@ type Discard struct {
 func Discards(from, to *RuleSet) []Discard {
 	diff := &ruleDiff{from: from, to: to}
 	diff.planMigrations()
-	done := make(map[condIndex]bool) // inherited, or listed
+	inherited := make(map[condIndex]audience.Millis)
 	for _, h := range diff.migrations {
+		reach := to.conds[h.to].reach()
+		if _, sequence := to.conds[h.to].leaf.(*sequenceLeaf); sequence { // it keeps every match that can still count
+			reach = Everything
+		}
 		for _, c := range h.from {
-			done[c] = true
+			inherited[c] = max(inherited[c], reach)
 		}
 	}
 	var all []Discard
+	done := make(map[condIndex]bool)
 	for _, def := range append(from.Definitions(), from.Attributes()...) {
 		backfill := Everything
 		if edited, ok := to.definition(def.Audience); ok {
@@ -50,11 +57,11 @@ func Discards(from, to *RuleSet) []Discard {
 				return
 			}
 			done[i] = true
-			d := Discard{ID: c.id, Key: def.Audience, Label: c.label, Span: c.reach(), Backfill: backfill, set: from, cond: i}
+			d := Discard{ID: c.id, Key: def.Audience, Label: c.label, Span: c.reach(), Backfill: backfill, Inherited: inherited[i], set: from, cond: i}
 			if l, held := c.leaf.(*heldLeaf); held && !diff.keepsStart(l.decision, &d) {
 				d.Span = Everything
 			}
-			if d.Span > 0 {
+			if d.Span > d.Inherited {
 				all = append(all, d)
 			}
 		})
@@ -109,6 +116,7 @@ func (diff *ruleDiff) findKept(all []Discard) {
 // Affects reports whether a state of the old rule set loses history at now, and whether that ends a pending wait of
 // an absence or a held condition. The backfill finds the events that were ingested after since.
 func (d *Discard) Affects(st *State, now, since int64) (history, wait bool) {
+	since = min(since, now-int64(d.Inherited))
 	if l, held := d.set.conds[d.cond].leaf.(*heldLeaf); held {
 		i, ok := searchMember(st.members, l.decision)
 		logged := func(leaf editedLeaf) bool {

@@ -117,6 +117,8 @@ func TestEditAddsNames(t *testing.T) {
 		"a tier's threshold":  {agedEdit{[]string{f(total, "A", 0), f(total, "A", 1)}, []string{f(total, "A", 200), f(total, "A", 1)}, orders}, []string{entersAtOnce}, ""},
 		"the widest total":    {agedEdit{[]string{f(total, "A", 0), f(total, "[A, a]", 1)}, []string{f(total, "[A, a, b]", 275), f(total, "A", 0)}, orders}, []string{entersAtOnce}, ""},
 		"the edited total":    {agedEdit{[]string{f(total, "a", 0), f(total, "A", 1)}, []string{f(total, "[A, a]", 175), f(total, "A", 1)}, orders}, []string{entersAtOnce}, ""},
+		"a shorter window":    {edit("{event: A, within: 30d}", "{event: A, within: 5d}", sent{1, 1, "A"}), []string{exitsAtOnce}, "history"},
+		"a window that fits":  {edit("{event: A, within: 30d}", "{event: A, within: 20d}", sent{1, 1, "A"}), []string{"exited on day 21, by the edit: false"}, ""},
 		"a since":             {edit("{event: A, since: B, within: lifetime}", "{event: A, since: [B, b], within: lifetime}", sent{1, 1, "A"}), nil, ""},
 		"a since in the log":  {edit("{event: A, since: B, within: lifetime}", "{event: A, since: [B, b], within: lifetime}", sent{1, 1, "A"}, sent{9, 1, "b"}), []string{exitsAtOnce}, ""},
 		"an absence":          {edit(f(review, "Refunded"), f(review, "[Refunded, Cancelled]"), shipped), []string{entersInTime}, ""},

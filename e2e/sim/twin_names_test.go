@@ -64,6 +64,9 @@ func drawAddedNames(seed uint64) *twinCase {
 func TestTwinAddedNames(t *testing.T) {
 	t.Parallel()
 	first, last := valueCases()
+	if *caseFlag < 0 && *casesFlag <= coverageMin { // these cases are slow
+		last = first + (last-first)/2
+	}
 	for seed, failed := uint64(first), 0; seed < uint64(last) && failed < 5; seed++ {
 		c := drawAddedNames(seed)
 		diffs, _, err := c.compare(seed)

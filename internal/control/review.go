@@ -242,7 +242,7 @@ func (s *Service) ReviewHistory(ctx context.Context, plan *Plan) (history.Review
 	for _, e := range slices.Concat(plan.Definitions.Added, plan.Definitions.Changed) {
 		keys = append(keys, e.Key)
 	}
-	if len(keys)+len(plan.Definitions.Removed) == 0 {
+	if len(keys)+len(plan.Definitions.Removed) == 0 || plan.Definitions.Cancels() { // after a cancellation, the active conditions keep their history
 		return history.Review{}, nil
 	}
 	set, err := s.conn.Definitions().Planned(ctx, &plan.Definitions)

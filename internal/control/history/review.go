@@ -93,10 +93,11 @@ func (h *History) newGaps(next *History, now time.Time, keys []membership.Audien
 // discards describes the removed conditions that remember more than a backfill finds, unless one that stays does too.
 func (h *History) discards(removed []rules.Discard, now, purged int64) (all []Discard) {
 	for _, d := range removed {
-		backfilled := max(h.log.begins(now), purged, now-int64(d.Backfill))
+		restored := max(h.log.begins(now), purged, now-int64(d.Backfill))
+		restored = min(restored, now-int64(d.Inherited))
 		remembered := max(h.earliest(d.ID), now-int64(d.Span))
 		covers := func(kept rules.Inherited) bool { return h.earliest(kept.ID) <= max(remembered, now-int64(kept.Span)) }
-		if remembered >= backfilled || slices.ContainsFunc(d.Kept, covers) {
+		if remembered >= restored || slices.ContainsFunc(d.Kept, covers) {
 			continue
 		}
 		verb := "discards"
@@ -105,8 +106,8 @@ func (h *History) discards(removed []rules.Discard, now, purged int64) (all []Di
 		}
 		all = append(all, Discard{
 			ID: strconv.FormatUint(d.ID, 16), Key: d.Key,
-			Problem: fmt.Sprintf("this change %s the history of %q from before %s, and undoing it does not restore that", verb, d.Label, minute(time.UnixMilli(backfilled).UTC())),
-			Remedy:  "to keep that history, leave the condition's event names and filters in place; you can add names",
+			Problem: fmt.Sprintf("this change %s the history of %q from before %s, and undoing it does not restore that", verb, d.Label, minute(time.UnixMilli(restored).UTC())),
+			Remedy:  "to keep that history, leave the condition as it is, or only add event names",
 		})
 	}
 	return all

@@ -80,7 +80,8 @@ func TestDiscards(t *testing.T) {
 		"a young installation":   {spentOn("a", "[A, B]"), spentOn("a", "A"), 2, 0},
 		"a short backfill":       {spentOn("a", "[A, B]"), spentOn("a", "A") + "backfill: {replay: 1h}", 2, 1},
 		"another key":            {spentOn("a", "A"), spentOn("b", "B"), 100, 1},
-		"a shorter window":       {fmt.Sprintf(recent, "A", "90d"), fmt.Sprintf(recent, "A", "9d"), 100, 0},
+		"a shorter window":       {fmt.Sprintf(recent, "A", "90d"), fmt.Sprintf(recent, "A", "9d"), 100, 1},
+		"a longer window":        {fmt.Sprintf(recent, "A", "9d"), fmt.Sprintf(recent, "A", "90d"), 100, 0},
 		"a window within a log":  {fmt.Sprintf(recent, "A", "1d"), fmt.Sprintf(recent, "B", "1d"), 100, 0},
 		"a wider one that stays": {spentOn("a", "A") + "---\n" + spentOn("b", "[A, B]"), spentOn("a", "[A, B]") + "---\n" + spentOn("b", "[A, B]"), 100, 0},
 	} {

@@ -143,13 +143,11 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	}
 	plan.Stops, plan.Referred = planned.Definitions.Stops()
 	plan.Cancels = planned.Definitions.Cancels()
-	if !plan.Cancels { // otherwise the active conditions keep their history
-		past, err := d.svc.ReviewHistory(ctx, planned)
-		if err != nil {
-			plan.HistoryError = err.Error()
-		}
-		plan.Incomplete, plan.DiscardsImports, plan.DiscardsHistory = past.Gaps, past.Losses, past.Discards
+	past, err := d.svc.ReviewHistory(ctx, planned)
+	if err != nil {
+		plan.HistoryError = err.Error()
 	}
+	plan.Incomplete, plan.DiscardsImports, plan.DiscardsHistory = past.Gaps, past.Losses, past.Discards
 	if r.Documents == nil {
 		return plan, ctx.Err()
 	}
@@ -162,7 +160,6 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	}
 	if r.Prune {
 		plan.describeLaunched(&planned.Launched)
-		var err error
 		if plan.Unpruned, err = d.unpruned(ctx, r.Documents); err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ when: {sequence: [{event: Buy}, {absent: %s, for: 14d}], within: lifetime, lasts
 	n := testnode.Start(t, node.Config{})
 	usher := func(args ...string) string {
 		t.Helper()
-		_, said := mustRun(t, append(args, "--nats", n.Conn().NATS().ConnectedUrl())...)
+		_, said := mustRun(t, append(args, "--nats", n.URL())...)
 		return said
 	}
 	want := func(step, said string, has, lacks []string) {
@@ -61,7 +61,7 @@ when: {sequence: [{event: Buy}, {absent: %s, for: 14d}], within: lifetime, lasts
 		in: strings.NewReader("n\n"), out: out, err: question, outTerminal: true, errTerminal: true,
 		env: func(string) (string, bool) { return "", false },
 	}
-	run(t.Context(), []string{"apply", rollback, "--nats", n.Conn().NATS().ConnectedUrl()}, terminal)
+	run(t.Context(), []string{"apply", rollback, "--nats", n.URL()}, terminal)
 	want("on a terminal", question.String(), []string{"customer, review would lose history", "[y/N]"}, nil)
 
 	want("in a script", usher("apply", rollback, "--count=false"), []string{"warning: review: this change discards", "were not counted"}, nil)

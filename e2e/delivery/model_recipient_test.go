@@ -119,8 +119,7 @@ func (s *shop) send(id string, members ...string) {
 	if strings.HasPrefix(id, "guest") {
 		field = "anonymousId"
 	}
-	_, err := s.client.Conn().Request("events."+id, fmt.Appendf(nil, `{%q: %q, %s}`, field, id, strings.Join(members, ",")), waitMax)
-	s.must(err)
+	s.site.send(id, `{%q: %q, %s}`, field, id, strings.Join(members, ","))
 }
 
 func traits(format string, args ...any) string {

@@ -79,7 +79,7 @@ func TestInboxesGetWhatTheirOwnersExpect(t *testing.T) {
 	w := &town{shop: &shop{model: newModel(t)}, inboxes: map[string]*inbox{}, refusals: map[string]string{}}
 	w.mail.set(w.read)
 	w.run("find", "--index", "email")
-	w.listAddress(w.newInbox())
+	w.run("upload", "do-not-contact", w.write("ids.txt", "c0\n"))
 	w.run("apply", "--yes", w.write("town.yaml", fmt.Sprintf(inboxDefinitions, w.mail.URL, inboxLimit)))
 	operations := map[string]func(){
 		"listed guest": w.listedGuest, "second device": w.secondDevice, "family": w.family, "notices": w.vendorNotices,

@@ -25,7 +25,7 @@
 
   function why({ outcome, reason = '', exit, openUntil }: Delivery): string {
     if (outcome !== 'skipped') return quoted(reason)
-    if (openUntil) return `${skipReason(reason)}. Still open: tried again until ${when(Date.parse(openUntil), live.now)}`
+    if (openUntil) return `${skipReason(reason)}. Still open until ${when(Date.parse(openUntil), live.now)}`
     if (!exit) return skipReason(reason)
     const what = exit.event && !byTime(exit.cause) ? exit.event : cause(exit.cause)
     return `${what} at ${when(Date.parse(exit.at), live.now)}, before the message was sent`

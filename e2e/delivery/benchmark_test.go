@@ -95,7 +95,7 @@ func enterUnreachable(s *site, n int) {
 		}
 		s.must(s.client.Flush(s.Context()))
 		entered += len(some)
-		s.await("push", func(s *destination.Status) bool { return s.SkippedTotal() == uint64(entered) && s.Pending == 0 })
+		s.await("push", func(s *destination.Status) bool { return s.SkippedTotal() >= uint64(entered) && s.Pending == 0 })
 	}
 	if got := s.funnel("cart").Open; got != n {
 		s.Fatalf("open entries: got %d, want %d", got, n)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -25,11 +26,17 @@ func put(t *testing.T, to table.Table, text string) {
 	}
 }
 
-// updates previews a run, then performs it, and returns what the preview showed.
+// marksForConsents matches the members that TestGrantsThatMayBeOldAreMarked checks.
+var marksForConsents = regexp.MustCompile(`,"changedAfter":\d+|,"initial":\[[^]]*]`)
+
+// updates previews a run, then performs it, and returns what the preview showed, without the marks for consents.
 func updates(t *testing.T, f Feed, options Options) (payloads []string, result Result) {
 	t.Helper()
 	preview := options
-	preview.Preview = func(p []byte) error { payloads = append(payloads, string(p)); return nil }
+	preview.Preview = func(p []byte) error {
+		payloads = append(payloads, marksForConsents.ReplaceAllString(string(p), ""))
+		return nil
+	}
 	shop{Feed: f}.run(t, nil, preview)
 	l := newLog()
 	result = shop{Feed: f}.run(t, l, options)

@@ -567,6 +567,11 @@ components:
           items:
             $ref: "#/components/schemas/AdminDifference"
           type: array
+        discardsHistory:
+          description: The conditions whose history from before the retained log is discarded.
+          items:
+            $ref: "#/components/schemas/HistoryDiscard"
+          type: array
         discardsImports:
           items:
             $ref: "#/components/schemas/HistoryLoss"
@@ -1037,6 +1042,11 @@ components:
         changed:
           description: Something was changed. False after a dry run.
           type: boolean
+        discardsHistory:
+          description: The conditions whose history from before the retained log the change discards.
+          items:
+            $ref: "#/components/schemas/HistoryDiscard"
+          type: array
         discardsImports:
           description: The conditions whose imported events the change discards.
           items:
@@ -2426,6 +2436,25 @@ components:
         - condition
         - complete
         - admits
+      type: object
+    HistoryDiscard:
+      additionalProperties: false
+      properties:
+        id:
+          description: Its key in the discards of an impact preview, which counts the users.
+          type: string
+        key:
+          description: An audience, or attribute:NAME, that has the condition before the change.
+          type: string
+        problem:
+          type: string
+        remedy:
+          type: string
+      required:
+        - id
+        - key
+        - problem
+        - remedy
       type: object
     HistoryLoss:
       additionalProperties: false
@@ -4027,6 +4056,18 @@ components:
         - bytes
         - changes
       type: object
+    RecordedDiscarded:
+      additionalProperties: false
+      properties:
+        users:
+          format: int64
+          type: integer
+        waits:
+          format: int64
+          type: integer
+      required:
+        - users
+      type: object
     RecordedForecast:
       additionalProperties: false
       properties:
@@ -4042,6 +4083,10 @@ components:
             format: int64
             type: integer
           type: array
+        discards:
+          additionalProperties:
+            $ref: "#/components/schemas/RecordedDiscarded"
+          type: object
         done:
           format: int64
           type: integer

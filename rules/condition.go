@@ -162,6 +162,12 @@ type monotonicLeaf interface {
 	monotonic() bool
 }
 
+// chainLeaf is a leaf that matches chains of events.
+type chainLeaf interface {
+	// wait returns how long after its last event a chain completes, in milliseconds.
+	wait() int64
+}
+
 // zonedLeaf is a leaf that may depend on time zones. It is touched when a trait that names one
 // of them changes.
 type zonedLeaf interface {

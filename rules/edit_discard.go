@@ -37,7 +37,7 @@ func Discards(from, to *RuleSet) []Discard {
 	inherited := make(map[condIndex]audience.Millis)
 	for _, h := range diff.migrations {
 		reach := to.conds[h.to].reach()
-		if _, sequence := to.conds[h.to].leaf.(*sequenceLeaf); sequence { // it keeps every match that can still count
+		if _, sequence := to.conds[h.to].leaf.(chainLeaf); sequence { // it keeps every match that can still count
 			reach = Everything
 		}
 		for _, c := range h.from {
@@ -131,7 +131,7 @@ func (d *Discard) Affects(st *State, now, since int64) (history, wait bool) {
 	history = history || slices.ContainsFunc(st.occurrences(d.cond), func(o occurrence) bool {
 		return !o.since && o.ingested() <= since && (d.Span == Everything || o.at > now-int64(d.Span))
 	})
-	if l, ok := d.set.conds[d.cond].leaf.(*sequenceLeaf); ok && history && l.absence != nil {
+	if l, ok := d.set.conds[d.cond].leaf.(chainLeaf); ok && history && l.wait() > 0 {
 		i, _ := st.search(d.cond)
 		rec := &st.records[i]
 		wait = !rec.holds && rec.next != membership.Never && rec.next-l.wait() <= since

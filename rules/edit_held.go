@@ -97,7 +97,7 @@ func (diff *ruleDiff) widensLeaf(leaf editedLeaf, negated bool, source *heldSour
 	if audience.CanonicalCondition(withoutNames(old.source)) != audience.CanonicalCondition(withoutNames(now.source)) {
 		return false
 	}
-	count, isCount := now.leaf.(*countLeaf)
+	count, isCount := now.leaf.(monotonicLeaf)
 	sameSince := len(now.parts) == 1 || old.parts[1].names.covers(now.parts[1].names)
 	if isCount && sameSince && count.monotonic() && now.emptyResult == negated {
 		return true // more events only help

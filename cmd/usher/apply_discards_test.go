@@ -41,8 +41,10 @@ when: {sequence: [{event: Buy}, {absent: %s, for: 14d}], within: lifetime, lasts
 		}
 	}
 	n.Apply(first)
-	for _, user := range []string{"ann", "bob", "cy"} {
-		usher("publish", user, `{"event": "Buy", "properties": {"total": 10}}`)
+	for _, event := range []string{`{"event": "Buy", "properties": {"total": 10}}`, `{"event": "Seen"}`} { // a purge leaves each log's last message
+		for _, user := range []string{"ann", "bob", "cy"} {
+			usher("publish", user, event)
+		}
 	}
 	testutil.Eventually(t, func() error { return aged.Evaluated(t.Context(), n.Conn().NATS()) })
 	n.Age()

@@ -1247,6 +1247,43 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/suppressions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Block e-mail addresses or phone numbers on every channel, or opt them out of a consent
+         * @description It holds for every ID that has the address, from the response on. One bad address refuses the whole request. Repeat the request after a 503.
+         */
+        post: operations["suppress"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/suppressions/search": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Read the blocks, opt-outs, lists and recent messages of addresses */
+        post: operations["search-suppressions"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/sync-preview": {
         parameters: {
             query?: never;
@@ -1532,6 +1569,9 @@ export interface components {
             /** Format: int64 */
             at: number;
             conditions: components["schemas"]["SessionConditionCount"][];
+            contact?: {
+                [key: string]: unknown;
+            };
             enrollments?: {
                 [key: string]: components["schemas"]["RulesEnrollment"];
             };
@@ -1573,6 +1613,9 @@ export interface components {
             session: components["schemas"]["SessionOpenSession"] | null;
             /** Format: int64 */
             sessions: number;
+            setAside?: {
+                [key: string]: unknown;
+            }[];
             signedInAs?: string;
             traits: {
                 [key: string]: unknown;
@@ -1664,15 +1707,31 @@ export interface components {
             /** @description A server or a sync set the address. Otherwise it came through a public key, so it may be another person's. */
             trusted: boolean;
         };
+        AddressRecords: {
+            /** @description One for each address, in the request's order. It is empty if nothing is recorded. */
+            records: components["schemas"]["SuppressRecord"][];
+        };
         AddressResult: {
+            /** @description The orders and other owned entities that a server created for a guest with the address. */
+            entities?: components["schemas"]["AddressMatch"][];
             /** @description Only 20 of the trusted users are listed. */
             more?: boolean;
+            /** @description Only 200 of the entities are listed. */
+            moreEntities?: boolean;
             /** @description Only 20 of the other users are listed. */
             moreUntrusted?: boolean;
             /** @description Why the text was not searched for. */
             problem?: string;
             /** @description Trusted ones first. */
             users: components["schemas"]["AddressMatch"][];
+        };
+        AdminCampaign: {
+            /** @description Who changed it last. */
+            by?: string;
+            /** @description The change does not delete it. */
+            kept?: boolean;
+            /** @example destination/reminder */
+            name: string;
         };
         AdminDifference: {
             fields: components["schemas"]["AdminField"][];
@@ -1713,6 +1772,8 @@ export interface components {
              * @description The revision of the definitions; 0 if only resources were requested.
              */
             revision: number;
+            /** @description A later change interrupted the backfill of the revision in the request, which so never became active. */
+            skipped?: boolean;
         };
         AdminPlan: {
             /** @description As YAML, the stored audiences of addresses that the files lack. */
@@ -1727,6 +1788,8 @@ export interface components {
             concurrent?: components["schemas"]["ControlItem"][];
             /** @description The changed fields, if they were requested. */
             differences?: components["schemas"]["AdminDifference"][];
+            /** @description The conditions whose history from before the retained log is discarded. */
+            discardsHistory?: components["schemas"]["HistoryDiscard"][];
             discardsImports?: components["schemas"]["HistoryLoss"][];
             /** @description The audiences whose lift results are discarded. */
             endsMeasurements?: string[];
@@ -1744,6 +1807,8 @@ export interface components {
             items: components["schemas"]["ControlItem"][];
             /** @description The added destinations that get the transitions of an earlier change, as KIND/NAME. */
             joined?: string[];
+            /** @description With prune, the campaigns that were launched outside the files. */
+            launched?: components["schemas"]["AdminCampaign"][];
             /** @description Likely mistakes that the recorded events show. */
             logWarnings?: components["schemas"]["AdminWarning"][];
             /** @description The paused audiences that become active. */
@@ -1762,6 +1827,8 @@ export interface components {
              * @description The newest revision of the definitions.
              */
             revision: number;
+            /** @description As YAML, the stored definitions that keepCampaigns spares. */
+            spared?: string;
             /** @description The audiences that the change pauses or deletes, if it does nothing else. */
             stops?: string[];
             /** @description The added entities whose prefix existing users have. */
@@ -1780,6 +1847,8 @@ export interface components {
             files?: {
                 [key: string]: string;
             };
+            /** @description With prune, spare the campaigns that no pruning change has included, and what they need. */
+            keepCampaigns?: boolean;
             /** @description Delete the definitions that the files lack, and likewise the resources of the kinds that they have. */
             prune?: boolean;
             /**
@@ -1808,6 +1877,8 @@ export interface components {
             files?: {
                 [key: string]: string;
             };
+            /** @description With prune, spare the campaigns that no pruning change has included, and what they need. */
+            keepCampaigns?: boolean;
             /** @description The id of the change's plan. */
             plan: string;
             /** @description Delete the definitions that the files lack, and likewise the resources of the kinds that they have. */
@@ -1834,6 +1905,8 @@ export interface components {
         };
         ApplyRequest: {
             dryRun?: boolean;
+            /** @description With prune, spare the campaigns that no pruning change has included, and what they need. */
+            keepCampaigns?: boolean;
             /** @description Delete the definitions that the text lacks, and likewise the resources of the kinds that it has. */
             prune?: boolean;
             /** @description Declare an entity although existing users have its prefix. Otherwise that fails with in_use. */
@@ -1941,6 +2014,8 @@ export interface components {
             active: boolean;
             /** @description Something was changed. False after a dry run. */
             changed: boolean;
+            /** @description The conditions whose history from before the retained log the change discards. */
+            discardsHistory?: components["schemas"]["HistoryDiscard"][];
             /** @description The conditions whose imported events the change discards. */
             discardsImports?: components["schemas"]["HistoryLoss"][];
             /** @description The audiences whose holdout or goal is edited or deleted, which discards their lift results. */
@@ -2216,6 +2291,11 @@ export interface components {
             exit?: components["schemas"]["DestinationExit"];
             key: string;
             /**
+             * Format: date-time
+             * @description For a campaign's skipped entry that is still open: until when it is tried again.
+             */
+            openUntil?: string;
+            /**
              * @description A failed delivery is a dead letter.
              * @enum {string}
              */
@@ -2402,6 +2482,7 @@ export interface components {
             response?: components["schemas"]["DestinationTestResponse"];
         };
         Draft: {
+            channel?: string;
             definitions: string;
             movesOnly?: boolean;
             prune?: boolean;
@@ -2426,11 +2507,15 @@ export interface components {
             unmatched?: string[];
         };
         ErasureResult: {
+            /** @description The owned entities that were erased with the id. A request with thousands may not name all. */
+            entities?: string[];
             /** @description Something was stored under the id. It is on the erasure list either way. */
             found: boolean;
             key: string;
             /** @description The id was not named, but merged into one that was. */
             linked?: boolean;
+            /** @description The merged id's entities that stay, because a sign-in had given them to another user. */
+            spared?: string[];
         };
         ErrorDetail: {
             /** @description Where the error occurred, e.g. 'body.items[3].tags' or 'path.thing-id' */
@@ -2569,6 +2654,11 @@ export interface components {
             noAddress: number;
             /**
              * Format: int64
+             * @description Not a stage: the skipped users, and those without an address, whose entry is still tried again.
+             */
+            open: number;
+            /**
+             * Format: int64
              * @description Not yet attempted, or waiting for a retry.
              */
             pending: number;
@@ -2700,6 +2790,14 @@ export interface components {
              * @description It has counted every event from then on. Absent if it has counted all.
              */
             since?: string;
+        };
+        HistoryDiscard: {
+            /** @description Its key in the discards of an impact preview, which counts the users. */
+            id: string;
+            /** @description An audience, or attribute:NAME, that has the condition before the change. */
+            key: string;
+            problem: string;
+            remedy: string;
         };
         HistoryLoss: {
             /** @description An audience, or attribute:NAME, that has the condition before the change. */
@@ -2895,7 +2993,7 @@ export interface components {
             value?: string;
         };
         ListsRequest: {
-            /** @description The text has e-mail addresses or phone numbers. The list gets the users to whom a server or a sync gave them; other rows are bad. */
+            /** @description The text has e-mail addresses or phone numbers. The members are the users to whom a server or a sync gave them, or whose ID they are. A channel that excludes the list skips the addresses under any ID. */
             byAddress?: boolean;
             /** @description The CSV column with the user IDs. */
             column?: string;
@@ -2919,6 +3017,11 @@ export interface components {
              * @description IDs that were not members.
              */
             added: number;
+            /**
+             * Format: int64
+             * @description Distinct addresses of an upload by address.
+             */
+            addresses?: number;
             /**
              * Format: int64
              * @description Rows that were left out.
@@ -2966,7 +3069,7 @@ export interface components {
             unknown?: string[];
             /**
              * Format: int64
-             * @description Bad rows with an address that no server or sync gave to a user.
+             * @description Rows with an address that no user has. It is listed all the same.
              */
             unmatched?: number;
             warnings?: string[];
@@ -3483,6 +3586,12 @@ export interface components {
             /** @description Parts of the request that were ignored. */
             warnings?: components["schemas"]["Warning"][];
         };
+        RecordedDiscarded: {
+            /** Format: int64 */
+            users: number;
+            /** Format: int64 */
+            waits?: number;
+        };
         RecordedForecast: {
             /** Format: int64 */
             at: number;
@@ -3490,6 +3599,9 @@ export interface components {
                 [key: string]: components["schemas"]["RecordedMoves"];
             };
             conditions: number[];
+            discards?: {
+                [key: string]: components["schemas"]["RecordedDiscarded"];
+            };
             /** Format: int64 */
             done: number;
             /** Format: int64 */
@@ -3751,6 +3863,49 @@ export interface components {
             text: string;
             /** Format: int64 */
             version: number;
+        };
+        SuppressRecord: {
+            /**
+             * Format: date-time
+             * @description No channel has sent to it since.
+             */
+            blockedAt?: string;
+            /** @description The uploaded lists that have it. */
+            lists?: string[];
+            /** @description By channel, the messages that count towards its limit. */
+            messages?: {
+                [key: string]: number;
+            };
+            /** @description The latest opt-out of each consent. An ID with a later grant still gets messages. */
+            optOuts?: {
+                [key: string]: string;
+            };
+        };
+        SuppressRequest: {
+            /** @description E-mail addresses or phone numbers. */
+            addresses?: string[];
+            /** @description Lift the block, or with consent that opt-out. It needs the scope admin. */
+            clear?: boolean;
+            /** @description The CSV column with the addresses. */
+            column?: string;
+            /** @description Opt out of this declared consent. Default: block on every channel. */
+            consent?: string;
+            /** @description Only check and count the addresses. */
+            dryRun?: boolean;
+            /** @description More of them: one on each line, or CSV with a header row if column is given. At most 100,000 in all. */
+            text?: string;
+        };
+        SuppressResult: {
+            /**
+             * Format: int64
+             * @description Distinct addresses.
+             */
+            addresses: number;
+            warnings?: string[];
+        };
+        SuppressionSearch: {
+            /** @description E-mail addresses or phone numbers. */
+            addresses: string[];
         };
         SyncList: {
             /** @description The next page's after. Absent on the last page. */
@@ -7341,6 +7496,9 @@ export interface operations {
         requestBody: {
             content: {
                 "application/json": {
+                    /** @description Return only the warnings and errors of the definitions, events and destinations that affect this audience. */
+                    audience?: string;
+                } & {
                     [key: string]: unknown;
                 };
             };
@@ -7447,6 +7605,8 @@ export interface operations {
                 format?: "yaml" | "json";
                 /** @description Also report the definitions' incomplete history. */
                 history?: boolean;
+                /** @description Also report whether this revision was skipped. */
+                skipped?: number;
             };
             header?: never;
             path?: never;
@@ -9369,6 +9529,7 @@ export interface operations {
         requestBody: {
             content: {
                 "application/json": {
+                    channel?: string;
                     count?: string;
                     definitions: string;
                     /** Format: int64 */
@@ -10791,6 +10952,198 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    suppress: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SuppressRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SuppressResult"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "search-suppressions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SuppressionSearch"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AddressRecords"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
                 headers: {
                     [name: string]: unknown;
                 };

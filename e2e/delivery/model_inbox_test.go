@@ -253,7 +253,7 @@ func (w *town) listedIDs() {
 	w.checkOut(guest)
 	w.send(customer, `"type": "identify", "anonymousId": "`+guest.id+`"`)
 	w.evaluated()
-	if members := w.run("members", "checkout"); !slices.Contains(strings.Fields(members), customer) {
+	if members := w.run("members", "checkout"); !strings.Contains(members, "\n"+customer+",") {
 		w.Errorf("%s: the members lack %s, who has signed in as a listed guest:\n%s", w.doing, customer, members)
 	}
 }

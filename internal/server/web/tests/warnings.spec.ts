@@ -41,7 +41,9 @@ test("an audience shows doctor's warnings about it, and no others", async ({ pag
   await page.goto(`${node.console}#/audiences/impossible`)
   await expect(warnings.first()).toHaveText(/^Definition: /)
 
-  const examined = page.waitForResponse((r) => r.url().endsWith('/doctor') && !!r.request().postData()?.includes('healthy'))
+  const examined = page.waitForResponse(
+    (r) => r.url().endsWith('/doctor') && !!r.request().postData()?.includes('healthy'),
+  )
   await page.goto(`${node.console}#/audiences/healthy`)
   expect(await (await examined).json()).toMatchObject({ findings: [] })
   await expect(warnings).toHaveCount(0)

@@ -178,7 +178,7 @@ func TestFindFollowsChanges(t *testing.T) {
 	f.send("events.pad", `{"type": "identify", "anonymousId": "pad", "traits": {"email": "dee@example.com"}}`)
 	f.want("dee@example.com", "pad")
 	f.send("events.cy", `{"type": "identify", "userId": "cy", "anonymousId": "pad", "origin": "public"}`)
-	f.await("dee@example.com", "") // a guest's address does not replace the customer's
+	f.await("dee@example.com", "cy?") // a guest's address is set aside, and does not replace the customer's
 	f.want("cy@example.com", "cy")
 
 	if err := Forget(t.Context(), f.nc, "cy"); err != nil {

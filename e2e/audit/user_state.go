@@ -220,14 +220,7 @@ func (k *keyAudit) apply(s step) []transfer {
 		k.namedAt, out = s.at, k.forward(e.o, s.at)
 	}
 	if l := k.owner(e.o, nil); l != nil {
-		late := &linkedHistory{public: l.public, rank: l.rank, senders: k.sendersAlong(l, nil), late: l.lateEntry(e), goals: k.goalsOf(e), rules: k.rules, at: k.now}
-		if e.dedupID != "" {
-			late.firsts = firsts{e.dedupID: e}
-		}
-		if e.messageID != "" {
-			late.messageIDs = []string{e.messageID}
-		}
-		out = append(out, transfer{from: k.key, to: l.to, at: l.at, history: late})
+		out = append(out, transfer{from: k.key, to: l.to, at: l.at, history: k.lateHistory(e, l)})
 	} else {
 		k.userID, k.anonymousID = cmp.Or(e.userID, k.userID), cmp.Or(e.anonymousID, k.anonymousID)
 		k.record(e)
@@ -241,6 +234,18 @@ func (k *keyAudit) apply(s step) []transfer {
 		out = append(out, transfer{from: k.key, to: key, link: &link{to: k.key, at: e.o, public: e.public, rename: e.renames(key)}})
 	}
 	return k.withhold(out)
+}
+
+// lateHistory returns an entry from before a link as the history that follows that link.
+func (k *keyAudit) lateHistory(e *entry, l *link) *linkedHistory {
+	late := &linkedHistory{public: l.public, rank: l.rank, senders: k.sendersAlong(l, nil), late: l.lateEntry(e), goals: k.goalsOf(e), rules: k.rules, at: k.now}
+	if e.dedupID != "" {
+		late.firsts = firsts{e.dedupID: e}
+	}
+	if e.messageID != "" {
+		late.messageIDs = []string{e.messageID}
+	}
+	return late
 }
 
 // receive applies a transfer at a log position, and returns the transfers that it causes.

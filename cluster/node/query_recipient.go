@@ -10,6 +10,8 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -47,11 +49,11 @@ func (s *services) recipient(ctx context.Context, r destination.RecipientRequest
 		return &destination.Recipient{Behind: true}, nil
 	case err != nil:
 		return nil, err
-	case skip == "":
-		skip = user.skip(&r)
+	case skip != "":
+		return &destination.Recipient{Skip: skip}, nil
 	}
-	if skip != "" {
-		return &destination.Recipient{Skip: skip, OptedOut: user != nil && user.OptedOut}, nil
+	if skip := user.skip(&r); skip != "" {
+		return &destination.Recipient{Skip: skip, OptedOut: user.OptedOut, Incomplete: user.incomplete(r.Policy)}, nil
 	}
 	to := &destination.Recipient{UserID: user.UserID, AnonymousID: user.AnonymousID, Attributes: user.Attributes}
 	if r.Policy != nil {
@@ -66,6 +68,14 @@ func (c *contact) skip(r *destination.RecipientRequest) destination.Skip {
 		return destination.SkipNotRequiredMember
 	}
 	return ""
+}
+
+// incomplete reports whether a person lacks the address or the grant that a channel needs. p is nil without one.
+func (c *contact) incomplete(p *preset.Policy) bool {
+	if p == nil {
+		return false
+	}
+	return outbound.IsBlank(c.Address) || (p.Consent != preset.NoConsent && !c.Consents)
 }
 
 // owner returns the user who now has the history from which an entity got its owner. On a shared device,

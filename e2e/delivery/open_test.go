@@ -107,6 +107,25 @@ func TestLateAddressGetsItsMessageOnce(t *testing.T) {
 	}
 }
 
+func TestRequireDecidesOnceTheProfileHasArrived(t *testing.T) {
+	t.Parallel()
+	s, r := start(t), receive(t, always(http.StatusOK))
+	s.applyActive(channelRules+`- {audience: adult, when: {trait: adult, eq: true}}
+- {audience: welcome, when: {event: Signed Up, within: 1d}}
+- {destination: welcome, audience: welcome, channel: email, require: adult}`, r.URL, "")
+	s.subscribe("complete")
+	s.track("Signed Up", "ann", "bob", "complete")
+	s.awaitDelivery("complete", "not_required_member")
+	s.awaitDelivery("ann", "not_required_member open")
+	s.awaitDelivery("bob", "not_required_member open")
+
+	s.send("ann", `{"type":"identify","userId":"ann","traits":{"email":"ann@","newsletter":true,"adult":true}}`)
+	s.subscribe("bob")
+	s.awaitDelivery("ann", "delivered")
+	s.awaitDelivery("bob", "not_required_member")
+	s.wantMail(r, "welcome ann@")
+}
+
 func TestSuccessorSendsTheOpenEntriesOfAKilledNode(t *testing.T) {
 	t.Parallel()
 	s, r, users := &site{TB: t}, receive(t, always(http.StatusOK)), names("u", 20)

@@ -49,7 +49,7 @@ type verdict struct {
 	skip Skip
 	wait time.Duration
 
-	optedOut bool // with skip
+	optedOut, incomplete bool // with skip, as in a [Recipient]
 }
 
 // onArrival returns the reason to skip a transition that needs no look-up.

@@ -31,8 +31,17 @@ const (
 	takenMax = 1000
 )
 
-// reopens reports whether a campaign's entry that is skipped for this reason is tried again.
-func (s Skip) reopens() bool { return s.unreachable() && s != SkipNotRequiredMember }
+// staysOpen reports whether a campaign's skipped entry is tried again. The message that brings a missing address or
+// grant may also bring the traits that require reads, so require decides only once those are there.
+func (v verdict) staysOpen() bool {
+	switch {
+	case v.optedOut:
+		return false
+	case v.skip == SkipNotRequiredMember:
+		return v.incomplete
+	}
+	return v.skip.unreachable()
+}
 
 // skipped returns the outcome of a delivery that is not sent.
 func (s *scheduler) skipped(d *delivery, v verdict) outcome {
@@ -40,7 +49,7 @@ func (s *scheduler) skipped(d *delivery, v verdict) outcome {
 	switch neverSent := v.skip == SkipExpired && d.failures == 0; {
 	case d.reopened != nil && (neverSent || v.skip == SkipErased || v.skip == skipSignedIn):
 		o.skip = d.reopened.reason
-	case s.open == nil || v.optedOut || !v.skip.reopens():
+	case s.open == nil || !v.staysOpen():
 	case d.reopened != nil:
 		o.openFor = d.reopened.until - d.reopened.at
 	default:
@@ -55,7 +64,7 @@ type openEntries struct {
 	log       outcomeStore
 	// acknowledge settles messages of the consumer. park makes a dead letter of one that is acknowledged already.
 	acknowledge func(context.Context, []outcome)
-	park        func(outcome)
+	park        func(context.Context, outcome)
 	// limit returns how many entries may be kept.
 	limit func() int
 
@@ -128,7 +137,7 @@ func (o *openEntries) settle(ctx context.Context, outcomes []outcome) {
 	}
 	for _, ended := range reopened {
 		if ended.failure != "" {
-			o.park(ended)
+			o.park(ctx, ended)
 		}
 	}
 	if len(reopened) > 0 {
@@ -294,8 +303,8 @@ func (o *openEntries) check(ctx context.Context, e *openEntry) {
 }
 
 // park stores the dead letter of an entry that was acknowledged when it became open. NATS does so for any
-// terminated delivery, pending or not.
-func (e *Engine) park(o outcome) {
-	reply := fmt.Sprintf("$JS.ACK.%s.%s.1.%d.0.0.0", subject.StreamTransitions, e.durable, o.seq)
-	_ = e.nc.Publish(reply, o.acknowledgement()) // if lost, the outcome still shows the failure
+// terminated delivery, pending or not, but only while the consumer has a leader.
+func (e *Engine) park(ctx context.Context, o outcome) {
+	o.reply = fmt.Sprintf("$JS.ACK.%s.%s.1.%d.0.0.0", subject.StreamTransitions, e.durable, o.seq)
+	_ = e.acknowledge(ctx, []outcome{o}) // it tries until the term has ended, and the outcome still shows the failure
 }

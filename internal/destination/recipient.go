@@ -50,6 +50,8 @@ type Recipient struct {
 	// OptedOut is set with any Skip if the recipient or their address has opted out of the channel's consent.
 	// The entry is then not tried again.
 	OptedOut bool `json:"-"`
+	// Incomplete is set with [SkipNotRequiredMember] if the recipient also lacks the channel's address or grant.
+	Incomplete bool `json:"-"`
 	// UserID is empty for an anonymous recipient. AnonymousID is that of an entity's owner.
 	UserID      string `json:"userId,omitempty"`
 	AnonymousID string `json:"anonymousId,omitempty"`
@@ -99,7 +101,7 @@ func (f *filter) addressed(ctx context.Context, d *delivery, entry *record) (ver
 		case to.Behind:
 			return verdict{}, errBehind
 		case to.Skip != "":
-			return verdict{skip: to.Skip, optedOut: to.OptedOut}, nil
+			return verdict{skip: to.Skip, optedOut: to.OptedOut, incomplete: to.Incomplete}, nil
 		}
 		v.to, userID = to, to.UserID
 	}

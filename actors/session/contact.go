@@ -15,6 +15,8 @@ type ContactQuery struct {
 	Exclude                            membership.AudienceKey
 	// Notes names a further channel, whose slots are listed in [Contact.Noted].
 	Notes string
+	// AllAddresses asks for [Contact.Addresses].
+	AllAddresses bool
 }
 
 // Contact is the part of a key's state that a trigger reads before it sends.
@@ -50,6 +52,8 @@ type Contact struct {
 	GrantedAt int64 `json:"grantedAt,omitempty"`
 	// WithdrawnAt is the date of any withdrawal, or 0.
 	WithdrawnAt int64 `json:"withdrawnAt,omitempty"`
+	// Addresses are the trusted e-mail addresses and phone numbers on all channels, in canonical form, by channel.
+	Addresses map[string][]string `json:"addresses,omitempty"`
 }
 
 // Contact returns the key's contact data as of now. It returns false if the query's audience is not one
@@ -88,6 +92,9 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 		c.Slots, c.HasSlot = s.usage(q.Channel, q.Message, now)
 		c.Applied = applied
 		c.Noted = s.slotMessages(q.Notes, now)
+		if q.AllAddresses {
+			c.Addresses = s.addressesByChannel(traits)
+		}
 	}
 	if q.Attributes {
 		ev.Begin(state, s.key, s.set, s.idle)
@@ -95,6 +102,16 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 		c.Attributes = ev.CarriedAttributes()
 	}
 	return c, true
+}
+
+func (s *Session) addressesByChannel(traits rules.Traits) map[string][]string {
+	all := make(map[string][]string)
+	for _, c := range s.set.Channels() {
+		if addresses := trustedAddresses(traits, c); len(addresses) > 0 {
+			all[c.Name] = addresses
+		}
+	}
+	return all
 }
 
 // UserTraits returns the traits of a user as of now: none for an entity, or once the state has expired. They

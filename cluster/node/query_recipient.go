@@ -121,6 +121,8 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 	switch {
 	case holder == "": // the device has had more sign-ins than it remembers
 		return nil, destination.SkipNoAddress, nil
+	case outbound.IsBlank(entity.Address) && isOtherPerson(entity, user):
+		return nil, destination.SkipNoAddress, nil
 	case holder == first:
 		user.UserID = cmp.Or(user.UserID, entity.UserID)
 	}
@@ -133,7 +135,7 @@ func (s *services) contact(ctx context.Context, r *destination.RecipientRequest,
 	q := session.ContactQuery{Audience: r.Require, Attributes: r.Attributes, Channel: r.Channel, Message: r.Message}
 	if p := r.Policy; p != nil {
 		q.Address, q.Consent, q.Exclude = p.Address.Trait, p.Consent, p.Exclude
-		q.Notes = unregisteredChannel
+		q.Notes, q.AllAddresses = unregisteredChannel, r.Entity
 	}
 	found, err := s.readContact(ctx, key, q)
 	if err != nil || found.Progress != actors.CaughtUp || found.Revision < r.Revision {

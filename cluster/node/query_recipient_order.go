@@ -22,7 +22,7 @@ func entityRequest(r *destination.RecipientRequest) *destination.RecipientReques
 	}
 	policy := *r.Policy
 	policy.Exclude = ""
-	return &destination.RecipientRequest{Channel: r.Channel, Policy: &policy}
+	return &destination.RecipientRequest{Entity: true, Channel: r.Channel, Policy: &policy}
 }
 
 // guestRecipient returns the recipient at an entity's own address, or nil if the message goes to the holder. path lists
@@ -45,6 +45,19 @@ func guestRecipient(r *destination.RecipientRequest, entity *contact, path []*co
 		}
 	}
 	return &to
+}
+
+// isOtherPerson reports whether a holder's address differs from an entity's on some channel, and agrees on none. Such
+// a holder gets no message on a channel for which the guest gave no address.
+func isOtherPerson(entity, holder *contact) (differs bool) {
+	for channel, own := range entity.Addresses {
+		held := holder.Addresses[channel]
+		if slices.ContainsFunc(held, func(a string) bool { return slices.Contains(own, a) }) {
+			return false
+		}
+		differs = differs || len(held) > 0
+	}
+	return differs
 }
 
 // shareAddress reports whether two values of an address trait, which may be lists, have an address in common.

@@ -139,6 +139,22 @@ func TestGuestsOrderReachesTheGuestWhoeverSignsIn(t *testing.T) {
 	s.enter("a", "bob", "delivered") // the guest's message has not used his slot
 }
 
+func TestGuestsOrderReachesNoOtherPersonOnAnotherChannel(t *testing.T) {
+	t.Parallel()
+	const sms = "- {channel: sms, url: '%s', address: {trait: phone}, consent: none}\n"
+	s, r := start(t), receive(t, always(http.StatusOK))
+	s.applyActive(channelRules+sms+strings.Replace(reviewRules, "channel: email", "channel: sms", 1), r.URL, "", r.URL)
+	s.guestOrders("shared", "ann@example.com")
+	s.logsIn("shared", "bob", `"email":"bob@example.com","phone":"+14155550101","name":"Bob"`)
+	s.guestOrders("own", "sam@example.com")
+	s.logsIn("own", "sam", `"email":"Sam@Example.com","phone":"+14155550102","name":"Sam"`)
+	for id, want := range map[string]string{"shared": "no_address", "own": "delivered"} {
+		s.deliverOrder(id)
+		s.ends("review", "order:"+id, want)
+	}
+	s.wantReviews(r, map[string]string{"order:own": "+14155550102 sam Sam"})
+}
+
 func TestAddressRecordAppliesToAnOrdersOwnAddress(t *testing.T) {
 	t.Parallel()
 	s, r := start(t), receive(t, always(http.StatusOK))

@@ -7,7 +7,6 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -38,11 +37,15 @@ func audiencesOf(t *testing.T, revision uint64, conditions []string) *rules.Rule
 	var defs []audience.Versioned
 	for i, when := range conditions {
 		parsed, err := rules.Parse("edit.yaml", fmt.Appendf(nil, "{audience: %c, everyone: true, when: %s}", 'a'+i, when))
-		testutil.Must(t, err)
+		if err != nil {
+			t.Fatal(err)
+		}
 		defs = append(defs, audience.Versioned{Definition: parsed[0], Version: revision})
 	}
 	set, err := rules.Compile(revision, defs)
-	testutil.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	return set
 }
 
@@ -60,10 +63,14 @@ func (e *agedEdit) run(t *testing.T) (transitions []string, discarded string) {
 		for range s.n {
 			body := fmt.Appendf(nil, `{"userId":"u","event":%q,"properties":{"price":1}}`, s.name)
 			log = append(log, dryrun.Message{Kind: rules.EventInput, At: dayZero + s.day*oneDay, Seq: uint64(len(log) + 1), Body: body})
-			testutil.Must(t, run.Apply(log[len(log)-1]))
+			if err := run.Apply(log[len(log)-1]); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
-	testutil.Must(t, run.Advance(editedAt))
+	if err := run.Advance(editedAt); err != nil {
+		t.Fatal(err)
+	}
 	for _, d := range rules.Discards(before, after) {
 		if history, wait := run.Session("u").Loses(&d, editedAt, editedAt-logSpan); wait {
 			discarded = "wait"
@@ -74,13 +81,18 @@ func (e *agedEdit) run(t *testing.T) (transitions []string, discarded string) {
 	change := dryrun.Change{At: editedAt, Seq: uint64(len(log) + 2), Rules: after, Reach: func(at int64) rules.Reach {
 		return rules.Reach{Until: at, Keep: audience.Millis(logSpan), Fixed: true}
 	}}
-	testutil.Must(t, run.Replace(change, func(_ int64, each func(dryrun.Message)) error {
+	err := run.Replace(change, func(_ int64, each func(dryrun.Message)) error {
 		for _, m := range log {
 			each(m)
 		}
 		return nil
-	}))
-	testutil.Must(t, run.Advance(lastAction))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := run.Advance(lastAction); err != nil {
+		t.Fatal(err)
+	}
 	return transitions, discarded
 }
 

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"reflect"
 	"slices"
@@ -35,7 +34,8 @@ func guestRecipient(r *destination.RecipientRequest, entity *contact, path []*co
 	to := *path[0]
 	to.ofEntity = true
 	to.UserID, to.Attributes = "", nil
-	to.AnonymousID = cmp.Or(entity.AnonymousID, string(entity.key)) // the guest's id may be erased, and Segment needs one
+	// The guest's id now stands for the holder: a vendor could join the two, or report an unsubscribe under it.
+	to.AnonymousID = string(entity.key)
 	to.Address, to.Member = entity.Address, holder.Member
 	to.Consents, to.OptedOut, to.GrantedAt = entity.Consents, entity.OptedOut, entity.GrantedAt
 	for _, c := range path {

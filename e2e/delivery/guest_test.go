@@ -27,7 +27,7 @@ const reviewRules = `
 - destination: review
   audience: review
   channel: email
-  map: {key: {formula: key}, userId: {formula: userId}, properties: {name: {formula: "user.?name"}}}
+  map: {key: {formula: key}, userId: {formula: userId}, anonymousId: {formula: anonymousId}, properties: {name: {formula: "user.?name"}}}
 `
 
 // guestOrders subscribes the guest of a device, and has a server create the order with the device's id.
@@ -136,6 +136,11 @@ func TestGuestsOrderReachesTheGuestWhoeverSignsIn(t *testing.T) {
 		"order:stranger": "stranger@example.com  <nil>", "order:page": "page@example.com  <nil>", "order:next": "next@example.com  <nil>",
 		"order:refuser": "refuser@example.com  <nil>", "order:same": "Same@Example.com sam Sam", "order:unnamed": "uma@example.com uma Uma",
 	})
+	for _, c := range r.calls() {
+		if c.UserID == "" && c.AnonymousID != c.Key {
+			t.Errorf("the anonymous id of %s: got %q, want its key, which no other person has", c.Key, c.AnonymousID)
+		}
+	}
 	s.enter("a", "bob", "delivered") // the guest's message has not used his slot
 }
 

@@ -67,6 +67,8 @@ type use struct {
 	match *audience.Match
 	// counts says that a second copy of an event can change the result.
 	counts bool
+	// incidental says that the names are an entity's, which select pages and screens although they are rarely meant for them.
+	incidental bool
 }
 
 func (u *use) selects(e eventName) bool {
@@ -102,14 +104,15 @@ func newSample(definitions []*audience.Definition, placeholders membership.Place
 func usesOf(d *audience.Definition) (uses []use, aggregates bool) {
 	add := func(m *audience.Match, counts bool) {
 		if m != nil {
-			uses = append(uses, use{control.RefOf(d.Audience), m, counts})
+			uses = append(uses, use{by: control.RefOf(d.Audience), match: m, counts: counts})
 		}
 	}
 	if e := d.Entity; e != nil {
 		for _, names := range [][]string{e.Events, e.CreatedBy} {
 			for _, call := range []audience.CallType{audience.Track, audience.Page, audience.Screen} {
 				if len(names) > 0 {
-					add(&audience.Match{Call: call, Names: names}, false)
+					m := &audience.Match{Call: call, Names: names}
+					uses = append(uses, use{by: control.RefOf(d.Audience), match: m, incidental: call != audience.Track})
 				}
 			}
 		}

@@ -15,6 +15,9 @@ import (
 func (s *sample) misspelledNames() (found []finding) {
 	byName, byPrefix := make(map[eventName][]use), make(map[eventName][]use)
 	for _, u := range s.uses {
+		if u.incidental {
+			continue
+		}
 		for _, name := range u.match.Names {
 			index, folded := byName, withoutSeparators(name)
 			if prefix, pattern := audience.NamePrefix(name); pattern {

@@ -116,6 +116,18 @@ func TestRenamedEvent(t *testing.T) {
 	wantFindings(t, s.affecting("both-names"))
 }
 
+func TestPageIsNoMisspelledEventOfAnEntity(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `{entity: order, id: order_id, events: ["Order *"]}`)
+	misspelled := func() []bus.Finding {
+		return slices.DeleteFunc(s.warnings(), func(f bus.Finding) bool { return f.About != "names" })
+	}
+	s.send(1, "u", `"userId":"u","type":"page","name":"order-history"`)
+	wantFindings(t, misspelled())
+	s.send(1, "u", `"userId":"u","event":"order_shipped"`)
+	wantFindings(t, misspelled(), `"order_shipped"*affects entity:order ->`)
+}
+
 func TestSampleIsReusedUntilAnEdit(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `{audience: cart, when: {event: Product Added, within: 1d}}`)

@@ -1,6 +1,16 @@
 package source
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
+
+var languageName = regexp.MustCompile(`(?i)(^|[^a-z])lang($|[^a-z])|language|langue|locale|sprache|idioma`)
+
+// isLanguage reports whether a [booleanWord] is a language code, in a column that is named like a language.
+func isLanguage(column, text string) bool {
+	return (strings.EqualFold(text, "ja") || strings.EqualFold(text, "no")) && languageName.MatchString(column)
+}
 
 // parseBoolean reads a boolean as programs write it, or as a [booleanWord].
 func parseBoolean(text string) (truth, ok bool) {

@@ -38,3 +38,20 @@ func TestBooleanWordsAreReportedAndCanBeDeclared(t *testing.T) {
 		}
 	}
 }
+
+func TestLanguageCodeIsNoBoolean(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]int{
+		"id;language\nu;ja\n":     0,
+		"id;ui_lang\nu;no\n":      0,
+		"id;opted_out\nu;ja\n":    1,
+		"id;language_ok\nu;yes\n": 1,
+	} {
+		var warnings []string
+		table := Table{From: "-", Format: "csv", Stdin: strings.NewReader(text), Key: "id"}
+		table.Warn = func(message string) { warnings = append(warnings, message) }
+		if _, err := table.Read(t.Context(), func(row Row) error { return row.Bad }); err != nil || len(warnings) != want {
+			t.Errorf("%q: got %v and %q, want %d warnings", text, err, warnings, want)
+		}
+	}
+}

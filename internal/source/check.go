@@ -74,7 +74,7 @@ func (c *check) inspect(t *Table, at Place, value jsontext.Value) {
 	if !c.other {
 		_, isBoolean := parseBoolean(text)
 		c.other = !isBoolean
-		if _, isWord := booleanWord(text); isWord {
+		if _, isWord := booleanWord(text); isWord && !isLanguage(c.column, text) {
 			c.yesNo = text
 		}
 	}

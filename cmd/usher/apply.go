@@ -67,7 +67,9 @@ apply asks before it changes or deletes any definition. It is exact with
 --count, and for such a change if there is neither a terminal nor --yes.
 
 A new condition knows only the retained log. An edited one keeps its history if
-it only gains event names, another threshold or a longer window. apply lists the
+it only gains event names, another threshold or a longer window. But a count
+remembers only one event more than its threshold needs: a higher threshold, or
+undoing a lower one, finds the others only in the log. apply lists the
 changed conditions whose window reaches further back; see usher import. If the
 missing events would put users into an audience, it asks on a terminal, and
 otherwise only warns. So it does if an edit discards earlier history or pending

@@ -22,8 +22,8 @@ func newFind(term *terminal) *cobra.Command {
 		Use:   "find [ADDRESS...]",
 		Short: "Find users by e-mail address or phone number",
 		Long: `Print the key of each user who has an ADDRESS in an indexed trait, and exit with
-1 if nobody has one of them. Without ADDRESS, print the indexed traits. A guest's
-orders and other owned entities that hold the address follow the users.
+1 if nobody has one of them. Without ADDRESS, print the indexed traits. A
+guest's orders and other owned entities that hold the address follow the users.
 
 Case is ignored, as are the spaces and punctuation of a phone number. One
 without a country code matches its international form only if a --region is set.

@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/wire/address"
 )
@@ -24,7 +25,7 @@ const idsBytesMax = 64 << 20
 // ReadIDs reads a file of ids; see [source.IDList]. It skips a header with a warning, and fails
 // at any other entry that is more likely misread than an id.
 func ReadIDs(ctx context.Context, in io.Reader, column string, warn func(string)) ([]string, error) {
-	return readList(ctx, in, column, warn, checkID)
+	return readList(ctx, in, "id", column, warn, checkID)
 }
 
 // ReadAddresses is [ReadIDs] for e-mail addresses and phone numbers.
@@ -38,7 +39,7 @@ func ReadAddresses(ctx context.Context, in io.Reader, column string, warn func(s
 // ReadCheckedAddresses is [ReadAddresses] with the caller's check of each address.
 func ReadCheckedAddresses(ctx context.Context, in io.Reader, column string, warn func(string), check func(string) error) ([]string, error) {
 	checked := 0
-	return readList(ctx, in, column, warn, func(text string) error {
+	return readList(ctx, in, "address", column, warn, func(text string) error {
 		if checked++; checked == 1 && column == "" && addressHeader.MatchString(text) {
 			return source.ErrHeader
 		}
@@ -48,7 +49,8 @@ func ReadCheckedAddresses(ctx context.Context, in io.Reader, column string, warn
 
 var addressHeader = regexp.MustCompile(`(?i)^(e-?mail|(tele)?phone|mobile)?[ _]?(address|number)?(e?s)?$`)
 
-func readList(ctx context.Context, in io.Reader, column string, warn func(string), check func(string) error) (ids []string, err error) {
+// readList reads the entries of a file. Its messages call an entry by noun.
+func readList(ctx context.Context, in io.Reader, noun, column string, warn func(string), check func(string) error) (ids []string, err error) {
 	data, err := io.ReadAll(io.LimitReader(in, idsBytesMax+1))
 	if err != nil {
 		return nil, err
@@ -60,7 +62,9 @@ func readList(ctx context.Context, in io.Reader, column string, warn func(string
 	err = list.Read(ctx, func(id source.ID) error {
 		switch err := id.Bad; {
 		case errors.Is(err, source.ErrHeader):
-			warn(fmt.Sprintf("%q is skipped as a header; if it is an id, give it as an argument", id.Text))
+			warn(fmt.Sprintf("%q is skipped as a header; if it is an %s, give it as an argument", id.Text, noun))
+		case errors.Is(err, source.ErrNoKey), errors.Is(err, subject.ErrNoKey):
+			return fmt.Errorf("row %d: the %s is empty", id.Row, noun)
 		case err != nil:
 			return fmt.Errorf("row %d: %w", id.Row, err)
 		default:
@@ -72,7 +76,7 @@ func readList(ctx context.Context, in io.Reader, column string, warn func(string
 	case err != nil:
 		return nil, err
 	case len(ids) == 0:
-		return nil, errors.New("no id in it")
+		return nil, fmt.Errorf("no %s in it", noun)
 	}
 	return ids, nil
 }

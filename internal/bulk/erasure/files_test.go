@@ -61,3 +61,16 @@ func TestReadIDsOfColumn(t *testing.T) {
 		t.Errorf("got %q, %v, warnings %q", got, err, warnings)
 	}
 }
+
+func TestReadAddressesNamesWhatIsMissing(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"Name,Email\nAnn,\nBob,bob@example.com\n": "row 2: the address is empty",
+		"Name,Email\n": "no address in it",
+	} {
+		_, err := ReadAddresses(t.Context(), strings.NewReader(text), "Email", func(string) {})
+		if err == nil || err.Error() != want {
+			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+}

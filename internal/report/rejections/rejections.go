@@ -159,6 +159,8 @@ func (r *Rejection) mayHaveSubjectOf(key membership.UserKey) bool {
 		return true
 	case membership.ReasonBadSubject: // the detail ends with the subject's key
 		return strings.HasSuffix(r.Detail, strconv.Quote(string(key)))
+	case membership.ReasonSignIn: // a refused link has no key in its body, but the detail quotes both ids
+		return r.Key == "" && strings.Contains(r.Detail, strconv.Quote(string(key)))
 	default:
 		return r.Key == ""
 	}

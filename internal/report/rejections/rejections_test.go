@@ -88,6 +88,15 @@ func TestOfFindsAnUnencodedKey(t *testing.T) {
 	awaitOf(t, nc, "joe")
 }
 
+func TestOfOmitsTheRefusedMergesOfOthers(t *testing.T) {
+	t.Parallel()
+	nc := testnode.Start(t, node.Config{}).Conn().NATS()
+	reject(t, nc, 1, "events.ann", `{"type": "alias", "userId": "ann", "previousId": "guest"}`)
+	awaitOf(t, nc, "guest", "sign_in_refused ")
+	awaitOf(t, nc, "kim")
+	awaitOf(t, nc, "joe")
+}
+
 func TestOfIsBoundedButFindsThePartitionsLatest(t *testing.T) {
 	t.Parallel()
 	nc := testnode.Start(t, node.Config{}).Conn().NATS()

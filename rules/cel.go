@@ -41,9 +41,13 @@ func Parse(file string, src []byte) ([]*audience.Definition, error) {
 // kinds: see [audience.ParseResources].
 func ParseResources(file string, src []byte, kinds []string) ([]*audience.Definition, []audience.Resource, error) {
 	var c celCompiler
+	var budget celfunc.Budget
 	defs, resources, err := audience.ParseResources(file, src, kinds, func(m *audience.Match) audience.Diagnostics {
-		if err := celfunc.CheckLimits(m.CEL); err != nil {
-			return audience.Diagnostics{costlyExpression(cmp.Or(m.CELAt, m.Place), err)}
+		if budget.Exhausted() {
+			return nil
+		}
+		if costly := budget.Where(m); costly != nil {
+			return costly
 		}
 		_, refused := c.test(m.CEL)
 		for i := range refused {
@@ -51,7 +55,7 @@ func ParseResources(file string, src []byte, kinds []string) ([]*audience.Defini
 		}
 		return refused
 	})
-	if refused := costlyExpressions(defs); refused != nil {
+	if refused := budget.Definitions(defs); refused != nil {
 		return nil, nil, refused.WithSource(file, src)
 	}
 	return defs, resources, err

@@ -8,12 +8,13 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 
+	"github.com/usher-audiences/usher/internal/wire/celfunc"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // Judge lints definitions. It is [audience.Judge] with this package's semantics for comparisons and CEL.
 func Judge(defs []*audience.Definition, idle audience.Millis) audience.Diagnostics {
-	return append(audience.Judge(defs, idle, &lintSemantics{}), costlyExpressions(defs)...)
+	return append(audience.Judge(defs, idle, &lintSemantics{}), celfunc.BeyondLimits(defs)...)
 }
 
 // lintSemantics evaluates comparisons and CEL expressions for the linter.

@@ -60,6 +60,9 @@ func (n *Node) checkDefinitions(ctx context.Context) error {
 	if err != nil && !errors.Is(err, bus.ErrNotInstalled) {
 		return err
 	}
+	if err := documents.CheckChanged(stored); err != nil {
+		return err
+	}
 	given := make(map[string]bool)
 	for _, d := range documents.Definitions {
 		given[string(d.Audience)] = true

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -94,7 +95,7 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 	if r.Partition < 0 || r.Partition >= s.node.installation.Partitions {
 		return nil, fmt.Errorf("%w: there is no partition %d", errRequest, r.Partition)
 	}
-	drafts, err := rules.Parse("", []byte(r.Definitions))
+	drafts, err := control.ParseDrafts(ctx, s.node.conn, r.Definitions)
 	if err != nil {
 		return nil, draftError(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/recorded"
-	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/internal/control"
 )
 
 // An impact preview over all partitions can take minutes, and a request may go to a frozen node that never
@@ -162,7 +162,7 @@ func (s *services) evictFinishedJob() bool {
 
 // countAll counts the partitions one at a time, and lets other previews run in between.
 func (s *services) countAll(ctx context.Context, r *previewRequest, c *previewJob) error {
-	drafts, err := rules.Parse("", []byte(r.Definitions))
+	drafts, err := control.ParseDrafts(ctx, s.node.conn, r.Definitions)
 	if err != nil {
 		return err
 	}

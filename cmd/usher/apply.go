@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -107,15 +108,22 @@ conditions that no recent event satisfies.`,
 
 // planFiles reviews the change that some files make, stores it unless this is a dry run, and calls report.
 func planFiles(ctx context.Context, term *terminal, flags *applyFlags, paths []string, report func(context.Context, *applyReview, *admin.Plan) error) error {
-	documents, err := readDocuments(ctx, term, paths)
+	documents, err := readChange(ctx, term, paths)
 	if err != nil {
 		return err
 	}
-	warnings, err := documents.warnings(ctx, term, audience.SessionIdle)
-	if err != nil {
+	warn := sync.OnceValue(func() error {
+		warnings, err := documents.warnings(ctx, term, audience.SessionIdle)
+		if err == nil {
+			sayWarnings(term, warnings)
+		}
 		return err
+	})
+	if !documents.parsed.Costly() { // linting compiles, so costly definitions wait until the plan has accepted them
+		if err := warn(); err != nil {
+			return err
+		}
 	}
-	sayWarnings(term, warnings)
 	if flags.prune {
 		if err := documents.checkPrunable(); err != nil {
 			return err
@@ -123,7 +131,13 @@ func planFiles(ctx context.Context, term *terminal, flags *applyFlags, paths []s
 	}
 	return flags.withInstallation(ctx, term, func(in admin.Installation) error {
 		review := &applyReview{term: term, in: in, documents: documents, flags: flags}
-		request := &admin.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun, Fields: flags.fields, Confirm: review.confirm}
+		request := &admin.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun, Fields: flags.fields}
+		request.Confirm = func(ctx context.Context, plan *admin.Plan) error {
+			if err := warn(); err != nil {
+				return err
+			}
+			return review.confirm(ctx, plan)
+		}
 		request.KeepCampaigns = flags.keepCampaigns
 		request.Run = func(ctx context.Context, doing string, step func() (*control.Plan, error)) (*control.Plan, error) {
 			return withProgress(ctx, term, doing, step)

@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/server/admin"
-	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // reviewDestinations warns of destinations that disagree with their audiences, and says how
@@ -56,7 +56,7 @@ func (r *applyReview) previewAddressed(ctx context.Context, plan *admin.Plan) (*
 	}
 	drafts := r.documents.parsed.Definitions
 	if plan.Addressed != "" {
-		stored, err := rules.Parse("", []byte(plan.Addressed))
+		stored, err := audience.Parse("", []byte(plan.Addressed))
 		if err != nil {
 			return nil, err
 		}

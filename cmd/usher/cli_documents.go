@@ -22,6 +22,15 @@ type documents struct {
 // readDocuments reads the definitions in files and directories; "-" is standard input. It returns all
 // mistakes as one [audience.Diagnostics]. References to definitions stored elsewhere are allowed.
 func readDocuments(ctx context.Context, term *terminal, paths []string) (*documents, error) {
+	return readWith(ctx, term, paths, resourceKinds().Parse)
+}
+
+// readChange is [readDocuments] for files that are compared with an installation: see [control.Kinds.ParseChange].
+func readChange(ctx context.Context, term *terminal, paths []string) (*documents, error) {
+	return readWith(ctx, term, paths, resourceKinds().ParseChange)
+}
+
+func readWith(ctx context.Context, term *terminal, paths []string, parse func(map[string][]byte) (*control.Documents, error)) (*documents, error) {
 	return withProgress(ctx, term, "reading the definitions", func() (*documents, error) {
 		sources, err := definitionfile.Read(paths, term.in)
 		switch {
@@ -32,7 +41,7 @@ func readDocuments(ctx context.Context, term *terminal, paths []string) (*docume
 		case err != nil:
 			return nil, err
 		}
-		parsed, err := resourceKinds().Parse(sources)
+		parsed, err := parse(sources)
 		if err != nil {
 			return nil, err
 		}

@@ -77,7 +77,7 @@ func serve(ctx context.Context, term *terminal, flags serveFlags) error {
 		return err
 	}
 	if flags.audiences != "" {
-		if s.documents, err = readDocuments(ctx, term, []string{flags.audiences}); err != nil {
+		if s.documents, err = readChange(ctx, term, []string{flags.audiences}); err != nil {
 			return err
 		}
 		if flags.prune {

@@ -16,6 +16,7 @@ import (
 	"cel.dev/cel-go/common/ast"
 
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/wire/celfunc"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -28,11 +29,23 @@ type Documents struct {
 	Sources     map[string][]byte // by file name
 
 	texts map[*audience.Definition]string // as written, with comments
+	// costly says which expressions are beyond their limits, if any.
+	costly error
 }
 
 // Parse reads files, given by name. The error is an [audience.Diagnostics] with everything that is wrong in
 // any of them. The documents may refer to definitions outside these files.
 func (ks Kinds) Parse(sources map[string][]byte) (*Documents, error) {
+	d, err := ks.ParseChange(sources)
+	if err == nil && d.Costly() {
+		return nil, d.costly
+	}
+	return d, err
+}
+
+// ParseChange is [Kinds.Parse] for files that [Service.Apply] gets next. It leaves the limits of the definitions'
+// expressions to that, since a stored definition may be older than they are: see [Documents.Costly].
+func (ks Kinds) ParseChange(sources map[string][]byte) (*Documents, error) {
 	d := &Documents{Sources: sources, texts: map[*audience.Definition]string{}}
 	var wrong audience.Diagnostics
 	files, err := ks.read(d.Files(), sources)
@@ -59,6 +72,9 @@ func (ks Kinds) Parse(sources map[string][]byte) (*Documents, error) {
 	}
 	if len(wrong) > 0 {
 		return nil, wrong
+	}
+	if refused := new(celfunc.Budget).Definitions(d.Definitions); refused != nil {
+		d.costly = d.withExcerpts(refused)
 	}
 	return d, audience.CheckCount(len(d.Definitions))
 }

@@ -1,11 +1,16 @@
 package control
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/wire/celfunc"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -27,11 +32,12 @@ type readFile struct {
 // read reads some files, and refuses them if they have too many resources of a kind.
 func (ks Kinds) read(names []string, sources map[string][]byte) ([]readFile, error) {
 	files, counts := make([]readFile, len(names)), map[string]int{}
+	var budget celfunc.Budget // for what Parse compiles
 	for i, name := range names {
 		f := &files[i]
 		f.name = name
 		var err error
-		f.definitions, f.resources, err = rules.ParseResources(name, sources[name], ks.names())
+		f.definitions, f.resources, err = ks.readOne(name, sources[name], &budget)
 		if err != nil && !errors.As(err, &f.wrong) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -41,9 +47,86 @@ func (ks Kinds) read(names []string, sources map[string][]byte) ([]readFile, err
 			if counts[r.Kind] > ResourcesMax {
 				return nil, Refusef(CodeLimit, "%s: too many resources of kind %s: the limit is %d", r.Place, r.Kind, ResourcesMax)
 			}
+			if err := chargeFormulas(r, &budget); err != nil {
+				return nil, audience.Diagnostics{{Place: r.Place, Message: err.Error()}}
+			}
 		}
 	}
 	return files, nil
+}
+
+// readOne reads a file. If it has mistakes, those of its expressions are reported too, unless compiling them would
+// exceed the budget.
+func (ks Kinds) readOne(name string, src []byte, budget *celfunc.Budget) ([]*audience.Definition, []audience.Resource, error) {
+	affordable := true
+	definitions, resources, err := audience.ParseResources(name, src, ks.names(), func(m *audience.Match) audience.Diagnostics {
+		// Each file is compiled apart, so a repeated text is charged again.
+		affordable = affordable && !errors.Is(budget.Formula(m.CEL), celfunc.ErrBudget)
+		return nil
+	})
+	if err != nil && affordable {
+		return rules.ParseResources(name, src, ks.names())
+	}
+	return definitions, resources, err
+}
+
+// chargeFormulas charges a resource's formulas to a budget. It leaves the limits of each one to [Kind.Limit].
+func chargeFormulas(r *audience.Resource, budget *celfunc.Budget) (err error) {
+	if !bytes.Contains(r.JSON, []byte("formula")) {
+		return nil
+	}
+	audience.EachField(r.File, r.JSON, func(_ audience.Place, key, text string) {
+		if key == "formula" && len(text) <= audience.StringMax && errors.Is(budget.Formula(text), celfunc.ErrBudget) {
+			err = celfunc.ErrBudget
+		}
+	})
+	return err
+}
+
+// Costly reports whether the definitions are beyond the limits of expressions, so that nothing may compile them
+// before [Documents.CheckChanged] has passed.
+func (d *Documents) Costly() bool { return d.costly != nil }
+
+// CheckChanged applies the limits of expressions to the definitions that differ from the stored ones.
+func (d *Documents) CheckChanged(stored []*audience.Definition) error {
+	if !d.Costly() {
+		return nil
+	}
+	old := byKey(stored)
+	changed := slices.DeleteFunc(slices.Clone(d.Definitions), func(def *audience.Definition) bool {
+		same := old[def.Audience]
+		delete(old, def.Audience) // a second copy is not exempt
+		return same != nil && same.Digest() == def.Digest()
+	})
+	if refused := new(celfunc.Budget).Definitions(changed); refused != nil {
+		return d.withExcerpts(refused)
+	}
+	return nil
+}
+
+func (d *Documents) checkAgainst(ctx context.Context, conn *bus.Conn) error {
+	if d == nil || !d.Costly() {
+		return nil
+	}
+	_, stored, err := conn.Definitions().Current(ctx)
+	if err != nil {
+		return err
+	}
+	return d.CheckChanged(stored)
+}
+
+// ParseDrafts is [rules.Parse], except that the limits of expressions spare a draft that equals the stored definition.
+func ParseDrafts(ctx context.Context, conn *bus.Conn, text string) ([]*audience.Definition, error) {
+	drafts, refused := rules.Parse("", []byte(text))
+	if refused == nil {
+		return drafts, nil
+	}
+	drafts, err := audience.Parse("", []byte(text))
+	if err != nil {
+		return nil, refused
+	}
+	d := &Documents{Definitions: drafts, Sources: map[string][]byte{"": []byte(text)}, costly: refused}
+	return drafts, d.checkAgainst(ctx, conn)
 }
 
 // checkLimits refuses a document, given as JSON, that must not be compiled.

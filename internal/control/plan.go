@@ -116,6 +116,9 @@ func (s *Service) plan(ctx context.Context, given *Request) (*Plan, error) {
 	if (given.Documents == nil) == (len(given.Delete) == 0) {
 		return nil, Refusef(CodeInvalid, "give either documents to apply or names to delete")
 	}
+	if err := given.Documents.checkAgainst(ctx, s.conn); err != nil {
+		return nil, err
+	}
 	launched, err := s.findLaunched(ctx, given)
 	if err != nil {
 		return nil, err

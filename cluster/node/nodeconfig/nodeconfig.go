@@ -100,5 +100,5 @@ func (o Options) documents() (*control.Documents, error) {
 	if maps.Copy(files, o.Files); len(files) == 0 {
 		return nil, nil
 	}
-	return Kinds().Parse(files)
+	return Kinds().ParseChange(files)
 }

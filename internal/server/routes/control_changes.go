@@ -10,7 +10,6 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/server/admin"
-	"github.com/usher-audiences/usher/rules"
 )
 
 // changeMax bounds the body of a change: its files in base64, and their names.
@@ -44,7 +43,7 @@ func (c *call) direct() *admin.Direct { return admin.NewDirect(c.Service, c.acto
 func (c *call) request(change *admin.Change) (r *admin.Request, err error) {
 	r = &admin.Request{Delete: change.Delete, Prune: change.Prune, KeepCampaigns: change.KeepCampaigns}
 	if len(change.Files) > 0 {
-		if r.Documents, err = c.Kinds().Parse(change.Files); err != nil {
+		if r.Documents, err = c.Kinds().ParseChange(change.Files); err != nil {
 			return nil, err
 		}
 	}
@@ -83,7 +82,7 @@ func (c *call) previewChange(ctx context.Context, in *struct{ Body node.Draft })
 		return nil, err
 	}
 	defer release()
-	definitions, err := rules.Parse("", []byte(in.Body.Definitions))
+	definitions, err := control.ParseDrafts(ctx, c.Conn(), in.Body.Definitions)
 	if err != nil {
 		return nil, err
 	}

@@ -26,17 +26,27 @@ var syntax = func() *cel.Env {
 }()
 
 // CheckLimits refuses an expression that would be too costly to compile. It leaves syntax errors to the compiler.
-func CheckLimits(text string) error {
-	if strings.Count(text, "(")+strings.Count(text, "[")+strings.Count(text, "{") <= openMapsMax {
-		return nil
+func CheckLimits(text string) error { return measure(text).check() }
+
+// shape measures an expression.
+type shape struct{ levels, openMaps, nodes, operations int }
+
+// measure returns the zero shape for an expression that is plainly cheap, or has a syntax error.
+func measure(text string) *shape {
+	s := new(shape)
+	brackets := strings.Count(text, "(") + strings.Count(text, "[") + strings.Count(text, "{")
+	if brackets <= openMapsMax && len(text) <= 4*freeOperations {
+		return s
 	}
-	parsed, issues := syntax.Parse(text)
-	if issues.Err() != nil {
-		return nil //nolint:nilerr // the compiler reports it, before it checks types
+	if parsed, issues := syntax.Parse(text); issues.Err() == nil {
+		s.levels = s.depth(parsed.NativeRep().Expr(), false)
 	}
-	var s shape
-	if depth := s.depth(parsed.NativeRep().Expr(), false); depth > depthMax {
-		return fmt.Errorf("the expression builds lists or maps %d levels deep: the limit is %d", depth, depthMax)
+	return s
+}
+
+func (s *shape) check() error {
+	if s.levels > depthMax {
+		return fmt.Errorf("the expression builds lists or maps %d levels deep: the limit is %d", s.levels, depthMax)
 	}
 	if s.openMaps > openMapsMax {
 		return fmt.Errorf("the expression has %d maps without fixed keys: the limit is %d", s.openMaps, openMapsMax)
@@ -44,12 +54,13 @@ func CheckLimits(text string) error {
 	return nil
 }
 
-// shape measures an expression.
-type shape struct{ openMaps int }
-
 // depth returns how many levels an expression may add to the types of its variables. It is named if a macro's
 // variable may stand for a part of it.
 func (s *shape) depth(e ast.Expr, named bool) int {
+	s.nodes++
+	if kind := e.Kind(); kind == ast.CallKind || kind == ast.ListKind || kind == ast.MapKind {
+		s.operations++
+	}
 	switch e.Kind() {
 	case ast.ListKind:
 		return 1 + s.deepest(named, e.AsList().Elements()...)

@@ -22,6 +22,8 @@ type Discard struct {
 	Kept []Inherited
 	// Partly is set for a held condition that only keys with events in the log can lose.
 	Partly bool
+	// Shared is set if only Key loses the condition. Another definition keeps it, so undoing the edit restores it.
+	Shared bool
 
 	set  *RuleSet
 	cond condIndex
@@ -29,8 +31,8 @@ type Discard struct {
 	unless []editedLeaf
 }
 
-// Discards returns what a change of rule set discards, in the order of the old definitions. It leaves out the
-// conditions that sessions bound.
+// Discards returns what a change of rule set discards, in the order of the old definitions and with the shared ones
+// last. It leaves out the conditions that sessions bound.
 func Discards(from, to *RuleSet) []Discard {
 	diff := &ruleDiff{from: from, to: to}
 	diff.planMigrations()
@@ -58,7 +60,7 @@ func Discards(from, to *RuleSet) []Discard {
 			}
 			done[i] = true
 			d := Discard{ID: c.id, Key: def.Audience, Label: c.label, Span: c.reach(), Backfill: backfill, Inherited: inherited[i], set: from, cond: i}
-			if l, held := c.leaf.(*heldLeaf); held && !diff.keepsStart(l.decision, &d) {
+			if l, held := c.leaf.(*heldLeaf); held && !diff.keepsStart(l.decision, diff.to.heldDecisions(), &d) {
 				d.Span = Everything
 			}
 			if d.Span > d.Inherited {
@@ -67,16 +69,95 @@ func Discards(from, to *RuleSet) []Discard {
 		})
 	}
 	diff.findKept(all)
+	return append(all, diff.sharedDiscards()...)
+}
+
+// sharedDiscards returns the conditions that an edited definition loses, while another definition keeps them.
+func (diff *ruleDiff) sharedDiscards() (all []Discard) {
+	before := newPredecessorIndex(diff.from)
+	done := make(map[condIndex]bool)
+	for _, def := range append(diff.from.Definitions(), diff.from.Attributes()...) {
+		edited, ok := diff.to.definition(def.Audience)
+		if !ok || edited.Digest() == def.Digest() {
+			continue
+		}
+		used := diff.to.usedConditions(edited)
+		diff.from.eachOwnCondition(def, func(i condIndex) {
+			c := &diff.from.conds[i]
+			_, kept := diff.to.condition(c.id)
+			if !kept || done[i] || slices.ContainsFunc(used, func(u condIndex) bool { return diff.to.conds[u].id == c.id }) {
+				return
+			}
+			d := Discard{ID: c.id, Key: def.Audience, Label: c.label, Span: c.reach(), Backfill: cmp.Or(edited.Backfill, Everything), Shared: true, set: diff.from, cond: i}
+			var held []decisionIndex
+			for _, u := range used {
+				next := &diff.to.conds[u]
+				if l, ok := next.leaf.(*heldLeaf); ok {
+					held = append(held, l.decision)
+				}
+				if from, _ := before.of(next); slices.Contains(from, i) {
+					diff.addSuccessor(&d, next)
+				}
+			}
+			if l, ok := c.leaf.(*heldLeaf); ok && !diff.keepsStart(l.decision, held, &d) {
+				d.Span = Everything
+			}
+			if d.Span > d.Inherited {
+				done[i] = true
+				all = append(all, d)
+			}
+		})
+	}
 	return all
+}
+
+// addSuccessor notes a condition of the new rule set that counts at least the events of a discarded one.
+func (diff *ruleDiff) addSuccessor(d *Discard, c *condition) {
+	_, kept := diff.from.condition(c.id)
+	_, sequence := c.leaf.(chainLeaf)
+	switch {
+	case kept:
+		d.Kept = append(d.Kept, Inherited{ID: c.id, Span: c.reach()})
+	case sequence:
+		d.Inherited = Everything
+	default:
+		d.Inherited = max(d.Inherited, c.reach())
+	}
+}
+
+// usedConditions returns the conditions of a definition, and of the audiences and attributes that it names.
+func (rs *RuleSet) usedConditions(def audience.Versioned) (used []condIndex) {
+	keys := []membership.AudienceKey{def.Audience}
+	add := func(key membership.AudienceKey) {
+		if !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+	}
+	for i := 0; i < len(keys); i++ {
+		d, ok := rs.definition(keys[i])
+		if !ok {
+			continue
+		}
+		rs.eachOwnCondition(d, func(c condIndex) { used = append(used, c) })
+		audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
+			switch c := c.(type) {
+			case *audience.Membership:
+				add(c.Audience)
+			case *audience.AttributeRef:
+				add(audience.AttributeKey(c.Path))
+			}
+		})
+	}
+	return used
 }
 
 // reach returns how long a condition's events matter, or 0 if it retains none or only sessions bound that.
 func (c *condition) reach() audience.Millis { return cmp.Or(c.spans.lookback, c.spans.retention) }
 
-// keepsStart reports whether some held condition continues an old one for every key. If one does for some keys, it
+// keepsStart reports whether one of some held conditions continues an old one for every key. If one does for some keys, it
 // sets d.unless.
-func (diff *ruleDiff) keepsStart(old decisionIndex, d *Discard) bool {
-	for _, to := range diff.to.heldDecisions() {
+func (diff *ruleDiff) keepsStart(old decisionIndex, among []decisionIndex, d *Discard) bool {
+	for _, to := range among {
 		source, ok := diff.heldSource(old, to)
 		if !ok {
 			continue

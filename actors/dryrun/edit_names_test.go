@@ -152,3 +152,28 @@ func TestEditAddsNames(t *testing.T) {
 		})
 	}
 }
+
+func TestEditCountsWhatOnlyAnotherAudienceKeeps(t *testing.T) {
+	t.Parallel()
+	const (
+		count  = "{event: A, within: lifetime}"
+		review = "{sequence: [{event: A}, {absent: Refunded, for: 14d}], within: lifetime, lasts: 100d}"
+		streak = "{held: {event: A, within: 100d}, for: 14d}"
+	)
+	for _, c := range []struct{ before, after, want string }{
+		{count, "{event: B, within: lifetime}", "history"},
+		{count, "{event: [A, B], within: lifetime}", ""},
+		{count, "{event: A, within: lifetime, count: 2}", ""},
+		{count, "{all: [" + count + ", {event: B, within: 1d}]}", ""},
+		{count, "{audience: b}", ""},
+		{review, "{sequence: [{event: A}, {absent: Cancelled, for: 14d}], within: lifetime, lasts: 100d}", "wait"},
+		{review, "{sequence: [{event: A}, {absent: [Refunded, Cancelled], for: 14d}], within: lifetime, lasts: 100d}", ""},
+		{streak, "{held: {event: [A, B], within: 100d}, for: 14d}", ""},
+		{streak, "{event: A, within: 100d}", "wait"},
+	} {
+		edit := agedEdit{[]string{c.before, c.before}, []string{c.after, c.before}, []sent{{1, 1, "A"}}}
+		if _, got := edit.run(t); got != c.want {
+			t.Errorf("%s to %s: got %q discarded, want %q", c.before, c.after, got, c.want)
+		}
+	}
+}

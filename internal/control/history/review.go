@@ -104,9 +104,13 @@ func (h *History) discards(removed []rules.Discard, now, purged int64) (all []Di
 		if d.Partly {
 			verb = "may discard"
 		}
+		consequence := "and undoing it does not restore that"
+		if d.Shared {
+			consequence = "for this definition only: another one keeps it"
+		}
 		all = append(all, Discard{
 			ID: strconv.FormatUint(d.ID, 16), Key: d.Key,
-			Problem: fmt.Sprintf("this change %s the history of %q from before %s, and undoing it does not restore that", verb, d.Label, minute(time.UnixMilli(restored).UTC())),
+			Problem: fmt.Sprintf("this change %s the history of %q from before %s, %s", verb, d.Label, minute(time.UnixMilli(restored).UTC()), consequence),
 			Remedy:  "to keep that history, leave the condition as it is, or only add event names",
 		})
 	}

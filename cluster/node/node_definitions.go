@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
+	"github.com/usher-audiences/usher/internal/wire/celfunc"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -128,6 +129,11 @@ func (n *Node) reviewAtStart(ctx context.Context, plan *control.Plan) error {
 	}
 	for _, name := range plan.DeletedCampaigns() {
 		n.log.Warn("the start-up definitions delete a campaign that was launched outside them; --keep-campaigns spares it", "campaign", name)
+	}
+	if plan.Documents.Costly() {
+		for _, d := range celfunc.BeyondLimits(plan.Documents.Definitions) {
+			n.log.Warn("an unchanged start-up definition is beyond a limit", "place", d.Place.String(), "problem", d.Message, "remedy", d.Remedy)
+		}
 	}
 	for _, d := range past.Discards {
 		n.log.Warn("the start-up definitions discard history", "definition", d.Key, "problem", d.Problem)

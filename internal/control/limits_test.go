@@ -57,7 +57,7 @@ func TestFilesShareOneBudgetForExpressions(t *testing.T) {
 	definitions, hooks := map[string][]byte{}, map[string][]byte{}
 	for _, key := range strings.Split("abcdefgh", "") {
 		definitions[key] = []byte(withLists(key, 30, 31))
-		hooks[key] = fmt.Appendf(nil, "{hook: %s, formula: '[]%s'}", key, strings.Repeat("+[]", 1000))
+		hooks[key] = fmt.Appendf(nil, "{hook: %s, formula: '[%s]'}", key, strings.Repeat("[]+[],", 600))
 	}
 	for name, files := range map[string]map[string][]byte{"definitions": definitions, "resources": hooks} {
 		if _, err := kinds.Parse(files); err == nil || !strings.Contains(err.Error(), want) {

@@ -80,6 +80,9 @@ func TestListedAddressIsExcludedUnderEveryID(t *testing.T) {
 
 	s.uploadList("complaints", lists.Request{Text: "some-id"})
 	s.guestEnds("a", "g3", "ann@example.com", "excluded")
+	s.uploadList("complaints", lists.Request{Text: "eve@example.com\nann.example.com", ByAddress: true})
+	s.guestEnds("a", "mistyped", "ann@example.com", "excluded")
+	s.guestEnds("a", "added", "eve@example.com", "excluded")
 	s.uploadList("complaints", lists.Request{Text: "bob@example.com\ndee@example.com", ByAddress: true})
 	s.guestEnds("a", "g4", "ann@example.com", "delivered")
 	s.guestEnds("a", "g5", "bob@example.com", "excluded")

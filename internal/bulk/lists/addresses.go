@@ -165,7 +165,7 @@ func (u *upload) planAddresses(ctx context.Context, f *file) (err error) {
 		return err
 	}
 	switch hasAddresses := f.Replaces && u.earlier.Includes(u.earlier.Last); {
-	case !hasAddresses:
+	case !hasAddresses, u.addsOnly && f.mistyped: // planInPlace has warned of the latter
 	case !f.byAddress:
 		f.warn("the addresses of an earlier upload stay on the list: only an upload by address replaces them")
 	case u.addsOnly:

@@ -46,13 +46,18 @@ func (u *upload) keepsTag(ctx context.Context) (bool, error) {
 	return exclusion.Direct, err
 }
 
-// planInPlace is [upload.compare] for a list that keeps its tag. An editor can only add to it.
+// planInPlace is [upload.compare] for a list that keeps its tag. An editor can only add to it, and so can a file
+// with a mistyped address, whose owner would otherwise leave the list.
 func (u *upload) planInPlace(ctx context.Context, f *file) (removed []usher.UserKey, err error) {
-	u.tag, u.immediate, u.addsOnly = u.tags[0], true, control.Restricted(ctx)
+	u.tag, u.immediate, u.addsOnly = u.tags[0], true, control.Restricted(ctx) || f.mistyped
 	current := u.isApplied(ctx) && u.awaitLogEnds(ctx)
 	removed, err = u.compare(ctx, f)
 	if err != nil && !errors.Is(err, errPending) {
 		return nil, err
+	}
+	if f.mistyped {
+		f.warn("the file has bad rows, so this upload only adds: a channel excludes the list. To remove addresses, correct the rows")
+		f.Removed, removed = 0, nil
 	}
 	if len(removed) > 0 && u.addsOnly && f.byAddress { // a member's address may have changed, or be unknown to the editor
 		f.warn(fmt.Sprintf("members that the file lacks stay on the list: %d. A channel excludes it, so only an administrator can remove them", len(removed)))

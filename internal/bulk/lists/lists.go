@@ -213,7 +213,7 @@ type upload struct {
 	tag   string
 	// immediate is set if the traits change without a wait for the definition.
 	immediate bool
-	// addsOnly is set for an editor's upload of a list that a channel excludes.
+	// addsOnly is set for an upload that must remove nobody from a list that a channel excludes.
 	addsOnly bool
 	earlier  control.AddressUploads
 	guests   map[usher.UserKey]bool // the keys that are anonymous IDs

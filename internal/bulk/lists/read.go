@@ -36,6 +36,9 @@ type BadRow struct {
 // file is the content of an upload.
 type file struct {
 	Result
+	// mistyped is set if a bad row may have been meant as an address.
+	mistyped bool
+
 	ids    []usher.UserKey
 	listed map[usher.UserKey]bool
 
@@ -104,6 +107,9 @@ func (f *file) add(id source.ID, key usher.UserKey) error {
 func (f *file) reject(id source.ID) {
 	if errors.Is(id.Bad, errErased) {
 		f.Erased++
+	}
+	if f.byAddress && id.Text != "" && !errors.Is(id.Bad, source.ErrHeader) {
+		f.mistyped = true
 	}
 	if f.Bad++; len(f.BadRows) < badRowsMax {
 		f.BadRows = append(f.BadRows, BadRow{Row: id.Row, Value: audience.ClipWord(id.Text), Problem: id.Bad.Error()})

@@ -177,7 +177,7 @@ func TestNoMessageHasTheKeyOfAnAddress(t *testing.T) {
 		}
 		sender, _ := rules.SenderOf([]byte(body))
 		others, _ := e.Others()
-		if keys := append(others, e.Key, sender); slices.ContainsFunc(keys, address.IsKey) {
+		if keys := append(slices.Clone(others), e.Key, sender); slices.ContainsFunc(keys, address.IsKey) {
 			t.Errorf("the keys of %q: got %q, want no address's", body, keys)
 		}
 	}

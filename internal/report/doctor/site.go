@@ -147,7 +147,7 @@ func (s *Site) report(ctx context.Context) (*siteReport, error) {
 		return s.last, nil
 	}
 	r, err := s.examine(limited)
-	if err = cmp.Or(err, ctx.Err()); err != nil {
+	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
 	}
 	r.at, r.revisions = time.Now(), revisions

@@ -75,7 +75,10 @@ func TestEquivalentConditions(t *testing.T) {
 	for name, f := range equivalences() {
 		t.Run(name, func(t *testing.T) {
 			transitions, changed := 0, 0
-			for seed := range uint64(metamorphicCases) {
+			for seed := range uint64(2 * metamorphicCases) {
+				if seed >= metamorphicCases && changed >= metamorphicCases/2 {
+					break // only a rewrite that seldom applies needs more cases
+				}
 				c := drawTwin(seed, generate.Whole)
 				want := outcomes(allOf(c.deliveries(t)))
 				other := c.rewrite(func(d *audience.Definition) {

@@ -34,12 +34,7 @@ type applyFlags struct {
 	estimate      bool // a slow preview may end with an estimate
 }
 
-func newApply(term *terminal) *cobra.Command {
-	var flags applyFlags
-	cmd := &cobra.Command{
-		Use:   "apply FILE|DIR...",
-		Short: "Create or update audiences, channels, destinations and syncs",
-		Long: `Apply the definitions in the given files and directories as one atomic revision.
+const applyHelp = `Apply the definitions in the given files and directories as one atomic revision.
 If any document is invalid, all errors are listed and nothing changes.
 
 Audiences that are not mentioned stay, unless --prune deletes them. Changing an
@@ -83,7 +78,14 @@ must wait first. Lines for anything but an audience have kind and name in place
 of audience. estimated is true if the counts are estimates.
 
 Likely mistakes are reported as warnings, as by usher validate, including
-conditions that no recent event satisfies.`,
+conditions that no recent event satisfies.`
+
+func newApply(term *terminal) *cobra.Command {
+	var flags applyFlags
+	cmd := &cobra.Command{
+		Use:   "apply FILE|DIR...",
+		Short: "Create or update audiences, channels, destinations and syncs",
+		Long:  applyHelp,
 		Example: `  usher apply audiences/
   usher apply high-intent.yaml --dry-run
   usher apply audiences/ --prune --json`,

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -48,6 +49,13 @@ func oldDirectory(t *testing.T, snapshot []byte) string {
 		must(t, err)
 		// Evaluation 1 keeps its snapshots in a bucket.
 		must(t, errors.Join(s.js.DeleteStream(ctx, inst.Snapshots().Stream(0)), s.js.DeleteStream(ctx, subject.StreamSyncState)))
+		testutil.Eventually(t, func() error { // the server renames their directories, and removes them in the background
+			left, err := filepath.Glob(filepath.Join(dir, storeDir, "*", "streams", ".*"))
+			if len(left) > 0 {
+				return errors.New("the deleted streams' files are still there")
+			}
+			return err
+		})
 		_, err = s.js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: subject.BucketSnapshots})
 		must(t, err)
 		inst.SnapshotShards = 0

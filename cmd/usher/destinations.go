@@ -30,7 +30,8 @@ usher apply, and remove it with usher delete destination/NAME. See
 docs/destinations.md.`,
 		Example: `  usher destinations list
   usher destinations test reminder --carry '{"total": 12.5}'
-  usher destinations redrive reminder`,
+  usher destinations redrive reminder
+  usher destinations pause channel/email`,
 	}
 	subcommands := append(destinationChanges(term),
 		newDestinationsList(term), newDestinationsTest(term), newDestinationsRedrive(term), newDestinationsReceive(term),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -63,25 +64,49 @@ func (c destinationChange) command(term *terminal) *cobra.Command {
 	})
 }
 
-// destinationChanges returns the commands pause, resume, skip and discard.
-func destinationChanges(term *terminal) []*cobra.Command {
-	// switching returns a function that makes a change, and then says its effect.
-	switching := func(change func(*destination.Service, context.Context, control.Actor, string) error, effect string) func(context.Context, *control.Service, string) error {
-		return func(ctx context.Context, svc *control.Service, name string) error {
-			err := change(destinationService(term, svc), ctx, cliActor(), name)
-			if err == nil {
-				term.say("%s %s; the nodes follow within about a second", name, effect)
-			}
+// switchFunc pauses, resumes or skips a destination or a channel.
+type switchFunc func(*destination.Service, context.Context, control.Actor, string) error
+
+// switching returns a function that changes a destination, or a channel that is named as channel/NAME, and then says the effect.
+func switching(term *terminal, ofDestination, ofChannel switchFunc, effect string) func(context.Context, *control.Service, string) error {
+	return func(ctx context.Context, svc *control.Service, name string) error {
+		service, change := destinationService(term, svc), ofDestination
+		target, isChannel := strings.CutPrefix(name, control.KindChannel+"/")
+		if isChannel {
+			change = ofChannel
+		}
+		if err := change(service, ctx, cliActor(), target); err != nil {
 			return err
 		}
+		term.say("%s %s; the nodes follow within about a second", name, effect)
+		all, _ := service.Statuses(ctx) // only for the notes
+		for i := range all {
+			switch s := &all[i]; {
+			case isChannel && s.Channel == target && s.Paused && !s.ChannelPaused:
+				term.say("note: %s has a pause of its own, and stays paused", s.Name)
+			case !isChannel && s.Name == name && s.ChannelPaused && !s.Paused:
+				term.say("note: %s sends nothing while its channel is paused; %s continues", name, destination.ResumeChannelCommand(s.Channel))
+			}
+		}
+		return nil
 	}
+}
+
+// destinationChanges returns the commands pause, resume, skip and discard.
+func destinationChanges(term *terminal) []*cobra.Command {
 	return []*cobra.Command{
 		destinationChange{
 			verb: "pause", short: "Stop sending, and keep the transitions",
-			run: switching((*destination.Service).PauseAs, "is paused"),
+			long: `Stop a destination's requests, and keep its transitions. With channel/NAME, stop
+all campaigns of that channel, including those launched later. Tests are still
+sent. usher apply does not end a pause.`,
+			run: switching(term, (*destination.Service).PauseAs, (*destination.Service).PauseChannelAs, "is paused"),
 		}.command(term),
 		destinationChange{
 			verb: "resume", short: "Continue after a pause, a restore or status 410",
+			long: `Continue a destination or, with channel/NAME, a channel. A campaign sends only
+while neither it nor its channel is paused. It skips the entries that have
+waited longer than its max_age, by default an hour.`,
 			warning: func(s *destination.Status) string {
 				if !s.Restored {
 					return ""
@@ -89,14 +114,15 @@ func destinationChanges(term *terminal) []*cobra.Command {
 				return s.Name + " has " + count(s.Pending, "pending transition") + ", and sends the entries of current members; " +
 					"they may have had the message, or left, since the backup"
 			},
-			run: switching((*destination.Service).ResumeAs, "is resumed"),
+			run: switching(term, (*destination.Service).ResumeAs, (*destination.Service).ResumeChannelAs, "is resumed"),
 		}.command(term),
 		destinationChange{
 			verb: "skip", short: "Drop a trigger's entries up to now, and continue",
 			long: `Resume a trigger without sending the entries up to now: those that are pending,
 and those of past deadlines that the nodes have yet to notice, as after a
-restore. They count as skipped, with the reason discarded.`,
-			run: switching((*destination.Service).SkipAs, "skips the entries up to now, and sends later ones"),
+restore. They count as skipped, with the reason discarded. With channel/NAME,
+resume that channel without the entries of any of its campaigns.`,
+			run: switching(term, (*destination.Service).SkipAs, (*destination.Service).SkipChannelAs, "skips the entries up to now, and sends later ones"),
 		}.command(term),
 		destinationChange{
 			verb: "discard", short: "Delete the dead letters without sending them",

@@ -192,4 +192,11 @@ func printDestinationStatus(term *terminal, all []destination.Status) {
 		term.print("%-*s %-7s %-9s %9v %9v %10d %9d %9d %12d", width, cmp.Or(s.Name, "(all webhooks)"),
 			s.Kind, s.State, pending, lag, s.Delivered, s.SkippedTotal(), s.Failures, s.DeadLetters)
 	}
+	named := make(map[string]bool)
+	for i := range all {
+		if s := &all[i]; s.ChannelPaused && !named[s.Channel] {
+			named[s.Channel] = true
+			term.print("channel %s is paused, with all its campaigns; %s continues", s.Channel, destination.ResumeChannelCommand(s.Channel))
+		}
+	}
 }

@@ -26,11 +26,14 @@ const (
 func (s *Service) Examine(ctx context.Context) []bus.Finding {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	var findings []bus.Finding
 	all, err := s.Statuses(ctx)
+	if err == nil {
+		findings, err = s.examineChannels(ctx, all)
+	}
 	if err != nil {
 		return []bus.Finding{{Severity: bus.Warning, Check: checkName, Found: "not checked: " + err.Error(), Remedy: natsconf.ReadRemedy(err, s.conn.NATS().LastError())}}
 	}
-	var findings []bus.Finding
 	for i := range all {
 		findings = append(findings, all[i].findings()...)
 	}
@@ -91,6 +94,8 @@ func (s *Status) findings() []bus.Finding {
 		add(bus.Warning, found, "check the receiver; delivery resumes by itself, and "+s.meanwhile())
 	case s.Restored:
 		add(bus.Warning, found, s.Problem)
+	case s.ChannelPaused && !s.Paused:
+		add(bus.Note, found, "its channel is paused: run "+ResumeChannelCommand(s.Channel)+"; "+s.meanwhile())
 	case s.State == StatePaused:
 		add(bus.Note, found, "run "+resume+"; "+s.meanwhile())
 	case s.Lag() >= lagWarning || s.Problem != "":

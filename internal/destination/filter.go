@@ -10,7 +10,6 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/gap"
-	"github.com/usher-audiences/usher/internal/wire/pause"
 	"github.com/usher-audiences/usher/internal/wire/sharedid"
 )
 
@@ -33,13 +32,14 @@ type filter struct {
 	recipient  func(context.Context, RecipientRequest) (*Recipient, error)
 	attributes bool
 	outcomes   *outcomeLog // nil for a webhook
-	// readSwitch lets a trigger obey a pause that its node has yet to notice. It is nil for a webhook and a redrive.
-	readSwitch func(context.Context) (pause.Switch, error)
+	// paused lets a trigger obey a pause that its node has yet to notice. It is nil for a webhook, and
+	// reads only the channel's switch for a redrive.
+	paused func(context.Context) (bool, error)
 
 	// scheduler is that of a campaign's current term, or nil.
 	scheduler  atomic.Pointer[scheduler]
 	readDenied atomic.Bool
-	skipUntil  atomic.Int64 // the switch's SkipUntil in Unix milliseconds; 0 or less for none
+	skipUntil  atomic.Int64 // the switches' later SkipUntil in Unix milliseconds; 0 or less for none
 }
 
 // verdict has one of send, skip and wait set.
@@ -110,8 +110,8 @@ func (f *filter) beforeAttempt(ctx context.Context, d *delivery) (verdict, error
 		if errors.Is(err, errBehind) {
 			return verdict{wait: min(max(time.Since(d.arrived)/4, recheckAfter/4), retryWaitMin)}, nil
 		}
-		if v.send != nil && f.readSwitch != nil {
-			if state, err := f.readSwitch(ctx); err != nil || state.Paused {
+		if v.send != nil && f.paused != nil {
+			if paused, err := f.paused(ctx); err != nil || paused {
 				return verdict{wait: retryWaitMin}, err
 			}
 		}

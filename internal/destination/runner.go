@@ -153,7 +153,7 @@ func (s *Service) runOnce(ctx context.Context, d *stored, refused bool) error {
 	// The consumer comes first, so that transitions are kept and counted while the
 	// destination is paused or lacks a secret.
 	bare, consumer, err := s.prepare(ctx, d)
-	if err != nil || d.state.Paused {
+	if err != nil || d.paused() {
 		return err
 	}
 	if refused {
@@ -165,7 +165,7 @@ func (s *Service) runOnce(ctx context.Context, d *stored, refused bool) error {
 	}
 	if err == nil {
 		defer e.Close()
-		e.filter.readSwitch = func(ctx context.Context) (pause.Switch, error) { return s.loadSwitch(ctx, d) }
+		e.filter.paused = func(ctx context.Context) (bool, error) { return s.pausedNow(ctx, d) }
 		return e.Run(ctx)
 	}
 	if info := consumer.CachedInfo(); info.NumWaiting == 0 && pinOf(info) == "" { // no other node runs it either

@@ -87,6 +87,9 @@ type stored struct {
 	updated time.Time
 	state   pause.Switch
 	invalid error // this build cannot read the document
+
+	channelCreated time.Time    // zero without a channel
+	channelState   pause.Switch // likewise
 }
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
@@ -100,13 +103,22 @@ func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err
 	if !r.Start.IsZero() && d.Destination.Mode != preset.Trigger {
 		d.Since = r.Start
 	}
-	d.state, err = s.loadSwitch(ctx, d)
+	if d.state, err = s.loadSwitch(ctx, d); err != nil {
+		return nil, err
+	}
+	d.channelCreated = channel.Created
+	if d.channelState, err = s.loadChannelSwitch(ctx, r.Channel, channel.Created); err != nil {
+		return nil, err
+	}
 	d.Revision = fmt.Sprintf("%d-%d", r.Version, d.state.At.UnixNano())
 	if r.Channel != "" {
 		d.Revision += fmt.Sprint("-", channel.Version)
 		d.rate = s.rateOf(&d.Destination)
 	}
-	return d, err
+	if at := d.channelState.At; !at.IsZero() {
+		d.Revision += fmt.Sprint("-", at.UnixNano())
+	}
+	return d, nil
 }
 
 // find returns a stored destination. Statuses also lists webhooks, so the
@@ -188,7 +200,8 @@ func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
 func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 	cfg := &d.Destination
 	s := Status{Name: cfg.Name, Kind: KindStored, Audience: cfg.Audience, Channel: cfg.Channel, To: cfg.To, Mode: cfg.Mode, State: StateStopped, Restored: d.state.Restored}
-	s.maxAge = cfg.MaxAge
+	s.maxAge, s.RuleRevision = cfg.MaxAge, d.rule.Revision
+	s.Paused, s.ChannelPaused = d.state.Paused, d.channelState.Paused
 	if d.invalid != nil {
 		s.Problem = d.invalid.Error()
 		return s, nil //nolint:nilerr // the status reports it
@@ -215,20 +228,25 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 	} else if in.now.Sub(d.updated) > 2*restartWaitMax {
 		s.Problem = fmt.Sprintf("%s has %d consumers, but none for this destination: %s", subject.StreamTransitions, in.count, consumerAdvice)
 	}
-	if d.state.Paused {
+	if d.paused() {
 		s.State = StatePaused
 	}
+	changed := slices.MaxFunc([]time.Time{d.updated, d.state.At, d.channelState.At}, time.Time.Compare)
+	s.Starting = s.State == StateStopped && s.Problem == "" && in.now.Sub(changed) <= 2*restartWaitMax
 	if s.Restored {
 		s.Problem = restoreAdvice(s.Name, s.Kind, s.Mode)
 	}
 	return s, nil
 }
 
-// Redrive calls [Engine.Redrive] for a stored destination, even a paused one.
+// Redrive calls [Engine.Redrive] for a stored destination, even a paused one. It refuses while its channel is paused.
 func (s *Service) Redrive(ctx context.Context, name string) (Redriven, error) {
 	d, err := s.find(ctx, name)
 	if err != nil {
 		return Redriven{}, err
+	}
+	if d.channelState.Paused {
+		return Redriven{}, control.Refusef(control.CodeInvalid, "channel %s is paused: resume it before you redrive %s", d.Destination.Channel, name)
 	}
 	result, err := s.delegate(ctx, d, nil)
 	switch {
@@ -254,7 +272,8 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 	if e, err = New(s.conn.NATS(), cfg); err == nil {
 		e.outcomes = s.outcomeLog(e.durable)
 		e.filter.outcomes = e.outcomes
-		e.filter.skipUntil.Store(d.state.SkipUntil.UnixMilli())
+		e.filter.skipUntil.Store(max(d.state.SkipUntil.UnixMilli(), d.channelState.SkipUntil.UnixMilli()))
+		e.filter.paused = func(ctx context.Context) (bool, error) { return s.channelPaused(ctx, d) }
 		e.names = newRenamer(s.history, &cfg)
 		e.filter.read = e.names.reader(e.filter.read)
 		if cfg.Destination.Channel != "" {

@@ -37,6 +37,11 @@ type Status struct {
 	Problem  string            `json:"problem,omitempty" doc:"Why it is stopped or paused, or a setting without effect."`
 	Restored bool              `json:"restored,omitempty" doc:"A restore has paused it. Resume it, or skip a trigger's entries."`
 
+	Paused        bool   `json:"paused,omitempty" doc:"The stored destination itself is paused, whether or not its channel is."`
+	ChannelPaused bool   `json:"channelPaused,omitempty" doc:"Its channel is paused."`
+	Starting      bool   `json:"starting,omitempty" doc:"It is stopped, but was changed or resumed so recently that a node may be about to run it."`
+	RuleRevision  uint64 `json:"ruleRevision,omitempty" doc:"A trigger sends nothing until this revision of the definitions is live."`
+
 	Pending     uint64  `json:"pending" doc:"Transitions that are not yet delivered, skipped or dead-lettered."`
 	LagSeconds  float64 `json:"lagSeconds" doc:"The age of the oldest pending transition."`
 	DeadLetters uint64  `json:"deadLetters" doc:"Dead letters that wait for a redrive."`

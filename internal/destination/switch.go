@@ -30,6 +30,17 @@ func (s *Service) loadSwitch(ctx context.Context, d *stored) (state pause.Switch
 	return state, err
 }
 
+// paused reports whether a destination or its channel was paused when it was loaded.
+func (d *stored) paused() bool { return d.state.Paused || d.channelState.Paused }
+
+// pausedNow reads whether a destination or its channel is paused.
+func (s *Service) pausedNow(ctx context.Context, d *stored) (bool, error) {
+	if state, err := s.loadSwitch(ctx, d); err != nil || state.Paused {
+		return state.Paused, err
+	}
+	return s.channelPaused(ctx, d)
+}
+
 // Pause stops a trigger's attempts at once, and a mirror's within about a second. The transitions
 // are kept. It returns control.ErrUnchanged if the destination is paused already.
 func (s *Service) Pause(ctx context.Context, name string) error {
@@ -73,12 +84,18 @@ func (s *Service) skip(ctx context.Context, d *stored) error {
 	case evaluation < pause.SkipEvaluation:
 		return control.Refusef(control.CodeInvalid, "nodes before 0.3.0 would send the skipped entries: start a newer node first, or delete the trigger and apply it again")
 	}
+	if d.state.SkipUntil, err = s.serverTime(ctx); err != nil {
+		return err
+	}
+	return s.storeSwitch(ctx, d, false)
+}
+
+func (s *Service) serverTime(ctx context.Context) (time.Time, error) {
 	stream, err := s.js.Stream(ctx, subject.StreamTransitions)
 	if err != nil {
-		return fmt.Errorf("read the servers' clock: %w", err)
+		return time.Time{}, fmt.Errorf("read the servers' clock: %w", err)
 	}
-	d.state.SkipUntil = stream.CachedInfo().TimeStamp
-	return s.storeSwitch(ctx, d, false)
+	return stream.CachedInfo().TimeStamp, nil
 }
 
 func (s *Service) storeSwitch(ctx context.Context, d *stored, paused bool) error {

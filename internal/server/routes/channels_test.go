@@ -162,3 +162,27 @@ func TestEditorCannotChangeAConsentsValues(t *testing.T) {
 		m.applyText("{consent: news, "+keys+"}", http.StatusForbidden, "changing a consent")
 	}
 }
+
+func TestOnlyAnAdministratorPausesAChannel(t *testing.T) {
+	t.Parallel()
+	m, channel := withChannel(t)
+	m.expect("GET /v1/channels", nil, 200, `"channels":[]`)
+	m.applyText(channel+"test_addresses: [qa]\n---\n[{audience: cart, when: {event: A}}, {destination: remind, audience: cart, channel: email}]", 200)
+	m.expect("POST /v1/channels/missing/pause", nil, 404)
+	m.expect("POST /v1/channels/email/pause", nil, 200, `"paused":true`, `"campaigns":1`)
+
+	m.scope = auth.Edit
+	for _, verb := range []string{"pause", "resume", "skip"} {
+		m.expect("POST /v1/channels/email/"+verb, nil, 403)
+	}
+	m.expect("POST /v1/destinations/remind/resume", nil, 200, `"state":"paused"`, `"channelPaused":true`, `!"paused":true`)
+	m.expect("POST /v1/destinations/remind/test", nil, 200, `"outcome":"delivered"`)
+
+	m.scope = auth.Admin
+	m.expect("POST /v1/channels/email/resume", nil, 200, `"paused":false`)
+	m.expect("POST /v1/channels/email/pause", nil, 200)
+	m.expect("DELETE /v1/resources/destination/remind", nil, 200)
+	m.expect("DELETE /v1/resources/channel/email", nil, 200)
+	m.applyText(channel, 200)
+	m.expect("GET /v1/channels", nil, 200, `"paused":false`)
+}

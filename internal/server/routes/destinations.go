@@ -22,6 +22,7 @@ type DestinationList struct {
 }
 
 func (r *controlRoutes) addDestinations() {
+	r.addChannels()
 	action := func(verb, summary, description string) *api.Route {
 		return &api.Route{
 			ID: verb + "-destination", Method: http.MethodPost, Path: "/v1/destinations/{name}/" + verb,
@@ -46,7 +47,7 @@ func (r *controlRoutes) addDestinations() {
 	manage(r, campaignAction("test", "Send a test request to a destination",
 		"The node that responds sends it, with its secrets. A failed delivery is reported in `response`."), (*call).testDestination)
 	manage(r, campaignAction("pause", "Pause a destination", "Requests stop within about a second. Its transitions are kept."), switchDestination((*destination.Service).PauseAs))
-	manage(r, campaignAction("resume", "Resume a paused or disabled destination", ""), switchDestination((*destination.Service).ResumeAs))
+	manage(r, campaignAction("resume", "Resume a paused or disabled destination", "It stays paused while its channel is."), switchDestination((*destination.Service).ResumeAs))
 	manage(r, campaignAction("skip", "Resume a trigger without its entries up to now",
 		"This includes the entries of past deadlines that the nodes have yet to notice, as after a restore."), switchDestination((*destination.Service).SkipAs))
 	manage(r, action("discard", "Delete a destination's dead letters without sending them", "It works for at most 20 seconds. Repeat it while `left` falls."),

@@ -46,6 +46,7 @@ nav:
           - docs/audiences.md
           - docs/recipes.md
           - docs/backtests.md
+          - docs/changes.md
           - docs/attributes.md
           - Entities: docs/entities.md
           - docs/identity.md
@@ -73,6 +74,7 @@ nav:
       - Operate:
           - deploy/README.md
           - docs/existing-nats.md
+          - docs/sizing.md
           - docs/operations.md
           - docs/backup.md
           - docs/move.md
@@ -92,6 +94,7 @@ nav:
       - docs/http-api.md
       - docs/nats-api.md
       - docs/limits.md
+      - docs/retention.md
       - Tested integrations: docs/integrations.md
       - docs/benchmarks.md
       - CHANGELOG.md

@@ -24,7 +24,7 @@ func guideCell(t *testing.T, guide, row string, column int) string {
 
 func TestTheGuideUsesDoctorsFormula(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/operations.md")
+	page, err := os.ReadFile("../../../docs/sizing.md")
 	testutil.Must(t, err)
 	guide := string(page)
 	for _, want := range []string{fmt.Sprintf("subjects × %d B", SubjectMemory), fmt.Sprintf("| %d B per subject", SubjectMemory)} {

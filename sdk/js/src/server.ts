@@ -87,3 +87,24 @@ export function anonymousId(cookies: string | null | undefined): string | undefi
   const segment = /(?:^|;)\s*ajs_anonymous_id=(?:%22|")?([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})(?:%22|")?\s*(?:;|$)/i
   return (own.exec(cookies ?? '') ?? segment.exec(cookies ?? ''))?.[1]
 }
+
+/**
+ * Answers the request of a client with the option `renewCookie`: it sets the visitor's cookie again for a year, unchanged.
+ * It sets none if the request has none, or one that the client cannot have written.
+ */
+export function renewCookie({ method, headers }: Pick<Request, 'method' | 'headers'>): Response {
+  // A cache that stored the response would give one visitor's IDs to others.
+  const reply = new Headers({ 'Cache-Control': 'no-store' })
+  if (method !== 'POST') {
+    reply.set('Allow', 'POST')
+    return new Response(null, { status: 405, headers: reply })
+  }
+  // The client reads the first cookie of this name. The user ID has only what encodeURIComponent returns.
+  const cookie = /(?:^|;) *(usher_visitor=[^;]*)/.exec(headers.get('Cookie') ?? '')?.[1] ?? ''
+  if (/^usher_visitor=[\w-]{36}\.[\w.!~*'()%-]{0,4000}$/.test(cookie)) {
+    // Behind a proxy that ends TLS, the request's URL does not have the page's scheme.
+    const secure = headers.get('Origin')?.startsWith('http:') ? '' : '; Secure'
+    reply.set('Set-Cookie', `${cookie}; Max-Age=${365 * 86400}; Path=/; SameSite=Lax${secure}`)
+  }
+  return new Response(null, { status: 204, headers: reply })
+}

@@ -2,7 +2,7 @@
 # their program is missing, which needs root; everything else goes into bin.
 # A file in bin/installed records each completed step.
 
-INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow network nginx deployment java python node web sdk oidc schemathesis mkdocs)
+INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow network nginx deployment java python node web sdk next oidc schemathesis mkdocs)
 
 # $(call apt,CONDITION,PACKAGES) installs PACKAGES unless the shell CONDITION holds.
 # RUNLEVEL=1 keeps their services from starting.
@@ -68,6 +68,10 @@ bin/installed/node:
 		@segment/analytics-next@1.84.3 @rudderstack/analytics-js@3.34.1 @jitsu/js@1.11.0 playwright-core@1.66.0 \
 		@openfeature/core@1.12.0 @openfeature/server-sdk@1.23.0 @openfeature/web-sdk@1.10.0 \
 		@openfeature/ofrep-core@0.1.4 @openfeature/ofrep-provider@0.1.3 @openfeature/ofrep-web-provider@0.4.3
+	@touch $@
+
+bin/installed/next:
+	npm install --silent --no-audit --no-save --ignore-scripts --prefix bin/next next@16.5.3 react@19.3.1 react-dom@19.3.1
 	@touch $@
 
 bin/installed/oidc:

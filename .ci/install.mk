@@ -59,13 +59,14 @@ bin/installed/java: e2e/sdks/testdata/segment-java/pom.xml e2e/sdks/testdata/seg
 bin/installed/python:
 	python3 -m venv bin/python
 	bin/python/bin/pip install -q --no-compile nats-py==2.17.0 segment-analytics-python==2.4.0 rudder-sdk-python==2.1.9 \
-		openfeature-sdk==0.11.0 openfeature-provider-ofrep==0.3.0
+		openfeature-sdk==0.11.0 openfeature-provider-ofrep==0.3.0 snowplow-tracker==1.1.0
 	@touch $@
 
 bin/installed/node:
 	npm install --silent --no-audit --no-save --prefix bin/node @nats-io/transport-node@3.4.0 @nats-io/jetstream@3.4.0
 	npm install --silent --no-audit --no-save --prefix bin/events @segment/analytics-node@3.1.0 @rudderstack/rudder-sdk-node@3.1.1 \
 		@segment/analytics-next@1.84.3 @rudderstack/analytics-js@3.34.1 @jitsu/js@1.11.0 playwright-core@1.66.0 \
+		@snowplow/browser-tracker@4.10.1 @snowplow/browser-plugin-snowplow-ecommerce@4.10.1 @snowplow/node-tracker@4.8.0 \
 		@openfeature/core@1.12.0 @openfeature/server-sdk@1.23.0 @openfeature/web-sdk@1.10.0 \
 		@openfeature/ofrep-core@0.1.4 @openfeature/ofrep-provider@0.1.3 @openfeature/ofrep-web-provider@0.4.3
 	@touch $@

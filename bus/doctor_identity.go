@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/internal/wire/sharedid"
@@ -203,6 +204,7 @@ func (s *identitySample) add(m *partition.Message, covered int64) {
 		}
 	}
 	others, _ := ev.Others()
+	merged, _ := session.Config{LinkCalls: s.linkCalls}.SignsIn(ev)
 	for _, other := range others {
 		if s.list.Has(ev.UserID) || s.list.Has(string(other)) || sharedid.Is(string(other)) {
 			continue
@@ -211,7 +213,7 @@ func (s *identitySample) add(m *partition.Message, covered int64) {
 		if s.pairs[pair] == nil {
 			s.pairs[pair] = &pairSighting{covered: covered}
 		}
-		if s.linkCalls || ev.Call == audience.Identify || ev.Call == audience.Alias {
+		if len(merged) > 0 {
 			s.pairs[pair].merged = true
 		}
 	}

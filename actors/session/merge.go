@@ -203,7 +203,7 @@ func (s *Session) dropPublicLinks() {
 // SignsIn returns the other ids that an event merges into its key. The rejection explains why an id that the
 // event names is not merged, and is nil if all are.
 func (c Config) SignsIn(e *rules.Event) ([]membership.UserKey, *membership.Rejection) {
-	if repeatable(e) && !c.LinkCalls {
+	if repeatable(e) && !c.LinkCalls && !asksToLink(e) {
 		return nil, nil
 	}
 	return e.Others()

@@ -27,8 +27,12 @@ type standingLink struct {
 	latest int64 // instant of the latest withheld link, or else of the link itself
 }
 
-// repeatable reports whether a call merges only because of Config.LinkCalls.
+// repeatable reports whether a call merges only because of Config.LinkCalls or [asksToLink].
 func repeatable(e *rules.Event) bool { return e.Call != audience.Identify && e.Call != audience.Alias }
+
+// asksToLink reports whether a call repeats its anonymousId as its previousId. A source without identify calls
+// marks its events so, and each then merges as it would with Config.LinkCalls.
+func asksToLink(e *rules.Event) bool { return e.PreviousID != "" && e.PreviousID == e.AnonymousID }
 
 // withhold reports whether a call's link to key repeats a standing link. Otherwise the caller must send it, and
 // it becomes one.

@@ -102,6 +102,21 @@ func TestRepeatedLink(t *testing.T) {
 	}
 }
 
+// TestCallWithRepeatedIDMergesWithoutLinkCalls checks that such calls merge, and that their repetitions are withheld.
+func TestCallWithRepeatedIDMergesWithoutLinkCalls(t *testing.T) {
+	t.Parallel()
+	const linking = `{"event":"Viewed","userId":"u","anonymousId":"a","previousId":"a"}`
+	p := newUserSet(t, compileYAML(t, 1, buyerYAML))
+	p.settle(p.event("a", guestOrder))
+	demandTransitions(t, p.settle(p.event("u", bothIDs)))
+	demandTransitions(t, p.settle(p.event("u", `{"event":"Viewed","userId":"u","previousId":"a"}`)))
+	demandTransitions(t, p.settle(p.event("u", linking)), "a exited buyer by merge", "u entered buyer by merge")
+	p.restore("u")
+	if out := p.event("u", linking); len(out.Transfers) > 0 {
+		t.Errorf("transfers of a repeated link: got %d, want 0", len(out.Transfers))
+	}
+}
+
 // TestAnyDataEndsStandingLink checks that the user's next call links again after each kind of message.
 func TestAnyDataEndsStandingLink(t *testing.T) {
 	t.Parallel()

@@ -60,9 +60,10 @@ type linkedHistory struct {
 }
 
 // linkedKeys lists the keys that a message merges into its own. With all, any event with a userId and an
-// anonymousId merges them.
+// anonymousId merges them, as one whose previousId repeats its anonymousId always does.
 func (b *body) linkedKeys(all bool) []membership.UserKey {
-	if b.update || b.userID == "" || !all && b.call != audience.Identify && b.call != audience.Alias {
+	merges := all || b.call == audience.Identify || b.call == audience.Alias || b.previousID == b.anonymousID
+	if b.update || b.userID == "" || !merges {
 		return nil
 	}
 	var out []membership.UserKey

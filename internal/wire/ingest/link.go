@@ -3,6 +3,7 @@ package ingest
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -11,9 +12,10 @@ import (
 // among that key's messages too. One message is ahead of another once it is stored, or was
 // published plainly: nothing that the connection sends later arrives before it.
 
-// linkedKeys returns the other keys that an identify or alias call names.
+// linkedKeys returns the other keys that an identify or alias call names, or any call with a previousId.
 func linkedKeys(m *Message) []subject.Token {
-	if m.Kind != subject.KindEvents || !bytes.Contains(m.Payload, []byte(`"identify"`)) && !bytes.Contains(m.Payload, []byte(`"alias"`)) {
+	has := func(word string) bool { return bytes.Contains(m.Payload, []byte(word)) }
+	if m.Kind != subject.KindEvents || !has(`"identify"`) && !has(`"alias"`) && !has(`"previousId"`) {
 		return nil
 	}
 	var call struct {
@@ -33,7 +35,7 @@ func linkedKeys(m *Message) []subject.Token {
 			keys = append(keys, key)
 		}
 	}
-	return keys
+	return slices.Compact(keys)
 }
 
 // link makes a new message wait for the earlier ones of other lanes that it must follow.

@@ -13,6 +13,7 @@ func TestLinkedKeys(t *testing.T) {
 	for payload, want := range map[string][]subject.Token{
 		`{"type": "identify", "userId": "u", "anonymousId": "a.b"}`:           {"a%2Eb"},
 		`{"type": "alias", "userId": "u", "previousId": 7}`:                   {"7"},
+		`{"userId": "u", "anonymousId": "a", "previousId": "a"}`:              {"a"},
 		`{"type": "identify", "anonymousId": "u", "previousId": null}`:        nil,
 		`{"type": "identify", "userId": "u", "traits": {"anonymousId": "a"}}`: nil,
 		`{"type": "track", "userId": "u", "anonymousId": "a"}`:                nil,

@@ -1083,6 +1083,19 @@ components:
         - items
         - findings
       type: object
+    ChannelList:
+      additionalProperties: false
+      properties:
+        channels:
+          items:
+            $ref: "#/components/schemas/DestinationChannelStatus"
+          type: array
+        next:
+          description: The next page's after. Absent on the last page.
+          type: string
+      required:
+        - channels
+      type: object
     ClusterStatus:
       additionalProperties: false
       properties:
@@ -1591,6 +1604,31 @@ components:
         - periods
         - recent
       type: object
+    DestinationChannelStatus:
+      additionalProperties: false
+      properties:
+        campaigns:
+          description: The destinations that send on it.
+          format: int64
+          type: integer
+        name:
+          type: string
+        paused:
+          type: boolean
+        pausedAt:
+          format: date-time
+          type: string
+        pending:
+          description: The sum of their pending transitions.
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - name
+        - paused
+        - campaigns
+        - pending
+      type: object
     DestinationDelivery:
       additionalProperties: false
       properties:
@@ -1759,6 +1797,9 @@ components:
         channel:
           description: The channel that it sends through.
           type: string
+        channelPaused:
+          description: Its channel is paused.
+          type: boolean
         deadLettered:
           description: Transitions that became dead letters.
           format: int64
@@ -1807,6 +1848,9 @@ components:
         noConsumer:
           description: It has no consumer, so pending and lagSeconds are unknown.
           type: boolean
+        paused:
+          description: The stored destination itself is paused, whether or not its channel is.
+          type: boolean
         pending:
           description: Transitions that are not yet delivered, skipped or dead-lettered.
           format: int64
@@ -1818,6 +1862,11 @@ components:
         restored:
           description: A restore has paused it. Resume it, or skip a trigger's entries.
           type: boolean
+        ruleRevision:
+          description: A trigger sends nothing until this revision of the definitions is live.
+          format: int64
+          minimum: 0
+          type: integer
         skipped:
           additionalProperties:
             format: int64
@@ -1825,6 +1874,9 @@ components:
             type: integer
           description: Transitions that were not sent, by reason.
           type: object
+        starting:
+          description: It is stopped, but was changed or resumed so recently that a node may be about to run it.
+          type: boolean
         state:
           enum:
             - running
@@ -6864,6 +6916,266 @@ paths:
         - {}
       summary: Preview the impact of many definitions
       x-scope: read
+  /v1/channels:
+    get:
+      description: Their documents are at `/v1/resources/channel`.
+      operationId: list-channels
+      parameters:
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ChannelList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the channels, and whether they are paused
+      x-scope: read
+  /v1/channels/{name}/pause:
+    post:
+      description: No further attempt starts, also of a campaign that is launched later. Tests are still sent.
+      operationId: pause-channel
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationChannelStatus"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Pause all campaigns of a channel
+      x-scope: admin
+  /v1/channels/{name}/resume:
+    post:
+      description: Entries older than their campaign's `max_age` are skipped. A campaign with a pause of its own stays paused.
+      operationId: resume-channel
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationChannelStatus"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Resume a channel
+      x-scope: admin
+  /v1/channels/{name}/skip:
+    post:
+      operationId: skip-channel
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationChannelStatus"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Resume a channel without its campaigns' entries up to now
+      x-scope: admin
   /v1/cost:
     post:
       description: On NATS, this query is `usher.cost`.
@@ -7731,7 +8043,7 @@ paths:
       x-scope: admin
   /v1/destinations/{name}/resume:
     post:
-      description: A destination without a channel requires the scope admin.
+      description: It stays paused while its channel is. A destination without a channel requires the scope admin.
       operationId: resume-destination
       parameters:
         - in: path

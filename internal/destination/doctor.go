@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
@@ -43,6 +44,11 @@ func (s *Service) Examine(ctx context.Context) []bus.Finding {
 // Lag returns LagSeconds in whole seconds.
 func (s *Status) Lag() time.Duration { return time.Duration(s.LagSeconds) * time.Second }
 
+// maxAge returns MaxAgeSeconds, which is 0 unless a stored trigger has a max_age.
+func (s *Status) maxAge() time.Duration {
+	return time.Duration(math.Round(1000*s.MaxAgeSeconds)) * time.Millisecond
+}
+
 // SkippedTotal returns the number of skipped transitions, whatever the reason.
 func (c *Counts) SkippedTotal() (n uint64) {
 	for _, count := range c.Skipped {
@@ -54,8 +60,8 @@ func (c *Counts) SkippedTotal() (n uint64) {
 // meanwhile says what becomes of the transitions while a destination does not send.
 func (s *Status) meanwhile() string {
 	switch {
-	case s.maxAge > 0:
-		return fmt.Sprintf("entries that wait longer than its max_age of %v expire unsent", audience.Millis(s.maxAge.Milliseconds()))
+	case s.maxAge() > 0:
+		return fmt.Sprintf("entries that wait longer than its max_age of %v expire unsent", audience.Millis(s.maxAge().Milliseconds()))
 	case s.Kind == KindWebhook: // only its runner knows its settings
 		return "transitions wait meanwhile, up to the max_age in its file, if any"
 	}
@@ -103,8 +109,8 @@ func (s *Status) findings() []bus.Finding {
 	default:
 		add(bus.Fine, found, "")
 	}
-	if s.maxAge > 0 && s.Lag() > s.maxAge && s.State != StatePaused {
-		add(bus.Warning, fmt.Sprintf("entries are expiring: the oldest has waited %v, and max_age is %v", s.Lag(), audience.Millis(s.maxAge.Milliseconds())),
+	if s.maxAge() > 0 && s.Lag() > s.maxAge() && s.State != StatePaused {
+		add(bus.Warning, fmt.Sprintf("entries are expiring: the oldest has waited %v, and max_age is %v", s.Lag(), audience.Millis(s.maxAge().Milliseconds())),
 			"to send them late, raise max_age before delivery resumes")
 	}
 	findings = append(findings, s.badAddressFindings()...)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestFindingsSayWhetherEntriesExpire(t *testing.T) {
@@ -15,7 +14,7 @@ func TestFindingsSayWhetherEntriesExpire(t *testing.T) {
 			want   string
 		}{
 			{Status{Kind: KindStored}, "nothing is lost"},
-			{Status{Kind: KindStored, maxAge: time.Hour}, "max_age of 1h expire unsent"},
+			{Status{Kind: KindStored, MaxAgeSeconds: 3600}, "max_age of 1h expire unsent"},
 			{Status{Kind: KindWebhook}, "up to the max_age in its file"},
 		} {
 			c.status.State = state
@@ -25,7 +24,7 @@ func TestFindingsSayWhetherEntriesExpire(t *testing.T) {
 		}
 	}
 	for lag, want := range map[float64]bool{3599: false, 3601: true} {
-		s := Status{State: StateThrottled, LagSeconds: lag, maxAge: time.Hour}
+		s := Status{State: StateThrottled, LagSeconds: lag, MaxAgeSeconds: 3600}
 		if got := s.findings(); strings.Contains(fmt.Sprint(got), "entries are expiring") != want {
 			t.Errorf("a lag of %v s: got %+v, want a warning of expiry: %t", lag, got, want)
 		}

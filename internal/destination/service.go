@@ -200,7 +200,7 @@ func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
 func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 	cfg := &d.Destination
 	s := Status{Name: cfg.Name, Kind: KindStored, Audience: cfg.Audience, Channel: cfg.Channel, To: cfg.To, Mode: cfg.Mode, State: StateStopped, Restored: d.state.Restored}
-	s.maxAge, s.RuleRevision = cfg.MaxAge, d.rule.Revision
+	s.MaxAgeSeconds, s.RuleRevision = cfg.MaxAge.Seconds(), d.rule.Revision
 	s.Paused, s.ChannelPaused = d.state.Paused, d.channelState.Paused
 	if d.invalid != nil {
 		s.Problem = d.invalid.Error()

@@ -42,14 +42,14 @@ type Status struct {
 	Starting      bool   `json:"starting,omitempty" doc:"It is stopped, but was changed or resumed so recently that a node may be about to run it."`
 	RuleRevision  uint64 `json:"ruleRevision,omitempty" doc:"A trigger sends nothing until this revision of the definitions is live."`
 
+	MaxAgeSeconds float64 `json:"maxAgeSeconds,omitempty" doc:"A stored trigger skips the entries that have waited longer."`
+
 	Pending     uint64  `json:"pending" doc:"Transitions that are not yet delivered, skipped or dead-lettered."`
 	LagSeconds  float64 `json:"lagSeconds" doc:"The age of the oldest pending transition."`
 	DeadLetters uint64  `json:"deadLetters" doc:"Dead letters that wait for a redrive."`
 	Counts
 
 	NoConsumer bool `json:"noConsumer,omitempty" doc:"It has no consumer, so pending and lagSeconds are unknown."`
-
-	maxAge time.Duration // of a stored trigger; 0 if it has none
 }
 
 // States returns every state.

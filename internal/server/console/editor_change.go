@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -18,6 +19,14 @@ type changeRequest struct {
 	Text     string                 `json:"text"`     // for apply
 	Audience membership.AudienceKey `json:"audience"` // for delete
 	Version  uint64                 `json:"version"`
+	Messages []messageEdit          `json:"messages"` // for apply
+}
+
+// messageEdit is an edit of a campaign's destination, with the version that its author saw.
+type messageEdit struct {
+	Name    string `json:"name"`
+	Text    string `json:"text"`
+	Version uint64 `json:"version"`
 }
 
 // changeResponse describes a stored change.
@@ -34,21 +43,46 @@ type conflictResponse struct {
 	Theirs  *definition `json:"theirs"` // null: deleted
 }
 
-// apply stores one audience as it was written.
+// apply stores one audience as it was written, and the edits of its messages: all of them, or none.
 func (con *Console) apply(w http.ResponseWriter, r *http.Request) {
 	var request changeRequest
 	if !readJSON(w, r, &request) {
 		return
 	}
-	documents, err := control.Kinds{}.Parse(map[string][]byte{"": []byte(request.Text)})
-	if err == nil && len(documents.Definitions) != 1 {
-		err = fmt.Errorf("%w: the text defines %d audiences, want exactly one", errInvalid, len(documents.Definitions))
-	}
+	change, err := con.parseEdit(&request)
 	if err != nil {
 		writeChangeError(w, err)
 		return
 	}
-	con.change(w, r, documents.Definitions[0].Audience, request.Version, &control.Request{Documents: documents})
+	con.change(w, r, change.Documents.Definitions[0].Audience, request.Version, change)
+}
+
+// parseEdit returns a request with one definition, and a destination with its expected version for each message.
+func (con *Console) parseEdit(edit *changeRequest) (*control.Request, error) {
+	var kinds control.Kinds
+	sources := map[string][]byte{"": []byte(edit.Text)}
+	versions := make(map[control.Ref]uint64)
+	for _, m := range edit.Messages {
+		ref := control.Ref{Kind: catalog.Kind, Name: m.Name}
+		sources[ref.String()], versions[ref] = []byte(m.Text), m.Version
+	}
+	if len(edit.Messages) > 0 {
+		kinds = con.node.Control().Kinds()
+	}
+	documents, err := kinds.Parse(sources)
+	if err != nil {
+		return nil, err
+	}
+	if len(documents.Definitions) != 1 {
+		return nil, fmt.Errorf("%w: the text defines %d audiences, want exactly one", errInvalid, len(documents.Definitions))
+	}
+	for _, doc := range documents.Resources {
+		ref := control.Ref{Kind: doc.Kind, Name: doc.Name}
+		if _, expected := versions[ref]; !expected {
+			return nil, fmt.Errorf("%w: %s is not one of the edited messages", errInvalid, ref)
+		}
+	}
+	return &control.Request{Documents: documents, Versions: versions}, nil
 }
 
 // remove deletes one audience.
@@ -61,12 +95,20 @@ func (con *Console) remove(w http.ResponseWriter, r *http.Request) {
 
 // change applies a request if the audience still has the version that its author saw.
 func (con *Console) change(w http.ResponseWriter, r *http.Request, key membership.AudienceKey, seen uint64, request *control.Request) {
-	request.Versions = map[control.Ref]uint64{control.RefOf(key): seen}
+	hasMessages := len(request.Versions) > 0
+	if !hasMessages {
+		request.Versions = make(map[control.Ref]uint64)
+	}
+	request.Versions[control.RefOf(key)] = seen
 	principal, _ := auth.PrincipalFrom(r.Context()) // set by the guard
 	plan, err := con.node.Control().Apply(r.Context(), control.ActorOf(principal), request)
 	if control.CodeOf(err) == control.CodeConflict {
 		var theirs *definition
-		if _, theirs, err = con.stored(r.Context(), key); err == nil {
+		_, theirs, err = con.stored(r.Context(), key)
+		if err == nil && hasMessages && theirs != nil && theirs.Version == seen {
+			err = control.Refusef(control.CodeConflict, "someone else changed a message of this campaign in the meantime; your change was not applied")
+		}
+		if err == nil {
 			writeJSON(w, http.StatusConflict, conflictResponse{"someone else changed this audience in the meantime; your change was not applied", theirs})
 			return
 		}

@@ -41,9 +41,9 @@ AGAINST ?= e60301b4
 # The settings of a release. Every package is compiled again for them.
 STATIC := CGO_ENABLED=0 GOFLAGS='$(GOFLAGS) -trimpath'
 # The race detector needs cgo.
-race race-all race-build $(if $(RACE),sim): export CGO_ENABLED := 1
+race race-engine race-all race-build $(if $(RACE),sim): export CGO_ENABLED := 1
 # Otherwise each test binary sleeps for a second before it exits.
-race: export GORACE := atexit_sleep_ms=0
+race race-engine: export GORACE := atexit_sleep_ms=0
 
 WEB := internal/server/web
 TEST := .ci/go-test
@@ -60,12 +60,16 @@ IMPURE = $(filter-out %/rules %/audience %/membership %/session %/partition %/dr
 # The packages whose own code or tests start goroutines or synchronize with them.
 CONCURRENT = $(shell $(GO) list -f '{{.ImportPath}} {{.Dir}}' $(IMPURE) | while read -r package dir; do \
 	if grep -qE '^\s+go |\.Go\b|AfterFunc|<-|"sync["/]' "$$dir"/*.go; then echo "$$package"; fi; done)
+# Those of them that events and messages pass. They need about half of the program's libraries.
+ENGINE = $(shell printf '%s\n' $(CONCURRENT) | grep -E '/usher/(actors|bus|cluster|internal/(destination|parallel|retry|server/feed|wire))(/|$$)')
 BENCHMARKED = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=bin --exclude-dir=node_modules --exclude-dir=sdks '^func Benchmark' .)))
 
 # The tests of package e2e that `make test` runs.
 SMOKE := '^Test(Readme|Kill)$$'
 # The tests of package e2e/sim that `make test` runs.
 SIM_SMOKE := '^Test(Simulation|Twin|Cases)$$'
+# The test that checks the simulation itself, by breaking each rule of the protocol.
+SIM_MUTANTS := '^TestEachRuleMatters$$'
 # Tests that repeat one path for many seeds, routes or roles. Only `make race-all` runs them with the race detector.
 REPETITIVE := '^Test(Campaigns|EveryRouteWith|RequireAuth|ForwardedIsNeverLocal)'
 # The tests of package e2e/sim that `make sim` leaves to `make properties`.
@@ -99,12 +103,12 @@ check: fmt-check $(GOLANGCI) ## lint and test the packages that differ from BASE
 test-all: test test-rest ## test and test-rest
 
 .PHONY: test-rest
-test-rest: ## linter, race detector, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
+test-rest: ## linter, race detector on the engine, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
 	@$(LANES) 'stage-e2e stage-static stage-clients stage-race stage-network'
 
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, more seeds, live alerts, all network faults, Kubernetes, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) test-binary 'compat | idle: sim' race-all alerts-live network kubernetes soak
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the soak test
+	@RELEASES=all SEEDS=1000 $(LANES) test-binary 'compat | idle: sim sim-mutants' race-all bench-once alerts-live network kubernetes soak
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
@@ -120,7 +124,7 @@ alerts-live: bin/prometheus bin/prometheus-node-exporter ## real faults under a 
 
 # The stages of test-rest. Each is also a job of .github/workflows/ci.yml, so it must work on a new clone.
 # A stage pairs suites that mostly wait with work that needs CPU.
-.PHONY: stage-e2e stage-static stage-clients stage-race stage-network
+.PHONY: stage-e2e stage-static stage-clients stage-race stage-network stage-long
 
 # This stage tests the program as it is released.
 stage-e2e:
@@ -135,10 +139,14 @@ stage-clients:
 		'browser | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: sim-rest race-build'
 
 stage-race:
-	@$(LANES) test-binary 'race | bench-once'
+	@$(LANES) race-engine
 
 stage-network:
 	@SCENARIO=Isolated $(LANES) test-binary network
+
+# Only GitHub, where stages run in parallel, has the time for this one. release-check covers it too.
+stage-long:
+	@$(LANES) test-binary 'race | bench-once sim-mutants'
 
 # Steps of `make test`.
 
@@ -168,7 +176,11 @@ lint: $(GOLANGCI) ## golangci-lint at the pinned version; includes go vet and fi
 
 .PHONY: sim-rest
 sim-rest: ## the other simulations and differential tests, and the property tests
-	GOGC=400 $(TEST) ./e2e/sim -- -skip $(SIM_SMOKE) -timeout 1h -links=$(SEEDS)
+	GOGC=400 $(TEST) ./e2e/sim -- -skip $(SIM_SMOKE)'|'$(SIM_MUTANTS) -timeout 1h -links=$(SEEDS)
+
+.PHONY: sim-mutants
+sim-mutants: ## that the simulation detects each broken protocol rule
+	GOGC=400 $(TEST) ./e2e/sim -- -run $(SIM_MUTANTS) -timeout 30m
 
 .PHONY: e2e e2e-root e2e-packages
 e2e: e2e-root e2e-packages ## the other tests with real binaries and servers: faults, failover, upgrades, a short chaos run
@@ -183,9 +195,13 @@ e2e-packages:
 race: ## the tests of concurrent packages with the race detector; needs a C compiler
 	@$(TEST) $(CONCURRENT) -- -race -skip $(REPETITIVE) -p 2 -parallel 4 -timeout 20m
 
+.PHONY: race-engine
+race-engine: ## the same for the actors, the bus, the cluster and the destinations
+	@$(TEST) $(ENGINE) -- -race -skip $(REPETITIVE) -p 2 -parallel 4 -timeout 20m
+
 .PHONY: race-build
 race-build:
-	@$(GO) list -race -export -deps -test $(CONCURRENT) >/dev/null
+	@$(GO) list -race -export -deps -test $(ENGINE) >/dev/null
 
 .PHONY: bench-once
 bench-once: ## one iteration of every benchmark, to see that each still works

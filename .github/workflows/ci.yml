@@ -12,7 +12,7 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: true
 
-# Together, the Linux jobs run the steps of .ci/run.
+# Together, the Linux jobs run the steps of .ci/run, and stage-long.
 jobs:
   test:
     runs-on: ubuntu-latest
@@ -29,7 +29,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [e2e, static, clients, race]
+        stage: [e2e, static, clients, race, long]
     runs-on: ubuntu-latest
     # The stages install Debian packages as root.
     container: golang:1.26-trixie

@@ -189,13 +189,34 @@ func celPlaced(d audience.Diagnostic, m *audience.Match) audience.Diagnostic {
 // expressions that an event could supply.
 func celRefusals(root ast.Expr) audience.Diagnostics {
 	var out audience.Diagnostics
-	results := resultObjects(nil, root)
+	allowed := append(resultObjects(nil, root), lookupTables(root)...)
 	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
-		if message := celRefusal(e); message != "" && !slices.Contains(results, e.ID()) {
+		if message := celRefusal(e); message != "" && !slices.Contains(allowed, e.ID()) {
 			out = append(out, audience.Diagnostic{Message: "where as a CEL expression: " + message})
 		}
 	}))
 	return out
+}
+
+// lookupTables returns the ids of the map literals with literal text keys that are indexed at once, such as a table
+// of exchange rates. The order of their keys cannot show.
+func lookupTables(root ast.Expr) (ids []int64) {
+	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
+		if e.Kind() != ast.CallKind || e.AsCall().FunctionName() != operators.Index {
+			return
+		}
+		if table := e.AsCall().Args()[0]; table.Kind() == ast.MapKind && hasQuotedNames(table.AsMap()) {
+			ids = append(ids, table.ID())
+		}
+	}))
+	return ids
+}
+
+func hasQuotedNames(m ast.MapExpr) bool {
+	return !slices.ContainsFunc(m.Entries(), func(entry ast.EntryExpr) bool {
+		key := entry.AsMapEntry().Key()
+		return key.Kind() != ast.LiteralKind || key.AsLiteral().Type() != types.StringType
+	})
 }
 
 // resultObjects appends the ids of the map literals with literal text keys that only become part of x's
@@ -204,10 +225,10 @@ func resultObjects(ids []int64, x ast.Expr) []int64 {
 	var parts []ast.Expr
 	switch x.Kind() {
 	case ast.MapKind:
+		if !hasQuotedNames(x.AsMap()) {
+			return ids
+		}
 		for _, entry := range x.AsMap().Entries() {
-			if key := entry.AsMapEntry().Key(); key.Kind() != ast.LiteralKind || key.AsLiteral().Type() != types.StringType {
-				return ids
-			}
 			parts = append(parts, entry.AsMapEntry().Value())
 		}
 		ids = append(ids, x.ID())
@@ -236,7 +257,7 @@ func celRefusal(e ast.Expr) string {
 		return "message literals such as " + audience.ClipWord(e.AsStruct().TypeName()) + " are not supported"
 	case ast.MapKind:
 		// Their keys would be iterated in random order.
-		return "map literals are not supported, except with quoted names in a formula's result: use a list with in"
+		return "map literals are not supported, except with quoted names in a formula's result or a lookup such as {'a': 1.0}[x]: use a list with in"
 	case ast.CallKind:
 	default:
 		return ""

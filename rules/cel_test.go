@@ -56,6 +56,8 @@ func TestCELRefusals(t *testing.T) {
 		{"timestamp(properties.x).getHours('Europe/London') == 1", "no time zone"},
 		{"timestamp('tomorrow') < timestamp(properties.x)", "invalid timestamp argument"},
 		{"{'a': 1}.exists(k, k == event)", "map literals are not supported"},
+		{"{'a': {'b': 1}}[event].exists(k, k == event)", "map literals are not supported"},
+		{"{event: 1}['a'] == 1", "map literals are not supported"},
 		{"google.protobuf.Struct{} == properties.x", "are not supported"},
 		{"[" + strings.Repeat("1,", 300) + "1].map(a, [" + strings.Repeat("1,", 300) + "1].map(b, a + b)).size() == 1", "the limit is 20000"},
 		{strings.Repeat("(", 300) + "true" + strings.Repeat(")", 300), "recursion"},

@@ -13,6 +13,9 @@ import (
 // currenciesMax bounds the currencies that a check tells apart.
 const currenciesMax = 8
 
+// conversionExample is a formula that gives an amount in euros.
+const conversionExample = "properties.total * {'EUR': 1.0, 'USD': 0.9}[properties.currency]"
+
 // currencyCheck counts the events of an aggregate of money by their property currency, as in the Segment spec.
 type currencyCheck struct {
 	of     *audience.Aggregate
@@ -106,7 +109,8 @@ func (s *Sightings) currencyFindings() (ds audience.Diagnostics) {
 		ds = append(ds, audience.Diagnostic{
 			Place:   c.of.Place,
 			Message: fmt.Sprintf("%s of %s mixes currencies, which are not converted: %s", amount, bare.Label(), strings.Join(currencies, ", ")),
-			Remedy:  "send the amount in one currency as another property, or select one currency with where",
+			Remedy: fmt.Sprintf("convert them at your own rates, as in %s: {formula: %q}, or select one currency with where",
+				c.of.Kind, conversionExample),
 		})
 	}
 	return ds

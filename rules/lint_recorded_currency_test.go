@@ -13,12 +13,16 @@ import (
 func TestMixedCurrencies(t *testing.T) {
 	t.Parallel()
 	const all = `2 in "EUR", 1 in "JPY"`
+	const goal = `when: {event: View}, goal: {event: Order, within: 1d, sum: {formula: "properties.total * %s"}}`
+	const rates = `{'EUR': 1.0, 'JPY': 0.006}[properties.currency]`
 	for fields, want := range map[string]string{
 		`when: {sum: total, of: Order, gte: 500}`:                                       all,
 		`when: {avg: orderValue, of: Order, gte: 500}`:                                  all,
 		`when: {sum: total, of: Order, where: {currency: {in: [EUR, JPY]}}, gte: 500}`:  `1 in "EUR", 1 in "JPY"`,
 		`when: {sum: {formula: "properties.total * 2.0"}, of: Order, gte: 500}`:         all,
 		`when: {event: View}, goal: {event: Order, within: 1d, sum: total}`:             all,
+		fmt.Sprintf(goal, "2.0"):                                                        all,
+		fmt.Sprintf(goal, rates):                                                        "",
 		`when: {sum: total, of: Order, where: {currency: EUR}, gte: 500}`:               "",
 		`when: {sum: total, of: Order, where: "properties.currency == 'JPY'", gte: 5}`:  "",
 		`when: {sum: total, of: Order, per: currency, gte: 500}`:                        "",

@@ -28,6 +28,7 @@ type measurement struct {
 	share    uint64 // of audience.BucketShares, held out
 	within   int64  // 0 without a goal
 	sum      *pathNode
+	formula  *celFormula // in place of sum
 
 	newEntriesOnly bool
 }
@@ -40,6 +41,11 @@ func (c *compiler) draftMeasurement(d *audience.Definition) {
 		m.within = int64(g.Within)
 		if g.Sum != "" {
 			m.sum = c.rs.paths.add(g.Sum)
+		}
+		if g.Formula != "" {
+			var refused audience.Diagnostics
+			m.formula, refused = c.cel.formula(g.Revenue())
+			c.refused = append(c.refused, refused...)
 		}
 		by := c.matcher(&g.Match)
 		by.goals = append(by.goals, m)
@@ -120,23 +126,41 @@ func (e *Evaluator) countGoals() {
 		}
 		for _, m := range by.goals {
 			t := e.state.measurement(m.id)
-			t.addGoals(m, goalEvent{e.position.at, e.revenue(m)})
+			t.addGoals(m, e.goalEvent(m))
 			e.state.putMeasurement(t)
 		}
 	}
 }
 
-func (e *Evaluator) revenue(m *measurement) float64 {
-	if m.sum == nil {
-		return 0
+// goalEvent returns what a measurement retains of the current event.
+func (e *Evaluator) goalEvent(m *measurement) goalEvent {
+	g := goalEvent{at: e.position.at}
+	switch {
+	case m.sum != nil:
+		g.revenue, _ = revenueOf(e.eventValue(m.sum.slot))
+	case m.formula != nil:
+		result, _ := m.formula.result(&e.cel) // missing after any failure
+		var whole bool
+		g.revenue, whole = revenueOf(&result)
+		if !whole {
+			g.failures = 1
+		}
 	}
+	return g
+}
+
+// revenueOf adds up the numbers of a value. whole is false if the value is missing, or a part of it was skipped.
+func revenueOf(v *value) (revenue float64, whole bool) {
 	var total decimal
-	e.eventValue(m.sum.slot).each(func(member *value) {
+	whole = v.kind != missingValue
+	v.each(func(member *value) {
 		if x, ok := member.asNumber(); ok && math.Abs(x) <= revenueMax {
 			total = total.plus(decimalOf(x))
+		} else {
+			whole = false
 		}
 	})
-	return total.over(1)
+	return total.over(1), whole
 }
 
 // Enrollment is one user's part in a measurement.
@@ -147,6 +171,8 @@ type Enrollment struct {
 	Mixed     bool    `json:"mixed,omitempty"`
 	Converted bool    `json:"converted"`
 	Revenue   float64 `json:"revenue"`
+	// FormulaFailures counts the conversions for which the goal's formula gave no amount. Revenue lacks them.
+	FormulaFailures int `json:"formulaFailures,omitempty"`
 	// Reached says that a treated user had an entry that a trigger sends, before their goal window
 	// closed, and Unreached that they had none. Enrollments of evaluation 16 did not record it.
 	Reached   bool `json:"reached,omitempty"`
@@ -164,6 +190,7 @@ func (s *State) Enrollment(id uint64, within audience.Millis) (Enrollment, bool)
 	for _, g := range t.goals {
 		if t.converts(g, int64(within)) {
 			out.Converted = true
+			out.FormulaFailures += g.failures
 			revenue = revenue.plus(decimalOf(g.revenue))
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // goalsMax bounds the goal events that a user retains per measurement.
@@ -20,8 +22,13 @@ type measurementState struct {
 }
 
 type goalEvent struct {
-	at      int64 // event time
-	revenue float64
+	at       int64 // event time
+	revenue  float64
+	failures int // of the goal's formula; more than one once events have been added up
+}
+
+func (g goalEvent) compare(other goalEvent) int {
+	return cmp.Or(cmp.Compare(g.at, other.at), cmp.Compare(g.revenue, other.revenue), cmp.Compare(g.failures, other.failures))
 }
 
 func (s *State) allMeasurements() []measurementState {
@@ -68,12 +75,13 @@ func (e *Evaluator) MeasurementTouched() bool { return e.state.measurements != e
 // window. If all are inside, the newest two become one, which keeps the user's result.
 func (t *measurementState) addGoals(m *measurement, more ...goalEvent) {
 	goals := slices.Concat(t.goals, more)
-	slices.SortFunc(goals, func(a, b goalEvent) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.revenue, b.revenue)) })
+	slices.SortFunc(goals, goalEvent.compare)
 	for len(goals) > goalsMax {
 		i := slices.IndexFunc(goals, func(g goalEvent) bool { return !t.converts(g, m.within) })
 		if i < 0 {
 			i = len(goals) - 1
 			goals[i-1].revenue = decimalOf(goals[i-1].revenue).plus(decimalOf(goals[i].revenue)).over(1)
+			goals[i-1].failures += goals[i].failures
 		}
 		goals = slices.Delete(goals, i, i+1)
 	}
@@ -151,10 +159,23 @@ func (s *State) expireMeasurements(rs *RuleSet) {
 // adds one.
 const measurementFields = 5
 
+// A stored goal event is the pair of its time and revenue. If it has failures, the pair of failuresMark and their
+// count follows.
+const failuresMark = membership.Never
+
+// goalPairs returns how many pairs the stored goal events take.
+func (t *measurementState) goalPairs() int {
+	pairs := len(t.goals)
+	for _, g := range t.goals {
+		pairs += min(g.failures, 1)
+	}
+	return pairs
+}
+
 func (s *State) writeMeasurements(w *SnapshotWriter) {
 	w.List(len(s.allMeasurements()))
 	for _, t := range s.allMeasurements() {
-		w.List(measurementFields + int(min(t.reach, 1)) + 2*len(t.goals))
+		w.List(measurementFields + int(min(t.reach, 1)) + 2*t.goalPairs())
 		w.Uint(t.id)
 		w.Int(t.at)
 		w.Uint(uint64(t.rank))
@@ -165,6 +186,10 @@ func (s *State) writeMeasurements(w *SnapshotWriter) {
 		for _, g := range t.goals {
 			w.Int(g.at)
 			w.Uint(math.Float64bits(g.revenue))
+			if g.failures > 0 {
+				w.Int(failuresMark)
+				w.Int(int64(g.failures))
+			}
 		}
 	}
 }
@@ -216,11 +241,7 @@ func (s *State) readMeasurements(r *SnapshotReader) {
 			r.Fail("a measurement is malformed or out of order")
 		}
 		for range fields / 2 {
-			g := goalEvent{r.instant(), math.Float64frombits(r.Uint())}
-			if math.IsNaN(g.revenue) || math.IsInf(g.revenue, 0) {
-				r.Fail("a revenue that is not a number")
-			}
-			t.goals = append(t.goals, g)
+			t.readGoalPair(r)
 		}
 		if r.err != nil {
 			return
@@ -230,6 +251,22 @@ func (s *State) readMeasurements(r *SnapshotReader) {
 	if len(all) > 0 {
 		s.measurements = &all
 	}
+}
+
+func (t *measurementState) readGoalPair(r *SnapshotReader) {
+	at := r.Int()
+	if at == failuresMark && len(t.goals) > 0 {
+		t.goals[len(t.goals)-1].failures = int(r.Count(math.MaxInt))
+		return
+	}
+	g := goalEvent{at: at, revenue: math.Float64frombits(r.Uint())}
+	if at > membership.TimeMax {
+		r.Fail("invalid time %d", at)
+	}
+	if math.IsNaN(g.revenue) || math.IsInf(g.revenue, 0) {
+		r.Fail("a revenue that is not a number")
+	}
+	t.goals = append(t.goals, g)
 }
 
 // checkMeasurements fails for a snapshot's measurement that its rule set does not have. A transfer

@@ -225,6 +225,25 @@ func TestManyGoalEventsKeepTheirTotal(t *testing.T) {
 	}
 }
 
+func TestGoalFormulaCountsItsFailures(t *testing.T) {
+	t.Parallel()
+	const goal = `goal: {event: Bought, within: 1d, sum: {formula: "properties.total * {'EUR': 1.0, 'USD': 0.07}[properties.currency]"}}`
+	r := newTrialRun(t, offerRule+goal)
+	r.send(`{"userId":"u","event":"Bought"}`) // before the window
+	r.send(`{"userId":"u","event":"Viewed"}`)
+	for range 20 { // more than a user retains one by one
+		for _, properties := range []string{
+			`"total":0.1,"currency":"EUR"`, `"total":100,"currency":"USD"`, `"total":0,"currency":"EUR"`,
+			`"total":5,"currency":"JPY"`, `"total":5`, `"total":"free","currency":"EUR"`, `"total":1e300,"currency":"EUR"`,
+		} {
+			r.send(`{"userId":"u","event":"Bought","properties":{%s}}`, properties)
+		}
+	}
+	if got := r.enrollment("u"); !got.Converted || got.Revenue != 142 || got.FormulaFailures != 80 {
+		t.Errorf("got %+v, want the revenue 142 and 80 failures", got)
+	}
+}
+
 func TestExistingMembersAndNewEntries(t *testing.T) {
 	t.Parallel()
 	const users, day = 40, 24 * 60 * 60 * 1000

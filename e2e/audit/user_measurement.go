@@ -214,10 +214,11 @@ func (k *keyAudit) enrollments(rules *ruleSet, anyResult bool) (out []Enrollment
 }
 
 func revenue(e *entry, g *audience.Goal) (total float64) {
-	if g.Sum == "" {
+	sum := g.Revenue()
+	if sum == nil {
 		return 0
 	}
-	for _, member := range members(e.field(g.Sum)) {
+	for _, member := range members(e.source(sum)) {
 		if n, isNumber := number(member); isNumber && math.Abs(n) <= 1e15 {
 			total += n
 		}

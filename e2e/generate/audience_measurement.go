@@ -47,7 +47,10 @@ func (m *Measurements) draw() (settings measured) {
 		settings.holdout = &audience.Holdout{Percent: pick(m.Source, 10, 33.33, 50, 50), Salt: pick(m.Source, "", "", "again"), NewEntriesOnly: m.chance(40)}
 	}
 	if m.chance(70) {
-		settings.goal = &audience.Goal{Match: m.match(), Within: m.duration(), Sum: pick(m.Source, "", "price", "price")}
+		settings.goal = &audience.Goal{Match: m.match(), Within: m.duration(), Sum: pick(m.Source, "", "price", "price", "formula")}
+		if settings.goal.Sum == "formula" { // it fails without a price
+			settings.goal.Sum, settings.goal.Formula = "", "properties.price * 0.07"
+		}
 	}
 	return settings
 }

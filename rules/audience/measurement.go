@@ -30,7 +30,22 @@ func (h *Holdout) Share() int {
 type Goal struct {
 	Match  Match
 	Within Millis
-	Sum    string // the path of the revenue; empty for none
+	Sum    string // the path of the revenue; empty for none, and with a formula
+
+	// Formula is a CEL expression for the revenue, in place of Sum. It is located as an [Aggregate]'s is.
+	Formula                string
+	FormulaAt, FormulaText Place
+}
+
+// Revenue returns the sum over the goal's events, or nil if the goal has none.
+func (g *Goal) Revenue() *Aggregate {
+	if g.Sum == "" && g.Formula == "" {
+		return nil
+	}
+	return &Aggregate{
+		Place: g.Match.Place, Kind: Sum, Match: g.Match, Within: Window{Lifetime: true},
+		Property: g.Sum, Formula: g.Formula, FormulaAt: g.FormulaAt, FormulaText: g.FormulaText,
+	}
 }
 
 // Measured reports whether the audience enrolls its users in a measurement.
@@ -58,17 +73,19 @@ func (d *Definition) canonicalMeasurement(out *canonicalObject, f canonicalForm)
 	if g := d.Goal; g != nil {
 		members := f.match(&g.Match)
 		members.set("within", canonicalText(g.Within))
-		canonicalSet(&members, "sum", g.Sum)
+		if revenue := g.Revenue(); revenue != nil {
+			members.set("sum", revenue.canonicalSource())
+		}
 		out.set("goal", members.text())
 	}
 }
 
 // condition returns a condition over the goal's events, for checks that walk conditions.
 func (g *Goal) condition() Condition {
-	if g.Sum == "" {
-		return &Count{Place: g.Match.Place, Match: g.Match, Within: Window{Lifetime: true}}
+	if revenue := g.Revenue(); revenue != nil {
+		return revenue
 	}
-	return &Aggregate{Place: g.Match.Place, Kind: Sum, Property: g.Sum, Match: g.Match, Within: Window{Lifetime: true}}
+	return &Count{Place: g.Match.Place, Match: g.Match, Within: Window{Lifetime: true}}
 }
 
 func (p *parser) holdout(n *parserNode) *Holdout {
@@ -103,7 +120,12 @@ func (p *parser) goal(n *parserNode) *Goal {
 	g := &Goal{Match: p.match(words[0], m, nil)}
 	p.needs(m, "goal", "within")
 	g.Within = p.duration(m.get("within"), "within")
-	g.Sum = p.path(m.get("sum"), "sum")
+	if sum := m.get("sum"); sum != nil {
+		revenue := &Aggregate{Kind: Sum}
+		p.aggregated(revenue, sum)
+		g.Sum, g.Formula = revenue.Property, revenue.Formula
+		g.FormulaAt, g.FormulaText = revenue.FormulaAt, revenue.FormulaText
+	}
 	return g
 }
 
@@ -111,7 +133,9 @@ func (p *parser) goal(n *parserNode) *Goal {
 func (l *linter) measurement(d *Definition) {
 	if g := d.Goal; g != nil {
 		l.match(&g.Match)
-		if g.Sum != "" {
+		if _, arithmetic := arithmeticPath(g.Sum); arithmetic || g.Formula != "" {
+			l.source(g.Revenue())
+		} else if g.Sum != "" {
 			l.path(g.Match.Place, g.Sum)
 		}
 	}
@@ -191,6 +215,6 @@ func schemaHoldout() schema {
 }
 
 func schemaGoal() schema {
-	properties := schemaEvents(schema{"where": schemaRef("where"), "within": schemaRef("duration"), "sum": schemaRef("path")})
+	properties := schemaEvents(schema{"where": schemaRef("where"), "within": schemaRef("duration"), "sum": schemaAggregated()})
 	return schemaOne(schemaMapping("", properties, "within"), eventWords())
 }

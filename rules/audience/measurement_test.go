@@ -14,6 +14,7 @@ func TestInvalidMeasurementsAreRefused(t *testing.T) {
 		"holdout: 10", "holdout: {}", "holdout: {percent: 0}", "holdout: {percent: 100}", "holdout: {percent: 10.001}", `holdout: {percent: "10%"}`,
 		"holdout: {percent: 10, seed: x}", "goal: B", "goal: {event: B}", "goal: {within: 1d}", "goal: {event: B, page: C, within: 1d}",
 		"goal: {event: B, within: lifetime}", "goal: {event: B, within: 0}", "goal: {event: B, within: 1d, count: 2}", "goal: {event: B, within: 1d, sum: a..b}",
+		"goal: {event: B, within: 1d, sum: {}}", "goal: {event: B, within: 1d, sum: {formula: ' '}}", "goal: {event: B, within: 1d, sum: {path: a}}",
 		"tests: [{held_out: true, timeline: [], expect: []}]", "tests: [{timeline: [], expect: [{at: 0, converted: true}]}]",
 	} {
 		_, err := Parse("", []byte(measuredHead+line))
@@ -51,6 +52,21 @@ func TestMeasurementIdentity(t *testing.T) {
 	for _, d := range []*Definition{d, mustParseMeasured(t, text), mustParseMeasured(t, string(d.Canonical()))} {
 		if got := d.Measurement(); got != want {
 			t.Errorf("got %s", got)
+		}
+	}
+}
+
+func TestGoalFormulaIsPartOfTheIdentity(t *testing.T) {
+	t.Parallel()
+	const want = `{"audience":"a","goal":{"event":["B"],"sum":{"formula":"properties.total / 100.0"},"within":"86400000ms"}}`
+	d := mustParseMeasured(t, measuredHead+"goal: {event: B, within: 24h, sum: {formula: properties.total / 100.0}}")
+	text, err := d.YAML()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range []*Definition{d, mustParseMeasured(t, text), mustParseMeasured(t, string(d.Canonical()))} {
+		if got := d.Measurement(); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

@@ -9460,6 +9460,11 @@ paths:
           required: true
           schema:
             type: string
+        - description: Resume after this event, unless the header names one.
+          in: query
+          name: lastEventId
+          schema:
+            type: string
         - description: Resume after this event.
           in: header
           name: Last-Event-ID

@@ -87,8 +87,14 @@ func (s *site) token(id string, want int) string {
 // listen opens a stream; its status is wanted.
 func (s *site) listen(token, last string, want int) *page {
 	s.t.Helper()
+	return s.listenWith(url.Values{"token": {token}}, last, want)
+}
+
+// listenWith is listen for any query.
+func (s *site) listenWith(query url.Values, last string, want int) *page {
+	s.t.Helper()
 	ctx, cancel := context.WithCancel(s.t.Context())
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"/v1/me/stream?token="+url.QueryEscape(token), nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"/v1/me/stream?"+query.Encode(), nil)
 	if err != nil {
 		s.t.Fatal(err)
 	}

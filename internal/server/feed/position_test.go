@@ -2,6 +2,7 @@ package feed_test
 
 import (
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -41,6 +42,23 @@ func TestResumeFromUnknownEventID(t *testing.T) {
 	for _, p := range pages {
 		p.want("exited", "cart")
 	}
+}
+
+// TestResumeFromQuery: a restored page names its last event in the URL, and a reconnection's header overrides it.
+func TestResumeFromQuery(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	token := s.token(somebody, http.StatusOK)
+	p := s.listen(token, "", http.StatusOK)
+	p.next()
+	s.track("Product Added", "", somebody)
+	query := url.Values{"token": {token}, "lastEventId": {p.want("entered", "cart").id}}
+	s.track("Order Completed", "", somebody)
+	exit := p.want("exited", "cart").id
+	s.track("Product Added", "", somebody)
+
+	s.listenWith(query, "", http.StatusOK).want("exited", "cart")
+	s.listenWith(query, exit, http.StatusOK).want("entered", "cart")
 }
 
 // TestOpenStreamAfterRewind replaces the transition stream under a connected

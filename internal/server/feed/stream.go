@@ -2,6 +2,7 @@ package feed
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	_ "embed" // of the script
 	"encoding/json"
@@ -93,14 +94,16 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 		refuse(w, fmt.Errorf("%w: %w", ErrToken, err))
 		return
 	}
-	s := &stream{feed: f, valid: site.Valid, visitor: v, user: token, lastHeartbeat: time.Now(), resumed: r.Header.Get("Last-Event-ID") != ""}
+	// A new EventSource can name an event only in its URL. When it reconnects, its header names a later one.
+	lastEventID := cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("lastEventId"))
+	s := &stream{feed: f, valid: site.Valid, visitor: v, user: token, lastHeartbeat: time.Now(), resumed: lastEventID != ""}
 	h, err := f.join(s)
 	if err != nil {
 		refuse(w, err)
 		return
 	}
 	var shared *response
-	if err = s.begin(r.Context(), r.Header.Get("Last-Event-ID")); err == nil {
+	if err = s.begin(r.Context(), lastEventID); err == nil {
 		shared, err = s.hijack(r.Context(), h, w)
 	}
 	if err != nil {

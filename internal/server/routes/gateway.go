@@ -120,6 +120,7 @@ func (d gatewayDocument) addBrowser() {
 	stream.Description = "Server-sent events: `memberships`, then `entered`, `exited` and `attributes`. See docs/browser.md."
 	stream.Parameters = []*huma.Param{
 		{Name: "token", In: "query", Required: true, Schema: textSchema(), Description: "From `/v1/me/token`, or signed by your backend."},
+		{Name: "lastEventId", In: "query", Schema: textSchema(), Description: "Resume after this event, unless the header names one."},
 		{Name: "Last-Event-ID", In: "header", Schema: textSchema(), Description: "Resume after this event."},
 	}
 

@@ -225,7 +225,7 @@ func TestScriptIsSmall(t *testing.T) {
 	t.Parallel()
 	w := httptest.NewRecorder()
 	new(feed.Feed).ServeScript(w, nil)
-	if size := w.Body.Len(); size == 0 || size >= 5200 {
-		t.Errorf("usher.js has %d bytes, want fewer than 5,200", size)
+	if size := w.Body.Len(); size == 0 || size >= 6300 {
+		t.Errorf("usher.js has %d bytes, want fewer than 6,300", size)
 	}
 }

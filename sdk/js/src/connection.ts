@@ -1,5 +1,7 @@
 // The browser client. Every page with usher.js downloads this file, so it is written for size.
 
+import { claims } from './claims.js'
+import { isOpen, type Life, openChannel } from './life.js'
 import type { ConnectOptions, Part, Status, Transition, Usher, Value } from './types.js'
 
 type Callback = (...args: never[]) => void
@@ -13,7 +15,7 @@ interface Segment {
   on?(event: string, listener: (argument?: unknown) => void): void
 }
 
-declare const window: Window & { analytics?: object; rudderanalytics?: object; BroadcastChannel?: unknown }
+declare const window: Window & { analytics?: object; rudderanalytics?: object }
 
 /** What the npm package adds to `usher.js`. */
 export interface Host {
@@ -21,14 +23,15 @@ export interface Host {
   paused?(): boolean
   onChange?(replaced?: Part): void // without a part, the status changed
   onSignOut?(): void
+  onTokenRequest?(request: Promise<string>): void
 }
 
 /** How long the visitor's state waits for the user's at a sign-in, in milliseconds. */
 const mergeWait = 5000
 
 /** Returns a client that waits for `connect`, and a host's controls. `base` ends in /v1; `query` has the write key. */
-export function createConnection(base: string, query: string, host: Host = {}) {
-  const otherTabs: Partial<BroadcastChannel> = window.BroadcastChannel ? new BroadcastChannel('usher' + query) : {}
+export function createConnection(base: string, query: string, life: Life, host: Host = {}) {
+  const otherTabs = openChannel('usher' + query, followLogout)
   const members = new Map<string, Transition>()
   let values = new Map<string, Value | undefined>() // public attributes
   let listeners: [type: string, pattern: string, listener: Callback][] = []
@@ -37,6 +40,8 @@ export function createConnection(base: string, query: string, host: Host = {}) {
   let source: EventSource | undefined
   let sourceId: string | undefined // set while the stream is anonymous
   let shownUser: string | undefined // the signed-in user whose memberships are in members
+  let position: { id?: string; user?: string; eventId: string } | undefined // the last event that was applied, and whose
+  let cachedFor: string | undefined // Segment's stored user when the page was left
   let hooked: Segment | undefined
   let lastUser: string | undefined
   let timer: ReturnType<typeof setTimeout> | undefined
@@ -132,7 +137,7 @@ export function createConnection(base: string, query: string, host: Host = {}) {
   }
 
   function clear() {
-    merge = shownUser = undefined
+    merge = shownUser = position = undefined
     replaceValues({})
     replaceMembers([], 'reset')
   }
@@ -144,9 +149,10 @@ export function createConnection(base: string, query: string, host: Host = {}) {
 
   function listen(token: string, id?: string) {
     close()
-    const stream = (source = new EventSource(`${base}/me/stream${query}&token=${encodeURIComponent(token)}`))
+    const user = id ? undefined : claims(token).sub
+    const after = position && position.id === id && position.user === user ? `&lastEventId=${position.eventId}` : ''
+    const stream = (source = new EventSource(`${base}/me/stream${query}&token=${encodeURIComponent(token)}${after}`))
     sourceId = id
-    const user = id ? undefined : subject(token)
     let opened = false
     stream.onopen = () => (opened = true)
     for (const type of ['memberships', 'entered', 'exited', 'attributes']) {
@@ -158,6 +164,7 @@ export function createConnection(base: string, query: string, host: Host = {}) {
         else if (shownUser !== user) endMerge()
         if (source !== stream) return // a listener signed out
         shownUser = user
+        if (type !== 'attributes') position = { id, user, eventId: event.lastEventId }
         if (type === 'memberships') replaceMembers(data, 'resync')
         else if (type === 'attributes') replaceValues(data.attributes)
         else apply(data)
@@ -193,7 +200,7 @@ export function createConnection(base: string, query: string, host: Host = {}) {
   }
 
   // Returns '' if nobody is signed in, and throws if the token endpoint failed.
-  async function userToken(started: number) {
+  async function userToken(started = generation) {
     let token: unknown = signedOut ? '' : options.token
     try {
       if (isFunction(token)) token = token()
@@ -212,8 +219,11 @@ export function createConnection(base: string, query: string, host: Host = {}) {
     clearTimeout(timer)
     const started = ++generation
     if (host.paused?.()) return report('no_consent')
+    if (!isOpen(life.phase)) return
     try {
-      const token = await userToken(started)
+      const requested = userToken()
+      host.onTokenRequest?.(requested)
+      const token = await requested
       if (started !== generation) return
       if (/^[\w-]+\.[\w-]+\.[\w=-]+$/.test(token)) return listen(token)
       if (shownUser) clear()
@@ -270,20 +280,12 @@ export function createConnection(base: string, query: string, host: Host = {}) {
     sdk.on('identify', followSdk)
   }
 
-  function subject(token: unknown) {
-    try {
-      return String(JSON.parse(atob((token as string).split('.')[1]!.replace(/-/g, '+').replace(/_/g, '/'))).sub)
-    } catch {
-      // There is no fixed token.
-    }
-  }
-
   function followSdk(identified?: unknown) {
     const [before, now] = [lastUser, (lastUser = userId())]
     if ((before === undefined && !identified) || now === undefined) return
     // A change of the host's IDs that the poll finds was made by another tab, which must not be signed out.
     const leave = identified || hasSdk() ? reset : signOut
-    if (before && before !== now && subject(options.token) !== now) leave()
+    if (before && before !== now && claims(options.token).sub !== now) leave()
     // The poll may have seen the new user before the SDK announced it.
     const signedIn = now && (before !== now || (identified && (signedOut || !shownUser)))
     if (signedIn) signedOut = false
@@ -301,8 +303,45 @@ export function createConnection(base: string, query: string, host: Host = {}) {
 
   function reset() {
     lastUser = userId()
-    otherTabs.postMessage?.(0)
+    otherTabs?.postMessage(0)
     signOut()
+  }
+
+  // Another page has signed the user out.
+  function followLogout() {
+    if (!hasSdk()) lastUser = '' // the next user may have signed in already
+    signOut()
+  }
+
+  // Returns the user that Segment's SDK shares between pages, as JSON text, or '' if there is none.
+  function storedUser() {
+    try {
+      const text = hooked && !host.paused?.() && localStorage.getItem('ajs_user_id')
+      if (text && text[0] === '"') return text
+    } catch {
+      // The browser refuses storage.
+    }
+    return ''
+  }
+
+  // A browser keeps the stream of a cached page open, and over HTTP/1.1 it has only six connections to the gateway.
+  function suspend() {
+    generation++
+    clearTimeout(timer)
+    close()
+    cachedFor = storedUser()
+  }
+
+  // A cached page gets no messages, so it looks for a logout or a sign-in before it connects.
+  function resume() {
+    const now = storedUser()
+    if (cachedFor !== undefined && cachedFor !== now) {
+      lastUser = ''
+      if (cachedFor) signOut()
+      signedOut = !now
+    }
+    if (!hooked) followSdk()
+    restart()
   }
 
   const usher: Usher = {
@@ -331,10 +370,10 @@ export function createConnection(base: string, query: string, host: Host = {}) {
     reset,
   }
 
-  otherTabs.onmessage = () => {
-    if (!hasSdk()) lastUser = '' // the next user may have signed in already
-    signOut()
-  }
+  life.on((before) => {
+    if (life.phase === 'cached') suspend()
+    else if (!isOpen(before)) resume()
+  })
   // Another tab may log out before it has hooked the SDK, or without this script. Segment stores the ID as JSON text.
   addEventListener(
     'storage',
@@ -346,5 +385,5 @@ export function createConnection(base: string, query: string, host: Host = {}) {
     if (!hooked || lastUser === undefined) followSdk()
     if (source?.readyState === 1) reportOpen()
   }, 1000)
-  return { usher, hasSdk, followSdk, restart, clear, warn }
+  return { usher, hasSdk, followSdk, followLogout, userToken, restart, clear, warn }
 }

@@ -1,9 +1,13 @@
 // The entry point of /v1/plugin.js, which copies the events of Segment's or RudderStack's SDK to its gateway.
 
+import { followLife } from './life.js'
 import { createQueue } from './queue.js'
 
 const script = new URL((document.currentScript as HTMLScriptElement).src)
-const queue = createQueue(new URL('batch' + script.search, script).href)
+const life = followLife()
+// The events of a prerendered page happen when the visitor opens it. The queue holds them until then.
+life.on((before) => before === 'prerendered' && queue.update((event) => ({ ...event, timestamp: new Date() })))
+const queue = createQueue(new URL('batch' + script.search, script).href, life)
 
 let analytics: { user(): { id(): unknown; anonymousId(): unknown } }
 const segment: Record<string, unknown> = {

@@ -1,12 +1,21 @@
+import { isOpen, type Life } from './life.js'
+
+/** An event in the gateway's format. */
+export type Call = { type?: string; userId?: string; anonymousId?: string; context?: object; [field: string]: unknown }
+
 export const queueMax = 1000 // events; the oldest are discarded
 const batchBytesMax = 30000 // browsers allow a page 64 KiB of keepalive requests, which other SDKs share
 const timeout = 15000
 
-/** Returns a queue that sends events to a gateway's /v1/batch, in order, and retries while the page is open. */
-export function createQueue(endpoint: string) {
+const parse = (event: string): Call => JSON.parse(event)
+
+/**
+ * Returns a queue that sends events to a gateway's /v1/batch, in order, and retries while the page is open. Each attempt
+ * waits for the result of `prepare`, except the beacons of a page that is hidden or left.
+ */
+export function createQueue(endpoint: string, life: Life, prepare?: (events: Call[]) => Promise<void> | undefined) {
   let queue: string[] = [] // events as JSON text, not yet acknowledged
   let sending = false
-  let leaving = false
 
   const body = (events: string[]) => `{"batch":[${events.join(',')}],"sentAt":"${new Date().toISOString()}"}`
 
@@ -34,11 +43,17 @@ export function createQueue(endpoint: string) {
     }
   }
 
+  const canSend = () => queue.length > 0 && isOpen(life.phase)
+
   async function drain() {
+    if (sending) return
     sending = true
     let failures = 0
-    while (queue.length > 0) {
+    while (canSend()) {
       queue = queue.slice(-queueMax)
+      const preparing = prepare?.(nextBatch().map(parse))
+      if (preparing) await preparing
+      if (!canSend()) break
       const source = queue // clear() may replace it during the request
       const events = nextBatch()
       const retryAfter = await post(events)
@@ -55,26 +70,27 @@ export function createQueue(endpoint: string) {
 
   // A closing page cancels its requests, and a phone may end a hidden one without notice. The events stay queued in
   // case it comes back: Usher deduplicates them.
-  const flush = () => !leaving && queue.length > 0 && navigator.sendBeacon(endpoint, body(nextBatch()))
-  addEventListener('visibilitychange', () => document.hidden && flush())
-  addEventListener('pageshow', () => (leaving = false))
-  addEventListener('pagehide', () => {
-    flush()
-    leaving = true
+  life.on((before) => {
+    if (!isOpen(before)) drain()
+    else if (life.phase !== 'visible' && queue.length > 0) navigator.sendBeacon(endpoint, body(nextBatch()))
   })
 
   return {
-    /** Empties the queue, and returns its events as JSON text. */
+    /** Empties the queue, and returns its events. */
     clear() {
       const unsent = queue
       queue = []
-      return unsent
+      return unsent.map(parse)
+    },
+    /** Replaces each queued event with the result of a function. */
+    update(change: (event: Call) => Call) {
+      queue.forEach((event, i) => (queue[i] = JSON.stringify(change(parse(event)))))
     },
     add(event: object) {
       const text = JSON.stringify({ ...event, sentAt: undefined, writeKey: undefined })
       queue.push(text)
-      if (leaving) navigator.sendBeacon(endpoint, body([text]))
-      else if (!sending) drain()
+      if (life.phase === 'cached') navigator.sendBeacon(endpoint, body([text]))
+      else drain()
     },
   }
 }

@@ -2,6 +2,7 @@
 
 import { createConnection } from './connection.js'
 import type {} from './global.js'
+import { followLife } from './life.js'
 
 const [, base, query] = (document.currentScript as HTMLScriptElement).src.match(/(.*\/v1)\/usher\.js(\?.*)/)!
-;(window.usher = createConnection(base!, query!).usher).connect()
+;(window.usher = createConnection(base!, query!, followLife()).usher).connect()

@@ -1,75 +1,97 @@
 import { createConnection, type Host } from './connection.js'
-import { createQueue, queueMax } from './queue.js'
+import { createCookie, type Ids } from './cookie.js'
+import { createCredential } from './credential.js'
+import { followLife, isOpen, openChannel, type Phase } from './life.js'
+import { type Call, createQueue, queueMax } from './queue.js'
 import type { ClientOptions, Tracker } from './types.js'
 
-type Call = { type: string; userId?: string; [field: string]: unknown }
-type Ids = { anonymousId?: string; userId?: string }
-type Options = Pick<ClientOptions, 'waitForConsent' | 'withdrawn'>
+type Options = Pick<ClientOptions, 'waitForConsent' | 'withdrawn' | 'renewCookie'>
 
 // crypto.randomUUID exists only on HTTPS pages.
 const hexDigit = () => (crypto.getRandomValues(new Uint8Array(1))[0]! % 16).toString(16)
 const uuid = () => 'xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx'.replace(/x/g, hexDigit)
 
-/** Returns a connection that also sends events, and keeps the visitor's IDs on pages without an event SDK. */
-export function createTracker(base: string, query: string, { waitForConsent, withdrawn }: Options, host: Host) {
-  const queue = createQueue(`${base}/batch${query}`)
-  let granted = waitForConsent ? undefined : true // undefined until the visitor decides
+/** Adds a copy of a call to a list, because the page may change the call's objects while it waits. */
+function hold(list: Call[], call: Call) {
+  if (list.length < queueMax) list.push(JSON.parse(JSON.stringify(call)))
+}
+
+/**
+ * Returns a connection that also sends events, and keeps the visitor's IDs on pages without an event SDK.
+ *
+ * The site's pages share only the cookie. Open and prerendered pages hear of a withdrawal or a logout in a message. A
+ * page that was not open also compares the cookie with the one that it last saw, before it sends or writes anything: a
+ * deleted cookie means a withdrawal, and another anonymous ID a logout. An open page concludes nothing from a missing
+ * cookie, which may have expired.
+ */
+export function createTracker(base: string, query: string, options: Options, host: Host) {
+  const life = followLife()
+  life.on(changePhase) // before the queue and the stream resume
+  const cookie = createCookie(options.renewCookie)
+  const credential = createCredential(
+    async (): Promise<string> => (granted && isOpen(life.phase) ? connection.userToken() : ''),
+    () => queue.update(credential.sign),
+  )
+  const queue = createQueue(`${base}/batch${query}`, life, credential.prepare)
+  let granted = options.waitForConsent ? undefined : true // undefined until the visitor decides
   let consentManagement: object | undefined
   let held: Call[] = [] // calls that wait for that decision
+  const unseen: Call[] = [] // calls that wait for the activation of a prerendered page
+  let outdated = false // the user has changed since the page was prerendered
   let refuser: Ids = {} // who has refused tracking; only in memory, to address their withdrawals
-  let fallback = '' // the cookie, if the browser refuses it
-  const connection = createConnection(base, query, {
+  const reduced = new WeakSet<Call>() // the calls whose withdrawals have been sent
+  let seen: Ids = {} // the cookie as the page last saw it; up to date only while the page is not open
+  let createdId: string | undefined // the anonymous ID that this page made up
+  let otherPages: BroadcastChannel | undefined // carries withdrawals
+  const connection = createConnection(base, query, life, {
     ...host,
-    ids: { getAnonymousId: () => readIds().anonymousId, getUserId: () => readIds().userId },
+    ids: { getAnonymousId: () => cookie.read().anonymousId, getUserId: () => cookie.read().userId },
     paused: () => !granted,
+    onTokenRequest: credential.follow,
     onSignOut() {
-      held = []
+      discardHeld()
       refuser = {}
+      outdated = true
+      credential.forget()
+      cookie.renewal.cancel()
     },
   })
   const signOut = connection.usher.reset
 
-  // The IDs are never cached, so that a logout in another tab applies to the next event.
-  function readIds(): Ids {
-    try {
-      const [, anonymousId, user] = /(?:^|; )usher_visitor=([\w-]{36})\.([^;]*)/.exec(fallback || document.cookie) ?? []
-      return { anonymousId, userId: user ? decodeURIComponent(user) : undefined }
-    } catch {
-      return {} // the cookie is malformed, or the frame is sandboxed
-    }
+  function noteCookie() {
+    seen = granted ? cookie.read() : {}
   }
 
-  // Without an anonymous ID, it deletes the cookie.
-  function writeIds(anonymousId = '', userId = '') {
-    const secure = location.protocol === 'https:' ? '; Secure' : ''
-    const cookie = `usher_visitor=${anonymousId}.${encodeURIComponent(userId)}`
-    const age = anonymousId ? 365 * 86400 : 0
-    if (origin !== 'null') document.cookie = `${cookie}; Max-Age=${age}; Path=/; SameSite=Lax${secure}`
-    fallback = ''
-    if (anonymousId && !readIds().anonymousId) fallback = cookie
+  function writeIds(anonymousId?: string, userId?: string) {
+    cookie.write(anonymousId, userId)
+    noteCookie()
   }
 
   function send(call: Call) {
     if (connection.hasSdk()) return connection.warn('event not sent: this page has an event SDK, so call that instead')
-    const before = readIds()
+    const before = cookie.read()
     const userId = (call.userId ?? before.userId) || undefined
     const otherPerson = before.userId && before.userId !== userId
-    const anonymousId = (!otherPerson && before.anonymousId) || uuid()
+    const anonymousId = (!otherPerson && before.anonymousId) || (createdId = uuid())
     if (call.type !== 'track' || !before.anonymousId) writeIds(anonymousId, userId)
-    const context = { ...(call.context as object), consentManagement }
-    if (call.userId !== '' || call.traits) queue.add({ ...call, anonymousId, userId, context })
+    const context = { ...call.context, consentManagement }
+    if (call.userId !== '' || call.traits) queue.add(credential.sign({ ...call, anonymousId, userId, context }))
     if (!before.anonymousId) connection.restart()
     if (call.type === 'identify') connection.followSdk(true)
+    if (granted && isOpen(life.phase)) cookie.renewal.start()
   }
 
+  // As at the gateway, a form's "false" and a database's 0 match false.
+  const withdraws = ([name, value]: [string, unknown]) =>
+    [options.withdrawn?.[name] ?? false].flat().some((form) => [form, `${form}`, +form].includes(value as string))
+
   // Refusing to be tracked must not discard an opt-out. This sends one ID and the withdrawing traits, if there are any.
-  function sendWithdrawals({ type, traits }: Call, { userId, anonymousId }: Ids) {
-    const withdrawals = Object.entries(traits ?? {}).filter(([name, value]) =>
-      [withdrawn?.[name] ?? false].flat().includes(value),
-    )
+  function sendWithdrawals(call: Call, { userId, anonymousId }: Ids) {
+    const withdrawals = Object.entries(call.traits ?? {}).filter(withdraws)
     const id = userId ? { userId } : anonymousId && { anonymousId }
-    if (type === 'identify' && id && withdrawals.length && !connection.hasSdk())
-      queue.add({ type, ...id, traits: Object.fromEntries(withdrawals), withdrawal: true })
+    if (!id || !withdrawals.length || reduced.has(call) || connection.hasSdk()) return
+    reduced.add(call)
+    queue.add({ type: 'identify', ...id, traits: Object.fromEntries(withdrawals), withdrawal: true })
   }
 
   function sendRefused(call: Call) {
@@ -78,44 +100,128 @@ export function createTracker(base: string, query: string, { waitForConsent, wit
     sendWithdrawals(call, refuser)
   }
 
-  function record(call: Call, messageId = uuid()) {
+  // The visitor may never decide. Until they do, the cookie is not read, so only the calls' own IDs are known.
+  function sendHeldWithdrawals() {
+    let userId: string | undefined
+    for (const call of held) {
+      userId = call.userId ?? userId
+      sendWithdrawals(call, { userId })
+    }
+  }
+
+  function discardHeld() {
+    sendHeldWithdrawals()
+    held = []
+  }
+
+  function record(call: Call) {
+    if (life.phase === 'prerendered') return hold(unseen, call)
+    if (life.phase === 'cached') catchUp() // the site's pageshow listener may run before the client's
+    if (call.type === 'reset') {
+      writeIds(granted && cookie.read().anonymousId ? uuid() : '')
+      return signOut()
+    }
     const { pathname: path, href: url, search } = location
     const page = { path, url, search, title: document.title, referrer: document.referrer }
     if (call.type === 'page') call.properties = { ...page, ...(call.properties as object) }
-    Object.assign(call, { messageId, timestamp: new Date(), context: { page, locale: navigator.language } })
+    call.messageId ??= uuid()
+    Object.assign(call, { timestamp: new Date(), context: { page, locale: navigator.language } })
     // One person's consent does not cover the previous person's calls.
-    if (call.userId !== undefined && held.some(({ userId }) => userId && userId !== call.userId)) held = []
+    if (call.userId !== undefined && held.some(({ userId }) => userId && userId !== call.userId)) discardHeld()
     if (granted) send(call)
     else if (granted === false) sendRefused(call)
-    else if (held.length < queueMax) held.push(JSON.parse(JSON.stringify(call)))
+    else hold(held, call)
+    if (life.phase !== 'visible') sendHeldWithdrawals()
   }
 
-  function reset() {
-    writeIds(granted && readIds().anonymousId ? uuid() : '')
-    signOut()
+  function grant() {
+    if (granted) return
+    granted = true
+    noteCookie()
+    const calls = held.splice(0)
+    connection.restart()
+    connection.followSdk()
+    calls.forEach(send)
+  }
+
+  // Stops this page only. `ids` are those that the visitor had.
+  function refuse(ids: Ids) {
+    if (granted === false) return
+    granted = false
+    refuser = ids
+    seen = {}
+    credential.forget()
+    cookie.renewal.cancel()
+    const calls = held.splice(0)
+    connection.restart()
+    connection.followSdk()
+    for (const unsent of queue.clear()) sendWithdrawals(unsent, unsent)
+    calls.forEach(sendRefused)
+    connection.clear()
+  }
+
+  function listen() {
+    otherPages ??= openChannel('usher_visitor', ({ data: ids }: MessageEvent<Ids>) => {
+      // This page may have written the cookie while the message was on its way. Any other is from a later grant.
+      if (granted && [createdId, ids.anonymousId].includes(cookie.read().anonymousId)) writeIds()
+      refuse(ids)
+    })
+  }
+
+  // Applies what the site's other pages did while this one was not open.
+  function catchUp() {
+    const before = seen
+    noteCookie()
+    if (seen.userId !== before.userId) outdated = true
+    if (!before.anonymousId || before.anonymousId === seen.anonymousId) return
+    if (seen.anonymousId) connection.followLogout()
+    else refuse(before)
+  }
+
+  // A prerendered page was made for whoever was signed in then, so it must not undo a later logout or sign-in.
+  function activate(prerenderedFor: Ids) {
+    const stale = outdated && granted !== false
+    for (const call of unseen.splice(0)) {
+      const userId = call.userId ?? prerenderedFor.userId
+      const isViewOrEvent = call.type === 'page' || call.type === 'track'
+      if (!stale || isViewOrEvent || (call.type === 'identify' && userId && userId === seen.userId)) record(call)
+      else sendWithdrawals(call, { ...prerenderedFor, userId })
+    }
+  }
+
+  function changePhase(before: Phase) {
+    const earlier = seen
+    if (!isOpen(before)) catchUp()
+    if (before === 'prerendered') activate(earlier)
+    if (life.phase !== 'visible') sendHeldWithdrawals()
+    if (life.phase !== 'cached') return listen()
+    noteCookie()
+    // A message would evict the page from the cache, so it listens only if the cookie could not tell it of a withdrawal.
+    if (granted === false || (seen.anonymousId && cookie.isShared())) {
+      otherPages?.close()
+      otherPages = undefined
+    }
   }
 
   const tracker: Tracker = {
     page: (name, properties) => record({ type: 'page', name, properties }),
-    track: (event, properties, options) => record({ type: 'track', event, properties }, options?.messageId),
+    track: (event, properties, given) => record({ type: 'track', event, properties, messageId: given?.messageId }),
     identify: (id, traits) => record({ type: 'identify', userId: id === null ? '' : id?.toString(), traits }),
     consent(decision, categories) {
+      if (life.phase === 'cached') catchUp()
       consentManagement = categories && { allowedConsentIds: categories }
-      if (granted === decision) return
-      granted = decision
-      const calls = held.splice(0)
-      connection.restart()
-      connection.followSdk()
-      if (granted) return calls.forEach(send)
-      refuser = readIds()
-      for (const text of queue.clear()) {
-        const unsent = JSON.parse(text)
-        sendWithdrawals(unsent, unsent)
+      if (decision) return grant()
+      const ids = cookie.read()
+      // A prerendered page only repeats an earlier decision, which the visitor may change before they open it.
+      if (life.phase !== 'prerendered') {
+        writeIds()
+        listen()
+        otherPages?.postMessage(ids)
       }
-      calls.forEach(sendRefused)
-      writeIds()
-      connection.clear()
+      refuse(ids)
     },
   }
-  return Object.assign(connection.usher, tracker, { reset })
+  noteCookie()
+  listen()
+  return Object.assign(connection.usher, tracker, { reset: () => record({ type: 'reset' }) })
 }

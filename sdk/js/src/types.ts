@@ -36,7 +36,8 @@ export type TokenResult = string | Response | null | undefined
 export interface ConnectOptions {
   /**
    * The signed-in user's token. A function is called again when the token expires and when the event SDK identifies
-   * another user. An empty result, a 401 or a 403 selects the anonymous visitor; other failures are retried.
+   * another user. An empty result, a 401 or a 403 selects the anonymous visitor; other failures are retried. The npm
+   * package also sends the token with that user's events.
    */
   token?: string | (() => TokenResult | Promise<TokenResult>)
   /** The anonymous ID, at least 16 characters. Defaults to the event SDK's. */
@@ -57,7 +58,7 @@ export interface Tracker {
   track(event: string, properties?: object, options?: { messageId?: string }): void
   /** Says who is signed in: `null` is nobody, which signs a previous user out. `undefined` only sets the traits. */
   identify(userId: string | number | null | undefined, traits?: object): void
-  /** Grants or withdraws consent. `categories` are for write keys that require some. */
+  /** Grants consent on this page, or withdraws it on all. `categories` are for write keys that require some. */
   consent(granted: boolean, categories?: string[]): void
 }
 
@@ -90,6 +91,8 @@ export interface ClientOptions extends ConnectOptions {
   waitForConsent?: boolean
   /** By trait, the values that withdraw a consent, if not `false`. Only withdrawals are sent after `consent(false)`. */
   withdrawn?: Record<string, boolean | string | number | (boolean | string | number)[]>
+  /** A path on this site that the server's `renewCookie` answers, so that Safari keeps the visitor's cookie. */
+  renewCookie?: string
   /** Tracks the GA4 e-commerce events in `window.dataLayer`. */
   dataLayer?: boolean
 }

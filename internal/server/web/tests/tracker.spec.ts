@@ -271,6 +271,82 @@ test('a refusal sends the withdrawals that waited for the decision', async ({ pa
   expect(await context.cookies()).toEqual([])
 })
 
+test('a "reject all" button sends its opt-out alone, in any order and form', async ({ page, context }) => {
+  const id = (session = randomUUID())
+  const optOut = `usher.identify(undefined, { newsletter: 'false', sms: 0, plan: 'pro' })`
+  for (const calls of [`${optOut}; usher.consent(false)`, `usher.consent(false); ${optOut}`]) {
+    await open(page)
+    await page.evaluate(`usher.identify('${id}')`)
+    await poll(page, 'usher.status()').toBe('connected')
+    await page.evaluate(`usher.track('Browsed'); ${calls}`)
+    const withdrawal = { type: 'identify', userId: id, traits: { newsletter: 'false', sms: 0 }, withdrawal: true }
+    await expect.poll(() => sent.filter((e) => e.traits)).toEqual([withdrawal])
+    expect(await context.cookies()).toEqual([])
+    sent = []
+  }
+})
+
+for (const [when, end] of [
+  ['signs out', 'usher.reset()'],
+  ['leaves', `navigator.sendBeacon = () => true; ${hide}`],
+] as const) {
+  test(`an opt-out is sent once if the visitor ${when} without a decision`, async ({ page, context }) => {
+    await open(page, 'waitForConsent: true')
+    await page.evaluate(
+      `usher.page(); usher.identify('bea'); usher.identify(undefined, { sms: false, plan: 'pro' }); ${end}`,
+    )
+    const call = { type: 'identify', userId: 'bea', withdrawal: true }
+    await expect.poll(() => sent).toEqual([{ ...call, traits: { sms: false } }])
+    await page.evaluate(`usher.consent(false); usher.identify('bea', { ads: false })`)
+    await expect.poll(() => sent.slice(1)).toEqual([{ ...call, traits: { ads: false } }])
+    expect(await context.cookies()).toEqual([])
+  })
+}
+
+const tokenOf = (event: Record<string, unknown>) => (event.context as { visitorToken?: string }).visitorToken
+
+test("a signed-in user subscribes, and nobody else's event has their token", async ({ page, context }) => {
+  node.apply('consent: offers\n---\n{audience: subscribed, when: {trait: offers, eq: true}}')
+  await stopTimers(page)
+  await open(page)
+  const ann = (session = 'ü;' + randomUUID()) // the token route returns her token throughout
+  await page.evaluate(`usher.page(); usher.identify('${ann}', { offers: true })`)
+  await poll(page, `usher.has('subscribed')`).toBe(true)
+  const stored = JSON.stringify([await context.storageState(), await page.evaluate('({ ...sessionStorage })')])
+  expect(stored).not.toContain(tokenOf(sent.at(-1)!))
+
+  await page.evaluate(`${add}; usher.reset(); usher.track('Browsed'); usher.identify('eve', { offers: true })`)
+  await expect
+    .poll(() => sent.map((e) => [e.userId, Boolean(tokenOf(e))]))
+    .toEqual([
+      [undefined, false],
+      [ann, true],
+      [ann, true],
+      [undefined, false],
+      ['eve', false],
+    ])
+})
+
+test('an event whose token has expired in the queue gets a new one', async ({ page }) => {
+  await stopTimers(page)
+  await open(page, 'token: () => window.token', `window.token = '${await signVisitor(key.secret, 'cy')}'`)
+  await page.route('**/v1/batch*', (route) => route.abort(), { times: 1 })
+  await Promise.all([page.waitForEvent('requestfailed'), page.evaluate(`usher.identify('cy')`)])
+  const renewed = `e30.${Buffer.from('{"sub": "cy", "exp": 99999999999}').toString('base64url')}.signature`
+  await page.evaluate(`window.token = '${renewed}'`)
+  const later = () => page.clock.fastForward(3_700_000).then(() => sent.length)
+  await expect.poll(later, { intervals: [50] }).toBe(2)
+  expect(sent.map((e) => tokenOf(e) === renewed)).toEqual([false, true])
+})
+
+test('events do not wait for ever for a token', async ({ page }) => {
+  await stopTimers(page)
+  await open(page, 'token: () => new Promise(() => {})')
+  await page.evaluate(`usher.identify('dee', { plan: 'pro' })`)
+  const later = () => page.clock.fastForward(5000).then(() => sent.map((e) => e.traits))
+  await expect.poll(later, { intervals: [50] }).toEqual([{ plan: 'pro' }])
+})
+
 test('a page with an event SDK gets no second visitor', async ({ page, context }) => {
   await open(page, `analytics: { getAnonymousId: () => '${randomUUID()}' }`)
   await page.evaluate(`usher.page(); ${add}; usher.reset()`)

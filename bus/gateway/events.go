@@ -11,15 +11,16 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/wire/sdkevent"
+	"github.com/usher-audiences/usher/internal/wire/snowplow"
 )
 
 func (g *Gateway) addEvents() {
 	for _, path := range []string{"/v1/batch", "/v1/b", "/v1/import", "/v1/webhook", "/api/s/s2s/batch", "/api/s/s2s/event"} {
-		g.routes.HandleFunc("POST "+path, g.events(""))
+		g.routes.HandleFunc("POST "+path, g.events(segment("")))
 	}
 	for _, kind := range []string{"track", "page", "screen", "identify", "group", "alias"} {
 		for _, path := range []string{"/v1/" + kind, "/v1/" + kind[:1], "/api/s/" + kind, "/api/s/s2s/" + kind} {
-			g.routes.HandleFunc("POST "+path, g.events(kind))
+			g.routes.HandleFunc("POST "+path, g.events(segment(kind)))
 		}
 	}
 	// A browser SDK's own metrics, which carry no event and no key.
@@ -28,8 +29,34 @@ func (g *Gateway) addEvents() {
 	})
 }
 
-// events returns the handler that stores one event of a kind, or a batch.
-func (g *Gateway) events(kind string) http.HandlerFunc {
+// protocol holds what differs between the routes that accept events.
+type protocol struct {
+	kind     string // the call type that the route implies, if any
+	parse    func(r *http.Request, body []byte) (*upload, error)
+	tooLarge int // the status at which the clients give up an oversized request
+}
+
+// upload holds the calls of a request.
+type upload struct {
+	sdkevent.Batch
+	translation *snowplow.Batch // nil unless the calls are translated; its Calls match Events
+	hideAddress bool            // the client asks that no IP address be stored
+}
+
+// segment returns the protocol of Segment, RudderStack and Jitsu, for one event of a kind or for a batch.
+func segment(kind string) protocol {
+	parse := func(_ *http.Request, body []byte) (*upload, error) {
+		batch, err := sdkevent.ParseBatch(body)
+		if err != nil {
+			return nil, err
+		}
+		return &upload{Batch: *batch}, nil
+	}
+	return protocol{kind: kind, parse: parse, tooLarge: http.StatusRequestEntityTooLarge}
+}
+
+// events returns the handler that stores the events of a request.
+func (g *Gateway) events(p protocol) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		received := time.Now()
 		ctx, cancel := context.WithDeadline(r.Context(), received.Add(requestTimeout))
@@ -39,12 +66,12 @@ func (g *Gateway) events(kind string) http.HandlerFunc {
 		_ = http.NewResponseController(w).SetReadDeadline(received.Add(requestTimeout - time.Second))
 		body, free, err := g.bodies.read(r)
 		defer free()
-		var batch *sdkevent.Batch
+		var batch *upload
 		if err == nil {
-			batch, err = sdkevent.ParseBatch(body)
+			batch, err = p.parse(r, body)
 		}
 		if err != nil {
-			g.refuseBody(w, r, err)
+			g.refuseBody(w, r, err, p.tooLarge)
 			return
 		}
 		sent := sentKey(r)
@@ -60,8 +87,10 @@ func (g *Gateway) events(kind string) http.HandlerFunc {
 			Refuse(w, http.StatusTooManyRequests, codeRate, fmt.Sprintf("rate limit exceeded: this write key allows %d events per second", key.Rate))
 			return
 		}
-		in := g.newIntake(&key, g.source(r, &key, kind, received))
-		if err = in.addAll(ctx, batch.Events); err == nil {
+		src := g.source(r, &key, p.kind, received)
+		src.KeepAddress = src.KeepAddress && !batch.hideAddress
+		in := g.newIntake(&key, src)
+		if err = in.addAll(ctx, batch); err == nil {
 			err = g.store(ctx, in.order.stages(in.events))
 		}
 		if err != nil {
@@ -74,13 +103,13 @@ func (g *Gateway) events(kind string) http.HandlerFunc {
 	}
 }
 
-func (g *Gateway) refuseBody(w http.ResponseWriter, r *http.Request, err error) {
+func (g *Gateway) refuseBody(w http.ResponseWriter, r *http.Request, err error, tooLarge int) {
 	if key, unknown := g.cfg.Keys.Check(r.Context(), sentKey(r)); unknown == nil {
 		reportOf(w).Key = key.Name
 	}
 	switch {
 	case errors.Is(err, errTooLarge), errors.Is(err, sdkevent.ErrTooMany):
-		Refuse(w, http.StatusRequestEntityTooLarge, codeTooLarge, err.Error())
+		Refuse(w, tooLarge, codeTooLarge, err.Error())
 	case errors.Is(err, errBusy), errors.Is(err, errSlow):
 		Refuse(w, http.StatusServiceUnavailable, codeUnavailable, err.Error())
 	default:

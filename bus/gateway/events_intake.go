@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/sdkevent"
@@ -84,27 +85,45 @@ func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
 }
 
 // addAll fails only when ctx ends: parsing many new user agents takes time.
-func (in *intake) addAll(ctx context.Context, events []sdkevent.Event) error {
-	in.events = make([]bus.Event, 0, len(events))
-	for i := range events {
+func (in *intake) addAll(ctx context.Context, u *upload) error {
+	in.events = make([]bus.Event, 0, len(u.Events))
+	for i := range u.Events {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		result, why := in.add(&events[i])
-		outcome := Outcome{Result: result}
-		if why != nil {
-			outcome.Reason = why.Reason
-			list := &in.response.Rejected
-			if result == Dropped {
-				list = &in.response.Dropped
-			}
-			if len(*list) < rejectionsMax {
-				*list = append(*list, rejection{Event: i, Reason: why.Reason, Detail: why.Detail})
+		index := i
+		result, why := in.add(&u.Events[i])
+		if u.translation != nil {
+			call := &u.translation.Calls[i]
+			index = call.Event
+			if result == Rejected {
+				why = cmp.Or(call.Invalid, why)
 			}
 		}
-		in.outcomes[outcome]++
+		in.report(index, result, why)
+	}
+	if u.translation != nil {
+		for _, drop := range u.translation.Dropped {
+			in.report(drop.Event, Dropped, &membership.Rejection{Reason: drop.Reason, Detail: drop.Detail})
+		}
 	}
 	return nil
+}
+
+// report counts the outcome of the event at an index of the request, and lists it in the response if it has a reason.
+func (in *intake) report(index int, result Result, why *membership.Rejection) {
+	outcome := Outcome{Result: result}
+	if why != nil {
+		outcome.Reason = why.Reason
+		list := &in.response.Rejected
+		if result == Dropped {
+			list = &in.response.Dropped
+		}
+		if len(*list) < rejectionsMax {
+			*list = append(*list, rejection{Event: index, Reason: why.Reason, Detail: why.Detail})
+		}
+	}
+	in.outcomes[outcome]++
 }
 
 func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
@@ -140,9 +159,7 @@ func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
 		return Rejected, why
 	}
 	in.order.note(len(in.events)-1, ev)
-	if ev.Call == audience.Identify || ev.Call == audience.Alias {
-		_, why = ev.Others()
-	}
+	_, why = session.Config{}.SignsIn(ev)
 	return Accepted, cmp.Or(why, untrusted)
 }
 

@@ -67,7 +67,8 @@ func FuzzRequest(f *testing.F) {
 			refused := judge.DecodeEventText(&ev, string(e.Payload)) != nil || judge.Placeholders().Has(string(ev.Key))
 			told := slices.ContainsFunc(said.Rejected, func(r struct{ Event int }) bool { return r.Event == i })
 			_, strange := ev.Others()
-			wrong := refused || strange != nil && (ev.Call == audience.Identify || ev.Call == audience.Alias)
+			merges := ev.Call == audience.Identify || ev.Call == audience.Alias || (ev.PreviousID != "" && ev.PreviousID == ev.AnonymousID)
+			wrong := refused || (strange != nil && merges)
 			if wrong != told && len(said.Rejected) < 10 {
 				t.Errorf("%s is refused: %t, and the answer says so: %t", e.Payload, wrong, told)
 			}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/wire/snowplow"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -68,6 +69,7 @@ func New(cfg Config) (*Gateway, error) {
 	}
 	g := &Gateway{cfg: cfg, log: cfg.Logger, routes: http.NewServeMux(), decoder: decoder}
 	g.addEvents()
+	g.addSnowplow()
 	g.addSettings()
 	g.routes.HandleFunc("GET /v1/plugin.js", servePlugin)
 	return g, nil
@@ -133,6 +135,10 @@ func (g *Gateway) notFound(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	if isStrayTracker(r.URL) { // the message leaves out the path, which may hold a secret key
+		Refuse(w, http.StatusBadRequest, codeNotFound, "no such route: a Snowplow tracker must use POST and its default path, "+snowplow.Path)
+		return
+	}
 	Refuse(w, http.StatusNotFound, codeNotFound, "no route for "+r.URL.Path+": send events to /v1/batch, /v1/track or another call type")
 }
 
@@ -168,7 +174,9 @@ func (g *Gateway) admit(w http.ResponseWriter, r *http.Request, sent string) (Ke
 }
 
 // roots returns the first segments of all routes that are served below a prefix.
-func roots() []string { return []string{"/v1/", "/api/s/", "/sourceConfig/"} }
+func roots() []string {
+	return []string{"/v1/", "/api/s/", "/sourceConfig/", path.Dir(snowplow.Path) + "/"}
+}
 
 // prefixKey is the context key of the prefix that was stripped from a request's path.
 type prefixKey struct{}

@@ -92,7 +92,7 @@ type Result string
 const (
 	Accepted Result = "accepted" // stored and valid; it has a reason if its identity merge is invalid
 	Rejected Result = "rejected" // stored but invalid: a node copies it to the REJECTED stream
-	Dropped  Result = "dropped"  // not stored, because of an option of the write key
+	Dropped  Result = "dropped"  // not stored, usually because of an option of the write key
 )
 
 // recorder fills in a report while a response is written.

@@ -109,9 +109,9 @@ func newGateway(term *terminal) *cobra.Command {
 	var flags standaloneFlags
 	cmd := &cobra.Command{
 		Use:   "gateway",
-		Short: "Accept events over HTTP from Segment, RudderStack and Jitsu SDKs",
+		Short: "Accept events over HTTP from Segment, RudderStack, Jitsu and Snowplow SDKs",
 		Long: `Run an HTTP gateway in front of an installation. It accepts events from Segment,
-RudderStack and Jitsu SDKs and webhook destinations, and responds once they are
+RudderStack, Jitsu and Snowplow SDKs and webhooks, and responds once they are
 stored. A gateway is stateless, so any number can run behind a load balancer.
 
 'usher serve --gateway ADDRESS' runs a gateway inside a node. Create the write

@@ -115,7 +115,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.StringVar(&s.secretsKeyFile, "secrets-key-file", "",
 		"`FILE` with the key that encrypts stored secrets, the same on every node (default: the text of USHER_SECRETS_KEY, or else secrets.key in --data)")
 	s.oidc.add(f)
-	f.StringVar(&s.gateway, "gateway", "", "`ADDRESS`, such as :8080, of the HTTP gateway for Segment, RudderStack and Jitsu SDKs")
+	f.StringVar(&s.gateway, "gateway", "", "`ADDRESS`, such as :8080, of the HTTP gateway for Segment, RudderStack, Jitsu and Snowplow SDKs")
 	s.gateways.add(f, "gateway-")
 	f.BoolVar(&s.pprof, "pprof", false, "serve profiles on --http, under /debug/pprof/")
 	markAlternatives(f, []string{"nats", "creds", "replicas"}, []string{"listen", "data", "sync"})

@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/usher-audiences/usher/internal/wire/snowplow"
 )
 
 // The types below only describe the gateway's JSON. TestGatewayMatchesDocument compares them with its responses.
@@ -20,7 +22,7 @@ type gatewayEvent struct {
 	Event       string         `json:"event,omitempty" doc:"The name of a track event."`
 	Name        string         `json:"name,omitempty" doc:"The name of a page or screen."`
 	GroupID     string         `json:"groupId,omitempty"`
-	PreviousID  string         `json:"previousId,omitempty" doc:"The id that an alias merges into userId."`
+	PreviousID  string         `json:"previousId,omitempty" doc:"The id that an alias merges into userId. Any call merges it if it equals anonymousId."`
 	Properties  map[string]any `json:"properties,omitempty"`
 	Traits      map[string]any `json:"traits,omitempty"`
 	Context     map[string]any `json:"context,omitempty"`
@@ -33,10 +35,15 @@ type gatewayBatch struct {
 	Context map[string]any `json:"context,omitempty"`
 }
 
+type gatewaySnowplowBatch struct {
+	_    struct{}            `additionalProperties:"true"`
+	Data []map[string]string `json:"data" nullable:"false" doc:"Events in Snowplow's tracker protocol."`
+}
+
 type gatewayReceipt struct {
 	Success  bool               `json:"success"`
 	Rejected []gatewayRejection `json:"rejected,omitempty" nullable:"false" doc:"The first invalid events, identity merges and visitor tokens."`
-	Dropped  []gatewayRejection `json:"dropped,omitempty" nullable:"false" doc:"The first events that an option of the write key dropped."`
+	Dropped  []gatewayRejection `json:"dropped,omitempty" nullable:"false" doc:"The first events that were dropped, such as by an option of the write key."`
 }
 
 type gatewayRejection struct {
@@ -93,6 +100,7 @@ func DescribeGateway(doc *huma.OpenAPI) {
 	schemes["writeKeyQuery"] = &huma.SecurityScheme{Type: "apiKey", In: "query", Name: "writeKey", Description: description}
 	d := gatewayDocument{doc}
 	d.addEvents()
+	d.addSnowplow()
 	d.addBrowser()
 	d.addFlags()
 }
@@ -111,6 +119,18 @@ func (d gatewayDocument) addEvents() {
 	}
 	add("batch", "Send a batch of events", d.schema(gatewayBatch{}))
 	add("webhook", "Send events from a vendor's webhook", &huma.Schema{OneOf: []*huma.Schema{event, {Type: huma.TypeArray, Items: event}}})
+}
+
+func (d gatewayDocument) addSnowplow() {
+	op := d.post("/{writeKey}"+snowplow.Path, "send-snowplow", "Send events from a Snowplow tracker", d.schema(gatewaySnowplowBatch{}), d.schema(gatewayReceipt{}))
+	op.Description = "Like `/v1/batch`, but an oversized request gets 422. See docs/snowplow.md."
+	op.Parameters = []*huma.Param{
+		{Name: "writeKey", In: "path", Required: true, Schema: textSchema(), Description: "A write key. Leave the segment out if a header has the key."},
+		{Name: "pings", In: "query", Schema: &huma.Schema{Type: huma.TypeBoolean}, Description: "Store page pings."},
+		{Name: "SP-Anonymous", In: "header", Schema: textSchema(), Description: "Store no IP address."},
+	}
+	op.Security = append(op.Security, map[string][]string{}) // the key in the path suffices
+	setResponses(op, d.schema(gatewayError{}), http.StatusBadRequest, http.StatusUnprocessableEntity, http.StatusTooManyRequests)
 }
 
 func (d gatewayDocument) addBrowser() {

@@ -34,7 +34,7 @@ func TestGatewayMatchesDocument(t *testing.T) {
 		return server.URL
 	}
 	open, closed := start(true), start(false)
-	const valid = `{"event": "Bought", "anonymousId": "0123456789abcdef", "context": {"targetingKey": "0123456789abcdef"}}`
+	const valid = `{"event": "Bought", "anonymousId": "0123456789abcdef", "data": [], "context": {"targetingKey": "0123456789abcdef"}}`
 	_, visitor := callGateway(t, doc, doc.Paths["/v1/me/token"].Post, open+"/v1/me/token", valid)
 	token, _ := visitor["token"].(string)
 	for path, item := range doc.Paths {

@@ -60,6 +60,7 @@ nav:
       - Data in:
           - First run: docs/first-run.md
           - docs/gateway.md
+          - docs/snowplow.md
           - docs/sync-guide.md
           - docs/sources.md
           - docs/import.md

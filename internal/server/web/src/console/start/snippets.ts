@@ -32,6 +32,11 @@ export function snippets(gateway: string, key: string): Snippet[] {
 </script>`,
     },
     {
+      title: 'Website with Snowplow',
+      hint: 'Add this after your own newTracker call, with the same options and plugins. Your pipeline keeps working.',
+      code: `snowplow("newTracker", "usher", "${url}/${key}", { /* your options */ });`,
+    },
+    {
       title: 'Terminal',
       hint: 'Run this to send one test event.',
       code: `curl -u ${key}: '${url}/v1/track' \\

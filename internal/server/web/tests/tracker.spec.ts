@@ -375,7 +375,7 @@ test('a GA4 purchase counts once in both forms, after a reload and after a sign-
     quantity: 1,
     currency: 'EUR',
   })
-  expect(warnings).toEqual([expect.stringContaining('transaction_id')])
+  expect(warnings).toEqual([expect.stringContaining('transaction_id'), expect.stringContaining('no items')])
 })
 
 for (const [status, options, calls, advice] of [

@@ -280,6 +280,11 @@ web-check: web ## fail if the committed web pages differ from what the sources b
 browser: test-binary bin/installed/web bin/installed/sdk bin/installed/chromium ## the web pages and the npm package in Chromium
 	cd $(WEB) && USHER=$(CURDIR)/bin/test/usher CHROMIUM=$$(command -v chromium) npm test
 
+# Like browser, it packs sdk/js and clears Playwright's results, so the two cannot run at the same time.
+.PHONY: nextjs
+nextjs: test-binary $(addprefix bin/installed/,web sdk chromium next) ## a production build of the manual's Next.js app, from the packed npm package
+	cd $(WEB) && USHER=$(CURDIR)/bin/test/usher CHROMIUM=$$(command -v chromium) NEXTJS=$(CURDIR)/bin/next npm test
+
 # Longer runs and tools that no tier includes.
 
 .PHONY: pictures

@@ -3,8 +3,11 @@
   import { MediaQuery } from 'svelte/reactivity'
   import { keepAsking } from './ask'
   import { followFunnels } from './campaign/funnels.svelte'
+  import { listDestinations, messagesByAudience, stateOf } from './campaign/state'
+  import StateTag from './campaign/StateTag.svelte'
   import Curve from './Curve.svelte'
   import { live, type Row } from './live.svelte'
+  import { Polled } from './manage/request.svelte'
   import Moves from './Moves.svelte'
   import { audience } from './route.svelte'
   import { number, roughly, when } from './words'
@@ -25,9 +28,12 @@
   let touched = $state(false) // the pointer or the focus is on the list: nothing moves under it
 
   const rows = $derived(live.rows ?? [])
+  const destinations = new Polled(5000, listDestinations)
+  const campaigns = $derived(messagesByAudience(destinations.value))
+  const statusOf = (r: Row): Row['status'] => (campaigns.has(r.key) && stateOf(campaigns.get(r.key)!).paused ? 'paused' : r.is.status)
   const tabs = $derived(
     (['all', 'active', 'shadow', 'paused'] as const)
-      .map((s) => [s, s === 'all' ? live.all : rows.filter((r) => r.is.status === s).length] as const)
+      .map((s) => [s, s === 'all' ? live.all : rows.filter((r) => statusOf(r) === s).length] as const)
       .filter(([s, n]) => s === 'all' || n > 0),
   )
   const text = $derived(filter.trim().toLowerCase())
@@ -35,7 +41,7 @@
   /** What the node found, where the browser has not all audiences. */
   let found = $state.raw<{ of: string; all: number; rows: Row[] }>()
   const elsewhere = $derived(asked && found?.of === asked ? found : undefined)
-  const wanted = $derived((elsewhere?.rows ?? rows).filter((r) => (only === 'all' || r.is.status === only) && (!text || r.words.includes(text))))
+  const wanted = $derived((elsewhere?.rows ?? rows).filter((r) => (only === 'all' || statusOf(r) === only) && (!text || r.words.includes(text))))
 
   $effect(() => {
     const [of, find, first] = [asked, text, by]
@@ -90,7 +96,7 @@
   /** An element is used again for another row, since to take one away is slow; but not that which has the focus. */
   const slot = (i: number) => (here && i !== at && i % most === at % most ? most : i % most)
   const below = $derived(dense ? sorted.length - 1 - (drawn.at(-1)?.i ?? -1) : 0)
-  const funnels = untrack(() => results) ? followFunnels(() => drawn.map((d) => d.row)) : undefined
+  const funnels = untrack(() => results) ? followFunnels(() => drawn.map((d) => d.row), destinations) : undefined
 
   function rewind() {
     if (box && top) box.scrollTop = top = 0
@@ -162,7 +168,8 @@
         <tr data-audience={row.key} class:paused={row.status === 'paused'} aria-rowindex={dense ? i + 2 : undefined}>
           <th scope="row">
             <a href={audience(row.key)} title={row.name} tabindex={dense && i !== stop ? -1 : undefined}>{row.name}</a>
-            {#if row.status !== 'active'}<span class="tag {row.status}">{row.status}</span>{/if}
+            {#if campaigns.has(row.key)}<StateTag of={stateOf(campaigns.get(row.key)!)} />
+            {:else if row.status !== 'active'}<span class="tag {row.status}">{row.status}</span>{/if}
             {#if row.is.scope}<span class="tag" title="Its members are entities, not users">per {row.is.scope}</span>{/if}
             {#if !dense}<p class="one-line quiet" title={row.about}>{row.about}</p>{/if}
           </th>

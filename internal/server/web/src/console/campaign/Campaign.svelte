@@ -5,15 +5,22 @@
   import History from '../History.svelte'
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
-  import { Latest } from '../manage/request.svelte'
+  import { Latest, Polled } from '../manage/request.svelte'
   import Members from '../members/Members.svelte'
   import { editor, route } from '../route.svelte'
+  import { who } from '../who.svelte'
   import { count, when } from '../words'
   import Destinations from './Destinations.svelte'
   import Funnel from './Funnel.svelte'
   import { Funnels } from './funnels.svelte'
+  import Meaning from './Meaning.svelte'
+  import { messageDrafts } from './messages.svelte'
+  import Pause from './Pause.svelte'
   import Result from './Result.svelte'
   import Rule from './Rule.svelte'
+  import Sends from './Sends.svelte'
+  import { listDestinations, messagesByAudience, stateOf } from './state'
+  import StateTag from './StateTag.svelte'
   import Warnings from './Warnings.svelte'
 
   /** An audience as a campaign: whom it selects, and what became of them. */
@@ -21,8 +28,10 @@
 
   const stored = new Latest<Stored>()
   const funnels = new Funnels(() => key)
+  const destinations = new Polled(2000, listDestinations)
   let trouble = $state('')
 
+  const messages = $derived(messagesByAudience(destinations.value).get(key))
   const row = $derived(live.row(key))
   const version = $derived(row?.version)
   const connected = $derived(live.lost === undefined)
@@ -41,11 +50,14 @@
 <div class="manage head">
   <div class="heading">
     <div>
+      <div class="actions">
       <h1>
-        {live.nameOf(key)}{#if row && row.status !== 'active'}&nbsp;<span class="tag {row.status}">
+        {live.nameOf(key)}{#if row && row.status !== 'active' && !messages}&nbsp;<span class="tag {row.status}">
             {row.status}
           </span>{/if}
       </h1>
+      {#if messages}<StateTag of={stateOf(messages)} />{/if}
+      </div>
       {#if stored.value}
         {@const { version, at, by } = stored.value}
         <p class="quiet">
@@ -61,17 +73,19 @@
           <button aria-pressed={!yaml} onclick={() => route.set('yaml')}>Campaign</button>
           <button aria-pressed={yaml} onclick={() => route.set('yaml', '')}>YAML</button>
         </div>
+        {#if messages && who.editor}<Pause {messages} refresh={() => destinations.refresh()} />{/if}
         <a class="button main" href={editor(key)} aria-keyshortcuts="e">Edit</a>
       </div>
     {/if}
   </div>
   {#if error}<p class="warning trouble" role="alert">{error}</p>{/if}
-  {#if drafts.has(key)}
+  {#if messages}<Meaning {messages} />{/if}
+  {#if drafts.has(key) || messageDrafts.get(key)?.edited.length}
     <p class="notice">You have a draft that is not applied. <a href={editor(key)}>Continue editing</a></p>
   {/if}
   {#if tried}
     <p class="notice">A change of this audience runs in shadow mode. <a href={editor(key)}>Compare them</a></p>
-  {:else if shadow}
+  {:else if shadow && !messages}
     <p class="notice">In shadow mode, destinations and pages get none of its members.</p>
   {/if}
   <Warnings {key} />
@@ -91,9 +105,11 @@
       <History {key} />
     </div>
     <div>
+      {#each messages ?? [] as status (status.name)}
+        <div class="manage"><Sends {status} several={messages!.length > 1} /></div>
+      {/each}
       {#if !shadow}
         <div class="manage">
-          <Destinations {key} entities={noun !== 'user'} />
           <Result
             {key}
             {noun}
@@ -101,6 +117,7 @@
             measured={row?.is.measured ?? false}
             failed={!!funnels.error}
           />
+          <Destinations {key} entities={noun !== 'user'} all={destinations} />
         </div>
       {/if}
       <Members {key} bind:trouble />

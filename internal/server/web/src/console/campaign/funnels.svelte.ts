@@ -3,8 +3,8 @@ import { SvelteMap } from 'svelte/reactivity'
 import type { Schemas } from '../api'
 import { keepAsking } from '../ask'
 import type { Row } from '../live.svelte'
-import { Latest, Polled } from '../manage/request.svelte'
-import { listAll, rest } from '../rest'
+import { Latest } from '../manage/request.svelte'
+import { rest } from '../rest'
 
 export type Stages = Schemas['FunnelStages']
 
@@ -50,8 +50,7 @@ const listed = new SvelteMap<string, { at: number; report?: Schemas['FunnelRepor
 let listDue = 0
 
 /** Reads the funnels of the shown audiences that have a destination: one at a time, the stalest first. */
-export function followFunnels(shown: () => Row[]) {
-  const all = new Polled(listEvery, (s) => listAll<Schemas['DestinationStatus']>('destinations', 'destinations', s))
+export function followFunnels(shown: () => Row[], all: Latest<Schemas['DestinationStatus'][]>) {
   const stored = $derived(all.value?.filter((d) => d.kind === 'stored') ?? [])
   const sends = (row: Row) => stored.some((d) => (d.audience ? d.audience === row.key : !row.is.scope))
   const readAt = (row: Row) => listed.get(row.key)?.at ?? -listEvery

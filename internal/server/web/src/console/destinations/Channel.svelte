@@ -8,12 +8,14 @@
   import { listDeclared } from '../rule/entities'
   import { who } from '../who.svelte'
   import ChannelEditor from './ChannelEditor.svelte'
+  import ChannelPause from './ChannelPause.svelte'
 
   const name = route.of
 </script>
 
 <div class="manage">
   <h1>{name ? `Channel ${name}` : 'Connect a channel'}</h1>
+  {#if name}<ChannelPause {name} />{/if}
   {#if who.admin}
     {#await Promise.all( [name ? getResource('channel', name) : undefined, listDeclared<{ consent: string }>('consent')] )}
       <Loading />
@@ -25,5 +27,5 @@
   {:else if name}
     <Definition kind="channel" {name} />
   {/if}
-  <NeedsAdmin to="connect or change a channel" />
+  <NeedsAdmin to="connect, change or pause a channel" />
 </div>

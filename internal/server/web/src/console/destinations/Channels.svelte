@@ -1,10 +1,11 @@
 <script lang="ts">
   import { Polled } from '../manage/request.svelte'
   import { who } from '../who.svelte'
-  import { listChannels } from './channel'
+  import { listChannels, listChannelStatuses } from './channel'
   import Terms from './Terms.svelte'
 
   const channels = new Polled(5000, listChannels)
+  const statuses = new Polled(5000, listChannelStatuses)
 </script>
 
 <section class="card panel" aria-label="Channels">
@@ -14,7 +15,11 @@
   </div>
   {#if channels.error}<p class="warning">{channels.error}</p>{/if}
   {#each channels.value ?? [] as channel (channel.channel)}
-    <p><a href="#/channels/{channel.channel}"><b>{channel.channel}</b></a> <Terms {channel} /></p>
+    <p>
+      <a href="#/channels/{channel.channel}"><b>{channel.channel}</b></a>
+      {#if statuses.value?.some((s) => s.name === channel.channel && s.paused)}<span class="tag slow">Paused</span>{/if}
+      <Terms {channel} />
+    </p>
   {:else}
     <p class="quiet">An administrator connects your email or push tool once. Editors then launch campaigns on it.</p>
   {/each}

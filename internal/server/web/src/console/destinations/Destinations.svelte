@@ -1,24 +1,30 @@
 <script lang="ts">
-  import MessageEditor from '../campaign/MessageEditor.svelte'
   import Loading from '../Loading.svelte'
   import '../manage/manage.css'
   import { getResource } from '../manage/resource'
-  import { route } from '../route.svelte'
+  import { editor, route } from '../route.svelte'
   import { who } from '../who.svelte'
   import Editor from './Editor.svelte'
   import Statuses from './Statuses.svelte'
 
   const name = route.of
+
+  /** A campaign's message is edited beside its rule. */
+  async function load() {
+    const stored = await getResource('destination', name)
+    if (stored.spec.channel && route.of === name) location.replace(editor(String(stored.spec.audience)))
+    return stored
+  }
 </script>
 
 <div class="manage">
   {#if who.admin && !name && route.query.has('new')}
     <Editor />
   {:else if who.editor && name && route.query.has('edit')}
-    {#await getResource('destination', name)}
+    {#await load()}
       <Loading />
     {:then stored}
-      {#if stored.spec.channel}<MessageEditor {stored} />{:else if who.admin}<Editor {stored} />{:else}<Statuses
+      {#if stored.spec.channel}<Loading />{:else if who.admin}<Editor {stored} />{:else}<Statuses
           {name}
         />{/if}
     {:catch error}

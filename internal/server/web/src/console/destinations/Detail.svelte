@@ -1,5 +1,8 @@
 <script lang="ts">
   import type { Schemas } from '../api'
+  import Meaning from '../campaign/Meaning.svelte'
+  import Pause from '../campaign/Pause.svelte'
+  import { stateOf } from '../campaign/state'
   import { live } from '../live.svelte'
   import Definition from '../manage/Definition.svelte'
   import DeleteResource from '../manage/DeleteResource.svelte'
@@ -12,7 +15,7 @@
   import { count, number, quoted, sentence, span, when } from '../words'
   import Activity from './Activity.svelte'
   import Test from './Test.svelte'
-  import { destination, pausedCampaign, presetName, skipReason, states, type Status } from './words'
+  import { destination, presetName, skipReason, states, type Status } from './words'
 
   /** One destination's progress, and what can be done about it. */
   let { status, refresh }: { status: Status; refresh: () => Promise<void> } = $props()
@@ -27,7 +30,7 @@
 
   const name = $derived(status.name)
   const manages = $derived(status.channel ? who.editor : who.admin)
-  const shown = $derived(states[status.state])
+  const shown = $derived(status.channel ? stateOf([status]) : states[status.state])
   const skips = $derived(Object.entries(status.skipped ?? {}).sort((a, b) => b[1] - a[1]))
   const sum = (counts = {} as Record<string, number>) => Object.values(counts).reduce((a, b) => a + b, 0)
 
@@ -63,6 +66,9 @@
   {#if manages}
     <div class="actions">
       <button class="button main" onclick={() => (testing = true)}>Send a test</button>
+      {#if status.channel}
+<Pause messages={[status]} {refresh} />
+{:else}
       {#if status.state !== 'running' && status.state !== 'stopped'}
         <button
           class="button"
@@ -78,6 +84,7 @@
       {#if status.state !== 'paused'}
         <button class="button" disabled={action.busy} onclick={() => run('pause')}>Pause</button>
       {/if}
+{/if}
       <a class="button" href="{destination(name)}?edit">Edit</a>
       <DeleteResource kind="destination" {name} back="#/destinations">
         This drops its {count(status.pending, 'pending transition')}, {count(status.deadLetters, 'dead letter')} and delivery
@@ -105,8 +112,11 @@
 {/if}
 {#if !status.channel}<NeedsAdmin to="test, pause or change a destination" />{/if}
 {#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
-{#if shown.meaning || status.problem}<p class="warning">
-    {status.channel && status.state === 'paused' ? pausedCampaign : shown.meaning}
+{#if status.channel}
+<Meaning messages={[status]} />
+{#if status.problem && !status.restored}<p class="warning">{sentence(status.problem)}</p>{/if}
+{:else if shown.meaning || status.problem}<p class="warning">
+    {shown.meaning}
     {status.restored && status.mode === 'trigger' ? restoredAdvice : sentence(status.problem)}
   </p>{/if}
 <section class="card panel" aria-label="Progress">

@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { stateOf } from '../campaign/state'
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
   import NeedsAdmin from '../manage/NeedsAdmin.svelte'
@@ -36,9 +37,10 @@
   {#if all.value?.length}
     <Table label="Destinations" columns={['Name', 'State', 'Audience', 'Sends to', ...figures]} right={figures}>
       {#each all.value as s (s.name)}
+        {@const { tone, label } = s.channel ? stateOf([s]) : states[s.state]}
         <tr>
           <th scope="row"><a href={destination(s.name)}>{s.name}</a></th>
-          <td><span class="tag {states[s.state].tone}">{states[s.state].label}</span></td>
+          <td><span class="tag {tone}">{label}</span></td>
           <td>
             {#if s.audience}<a href={audience(s.audience)}>{live.nameOf(s.audience)}</a>{:else}All{/if}
           </td>

@@ -26,6 +26,9 @@ export async function listChannels(signal?: AbortSignal): Promise<Channel[]> {
   return stored.map(channelOf)
 }
 
+export const listChannelStatuses = (signal?: AbortSignal) =>
+  listAll<Schemas['DestinationChannelStatus']>('channels', 'channels', signal)
+
 /** By preset: the field that tells campaigns apart, and the prefix of the other fields. */
 const layouts: Record<string, [title: string, prefix: string]> = {
   http: ['campaign', ''],

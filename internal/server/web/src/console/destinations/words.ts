@@ -76,9 +76,6 @@ export const states: Record<Status['state'], { label: string; tone: string; mean
   stopped: { label: 'Stopped', tone: 'bad', meaning: 'No node is running this destination.' },
 }
 
-export const pausedCampaign =
-  'Nothing is sent. Resuming sends the waiting messages, unless they are too late: by default, over an hour.'
-
 /** The label and tone of each outcome. */
 export const outcomes = {
   delivered: ['Delivered', 'good'],

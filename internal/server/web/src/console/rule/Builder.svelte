@@ -2,6 +2,8 @@
   import { onMount, type Snippet, untrack } from 'svelte'
   import type { Schemas } from '../api'
   import { ask, keepAsking, question } from '../ask'
+  import MessageEdits from '../campaign/MessageEdits.svelte'
+  import type { MessageDrafts } from '../campaign/messages.svelte'
   import { drafts } from '../drafts'
   import History from '../History.svelte'
   import { live } from '../live.svelte'
@@ -26,7 +28,7 @@
   import Versions from './Versions.svelte'
 
   /** One audience, as a sentence and as YAML, and what a change of it would do. */
-  let { key, trouble, children }: { key: string; trouble: string; children: Snippet } = $props() // its members, and trouble with them
+  let { key, trouble, messages, children }: { key: string; trouble: string; messages: MessageDrafts; children: Snippet } = $props() // its members, and trouble with them
 
   const draft = new Draft()
   const navigate = navigateWhileShown()
@@ -46,7 +48,7 @@
   const absent = $derived(key !== '' && draft.stored.version === 0 && draft.trouble !== '')
   const status = $derived(String(plain(draft.doc, ['status']) ?? 'active'))
   const down = $derived(live.lost !== undefined)
-  const ready = $derived(who.editor && !down && draft.changed && draft.checked?.changes !== undefined && draft.key !== '')
+  const ready = $derived(who.editor && !down && messages.applicable && (draft.changed ? draft.checked?.changes !== undefined && draft.key !== '' : messages.edited.length > 0))
   const instead = $derived(draft.stored.version && draft.doc.errors.length === 0 ? changes(read(draft.stored.yaml), draft.doc) : [])
   const emptied = $derived(Object.entries(draft.forecast?.audiences ?? {}).filter(([, m]) => 10 * m.leave > m.members))
   const restarts = $derived(draft.stored.version > 0 && endsMeasurement(read(draft.stored.yaml), draft.doc))
@@ -140,8 +142,21 @@
 
   function begun() {
     if (!ready || waits) return
+    if (!draft.changed) return void saveMessages()
     hideIfNew()
     asks = 'apply'
+  }
+
+  async function saveMessages() {
+    ;[waits, said, draft.trouble] = [true, '', '']
+    await messages.save().then(() => (said = 'The message is saved.'), (error: Error) => (draft.trouble = error.message))
+    waits = false
+  }
+
+  function discard() {
+    messages.discard()
+    if (draft.stored.yaml) draft.text = draft.stored.yaml
+    else begin()
   }
 
   /** The language's default is visible, so pasted YAML without `public` is hidden before it is first applied. */
@@ -152,7 +167,7 @@
   async function apply() {
     ;[asks, waits, said] = [undefined, true, '']
     const [text, draftKey] = [draft.text, key]
-    const done = await draft.apply(text)
+    const done = await messages.applyWith((edits) => draft.apply(text, undefined, edits))
     waits = false
     if (!done) return
     if (drafts.get(draftKey)?.text === text) drafts.delete(draftKey) // the page may be closed by now
@@ -207,7 +222,7 @@
   </div>
   {#if draft.text}
     <div class="statuses" role="group" aria-label="Status">
-      {#each statuses as s (s)}<button aria-pressed={status === s} disabled={draft.doc.errors.length > 0} onclick={() => become(s)}>{s[0]!.toUpperCase() + s.slice(1)}</button>{/each}
+      {#each statuses.filter((s) => s !== 'paused' || status === s || !messages.all.length) as s (s)}<button aria-pressed={status === s} disabled={draft.doc.errors.length > 0} onclick={() => become(s)}>{s[0]!.toUpperCase() + s.slice(1)}</button>{/each}
     </div>
     {#if key && who.editor}<button class="button" onclick={() => (asks = 'delete')}>Delete</button>{/if}
     {#if recipes.length}
@@ -237,6 +252,7 @@
 
 {#if draft.text}
   <Definition {draft} compact={key !== ''} />
+  {#if messages.all.length}<MessageEdits {messages} {draft} />{/if}
   <div class="below" class:fresh={!key} class:alone={!draft.forecast && !counting && !compared && !(key && row)}>
     {#if draft.forecast}
       <div><Outcome {draft} {key} /><Past {draft} {key} /></div>
@@ -253,17 +269,18 @@
   <div class="card"><Loading /></div>
 {/if}
 
-{#if draft.changed && draft.text && draft.text !== template}
+{#if (draft.changed || messages.edited.length) && draft.text && draft.text !== template}
   <div class="bar" role="region" aria-label="Draft">
     <b>Draft</b>
     <span>
       {#if !who.editor}{who.editors.length ? `${who.editors.slice(0, 3).join(', ')} can apply it.` : 'Applying requires an editor account: usher accounts create NAME --editor'}
       {:else if down}You can apply it after the console reconnects.
-      {:else}{#if instead.length}<em>{instead.slice(0, 2).join(', ')}{instead.length > 2 ? `, and ${instead.length - 2} more` : ''}.</em>{' '}{/if}Memberships do not change until you apply it.{/if}
+      {:else if !draft.changed}The message does not change until you apply it.
+      {:else}{#if messages.edited.length}<em>The message changes too.</em>{' '}{/if}{#if instead.length}<em>{instead.slice(0, 2).join(', ')}{instead.length > 2 ? `, and ${instead.length - 2} more` : ''}.</em>{' '}{/if}Memberships do not change until you apply it.{/if}
     </span>
-    <button class="button" onclick={() => (draft.stored.yaml ? (draft.text = draft.stored.yaml) : begin())}>Discard</button>
-    <button class="button wide" disabled={!ready || waits} onclick={shadow}>Run in shadow mode</button>
-    <button class="button main" disabled={!ready || waits} onclick={begun}>{key ? `Apply as version ${draft.stored.version + (draft.checked?.changes === 'unchanged' ? 0 : 1)}` : 'Apply'} <kbd aria-hidden="true">Ctrl ⏎</kbd></button>
+    <button class="button" onclick={discard}>Discard</button>
+    <button class="button wide" disabled={!ready || waits || !draft.changed} onclick={shadow}>Run in shadow mode</button>
+    <button class="button main" disabled={!ready || waits} onclick={begun}>{key && draft.changed ? `Apply as version ${draft.stored.version + (draft.checked?.changes === 'unchanged' ? 0 : 1)}` : 'Apply'} <kbd aria-hidden="true">Ctrl ⏎</kbd></button>
   </div>
 {/if}
 

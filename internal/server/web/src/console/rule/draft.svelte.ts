@@ -162,9 +162,9 @@ export class Draft {
     }
   }
 
-  /** Applies a text, and returns nothing if somebody else was faster. */
-  async apply(text = this.text, version = this.stored.version): Promise<Applied | undefined> {
-    return this.#change('apply', { text, version })
+  /** Applies a text with any edits of its messages, and returns nothing if somebody else was faster. */
+  async apply(text = this.text, version = this.stored.version, messages?: object[]): Promise<Applied | undefined> {
+    return this.#change('apply', { text, version, messages })
   }
 
   /** Deletes the stored definition with this key, which the draft's text may no longer have. */

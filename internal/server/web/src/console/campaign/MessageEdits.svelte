@@ -1,0 +1,77 @@
+<script lang="ts">
+  import type { Schemas } from '../api'
+  import { debounced, Latest } from '../manage/request.svelte'
+  import { rest } from '../rest'
+  import type { Draft } from '../rule/draft.svelte'
+  import { inWords } from '../rule/findings'
+  import { plain } from '../rule/text'
+  import { who } from '../who.svelte'
+  import Message from './Message.svelte'
+  import type { MessageDrafts } from './messages.svelte'
+
+  /** Edits a campaign's messages, and has the node check them against the draft of its rule. */
+  let { messages, draft }: { messages: MessageDrafts; draft: Draft } = $props()
+
+  const review = new Latest<Schemas['ChangeResult'] | undefined>()
+  const carried = $derived(draft.doc.errors.length ? [] : Object.keys(plain(draft.doc, ['carry']) ?? {}))
+  const edited = $derived(messages.edited.length > 0)
+  /** The builder shows the warnings about the rule. */
+  const warnings = $derived(
+    (edited ? (review.value?.findings ?? []) : []).filter(
+      (f) => f.severity === 'warning' && !draft.checked?.findings.some((shown) => shown.message === f.message),
+    ),
+  )
+
+  async function check(rule: string, signal: AbortSignal) {
+    const texts = messages.edits().map((edit) => edit.text)
+    if (!texts.length || !who.editor) return undefined
+    const text = [rule, ...texts].filter(Boolean).join('\n---\n')
+    return rest<Schemas['ChangeResult']>('POST', 'definitions', { text, dryRun: true }, signal)
+  }
+
+  $effect(() => {
+    void messages.all.map((m) => [m.stored, $state.snapshot(m.rows)])
+    const rule = draft.changed && draft.checked?.changes ? draft.text : ''
+    return debounced(review, (signal) => check(rule, signal))
+  })
+
+  $effect(() => {
+    messages.problem = edited ? review.error : ''
+  })
+</script>
+
+<div class="manage">
+  {#each messages.all as message (message.stored.name)}
+    {@const { theirs, stored, channel } = message}
+    {#if theirs}
+      <section class="card panel" aria-label="Message conflict">
+        <h2>{theirs.by || 'Someone else'} changed the message while you were editing</h2>
+        <p>Your draft is kept and has not been applied.</p>
+        <pre>{theirs.text}</pre>
+        <p class="actions">
+          <button class="button" onclick={() => message.reset(theirs)}>Use their message</button>
+          <button class="button" onclick={() => message.rebase(theirs)}>Keep my message</button>
+        </p>
+      </section>
+    {/if}
+    {#if messages.all.length > 1}<h2>{stored.name}, on {channel.channel}</h2>{/if}
+    <Message {channel} {carried} bind:rows={message.rows} draft={() => message.text()} />
+  {/each}
+  {#if messages.problem}
+    <p class="failure" role="alert">{messages.problem}</p>
+  {:else}
+    {#each warnings as warning, i (i)}<p class="warning">{inWords(warning)}</p>{/each}
+  {/if}
+</div>
+
+<style>
+  div {
+    margin-bottom: 14px;
+  }
+  section.card {
+    border-color: var(--attention);
+  }
+  section h2 {
+    color: var(--attention);
+  }
+</style>

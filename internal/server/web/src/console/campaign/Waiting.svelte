@@ -1,0 +1,12 @@
+<script lang="ts">
+  import { count } from '../words'
+
+  /** Says what the end of a pause sends. `limit` is how long a message may wait, and `skip` drops them all. */
+  let { pending, limit, skip = $bindable() }: { pending: number; limit: string; skip: boolean } = $props()
+</script>
+
+<p>
+  {pending ? `Up to ${count(pending, 'message')} ${pending === 1 ? 'is' : 'are'} waiting.` : 'No message is waiting.'}
+  Nobody gets one that has waited longer than {limit}, or after they stopped matching the rule, opted out or were erased.
+</p>
+<label class="check"><input type="checkbox" bind:checked={skip} />Skip the messages that are due so far</label>

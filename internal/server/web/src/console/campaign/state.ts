@@ -1,0 +1,79 @@
+// A campaign's one state. It follows from the pauses of its rule, its messages and their channels, and from the deliveries.
+
+import { states, type Status } from '../destinations/words'
+import { live } from '../live.svelte'
+import { listAll } from '../rest'
+import { span } from '../words'
+
+export interface State {
+  label: string
+  tone: string
+  /** What happens to the people who become due. It is absent while the campaign runs. */
+  meaning?: string
+  paused?: boolean
+}
+
+export const listDestinations = (signal?: AbortSignal) => listAll<Status>('destinations', 'destinations', signal)
+
+/** Returns each audience's messages: its destinations on a channel. An audience with a message is a campaign. */
+export function messagesByAudience(all: Status[] = []): Map<string, Status[]> {
+  const found = new Map<string, Status[]>()
+  for (const d of all) {
+    if (d.channel && d.audience) found.set(d.audience, [...(found.get(d.audience) ?? []), d])
+  }
+  return found
+}
+
+/** Says how long the messages may wait, such as "1 h". */
+export function longestWait(messages: Status[]): string {
+  const seconds = Math.max(...messages.map((m) => m.maxAgeSeconds ?? 0))
+  return span(1000 * seconds).replace(/ 0 \w+$/, '')
+}
+
+/** Reports whether a message waits for the change of its rule to become live. */
+function awaitsRule({ ruleRevision = 0 }: Status): boolean {
+  const { change, completeRevision = 0 } = live.figures ?? {}
+  const reached = change?.live ? change.revision : completeRevision
+  return !!change && ruleRevision > reached
+}
+
+const troubles: Partial<Record<Status['state'], string>> = {
+  throttled: 'The other tool has asked Usher to slow down. Sending continues by itself.',
+  outage: 'The other tool is failing. Sending continues when it recovers.',
+  blocked: 'The other tool refuses the channel’s credentials or address, which an administrator must correct.',
+}
+
+function stateOfMessage(message: Status): State {
+  const waiting = `People who become due meanwhile wait up to ${longestWait([message])} for their message, and are then skipped.`
+  const channel = `An administrator has paused the channel ${message.channel}.`
+  const paused = { tone: 'slow', paused: true }
+  const rule = live.row(message.audience ?? '')?.status
+  if (rule === 'paused') {
+    const meaning = 'The rule is paused, so nobody enters. People who become due meanwhile get no message, not even later.'
+    return { ...paused, label: 'Paused', meaning: message.channelPaused ? `${meaning} ${channel}` : meaning }
+  }
+  if (message.paused) {
+    const cause = message.restored ? 'A restore from a backup has paused this campaign.' : 'Nothing is sent.'
+    return { ...paused, label: 'Paused', meaning: `${cause} ${waiting}${message.channelPaused ? ` ${channel}` : ''}` }
+  }
+  if (message.channelPaused) return { ...paused, label: 'Paused with its channel', meaning: `${channel} ${waiting}` }
+  if (rule === 'shadow') return { label: 'Shadow', tone: 'shadow', meaning: 'In shadow mode, nobody gets the message.' }
+  if (message.starting || (message.state === 'running' && awaitsRule(message))) return { label: 'Starting', tone: '' }
+  if (message.state === 'running') return states.running
+  const state = states[message.state]
+  return { ...state, meaning: `${troubles[message.state] ?? state.meaning} ${waiting}` }
+}
+
+/** Returns the state of a campaign, which has at least one message. Where they differ, it shows the worst. */
+export function stateOf(messages: Status[]): State {
+  const all = messages.map(stateOfMessage)
+  const failing = all.find((s) => s.tone === 'bad')
+  if (failing) return failing
+  const paused = all.filter((s) => s.paused)
+  if (paused.length === all.length) return paused.find((s) => s.label === 'Paused') ?? paused[0]!
+  if (paused.length) {
+    const names = messages.filter((_, i) => all[i]!.paused).map((m) => m.name)
+    return { ...paused[0]!, label: 'Partly paused', meaning: `${names.join(', ')}: ${paused[0]!.meaning}` }
+  }
+  return all.find((s) => s !== states.running) ?? states.running
+}

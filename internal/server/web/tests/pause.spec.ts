@@ -1,0 +1,213 @@
+import { expect, type Page, test } from '@playwright/test'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { json } from 'node:stream/consumers'
+import { inspector } from './accessible'
+import { Node } from './node'
+import * as build from './steps/builder'
+import { button, confirm, field, link, openDestination, openView } from './steps/operate'
+
+const region = (page: Page, name: string) => page.getByRole('region', { name, exact: true })
+const state = (page: Page) => page.getByTestId('state')
+const listed = (page: Page, key: string) => page.locator(`[data-audience="${key}"]`).getByTestId('state')
+
+const rule = (key: string, more = '') => `audience: ${key}\nname: ${key}\nwhen: {event: ${key}, within: 1d}\n${more}`
+const message = (key: string, subject: string) =>
+  `destination: ${key}\naudience: ${key}\nchannel: email\nmap: {subject: ${subject}}\n`
+
+/** Starts a node with the channel `email` and two campaigns, and a receiver that keeps "SUBJECT ADDRESS". */
+async function startSite() {
+  const received: string[] = []
+  const server = createServer(async (request, response) => {
+    const { subject, to } = (await json(request)) as { subject: string; to: string }
+    received.push(`${subject} ${to}`)
+    response.end()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const host = `127.0.0.1:${(server.address() as AddressInfo).port}`
+  const node = await new Node().start('--destination-allow-private', host)
+  const channel = `{channel: email, url: 'http://${host}', address: {trait: email}, consent: none, test_addresses: [qa]}`
+  node.apply([channel, rule('cart'), message('cart', 'Cart'), rule('trial'), message('trial', 'Trial')].join('\n---\n'))
+  const expected: string[] = []
+  return {
+    node,
+    enter(key: string, user: string) {
+      node.run('publish', user, '--traits', JSON.stringify({ email: user }))
+      node.run('publish', user, JSON.stringify({ event: key }))
+    },
+    /** Waits until it has exactly these messages and those of earlier calls. */
+    async receives(...messages: string[]) {
+      expected.push(...messages)
+      await expect.poll(() => received).toEqual(expected)
+    },
+    async [Symbol.asyncDispose]() {
+      await node[Symbol.asyncDispose]()
+      await server[Symbol.asyncDispose]()
+    },
+  }
+}
+
+async function signIn(page: Page, node: Node, role: 'editor' | 'admin') {
+  const password = node.run('accounts', 'create', role, `--${role}`).trim()
+  await page.context().clearCookies()
+  await page.goto('about:blank')
+  await page.goto(node.console)
+  await page.getByLabel('Name').fill(role)
+  await page.getByLabel('Password').fill(password)
+  await button(page, 'Sign in').click()
+  await expect(page.getByRole('button', { name: `${role}: sign out` })).toBeVisible()
+}
+
+test('an editor changes and pauses a campaign on its page', async ({ page }) => {
+  await using site = await startSite()
+  const { node } = site
+  const inspect = inspector(page)
+  const errors: string[] = []
+  page.on('pageerror', (error) => errors.push(error.message))
+  const apply = () => region(page, 'Draft').getByRole('button', { name: /^Apply/ })
+  await signIn(page, node, 'editor')
+  await link(page, 'cart').click()
+  await expect(state(page)).toHaveText('Running')
+  await expect(region(page, 'Message')).toContainText('Cart')
+  await inspect('page')
+
+  await test.step('Pause holds a message, and Resume sends it', async () => {
+    await button(page, 'Pause').click()
+    await expect(state(page)).toHaveText('Paused')
+    await expect(page.getByTestId('meaning')).toContainText('wait up to 1 h')
+    site.enter('cart', 'ann')
+    await expect.poll(() => node.run('destinations', 'list')).toMatch(/cart +stored +paused +1 /)
+    await site.receives()
+    await openView(page, 'Audiences')
+    await expect(listed(page, 'cart')).toHaveText('Paused')
+    await expect(listed(page, 'trial')).toHaveText('Running')
+    await inspect('list')
+    await button(page, 'Paused 1').click()
+    await expect(link(page, 'trial')).toBeHidden()
+    await link(page, 'cart').click()
+    await confirm(page, 'Resume', 'Resume')
+    await site.receives('Cart ann')
+  })
+
+  await test.step('the pauses of the CLI are the same state, which one Resume ends', async () => {
+    node.apply(rule('cart', 'status: paused'))
+    await expect(page.getByTestId('meaning')).toContainText('get no message, not even later')
+    await expect(state(page)).toHaveText('Paused')
+    site.enter('cart', 'during')
+    node.run('destinations', 'pause', 'cart')
+    await page.reload()
+    await confirm(page, 'Resume', 'Resume')
+    await expect(state(page)).toHaveText('Running')
+    site.enter('cart', 'bob')
+    await site.receives('Cart bob')
+  })
+
+  await test.step('the old address of the message leads to the rule, and a wrong field is refused', async () => {
+    await page.goto(node.console + '#/destinations/cart?edit')
+    await expect(page).toHaveURL(/#\/edit\/cart$/)
+    await field(page, 'Field 1 name').fill('to')
+    await expect(page.getByRole('alert')).toContainText('only channel email can set "to"')
+    await expect(apply()).toBeDisabled()
+    await button(page, 'Discard').click()
+    await expect(field(page, 'Field 1 name')).toHaveValue('subject')
+  })
+
+  await test.step('a concurrent change of the message stores neither rule nor message', async () => {
+    await field(page, 'Field 1 value').fill('Mine')
+    await button(page, '1 day').click()
+    await build.setDuration(page, '2 days')
+    await build.click(page, 'holdout')
+    await page.keyboard.press('Escape')
+    await build.click(page, 'goal')
+    await build.typeName(page, 'Ordered')
+    await expect(region(page, 'Draft')).toContainText('The message changes too.')
+    await link(page, 'Stop editing').click()
+    await link(page, 'Continue editing').click()
+    await expect(field(page, 'Field 1 value')).toHaveValue('Mine')
+    await expect(apply()).toBeEnabled()
+    await inspect('editing')
+
+    // The other change comes after the page's last look.
+    const meanwhile = async (route: { continue(): Promise<void> }) => {
+      node.apply(message('cart', 'Theirs'))
+      await route.continue()
+    }
+    await page.route('**/console/change/apply', meanwhile, { times: 1 })
+    await apply().click()
+    await expect(region(page, 'Message conflict')).toContainText('Theirs')
+    await expect(apply()).toBeDisabled()
+    expect(node.run('get', 'cart')).not.toContain('holdout')
+    await inspect('conflict')
+  })
+
+  await test.step('one Apply stores rule, holdout, goal and message', async () => {
+    await button(page, 'Keep my message').click()
+    await apply().click()
+    await expect(region(page, 'Draft')).toBeHidden()
+    expect(node.run('get', 'cart')).toMatch(/within: 2d.*holdout.*goal.*Ordered/s)
+    expect(node.run('get', 'destination/cart')).toContain('Mine')
+
+    await field(page, 'Field 1 value').fill('Last')
+    await apply().click()
+    await expect(page.getByText('The message is saved.')).toBeVisible()
+    await link(page, 'Stop editing').click()
+    await expect(region(page, 'Message')).toContainText('Last')
+    await expect(link(page, 'Continue editing')).toBeHidden()
+  })
+
+  await test.step("an editor sees a channel's pause, and cannot end it", async () => {
+    node.run('destinations', 'pause', 'channel/email')
+    await expect(state(page)).toHaveText('Paused with its channel')
+    await expect(button(page, 'Resume')).toBeHidden()
+    await inspect('page-channel-paused')
+    await link(page, 'email').click()
+    await expect(region(page, 'Campaigns')).toContainText('has been paused since')
+    await expect(button(page, 'Resume the channel')).toBeHidden()
+  })
+  expect(errors).toEqual([])
+})
+
+test('an administrator pauses a channel, and resumes it with or without what waits', async ({ page }) => {
+  await using site = await startSite()
+  const { node } = site
+  const inspect = inspector(page)
+  const waits = (n: number) =>
+    expect.poll(() => node.run('destinations', 'list')).toMatch(new RegExp(`cart +stored +paused +${n} `))
+  await signIn(page, node, 'admin')
+  await openDestination(page, 'trial')
+  await button(page, 'Pause').click()
+  await expect(state(page)).toHaveText('Paused')
+  await link(page, 'email').click()
+  await confirm(page, 'Pause the channel', 'Pause')
+  await expect(state(page)).toHaveText(['Paused with its channel', 'Paused'])
+  site.enter('cart', 'ann')
+  await waits(1)
+  await inspect('channel-paused')
+
+  await openView(page, 'Destinations')
+  await expect(region(page, 'Channels')).toContainText('Paused')
+  await openView(page, 'Overview')
+  await expect(listed(page, 'cart')).toHaveText('Paused with its channel')
+  await inspect('overview-paused')
+  await link(page, 'cart').first().click()
+  await link(page, 'Open the channel').click()
+  await button(page, 'Resume the channel').click()
+  await expect(page.getByRole('dialog')).toContainText('Up to 1 message is waiting.')
+  await inspect('channel-resume')
+  await site.receives()
+  await button(page, 'Resume').click()
+  await site.receives('Cart ann')
+  await expect(state(page)).toHaveText(['Running', 'Paused'])
+
+  await confirm(page, 'Pause the channel', 'Pause')
+  site.enter('cart', 'skipped')
+  await waits(1)
+  await button(page, 'Resume the channel').click()
+  await field(page, 'Skip the messages that are due so far').check()
+  await button(page, 'Resume').click()
+  await expect(page.getByRole('dialog')).toBeHidden()
+  site.enter('cart', 'bob')
+  await site.receives('Cart bob')
+  expect(node.run('audit')).toMatch(/channels\.skip/)
+})

@@ -1841,6 +1841,10 @@ components:
         lastErrorAt:
           format: date-time
           type: string
+        maxAgeSeconds:
+          description: A stored trigger skips the entries that have waited longer.
+          format: double
+          type: number
         mode:
           type: string
         name:

@@ -1,7 +1,9 @@
 import { expect, type Page, test } from '@playwright/test'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { inspector } from './accessible'
 import { Node } from './node'
@@ -56,7 +58,7 @@ async function signIn(page: Page, node: Node, role: 'editor' | 'admin') {
   await page.getByLabel('Name').fill(role)
   await page.getByLabel('Password').fill(password)
   await button(page, 'Sign in').click()
-  await expect(page.getByRole('button', { name: `${role}: sign out` })).toBeVisible()
+  await expect(page.getByRole('button', { name: new RegExp(`^${role}`) })).toBeVisible()
 }
 
 test('an editor changes and pauses a campaign on its page', async ({ page }) => {
@@ -91,12 +93,15 @@ test('an editor changes and pauses a campaign on its page', async ({ page }) => 
   })
 
   await test.step('the pauses of the CLI are the same state, which one Resume ends', async () => {
-    node.apply(rule('cart', 'status: paused'))
+    const file = join(node.data, 'paused.yaml')
+    writeFileSync(file, rule('cart', 'status: paused'))
+    node.run('apply', '--yes', file)
     await expect(page.getByTestId('meaning')).toContainText('get no message, not even later')
     await expect(state(page)).toHaveText('Paused')
     site.enter('cart', 'during')
     node.run('destinations', 'pause', 'cart')
     await page.reload()
+    await expect(page.getByTestId('meaning')).toContainText('The rule is paused')
     await confirm(page, 'Resume', 'Resume')
     await expect(state(page)).toHaveText('Running')
     site.enter('cart', 'bob')

@@ -166,7 +166,7 @@
       {#each drawn as { row, i, above } (dense ? slot(i) : row.key)}
         {#if above}<tr class="gap" aria-hidden="true" style:height="{above * tall}px"><td></td></tr>{/if}
         <tr data-audience={row.key} class:paused={row.status === 'paused'} aria-rowindex={dense ? i + 2 : undefined}>
-          <th scope="row">
+          <th scope="row" class:campaign={campaigns.has(row.key)}>
             <a href={audience(row.key)} title={row.name} tabindex={dense && i !== stop ? -1 : undefined}>{row.name}</a>
             {#if campaigns.has(row.key)}<StateTag of={stateOf(campaigns.get(row.key)!)} />
             {:else if row.status !== 'active'}<span class="tag {row.status}">{row.status}</span>{/if}
@@ -427,6 +427,9 @@
       overflow: hidden;
       text-overflow: ellipsis;
       white-space: nowrap;
+    }
+    .box:not(.dense) th.campaign {
+      white-space: normal;
     }
     .size {
       grid-area: 1 / 3 / 3 / 4;

@@ -7,6 +7,6 @@
 
 <p>
   {pending ? `Up to ${count(pending, 'message')} ${pending === 1 ? 'is' : 'are'} waiting.` : 'No message is waiting.'}
-  Nobody gets one that has waited longer than {limit}, or after they stopped matching the rule, opted out or were erased.
+  One that has waited longer than {limit} is skipped. So is one for a person who has stopped matching the rule, or whom the channel may no longer reach.
 </p>
 <label class="check"><input type="checkbox" bind:checked={skip} />Skip the messages that are due so far</label>

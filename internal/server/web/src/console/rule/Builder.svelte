@@ -221,8 +221,8 @@
     </p>{/if}
   </div>
   {#if draft.text}
-    <div class="statuses" role="group" aria-label="Status">
-      {#each statuses.filter((s) => s !== 'paused' || status === s || !messages.all.length) as s (s)}<button aria-pressed={status === s} disabled={draft.doc.errors.length > 0} onclick={() => become(s)}>{s[0]!.toUpperCase() + s.slice(1)}</button>{/each}
+    <div class="statuses" role="group" aria-label="Status" hidden={messages.all.length > 0 && status === 'active' && row?.status === 'active'}>
+      {#each statuses as s (s)}<button aria-pressed={status === s} disabled={draft.doc.errors.length > 0} onclick={() => become(s)}>{s[0]!.toUpperCase() + s.slice(1)}</button>{/each}
     </div>
     {#if key && who.editor}<button class="button" onclick={() => (asks = 'delete')}>Delete</button>{/if}
     {#if recipes.length}
@@ -348,7 +348,7 @@
   .name:hover {
     border-color: var(--edge);
   }
-  .statuses {
+  .statuses:not([hidden]) {
     display: flex;
     border: 1px solid var(--edge);
     border-radius: 6px;

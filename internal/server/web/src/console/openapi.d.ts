@@ -2521,6 +2521,11 @@ export interface components {
             lastError?: string;
             /** Format: date-time */
             lastErrorAt?: string;
+            /**
+             * Format: double
+             * @description A stored trigger skips the entries that have waited longer.
+             */
+            maxAgeSeconds?: number;
             mode?: string;
             name: string;
             /** @description It has no consumer, so pending and lagSeconds are unknown. */

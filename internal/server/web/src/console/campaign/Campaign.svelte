@@ -51,12 +51,12 @@
   <div class="heading">
     <div>
       <div class="actions">
-      <h1>
-        {live.nameOf(key)}{#if row && row.status !== 'active' && !messages}&nbsp;<span class="tag {row.status}">
-            {row.status}
-          </span>{/if}
-      </h1>
-      {#if messages}<StateTag of={stateOf(messages)} />{/if}
+        <h1>
+          {live.nameOf(key)}{#if row && row.status !== 'active' && !messages}&nbsp;<span class="tag {row.status}">
+              {row.status}
+            </span>{/if}
+        </h1>
+        {#if messages}<StateTag of={stateOf(messages)} />{/if}
       </div>
       {#if stored.value}
         {@const { version, at, by } = stored.value}

@@ -7,6 +7,7 @@
 
 <p>
   {pending ? `Up to ${count(pending, 'message')} ${pending === 1 ? 'is' : 'are'} waiting.` : 'No message is waiting.'}
-  One that has waited longer than {limit} is skipped. So is one for a person who has stopped matching the rule, or whom the channel may no longer reach.
+  One that has waited longer than {limit} is skipped. So is one for a person who has stopped matching the rule, or whom the
+  channel may no longer reach.
 </p>
 <label class="check"><input type="checkbox" bind:checked={skip} />Skip the messages that are due so far</label>

@@ -49,7 +49,8 @@ function stateOfMessage(message: Status): State {
   const paused = { tone: 'slow', paused: true }
   const rule = live.row(message.audience ?? '')?.status
   if (rule === 'paused') {
-    const meaning = 'The rule is paused, so nobody enters. People who become due meanwhile get no message, not even later.'
+    const meaning =
+      'The rule is paused, so nobody enters. People who become due meanwhile get no message, not even later.'
     return { ...paused, label: 'Paused', meaning: message.channelPaused ? `${meaning} ${channel}` : meaning }
   }
   if (message.paused) {

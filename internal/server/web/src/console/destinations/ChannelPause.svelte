@@ -51,7 +51,8 @@
     </div>
     {#if channel.pausedAt}
       <p class="warning">
-        This channel has been paused since {when(Date.parse(channel.pausedAt), live.now)}. Its campaigns send nothing but tests.
+        This channel has been paused since {when(Date.parse(channel.pausedAt), live.now)}. Its campaigns send nothing
+        but tests.
       </p>
     {/if}
     {#each campaigns as campaign (campaign.name)}
@@ -67,8 +68,8 @@
         All its campaigns stop sending at once, also those that are launched later. Only an administrator can resume it.
       </p>
       <p>
-        A message that becomes due meanwhile waits no longer than {limit}, and is then skipped. Tests are still sent, and
-        opt-outs and erasures still apply.
+        A message that becomes due meanwhile waits no longer than {limit}, and is then skipped. Tests are still sent,
+        and opt-outs and erasures still apply.
       </p>
     </Dialog>
   {:else if asking === 'resume'}

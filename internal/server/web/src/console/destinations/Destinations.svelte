@@ -24,9 +24,7 @@
     {#await load()}
       <Loading />
     {:then stored}
-      {#if stored.spec.channel}<Loading />{:else if who.admin}<Editor {stored} />{:else}<Statuses
-          {name}
-        />{/if}
+      {#if stored.spec.channel}<Loading />{:else if who.admin}<Editor {stored} />{:else}<Statuses {name} />{/if}
     {:catch error}
       <p class="warning" role="status">{error.message}</p>
     {/await}

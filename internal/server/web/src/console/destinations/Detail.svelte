@@ -67,24 +67,24 @@
     <div class="actions">
       <button class="button main" onclick={() => (testing = true)}>Send a test</button>
       {#if status.channel}
-<Pause messages={[status]} {refresh} />
-{:else}
-      {#if status.state !== 'running' && status.state !== 'stopped'}
-        <button
-          class="button"
-          disabled={action.busy}
-          onclick={() => (status.restored ? (asking = 'resume') : run('resume'))}
-        >
-          Resume
-        </button>
+        <Pause messages={[status]} {refresh} />
+      {:else}
+        {#if status.state !== 'running' && status.state !== 'stopped'}
+          <button
+            class="button"
+            disabled={action.busy}
+            onclick={() => (status.restored ? (asking = 'resume') : run('resume'))}
+          >
+            Resume
+          </button>
+        {/if}
+        {#if status.state === 'paused' && status.mode === 'trigger'}
+          <button class="button" onclick={() => (asking = 'skip')}>Skip pending</button>
+        {/if}
+        {#if status.state !== 'paused'}
+          <button class="button" disabled={action.busy} onclick={() => run('pause')}>Pause</button>
+        {/if}
       {/if}
-      {#if status.state === 'paused' && status.mode === 'trigger'}
-        <button class="button" onclick={() => (asking = 'skip')}>Skip pending</button>
-      {/if}
-      {#if status.state !== 'paused'}
-        <button class="button" disabled={action.busy} onclick={() => run('pause')}>Pause</button>
-      {/if}
-{/if}
       <a class="button" href="{destination(name)}?edit">Edit</a>
       <DeleteResource kind="destination" {name} back="#/destinations">
         This drops its {count(status.pending, 'pending transition')}, {count(status.deadLetters, 'dead letter')} and delivery
@@ -113,8 +113,8 @@
 {#if !status.channel}<NeedsAdmin to="test, pause or change a destination" />{/if}
 {#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
 {#if status.channel}
-<Meaning messages={[status]} />
-{#if status.problem && !status.restored}<p class="warning">{sentence(status.problem)}</p>{/if}
+  <Meaning messages={[status]} />
+  {#if status.problem && !status.restored}<p class="warning">{sentence(status.problem)}</p>{/if}
 {:else if shown.meaning || status.problem}<p class="warning">
     {shown.meaning}
     {status.restored && status.mode === 'trigger' ? restoredAdvice : sentence(status.problem)}

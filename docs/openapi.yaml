@@ -4226,6 +4226,8 @@ components:
           type: array
         people:
           $ref: "#/components/schemas/RecordedPair"
+        sends:
+          $ref: "#/components/schemas/RecordedSends"
         unknown:
           items:
             $ref: "#/components/schemas/RecordedUnknown"
@@ -4345,6 +4347,34 @@ components:
       required:
         - without
         - with
+      type: object
+    RecordedSends:
+      additionalProperties: false
+      properties:
+        limited:
+          description: further entries, which the channel's limit would have skipped
+          format: int64
+          type: integer
+        messages:
+          format: int64
+          type: integer
+        most:
+          description: the most messages for one recipient
+          format: int64
+          type: integer
+        recipients:
+          format: int64
+          type: integer
+        repeated:
+          description: recipients of two messages within 30 minutes
+          format: int64
+          type: integer
+      required:
+        - messages
+        - recipients
+        - most
+        - limited
+        - repeated
       type: object
     RecordedUnknown:
       additionalProperties: false

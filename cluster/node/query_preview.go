@@ -28,7 +28,7 @@ type Draft struct {
 	// Quick lets a preview job end with an estimate, marked rough, if counting a large installation takes over 4 s.
 	Quick bool `json:"quick,omitempty"`
 	// Channel names a stored channel. A member then also lacks a draft's carried fields if the channel cannot use their
-	// address.
+	// address, and a backtest counts the messages that a campaign on it would have sent.
 	Channel string `json:"channel,omitempty"`
 }
 
@@ -174,7 +174,15 @@ func (s *services) backtest(ctx context.Context, drafts []*audience.Definition, 
 	if err != nil {
 		return nil, err
 	}
-	f, err := installation.Hindsight(ctx, draft, r.Partition, r.Since, r.Until)
+	if r.Channel == "" {
+		f, err := installation.Hindsight(ctx, draft, r.Partition, r.Since, r.Until)
+		return f, draftError(err)
+	}
+	policy, err := s.channelPolicy(ctx, r.Channel)
+	if err != nil {
+		return nil, err
+	}
+	f, err := installation.BacktestCampaign(ctx, draft, r.Partition, r.Since, r.Until, policy.Limit, policy.Within)
 	return f, draftError(err)
 }
 

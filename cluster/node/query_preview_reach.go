@@ -15,6 +15,18 @@ func (s *services) reachable(ctx context.Context, channel string) (func(*session
 	if channel == "" {
 		return nil, nil
 	}
+	policy, err := s.channelPolicy(ctx, channel)
+	if err != nil {
+		return nil, err
+	}
+	return func(user *session.Session, now int64) bool {
+		_, usable := policy.Usable(user.UserTraits(now).Trusted(policy.Address.Trait))
+		return usable
+	}, nil
+}
+
+// channelPolicy returns whom a stored channel may reach, and how often.
+func (s *services) channelPolicy(ctx context.Context, channel string) (*preset.Policy, error) {
 	stored, err := s.node.Control().Resource(ctx, control.KindChannel, channel)
 	if control.CodeOf(err) != "" {
 		return nil, fmt.Errorf("%w: %s", errRequest, err.Error())
@@ -26,8 +38,5 @@ func (s *services) reachable(ctx context.Context, channel string) (func(*session
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errRequest, err)
 	}
-	return func(user *session.Session, now int64) bool {
-		_, usable := cfg.Policy.Usable(user.UserTraits(now).Trusted(cfg.Policy.Address.Trait))
-		return usable
-	}, nil
+	return cfg.Policy, nil
 }

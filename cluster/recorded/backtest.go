@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/internal/replay"
@@ -27,6 +28,8 @@ type Hindsight struct {
 	Begins  int64   `json:"begins"`  // the start of the log; nothing earlier is known
 	// Unknown has the conditions that make the result incomplete.
 	Unknown []Unknown `json:"unknown,omitempty"`
+	// Sends is set if the request names a channel.
+	Sends *Sends `json:"sends,omitempty"`
 }
 
 // Pair is a count under the active definition and under the draft.
@@ -51,6 +54,22 @@ const backtested = membership.AudienceKey(probePrefix + "backtest")
 // Hindsight backtests a draft. It replays one partition's log from the start, and reports on the period
 // between since and until, in Unix milliseconds.
 func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition, p int, since, until int64) (*Forecast, error) {
+	return r.backtest(ctx, draft, p, since, until, nil)
+}
+
+// BacktestCampaign is [Installation.Hindsight] with the [Sends] on a channel that allows limit messages per person
+// within a time. A limit of 0 allows any number.
+func (r *Installation) BacktestCampaign(ctx context.Context, draft *audience.Definition, p int, since, until int64, limit int, within time.Duration) (*Forecast, error) {
+	sends := &sendCounter{since: since, limit: limit, within: within, byKey: make(map[membership.UserKey]*recipient)}
+	f, err := r.backtest(ctx, draft, p, since, until, sends)
+	if err != nil {
+		return nil, err
+	}
+	f.Past.Sends = &sends.Sends
+	return f, nil
+}
+
+func (r *Installation) backtest(ctx context.Context, draft *audience.Definition, p int, since, until int64, sends *sendCounter) (*Forecast, error) {
 	defs, err := r.defined(ctx)
 	if err != nil {
 		return nil, err
@@ -60,7 +79,7 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 		h.At = append(h.At, since+(until-since)*i/(pointsMax-1))
 	}
 	with, without := newSide(h.At), newSide(h.At)
-	with.other = without
+	with.other, with.sends = without, sends
 	if now := defs[draft.Audience]; now != nil {
 		if err := r.playSide(ctx, h, without, now, defs, p); err != nil {
 			return nil, err
@@ -93,7 +112,13 @@ func (r *Installation) playSide(ctx context.Context, h *Hindsight, s *backtestSi
 			s.onTransition(t)
 		}
 	}
-	run, err := re.Play(ctx, p, replay.Observer{Member: observe, Transition: observe, Before: func(run *dryrun.Run, m *replay.Message) error {
+	observeTransition := func(t *membership.Published) {
+		observe(t)
+		if t.Audience == key && s.sends != nil {
+			s.sends.observe(t)
+		}
+	}
+	run, err := re.Play(ctx, p, replay.Observer{Member: observe, Transition: observeTransition, Before: func(run *dryrun.Run, m *replay.Message) error {
 		if m.At > until {
 			return ErrEnough
 		}
@@ -227,6 +252,7 @@ type backtestSide struct {
 	passed  int           // points
 	other   *backtestSide // for the draft's side: that of the active definition, which is played first
 	entries []Late        // during the reported period, of the users whom other never has
+	sends   *sendCounter  // for the draft's side of a campaign's backtest
 }
 
 func newSide(at []int64) *backtestSide {

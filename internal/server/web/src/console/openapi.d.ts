@@ -3750,6 +3750,7 @@ export interface components {
             leftOut: number;
             new: components["schemas"]["RecordedLate"][];
             people: components["schemas"]["RecordedPair"];
+            sends?: components["schemas"]["RecordedSends"];
             unknown?: components["schemas"]["RecordedUnknown"][];
             with: number[];
             without: number[];
@@ -3792,6 +3793,27 @@ export interface components {
             with: number;
             /** Format: int64 */
             without: number;
+        };
+        RecordedSends: {
+            /**
+             * Format: int64
+             * @description further entries, which the channel's limit would have skipped
+             */
+            limited: number;
+            /** Format: int64 */
+            messages: number;
+            /**
+             * Format: int64
+             * @description the most messages for one recipient
+             */
+            most: number;
+            /** Format: int64 */
+            recipients: number;
+            /**
+             * Format: int64
+             * @description recipients of two messages within 30 minutes
+             */
+            repeated: number;
         };
         RecordedUnknown: {
             condition: string;

@@ -51,6 +51,9 @@ func summarizeRule(d *audience.Definition) string {
 }
 
 func describeCondition(c audience.Condition, depth int, join string) []Line {
+	if text := describeIdiom(c); text != "" {
+		return []Line{{depth, join, text}}
+	}
 	head := func(text string, between string, of ...audience.Condition) []Line {
 		out := []Line{{depth, join, text}}
 		return append(out, describeChildren(of, depth+1, "", between)...)

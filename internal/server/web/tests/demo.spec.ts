@@ -137,7 +137,8 @@ test('a campaign that is launched in the console reaches the inbox, across a fai
   process.kill(pid, 'SIGKILL')
   await expect(region(page, 'Your actor').getByRole('listitem')).toHaveCount(2)
   await button(tab, 'Launch').click()
-  await expect(region(tab, 'Destinations')).toContainText('Running')
+  await button(tab, 'Launch anyway').click()
+  await expect(tab.getByTestId('state')).toHaveText('Running')
 
   await page.getByRole('button', { name: /Fjord 14/ }).click()
   await button(page, 'Add to cart').click()

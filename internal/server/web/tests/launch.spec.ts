@@ -95,7 +95,7 @@ async function sendTest(page: Page, examples: Record<string, string> = {}) {
 
 async function launch(page: Page) {
   await button(page, 'Launch').click()
-  await expect(region(page, 'Destinations')).toContainText('Running')
+  await expect(page.getByTestId('state')).toHaveText('Running')
 }
 
 /** Polls the funnel's rows that are not 0. A skip is labelled with its reason. */
@@ -178,34 +178,44 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
 
   await test.step('each launch takes at most 12 clicks and entries', async () => {
     await signInAsEditor(page, node)
+    await send(
+      track('Checkout Started', 'earlier', minute),
+      ...order('earlier', 'old'),
+      track('Order Completed', 'earlier'),
+    )
     const reach = region(page, 'Reach').getByRole('definition')
     let inputs = await countInputs(page)
     await link(page, 'Launch a campaign').click()
-    await field(page, 'Start from').selectOption(cart)
+    await page.getByRole('button', { name: 'Your own rule' }).click()
+    await expect(button(page, 'Launch')).toBeDisabled()
+    await field(page, 'Name').fill(cart)
+    await inspect('launch-empty')
+    await button(page, 'event without follow-up').click()
+    await build.pick(page, 'Checkout Started')
+    await build.pick(page, 'Order Completed')
+    await expect(page.getByTestId('schedule')).toContainText('15 minutes after the last Checkout Started, unless')
     await field(page, 'Holdout').selectOption('10%')
     await field(page, 'Goal').fill('Order Completed')
     await sendTest(page)
     await expect(reach).toHaveText([String(subscribers.length)])
     await inspect('launch')
     await launch(page)
-    expect(await inputs()).toBe(8)
+    expect(await inputs()).toBe(12)
 
     inputs = await countInputs(page)
     await operate.openView(page, 'Audiences')
     await region(page, 'Audiences').getByRole('link', { name: 'Launch a campaign' }).click()
-    await field(page, 'Start from').selectOption('Review request for each order, unless refunded')
-    await field(page, 'Name').fill(review)
-    await expect(page.getByText('Already on email: abandoned-checkout.')).toBeVisible()
+    await field(page, 'Start from').selectOption(review)
     // An event that is back-dated by 14 days would count as imported, and send nothing.
-    await button(page, '14 days').click()
+    await button(page, '14 days').first().click()
     await page.getByLabel('Unit').selectOption({ label: 'minutes' })
     await button(page, 'Done').click()
     await sendTest(page, { order: 'example' })
     await expect(reach).toHaveText([String(subscribers.length)])
     await inspect('launch-order')
+    await expect(page.locator('p.warning')).toHaveCount(0)
     await launch(page)
-    expect(await inputs()).toBe(12)
-    await expect(region(page, 'Lift').getByRole('link')).toHaveText('add a goal')
+    expect(await inputs()).toBe(11)
     await vendor.receives(message(cart, 'qa'), message(review, 'qa', 'example'))
   })
 
@@ -214,13 +224,13 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
     await operate.search(page, cart)
     await expect(page.getByRole('heading', { level: 1 })).toHaveText(cart)
     await button(page, 'Pause').click()
-    await expect(region(page, 'Destinations')).toContainText('Paused')
+    await expect(page.getByTestId('state')).toHaveText('Paused')
     await send(identify('opts-out', { newsletter: false }), track('Order Completed', 'buys', 10 * minute))
     await send(...[...shoppers, 'buys'].map(abandons), { ...abandons(), anonymousId: 'laptop' })
     await funnel(page).toHaveProperty('Pending')
     await send(identify('opts-out-late', { newsletter: false }))
     await vendor.receives()
-    await button(page, 'Resume').click()
+    await operate.confirm(page, 'Resume', 'Resume')
     await funnel(page).toMatchObject({ 'Missing an address': 2 })
     await funnel(page).not.toHaveProperty('Pending')
 
@@ -292,6 +302,7 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   setTraits('early', { plan: 'pro', email: 'early@example.com' })
   setTraits('no-address', { plan: 'pro' })
   setTraits('late', { email: 'late@example.com' })
+  node.run('publish', 'late', '{"event": "Paying"}')
 
   await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
   await operate.openView(page, 'Audiences')
@@ -313,15 +324,19 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await inspect('overview')
   await link(page, 'Launch a campaign').click()
   await expect(field(page, 'Channel')).toHaveValue('') // it ignores opt-outs
+  await expect(page.getByRole('button', { name: cart })).toContainText('Found no event for starting the checkout')
   await field(page, 'Channel').selectOption('service')
   await field(page, 'Start from').selectOption(cart)
-  await button(page, '15 minutes').click()
+  await expect(region(page, 'Template')).toContainText('no event that fits starting the checkout or ordering')
+  await field(page, 'Starting the checkout').selectOption('Paying')
+  await button(page, '30 minutes').click()
   await build.setDuration(page, '20 minutes')
+  await expect(page.getByTestId('schedule')).toContainText('20 minutes after the end of a visit with Paying')
   await build.carry(page, 'plan', 'a trait', 'plan')
   await expect(field(page, 'Field 2 name')).toHaveValue('properties.plan')
   await field(page, 'Field 1 value').fill('Cart')
   await inspect('launch-edited')
-  await field(page, 'Start from').selectOption('Review request for each order, unless refunded')
+  await field(page, 'Start from').selectOption(review)
   await build.carry(page, 'plan', 'a trait')
   await build.typeName(page, 'plan')
   await expect(page.getByText('Read from the order, not from its owner: plan.')).toBeVisible()
@@ -331,7 +346,10 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await expect(field(page, 'first_name')).toHaveAttribute('required')
   await expect(field(page, 'title')).not.toHaveAttribute('required')
   await page.keyboard.press('Escape')
-  await field(page, 'Start from').selectOption('Recipe: Birthday')
+  await field(page, 'Start from').selectOption('Your own rule')
+  await field(page, 'Name').fill('Birthday')
+  await build.click(page, 'has a date coming up')
+  await build.typeName(page, 'birthday')
   await expect(page.getByText('Needs these traits: birthday')).toBeVisible()
   await expect(field(page, 'Field 1 value')).toHaveValue('Birthday')
   await button(page, 'Launch').click()
@@ -360,7 +378,9 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await link(page, 'Edit').click()
   await field(page, 'Field 1 value').fill('Welcome')
   await inspect('message')
-  await button(page, 'Save').click()
+  await region(page, 'Draft').getByRole('button', { name: 'Apply' }).click()
+  await expect(page.getByText('The message is saved.')).toBeVisible()
+  await link(page, 'Stop editing').click()
   await expect(page.getByTestId('state')).toHaveText('Running')
   await sendTest(page)
   await button(page, 'Send a test').click()
@@ -368,6 +388,49 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await inspect('message-test')
   setTraits('late', { plan: 'pro' })
   await vendor.receives(message('Welcome', 'qa'), message('Welcome', 'late'))
+})
+
+test('a launch asks before it messages shoppers repeatedly, and names a campaign on the same event', async ({
+  page,
+}) => {
+  await using vendor = await startVendor()
+  await using node = await new Node().start('--destination-allow-private', vendor.host)
+  const limit = 'limit: {count: 2, within: 7d}'
+  node.apply(`{channel: email, url: "http://${vendor.host}", address: {trait: email}, consent: none, ${limit}}`)
+  node.apply('{audience: in-cart, when: {event: Product Added, since: Product Removed, within: 1d}}')
+  for (const change of ['Added', 'Removed', 'Added', 'Removed', 'Added'])
+    node.run('publish', 'undecided', `{"event": "Product ${change}"}`)
+  node.run('publish', 'decided', '{"event": "Product Added"}')
+
+  await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+  await page.goto(`${node.console}#/launch/in-cart`)
+  await field(page, 'Channel').selectOption('email')
+  await expect(page.getByTestId('schedule')).toContainText('right after Product Added, even in the middle of a visit')
+  await expect(page.getByTestId('sends')).toContainText('up to 3 messages to 2 people, and at most 2 to one person.')
+  await expect(page.getByTestId('sends')).toContainText('The channel’s limit would have stopped 1 more.')
+  await button(page, 'Launch').click()
+  await expect(page.getByRole('dialog')).toContainText(
+    'In the backtest, 1 person would have had two within 30 minutes.',
+  )
+  await inspector(page)('launch-question')
+  await button(page, 'Cancel').click()
+  expect(node.run('destinations', 'list')).not.toContain('in-cart')
+  await button(page, 'Launch').click()
+  await button(page, 'Launch anyway').click()
+  await expect.poll(() => node.run('destinations', 'list')).toContain('in-cart')
+
+  await page.goto(`${node.console}#/audiences`)
+  await link(page, 'Launch a campaign').first().click()
+  await field(page, 'Channel').selectOption('email')
+  await field(page, 'Start from').selectOption('Abandoned cart')
+  await expect(page.getByText('Also sent on email after Product Added: in-cart.')).toBeVisible()
+  await field(page, 'Start from').selectOption('Welcome')
+  await expect(page.getByText('Also sent on email')).toBeHidden()
+
+  node.apply('{cap: marketing, audiences: [in-cart], max_entries: {count: 1, per: day}}')
+  await page.goto(`${node.console}#/launch/in-cart`)
+  await field(page, 'Channel').selectOption('email')
+  await expect(page.getByTestId('schedule')).toContainText('at most once a day over all campaigns of the cap marketing')
 })
 
 test('a channel declares a consent whose true means opted out, and Reach counts by its values', async ({ page }) => {

@@ -1,5 +1,4 @@
 <script lang="ts">
-  import { ask } from '../ask'
   import { listChannels } from '../destinations/channel'
   import Channels from '../destinations/Channels.svelte'
   import type { Status } from '../destinations/words'
@@ -8,17 +7,17 @@
   import { listAll } from '../rest'
   import { catalog } from '../rule/catalog.svelte'
   import { type Entity, listDeclared } from '../rule/entities'
-  import type { Recipe } from '../rule/recipes'
   import { who } from '../who.svelte'
   import LaunchForm from './LaunchForm.svelte'
+  import type { Cap } from './schedule'
 
   const load = () =>
     Promise.all([
       listChannels(),
-      ask<Recipe[]>('console/recipes'),
+      listDeclared<Cap>('cap'),
       listDeclared<Entity>('entity'),
       listAll<Status>('destinations', 'destinations'),
-      catalog.look(AbortSignal.timeout(10_000)).catch(() => {}), // recipes then keep their own event names
+      catalog.lookFurther(AbortSignal.timeout(10_000)).catch(() => {}), // the user then chooses the events
     ])
 </script>
 
@@ -26,11 +25,11 @@
   <h1>Launch a campaign</h1>
   {#await load()}
     <Loading />
-  {:then [channels, recipes, entities, destinations]}
+  {:then [channels, caps, entities, destinations]}
     {#if !channels.length}
       <Channels />
     {:else if who.editor}
-      <LaunchForm {channels} {recipes} {entities} {destinations} />
+      <LaunchForm {channels} {caps} {entities} {destinations} />
     {:else}
       <p class="quiet">Only an editor can launch a campaign.</p>
     {/if}

@@ -5,6 +5,7 @@
   import { fieldsOf, type Row } from '../destinations/form'
   import type { Status } from '../destinations/words'
   import { live } from '../live.svelte'
+  import Dialog from '../manage/Dialog.svelte'
   import { readFields, textOf, withChanges } from '../manage/document'
   import { Action, debounced, Latest } from '../manage/request.svelte'
   import SelectField from '../manage/SelectField.svelte'
@@ -13,65 +14,96 @@
   import { rest } from '../rest'
   import { audience, navigateWhileShown, route } from '../route.svelte'
   import { catalog } from '../rule/catalog.svelte'
+  import { firstChips } from '../rule/chips'
   import { Draft } from '../rule/draft.svelte'
   import type { Entity } from '../rule/entities'
   import { inWords } from '../rule/findings'
-  import { entityOf, fill, guess, type Placeholder, placeholders, type Recipe } from '../rule/recipes'
+  import { placeholders } from '../rule/recipes'
+  import { isBlank, sentence } from '../rule/sentence'
   import Sentence from '../rule/Sentence.svelte'
-  import { plain, remove, same, set } from '../rule/text'
+  import { type Mapping, plain, read, remove, same, set } from '../rule/text'
+  import Backtest from './Backtest.svelte'
+  import Fit from './Fit.svelte'
   import Message from './Message.svelte'
   import Reach from './Reach.svelte'
   import Rule from './Rule.svelte'
+  import { type Cap, interrupts, overlap, people, startingEvents } from './schedule'
+  import Schedule from './Schedule.svelte'
+  import { audienceText, hasAddress, orderId, ownRule, Site, templates } from './templates'
+  import Templates from './Templates.svelte'
 
   /** Stores an audience, its entity and a destination on a channel in one apply. */
   let {
     channels,
-    recipes,
+    caps,
     entities,
     destinations,
-  }: { channels: Channel[]; recipes: Recipe[]; entities: Entity[]; destinations: Status[] } = $props()
+  }: { channels: Channel[]; caps: Cap[]; entities: Entity[]; destinations: Status[] } = $props()
 
-  let rule = $state('') // a recipe's name, or an audience's key
+  const comparedMax = 50 // campaigns of the channel
+
+  let rule = $state('') // a template's name, or an audience's key
+  let site = $state.raw(
+    untrack(
+      () =>
+        new Site(
+          catalog.seen,
+          entities.find((e) => e.entity === 'order'),
+        ),
+    ),
+  )
   let draft = $state.raw(new Draft())
   let name = $state('')
   let channelName = $state(untrack(defaultChannel))
   let rows = $state<Row[]>([])
   let suggested: Row[] = []
+  let repeated = $state(0)
+  let asking = $state(false)
+  const running = new Latest<{ name: string; definition: Mapping }[]>()
   const review = new Latest<Schemas['ChangeResult']>()
   const launching = new Action()
   const navigate = navigateWhileShown()
 
   const active = $derived((live.rows ?? []).filter((row) => row.is.status === 'active'))
   const rules = $derived([
-    ...recipes.map((r) => [r.name, `Recipe: ${r.name}`] as const),
+    ...templates.map((t) => [t.name, `Template: ${t.name}`] as const),
+    [ownRule.name, ownRule.name] as const,
     ...[...new Set([route.of || [], active.map((row) => row.key)].flat())].map(
       (key) => [key, `Audience: ${live.nameOf(key)}`] as const,
     ),
   ])
-  const recipe = $derived(recipes.find((r) => r.name === rule))
+  const template = $derived([...templates, ownRule].find((t) => t.name === rule))
+  const fitted = $derived(template === ownRule ? undefined : template)
   const channel = $derived(channels.find((c) => c.channel === channelName))
+  const address = $derived(channel?.address.trait ?? 'email')
   const slug = $derived(slugOf(name).slice(0, 64))
-  const key = $derived(recipe ? slug : rule)
+  const key = $derived(template ? slug : rule)
+  const definition = $derived((plain(draft.doc, []) ?? {}) as Mapping)
+  const complete = $derived(!!definition.when && !(template && sentence(draft.doc).some((l) => l.parts.some(isBlank))))
   const carried = $derived(Object.keys(plain(draft.doc, ['carry']) ?? {}))
-  const siteName = (p: Placeholder) => guess(p, catalog.names(p.kind))
-  const declared = $derived(entities.some((e) => e.entity === draft.scope))
-  const entity = $derived(
-    recipe?.entity && draft.scope && !declared ? entityOf(recipe.entity, draft.text, siteName) : undefined,
-  )
+  const named = $derived(placeholders(draft.text))
+  const entity = $derived(template && draft.scope === 'order' && !site.orders ? newOrders() : undefined)
+  /** The template's own section explains its events and fields. */
+  const given = $derived(fitted ? placeholders(audienceText(fitted.definition(site, address))) : [])
+  const added = $derived(named.filter((p) => p.name && !given.some((g) => g.kind === p.kind && g.name === p.name)))
   const unseen = $derived(
-    placeholders(draft.text).filter((p) => p.kind !== 'trait' && !p.name.endsWith('*') && !catalog.of(p.kind, p.name)),
+    added.filter((p) => p.kind !== 'trait' && !p.name.endsWith('*') && !catalog.of(p.kind, p.name)),
   )
-  const traits = $derived(placeholders(draft.text).filter((p) => p.kind === 'trait'))
-  const unseenTraits = $derived(recipe && !draft.scope ? traits.filter((p) => !catalog.traits.has(p.name)) : [])
+  const traits = $derived(added.filter((p) => p.kind === 'trait'))
+  const unseenTraits = $derived(template && !draft.scope ? traits.filter((p) => !catalog.traits.has(p.name)) : [])
   const entityTraits = $derived(draft.scope ? traits : [])
-  const others = $derived(destinations.filter((d) => d.channel === channelName && d.audience !== key))
+  const similar = $derived(
+    (running.value ?? []).filter((r) => r.definition.audience !== key && overlap(definition, r.definition)),
+  )
   const names = (all: { name: string }[]) => all.map((one) => one.name).join(', ')
   /** Changing a stored holdout or goal would discard its results. */
   const measured = $derived(['holdout', 'goal'].some((setting) => setting in readFields(draft.stored.yaml)))
   const holdout = $derived(textOf(plain(draft.doc, ['holdout', 'percent'])))
   const goal = $derived(textOf(plain(draft.doc, ['goal', 'event'])))
+  /** A template's own conditions send nothing wrong for lack of history. */
+  const asGiven = $derived(!!fitted && conditionCount(definition) === conditionCount(fitted.definition(site, address)))
   /** A new entity's missing history is harmless: its earlier keys have no owner to send to. */
-  const gaps = $derived(entity ? [] : (review.value?.incomplete ?? []).filter((c) => c.admits))
+  const gaps = $derived(entity || asGiven ? [] : (review.value?.incomplete ?? []).filter((c) => c.admits))
   const warnings = $derived([
     ...(review.value?.findings ?? []).filter((f) => f.severity === 'warning'),
     ...gaps.map((c) => ({ message: c.problem!, remedy: c.remedy })),
@@ -86,15 +118,41 @@
     return first && !second && first.consent !== 'none' ? first.channel : ''
   }
 
+  function conditionCount({ when }: Mapping): number {
+    return [(when as Mapping | null)?.all].flat().length
+  }
+
+  /** Declares the orders of a review request, with the events that its rule reads. */
+  function newOrders(): Entity {
+    const { ordered } = site.events
+    const events = new Set([ordered, ...named.flatMap((p) => (p.kind === 'event' && p.name ? p.name : []))])
+    return { entity: 'order', id: orderId(site) ?? 'order_id', events: [...events], owned: true, created_by: ordered }
+  }
+
+  function refit(next: Site) {
+    site = next
+    draft.text = audienceText({ ...template!.definition(site, address), holdout: definition.holdout })
+  }
+
+  /** A template's condition on the address follows the channel. */
+  function chooseChannel(chosen: string) {
+    const conditions = [plain(draft.doc, ['when', 'all'])].flat()
+    const at = conditions.findIndex((c) => same(c, hasAddress(address)))
+    channelName = chosen
+    if (fitted && at >= 0) draft.edit((text) => set(text, ['when', 'all', at, 'trait'], address))
+  }
+
   async function choose(chosen: string) {
     rule = chosen
     rows = [] // the fields of another rule would start the wrong message
     suggested = []
     catalog.entity = undefined
     draft = new Draft()
-    if (recipe) draft.text = fill(recipe.yaml, siteName)
+    repeated = 0
+    review.value = undefined
+    if (template) draft.text = audienceText(template.definition(site, address))
     else await draft.load(chosen)
-    name = draft.name || draft.key
+    name = template ? (fitted?.name ?? '') : draft.name || draft.key
   }
 
   onMount(() => route.of && void choose(route.of))
@@ -112,13 +170,22 @@
     suggested = next
   })
 
+  $effect(() => {
+    const campaigns = destinations.filter((d) => d.channel === channelName && d.audience).slice(0, comparedMax)
+    const load = async ({ name, audience }: Status) => {
+      const { text } = await rest<Schemas['StoredDefinition']>('GET', `definitions/${audience}`)
+      return { name: live.nameOf(audience ?? name), definition: plain(read(text), []) as Mapping }
+    }
+    void running.read(() => Promise.all(campaigns.map(load)))
+  })
+
   function destinationText(): string {
     if (!slug) throw new Error('Give the campaign a name with a Latin letter or a digit.')
     return withChanges('', {}, { destination: slug, audience: key, channel: channelName, map: fieldsOf(rows, true) })
   }
 
   function documents(): string {
-    const text = recipe ? set(set(draft.text, ['audience'], key), ['name'], name.trim()) : draft.text
+    const text = template ? set(set(draft.text, ['audience'], key), ['name'], name.trim()) : draft.text
     return [entity && withChanges('', {}, { ...entity }), draft.changed && text, destinationText()]
       .filter(Boolean)
       .join('\n---\n')
@@ -129,7 +196,7 @@
     const plan = await rest<Schemas['ChangeResult']>('POST', 'definitions', { text, dryRun: true }, signal)
     for (const { kind, name, change, version } of plan.items) {
       const replaces = change === 'changed'
-      if (kind === 'destination' ? change !== 'added' : kind === 'audience' && recipe && replaces) {
+      if (kind === 'destination' ? change !== 'added' : kind === 'audience' && template && replaces) {
         throw new Error(`The ${kind} ${name} already exists. Choose another name.`)
       }
       if (replaces && version !== draft.stored.version + 1) {
@@ -142,7 +209,7 @@
   $effect(() => {
     void [name, $state.snapshot(rows)]
     launching.error = ''
-    if (draft.text && channel) return debounced(review, async (signal) => check(documents(), signal))
+    if (complete && channel) return debounced(review, async (signal) => check(documents(), signal))
   })
 
   async function launch() {
@@ -151,6 +218,12 @@
     const { revision } = await check(text)
     await rest('POST', 'definitions', { text, revision, wait: true })
     navigate(page)
+  }
+
+  async function launchOrAsk(on: Channel) {
+    if (!repeated && !interrupts(definition, on, caps)) return launch()
+    await check(documents())
+    asking = true
   }
 </script>
 
@@ -161,17 +234,19 @@
         <SelectField label="Start from" bind:value={() => rule, choose} options={rules} required />
         <SelectField
           label="Channel"
-          bind:value={channelName}
+          bind:value={() => channelName, chooseChannel}
           options={channels.map((c) => [c.channel, c.channel])}
           required
         />
         {#if draft.text}<TextField label="Name" bind:value={name} />{/if}
       </div>
     </div>
+    {#if !rule}<Templates {site} {choose} />{/if}
     {#if draft.trouble}<p class="warning" role="status">{draft.trouble}</p>{/if}
-    {#if recipe}
+    {#if fitted}<Fit template={fitted} {site} {refit} />{/if}
+    {#if template}
       <section class="card" aria-label="Definition">
-        {#key draft}<Sentence {draft} />{/key}
+        {#key draft}<Sentence {draft} first={['event without follow-up', ...firstChips]} />{/key}
       </section>
     {:else if draft.text}
       <Rule stored={draft.stored} noun={noun(draft.scope)} />
@@ -180,6 +255,19 @@
   </div>
   {#if draft.text && channel}
     <div class="manage">
+      <section class="card panel" aria-label="When it is sent">
+        <h2>When it is sent</h2>
+        {#if !complete}
+          <p class="quiet">Complete the rule to see when a person gets the message.</p>
+        {:else}
+          <Schedule yaml={draft.text} {channel} />
+          {#if entity}
+            <p class="quiet">There is no backtest, because Usher keeps track of each order only from the launch on.</p>
+          {:else}
+            <Backtest yaml={draft.text} scope={draft.scope} {channel} bind:repeated />
+          {/if}
+        {/if}
+      </section>
       <section class="card panel" aria-label="Measurement">
         <div class="fields">
           <SelectField
@@ -203,7 +291,7 @@
           {#each catalog.names('event') as event (event)}<option>{event}</option>{/each}
         </datalist>
       </section>
-      <Reach {channel} {draft} />
+      {#if complete}<Reach {channel} {draft} />{/if}
       {#if entity}
         <div class="card panel">
           <p>
@@ -212,9 +300,12 @@
           </p>
         </div>
       {/if}
+      {#if entity && !orderId(site)}
+        <p class="warning">Your {entity.created_by} events lack that property, so nobody gets the message.</p>
+      {/if}
       {#if unseen.length}
         <p class="warning">
-          Not received in the last hour: {names(unseen)}. Check that your site uses these names.
+          Not received lately: {names(unseen)}. Check that your site uses these names.
         </p>
       {/if}
       {#if unseenTraits.length}
@@ -226,18 +317,37 @@
           define a user attribute for it, and add a field with the formula <code>user.NAME</code>.
         </p>
       {/if}
-      {#if others.length}
-        <p class="warning">Already on {channelName}: {names(others)}. Check that this campaign does not repeat one.</p>
+      {#if similar.length}
+        {@const start = startingEvents(definition).join(' or ')}
+        <p class="warning">Also sent on {channelName} after {start}: {names(similar)}. A person may get both.</p>
       {/if}
-      {#if launching.error || review.error}
+      {#if complete && (launching.error || review.error)}
         <p class="failure" role="alert">{launching.error || review.error}</p>
-      {:else}
+      {:else if complete}
         {#each warnings as warning, i (i)}<p class="warning">{inWords(warning)}</p>{/each}
       {/if}
       <div class="actions">
-        <button class="button main" disabled={launching.busy} onclick={() => launching.run(launch)}>Launch</button>
+        <button
+          class="button main"
+          disabled={launching.busy || !complete}
+          onclick={() => launching.run(() => launchOrAsk(channel))}
+        >
+          Launch
+        </button>
         <a class="button" href="#/audiences">Cancel</a>
       </div>
     </div>
   {/if}
 </div>
+{#if asking}
+  <Dialog title="Message people repeatedly?" verb="Launch anyway" submit={launch} close={() => (asking = false)}>
+    <p>
+      This rule can send the message in the middle of a visit, and again soon afterwards.
+      {#if repeated}In the backtest, {people(repeated)} would have had two within 30 minutes.{/if}
+    </p>
+    <p>
+      To avoid that, {template ? 'give the rule' : 'edit the audience, and give it'} the condition “is not in a visit”, or
+      a frequency cap of once a day.
+    </p>
+  </Dialog>
+{/if}

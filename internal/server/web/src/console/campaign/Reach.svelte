@@ -55,14 +55,16 @@
   {#if counted.error}
     <p class="quiet">The people could not be counted: {counted.error}</p>
   {:else if counted.value}
-    {@const members = size(counted.value, 'reach--rule')}
+    {@const members = counted.value.audiences['reach--rule']?.enter ?? 0}
     <dl class="figures">
       <div>
         <dt>of all your users can be reached on {channel.channel}</dt>
         <dd class="figure">{number(size(counted.value, 'reach--all'))}</dd>
       </div>
     </dl>
-    {#if members}<p class="warning">Nothing is sent to the {count(members, 'user')} matching now.</p>{/if}
+    {#if members}
+      <p class:warning={draft.stored.version}>Nothing is sent to the {count(members, 'user')} matching now.</p>
+    {/if}
   {:else}
     <Loading what="Counting people" />
   {/if}

@@ -16,7 +16,7 @@
   import { outlastWait } from './waits'
 
   /** A rule in words. Each underlined word can be changed, and changes its own place in the YAML. */
-  let { draft }: { draft: Draft } = $props()
+  let { draft, first = firstChips }: { draft: Draft; first?: string[] } = $props()
 
   let opened = $state<{ line: string; slot: string }>() // survives that the sentence is written anew
   let of = $state<HTMLElement>()
@@ -70,8 +70,8 @@
 
   function carry(name: string, kind: string) {
     const value = carriedValue(name, kind)
-    const first = Object.keys(mappingAt(['carry'])).length === 0
-    draft.edit((t) => (first ? set(t, ['carry'], { [name]: value }) : set(t, ['carry', name], value)))
+    const none = Object.keys(mappingAt(['carry'])).length === 0
+    draft.edit((t) => (none ? set(t, ['carry'], { [name]: value }) : set(t, ['carry', name], value)))
     choose(['carry', name])
   }
 
@@ -214,7 +214,7 @@
         {#if draft.isAttribute}
           {#each Object.entries(valueChips) as [text, value] (text)}<button class="chip" onclick={() => addSetting('value', value)}>{text}</button>{/each}
         {:else}
-          {#each empty ? firstChips : [] as text (text)}<button class="chip" onclick={() => add(conditions[text])}>{text}</button>{/each}
+          {#each empty ? first : [] as text (text)}<button class="chip" onclick={() => add(conditions[text])}>{text}</button>{/each}
           {@render menu('conditions', 'Add a condition', Object.entries(conditions).map(([text, condition]) => [text, () => add(condition)]))}
         {/if}
       </div>

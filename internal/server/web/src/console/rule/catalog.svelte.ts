@@ -5,6 +5,7 @@ import { copies, type Entity } from './entities'
 import { isMapping } from './text'
 
 const mergedMax = 100 // values of a property
+const quietMax = 2000 // events in an hour
 
 /** What has come in lately, so that it can be chosen instead of typed. */
 class Catalog {
@@ -20,6 +21,15 @@ class Catalog {
     const found = await question('catalog', {}, signal)
     ;[this.seen, this.rejected, this.estimated] = [found.events, found.rejected, found.estimated ?? false]
     this.loaded = true
+  }
+
+  /** Like `look`, but adds the names of the last three days if the site is so quiet that an hour may lack some. */
+  async lookFurther(signal: AbortSignal): Promise<void> {
+    await this.look(signal)
+    const hour = this.seen
+    if (hour.reduce((sum, n) => sum + n.count, 0) > quietMax) return
+    const { events } = await question('catalog', { over: 3 * 86_400 }, signal)
+    this.seen = [...events, ...hour.filter((n) => !events.some((e) => e.type === n.type && e.name === n.name))]
   }
 
   /** Those of a call as the language has it: event, page or screen. */

@@ -1,5 +1,7 @@
 // What the builder's buttons insert. An empty name is opened for the author to choose.
 
+import { notInVisit } from './cart'
+
 export const conditionChips: Record<string, unknown> = {
   'performed an event': { event: '', within: 'session' },
   'did not perform an event': { event: '', count: 0, within: '30d' },
@@ -12,6 +14,7 @@ export const conditionChips: Record<string, unknown> = {
   'has a date coming up': { trait: '', within_next: '7d' },
   'has an attribute': { attribute: '' },
   'session property': { session: 'pages', gte: 3 },
+  'is not in a visit': notInVisit,
   'event sequence': { sequence: [{ event: '' }, { event: '' }] },
   'event without follow-up': { sequence: [{ event: '' }, { absent: '', for: '15m' }], lasts: '1d' },
   'audience membership': { audience: '' },

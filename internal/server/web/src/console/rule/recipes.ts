@@ -1,6 +1,5 @@
 // Fills a recipe with a site's own names.
 
-import type { Entity } from './entities'
 import { isMapping, type Path, plain, read, set } from './text'
 
 export interface Recipe {
@@ -69,6 +68,13 @@ const synonyms: Record<string, RegExp> = {
     /^purchased?$|(order|purchase|checkout)(complete|placed|paid)|(completed?|placed?)(order|purchase)/,
   'Checkout Started': /(begin|start|initiate)(ed|d)?checkout|checkout(start|beg)/,
   'Product Added': /add.*(cart|basket|bag)|(cart|basket).*add/,
+  'Product Removed': /remove.*(cart|basket|bag)|(cart|basket).*remove|^itemremoved$/,
+  'Order Fulfilled': /^(order(shipped|delivered)|(fulfilled|shipped)order)$/,
+  'Order Refunded': /^refund(ed)?(order)?$/,
+  'Order Cancelled': /^(ordercanceled|cancel(l?ed)?order)$/,
+  'Product Reviewed': /^(review(submitted|created|written)|(submit(ted)?|write|wrote)review)$/,
+  'Signed Up':
+    /^((user|customer)?(signedup|signup|registered)|(account|customer)created|created?account)$|^(signup|registration)completed?$|^completed?registration$/,
   'Product Viewed': /^view(ed)?(item|product|content)$|^(item|product)view(ed)?$/,
   'Products Searched': /^(products?|site)?search(ed)?$/,
   Pricing: /^(pricing|prices|plans)$/,
@@ -90,13 +96,4 @@ export function fill(yaml: string, choose: (placeholder: Placeholder) => string 
     if (name && name !== placeholder.name) for (const path of placeholder.paths) text = set(text, path, name)
   }
   return set(text, ['public'], false)
-}
-
-/** Returns a recipe's entity with the names that `choose` gives, and the events that an audience of it reads. */
-export function entityOf(yaml: string, audience: string, choose: (p: Placeholder) => string | undefined): Entity {
-  const entity = plain(read(yaml), []) as Entity
-  const example = String(entity.created_by)
-  const creating = choose({ kind: 'event', name: example, paths: [] }) ?? example
-  const events = placeholders(audience).flatMap((p) => (p.kind === 'event' ? p.name : []))
-  return { ...entity, created_by: creating, events: [...new Set([creating, ...events])] }
 }

@@ -1,4 +1,5 @@
 import { type Document, stringify } from 'yaml'
+import { cartEventsOf, isCartContents, isNotInVisit } from './cart'
 import type { Filters } from './comparison'
 import { factorsOf } from './product'
 import { isMapping, type Path, plain } from './text'
@@ -71,7 +72,13 @@ class Writer {
     const aggregate = keyIn(c, aggregates)
     const subject = keyIn(c, subjects)
     const group = groups.find((g) => Array.isArray(c[g]))
-    if (group) {
+    const cart = cartEventsOf(c)
+    if (isNotInVisit(c)) {
+      line(['are not in a visit'])
+      this.#inner(c)
+    } else if (cart) {
+      line([`have a product left in their cart, counting ${cart.join(' minus ')}`, ...period(c, path)])
+    } else if (group) {
       const top = group === 'all' && path.length === 1
       if (!top) line(['match', slot('group', group, path, group), 'of these conditions'])
       const members = c[group] as unknown[]
@@ -127,6 +134,7 @@ class Writer {
 /** Describes the value of an attribute or a carried field. It returns nothing for one that only YAML can show. */
 export function valueWords(c: Plain, path: Path): Pick<Line, 'parts' | 'may'> | undefined {
   const [call, aggregate, subject] = [keyIn(c, calls), keyIn(c, aggregates), keyIn(c, subjects)]
+  if (isCartContents(c)) return { parts: ['the products left in the cart'], may: [] }
   if (call && hasOnly(c, call, ...eventKeys)) {
     const counted = ['the number of', slot('names', names(c[call]), path, call), call === 'event' ? 'events' : call === 'type' ? 'calls' : `${call} views`]
     return { parts: [...counted, ...filters(c, 'where', path), ...period(c, path)], may: eventKeys }

@@ -5,10 +5,10 @@ import { isMapping, type Path, plain, read, set } from './text'
 
 const day = 86_400
 const seconds: Record<string, number> = { d: day, h: 3600, m: 60, s: 1, ms: 0.001 }
-const sessionTimeout = 1800 // the default; the node warns if its own is shorter than a wait
+export const sessionTimeout = 1800 // the default; the node warns if its own is shorter than a wait
 const windowed = ['event', 'page', 'screen', 'type', ...Object.keys(aggregates)]
 
-function secondsOf(duration: unknown): number {
+export function secondsOf(duration: unknown): number {
   if (typeof duration === 'number') return duration
   const parts = typeof duration === 'string' ? [...duration.matchAll(/(\d+)(ms|[dhms])/g)] : []
   return parts.reduce((sum, [, n, unit]) => sum + Number(n) * seconds[unit!]!, 0)

@@ -1,0 +1,259 @@
+// The campaigns that the launch page offers, fitted to a site's events.
+
+import { stringify } from 'yaml'
+import type { Named } from '../catalog'
+import { cartContents, notInVisit, productsLeft } from '../rule/cart'
+import { copies, type Entity } from '../rule/entities'
+import { guess } from '../rule/recipes'
+import type { Mapping } from '../rule/text'
+
+/** What an event means to the templates: Segment's name for it, and a label. */
+export const roles = {
+  viewed: ['Product Viewed', 'Viewing a product'],
+  added: ['Product Added', 'Adding to the cart'],
+  removed: ['Product Removed', 'Removing from the cart'],
+  checkout: ['Checkout Started', 'Starting the checkout'],
+  ordered: ['Order Completed', 'Ordering'],
+  shipped: ['Order Fulfilled', 'Shipping an order'],
+  refunded: ['Order Refunded', 'Refunding an order'],
+  cancelled: ['Order Cancelled', 'Cancelling an order'],
+  reviewed: ['Product Reviewed', 'Writing a review'],
+  signedUp: ['Signed Up', 'Signing up'],
+} as const
+
+export type Role = keyof typeof roles
+
+/** What a site has sent lately, and which of its events has each role. */
+export class Site {
+  readonly events: Record<Role, string>
+
+  constructor(
+    readonly seen: Named[],
+    /** The declared entity `order`, if there is one. */
+    readonly orders?: Entity,
+    readonly chosen: Partial<Record<Role, string>> = {},
+  ) {
+    const guessed = Object.entries(roles).map(([role, [name]]) => [
+      role,
+      guess({ kind: 'event', name, paths: [] }, this.names) ?? name,
+    ])
+    this.events = { ...Object.fromEntries(guessed), ...chosen }
+  }
+
+  get names(): string[] {
+    return this.seen.flatMap((n) => (n.type === 'track' && n.name ? n.name : []))
+  }
+
+  sends(role: Role): boolean {
+    return this.names.includes(this.events[role])
+  }
+
+  with(role: Role, name: string): Site {
+    return new Site(this.seen, this.orders, { ...this.chosen, [role]: name })
+  }
+
+  /** Returns the first of some properties that the events of all roles have. An event that was not seen has any. */
+  property(candidates: string[], ...of: Role[]): string | undefined {
+    const events = this.seen.filter((n) => n.type === 'track' && of.some((role) => this.events[role] === n.name))
+    return candidates.find((name) => events.every((n) => n.properties.some((p) => p.name === name)))
+  }
+
+  trait(candidates: string[]): string | undefined {
+    const updates = this.seen.filter((n) => n.type === 'traits' || n.type === 'identify')
+    return candidates.find((name) => updates.some((n) => n.properties.some((p) => p.name === name)))
+  }
+}
+
+export interface Template {
+  name: string
+  description: string
+  /** Whom the launch leaves out, if that may surprise. */
+  note?: string
+  /** The events without which it is wrong or sends nothing. */
+  needs: Role[]
+  /** Its other events, each with the consequence if the site does not send it. */
+  uses: Partial<Record<Role, string>>
+  /** `address` is the channel's trait. */
+  definition: (site: Site, address: string) => Mapping
+}
+
+const productIds = ['product_id', 'productId', 'item_id', 'sku', 'id', 'name']
+const productNames = ['name', 'product_name', 'item_name', 'title']
+const totals = ['total', 'revenue', 'value']
+const firstNames = ['first_name', 'firstName']
+
+export const orderId = (site: Site): string | undefined =>
+  site.orders?.id ?? site.property(['order_id', 'orderId', 'transaction_id'], 'ordered')
+
+/** Without this condition, a guest's entry would send nothing and use up the cap that they have after signing in. */
+export const hasAddress = (trait: string): Mapping => ({ trait, exists: true })
+
+const last = (property: string | undefined, of: string) => property && { last: property, of, within: '14d' }
+
+/** Returns a campaign that waits until a person has left the site, and whose goal is an order. */
+function afterVisit(site: Site, address: string, conditions: Mapping[], settings: Mapping, fields: Mapping): Mapping {
+  const firstName = site.trait(firstNames)
+  const carried = Object.entries({ first_name: firstName && { trait: firstName }, ...fields }).filter(([, v]) => v)
+  return {
+    when: { all: [...conditions, notInVisit, hasAddress(address)] },
+    ...settings,
+    goal: { event: site.events.ordered, within: '7d', sum: site.property(totals, 'ordered') },
+    carry: carried.length ? Object.fromEntries(carried) : undefined,
+  }
+}
+
+const weekly = { count: 1, within: '7d' }
+
+function abandonedCart(site: Site, address: string): Mapping {
+  const { added, removed, checkout, ordered } = site.events
+  const id = site.property(productIds, 'added', 'removed')
+  const cart = { added, removed, ordered, id, quantity: site.property(['quantity', 'qty'], 'added', 'removed') }
+  const details = { name: site.property(productNames, 'added'), price: site.property(['price'], 'added') }
+  return afterVisit(
+    site,
+    address,
+    [productsLeft(cart, '1d'), { event: checkout, count: 0, since: [ordered, removed], within: '2d' }],
+    { hold_for: '1h', max_entries: weekly },
+    { cart: id && cartContents({ ...cart, id }, details) },
+  )
+}
+
+function abandonedCheckout(site: Site, address: string): Mapping {
+  const { removed, checkout, ordered } = site.events
+  return afterVisit(
+    site,
+    address,
+    [{ event: checkout, since: [ordered, removed], within: '1d' }],
+    { hold_for: '30m', max_entries: weekly },
+    {
+      total: last(site.property(totals, 'checkout'), checkout),
+      currency: last(site.property(['currency'], 'checkout'), checkout),
+    },
+  )
+}
+
+function abandonedBrowsing(site: Site, address: string): Mapping {
+  const { viewed, added, checkout, ordered } = site.events
+  return afterVisit(
+    site,
+    address,
+    [
+      { event: viewed, count: 2, within: '1d' },
+      { event: [added, checkout, ordered], count: 0, within: '7d' },
+    ],
+    { hold_for: '2h', max_entries: { count: 1, within: '14d' } },
+    {
+      product: last(site.property(productNames, 'viewed'), viewed),
+      product_id: last(site.property(productIds.slice(0, -1), 'viewed'), viewed),
+    },
+  )
+}
+
+const greeting = (site: Site) => ({ first_name: { trait: site.trait(firstNames) ?? firstNames[0] } })
+
+function welcome(site: Site, address: string): Mapping {
+  const settings = { hold_for: '5m', max_entries: { count: 1, per: 'lifetime' } }
+  return afterVisit(site, address, [{ event: site.events.signedUp, within: '1d' }], settings, greeting(site))
+}
+
+function reviewRequest(site: Site): Mapping {
+  const { ordered, shipped, refunded, cancelled, reviewed } = site.events
+  const copied = (name: string) => !site.orders || copies(site.orders, name)
+  const id = orderId(site) ?? 'order_id'
+  const ships = site.chosen.shipped ?? (site.sends('shipped') && copied(shipped) && site.property([id], 'shipped'))
+  const start = ships ? shipped : ordered
+  const stops = [refunded, cancelled].filter((name, i) => i === 0 || copied(name))
+  const sequence = [{ event: start }, { absent: stops, for: '14d' }]
+  return {
+    scope: 'order',
+    when: {
+      all: [
+        { sequence, within: 'lifetime', lasts: '1d' },
+        { event: [...stops, ...[reviewed].filter(copied)], count: 0, within: '90d' },
+      ],
+    },
+    max_entries: { count: 1, per: 'lifetime' },
+    goal: copied(reviewed) ? { event: reviewed, within: '14d' } : undefined,
+    carry: { order: { last: id, of: ships ? [ordered, start] : ordered, within: 'lifetime' } },
+  }
+}
+
+function winBack(site: Site, address: string): Mapping {
+  const { ordered } = site.events
+  const lapsed = { sequence: [{ event: ordered }, { absent: ordered, for: '60d' }], within: 'lifetime', lasts: '7d' }
+  return afterVisit(site, address, [lapsed], { max_entries: { count: 1, within: '180d' } }, greeting(site))
+}
+
+const emptied = 'people who empty their cart get the message too'
+
+export const templates: Template[] = [
+  {
+    name: 'Abandoned cart',
+    description: 'Reminds people of the products that they left in their cart.',
+    note: 'People who reached the checkout are left to Abandoned checkout, so launch that too.',
+    needs: ['added', 'ordered'],
+    uses: { removed: emptied, checkout: '' },
+    definition: abandonedCart,
+  },
+  {
+    name: 'Abandoned checkout',
+    description: 'Reminds people who started the checkout and left without ordering.',
+    note: 'People who then remove a product are left to Abandoned cart.',
+    needs: ['checkout', 'ordered'],
+    uses: { removed: emptied },
+    definition: abandonedCheckout,
+  },
+  {
+    name: 'Abandoned browsing',
+    description: 'Follows up with people who looked at products, but put none in their cart.',
+    needs: ['viewed', 'ordered'],
+    uses: { added: 'people with a cart get the message too', checkout: '' },
+    definition: abandonedBrowsing,
+  },
+  {
+    name: 'Welcome',
+    description: 'Greets people once, after the visit in which they sign up.',
+    note: 'Existing customers get nothing.',
+    needs: ['signedUp'],
+    uses: { ordered: 'the goal counts nothing' },
+    definition: welcome,
+  },
+  {
+    name: 'Review request',
+    description: 'Asks for a review of each order, unless it is refunded or cancelled.',
+    needs: ['ordered'],
+    uses: {
+      shipped: 'the wait starts with the order',
+      refunded: 'refunded orders get the message too',
+      cancelled: '',
+      reviewed: 'the goal counts nothing',
+    },
+    definition: reviewRequest,
+  },
+  {
+    name: 'Win-back',
+    description: 'Invites customers back when they have not ordered for a long time.',
+    note: 'Customers who have already lapsed get nothing. It knows the orders of the last few days, so the first messages go out when their wait ends.',
+    needs: ['ordered'],
+    uses: {},
+    definition: winBack,
+  },
+]
+
+export const ownRule: Template = {
+  name: 'Your own rule',
+  description: 'Starts empty. You choose the conditions.',
+  needs: [],
+  uses: {},
+  definition: () => ({ when: null, max_entries: { count: 1, within: '1d' } }),
+}
+
+/** Returns the events that a template needs and the site does not send. */
+export const missing = (template: Template, site: Site): Role[] => template.needs.filter((role) => !site.sends(role))
+
+/** Returns a new audience. The launch gives it its key and name. */
+export const audienceText = (definition: Mapping): string =>
+  stringify(
+    { audience: 'campaign', public: false, ...definition },
+    { lineWidth: 0, aliasDuplicateObjects: false, nullStr: '', compat: 'yaml-1.1' },
+  )

@@ -1,0 +1,248 @@
+import { expect, test } from '@playwright/test'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
+import { interrupts, schedule } from '../src/console/campaign/schedule'
+import type { Channel } from '../src/console/destinations/channel'
+import { type Mapping, plain, read } from '../src/console/rule/text'
+import { inspector } from './accessible'
+import { Clock } from './clock'
+import { Node } from './node'
+import * as build from './steps/builder'
+import { button, field } from './steps/operate'
+
+const minute = 60_000
+const day = 1440 * minute
+
+const schedules = {
+  'Abandoned cart':
+    'A person gets the message 1 hour after the end of a visit that leaves a product in their cart, if they still match the rule, and at most once in 7 days.',
+  'Abandoned checkout':
+    'A person gets the message 30 minutes after the end of a visit with begin_checkout, if they still match the rule, and at most once in 7 days.',
+  'Abandoned browsing':
+    'A person gets the message 2 hours after the end of a visit with view_item, if they still match the rule, and at most once in 14 days.',
+  Welcome:
+    'A person gets the message 5 minutes after the end of a visit with sign_up, if they still match the rule, and at most once ever.',
+  'Review request':
+    'Each order’s owner gets the message 14 days after order_shipped, unless refund or Order Cancelled follows, if it matches the rest of the rule, and at most once ever for each order.',
+  'Win-back':
+    'A person gets the message 60 days after the last purchase, never during a visit, and at most once in 180 days.',
+}
+
+const hat = { item_id: 1234567890, item_name: 'Hat', price: 20, quantity: 2 }
+const scarf = { item_id: 7, item_name: 'Scarf', price: 35, quantity: 1 }
+
+type Action = [event: string, properties?: object]
+const view = (product: object): Action => ['view_item', product]
+const add = (product: object): Action => ['add_to_cart', product]
+const remove = (product: object): Action => ['remove_from_cart', product]
+const checkout: Action = ['begin_checkout', { value: 40 }]
+const signUp: Action = ['sign_up']
+const order = (event: string, id: string): Action => [event, { transaction_id: id, value: 40 }]
+
+const customers = [
+  ...['earlier', 'leaves', 'empties', 'hesitates', 'stops', 'backs-out', 'looks', 'glances', 'joins'],
+  ...['buys', 'refunds', 'signs-in', 'two-devices'],
+]
+
+async function startReceiver() {
+  const received = new Map<string, unknown>() // by content, because a restart may repeat a request
+  const server = createServer(async (request, response) => {
+    const body = await json(request)
+    received.set(JSON.stringify(body), body)
+    response.end()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const expected: object[] = []
+  return {
+    host: `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    /** Waits until it has exactly these messages and those of earlier calls. */
+    async receives(...messages: object[]) {
+      expected.push(...messages)
+      await expect.poll(() => new Set(received.values())).toEqual(new Set(expected))
+    },
+    [Symbol.asyncDispose]: () => server[Symbol.asyncDispose](),
+  }
+}
+
+const message = (campaign: keyof typeof schedules, id: string, fields = {}) => ({
+  to: `${id}@example.com`,
+  campaign,
+  ...fields,
+})
+
+test('each template, launched with its defaults, sends only what its recipients expect', async ({ page }) => {
+  test.setTimeout(900_000) // the clock's build may have to compile everything
+  using clock = new Clock()
+  await using receiver = await startReceiver()
+  const flags = ['--gateway', '127.0.0.1:0', '--destination-allow-private', receiver.host]
+  clock.set(Date.now() - 180 * minute)
+  await using node = await new Node().start(...flags)
+  const inspect = inspector(page)
+  const writeKey = /public_\S+/.exec(node.run('keys', 'create', 'shop', '--public'))![0]
+
+  async function skipTo(time: number) {
+    await node.program.stop()
+    clock.set(time)
+    await node.start(...flags)
+  }
+  async function send(...batch: object[]) {
+    const gateway = await node.program.line(/^ +events +(\S+)/)
+    await expect(await page.request.post(`${gateway}/v1/batch`, { data: { writeKey, batch } })).toBeOK()
+  }
+  async function shop(actions: Record<string, Action[]>) {
+    const calls = Object.entries(actions).flatMap(([id, all]) => {
+      const ids = customers.includes(id) ? { userId: id } : { anonymousId: id }
+      return all.map(([event, properties]) => ({ type: 'track', event, properties, ...ids }))
+    })
+    await send(...calls)
+  }
+  async function signIn(userId: string, anonymousId: string) {
+    await send({ type: 'identify', userId, anonymousId })
+    await expect.poll(() => node.run('inspect', userId)).toContain(anonymousId)
+  }
+
+  await test.step('the shop has customers, and its own names for events', async () => {
+    node.apply(
+      `consent: newsletter\n---\n{channel: email, url: "http://${receiver.host}/send", address: {trait: mail}, consent: newsletter}`,
+    )
+    const file = join(node.data, 'customers.csv')
+    writeFileSync(file, ['id,mail,newsletter', ...customers.map((id) => `${id},${id}@example.com,true`)].join('\n'))
+    node.run('sync', file, '--key', 'id', '--state', join(node.data, 'sync-state'))
+    const orders = ['purchase', 'order_shipped', 'refund'].map((event) => order(event, 'old'))
+    await shop({ earlier: [signUp, add(hat)], stranger: [view(hat), add(hat), remove(hat), checkout, ...orders] })
+    await skipTo(Date.now())
+  })
+
+  await test.step('each is fitted to those events, and says whom the launch leaves out', async () => {
+    await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+    for (const [name, sentence] of Object.entries(schedules)) {
+      await page.goto(`${node.console}#/launch`)
+      const card = page.getByRole('group', { name: 'Templates' }).getByRole('button', { name })
+      await expect(card).not.toContainText('Found no event')
+      if (name === 'Welcome') await inspect('templates')
+      const checked = page.waitForResponse((response) => response.url().endsWith('/definitions'))
+      await card.click()
+      await checked
+      await expect(page.getByTestId('schedule')).toHaveText(sentence)
+      await expect(field(page, 'Goal')).toHaveValue(name === 'Review request' ? 'Product Reviewed' : 'purchase')
+      await expect(page.getByRole('region', { name: 'Definition' }).locator('pre')).toHaveCount(0)
+      if (name === 'Abandoned cart') {
+        await expect(page.getByTestId('sends')).toContainText(
+          'up to 1 message to 1 person, and at most 1 to one person',
+        )
+        await inspect('template-cart')
+      }
+      await expect(page.getByRole('region', { name: 'Reach' }).getByRole('definition')).toBeVisible()
+      if (['Abandoned cart', 'Welcome'].includes(name))
+        await expect(page.getByText('Nothing is sent to the 1 user matching now.')).toBeVisible()
+      await expect(page.locator('p.warning, p.failure')).toHaveText([])
+      await button(page, 'Launch').click()
+      await expect(page.getByTestId('state')).toHaveText('Running')
+      if (name === 'Abandoned cart') await expect(page.getByText('have a product left in their cart')).toBeVisible()
+    }
+    await page.goto('about:blank')
+  })
+
+  const start = Date.now()
+  await test.step('the first hours', async () => {
+    await shop({
+      leaves: [view(hat), view(scarf), add(hat), add(scarf), remove(scarf)],
+      empties: [view(hat), view(scarf), add(hat), remove(hat)],
+      hesitates: [add(hat), checkout],
+      stops: [add(hat), checkout],
+      'backs-out': [add(hat), checkout, remove(hat)],
+      looks: [view(hat), view(scarf)],
+      glances: [view(hat)],
+      joins: [signUp],
+      buys: [view(hat), view(hat), add(hat), checkout, order('purchase', 'A'), order('order_shipped', 'A')],
+      refunds: [order('purchase', 'B'), order('order_shipped', 'B'), order('refund', 'B')],
+      'two-devices': [add(hat), checkout],
+      laptop: [add(scarf)],
+    })
+    await skipTo(start + 25 * minute)
+    await shop({ hesitates: [view(scarf)], phone: [order('purchase', 'C')] })
+    await signIn('two-devices', 'phone')
+
+    await skipTo(start + 50 * minute)
+    await receiver.receives(message('Welcome', 'joins'))
+    await shop({ hesitates: [remove(hat), add(scarf)], joins: [signUp] })
+
+    await skipTo(start + 75 * minute)
+    await receiver.receives(message('Abandoned checkout', 'stops', { total: 40 }))
+    await shop({ hesitates: [checkout] })
+
+    await skipTo(start + 100 * minute)
+    const hats = [{ id: '1234567890', name: 'Hat', price: 20, quantity: 2 }]
+    await receiver.receives(message('Abandoned cart', 'leaves', { cart: hats }))
+    await shop({ hesitates: [order('purchase', 'D')], stops: [checkout], leaves: [add(scarf)] })
+    await signIn('signs-in', 'laptop')
+
+    await skipTo(start + 200 * minute)
+    await receiver.receives(
+      message('Abandoned browsing', 'looks', { product: 'Scarf', product_id: 7 }),
+      message('Abandoned cart', 'signs-in', { cart: [{ id: '7', name: 'Scarf', price: 35, quantity: 1 }] }),
+    )
+  })
+
+  await test.step('the following weeks', async () => {
+    await skipTo(start + 14 * day + 10 * minute)
+    await receiver.receives(message('Review request', 'buys', { order: 'A' }))
+    await shop({ refunds: [order('purchase', 'E')] })
+
+    await skipTo(start + 60 * day + 40 * minute)
+    await receiver.receives(message('Win-back', 'buys'), message('Win-back', 'two-devices'))
+  })
+
+  // A wrong entry that became too old during a skip would count as expired.
+  const lines = node.run('destinations', 'list', '--json').trim().split('\n')
+  const skips = lines.map((line) => JSON.parse(line)).flatMap((d) => (d.skipped ? [[d.name, d.skipped]] : []))
+  expect(Object.fromEntries(skips)).toEqual({ 'abandoned-cart': { rule_changed: 1 }, welcome: { rule_changed: 1 } })
+})
+
+test('the sentence and the question follow the rule', () => {
+  const channel = { channel: 'email', limit: { count: 2, within: '7d' } } as Channel
+  const caps = [{ cap: 'all', audiences: ['shared'], max_entries: { count: 1, per: 'day' } }]
+  const cart = 'when: {event: Added, since: Ordered, within: 1d}'
+  const during = 'even in the middle of a visit'
+  const again = 'again each time they start to match, up to the channel’s limit of twice in 7 days'
+  const cases: [rule: string, words: string, asks: boolean][] = [
+    [cart, `right after Added, ${during}, and ${again}`, true],
+    [
+      `${cart}, max_entries: {count: 1, per: session}`,
+      `right after Added, ${during}, and at most once per visit`,
+      true,
+    ],
+    [`${cart}, max_entries: {count: 3, per: day}`, `right after Added, ${during}, and at most 3 times a day`, true],
+    [`${cart}, cooldown: 2d`, `right after Added, ${during}, and at least 2 days apart`, false],
+    [
+      `${cart}, audience: shared`,
+      `right after Added, ${during}, and at most once a day over all campaigns of the cap all`,
+      false,
+    ],
+    [
+      `${cart}, hold_for: 1h`,
+      `1 hour after they start to match the rule, if they still match, ${during}, and ${again}`,
+      false,
+    ],
+    [
+      'when: {sequence: [{event: A}, {absent: [B, A], for: 15m}]}',
+      `15 minutes after the last A, unless B follows, ${during}, and ${again}`,
+      true,
+    ],
+    ['when: {trait: plan, eq: pro}', `as soon as they match the rule, and ${again}`, false],
+    [
+      'when: {all: [{event: A, within: 1h}, {not: {session: events, gte: 1}}]}',
+      `at the end of a visit with A, if they still match the rule, and ${again}`,
+      false,
+    ],
+  ]
+  for (const [rule, words, asks] of cases) {
+    const definition = plain(read(`{${rule}}`), []) as Mapping
+    expect.soft(schedule(definition, channel, caps), rule).toBe(`A person gets the message ${words}.`)
+    expect.soft(interrupts(definition, channel, caps), rule).toBe(asks)
+  }
+})

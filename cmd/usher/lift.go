@@ -19,6 +19,7 @@ import (
 
 func newLift(term *terminal) *cobra.Command {
 	var ended bool
+	var exclude string
 	cmd := &cobra.Command{
 		Use:   "lift AUDIENCE",
 		Short: "Compare an audience's treated and held-out users",
@@ -29,20 +30,29 @@ confidence intervals. Rates cover only users whose goal window has closed.
 The report reads every user's saved state, so it lags by up to one checkpoint
 interval. It needs no running node.
 
+--exclude leaves out the users who were in another audience, such as staff, when
+they were enrolled. Those who joined it later stay in, because the campaign may
+be why they did.
+
 --ended prints the reports that "usher serve --audiences" saved before it ended
 a measurement, oldest first.`,
 		Example: `  usher lift abandoned-checkout
+  usher lift abandoned-checkout --exclude staff
   usher lift abandoned-checkout --json`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print the report as one JSON object")
 	cmd.Flags().BoolVar(&ended, "ended", false, "print the saved reports of ended measurements")
+	cmd.Flags().StringVar(&exclude, "exclude", "", "leave out the members of `AUDIENCE`")
 	return controlCommand(term, cmd, func(ctx context.Context, svc *control.Service, args []string) error {
 		key := membership.AudienceKey(args[0])
+		if ended && exclude != "" {
+			return usagef("--exclude cannot change a saved report: leave out --ended or --exclude")
+		}
 		if ended {
 			return printEndedLift(ctx, term, svc.Conn(), key)
 		}
-		report, err := funnel.Lift(ctx, svc.Conn(), key, liftProgress(term))
+		report, err := funnel.LiftExcluding(ctx, svc.Conn(), key, membership.AudienceKey(exclude), liftProgress(term))
 		switch {
 		case errors.Is(err, bus.ErrUnknownAudience):
 			return &remedyError{err, "`usher get` lists the audiences"}

@@ -113,26 +113,43 @@ func Read(ctx context.Context, conn *bus.Conn, destinations *destination.Service
 	if err != nil {
 		return nil, err
 	}
-	return read(ctx, conn, destinations, d, nil)
+	return read(ctx, conn, destinations, d, nil, nil)
 }
 
 // Lift is [measure.Read] with the report's deliveries, unless the audience is too large for a funnel.
 func Lift(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, progress func(measure.Progress)) (*measure.Report, error) {
+	return LiftExcluding(ctx, conn, key, "", progress)
+}
+
+// LiftExcluding is [Lift] without the members of another audience, unless its key is empty. See [measure.FindExcluded].
+func LiftExcluding(ctx context.Context, conn *bus.Conn, key, exclude membership.AudienceKey, progress func(measure.Progress)) (*measure.Report, error) {
 	d, err := measure.Find(ctx, conn, key)
 	if err != nil {
 		return nil, err
 	}
-	r, err := read(ctx, conn, destination.NewService(conn, destination.ServiceConfig{}), d, progress)
-	switch {
-	case errors.Is(err, ErrTooLarge):
-		return measure.Read(ctx, conn, key, progress)
-	case err != nil:
+	excluded, err := measure.FindExcluded(ctx, conn, d, exclude)
+	if err != nil {
 		return nil, err
 	}
-	return r.Lift, nil
+	r, err := read(ctx, conn, destination.NewService(conn, destination.ServiceConfig{}), d, excluded, progress)
+	if err == nil {
+		return r.Lift, nil
+	}
+	if !errors.Is(err, ErrTooLarge) {
+		return nil, err
+	}
+	all, err := measure.Collect(ctx, conn, d, nil, progress)
+	if err == nil {
+		err = all.Exclude(ctx, conn, excluded)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return all.Report, nil
 }
 
-func read(ctx context.Context, conn *bus.Conn, destinations *destination.Service, d *audience.Definition, progress func(measure.Progress)) (*Report, error) {
+// read returns a funnel. With an excluded audience, only its Lift is meaningful.
+func read(ctx context.Context, conn *bus.Conn, destinations *destination.Service, d *audience.Definition, excluded *measure.Excluded, progress func(measure.Progress)) (*Report, error) {
 	r := &Report{Audience: d.Audience, Scope: d.Scope, To: conn.Now().UTC().Truncate(time.Millisecond), Destinations: []Stages{}}
 	p, err := readPopulation(ctx, conn, d.Audience)
 	if err != nil {
@@ -140,6 +157,9 @@ func read(ctx context.Context, conn *bus.Conn, destinations *destination.Service
 	}
 	if d.Measured() || d.Scope == "" && slices.ContainsFunc(p.users, user.mayHaveSignedIn) {
 		all, err := measure.Collect(ctx, conn, d, p.precedes, progress)
+		if err == nil {
+			err = all.Exclude(ctx, conn, excluded)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -53,10 +53,13 @@ type Report struct {
 	Mixed          int                    `json:"mixed" doc:"Enrolled users whose merged ids were in both groups. Each counts in the group of its first enrollment."`
 	Unreadable     int                    `json:"unreadable" doc:"Damaged snapshots, whose users are left out."`
 
+	FormulaFailures int        `json:"formulaFailures,omitempty" doc:"Conversions, also in open windows, for which the goal's formula gave no amount. The revenue lacks them."`
+	Excluded        *Exclusion `json:"excluded,omitempty" doc:"The users whom the request left out of all figures."`
+
 	RateDifference    *Interval `json:"rateDifference,omitempty" doc:"Treated minus held out, with the 95% Newcombe interval."`
 	RevenueDifference *Interval `json:"revenueDifference,omitempty" doc:"Revenue per user, treated minus held out, with the 95% normal interval. Absent until each group has 10 conversions."`
 	Verdict           Verdict   `json:"verdict" enum:"too_early,higher,lower,inconclusive,no_holdout,no_goal"`
-	Summary           string    `json:"summary" doc:"The result in one sentence, and a second if treated users got nothing."`
+	Summary           string    `json:"summary" doc:"The result in one sentence, and one more for each reason to doubt it."`
 	Diluted           bool      `json:"diluted,omitempty" doc:"The comparison includes treated users who got nothing: delivery.missed or, without delivery, unreached."`
 	Delivery          *Delivery `json:"delivery,omitempty" doc:"Absent without a stored destination, or with more entries than a funnel reads."`
 }
@@ -77,23 +80,35 @@ func (r *Report) SetDelivery(d *Delivery) {
 	r.Delivery = d
 	r.Diluted = missed > 0 && r.HoldoutPercent > 0
 	r.Summary = r.sentence()
-	if !r.Diluted {
-		return
+	if r.Diluted {
+		r.Summary += " " + r.dilution(missed, why)
 	}
+	if r.FormulaFailures > 0 {
+		r.Summary += fmt.Sprintf(" The revenue is incomplete: the goal's formula gave no amount for %d of the goal events.", r.FormulaFailures)
+	}
+	if x := r.Excluded; x != nil && x.Assumed > 0 {
+		r.Summary += fmt.Sprintf(" An edit or an import added %d of the excluded users to %s after their enrollment: if the campaign can affect who is in it, the result is biased.",
+			x.Assumed, x.Audience)
+	}
+}
+
+func (r *Report) dilution(missed int, why string) string {
 	who := fmt.Sprintf("%d of the %d treated users %s", missed, r.Treated.Enrolled, why)
 	if 100*missed < dilutedPercentMin*r.Treated.Enrolled {
-		r.Summary += fmt.Sprintf(" %s, which matters little.", who)
-		return
+		return who + ", which matters little."
 	}
-	r.Summary += fmt.Sprintf(" The result is diluted, and understates the effect of a delivery: %s.", who)
+	return fmt.Sprintf("The result is diluted, and understates the effect of a delivery: %s.", who)
 }
 
 // Goal describes an audience's goal.
 type Goal struct {
-	Event  string `json:"event" doc:"The goal's events, in words."`
-	Within int64  `json:"withinMs"`
-	Sum    string `json:"sum,omitempty" doc:"The property that is revenue."`
+	Event   string `json:"event" doc:"The goal's events, in words."`
+	Within  int64  `json:"withinMs"`
+	Sum     string `json:"sum,omitempty" doc:"The property that is revenue."`
+	Formula string `json:"formula,omitempty" doc:"The formula that gives the revenue, in place of sum."`
 }
+
+func (g *Goal) hasRevenue() bool { return g.Sum != "" || g.Formula != "" }
 
 // Arm is the result of one group.
 type Arm struct {
@@ -132,7 +147,7 @@ func newReport(d *audience.Definition, enrollments []rules.Enrollment, asOf time
 		r.HoldoutPercent = d.Holdout.Percent
 	}
 	if d.Goal != nil {
-		r.Goal = &Goal{Event: goalLabel(&d.Goal.Match), Within: int64(d.Goal.Within), Sum: d.Goal.Sum}
+		r.Goal = &Goal{Event: goalLabel(&d.Goal.Match), Within: int64(d.Goal.Within), Sum: d.Goal.Sum, Formula: d.Goal.Formula}
 	}
 	var treated, heldOut tally
 	first := membership.Never
@@ -151,6 +166,7 @@ func newReport(d *audience.Definition, enrollments []rules.Enrollment, asOf time
 		if e.Mixed {
 			r.Mixed++
 		}
+		r.FormulaFailures += e.FormulaFailures
 		if r.Goal == nil || e.At+r.Goal.Within > asOf.UnixMilli() {
 			continue // counting early converters alone would raise the rate
 		}
@@ -190,7 +206,7 @@ func (r *Report) compare(treated, heldOut *tally) {
 		r.Verdict = Inconclusive
 	}
 	// The normal interval needs some orders in each group: without any, a group has no variance.
-	if r.Goal.Sum != "" && min(treated.converted, heldOut.converted) >= conversionsMin {
+	if r.Goal.hasRevenue() && min(treated.converted, heldOut.converted) >= conversionsMin {
 		r.RevenueDifference = new(meanDifference(&treated.revenue, &heldOut.revenue))
 	}
 }

@@ -134,6 +134,12 @@ func (r *Report) WriteText(to io.Writer) error {
 	if r.Treated.Enrolled > 0 {
 		fmt.Fprintln(&b, r.reach())
 	}
+	if x := r.Excluded; x != nil {
+		fmt.Fprintf(&b, "excluded as members of %s: %d treated, %d held out\n", x.Audience, x.Treated, x.HeldOut)
+		if x.Later > 0 {
+			fmt.Fprintf(&b, "still counted, because they joined %s after their enrollment: %d\n", x.Audience, x.Later)
+		}
+	}
 	if r.Mixed > 0 {
 		fmt.Fprintf(&b, "users with ids in both groups, counted in their first: %d\n", r.Mixed)
 	}
@@ -152,7 +158,7 @@ func (r *Report) writeTable(b *strings.Builder) {
 	columns := len(rows[0])
 	if r.Goal == nil {
 		columns = 2
-	} else if r.Goal.Sum == "" {
+	} else if !r.Goal.hasRevenue() {
 		columns -= 2
 	}
 	table := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)

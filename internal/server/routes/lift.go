@@ -24,14 +24,16 @@ import (
 const liftsMax = 4
 
 const (
-	codeNotMeasured = "not_measured"
-	codeTooLarge    = "too_many_entries"
-	jsonLinesType   = "application/x-ndjson"
+	codeNotMeasured   = "not_measured"
+	codeNotExcludable = "not_excludable"
+	codeTooLarge      = "too_many_entries"
+	jsonLinesType     = "application/x-ndjson"
 )
 
 type liftInput struct {
 	Audience membership.AudienceKey `path:"audience"`
 	Progress bool                   `query:"progress" doc:"Respond with JSON Lines: progress, then one line with the report or an error."`
+	Exclude  membership.AudienceKey `query:"exclude" doc:"Leave out the users who were in this audience when they were enrolled."`
 }
 
 // liftLine is one line of a response with progress. It has one of its fields.
@@ -46,7 +48,7 @@ func addLift(a *api.API, n *node.Node) {
 	route := api.Route{
 		ID: "get-lift", Method: http.MethodGet, Path: "/v1/audiences/{audience}/lift", Scope: auth.Read, Errors: []int{http.StatusNotFound, http.StatusConflict},
 		Summary:     "Compare an audience's treated and held-out users",
-		Description: "Reads every user's saved state and the audience's stored transitions. An audience without a holdout and a goal gives the code `" + codeNotMeasured + "`.",
+		Description: "Reads every user's saved state and the audience's stored transitions. An audience without a holdout and a goal gives the code `" + codeNotMeasured + "`, and one that cannot be excluded `" + codeNotExcludable + "`.",
 		Responses: map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{
 			"application/json": {Schema: schemas.Schema(reflect.TypeFor[measure.Report](), true, "")},
 			jsonLinesType:      {Schema: schemas.Schema(reflect.TypeFor[liftLine](), true, "")},
@@ -55,7 +57,11 @@ func addLift(a *api.API, n *node.Node) {
 	running := make(chan struct{}, liftsMax)
 	addFunnel(a, n, running)
 	api.Register(a, route, func(ctx context.Context, in *liftInput) (*huma.StreamResponse, error) {
-		if _, err := measure.Find(ctx, n.Conn(), in.Audience); err != nil {
+		d, err := measure.Find(ctx, n.Conn(), in.Audience)
+		if err == nil {
+			_, err = measure.FindExcluded(ctx, n.Conn(), d, in.Exclude)
+		}
+		if err != nil {
 			return nil, liftError(err)
 		}
 		return &huma.StreamResponse{Body: func(ctx huma.Context) {
@@ -63,7 +69,7 @@ func addLift(a *api.API, n *node.Node) {
 			select {
 			case running <- struct{}{}:
 				defer func() { <-running }()
-				writeLift(request.Context(), w, n.Conn(), in.Audience, in.Progress)
+				writeLift(request.Context(), w, n.Conn(), in)
 			default:
 				api.WriteError(w, tooManyReports())
 			}
@@ -108,6 +114,8 @@ func liftError(err error) *api.Error {
 		return api.Errorf(http.StatusNotFound, api.CodeAudienceNotFound, "%v", err)
 	case errors.Is(err, measure.ErrNotMeasured):
 		return api.Errorf(http.StatusConflict, codeNotMeasured, "%v: add holdout and goal to its definition", err)
+	case errors.Is(err, measure.ErrNotExcludable):
+		return api.Errorf(http.StatusConflict, codeNotExcludable, "%v", err)
 	case errors.Is(err, funnel.ErrTooLarge):
 		return api.Errorf(http.StatusConflict, codeTooLarge, "%v", err)
 	default:
@@ -116,12 +124,12 @@ func liftError(err error) *api.Error {
 }
 
 // writeLift scans and responds. A failed write means that the client is gone, which cancels ctx.
-func writeLift(ctx context.Context, w http.ResponseWriter, conn *bus.Conn, key membership.AudienceKey, withProgress bool) {
+func writeLift(ctx context.Context, w http.ResponseWriter, conn *bus.Conn, in *liftInput) {
 	out := &stallWriter{w, http.NewResponseController(w)}
 	defer func() { _ = out.control.SetWriteDeadline(time.Time{}) }() // the connection may serve other requests
 	encoder := json.NewEncoder(out)
-	if !withProgress {
-		report, err := funnel.Lift(ctx, conn, key, nil)
+	if !in.Progress {
+		report, err := funnel.LiftExcluding(ctx, conn, in.Audience, in.Exclude, nil)
 		if err != nil {
 			api.WriteError(w, liftError(err))
 			return
@@ -132,7 +140,7 @@ func writeLift(ctx context.Context, w http.ResponseWriter, conn *bus.Conn, key m
 	}
 	w.Header().Set("Content-Type", jsonLinesType)
 	w.Header().Set("X-Accel-Buffering", "no") // or nginx holds the progress back
-	report, err := funnel.Lift(ctx, conn, key, func(p measure.Progress) {
+	report, err := funnel.LiftExcluding(ctx, conn, in.Audience, in.Exclude, func(p measure.Progress) {
 		_ = encoder.Encode(liftLine{Progress: &p})
 		_ = out.control.Flush()
 	})

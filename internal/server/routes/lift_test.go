@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/report/measure"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 	"github.com/usher-audiences/usher/ushertest"
 )
@@ -103,6 +104,42 @@ func (c *campaign) awaitEnrolled(treated, heldOut int) (r measure.Report) {
 		c.t.Fatalf("got %+v, want %d treated and %d held out", r, treated, heldOut)
 	}
 	return r
+}
+
+func TestLiftLeavesOutAnAudience(t *testing.T) {
+	t.Parallel()
+	c := startCampaign(t)
+	c.awaitEnrolled(len(c.treated), len(c.heldOut))
+	lift := func(exclude string) (r measure.Report) {
+		w := c.call(http.MethodGet, "/v1/audiences/offer/lift?exclude="+exclude, "")
+		if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil || r.Excluded == nil {
+			t.Fatalf("got %d %s, want a report with an exclusion", w.Code, w.Body)
+		}
+		return r
+	}
+	want := measure.Exclusion{Audience: "plain", Treated: len(c.treated), HeldOut: len(c.heldOut)}
+	if r := lift("plain"); *r.Excluded != want || r.Treated.Enrolled+r.HeldOut.Enrolled != 0 {
+		t.Errorf("got %+v and %+v, want %+v and nobody enrolled", r, r.Excluded, want)
+	}
+
+	for _, key := range []string{c.treated[0], c.heldOut[0]} {
+		if err := c.Client.Publish(t.Context(), usher.Event{Type: "identify", UserID: key, Traits: map[string]any{"staff": true}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Apply(campaignText + "---\naudience: staff\nwhen: {trait: staff, eq: true}")
+	want = measure.Exclusion{Audience: "staff", Treated: 1, HeldOut: 1, Assumed: 2}
+	testutil.Eventually(t, func() error {
+		if r := lift("staff"); *r.Excluded != want || r.Treated.Enrolled != len(c.treated)-1 || !strings.Contains(r.Summary, "biased") {
+			return fmt.Errorf("got %+v and %+v, want %+v and a warning", r, r.Excluded, want)
+		}
+		return nil
+	})
+	for exclude, code := range map[string]string{"follower": codeNotExcludable, "missing": api.CodeAudienceNotFound} {
+		if w := c.call(http.MethodGet, "/v1/audiences/offer/lift?progress=true&exclude="+exclude, ""); !strings.Contains(w.Body.String(), code) {
+			t.Errorf("%s: got %d %s, want the code %s", exclude, w.Code, w.Body, code)
+		}
+	}
 }
 
 // TestHeldOutUsersAreNotMembers checks every way to a membership. Pages, destinations and

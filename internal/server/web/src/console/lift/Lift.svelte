@@ -17,9 +17,14 @@
   let progress = $state.raw<Progress>()
   let running = $state(false)
   let trouble = $state('')
+  let exclude = $state('')
   let timer: ReturnType<typeof setTimeout>
 
   const row = $derived(live.row(key))
+  const others = $derived(
+    (live.rows ?? []).filter((r) => r.key !== key && r.is.status === 'active' && r.is.scope === row?.is.scope),
+  )
+  const hasRevenue = $derived(!!(report?.goal?.sum ?? report?.goal?.formula))
   const early = $derived(report?.verdict === 'too_early')
   const formats = $derived(
     rateFormats(report?.rateDifference ? report.rateDifference.high - report.rateDifference.low : 0),
@@ -38,14 +43,24 @@
     running = true
     progress = undefined
     const began = Date.now()
+    const asked = exclude
     try {
-      report = await readReport(key, (p) => (progress = p), closed.signal)
+      report = await readReport(key, asked, (p) => (progress = p), closed.signal)
       trouble = ''
       if (early && Date.now() - began < quickMax) timer = setTimeout(load, refreshAfter)
     } catch (error) {
       trouble = (error as Error).message
     }
     running = false
+    if (asked !== exclude) leaveOut(exclude)
+  }
+
+  /** The figures that are shown belong to the previous choice. */
+  function leaveOut(chosen: string) {
+    exclude = chosen
+    report = undefined
+    trouble = ''
+    void load()
   }
 
   onMount(() => {
@@ -72,6 +87,15 @@
       {/if}
     </p>
   {/if}
+  {#if others.length}
+    <label class="exclude">
+      Leave out
+      <select bind:value={() => exclude, leaveOut}>
+        <option value="">Nobody</option>
+        {#each others as other (other.key)}<option value={other.key}>{live.nameOf(other.key)}</option>{/each}
+      </select>
+    </label>
+  {/if}
   <button class="button" aria-disabled={running} onclick={load}>Refresh</button>
 </header>
 
@@ -91,6 +115,13 @@
             live.now,
           )}.{/if}
       </p>
+      {#if report.excluded}
+        {@const { audience: of, treated, heldOut, later } = report.excluded}
+        <p class="quiet" data-testid="excluded">
+          Left out as members of {live.nameOf(of)}: {number(treated)} treated and {number(heldOut)} held out.
+          {#if later}Still counted, because they joined it after they entered the campaign: {number(later)}.{/if}
+        </p>
+      {/if}
     </section>
 
     {#if report.rateDifference}
@@ -101,7 +132,7 @@
           format={formats.points}
           muted={early}
         />
-        {#if report.goal?.sum && report.revenueDifference}
+        {#if hasRevenue && report.revenueDifference}
           <Difference
             title="Difference in revenue per user"
             interval={report.revenueDifference}
@@ -136,8 +167,8 @@
               arm.closed ? `${formats.percent(arm.rateLow)} to ${formats.percent(arm.rateHigh)}` : '–',
             )}
           {/if}
-          {#if report.goal?.sum}
-            {@render measure(`Revenue (${report.goal.sum})`, (arm) => amount(arm.revenue))}
+          {#if hasRevenue}
+            {@render measure(`Revenue (${report.goal?.sum ?? 'by formula'})`, (arm) => amount(arm.revenue))}
             {@render measure('Revenue per user', (arm) => (arm.closed ? amount(arm.revenuePerPerson) : '–'))}
           {/if}
         </tbody>
@@ -179,6 +210,22 @@
     gap: 8px;
     height: 32px;
     font-variant-numeric: tabular-nums;
+  }
+  .exclude {
+    display: flex;
+    align-items: center;
+    gap: 8px;
+    white-space: nowrap;
+  }
+  select {
+    max-width: 200px;
+    height: 32px;
+    border: 1px solid var(--edge);
+    border-radius: 6px;
+    padding: 0 8px;
+    background: var(--card);
+    color: inherit;
+    font: inherit;
   }
   progress {
     width: 110px;

@@ -10,13 +10,15 @@ export interface Progress {
   total: number
 }
 
-/** Reads an audience's lift report, and passes on the progress of the scan. */
+/** Reads an audience's lift report, without the members of `exclude` if set, and passes on the progress of the scan. */
 export async function readReport(
   key: string,
+  exclude: string,
   onProgress: (progress: Progress) => void,
   signal: AbortSignal,
 ): Promise<Report> {
-  const response = await reach(`console/v1/audiences/${encodeURIComponent(key)}/lift?progress=true`, { signal })
+  const query = new URLSearchParams({ progress: 'true', ...(exclude && { exclude }) })
+  const response = await reach(`console/v1/audiences/${encodeURIComponent(key)}/lift?${query}`, { signal })
   if (response.status === 401) await who.look()
   if (!response.ok || !response.body) throw await refusalOf(response)
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()

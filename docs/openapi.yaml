@@ -1745,6 +1745,9 @@ components:
     DestinationPreview:
       additionalProperties: false
       properties:
+        examples:
+          $ref: "#/components/schemas/ExampleValues"
+          description: What an invented entry has unless the test gives another value.
         findings:
           description: Likely mistakes.
           items:
@@ -1917,14 +1920,14 @@ components:
       properties:
         attributes:
           additionalProperties: {}
-          description: The attributes of the invented entry's recipient, which formulas read as user.
+          description: The attributes of the invented entry's recipient, which formulas read as user. The others get examples, and null leaves one out.
           type: object
         audience:
           description: The transition's audience, for a destination of all audiences.
           pattern: ^[a-z0-9-]+$
           type: string
         data:
-          description: An object with the carried values of the invented entry.
+          description: An object with the carried values of the invented entry. The others get examples, and null leaves one out.
         dryRun:
           description: Only show the request.
           type: boolean
@@ -1962,6 +1965,9 @@ components:
     DestinationTestResult:
       additionalProperties: false
       properties:
+        examples:
+          $ref: "#/components/schemas/ExampleValues"
+          description: What an invented entry has unless the test gives another value.
         request:
           $ref: "#/components/schemas/OutboundPreview"
         response:
@@ -2134,6 +2140,18 @@ components:
       required:
         - at
         - findings
+      type: object
+    ExampleValues:
+      additionalProperties: false
+      properties:
+        attributes:
+          additionalProperties: {}
+          description: The recipient's attributes.
+          type: object
+        data:
+          additionalProperties: {}
+          description: The carried values.
+          type: object
       type: object
     FindResponse:
       additionalProperties: false
@@ -2336,7 +2354,7 @@ components:
           description: The name of a page or screen.
           type: string
         previousId:
-          description: The id that an alias merges into userId.
+          description: The id that an alias merges into userId. Any call merges it if it equals anonymousId.
           type: string
         properties:
           additionalProperties: {}
@@ -2413,7 +2431,7 @@ components:
       additionalProperties: false
       properties:
         dropped:
-          description: The first events that an option of the write key dropped.
+          description: The first events that were dropped, such as by an option of the write key.
           items:
             $ref: "#/components/schemas/GatewayRejection"
           type: array
@@ -2442,6 +2460,19 @@ components:
         - event
         - reason
         - detail
+      type: object
+    GatewaySnowplowBatch:
+      additionalProperties: true
+      properties:
+        data:
+          description: Events in Snowplow's tracker protocol.
+          items:
+            additionalProperties:
+              type: string
+            type: object
+          type: array
+      required:
+        - data
       type: object
     GatewayToken:
       additionalProperties: false
@@ -3142,11 +3173,40 @@ components:
         - delivered
         - missed
       type: object
+    MeasureExclusion:
+      additionalProperties: false
+      properties:
+        assumed:
+          description: Those of them whom an edit or an import added to the audience after their enrollment.
+          format: int64
+          type: integer
+        audience:
+          type: string
+        heldOut:
+          format: int64
+          type: integer
+        later:
+          description: Users who joined it after their enrollment in another way. They stay in the report.
+          format: int64
+          type: integer
+        treated:
+          format: int64
+          type: integer
+      required:
+        - audience
+        - treated
+        - heldOut
+        - assumed
+        - later
+      type: object
     MeasureGoal:
       additionalProperties: false
       properties:
         event:
           description: The goal's events, in words.
+          type: string
+        formula:
+          description: The formula that gives the revenue, in place of sum.
           type: string
         sum:
           description: The property that is revenue.
@@ -3206,6 +3266,13 @@ components:
         diluted:
           description: "The comparison includes treated users who got nothing: delivery.missed or, without delivery, unreached."
           type: boolean
+        excluded:
+          $ref: "#/components/schemas/MeasureExclusion"
+          description: The users whom the request left out of all figures.
+        formulaFailures:
+          description: Conversions, also in open windows, for which the goal's formula gave no amount. The revenue lacks them.
+          format: int64
+          type: integer
         goal:
           $ref: "#/components/schemas/MeasureGoal"
         heldOut:
@@ -3236,7 +3303,7 @@ components:
           format: date-time
           type: string
         summary:
-          description: The result in one sentence, and a second if treated users got nothing.
+          description: The result in one sentence, and one more for each reason to doubt it.
           type: string
         treated:
           $ref: "#/components/schemas/MeasureArm"
@@ -4015,10 +4082,10 @@ components:
       properties:
         attributes:
           additionalProperties: {}
-          description: The attributes of the invented entry's recipient.
+          description: The attributes of the invented entry's recipient, likewise.
           type: object
         data:
-          description: An object with the carried values of the invented entry.
+          description: An object with the carried values of the invented entry. The others get examples, and null leaves one out.
         key:
           description: "Use this user's latest transition. Default: an invented entry."
           type: string
@@ -4446,6 +4513,9 @@ components:
           type: integer
         converted:
           type: boolean
+        formulaFailures:
+          format: int64
+          type: integer
         heldOut:
           type: boolean
         mixed:
@@ -6200,7 +6270,7 @@ paths:
       x-scope: read
   /v1/audiences/{audience}/lift:
     get:
-      description: Reads every user's saved state and the audience's stored transitions. An audience without a holdout and a goal gives the code `not_measured`.
+      description: Reads every user's saved state and the audience's stored transitions. An audience without a holdout and a goal gives the code `not_measured`, and one that cannot be excluded `not_excludable`.
       operationId: get-lift
       parameters:
         - in: path
@@ -6215,6 +6285,13 @@ paths:
           schema:
             description: "Respond with JSON Lines: progress, then one line with the report or an error."
             type: boolean
+        - description: Leave out the users who were in this audience when they were enrolled.
+          explode: false
+          in: query
+          name: exclude
+          schema:
+            description: Leave out the users who were in this audience when they were enrolled.
+            type: string
       responses:
         "200":
           content:
@@ -12248,5 +12325,96 @@ paths:
               default: http://127.0.0.1:8080
               description: The URL of `usher serve --gateway` or `usher gateway`.
       summary: Send events from a vendor's webhook
+      tags:
+        - gateway
+  /{writeKey}/com.snowplowanalytics.snowplow/tp2:
+    post:
+      description: Like `/v1/batch`, but an oversized request gets 422. See docs/snowplow.md.
+      operationId: send-snowplow
+      parameters:
+        - description: A write key. Leave the segment out if a header has the key.
+          in: path
+          name: writeKey
+          required: true
+          schema:
+            type: string
+        - description: Store page pings.
+          in: query
+          name: pings
+          schema:
+            type: boolean
+        - description: Store no IP address.
+          in: header
+          name: SP-Anonymous
+          schema:
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/GatewaySnowplowBatch"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayReceipt"
+          description: OK
+        "400":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Bad Request
+        "401":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unauthorized
+        "403":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Forbidden
+        "422":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Unprocessable Entity
+        "429":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Too Many Requests
+        "500":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Internal Server Error
+        "503":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GatewayError"
+          description: Service Unavailable
+      security:
+        - writeKey: []
+        - writeKeyBasic: []
+        - writeKeyHeader: []
+        - writeKeyQuery: []
+        - {}
+      servers:
+        - url: "{gateway}"
+          variables:
+            gateway:
+              default: http://127.0.0.1:8080
+              description: The URL of `usher serve --gateway` or `usher gateway`.
+      summary: Send events from a Snowplow tracker
       tags:
         - gateway

@@ -32,7 +32,8 @@ func newDestinationsTest(term *terminal) *cobra.Command {
 		Short: "Send one request, and show it with the response",
 		Long: `Have a node send one request to a destination, with that node's secrets, and
 show the request and the response without them. The request is an invented
-entry of the user usher-test, with the cause test.
+entry with the cause test. It has examples for the carried values and attributes
+that --carry and --attributes do not give, except for addresses.
 
 With --user-key it is that user's or entity's latest transition, whatever the
 destination's mode, so a real person may get a message; require still applies.

@@ -4,19 +4,18 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
+	"errors"
 	"slices"
-	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/destination/example"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/destination/preset/klaviyo"
 	"github.com/usher-audiences/usher/rules/audience"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const (
@@ -30,16 +29,22 @@ const (
 type TestOptions struct {
 	Key        string          `json:"key,omitempty" doc:"Send this user's or entity's latest transition, whatever the destination's mode. Default: an invented entry."`
 	Audience   string          `json:"audience,omitempty" pattern:"^[a-z0-9-]+$" doc:"The transition's audience, for a destination of all audiences."`
-	Data       json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry."`
-	Attributes usher.Values    `json:"attributes,omitempty" doc:"The attributes of the invented entry's recipient, which formulas read as user."`
+	Data       json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry. The others get examples, and null leaves one out."`
+	Attributes usher.Values    `json:"attributes,omitempty" doc:"The attributes of the invented entry's recipient, which formulas read as user. The others get examples, and null leaves one out."`
 	SendTo     string          `json:"sendTo,omitempty" doc:"On a channel, one of its test addresses. Default: the first."`
 	DryRun     bool            `json:"dryRun,omitempty" doc:"Only show the request."`
+
+	// Drafts are definitions that are not applied yet, and that the destination is tested with.
+	Drafts []*audience.Definition `json:"-"`
+	// asDelivered shows an invented entry as a real one would be sent, with its ID and its whole profile.
+	asDelivered bool
 }
 
 // TestResult is a test request and its response, without secrets.
 type TestResult struct {
 	Request  outbound.Preview `json:"request"`
 	Response *TestResponse    `json:"response,omitempty" doc:"Absent in a dry run."`
+	Examples *example.Values  `json:"examples,omitempty" doc:"What an invented entry has unless the test gives another value."`
 }
 
 // TestResponse is how a test request ended.
@@ -108,7 +113,8 @@ func (o *TestOptions) address(cfg *preset.Config) error {
 	return nil
 }
 
-// Preview returns the request that a destination, which need not be stored, would send. With SendTo it also sends it.
+// Preview returns the request that a destination, which need not be stored, would send for a real entry. With
+// SendTo it sends a test.
 func (s *Service) Preview(ctx context.Context, actor control.Actor, cfg preset.Config, o TestOptions) (*TestResult, error) {
 	d, err := s.draft(ctx, cfg)
 	if err != nil {
@@ -122,6 +128,7 @@ func (s *Service) Preview(ctx context.Context, actor control.Actor, cfg preset.C
 		o.Attributes = attributes
 	}
 	o.DryRun = o.SendTo == ""
+	o.asDelivered = o.DryRun
 	return s.test(ctx, actor, d, o)
 }
 
@@ -160,25 +167,60 @@ func (s *Service) encodeSample(ctx context.Context, cfg *preset.Config, o *TestO
 	if err != nil {
 		return nil, nil, control.Refusef(control.CodeInvalid, "destination %s: %v", cfg.Name, err)
 	}
-	t, err := s.sample(ctx, cfg, o)
+	key := cmp.Or(string(cfg.Audience), o.Audience)
+	if o.Audience != "" && o.Audience != key {
+		return nil, nil, control.Refusef(control.CodeInvalid, "destination %s sends only the audience %s", cfg.Name, key)
+	}
+	result := new(TestResult)
+	var item preset.Item
+	if o.Key != "" {
+		item, err = s.encodeLatest(ctx, cfg, encoder, key, o)
+	} else {
+		item, result.Examples, err = s.encodeInvented(ctx, encoder, cmp.Or(key, "example"), o)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
-	attributes := o.Attributes
-	if o.Key != "" {
-		if attributes, err = s.addressSample(ctx, cfg, encoder, t); err != nil {
-			return nil, nil, err
-		}
-	}
-	item, err := encoder.EncodeFor(t.ID(), t, attributes)
-	if err != nil {
-		if o.Key == "" {
-			err = fmt.Errorf("%w (an invented entry carries only the data that the test gives)", err)
-		}
-		return nil, nil, control.Refusef(control.CodeInvalid, "%v", err)
-	}
 	batch := item.Split()[:1]
-	return &TestResult{Request: encoder.Preview(batch)}, batch, nil
+	result.Request = encoder.Preview(batch)
+	return result, batch, nil
+}
+
+func (s *Service) encodeInvented(ctx context.Context, encoder *outbound.Encoder, key string, o *TestOptions) (preset.Item, *example.Values, error) {
+	invented, err := s.invent(ctx, encoder, usher.AudienceKey(key), o)
+	if err != nil {
+		return preset.Item{}, nil, err
+	}
+	encode := encoder.EncodeTrial
+	if o.asDelivered {
+		encode = encoder.EncodeFor
+	}
+	item, err := encode(invented.entry.ID(), invented.entry, invented.attributes)
+	switch {
+	case errors.Is(err, preset.ErrNoAddress):
+		err = control.Refusef(control.CodeInvalid, "%v (a test has no example for an address: give your own)", err)
+	case err != nil:
+		err = control.Refusef(control.CodeInvalid, "%v (a test has examples for the values that it is not given)", err)
+	}
+	return item, invented.examples, err
+}
+
+func (s *Service) encodeLatest(ctx context.Context, cfg *preset.Config, encoder *outbound.Encoder, key string, o *TestOptions) (item preset.Item, err error) {
+	if len(o.Data)+len(o.Attributes) > 0 {
+		return item, control.Refusef(control.CodeInvalid, "give a key or data, not both: a user's transition has its own data")
+	}
+	t, err := s.latest(ctx, key, o.Key)
+	if err != nil {
+		return item, err
+	}
+	attributes, err := s.addressSample(ctx, cfg, encoder, t)
+	if err != nil {
+		return item, err
+	}
+	if item, err = encoder.EncodeFor(t.ID(), t, attributes); err != nil {
+		return item, control.Refusef(control.CodeInvalid, "%v", err)
+	}
+	return item, nil
 }
 
 // addressSample addresses a stored transition as a trigger would, and returns the recipient's attributes.
@@ -223,68 +265,8 @@ func (s *Service) sendTest(ctx context.Context, cfg *preset.Config, batch []pres
 	return response, nil
 }
 
-// sample returns the transition that the options ask for.
-func (s *Service) sample(ctx context.Context, cfg *preset.Config, o *TestOptions) (*usher.Transition, error) {
-	audience := cmp.Or(string(cfg.Audience), o.Audience)
-	var wire []byte
-	var err error
-	switch {
-	case o.Audience != "" && o.Audience != audience:
-		return nil, control.Refusef(control.CodeInvalid, "destination %s sends only the audience %s", cfg.Name, audience)
-	case o.Key == "":
-		wire, err = s.invent(ctx, cmp.Or(audience, "example"), o.Data)
-	case len(o.Data)+len(o.Attributes) > 0:
-		return nil, control.Refusef(control.CodeInvalid, "give a key or data, not both: a user's transition has its own data")
-	default:
-		wire, err = s.latest(ctx, audience, o.Key)
-	}
-	if err != nil {
-		return nil, err
-	}
-	t := new(usher.Transition)
-	return t, json.Unmarshal(wire, t)
-}
-
-func (s *Service) invent(ctx context.Context, audience string, data json.RawMessage) ([]byte, error) {
-	entity, err := s.entityOf(ctx, usher.AudienceKey(audience))
-	if err != nil {
-		return nil, err
-	}
-	now := time.Now().UnixMilli()
-	fields := map[string]any{
-		"type": usher.Entered, "audience": audience, "version": 1, "key": sampleUser, "userId": sampleUser, "n": 1,
-		"position": membership.Position{At: now}.String(), "at": membership.FormatTime(now), "cause": "test",
-		"expiresAt": nil, "because": []any{},
-	}
-	if entity != nil {
-		if fields["key"], fields["scope"] = membership.EntityKey(entity.Name, sampleUser), entity.Name; !entity.Owned {
-			delete(fields, "userId")
-		}
-	}
-	if len(data) > 0 {
-		var object map[string]json.RawMessage
-		if json.Unmarshal(data, &object) != nil || object == nil {
-			return nil, control.Refusef(control.CodeInvalid, `data must be a JSON object, such as {"total": 12.5}`)
-		}
-		fields["data"] = object
-	}
-	return json.Marshal(fields)
-}
-
-// entityOf returns the entity of an audience's scope, or nil if that is user or the audience is not stored.
-func (s *Service) entityOf(ctx context.Context, key usher.AudienceKey) (*audience.Entity, error) {
-	_, all, err := s.conn.Definitions().Current(ctx)
-	i := slices.IndexFunc(all, func(d *audience.Definition) bool { return d.Audience == key })
-	for _, d := range all {
-		if i >= 0 && d.Entity != nil && d.Entity.Name == all[i].Scope {
-			return d.Entity, nil
-		}
-	}
-	return nil, err
-}
-
 // latest returns a user's latest transition of an audience, or of any.
-func (s *Service) latest(ctx context.Context, audience, key string) ([]byte, error) {
+func (s *Service) latest(ctx context.Context, audience, key string) (*usher.Transition, error) {
 	token, err := subject.Encode(key)
 	if err != nil {
 		return nil, control.Refusef(control.CodeInvalid, "key: %v", err)
@@ -296,5 +278,6 @@ func (s *Service) latest(ctx context.Context, audience, key string) ([]byte, err
 	if last == nil {
 		return nil, control.Refusef(control.CodeNotFound, "this user has no transition of %s", cmp.Or(audience, "any audience"))
 	}
-	return last.data, nil
+	t := new(usher.Transition)
+	return t, json.Unmarshal(last.data, t)
 }

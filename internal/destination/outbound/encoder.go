@@ -122,7 +122,7 @@ func (e *Encoder) Encode(id string, t *usher.Transition) (preset.Item, error) {
 
 // EncodeFor implements [preset.UserEncoder].
 func (e *Encoder) EncodeFor(id string, t *usher.Transition, user usher.Values) (preset.Item, error) {
-	return e.encode(&mapping.Input{ID: id, Transition: t, User: user}, false)
+	return e.encode(&mapping.Input{ID: id, Transition: t, User: user}, Message{})
 }
 
 // ReadsAttributes implements [preset.UserEncoder].
@@ -132,10 +132,11 @@ func (e *Encoder) ReadsAttributes() bool {
 
 // EncodeInitial implements [preset.InitialEncoder].
 func (e *Encoder) EncodeInitial(id string, t *usher.Transition) (preset.Item, error) {
-	return e.encode(&mapping.Input{ID: id, Transition: t}, true)
+	return e.encode(&mapping.Input{ID: id, Transition: t}, Message{Initial: true})
 }
 
-func (e *Encoder) encode(in *mapping.Input, initial bool) (preset.Item, error) {
+// encode completes m, which says what kind of message it is.
+func (e *Encoder) encode(in *mapping.Input, m Message) (preset.Item, error) {
 	id, t, item := in.ID, in.Transition, preset.Item{ID: in.ID}
 	var err error
 	if t.Scope != "" { // apply has checked a stored destination, but not a webhook
@@ -161,9 +162,12 @@ func (e *Encoder) encode(in *mapping.Input, initial bool) (preset.Item, error) {
 	if item.Header == nil && e.format.Limits.Items == 1 {
 		item.Header = map[string]string{}
 	}
-	m := Message{Transition: t, ID: id, Header: item.Header, Initial: initial}
+	m.Transition, m.ID, m.Header = t, id, item.Header
 	if m.Mapped, err = e.body.Apply(in); err != nil {
 		return item, err
+	}
+	if m.Trial != nil {
+		e.findTester(&m)
 	}
 	if item.Body, err = e.format.Encode(&m); err != nil {
 		if errors.Is(err, ErrAnonymous) && m.Entered() && len(e.addresses) > 0 { // the map is right, but has no value

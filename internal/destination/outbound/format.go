@@ -55,6 +55,8 @@ type Message struct {
 	Header map[string]string
 	// Initial is set for an entry that is sent because of `from: members`.
 	Initial bool
+	// Trial is set for the invented entry of a test.
+	Trial *Trial
 	// Parts may be set by Format.Encode; see [preset.Item].
 	Parts []preset.Part
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control"
@@ -42,6 +43,34 @@ func withChannel(t *testing.T) (m *manager, channel string) {
 func (m *manager) applyText(text string, status int, want ...string) {
 	m.t.Helper()
 	m.expect("POST /v1/definitions", fields{"text": text, "wait": true}, status, want...)
+}
+
+func TestTrialHasExamplesInTheSitesShapes(t *testing.T) {
+	t.Parallel()
+	m, channel := withChannel(t)
+	const (
+		launch = `
+- {entity: order, id: order_id, events: [Ordered], owned: true}
+- {attribute: first_name, value: {trait: firstName}}
+- {audience: review, scope: order, when: {event: Ordered}, carry: {order: {last: order_id, of: Ordered}, lines: {last: lines, of: Ordered, keep: 5}}}
+- {destination: ask, audience: review, channel: email, map: {order: {formula: data.order}, lines: {formula: data.?lines}, name: {formula: user.?first_name}}}`
+		plain = `
+- {audience: buyers, when: {event: Ordered}, carry: {email: {trait: email}}}
+- {destination: mail, audience: buyers, mode: trigger, url: 'https://mail.invalid', map: {to: {formula: data.email}}}`
+		test     = "POST /v1/destinations/ask/test"
+		examples = `got {\"lines\":[{\"sku\":\"TEST-1001\"},{\"sku\":\"TEST-1002\"}],\"name\":\"Alex\",\"order\":999000001,\"to\":\"qa\"}`
+	)
+	m.applyText(channel+"test_addresses: [qa]", 200)
+	order := `{"userId":"ann","event":"Ordered","properties":{"order_id":7,"lines":[{"sku":"private"}]}}`
+	if _, err := m.node.Conn().NATS().Request(subject.Events("ann"), []byte(order), testutil.Timeout); err != nil {
+		t.Fatal(err)
+	}
+	m.expect("POST /v1/destinations/preview", fields{"text": launch, "sendTo": "qa"}, 200, examples, "!private")
+	m.applyText(launch+plain, 200)
+	m.expect(test, nil, 200, examples)
+	m.expect(test, fields{"data": fields{"order": "A-1", "lines": nil}, "attributes": fields{"first_name": nil}}, 200, `got {\"order\":\"A-1\",\"to\":\"qa\"}`)
+	m.expect(test, fields{"data": []int{1}}, 422)
+	m.expect("POST /v1/destinations/mail/test", nil, 422, "no example for an address")
 }
 
 func TestEditorLaunchesTestsAndPausesACampaign(t *testing.T) {

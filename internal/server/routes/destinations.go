@@ -69,9 +69,9 @@ func (r *controlRoutes) addDestinations() {
 type previewDestinationRequest struct {
 	Text string          `json:"text" minLength:"1" doc:"One destination, as YAML or JSON, and any definitions that it needs."`
 	Key  string          `json:"key,omitempty" doc:"Use this user's latest transition. Default: an invented entry."`
-	Data json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry."`
+	Data json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry. The others get examples, and null leaves one out."`
 
-	Attributes membership.Values `json:"attributes,omitempty" doc:"The attributes of the invented entry's recipient."`
+	Attributes membership.Values `json:"attributes,omitempty" doc:"The attributes of the invented entry's recipient, likewise."`
 	SendTo     string            `json:"sendTo,omitempty" doc:"Also send the request, to this test address of the destination's channel."`
 }
 
@@ -93,7 +93,7 @@ func (c *call) previewDestination(ctx context.Context, in *struct{ Body previewD
 	if err != nil {
 		return nil, err
 	}
-	options := destination.TestOptions{Key: in.Body.Key, Data: in.Body.Data, Attributes: in.Body.Attributes, SendTo: in.Body.SendTo}
+	options := destination.TestOptions{Key: in.Body.Key, Data: in.Body.Data, Attributes: in.Body.Attributes, SendTo: in.Body.SendTo, Drafts: d.Definitions}
 	result, err := c.node.Destinations().Preview(ctx, c.actor, cfg, options)
 	if err != nil {
 		return nil, unrepeatable(err)

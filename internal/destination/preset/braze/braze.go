@@ -39,7 +39,9 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 		Prefix: prefix, Suffix: suffix,
 		SecretHeaders: []string{"Authorization"},
 		Addresses:     []string{"map.email", "map.phone"}, Recipient: outbound.ByProfile,
-		Encode:    func(m *outbound.Message) ([]byte, error) { return encode(m, mapping.Merge(build(m), m.Mapped)) },
+		Encode: func(m *outbound.Message) ([]byte, error) {
+			return encode(m, mapping.Merge(build(m), m.Mapped), array == "events")
+		},
 		Authorize: outbound.HeaderAuthorizer(func(key string) string { return "Bearer " + key }),
 		Classify: func(response *outbound.Response, batch []preset.Item, result *preset.Result) {
 			classify(response, batch, names, result)
@@ -82,8 +84,25 @@ func identify(m *outbound.Message, object map[string]any) error {
 	return nil
 }
 
-func encode(m *outbound.Message, object map[string]any) ([]byte, error) {
-	if err := identify(m, object); err != nil {
+// identifyTester leaves a test's event with its address as the only identifier. Braze then finds or creates a profile
+// that has the address, whereas the profile of an unknown ID would have none.
+func identifyTester(object map[string]any, field string) {
+	for _, other := range []string{"external_id", "braze_id", "user_alias", "email", "phone"} {
+		if other != field {
+			delete(object, other)
+		}
+	}
+}
+
+func encode(m *outbound.Message, object map[string]any, isEvent bool) ([]byte, error) {
+	if m.Trial != nil { // a subscription state also changes the other profiles with that address
+		delete(object, "email_subscribe")
+		delete(object, "subscription_groups")
+	}
+	// A test's attributes stay with its own ID, because the address may be a customer's.
+	if field := m.TesterField(); isEvent && (field == "email" || field == "phone") {
+		identifyTester(object, field)
+	} else if err := identify(m, object); err != nil {
 		return nil, err
 	}
 	body, err := outbound.JSON(object)

@@ -97,6 +97,10 @@ func encode(m *outbound.Message, needsNumber bool) ([]byte, error) {
 		profile["phone_number"] = address.E164(address.Of(number), strings.ToUpper(country))
 	}
 	maps.DeleteFunc(profile, func(_ string, value any) bool { return value == nil || value == "" })
+	if field := strings.TrimPrefix(m.TesterField(), "profile."); slices.Contains(identifiers(), field) {
+		// Klaviyo would store the test's ID and values in the tester's profile.
+		maps.DeleteFunc(profile, func(name string, _ any) bool { return name != field })
+	}
 	id := profile["id"]
 	switch {
 	case metric == "" || utf8.RuneCountInString(metric) > metricMax:

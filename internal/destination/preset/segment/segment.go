@@ -8,6 +8,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"strings"
 
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
@@ -40,13 +42,30 @@ func New(cfg *preset.Config) (*outbound.Format, error) {
 		Encode: func(m *outbound.Message) ([]byte, error) {
 			call := build(m)
 			call["messageId"] = m.ID + idSuffix
-			return encode(mapping.Merge(call, m.Mapped))
+			call = mapping.Merge(call, m.Mapped)
+			if m.TesterField() != "" {
+				identifyTester(call, m.Trial)
+			}
+			return encode(call)
 		},
 		Authorize: outbound.HeaderAuthorizer(func(writeKey string) string {
 			return "Basic " + base64.StdEncoding.EncodeToString([]byte(writeKey+":"))
 		}),
 		Classify: classify,
 	}, nil
+}
+
+// identifyTester gives a test an anonymous ID that only its address has, since Segment needs some ID. Tools behind
+// Segment would store a user ID and traits in the profile with that address, so the address is the only trait.
+func identifyTester(call map[string]any, to *outbound.Trial) {
+	hash := sha256.Sum256(fmt.Append(nil, to.Address))
+	delete(call, "userId")
+	call["anonymousId"] = fmt.Sprintf("usher-test-%x", hash[:6])
+	context, _ := call["context"].(map[string]any)
+	for prefix, parent := range map[string]map[string]any{"traits.": call, "context.traits.": context} {
+		traits, _ := parent["traits"].(map[string]any)
+		maps.DeleteFunc(traits, func(name string, _ any) bool { return !strings.HasPrefix(to.Field+".", prefix+name+".") })
+	}
 }
 
 func classify(response *outbound.Response, batch []preset.Item, result *preset.Result) {

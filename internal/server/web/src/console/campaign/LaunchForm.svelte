@@ -26,6 +26,7 @@
   import Fit from './Fit.svelte'
   import Message from './Message.svelte'
   import Reach from './Reach.svelte'
+  import { newAttributes } from './recipient.svelte'
   import Rule from './Rule.svelte'
   import { type Cap, interrupts, overlap, people, startingEvents } from './schedule'
   import Schedule from './Schedule.svelte'
@@ -186,7 +187,7 @@
 
   function documents(): string {
     const text = template ? set(set(draft.text, ['audience'], key), ['name'], name.trim()) : draft.text
-    return [entity && withChanges('', {}, { ...entity }), draft.changed && text, destinationText()]
+    return [entity && withChanges('', {}, { ...entity }), draft.changed && text, ...newAttributes(rows), destinationText()]
       .filter(Boolean)
       .join('\n---\n')
   }
@@ -251,7 +252,7 @@
     {:else if draft.text}
       <Rule stored={draft.stored} noun={noun(draft.scope)} />
     {/if}
-    {#if draft.text && channel}<Message {channel} {carried} bind:rows draft={destinationText} />{/if}
+    {#if draft.text && channel}<Message {channel} {carried} bind:rows draft={documents} />{/if}
   </div>
   {#if draft.text && channel}
     <div class="manage">

@@ -1,11 +1,14 @@
 <script lang="ts">
+  import { onMount } from 'svelte'
   import type { Channel } from '../destinations/channel'
   import { carriedChoice, type Row, transitionChoices } from '../destinations/form'
   import Rows from '../destinations/Rows.svelte'
   import Terms from '../destinations/Terms.svelte'
   import Test from '../destinations/Test.svelte'
+  import { Latest } from '../manage/request.svelte'
+  import { loadRecipientValues, recipientChoices } from './recipient.svelte'
 
-  /** Edits and tests a campaign's fields. `draft` returns the text of its destination. */
+  /** Edits and tests a campaign's fields. `draft` returns its destination, and the unsaved definitions that it needs. */
   let {
     channel,
     carried,
@@ -14,6 +17,10 @@
   }: { channel: Channel; carried: string[]; rows: Row[]; draft: () => string } = $props()
 
   let testing = $state(false)
+  const recipient = new Latest<void>()
+  const choices = $derived([...carried.map(carriedChoice), ...recipientChoices(), ...transitionChoices])
+
+  onMount(() => void recipient.read(loadRecipientValues))
 </script>
 
 <section class="card panel" aria-label="Message">
@@ -30,7 +37,8 @@
     {/if}
     To send more, such as the cart, edit the rule and select “carry data”.
   </p>
-  <Rows bind:rows noun="Field" choices={[...carried.map(carriedChoice), ...transitionChoices]} first="text" />
+  <Rows bind:rows noun="Field" {choices} first="text" />
+  {#if recipient.error}<p class="warning">The recipient's traits are missing from the menu: {recipient.error}</p>{/if}
 </section>
 {#if testing}
   <Test status={{ name: 'the message', channel: channel.channel }} {draft} close={() => (testing = false)} />

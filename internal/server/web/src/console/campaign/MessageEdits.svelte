@@ -8,6 +8,7 @@
   import { who } from '../who.svelte'
   import Message from './Message.svelte'
   import type { MessageDrafts } from './messages.svelte'
+  import { newAttributes } from './recipient.svelte'
 
   /** Edits a campaign's messages, and has the node check them against the draft of its rule. */
   let { messages, draft }: { messages: MessageDrafts; draft: Draft } = $props()
@@ -22,16 +23,22 @@
     ),
   )
 
+  const changedRule = () => (draft.changed && draft.checked?.changes ? draft.text : '')
+
+  /** Joins some messages with the unsaved definitions that they need. */
+  const withDefinitions = (rule: string, texts: string[]) =>
+    [rule, ...newAttributes(messages.all.flatMap((m) => m.rows)), ...texts].filter(Boolean).join('\n---\n')
+
   async function check(rule: string, signal: AbortSignal) {
     const texts = messages.edits().map((edit) => edit.text)
     if (!texts.length || !who.editor) return undefined
-    const text = [rule, ...texts].filter(Boolean).join('\n---\n')
+    const text = withDefinitions(rule, texts)
     return rest<Schemas['ChangeResult']>('POST', 'definitions', { text, dryRun: true }, signal)
   }
 
   $effect(() => {
     void messages.all.map((m) => [m.stored, $state.snapshot(m.rows)])
-    const rule = draft.changed && draft.checked?.changes ? draft.text : ''
+    const rule = changedRule()
     return debounced(review, (signal) => check(rule, signal))
   })
 
@@ -55,7 +62,7 @@
       </section>
     {/if}
     {#if messages.all.length > 1}<h2>{stored.name}, on {channel.channel}</h2>{/if}
-    <Message {channel} {carried} bind:rows={message.rows} draft={() => message.text()} />
+    <Message {channel} {carried} bind:rows={message.rows} draft={() => withDefinitions(changedRule(), [message.text()])} />
   {/each}
   {#if messages.problem}
     <p class="failure" role="alert">{messages.problem}</p>

@@ -5,6 +5,7 @@ import { type Channel, getChannel } from '../destinations/channel'
 import { fieldsOf, formOf, type Row } from '../destinations/form'
 import { readFields, textOf, withChanges, writeValue } from '../manage/document'
 import { getResource, putResource, type Resource } from '../manage/resource'
+import { storeNewAttributes } from './recipient.svelte'
 
 interface Edit {
   name: string
@@ -113,6 +114,7 @@ export class MessageDrafts {
     let edits: Edit[]
     try {
       edits = this.edits()
+      await storeNewAttributes(this.edited.flatMap((m) => m.rows))
     } catch (error) {
       this.problem = (error as Error).message
       return undefined
@@ -125,6 +127,7 @@ export class MessageDrafts {
   /** Stores the edits without the rule. */
   async save(): Promise<void> {
     try {
+      await storeNewAttributes(this.edited.flatMap((m) => m.rows))
       for (const m of this.edited) await putResource('destination', m.stored.name, m.text(), m.stored)
     } finally {
       await this.#reload()

@@ -13,58 +13,111 @@
   import Request from './Request.svelte'
   import type { Status } from './words'
 
-  /** Sends one request to a destination, and shows it with the response. `draft` returns an unsaved campaign. */
+  /**
+   * Sends one request to a destination, and shows it with the response. `draft` returns an unsaved campaign, with the
+   * definitions that it needs.
+   */
   let {
     status,
     draft,
     close,
   }: { status: Pick<Status, 'name' | 'audience' | 'channel'>; draft?: () => string; close: () => void } = $props()
 
+  /** A carried value or an attribute. Unless it is text, it is written as JSON. */
+  interface Value {
+    of: 'data' | 'attributes'
+    name: string
+    written: string
+    isText: boolean
+    isNested?: boolean
+    isAddress?: boolean
+    hasExample?: boolean
+  }
+
   let key = $state('')
   let sendTo = $state('')
   let testAddresses = $state.raw<string[]>()
-  let data = $state('')
+  let others = $state('')
   let result = $state.raw<Schemas['DestinationTestResult']>()
-  let typed = $state<Record<'data' | 'user', Record<string, string>>>({ data: {}, user: {} })
-  let needed = $state.raw<string[]>([])
-  const addresses = new Latest<Schemas['ControlAddress'][]>()
-  const required = $derived(addresses.value?.some((a) => a.required) && !Object.values(typed.data).some(Boolean))
+  let values = $state<Value[]>([])
+  let needsAddress = $state(false)
+  const loading = new Latest<boolean>()
+  const required = $derived(needsAddress && !values.some((v) => v.isAddress && v.written))
 
-  const blank = (names: string[]) => Object.fromEntries(names.map((name) => [name, '']))
-  const filled = (values: object) => JSON.stringify(values, (_, value: unknown) => value || undefined)
-
-  /** Offers a field for each carried address or campaign field, and for each attribute that a formula reads. */
-  async function load() {
-    const text = draft?.() ?? (await getResource('destination', status.name)).text
-    typed.user = blank(text.match(/(?<=formula\b.*\buser\.\??)\w+/g) ?? [])
-    if (status.channel) {
-      needed = text.match(/(?<=formula\b.*\buser\.)\w+/g) ?? []
-      typed.data = blank(text.match(/(?<=formula\b.*\bdata\.\??)\w+/g) ?? [])
-      testAddresses = (await getChannel(status.channel)).test_addresses ?? []
-      sendTo = testAddresses[0] ?? ''
-      return []
-    }
-    const found = (await rest<Schemas['ValidateResult']>('POST', 'validate', { text })).addresses ?? []
-    typed.data = blank(found.map((a) => a.carried))
-    return found
+  function exampleOf(of: Value['of'], name: string, example: unknown): Value {
+    const isText = typeof example === 'string'
+    const written = isText ? example : JSON.stringify(example, null, 1).replace(/\n */g, ' ')
+    return { of, name, written, isText, hasExample: true, isNested: typeof example === 'object' }
   }
 
-  onMount(() => addresses.read(load))
+  /** Offers the node's examples, and a blank field for each address and each other value that a formula reads. */
+  async function load() {
+    const text = draft?.() ?? (await getResource('destination', status.name)).text
+    const found: Value[] = []
+    const offer = (value: Value) => found.some((v) => v.of === value.of && v.name === value.name) || found.push(value)
+    const blank = (of: Value['of'], name: string): Value => ({ of, name, written: '', isText: true })
+    const offerRead = (of: Value['of'], read: RegExp) => text.match(read)?.forEach((name) => offer(blank(of, name)))
+    const attributeRead = /(?<=formula\b.*\buser\.\??)\w+/g
+    try {
+      if (status.channel) {
+        testAddresses = (await getChannel(status.channel)).test_addresses ?? []
+        sendTo = testAddresses[0] ?? ''
+      } else {
+        const addresses = (await rest<Schemas['ValidateResult']>('POST', 'validate', { text })).addresses ?? []
+        needsAddress = addresses.some((a) => a.required)
+        for (const a of addresses) offer({ ...blank('data', a.carried), isAddress: true })
+      }
+      const { examples } = await rest<Schemas['DestinationTestResult']>('POST', 'destinations/preview', { text })
+      for (const of of ['attributes', 'data'] as const) {
+        for (const [name, example] of Object.entries(examples?.[of] ?? {})) offer(exampleOf(of, name, example))
+      }
+    } catch (error) {
+      offerRead('data', /(?<=formula\b.*\bdata\.\??)\w+/g) // an example may be why a formula fails
+      offerRead('attributes', attributeRead)
+      throw error
+    } finally {
+      if (!status.channel) offerRead('attributes', attributeRead)
+      values = found
+    }
+    return true
+  }
+
+  onMount(() => loading.read(load))
+
+  /** Throws a message unless some text is JSON. */
+  function checked(json: string, message: string): string {
+    try {
+      JSON.parse(json)
+    } catch (error) {
+      throw new Error(message, { cause: error })
+    }
+    return json
+  }
+
+  /** An emptied value is null, which leaves it out. */
+  function member({ name, written, isText }: Value): string {
+    const json = isText && written ? JSON.stringify(written) : written.trim() || 'null'
+    return `${JSON.stringify(name)}: ${checked(json, `Write ${name} as JSON, like its example.`)}`
+  }
+
+  /** The values are joined as text, so that long integers keep their digits. */
+  function invented(): string {
+    const members = (of: Value['of']) => values.filter((v) => v.of === of && (v.hasExample || v.written)).map(member)
+    const more = others.trim().replace(/^\{(.*)\}$/s, '$1')
+    const data = [...members('data'), more.trim()].filter(Boolean)
+    const fields = [
+      `"data": ${checked(`{${data.join()}}`, 'Write the other values as in {"total": 12.5}.')}`,
+      `"attributes": {${members('attributes').join()}}`,
+      JSON.stringify({ sendTo: sendTo || undefined, text: draft?.() }).slice(1, -1),
+    ]
+    return `{${fields.filter(Boolean).join()}}`
+  }
 
   async function submit() {
-    // The values are joined as text, so that long integers keep their digits.
-    const fields = [data.trim(), filled(typed.data)].map((object) => object.replace(/^\{(.*)\}$/s, '$1').trim())
-    const others = filled({ attributes: typed.user, sendTo, text: draft?.() })
-    const sample = `{"data": {${fields.filter(Boolean).join()}}, ${others.slice(1)}`
-    try {
-      if (!key) JSON.parse(sample)
-    } catch (error) {
-      throw new Error('Write the other values as in {"total": 12.5}.', { cause: error })
-    }
     result = await rest(
       'POST',
       draft ? 'destinations/preview' : `destinations/${status.name}/test`,
-      key ? { key } : sample,
+      key ? { key } : invented(),
     )
   }
 </script>
@@ -95,25 +148,33 @@
     {#if key}
       <p class="warning">A real person may get this message.</p>
     {:else}
-      {#each Object.keys(typed.data) as name (name)}
-        <TextField
-          label={name}
-          hint={status.channel
-            ? 'An example, sent as text. For a number, leave it empty and use Other values.'
-            : 'Enter your own: the test goes there.'}
-          bind:value={typed.data[name]!}
-          {required}
-        />
+      {#if values.some((v) => v.hasExample)}
+        <p class="quiet">The examples are made up. Change one, or empty it to see the message without it.</p>
+      {/if}
+      {#each values as value (`${value.of}.${value.name}`)}
+        {#if value.isNested}
+          <Field label={value.name}>
+            {#snippet children(control)}
+              <textarea class="mono" rows="4" bind:value={value.written} {...control}></textarea>
+            {/snippet}
+          </Field>
+        {:else}
+          <TextField
+            label={value.name}
+            hint={value.isAddress ? 'Enter your own: the test goes there.' : undefined}
+            bind:value={value.written}
+            required={value.isAddress && required}
+          />
+        {/if}
       {/each}
-      {#each Object.keys(typed.user) as name (name)}
-        <TextField label={name} bind:value={typed.user[name]!} required={needed.includes(name)} />
-      {/each}
-      {#if addresses.error}<p class="warning">{addresses.error}</p>{/if}
-      <Field label="Other values" hint="Optional JSON. In the other tool, look for the user usher-test.">
-        {#snippet children(control)}
-          <textarea class="mono" rows="3" bind:value={data} placeholder={'{"total": 12.5}'} {...control}></textarea>
-        {/snippet}
-      </Field>
+      {#if loading.error}<p class="warning">{loading.error}</p>{/if}
+      {#if !status.channel || loading.error}
+        <Field label="Other values" hint="Optional JSON, for further carried values.">
+          {#snippet children(control)}
+            <textarea class="mono" rows="2" bind:value={others} placeholder={'{"total": 12.5}'} {...control}></textarea>
+          {/snippet}
+        </Field>
+      {/if}
     {/if}
   {/if}
 </Dialog>

@@ -136,7 +136,7 @@ stage-static:
 
 stage-clients:
 	@$(LANES) 'test-binary install' \
-		'browser | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: sim-rest race-build'
+		'browser nextjs | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: sim-rest race-build'
 
 stage-race:
 	@$(LANES) race-engine

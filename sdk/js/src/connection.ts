@@ -324,6 +324,16 @@ export function createConnection(base: string, query: string, life: Life, host: 
     return ''
   }
 
+  // Another page has changed Segment's stored user, which was `before`. The next user may have signed in already.
+  function followStoredUser(before: string) {
+    const now = storedUser()
+    lastUser = ''
+    if (before) signOut()
+    if (!now || now === before) return
+    signedOut = false
+    restart()
+  }
+
   // A browser keeps the stream of a cached page open, and over HTTP/1.1 it has only six connections to the gateway.
   function suspend() {
     generation++
@@ -334,12 +344,7 @@ export function createConnection(base: string, query: string, life: Life, host: 
 
   // A cached page gets no messages, so it looks for a logout or a sign-in before it connects.
   function resume() {
-    const now = storedUser()
-    if (cachedFor !== undefined && cachedFor !== now) {
-      lastUser = ''
-      if (cachedFor) signOut()
-      signedOut = !now
-    }
+    if (cachedFor !== undefined && cachedFor !== storedUser()) followStoredUser(cachedFor)
     if (!hooked) followSdk()
     restart()
   }
@@ -375,9 +380,11 @@ export function createConnection(base: string, query: string, life: Life, host: 
     else if (!isOpen(before)) resume()
   })
   // Another tab may log out before it has hooked the SDK, or without this script. Segment stores the ID as JSON text.
+  // Chrome delivers this event to a cached page after it is restored.
   addEventListener(
     'storage',
-    (e) => e.key === 'ajs_user_id' && e.oldValue?.[0] === '"' && e.newValue?.[0] !== '"' && signOut(),
+    (e) =>
+      e.key === 'ajs_user_id' && e.oldValue?.[0] === '"' && e.newValue?.[0] !== '"' && followStoredUser(e.oldValue),
   )
   // The SDK may load later, and RudderStack raises no events.
   setInterval(() => {

@@ -87,7 +87,7 @@ export interface ClientOptions extends ConnectOptions {
   gateway: string
   /** A public write key. */
   writeKey: string
-  /** Stores and sends nothing until `consent(true)`. */
+  /** Stores nothing and sends only opt-outs until `consent(true)`. */
   waitForConsent?: boolean
   /** By trait, the values that withdraw a consent, if not `false`. Only withdrawals are sent after `consent(false)`. */
   withdrawn?: Record<string, boolean | string | number | (boolean | string | number)[]>

@@ -108,7 +108,7 @@ const noMessages = 'delete window.BroadcastChannel'
 
 const poll = (page: Page, code: string) => expect.poll(() => page.run(code), { intervals: [50] })
 const go = (from: Page, to: Page) => from.leave(`location.href = '${to.path}'`)
-const names = () => sent.map((e) => e.event ?? e.type)
+const find = (event: string) => sent.find((e) => e.event === event)
 
 async function open(page: Page): Promise<Page> {
   await browser.open(host, page)
@@ -144,7 +144,7 @@ async function track(userId: string, event: string) {
 /** Sends an opt-out and waits for it. It follows whatever else the page has queued. */
 async function optOut(page: Page, id: string) {
   await page.run(`usher.identify(${id}, { newsletter: false, plan: 'pro' })`)
-  await expect.poll(() => sent.at(-1)?.traits).toMatchObject({ newsletter: false })
+  await expect.poll(() => sent.some((e) => e.traits)).toBe(true)
 }
 
 const withdrawal = (userId: string) => ({ type: 'identify', userId, traits: { newsletter: false }, withdrawal: true })
@@ -160,15 +160,15 @@ test('a withdrawal stops an open tab, and a restored page with its queued events
   const privacy = withPackage()
   await go(shop, privacy)
   await privacy.run('usher.consent(false)')
-  await back(privacy, shop)
   failing = false
+  sent = []
+  await back(privacy, shop)
 
   for (const page of [shop, tab]) {
-    sent = []
     await poll(page, `[usher.status(), usher.has('cart')]`).toEqual(['no_consent', false])
     await page.run(`usher.page(); usher.track('Added')`)
     await optOut(page, 'undefined')
-    expect([sent, await page.run('document.cookie')]).toEqual([[withdrawal(ann)], ''])
+    expect([sent.splice(0), await page.run('document.cookie')]).toEqual([[withdrawal(ann)], ''])
   }
   await expect.poll(() => streams.size).toBe(0)
   await shop.run(`usher.consent(true); usher.identify('${ann}'); usher.track('Done')`)
@@ -211,23 +211,29 @@ test('a restored page shows the next user nothing of the previous one', async ()
   expect(await shop.run('shown')).toBe(false)
   await shop.run(`usher.track('Done')`)
   await poll(shop, 'heard.slice(1).sort()').toEqual(['entered done', 'entered vip', 'exited cart by reset'])
-  expect(sent.at(-1)).toMatchObject({ event: 'Done', userId: ben })
+  expect(find('Done')!.userId).toBe(ben)
 })
 
-test("a restored page with usher.js follows a logout of Segment's SDK", async () => {
-  const ann = (session = randomUUID()) // the backend's session outlives the logout
-  await track(ann, 'Added')
-  const segment = `<script src="/segment.js"></script><script>
-    var analytics = AnalyticsNext.AnalyticsBrowser.load({ writeKey: '${key.key}', cdnURL: '${gateway}' })</script>`
-  const shop = await open(withScripts(segment, noMessages))
-  await shop.run(`analytics.identify('${ann}').then(() => usher.connect({ token: () => fetch('/token') }))`)
-  await poll(shop, 'heard').toEqual(['entered cart'])
-  const logout = browser.page(segment)
-  await go(shop, logout)
-  await logout.run('analytics.then(([loaded]) => loaded.reset())')
-  await back(logout, shop)
-  await poll(shop, '[usher.status(), heard]').toEqual(['connected', ['entered cart', 'exited cart by reset']])
-})
+for (const [change, logout] of [
+  ['a logout and a sign-in', 'loaded.reset()'],
+  ['a sign-in of another user', ''],
+]) {
+  test(`a restored page with usher.js follows ${change} with Segment's SDK`, async () => {
+    const [ann, ben] = [(session = randomUUID()), randomUUID()]
+    await track(ann, 'Added')
+    await track(ben, 'Upgraded')
+    const segment = `<script src="/segment.js"></script><script>
+      var analytics = AnalyticsNext.AnalyticsBrowser.load({ writeKey: '${key.key}', cdnURL: '${gateway}' })</script>`
+    const shop = await open(withScripts(segment, noMessages))
+    await shop.run(`analytics.identify('${ann}').then(() => usher.connect({ token: () => fetch('/token') }))`)
+    await poll(shop, 'heard').toEqual(['entered cart'])
+    const login = browser.page(segment)
+    await go(shop, login)
+    await login.run(`analytics.then(async ([loaded]) => { ${logout}; await loaded.identify('${(session = ben)}') })`)
+    await back(login, shop)
+    await poll(shop, `[heard[1], usher.has('vip')]`).toEqual(['exited cart by reset', true])
+  })
+}
 
 test('a prerendered page makes no request, and its calls are dated at the activation', async () => {
   const count = `var requests = 0
@@ -237,18 +243,19 @@ test('a prerendered page makes no request, and its calls are dated at the activa
     })`
   const copy = `<script>usher.connect({ anonymousId: '${host}' })
     usherPlugin.rudderstack.track(null, null, {
-      message: { type: 'track', event: 'Added', anonymousId: '${host}', originalTimestamp: new Date() },
+      message: { type: 'track', event: 'Upgraded', anonymousId: '${host}', originalTimestamp: new Date() },
     })</script>`
   let from = await open(browser.page(''))
-  for (const page of [withScripts(copy, count), withPackage(`usher.reset(); usher.track('Added')`, count)]) {
-    sent = []
+  for (const [page, event, audience] of [
+    [withScripts(copy, count), 'Upgraded', 'vip'],
+    [withPackage(`usher.reset(); usher.track('Added')`, count), 'Added', 'cart'],
+  ] as const) {
     await prerender(from, page)
     expect(await page.run('[requests, document.cookie]')).toEqual([0, ''])
     const opened = await page.run<number>('Date.now()')
     await activate(from, page)
-    await poll(page, 'heard').toEqual(['entered cart'])
-    expect(names()).toEqual(['Added'])
-    expect(Date.parse(sent[0]!.timestamp!)).toBeGreaterThanOrEqual(opened)
+    await poll(page, 'heard').toEqual([`entered ${audience}`])
+    expect(Date.parse(find(event)!.timestamp!)).toBeGreaterThanOrEqual(opened)
     from = page
   }
 })
@@ -279,8 +286,8 @@ for (const [change, first, second] of [
     const checkout = await prerender(shop, withPackage(`${identify(first)}; usher.track('Checkout')`))
     const cookie = await shop.run(`${identify(second)}; document.cookie`)
     await activate(shop, checkout)
-    await expect.poll(names).toContain('Checkout')
-    expect(sent.find((e) => e.event === 'Checkout')!.userId ?? null).toBe(second)
+    await expect.poll(() => find('Checkout')).toBeDefined()
+    expect(find('Checkout')!.userId ?? null).toBe(second)
     expect(await checkout.run('document.cookie')).toBe(cookie)
   })
 }

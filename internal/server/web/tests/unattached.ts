@@ -4,7 +4,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { EventEmitter, once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { createServer, type RequestListener, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -141,6 +142,6 @@ export class Unattached {
   async stop() {
     if (this.#browser?.kill()) await once(this.#browser, 'exit')
     this.#server.close().closeAllConnections()
-    rmSync(this.#profile, { recursive: true, maxRetries: 20 })
+    await rm(this.#profile, { recursive: true, maxRetries: 20 }) // the browser's other processes may still write
   }
 }

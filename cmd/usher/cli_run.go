@@ -106,7 +106,7 @@ func addCommands(root *cobra.Command, term *terminal) {
 	group("Deploy definitions", newDiff, newApply, newGet, newVersions, newDelete)
 	group("Bring data in", newGateway, newPublish, newReplay, newImport, newSync, newSyncs, newUpload, newPlaceholders)
 	group("Use audiences", newMembers, newWatch, newLift, newDestinations, newSuppress, newWebhooks)
-	group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newEvents)
+	group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newWhy, newEvents)
 	group("Erase users", newForget, newErasures)
 	group("Control access", newKeys, newTokens, newSecrets, newAccounts, newAuth, newAudit)
 	group("Operate", newCluster, newStatus, newDoctor, newHealth, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate)

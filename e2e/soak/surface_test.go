@@ -39,6 +39,7 @@ func (s *soak) reports() []command {
 		{"events --names 3h", "Checkout Started"},
 		{"explain loyal " + member, "is a member"},
 		{"explain subscribed customer0 --at " + s.now().Add(-time.Hour).UTC().Format(time.RFC3339), "newsletter.*true"},
+		{"why " + member, `reminder +\S+ +[A-Z].*\.`},
 		{"find " + address(7), `customer7\b`},
 		{"inspect order:" + order(1, 1), `customer1\b`},
 		{"timeline " + customer(shoppers(s.day)[0]), "Checkout Started"},

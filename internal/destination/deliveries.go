@@ -50,14 +50,25 @@ type Delivery struct {
 	SettledAt   time.Time            `json:"settledAt,omitzero" doc:"When it was delivered, was skipped or failed."`
 	Reason      string               `json:"reason,omitempty" doc:"The skip reason, or the error."`
 	OpenUntil   time.Time            `json:"openUntil,omitzero" doc:"For a campaign's skipped entry that is still open: until when it is tried again."`
+	Ownerless   bool                 `json:"ownerless,omitempty" doc:"For the skip reason no_address: the entry is that of an entity without an owner."`
 	Exit        *Exit                `json:"exit,omitempty" doc:"For the skip reason left: the exit that cancelled the trigger."`
 }
 
-func (v *Delivery) setOutcome(e *logEntry, open openRule) {
+// delivery returns a transition at a destination, as pending.
+func (d *stored) delivery(r *record) Delivery {
+	return Delivery{Destination: d.Destination.Name, Key: r.Key, Audience: r.Audience, Type: r.Type, At: r.At, Outcome: OutcomePending}
+}
+
+// settled returns a transition with its recorded outcome.
+func (d *stored) settled(r *record, e *logEntry, now time.Time) Delivery {
+	v := d.delivery(r)
 	v.Outcome, v.Reason, v.SettledAt = e.Outcome, e.Reason, time.UnixMilli(e.settled).UTC()
-	if until := open.until(e); until > 0 {
+	if until := d.openRule(now).until(e); until > 0 {
 		v.OpenUntil = time.UnixMilli(until).UTC()
 	}
+	ownerless := r.Scope != "" && r.UserID == "" && r.AnonymousID == ""
+	v.Ownerless = ownerless && d.Destination.Channel != "" && e.Reason == string(SkipNoAddress)
+	return v
 }
 
 // Exit is the transition that ended a membership.
@@ -90,10 +101,33 @@ func (s *Service) Deliveries(ctx context.Context, keys []usher.UserKey) ([]Deliv
 		if err != nil {
 			return nil, fmt.Errorf("destination %s: %w", d.Destination.Name, err)
 		}
-		found = append(found, own...)
+		found = append(found, slices.DeleteFunc(own, func(v Delivery) bool { return v.Outcome == OutcomeEarlier || v.Outcome == OutcomeUnrecorded })...)
 	}
 	slices.SortStableFunc(found, func(a, b Delivery) int { return b.At.Compare(a.At) })
 	return found[:min(len(found), deliveriesMax)], nil
+}
+
+// Entries returns when a stored trigger began, and some keys' recent entries at it, newest first. Unlike Deliveries,
+// it includes those that are [OutcomeEarlier] or [OutcomeUnrecorded].
+func (s *Service) Entries(ctx context.Context, name string, keys []usher.UserKey) (began time.Time, entries []Delivery, err error) {
+	d, err := s.find(ctx, name)
+	if err != nil {
+		return began, nil, err
+	}
+	var transitions []*record
+	for _, key := range keys {
+		own, err := transitionsOf(ctx, s.js, key, []*stored{d})
+		if err != nil {
+			return began, nil, err
+		}
+		transitions = append(transitions, own...)
+	}
+	slices.SortFunc(transitions, newestFirst)
+	at, err := positionOf(ctx, s.js, d)
+	if err == nil {
+		entries, err = s.deliveriesTo(ctx, d, transitions)
+	}
+	return at.since, slices.DeleteFunc(entries, func(v Delivery) bool { return v.Type != usher.Entered }), err
 }
 
 func newestFirst(a, b *record) int { return cmp.Compare(b.seq, a.seq) }
@@ -154,8 +188,7 @@ func collectRecords(messages iter.Seq2[*jetstream.RawStreamMsg, error], err erro
 	return records, nil
 }
 
-// deliveriesTo leaves out the transitions that are neither recorded nor pending: those
-// from before the destination, and those whose outcome is no longer kept.
+// deliveriesTo returns the outcomes of the transitions that concern a destination.
 func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*record) ([]Delivery, error) {
 	own := slices.DeleteFunc(slices.Clone(transitions), func(r *record) bool { return !d.follows(r.Audience) })
 	if own = own[:min(len(own), deliveriesMax)]; len(own) == 0 {
@@ -171,11 +204,16 @@ func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*re
 	}
 	var found []Delivery
 	for _, r := range own {
-		v := Delivery{Destination: d.Destination.Name, Key: r.Key, Audience: r.Audience, Type: r.Type, At: r.At, Outcome: OutcomePending}
-		if e, recorded := entries[r.seq]; recorded {
-			v.setOutcome(&e, d.openRule(s.conn.Now()))
-		} else if r.seq <= at.settled || r.stored.Before(at.since) || d.Destination.Mode == preset.Trigger && r.Type != usher.Entered {
+		v := d.delivery(r)
+		switch e, recorded := entries[r.seq]; {
+		case recorded:
+			v = d.settled(r, &e, s.conn.Now())
+		case d.Destination.Mode == preset.Trigger && (r.Type != usher.Entered || r.Cause == usher.CauseChanged):
 			continue
+		case r.stored.Before(at.since):
+			v.Outcome = OutcomeEarlier
+		case r.seq <= at.settled:
+			v.Outcome = OutcomeUnrecorded
 		}
 		if v.Outcome == OutcomeSkipped && v.Reason == string(SkipLeft) {
 			v.Exit = exitAfter(r, own)

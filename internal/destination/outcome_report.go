@@ -14,7 +14,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// The outcomes that only [Outcomes.Each] reports.
+// The outcomes that only [Outcomes.Each] and [Service.Entries] report.
 const (
 	// OutcomeEarlier is that of an entry from before the destination.
 	OutcomeEarlier Outcome = "earlier"
@@ -171,9 +171,7 @@ func (s *Service) Activity(ctx context.Context, name string) (*Activity, error) 
 			return nil, err
 		}
 		if r != nil && r.At.UnixMilli() == e.at {
-			v := Delivery{Destination: name, Key: r.Key, Audience: r.Audience, Type: r.Type, At: r.At}
-			v.setOutcome(&e, d.openRule(s.conn.Now()))
-			a.Recent = append(a.Recent, v)
+			a.Recent = append(a.Recent, d.settled(r, &e, s.conn.Now()))
 		}
 	}
 	return a, nil

@@ -21,6 +21,8 @@ const spanMin = audience.Millis(time.Hour / time.Millisecond)
 type Condition struct {
 	Key        membership.AudienceKey `json:"key" doc:"The audience, or attribute:NAME."`
 	Condition  string                 `json:"condition"`
+	Scope      string                 `json:"scope,omitempty" doc:"The entity whose events it counts. Absent for users."`
+	Events     []string               `json:"events,omitempty" doc:"The names of the events that it lacks before since."`
 	Complete   bool                   `json:"complete" doc:"Its history covers its whole window."`
 	Since      *time.Time             `json:"since,omitempty" doc:"It has counted every event from then on. Absent if it has counted all."`
 	CompleteAt *time.Time             `json:"completeAt,omitempty" doc:"When time alone completes it. Absent if it is complete or counts a lifetime."`
@@ -58,7 +60,7 @@ func (h *History) Gaps(now time.Time, keys ...membership.AudienceKey) []Conditio
 }
 
 func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now time.Time) Condition {
-	c := Condition{Key: key, Condition: l.Label, Admits: l.Admits, Complete: true}
+	c := Condition{Key: key, Condition: l.Label, Scope: l.Scope, Admits: l.Admits, Complete: true}
 	covered := h.record.Conditions[l.ID]
 	from := int64(Always)
 	for _, s := range l.Events {
@@ -86,26 +88,34 @@ func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now ti
 		c.CompleteAt = &at
 		c.Remedy += ", or wait until " + minute(at.Add(time.Minute-time.Millisecond))
 	}
-	c.Complete = false
-	c.Problem = fmt.Sprintf("%q has no history%s before %s", l.Label, covered.addedNames(l, from), minute(since))
+	c.Complete, c.Events = false, covered.latestNames(l, from)
+	c.Problem = fmt.Sprintf("%q has no history%s before %s", l.Label, covered.addedNames(l, c.Events), minute(since))
 	if l.Admits {
 		c.Problem += ", so " + who + " with earlier events are wrongly included"
 	}
 	return c
 }
 
-// addedNames names the events whose history begins only at an instant, if an edit has added them to older ones.
-func (c *coverage) addedNames(l *rules.Lookback, from int64) string {
-	var names []string
+// latestNames returns the names of the events whose history begins only at an instant.
+func (c *coverage) latestNames(l *rules.Lookback, from int64) (names []string) {
 	for _, s := range l.Events {
 		if c.since(s.String()) == from {
-			names = append(names, strconv.Quote(s.Name))
+			names = append(names, s.Name)
 		}
 	}
+	return names
+}
+
+// addedNames quotes the names of latestNames, if an edit has added them to older ones.
+func (c *coverage) addedNames(l *rules.Lookback, names []string) string {
 	if len(c.Earlier) == 0 || len(names) == len(l.Events) {
 		return ""
 	}
-	return " of " + strings.Join(names, " or ")
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = strconv.Quote(name)
+	}
+	return " of " + strings.Join(quoted, " or ")
 }
 
 func minute(t time.Time) string { return t.Format("2006-01-02 15:04 MST") }

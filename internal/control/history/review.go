@@ -75,19 +75,30 @@ func purgedUntil(ctx context.Context, conn *bus.Conn) (int64, error) {
 	return until, nil
 }
 
+// newGaps leaves out the gaps that a definition has already, also if the condition is rewritten, as by another wait.
 func (h *History) newGaps(next *History, now time.Time, keys []membership.AudienceKey) (gaps []Condition) {
 	for _, key := range next.withScopes(keys) {
-		known := make(map[uint64]string)
-		for _, l := range h.set.LookbacksOf(key) {
-			known[l.ID] = h.describe(key, &l, now).Problem
-		}
+		before := h.set.LookbacksOf(key)
 		for _, l := range next.set.LookbacksOf(key) {
-			if c := next.describe(key, &l, now); l.Span > spanMin && !c.Complete && c.Problem != known[l.ID] {
+			c := next.describe(key, &l, now)
+			known := func(old rules.Lookback) bool {
+				had := h.describe(key, &old, now)
+				return old.Scope == l.Scope && old.Span >= l.Span && had.includes(&c)
+			}
+			if l.Span > spanMin && !c.Complete && !slices.ContainsFunc(before, known) {
 				gaps = append(gaps, c)
 			}
 		}
 	}
 	return gaps
+}
+
+// includes reports whether a condition lacks all events that an incomplete one lacks, with the same consequence or a worse one.
+func (c *Condition) includes(gap *Condition) bool {
+	if c.Complete || c.Since.Before(*gap.Since) || (gap.Admits && !c.Admits) {
+		return false
+	}
+	return !slices.ContainsFunc(gap.Events, func(name string) bool { return !slices.Contains(c.Events, name) })
 }
 
 // discards describes the removed conditions that remember more than a backfill finds, unless one that stays does too.

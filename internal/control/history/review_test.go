@@ -67,6 +67,25 @@ func TestOnlyChangedConditionsHaveNewGaps(t *testing.T) {
 	}
 }
 
+func TestAnEditHasOnlyTheGapsThatItAdds(t *testing.T) {
+	t.Parallel()
+	const text = `{entity: order, id: id, events: [Shipped, Refunded]}
+---
+audience: a
+scope: order
+when: {all: [{sequence: [{event: Shipped}, {absent: Refunded, for: %s}], within: lifetime}, {event: Refunded, count: 0, within: %s}]}`
+	h := apply(t, fresh(t), 10, fmt.Sprintf(text, "14d", "90d"))
+	for _, c := range []struct {
+		wait, window string
+		want         int
+	}{{"7d", "90d", 0}, {"21d", "90d", 0}, {"14d", "60d", 0}, {"14d", "120d", 1}} {
+		gaps := h.newGaps(apply(t, h, 20, fmt.Sprintf(text, c.wait, c.window)), time.UnixMilli(20*day), []membership.AudienceKey{"a"})
+		if len(gaps) != c.want {
+			t.Errorf("a wait of %s and a window of %s: got %+v, want %d gaps", c.wait, c.window, gaps, c.want)
+		}
+	}
+}
+
 func TestDiscards(t *testing.T) {
 	t.Parallel()
 	const recent = "audience: a\nwhen: {event: %s, within: %s}\n"

@@ -73,6 +73,8 @@ type finding struct {
 	Remedy   string `json:"remedy,omitempty"`
 	Nearest  string `json:"nearest,omitempty"` // the known word that an unknown one resembles
 	Admits   bool   `json:"admits,omitempty"`  // missing history would include users: ask before applying
+	// Gap is set if the draft adds a condition whose history is incomplete.
+	Gap *history.Condition `json:"gap,omitempty"`
 	// Discards is set if applying would lose imported events: ask first.
 	Discards bool `json:"discards,omitempty"`
 	// History is set if applying would discard a condition's history: its id in the impact preview, which counts the users.
@@ -118,7 +120,7 @@ func (con *Console) check(r *http.Request) (any, error) {
 	}
 	out.add("warning", rules.Judge(drafts, con.node.Installation().Idle))
 	for i := range gaps {
-		f := finding{Severity: "note", Message: gaps[i].Problem, Remedy: gaps[i].Remedy, Admits: gaps[i].Admits}
+		f := finding{Severity: "note", Message: gaps[i].Problem, Remedy: gaps[i].Remedy, Admits: gaps[i].Admits, Gap: &gaps[i]}
 		if f.Admits {
 			f.Severity = "warning"
 		}
@@ -127,7 +129,7 @@ func (con *Console) check(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// dryRun returns the effect of applying the drafts, and their conditions that would lack history. It adds the
+// dryRun returns the effect of applying the drafts, and the gaps in history that they would add. It adds the
 // warnings about their destinations to out.
 func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, out *checkResponse) (string, []history.Condition, error) {
 	svc := con.node.Control()
@@ -157,9 +159,6 @@ func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, o
 	case len(plan.Definitions.Changed) > 0:
 		return "changed", gaps, nil
 	default:
-		if h, err := history.Load(ctx, svc.Conn()); err == nil && len(drafts) > 0 {
-			gaps = h.Gaps(svc.Conn().Now(), drafts[0].Audience)
-		}
 		return "unchanged", gaps, nil
 	}
 }

@@ -6,7 +6,7 @@
   import { Polled } from '../manage/request.svelte'
   import { person } from '../route.svelte'
   import { byTime, cause, quoted, short, when } from '../words'
-  import { destination, outcomes, skipReason } from './words'
+  import { destination, outcomes, skipOf } from './words'
 
   /** What the destinations did with a user's recent transitions, including those of merged IDs and owned entities. */
   let { key, linked, owned }: { key: string; linked: string[]; owned: string[] } = $props()
@@ -23,10 +23,11 @@
   const all = $derived((found.value ?? []).flatMap((batch) => batch.deliveries).sort(newestFirst))
   let most = $state(page)
 
-  function why({ outcome, reason = '', exit, openUntil }: Delivery): string {
+  function why(delivery: Delivery): string {
+    const { outcome, reason = '', exit, openUntil } = delivery
     if (outcome !== 'skipped') return quoted(reason)
-    if (openUntil) return `${skipReason(reason)}. Still open until ${when(Date.parse(openUntil), live.now)}`
-    if (!exit) return skipReason(reason)
+    if (openUntil) return `${skipOf(delivery)}. Still open until ${when(Date.parse(openUntil), live.now)}`
+    if (!exit) return skipOf(delivery)
     const what = exit.event && !byTime(exit.cause) ? exit.event : cause(exit.cause)
     return `${what} at ${when(Date.parse(exit.at), live.now)}, before the message was sent`
   }

@@ -107,4 +107,8 @@ const skips: Record<string, string> = {
 
 export const skipReason = (reason: string) => skips[reason] ?? reason
 
+/** Returns why a delivery was skipped. */
+export const skipOf = ({ reason = '', ownerless }: Schemas['DestinationDelivery']): string =>
+  ownerless ? 'Had no owner to send to, as happens if it dates from before the launch' : skipReason(reason)
+
 export const destination = (name: string) => `#/destinations/${encodeURIComponent(name)}`

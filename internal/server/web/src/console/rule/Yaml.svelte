@@ -53,7 +53,7 @@
     '.cm-cursor': { borderLeftColor: 'var(--ink)' },
     '.cm-activeLine': { backgroundColor: 'transparent' },
     '&.cm-focused .cm-selectionBackground, .cm-selectionBackground, ::selection': { backgroundColor: 'color-mix(in srgb, var(--draft) 25%, transparent) !important' },
-    '.gone': { padding: '0 2px 0 6px', backgroundColor: 'var(--sunk)', color: 'var(--ink-2)', whiteSpace: 'pre' },
+    '.gone': { padding: '0 2px 0 6px', backgroundColor: 'var(--sunk)', color: 'var(--ink-2)', whiteSpace: 'pre-wrap' },
     '.changed': { backgroundColor: 'var(--draft-soft)' },
     '.error': { backgroundColor: 'var(--error-soft)' },
     '.warning': { backgroundColor: 'var(--attention-soft)' },
@@ -93,7 +93,7 @@
       state: EditorState.create({
         doc: draft.text,
         extensions: [
-          lineNumbers(), history(), indentOnInput(), closeBrackets(), highlightActiveLine(), yaml(), marks, look,
+          lineNumbers(), EditorView.lineWrapping, history(), indentOnInput(), closeBrackets(), highlightActiveLine(), yaml(), marks, look,
           syntaxHighlighting(colours), syntaxHighlighting(defaultHighlightStyle, { fallback: true }), autocompletion({ override: [complete] }),
           keymap.of([...completionKeymap, ...defaultKeymap.filter((k) => k.key !== 'Mod-Enter'), ...historyKeymap, indentWithTab]),
           EditorView.contentAttributes.of({ 'aria-label': 'YAML', tabindex: '0' }),

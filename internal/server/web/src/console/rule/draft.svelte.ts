@@ -15,6 +15,7 @@ export interface Finding {
   path?: Path
   message: string
   remedy?: string
+  gap?: Schemas['HistoryCondition']
   nearest?: string
   /** Missing history would put users into the audience. */
   admits?: boolean

@@ -95,8 +95,8 @@ func listDestinations(term *terminal, all []destination.Status) {
 			term.print("%s: gaps: %d; a user was too far ahead, and older transitions were dropped", s.Name, s.Gaps)
 		}
 		if n := s.Skipped[destination.SkipNoAddress]; n > 0 && s.Channel != "" {
-			term.print("%s: skipped without an address: %d; the address trait of the channel %s had no trusted value when the message was due; "+
-				"those whose address arrived within max_age were sent then, and also count as delivered", s.Name, n, s.Channel)
+			term.print("%s: skipped without an address: %d; the address trait of the channel %s had no trusted value when the message was due, "+
+				"or an entity had no owner; those whose address arrived within max_age were sent then, and also count as delivered", s.Name, n, s.Channel)
 		} else if n > 0 {
 			term.print("%s: skipped without an address: %d; the field had no value when the user entered: it was not set, not yet carried, or set by a sender that the field does not trust; "+
 				"a trait from a public key needs a visitor token, or from_pages: true to accept any sender", s.Name, n)

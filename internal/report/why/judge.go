@@ -193,9 +193,13 @@ func limitText(gate *membership.Gate) Sentence {
 func (f *facts) atDue(due int64, start Sentence) verdict {
 	passed := due <= f.now.At
 	x := f.explainAt(due)
-	if x != nil && x.Version == f.now.Version && len(x.Unknown) == 0 && !x.Member {
+	if x != nil && x.Version == f.now.Version && len(x.Unknown) == 0 {
 		gate := limitOf(x)
 		switch {
+		case x.Member && !passed: // the list of transitions ahead was full
+			return verdict{code: Waiting, text: say("Still waiting: the message is due at {}", instant(due))}
+		case x.Member:
+			return verdict{code: Unknown, text: say("{}, but whether a message was sent is not recorded", start)}
 		case !passed && slices.ContainsFunc(x.Gates, func(g membership.Gate) bool { return g.Rule == "holdout" }):
 			return verdict{code: HeldOut, text: say("{}, but will be held out for comparison at {}, and gets no message", start, instant(due))}
 		case gate != nil && x.When.True && passed:

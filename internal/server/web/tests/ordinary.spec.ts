@@ -152,7 +152,7 @@ test('pro plan with no order in 30 days, which asks about history', async ({ pag
   await expect(page.getByRole('region', { name: 'Impact preview' })).toContainText('all users evaluated')
   await page.getByRole('button', { name: /^Apply/ }).click()
   const question = page.getByRole('dialog', { name: 'History is incomplete' })
-  await expect(question).toContainText(/Order Completed.*wrongly included.*usher import/)
+  await expect(question).toContainText(/Order Completed only from .*can enter by mistake.*usher import/s)
   await question.getByRole('button', { name: 'Cancel' }).click()
   expect((await get('definitions/idle')).status).toBe(404)
   await applyDraft(page, 'History is incomplete')

@@ -275,6 +275,7 @@
     {#if known?.seq === 0}
       <p class="card nobody">No user found for “{key}”. Check the ID, or <a class="link" href="#/people">search by e-mail address</a>.</p>
     {:else if known}
+      <Lazy load={() => import('./campaign/Why.svelte')} props={{ key }} />
       {#if visit}
         <Overview visits={everyVisit} events={events.map((e) => e.at)} here={!!known.session} from={frame[0]} to={frame[1]} now={Math.max(live.now, known.at)} end={Math.max(known.session?.ends ?? 0, fitting[1])} more={!!next} choose={lookAt} {back} move={(from, to) => ([held, moving] = [[from, to], true])} {settle} />
       {/if}

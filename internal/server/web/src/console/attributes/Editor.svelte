@@ -13,7 +13,7 @@
   import { discardedHistory } from '../rule/discarded'
   import Discards from '../rule/Discards.svelte'
   import { Draft } from '../rule/draft.svelte'
-  import { inWords } from '../rule/findings'
+  import HistoryNote from '../rule/HistoryNote.svelte'
   import { set } from '../rule/text'
   import Versions from '../rule/Versions.svelte'
   import { who } from '../who.svelte'
@@ -183,10 +183,10 @@
   <Ask title="Change {name}?" yes="Apply the change" act={apply} cancel={() => (asks = undefined)}>
     <p>{changing}</p>
     {#each discardedHistory(draft) as warning, i (i)}
-      <p>{warning}</p>
+      <HistoryNote {...warning} />
     {/each}
     {#each draft.discarding as f, i (i)}
-      <p>{inWords({ message: `Warning: ${f.message}`, remedy: `To load them again, ${f.remedy}` })}</p>
+      <HistoryNote finding={f} />
     {/each}
   </Ask>
 {/if}

@@ -15,6 +15,8 @@
     why?: string
   }
 
+  const ownerless = 'Or an owner, as happens if it dates from before the launch'
+
   let destination = $state('')
 
   const report = $derived(funnels.value)
@@ -31,7 +33,7 @@
       ...heldOut,
       ...unless0({ label: 'Not sent', n: stages.earlier, why: 'Entered before the destination was added' }),
       ...skips.map(([reason, n]) => ({ label: 'Skipped', n, why: skipReason(reason) })),
-      { label: 'Missing an address', n: stages.noAddress },
+      { label: 'Missing an address', n: stages.noAddress, why: noun === 'user' ? undefined : ownerless },
       ...unless0({
         label: 'Unknown',
         n: stages.unrecorded,

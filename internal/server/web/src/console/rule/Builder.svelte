@@ -19,7 +19,7 @@
   import { discardedHistory } from './discarded'
   import Discards from './Discards.svelte'
   import { Draft } from './draft.svelte'
-  import { inWords } from './findings'
+  import HistoryNote from './HistoryNote.svelte'
   import Outcome from './Outcome.svelte'
   import Past from './Past.svelte'
   import { fill, guess, type Recipe } from './recipes'
@@ -294,9 +294,9 @@
 {:else if asks === 'apply' && (restarts || admitting.length || draft.discarding.length || discarded.length)}
   <Ask title={restarts ? 'This ends the current measurement' : draft.discarding.length ? 'This discards imported history' : discarded.length ? 'This discards history' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
     {#if restarts}<p>Changing the holdout or the goal discards the results so far. Read the <a class="link" href="#/lift/{key}">lift report</a> first; your draft is kept.</p>{/if}
-    {#each draft.discarding as f, i (i)}<p>{inWords({ message: `Warning: ${f.message}`, remedy: `To load them again, ${f.remedy}` })}</p>{/each}
-    {#each discarded as warning, i (i)}<p>{warning}</p>{/each}
-    {#each admitting as f, i (i)}<p>{inWords({ message: f.message, remedy: `To correct this, ${f.remedy}` })}</p>{/each}
+    {#each draft.discarding as f, i (i)}<HistoryNote finding={f} />{/each}
+    {#each discarded as warning, i (i)}<HistoryNote {...warning} />{/each}
+    {#each admitting as f, i (i)}<HistoryNote finding={f} />{/each}
     {@render exits()}
     {#if !draft.counted}<p role="status">The impact is still being calculated.</p>{/if}
   </Ask>

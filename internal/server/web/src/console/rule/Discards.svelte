@@ -1,7 +1,7 @@
 <script lang="ts">
   import type { Schemas } from '../api'
   import { rest } from '../rest'
-  import { inWords } from './findings'
+  import HistoryNote from './HistoryNote.svelte'
 
   /** Names the imported events that deleting a definition would discard. */
   let { key }: { key: string } = $props()
@@ -13,7 +13,7 @@
 
 {#await preview then result}
   {#each result.discardsImports ?? [] as loss, i (i)}
-    <p>{inWords({ message: `Warning: ${loss.problem}`, remedy: `To load them again, ${loss.remedy}` })}</p>
+    <HistoryNote finding={{ message: loss.problem, remedy: loss.remedy, discards: true }} />
   {/each}
 {:catch}
   <!-- The deletion itself reports why it is refused. -->

@@ -1,6 +1,7 @@
 <script lang="ts">
   import type { Draft, Finding } from './draft.svelte'
   import { inWords } from './findings'
+  import HistoryNote from './HistoryNote.svelte'
 
   /** The errors, warnings and notes about one control. */
   let { draft, findings }: { draft: Draft; findings: Finding[] } = $props()
@@ -18,15 +19,15 @@
 
 <div aria-live="polite">
   {#each findings as f, i (i)}
-    <p class="finding {f.severity}">
-      {inWords(f)}
+    <div class="finding {f.severity}">
+      {#if f.gap || f.discards || f.history}<HistoryNote finding={f} />{:else}{inWords(f)}{/if}
       {#if f.nearest && f.line}<button class="button" onclick={() => replace(f)}>Replace with {f.nearest}</button>{/if}
-    </p>
+    </div>
   {/each}
 </div>
 
 <style>
-  p {
+  .finding {
     margin-top: 4px;
     border-left: 2px solid currentColor;
     padding-left: 8px;

@@ -1,13 +1,19 @@
 // The history that applying a draft would discard, with the counts of its impact preview.
 
 import { counted } from '../nouns'
-import { count, sentence } from '../words'
-import type { Draft } from './draft.svelte'
+import { count } from '../words'
+import type { Draft, Finding } from './draft.svelte'
+
+interface Warning {
+  finding: Finding
+  extent: string
+}
 
 /** Returns one warning for each discarded condition, except those of which the finished preview has found no user. */
-export function discardedHistory(draft: Draft): string[] {
-  const warnings: string[] = []
-  for (const { history, message, remedy = '' } of draft.checked?.findings ?? []) {
+export function discardedHistory(draft: Draft): Warning[] {
+  const warnings: Warning[] = []
+  for (const finding of draft.checked?.findings ?? []) {
+    const { history } = finding
     if (!history) continue
     const found = draft.forecast?.discards?.[history]
     if (draft.counted && !found) continue
@@ -16,7 +22,7 @@ export function discardedHistory(draft: Draft): string[] {
       const waits = found.waits ? `, and ends ${count(found.waits, 'pending wait')}` : ''
       extent = `This affects ${counted(found.users, draft.scope)}${waits}.`
     }
-    warnings.push(`${sentence(message)} ${extent} ${sentence(remedy)}`)
+    warnings.push({ finding, extent })
   }
   return warnings
 }

@@ -206,7 +206,7 @@ export interface paths {
         };
         /**
          * Compare an audience's treated and held-out users
-         * @description Reads every user's saved state and the audience's stored transitions. An audience without a holdout and a goal gives the code `not_measured`.
+         * @description Reads every user's saved state and the audience's stored transitions. An audience without a holdout and a goal gives the code `not_measured`, and one that cannot be excluded `not_excludable`.
          */
         get: operations["get-lift"];
         put?: never;
@@ -1613,7 +1613,7 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/v1/why": {
+    "/{writeKey}/com.snowplowanalytics.snowplow/tp2": {
         parameters: {
             query?: never;
             header?: never;
@@ -1623,10 +1623,10 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Say why a person did or did not get each campaign's message
-         * @description It covers the stored triggers, each in one sentence about the person's latest activity. On NATS, this query is `usher.admin.why`.
+         * Send events from a Snowplow tracker
+         * @description Like `/v1/batch`, but an oversized request gets 422. See docs/snowplow.md.
          */
-        post: operations["ask-why"];
+        post: operations["send-snowplow"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2418,8 +2418,6 @@ export interface components {
              * @enum {string}
              */
             outcome: "pending" | "delivered" | "skipped" | "failed";
-            /** @description For the skip reason no_address: the entry is that of an entity without an owner. */
-            ownerless?: boolean;
             /** @description The skip reason, or the error. */
             reason?: string;
             /**
@@ -2468,6 +2466,8 @@ export interface components {
             skipped: number;
         };
         DestinationPreview: {
+            /** @description What an invented entry has unless the test gives another value. */
+            examples?: components["schemas"]["ExampleValues"];
             /** @description Likely mistakes. */
             findings: components["schemas"]["Finding"][];
             request: components["schemas"]["OutboundPreview"];
@@ -2585,13 +2585,13 @@ export interface components {
             to?: string;
         };
         DestinationTestOptions: {
-            /** @description The attributes of the invented entry's recipient, which formulas read as user. */
+            /** @description The attributes of the invented entry's recipient, which formulas read as user. The others get examples, and null leaves one out. */
             attributes?: {
                 [key: string]: unknown;
             };
             /** @description The transition's audience, for a destination of all audiences. */
             audience?: string;
-            /** @description An object with the carried values of the invented entry. */
+            /** @description An object with the carried values of the invented entry. The others get examples, and null leaves one out. */
             data?: unknown;
             /** @description Only show the request. */
             dryRun?: boolean;
@@ -2613,6 +2613,8 @@ export interface components {
             status?: number;
         };
         DestinationTestResult: {
+            /** @description What an invented entry has unless the test gives another value. */
+            examples?: components["schemas"]["ExampleValues"];
             request: components["schemas"]["OutboundPreview"];
             /** @description Absent in a dry run. */
             response?: components["schemas"]["DestinationTestResponse"];
@@ -2705,6 +2707,16 @@ export interface components {
             findings: components["schemas"]["BusFinding"][];
             /** @description Parts of the request that were ignored. */
             warnings?: components["schemas"]["Warning"][];
+        };
+        ExampleValues: {
+            /** @description The recipient's attributes. */
+            attributes?: {
+                [key: string]: unknown;
+            };
+            /** @description The carried values. */
+            data?: {
+                [key: string]: unknown;
+            };
         };
         FindResponse: {
             /** @description One for each address, in the request's order. */
@@ -2838,7 +2850,7 @@ export interface components {
             messageId?: string;
             /** @description The name of a page or screen. */
             name?: string;
-            /** @description The id that an alias merges into userId. */
+            /** @description The id that an alias merges into userId. Any call merges it if it equals anonymousId. */
             previousId?: string;
             properties?: {
                 [key: string]: unknown;
@@ -2884,7 +2896,7 @@ export interface components {
             flags: components["schemas"]["GatewayFlag"][];
         };
         GatewayReceipt: {
-            /** @description The first events that an option of the write key dropped. */
+            /** @description The first events that were dropped, such as by an option of the write key. */
             dropped?: components["schemas"]["GatewayRejection"][];
             /** @description The first invalid events, identity merges and visitor tokens. */
             rejected?: components["schemas"]["GatewayRejection"][];
@@ -2898,6 +2910,14 @@ export interface components {
              */
             event: number;
             reason: string;
+        };
+        GatewaySnowplowBatch: {
+            /** @description Events in Snowplow's tracker protocol. */
+            data: {
+                [key: string]: string;
+            }[];
+        } & {
+            [key: string]: unknown;
         };
         GatewayToken: {
             /** @description Valid for 24 hours. */
@@ -2917,14 +2937,10 @@ export interface components {
              */
             completeAt?: string;
             condition: string;
-            /** @description The names of the events that it lacks before since. */
-            events?: string[];
             /** @description The audience, or attribute:NAME. */
             key: string;
             problem?: string;
             remedy?: string;
-            /** @description The entity whose events it counts. Absent for users. */
-            scope?: string;
             /**
              * Format: date-time
              * @description It has counted every event from then on. Absent if it has counted all.
@@ -3267,9 +3283,28 @@ export interface components {
              */
             mode: "trigger" | "mirror";
         };
+        MeasureExclusion: {
+            /**
+             * Format: int64
+             * @description Those of them whom an edit or an import added to the audience after their enrollment.
+             */
+            assumed: number;
+            audience: string;
+            /** Format: int64 */
+            heldOut: number;
+            /**
+             * Format: int64
+             * @description Users who joined it after their enrollment in another way. They stay in the report.
+             */
+            later: number;
+            /** Format: int64 */
+            treated: number;
+        };
         MeasureGoal: {
             /** @description The goal's events, in words. */
             event: string;
+            /** @description The formula that gives the revenue, in place of sum. */
+            formula?: string;
             /** @description The property that is revenue. */
             sum?: string;
             /** Format: int64 */
@@ -3303,6 +3338,13 @@ export interface components {
             delivery?: components["schemas"]["MeasureDelivery"];
             /** @description The comparison includes treated users who got nothing: delivery.missed or, without delivery, unreached. */
             diluted?: boolean;
+            /** @description The users whom the request left out of all figures. */
+            excluded?: components["schemas"]["MeasureExclusion"];
+            /**
+             * Format: int64
+             * @description Conversions, also in open windows, for which the goal's formula gave no amount. The revenue lacks them.
+             */
+            formulaFailures?: number;
             goal?: components["schemas"]["MeasureGoal"];
             heldOut: components["schemas"]["MeasureArm"];
             /**
@@ -3331,7 +3373,7 @@ export interface components {
              * @description The first enrollment.
              */
             started?: string;
-            /** @description The result in one sentence, and a second if treated users got nothing. */
+            /** @description The result in one sentence, and one more for each reason to doubt it. */
             summary: string;
             treated: components["schemas"]["MeasureArm"];
             /**
@@ -3676,11 +3718,11 @@ export interface components {
             ids: string[];
         };
         PreviewDestinationRequest: {
-            /** @description The attributes of the invented entry's recipient. */
+            /** @description The attributes of the invented entry's recipient, likewise. */
             attributes?: {
                 [key: string]: unknown;
             };
-            /** @description An object with the carried values of the invented entry. */
+            /** @description An object with the carried values of the invented entry. The others get examples, and null leaves one out. */
             data?: unknown;
             /** @description Use this user's latest transition. Default: an invented entry. */
             key?: string;
@@ -4263,33 +4305,6 @@ export interface components {
             /** @example userId */
             field: string;
             message: string;
-        };
-        WhyAnswer: {
-            audience: string;
-            /** @enum {string} */
-            code: "sent" | "pending" | "skipped" | "failed" | "waiting" | "cancelled" | "not_started" | "too_late" | "condition" | "held_out" | "capped" | "before_launch" | "inactive" | "no_owner" | "signed_in" | "no_record" | "unknown";
-            destination: string;
-            /** @description The skip reason, the vendor's error, or the condition or limit that decides. */
-            detail?: string;
-            key: string;
-            /** @description The same sentence in pieces, for another time zone. */
-            parts: components["schemas"]["WhyPart"][];
-            /** @description For people, with times in UTC. Do not match it. */
-            sentence: string;
-        };
-        WhyPart: {
-            /**
-             * Format: int64
-             * @description Unix milliseconds.
-             */
-            at?: number;
-            text?: string;
-        };
-        WhyReport: {
-            /** @description By destination. A campaign about orders or other entities has one for each of the person's three with the highest ids. The answers of a guest who has signed in are followed by the user's. */
-            answers: components["schemas"]["WhyAnswer"][];
-            /** @description Only the first 20 campaigns are listed: name an audience. */
-            more?: boolean;
         };
         WriteKey: {
             /** @description Consent categories that each event must grant. */
@@ -5403,6 +5418,8 @@ export interface operations {
             query?: {
                 /** @description Respond with JSON Lines: progress, then one line with the report or an error. */
                 progress?: boolean;
+                /** @description Leave out the users who were in this audience when they were enrolled. */
+                exclude?: string;
             };
             header?: never;
             path: {
@@ -13000,21 +13017,25 @@ export interface operations {
             };
         };
     };
-    "ask-why": {
+    "send-snowplow": {
         parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
+            query?: {
+                /** @description Store page pings. */
+                pings?: boolean;
+            };
+            header?: {
+                /** @description Store no IP address. */
+                "SP-Anonymous"?: string;
+            };
+            path: {
+                /** @description A write key. Leave the segment out if a header has the key. */
+                writeKey: string;
+            };
             cookie?: never;
         };
         requestBody: {
             content: {
-                "application/json": {
-                    /** @description Only the campaigns of this audience. */
-                    audience?: string;
-                    /** @description A user id, an anonymous id, or an entity's key. */
-                    key: string;
-                };
+                "application/json": components["schemas"]["GatewaySnowplowBatch"];
             };
         };
         responses: {
@@ -13024,7 +13045,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["WhyReport"];
+                    "application/json": components["schemas"]["GatewayReceipt"];
                 };
             };
             /** @description Bad Request */
@@ -13033,7 +13054,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/problem+json": components["schemas"]["ErrorModel"];
+                    "application/json": components["schemas"]["GatewayError"];
                 };
             };
             /** @description Unauthorized */
@@ -13042,7 +13063,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/problem+json": components["schemas"]["ErrorModel"];
+                    "application/json": components["schemas"]["GatewayError"];
                 };
             };
             /** @description Forbidden */
@@ -13051,34 +13072,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/problem+json": components["schemas"]["ErrorModel"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["ErrorModel"];
-                };
-            };
-            /** @description Request Entity Too Large */
-            413: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["ErrorModel"];
-                };
-            };
-            /** @description Unsupported Media Type */
-            415: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["ErrorModel"];
+                    "application/json": components["schemas"]["GatewayError"];
                 };
             };
             /** @description Unprocessable Entity */
@@ -13087,7 +13081,16 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/problem+json": components["schemas"]["ErrorModel"];
+                    "application/json": components["schemas"]["GatewayError"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GatewayError"];
                 };
             };
             /** @description Internal Server Error */
@@ -13096,7 +13099,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/problem+json": components["schemas"]["ErrorModel"];
+                    "application/json": components["schemas"]["GatewayError"];
                 };
             };
             /** @description Service Unavailable */
@@ -13105,7 +13108,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/problem+json": components["schemas"]["ErrorModel"];
+                    "application/json": components["schemas"]["GatewayError"];
                 };
             };
         };

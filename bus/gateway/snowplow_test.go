@@ -136,7 +136,6 @@ func TestSnowplowDeviceClockIsCorrected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &store{}
 		g := newGateway(t, gateway.Config{Log: log})
-		time.Sleep(5 * 365 * 24 * time.Hour) // until Unix milliseconds have 13 digits
 		now, hour := time.Now().UnixMilli(), time.Hour.Milliseconds()
 		for _, c := range []struct {
 			field          string
@@ -144,6 +143,7 @@ func TestSnowplowDeviceClockIsCorrected(t *testing.T) {
 		}{
 			{"dtm", now + hour - 500, now + hour, now - 500},
 			{"dtm", now - hour - 500, now - hour, now - 500},
+			{"dtm", 1000, 1500, now - 500},
 			{"dtm", now - hour, now, now - hour},
 			{"ttm", now - hour, now + hour, now - hour},
 		} {

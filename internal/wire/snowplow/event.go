@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"strconv"
 
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -52,8 +53,8 @@ func (e *event) number(field string) any {
 
 // time returns a field of Unix milliseconds in RFC 3339. Other text is left for the decoder to reject.
 func (e *event) time(field string) string {
-	ms, err := membership.ParseTime(e.text(field))
-	if err != nil {
+	ms, err := strconv.ParseInt(e.text(field), 10, 64)
+	if err != nil || ms < 0 || ms > membership.TimeMax {
 		return e.text(field)
 	}
 	return membership.FormatTime(ms)

@@ -19,11 +19,17 @@ import (
 // accountRecipe returns the recipe's block of code in a language.
 func accountRecipe(t *testing.T, language string) string {
 	t.Helper()
+	return recipe(t, "Three people of an account active this week", language)
+}
+
+// recipe returns the first code block in a language below a title of docs/recipes.md.
+func recipe(t *testing.T, title, language string) string {
+	t.Helper()
 	page, err := os.ReadFile("../../docs/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "## Three people of an account active this week")
+	_, section, _ := strings.Cut(string(page), "## "+title+"\n")
 	_, rest, _ := strings.Cut(section, "```"+language+"\n")
 	code, _, found := strings.Cut(rest, "```")
 	if !found {

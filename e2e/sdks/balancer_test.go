@@ -86,7 +86,9 @@ func (b *balancer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	fault := n / 2 % faults
 	b.failed[fault].Add(1)
-	w.Header().Set("Access-Control-Allow-Origin", "*") // else a browser does not see the status
+	// Without these a browser does not see the status.
+	w.Header().Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
+	w.Header().Set("Access-Control-Allow-Credentials", "true")
 	switch fault {
 	case unavailable:
 		http.Error(w, `{"code": "unavailable", "message": "come again"}`, http.StatusServiceUnavailable)

@@ -23,6 +23,9 @@ import (
 // queues at most 100.
 const events = 80
 
+// snowplowBrowser signs in after half of its events, and adds two products to a cart with each.
+const snowplowBrowser = "@snowplow/browser-tracker"
+
 // sdks are the commands that have each SDK send.
 func sdks() map[string][]string {
 	const python = "../../bin/python/bin/python"
@@ -35,6 +38,9 @@ func sdks() map[string][]string {
 		"@rudderstack/rudder-sdk-node": {"node", "testdata/rudder-node.cjs"},
 		"@rudderstack/analytics-js":    {"node", "testdata/rudder-browser.cjs"},
 		"rudder-sdk-python":            {python, "testdata/rudder-python.py"},
+		snowplowBrowser:                {"node", "testdata/snowplow-browser.cjs"},
+		"@snowplow/node-tracker":       {"node", "testdata/snowplow-node.cjs"},
+		"snowplow-tracker":             {python, "testdata/snowplow-python.py"},
 	}
 }
 
@@ -92,6 +98,9 @@ when: {event: Tick, count: ` + n + `, within: lifetime}
 audience: twice
 when: {event: Tick, count: {gt: ` + n + `}, within: lifetime}
 ---
+audience: every-product-once
+when: {event: Product Added, count: {eq: ` + strconv.Itoa(2*events) + `}, within: lifetime}
+---
 audience: ended
 when: {event: End, within: lifetime}
 `)
@@ -118,6 +127,7 @@ when: {event: End, within: lifetime}
 			for name := range sdks() {
 				i.judge(name)
 			}
+			i.Await(usher.Entered, "every-product-once", snowplowBrowser)
 			return
 		}
 	}

@@ -23,6 +23,7 @@ async function startSite() {
   const received: string[] = []
   const server = createServer(async (request, response) => {
     const { subject, to } = (await json(request)) as { subject: string; to: string }
+    if (to === 'refused') return response.writeHead(401).end()
     received.push(`${subject} ${to}`)
     response.end()
   })
@@ -72,6 +73,7 @@ test('an editor changes and pauses a campaign on its page', async ({ page }) => 
   await link(page, 'cart').click()
   await expect(state(page)).toHaveText('Running')
   await expect(region(page, 'Message')).toContainText('Cart')
+  await expect(page.getByTestId('schedule')).toContainText('cart')
   await inspect('page')
 
   await test.step('Pause holds a message, and Resume sends it', async () => {
@@ -213,4 +215,14 @@ test('an administrator pauses a channel, and resumes it with or without what wai
   site.enter('cart', 'bob')
   await site.receives('Cart bob')
   expect(node.run('audit')).toMatch(/channels\.skip/)
+
+  // The page's own state comes first, and each of several messages has one too.
+  node.apply('{destination: second, audience: cart, channel: email}')
+  node.run('destinations', 'pause', 'second')
+  await link(page, 'cart').first().click()
+  await expect(state(page)).toHaveText(['Partly paused', 'Running', 'Paused'])
+  site.enter('cart', 'refused')
+  await expect(state(page)).toHaveText(['Blocked', 'Blocked', 'Paused'])
+  await expect(button(page, 'Try again')).toBeVisible()
+  await inspect('page-blocked')
 })

@@ -106,7 +106,7 @@
     </div>
     <div>
       {#each messages ?? [] as status (status.name)}
-        <div class="manage"><Sends {status} several={messages!.length > 1} /></div>
+        <div class="manage"><Sends {status} yaml={stored.value.yaml} several={messages!.length > 1} /></div>
       {/each}
       {#if !shadow}
         <div class="manage">

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { onMount, untrack } from 'svelte'
+  import { live } from '../live.svelte'
   import '../manage/manage.css'
   import { Polled } from '../manage/request.svelte'
   import Members from '../members/Members.svelte'
@@ -38,6 +39,9 @@
       {/if}
     </div>
     {#if messages.value?.length}<Meaning messages={messages.value} />{/if}
+    {#if messages.error && live.lost === undefined}
+      <p class="quiet">Its messages and their state are unavailable: {messages.error}</p>
+    {/if}
   </div>
 {/if}
 <Builder {key} {trouble} messages={drafts}><Members {key} bind:trouble /></Builder>

@@ -9,6 +9,7 @@
   import Message from './Message.svelte'
   import type { MessageDrafts } from './messages.svelte'
   import { newAttributes } from './recipient.svelte'
+  import Schedule from './Schedule.svelte'
 
   /** Edits a campaign's messages, and has the node check them against the draft of its rule. */
   let { messages, draft }: { messages: MessageDrafts; draft: Draft } = $props()
@@ -47,7 +48,7 @@
   })
 </script>
 
-<div class="manage">
+<div class="manage edits">
   {#each messages.all as message (message.stored.name)}
     {@const { theirs, stored, channel } = message}
     {#if theirs}
@@ -62,6 +63,7 @@
       </section>
     {/if}
     {#if messages.all.length > 1}<h2>{stored.name}, on {channel.channel}</h2>{/if}
+    {#if !draft.doc.errors.length}<div class="card panel"><Schedule yaml={draft.text} {channel} /></div>{/if}
     <Message {channel} {carried} bind:rows={message.rows} draft={() => withDefinitions(changedRule(), [message.text()])} />
   {/each}
   {#if messages.problem}
@@ -72,7 +74,7 @@
 </div>
 
 <style>
-  div {
+  .edits {
     margin-bottom: 14px;
   }
   section.card {

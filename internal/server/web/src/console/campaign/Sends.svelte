@@ -10,11 +10,12 @@
   import { getResource } from '../manage/resource'
   import { who } from '../who.svelte'
   import { count } from '../words'
+  import Schedule from './Schedule.svelte'
   import { stateOf } from './state'
   import StateTag from './StateTag.svelte'
 
-  /** A stored message: its channel and its fields. One of `several` shows its name and its own state. */
-  let { status, several }: { status: Status; several: boolean } = $props()
+  /** A stored message: when it is sent, its channel and its fields. One of `several` shows its name and its own state. */
+  let { status, yaml, several }: { status: Status; yaml: string; several: boolean } = $props()
 
   const read = new Polled(10_000, async (): Promise<{ channel: Channel; rows: Row[] }> => {
     const [channel, stored] = await Promise.all([getChannel(status.channel!), getResource('destination', status.name)])
@@ -36,6 +37,7 @@
     </div>
   </div>
   {#if read.value}
+    <Schedule {yaml} channel={read.value.channel} />
     <p><a href="#/channels/{status.channel}"><b>{status.channel}</b></a> <Terms channel={read.value.channel} /></p>
     {#if read.value.rows.length}
       <dl>

@@ -64,7 +64,12 @@
     {/if}
     {#if messages.all.length > 1}<h2>{stored.name}, on {channel.channel}</h2>{/if}
     {#if !draft.doc.errors.length}<div class="card panel"><Schedule yaml={draft.text} {channel} /></div>{/if}
-    <Message {channel} {carried} bind:rows={message.rows} draft={() => withDefinitions(changedRule(), [message.text()])} />
+    <Message
+      {channel}
+      {carried}
+      bind:rows={message.rows}
+      draft={() => withDefinitions(changedRule(), [message.text()])}
+    />
   {/each}
   {#if messages.problem}
     <p class="failure" role="alert">{messages.problem}</p>

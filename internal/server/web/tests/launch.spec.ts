@@ -427,6 +427,13 @@ test('a launch asks before it messages shoppers repeatedly, and names a campaign
   await field(page, 'Start from').selectOption('Welcome')
   await expect(page.getByText('Also sent on email')).toBeHidden()
 
+  // An event of “this session” could never match once the visit is over.
+  await field(page, 'Start from').selectOption('Your own rule')
+  await build.click(page, 'performed an event', 'Product Added')
+  await build.click(page, 'is not in a visit')
+  await expect(region(page, 'Definition')).toContainText('performed Product Added within 1 day')
+  await expect(page.getByTestId('schedule')).toContainText('at the end of a visit with Product Added')
+
   node.apply('{cap: marketing, audiences: [in-cart], max_entries: {count: 1, per: day}}')
   await page.goto(`${node.console}#/launch/in-cart`)
   await field(page, 'Channel').selectOption('email')

@@ -25,9 +25,9 @@ const schedules = {
   'Abandoned browsing':
     'A person gets the message 2 hours after the end of a visit with view_item, if they still match the rule, and at most once in 14 days.',
   Welcome:
-    'A person gets the message 5 minutes after the end of a visit with sign_up, if they still match the rule, and at most once ever.',
+    'A person gets the message 5 minutes after the end of a visit with sign_up, if they still match the rule, and only once.',
   'Review request':
-    'Each order’s owner gets the message 14 days after order_shipped, unless refund or Order Cancelled follows, if it matches the rest of the rule, and at most once ever for each order.',
+    'Each order’s owner gets the message 14 days after order_shipped, unless refund or Order Cancelled follows, if the rest of the rule holds, and only once for each order.',
   'Win-back':
     'A person gets the message 60 days after the last purchase, never during a visit, and at most once in 180 days.',
 }

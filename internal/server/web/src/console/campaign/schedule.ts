@@ -75,7 +75,7 @@ function moment(d: Mapping): string {
   const during = !scopeOf(d) && shortestGap(d.when) < Infinity ? ', even in the middle of a visit' : ''
   if (hold)
     return `${hold} after ${they} ${scopeOf(d) ? 'starts' : 'start'} to match the rule, if ${they} still ${match}${during}`
-  if (wait) return wait + (conditions.length > 1 ? `, if ${they} ${match} the rest of the rule` : '') + during
+  if (wait) return wait + (conditions.length > 1 ? ', if the rest of the rule holds' : '') + during
   const [only, other] = conditions
   if (only?.event && !other && hasOnly(only, 'event', 'within', 'since'))
     return `right after ${names(only.event)}${during}`
@@ -98,7 +98,7 @@ const sharedCaps = (d: Mapping, caps: Cap[]) => caps.filter((c) => c.audiences.i
 function frequency(d: Mapping, channel: Channel | undefined, caps: Cap[]): string {
   const scope = scopeOf(d)
   const limits = [
-    ...mappings(d.max_entries).map((cap) => `at most ${rate(cap)}`),
+    ...mappings(d.max_entries).map((cap) => (cap.count === 1 && cap.per === 'lifetime' ? 'only once' : `at most ${rate(cap)}`)),
     ...sharedCaps(d, caps).map((c) => `at most ${rate(c.max_entries)} over all campaigns of the cap ${c.cap}`),
     ...(secondsOf(d.cooldown) ? [`at least ${span(d.cooldown)} apart`] : []),
   ]

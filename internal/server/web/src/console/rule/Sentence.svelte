@@ -1,6 +1,7 @@
 <script lang="ts">
   import { number } from '../words'
   import { nouns } from '../nouns'
+  import { isNotInVisit } from './cart'
   import { catalog } from './catalog.svelte'
   import { additions, carriedValue, conditionChips, entityChips, firstChips, settingChips, valueChips } from './chips'
   import Choice from './Choice.svelte'
@@ -59,7 +60,7 @@
     else draft.edit((t) => join(t, ['when'], 'all', condition))
     const all = plain(draft.doc, ['when', 'all'])
     const path = Array.isArray(all) ? ['when', 'all', all.length - 1] : ['when']
-    draft.text = outlastWait(draft.text, path)
+    draft.text = outlastWait(draft.text, isNotInVisit(condition) ? ['when'] : path)
     choose(path)
   }
 

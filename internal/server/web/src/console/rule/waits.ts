@@ -1,5 +1,6 @@
 // Edits that keep a rule's waits working.
 
+import { isNotInVisit } from './cart'
 import { aggregates, hasOnly } from './sentence'
 import { isMapping, type Path, plain, read, set } from './text'
 
@@ -14,10 +15,12 @@ export function secondsOf(duration: unknown): number {
   return parts.reduce((sum, [, n, unit]) => sum + Number(n) * seconds[unit!]!, 0)
 }
 
-/** Returns a window in which events outlast a definition's delay of entry. */
+/** Returns a window in which events outlast a definition's delay of entry, and the visit whose end it awaits. */
 function windowFor(text: string): string {
-  const wait = secondsOf(plain(read(text), ['hold_for']))
-  return wait < sessionTimeout ? 'session' : `${Math.ceil((2 * wait) / day)}d`
+  const doc = read(text)
+  const wait = secondsOf(plain(doc, ['hold_for']))
+  const afterVisit = [plain(doc, ['when', 'all'])].flat().some(isNotInVisit)
+  return wait < sessionTimeout && !afterVisit ? 'session' : `${Math.max(1, Math.ceil((2 * wait) / day))}d`
 }
 
 /** Lengthens the windows below a path that end before the delay of entry: the session, and one that was chosen here. */

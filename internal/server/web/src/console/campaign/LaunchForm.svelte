@@ -187,7 +187,12 @@
 
   function documents(): string {
     const text = template ? set(set(draft.text, ['audience'], key), ['name'], name.trim()) : draft.text
-    return [entity && withChanges('', {}, { ...entity }), draft.changed && text, ...newAttributes(rows), destinationText()]
+    return [
+      entity && withChanges('', {}, { ...entity }),
+      draft.changed && text,
+      ...newAttributes(rows),
+      destinationText(),
+    ]
       .filter(Boolean)
       .join('\n---\n')
   }

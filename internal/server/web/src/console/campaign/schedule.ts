@@ -98,7 +98,9 @@ const sharedCaps = (d: Mapping, caps: Cap[]) => caps.filter((c) => c.audiences.i
 function frequency(d: Mapping, channel: Channel | undefined, caps: Cap[]): string {
   const scope = scopeOf(d)
   const limits = [
-    ...mappings(d.max_entries).map((cap) => (cap.count === 1 && cap.per === 'lifetime' ? 'only once' : `at most ${rate(cap)}`)),
+    ...mappings(d.max_entries).map((cap) =>
+      cap.count === 1 && cap.per === 'lifetime' ? 'only once' : `at most ${rate(cap)}`,
+    ),
     ...sharedCaps(d, caps).map((c) => `at most ${rate(c.max_entries)} over all campaigns of the cap ${c.cap}`),
     ...(secondsOf(d.cooldown) ? [`at least ${span(d.cooldown)} apart`] : []),
   ]

@@ -85,9 +85,8 @@ async function countInputs(page: Page): Promise<() => Promise<number>> {
   return () => counter.evaluate((c) => c.inputs)
 }
 
-async function sendTest(page: Page, examples: Record<string, string> = {}) {
+async function sendTest(page: Page) {
   await button(page, 'Send a test').click()
-  for (const [name, value] of Object.entries(examples)) await field(page, name).fill(value)
   await button(page, 'Send test').click()
   await expect(page.getByRole('dialog').getByRole('status')).toContainText('Delivered')
   await button(page, 'Close').click()
@@ -210,13 +209,13 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
     await button(page, '14 days').first().click()
     await page.getByLabel('Unit').selectOption({ label: 'minutes' })
     await button(page, 'Done').click()
-    await sendTest(page, { order: 'example' })
+    await sendTest(page)
     await expect(reach).toHaveText([String(subscribers.length)])
     await inspect('launch-order')
     await expect(page.locator('p.warning')).toHaveCount(0)
     await launch(page)
     expect(await inputs()).toBe(11)
-    await vendor.receives(message(cart, 'qa'), message(review, 'qa', 'example'))
+    await vendor.receives(message(cart, 'qa'), message(review, 'qa', 'TEST-1001'))
   })
 
   const shoppers = ['frequent', 'opts-out', 'opts-out-late', 'never-agreed', 'complained', 'no-address', ...crowd]
@@ -343,8 +342,8 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await field(page, 'Field 1 source').selectOption('formula')
   await field(page, 'Field 1 value').fill('user.?title.orValue("") + user.first_name')
   await button(page, 'Send a test').click()
-  await expect(field(page, 'first_name')).toHaveAttribute('required')
-  await expect(field(page, 'title')).not.toHaveAttribute('required')
+  await expect(page.getByRole('dialog')).toContainText('user.first_name: the recipient lacks this attribute')
+  await expect(field(page, 'first_name')).toBeEmpty()
   await page.keyboard.press('Escape')
   await field(page, 'Start from').selectOption('Your own rule')
   await field(page, 'Name').fill('Birthday')

@@ -1657,6 +1657,9 @@ components:
             - skipped
             - failed
           type: string
+        ownerless:
+          description: "For the skip reason no_address: the entry is that of an entity without an owner."
+          type: boolean
         reason:
           description: The skip reason, or the error.
           type: string
@@ -2507,12 +2510,20 @@ components:
           type: string
         condition:
           type: string
+        events:
+          description: The names of the events that it lacks before since.
+          items:
+            type: string
+          type: array
         key:
           description: The audience, or attribute:NAME.
           type: string
         problem:
           type: string
         remedy:
+          type: string
+        scope:
+          description: The entity whose events it counts. Absent for users.
           type: string
         since:
           description: It has counted every event from then on. Absent if it has counted all.
@@ -5308,6 +5319,78 @@ components:
         - code
         - field
         - message
+      type: object
+    WhyAnswer:
+      additionalProperties: false
+      properties:
+        audience:
+          type: string
+        code:
+          enum:
+            - sent
+            - pending
+            - skipped
+            - failed
+            - waiting
+            - cancelled
+            - not_started
+            - too_late
+            - condition
+            - held_out
+            - capped
+            - before_launch
+            - inactive
+            - no_owner
+            - signed_in
+            - no_record
+            - unknown
+          type: string
+        destination:
+          type: string
+        detail:
+          description: The skip reason, the vendor's error, or the condition or limit that decides.
+          type: string
+        key:
+          type: string
+        parts:
+          description: The same sentence in pieces, for another time zone.
+          items:
+            $ref: "#/components/schemas/WhyPart"
+          type: array
+        sentence:
+          description: For people, with times in UTC. Do not match it.
+          type: string
+      required:
+        - destination
+        - audience
+        - key
+        - code
+        - sentence
+        - parts
+      type: object
+    WhyPart:
+      additionalProperties: false
+      properties:
+        at:
+          description: Unix milliseconds.
+          format: int64
+          type: integer
+        text:
+          type: string
+      type: object
+    WhyReport:
+      additionalProperties: false
+      properties:
+        answers:
+          description: By destination. A campaign about orders or other entities has one for each of the person's three with the highest ids. The answers of a guest who has signed in are followed by the user's.
+          items:
+            $ref: "#/components/schemas/WhyAnswer"
+          type: array
+        more:
+          description: "Only the first 20 campaigns are listed: name an audience."
+          type: boolean
+      required:
+        - answers
       type: object
     WriteKey:
       additionalProperties: false
@@ -12327,6 +12410,92 @@ paths:
       summary: Send events from a vendor's webhook
       tags:
         - gateway
+  /v1/why:
+    post:
+      description: It covers the stored triggers, each in one sentence about the person's latest activity. On NATS, this query is `usher.admin.why`.
+      operationId: ask-why
+      requestBody:
+        content:
+          application/json:
+            schema:
+              additionalProperties: false
+              properties:
+                audience:
+                  description: Only the campaigns of this audience.
+                  type: string
+                key:
+                  description: A user id, an anonymous id, or an entity's key.
+                  type: string
+              required:
+                - key
+              type: object
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WhyReport"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Say why a person did or did not get each campaign's message
+      x-scope: read
   /{writeKey}/com.snowplowanalytics.snowplow/tp2:
     post:
       description: Like `/v1/batch`, but an oversized request gets 422. See docs/snowplow.md.

@@ -18,6 +18,7 @@
   import { Draft } from '../rule/draft.svelte'
   import type { Entity } from '../rule/entities'
   import { inWords } from '../rule/findings'
+  import HistoryNote from '../rule/HistoryNote.svelte'
   import { placeholders } from '../rule/recipes'
   import { isBlank, sentence } from '../rule/sentence'
   import Sentence from '../rule/Sentence.svelte'
@@ -107,7 +108,6 @@
   const gaps = $derived(entity || asGiven ? [] : (review.value?.incomplete ?? []).filter((c) => c.admits))
   const warnings = $derived([
     ...(review.value?.findings ?? []).filter((f) => f.severity === 'warning'),
-    ...gaps.map((c) => ({ message: c.problem!, remedy: c.remedy })),
     ...destinations
       .filter((d) => d.audience === key && d.mode === 'trigger')
       .map((d) => ({ message: `These people already get the message ${d.name}, and would get both` })),
@@ -331,6 +331,9 @@
         <p class="failure" role="alert">{launching.error || review.error}</p>
       {:else if complete}
         {#each warnings as warning, i (i)}<p class="warning">{inWords(warning)}</p>{/each}
+        {#each gaps as gap, i (i)}
+          <div class="warning"><HistoryNote finding={{ message: gap.problem!, remedy: gap.remedy, gap }} /></div>
+        {/each}
       {/if}
       <div class="actions">
         <button

@@ -105,7 +105,11 @@ const skips: Record<string, string> = {
   unregistered: 'The app was uninstalled, or its token has expired',
 }
 
-export const skipReason = (reason: string) => skips[reason] ?? reason
+/** `scope` is that of the audience, if the reason stands for several entries. */
+export function skipReason(reason: string, scope?: string): string {
+  if (scope && reason === 'no_address') return 'No verified address, or no owner, as happens if it dates from before the launch'
+  return skips[reason] ?? reason
+}
 
 /** Returns why a delivery was skipped. */
 export const skipOf = ({ reason = '', ownerless }: Schemas['DestinationDelivery']): string =>

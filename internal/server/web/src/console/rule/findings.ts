@@ -8,6 +8,7 @@ import { type Path, read } from './text'
 /** The node's findings name YAML keys. These replacements name the console's controls, in this order. */
 const rewordings: [RegExp, string][] = [
   [/^carried data is stored.*/s, ''],
+  [/^the \w+ over [12]?\dd is exact up to.*/s, ''], // few people come near that within weeks
   [/^(audience|attribute|entity|cap) "[^"]*" (?=has|is|can|reads|uses)/, 'this $1 '],
   [/^without within.* the (\S+), which ends (\S+).*/s, 'this resets $2 after the $1’s last event\nset a time window'],
   [/^hold_for is (\S+), .* at most (\S+):.*/s, 'this matches for only $2\nset a time window longer than the $1 delay'],

@@ -38,6 +38,9 @@ func (s *Source) Vary(payload []byte) []byte {
 			delete(doc, "timestamp")
 		}
 	}
+	if id, isText := doc["previousId"].(string); isText && doc["anonymousId"] == id && doc["type"] != "alias" {
+		delete(doc, "previousId") // it would make a standing link, whose waits the auditor does not model
+	}
 	if traits, ok := doc["traits"].(map[string]any); ok {
 		tier := pick[any](s, "gold", "gold", "free", nil)
 		nested := map[string]any{"tier": tier}

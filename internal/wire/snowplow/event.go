@@ -91,9 +91,10 @@ func (e *event) stamp(c *call) {
 	}
 }
 
-// rejected returns the call that stands for an invalid event. It has the ids, so that an erasure finds it.
+// rejected returns the call that stands for an invalid event. It has the ids, so that an erasure finds it. Its
+// type has the reason, because a node's rejection quotes the start of that.
 func (e *event) rejected(why *membership.Rejection) *call {
-	c := &call{Type: "invalid", Properties: object{"error": why.Detail}}
+	c := &call{Type: "Snowplow: " + why.Detail, Properties: object{"error": why.Detail}}
 	e.stamp(c)
 	return c
 }

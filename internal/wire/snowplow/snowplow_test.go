@@ -179,9 +179,12 @@ func TestInvalidEventHasAReasonAndSparesItsBatch(t *testing.T) {
 		"would add over 16 MiB": action("add_to_cart", many...),
 	} {
 		b := translate(t, `"e": "pv"`, `"uid": "u", `+event, action("add_to_cart", "product", "{}", "product", "{}"))
-		demandCalls(t, want, b, `{"type": "page"}`, `{"type": "invalid", "userId": "u"}`, `{"type": "track"}`, `{"type": "track"}`)
+		demandCalls(t, want, b, `{"type": "page"}`, `{"event": null, "userId": "u"}`, `{"type": "track"}`, `{"type": "track"}`)
 		if got := b.Calls[1]; got.Event != 1 || got.Invalid == nil || !strings.Contains(got.Invalid.Detail, want) {
 			t.Errorf("got event %d with %v, want event 1 with %q", got.Event, got.Invalid, want)
+		}
+		if got := string(b.Calls[1].JSON); !strings.HasPrefix(got, `{"type":"Snowplow: `) {
+			t.Errorf("got %s, want a type that a node rejects", got)
 		}
 	}
 }

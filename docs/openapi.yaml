@@ -3188,7 +3188,7 @@ components:
       additionalProperties: false
       properties:
         assumed:
-          description: Those of them whom an edit or an import added to the audience after their enrollment.
+          description: Those of them whom an edit, an import or an upload added to the audience after their enrollment.
           format: int64
           type: integer
         audience:

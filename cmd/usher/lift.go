@@ -32,7 +32,7 @@ interval. It needs no running node.
 
 --exclude leaves out the users who were in another audience, such as staff, when
 they were enrolled. Those who joined it later stay in, because the campaign may
-be why they did.
+be why they did, unless an edit, an import or an upload added them.
 
 --ended prints the reports that "usher serve --audiences" saved before it ended
 a measurement, oldest first.`,

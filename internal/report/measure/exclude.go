@@ -9,6 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -17,9 +18,9 @@ import (
 // campaign cannot have decided who is left out: without today's buyers, for example, no campaign would have a lift.
 // So a report excludes those who were members when they were enrolled, before anything was sent.
 //
-// An audience of staff is often made after the launch, and then has no members of that time. Those whom an edit or
-// an import added later are assumed to have been members all along, and the summary says so. That is never assumed of
-// an audience that reads events, which are what a campaign changes.
+// An audience of staff is often made after the launch, and then has no members of that time. Those whom an edit,
+// an import or an upload added later are assumed to have been members all along, and the summary says so. That is
+// never assumed of an audience that reads events, which are what a campaign changes.
 
 // ErrNotExcludable is wrapped by the error for an audience that a report cannot leave out.
 var ErrNotExcludable = errors.New("cannot be excluded")
@@ -29,7 +30,7 @@ type Exclusion struct {
 	Audience membership.AudienceKey `json:"audience"`
 	Treated  int                    `json:"treated"`
 	HeldOut  int                    `json:"heldOut"`
-	Assumed  int                    `json:"assumed" doc:"Those of them whom an edit or an import added to the audience after their enrollment."`
+	Assumed  int                    `json:"assumed" doc:"Those of them whom an edit, an import or an upload added to the audience after their enrollment."`
 	Later    int                    `json:"later" doc:"Users who joined it after their enrollment in another way. They stay in the report."`
 }
 
@@ -37,6 +38,7 @@ type Exclusion struct {
 type Excluded struct {
 	key         membership.AudienceKey
 	readsEvents bool
+	uploaded    bool // the only traits that it reads are those of uploaded lists
 }
 
 // FindExcluded checks that the report on a measured audience can leave out another. It returns nil for an empty key.
@@ -74,16 +76,17 @@ func newExcluded(definitions []*audience.Definition, measured *audience.Definiti
 	case d.Holdout != nil:
 		why = "its own holdout hides some of its members"
 	default:
-		return &Excluded{key, in.events}, nil
+		return &Excluded{key: key, readsEvents: in.events, uploaded: in.lists && !in.traits}, nil
 	}
 	return nil, fmt.Errorf("audience %q %w: %s", key, ErrNotExcludable, why)
 }
 
 // inputs collects the definitions that an audience's condition reads, including itself.
 type inputs struct {
-	byKey  map[membership.AudienceKey]*audience.Definition
-	reads  map[membership.AudienceKey]bool
-	events bool
+	byKey map[membership.AudienceKey]*audience.Definition
+	reads map[membership.AudienceKey]bool
+
+	events, lists, traits bool // which of these some condition reads
 }
 
 func (in *inputs) add(key membership.AudienceKey) {
@@ -99,7 +102,10 @@ func (in *inputs) add(key membership.AudienceKey) {
 			in.add(c.Audience)
 		case *audience.AttributeRef:
 			in.add(audience.AttributeKey(c.Path))
-		case *audience.Formula: // its attributes may be computed from events
+		case *audience.Trait:
+			isList := c.Path == listdef.Trait(key)
+			in.lists, in.traits = in.lists || isList, in.traits || !isList
+		case *audience.SessionProperty, *audience.Formula: // a formula's attributes may be computed from events
 			in.events = true
 		case *audience.Value:
 			in.events = in.events || c.Of == nil
@@ -152,7 +158,7 @@ const (
 // span is a key's latest membership of the excluded audience.
 type span struct {
 	since int64
-	bulk  bool // an edit or an import began it
+	bulk  bool // an edit, an import or an upload began it
 	open  bool // it has no exit
 	// handedOver says that a merge ended it, so that it continues under the user's key.
 	handedOver bool
@@ -176,7 +182,8 @@ func (m *members) add(t *memberTransition) {
 	switch s := m.spans[key]; {
 	case t.Cause == membership.CauseChanged: // the membership continues
 	case t.Type == usher.Entered:
-		s = span{since: at, bulk: t.Imported || t.Cause == membership.CauseRuleChanged}
+		uploaded := m.of.uploaded && t.Cause == membership.CauseTraits
+		s = span{since: at, bulk: uploaded || t.Imported || t.Cause == membership.CauseRuleChanged}
 		if before := m.spans[m.hash(t.MergedWith)]; merged && (before.open || before.handedOver) {
 			s = span{since: before.since, bulk: before.bulk}
 		}

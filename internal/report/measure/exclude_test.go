@@ -17,6 +17,8 @@ const excludable = `
 - {audience: offer, when: {event: Viewed}, holdout: {percent: 50}, goal: {event: Bought, within: 1d, sum: {formula: properties.total}}}
 - {audience: staff, when: {trait: staff, eq: true}}
 - {audience: team, when: {audience: staff}}
+- {audience: listed, when: {trait: list_listed, eq: tag}}
+- {audience: either, when: {any: [{audience: listed}, {audience: staff}]}}
 - {attribute: orders, value: {event: Bought}}
 - {audience: buyers, when: {attribute: orders, gte: 1}}
 - {audience: follower, when: {audience: offer}}
@@ -79,6 +81,8 @@ func TestMembershipAtTheEnrollmentDecides(t *testing.T) {
 		"joined later, then an edit":  {"staff", history{enter(150, traits), exit(160, edit), enter(170, edit)}, Exclusion{Later: 1}},
 		"a new audience":              {"team", history{enter(150, edit)}, Exclusion{HeldOut: 1, Assumed: 1}},
 		"an import":                   {"staff", history{imported}, Exclusion{HeldOut: 1, Assumed: 1}},
+		"an upload":                   {"listed", history{enter(150, traits)}, Exclusion{HeldOut: 1, Assumed: 1}},
+		"an upload or another trait":  {"either", history{enter(150, traits)}, Exclusion{Later: 1}},
 		"a new audience of behaviour": {"buyers", history{enter(150, edit)}, Exclusion{Later: 1}},
 	} {
 		x, err := newExcluded(all, all[0], c.of)

@@ -87,7 +87,7 @@ func (r *Report) SetDelivery(d *Delivery) {
 		r.Summary += fmt.Sprintf(" The revenue is incomplete: the goal's formula gave no amount for %d of the goal events.", r.FormulaFailures)
 	}
 	if x := r.Excluded; x != nil && x.Assumed > 0 {
-		r.Summary += fmt.Sprintf(" An edit or an import added %d of the excluded users to %s after their enrollment: if the campaign can affect who is in it, the result is biased.",
+		r.Summary += fmt.Sprintf(" An edit, an import or an upload added %d of the excluded users to %s after their enrollment: if the campaign can affect who is in it, the result is biased.",
 			x.Assumed, x.Audience)
 	}
 }

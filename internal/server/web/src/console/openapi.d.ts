@@ -3286,7 +3286,7 @@ export interface components {
         MeasureExclusion: {
             /**
              * Format: int64
-             * @description Those of them whom an edit or an import added to the audience after their enrollment.
+             * @description Those of them whom an edit, an import or an upload added to the audience after their enrollment.
              */
             assumed: number;
             audience: string;

@@ -26,7 +26,8 @@ async function recentTraits(signal?: AbortSignal): Promise<string[]> {
   let found = await question('catalog', {}, signal)
   if (found.messages <= quietMax) found = await question('catalog', { over: 3 * 86_400 }, signal)
   const updates = found.events.filter((n) => n.type === 'traits' || n.type === 'identify')
-  return updates.flatMap((n) => n.properties.map((p) => p.name)).filter((name) => !name.includes('.'))
+  const names = updates.flatMap((n) => n.properties.map((p) => p.name))
+  return names.filter((name) => !name.includes('.') && !name.startsWith('list_')) // the latter mark uploaded lists
 }
 
 /** Returns the name of a trait's attribute, such as first_name for firstName. It is empty without a Latin letter. */

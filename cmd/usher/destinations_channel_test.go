@@ -21,4 +21,9 @@ func TestPauseAChannel(t *testing.T) {
 
 	r.run(exitOK, "", "destinations", "pause", "push")
 	r.run(exitOK, "push has a pause of its own", "destinations", "resume", "channel/email")
+
+	r.run(exitOK, "", "apply", "--yes", write(t, "paused.yaml", "audience: cart\nstatus: paused\nwhen: {event: Product Added}\n"))
+	r.run(exitOK, "push: its audience is paused", "destinations", "resume", "push")
+	r.run(exitOK, `"state":"paused"`, "destinations", "list", "--json")
+	r.run(exitOK, "apply cart without `status: paused`", "doctor")
 }

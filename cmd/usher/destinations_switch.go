@@ -86,6 +86,8 @@ func switching(term *terminal, ofDestination, ofChannel switchFunc, effect strin
 				term.say("note: %s has a pause of its own, and stays paused", s.Name)
 			case !isChannel && s.Name == name && s.ChannelPaused && !s.Paused:
 				term.say("note: %s sends nothing while its channel is paused; %s continues", name, destination.ResumeChannelCommand(s.Channel))
+			case !isChannel && s.Name == name && s.State == destination.StatePaused && !s.Paused && s.Problem != "":
+				term.say("note: %s: %s", name, oneLine(s.Problem))
 			}
 		}
 		return nil

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"context"
 	"net/http"
 	"sync/atomic"
 	"testing"
@@ -80,4 +81,27 @@ func TestPausedChannelRefusesARedriveAndCanSkipWhatWaits(t *testing.T) {
 	s.ends("a", "waits", "discarded")
 	s.enter("a", "next", "delivered")
 	s.wantMail(r, "a next@")
+}
+
+// The attempt that follows the skip comes before the node's next poll of the switches.
+func TestSkipOfAChannelStopsItsBacklogAtOnce(t *testing.T) {
+	t.Parallel()
+	var begun atomic.Bool
+	skipped, release := context.WithCancel(t.Context())
+	defer release()
+	s, r := start(t), receive(t, func(*call) int {
+		begun.Store(true)
+		<-skipped.Done()
+		return http.StatusOK
+	})
+	s.applyActive(channelRules+campaigns("a"), r.URL, "concurrency: 1")
+	s.subscribe("first", "second")
+	s.track("a", "first")
+	s.until("the first request has begun", begun.Load)
+	s.track("a", "second")
+	s.await("a", func(s *destination.Status) bool { return s.Pending == 2 })
+
+	s.must(s.service.SkipChannelAs(t.Context(), control.Actor{}, "email"))
+	release()
+	s.ends("a", "second", "discarded")
 }

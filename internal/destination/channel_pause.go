@@ -39,9 +39,6 @@ func (s *Service) loadChannelSwitch(ctx context.Context, name string, created ti
 
 // channelPaused reads whether a campaign's channel is paused now.
 func (s *Service) channelPaused(ctx context.Context, d *stored) (bool, error) {
-	if d.Destination.Channel == "" {
-		return false, nil
-	}
 	state, err := s.loadChannelSwitch(ctx, d.Destination.Channel, d.channelCreated)
 	return state.Paused, err
 }

@@ -100,6 +100,8 @@ func (s *Status) findings() []bus.Finding {
 		add(bus.Warning, found, "check the receiver; delivery resumes by itself, and "+s.meanwhile())
 	case s.Restored:
 		add(bus.Warning, found, s.Problem)
+	case s.rulePaused:
+		add(bus.Note, found, s.Problem)
 	case s.ChannelPaused && !s.Paused:
 		add(bus.Note, found, "its channel is paused: run "+ResumeChannelCommand(s.Channel)+"; "+s.meanwhile())
 	case s.State == StatePaused:

@@ -32,7 +32,7 @@ type filter struct {
 	recipient  func(context.Context, RecipientRequest) (*Recipient, error)
 	attributes bool
 	outcomes   *outcomeLog // nil for a webhook
-	// paused lets a trigger obey a pause that its node has yet to notice. It is nil for a webhook, and
+	// paused lets a trigger obey a pause or a skip that its node has yet to notice. It is nil for a webhook, and
 	// reads only the channel's switch for a redrive.
 	paused func(context.Context) (bool, error)
 

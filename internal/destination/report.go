@@ -22,7 +22,7 @@ const (
 	StateOutage    State = "outage"    // several users failed and none succeeded; probing
 	StateBlocked   State = "blocked"   // 401, 403, a redirect or a refused address; probing
 	StateDisabled  State = "disabled"  // 410; until it is resumed or changed
-	StatePaused    State = "paused"    // by an operator or a restore, or with its channel
+	StatePaused    State = "paused"    // by an operator or a restore, or with a campaign's channel or audience
 	StateStopped   State = "stopped"   // no process runs it
 )
 

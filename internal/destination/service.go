@@ -57,6 +57,7 @@ type Service struct {
 	parsed  parseCache
 	listed  atomic.Pointer[listing]
 	rates   sync.Map // a *channelRate by its name
+	paused  atomic.Pointer[pausedRules]
 
 	recipient func(context.Context, RecipientRequest) (*Recipient, error)
 }
@@ -193,6 +194,7 @@ func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
 			return nil, err
 		}
 	}
+	s.markPausedRules(ctx, statuses)
 	webhooks, err := in.webhooks(ctx)
 	return slices.Concat(statuses, webhooks), err
 }

@@ -50,6 +50,8 @@ type Status struct {
 	Counts
 
 	NoConsumer bool `json:"noConsumer,omitempty" doc:"It has no consumer, so pending and lagSeconds are unknown."`
+
+	rulePaused bool // it is a campaign whose audience is paused
 }
 
 // States returns every state.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -33,12 +34,39 @@ func (s *Service) loadSwitch(ctx context.Context, d *stored) (state pause.Switch
 // paused reports whether a destination or its channel was paused when it was loaded.
 func (d *stored) paused() bool { return d.state.Paused || d.channelState.Paused }
 
-// pausedNow reads whether a destination or its channel is paused.
-func (s *Service) pausedNow(ctx context.Context, d *stored) (bool, error) {
-	if state, err := s.loadSwitch(ctx, d); err != nil || state.Paused {
-		return state.Paused, err
+// overtaken reads whether a destination or its channel has been paused or skipped since it was loaded.
+// Its engine must then send nothing more: the runner is about to replace it.
+func (s *Service) overtaken(ctx context.Context, d *stored) (bool, error) {
+	own, err := s.loadSwitch(ctx, d)
+	if err != nil {
+		return false, err
 	}
-	return s.channelPaused(ctx, d)
+	channel, err := s.loadChannelSwitch(ctx, d.Destination.Channel, d.channelCreated)
+	skipped := own.SkipUntil.After(d.state.SkipUntil) || channel.SkipUntil.After(d.channelState.SkipUntil)
+	return own.Paused || channel.Paused || skipped, err
+}
+
+// switchCheck answers whether an attempt must wait, with one read however many switches apply. Every write of a
+// switch raises their latest revision, so an earlier "no" is still true as long as that revision is the same.
+type switchCheck struct {
+	latest func(context.Context) (uint64, error)
+	read   func(context.Context) (bool, error)
+	passed atomic.Pointer[uint64] // the revision that preceded the last "no"
+}
+
+func (c *switchCheck) holds(ctx context.Context) (bool, error) {
+	revision, err := c.latest(ctx)
+	if err != nil {
+		return false, err
+	}
+	if passed := c.passed.Load(); passed != nil && *passed == revision {
+		return false, nil
+	}
+	held, err := c.read(ctx)
+	if err == nil && !held {
+		c.passed.Store(&revision)
+	}
+	return held, err
 }
 
 // Pause stops a trigger's attempts at once, and a mirror's within about a second. The transitions

@@ -186,7 +186,9 @@
       <section class="card panel" aria-label="Skips">
         <h2>Skips</h2>
         {#each skips as [reason, n] (reason)}
-          <p class="heading"><span>{skipReason(reason, live.row(status.audience ?? '')?.is.scope)}</span><b>{number(n)}</b></p>
+          <p class="heading">
+            <span>{skipReason(reason, live.row(status.audience ?? '')?.is.scope)}</span><b>{number(n)}</b>
+          </p>
         {:else}
           <p class="quiet">Nothing was skipped.</p>
         {/each}

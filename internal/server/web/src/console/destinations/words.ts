@@ -107,7 +107,8 @@ const skips: Record<string, string> = {
 
 /** `scope` is that of the audience, if the reason stands for several entries. */
 export function skipReason(reason: string, scope?: string): string {
-  if (scope && reason === 'no_address') return 'No verified address, or no owner, as happens if it dates from before the launch'
+  if (scope && reason === 'no_address')
+    return 'No verified address, or no owner, as happens if it dates from before the launch'
   return skips[reason] ?? reason
 }
 

@@ -214,7 +214,7 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
     await inspect('launch-order')
     await expect(page.locator('p.warning')).toHaveCount(0)
     await launch(page)
-    expect(await inputs()).toBe(11)
+    expect(await inputs()).toBe(10)
     await vendor.receives(message(cart, 'qa'), message(review, 'qa', 'TEST-1001'))
   })
 

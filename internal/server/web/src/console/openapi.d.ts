@@ -1613,6 +1613,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/why": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Say why a person did or did not get each campaign's message
+         * @description It covers the stored triggers, each in one sentence about the person's latest activity. On NATS, this query is `usher.admin.why`.
+         */
+        post: operations["ask-why"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/{writeKey}/com.snowplowanalytics.snowplow/tp2": {
         parameters: {
             query?: never;
@@ -2418,6 +2438,8 @@ export interface components {
              * @enum {string}
              */
             outcome: "pending" | "delivered" | "skipped" | "failed";
+            /** @description For the skip reason no_address: the entry is that of an entity without an owner. */
+            ownerless?: boolean;
             /** @description The skip reason, or the error. */
             reason?: string;
             /**
@@ -2937,10 +2959,14 @@ export interface components {
              */
             completeAt?: string;
             condition: string;
+            /** @description The names of the events that it lacks before since. */
+            events?: string[];
             /** @description The audience, or attribute:NAME. */
             key: string;
             problem?: string;
             remedy?: string;
+            /** @description The entity whose events it counts. Absent for users. */
+            scope?: string;
             /**
              * Format: date-time
              * @description It has counted every event from then on. Absent if it has counted all.
@@ -4305,6 +4331,33 @@ export interface components {
             /** @example userId */
             field: string;
             message: string;
+        };
+        WhyAnswer: {
+            audience: string;
+            /** @enum {string} */
+            code: "sent" | "pending" | "skipped" | "failed" | "waiting" | "cancelled" | "not_started" | "too_late" | "condition" | "held_out" | "capped" | "before_launch" | "inactive" | "no_owner" | "signed_in" | "no_record" | "unknown";
+            destination: string;
+            /** @description The skip reason, the vendor's error, or the condition or limit that decides. */
+            detail?: string;
+            key: string;
+            /** @description The same sentence in pieces, for another time zone. */
+            parts: components["schemas"]["WhyPart"][];
+            /** @description For people, with times in UTC. Do not match it. */
+            sentence: string;
+        };
+        WhyPart: {
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            at?: number;
+            text?: string;
+        };
+        WhyReport: {
+            /** @description By destination. A campaign about orders or other entities has one for each of the person's three with the highest ids. The answers of a guest who has signed in are followed by the user's. */
+            answers: components["schemas"]["WhyAnswer"][];
+            /** @description Only the first 20 campaigns are listed: name an audience. */
+            more?: boolean;
         };
         WriteKey: {
             /** @description Consent categories that each event must grant. */
@@ -13013,6 +13066,116 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["GatewayError"];
+                };
+            };
+        };
+    };
+    "ask-why": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    /** @description Only the campaigns of this audience. */
+                    audience?: string;
+                    /** @description A user id, an anonymous id, or an entity's key. */
+                    key: string;
+                };
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WhyReport"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
                 };
             };
         };

@@ -31,10 +31,10 @@ async function recentTraits(signal?: AbortSignal): Promise<string[]> {
 }
 
 /** Returns the name of a trait's attribute, such as first_name for firstName. It is empty without a Latin letter. */
-function attributeName(trait: string, taken: Set<string>): string {
+function attributeName(trait: string, taken: string[]): string {
   const words = trait.replace(/([a-z\d])([A-Z])/g, '$1 $2').toLowerCase()
   let name = (words.match(/[a-z][a-z\d]*/g) ?? []).join('_').slice(0, 40)
-  while (taken.has(name)) name = `user_${name}`
+  while (taken.includes(name)) name = `user_${name}`
   return name
 }
 
@@ -45,11 +45,11 @@ export async function loadRecipientValues(signal?: AbortSignal): Promise<void> {
     recentTraits(signal),
   ])
   const found: Value[] = []
-  const taken = new Set(reserved)
+  const taken = [...reserved]
   for (const { key, kind, scope } of stored) {
     const name = key.replace(/^attribute:/, '')
     if (kind === 'attribute' && !scope) found.push({ name })
-    else taken.add(name)
+    else taken.push(name)
   }
   for (const trait of traits) {
     const name = attributeName(trait, taken)

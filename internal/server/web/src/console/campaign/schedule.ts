@@ -23,7 +23,7 @@ const groups = ['all', 'any', 'none', 'not']
 const mappings = (value: unknown): Mapping[] => [value].flat().filter(isMapping)
 
 /** Returns the conditions that all must hold. */
-const required = (when: unknown): Mapping[] => mappings(when).flatMap((c) => (c.all ? required(c.all) : c))
+const required = (when: unknown): Mapping[] => mappings(when).flatMap((c) => (c.all ? required(c.all) : [c]))
 
 const waitsForVisitEnd = (d: Mapping) => required(d.when).some(isNotInVisit)
 

@@ -79,6 +79,7 @@ export function createConnection(base: string, query: string, life: Life, host: 
   }
 
   function reportOpen() {
+    attempt = 0 // a resumed stream may have no event to show that it works
     if (sourceId && lastUser && !signedOut) report('no_token', "the option token must return the user's token")
     else report('connected')
   }
@@ -157,7 +158,6 @@ export function createConnection(base: string, query: string, life: Life, host: 
     stream.onopen = () => (opened = true)
     for (const type of ['memberships', 'entered', 'exited', 'attributes']) {
       stream.addEventListener(type, (event) => {
-        attempt = 0
         const data = JSON.parse(event.data)
         const signedIn = id ? type === 'exited' && data.cause === 'merge' : !shownUser && members.size + values.size > 0
         if (signedIn) awaitMerge()

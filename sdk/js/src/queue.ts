@@ -9,11 +9,15 @@ const timeout = 15000
 
 const parse = (event: string): Call => JSON.parse(event)
 
-/**
- * Returns a queue that sends events to a gateway's /v1/batch, in order, and retries while the page is open. Each attempt
- * waits for the result of `prepare`, except the beacons of a page that is hidden or left.
- */
-export function createQueue(endpoint: string, life: Life, prepare?: (events: Call[]) => Promise<void> | undefined) {
+interface Hooks {
+  /** Returns what an attempt to send these events waits for. The beacons of a page that is hidden or left do not wait. */
+  prepare?(events: Call[]): Promise<void> | undefined
+  /** Returns the part of an event that must be sent even if the event does not fit in a beacon. */
+  essential?(event: Call): Call | undefined
+}
+
+/** Returns a queue that sends events to a gateway's /v1/batch, in order, and retries while the page is open. */
+export function createQueue(endpoint: string, life: Life, { prepare, essential }: Hooks = {}) {
   let queue: string[] = [] // events as JSON text, not yet acknowledged
   let sending = false
 
@@ -68,11 +72,21 @@ export function createQueue(endpoint: string, life: Life, prepare?: (events: Cal
     sending = false
   }
 
+  // The browser refuses a beacon that exceeds the page's quota.
+  function sendBeacons(events: string[], later: string[] = []) {
+    const missed = navigator.sendBeacon(endpoint, body(events)) ? later : [...events, ...later]
+    const parts = missed.flatMap((event) => essential?.(parse(event)) ?? []).map((part) => JSON.stringify(part))
+    if (parts.length > 0) navigator.sendBeacon(endpoint, body([...new Set(parts)]))
+  }
+
   // A closing page cancels its requests, and a phone may end a hidden one without notice. The events stay queued in
   // case it comes back: Usher deduplicates them.
   life.on((before) => {
     if (!isOpen(before)) drain()
-    else if (life.phase !== 'visible' && queue.length > 0) navigator.sendBeacon(endpoint, body(nextBatch()))
+    else if (life.phase !== 'visible' && queue.length > 0) {
+      const events = nextBatch()
+      sendBeacons(events, queue.slice(events.length))
+    }
   })
 
   return {
@@ -89,7 +103,7 @@ export function createQueue(endpoint: string, life: Life, prepare?: (events: Cal
     add(event: object) {
       const text = JSON.stringify({ ...event, sentAt: undefined, writeKey: undefined })
       queue.push(text)
-      if (life.phase === 'cached') navigator.sendBeacon(endpoint, body([text]))
+      if (life.phase === 'cached') sendBeacons([text])
       else drain()
     },
   }

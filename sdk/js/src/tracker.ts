@@ -32,14 +32,17 @@ export function createTracker(base: string, query: string, options: Options, hos
     async (): Promise<string> => (granted && isOpen(life.phase) ? connection.userToken() : ''),
     () => queue.update(credential.sign),
   )
-  const queue = createQueue(`${base}/batch${query}`, life, credential.prepare)
+  const queue = createQueue(`${base}/batch${query}`, life, {
+    prepare: credential.prepare,
+    essential: (call) => withdrawalOf(call, call),
+  })
   let granted = options.waitForConsent ? undefined : true // undefined until the visitor decides
   let consentManagement: object | undefined
-  let held: Call[] = [] // calls that wait for that decision
+  const held: Call[] = [] // calls that wait for that decision
+  const heldWithdrawals: Call[] = [] // those of discarded calls; they wait for the decision too
   const unseen: Call[] = [] // calls that wait for the activation of a prerendered page
   let outdated = false // the user has changed since the page was prerendered
   let refuser: Ids = {} // who has refused tracking; only in memory, to address their withdrawals
-  const reduced = new WeakSet<Call>() // the calls whose withdrawals have been sent
   let seen: Ids = {} // the cookie as the page last saw it; up to date only while the page is not open
   let createdId: string | undefined // the anonymous ID that this page made up
   let otherPages: BroadcastChannel | undefined // carries withdrawals
@@ -81,17 +84,25 @@ export function createTracker(base: string, query: string, options: Options, hos
     if (granted && isOpen(life.phase)) cookie.renewal.start()
   }
 
-  // As at the gateway, a form's "false" and a database's 0 match false.
-  const withdraws = ([name, value]: [string, unknown]) =>
-    [options.withdrawn?.[name] ?? false].flat().some((form) => [form, `${form}`, +form].includes(value as string))
+  // Without the option `withdrawn`, any trait may be a consent. As at the gateway, a form's "false" and 0 match false.
+  function withdraws([name, value]: [string, unknown]) {
+    const forms = options.withdrawn ? [options.withdrawn[name] ?? []].flat() : [false]
+    return forms.some((form) => [form, `${form}`, +form].includes(value as string))
+  }
 
-  // Refusing to be tracked must not discard an opt-out. This sends one ID and the withdrawing traits, if there are any.
-  function sendWithdrawals(call: Call, { userId, anonymousId }: Ids) {
-    const withdrawals = Object.entries(call.traits ?? {}).filter(withdraws)
+  // Reduces a call to one ID and the withdrawing traits, if there are any.
+  function withdrawalOf(call: Call, { userId, anonymousId }: Ids): Call | undefined {
+    const traits = Object.entries(call.traits ?? {}).filter(withdraws)
     const id = userId ? { userId } : anonymousId && { anonymousId }
-    if (!id || !withdrawals.length || reduced.has(call) || connection.hasSdk()) return
-    reduced.add(call)
-    queue.add({ type: 'identify', ...id, traits: Object.fromEntries(withdrawals), withdrawal: true })
+    if (id && traits.length) return { type: 'identify', ...id, traits: Object.fromEntries(traits), withdrawal: true }
+  }
+
+  // Discarding a call must not discard its opt-out. But no request leaves before the visitor has decided.
+  function sendWithdrawals(call: Call, ids: Ids) {
+    const withdrawal = withdrawalOf(call, ids)
+    if (!withdrawal || connection.hasSdk()) return
+    if (granted === undefined) hold(heldWithdrawals, withdrawal)
+    else queue.add(withdrawal)
   }
 
   function sendRefused(call: Call) {
@@ -100,18 +111,13 @@ export function createTracker(base: string, query: string, options: Options, hos
     sendWithdrawals(call, refuser)
   }
 
-  // The visitor may never decide. Until they do, the cookie is not read, so only the calls' own IDs are known.
-  function sendHeldWithdrawals() {
+  // Until the visitor decides, the cookie is not read, so only the calls' own IDs are known.
+  function discardHeld() {
     let userId: string | undefined
-    for (const call of held) {
+    for (const call of held.splice(0)) {
       userId = call.userId ?? userId
       sendWithdrawals(call, { userId })
     }
-  }
-
-  function discardHeld() {
-    sendHeldWithdrawals()
-    held = []
   }
 
   function record(call: Call) {
@@ -131,7 +137,6 @@ export function createTracker(base: string, query: string, options: Options, hos
     if (granted) send(call)
     else if (granted === false) sendRefused(call)
     else hold(held, call)
-    if (life.phase !== 'visible') sendHeldWithdrawals()
   }
 
   function grant() {
@@ -141,6 +146,7 @@ export function createTracker(base: string, query: string, options: Options, hos
     const calls = held.splice(0)
     connection.restart()
     connection.followSdk()
+    heldWithdrawals.splice(0).forEach(queue.add)
     calls.forEach(send)
   }
 
@@ -156,6 +162,7 @@ export function createTracker(base: string, query: string, options: Options, hos
     connection.restart()
     connection.followSdk()
     for (const unsent of queue.clear()) sendWithdrawals(unsent, unsent)
+    heldWithdrawals.splice(0).forEach(queue.add)
     calls.forEach(sendRefused)
     connection.clear()
   }
@@ -193,7 +200,6 @@ export function createTracker(base: string, query: string, options: Options, hos
     const earlier = seen
     if (!isOpen(before)) catchUp()
     if (before === 'prerendered') activate(earlier)
-    if (life.phase !== 'visible') sendHeldWithdrawals()
     if (life.phase !== 'cached') return listen()
     noteCookie()
     // A message would evict the page from the cache, so it listens only if the cookie could not tell it of a withdrawal.

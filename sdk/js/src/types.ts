@@ -87,9 +87,12 @@ export interface ClientOptions extends ConnectOptions {
   gateway: string
   /** A public write key. */
   writeKey: string
-  /** Stores nothing and sends only opt-outs until `consent(true)`. */
+  /** Stores nothing and makes no request until `consent` is called. */
   waitForConsent?: boolean
-  /** By trait, the values that withdraw a consent, if not `false`. Only withdrawals are sent after `consent(false)`. */
+  /**
+   * All your consents, each with the values that withdraw it. Only those are sent after `consent(false)`. Without this
+   * option, every trait that is `false` is sent.
+   */
   withdrawn?: Record<string, boolean | string | number | (boolean | string | number)[]>
   /** A path on this site that the server's `renewCookie` answers, so that Safari keeps the visitor's cookie. */
   renewCookie?: string

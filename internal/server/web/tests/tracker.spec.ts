@@ -19,6 +19,11 @@ when: {all: [{event: Browsed}, {event: Upgraded, count: 0}]}
 audience: done
 when: {event: Done}
 ---
+consent: digest
+---
+audience: no-digest
+when: {trait: digest, eq: false}
+---
 attribute: product
 value: {last: product_id, of: Product Added, within: 1d}
 public: true
@@ -244,7 +249,7 @@ test('after a refusal, only the withdrawals of identify calls are sent', async (
 {audience: opted-out, when: {all: [{trait: newsletter, eq: false}, {trait: unsubscribed, eq: true}, {trait: paid, eq: true}]}}`)
   const id = randomUUID()
   node.run('publish', id, '--traits', '{"newsletter": true, "paid": true}')
-  await open(page, `withdrawn: { unsubscribed: true, ads: ['denied', 'never'] }`)
+  await open(page, `withdrawn: { newsletter: false, unsubscribed: true, ads: ['denied', 'never'] }`)
   const release = await holdEvents(page)
   await page.evaluate(`usher.page()
     usher.identify('${id}', { newsletter: false, unsubscribed: false, email: 'a@example.com' })
@@ -258,7 +263,7 @@ test('after a refusal, only the withdrawals of identify calls are sent', async (
   const call = { type: 'identify', userId: id, withdrawal: true }
   expect(sent.filter((e) => e.type !== 'page')).toEqual([
     { ...call, traits: { newsletter: false } },
-    { ...call, traits: { unsubscribed: true, ads: 'never', paid: false } },
+    { ...call, traits: { unsubscribed: true, ads: 'never' } },
   ])
   expect(await context.storageState()).toEqual({ cookies: [], origins: [] })
 })
@@ -287,22 +292,56 @@ for (const [when, calls] of [
   })
 }
 
-for (const [when, end] of [
-  ['signs out', 'usher.reset()'],
-  ['leaves', `navigator.sendBeacon = () => true; ${hide}`],
-] as const) {
-  test(`an opt-out is sent once if the visitor ${when} without a decision`, async ({ page, context }) => {
-    await open(page, 'waitForConsent: true')
-    await page.evaluate(
-      `usher.page(); usher.identify('bea'); usher.identify(undefined, { sms: false, plan: 'pro' }); ${end}`,
-    )
-    const call = { type: 'identify', userId: 'bea', withdrawal: true }
-    await expect.poll(() => sent).toEqual([{ ...call, traits: { sms: false } }])
-    await page.evaluate(`usher.consent(false); usher.identify('bea', { ads: false })`)
-    await expect.poll(() => sent.slice(1)).toEqual([{ ...call, traits: { ads: false } }])
-    expect(await context.cookies()).toEqual([])
+for (const decision of [true, false]) {
+  test(`an opt-out waits for consent(${decision}), also through a logout and in a hidden page`, async ({ page }) => {
+    const count = `window.requests = 0
+      const { fetch } = window
+      window.fetch = (...args) => (requests++, fetch(...args))
+      navigator.sendBeacon = () => ++requests`
+    await open(page, 'waitForConsent: true', count)
+    await page.evaluate(`usher.identify('bea'); usher.identify(undefined, { sms: false, plan: 'pro' }); usher.reset()
+      usher.identify('cy', { ads: false }); ${hide}`)
+    expect(await page.evaluate('requests')).toBe(0)
+    await page.evaluate(`usher.consent(${decision})`)
+    await expect
+      .poll(() => sent.map((e) => [e.userId, e.traits]))
+      .toEqual([
+        ['bea', { sms: false }],
+        ['cy', { ads: false }],
+      ])
   })
 }
+
+for (const [ahead, events] of [
+  ['more events than fit in a beacon', `for (let i = 0; i < 40; i++) usher.track('Read', { text: 'x'.repeat(1000) })`],
+  ['an event that the browser refuses as a beacon', `usher.track('Read', { text: 'x'.repeat(70000) })`],
+]) {
+  test(`an opt-out leaves the page behind ${ahead}`, async ({ page }) => {
+    const id = randomUUID()
+    node.run('publish', id, '--traits', '{"digest": true}')
+    await open(page, '', 'window.fetch = () => new Promise(() => {})')
+    await page.evaluate(`${events}; usher.identify('${id}', { digest: false })`)
+    await page.goto('about:blank')
+    await expect.poll(() => node.run('members', 'no-digest')).toContain(id)
+  })
+}
+
+test('a stream that resumes without events does not lengthen the next wait', async ({ page }) => {
+  const quiet = `window.streams = []
+    window.EventSource = class extends EventTarget {
+      readyState = 1
+      constructor() { streams.push(super()) }
+      close() {}
+    }`
+  await stopTimers(page)
+  await open(page, `token: 'a.b.c'`, quiet)
+  for (let expired = 0; expired < 5; expired++) {
+    await page.clock.runFor(1000)
+    await page.evaluate(`streams.at(-1).onopen(); Object.assign(streams.at(-1), { readyState: 2 }).onerror()`)
+    await page.clock.runFor(100)
+    await poll(page, 'streams.length').toBe(expired + 2)
+  }
+})
 
 const tokenOf = (event: Record<string, unknown>) => (event.context as { visitorToken?: string }).visitorToken
 

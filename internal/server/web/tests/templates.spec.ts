@@ -203,6 +203,49 @@ test('each template, launched with its defaults, sends only what its recipients 
   expect(Object.fromEntries(skips)).toEqual({ 'abandoned-cart': { rule_changed: 1 }, welcome: { rule_changed: 1 } })
 })
 
+test('templates fit a declared entity, and a test shows a cart', async ({ page }) => {
+  await using receiver = await startReceiver()
+  await using node = await new Node().start('--destination-allow-private', receiver.host)
+  node.apply(`
+- {entity: order, id: order_id, events: ['Order *'], owned: true, created_by: Order Completed}
+- {channel: email, url: "http://${receiver.host}/send", address: {trait: mail}, consent: none, test_addresses: [qa]}`)
+  const events = {
+    'Product Added': { product_id: 'hat', name: 'Hat', price: 20, quantity: 2 },
+    'Order Completed': { order_id: 'A' },
+    'Order Fulfilled': { order_id: 'A' },
+    'Order Refunded': { total: 40 },
+    'Product Reviewed': { order_id: 'A' },
+  }
+  for (const [event, properties] of Object.entries(events))
+    node.run('publish', 'ann', JSON.stringify({ event, properties, userId: 'ann' }))
+  await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+
+  await page.goto(`${node.console}#/launch`)
+  await field(page, 'Channel').selectOption('email')
+  await field(page, 'Start from').selectOption('Abandoned cart')
+  await button(page, 'Send a test').click()
+  await expect(field(page, 'cart')).toHaveValue(/"quantity": [1-9]/)
+  await button(page, 'Send test').click()
+  const product = { id: expect.any(String), name: expect.any(String), price: expect.any(Number) }
+  await receiver.receives({
+    to: 'qa',
+    campaign: 'Abandoned cart',
+    cart: expect.arrayContaining([expect.objectContaining(product)]),
+  })
+  await button(page, 'Close').click()
+
+  await field(page, 'Start from').selectOption('Review request')
+  await expect(page.getByRole('region', { name: 'Template', exact: true }).locator('p.warning')).toHaveText([
+    'Order Refunded lacks the property order_id, so refunded orders get the message too.',
+    'The entity order does not list Product Reviewed among its events, so reviewed orders get the message too, and there is no goal.',
+  ])
+  await expect(page.getByTestId('schedule')).toContainText('14 days after Order Fulfilled')
+  await expect(page.getByTestId('sends')).toContainText('nothing')
+  await button(page, 'Launch').click()
+  await expect(page.getByTestId('state')).toHaveText('Running')
+  expect(node.run('get', 'entity/order')).toContain('Order *')
+})
+
 test('the sentence and the question follow the rule', () => {
   const channel = { channel: 'email', limit: { count: 2, within: '7d' } } as Channel
   const caps = [{ cap: 'all', audiences: ['shared'], max_entries: { count: 1, per: 'day' } }]

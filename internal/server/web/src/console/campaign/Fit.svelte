@@ -35,6 +35,7 @@
     {#each doubts as [role, result] (role)}
       <p class="quiet">No event for {action(role)} has arrived lately. Without {site.events[role]}, {result}.</p>
     {/each}
+    {#each template.unusable?.(site) ?? [] as sentence (sentence)}<p class="warning">{sentence}</p>{/each}
   {/if}
   <details open={lacking.length > 0}>
     <summary>Your site’s events: {fitted.join(', ') || 'none that fit'}</summary>

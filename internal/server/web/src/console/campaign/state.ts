@@ -48,7 +48,8 @@ function stateOfMessage(message: Status): State {
   const channel = `An administrator has paused the channel ${message.channel}.`
   const paused = { tone: 'slow', paused: true }
   const rule = live.row(message.audience ?? '')?.status
-  if (rule === 'paused') {
+  const pausedByRule = message.state === 'paused' && !message.paused && !message.channelPaused
+  if (rule === 'paused' || pausedByRule) {
     const meaning =
       'The rule is paused, so nobody enters. People who become due meanwhile get no message, not even later.'
     return { ...paused, label: 'Paused', meaning: message.channelPaused ? `${meaning} ${channel}` : meaning }

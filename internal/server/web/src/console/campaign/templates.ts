@@ -73,6 +73,8 @@ export interface Template {
   needs: Role[]
   /** Its other events, each with the consequence if the site does not send it. */
   uses: Partial<Record<Role, string>>
+  /** Says which of the site's events it cannot use, and what follows. */
+  unusable?: (site: Site) => string[]
   /** `address` is the channel's trait. */
   definition: (site: Site, address: string) => Mapping
 }
@@ -156,24 +158,46 @@ function welcome(site: Site, address: string): Mapping {
   return afterVisit(site, address, [{ event: site.events.signedUp, within: '1d' }], settings, greeting(site))
 }
 
+/** Returns why the events of a role do not reach their order, if they do not. */
+function missesOrder(site: Site, role: Role): string | undefined {
+  const name = site.events[role]
+  if (site.orders && !copies(site.orders, name)) return `The entity order does not list ${name} among its events`
+  const id = orderId(site) ?? 'order_id'
+  const known = id.includes('.') || site.property([id], role) // the catalog has only top-level properties
+  return known ? undefined : `${name} lacks the property ${id}`
+}
+
+const withoutOrder: [Role, string][] = [
+  ['shipped', 'it cannot start the wait'],
+  ['refunded', 'refunded orders get the message too'],
+  ['cancelled', 'cancelled orders get the message too'],
+  ['reviewed', 'reviewed orders get the message too, and there is no goal'],
+]
+
+const unusableForOrders = (site: Site): string[] =>
+  withoutOrder.flatMap(([role, result]) => {
+    const reason = site.sends(role) && missesOrder(site, role)
+    return reason ? `${reason}, so ${result}.` : []
+  })
+
 function reviewRequest(site: Site): Mapping {
   const { ordered, shipped, refunded, cancelled, reviewed } = site.events
-  const copied = (name: string) => !site.orders || copies(site.orders, name)
+  const usable = (role: Role) => !missesOrder(site, role)
   const id = orderId(site) ?? 'order_id'
-  const ships = site.chosen.shipped ?? (site.sends('shipped') && copied(shipped) && site.property([id], 'shipped'))
+  const ships = site.chosen.shipped ?? (site.sends('shipped') && usable('shipped'))
   const start = ships ? shipped : ordered
-  const stops = [refunded, cancelled].filter((name, i) => i === 0 || copied(name))
+  const stops = usable('cancelled') ? [refunded, cancelled] : [refunded]
   const sequence = [{ event: start }, { absent: stops, for: '14d' }]
   return {
     scope: 'order',
     when: {
       all: [
         { sequence, within: 'lifetime', lasts: '1d' },
-        { event: [...stops, ...[reviewed].filter(copied)], count: 0, within: '90d' },
+        { event: usable('reviewed') ? [...stops, reviewed] : stops, count: 0, within: '90d' },
       ],
     },
     max_entries: { count: 1, per: 'lifetime' },
-    goal: copied(reviewed) ? { event: reviewed, within: '14d' } : undefined,
+    goal: usable('reviewed') ? { event: reviewed, within: '14d' } : undefined,
     carry: { order: { last: id, of: ships ? [ordered, start] : ordered, within: 'lifetime' } },
   }
 }
@@ -198,7 +222,7 @@ export const templates: Template[] = [
   {
     name: 'Abandoned checkout',
     description: 'Reminds people who started the checkout and left without ordering.',
-    note: 'People who then remove a product are left to Abandoned cart.',
+    note: 'People who then remove a product are left to Abandoned cart, so launch that too.',
     needs: ['checkout', 'ordered'],
     uses: { removed: emptied },
     definition: abandonedCheckout,
@@ -228,6 +252,7 @@ export const templates: Template[] = [
       cancelled: '',
       reviewed: 'the goal counts nothing',
     },
+    unusable: unusableForOrders,
     definition: reviewRequest,
   },
   {

@@ -114,7 +114,7 @@
 {#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
 {#if status.channel}
   <Meaning messages={[status]} />
-  {#if status.problem && !status.restored}<p class="warning">{sentence(status.problem)}</p>{/if}
+  {#if status.problem && status.state !== 'paused'}<p class="warning">{sentence(status.problem)}</p>{/if}
 {:else if shown.meaning || status.problem}<p class="warning">
     {shown.meaning}
     {status.restored && status.mode === 'trigger' ? restoredAdvice : sentence(status.problem)}

@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/report/why"
 	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
@@ -43,6 +44,7 @@ type services struct {
 
 	previewer   previewer
 	doctorCache doctorCache
+	replays     why.Replays
 	erasures    erasureJobs
 	erased      erasedEvents
 	transfers   transferCheck

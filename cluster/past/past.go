@@ -332,7 +332,9 @@ type explainer struct {
 
 func (a *explainer) onTransition(t *membership.Published) {
 	if a.projecting && len(a.ahead) < membership.AheadMax {
-		a.ahead = append(a.ahead, membership.Ahead{Audience: t.Audience, Shadow: t.Shadow, Type: t.Kind.String(), At: t.Position.At, Cause: t.Cause})
+		a.ahead = append(a.ahead, membership.Ahead{
+			Audience: t.Audience, Shadow: t.Shadow, Type: t.Kind.String(), At: t.Position.At, Cause: t.Cause, Imported: t.Imported,
+		})
 	}
 }
 

@@ -51,6 +51,8 @@ type Ahead struct {
 	Type     string      `json:"type" enum:"entered,exited"`
 	At       int64       `json:"at"` // exactly, Unix milliseconds
 	Cause    Cause       `json:"cause"`
+	// Imported is set for an entry whose wait began with an imported or old event. A trigger skips it.
+	Imported bool `json:"imported,omitempty"`
 }
 
 // Would is the key's membership right after a hypothetical message.

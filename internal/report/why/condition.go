@@ -14,7 +14,8 @@ import (
 // blocked describes a condition whose result x is not the wanted one. Of a group, it describes the member that says most.
 func (f *facts) blocked(c audience.Condition, x *membership.Explained, want bool) verdict {
 	if group, ok := c.(*audience.Group); ok {
-		return f.mostTelling(group.Of, x, want != (group.Kind == audience.None))
+		hasAlternatives := len(group.Of) > 1 && want == (group.Kind == audience.Any)
+		return f.mostTelling(group.Of, x, want != (group.Kind == audience.None), hasAlternatives)
 	}
 	v := verdict{code: Condition, text: say("Does not meet the rule's condition “{}”", x.Condition)}
 	if !want {
@@ -22,9 +23,9 @@ func (f *facts) blocked(c audience.Condition, x *membership.Explained, want bool
 	}
 	switch c := c.(type) {
 	case *audience.Not:
-		return f.mostTelling(c.Inner(), x, !want)
+		return f.mostTelling(c.Inner(), x, !want, false)
 	case *audience.AtLeast:
-		return f.mostTelling(c.Of, x, want)
+		return f.mostTelling(c.Of, x, want, want && c.N < len(c.Of))
 	case *audience.Membership:
 		v.text = say("Is not in the audience {}, which the rule requires", c.Audience)
 		if want == c.NotMember {
@@ -54,9 +55,13 @@ func (f *facts) blocked(c audience.Condition, x *membership.Explained, want bool
 	return v
 }
 
-// mostTelling describes one of the members whose result is not the wanted one. Each of them is a true cause.
-func (f *facts) mostTelling(members []audience.Condition, x *membership.Explained, want bool) verdict {
+// mostTelling describes one of the members whose result is not the wanted one. Each of them is a true cause,
+// unless they are alternatives: then it describes the one that came closest, and says that there are others.
+func (f *facts) mostTelling(members []audience.Condition, x *membership.Explained, want, alternatives bool) verdict {
 	order := []Code{Cancelled, NotStarted, BeforeLaunch, Condition, TooLate, Unknown, ""}
+	if alternatives {
+		order = []Code{"", Cancelled, TooLate, BeforeLaunch, Condition, Unknown, NotStarted}
+	}
 	var found []verdict
 	for i, c := range members {
 		if x.Of[i].True != want {
@@ -66,7 +71,9 @@ func (f *facts) mostTelling(members []audience.Condition, x *membership.Explaine
 	if len(found) == 0 {
 		return verdict{code: Condition, text: say("Does not meet the rule")}
 	}
-	return slices.MinFunc(found, func(a, b verdict) int { return cmp.Compare(slices.Index(order, a.code), slices.Index(order, b.code)) })
+	v := slices.MinFunc(found, func(a, b verdict) int { return cmp.Compare(slices.Index(order, a.code), slices.Index(order, b.code)) })
+	v.oneOfSeveral = v.oneOfSeveral || alternatives
+	return v
 }
 
 func unaccepted(kind, path string, observed any) Sentence {
@@ -162,6 +169,9 @@ func (f *facts) count(c *audience.Count, x *membership.Explained, want bool, gen
 
 // aggregate describes an aggregate that is false, or else returns the general verdict.
 func (f *facts) aggregate(c *audience.Aggregate, x *membership.Explained, general verdict) verdict {
+	if n := c.Match.Names; len(n) == 2 && strings.Contains(c.Formula, fmt.Sprintf("event == %q ? -1.0", n[1])) && len(f.named(&c.Match)) == 0 {
+		return f.never(&audience.Match{Call: c.Match.Call, Names: n[:1]}) // a cart's removal would not help
+	}
 	if x.Observed == nil || fmt.Sprint(x.Observed) == "0" {
 		v, last, ok := f.uncounted(&c.Match, c.Since, c.Within)
 		if ok {

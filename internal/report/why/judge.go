@@ -28,6 +28,8 @@ type verdict struct {
 	detail string
 	// due is set in place of a code for a wait that ends without an entry. [facts.atDue] then continues the text.
 	due int64
+	// oneOfSeveral is set if the text is about a condition for which the rule accepts another.
+	oneOfSeveral bool
 }
 
 const (
@@ -112,6 +114,9 @@ func (f *facts) withoutEntry(next *membership.Ahead) verdict {
 	if v.due > 0 {
 		return f.atDue(v.due, v.text)
 	}
+	if v.oneOfSeveral {
+		v.text = say("{}; no alternative in the rule makes up for that", v.text)
+	}
 	return v
 }
 
@@ -121,7 +126,7 @@ func (f *facts) scheduled(next *membership.Ahead) verdict {
 	switch {
 	case next.Cause == membership.CauseRuleChanged:
 		return verdict{code: BeforeLaunch, text: say("The wait that ends at {} began before the launch or a change of the rule, so it brings no message", due)}
-	case next.Cause == membership.CauseImport || waitsOnOldEvent(&f.now.When):
+	case next.Imported:
 		return verdict{code: BeforeLaunch, text: say("The wait that ends at {} began with an imported or old event, so it brings no message", due)}
 	case f.State == destination.StatePaused:
 		return verdict{code: Waiting, text: say("Still waiting: the message is due at {}, but sending is paused", due)}
@@ -133,18 +138,6 @@ func (f *facts) scheduled(next *membership.Ahead) verdict {
 		return verdict{code: Waiting, text: say("Still waiting: the message is due at {}", due)}
 	}
 	return verdict{code: Waiting, text: say("Still waiting: the message is due at {}, when the address and consent are checked", due)}
-}
-
-// oldEventAge is the delay from which an event's wait triggers nothing.
-const oldEventAge = 24 * 60 * 60 * 1000
-
-// waitsOnOldEvent reports whether the wait of a sequence began with an event that was long past when it arrived.
-func waitsOnOldEvent(x *membership.Explained) bool {
-	if n := len(x.Steps); n > 1 && x.Steps[n-1].Waits {
-		ev := x.Steps[n-2].Event
-		return ev != nil && ev.At-ev.Occurred > oldEventAge
-	}
-	return slices.ContainsFunc(x.Of, func(of membership.Explained) bool { return waitsOnOldEvent(&of) })
 }
 
 // gated describes what keeps out somebody who matches the rule at present.

@@ -59,12 +59,25 @@ func (g *gatherer) person(ctx context.Context, key membership.UserKey) (*person,
 		}
 	}
 	p.Inspection = p.ids[key]
-	p.events = slices.DeleteFunc(p.events, func(ev *journal.Event) bool { return ev.At < p.since || !p.holds(ev.Key, ev.Occurred) })
+	p.events = slices.DeleteFunc(withoutRetries(p.events), func(ev *journal.Event) bool { return ev.At < p.since || !p.holds(ev.Key, ev.Occurred) })
 	slices.SortFunc(p.events, func(a, b *journal.Event) int {
 		return cmp.Or(cmp.Compare(a.Occurred, b.Occurred), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Sequence, b.Sequence))
 	})
 	g.people[key] = p
 	return p, nil
+}
+
+// withoutRetries keeps the first arrival of each message, since the log also has those that a sender has repeated.
+func withoutRetries(events []*journal.Event) []*journal.Event {
+	slices.SortStableFunc(events, func(a, b *journal.Event) int { return cmp.Compare(a.At, b.At) })
+	type message struct{ id, name string }
+	seen := make(map[message]bool)
+	return slices.DeleteFunc(events, func(ev *journal.Event) bool {
+		m := message{ev.MessageID, ev.Name}
+		repeated := seen[m]
+		seen[m] = ev.MessageID != ""
+		return repeated
+	})
 }
 
 // readEvents adds the latest events of one id, and notes how far back they are complete.

@@ -87,6 +87,7 @@ type Reader struct {
 	// Definitions returns the audiences of a revision, and Newest the last stored revision.
 	Definitions func(ctx context.Context, revision uint64) ([]audience.Versioned, error)
 	Newest      func(context.Context) (uint64, error)
+	Replays     *Replays
 }
 
 // campaign is a stored trigger of one audience.
@@ -227,9 +228,7 @@ func (g *gatherer) judge(ctx context.Context, c *campaign, p *person) (verdict, 
 	f := &facts{campaign: c, person: p, rule: find(definitions, c.Audience), now: now, launched: launched.UnixMilli()}
 	f.entries = slices.DeleteFunc(entries, func(d destination.Delivery) bool { return d.Key != p.Key && !p.holds(d.Key, d.At.UnixMilli()) })
 	f.explainAt = func(at int64) *membership.Explanation {
-		// Without a replay, the sentence says that the cause is not known.
-		x, _ := g.Explain(ctx, past.Question{Key: p.Key, Audience: c.Audience, At: at})
-		return x
+		return g.replay(ctx, p.Inspection, now, at)
 	}
 	return f.judge(), nil
 }

@@ -1,6 +1,8 @@
 package why
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/journal"
+	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
@@ -30,6 +33,7 @@ const (
 	checkout = "when: {all: [{event: Checkout, since: Ordered, within: 3h}, " + afterVisit + "]}, hold_for: 30m"
 	browsing = "when: {all: [{event: Viewed, count: 2, within: 1d}, {event: [Added, Ordered], count: 0, within: 7d}, " + afterVisit + "]}, hold_for: 2h"
 	cart     = `when: {all: [{sum: {formula: 'event == "Removed" ? -1.0 : 1.0'}, of: [Added, Removed], per: id, since: Ordered, within: 1d, gt: 0}, ` + afterVisit + "]}, hold_for: 1h"
+	either   = "when: {any: [{event: Viewed, within: 1h}, {sequence: [{event: Checkout}, {absent: Ordered, for: 15m}], lasts: 1h}]}"
 	review   = "when: {all: [{sequence: [{event: Shipped}, {absent: Refunded, for: 1h}], within: lifetime, lasts: 1d}, {none: [{event: Refunded, within: 90d}]}]}"
 
 	email = `09:00 traits {"email":"ann@example.com"}; `
@@ -54,7 +58,7 @@ func play(t *testing.T, rule, story string, until int64) *facts {
 	run := dryrun.New(set.HoldingOut("a"), session.Config{}, func(p *membership.Published) {
 		switch at := time.UnixMilli(p.Position.At); {
 		case p.Position.At > until:
-			ahead = append(ahead, membership.Ahead{Audience: p.Audience, Type: p.Kind.String(), At: p.Position.At, Cause: p.Cause})
+			ahead = append(ahead, membership.Ahead{Audience: p.Audience, Type: p.Kind.String(), At: p.Position.At, Cause: p.Cause, Imported: p.Imported})
 		case p.Kind == membership.Entered:
 			f.entries = append([]destination.Delivery{{Key: "ann", At: at, SettledAt: at, Outcome: destination.OutcomeDelivered}}, f.entries...)
 		}
@@ -67,6 +71,10 @@ func play(t *testing.T, rule, story string, until int64) *facts {
 		}
 		ev.Occurred = ev.At
 		ev.Body = fmt.Appendf(nil, `{"userId":"ann","event":%q,"properties":%s}`, words[1], words[2])
+		if words[1] == "Old" { // it arrives two days late
+			ev.Occurred -= 48 * time.Hour.Milliseconds()
+			ev.Body = fmt.Appendf(nil, `{"userId":"ann","event":"Old","timestamp":%q}`, membership.FormatTime(ev.Occurred))
+		}
 		m := dryrun.Message{Kind: rules.EventInput, At: ev.At, Seq: ev.Sequence, Body: ev.Body}
 		if words[1] == "traits" {
 			m.Kind, m.Body = rules.TraitsInput, fmt.Appendf(nil, `{"userId":"ann","traits":%s}`, words[2])
@@ -130,11 +138,17 @@ func TestSentenceFollowsTheLatestActivity(t *testing.T) {
 		{browsing, email + "10:00 Viewed; 10:01 Viewed; 10:02 Added", "11:00", "cancelled: The Added at 10:02 rules out the message."},
 		{cart, email + `10:00 Added {"id":1}; 10:03 Removed {"id":1}`, "11:00", "cancelled: Removed at 10:03 left nothing that the rule counts."},
 		{cart, email + `10:00 Added {"id":1}; 10:12 Ordered`, "11:00", "cancelled: Ordered at 10:12, before the message was due."},
-		{cart, email + "10:00 Viewed", "11:00", "not_started: No Added or Removed is recorded, and the rule needs one."},
+		{cart, email + "10:00 Viewed", "11:00", "not_started: No Added is recorded, and the rule needs one."},
 		{review, "10:00 Shipped; 10:30 Refunded", "12:00", "cancelled: Refunded at 10:30, before the message was due."},
 		{review, "09:30 Refunded; 10:00 Shipped", "10:30", "cancelled: The Refunded at 09:30 rules out the message."},
 		{"when: {sum: price, of: Added, gte: 100}", `10:00 Added {"price":40}`, "10:05", "condition: The price of Added comes to 40, which the rule does not accept."},
 		{"when: {event: Viewed, count: 2}", "10:00 Viewed", "12:00", "too_late: Viewed at 10:00 counted only during that visit."},
+
+		{"when: {event: Old, within: 7d}, hold_for: 1h", "10:00 Old", "10:05", "before_launch: The wait that ends at 11:00 began with an imported or old event, so it brings no message."},
+		{"when: {sequence: [{event: Old}, {absent: Ordered, for: 49h}], within: lifetime, lasts: 1h}", "10:00 Old", "10:05", "waiting: Still waiting: the message is due at 11:00" + checked},
+		{either, "10:00 Added", "10:05", "not_started: No Viewed is recorded, and the rule needs one; no alternative in the rule makes up for that."},
+		{either, "10:00 Checkout; 10:12 Ordered", "10:20", "cancelled: Ordered at 10:12, before the message was due; no alternative in the rule makes up for that."},
+		{either + holdout, "10:00 Checkout", "10:05", "held_out: Checkout at 10:00, but will be held out for comparison at 10:15, and gets no message."},
 	} {
 		if got := sentence(play(t, c.rule, c.story, clock(c.now).UnixMilli())); got != c.want {
 			t.Errorf("%s\nafter %s, at %s:\n got %s\nwant %s", c.rule, c.story, c.now, got, c.want)
@@ -215,6 +229,58 @@ func TestSharedDeviceCountsOnlyForItsHolder(t *testing.T) {
 	for at, want := range map[int64]bool{50: false, 150: true, 250: false} {
 		if got := ann.holds("device", at); got != want {
 			t.Errorf("the device's activity at %d is ann's: got %t, want %t", at, got, want)
+		}
+	}
+}
+
+func TestRepeatedMessageIsNoNewAttempt(t *testing.T) {
+	t.Parallel()
+	f := play(t, reminder, "10:00 Checkout; 10:01 Viewed; 10:02 Viewed", clock("18:00").UnixMilli())
+	f.events[0].MessageID = "m1"
+	retry := *f.events[0]
+	retry.At = clock("14:00").UnixMilli()
+	f.events = withoutRetries(append([]*journal.Event{&retry}, f.events...))
+	const want = "sent: Sent at 10:15."
+	if got := sentence(f); got != want || len(f.events) != 3 {
+		t.Errorf("got %q from %d events, want %q from 3", got, len(f.events), want)
+	}
+}
+
+func TestRepeatedRequestReplaysOnlyAfterAChange(t *testing.T) {
+	t.Parallel()
+	const due = 500
+	replays := 0
+	r := &Reader{Replays: new(Replays), Explain: func(_ context.Context, q past.Question) (*membership.Explanation, error) {
+		replays++
+		if q.Key != "ann" || q.Audience != "a" || q.At != due {
+			return nil, errors.New("no response")
+		}
+		return &membership.Explanation{Member: true}, nil
+	}}
+	for _, c := range []struct {
+		name     string
+		state    session.View
+		erased   int64
+		revision uint64
+		want     int
+	}{
+		{"the first request", session.View{Key: "ann", Seq: 1, LastMessage: 100}, 0, 1, 1},
+		{"a message during the wait", session.View{Key: "ann", Seq: 2, LastMessage: 200}, 0, 1, 1},
+		{"a message after the wait", session.View{Key: "ann", Seq: 3, LastMessage: 600}, 0, 1, 1},
+		{"another one after the wait", session.View{Key: "ann", Seq: 4, LastMessage: 700}, 0, 1, 0},
+		{"an edit", session.View{Key: "ann", Seq: 4, LastMessage: 700}, 0, 2, 1},
+		{"an erasure", session.View{Key: "ann", Seq: 6, LastMessage: 900}, 800, 2, 1},
+		{"a replay that fails", session.View{Key: "bob", Seq: 1, LastMessage: 100}, 0, 1, 1},
+	} {
+		replays = 0
+		for range 3 {
+			x := r.replay(t.Context(), &actors.Inspection{View: c.state, Erased: c.erased}, &membership.Explanation{Audience: "a", Revision: c.revision}, due)
+			if got, want := x != nil && x.Member, c.state.Key == "ann"; got != want {
+				t.Errorf("%s: a member: got %t, want %t", c.name, got, want)
+			}
+		}
+		if replays != c.want {
+			t.Errorf("%s: got %d replays for three requests, want %d", c.name, replays, c.want)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func TestEntitysValuesAndTheRecipientsAttributes(t *testing.T) {
 
 func TestRecordedEventsGiveTypesAndNoValues(t *testing.T) {
 	t.Parallel()
-	ordered := named(t, "track", "Ordered", `{"order_id": 7, "total": "31.40", "currency": "CHF", "gift": false, "due": "1999-01-02",
+	ordered := named(t, "track", "Ordered", `{"order_id": 7, "customer": 7, "total": "31.40", "currency": "CHF", "gift": false, "due": "1999-01-02",
 		"lines": [{"sku": "private", "note": "private"}], "by": {"private@example.org": 1, "contact": "private@example.org"}}`)
 	values := invent(t, "carry: {order: {last: {formula: properties}, of: Ordered}, level: {trait: level}}", nil,
 		ordered, named(t, "identify", "", `{"level": 7}`))
@@ -100,7 +100,7 @@ func TestRecordedEventsGiveTypesAndNoValues(t *testing.T) {
 	order["level"] = values.Data["level"]
 	for field, want := range map[string]string{
 		"order_id": `999000001`, "total": `"49.5"`, "currency": `"CHF"`, "gift": `true`, "level": `1`, "by": `{"contact":"alex@example.com"}`,
-		"lines": `[{"note":"Example note","sku":"TEST-1001"},{"note":"Another note","sku":"TEST-1002"}]`,
+		"customer": `999000001`, "lines": `[{"note":"Example note","sku":"TEST-1001"},{"note":"Another note","sku":"TEST-1002"}]`,
 	} {
 		if got := string(order[field]); got != want {
 			t.Errorf("%s: got %s, want %s", field, got, want)

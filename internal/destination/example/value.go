@@ -159,7 +159,7 @@ func (in inventor) missing(name string, last, numeric bool) any {
 func (in inventor) number(w words, like float64) float64 {
 	whole := like == math.Trunc(like)
 	switch {
-	case w.isID():
+	case w.isID(), w.end("account buyer contact customer member order owner user"):
 	case w.end("cents"):
 		return pick(in, 4950.0, 1825)
 	case w.isAmount() && whole && like >= 1000: // perhaps in cents, or in a small unit

@@ -3487,6 +3487,8 @@ components:
           type: string
         cause:
           type: string
+        imported:
+          type: boolean
         shadow:
           type: boolean
         type:

@@ -3482,6 +3482,7 @@ export interface components {
             at: number;
             audience: string;
             cause: string;
+            imported?: boolean;
             shadow?: boolean;
             /** @enum {string} */
             type: "entered" | "exited";

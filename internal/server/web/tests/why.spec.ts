@@ -110,6 +110,21 @@ test('a marketer reads why a message was not sent, and edits a wait without warn
     await page.getByRole('button', { name: 'Discard' }).click()
   })
 
+  await test.step('the limit of a sum is stated, except for a cart', async () => {
+    node.apply(`audience: sums
+when:
+  all:
+    - sum: {formula: '(event == "Removed" ? -1.0 : 1.0)'}
+      of: [Added, Removed]
+      within: 1d
+      gt: 0
+    - {sum: bytes, of: Uploaded, within: 7d, gt: 0}`)
+    await page.goto(node.console + '#/edit/sums')
+    const definition = page.getByRole('region', { name: 'Definition' })
+    await expect(definition).toContainText('over 7d is exact up to')
+    await expect(definition).not.toContainText('over 1d is exact up to')
+  })
+
   await test.step('a purged log leaves the outcome, and says what is not known', async () => {
     await age(node, async () => {
       await node.program.stop()

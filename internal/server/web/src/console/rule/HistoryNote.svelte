@@ -19,7 +19,8 @@
   const words = $derived.by(() => {
     if (finding.gap) return gapInWords(finding.gap)
     if (finding.discards) return 'This discards past events that were imported. An engineer can load them again.'
-    return 'This change can discard older events that were counted so far.'
+    const final = finding.message.includes('undoing it does not') ? ' Undoing it does not bring them back.' : ''
+    return `This change can discard older events that were counted so far.${final}`
   })
 </script>
 

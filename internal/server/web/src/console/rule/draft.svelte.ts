@@ -1,7 +1,7 @@
 import type { QueryRequest, Schemas } from '../api'
 import { ask, question, Refusal, send } from '../ask'
 import type { Stored } from '../drafts'
-import { inWords, pathOf } from './findings'
+import { inWords, isCartLimit, pathOf } from './findings'
 import { scopeOf } from './settings'
 import { type Path, plain, read } from './text'
 
@@ -123,7 +123,7 @@ export class Draft {
     try {
       const checked = await send<Checked>('console/check', text, signal)
       signal.throwIfAborted()
-      this.checked = { ...checked, findings: checked.findings.filter(inWords).map((f) => ({ ...f, path: pathOf(text, f) })) }
+      this.checked = { ...checked, findings: checked.findings.filter(inWords).map((f) => ({ ...f, path: pathOf(text, f) })).filter((f) => !isCartLimit(text, f)) }
       this.#preview = this.past = undefined
       if (this.changed && checked.changes && (this.kind === 'audience' || checked.findings.some((f) => f.history))) await parts({ definitions: text }, signal, (forecast) => signal.aborted || (this.#preview = { text, version, forecast }))
       this.trouble = ''

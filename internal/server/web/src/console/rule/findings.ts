@@ -2,13 +2,13 @@
 
 import { isMap, isNode, isScalar, isSeq } from 'yaml'
 import { sentence } from '../words'
+import { cartEventsOf, isCartContents } from './cart'
 import type { Finding } from './draft.svelte'
-import { type Path, read } from './text'
+import { isMapping, type Path, plain, read } from './text'
 
 /** The node's findings name YAML keys. These replacements name the console's controls, in this order. */
 const rewordings: [RegExp, string][] = [
   [/^carried data is stored.*/s, ''],
-  [/^the \w+ over [12]?\dd is exact up to.*/s, ''], // few people come near that within weeks
   [/^(audience|attribute|entity|cap) "[^"]*" (?=has|is|can|reads|uses)/, 'this $1 '],
   [/^without within.* the (\S+), which ends (\S+).*/s, 'this resets $2 after the $1’s last event\nset a time window'],
   [/^hold_for is (\S+), .* at most (\S+):.*/s, 'this matches for only $2\nset a time window longer than the $1 delay'],
@@ -53,6 +53,14 @@ export function pathOf(text: string, { line, column = 1 }: Finding): Path {
     return pair && isScalar(pair.key) ? [String(pair.key.value), ...descend(pair.value)] : []
   }
   return descend(read(text).contents)
+}
+
+/** Reports whether a finding only states how many events a template's cart can count, which no shopper comes near. */
+export function isCartLimit(text: string, { message, path = [] }: Finding): boolean {
+  if (!/^the sum over \S+ is exact up to/.test(message)) return false
+  const doc = read(text)
+  const enclosing = path.map((_, i) => plain(doc, path.slice(0, i + 1)))
+  return enclosing.some((value) => isMapping(value) && (!!cartEventsOf(value) || isCartContents(value)))
 }
 
 /** Returns the longest of some paths that leads to a finding's. */

@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control/history"
@@ -321,10 +322,7 @@ func (b *Batch) decode(line []byte) (*rules.Event, []byte, error) {
 }
 
 func (b *Batch) addMerges(ev *rules.Event, ingested int64) (signsIn bool, err error) {
-	if ev.Call != audience.Identify && ev.Call != audience.Alias {
-		return false, nil
-	}
-	others, _ := ev.Others() // an unusable id assigns nothing
+	others, _ := session.Config{}.SignsIn(ev) // an unusable id assigns nothing
 	others = slices.DeleteFunc(others, func(key membership.UserKey) bool { return sharedid.Is(string(key)) })
 	for _, key := range others {
 		if err := b.anonymous.add(&record{key: string(key), at: ev.Timestamp, user: ev.UserID, ingested: ingested}); err != nil {

@@ -240,6 +240,27 @@ func TestLedgerFollowsEdits(t *testing.T) {
 	}
 }
 
+// TestCallWithRepeatedIDAssignsImportedHistory uses the form in which the gateway stores Snowplow's sign-ins.
+func TestCallWithRepeatedIDAssignsImportedHistory(t *testing.T) {
+	t.Parallel()
+	bothIDs := func(user string, at int64, total int, ids string) string {
+		return "{" + ids + "," + order("userId", user, at, total)[1:]
+	}
+	lines := []string{
+		order("anonymousId", "a", cutoff-9*day, 1),
+		bothIDs("u", cutoff-8*day, 20, `"anonymousId":"a","previousId":"a"`),
+		order("anonymousId", "a", cutoff-7*day, 300),
+		bothIDs("v", cutoff-6*day, 4000, `"anonymousId":"a"`),
+	}
+	o := newOffline(t, compile(t, 1, spent))
+	for range 2 {
+		o.load(cutoff+day, lines)
+		for key, want := range map[membership.UserKey]float64{"u": 21, "a": 300, "v": 4000} {
+			o.expect(key, "spent", want)
+		}
+	}
+}
+
 func TestSignedInAndRenamedIDs(t *testing.T) {
 	t.Parallel()
 	o := newOffline(t, compile(t, 1, spent+"audience: midway\nwhen: {attribute: spent, between: [1, 999]}\n---\naudience: vip\nwhen: {attribute: spent, gte: 1000}"))

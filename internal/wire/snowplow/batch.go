@@ -24,6 +24,10 @@ const (
 // of the event's context.
 const copiesMax = 16 << 20
 
+// eventMax bounds the bytes of one event, which takes many times as much memory once it is decoded. It is larger
+// than a call's limit, because an action may become one call for each product.
+const eventMax = 256 << 10
+
 // ErrNotBatch is returned for a body that is not a tracker's.
 var ErrNotBatch = errors.New(`the request body is not a JSON object with a "data" array of Snowplow events`)
 
@@ -60,7 +64,6 @@ func Translate(body []byte, keepPings bool) (*Batch, error) {
 		return nil, ErrNotBatch
 	}
 	events := json.NewDecoder(bytes.NewReader(envelope.Data))
-	events.UseNumber()
 	if first, err := events.Token(); err != nil || first != json.Delim('[') {
 		return nil, ErrNotBatch
 	}
@@ -69,24 +72,47 @@ func Translate(body []byte, keepPings bool) (*Batch, error) {
 		if index == sdkevent.BatchMax {
 			return nil, sdkevent.ErrTooMany
 		}
-		var value any
-		if events.Decode(&value) != nil {
+		var text json.RawMessage
+		if events.Decode(&text) != nil {
 			return nil, ErrNotBatch
 		}
-		fields, _ := value.(object)
-		e := &event{fields: fields}
-		if why := b.add(index, e, keepPings); why != nil {
+		e, why := readEvent(text)
+		if why == nil {
+			why = b.add(index, e, keepPings)
+		}
+		if why != nil {
 			b.Calls = append(b.Calls, Call{Event: index, JSON: encode(e.rejected(why)), Invalid: why})
 		}
 	}
 	return b, nil
 }
 
+// readEvent decodes an event from valid JSON. Beside a rejection, it returns the ids that it could read.
+func readEvent(text []byte) (*event, *membership.Rejection) {
+	if len(text) > eventMax {
+		var ids struct{ UID, DUID, EID string }
+		_ = json.Unmarshal(text, &ids) // an id of another type stays empty
+		e := &event{fields: object{"uid": ids.UID, "duid": ids.DUID, "eid": ids.EID}}
+		return e, &membership.Rejection{Reason: membership.ReasonTooLarge, Detail: fmt.Sprintf("%d bytes, at most %d", len(text), eventMax)}
+	}
+	e := new(event)
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	if decoder.Decode(&e.fields) != nil || e.fields == nil {
+		return e, invalid("the event is not a JSON object")
+	}
+	// If one of these counted as missing, the event would have the wrong user, time or products.
+	for _, field := range [...]string{"uid", "duid", "dtm", "ttm", "co", "cx"} {
+		switch e.fields[field].(type) {
+		case bool, object, []any:
+			return e, invalid("%s is not text", field)
+		}
+	}
+	return e, nil
+}
+
 // add translates or drops one event, or returns why it can do neither.
 func (b *Batch) add(index int, e *event, keepPings bool) *membership.Rejection {
-	if e.fields == nil {
-		return invalid("the event is not a JSON object")
-	}
 	if e.text("e") == "pp" && !keepPings {
 		b.Dropped = append(b.Dropped, Drop{index, ReasonPing, "page pings are stored only if the URL ends in ?pings=true"})
 		return nil

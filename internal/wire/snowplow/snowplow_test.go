@@ -175,6 +175,10 @@ func TestInvalidEventHasAReasonAndSparesItsBatch(t *testing.T) {
 		"cx is not a JSON":      `"e": "pv", "cx": "AAAA"`,
 		`co has no "data"`:      `"e": "pv", "co": "{}"`,
 		"co has the schema":     `"e": "pv", ` + entities("7"),
+		"co is not text":        `"e": "pv", "co": {"data": []}`,
+		"duid is not text":      `"e": "pv", "duid": ["d"]`,
+		"dtm is not text":       `"e": "pv", "dtm": true`,
+		"at most 262144":        `"e": "pv", "other": "` + strings.Repeat("x", eventMax) + `"`,
 		"nested too deeply":     `"e": "pv", ` + entities(deep),
 		"would add over 16 MiB": action("add_to_cart", many...),
 	} {

@@ -33,7 +33,8 @@ func (g *Gateway) addEvents() {
 type protocol struct {
 	kind     string // the call type that the route implies, if any
 	parse    func(r *http.Request, body []byte) (*upload, error)
-	tooLarge int // the status at which the clients give up an oversized request
+	tooLarge int  // the status at which the clients give up an oversized request
+	backlogs bool // after an outage, a server sends all its buffered events in one request
 }
 
 // upload holds the calls of a request.
@@ -64,7 +65,7 @@ func (g *Gateway) events(p protocol) http.HandlerFunc {
 		r = r.WithContext(ctx)
 		// This fails only without a connection, and then the body is already available.
 		_ = http.NewResponseController(w).SetReadDeadline(received.Add(requestTimeout - time.Second))
-		body, free, err := g.bodies.read(r)
+		body, free, err := g.bodies.read(r, g.bodyLimit(r, p))
 		defer free()
 		var batch *upload
 		if err == nil {
@@ -101,6 +102,18 @@ func (g *Gateway) events(p protocol) http.HandlerFunc {
 		reportOf(w).Events = in.outcomes
 		writeJSON(w, http.StatusOK, in.response)
 	}
+}
+
+// bodyLimit returns the size limit of a request's body. A key that cannot be checked at the moment may be a
+// server's, whose request must then get a status that it retries.
+func (g *Gateway) bodyLimit(r *http.Request, p protocol) int {
+	if !p.backlogs || r.ContentLength <= bodyMax {
+		return bodyMax
+	}
+	if key, err := g.cfg.Keys.Check(r.Context(), sentKey(r)); key.Public || errors.Is(err, ErrKey) {
+		return bodyMax
+	}
+	return backlogMax
 }
 
 func (g *Gateway) refuseBody(w http.ResponseWriter, r *http.Request, err error, tooLarge int) {

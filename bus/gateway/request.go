@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -18,6 +19,8 @@ const (
 	// bodyMax bounds a decompressed request body, in bytes: the largest SDK batch of 4 MiB, plus its
 	// envelope.
 	bodyMax = 4<<20 + 64<<10
+	// backlogMax replaces bodyMax for a server that cannot split its backlog.
+	backlogMax = 16 << 20
 	// drainMax is how much of an oversized body is read and discarded. A client that is disconnected while
 	// sending never sees the response, and retries.
 	drainMax = 16 << 20
@@ -30,7 +33,7 @@ const (
 )
 
 var (
-	errTooLarge = errors.New("the request body is too large: the limit is 4 MiB after decompression")
+	errTooLarge = errors.New("the request body is too large")
 	errBusy     = errors.New("the gateway is at its limit of 256 MiB of request bodies: retry later")
 	errCut      = errors.New("the request body is cut off or is invalid gzip")
 	errSlow     = errors.New("the request body did not arrive within the limit of 8 seconds")
@@ -49,8 +52,8 @@ func (m *bodyBudget) reserve(n int64) bool {
 }
 
 // read reads a request's whole body, and decompresses it if it is gzip, regardless of the headers. The caller
-// must always call free, which returns the memory. The error is one of those above.
-func (m *bodyBudget) read(r *http.Request) (body []byte, free func(), err error) {
+// must always call free, which returns the memory. The error matches one of those above.
+func (m *bodyBudget) read(r *http.Request, limit int) (body []byte, free func(), err error) {
 	var taken int64
 	free = func() { m.used.Add(-taken) }
 	source, done, err := decompressed(r.Body)
@@ -69,9 +72,9 @@ func (m *bodyBudget) read(r *http.Request) (body []byte, free func(), err error)
 		}
 		var n int
 		n, err = source.Read(body[len(body):cap(body)])
-		if body = body[:len(body)+n]; len(body) > bodyMax {
+		if body = body[:len(body)+n]; len(body) > limit {
 			_, _ = io.CopyN(io.Discard, r.Body, drainMax) // best effort
-			return nil, free, errTooLarge
+			return nil, free, fmt.Errorf("%w: the limit is %d MiB after decompression", errTooLarge, limit>>20)
 		}
 	}
 	switch {

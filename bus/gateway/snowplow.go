@@ -14,7 +14,7 @@ import (
 // newer meanwhile. So a request that can never succeed must not get 404 or 413.
 
 func (g *Gateway) addSnowplow() {
-	receive := g.events(protocol{parse: parseSnowplow, tooLarge: http.StatusUnprocessableEntity})
+	receive := g.events(protocol{parse: parseSnowplow, tooLarge: http.StatusUnprocessableEntity, backlogs: true})
 	g.routes.HandleFunc("POST "+snowplow.Path, func(w http.ResponseWriter, r *http.Request) {
 		// A tracker has no setting for a key, so the key ends the collector's URL. Headers still take precedence.
 		if query := r.URL.Query(); !query.Has("writeKey") {

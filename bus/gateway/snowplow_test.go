@@ -33,7 +33,9 @@ func TestSnowplowStatuses(t *testing.T) {
 	g := newGateway(t, gateway.Config{Log: &store{}, Keys: oneKey(key), Logger: logger})
 	down := newGateway(t, gateway.Config{Log: &store{err: context.DeadlineExceeded}, Keys: oneKey(key), Logger: logger})
 	shop := newGateway(t, gateway.Config{Log: &store{}, Keys: fixedKey{Origins: []string{"https://other.example"}}})
+	page := newGateway(t, gateway.Config{Log: &store{}, Keys: fixedKey{Public: true}})
 	valid, path := trackerBatch(pageView), "/"+key+snowplow.Path
+	backlog := valid + strings.Repeat(" ", 5<<20)
 	for _, c := range []struct {
 		name, path, body, header string
 		to                       http.Handler
@@ -49,7 +51,10 @@ func TestSnowplowStatuses(t *testing.T) {
 		{"no batch", path, pageView, "", g, http.StatusBadRequest},
 		{"the path of GET requests", "/any/i", "", "", g, http.StatusBadRequest},
 		{"a path of the site's own", "/" + key + "/com.example/track", valid, "", g, http.StatusBadRequest},
-		{"too large", path, valid + strings.Repeat(" ", 5<<20), "", g, http.StatusUnprocessableEntity},
+		{"a server's backlog", path, backlog, "", g, http.StatusOK},
+		{"a backlog whose key cannot be checked", "/unknown" + snowplow.Path, backlog, "", g, http.StatusServiceUnavailable},
+		{"too large for a public key", path, backlog, "", page, http.StatusUnprocessableEntity},
+		{"too large for a server key", path, valid + strings.Repeat(" ", 16<<20), "", g, http.StatusUnprocessableEntity},
 		{"a key that cannot be checked", "/unknown" + snowplow.Path, valid, "", g, http.StatusServiceUnavailable},
 		{"a log that is away", path, valid, "", down, http.StatusServiceUnavailable},
 	} {

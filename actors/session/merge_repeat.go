@@ -118,7 +118,14 @@ func (st *step) releaseFor(eventTime int64) {
 		st.release()
 		return
 	}
-	st.await(linkRef{user.key, eventTime})
+	ref := linkRef{user.key, eventTime}
+	if w := st.s.wait; w != nil && slices.Contains(w.awaited, ref) {
+		// The message merges that user into this key. A response to the release would pass for the one to
+		// the link, and end the wait before the user's history arrives.
+		st.release()
+		return
+	}
+	st.await(ref)
 	st.sendRelease(eventTime)
 }
 

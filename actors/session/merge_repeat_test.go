@@ -117,6 +117,16 @@ func TestCallWithRepeatedIDMergesWithoutLinkCalls(t *testing.T) {
 	}
 }
 
+// TestReleaseDoesNotEndTheWaitForHistory has an id merge the user who has a standing link to it.
+func TestReleaseDoesNotEndTheWaitForHistory(t *testing.T) {
+	t.Parallel()
+	const browsing = "audience: browsing\nwhen: {all: [{event: Looked}, {not: {event: Order, within: lifetime}}]}\n"
+	p := newLinkingUsers(t, compileYAML(t, 1, buyerYAML+"---\n"+browsing), "u", "a")
+	p.settle(p.event("u", `{"event":"Order","userId":"u","anonymousId":"a"}`))
+	got := p.settle(p.event("a", `{"event":"Looked","userId":"a","anonymousId":"u"}`))
+	demandTransitions(t, got, "u exited buyer by merge", "a entered buyer by merge")
+}
+
 // TestAnyDataEndsStandingLink checks that the user's next call links again after each kind of message.
 func TestAnyDataEndsStandingLink(t *testing.T) {
 	t.Parallel()

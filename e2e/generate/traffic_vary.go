@@ -19,7 +19,7 @@ func (s *Source) Placeholders() []string {
 }
 
 // Vary returns a JSON message with placeholder or shared ids, nested traits in both spellings, a
-// public origin, a dedupId or context.active added by chance. Other messages stay as they are.
+// public origin, a dedupId, a sign-in or context.active added by chance. Other messages stay as they are.
 func (s *Source) Vary(payload []byte) []byte {
 	var doc map[string]any
 	d := json.NewDecoder(bytes.NewReader(payload))
@@ -38,8 +38,9 @@ func (s *Source) Vary(payload []byte) []byte {
 			delete(doc, "timestamp")
 		}
 	}
-	if id, isText := doc["previousId"].(string); isText && doc["anonymousId"] == id && doc["type"] != "alias" {
-		delete(doc, "previousId") // it would make a standing link, whose waits the auditor does not model
+	if doc["userId"] != nil && doc["anonymousId"] != nil && doc["event"] != nil && s.chance(50) {
+		doc["previousId"] = doc["anonymousId"] // as the gateway stores a Snowplow event
+		delete(doc, "timestamp")
 	}
 	if traits, ok := doc["traits"].(map[string]any); ok {
 		tier := pick[any](s, "gold", "gold", "free", nil)

@@ -246,6 +246,23 @@ test('templates fit a declared entity, and a test shows a cart', async ({ page }
   expect(node.run('get', 'entity/order')).toContain('Order *')
 })
 
+test('a review request asks which property is the ID of an order', async ({ page }) => {
+  await using receiver = await startReceiver()
+  await using node = await new Node().start('--destination-allow-private', receiver.host)
+  node.apply(`{channel: email, url: "http://${receiver.host}/send", address: {trait: mail}, consent: none}`)
+  node.run('publish', 'ann', JSON.stringify({ event: 'order_placed', properties: { ref: 'A' }, userId: 'ann' }))
+  await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+  await page.goto(`${node.console}#/launch`)
+  await field(page, 'Channel').selectOption('email')
+  await field(page, 'Start from').selectOption('Review request')
+  await expect(page.getByText('Choose below which property of order_placed')).toBeVisible()
+  await field(page, 'Order ID').selectOption('ref')
+  await expect(page.locator('p.warning, p.failure')).toHaveText([])
+  await button(page, 'Launch').click()
+  await expect(page.getByTestId('state')).toHaveText('Running')
+  expect(node.run('get', 'entity/order')).toContain('id: ref')
+})
+
 test('the sentence and the question follow the rule', () => {
   const channel = { channel: 'email', limit: { count: 2, within: '7d' } } as Channel
   const caps = [{ cap: 'all', audiences: ['shared'], max_entries: { count: 1, per: 'day' } }]

@@ -36,8 +36,8 @@ test('a test has examples of the site’s shapes, and the traits that the menu o
 
   async function addField(number: number, name: string) {
     await button(page, 'Add field').click()
-    await field(page, `Field ${number} name`).fill(`properties.${name}`)
     await field(page, `Field ${number} source`).selectOption(`Recipient: ${name}`)
+    await expect(field(page, `Field ${number} name`)).toHaveValue(`properties.${name}`)
   }
   async function send() {
     await button(page, 'Send test').click()
@@ -65,6 +65,7 @@ test('a test has examples of the site’s shapes, and the traits that the menu o
     })
     await button(page, 'Launch').click()
     await expect(page.getByTestId('state')).toHaveText('Running')
+    await expect(page.getByRole('region', { name: 'Message' })).toContainText('Recipient: last_name')
   })
 
   await test.step('in an edit, with changed examples', async () => {

@@ -1,7 +1,7 @@
 <script lang="ts">
   import SelectField from '../manage/SelectField.svelte'
   import { listed } from '../rule/sentence'
-  import { missing, type Role, roles, type Site, type Template } from './templates'
+  import { firstNames, missing, orderId, type Role, roles, type Site, type Template } from './templates'
 
   /** Describes a template, and lets the user say which of the site's events it reads. */
   let { template, site, refit }: { template: Template; site: Site; refit: (site: Site) => void } = $props()
@@ -11,6 +11,11 @@
   const fitted = $derived(all.filter((role) => site.sends(role)).map((role) => site.events[role]))
   const lacking = $derived(missing(template, site))
   const doubts = $derived(uses.filter(([role, result]) => result && !site.sends(role) && !site.chosen[role]))
+  const definition = $derived(template.definition(site, ''))
+  const guessesName = $derived(Object.hasOwn(definition.carry ?? {}, 'first_name') && !site.trait(firstNames))
+  const declaresOrders = $derived(!site.orders && definition.scope === 'order')
+  const orderIds = $derived(new Set([orderId(site) ?? [], site.propertiesOf('ordered')].flat()))
+  const lacksOrderId = $derived(declaresOrders && !orderId(site))
   const action = (role: Role) => roles[role][1].toLowerCase()
   const misfit = $derived.by(() => {
     const starts = !lacking.includes(template.needs[0]!)
@@ -19,6 +24,12 @@
       `Without it, ${starts ? 'people who have ordered get the message too' : 'nobody gets the message'}.`,
       'Choose the event below, or ask an engineer to send it.',
     ].join(' ')
+  })
+
+  // It stays open after a choice, because the user may have further ones to make.
+  let open = $state(false)
+  $effect(() => {
+    if (lacking.length || lacksOrderId) open = true
   })
 
   function options(role: Role): [string, string][] {
@@ -31,13 +42,23 @@
   <p>{template.description} {template.note}</p>
   {#if lacking.length}
     <p class="warning">{misfit}</p>
+  {:else if lacksOrderId}
+    <p class="warning">
+      Choose below which property of {site.events.ordered} is the order’s ID. Without it, nobody gets the message.
+    </p>
   {:else}
     {#each doubts as [role, result] (role)}
       <p class="quiet">No event for {action(role)} has arrived lately. Without {site.events[role]}, {result}.</p>
     {/each}
+    {#if guessesName}
+      <p class="quiet">
+        No trait first_name has arrived lately. If yours has another name, change it in the rule. Without it, the
+        message has no name.
+      </p>
+    {/if}
     {#each template.unusable?.(site) ?? [] as sentence (sentence)}<p class="warning">{sentence}</p>{/each}
   {/if}
-  <details open={lacking.length > 0}>
+  <details bind:open>
     <summary>Your site’s events: {fitted.join(', ') || 'none that fit'}</summary>
     <div class="fields">
       {#each all as role (role)}
@@ -47,8 +68,16 @@
           options={options(role)}
         />
       {/each}
+      {#if declaresOrders}
+        <SelectField
+          label="Order ID"
+          bind:value={() => orderId(site) ?? '', (property) => refit(site.withOrderId(property))}
+          options={[...orderIds].map((property) => [property, property])}
+          required
+        />
+      {/if}
     </div>
-    <p class="quiet">Choosing another event resets your changes to the rule.</p>
+    <p class="quiet">Another choice resets your changes to the rule.</p>
   </details>
 </section>
 

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { listChannels } from '../destinations/channel'
+  import { listChannels, listChannelStatuses } from '../destinations/channel'
   import Channels from '../destinations/Channels.svelte'
   import type { Status } from '../destinations/words'
   import Loading from '../Loading.svelte'
@@ -14,6 +14,7 @@
   const load = () =>
     Promise.all([
       listChannels(),
+      listChannelStatuses(),
       listDeclared<Cap>('cap'),
       listDeclared<Entity>('entity'),
       listAll<Status>('destinations', 'destinations'),
@@ -25,11 +26,12 @@
   <h1>Launch a campaign</h1>
   {#await load()}
     <Loading />
-  {:then [channels, caps, entities, destinations]}
+  {:then [channels, statuses, caps, entities, destinations]}
     {#if !channels.length}
       <Channels />
     {:else if who.editor}
-      <LaunchForm {channels} {caps} {entities} {destinations} />
+      {@const paused = statuses.filter((s) => s.paused).map((s) => s.name)}
+      <LaunchForm {channels} {paused} {caps} {entities} {destinations} />
     {:else}
       <p class="quiet">Only an editor can launch a campaign.</p>
     {/if}

@@ -34,13 +34,14 @@
   import { audienceText, hasAddress, orderId, ownRule, Site, templates } from './templates'
   import Templates from './Templates.svelte'
 
-  /** Stores an audience, its entity and a destination on a channel in one apply. */
+  /** Stores an audience, its entity and a destination on a channel in one apply. `paused` names channels. */
   let {
     channels,
+    paused,
     caps,
     entities,
     destinations,
-  }: { channels: Channel[]; caps: Cap[]; entities: Entity[]; destinations: Status[] } = $props()
+  }: { channels: Channel[]; paused: string[]; caps: Cap[]; entities: Entity[]; destinations: Status[] } = $props()
 
   const comparedMax = 50 // campaigns of the channel
 
@@ -249,7 +250,7 @@
     </div>
     {#if !rule}<Templates {site} {choose} />{/if}
     {#if draft.trouble}<p class="warning" role="status">{draft.trouble}</p>{/if}
-    {#if fitted}<Fit template={fitted} {site} {refit} />{/if}
+    {#if fitted}{#key fitted}<Fit template={fitted} {site} {refit} />{/key}{/if}
     {#if template}
       <section class="card" aria-label="Definition">
         {#key draft}<Sentence {draft} first={['event without follow-up', ...firstChips]} />{/key}
@@ -307,7 +308,10 @@
         </div>
       {/if}
       {#if entity && !orderId(site)}
-        <p class="warning">Your {entity.created_by} events lack that property, so nobody gets the message.</p>
+        <p class="warning">
+          Your {entity.created_by} events lack that property, so nobody gets the message.
+          {#if fitted}Choose the Order ID under “Your site’s events”.{/if}
+        </p>
       {/if}
       {#if unseen.length}
         <p class="warning">
@@ -322,6 +326,9 @@
           Read from the {noun(draft.scope)}, not from its owner: {names(entityTraits)}. To send a trait of the owner,
           define a user attribute for it, and add a field with the formula <code>user.NAME</code>.
         </p>
+      {/if}
+      {#if paused.includes(channelName)}
+        <p class="warning">The channel {channelName} is paused. Nothing is sent until an administrator resumes it.</p>
       {/if}
       {#if similar.length}
         {@const start = startingEvents(definition).join(' or ')}

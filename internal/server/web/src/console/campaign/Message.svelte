@@ -1,6 +1,6 @@
 <script lang="ts">
   import { onMount } from 'svelte'
-  import type { Channel } from '../destinations/channel'
+  import { type Channel, fieldName } from '../destinations/channel'
   import { carriedChoice, type Row, transitionChoices } from '../destinations/form'
   import Rows from '../destinations/Rows.svelte'
   import Terms from '../destinations/Terms.svelte'
@@ -35,9 +35,9 @@
     {:else}
       Write the message in the other tool, which gets these fields and the address.
     {/if}
-    To send more, such as the cart, edit the rule and select “carry data”.
+    To send more from the person’s events, select “carry data” in the rule.
   </p>
-  <Rows bind:rows noun="Field" {choices} first="text" />
+  <Rows bind:rows noun="Field" {choices} first="text" nameOf={(source) => fieldName(channel, source)} />
   {#if recipient.error}<p class="warning">The recipient's traits are missing from the menu: {recipient.error}</p>{/if}
 </section>
 {#if testing}

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { type Channel, getChannel } from '../destinations/channel'
-  import { formOf, type Row } from '../destinations/form'
+  import { formOf, type Row, transitionChoices } from '../destinations/form'
   import Terms from '../destinations/Terms.svelte'
   import Test from '../destinations/Test.svelte'
   import { destination, type Status } from '../destinations/words'
@@ -23,6 +23,12 @@
   })
   const title = $derived(several ? `Message ${status.name}` : 'Message')
   let testing = $state(false)
+
+  /** Returns a source's label in the editor's menu. */
+  function labelOf(source: string): string {
+    const choice = transitionChoices.find(([formula]) => formula === source)
+    return choice?.[1] ?? source.replace(/^data\.\?/, 'Carried: ').replace(/^user\.\?/, 'Recipient: ')
+  }
 </script>
 
 <section class="card panel" aria-label={title}>
@@ -44,7 +50,7 @@
         {#each read.value.rows as { field, source, value } (field)}
           <dt class="quiet">{field}</dt>
           <dd>
-            {#if source === 'text'}{value}{:else}<code>{value || source.replace(/^data\.\?/, 'Carried: ')}</code>{/if}
+            {#if source === 'text'}{value}{:else}<code>{value || labelOf(source)}</code>{/if}
           </dd>
         {/each}
       </dl>

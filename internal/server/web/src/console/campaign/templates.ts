@@ -32,6 +32,8 @@ export class Site {
     /** The declared entity `order`, if there is one. */
     readonly orders?: Entity,
     readonly chosen: Partial<Record<Role, string>> = {},
+    /** The property that the user chose as the ID of an order. */
+    readonly chosenOrderId?: string,
   ) {
     const guessed = Object.entries(roles).map(([role, [name]]) => [
       role,
@@ -49,7 +51,17 @@ export class Site {
   }
 
   with(role: Role, name: string): Site {
-    return new Site(this.seen, this.orders, { ...this.chosen, [role]: name })
+    return new Site(this.seen, this.orders, { ...this.chosen, [role]: name }, this.chosenOrderId)
+  }
+
+  withOrderId(property: string): Site {
+    return new Site(this.seen, this.orders, this.chosen, property)
+  }
+
+  /** Returns the properties of a role's event. */
+  propertiesOf(role: Role): string[] {
+    const event = this.seen.find((n) => n.type === 'track' && n.name === this.events[role])
+    return event?.properties.map((p) => p.name) ?? []
   }
 
   /** Returns the first of some properties that the events of all roles have. An event that was not seen has any. */
@@ -81,11 +93,12 @@ export interface Template {
 
 const productIds = ['product_id', 'productId', 'item_id', 'sku', 'id', 'name']
 const productNames = ['name', 'product_name', 'item_name', 'title']
-const totals = ['total', 'revenue', 'value']
-const firstNames = ['first_name', 'firstName']
+const totals = ['total', 'revenue', 'value', 'amount']
+export const firstNames = ['first_name', 'firstName', 'firstname', 'given_name', 'givenName']
+const orderIds = ['order_id', 'orderId', 'transaction_id', 'order_number', 'orderNumber']
 
 export const orderId = (site: Site): string | undefined =>
-  site.orders?.id ?? site.property(['order_id', 'orderId', 'transaction_id'], 'ordered')
+  site.orders?.id ?? site.chosenOrderId ?? site.property(orderIds, 'ordered')
 
 /** Without this condition, a guest's entry would send nothing and use up the cap that they have after signing in. */
 export const hasAddress = (trait: string): Mapping => ({ trait, exists: true })
@@ -110,7 +123,7 @@ function abandonedCart(site: Site, address: string): Mapping {
   const { added, removed, checkout, ordered } = site.events
   const id = site.property(productIds, 'added', 'removed')
   const cart = { added, removed, ordered, id, quantity: site.property(['quantity', 'qty'], 'added', 'removed') }
-  const details = { name: site.property(productNames, 'added'), price: site.property(['price'], 'added') }
+  const details = { name: site.property(productNames, 'added'), price: site.property(['price', 'unit_price'], 'added') }
   return afterVisit(
     site,
     address,
@@ -216,7 +229,7 @@ export const templates: Template[] = [
     description: 'Reminds people of the products that they left in their cart.',
     note: 'People who reached the checkout are left to Abandoned checkout, so launch that too.',
     needs: ['added', 'ordered'],
-    uses: { removed: emptied, checkout: '' },
+    uses: { removed: emptied, checkout: 'people who reach the checkout get this message too' },
     definition: abandonedCart,
   },
   {

@@ -8,7 +8,21 @@
     choices,
     first,
     required = [],
-  }: { rows: Row[]; noun: string; choices: Choice[]; first: string; required?: string[] } = $props()
+    nameOf,
+  }: {
+    rows: Row[]
+    noun: string
+    choices: Choice[]
+    first: string
+    required?: string[]
+    /** Names a row that gets its source first. */
+    nameOf?: (source: string) => string
+  } = $props()
+
+  function choose(row: Row, source: string) {
+    row.source = source
+    if (nameOf && !row.field && !isTyped(source)) row.field = nameOf(source)
+  }
 
   const hints: Record<string, string> = {
     text: 'Text',
@@ -21,7 +35,11 @@
   {@const isAddress = required.some((field) => holds(row, field))}
   <div class="row">
     <input bind:value={row.field} aria-label="{noun} {i + 1} name" placeholder="{noun} name" spellcheck="false" />
-    <select bind:value={row.source} aria-label="{noun} {i + 1} source" required={isAddress}>
+    <select
+      bind:value={() => row.source, (source) => choose(row, source)}
+      aria-label="{noun} {i + 1} source"
+      required={isAddress}
+    >
       {#each choices as [formula, label] (formula)}<option value={formula}>{label}</option>{/each}
       {#if !isTyped(row.source) && !choices.some(([formula]) => formula === row.source)}
         <option value={row.source}>{row.source}</option>

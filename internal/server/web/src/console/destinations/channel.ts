@@ -38,6 +38,12 @@ const layouts: Record<string, [title: string, prefix: string]> = {
   fcm: ['data.campaign', 'data.'],
 }
 
+/** Suggests a name for the field that sends one of the menu's values, such as `properties.cart` for `data.?cart`. */
+export function fieldName(channel: Channel, source: string): string {
+  const [, prefix] = layouts[channel.to] ?? layouts.http!
+  return prefix + source.replace(/^(data|user)\.\?/, '')
+}
+
 /** Suggests a message: the campaign's name and its carried fields, apart from what the channel sets. */
 export function suggestedFields(channel: Channel, name: string, carried: string[]): Row[] {
   const [title, prefix] = layouts[channel.to] ?? layouts.http!

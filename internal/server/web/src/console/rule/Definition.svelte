@@ -36,6 +36,8 @@
     margin-bottom: 14px;
   }
   .yaml {
+    display: grid;
+    grid-template: auto 1fr / minmax(0, 1fr);
     min-width: 0;
     border-left: 1px solid var(--line);
     padding: 14px 0 0;

@@ -45,9 +45,9 @@
   })
 
   const look = EditorView.theme({
-    '&': { backgroundColor: 'transparent', color: 'var(--ink)', fontSize: '12px' },
+    '&': { backgroundColor: 'transparent', color: 'var(--ink)', fontSize: '12px', maxHeight: '320px', minHeight: '100%' }, // as tall as a longer sentence beside it
     '&.cm-focused': { outline: '2px solid var(--ink)', outlineOffset: '-2px' },
-    '.cm-scroller': { fontFamily: "'Geist Mono', ui-monospace, monospace", lineHeight: '20px', overflow: 'auto', maxHeight: '320px' },
+    '.cm-scroller': { fontFamily: "'Geist Mono', ui-monospace, monospace", lineHeight: '20px', overflow: 'auto' },
     '.cm-gutters': { backgroundColor: 'transparent', color: 'var(--ink-3)', border: '0' },
     '.cm-content': { caretColor: 'var(--ink)', padding: '4px 0' },
     '.cm-cursor': { borderLeftColor: 'var(--ink)' },

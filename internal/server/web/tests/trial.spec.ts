@@ -118,4 +118,7 @@ test('a lift report leaves out staff, and says when a formula gave no amount', a
   await expect(page.getByTestId('excluded')).toContainText(/Staff: 1 treated.*entered the campaign: 1\./s)
   await expect(page.getByRole('region', { name: 'Result' })).toContainText('The revenue is incomplete')
   await inspector(page)('lift-excluded')
+
+  await page.goto(`${node.console}#/edit/offer`)
+  await expect(page.getByText(`and the revenue is the formula ${formula}`)).toBeVisible()
 })

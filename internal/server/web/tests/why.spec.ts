@@ -86,6 +86,9 @@ test('a marketer reads why a message was not sent, and edits a wait without warn
     await expect(page.getByRole('region', { name: 'Messages' }).getByText(/responded 400/)).toBeVisible()
     send('courier', { event: 'Order Fulfilled', properties: { order_id: 'old' } })
     await open('order:old', [/^This order has no owner/])
+    await open('old', [])
+    await page.getByRole('link', { name: 'order old' }).click()
+    await expect(sentences).toHaveText([/^This order has no owner/])
     expect(ask('nobody').map((a) => a.code)).toEqual(['no_record', 'no_record', 'no_record'])
   })
 

@@ -27,6 +27,9 @@
   const page = 100 // events at a time
   const fully = { ahead: true, would: true } // of an answer: what comes, and what would change it
 
+  /** The entities whose ID the key may be. */
+  const scopes = $derived(new Set((live.rows ?? []).flatMap((r) => r.is.scope || []).filter((scope) => !key.startsWith(`${scope}:`))))
+
   let known = $state.raw<Known>()
   let why = $state.raw<Why>()
   let line = $state.raw<Timeline>()
@@ -273,7 +276,9 @@
     </div>
     {#if trouble}<p class="trouble" role="status">{trouble}</p>{/if}
     {#if known?.seq === 0}
-      <p class="card nobody">No user found for “{key}”. Check the ID, or <a class="link" href="#/people">search by e-mail address</a>.</p>
+      <p class="card nobody">No user found for “{key}”. Check the ID, or <a class="link" href="#/people">search by e-mail address</a>.
+        {#each scopes as scope (scope)}<br />Or open the <a class="link" href={person(`${scope}:${key}`)}>{noun(scope)} {key}</a>.{/each}
+      </p>
     {:else if known}
       <Lazy load={() => import('./campaign/Why.svelte')} props={{ key }} />
       {#if visit}

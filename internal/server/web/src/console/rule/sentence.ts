@@ -150,8 +150,9 @@ export function valueWords(c: Plain, path: Path): Pick<Line, 'parts' | 'may'> | 
 /** Describes a goal. It returns nothing for one that only YAML can show. */
 export function goalWords(c: Plain, path: Path): Pick<Line, 'parts' | 'may'> | undefined {
   const call = keyIn(c, calls)
-  if (!call || !hasOnly(c, call, 'where', 'within', 'sum') || isMapping(c.sum)) return undefined
-  const revenue = 'sum' in c ? ['and the revenue is its', slot('property', String(c.sum || '…'), path, 'sum')] : []
+  if (!call || !hasOnly(c, call, 'where', 'within', 'sum')) return undefined
+  if (isMapping(c.sum) && (!hasOnly(c.sum, 'formula') || typeof c.sum.formula !== 'string')) return undefined
+  const revenue = isMapping(c.sum) ? [`and the revenue is the formula ${String(c.sum.formula)}`] : 'sum' in c ? ['and the revenue is its', slot('property', String(c.sum || '…'), path, 'sum')] : []
   const event = [call === 'event' ? 'The goal is' : `The goal is the ${call}`, slot('names', names(c[call]), path, call), ...filters(c, 'where', path)]
   return { parts: [...event, 'within', slot('duration', span(c.within), path, 'within'), 'of the first entry', ...revenue], may: ['where', 'sum'] }
 }

@@ -35,7 +35,8 @@ function rowsOf(fields: unknown, nests: boolean, prefix = ''): Row[] {
     const field = prefix + (nests ? name.replace(/[.\\]/g, '\\$&') : name)
     if (typeof v === 'string' && !v.includes('\n')) return [{ field, source: 'text', value: v }]
     if (isFields(v) && typeof v.formula === 'string' && Object.keys(v).length === 1) {
-      const chosen = /^(data|user)\.\?\w+$/.test(v.formula) || transitionChoices.some(([formula]) => formula === v.formula)
+      const chosen =
+        /^(data|user)\.\?\w+$/.test(v.formula) || transitionChoices.some(([formula]) => formula === v.formula)
       if (chosen) return [{ field, source: v.formula, value: '' }]
       if (!v.formula.includes('\n')) return [{ field, source: 'formula', value: v.formula }]
     } else if (nests && isFields(v) && Object.keys(v).length) return rowsOf(v, true, field + '.')

@@ -25,6 +25,7 @@ const (
 	inexactContext  = "context"
 	inexactNumber   = "number" // of the session
 	inexactLinger   = "linger" // the events that decide whether a merge keeps a linger
+	inexactRepeat   = "repeat" // an event that a merge has taken back, which the auditor retains
 )
 
 // markCounted marks the activity of the sessions that a state may reduce to a count now. The
@@ -206,7 +207,7 @@ func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 	if !k.isUncertain(key) {
 		k.uncertainties[key] = append(k.uncertainties[key], uncertainty{from: membership.Position{At: k.position.At, Seq: k.position.Seq}})
 	}
-	if k.inexact[inexactNumber] || k.inexact[inexactLinger] {
+	if k.inexact[inexactNumber] || k.inexact[inexactLinger] || k.inexact[inexactRepeat] {
 		k.uncertainties[key][len(k.uncertainties[key])-1].atLimit = true
 	}
 }
@@ -215,7 +216,7 @@ func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 type uncertainty struct {
 	from  membership.Position
 	until *membership.Position // nil while it is open
-	// atLimit says that it may follow from inexactNumber or inexactLinger.
+	// atLimit says that it may follow from inexactNumber, inexactLinger or inexactRepeat.
 	atLimit bool
 }
 

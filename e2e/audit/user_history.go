@@ -324,7 +324,7 @@ func (k *keyAudit) joinFirsts(others firsts) {
 		})
 		for identity, c := range k.rules.distinct {
 			if matchesAny(c, both[0]) || matchesAny(c, both[1]) {
-				k.markInexact(map[string]bool{identity: true})
+				k.markInexact(map[string]bool{identity: true, inexactRepeat: true})
 			}
 		}
 		k.manyGoals = true

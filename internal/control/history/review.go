@@ -76,12 +76,16 @@ func purgedUntil(ctx context.Context, conn *bus.Conn) (int64, error) {
 }
 
 // newGaps leaves out the gaps that a definition has already, also if the condition is rewritten, as by another wait.
+// A rewritten condition's gap is new if repeating an import would fill it.
 func (h *History) newGaps(next *History, now time.Time, keys []membership.AudienceKey) (gaps []Condition) {
 	for _, key := range next.withScopes(keys) {
 		before := h.set.LookbacksOf(key)
 		for _, l := range next.set.LookbacksOf(key) {
 			c := next.describe(key, &l, now)
 			known := func(old rules.Lookback) bool {
+				if old.ID != l.ID && len(next.unused(&l)) > 0 {
+					return false
+				}
 				had := h.describe(key, &old, now)
 				return old.Scope == l.Scope && old.Span >= l.Span && had.includes(&c)
 			}

@@ -85,7 +85,7 @@ test('a destination is mapped, tested, paused and redriven, and a user shows its
   await field(page, 'Signing secret').clear()
   await steps.createDestination(page)
   expect(await steps.sendTest(page, 'reminder')).toBe('Delivered: HTTP status 200.')
-  expect(accepted).toEqual([{ user: { id: 'usher-test' } }])
+  expect(accepted).toEqual([{ user: { id: 'usher-test' }, product: 'Canvas bag' }])
 
   status = 400
   add('bob')

@@ -30,10 +30,7 @@ var formulaPath = regexp.MustCompile(`\b((?:properties|context)(?:\.\??\w+)+)(\(
 
 // newSource describes the events of a count, or of an aggregate. per may be nil.
 func newSource(m *audience.Match, per *audience.Per, of *audience.Aggregate) source {
-	calls := map[audience.CallType]string{
-		audience.Track: "track", audience.Page: "page", audience.Screen: "screen", audience.Identify: "identify", audience.GroupCall: "group",
-	}
-	s := source{call: calls[m.Call], names: m.Names}
+	s := source{call: audience.CallTypes()[m.Call], names: m.Names}
 	if len(s.names) == 0 {
 		s.names = []string{"*"}
 	}

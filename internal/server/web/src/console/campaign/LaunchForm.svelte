@@ -103,7 +103,7 @@
   const measured = $derived(['holdout', 'goal'].some((setting) => setting in readFields(draft.stored.yaml)))
   const holdout = $derived(textOf(plain(draft.doc, ['holdout', 'percent'])))
   const goal = $derived(textOf(plain(draft.doc, ['goal', 'event'])))
-  /** A template's own conditions send nothing wrong for lack of history. */
+  /** A template's note says what its own conditions do for lack of history. */
   const asGiven = $derived(!!fitted && conditionCount(definition) === conditionCount(fitted.definition(site, address)))
   /** A new entity's missing history is harmless: its earlier keys have no owner to send to. */
   const gaps = $derived(entity || asGiven ? [] : (review.value?.incomplete ?? []).filter((c) => c.admits))

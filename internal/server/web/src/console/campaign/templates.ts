@@ -243,6 +243,7 @@ export const templates: Template[] = [
   {
     name: 'Abandoned browsing',
     description: 'Follows up with people who looked at products, but put none in their cart.',
+    note: 'In its first days, it may reach people whose cart or order is older than the stored events.',
     needs: ['viewed', 'ordered'],
     uses: { added: 'people with a cart get the message too', checkout: '' },
     definition: abandonedBrowsing,

@@ -18,6 +18,9 @@ import (
 // environment is the same for all formulas, and costs more than most of them.
 var environment = sync.OnceValues(newEnv)
 
+// compiling guards the environment's type checker, which cel-go modifies at the first undeclared name.
+var compiling sync.Mutex
+
 func compileFormula(text string) (cel.Program, *cel.Ast, error) {
 	if len(text) > audience.StringMax {
 		return nil, nil, fmt.Errorf("the formula has %d bytes: the limit is %d", len(text), audience.StringMax)
@@ -26,7 +29,9 @@ func compileFormula(text string) (cel.Program, *cel.Ast, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	compiling.Lock()
 	checked, issues := env.Compile(text)
+	compiling.Unlock()
 	if issues.Err() != nil {
 		return nil, nil, compileError(issues.Errors()[0])
 	}

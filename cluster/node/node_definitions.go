@@ -64,6 +64,9 @@ func (n *Node) checkDefinitions(ctx context.Context) error {
 	if err := documents.CheckChanged(stored); err != nil {
 		return err
 	}
+	if err := documents.AdmitStored(ctx, n.conn); err != nil {
+		return err
+	}
 	given := make(map[string]bool)
 	for _, d := range documents.Definitions {
 		given[string(d.Audience)] = true

@@ -29,8 +29,9 @@ type Documents struct {
 	Sources     map[string][]byte // by file name
 
 	texts map[*audience.Definition]string // as written, with comments
-	// costly says which expressions are beyond their limits, if any.
-	costly error
+	// costly says which paths and expressions are beyond their limits, if any.
+	costly   error
+	deferred []deferredResource
 }
 
 // Parse reads files, given by name. The error is an [audience.Diagnostics] with everything that is wrong in
@@ -43,8 +44,8 @@ func (ks Kinds) Parse(sources map[string][]byte) (*Documents, error) {
 	return d, err
 }
 
-// ParseChange is [Kinds.Parse] for files that [Service.Apply] gets next. It leaves the limits of the definitions'
-// expressions to that, since a stored definition may be older than they are: see [Documents.Costly].
+// ParseChange is [Kinds.Parse] for files that [Service.Apply] gets next. It leaves the limits of paths and
+// expressions to that, since a stored document may be older than they are: see [Documents.Costly].
 func (ks Kinds) ParseChange(sources map[string][]byte) (*Documents, error) {
 	d := &Documents{Sources: sources, texts: map[*audience.Definition]string{}}
 	var wrong audience.Diagnostics
@@ -63,40 +64,39 @@ func (ks Kinds) ParseChange(sources map[string][]byte) (*Documents, error) {
 			d.Definitions, d.texts[def] = append(d.Definitions, def), texts[def.Place]
 		}
 		for i := range resources {
-			found, err := d.add(ks, &resources[i], texts[resources[i].Place])
+			r := &resources[i]
+			kind, err := ks.Find(r.Kind)
 			if err != nil {
 				return nil, err
 			}
-			wrong = append(wrong, found.WithSource(file, sources[file])...)
+			if !d.deferBeyondLimit(kind, r, texts[r.Place]) {
+				wrong = append(wrong, d.add(kind, r, texts[r.Place]).WithSource(file, sources[file])...)
+			}
 		}
 	}
 	if len(wrong) > 0 {
 		return nil, wrong
 	}
-	if refused := new(celfunc.Budget).Definitions(d.Definitions); refused != nil {
+	if refused := append(new(celfunc.Budget).Definitions(d.Definitions), d.deferredFindings()...); len(refused) > 0 {
 		d.costly = d.withExcerpts(refused)
 	}
 	return d, audience.CheckCount(len(d.Definitions))
 }
 
-func (d *Documents) add(ks Kinds, r *audience.Resource, text string) (audience.Diagnostics, error) {
-	kind, err := ks.Find(r.Kind)
-	if err != nil {
-		return nil, err
-	}
+func (d *Documents) add(kind *Kind, r *audience.Resource, text string) audience.Diagnostics {
 	doc, wrong := kind.validate(r)
 	if doc == nil {
-		return wrong, nil
+		return wrong
 	}
 	if first := slices.IndexFunc(d.Resources, func(other *Document) bool { return other.Kind == doc.Kind && other.Name == doc.Name }); first >= 0 {
 		message := fmt.Sprintf("%s %q is defined twice", doc.Kind, doc.Name)
-		return audience.Diagnostics{{Place: doc.Place, Message: message, Remedy: "the first is at " + d.Resources[first].Place.String()}}, nil
+		return audience.Diagnostics{{Place: doc.Place, Message: message, Remedy: "the first is at " + d.Resources[first].Place.String()}}
 	}
 	if len(text) <= SpecMax {
 		doc.Text = text
 	}
 	d.Resources = append(d.Resources, doc)
-	return nil, nil
+	return nil
 }
 
 // documentBreak is the line between two documents of a file.
@@ -189,7 +189,7 @@ func (d *Documents) withExcerpts(found audience.Diagnostics) audience.Diagnostic
 
 // Warnings returns likely mistakes, for sessions that end after idle.
 func (d *Documents) Warnings(idle audience.Millis) audience.Diagnostics {
-	found := slices.Concat(rules.Judge(d.Definitions, idle), d.EmptyFiles(), d.fitWarnings(), d.consentWarnings())
+	found := slices.Concat(rules.Judge(d.Definitions, idle), d.EmptyFiles(), d.fitWarnings(), d.consentWarnings(), d.deferredFindings())
 	for _, doc := range d.Resources {
 		found = append(found, doc.Spec.Warnings...)
 	}
@@ -204,6 +204,9 @@ func (d *Documents) EmptyFiles() (found audience.Diagnostics) {
 	}
 	for _, doc := range d.Resources {
 		used[doc.Place.File] = true
+	}
+	for _, r := range d.deferred {
+		used[r.source.Place.File] = true
 	}
 	for _, file := range d.Files() {
 		if !used[file] {

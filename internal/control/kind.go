@@ -30,9 +30,9 @@ type Kind struct {
 	Admin bool
 	// RecreationRisk, if set, says what harm a resource can do when it replaces a deleted one, whose state it lacks.
 	RecreationRisk string
-	// Limit, if set, refuses a new document, given as JSON, before Parse compiles it. A stored document may be older
-	// than the limit, so Parse must take it, with a warning.
-	Limit func(src []byte) error
+	// Limit, if set, refuses a document, given as JSON, before Parse compiles it. A stored document may be older than
+	// the limit, so Parse must take it, with a warning. Limit spares what src keeps of stored, which may be nil.
+	Limit func(src, stored []byte) error
 	// Parse validates one whole document, given as JSON, without I/O. The lines of an
 	// [audience.Diagnostics] error, and of warnings, refer to src; the service translates
 	// them to the user's file. Parse must refuse literal secrets: documents are stored,
@@ -90,15 +90,18 @@ type Document struct {
 
 func validName(name string) bool { return regexp.MustCompile(NamePattern).MatchString(name) }
 
-// validate returns the document, or everything that is wrong with it.
+// mistakeIn reports a mistake of a whole resource.
+func mistakeIn(r *audience.Resource, message string) audience.Diagnostics {
+	return audience.Diagnostics{{Place: r.Place, Message: fmt.Sprintf("%s %q: %s", r.Kind, audience.ClipWord(r.Name), message)}}
+}
+
+// validate returns the document, or everything that is wrong with it. The caller has applied [Kind.Limit].
 func (k *Kind) validate(r *audience.Resource) (*Document, audience.Diagnostics) {
-	wrong := func(message string) audience.Diagnostics {
-		return audience.Diagnostics{{Place: r.Place, Message: fmt.Sprintf("%s %q: %s", k.Name, audience.ClipWord(r.Name), message)}}
-	}
+	wrong := func(message string) audience.Diagnostics { return mistakeIn(r, message) }
 	if !validName(r.Name) {
 		return nil, wrong("a name has 1 to 64 letters, digits, dashes and underscores, and starts with a letter or digit")
 	}
-	if err := k.checkLimits(r.JSON); err != nil {
+	if err := checkSize(r.JSON); err != nil {
 		return nil, wrong(err.Error())
 	}
 	spec, err := k.Parse(r.File, r.JSON)

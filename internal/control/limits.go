@@ -83,8 +83,8 @@ func chargeFormulas(r *audience.Resource, budget *celfunc.Budget) (err error) {
 	return err
 }
 
-// Costly reports whether the definitions are beyond the limits of expressions, so that nothing may compile them
-// before [Documents.CheckChanged] has passed.
+// Costly reports whether any document is beyond the limits of paths and expressions. Nothing may then compile the
+// definitions before [Documents.CheckChanged] has passed, and such resources are missing until [Documents.AdmitStored] has.
 func (d *Documents) Costly() bool { return d.costly != nil }
 
 // CheckChanged applies the limits of expressions to the definitions that differ from the stored ones.
@@ -112,7 +112,10 @@ func (d *Documents) checkAgainst(ctx context.Context, conn *bus.Conn) error {
 	if err != nil {
 		return err
 	}
-	return d.CheckChanged(stored)
+	if err := d.CheckChanged(stored); err != nil {
+		return err
+	}
+	return d.AdmitStored(ctx, conn)
 }
 
 // ParseDrafts is [rules.Parse], except that the limits of expressions spare a draft that equals the stored definition.
@@ -129,8 +132,8 @@ func ParseDrafts(ctx context.Context, conn *bus.Conn, text string) ([]*audience.
 	return drafts, d.checkAgainst(ctx, conn)
 }
 
-// checkLimits refuses a document, given as JSON, that must not be compiled.
-func (k *Kind) checkLimits(src []byte) error {
+// checkSize refuses a document, given as JSON, that is too large to compile.
+func checkSize(src []byte) error {
 	if len(src) > SpecMax {
 		compact := jsontext.Value(src).Clone()
 		_ = compact.Format() // Parse reports invalid JSON
@@ -138,8 +141,54 @@ func (k *Kind) checkLimits(src []byte) error {
 			return fmt.Errorf("it has %d bytes: the limit is %d", len(compact), SpecMax)
 		}
 	}
-	if k.Limit == nil {
-		return nil
+	return nil
+}
+
+// deferredResource is beyond its kind's limit. It is compiled only if the stored resource of its name is so too.
+type deferredResource struct {
+	kind    *Kind
+	source  *audience.Resource
+	text    string
+	refusal audience.Diagnostics
+}
+
+// deferBeyondLimit sets a resource aside for [Documents.AdmitStored] if its kind's limit refuses it, and reports whether it did.
+func (d *Documents) deferBeyondLimit(kind *Kind, r *audience.Resource, text string) bool {
+	if kind.Limit == nil || !validName(r.Name) || checkSize(r.JSON) != nil {
+		return false
 	}
-	return k.Limit(src)
+	err := kind.Limit(r.JSON, nil)
+	if err != nil {
+		d.deferred = append(d.deferred, deferredResource{kind: kind, source: r, text: text, refusal: mistakeIn(r, err.Error())})
+	}
+	return err != nil
+}
+
+// deferredFindings says which limit each deferred resource exceeds.
+func (d *Documents) deferredFindings() (found audience.Diagnostics) {
+	for _, r := range d.deferred {
+		found = append(found, r.refusal...)
+	}
+	return found
+}
+
+// AdmitStored adds the resources that are beyond a limit to d.Resources. It refuses one that exceeds the limit
+// anywhere that the stored resource of its name does not.
+func (d *Documents) AdmitStored(ctx context.Context, conn *bus.Conn) error {
+	for len(d.deferred) > 0 {
+		r := d.deferred[0]
+		var stored storedResource
+		_, err := conn.Records(resourceRecords(r.kind.Name)).GetJSON(ctx, r.source.Name, &stored)
+		if err != nil && !errors.Is(err, bus.ErrNotInstalled) {
+			return err
+		}
+		if err := r.kind.Limit(r.source.JSON, stored.Spec); err != nil {
+			return d.withExcerpts(mistakeIn(r.source, err.Error()))
+		}
+		if wrong := d.add(r.kind, r.source, r.text); wrong != nil {
+			return d.withExcerpts(wrong)
+		}
+		d.deferred = d.deferred[1:]
+	}
+	return nil
 }

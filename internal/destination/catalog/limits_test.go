@@ -5,8 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testnode"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 func channelWith(name, address, fields string) string {
@@ -56,6 +60,48 @@ func TestStoredChannelBeyondALimitLoadsWithAWarning(t *testing.T) {
 		spec, err := catalog.ChannelResource().Parse("f", []byte(channelWith("c", `"trait": "email", "field": "`+path(names)+`"`, "")))
 		if err != nil || len(spec.Warnings) != want {
 			t.Errorf("%d levels: got %.300v and %d warnings, want no error and %d", names, err, len(spec.Warnings), want)
+		}
+	}
+}
+
+func TestStoredResourcesBeyondALimitApplyWithAWarning(t *testing.T) {
+	t.Parallel()
+	deep := `{formula: "` + strings.Repeat("[", 33) + "1" + strings.Repeat("]", 33) + `"}`
+	text := "audience: cart\nwhen: {event: Added}\n---\n" +
+		"destination: hook\naudience: cart\nurl: https://receiver.invalid/\nmap: {a: [" + deep + "]}\n---\n" +
+		channelWith("mail", `"trait": "email", "field": "`+path(101)+`"`, "")
+	svc := testnode.Start(t, node.Config{}).Control()
+	apply := func(kinds control.Kinds, text string) (*control.Plan, error) {
+		documents, err := kinds.ParseChange(map[string][]byte{"f": []byte(text)})
+		testutil.Must(t, err)
+		return svc.Apply(t.Context(), control.Actor{Name: "test"}, &control.Request{Documents: documents, Prune: true})
+	}
+	unlimited := control.Kinds{catalog.Resource(), catalog.ChannelResource()}
+	for i := range unlimited {
+		unlimited[i].Limit = nil
+	}
+	_, err := apply(unlimited, text)
+	testutil.Must(t, err)
+
+	plan, err := apply(svc.Kinds(), text)
+	testutil.Must(t, err)
+	if len(plan.Resources) != 2 || len(plan.Changes()) != 0 {
+		t.Errorf("got the resources %v and the changes %v, want two unchanged resources", plan.Resources, plan.Changes())
+	}
+	warnings := plan.Documents.Warnings(audience.SessionIdle).Error()
+	for _, want := range []string{"33 levels deep", "101 levels"} {
+		if !strings.Contains(warnings, want) {
+			t.Errorf("got the warnings %q, want %q", warnings, want)
+		}
+	}
+	for _, edit := range []struct{ from, to, want string }{
+		{"[1]", "[2]", "33 levels deep"},
+		{deep, deep + ", " + deep, "33 levels deep"},
+		{"hook", "copy", "33 levels deep"},
+		{path(101), path(102), "102 levels"},
+	} {
+		if _, err := apply(svc.Kinds(), strings.Replace(text, edit.from, edit.to, 1)); err == nil || !strings.Contains(err.Error(), edit.want) {
+			t.Errorf("with %.40q: got %v, want an error with %q", edit.to, err, edit.want)
 		}
 	}
 }

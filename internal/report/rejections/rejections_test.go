@@ -3,6 +3,7 @@ package rejections_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -12,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/internal/report/rejections"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
+	"github.com/usher-audiences/usher/internal/wire/snowplow"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -109,5 +111,25 @@ func TestOfIsBoundedButFindsThePartitionsLatest(t *testing.T) {
 	awaitOf(t, nc, "ann", "no_key ")
 	if got := nc.Stats().OutMsgs - before; got >= 1000 {
 		t.Errorf("requests: got %d, want fewer than the 1,000 stored rejections", got)
+	}
+}
+
+func TestRemedyFitsTheSender(t *testing.T) {
+	t.Parallel()
+	batch, err := snowplow.Translate([]byte(`{"schema":"iglu:com.snowplowanalytics.snowplow/payload_data/jsonschema/1-0-4","data":[{"e":"se","uid":"ann"}]}`), false)
+	testutil.Must(t, err)
+	nc := testnode.Start(t, node.Config{}).Conn().NATS()
+	for _, c := range []struct{ body, want string }{
+		{string(batch.Calls[0].JSON), "docs/snowplow.md"},
+		{`{"userId":"ann","type":"trak"}`, `a valid "type"`},
+	} {
+		reject(t, nc, 1, subject.Events("ann"), c.body)
+		testutil.Eventually(t, func() error {
+			found := rejections.Of(t.Context(), nc, "ann", 0)
+			if len(found) != 1 || !strings.Contains(found[0].Remedy(), c.want) {
+				return fmt.Errorf("%s: got %+v, want one rejection whose remedy has %q", c.body, found, c.want)
+			}
+			return nil
+		})
 	}
 }

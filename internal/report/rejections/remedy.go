@@ -1,6 +1,11 @@
 package rejections
 
-import "github.com/usher-audiences/usher/rules/membership"
+import (
+	"strings"
+
+	"github.com/usher-audiences/usher/internal/wire/snowplow"
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 // Partial reports whether the rest of the message still counted.
 func (r *Rejection) Partial() bool {
@@ -22,6 +27,9 @@ func (r *Rejection) Remedy() string {
 	case membership.ReasonBadSubject:
 		return "percent-encode the key in the subject, and publish again"
 	case membership.ReasonUnknownType:
+		if strings.HasPrefix(r.Detail, `type "`+snowplow.RejectedPrefix) {
+			return `correct the tracker's event: see docs/snowplow.md; the stream REJECTED has the whole reason`
+		}
 		return `give the body an "event" name or a valid "type", and publish again`
 	case membership.ReasonTooLarge, membership.ReasonTooDeep:
 		return "send less: see docs/limits.md"

@@ -14,6 +14,9 @@ import (
 // noDevice is the device id of an app or page that tracks anonymously.
 const noDevice = "00000000-0000-0000-0000-000000000000"
 
+// RejectedPrefix begins the type of a call that stands for an invalid event.
+const RejectedPrefix = "Snowplow: "
+
 // event is one event of a tracker.
 type event struct {
 	fields   object
@@ -94,7 +97,7 @@ func (e *event) stamp(c *call) {
 // rejected returns the call that stands for an invalid event. It has the ids, so that an erasure finds it. Its
 // type has the reason, because a node's rejection quotes the start of that.
 func (e *event) rejected(why *membership.Rejection) *call {
-	c := &call{Type: "Snowplow: " + why.Detail, Properties: object{"error": why.Detail}}
+	c := &call{Type: RejectedPrefix + why.Detail, Properties: object{"error": why.Detail}}
 	e.stamp(c)
 	return c
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/internal/report/measure"
+	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testserver"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -46,7 +46,7 @@ func TestSkippedUsers(t *testing.T) {
 		if got, _ := in.export(t, "pro", func() {}); !maps.Equal(got, in.emails) {
 			t.Errorf("%s: exported %v, want %v", when, got, in.emails)
 		}
-		r, err := measure.Read(t.Context(), in.operator, "pro", nil)
+		r, err := funnel.Lift(t.Context(), in.operator, "pro", nil)
 		if err != nil || r.Treated.Enrolled != customers || r.Unreadable != 0 {
 			t.Errorf("%s: got %+v, %v; want %d enrolled", when, r, err, customers)
 		}

@@ -116,7 +116,7 @@ func Read(ctx context.Context, conn *bus.Conn, destinations *destination.Service
 	return read(ctx, conn, destinations, d, nil, nil)
 }
 
-// Lift is [measure.Read] with the report's deliveries, unless the audience is too large for a funnel.
+// Lift reports on an audience's current measurement. It includes the deliveries, unless the audience is too large for a funnel.
 func Lift(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, progress func(measure.Progress)) (*measure.Report, error) {
 	return LiftExcluding(ctx, conn, key, "", progress)
 }

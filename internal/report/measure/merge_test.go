@@ -74,7 +74,7 @@ const (
 func (s *store) totals() (enrolled int, revenue float64) {
 	s.tb.Helper()
 	s.flush()
-	r, err := Read(s.tb.Context(), s.conn, "checkout", nil)
+	r, err := readReport(s.tb.Context(), s.conn, "checkout", nil)
 	if err != nil {
 		s.tb.Fatal(err)
 	}

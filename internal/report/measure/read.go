@@ -48,20 +48,6 @@ func Find(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (*aud
 	return d, err
 }
 
-// Read reports on an audience's current measurement, without its [Delivery]. Progress may be nil; it may be called from
-// another goroutine, and not after Read returns. The errors are those of [Find] and [Collect].
-func Read(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, progress func(Progress)) (*Report, error) {
-	d, err := Find(ctx, conn, key)
-	if err != nil {
-		return nil, err
-	}
-	all, err := Collect(ctx, conn, d, nil, progress)
-	if err != nil {
-		return nil, err
-	}
-	return all.Report, nil
-}
-
 // Enrollments are the users of a measurement.
 type Enrollments struct {
 	*collector
@@ -80,6 +66,7 @@ func (c *collector) Of(key membership.UserKey) (e rules.Enrollment, enrolled boo
 
 // Collect reads an audience's enrollments, of which an unmeasured one has none. It fails if the measurement
 // changes meanwhile. Traced selects the keys of Merged, given the latest time at which one was merged, and may be nil.
+// Progress may be nil; it may be called from another goroutine, and not after Collect returns.
 func Collect(ctx context.Context, conn *bus.Conn, d *audience.Definition, traced func(membership.UserKey, int64) bool, progress func(Progress)) (*Enrollments, error) {
 	asOf, err := conn.SavedUntil(ctx, conn.Now())
 	if err != nil {

@@ -135,7 +135,7 @@ func TestReadOddSnapshots(t *testing.T) {
 	s.put("buyer", s.snapshot("buyer", "Order Completed"))
 	s.flush()
 	var last Progress
-	r, err := Read(t.Context(), s.conn, "checkout", func(p Progress) { last = p })
+	r, err := readReport(t.Context(), s.conn, "checkout", func(p Progress) { last = p })
 	if err != nil || r.Unreadable != 1 || r.Treated.Enrolled+r.HeldOut.Enrolled != 1 || r.Treated.Converted+r.HeldOut.Converted != 1 || last.Total < 3 {
 		t.Errorf("%+v, %+v, %v", r, last, err)
 	}
@@ -144,7 +144,7 @@ func TestReadOddSnapshots(t *testing.T) {
 	}
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Read(canceled, s.conn, "checkout", nil); !errors.Is(err, context.Canceled) {
+	if _, err := readReport(canceled, s.conn, "checkout", nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -159,7 +159,7 @@ func BenchmarkRead(b *testing.B) {
 	}
 	s.flush()
 	for b.Loop() {
-		r, err := Read(b.Context(), s.conn, "checkout", func(Progress) {})
+		r, err := readReport(b.Context(), s.conn, "checkout", func(Progress) {})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -168,4 +168,17 @@ func BenchmarkRead(b *testing.B) {
 		}
 	}
 	b.ReportMetric(float64(*people*b.N)/b.Elapsed().Seconds(), "users/s")
+}
+
+// readReport reports on an audience's current measurement.
+func readReport(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, progress func(Progress)) (*Report, error) {
+	d, err := Find(ctx, conn, key)
+	if err != nil {
+		return nil, err
+	}
+	all, err := Collect(ctx, conn, d, nil, progress)
+	if err != nil {
+		return nil, err
+	}
+	return all.Report, nil
 }

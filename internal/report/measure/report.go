@@ -1,7 +1,7 @@
 // Package measure reports the lift of an audience: how its treated users converted,
 // compared with those who were held out.
 //
-// Enrollments and conversions are part of each user's state. [Read] collects them in one pass
+// Enrollments and conversions are part of each user's state. [Collect] reads them in one pass
 // over the stored snapshots, which activates no user and needs no running node.
 package measure
 

@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -49,7 +50,7 @@ func TestNATSRoles(t *testing.T) {
 	_, err = heldOut.NextMsg(time.Minute)
 	check(err)
 	for r := new(measure.Report); r.HeldOut.Enrolled == 0; {
-		r, err = measure.Read(t.Context(), operator, "checkout", nil)
+		r, err = funnel.Lift(t.Context(), operator, "checkout", nil)
 		check(err)
 	}
 }

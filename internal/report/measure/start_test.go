@@ -25,7 +25,7 @@ func TestReadSkipsDiscardedMeasurement(t *testing.T) {
 		if _, err := s.conn.Definitions().Apply(t.Context(), parse(t, step.text), bus.ApplyOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		r, err := Read(t.Context(), s.conn, "checkout", nil)
+		r, err := readReport(t.Context(), s.conn, "checkout", nil)
 		if err != nil || r.Treated.Enrolled+r.HeldOut.Enrolled != step.enrolled {
 			t.Errorf("%s\ngot %+v, %v; want %d enrolled", step.text, r, err, step.enrolled)
 		}

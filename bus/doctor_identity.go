@@ -62,7 +62,7 @@ func (e *examination) visitorRetentions(anonymous, blank audience.Millis) {
 	} else {
 		found += "; --forget-blank is off"
 	}
-	e.add(severity, checkIdentity, "forget-anonymous", found, "start a node with `usher serve "+flags+"` (docs/identity.md)")
+	e.add(severity, checkIdentity, "forget-anonymous", found, "start a node with `usher serve "+flags+"` (docs/retention.md#anonymous-visitors)")
 }
 
 func (e *examination) identityFindings(s *identitySample) {

@@ -253,7 +253,7 @@ const checkShards = "shards"
 // shards reports an unsharded installation, and each server's share of the snapshots.
 func (e *examination) shards(streams []*jetstream.StreamInfo) {
 	if e.inst.SnapshotShards == 0 {
-		e.add(Note, checkShards, "", "all snapshots are in one stream", "the first node of this build migrates them to shards, and needs storage for a copy (docs/upgrade.md)")
+		e.add(Note, checkShards, "", "all snapshots are in one stream", "the first node of this build migrates them to shards, and needs storage for a copy (docs/upgrade-older.md#snapshot-migration)")
 		return
 	}
 	if e.nc.ConnectedClusterName() == "" {

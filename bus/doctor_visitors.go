@@ -254,11 +254,11 @@ func (e *examination) memoryFinding(o *visitorOutlook, m *serverMemory) {
 func (m *serverMemory) remedy(need *serverNeed) string {
 	switch {
 	case need.limit > 0:
-		return "give the servers more memory (docs/operations.md#sizing)"
+		return "give the servers more memory (docs/sizing.md)"
 	case len(m.limits) == 0:
-		return "check that the servers have that much memory: doctor sees their GOMEMLIMIT only through the " + subject.Servers + " import (docs/operations.md#sizing)"
+		return "check that the servers have that much memory: doctor sees their GOMEMLIMIT only through the " + subject.Servers + " import (docs/sizing.md)"
 	default:
-		return "check that the servers have that much memory, and state it in their GOMEMLIMIT, which doctor compares (docs/operations.md#sizing)"
+		return "check that the servers have that much memory, and state it in their GOMEMLIMIT, which doctor compares (docs/sizing.md)"
 	}
 }
 

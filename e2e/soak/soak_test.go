@@ -169,7 +169,18 @@ func (s *soak) settle() {
 	s.awaitEvaluated()
 	testutil.Eventually(s.t, func() error {
 		list := s.run("destinations list --json")
-		if strings.Count(list, `"state":"running","pending":0,`) < 3 {
+		idle := 0
+		for line := range strings.Lines(list) {
+			var d struct {
+				State   string
+				Pending int
+			}
+			s.must(json.Unmarshal([]byte(line), &d))
+			if d.State == "running" && d.Pending == 0 {
+				idle++
+			}
+		}
+		if idle < 3 {
 			return fmt.Errorf("got %s, want three running destinations with nothing pending", list)
 		}
 		return nil

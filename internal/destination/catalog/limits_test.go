@@ -70,7 +70,8 @@ func TestStoredResourcesBeyondALimitApplyWithAWarning(t *testing.T) {
 	text := "audience: cart\nwhen: {event: Added}\n---\n" +
 		"destination: hook\naudience: cart\nurl: https://receiver.invalid/\nmap: {a: [" + deep + "]}\n---\n" +
 		channelWith("mail", `"trait": "email", "field": "`+path(101)+`"`, "")
-	svc := testnode.Start(t, node.Config{}).Control()
+	conn := testnode.Start(t, node.Config{}).Conn()
+	svc := control.New(conn, control.Config{Kinds: control.Kinds{catalog.Resource(), catalog.ChannelResource()}})
 	apply := func(kinds control.Kinds, text string) (*control.Plan, error) {
 		documents, err := kinds.ParseChange(map[string][]byte{"f": []byte(text)})
 		testutil.Must(t, err)

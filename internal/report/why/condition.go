@@ -141,6 +141,15 @@ func cancelledBy(ev *journal.Event) verdict {
 	return verdict{code: Cancelled, text: say("{}, before the message was due", happened(ev))}
 }
 
+// ruledOutBy describes an event of a match that the rule forbids. The event has no name if the log no longer has it.
+func ruledOutBy(ev *membership.ExplainedEvent, m *audience.Match) verdict {
+	text := say("The {} at {} rules out the message", cmp.Or(ev.Name, names(m)), instant(ev.Occurred))
+	if last := len(m.Names) - 1; ev.Name == "" && last > 0 && m.Call == audience.Track {
+		text = say("An event at {} rules out the message: it was {} or {}", instant(ev.Occurred), strings.Join(m.Names[:last], ", "), m.Names[last])
+	}
+	return verdict{code: Cancelled, text: text}
+}
+
 func (f *facts) beforeLaunch(ev *journal.Event) verdict {
 	return verdict{code: BeforeLaunch, text: say("{}, before the campaign was launched at {}", happened(ev), instant(f.launched))}
 }
@@ -152,8 +161,7 @@ func (f *facts) count(c *audience.Count, x *membership.Explained, want bool, gen
 	case c.Per != nil, !want && none:
 		return general
 	case (!want || capsOnly(c)) && len(x.Events) > 0:
-		last := x.Events[len(x.Events)-1]
-		return verdict{code: Cancelled, text: say("The {} at {} rules out the message", cmp.Or(last.Name, names(&c.Match)), instant(last.Occurred))}
+		return ruledOutBy(&x.Events[len(x.Events)-1], &c.Match)
 	case want && capsOnly(c):
 		return verdict{code: Cancelled, text: say("An earlier {} rules out the message", names(&c.Match))}
 	case !want || !strings.HasSuffix(x.Missing, " more"):

@@ -211,6 +211,25 @@ func TestSentenceStatesOnlyWhatIsStored(t *testing.T) {
 	}
 }
 
+func TestSentenceDoesNotGuessAPurgedEventsName(t *testing.T) {
+	t.Parallel()
+	for excluded, want := range map[string]string{
+		"Added":                      "cancelled: The Added at 10:02 rules out the message.",
+		"[Added, Checkout, Ordered]": "cancelled: An event at 10:02 rules out the message: it was Added, Checkout or Ordered.",
+	} {
+		rule := "when: {all: [{event: Viewed, within: 1d}, {event: " + excluded + ", count: 0, within: 7d}]}"
+		f := play(t, rule, "10:02 Added; 10:03 Viewed", clock("11:00").UnixMilli())
+		f.since, f.events = clock("10:03").UnixMilli(), f.events[1:]
+		testutil.Must(t, f.now.EachEvent(func(ev *membership.ExplainedEvent) error {
+			ev.Name = ""
+			return nil
+		}))
+		if got := sentence(f); got != want {
+			t.Errorf("without %s:\n got %s\nwant %s", excluded, got, want)
+		}
+	}
+}
+
 func TestEverySkipReasonHasWords(t *testing.T) {
 	t.Parallel()
 	for _, skip := range destination.Skips() {

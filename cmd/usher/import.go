@@ -169,10 +169,14 @@ func confirmImport(ctx context.Context, term *terminal, flags *importFlags, r *i
 	const conditionsShown = 20
 	c := &r.Check
 	term.say("the events are dated %s to %s", c.From.Format(time.RFC3339), c.Until.Format(time.RFC3339))
+	who := "users"
+	if flags.Entity != "" {
+		who = "keys of entity " + flags.Entity
+	}
 	if c.SampledKeys > 0 {
-		term.say("known users: %d of %s (%d%%)", c.Known, count(c.SampledKeys, "sampled key"), 100*c.Known/c.SampledKeys)
+		term.say("known %s: %d of %s (%d%%)", who, c.Known, count(c.SampledKeys, "sampled key"), 100*c.Known/c.SampledKeys)
 	} else if r.Usable > 0 {
-		term.say("known users: not counted, because no node responded")
+		term.say("known %s: not counted, because no node responded", who)
 	}
 	fewestFirst := slices.SortedStableFunc(slices.Values(c.Conditions), func(a, b rules.SampledCondition) int { return a.Matched - b.Matched })
 	fewestFirst = slices.Compact(fewestFirst) // conditions that differ only in a threshold look the same

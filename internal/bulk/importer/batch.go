@@ -423,6 +423,19 @@ func (b *Batch) received() map[uint64]history.Period {
 	return periods
 }
 
+// absent returns the selectors of the targets that match no event of the source.
+func (b *Batch) absent() (selectors []rules.Selector) {
+	for _, t := range b.targets {
+		selectors = append(selectors, t.Events...)
+	}
+	for name, u := range b.usages {
+		if u != nil {
+			selectors = slices.DeleteFunc(selectors, func(s rules.Selector) bool { return s.Matches(name.call, name.name) })
+		}
+	}
+	return selectors
+}
+
 // staleAfter is how long before a cutoff a source may end and still count as reaching it.
 const staleAfter = day
 

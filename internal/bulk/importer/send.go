@@ -103,7 +103,7 @@ func (s *sending) run(ctx context.Context, b *Batch) (*Result, error) {
 	}
 	added, endsEarly := b.coverage()
 	result.EndsEarly = endsEarly
-	if err := b.history.RecordImport(ctx, s.conn, &history.Import{Command: s.Command, Received: b.received(), Covers: added}); err != nil {
+	if err := b.history.RecordImport(ctx, s.conn, &history.Import{Command: s.Command, Received: b.received(), Absent: b.absent(), Covers: added}); err != nil {
 		return nil, fmt.Errorf("the events are imported, but the history record is not updated: %w", err)
 	}
 	return result, s.conn.Records(recordKind).Put(ctx, progressKey, []byte("{}"))

@@ -39,6 +39,8 @@ type Import struct {
 	Command string
 	// Received is the period of the events that each condition took, by its id.
 	Received map[uint64]Period
+	// Absent are the selectors that match no event of the source.
+	Absent []rules.Selector
 	// Covers is the history that it completes.
 	Covers []Imported
 }
@@ -48,7 +50,7 @@ type pastImport struct {
 	ID      int      `json:"id"`
 	Command string   `json:"command"`
 	At      int64    `json:"at"`
-	Events  []string `json:"events"`          // the selectors of the conditions that it filled
+	Events  []string `json:"events"`          // the selectors by which it filled conditions
 	Scope   string   `json:"scope,omitempty"` // of those conditions
 }
 
@@ -95,7 +97,9 @@ func (h *History) addImport(done *Import, revision uint64, at int64) {
 			past.Scope = l.Scope
 			r.Conditions[l.ID] = c
 			for _, s := range l.Events {
-				past.Events = append(past.Events, s.String())
+				if !slices.Contains(done.Absent, s) {
+					past.Events = append(past.Events, s.String())
+				}
 			}
 		}
 	}

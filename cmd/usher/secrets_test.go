@@ -115,6 +115,24 @@ func TestStoredSecretReachesNoPrivateAddress(t *testing.T) {
 	r.run(exitFailed, "--destination-allow-private", "destinations", "test", "crm")
 }
 
+func TestApplyWarnsOfMissingSecrets(t *testing.T) {
+	t.Parallel()
+	r := newDestinationRig(t)
+	documents := []struct{ name, text, flag string }{
+		{"mail", "consent: news\n---\nchannel: email\nto: klaviyo\ncredentials: ${secret:mail}\naddress: {trait: email}\nconsent: news\n", "--host HOST"},
+		{"crm", "destination: crm\nurl: " + r.receiver + "\nheaders: {Authorization: 'Bearer ${secret:crm}'}\n", "--host HOST"},
+		{"shop", "sync: shop\nconnection: ${secret:shop}\ntable: customers\nkey: id\n", "--connection"},
+	}
+	for _, d := range documents {
+		r.run(exitOK, "`usher secrets set "+d.name+" "+d.flag+"`", "apply", write(t, d.name+".yaml", d.text))
+	}
+	r.setSecret(exitOK, "stored", "s3cr3t-value", "crm", "--host", r.receiver)
+	edited := write(t, "edited.yaml", strings.Replace(documents[1].text, "Bearer", "Token", 1))
+	if _, said := mustRun(t, "apply", edited, "--nats", r.url); strings.Contains(said, "secrets set") {
+		t.Errorf("got a warning, want none for a stored secret:\n%s", said)
+	}
+}
+
 func TestSecretsInACluster(t *testing.T) {
 	t.Parallel()
 	r := &destinationRig{t: t, url: natsForTest(t, 2)}

@@ -37,7 +37,12 @@ const (
 // error of [Store.Open] is a failure of NATS.
 var ErrUnusable = errors.New("unusable secret")
 
-var referencePattern = regexp.MustCompile(`^\$\{secret:([A-Za-z0-9][\w-]{0,63})\}$`)
+const referenceSyntax = `\$\{secret:([A-Za-z0-9][\w-]{0,63})\}`
+
+var (
+	referencePattern = regexp.MustCompile(`^` + referenceSyntax + `$`)
+	embeddedPattern  = regexp.MustCompile(referenceSyntax)
+)
 
 // Reference returns the text by which a document refers to a secret.
 func Reference(name string) string { return "${secret:" + name + "}" }
@@ -48,6 +53,15 @@ func NameOf(reference string) (string, bool) {
 		return match[1], true
 	}
 	return "", false
+}
+
+// NamesIn returns the sorted names of the secrets that a document refers to.
+func NamesIn(document []byte) (names []string) {
+	for _, match := range embeddedPattern.FindAllSubmatch(document, -1) {
+		names = append(names, string(match[1]))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // ValidName reports whether a secret may have this name.

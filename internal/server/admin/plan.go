@@ -11,8 +11,10 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/report/backtest"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -185,7 +187,7 @@ func (d *Direct) checkFit(ctx context.Context, planned *control.Plan, plan *Plan
 		plan.FitError = err.Error()
 		return
 	}
-	plan.FitWarnings = warnings(review.Warnings)
+	plan.FitWarnings = warnings(append(review.Warnings, d.missingSecrets(ctx, planned.Documents)...))
 	plan.Triggers = review.Triggers
 	changed, changes := plan.Definitions(), plan.Changes()
 	plan.Addresses = slices.DeleteFunc(review.Addresses, func(a control.Address) bool {
@@ -199,6 +201,35 @@ func (d *Direct) checkFit(ctx context.Context, planned *control.Plan, plan *Plan
 		}
 	}
 	plan.Addressed = Text(stored)
+}
+
+// missingSecrets warns of references to secrets that are not stored. It returns nothing if they cannot be listed,
+// or if the caller may not list them.
+func (d *Direct) missingSecrets(ctx context.Context, documents *control.Documents) (found audience.Diagnostics) {
+	refers := func(doc *control.Document) bool { return len(secret.NamesIn(doc.Spec.JSON)) > 0 }
+	if control.Restricted(ctx) || !slices.ContainsFunc(documents.Resources, refers) {
+		return nil
+	}
+	stored, err := secret.NewStore(d.conn, secret.Keys{}).List(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, doc := range documents.Resources {
+		flag := "--host HOST"
+		if doc.Kind == syncs.Kind {
+			flag = "--connection"
+		}
+		for _, name := range secret.NamesIn(doc.Spec.JSON) {
+			if !slices.ContainsFunc(stored, func(info secret.Info) bool { return info.Name == name }) {
+				found = append(found, audience.Diagnostic{
+					Place:   doc.Place,
+					Message: fmt.Sprintf("%s %s cannot work until %s is stored", doc.Kind, doc.Name, secret.Reference(name)),
+					Remedy:  fmt.Sprintf("store it with `usher secrets set %s %s`", name, flag),
+				})
+			}
+		}
+	}
+	return documents.Sorted(found)
 }
 
 func (d *Direct) unpruned(ctx context.Context, documents *control.Documents) (kept []control.Item, err error) {

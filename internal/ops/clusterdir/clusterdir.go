@@ -70,6 +70,7 @@ func Init(cfg Config) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	payload := largestPayload(cfg.Dir, a.Hosts)
 	dropped := slices.DeleteFunc(slices.Clone(a.Hosts), func(host Host) bool { return slices.Contains(cfg.Hosts, host) })
 	if err := a.adopt(cfg); err != nil {
 		return Result{}, err
@@ -80,7 +81,7 @@ func Init(cfg Config) (Result, error) {
 	}
 	w := writer{Result: Result{Dropped: dropped}, dir: cfg.Dir, issuer: issuer}
 	for _, f := range a.folders() {
-		files, err := a.files(f)
+		files, err := a.files(f, payload)
 		if err != nil {
 			return w.Result, err
 		}

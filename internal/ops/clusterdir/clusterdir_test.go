@@ -171,6 +171,27 @@ func TestRepeatedInitOnlyAdds(t *testing.T) {
 	}
 }
 
+func TestAddedHostsInheritTheLargestPayload(t *testing.T) {
+	t.Parallel()
+	cfg := newCluster(t)
+	raised := strings.Replace(contents(t, cfg.Dir)["10.0.0.2/storage.conf"], "max_payload: 1MB", "max_payload: 8MB", 1)
+	testutil.Must(t, os.WriteFile(filepath.Join(cfg.Dir, "10.0.0.2", "storage.conf"), []byte(raised), private))
+	cfg.Hosts = append(cfg.Hosts, "n4", "n5")
+	result := mustInit(t, cfg)
+	for _, host := range []string{"n4", "n5"} {
+		parsed, err := conf.ParseFile(filepath.Join(cfg.Dir, host, serverFile))
+		testutil.Must(t, err)
+		if got, want := parsed["max_payload"], int64(8<<20); got != want {
+			t.Errorf("max_payload of %s: got %v, want %d", host, got, want)
+		}
+	}
+	for host, want := range map[string]bool{"10.0.0.2": false, "fd00__3": true} {
+		if got := slices.Contains(result.Kept, filepath.Join(host, "storage.conf")); got != want {
+			t.Errorf("storage.conf of %s is listed as different: got %t, want %t", host, got, want)
+		}
+	}
+}
+
 func TestRefusedInitChangesNothing(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*Config) error{

@@ -54,8 +54,8 @@ func (a *authority) folders() []folder {
 	)
 }
 
-// files returns a folder's files, except for its key and certificates.
-func (a *authority) files(f folder) ([]file, error) {
+// files returns a folder's files, except for its key and certificates. payload is from [largestPayload].
+func (a *authority) files(f folder, payload string) ([]file, error) {
 	files := []file{{SettingsFile, a.settings(f), private}}
 	if f.user == nodeUser {
 		files = append(files, file{secretsKeyFile, []byte(a.SecretsKey + "\n"), private}, file{"usher-node.service", nodeUnit, public})
@@ -64,7 +64,7 @@ func (a *authority) files(f folder) ([]file, error) {
 		return files, nil
 	}
 	files = append(files, file{"usher-nats.service", serverUnit, public})
-	server, err := a.serverFiles(f.host)
+	server, err := a.serverFiles(f.host, payload)
 	return append(files, server...), err
 }
 

@@ -3,9 +3,13 @@ package clusterdir
 import (
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/nats-io/nats-server/v2/conf"
 
 	"github.com/usher-audiences/usher/deploy"
 )
@@ -18,12 +22,13 @@ var (
 	headerComment  = regexp.MustCompile(`\A(#.*\n)+`)
 	include        = regexp.MustCompile(`(?m)^[^#\n]*\binclude "([^"]+)"`)
 	variable       = regexp.MustCompile(`\$USHER_\w+`)
+	payloadLine    = regexp.MustCompile(`(?m)^[ \t]*max_payload\b[^\r\n]*`)
 	partitionCount = regexp.MustCompile(`(partition\(|--partitions |<key>\. )` + strconv.Itoa(DefaultPartitions) + `\b`)
 )
 
 // serverFiles returns deploy/nats/cluster-tls.conf as nats.conf, and the files that it includes. Their variables
 // are filled in, because an included file sees only those of the environment.
-func (a *authority) serverFiles(host Host) ([]file, error) {
+func (a *authority) serverFiles(host Host, payload string) ([]file, error) {
 	values := a.serverValues(host)
 	var files []file
 	for pending := []string{"cluster-tls.conf"}; len(pending) > 0; pending = pending[1:] {
@@ -37,6 +42,9 @@ func (a *authority) serverFiles(host Host) ([]file, error) {
 			return nil, fmt.Errorf("deploy/nats/%s: %w", name, err)
 		}
 		text = partitionCount.ReplaceAllString(text, "${1}"+strconv.Itoa(a.Partitions))
+		if payload != "" {
+			text = payloadLine.ReplaceAllLiteralString(text, payload)
+		}
 		for _, found := range include.FindAllStringSubmatch(text, -1) {
 			pending = append(pending, found[1])
 		}
@@ -47,6 +55,21 @@ func (a *authority) serverFiles(host Host) ([]file, error) {
 		files = append(files, file{name, []byte(text), private})
 	}
 	return files, nil
+}
+
+// largestPayload returns the line that sets the largest max_payload in the hosts' folders, or "" if none sets one.
+// New files repeat it, because a node cannot scan or copy a message far above the limit of its own server.
+func largestPayload(dir string, hosts []Host) (line string) {
+	var largest int64
+	for _, host := range hosts {
+		text, _ := os.ReadFile(filepath.Join(dir, host.Folder(), "storage.conf")) // the writer creates it, or reports the error
+		found := string(payloadLine.Find(text))
+		setting, _ := conf.Parse(found) // the server reports an invalid one
+		if size, _ := setting["max_payload"].(int64); size > largest {
+			largest, line = size, found
+		}
+	}
+	return line
 }
 
 // serverValues returns the value of each variable of deploy/nats, in the server's syntax.

@@ -53,18 +53,25 @@ func TestMoveToClusterAsDocumented(t *testing.T) {
 	commands := page.commands(t, hosts)
 	wantSuccess(t, program.Start(t, page.command(t, commands[0]...)))
 	for _, host := range hosts {
-		folder := filepath.Join(page.dir, "prod", host)
-		page.edit(t, folder)
-		program.Start(t, page.command(t, "cluster", "server", folder))
+		page.edit(t, filepath.Join(page.dir, "prod", host))
 	}
+	startServer := func(host string) {
+		program.Start(t, page.command(t, "cluster", "server", filepath.Join(page.dir, "prod", host)))
+	}
+	startServer(hosts[0]) // the others start during the restore, which must wait for a leader
 	operator := []string{"--config", filepath.Join(page.dir, "prod", "operator")}
-	awaitLeader(t, hosts)
 
 	old.Signal(t, syscall.SIGTERM)
 	wantSuccess(t, old.Program)
 	got.recovered.Store(true)
 	for _, args := range commands[1:] {
 		switch args[0] {
+		case "restore":
+			p := program.Start(t, page.command(t, args...))
+			p.Await(t, p.Err, "retrying.*get JetStream account info")
+			startServer(hosts[1])
+			startServer(hosts[2])
+			wantSuccess(t, p)
 		case "serve":
 			n := program.Start(t, page.command(t, append(args, "--http=", "--lease=10s", allow)...))
 			n.Await(t, n.Err, "usher is ready")
@@ -88,23 +95,6 @@ func TestMoveToClusterAsDocumented(t *testing.T) {
 	}
 	awaitBothDestinations(t, `"pending":0`, operator...)
 	got.await(t, "half refused served stuck")
-}
-
-func awaitLeader(t *testing.T, hosts []string) {
-	t.Helper()
-	for _, host := range hosts {
-		testutil.Eventually(t, func() error {
-			response, err := http.Get("http://" + host + ":8222/healthz")
-			if err != nil {
-				return err
-			}
-			defer response.Body.Close()
-			if response.StatusCode != http.StatusOK {
-				return fmt.Errorf("health of %s: got %s, want 200", host, response.Status)
-			}
-			return nil
-		})
-	}
 }
 
 func wantSuccess(t *testing.T, p *program.Program) {

@@ -112,7 +112,7 @@ func erasureOptions(term *terminal, path string, file *backup.File) (options bac
 		if listed > 0 {
 			reportErasures(term, listed, erased)
 		} else if !file.Moved {
-			term.say("no erasure list was applied: users erased since the backup are back; see `usher erasures import`")
+			term.say("no erasure list was applied: if any users were erased since the backup, they are back; see `usher erasures import`")
 		}
 	}
 	if path != "" {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/backupfile"
 	"github.com/usher-audiences/usher/internal/ops/datadir"
 )
+
+// restoreWaitMax is how long a restore waits for external servers to start and elect a leader.
+const restoreWaitMax = time.Minute
 
 type restoreFlags struct {
 	connFlags
@@ -110,8 +114,8 @@ func restore(ctx context.Context, term *terminal, flags restoreFlags, path strin
 		err = datadir.Restore(ctx, flags.data, file.Manifest.Partitions, newLogger(term, "text"), load)
 	} else {
 		var conn *bus.Conn
-		if conn, err = flags.bus(ctx); err != nil {
-			return flags.withRemedy(err)
+		if conn, err = flags.awaitServers(ctx, term, restoreWaitMax); err != nil {
+			return err
 		}
 		defer conn.Close()
 		err = load(conn)
@@ -130,6 +134,32 @@ func restore(ctx context.Context, term *terminal, flags restoreFlags, path strin
 		term.say("warning: this file is the safety copy of an incomplete installation; `usher serve` names the missing streams")
 	}
 	return nil
+}
+
+// awaitServers connects as a node does: it retries while no server is reachable or the cluster has no leader.
+func (f restoreFlags) awaitServers(ctx context.Context, term *terminal, limit time.Duration) (*bus.Conn, error) {
+	unnamed := f.connFlags
+	unnamed.installation = "" // its check needs a leader, so it follows the wait
+	cfg, err := unnamed.busConfig()
+	if err != nil {
+		return nil, err
+	}
+	cfg.Logger, cfg.ConnectPatience = controlConfig(term).Logger, limit
+	conn, err := bus.Connect(ctx, cfg)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case bus.Passes(err):
+		err = fmt.Errorf("nothing was restored: NATS was not ready within %v: %w", limit, err)
+		return nil, &remedyError{err, "start all NATS servers and restore again. Start no node before that: on empty servers it creates an empty installation"}
+	case err != nil:
+		return nil, f.withRemedy(err)
+	}
+	if _, err := f.busConfig(); err != nil { // checks --installation
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // explainRestore adds the remedy for a failed restore.

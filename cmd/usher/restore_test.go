@@ -3,15 +3,18 @@ package main
 import (
 	"archive/zip"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/ops/datadir"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestRestoreLeavesNoHalf: after a failed restore no node starts, and the next restore
@@ -55,7 +58,10 @@ func TestRestoreLeavesNoHalf(t *testing.T) {
 		{"restore " + good + " --nats " + url, exitFailed, "--replace"},
 		{"restore " + wrong + " --replace --nats " + url, exitFailed, backup.ErrUnchanged.Error()},
 	})
-	mustRun(t, "restore", good, "--nats", url, "--replace")
+	_, said = mustRun(t, "restore", good, "--nats", url, "--replace")
+	if want := "if any users were erased since the backup"; !strings.Contains(said, want) {
+		t.Errorf("without any erasure: got %q, want %q", said, want)
+	}
 	if saved, err := filepath.Glob(filepath.Join(dir, "usher-before-restore-*.zip")); err != nil || len(saved) != 1 {
 		t.Errorf("safety copies = %v, %v; want one", saved, err)
 	}
@@ -87,6 +93,29 @@ func TestRestoreChecksMapping(t *testing.T) {
 	wantNamed(t, refused[1:])
 	if inst, err := conn.Installation(t.Context()); err != nil || inst.Partitions != 3 {
 		t.Errorf("of the installation that was there is left %+v, %v", inst, err)
+	}
+}
+
+func TestRestoreStopsWaitingForServers(t *testing.T) {
+	t.Parallel()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	testutil.Must(t, err)
+	defer listener.Close()
+	go func() { // a server that never becomes ready
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			_ = conn.Close()
+		}
+	}()
+	flags := restoreFlags{connFlags: connFlags{url: listener.Addr().String()}}
+	_, err = flags.awaitServers(t.Context(), &terminal{err: io.Discard}, time.Millisecond)
+	for _, want := range []string{"nothing was restored: NATS was not ready within 1ms", "Start no node"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }
 

@@ -107,6 +107,7 @@ func TestAnswers(t *testing.T) {
 		"/console/definition?key=buyers":  {http.StatusOK, "yaml"},
 		"/console/definition?key=nothing": {http.StatusNotFound, "message"},
 		"/console/v1/audiences":           {http.StatusOK, "audiences"},
+		"/console/traits":                 {http.StatusOK, "traits"},
 		"/console/audiences?find=BUY":     {http.StatusOK, "sizes"},
 	} {
 		response, err := http.Get(server.URL + path)

@@ -38,6 +38,7 @@ func (con *Console) routeTable(ctx context.Context, mon *monitor) []route {
 		{"POST /console/check", auth.Read, jsonHandler(con.check)},
 		{"GET /console/words", auth.Read, jsonHandler(vocabulary)},
 		{"GET /console/recipes", auth.Read, jsonHandler(listRecipes)},
+		{"GET /console/traits", auth.Read, jsonHandler(con.storedTraits)},
 		{"GET /console/setup", auth.Read, jsonHandler(con.describeSetup)},
 		{"POST /console/setup", auth.Edit, con.setUp},
 		{"POST /console/change/apply", auth.Edit, con.apply},

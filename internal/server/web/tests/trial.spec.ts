@@ -4,6 +4,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { inspector } from './accessible'
+import { age } from './aged'
 import { Node } from './node'
 import * as build from './steps/builder'
 import { button, field } from './steps/operate'
@@ -91,6 +92,36 @@ test('a test has examples of the site’s shapes, and the traits that the menu o
       .poll(() => node.run('destinations', 'test', 'abandoned-cart', '--dry-run'))
       .toMatch(/"last_name":"Example","level":1,/)
   })
+})
+
+test('templates and the menu have the traits that are older than the log', async ({ page }) => {
+  await using node = await new Node().start()
+  node.apply(`- {channel: email, url: 'https://example.com/send', address: {trait: email}, consent: none}
+- {entity: account, groups: true}
+- {audience: pro, scope: account, when: {trait: tier, eq: pro}}`)
+  node.run('publish', 'ann', '--traits', JSON.stringify({ email: 'ann@example.com', firstName: 'Ann', level: 4 }))
+  node.run('publish', 'account:acme', '--traits', '{"tier": "pro"}')
+  // A log keeps its last message.
+  for (const key of ['ann', 'account:acme']) node.run('publish', key, '{"event": "Product Added"}')
+  await expect.poll(() => node.run('members', 'pro')).toContain('acme')
+  await age(node, async () => {
+    await node.program.stop()
+    await node.start()
+  })
+  await build.createAdmin(page, await node.program.line(/^ +setup +(\S+)/))
+
+  await page.goto(`${node.console}#/launch`)
+  await field(page, 'Start from').selectOption('Abandoned checkout')
+  await field(page, 'Channel').selectOption('email')
+  await expect(page.getByRole('region', { name: 'Definition' })).toContainText('firstName')
+  await button(page, 'Add field').click()
+  const source = page.getByLabel(/^Field \d+ source$/).last()
+  const offered = ['email', 'first_name', 'level'].map((name) => `Recipient: ${name}`)
+  await expect(source.getByRole('option', { name: 'Recipient:' })).toHaveText(offered)
+  await source.selectOption('Recipient: level')
+  await button(page, 'Launch').click()
+  await expect(page.getByTestId('state')).toHaveText('Running')
+  expect(node.run('get', 'attribute:level')).toContain('trait: level')
 })
 
 test('a lift report leaves out staff, and says when a formula gave no amount', async ({ page }) => {

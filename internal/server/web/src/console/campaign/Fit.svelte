@@ -52,8 +52,8 @@
     {/each}
     {#if guessesName}
       <p class="quiet">
-        No trait first_name has arrived lately. If yours has another name, change it in the rule. Without it, the
-        message has no name.
+        No trait first_name was found. If yours has another name, change it in the rule. Without it, the message has no
+        name.
       </p>
     {/if}
     {#each template.unusable?.(site) ?? [] as sentence (sentence)}<p class="warning">{sentence}</p>{/each}

@@ -9,6 +9,7 @@
   import { type Entity, listDeclared } from '../rule/entities'
   import { who } from '../who.svelte'
   import LaunchForm from './LaunchForm.svelte'
+  import { sampledTraits } from './recipient.svelte'
   import type { Cap } from './schedule'
 
   const load = () =>
@@ -18,6 +19,7 @@
       listDeclared<Cap>('cap'),
       listDeclared<Entity>('entity'),
       listAll<Status>('destinations', 'destinations'),
+      sampledTraits(AbortSignal.timeout(10_000)).catch(() => []), // the recent ones remain
       catalog.lookFurther(AbortSignal.timeout(10_000)).catch(() => {}), // the user then chooses the events
     ])
 </script>
@@ -26,12 +28,12 @@
   <h1>Launch a campaign</h1>
   {#await load()}
     <Loading />
-  {:then [channels, statuses, caps, entities, destinations]}
+  {:then [channels, statuses, caps, entities, destinations, storedTraits]}
     {#if !channels.length}
       <Channels />
     {:else if who.editor}
       {@const paused = statuses.filter((s) => s.paused).map((s) => s.name)}
-      <LaunchForm {channels} {paused} {caps} {entities} {destinations} />
+      <LaunchForm {channels} {paused} {caps} {entities} {destinations} {storedTraits} />
     {:else}
       <p class="quiet">Only an editor can launch a campaign.</p>
     {/if}

@@ -41,7 +41,15 @@
     caps,
     entities,
     destinations,
-  }: { channels: Channel[]; paused: string[]; caps: Cap[]; entities: Entity[]; destinations: Status[] } = $props()
+    storedTraits,
+  }: {
+    channels: Channel[]
+    paused: string[]
+    caps: Cap[]
+    entities: Entity[]
+    destinations: Status[]
+    storedTraits: string[]
+  } = $props()
 
   const comparedMax = 50 // campaigns of the channel
 
@@ -51,6 +59,7 @@
       () =>
         new Site(
           catalog.seen,
+          storedTraits,
           entities.find((e) => e.entity === 'order'),
         ),
     ),
@@ -93,7 +102,9 @@
     added.filter((p) => p.kind !== 'trait' && !p.name.endsWith('*') && !catalog.of(p.kind, p.name)),
   )
   const traits = $derived(added.filter((p) => p.kind === 'trait'))
-  const unseenTraits = $derived(template && !draft.scope ? traits.filter((p) => !catalog.traits.has(p.name)) : [])
+  const unseenTraits = $derived(
+    template && !draft.scope ? traits.filter((p) => !catalog.traits.has(p.name) && !storedTraits.includes(p.name)) : [],
+  )
   const entityTraits = $derived(draft.scope ? traits : [])
   const similar = $derived(
     (running.value ?? []).filter((r) => r.definition.audience !== key && overlap(definition, r.definition)),

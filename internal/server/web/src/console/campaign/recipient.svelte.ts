@@ -2,7 +2,7 @@
 
 import { stringify } from 'yaml'
 import type { Schemas } from '../api'
-import { question } from '../ask'
+import { ask, question } from '../ask'
 import type { Choice, Row } from '../destinations/form'
 import { listAll, rest } from '../rest'
 
@@ -26,9 +26,14 @@ async function recentTraits(signal?: AbortSignal): Promise<string[]> {
   let found = await question('catalog', {}, signal)
   if (found.messages <= quietMax) found = await question('catalog', { over: 3 * 86_400 }, signal)
   const updates = found.events.filter((n) => n.type === 'traits' || n.type === 'identify')
-  const names = updates.flatMap((n) => n.properties.map((p) => p.name))
-  return names.filter((name) => !name.includes('.') && !name.startsWith('list_')) // the latter mark uploaded lists
+  return updates.flatMap((n) => n.properties.map((p) => p.name))
 }
+
+/** Returns the names of the traits in a sample of stored users, which may be older than the log. */
+export const sampledTraits = async (signal?: AbortSignal): Promise<string[]> =>
+  (await ask<{ traits: string[] }>('console/traits', {}, signal)).traits
+
+const sendable = (trait: string): boolean => !trait.includes('.') && !trait.startsWith('list_') // marks uploaded lists
 
 /** Returns the name of a trait's attribute, such as first_name for firstName. It is empty without a Latin letter. */
 function attributeName(trait: string, taken: string[]): string {
@@ -38,12 +43,14 @@ function attributeName(trait: string, taken: string[]): string {
   return name
 }
 
-/** Reads the attributes of users, and the traits that have come in lately. */
+/** Reads the attributes of users, and their recent and stored traits. */
 export async function loadRecipientValues(signal?: AbortSignal): Promise<void> {
-  const [stored, traits] = await Promise.all([
+  const [stored, recent, sampled] = await Promise.all([
     listAll<Schemas['DefinitionSummary']>('definitions', 'definitions', signal),
     recentTraits(signal),
+    sampledTraits(signal),
   ])
+  const offered = values.flatMap((v) => v.trait ?? []) // a field may use one that the new sample lacks
   const found: Value[] = []
   const taken = [...reserved]
   for (const { key, kind, scope } of stored) {
@@ -51,7 +58,7 @@ export async function loadRecipientValues(signal?: AbortSignal): Promise<void> {
     if (kind === 'attribute' && !scope) found.push({ name })
     else taken.push(name)
   }
-  for (const trait of traits) {
+  for (const trait of [...offered, ...recent, ...sampled].filter(sendable)) {
     const name = attributeName(trait, taken)
     if (name && !found.some((v) => v.name === name)) found.push({ name, trait })
   }

@@ -29,6 +29,8 @@ export class Site {
 
   constructor(
     readonly seen: Named[],
+    /** The traits of some stored users. */
+    readonly storedTraits: string[],
     /** The declared entity `order`, if there is one. */
     readonly orders?: Entity,
     readonly chosen: Partial<Record<Role, string>> = {},
@@ -51,11 +53,11 @@ export class Site {
   }
 
   with(role: Role, name: string): Site {
-    return new Site(this.seen, this.orders, { ...this.chosen, [role]: name }, this.chosenOrderId)
+    return new Site(this.seen, this.storedTraits, this.orders, { ...this.chosen, [role]: name }, this.chosenOrderId)
   }
 
   withOrderId(property: string): Site {
-    return new Site(this.seen, this.orders, this.chosen, property)
+    return new Site(this.seen, this.storedTraits, this.orders, this.chosen, property)
   }
 
   /** Returns the properties of a role's event. */
@@ -70,9 +72,11 @@ export class Site {
     return candidates.find((name) => events.every((n) => n.properties.some((p) => p.name === name)))
   }
 
+  /** Returns the first of some traits that has arrived lately, or else that stored users have. */
   trait(candidates: string[]): string | undefined {
     const updates = this.seen.filter((n) => n.type === 'traits' || n.type === 'identify')
-    return candidates.find((name) => updates.some((n) => n.properties.some((p) => p.name === name)))
+    const recent = candidates.find((name) => updates.some((n) => n.properties.some((p) => p.name === name)))
+    return recent ?? candidates.find((name) => this.storedTraits.includes(name))
   }
 }
 

@@ -15,10 +15,16 @@ import (
 	"github.com/usher-audiences/usher/e2e/generate"
 )
 
+// The default numbers of seeds reach every kind of fault. A shorter run may miss one, so it does not check that.
+const (
+	seedsDefault = 100
+	linksDefault = 60
+)
+
 var (
-	seedsFlag  = flag.Int("seeds", 100, "seeds of TestSimulation")
+	seedsFlag  = flag.Int("seeds", seedsDefault, "seeds of TestSimulation")
 	firstFlag  = flag.Uint64("first", 1, "the first of the seeds")
-	linksFlag  = flag.Int("links", 60, "seeds of TestSignIns")
+	linksFlag  = flag.Int("links", linksDefault, "seeds of TestSignIns")
 	lossesFlag = flag.Int("losses", 30, "seeds of TestLosses, for each loss")
 	seedFlag   = flag.Int64("seed", -1, "run only this seed; with -v it is traced")
 )
@@ -87,7 +93,7 @@ func TestSimulation(t *testing.T) {
 	t.Logf("%d seeds, %d red, %d messages, %d transitions, %d by time alone", n, red, messages, transitions, byTime)
 	t.Log("faults and what they led to:\n" + table(faults))
 	t.Log("conditions:\n" + table(kinds))
-	if *seedFlag < 0 {
+	if n >= seedsDefault {
 		checkCovered(t, "fault", faults, faultKinds())
 	}
 	if n >= kindsMin {
@@ -222,7 +228,7 @@ func TestSignIns(t *testing.T) {
 		}
 	}
 	t.Logf("%d seeds, %d red\n%s", n, red, table(faults))
-	if *seedFlag < 0 {
+	if n >= linksDefault {
 		checkCovered(t, "fault", faults, []string{
 			"transfer", "transfer within a partition", "transfer delayed", "transfer stored again", "mark in the ledger", "mark handed on to the right one", "key erased for good",
 			"signed in amid a change of rules", "recalled ahead of a change", "stop ahead of a change", "enrollment judged by the auditor",
@@ -246,7 +252,7 @@ func TestSmallEdits(t *testing.T) {
 		}
 	}
 	t.Log("\n" + table(faults))
-	if *seedFlag < 0 {
+	if *seedFlag < 0 && *seedsFlag >= seedsDefault {
 		checkCovered(t, "fault", faults, []string{"user skipped by a change", "sweep without a scan", "snapshot of an earlier revision loaded"})
 	}
 }
@@ -270,7 +276,7 @@ func TestBlankVisitors(t *testing.T) {
 		}
 	}
 	t.Log("\n" + table(faults))
-	if *seedFlag < 0 {
+	if *seedFlag < 0 && *seedsFlag >= seedsDefault {
 		checkCovered(t, "fault", faults, []string{
 			"blank visitor expired", "snapshot of a blank visitor removed", "forgotten key came back", "crash", "change of rules", "user skipped by a change",
 		})

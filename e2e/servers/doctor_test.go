@@ -77,10 +77,17 @@ func install(t *testing.T, c *servers.Cluster, want bus.Installation) jetstream.
 	return installOn(t, bus.Config{URL: c.URL(), User: "usher", Password: "usher", TLS: c.TLSConfig(t)}, want)
 }
 
+// patient makes a connection outlast the elections that a busy machine causes, and log its retries.
+func patient(cfg bus.Config) bus.Config {
+	cfg.ConnectPatience, cfg.Patience = waitMax, waitMax
+	cfg.Logger = slog.Default()
+	return cfg
+}
+
 func installOn(t *testing.T, cfg bus.Config, want bus.Installation) jetstream.JetStream {
 	t.Helper()
-	cfg.Name, cfg.Logger = bus.NodeName, slog.Default()
-	conn, err := bus.Connect(t.Context(), cfg)
+	cfg.Name = bus.NodeName
+	conn, err := bus.Connect(t.Context(), patient(cfg))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -231,7 +231,7 @@ func elect(t *testing.T, c *servers.Cluster, stream string, among ...int) {
 // openWith connects to one server, and opens an installation with that many partitions and replicas.
 func openWith(t *testing.T, c *servers.Cluster, server, partitions, replicas int) *bus.Bus {
 	t.Helper()
-	conn, err := bus.Connect(t.Context(), bus.Config{URL: c.Server(server).URL(), User: "usher", Password: "usher"})
+	conn, err := bus.Connect(t.Context(), patient(bus.Config{URL: c.Server(server).URL(), User: "usher", Password: "usher"}))
 	if err != nil {
 		t.Fatal(err)
 	}

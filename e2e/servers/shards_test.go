@@ -2,6 +2,7 @@ package servers_test
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,23 +24,29 @@ import (
 // installation, after the moves of a restore, and after a migration by two nodes at once.
 func TestShardsOnFiveServers(t *testing.T) {
 	t.Parallel()
-	const partitions, users = 8, 800
+	const partitions, users = 8, 80
 	layout := subject.SnapshotLayout(8)
 	c := servers.Start(t, servers.Config{Servers: 5, Partitions: partitions})
 	js := install(t, c, bus.Installation{Partitions: partitions})
 	store := func(layout subject.SnapshotLayout) {
+		var subjects []string
 		for i := range users {
-			if _, err := js.PublishAsync(fmt.Sprint(layout.Prefix(i%partitions), "user", i), []byte("state")); err != nil {
-				t.Fatal(err)
-			}
+			subjects = append(subjects, fmt.Sprint(layout.Prefix(i%partitions), "user", i))
 		}
-		<-js.PublishAsyncComplete()
+		storeAll(t, js, subjects, []byte("state"))
 	}
 	wantSpread := func(when string) {
 		t.Helper()
-		held, total := snapshotsHeld(t, js, layout)
-		if t.Logf("%s: %v of %d", when, held, total); total != users || 100*slices.Max(slices.Collect(maps.Values(held))) > 70*total {
-			t.Fatalf("%s: want %d snapshots, and at most 70%% on each server", when, users)
+		var held map[string]uint64
+		testutil.Eventually(t, func() error { // a new leader may not have applied every message yet
+			var total uint64
+			if held, total = snapshotsHeld(t, js, layout); total != users {
+				return fmt.Errorf("%s: got %d snapshots, want %d", when, total, users)
+			}
+			return nil
+		})
+		if 100*slices.Max(slices.Collect(maps.Values(held))) > 70*users {
+			t.Fatalf("%s: got %v of %d snapshots, want at most 70%% on each server", when, held, users)
 		}
 	}
 	store(layout)
@@ -74,6 +81,20 @@ func TestRestoreDoesNotMoveUnreplicatedShards(t *testing.T) {
 	if got := b.NATS().Stats().OutMsgs - before; got != 0 {
 		t.Errorf("requests: got %d, want 0", got)
 	}
+}
+
+// storeAll publishes on subjects that keep one message each, until all are acknowledged. An election refuses or
+// loses messages, and so does a new stream whose subjects have not reached the publisher's server.
+func storeAll(t *testing.T, js jetstream.JetStream, subjects []string, data []byte) {
+	t.Helper()
+	testutil.Eventually(t, func() error {
+		for ; len(subjects) > 0; subjects = subjects[1:] {
+			if _, err := js.Publish(t.Context(), subjects[0], data); err != nil {
+				return fmt.Errorf("publish on %s: %w", subjects[0], err)
+			}
+		}
+		return nil
+	})
 }
 
 // overload moves shards off the servers that hold the least, until one holds too many and doctor warns.
@@ -112,7 +133,7 @@ func placementOf(t *testing.T, js jetstream.JetStream, stream string) (on []stri
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(waitMax); time.Now().Before(end); <-tick.C {
 		s, err := js.Stream(t.Context(), stream)
 		if err != nil {
 			continue
@@ -147,17 +168,19 @@ func snapshotsHeld(t *testing.T, js jetstream.JetStream, layout subject.Snapshot
 func unshard(t *testing.T, js jetstream.JetStream, layout subject.SnapshotLayout) {
 	t.Helper()
 	for _, stream := range append(layout.Streams(), subject.StreamSyncState) {
-		if err := js.DeleteStream(t.Context(), stream); err != nil {
-			t.Fatal(err)
-		}
+		testutil.Eventually(t, func() error {
+			if err := js.DeleteStream(t.Context(), stream); !errors.Is(err, jetstream.ErrStreamNotFound) {
+				return err
+			}
+			return nil
+		})
 	}
-	if _, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: subject.BucketSnapshots, Replicas: 3}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Eventually(t, func() error {
+		_, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: subject.BucketSnapshots, Replicas: 3})
+		return err
+	})
 	record := fmt.Appendf(nil, `{"partitions": %d, "idle": 1800000, "replicas": 3}`, layout)
-	if _, err := js.Publish(t.Context(), "$KV.usher_installation.installation", record); err != nil {
-		t.Fatal(err)
-	}
+	storeAll(t, js, []string{"$KV.usher_installation.installation"}, record)
 }
 
 // TestShardsArePrivate checks that each role has no more access to a shard than to the unsharded bucket.

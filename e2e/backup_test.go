@@ -82,6 +82,7 @@ func (k *killing) awaitMerges(n int) {
 		}
 	})
 	testutil.Must(k.t, err)
+	testutil.Must(k.t, nc.FlushTimeout(testutil.Timeout))
 	testutil.Eventually(k.t, func() error {
 		k.load.allow(k.load.sent.Load() + 25)
 		if got := merges.Load(); got < int64(n) {

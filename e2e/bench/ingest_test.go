@@ -19,6 +19,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/internal/ops/workload"
 )
@@ -221,6 +222,9 @@ func (in *installation) pace(b *testing.B, path, perSecond string, load *workloa
 		p.index[e.ID] = i / group
 	}
 	p.received, err = workload.Subscribe(p.subscriber)
+	check(b, err)
+	// This request follows the subscription to the server that republishes the transitions.
+	_, err = p.subscriber.Request("$JS.API.STREAM.INFO."+subject.StreamTransitions, nil, awaitMax)
 	check(b, err)
 	return p
 }

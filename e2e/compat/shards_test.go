@@ -51,6 +51,7 @@ func TestShardMigrationSurvivesKill(t *testing.T) {
 	serveArgs := asNode(c, "serve", "--http", "", "--lease", "10s")
 	polls, err := js.Conn().SubscribeSync(subject.RequestStatus)
 	testutil.Must(t, err)
+	testutil.Must(t, js.Conn().FlushTimeout(testutil.Timeout))
 	killed := start(t, current, serveArgs...)
 	for range 3 {
 		_, err = polls.NextMsg(testutil.Timeout)

@@ -68,7 +68,22 @@ func (s *site) start(name string) *program.Program {
 		"--local-copy", filepath.Join(s.copies, name),
 		"--name", name, "--http", "", "--partitions", strconv.Itoa(*partitions), "--audiences", s.folder, "--sessions-max", strconv.Itoa(2**users)))
 	p.Await(s.t, p.Err, "usher is ready")
+	s.t.Cleanup(func() {
+		if s.t.Failed() {
+			s.t.Logf("node %s (running: %t) logged:\n%s", name, p.Running(), p.Err)
+		}
+	})
 	return p
+}
+
+// logTotals logs the nodes' counters, which tell an event that was not evaluated from a transition that was missed.
+func (s *site) logTotals() {
+	var status struct{ Total json.RawMessage }
+	m, err := s.nc.Request("usher.status", nil, 10*time.Second)
+	if err == nil {
+		err = json.Unmarshal(m.Data, &status)
+	}
+	s.t.Logf("the nodes' totals: %s, %v", status.Total, err)
 }
 
 // owners returns the node that serves each partition, and whether all are served.
@@ -153,6 +168,11 @@ func moved(before, after []string) map[int]bool {
 }
 
 func (s *site) load() *load {
+	s.t.Cleanup(func() {
+		if s.t.Failed() {
+			s.logTotals()
+		}
+	})
 	return newLoad(s.t, func() *nats.Conn { return s.servers.Connect(s.t, "usher") }, *users)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // lamp is an audience whose members change at every event: each turns a
@@ -60,16 +61,16 @@ func newLoad(t *testing.T, connect func() *nats.Conn, users int) *load {
 		}
 		l.users = append(l.users, user{key: key, partition: subject.Partition(token, *partitions)})
 	}
-	sub, err := connect().Subscribe("audiences.lit.*", l.received)
-	if err == nil {
-		err = sub.SetPendingLimits(-1, -1)
-	}
-	if err == nil {
-		err = l.nc.Flush()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	subscriber := connect()
+	sub, err := subscriber.Subscribe("audiences.lit.*", l.received)
+	testutil.Must(t, err)
+	testutil.Must(t, sub.SetPendingLimits(-1, -1))
+	testutil.Must(t, subscriber.FlushTimeout(waitMax))
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the publisher: %+v; the subscriber: %+v", l.nc.Stats(), subscriber.Stats())
+		}
+	})
 	return l
 }
 

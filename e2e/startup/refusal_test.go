@@ -104,6 +104,7 @@ func TestNodeBesideOlderVersionChangesNothing(t *testing.T) {
 		_ = m.Respond([]byte(`{"members":[{"name":"old","answers":true,"evaluation":17}]}`)) // the refusal shows that it arrived
 	})
 	testutil.Must(t, err)
+	testutil.Must(t, s.conn.NATS().FlushTimeout(testutil.Timeout))
 	s.wantRefusal(node.Config{Installation: bus.Installation{StorageBytesMax: 1 << 30}, Retention: bus.Retention{Keep: day}}, `"old" has 17`)
 	s.wantRetention(3*day, 90*day)
 }

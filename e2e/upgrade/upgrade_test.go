@@ -134,24 +134,6 @@ func last(t *testing.T, url, user, want string) {
 	}
 }
 
-// listen subscribes to a subject, and reconnects after the server restarts.
-func listen(t *testing.T, url, subject string) *nats.Subscription {
-	t.Helper()
-	nc, err := nats.Connect(url, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	sub, err := nc.SubscribeSync(subject)
-	if err == nil {
-		err = nc.Flush()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return sub
-}
-
 func end(t *testing.T, p *program.Program) {
 	t.Helper()
 	p.Signal(t, syscall.SIGTERM)
@@ -187,7 +169,11 @@ func TestRestart(t *testing.T) {
 	}
 	ctx, cancel = context.WithTimeout(t.Context(), 10*waitMax)
 	defer cancel()
-	entered := listen(t, url, "audiences.keen.three")
+	// On the publisher's connection, because another might reconnect only after the transition.
+	entered, err := client.Conn().SubscribeSync("audiences.keen.three")
+	if err != nil {
+		t.Fatal(err)
+	}
 	began := time.Now()
 	end(t, p)
 	drained := time.Now()

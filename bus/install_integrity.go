@@ -22,7 +22,7 @@ const completeKey = "complete"
 // accepts any loss except the definitions: checkpoints and logs refer to their revisions, so nothing can be
 // evaluated without them. It logs the streams that will be recreated.
 func (c *Conn) checkLostStreams(ctx context.Context, have *Installation, recreate bool) error {
-	existing, err := c.streamNames(ctx)
+	existing, err := retried(ctx, c, "list streams", func() ([]string, error) { return c.streamNames(ctx) })
 	if err != nil {
 		return err
 	}

@@ -140,7 +140,9 @@ func (p *InstallPlan) checkStreams(ctx context.Context) error {
 		return unusable
 	}
 	for _, filter := range subjects {
-		names, err := p.conn.streamNames(ctx, jetstream.WithStreamListSubject(filter))
+		names, err := retried(ctx, p.conn, "list streams", func() ([]string, error) {
+			return p.conn.streamNames(ctx, jetstream.WithStreamListSubject(filter))
+		})
 		if err != nil {
 			return err
 		}

@@ -40,12 +40,9 @@ func TestStoredShop(t *testing.T) {
 		t.Run("data directory", func(t *testing.T) {
 			n := s.serve(t, current, data)
 			s.verify(t, n)
-			refills := 0
-			if r == release17 {
-				refills = 2 // one for each partition, because its copy may hold expired users
-			}
-			wantRefills(t, n, refills)
-			testutil.Must(t, wantInLocalCopy(data, "capped"))
+			// A release's copy has the earlier format, so it opens empty and is filled again.
+			testutil.Eventually(t, func() error { return wantInLocalCopy(data, "capped") })
+			wantNoCopyComplaint(t, n)
 		})
 		t.Run("backup", func(t *testing.T) {
 			restored := t.TempDir()
@@ -54,7 +51,7 @@ func TestStoredShop(t *testing.T) {
 			n := s.serve(t, current, restored)
 			n.run(t, "destinations", "resume", "mail")
 			s.verify(t, n)
-			wantRefills(t, n, 0)
+			wantNoCopyComplaint(t, n)
 		})
 	})
 }
@@ -151,12 +148,10 @@ func (s *shop) verify(t *testing.T, n *node) {
 	awaitMembers(t, c, "team", "account:acme")
 }
 
-// wantRefills checks how often a node has read a local copy again, and that it has logged nothing else about one.
-func wantRefills(t *testing.T, n *node, want int) {
+func wantNoCopyComplaint(t *testing.T, n *node) {
 	t.Helper()
-	log := n.Err.String()
-	if strings.Count(log, "local copy") != want || strings.Count(log, "is read again") != want {
-		t.Errorf("want %d refills of a local copy and no complaint about one, got:\n%s", want, log)
+	if log := n.Err.String(); strings.Contains(log, "local copy") {
+		t.Errorf("want no complaint about the local copy, got:\n%s", log)
 	}
 }
 

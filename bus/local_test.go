@@ -64,18 +64,27 @@ func readSnapshot(b *bus.Bus, key membership.UserKey) partition.SnapshotRead {
 	return <-done
 }
 
-// saveSnapshot stores a snapshot whose position and deadline are n, as an owner does: after a refusal it reads again.
+// saveSnapshot stores a snapshot whose position and deadline are n, as an owner does: after a failure it reads again.
 func saveSnapshot(t testing.TB, b *bus.Bus, key membership.UserKey, n int64, state []byte) {
 	t.Helper()
 	data := partition.EncodeSnapshot(&partition.Snapshot{AppliedAt: n, AppliedSeq: uint64(n), Next: n, State: state})
 	done := make(chan partition.SnapshotSaved, 1)
-	for range 2 {
+	refusals := 0 // in a row; a save that timed out may be stored late, and cause one
+	testutil.Eventually(t, func() error {
 		b.SaveSnapshot(0, partition.SaveSnapshot{Key: key, Data: data, Revision: readSnapshot(b, key).Revision}, func(in partition.SnapshotSaved) { done <- in })
-		if (<-done).Outcome == partition.Stored {
-			return
+		switch (<-done).Outcome {
+		case partition.Stored:
+			return nil
+		case partition.Doubt:
+			refusals = 0
+		case partition.Refused:
+			refusals++
 		}
-	}
-	t.Fatalf("the save of %s was refused twice", key)
+		if refusals == 2 {
+			t.Fatalf("the save of %s was refused twice", key)
+		}
+		return fmt.Errorf("the save of %s was not acknowledged", key)
+	})
 }
 
 // scanDeadlines scans partition 0.

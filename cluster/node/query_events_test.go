@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/parallel"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -91,19 +94,16 @@ func wantCatalog(t *testing.T, nc *nats.Conn, noise int) {
 	if _, err := nc.Request("events.bob", []byte(`{"userId": "bob", "event": "Late", "timestamp": "yesterday"}`), waitMax); err != nil {
 		t.Fatal(err)
 	}
-	for {
-		c, err := Catalog(t.Context(), nc, time.Hour)
-		if err != nil {
-			t.Fatal(err)
+	var c *journal.Catalog
+	testutil.Eventually(t, func() (err error) {
+		if c, err = Catalog(t.Context(), nc, time.Hour); err == nil && len(c.Rejected) == 0 {
+			return errors.New("got no rejection, want one") // it follows shortly after the event was stored
 		}
-		if len(c.Rejected) == 0 { // it is rejected shortly after it was stored
-			continue
-		}
-		first := c.Events[0]
-		if first.Name != "Noise" || int(first.Count) < noise/2 || int(first.Count) > noise*2 || c.Rejected[0].Reason != membership.ReasonBadTimestamp || !strings.Contains(c.Rejected[0].Body, "yesterday") {
-			t.Errorf("got %+v, want about %d of Noise, and one that cannot be used", c, noise)
-		}
-		return
+		return err
+	})
+	first := c.Events[0]
+	if first.Name != "Noise" || int(first.Count) < noise/2 || int(first.Count) > noise*2 || c.Rejected[0].Reason != membership.ReasonBadTimestamp || !strings.Contains(c.Rejected[0].Body, "yesterday") {
+		t.Errorf("got %+v, want about %d of Noise, and one that cannot be used", c, noise)
 	}
 }
 
@@ -140,6 +140,17 @@ func wantTimeline(t *testing.T, nc *nats.Conn, key membership.UserKey, want []st
 	}
 }
 
+// publishOnce stores each event once. The SDK would resend one whose acknowledgement is late, and the catalog counts
+// every stored copy.
+func publishOnce(t *testing.T, nc *nats.Conn, count int, event func(i int) (user, fields string)) {
+	t.Helper()
+	testutil.Must(t, parallel.Each(count, 64, func(i int) error {
+		user, fields := event(i)
+		_, err := nc.Request("events."+user, fmt.Appendf(nil, `{"userId": %q, %s}`, user, fields), waitMax)
+		return err
+	}))
+}
+
 func TestCatalogCountsRareNames(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, nil)
@@ -156,15 +167,15 @@ func TestCatalogCountsRareNames(t *testing.T) {
 		}
 		return c, byName
 	}
-	publishAll(t, n, 15_000, func(i int) usher.Event {
-		ev := usher.Event{Event: "Noise", UserID: fmt.Sprintf("u_%d", i%7)}
+	publishOnce(t, nc, 15_000, func(i int) (user, fields string) {
+		user = fmt.Sprintf("u_%d", i%7)
 		switch i % 750 {
 		case 0:
-			ev.Event, ev.Properties = "Refund", map[string]any{"reason": "late"}
+			return user, `"event": "Refund", "properties": {"reason": "late"}`
 		case 1:
-			ev.Type, ev.Event, ev.Properties = usher.Page, "", map[string]any{"url": "https://shop.example/pricing?from=mail"}
+			return user, `"type": "page", "properties": {"url": "https://shop.example/pricing?from=mail"}`
 		}
-		return ev
+		return user, `"event": "Noise"`
 	})
 	c, names := catalog()
 	refund, noise := names["track Refund"], names["track Noise"]
@@ -176,11 +187,11 @@ func TestCatalogCountsRareNames(t *testing.T) {
 	}
 
 	// Paths beyond the limit displace no named event, and large bodies do not break the response.
-	publishAll(t, n, 2201, func(i int) usher.Event {
+	publishOnce(t, nc, 2201, func(i int) (user, fields string) {
 		if i == 0 {
-			return usher.Event{Event: "Once", UserID: "u_0"}
+			return "u_0", `"event": "Once"`
 		}
-		return usher.Event{Type: usher.Page, UserID: "u_0", Properties: map[string]any{"path": fmt.Sprintf("/p/%d", i%1100), "text": strings.Repeat("x", 600)}}
+		return "u_0", fmt.Sprintf(`"type": "page", "properties": {"path": "/p/%d", "text": %q}`, i%1100, strings.Repeat("x", 600))
 	})
 	c, names = catalog()
 	if c.Estimated || len(names) != 1000 || c.Omitted != 104 || names["track Once"].Count != 1 || names["track Refund"].Count != 20 {

@@ -122,7 +122,7 @@ func TestBacktestHoldout(t *testing.T) {
 	until := time.Now().UnixMilli() + 1
 	for _, draft := range []string{live, plain, strings.Replace(live, "50", "50, salt: again", 1), strings.Replace(live, "1d", "2d", 1)} {
 		request := previewRequest{Draft: Draft{Definitions: draft}}
-		preview, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, quickTimeouts())
+		preview, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, waitMax)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +131,7 @@ func TestBacktestHoldout(t *testing.T) {
 			t.Fatalf("%d of %d users are treated", want.Members, users)
 		}
 		request.Since, request.Until = since, until
-		backtest, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, quickTimeouts())
+		backtest, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, waitMax)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -117,8 +117,8 @@ func TestHindsight(t *testing.T) {
 	look := func(draft string) (sum recorded.Hindsight) {
 		t.Helper()
 		for p := range n.Installation().Partitions {
-			f, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview",
-				previewRequest{Draft: Draft{Definitions: draft}, Partition: p, Since: began, Until: until}, quickTimeouts())
+			f, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview",
+				previewRequest{Draft: Draft{Definitions: draft}, Partition: p, Since: began, Until: until}, waitMax)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -159,7 +159,7 @@ func TestYoungBacktestBeginsWithTheOldestLog(t *testing.T) {
 	var begins [2]int64
 	for p := range begins {
 		request := previewRequest{Draft: Draft{Definitions: carts}, Partition: p, Since: now - 60_000, Until: now}
-		f, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, quickTimeouts())
+		f, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, waitMax)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -191,7 +191,7 @@ func TestBacktestAppliesCaps(t *testing.T) {
 	request.Until = time.Now().UnixMilli() + 1
 	entries := 0
 	for request.Partition = range n.Installation().Partitions {
-		f, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, quickTimeouts())
+		f, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, waitMax)
 		if err != nil {
 			t.Fatal(err)
 		}

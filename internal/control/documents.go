@@ -206,7 +206,7 @@ func (d *Documents) EmptyFiles() (found audience.Diagnostics) {
 		used[doc.Place.File] = true
 	}
 	for _, r := range d.deferred {
-		used[r.source.Place.File] = true
+		used[r.source.File] = true
 	}
 	for _, file := range d.Files() {
 		if !used[file] {

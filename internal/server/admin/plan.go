@@ -212,7 +212,7 @@ func (d *Direct) missingSecrets(ctx context.Context, documents *control.Document
 	}
 	stored, err := secret.NewStore(d.conn, secret.Keys{}).List(ctx)
 	if err != nil {
-		return nil
+		return nil //nolint:nilerr // the plan is valid without this warning
 	}
 	for _, doc := range documents.Resources {
 		flag := "--host HOST"

@@ -39,11 +39,12 @@ func (n *Node) Forget(ctx context.Context, key membership.UserKey) error {
 	return err
 }
 
-// Erase is like [Node.Forget], and also reports whether any data of the user was stored.
+// Erase is like [Node.Forget], and also reports whether any data of the user was stored. It may report true
+// with an error, and a repetition then finds nothing.
 func (n *Node) Erase(ctx context.Context, key membership.UserKey) (found bool, err error) {
 	erased, err := responseAs[partition.Forgotten](n.queryUser(ctx, &userQuery{key: key, erase: true}))
 	if err != nil {
-		return false, fmt.Errorf("forget %q: %w", key, err)
+		return erased.Found, fmt.Errorf("forget %q: %w", key, err)
 	}
 	return erased.Found, nil
 }
@@ -74,7 +75,7 @@ func (n *Node) queryUser(ctx context.Context, q *userQuery) (any, error) {
 	return n.request(ctx, pid, &partitionQuery{subject.Partition(token, n.config.Partitions), q.serve})
 }
 
-// request sends a message and waits for its response, which it returns only if the lease is still valid.
+// request sends a message and waits for its response, which counts only if the lease is still valid.
 func (n *Node) request(ctx context.Context, pid *actor.PID, q *partitionQuery) (any, error) {
 	system := n.config.Cluster.System()
 	r := &reply{response: make(chan any, 1)}
@@ -88,7 +89,8 @@ func (n *Node) request(ctx context.Context, pid *actor.PID, q *partitionQuery) (
 			return nil, ErrUnavailable
 		}
 		if !n.config.Cluster.Leased() {
-			return nil, fmt.Errorf("%w: the lease has expired", ErrUnavailable)
+			erased, _ := response.(partition.Forgotten) // what an erasure has found remains true
+			return erased, fmt.Errorf("%w: the lease has expired", ErrUnavailable)
 		}
 		return response, nil
 	case <-n.stopped:

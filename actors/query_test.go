@@ -148,6 +148,25 @@ func TestQueryDuringARestart(t *testing.T) {
 	})
 }
 
+func TestEraseWithoutALeaseReportsWhatItFound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newTestBus(t, 1, toggle)
+		n := begin(t, config(b, 1))
+		b.setTrait(t, "user", true)
+		pass(10 * time.Second)
+		cluster := n.config.Cluster.(*fakeCluster)
+		cluster.unleased.Store(true)
+		if found, err := n.Erase(t.Context(), "user"); !found || !errors.Is(err, ErrUnavailable) {
+			t.Errorf("without a lease: got %t, %v; want true and ErrUnavailable", found, err)
+		}
+		cluster.unleased.Store(false)
+		if found, err := n.Erase(t.Context(), "user"); found || err != nil {
+			t.Errorf("the repetition: got %t, %v; want nothing found", found, err)
+		}
+		drain(t, n)
+	})
+}
+
 func TestForget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 2, toggle)

@@ -148,8 +148,9 @@ type erasureJob struct {
 	partition int
 	before    uint64 // messages deleted when it began
 	done      map[membership.UserKey]erasedKey
-	running   chan struct{} // closed when the current attempt ends; nil between attempts
-	err       error         // of the last attempt
+	found     []membership.UserKey // by attempts that failed afterwards
+	running   chan struct{}        // closed when the current attempt ends; nil between attempts
+	err       error                // of the last attempt
 	ended     time.Time
 	audited   bool // its record is in the audit log
 }
@@ -183,6 +184,18 @@ func (s *services) erase(ctx context.Context, n *actors.Node, r *erasureRequest)
 		job.report(r, out)
 	}
 	return out, job.err
+}
+
+// note records one attempt at a key. A failed one may have deleted the data, so that the next finds nothing.
+func (j *erasureJob) note(key membership.UserKey, result erasedKey, err error) {
+	foundEarlier := slices.Contains(j.found, key)
+	switch {
+	case err == nil:
+		result.found = result.found || foundEarlier
+		j.done[key] = result
+	case result.found && !foundEarlier:
+		j.found = append(j.found, key)
+	}
 }
 
 // report fills in the results of a job that is done.
@@ -253,9 +266,7 @@ func (s *services) attemptJob(n *actors.Node, r *erasureRequest, job *erasureJob
 	s.erasures.mu.Lock()
 	defer s.erasures.mu.Unlock()
 	for i, key := range keys {
-		if errs[i] == nil {
-			job.done[key] = results[i]
-		}
+		job.note(key, results[i], errs[i])
 	}
 	job.running, job.ended, job.err = nil, time.Now(), err
 }

@@ -2,6 +2,7 @@ package aged_test
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"regexp"
 	"slices"
@@ -83,7 +84,12 @@ func TestApplyNotesOnlyTheDefinitionsThatKeepManyVisitors(t *testing.T) {
 		testutil.Must(t, err)
 		var review *control.Review
 		_, err = svc.Apply(t.Context(), control.Actor{}, &control.Request{Documents: documents, Confirm: func(ctx context.Context, plan *control.Plan) (err error) {
-			review, err = svc.Review(ctx, plan)
+			testutil.Eventually(t, func() error { // a review omits the note if its sample takes too long
+				if review, err = svc.Review(ctx, plan); err == nil && len(review.Warnings) < len(step.want) {
+					return fmt.Errorf("%s: got %v, want %q", step.text, review.Warnings, step.want)
+				}
+				return nil
+			})
 			return err
 		}})
 		testutil.Must(t, err)

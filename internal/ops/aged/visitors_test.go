@@ -86,7 +86,7 @@ func TestApplyNotesOnlyTheDefinitionsThatKeepManyVisitors(t *testing.T) {
 		_, err = svc.Apply(t.Context(), control.Actor{}, &control.Request{Documents: documents, Confirm: func(ctx context.Context, plan *control.Plan) (err error) {
 			testutil.Eventually(t, func() error { // a review omits the note if its sample takes too long
 				if review, err = svc.Review(ctx, plan); err == nil && len(review.Warnings) < len(step.want) {
-					return fmt.Errorf("%s: got %v, want %q", step.text, review.Warnings, step.want)
+					return fmt.Errorf("%s: got %d notes, want %q", step.text, len(review.Warnings), step.want)
 				}
 				return nil
 			})

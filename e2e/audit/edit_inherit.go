@@ -150,7 +150,7 @@ func (k *keyAudit) foundAny(s heldStart) (found bool) {
 		}
 	}
 	if found && !surely {
-		k.markInexact(map[string]bool{s.id: true})
+		k.markInexact(map[string]bool{s.id: true, inexactStart: true})
 	}
 	return found
 }

@@ -26,6 +26,7 @@ const (
 	inexactNumber   = "number" // of the session
 	inexactLinger   = "linger" // the events that decide whether a merge keeps a linger
 	inexactRepeat   = "repeat" // an event that a merge has taken back, which the auditor retains
+	inexactStart    = "start"  // of an edited held condition, after an event that the engine need not have retained
 )
 
 // markCounted marks the activity of the sessions that a state may reduce to a count now. The
@@ -70,8 +71,8 @@ func (k *keyAudit) checkSessionNumber(p *linkedHistory) {
 	}
 }
 
-// atLimit reports whether a merge reached one of the specification's limits, or an entry's cause is not modelled. Only
-// the transitions that [Verdict.Certain] returns are then binding.
+// atLimit reports whether a merge reached one of the specification's limits, or an entry's cause or a held condition's
+// start is not modelled. Only the transitions that [Verdict.Certain] returns are then binding.
 func (v *Verdict) atLimit() bool {
 	for _, registers := range v.uncertainties {
 		for _, ds := range registers {
@@ -207,7 +208,7 @@ func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 	if !k.isUncertain(key) {
 		k.uncertainties[key] = append(k.uncertainties[key], uncertainty{from: membership.Position{At: k.position.At, Seq: k.position.Seq}})
 	}
-	if k.inexact[inexactNumber] || k.inexact[inexactLinger] || k.inexact[inexactRepeat] {
+	if k.inexact[inexactNumber] || k.inexact[inexactLinger] || k.inexact[inexactRepeat] || k.inexact[inexactStart] {
 		k.uncertainties[key][len(k.uncertainties[key])-1].atLimit = true
 	}
 }
@@ -216,7 +217,7 @@ func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 type uncertainty struct {
 	from  membership.Position
 	until *membership.Position // nil while it is open
-	// atLimit says that it may follow from inexactNumber, inexactLinger or inexactRepeat.
+	// atLimit says that it may follow from inexactNumber, inexactLinger, inexactRepeat or inexactStart.
 	atLimit bool
 }
 

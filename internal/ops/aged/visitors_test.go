@@ -30,7 +30,13 @@ func memoryFinding(t *testing.T, in *agedtest.Installation) bus.Finding {
 // projection returns the new visitors a day and the projected subjects that doctor reports.
 func projection(t *testing.T, in *agedtest.Installation) (perDay, subjects float64) {
 	t.Helper()
-	f := memoryFinding(t, in)
+	var f bus.Finding
+	testutil.Eventually(t, func() error { // on a busy machine, the sample can exceed its timeout
+		if f = memoryFinding(t, in); strings.Contains(f.Found, context.DeadlineExceeded.Error()) {
+			return fmt.Errorf("got %+v, want a projection", f)
+		}
+		return nil
+	})
 	m := regexp.MustCompile(`about ([\d,]+) new .* about ([\d,]+);`).FindStringSubmatch(f.Found)
 	if m == nil || f.Severity != bus.Fine {
 		t.Fatalf("got %+v, want a projection that is fine", f)

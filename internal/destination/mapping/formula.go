@@ -30,8 +30,8 @@ func compileFormula(text string) (cel.Program, *cel.Ast, error) {
 		return nil, nil, err
 	}
 	compiling.Lock()
+	defer compiling.Unlock()
 	checked, issues := env.Compile(text)
-	compiling.Unlock()
 	if issues.Err() != nil {
 		return nil, nil, compileError(issues.Errors()[0])
 	}

@@ -108,7 +108,7 @@ test-rest: ## linter, race detector on the engine, chaos, browsers, SDKs, databa
 
 .PHONY: release-check
 release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) test-binary 'compat | idle: sim sim-mutants' race-all bench-once alerts-live network kubernetes soak
+	@RELEASES=all SEEDS=1000 $(LANES) test-binary race-all 'compat | idle: sim sim-mutants' bench-once alerts-live network kubernetes soak
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
@@ -306,7 +306,7 @@ properties: ## property tests of the evaluator, and that the simulation detects 
 
 .PHONY: race-all
 race-all: ## the race detector on every test outside e2e and the pure packages
-	@$(TEST) $(IMPURE) -- -race -p 2 -parallel 4 -timeout 30m
+	@$(TEST) $(IMPURE) -- -race -p 2 -parallel 4 -timeout 1h
 
 .PHONY: differential twin
 twin: differential

@@ -101,6 +101,26 @@ func (j *Journal) received(p int, m *jetstream.RawStreamMsg) *Event {
 	return j.event(p, m)
 }
 
+// receivedOnce returns [Journal.received] for one pass over a log. It skips a transfer that the pass has already
+// met, because a sender repeats those whose acknowledgement it misses.
+func (j *Journal) receivedOnce() func(p int, m *jetstream.RawStreamMsg) *Event {
+	met := make(map[replay.Origin]bool)
+	return func(p int, m *jetstream.RawStreamMsg) *Event {
+		if _, kind, _ := subject.ParseLog(m.Subject); kind == subject.KindTransfers {
+			t, err := partition.DecodeTransfer(m.Data)
+			if err != nil {
+				return nil
+			}
+			origin := replay.Origin{Sender: t.Sender, At: t.Position}
+			if met[origin] {
+				return nil
+			}
+			met[origin] = true
+		}
+		return j.received(p, m)
+	}
+}
+
 // event decodes a log message. It returns nil for an invalid one, and for any that is neither an event nor a
 // trait update.
 func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {

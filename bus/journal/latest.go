@@ -125,7 +125,7 @@ func (j *Journal) since(ctx context.Context, p int, l *unread, w Wanted) ([]*Eve
 	var found []*Event
 	decode := j.event
 	if w.Key != "" { // otherwise each copy would repeat its original
-		decode = j.received
+		decode = j.receivedOnce()
 	}
 	err := j.read(ctx, subject.LogStream(p), l.after+l.passed+1, l.to, func(m *jetstream.RawStreamMsg) {
 		if ev := decode(p, m); ev != nil && w.wants(ev) {

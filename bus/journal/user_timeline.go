@@ -49,7 +49,7 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 	}
 	t := &Timeline{Key: key, Partition: p, Events: []*Event{}}
 	first := max(1, stream.CachedInfo().State.FirstSeq) // FirstSeq is 0 in a new log
-	may := mayMention(key)
+	may, received := mayMention(key), j.receivedOnce()
 	size, last, full := 0, uint64(0), false
 	for began := time.Now(); before > first && !full && len(t.Events) < limit && time.Since(began) < searchTimeout; {
 		from := max(first, before-min(before, batchMax))
@@ -61,7 +61,7 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 			if !may(m.Data) {
 				return
 			}
-			if ev := j.received(t.Partition, m); ev != nil && ev.Key == key {
+			if ev := received(t.Partition, m); ev != nil && ev.Key == key {
 				found = append(found, ev)
 			}
 		})

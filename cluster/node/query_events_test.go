@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/parallel"
@@ -104,6 +105,47 @@ func wantCatalog(t *testing.T, nc *nats.Conn, noise int) {
 	first := c.Events[0]
 	if first.Name != "Noise" || int(first.Count) < noise/2 || int(first.Count) > noise*2 || c.Rejected[0].Reason != membership.ReasonBadTimestamp || !strings.Contains(c.Rejected[0].Body, "yesterday") {
 		t.Errorf("got %+v, want about %d of Noise, and one that cannot be used", c, noise)
+	}
+}
+
+// TestRepeatedTransferIsListedOnce stores an entity's copies again, as their sender does after a lost acknowledgement.
+func TestRepeatedTransferIsListedOnce(t *testing.T) {
+	t.Parallel()
+	n := startForTest(t, func(c *Config) {
+		c.Installation.Partitions = 1
+		c.Audiences = definitions(t, "{entity: order, id: order_id, events: [Paid]}\n---\n{audience: paid, scope: order, when: {event: Paid, within: 1d}}")
+	})
+	nc := connect(t, n)
+	const payments = 2
+	for range payments {
+		_, err := nc.Request("events.ann", []byte(`{"userId": "ann", "event": "Paid", "properties": {"order_id": "1"}}`), testutil.Timeout)
+		testutil.Must(t, err)
+	}
+	var copies [][]byte
+	testutil.Eventually(t, func() error {
+		copies = nil
+		err := n.Conn().Transfers(t.Context(), 0, func(_ uint64, sent *partition.Transfer) { copies = append(copies, partition.EncodeTransfer(sent)) })
+		if err == nil && len(copies) < payments {
+			return fmt.Errorf("got %d transfers, want %d", len(copies), payments)
+		}
+		return err
+	})
+	for _, body := range copies {
+		_, err := nc.Request(subject.Log(0, subject.KindTransfers), body, testutil.Timeout)
+		testutil.Must(t, err)
+	}
+
+	latest, err := Events(t.Context(), nc, journal.Wanted{Key: "order:1"})
+	testutil.Must(t, err)
+	if len(latest.Events) != payments {
+		t.Errorf("events: got %d, want %d", len(latest.Events), payments)
+	}
+	for _, before := range []uint64{0, latest.Next[0] + 1} { // from the key's trail, and by a search
+		timeline, err := Timeline(t.Context(), nc, "order:1", before, 0)
+		testutil.Must(t, err)
+		if len(timeline.Events) != payments {
+			t.Errorf("timeline before %d: got %d events, want %d", before, len(timeline.Events), payments)
+		}
 	}
 }
 

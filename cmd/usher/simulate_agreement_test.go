@@ -57,7 +57,7 @@ func TestToolsAgreeWithAnAgedInstallation(t *testing.T) {
 		}
 	}
 	in.AwaitEvaluated()
-	testutil.Must(t, node.Forget(t.Context(), in.Node.Conn().NATS(), membership.UserKey(erasedReader())))
+	in.Forget(membership.UserKey(erasedReader()))
 	for _, c := range []struct {
 		name, draft string
 		members     int

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/aged"
 	"github.com/usher-audiences/usher/internal/ops/datadir"
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/rules/membership"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -58,7 +59,7 @@ func Start(t testing.TB, c Config) *Installation {
 		return errors.Join(file.Restore(t.Context(), conn, nil), file.Close())
 	}))
 	in.start()
-	testutil.Must(in.t, node.Forget(t.Context(), in.Node.Conn().NATS(), aged.Erased))
+	in.Forget(aged.Erased)
 	in.Restart()
 	testutil.Eventually(in.t, func() error { return in.Shop.Purged(t.Context(), in.Node.Conn().NATS(), partitions) })
 	return in
@@ -76,6 +77,12 @@ func (in *Installation) Restart() {
 	in.t.Helper()
 	in.Stop()
 	in.start()
+}
+
+// Forget erases a user. It repeats the request, which can time out on a busy machine.
+func (in *Installation) Forget(key membership.UserKey) {
+	in.t.Helper()
+	testutil.Eventually(in.t, func() error { return node.Forget(in.t.Context(), in.Node.Conn().NATS(), key) })
 }
 
 // AwaitEvaluated waits until the node has evaluated everything in its logs.

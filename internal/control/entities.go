@@ -54,11 +54,14 @@ func scopeWarnings(given []*audience.Definition, all Definitions) (found audienc
 		if (entity == nil) == (named[key] == nil) {
 			continue // neither is given, or [Documents.Warnings] has judged them
 		}
+		start := len(found)
 		for _, w := range audience.JudgeScope(all[key], all) {
 			if ref := RefOf(key); entity != nil {
 				w.Place, w.Message = entity.Place, fmt.Sprintf("in %s %s: %s", ref.Kind, ref.Name, w.Message)
 			}
-			found = append(found, w)
+			if !slices.Contains(found[start:], w) { // several conditions may name one event
+				found = append(found, w)
+			}
 		}
 	}
 	return found

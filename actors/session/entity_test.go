@@ -372,6 +372,8 @@ func TestServersClaimRetractsAStrangersEvents(t *testing.T) {
 	r.want("order:1 entered placed eve/", "order:1 entered twice eve/")
 	r.send(`"userId":"ann","dedupId":"1"`, ofOrder("Placed", 1))
 	r.want("order:1 exited placed ann/", "order:1 exited twice ann/", "order:1 entered placed ann/")
+	r.send(`"userId":"eve"`, fromPage, ofOrder("Paid", 1))
+	r.want()
 	r.send(`"userId":"clerk"`, ofOrder("Paid", 1))
 	r.want("order:1 entered twice ann/")
 	r.send(`"userId":"eve"`, fromPage, ofOrder("Placed", 2))

@@ -73,7 +73,8 @@ func TestAccountsAtTheEdges(t *testing.T) {
 		step{words("explain active-team account:acme --json --at " + time.Now().Add(time.Millisecond).UTC().Format(time.RFC3339Nano)), exitOK, `"member":true.*"m-cy"`},
 		step{words("explain active-team ann"), exitUsage, `has scope account`},
 		step{words("explain pro account:acme"), exitUsage, `has scope user`},
-		step{words("upload pilots --entity account " + write(t, "pilots.txt", "acme\naccount:globex\n")), exitOK, `known users: 2 of 2`},
+		step{words("upload pilots --entity account " + write(t, "pilots.txt", "acme\naccount:globex\n")), exitOK, `known keys of entity account: 2 of 2`},
+		step{words("upload pilots --dry-run " + write(t, "strangers.txt", "initech\n")), exitOK, `known keys of entity account: 0 of 1 checked`},
 		step{words("upload people --dry-run " + write(t, "people.txt", "ann\naccount:acme\n")), exitOK, `1 row left out`},
 	)
 	i.until(t, `(?s)account:acme.*account:globex`, "members", "pilots")

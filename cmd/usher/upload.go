@@ -94,7 +94,7 @@ func upload(ctx context.Context, term *terminal, svc *control.Service, key membe
 		term.print("addresses listed: %d", r.Addresses)
 	}
 	if r.Checked > 0 {
-		term.print("known users: %d of %d checked", r.Known, r.Checked)
+		term.print("known %s: %d of %d checked", r.Members(), r.Known, r.Checked)
 	}
 	if len(r.Unknown) > 0 {
 		term.print("unknown ids include %s", keyList(r.Unknown))

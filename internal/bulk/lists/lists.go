@@ -66,6 +66,8 @@ type Result struct {
 	Added      int             `json:"added" doc:"IDs that were not members."`
 	Removed    int             `json:"removed" doc:"Members that the upload lacks."`
 	Triggers   []Trigger       `json:"triggers,omitempty" doc:"The trigger destinations that the upload fires. Each also has a warning."`
+
+	entity string // empty for users
 }
 
 // list is the definition of an uploaded list.
@@ -125,6 +127,7 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 	if r.ByAddress {
 		f, err = readAddresses(ctx, svc, r)
 	} else if f, err = read(ctx, r, l.keyOf, placeholders, erased.Has); err == nil {
+		f.entity = l.entity
 		f.countKnown(ctx, svc.Conn().NATS())
 	}
 	if err != nil {

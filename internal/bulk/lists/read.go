@@ -120,13 +120,26 @@ func (f *file) reject(id source.ID) {
 func (f *file) countKnown(ctx context.Context, nc *nats.Conn) {
 	count, err := known.Users(ctx, nc, f.ids)
 	if err != nil {
-		f.warn("cannot tell how many IDs are known users: " + err.Error())
+		f.warn(fmt.Sprintf("cannot tell how many IDs are known %s: %v", f.Members(), err))
 		return
 	}
 	f.Checked, f.Known, f.Unknown = count.Checked, count.Known, count.Unknown[:min(len(count.Unknown), sampleMax)]
-	if f.MostlyUnknown() {
-		f.warn(fmt.Sprintf("known users: %d of %d checked IDs. A list matches the user IDs that events and syncs send, unless it is uploaded by address", f.Known, f.Checked))
+	if !f.MostlyUnknown() {
+		return
 	}
+	matched := "the user IDs that events and syncs send, unless it is uploaded by address"
+	if f.entity != "" {
+		matched = "the IDs that events and syncs send for that entity"
+	}
+	f.warn(fmt.Sprintf("known %s: %d of %d checked IDs. A list matches %s", f.Members(), f.Known, f.Checked, matched))
+}
+
+// Members names what the list holds, in the plural.
+func (r *Result) Members() string {
+	if r.entity == "" {
+		return "users"
+	}
+	return "keys of entity " + r.entity
 }
 
 // MostlyUnknown reports whether fewer than half of the checked IDs are known users.

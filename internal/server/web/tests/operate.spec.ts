@@ -150,7 +150,7 @@ test('lists are uploaded, exported and erased, and credentials are managed and a
   const csv = 'name,User ID\nAnn,ann\nBob,bob\nNobody,\nAnn again,ann\nRounded,1.2E+15\n'
   expect(await steps.uploadList(page, 'Gala guests', csv)).toContain('2 IDs: 2 added, 0 removed')
   await expect(page.getByRole('region', { name: 'Bad rows' }).getByRole('row')).toHaveText([/Row/, /^4/, /^6/])
-  await expect(page.getByText('Known users: 1 of 2 IDs.')).toContainText('Unknown IDs include bob')
+  await expect(page.getByText('Known: 1 of 2 IDs.')).toContainText('Unknown IDs include bob')
   await link(page, 'Open the audience').click()
   await expect(members).toHaveText(['ann', 'bob'])
   await link(page, 'Replace the list').click()

@@ -176,7 +176,7 @@
   {/if}
   {#if shown?.checked}
     <p>
-      Known users: {number(shown.known)} of {shown.checked < shown.ids ? 'a sample of ' : ''}{count(
+      Known: {number(shown.known)} of {shown.checked < shown.ids ? 'a sample of ' : ''}{count(
         shown.checked,
         'ID',
       )}.

@@ -64,7 +64,7 @@ func TestStartRetriesListingTheStreams(t *testing.T) {
 	cluster := &electingCluster{}
 	c := &Conn{js: cluster, cfg: Config{Patience: time.Minute}, log: slog.New(slog.DiscardHandler)}
 	err := c.checkLostStreams(t.Context(), &Installation{Partitions: 1, SnapshotShards: 1}, false)
-	if !errors.Is(err, ErrNoDefinitions) || cluster.listings != 2 {
-		t.Errorf("got %v after %d listings; want %v after 2", err, cluster.listings, ErrNoDefinitions)
+	if !errors.Is(err, ErrIncomplete) || cluster.listings != 2 {
+		t.Errorf("got %v after %d listings; want %v after 2", err, cluster.listings, ErrIncomplete)
 	}
 }

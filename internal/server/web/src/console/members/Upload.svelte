@@ -176,10 +176,7 @@
   {/if}
   {#if shown?.checked}
     <p>
-      Known: {number(shown.known)} of {shown.checked < shown.ids ? 'a sample of ' : ''}{count(
-        shown.checked,
-        'ID',
-      )}.
+      Known: {number(shown.known)} of {shown.checked < shown.ids ? 'a sample of ' : ''}{count(shown.checked, 'ID')}.
       {#if shown.unknown?.length}Unknown IDs include {shown.unknown.join(', ')}.{/if}
     </p>
   {/if}

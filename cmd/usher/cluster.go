@@ -119,8 +119,10 @@ func printClusterInit(term *terminal, cfg clusterdir.Config, result clusterdir.R
 	if result.Expires.IsZero() {
 		return
 	}
-	term.say("\nCopy each host's folder to that host, and start it there:")
-	for _, host := range cfg.Hosts {
+	if len(result.Added) > 0 {
+		term.say("\nCopy each new host's folder to that host, and start it there:")
+	}
+	for _, host := range result.Added {
 		term.say("  usher cluster start %s", filepath.Join(cfg.Dir, host.Folder()))
 	}
 	term.say("Then check the cluster:")

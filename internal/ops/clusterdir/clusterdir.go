@@ -55,6 +55,8 @@ type Result struct {
 	Written []string
 	// Kept lists the existing files that differ from what Init would have written.
 	Kept []string
+	// Added lists the hosts that got a certificate, and so cannot be running with this folder yet.
+	Added []Host
 	// Dropped lists the hosts of an earlier Init that this one left out. Their folders stay.
 	Dropped []Host
 	// Expires is when the new certificates expire, or zero if there is none.
@@ -87,6 +89,11 @@ func Init(cfg Config) (Result, error) {
 		}
 		if err := w.complete(f, files); err != nil {
 			return w.Result, err
+		}
+	}
+	for _, host := range a.Hosts {
+		if slices.Contains(w.Written, filepath.Join(host.Folder(), certFile)) {
+			w.Added = append(w.Added, host)
 		}
 	}
 	return w.Result, nil

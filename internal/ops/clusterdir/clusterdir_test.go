@@ -152,6 +152,9 @@ func TestRepeatedInitOnlyAdds(t *testing.T) {
 	testutil.Must(t, os.Remove(filepath.Join(cfg.Dir, "node", keyFile)))
 	cfg.Hosts = append(cfg.Hosts, "n4")
 	result := mustInit(t, cfg)
+	if !slices.Equal(result.Added, []Host{"n4"}) {
+		t.Errorf("hosts to start: got %q, want only n4", result.Added)
+	}
 	want := []string{"10.0.0.2/users.conf", "authority/cluster.json", "node/cert.pem", "node/key.pem"}
 	if got := changed(t, cfg.Dir, first); !slices.Equal(got, want) {
 		t.Errorf("changed files: got %q, want %q", got, want)

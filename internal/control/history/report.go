@@ -140,9 +140,12 @@ func Examine(ctx context.Context, conn *bus.Conn) []bus.Finding {
 			if gaps[i].Admits {
 				f.Severity = bus.Warning
 			}
-			problems, remedies = append(problems, gaps[i].Problem), append(remedies, gaps[i].Remedy)
+			problems = append(problems, gaps[i].Problem)
+			if !slices.Contains(remedies, gaps[i].Remedy) {
+				remedies = append(remedies, gaps[i].Remedy)
+			}
 		}
-		f.Found, f.Remedy = strings.Join(problems, "; "), strings.Join(slices.Compact(remedies), "\n")
+		f.Found, f.Remedy = strings.Join(problems, "; "), strings.Join(remedies, "\n")
 		found = append(found, f)
 	}
 	if len(found) == 0 {

@@ -189,8 +189,12 @@ func (s *Site) examine(ctx context.Context) (*siteReport, error) {
 	if err != nil {
 		return nil, err
 	}
+	said := make(map[bus.Finding]bool) // a finding has no line, so two conditions can give the same one
 	for _, w := range warnings {
-		r.findings = append(r.findings, findingOf(checkDefinitions, &w))
+		if f := findingOf(checkDefinitions, &w); !said[f.Finding] {
+			said[f.Finding] = true
+			r.findings = append(r.findings, f)
+		}
 	}
 	if len(warnings) == 0 {
 		r.findings = append(r.findings, fine(checkDefinitions, "no stored definition or resource has a warning"))

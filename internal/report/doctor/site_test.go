@@ -236,6 +236,17 @@ func TestStoredWarningsAreThoseOfValidate(t *testing.T) {
 	}
 }
 
+func TestWarningOfTwoConditionsIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `
+- {entity: account, id: account, events: [Task]}
+- {audience: busy, scope: account, when: {any: [{event: Reply, within: 1h}, {event: Reply, count: 5, within: 2h}]}}
+`)
+	if got := s.warnings(); len(got) != 1 {
+		t.Errorf("got %q, want one warning that Reply is not copied", got)
+	}
+}
+
 func TestBlockedCampaignExpires(t *testing.T) {
 	t.Parallel()
 	vendor := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))

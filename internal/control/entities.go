@@ -58,6 +58,7 @@ func scopeWarnings(given []*audience.Definition, all Definitions) (found audienc
 		for _, w := range audience.JudgeScope(all[key], all) {
 			if ref := RefOf(key); entity != nil {
 				w.Place, w.Message = entity.Place, fmt.Sprintf("in %s %s: %s", ref.Kind, ref.Name, w.Message)
+				w.Nearest = "" // the stored definition has not changed, so it has no typo
 			}
 			if !slices.Contains(found[start:], w) { // several conditions may name one event
 				found = append(found, w)

@@ -12,7 +12,7 @@ func TestEditedEntityWarnsOnceOfEachMissingEvent(t *testing.T) {
 	all, err := audience.Parse("a.yaml", []byte(`
 entity: account
 id: account
-events: [Other]
+events: [Task Due]
 ---
 audience: team
 scope: account
@@ -23,7 +23,7 @@ when:
     - {event: Task Done, count: 5, within: 7d}
 `))
 	testutil.Must(t, err)
-	if got := scopeWarnings(all[:1], byKey(all)); len(got) != 2 {
-		t.Errorf("got %d warnings, want one for each of the two events:\n%v", len(got), got)
+	if got := scopeWarnings(all[:1], byKey(all)); len(got) != 2 || got[0].Nearest != "" {
+		t.Errorf("got %d warnings, want one for each of the two events, and no guess at a typo:\n%v", len(got), got)
 	}
 }

@@ -126,7 +126,7 @@ func (l *linter) uncopiedEvents(d *Definition) {
 			if !slices.ContainsFunc(e.Events, func(copied string) bool { return NameCovers(copied, name) || NameCovers(name, copied) }) {
 				l.found = append(l.found, Diagnostic{
 					Place: m.Place, Message: fmt.Sprintf("%q is not copied to entity %s", name, e.Name),
-					Nearest: NearestWord(name, e.Events), Remedy: "add it to the entity's events",
+					Nearest: NearestWord(name, e.Events), Remedy: fmt.Sprintf("add %q to the entity's events", name),
 				})
 			}
 		}

@@ -75,6 +75,7 @@ func TestAccountsAtTheEdges(t *testing.T) {
 		step{words("explain pro account:acme"), exitUsage, `has scope user`},
 		step{words("upload pilots --entity account " + write(t, "pilots.txt", "acme\naccount:globex\n")), exitOK, `known keys of entity account: 2 of 2`},
 		step{words("upload pilots --dry-run " + write(t, "strangers.txt", "initech\n")), exitOK, `known keys of entity account: 0 of 1 checked`},
+		step{words("upload crews --entity acount " + write(t, "crews.txt", "acme\n")), exitUsage, `^usher: there is no entity "acount"\s+did you mean "account"`},
 		step{words("upload people --dry-run " + write(t, "people.txt", "ann\naccount:acme\n")), exitOK, `1 row left out`},
 	)
 	i.until(t, `(?s)account:acme.*account:globex`, "members", "pilots")

@@ -180,6 +180,12 @@ func load(ctx context.Context, conn *bus.Conn, key usher.AudienceKey, r *Request
 	if l.entity != "" && r.ByAddress {
 		return nil, control.Refusef(control.CodeInvalid, "addresses match users, and the list has scope %s", l.entity)
 	}
+	if l.entity != "" && !slices.Contains(l.scopes, l.entity) {
+		return nil, audience.Diagnostics{{
+			Message: fmt.Sprintf("there is no entity %q", audience.ClipWord(l.entity)),
+			Nearest: audience.NearestWord(l.entity, l.scopes), Remedy: "apply its declaration first",
+		}}
+	}
 	if l.entity != "" {
 		l.fields["scope"] = marshal(l.entity)
 	}

@@ -52,7 +52,7 @@ messages, estimated from a sample at high volume.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&flags.key, "key", "", "only events of the user `KEY`")
+	f.StringVar(&flags.key, "key", "", "only events of the user or entity `KEY`")
 	f.IntVar(&flags.last, "last", 10, "number of earlier events to print first")
 	daysVar(f, &flags.names, "names", 0, "summarize the last `DURATION` by event name")
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per line")
@@ -120,6 +120,9 @@ func tail(ctx context.Context, term *terminal, nc *nats.Conn, flags *eventsFlags
 		}
 		if latest.Passed > 0 {
 			term.say("about %s more not shown", count(latest.Passed, "event"))
+		}
+		if first && flags.last > 0 && len(latest.Events) == 0 {
+			term.say("none of the latest events matches; waiting for new ones")
 		}
 		for _, ev := range latest.Events {
 			if first && flags.last == 0 {

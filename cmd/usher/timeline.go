@@ -21,10 +21,10 @@ func newTimeline(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "timeline KEY",
 		Short: "Show a user's events and transitions",
-		Long: `Print the latest retained events, trait updates and transitions of the user KEY
-(a user id or anonymous id), oldest first. Events from merged ids are included
-and labelled with their id. The user's rejected messages of the last hour are
-noted on standard error.`,
+		Long: `Print the latest retained events, trait updates and transitions of KEY (a user
+id, an anonymous id or an entity's key), oldest first. Events from merged ids
+are included and labelled with their id. The key's rejected messages of the last
+hour are noted on standard error.`,
 		Example: `  usher timeline u_42
   usher timeline u_42 --last 500 --json | jq .changes`,
 		Args: cobra.ExactArgs(1),

@@ -27,6 +27,7 @@ func TestEvents(t *testing.T) {
 	i := serveForTest(t)
 	mustRun(t, "publish", "ann", `{"event": "Viewed it"}`, "--nats", i.url)
 	mustRun(t, "publish", "ann", `{"event": "Bought it"}`, "--nats", i.url)
+	begin(t, "", nil, "events", "--key", "nobody", "--nats", i.url).err.await(t, `none of the latest events matches`)
 	tail := begin(t, "", nil, "events", "Viewed *", "--nats", i.url)
 	tail.out.await(t, `Viewed it +ann`)
 	mustRun(t, "publish", "bob", `{"event": "Viewed more", "properties": {"price": 7}}`, "--nats", i.url)

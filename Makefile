@@ -61,7 +61,7 @@ IMPURE = $(filter-out %/rules %/audience %/membership %/session %/partition %/dr
 CONCURRENT = $(shell $(GO) list -f '{{.ImportPath}} {{.Dir}}' $(IMPURE) | while read -r package dir; do \
 	if grep -qE '^\s+go |\.Go\b|AfterFunc|<-|"sync["/]' "$$dir"/*.go; then echo "$$package"; fi; done)
 # Those of them that events and messages pass. They need about half of the program's libraries.
-ENGINE = $(shell printf '%s\n' $(CONCURRENT) | grep -E '/usher/(actors|bus|cluster|internal/(destination|parallel|retry|server/feed|wire))(/|$$)')
+ENGINE = $(shell printf '%s\n' $(CONCURRENT) | grep -E '/usher/(actors|bus|cluster|internal/(base|broker|celfunc|destination|server/feed|tracker|wire))(/|$$)')
 BENCHMARKED = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=bin --exclude-dir=node_modules --exclude-dir=sdks '^func Benchmark' .)))
 
 # The tests of package e2e that `make test` runs.

@@ -3,7 +3,7 @@ package usher
 import (
 	"sync/atomic"
 
-	"github.com/usher-audiences/usher/internal/wire/natslink"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // doubts holds a client's reasons to check its server. Without one it sends no check, because an application

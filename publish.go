@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/ingest"
+	"github.com/usher-audiences/usher/internal/broker/ingest"
 )
 
 const (

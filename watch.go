@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/leader"
+	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
 // AllAudiences selects every audience in [Client.Watch], [Client.Consume] and the methods that manage

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

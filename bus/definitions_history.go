@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/parallel"
+	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 )
 
 // separateAccounts is the remedy for clients that share the nodes' account.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
+	"github.com/usher-audiences/usher/internal/broker/replicas"
 	"github.com/usher-audiences/usher/internal/replay/sizing"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
-	"github.com/usher-audiences/usher/internal/wire/replicas"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"

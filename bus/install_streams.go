@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/gap"
+	"github.com/usher-audiences/usher/internal/broker/gap"
 )
 
 const (

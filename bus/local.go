@@ -20,8 +20,8 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
-	"github.com/usher-audiences/usher/internal/retry"
-	"github.com/usher-audiences/usher/internal/wire/filelock"
+	"github.com/usher-audiences/usher/internal/base/filelock"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 const (

@@ -3,7 +3,7 @@ package bus
 import (
 	"context"
 
-	"github.com/usher-audiences/usher/internal/wire/replicas"
+	"github.com/usher-audiences/usher/internal/broker/replicas"
 )
 
 // balanceNewShards is [Restoration.BalanceShards] while the shards are empty and cheap to move.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 // The migration from the unsharded bucket has five steps. Each can be repeated, and by

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/gap"
-	"github.com/usher-audiences/usher/internal/wire/leader"
+	"github.com/usher-audiences/usher/internal/broker/gap"
+	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
 // To enforce a limit per subject, the server searches every file between a record's two oldest messages, and stores

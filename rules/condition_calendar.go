@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/wire/wallclock"
+	"github.com/usher-audiences/usher/internal/base/wallclock"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -8,7 +8,7 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 
-	"github.com/usher-audiences/usher/internal/wire/celfunc"
+	"github.com/usher-audiences/usher/internal/celfunc"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

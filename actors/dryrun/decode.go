@@ -2,7 +2,7 @@ package dryrun
 
 import (
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/internal/wire/sdkevent"
+	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -10,7 +10,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/usher-audiences/usher/internal/wire/sdkevent"
+	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )

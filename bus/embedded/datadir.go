@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/usher-audiences/usher/internal/wire/filelock"
+	"github.com/usher-audiences/usher/internal/base/filelock"
 )
 
 // ErrStrange is returned for a data directory that is not empty and holds no server data.

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/filelock"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
-	"github.com/usher-audiences/usher/internal/wire/natslink"
+	"github.com/usher-audiences/usher/internal/base/filelock"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 var (

@@ -19,7 +19,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/internal/wire/natslink"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // notes records log output.

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/testutil"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 func TestServerWithoutRolesReportsItsStatistics(t *testing.T) {

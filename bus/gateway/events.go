@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/wire/sdkevent"
-	"github.com/usher-audiences/usher/internal/wire/snowplow"
+	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
+	"github.com/usher-audiences/usher/internal/tracker/snowplow"
 )
 
 func (g *Gateway) addEvents() {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ua-parser/uap-go/uaparser"
 
-	"github.com/usher-audiences/usher/internal/wire/sdkevent"
+	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 )
 
 const (

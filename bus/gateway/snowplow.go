@@ -6,8 +6,8 @@ import (
 	"path"
 	"strings"
 
-	"github.com/usher-audiences/usher/internal/wire/sdkevent"
-	"github.com/usher-audiences/usher/internal/wire/snowplow"
+	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
+	"github.com/usher-audiences/usher/internal/tracker/snowplow"
 )
 
 // Snowplow's trackers retry after every status but 400, 401, 403, 410 and 422, without a limit, and send nothing

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/gateway"
-	"github.com/usher-audiences/usher/internal/wire/snowplow"
+	"github.com/usher-audiences/usher/internal/tracker/snowplow"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/ingest"
+	"github.com/usher-audiences/usher/internal/broker/ingest"
 )
 
 // TestPaceRequests: a node responds to a bulk load's request, and to another node's, with an empty object.

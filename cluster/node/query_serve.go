@@ -17,9 +17,9 @@ import (
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/broker/ingest"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/report/why"
-	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
 // requestsMax bounds a node's concurrent requests from clients, and separately those from other nodes.

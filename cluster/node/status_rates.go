@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 // ratesEvery is the sampling interval of the counters, and ratesOver the number of samples that a rate spans.

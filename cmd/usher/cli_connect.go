@@ -24,9 +24,9 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source"
-	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 const defaultURL = "nats://127.0.0.1:4222"

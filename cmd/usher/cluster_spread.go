@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/broker/replicas"
 	"github.com/usher-audiences/usher/internal/ops/spread"
-	"github.com/usher-audiences/usher/internal/wire/replicas"
 )
 
 func newClusterSpread(term *terminal) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

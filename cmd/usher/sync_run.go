@@ -10,11 +10,11 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	table "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/source/traitsync"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 // syncJob is one sync, which runs once or on a schedule.

@@ -13,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/wire/natslink"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 func newWatch(term *terminal) *cobra.Command {

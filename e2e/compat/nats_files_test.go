@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/testutil"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 // TestNewGrantsAreListed fails when deploy/nats has a grant that a release's files lack,

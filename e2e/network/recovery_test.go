@@ -14,9 +14,9 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/parallel"
-	"github.com/usher-audiences/usher/internal/retry"
-	"github.com/usher-audiences/usher/internal/wire/natslink"
+	"github.com/usher-audiences/usher/internal/base/parallel"
+	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // awaitWorking waits until new customers of every partition are stored, evaluated, looked up on these hosts

@@ -14,8 +14,8 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/testutil"
-	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 // TestSlowClientStaysConnected: the SDK reads a burst over a link that needs twice the ping timeout for it.

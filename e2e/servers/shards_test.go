@@ -16,8 +16,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/broker/replicas"
 	"github.com/usher-audiences/usher/internal/testutil"
-	"github.com/usher-audiences/usher/internal/wire/replicas"
 )
 
 // TestShardsOnFiveServers checks that no server holds more than 70% of the snapshots: in a new

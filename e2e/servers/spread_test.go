@@ -18,12 +18,12 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/replicas"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/ops/spread"
-	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
-	"github.com/usher-audiences/usher/internal/wire/replicas"
 )
 
 // A user is a member after exactly two events, so that a lost one and a doubled one both show.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/wire/celfunc"
+	"github.com/usher-audiences/usher/internal/celfunc"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/leader"
+	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
 // record is a stored transition. Only the fields that scheduling needs are

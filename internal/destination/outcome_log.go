@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 // A stored destination's outcomes are kept by stream sequence, in a ring of pages in

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/destination/preset"
-	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/gap"
+	"github.com/usher-audiences/usher/internal/broker/gap"
 )
 
 // subscription is one process's use of a destination's consumer.

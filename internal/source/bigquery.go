@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 // bigQuery is a parsed bigquery://PROJECT/DATASET?OPTIONS. It reads through the REST API.

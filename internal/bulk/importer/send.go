@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/control/history"
-	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // The record of an unfinished import, in the definitions bucket.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 const (

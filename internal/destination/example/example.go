@@ -14,7 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/journal"
-	"github.com/usher-audiences/usher/internal/wire/celfunc"
+	"github.com/usher-audiences/usher/internal/celfunc"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"

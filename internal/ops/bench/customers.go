@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/ops/workload"
-	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // The rows that [CustomerSettings.Rows] selects from. Every run has the rows idle, load and restart.

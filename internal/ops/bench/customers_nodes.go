@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/parallel"
+	"github.com/usher-audiences/usher/internal/base/parallel"
 )
 
 // measured is a node or a server whose use of the machine is measured, across its restarts.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/ops/workload"
-	"github.com/usher-audiences/usher/internal/parallel"
 	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules/membership"
 )

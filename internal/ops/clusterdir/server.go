@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/usher-audiences/usher/internal/wire/filelock"
+	"github.com/usher-audiences/usher/internal/base/filelock"
 )
 
 // ErrNoServer is wrapped by the error for a folder that is not a host's.

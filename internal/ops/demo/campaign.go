@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 // The campaign's visitors come once and abandon a checkout. They know nothing of the holdout: only a reminder

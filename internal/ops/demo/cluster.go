@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/usher-audiences/usher/internal/parallel"
+	"github.com/usher-audiences/usher/internal/base/parallel"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"runtime"
 
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/internal/wire/filelock"
+	"github.com/usher-audiences/usher/internal/base/filelock"
 )
 
 const (

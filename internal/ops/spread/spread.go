@@ -15,9 +15,9 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
+	"github.com/usher-audiences/usher/internal/broker/replicas"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/wire/natslink"
-	"github.com/usher-audiences/usher/internal/wire/replicas"
 )
 
 // reachTimeout bounds each step of checking that a server is up.

@@ -13,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher/internal/report/rejections"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
-	"github.com/usher-audiences/usher/internal/wire/snowplow"
+	"github.com/usher-audiences/usher/internal/tracker/snowplow"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

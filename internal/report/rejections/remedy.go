@@ -3,7 +3,7 @@ package rejections
 import (
 	"strings"
 
-	"github.com/usher-audiences/usher/internal/wire/snowplow"
+	"github.com/usher-audiences/usher/internal/tracker/snowplow"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

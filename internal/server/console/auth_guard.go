@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/control/auth"
-	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api/ofrep"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 )
 
 // recheckEvery is how often outdated NATS files are checked again. The server logs each check.

@@ -18,8 +18,8 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/deploy"
 	"github.com/usher-audiences/usher/internal/api/ofrep"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/server/feed"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/ushertest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/internal/wire/visitortoken"
+	"github.com/usher-audiences/usher/internal/tracker/visitortoken"
 )
 
 // ErrToken is returned for a token that is forged, expired or for another visitor.

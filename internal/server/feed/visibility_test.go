@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/server/feed"
-	"github.com/usher-audiences/usher/internal/wire/leader"
 	"github.com/usher-audiences/usher/internal/wire/visibility"
 	"github.com/usher-audiences/usher/rules"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/gateway"
 	"github.com/usher-audiences/usher/internal/api/ofrep"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/server/feed"
-	"github.com/usher-audiences/usher/internal/wire/natslink"
 )
 
 // Config configures a [Server].

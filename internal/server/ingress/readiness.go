@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/wire/natslink"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // readiness serves /readyz, and passes other requests on. The endpoint is public, so it sends no request to

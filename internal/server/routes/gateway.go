@@ -7,7 +7,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/usher-audiences/usher/internal/wire/snowplow"
+	"github.com/usher-audiences/usher/internal/tracker/snowplow"
 )
 
 // The types below only describe the gateway's JSON. TestGatewayMatchesDocument compares them with its responses.

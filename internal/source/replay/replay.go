@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/wire/natsconf"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 
 	"github.com/robfig/cron/v3"
 
-	"github.com/usher-audiences/usher/internal/retry"
-	"github.com/usher-audiences/usher/internal/wire/wallclock"
+	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/base/wallclock"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/secret"
-	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // Config configures a [Service]. The zero value can report and request runs, but has no

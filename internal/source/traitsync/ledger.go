@@ -12,8 +12,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/usher-audiences/usher/internal/base/filelock"
 	"github.com/usher-audiences/usher/internal/source/extsort"
-	"github.com/usher-audiences/usher/internal/wire/filelock"
 )
 
 // hash summarizes all values that a user was sent. The two values below are reserved.

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/parallel"
+	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/parallel"
+	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/source/extsort"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -40,7 +40,7 @@ func importCases() []breach {
 	return []breach{
 		{"down", "actors/session/a.go", `import _ "` + module + `/rules"`, ""},
 		{"up", "rules/a.go", `import _ "` + module + `/actors/session"`, "points up or sideways"},
-		{"pure with an adapter", "actors/dryrun/a.go", `import _ "` + module + `/internal/wire/ingest"`, "imports the impure"},
+		{"pure with an adapter", "actors/dryrun/a.go", `import _ "` + module + `/internal/broker/ingest"`, "imports the impure"},
 		{"sideways", "actors/a.go", `import _ "` + module + `/bus"`, "points up or sideways"},
 		{"sideways in a test", "actors/a_test.go", `import _ "` + module + `/bus"`, ""},
 		{"a bus for tests", "actors/a_test.go", `import _ "` + module + `/bus/memory"`, ""},

@@ -45,12 +45,12 @@ func layers() [][]string {
 		{"internal/replay"},
 		{"actors/dryrun"},
 		{"actors/session", "actors/partition"},
-		{"internal/wire"},
+		{"internal/wire", "internal/broker", "internal/tracker"},
 		{"rules"},
-		{"internal/wire/celfunc"},
+		{"internal/celfunc"},
 		{"rules/audience"},
 		{"rules/membership", "bus/subject", "cluster/placement", "actors/internal", "deploy"},
-		{"internal/parallel", "internal/retry", "internal/testutil", "internal/wire/wallclock"},
+		{"internal/base", "internal/testutil"},
 	}
 }
 
@@ -79,21 +79,21 @@ func isForTests(dir string) bool {
 func pure() map[string][]string {
 	const msgpack = "github.com/vmihailenco/msgpack/v5"
 	return map[string][]string{
-		"rules/membership":         {},
-		"rules/audience":           {"go.yaml.in/yaml/v4", "github.com/go-json-experiment/json"},
-		"rules":                    {"cel.dev/cel-go", msgpack},
-		"internal/wire/celfunc":    {"cel.dev/cel-go"},
-		"bus/subject":              {},
-		"cluster/placement":        {},
-		"actors/internal/keyindex": {},
-		"internal/wire/wallclock":  {},
-		"internal/wire/sharedid":   {},
-		"actors/session":           {msgpack},
-		"actors/partition":         {msgpack, "github.com/klauspost/compress/s2"},
-		"actors/dryrun":            {},
-		"internal/wire/logfilter":  {"github.com/FastFilter/xorfilter", "github.com/cespare/xxhash/v2", "github.com/minio/highwayhash"},
-		"internal/wire/address":    {"github.com/nyaruka/phonenumbers", "golang.org/x/net/idna", "golang.org/x/text"},
-		"internal/wire/sdkevent":   {"github.com/go-json-experiment/json"},
+		"rules/membership":          {},
+		"rules/audience":            {"go.yaml.in/yaml/v4", "github.com/go-json-experiment/json"},
+		"rules":                     {"cel.dev/cel-go", msgpack},
+		"internal/celfunc":          {"cel.dev/cel-go"},
+		"bus/subject":               {},
+		"cluster/placement":         {},
+		"actors/internal/keyindex":  {},
+		"internal/base/wallclock":   {},
+		"internal/wire/sharedid":    {},
+		"actors/session":            {msgpack},
+		"actors/partition":          {msgpack, "github.com/klauspost/compress/s2"},
+		"actors/dryrun":             {},
+		"internal/wire/logfilter":   {"github.com/FastFilter/xorfilter", "github.com/cespare/xxhash/v2", "github.com/minio/highwayhash"},
+		"internal/wire/address":     {"github.com/nyaruka/phonenumbers", "golang.org/x/net/idna", "golang.org/x/text"},
+		"internal/tracker/sdkevent": {"github.com/go-json-experiment/json"},
 	}
 }
 

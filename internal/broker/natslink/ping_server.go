@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 // observeMax is how long a server gets for two pings. With the shipped settings they take under 4.5 s.

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/internal/wire/leader"
+	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
 func check(t *testing.T, err error) {

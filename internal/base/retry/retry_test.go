@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 func TestSleep(t *testing.T) {

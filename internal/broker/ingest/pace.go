@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/retry"
+	"github.com/usher-audiences/usher/internal/base/retry"
 )
 
 // A log is read in order, so a live event waits for every message that a bulk load has stored before it. A

@@ -67,13 +67,13 @@ BENCHMARKED = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=
 # The tests of package e2e that `make test` runs.
 SMOKE := '^Test(Readme|Kill)$$'
 # The tests of package e2e/sim that `make test` runs.
-SIM_SMOKE := '^Test(Simulation|Twin|Cases)$$'
+SIM_SMOKE := '^Test(Simulation|Differential|Cases)$$'
 # The test that checks the simulation itself, by breaking each rule of the protocol.
 SIM_MUTANTS := '^TestEachRuleMatters$$'
 # Tests that repeat one path for many seeds, routes or roles. Only `make race-all` runs them with the race detector.
 REPETITIVE := '^Test(Campaigns|EveryRouteWith|RequireAuth|ForwardedIsNeverLocal)'
 # The tests of package e2e/sim that `make sim` leaves to `make properties`.
-PROPERTIES := '^Test(Law|Any|Equivalent|OrderOfFiles|NamesOfAudiences|UnrelatedAudience|AnotherTime|EachRuleMatters)'
+PROPERTIES := '^Test(Property|Any|Equivalent|OrderOfFiles|NamesOfAudiences|UnrelatedAudience|AnotherTime|EachRuleMatters)'
 
 .PHONY: help
 help: ## list the targets
@@ -311,16 +311,16 @@ race-all: ## the race detector on every test outside e2e and the pure packages
 .PHONY: differential twin
 twin: differential
 differential: ## differential test against the auditor, on random audiences and logs: CASES=100000
-	GOGC=1000 $(GO) test -count=1 -v -timeout 4h ./e2e/sim -run '^TestTwin' -cases=$(CASES) -lives=$(CASES)
+	GOGC=1000 $(GO) test -count=1 -v -timeout 4h ./e2e/sim -run '^TestDifferential' -cases=$(CASES) -lives=$(CASES)
 
 .PHONY: entities
 entities: ## entities in the simulation, against the auditor, and against re-keyed events: SEEDS=5000 CASES=100000
-	GOGC=400 $(GO) test -count=1 -v -timeout 8h ./e2e/sim -run '^Test(Entities|TwinEntities|TwinRekeyed)$$' -entities=$(SEEDS) -cases=$(CASES)
+	GOGC=400 $(GO) test -count=1 -v -timeout 8h ./e2e/sim -run '^Test(Entities|DifferentialEntities|DifferentialRekeyed)$$' -entities=$(SEEDS) -cases=$(CASES)
 
 .PHONY: properties-long laws
 laws: properties-long
 properties-long: ## property tests of the evaluator and the auditor: CASES=100000
-	GOGC=1000 $(GO) test -count=1 -v -timeout 12h ./e2e/sim -run '^TestLaw' -laws=$(CASES)
+	GOGC=1000 $(GO) test -count=1 -v -timeout 12h ./e2e/sim -run '^TestProperty' -properties=$(CASES)
 
 .PHONY: campaigns
 campaigns: ## coverage of lift intervals in 1,000 seeded campaigns of each kind

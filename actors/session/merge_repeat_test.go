@@ -142,10 +142,10 @@ func TestAnyDataEndsStandingLink(t *testing.T) {
 	}
 }
 
-// TestLawRepeatedLinks draws calls and late anonymous orders. Each order must end with the user of the first
+// TestPropertyRepeatedLinks draws calls and late anonymous orders. Each order must end with the user of the first
 // call that is not before it, or with the device if there is none. With two users, transfers arrive at once.
 // With one, they are delayed at random.
-func TestLawRepeatedLinks(t *testing.T) {
+func TestPropertyRepeatedLinks(t *testing.T) {
 	t.Parallel()
 	const steps = 28 // fewer than the links that a key remembers
 	var text string

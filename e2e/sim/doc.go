@@ -10,9 +10,9 @@
 //	go test ./e2e/sim -run TestEntities -entities 5000     # copies, owners and their erasure
 //	go test ./e2e/sim -run TestBlankVisitors -seeds 1000   # early expiry, in 300 runs
 //	go test ./e2e/sim -run TestLosses -losses 1000         # lost stream tails
-//	go test ./e2e/sim -run TestTwin -cases 100000          # differential test
-//	go test ./e2e/sim -run TestTwin -case 533 -v           # one case, shrunk
-//	go test ./e2e/sim -run TestLaw -laws 100000 -timeout 12h
+//	go test ./e2e/sim -run TestDifferential -cases 100000          # differential test
+//	go test ./e2e/sim -run TestDifferential -case 533 -v           # one case, shrunk
+//	go test ./e2e/sim -run TestProperty -properties 100000 -timeout 12h
 //
 // TestSimulation checks that each membership record's stored transitions equal the auditor's for the stored
 // log, in order, and that every invalid message is rejected.
@@ -32,12 +32,12 @@
 // rules of docs/protocol.md one at a time, and requires a seed to fail. For rule 11 it covers erasure and the
 // expiry of idle keys, but not of old exits; for rule 13, damaged snapshots, but not queue lengths.
 //
-// The TestTwin tests are differential: they compare user states alone with the auditor, or entities with the
-// same events re-keyed by their sender. The TestLaw tests are property tests of user states and the auditor, for
+// The TestDifferential tests are differential: they compare user states alone with the auditor, or entities with the
+// same events re-keyed by their sender. The TestProperty tests are property tests of user states and the auditor, for
 // any audiences and events: arrival order does not matter, duplicates count once, no deadline is missing, a
 // negation is the opposite, and a merged user is like one who had a single id throughout, even on a shared device.
 //
 // The files are named by topic: world_ schedules a run, owner_ plays the actors and the bus around a machine,
 // fault_ injects faults, traffic_ draws messages, and check_ verifies the results. driver.go runs user states
-// alone, for the twin_ and law_ tests.
+// alone, for the differential_ and property_ tests.
 package sim

@@ -44,7 +44,7 @@ func TestOptOutsAgreeWithTheAuditor(t *testing.T) {
 	first, last := valueCases()
 	failed, optOuts := 0, 0
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
-		verdicts, err := drawTwin(seed, generate.Whole).withConsent(t, seed).auditOptOuts(seed)
+		verdicts, err := drawDifferential(seed, generate.Whole).withConsent(t, seed).auditOptOuts(seed)
 		if err != nil {
 			t.Fatalf("case %d: %v", seed, err)
 		}
@@ -63,7 +63,7 @@ func TestOptOutsAgreeWithTheAuditor(t *testing.T) {
 }
 
 // auditOptOuts gives the case's users addresses, runs it in several partitions and audits the logs.
-func (c *twinCase) auditOptOuts(seed uint64) ([]audit.Verdict, error) {
+func (c *differentialCase) auditOptOuts(seed uint64) ([]audit.Verdict, error) {
 	for revision, defs := range c.revisions { // a channel's consent is always declared
 		if !slices.ContainsFunc(defs, func(d audience.Versioned) bool { return d.Consent() == consentName }) {
 			c.revisions[revision] = withConsent(defs)

@@ -14,7 +14,7 @@ import (
 )
 
 // withValues adds attributes, conditions on them and carried fields to every revision.
-func (c *twinCase) withValues(seed uint64) *twinCase {
+func (c *differentialCase) withValues(seed uint64) *differentialCase {
 	values := generate.New(seed, 29).Values(c.log[0].Time / 1_000_000)
 	for revision := range uint64(len(c.revisions)) {
 		c.revisions[revision+1] = values.Extend(revision+1, c.revisions[revision+1])
@@ -33,15 +33,15 @@ func valueCases() (first, last int64) {
 	return *firstCaseFlag, *firstCaseFlag + int64(*casesFlag)
 }
 
-// TestTwinValues compares data, and through it all attributes, with the auditor over logs
+// TestDifferentialValues compares data, and through it all attributes, with the auditor over logs
 // with late events, merges and edits.
-func TestTwinValues(t *testing.T) {
+func TestDifferentialValues(t *testing.T) {
 	t.Parallel()
 	first, last := valueCases()
 	fields, failed := make(map[membership.Cause]int), 0
 	formulas := make(map[membership.Cause]int)
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
-		c := drawTwin(seed, generate.Whole).withValues(seed)
+		c := drawDifferential(seed, generate.Whole).withValues(seed)
 		diffs, verdict, err := c.compare(seed)
 		for i := range verdict.Transitions {
 			fields[verdict.Transitions[i].Cause] += len(verdict.Transitions[i].Data)
@@ -68,13 +68,13 @@ func TestTwinValues(t *testing.T) {
 	}
 }
 
-// TestLawProfilesAnnounceChanges checks two guarantees to subscribers: time changes no attribute before
+// TestPropertyProfilesAnnounceChanges checks two guarantees to subscribers: time changes no attribute before
 // expiresAt, and a message that changes a public one says so.
-func TestLawProfilesAnnounceChanges(t *testing.T) {
+func TestPropertyProfilesAnnounceChanges(t *testing.T) {
 	t.Parallel()
 	changes := 0
-	for _, seed := range lawCases() {
-		c := drawTwin(seed, generate.Whole).withValues(seed)
+	for _, seed := range propertyCases() {
+		c := drawDifferential(seed, generate.Whole).withValues(seed)
 		d, err := newDriver(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 		for i := 0; err == nil && i < len(c.log); i++ {
 			err = d.read(&c.log[i], c.applied[c.log[i].Seq])
@@ -87,7 +87,7 @@ func TestLawProfilesAnnounceChanges(t *testing.T) {
 			t.Fatalf("case %d: %s", seed, wrong)
 		}
 	}
-	if changes < len(lawCases()) && *lawCaseFlag < 0 {
+	if changes < len(propertyCases()) && *propertyCaseFlag < 0 {
 		t.Errorf("only %d changes", changes)
 	}
 }
@@ -129,12 +129,12 @@ func (d *driver) setAt(seq uint64) *rules.RuleSet {
 	return d.sets[revision]
 }
 
-// TestLawAttributesIgnoreArrival publishes the same messages in another order: once all are
+// TestPropertyAttributesIgnoreArrival publishes the same messages in another order: once all are
 // there, the attributes are the same.
-func TestLawAttributesIgnoreArrival(t *testing.T) {
+func TestPropertyAttributesIgnoreArrival(t *testing.T) {
 	t.Parallel()
-	for _, seed := range lawCases() {
-		one, source := newLawCase(seed, func(*audience.Definition) {})
+	for _, seed := range propertyCases() {
+		one, source := newPropertyCase(seed, func(*audience.Definition) {})
 		one.withValues(seed).punctual(source)
 		other := one.delayed(source)
 		endBoth(one, other, other.log[len(other.log)-1].Time/1_000_000)
@@ -146,7 +146,7 @@ func TestLawAttributesIgnoreArrival(t *testing.T) {
 
 // attributes returns all users' attributes at the end of a case, except where they are those
 // of an unknown user.
-func (c *twinCase) attributes(t *testing.T) map[membership.UserKey]membership.Values {
+func (c *differentialCase) attributes(t *testing.T) map[membership.UserKey]membership.Values {
 	t.Helper()
 	d, err := newDriver(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 	for i := 0; err == nil && i < len(c.log); i++ {
@@ -169,7 +169,7 @@ func (c *twinCase) attributes(t *testing.T) map[membership.UserKey]membership.Va
 func TestAuditorAllowsBackfilledDuplicateOfMergedID(t *testing.T) {
 	t.Parallel()
 	const seed = 7324
-	diffs, _, err := drawTwin(seed, generate.Whole).withValues(seed).compare(seed)
+	diffs, _, err := drawDifferential(seed, generate.Whole).withValues(seed).compare(seed)
 	if err != nil || len(diffs) > 0 {
 		t.Errorf("got error %v and these differences, want none:\n%s", err, lines(diffs))
 	}

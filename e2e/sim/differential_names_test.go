@@ -18,13 +18,13 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func newTwinCase(source *generate.Source) *twinCase {
-	return &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start, pace: drawPace(source)}
+func newDifferentialCase(source *generate.Source) *differentialCase {
+	return &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start, pace: drawPace(source)}
 }
 
 // changeAfterPurge is change when the log retains at most half of the case so far. It returns the last instant that
 // the backfill does not count.
-func (c *twinCase) changeAfterPurge(source *generate.Source, revision uint64, defs []audience.Versioned) (purged int64) {
+func (c *differentialCase) changeAfterPurge(source *generate.Source, revision uint64, defs []audience.Versioned) (purged int64) {
 	keep := max(c.now-start, 0)/int64(2+source.IntN(4)) + 1
 	c.change(source, revision, defs)
 	c.log[len(c.log)-1].Payload = partition.EncodeAppendRules(partition.AppendRules{Revision: revision, Keep: audience.Millis(keep), Defined: c.now}, "")
@@ -32,9 +32,9 @@ func (c *twinCase) changeAfterPurge(source *generate.Source, revision uint64, de
 }
 
 // drawAddedNames draws a case whose edits add event names after the log has been purged.
-func drawAddedNames(seed uint64) *twinCase {
+func drawAddedNames(seed uint64) *differentialCase {
 	source := generate.New(seed, 2)
-	c := newTwinCase(source)
+	c := newDifferentialCase(source)
 	audiences := generate.New(seed, 1).Audiences(generate.Whole, c.now)
 	if seed%2 == 0 {
 		audiences.Sessionless()
@@ -59,9 +59,9 @@ func drawAddedNames(seed uint64) *twinCase {
 	return c.withValues(seed)
 }
 
-// TestTwinAddedNames compares the engine with the auditor over edits that add any names to any conditions and values,
+// TestDifferentialAddedNames compares the engine with the auditor over edits that add any names to any conditions and values,
 // with identity merges and lifecycles.
-func TestTwinAddedNames(t *testing.T) {
+func TestDifferentialAddedNames(t *testing.T) {
 	t.Parallel()
 	first, last := valueCases()
 	if *caseFlag < 0 && *casesFlag <= coverageMin { // these cases are slow
@@ -118,7 +118,7 @@ func dependsOnEventsAlone(when audience.Condition) bool {
 
 // renamedCase is a case in which a site sends some events under new names, which one edit adds.
 type renamedCase struct {
-	*twinCase
+	*differentialCase
 	edit   int   // index of the edit in the log
 	purged int64 // see changeAfterPurge
 }
@@ -126,7 +126,7 @@ type renamedCase struct {
 func drawRenamed(t *testing.T, seed uint64) *renamedCase {
 	t.Helper()
 	source := generate.New(seed, 2)
-	c := &renamedCase{twinCase: newTwinCase(source)}
+	c := &renamedCase{differentialCase: newDifferentialCase(source)}
 	_, drawn := generate.New(seed, 1).Audiences(generate.Whole, c.now).Sessionless().Grow(20)
 	var before, after []audience.Versioned
 	for _, d := range drawn {
@@ -228,9 +228,9 @@ func (c *renamedCase) run(t *testing.T, without session.Rule) []string {
 	return c.sinceEdit(d.transitions)
 }
 
-// TestTwinRenamedEvents checks an edit that adds names without a model of inheritance: from the edit on, members,
+// TestDifferentialRenamedEvents checks an edit that adds names without a model of inheritance: from the edit on, members,
 // instants and causes equal those of the whole history without the purged events of the added names.
-func TestTwinRenamedEvents(t *testing.T) {
+func TestDifferentialRenamedEvents(t *testing.T) {
 	t.Parallel()
 	first, last := valueCases()
 	compared, needHistory := 0, int64(0)
@@ -251,7 +251,7 @@ func TestTwinRenamedEvents(t *testing.T) {
 			t.Errorf("case %d: got only %q, want only %q", seed, only(got, want), only(want, got))
 		}
 		if *caseFlag >= 0 {
-			t.Log(c.twinCase)
+			t.Log(c.differentialCase)
 		}
 	}
 	t.Logf("%d cases, %d memberships and transitions; %d cases differ without inheritance", last-first, compared, needHistory)

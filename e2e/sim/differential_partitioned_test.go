@@ -34,15 +34,15 @@ type inTransit struct {
 // arrivalMax is by how many messages of a case a transfer may be late.
 const arrivalMax = 4
 
-// TestTwinApart is TestTwin with merged keys in several partitions, on a third as many cases.
-func TestTwinApart(t *testing.T) {
+// TestDifferentialApart is TestDifferential with merged keys in several partitions, on a third as many cases.
+func TestDifferentialApart(t *testing.T) {
 	first, last := *firstCaseFlag, *firstCaseFlag+int64(*casesFlag)/3
 	if *caseFlag >= 0 {
 		first, last = *caseFlag, *caseFlag+1
 	}
 	judged, certain, failed := 0, 0, 0
 	for seed := first; seed < last && failed < 5; seed++ {
-		c := drawTwin(uint64(seed), drawn())
+		c := drawDifferential(uint64(seed), drawn())
 		v, err := c.comparePartitioned(uint64(seed))
 		judged, certain = judged+v.stored, certain+v.certain
 		if err == nil && len(v.diffs) == 0 {
@@ -51,7 +51,7 @@ func TestTwinApart(t *testing.T) {
 		failed++
 		t.Errorf("case %d: %v\n%s", seed, err, lines(v.diffs))
 		if testing.Verbose() && *caseFlag >= 0 {
-			small := c.shrunk(func(c *twinCase) bool {
+			small := c.shrunk(func(c *differentialCase) bool {
 				v, err := c.comparePartitioned(uint64(seed))
 				return err == nil && len(v.diffs) > 0
 			})
@@ -72,7 +72,7 @@ type partitionedResult struct {
 }
 
 // newPartitioned returns the case's partitions, with empty logs.
-func (c *twinCase) newPartitioned(seed uint64) (*partitioned, error) {
+func (c *differentialCase) newPartitioned(seed uint64) (*partitioned, error) {
 	a := &partitioned{seed: seed}
 	for p := range partitions {
 		d, err := newDriver(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
@@ -87,7 +87,7 @@ func (c *twinCase) newPartitioned(seed uint64) (*partitioned, error) {
 }
 
 // comparePartitioned is compare with the keys in several partitions.
-func (c *twinCase) comparePartitioned(seed uint64) (partitionedResult, error) {
+func (c *differentialCase) comparePartitioned(seed uint64) (partitionedResult, error) {
 	a, err := c.newPartitioned(seed)
 	if err != nil {
 		return partitionedResult{}, err
@@ -210,7 +210,7 @@ func (a *partitioned) take(p int, m *audit.Message) error {
 }
 
 // compare audits all logs together.
-func (a *partitioned) compare(c *twinCase) (partitionedResult, error) {
+func (a *partitioned) compare(c *differentialCase) (partitionedResult, error) {
 	last := c.log[len(c.log)-1].Time
 	for range 20 {
 		a.next += arrivalMax

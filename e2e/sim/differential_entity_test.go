@@ -28,8 +28,8 @@ func entityCases() (first, last uint64) {
 	return uint64(*firstCaseFlag), uint64(*firstCaseFlag) + uint64(*casesFlag)/15
 }
 
-// TestTwinEntities compares entities with the auditor, over logs in several partitions whose copies arrive late.
-func TestTwinEntities(t *testing.T) {
+// TestDifferentialEntities compares entities with the auditor, over logs in several partitions whose copies arrive late.
+func TestDifferentialEntities(t *testing.T) {
 	t.Parallel()
 	first, last := entityCases()
 	stored, certain, failed := 0, 0, 0
@@ -51,9 +51,9 @@ func TestTwinEntities(t *testing.T) {
 	}
 }
 
-// TestTwinRekeyed compares each entity with an installation without entities, whose sender publishes every event
+// TestDifferentialRekeyed compares each entity with an installation without entities, whose sender publishes every event
 // again under the entity's key. Both must give the same transitions, apart from the ids.
-func TestTwinRekeyed(t *testing.T) {
+func TestDifferentialRekeyed(t *testing.T) {
 	t.Parallel()
 	first, last := entityCases()
 	compared, failed := 0, 0
@@ -80,7 +80,7 @@ func TestTwinRekeyed(t *testing.T) {
 
 // withoutGroupCalls removes what a sender cannot imitate in one message: group calls that set traits, created_by,
 // and the events that are sent to an entity itself, whose messageIds the copies do not share.
-func (c *twinCase) withoutGroupCalls() *twinCase {
+func (c *differentialCase) withoutGroupCalls() *differentialCase {
 	for _, defs := range c.revisions {
 		for _, d := range defs {
 			if d.Entity != nil {
@@ -98,7 +98,7 @@ func (c *twinCase) withoutGroupCalls() *twinCase {
 
 // transitionsByScope runs a case, and returns its transitions as sorted text. They lack the fields in which an
 // entity differs from a user.
-func (c *twinCase) transitionsByScope(t *testing.T, seed uint64) map[string][]string {
+func (c *differentialCase) transitionsByScope(t *testing.T, seed uint64) map[string][]string {
 	t.Helper()
 	d, err := newDriver(generate.New(seed, 3), session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 	for i := 0; i < len(c.log) && err == nil; i++ {
@@ -125,9 +125,9 @@ func (c *twinCase) transitionsByScope(t *testing.T, seed uint64) map[string][]st
 
 // rekeyed returns the case of a sender who copies the events to an entity's keys itself, and whose audiences of
 // that entity are audiences of users.
-func (c *twinCase) rekeyed(t *testing.T, name string) *twinCase {
+func (c *differentialCase) rekeyed(t *testing.T, name string) *differentialCase {
 	t.Helper()
-	out := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: c.applied}
+	out := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: c.applied}
 	entities := make(map[uint64]*audience.Entity)
 	for revision, defs := range c.revisions {
 		out.revisions[revision] = nil

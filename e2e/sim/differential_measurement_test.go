@@ -7,7 +7,7 @@ import (
 )
 
 // withMeasurements adds holdouts and goals to every revision.
-func (c *twinCase) withMeasurements(seed uint64) *twinCase {
+func (c *differentialCase) withMeasurements(seed uint64) *differentialCase {
 	measurements := generate.New(seed, 31).Measurements(c.log[0].Time / 1_000_000)
 	for revision := range uint64(len(c.revisions)) {
 		c.revisions[revision+1] = measurements.Extend(c.revisions[revision+1])
@@ -15,14 +15,14 @@ func (c *twinCase) withMeasurements(seed uint64) *twinCase {
 	return c
 }
 
-// TestTwinMeasurements compares transitions, held-out transitions, enrollments and conversions
+// TestDifferentialMeasurements compares transitions, held-out transitions, enrollments and conversions
 // with the auditor over logs with late events, merges and edits, in one partition and in several.
-func TestTwinMeasurements(t *testing.T) {
+func TestDifferentialMeasurements(t *testing.T) {
 	t.Parallel()
 	first, last := valueCases()
 	seen, failed := make(map[string]int), 0
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
-		c := drawTwin(seed, generate.Whole).withMeasurements(seed)
+		c := drawDifferential(seed, generate.Whole).withMeasurements(seed)
 		diffs, verdict, err := c.compare(seed)
 		if err == nil && len(diffs) == 0 {
 			var apart partitionedResult

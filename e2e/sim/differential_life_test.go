@@ -13,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-var livesFlag = flag.Int64("lives", 300, "random cases of TestTwinLongLives")
+var livesFlag = flag.Int64("lives", 300, "random cases of TestDifferentialLongLives")
 
 const (
 	dayMillis  = 24 * 60 * 60 * 1000
@@ -22,8 +22,8 @@ const (
 
 // drawLife draws a case of one to three months, in which a user has dozens of sessions. Runs of
 // unrelated sessions let sequences wait undisturbed. It also returns how many sessions it drew.
-func drawLife(seed uint64) (c *twinCase, sessions int) {
-	c = &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64)}
+func drawLife(seed uint64) (c *differentialCase, sessions int) {
+	c = &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64)}
 	source := generate.New(seed, 2)
 	c.now, c.pace = beginnings()[source.IntN(len(beginnings()))], pace{gapMax: 40 * 60 * 1000}
 	audiences := generate.New(seed, 1).Long().Audiences(generate.Whole, c.now)
@@ -51,7 +51,7 @@ func drawLife(seed uint64) (c *twinCase, sessions int) {
 	return c, sessions
 }
 
-func (c *twinCase) publish(source *generate.Source, messages ...generate.Message) {
+func (c *differentialCase) publish(source *generate.Source, messages ...generate.Message) {
 	for _, m := range messages {
 		c.add(source, audit.Message{Kind: m.Kind, Encoding: m.Encoding, Payload: m.Payload})
 	}
@@ -59,7 +59,7 @@ func (c *twinCase) publish(source *generate.Source, messages ...generate.Message
 
 // compareLife returns the differences of a life and how many transitions were compared. Every fourth has its
 // keys in several partitions, and every eighth has attributes and carried fields.
-func (c *twinCase) compareLife(seed uint64) (diffs []audit.Difference, transitions int, err error) {
+func (c *differentialCase) compareLife(seed uint64) (diffs []audit.Difference, transitions int, err error) {
 	if seed%4 == 3 {
 		v, err := c.comparePartitioned(seed)
 		return v.diffs, v.certain, err
@@ -71,9 +71,9 @@ func (c *twinCase) compareLife(seed uint64) (diffs []audit.Difference, transitio
 	return diffs, len(verdict.Transitions), err
 }
 
-// TestTwinLongLives compares the engine with the auditor over lives that are longer than anything that a
+// TestDifferentialLongLives compares the engine with the auditor over lives that are longer than anything that a
 // user's state keeps by count.
-func TestTwinLongLives(t *testing.T) {
+func TestDifferentialLongLives(t *testing.T) {
 	t.Parallel()
 	first, last := *firstCaseFlag, *firstCaseFlag+*livesFlag
 	if *caseFlag >= 0 {
@@ -90,7 +90,7 @@ func TestTwinLongLives(t *testing.T) {
 		failed++
 		t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
 		if testing.Verbose() && *caseFlag >= 0 {
-			small := c.shrunk(func(c *twinCase) bool {
+			small := c.shrunk(func(c *differentialCase) bool {
 				diffs, _, err := c.compareLife(seed)
 				return err == nil && len(diffs) > 0
 			})
@@ -105,12 +105,12 @@ func TestTwinLongLives(t *testing.T) {
 	}
 }
 
-// TestLawUnrelatedSessions adds sessions without a step of any sequence to a life. No sequence
+// TestPropertyUnrelatedSessions adds sessions without a step of any sequence to a life. No sequence
 // that is complete or waits for its absence may notice them, unless it ends with any session.
-func TestLawUnrelatedSessions(t *testing.T) {
+func TestPropertyUnrelatedSessions(t *testing.T) {
 	t.Parallel()
-	checkLaw(t, func(seed uint64) (one, other *twinCase) {
-		one = &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
+	checkProperty(t, func(seed uint64) (one, other *differentialCase) {
+		one = &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
 		source := generate.New(seed, 28)
 		var defs []audience.Versioned
 		for i := range 4 {
@@ -141,7 +141,7 @@ func TestLawUnrelatedSessions(t *testing.T) {
 		}
 		endBoth(one, &busy, one.now+200*dayMillis)
 		return one, &busy
-	}, func(_ *twinCase, ts []membership.Published) (out []string) {
+	}, func(_ *differentialCase, ts []membership.Published) (out []string) {
 		for i := range ts {
 			out = append(out, summary(&ts[i]))
 		}

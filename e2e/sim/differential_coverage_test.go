@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// coverage counts, for each kind of condition, operator and lifecycle option, the cases of TestTwin in which
+// coverage counts, for each kind of condition, operator and lifecycle option, the cases of TestDifferential in which
 // an audience with it had a transition. It also counts the transitions' causes.
 type coverage struct {
 	kinds       map[string]int
@@ -18,7 +18,7 @@ type coverage struct {
 
 func newCoverage() *coverage { return &coverage{kinds: make(map[string]int)} }
 
-func (v *coverage) add(c *twinCase, expected []audit.Expected) {
+func (v *coverage) add(c *differentialCase, expected []audit.Expected) {
 	moved := make(map[membership.AudienceKey]bool)
 	exercised := make(map[string]bool)
 	for _, e := range expected {
@@ -53,15 +53,15 @@ func (v *coverage) check(t *testing.T, cases int) {
 		t.Errorf("%d transitions, %d of them by time: too few to tell anything", v.transitions, v.byTime)
 	}
 	if cases >= coverageMin {
-		checkCovered(t, "case with a transition", v.kinds, twinKinds())
+		checkCovered(t, "case with a transition", v.kinds, differentialKinds())
 	}
 }
 
 // coverageMin is from how many cases on every kind must have been exercised.
 const coverageMin = 900
 
-// twinKinds must all have led to a transition in a run of so many cases.
-func twinKinds() []string {
+// differentialKinds must all have led to a transition in a run of so many cases.
+func differentialKinds() []string {
 	out := append(conditionKinds(),
 		"within this day", "within this week", "within this month", "window in the user's zone", "time in the user's zone",
 		"trait within_next", "where within_next", "trait yearly", "where yearly", "context yearly", "yearly in the user's zone",

@@ -19,33 +19,33 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// The laws are properties that hold for any audiences and events. Each is checked for the engine and for the
+// These properties hold for any audiences and events. Each is checked for the engine and for the
 // auditor.
 
 var (
-	lawsFlag     = flag.Int("laws", 150, "random cases of each law")
-	firstLawFlag = flag.Uint64("firstlaw", 0, "the first of the laws' cases")
-	lawCaseFlag  = flag.Int64("lawcase", -1, "run only this case of the laws")
+	propertiesFlag    = flag.Int("properties", 150, "random cases of each property")
+	firstPropertyFlag = flag.Uint64("firstproperty", 0, "the first of the properties' cases")
+	propertyCaseFlag  = flag.Int64("propertycase", -1, "run only this case of the properties")
 )
 
-// lawCases returns the seeds of each law's cases.
-func lawCases() []uint64 {
-	if *lawCaseFlag >= 0 {
-		return []uint64{uint64(*lawCaseFlag)}
+// propertyCases returns the seeds of each property's cases.
+func propertyCases() []uint64 {
+	if *propertyCaseFlag >= 0 {
+		return []uint64{uint64(*propertyCaseFlag)}
 	}
-	out := make([]uint64, *lawsFlag)
+	out := make([]uint64, *propertiesFlag)
 	for i := range out {
-		out[i] = *firstLawFlag + uint64(i)
+		out[i] = *firstPropertyFlag + uint64(i)
 	}
 	return out
 }
 
 // evaluators returns the auditor and the engine, as functions from a case to its transitions.
-func evaluators() map[string]func(*twinCase) ([]membership.Published, error) {
+func evaluators() map[string]func(*differentialCase) ([]membership.Published, error) {
 	var compiled map[uint64][]audience.Versioned // two cases in a row often have the same
 	var sets map[uint64]*rules.RuleSet
-	return map[string]func(*twinCase) ([]membership.Published, error){
-		"auditor": func(c *twinCase) ([]membership.Published, error) {
+	return map[string]func(*differentialCase) ([]membership.Published, error){
+		"auditor": func(c *differentialCase) ([]membership.Published, error) {
 			verdict, err := audit.Partition(audit.Config{Partitions: 1, Revisions: c.revisions, NoActivity: generate.NoActivity()}, slices.Values(c.log))
 			var out []membership.Published
 			for _, e := range verdict.Transitions {
@@ -53,7 +53,7 @@ func evaluators() map[string]func(*twinCase) ([]membership.Published, error) {
 			}
 			return out, err
 		},
-		"sessions": func(c *twinCase) ([]membership.Published, error) {
+		"sessions": func(c *differentialCase) ([]membership.Published, error) {
 			var err error
 			if reflect.ValueOf(c.revisions).Pointer() != reflect.ValueOf(compiled).Pointer() {
 				sets, err = compileAll(c.revisions)
@@ -71,12 +71,12 @@ func evaluators() map[string]func(*twinCase) ([]membership.Published, error) {
 	}
 }
 
-// checkLaw draws two cases from each seed, and checks that say gives the same lines for both.
-func checkLaw(t *testing.T, draw func(seed uint64) (one, other *twinCase), say func(c *twinCase, ts []membership.Published) []string) {
+// checkProperty draws two cases from each seed, and checks that say gives the same lines for both.
+func checkProperty(t *testing.T, draw func(seed uint64) (one, other *differentialCase), say func(c *differentialCase, ts []membership.Published) []string) {
 	for name, evaluate := range evaluators() {
 		t.Run(name, func(t *testing.T) {
 			said, failed := 0, 0
-			for _, seed := range lawCases() {
+			for _, seed := range propertyCases() {
 				one, other := draw(seed)
 				want, err := evaluate(one)
 				if err != nil {
@@ -88,7 +88,7 @@ func checkLaw(t *testing.T, draw func(seed uint64) (one, other *twinCase), say f
 				}
 				said += len(want)
 				if diff := firstDifference(say(other, got), say(one, want)); diff != "" {
-					if *lawCaseFlag >= 0 {
+					if *propertyCaseFlag >= 0 {
 						diff += "\n" + one.String() + "\nand\n" + other.String()
 					}
 					if t.Errorf("case %d: %s", seed, diff); failed == 4 {
@@ -97,7 +97,7 @@ func checkLaw(t *testing.T, draw func(seed uint64) (one, other *twinCase), say f
 					failed++
 				}
 			}
-			if t.Logf("%d transitions", said); *lawCaseFlag < 0 && said < *lawsFlag {
+			if t.Logf("%d transitions", said); *propertyCaseFlag < 0 && said < *propertiesFlag {
 				t.Error("too few to tell anything")
 			}
 		})
@@ -120,7 +120,7 @@ func firstDifference(got, want []string) string {
 }
 
 // summaries formats transitions without their log positions.
-func summaries(_ *twinCase, ts []membership.Published) []string {
+func summaries(_ *differentialCase, ts []membership.Published) []string {
 	out := make([]string, len(ts))
 	for i := range ts {
 		p := &ts[i]
@@ -129,9 +129,9 @@ func summaries(_ *twinCase, ts []membership.Published) []string {
 	return out
 }
 
-// newLawCase draws audiences and begins a log under them.
-func newLawCase(seed uint64, change func(d *audience.Definition)) (*twinCase, *generate.Source) {
-	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
+// newPropertyCase draws audiences and begins a log under them.
+func newPropertyCase(seed uint64, change func(d *audience.Definition)) (*differentialCase, *generate.Source) {
+	c := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
 	source := generate.New(seed, 22)
 	revision, defs := generate.New(seed, 21).Audiences(generate.Whole, start).Grow(1 + source.IntN(8))
 	c.change(source, revision, defs)
@@ -139,7 +139,7 @@ func newLawCase(seed uint64, change func(d *audience.Definition)) (*twinCase, *g
 }
 
 // punctual draws messages of a few users, each published at its timestamp.
-func (c *twinCase) punctual(source *generate.Source) {
+func (c *differentialCase) punctual(source *generate.Source) {
 	traffic := source.Traffic(1 + source.IntN(2))
 	traffic.Spread = generate.Punctual
 	gapMax := int64(20*60*1000) >> source.IntN(10)
@@ -152,7 +152,7 @@ func (c *twinCase) punctual(source *generate.Source) {
 
 // delayed returns the case with messages published later, by less than the session timeout, and so in another
 // order. The first message and merge calls stay in place.
-func (c *twinCase) delayed(source *generate.Source) *twinCase {
+func (c *differentialCase) delayed(source *generate.Source) *differentialCase {
 	const idle = 30 * 60 * 1_000_000_000
 	delayMax := idle >> source.IntN(12)
 	other := *c
@@ -166,7 +166,7 @@ func (c *twinCase) delayed(source *generate.Source) *twinCase {
 }
 
 // monotonic gives every message its log time, which never goes back.
-func (c *twinCase) monotonic() *twinCase {
+func (c *differentialCase) monotonic() *differentialCase {
 	for i := range c.log[1:] {
 		c.log[i+1].Time = max(c.log[i].Time, c.log[i+1].Time)
 	}
@@ -174,7 +174,7 @@ func (c *twinCase) monotonic() *twinCase {
 }
 
 // renumbered puts the log in order.
-func (c *twinCase) renumbered() *twinCase {
+func (c *differentialCase) renumbered() *differentialCase {
 	slices.SortStableFunc(c.log, func(a, b audit.Message) int { return cmp.Compare(a.Time, b.Time) })
 	applied := make(map[uint64]uint64)
 	for i := range c.log {
@@ -188,18 +188,18 @@ func (c *twinCase) renumbered() *twinCase {
 }
 
 // endBoth appends a tick at one instant to both cases.
-func endBoth(one, other *twinCase, after int64) {
-	for _, c := range []*twinCase{one, other} {
+func endBoth(one, other *differentialCase, after int64) {
+	for _, c := range []*differentialCase{one, other} {
 		c.now = after
 		c.log = append(c.log, audit.Message{Seq: uint64(len(c.log) + 1), Time: after * 1_000_000, Kind: subject.KindTick, Payload: []byte("{}")})
 	}
 }
 
-// TestLawOrderOfArrival publishes the same messages in another order. Once all have arrived, the memberships
+// TestPropertyOrderOfArrival publishes the same messages in another order. Once all have arrived, the memberships
 // and all later transitions are the same. The audiences have no lifecycle settings.
-func TestLawOrderOfArrival(t *testing.T) {
-	checkLaw(t, func(seed uint64) (one, other *twinCase) {
-		one, source := newLawCase(seed, func(d *audience.Definition) {
+func TestPropertyOrderOfArrival(t *testing.T) {
+	checkProperty(t, func(seed uint64) (one, other *differentialCase) {
+		one, source := newPropertyCase(seed, func(d *audience.Definition) {
 			*d = audience.Definition{Audience: d.Audience, When: rewritten(d.When, withoutHeld), Everyone: true}
 		})
 		one.punctual(source)
@@ -207,7 +207,7 @@ func TestLawOrderOfArrival(t *testing.T) {
 		endBoth(one, other, other.log[len(other.log)-1].Time/1_000_000)
 		endBoth(one, other, one.now+24*60*60*1000)
 		return one, other
-	}, func(c *twinCase, ts []membership.Published) []string {
+	}, func(c *differentialCase, ts []membership.Published) []string {
 		there := c.log[len(c.log)-2].Time / 1_000_000
 		members, later := membersAt(ts, there), []string(nil)
 		for i := range ts {
@@ -243,12 +243,12 @@ func membersAt(ts []membership.Published, at int64) []string {
 	return out
 }
 
-// TestLawOrderAndLifecycle publishes the same messages in another order: when
+// TestPropertyOrderAndLifecycle publishes the same messages in another order: when
 // every lifecycle has run out, the memberships are the same.
-func TestLawOrderAndLifecycle(t *testing.T) {
+func TestPropertyOrderAndLifecycle(t *testing.T) {
 	const settled = 10 * 24 * 60 * 60 * 1000
-	checkLaw(t, func(seed uint64) (one, other *twinCase) {
-		one, source := newLawCase(seed, func(d *audience.Definition) {
+	checkProperty(t, func(seed uint64) (one, other *differentialCase) {
+		one, source := newPropertyCase(seed, func(d *audience.Definition) {
 			d.MaxEntries = nil
 			d.When = rewritten(d.When, withoutClock)
 		})
@@ -256,7 +256,7 @@ func TestLawOrderAndLifecycle(t *testing.T) {
 		other = one.delayed(source)
 		endBoth(one, other, one.now+settled)
 		return one, other
-	}, func(c *twinCase, ts []membership.Published) []string { return membersAt(ts, c.now) })
+	}, func(c *differentialCase, ts []membership.Published) []string { return membersAt(ts, c.now) })
 }
 
 // withoutClock replaces time conditions, which never stop changing.
@@ -267,11 +267,11 @@ func withoutClock(c audience.Condition) audience.Condition {
 	return c
 }
 
-// TestLawTwiceIsOnce publishes every message with a messageId a second time, later, which must change
+// TestPropertyTwiceIsOnce publishes every message with a messageId a second time, later, which must change
 // nothing. Backfills are off, because one counts a duplicate whose original it does not read.
-func TestLawTwiceIsOnce(t *testing.T) {
-	checkLaw(t, func(seed uint64) (one, other *twinCase) {
-		one = drawTwin(seed, generate.Whole).monotonic().rewrite(func(d *audience.Definition) { d.Backfill = 0 })
+func TestPropertyTwiceIsOnce(t *testing.T) {
+	checkProperty(t, func(seed uint64) (one, other *differentialCase) {
+		one = drawDifferential(seed, generate.Whole).monotonic().rewrite(func(d *audience.Definition) { d.Backfill = 0 })
 		source := generate.New(seed, 23)
 		again := *one
 		again.log = slices.Clone(one.log)
@@ -287,11 +287,11 @@ func TestLawTwiceIsOnce(t *testing.T) {
 	}, summaries)
 }
 
-// TestLawNoDeadlineIsMissing forces evaluations at more instants, by rule changes that change nothing. The
+// TestPropertyNoDeadlineIsMissing forces evaluations at more instants, by rule changes that change nothing. The
 // transitions and their times must stay the same.
-func TestLawNoDeadlineIsMissing(t *testing.T) {
-	checkLaw(t, func(seed uint64) (one, other *twinCase) {
-		one = drawTwin(seed, generate.Whole).unchanged().monotonic()
+func TestPropertyNoDeadlineIsMissing(t *testing.T) {
+	checkProperty(t, func(seed uint64) (one, other *differentialCase) {
+		one = drawDifferential(seed, generate.Whole).unchanged().monotonic()
 		source := generate.New(seed, 24)
 		more := one.rewrite(func(*audience.Definition) {})
 		more.log, more.applied = slices.Clone(one.log), map[uint64]uint64{1: 1}
@@ -313,10 +313,10 @@ func TestLawNoDeadlineIsMissing(t *testing.T) {
 	}, summaries)
 }
 
-// TestLawOpposites checks that exactly one of a comparison and its negation is true.
-func TestLawOpposites(t *testing.T) {
-	draw := func(seed uint64) *twinCase {
-		c, source := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}, generate.New(seed, 26)
+// TestPropertyOpposites checks that exactly one of a comparison and its negation is true.
+func TestPropertyOpposites(t *testing.T) {
+	draw := func(seed uint64) *differentialCase {
+		c, source := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}, generate.New(seed, 26)
 		audiences := generate.New(seed, 25).Audiences(generate.Whole, start)
 		var defs []audience.Versioned
 		define := func(name string, when audience.Condition) {
@@ -343,7 +343,7 @@ func TestLawOpposites(t *testing.T) {
 	for name, evaluate := range evaluators() {
 		t.Run(name, func(t *testing.T) {
 			asked := 0
-			for _, seed := range lawCases() {
+			for _, seed := range propertyCases() {
 				c := draw(seed)
 				ts, err := evaluate(c)
 				if err != nil {
@@ -354,7 +354,7 @@ func TestLawOpposites(t *testing.T) {
 					t.Fatalf("case %d: %s", seed, wrong)
 				}
 			}
-			if asked < 100*len(lawCases()) {
+			if asked < 100*len(propertyCases()) {
 				t.Errorf("only %d opposites", asked)
 			}
 		})

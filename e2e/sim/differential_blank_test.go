@@ -25,8 +25,8 @@ const (
 // drawVisits draws about two months of short visits by one customer and five anonymous visitors, some of whom sign in
 // as the customer. It leaves out the inputs for which an early expiry is documented to matter: resent messages,
 // and edits that a visitor's past could satisfy.
-func drawVisits(seed uint64) *twinCase {
-	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64)}
+func drawVisits(seed uint64) *differentialCase {
+	c := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64)}
 	source := generate.New(seed, 2)
 	c.now, c.pace = beginnings()[source.IntN(len(beginnings()))], pace{gapMax: 10 * 60 * 1000}
 	definitions := generate.New(seed, 1)
@@ -71,7 +71,7 @@ type visitRun struct {
 }
 
 // runVisits runs a case. With purges, it discards each state as soon as its snapshot could be purged.
-func runVisits(c *twinCase, sets map[uint64]*rules.RuleSet, blank audience.Millis, purges bool) (*visitRun, error) {
+func runVisits(c *differentialCase, sets map[uint64]*rules.RuleSet, blank audience.Millis, purges bool) (*visitRun, error) {
 	configured := make(map[uint64]*rules.RuleSet)
 	for revision, set := range sets {
 		configured[revision] = set.WithForgetAnonymous(rules.ForgetAnonymousDefault).WithForgetBlank(blank)
@@ -128,7 +128,7 @@ func (r *visitRun) outcome() (out []string) {
 }
 
 // audit compares the run with the auditor, which accepts an early expiry only within its own bounds.
-func (r *visitRun) audit(c *twinCase) ([]audit.Difference, error) {
+func (r *visitRun) audit(c *differentialCase) ([]audit.Difference, error) {
 	cfg := audit.Config{
 		Partitions: 1, Revisions: c.revisions, NoActivity: generate.NoActivity(), Expired: r.expired,
 		ForgetAnonymous: make(map[uint64]audience.Millis), ForgetBlank: make(map[uint64]audience.Millis),
@@ -141,7 +141,7 @@ func (r *visitRun) audit(c *twinCase) ([]audit.Difference, error) {
 }
 
 // compareVisits checks one case, and returns its run with early expiry.
-func compareVisits(c *twinCase) (*visitRun, error) {
+func compareVisits(c *differentialCase) (*visitRun, error) {
 	sets, err := compileAll(c.revisions)
 	if err != nil {
 		return nil, err
@@ -184,9 +184,9 @@ func (r *visitRun) returns() (n int) {
 	return n
 }
 
-// TestTwinBlankVisitors checks that the early expiry of blank visitors changes no membership, holdout or enrollment,
+// TestDifferentialBlankVisitors checks that the early expiry of blank visitors changes no membership, holdout or enrollment,
 // compared with 30 days of retention, whether or not their snapshots are purged.
-func TestTwinBlankVisitors(t *testing.T) {
+func TestDifferentialBlankVisitors(t *testing.T) {
 	t.Parallel()
 	first, last := *firstCaseFlag, *firstCaseFlag+int64(1+*casesFlag/15)
 	if *caseFlag >= 0 {
@@ -211,7 +211,7 @@ func TestTwinBlankVisitors(t *testing.T) {
 		failed++
 		t.Errorf("case %d: %v", seed, err)
 		if testing.Verbose() && *caseFlag >= 0 {
-			small := c.shrunk(func(c *twinCase) bool { _, err := compareVisits(c); return err != nil })
+			small := c.shrunk(func(c *differentialCase) bool { _, err := compareVisits(c); return err != nil })
 			_, err := compareVisits(small)
 			t.Logf("the smallest case that still differs:\n%s%v", small, err)
 		}

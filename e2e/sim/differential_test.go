@@ -20,14 +20,14 @@ import (
 )
 
 var (
-	casesFlag      = flag.Int("cases", 900, "random cases of TestTwin")
+	casesFlag      = flag.Int("cases", 900, "random cases of TestDifferential")
 	firstCaseFlag  = flag.Int64("firstcase", 0, "the first of the cases")
-	caseFlag       = flag.Int64("case", -1, "run only this case of TestTwin")
-	firstLightFlag = flag.Bool("firstlight", false, "draw groups, events, traits and the lifecycle only, in TestTwin and TestSimulation")
+	caseFlag       = flag.Int64("case", -1, "run only this case of TestDifferential")
+	firstLightFlag = flag.Bool("firstlight", false, "draw groups, events, traits and the lifecycle only, in TestDifferential and TestSimulation")
 )
 
-// twinCase is a case of the differential test: random audiences and a random log of a few keys.
-type twinCase struct {
+// differentialCase is a case of the differential test: random audiences and a random log of a few keys.
+type differentialCase struct {
 	revisions map[uint64][]audience.Versioned
 	log       []audit.Message
 	applied   map[uint64]uint64 // revision by sequence of its message
@@ -71,19 +71,19 @@ func drawPace(source *generate.Source) pace {
 	return pace{gapMax: 24 * 60 * 60 * 1000}
 }
 
-func drawTwin(seed uint64, language generate.Language) *twinCase {
-	return drawTwinLater(seed, language, 0)
+func drawDifferential(seed uint64, language generate.Language) *differentialCase {
+	return drawDifferentialLater(seed, language, 0)
 }
 
-// drawTwinLater draws the same case so many milliseconds later, a whole number
+// drawDifferentialLater draws the same case so many milliseconds later, a whole number
 // of days: every instant in it is that much later, and nothing else.
-func drawTwinLater(seed uint64, language generate.Language, later int64) *twinCase {
+func drawDifferentialLater(seed uint64, language generate.Language, later int64) *differentialCase {
 	return drawCase(seed, language, later, false)
 }
 
-// drawCase is drawTwinLater, with or without entities.
-func drawCase(seed uint64, language generate.Language, later int64, entities bool) *twinCase {
-	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64)}
+// drawCase is drawDifferentialLater, with or without entities.
+func drawCase(seed uint64, language generate.Language, later int64, entities bool) *differentialCase {
+	c := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64)}
 	source := generate.New(seed, 2)
 	c.now = beginnings()[source.IntN(len(beginnings()))] + later
 	c.pace = drawPace(source)
@@ -125,7 +125,7 @@ func drawCase(seed uint64, language generate.Language, later int64, entities boo
 }
 
 // pass lets time pass until the next message.
-func (c *twinCase) pass(source *generate.Source) {
+func (c *differentialCase) pass(source *generate.Source) {
 	switch {
 	case c.pace.aligned:
 		c.now += source.AlignedGap()
@@ -137,13 +137,13 @@ func (c *twinCase) pass(source *generate.Source) {
 }
 
 // add appends a message to the log.
-func (c *twinCase) add(source *generate.Source, m audit.Message) {
+func (c *differentialCase) add(source *generate.Source, m audit.Message) {
 	m.Seq, m.Time = uint64(len(c.log)+1), c.now*1_000_000+int64(source.IntN(1_000_000))
 	c.log = append(c.log, m)
 }
 
 // change appends a message that activates a revision.
-func (c *twinCase) change(source *generate.Source, revision uint64, defs []audience.Versioned) {
+func (c *differentialCase) change(source *generate.Source, revision uint64, defs []audience.Versioned) {
 	if c.entities != nil {
 		defs = c.entities.Extend(revision, defs)
 	}
@@ -153,7 +153,7 @@ func (c *twinCase) change(source *generate.Source, revision uint64, defs []audie
 }
 
 // compare runs a case on the engine and the auditor, and returns the differences and the verdict.
-func (c *twinCase) compare(seed uint64) ([]audit.Difference, audit.Verdict, error) {
+func (c *differentialCase) compare(seed uint64) ([]audit.Difference, audit.Verdict, error) {
 	d, err := newDriver(generate.New(seed, 3), session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 	if err != nil {
 		return nil, audit.Verdict{}, err
@@ -185,9 +185,9 @@ func drawn() generate.Language {
 	return generate.Whole
 }
 
-// TestTwin is the differential test: it compares user states alone with the auditor, over random audiences
+// TestDifferential is the differential test: it compares user states alone with the auditor, over random audiences
 // and logs.
-func TestTwin(t *testing.T) {
+func TestDifferential(t *testing.T) {
 	language := drawn()
 	first, last := *firstCaseFlag, *firstCaseFlag+int64(*casesFlag)
 	if *caseFlag >= 0 {
@@ -195,7 +195,7 @@ func TestTwin(t *testing.T) {
 	}
 	failed, seen := 0, newCoverage()
 	for seed := first; seed < last; seed++ {
-		c := drawTwin(uint64(seed), language)
+		c := drawDifferential(uint64(seed), language)
 		diffs, verdict, err := c.compare(uint64(seed))
 		seen.add(c, verdict.Transitions)
 		if err == nil && len(diffs) == 0 {
@@ -204,7 +204,7 @@ func TestTwin(t *testing.T) {
 		failed++
 		t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
 		if testing.Verbose() && *caseFlag >= 0 {
-			small := c.shrunk(func(c *twinCase) bool {
+			small := c.shrunk(func(c *differentialCase) bool {
 				diffs, _, err := c.compare(uint64(seed))
 				return err == nil && len(diffs) > 0
 			})
@@ -234,7 +234,7 @@ func lines(diffs []audit.Difference) string {
 }
 
 // String formats the case for a failure message.
-func (c *twinCase) String() string {
+func (c *differentialCase) String() string {
 	var b strings.Builder
 	for _, revision := range slices.Sorted(maps.Keys(c.revisions)) {
 		for _, v := range c.revisions[revision] {

@@ -7,7 +7,7 @@ import (
 )
 
 // withCaps adds caps, and windows in max_entries, to every revision.
-func (c *twinCase) withCaps(seed uint64) *twinCase {
+func (c *differentialCase) withCaps(seed uint64) *differentialCase {
 	caps := generate.New(seed, 43).Caps(c.log[0].Time / 1_000_000)
 	for revision := range uint64(len(c.revisions)) {
 		c.revisions[revision+1] = caps.Extend(revision+1, c.revisions[revision+1])
@@ -15,14 +15,14 @@ func (c *twinCase) withCaps(seed uint64) *twinCase {
 	return c
 }
 
-// TestTwinCaps compares capped audiences with the auditor over logs with late events, merges and edits, in one
+// TestDifferentialCaps compares capped audiences with the auditor over logs with late events, merges and edits, in one
 // partition and in several. Every other case has holdouts.
-func TestTwinCaps(t *testing.T) {
+func TestDifferentialCaps(t *testing.T) {
 	t.Parallel()
 	first, last := valueCases()
 	blocked, failed := 0, 0
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
-		c := drawTwin(seed, generate.Whole)
+		c := drawDifferential(seed, generate.Whole)
 		if seed%2 == 1 {
 			c.withMeasurements(seed)
 		}

@@ -19,7 +19,7 @@ const minuteMillis = 60 * 1000
 
 // reachCase is a case with one change of definitions, late in a log of many hours.
 type reachCase struct {
-	twinCase
+	differentialCase
 	stored int // index of the message before which the definitions are stored
 
 	firstSent map[string]int64 // by messageId or dedupId
@@ -76,7 +76,7 @@ func boundedAudiences(t *testing.T, seed uint64, now int64, within string) []aud
 // that admits refuses and, for conditions on the session, later merges.
 func drawReachCase(t *testing.T, seed uint64) *reachCase {
 	t.Helper()
-	c := &reachCase{twinCase: twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}}
+	c := &reachCase{differentialCase: differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}}
 	source, within := generate.New(seed, 2), []string{"10m", "session", "session"}[seed%3]
 	traffic := source.Traffic(1 + source.IntN(3))
 	traffic.SignIns = source.IntN(4) > 0
@@ -178,7 +178,7 @@ func TestBoundedBackfillEqualsFullRead(t *testing.T) {
 			}
 			t.Errorf("case %d, transition %d:\n got %s\nwant %s", seed, i, got[i], want[i])
 		}
-		if v, err := a.compare(&c.twinCase); err != nil || len(v.diffs) > 0 {
+		if v, err := a.compare(&c.differentialCase); err != nil || len(v.diffs) > 0 {
 			t.Errorf("case %d differs from the auditor: %v\n%s", seed, err, lines(v.diffs))
 		}
 		if d := a.reads[0]; rules.NewReplay(d.sets[0], d.current).Before(partition.DecodeReach(d.rules, 0)) > start {

@@ -15,11 +15,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-var variedFlag = flag.Uint64("varied", 100, "random cases of TestTwinVaried")
+var variedFlag = flag.Uint64("varied", 100, "random cases of TestDifferentialVaried")
 
-// TestTwinVaried compares the engine with the auditor over logs with placeholder ids and revisions that
+// TestDifferentialVaried compares the engine with the auditor over logs with placeholder ids and revisions that
 // change their list, nested traits, and events that are no activity.
-func TestTwinVaried(t *testing.T) {
+func TestDifferentialVaried(t *testing.T) {
 	t.Parallel()
 	rejected, entered := 0, make(map[membership.AudienceKey]int)
 	for seed := range *variedFlag {
@@ -58,9 +58,9 @@ func TestTwinVaried(t *testing.T) {
 }
 
 // drawVaried draws a case in which ticks have become revisions of the placeholder ids.
-func drawVaried(t *testing.T, seed uint64) (*twinCase, map[uint64][]string) {
+func drawVaried(t *testing.T, seed uint64) (*differentialCase, map[uint64][]string) {
 	t.Helper()
-	c, source := drawTwin(seed, generate.Whole).unchanged(), generate.New(seed, 27)
+	c, source := drawDifferential(seed, generate.Whole).unchanged(), generate.New(seed, 27)
 	defs, err := rules.Parse("varied.yaml", []byte(generate.VariedAudiences))
 	if err != nil {
 		t.Fatal(err)

@@ -71,7 +71,7 @@ func checkLines(t *testing.T, who string, got, want []string) {
 }
 
 // readCase returns a case and its expected transitions, sorted.
-func readCase(t *testing.T, dir string) (*twinCase, []string) {
+func readCase(t *testing.T, dir string) (*differentialCase, []string) {
 	t.Helper()
 	source, err := os.ReadFile(filepath.Join(dir, "audiences.yaml"))
 	if err != nil {
@@ -81,7 +81,7 @@ func readCase(t *testing.T, dir string) (*twinCase, []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: map[uint64]uint64{1: 1}}
+	c := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: map[uint64]uint64{1: 1}}
 	for _, d := range defs {
 		c.revisions[1] = append(c.revisions[1], audience.Versioned{Definition: d, Version: 1})
 	}
@@ -144,7 +144,7 @@ func TestMessageIDsRemembered(t *testing.T) {
 			Within: audience.Window{Lifetime: true},
 		}
 		defs := []audience.Versioned{{Definition: &audience.Definition{Audience: "fans", When: enough}, Version: 1}}
-		c := twinCase{revisions: map[uint64][]audience.Versioned{1: defs}, log: log, applied: map[uint64]uint64{1: 1}}
+		c := differentialCase{revisions: map[uint64][]audience.Versioned{1: defs}, log: log, applied: map[uint64]uint64{1: 1}}
 		diffs, verdict, err := c.compare(1)
 		if err != nil || len(diffs) > 0 {
 			t.Errorf("after %d others: %v\n%s", others, err, lines(diffs))
@@ -165,7 +165,7 @@ func TestDividedVisit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
+	c := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
 	var versioned []audience.Versioned
 	for _, d := range defs {
 		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})

@@ -47,12 +47,12 @@ func checkSchedule(s *session.Session, forget audience.Millis, seen map[string]i
 	return nil
 }
 
-// TestLawOmittedDeadlines checks after every step that the deadlines which a save omits have no output, and that
+// TestPropertyOmittedDeadlines checks after every step that the deadlines which a save omits have no output, and that
 // the snapshot is not purged before its state has expired.
-func TestLawOmittedDeadlines(t *testing.T) {
+func TestPropertyOmittedDeadlines(t *testing.T) {
 	t.Parallel()
 	seen := make(map[string]int)
-	cases := lawCases()
+	cases := propertyCases()
 	for _, seed := range cases[:1+len(cases)/4] {
 		c := drawManyEdits(seed)
 		cfg := session.Config{Forget: idleRetention, NoActivity: generate.NoActivity()}

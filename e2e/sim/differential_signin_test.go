@@ -12,7 +12,7 @@ import (
 )
 
 // drawSignIns draws a case in which pages and servers sign in the same guests, up to days apart.
-func drawSignIns(t *testing.T, seed uint64, late, orders bool) *twinCase {
+func drawSignIns(t *testing.T, seed uint64, late, orders bool) *differentialCase {
 	t.Helper()
 	text := generate.SignInDefinitions + generate.ConsentDefinitions
 	if orders {
@@ -23,7 +23,7 @@ func drawSignIns(t *testing.T, seed uint64, late, orders bool) *twinCase {
 	source := generate.New(seed, 75)
 	declaration, err := rules.Parse("consent.yaml", []byte(source.ConsentDeclaration()))
 	testutil.Must(t, err)
-	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
+	c := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
 	var versioned []audience.Versioned
 	for _, d := range defs {
 		if d.Consent() != "" {
@@ -67,7 +67,7 @@ func TestSignInsOfPagesAndServersAgreeWithTheAuditor(t *testing.T) {
 			t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
 		}
 		if len(diffs) > 0 && *caseFlag >= 0 {
-			t.Log(c.shrunk(func(c *twinCase) bool {
+			t.Log(c.shrunk(func(c *differentialCase) bool {
 				apart, err := c.comparePartitioned(seed)
 				return err == nil && len(apart.diffs) > 0
 			}))

@@ -24,7 +24,7 @@ const metamorphicCases = 150
 const places = 100
 
 // deliveries runs a case on the engine, and returns every input with its transitions.
-func (c *twinCase) deliveries(t *testing.T) []delivery {
+func (c *differentialCase) deliveries(t *testing.T) []delivery {
 	t.Helper()
 	d, err := newDriver(nil, session.Config{}, c.revisions)
 	if err != nil {
@@ -61,7 +61,7 @@ type userStates struct {
 	ev         *rules.Evaluator
 }
 
-func newUserStates(t *testing.T, c *twinCase, told []delivery) *userStates {
+func newUserStates(t *testing.T, c *differentialCase, told []delivery) *userStates {
 	s := &userStates{
 		t: t, deliveries: told, ev: rules.NewEvaluator(),
 		set: make(map[membership.UserKey]*rules.RuleSet), sessions: make(map[membership.UserKey]*session.Session),
@@ -75,7 +75,7 @@ func newUserStates(t *testing.T, c *twinCase, told []delivery) *userStates {
 }
 
 // setAt compiles the rule set that is active before a message.
-func (c *twinCase) setAt(t *testing.T, seq uint64) *rules.RuleSet {
+func (c *differentialCase) setAt(t *testing.T, seq uint64) *rules.RuleSet {
 	t.Helper()
 	revision := uint64(0)
 	for at, r := range c.applied {
@@ -134,7 +134,7 @@ func (s *userStates) loaded(saved map[membership.UserKey][]byte) *userStates {
 func TestAnySplit(t *testing.T) {
 	transitions := 0
 	for seed := range uint64(metamorphicCases) {
-		c := drawTwin(seed, generate.Whole)
+		c := drawDifferential(seed, generate.Whole)
 		told := c.deliveries(t)
 		straight := newUserStates(t, c, told)
 		for i := range told {
@@ -153,7 +153,7 @@ func TestAnySplit(t *testing.T) {
 func TestAnyCheckpoint(t *testing.T) {
 	transitions, skipped := 0, 0
 	for seed := range uint64(metamorphicCases) {
-		c, source := drawTwin(seed, generate.Whole), generate.New(seed, 9)
+		c, source := drawDifferential(seed, generate.Whole), generate.New(seed, 9)
 		told := c.deliveries(t)
 		states, loaded := make([]map[membership.UserKey][]byte, len(told)+1), newUserStates(t, c, told)
 		sets := make([]map[membership.UserKey]*rules.RuleSet, len(told)+1)
@@ -235,7 +235,7 @@ func enough(t *testing.T, transitions int) {
 }
 
 // hasID reports whether a message is a valid event with a messageId.
-func (c *twinCase) hasID(i int) bool {
+func (c *differentialCase) hasID(i int) bool {
 	if c.log[i].Kind != subject.KindEvents {
 		return false
 	}

@@ -36,7 +36,7 @@ func rewritten(c audience.Condition, f func(audience.Condition) audience.Conditi
 }
 
 // rewrite returns the case with f applied to a copy of every definition.
-func (c *twinCase) rewrite(f func(d *audience.Definition)) *twinCase {
+func (c *differentialCase) rewrite(f func(d *audience.Definition)) *differentialCase {
 	other := *c
 	other.revisions = make(map[uint64][]audience.Versioned)
 	for revision, defs := range c.revisions {
@@ -79,7 +79,7 @@ func TestEquivalentConditions(t *testing.T) {
 				if seed >= metamorphicCases && changed >= metamorphicCases/2 {
 					break // only a rewrite that seldom applies needs more cases
 				}
-				c := drawTwin(seed, generate.Whole)
+				c := drawDifferential(seed, generate.Whole)
 				want := outcomes(allOf(c.deliveries(t)))
 				other := c.rewrite(func(d *audience.Definition) {
 					d.Everyone = true
@@ -242,7 +242,7 @@ func unchanged(c audience.Condition) audience.Condition { return c }
 func TestOrderOfFiles(t *testing.T) {
 	transitions := 0
 	for seed := range uint64(metamorphicCases) {
-		c, source := drawTwin(seed, generate.Whole), generate.New(seed, 9)
+		c, source := drawDifferential(seed, generate.Whole), generate.New(seed, 9)
 		want := allOf(c.deliveries(t))
 		other := c.rewrite(func(*audience.Definition) {})
 		for _, defs := range other.revisions {
@@ -260,7 +260,7 @@ func TestOrderOfFiles(t *testing.T) {
 func TestNamesOfAudiences(t *testing.T) {
 	transitions := 0
 	for seed := range uint64(metamorphicCases) {
-		c, source := drawTwin(seed, generate.Whole), generate.New(seed, 9)
+		c, source := drawDifferential(seed, generate.Whole), generate.New(seed, 9)
 		names := make(map[membership.AudienceKey]membership.AudienceKey)
 		order := source.Perm(100)
 		named := func(key membership.AudienceKey) membership.AudienceKey {
@@ -294,7 +294,7 @@ func TestNamesOfAudiences(t *testing.T) {
 func TestUnrelatedAudience(t *testing.T) {
 	transitions := 0
 	for seed := range uint64(metamorphicCases) {
-		c := drawTwin(seed, generate.Whole).unchanged()
+		c := drawDifferential(seed, generate.Whole).unchanged()
 		want := outcomes(allOf(c.deliveries(t)))
 		_, more := generate.New(seed, 10).Audiences(generate.Whole, start).Grow(1)
 		added := *more[0].Definition
@@ -314,7 +314,7 @@ func TestUnrelatedAudience(t *testing.T) {
 }
 
 // unchanged returns the case with only its first rule change.
-func (c *twinCase) unchanged() *twinCase {
+func (c *differentialCase) unchanged() *differentialCase {
 	other := *c
 	other.log = slices.Clone(c.log)
 	other.log = slices.DeleteFunc(other.log, func(m audit.Message) bool { return c.applied[m.Seq] > 1 })
@@ -328,7 +328,7 @@ func (c *twinCase) unchanged() *twinCase {
 func TestAnotherTime(t *testing.T) {
 	transitions, cases := 0, 0
 	for seed := uint64(0); cases < metamorphicCases; seed++ {
-		c := drawTwin(seed, generate.Whole)
+		c := drawDifferential(seed, generate.Whole)
 		if c.uses("time", "calendar", "max_entries day", "session: id", "context starts_with", "context contains") {
 			continue
 		}
@@ -341,7 +341,7 @@ func TestAnotherTime(t *testing.T) {
 				want[i].ExpiresAt += later
 			}
 		}
-		checkSame(t, seed, "later", withoutSession(outcomes(allOf(drawTwinLater(seed, generate.Whole, later).deliveries(t)))), withoutSession(want))
+		checkSame(t, seed, "later", withoutSession(outcomes(allOf(drawDifferentialLater(seed, generate.Whole, later).deliveries(t)))), withoutSession(want))
 		transitions += len(want)
 	}
 	enough(t, transitions)
@@ -355,7 +355,7 @@ func withoutSession(ts []membership.Transition) []membership.Transition {
 }
 
 // uses reports whether any definition has something of a kind.
-func (c *twinCase) uses(kinds ...string) bool {
+func (c *differentialCase) uses(kinds ...string) bool {
 	for _, defs := range c.revisions {
 		for _, v := range defs {
 			for _, kind := range generate.Kinds(v.Definition) {

@@ -17,7 +17,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// The users of these laws, and their ids before a merge.
+// The users of these properties, and their ids before a merge.
 const (
 	ada, bob       = "ada", "bob"
 	browser, guest = "browser", "guest-1"
@@ -74,7 +74,7 @@ func mergeCall(word string, traits map[string]any) generate.Message {
 
 // twoLogs builds two logs with the same messages under different ids.
 type twoLogs struct {
-	one, other *twinCase
+	one, other *differentialCase
 	source     *generate.Source
 	traffic    *generate.Traffic
 	gapMax     int64
@@ -85,7 +85,7 @@ type twoLogs struct {
 }
 
 func newTwoLogs(seed uint64, change func(d *audience.Definition)) *twoLogs {
-	one, source := newLawCase(seed, change)
+	one, source := newPropertyCase(seed, change)
 	other := *one
 	ls := &twoLogs{one: one, other: &other, source: source, traffic: source.Traffic(1)}
 	ls.traffic.Spread = generate.Punctual
@@ -96,7 +96,7 @@ func newTwoLogs(seed uint64, change func(d *audience.Definition)) *twoLogs {
 
 // add adds a message to both logs.
 func (ls *twoLogs) add(m generate.Message, one, other ids) {
-	for c, as := range map[*twinCase]ids{ls.one: one, ls.other: other} {
+	for c, as := range map[*differentialCase]ids{ls.one: one, ls.other: other} {
 		c.now = ls.one.now
 		message := withIDs(m, as)
 		message.Seq, message.Time = uint64(len(c.log)+1), c.now*1_000_000
@@ -207,11 +207,11 @@ func ofPeople(lines []string) []string {
 	return out
 }
 
-// TestLawSigningIn merges a user at any moment, with her earlier messages published in another order. Her
+// TestPropertySigningIn merges a user at any moment, with her earlier messages published in another order. Her
 // memberships and all later transitions must be as if she had had one id throughout. The audiences have no
 // lifecycle settings.
-func TestLawSigningIn(t *testing.T) {
-	checkLaw(t, func(seed uint64) (one, other *twinCase) {
+func TestPropertySigningIn(t *testing.T) {
+	checkProperty(t, func(seed uint64) (one, other *differentialCase) {
 		ls := drawMerges(seed, func(d *audience.Definition) {
 			*d = audience.Definition{Audience: d.Audience, When: rewritten(d.When, withoutHeld), Everyone: true}
 		})
@@ -222,7 +222,7 @@ func TestLawSigningIn(t *testing.T) {
 		endBoth(one, other, other.log[len(other.log)-1].Time/1_000_000)
 		endBoth(one, other, one.now+24*60*60*1000)
 		return one, other
-	}, func(c *twinCase, ts []membership.Published) []string {
+	}, func(c *differentialCase, ts []membership.Published) []string {
 		there := c.log[len(c.log)-2].Time / 1_000_000
 		lines := membersAt(ts, there)
 		for i := range ts {
@@ -234,25 +234,25 @@ func TestLawSigningIn(t *testing.T) {
 	})
 }
 
-// TestLawSigningInAndLifecycle merges a user at any moment. Once every lifecycle has run out, her memberships
+// TestPropertySigningInAndLifecycle merges a user at any moment. Once every lifecycle has run out, her memberships
 // must be as if she had had one id throughout.
-func TestLawSigningInAndLifecycle(t *testing.T) {
+func TestPropertySigningInAndLifecycle(t *testing.T) {
 	const settled = 10 * 24 * 60 * 60 * 1000
-	checkLaw(t, func(seed uint64) (one, other *twinCase) {
+	checkProperty(t, func(seed uint64) (one, other *differentialCase) {
 		ls := drawMerges(seed, func(d *audience.Definition) {
 			d.MaxEntries = nil
 			d.When = rewritten(d.When, withoutClock)
 		})
 		endBoth(ls.one, ls.other, ls.one.now+settled)
 		return ls.one, ls.other
-	}, func(c *twinCase, ts []membership.Published) []string { return ofPeople(membersAt(ts, c.now)) })
+	}, func(c *differentialCase, ts []membership.Published) []string { return ofPeople(membersAt(ts, c.now)) })
 }
 
-// TestLawKiosk merges one anonymous id into two users in turn. Their transitions, and the id's, must be as if
+// TestPropertyKiosk merges one anonymous id into two users in turn. Their transitions, and the id's, must be as if
 // each had had an anonymous id of their own.
-func TestLawKiosk(t *testing.T) {
+func TestPropertyKiosk(t *testing.T) {
 	const second = "second"
-	checkLaw(t, func(seed uint64) (one, other *twinCase) {
+	checkProperty(t, func(seed uint64) (one, other *differentialCase) {
 		ls := newTwoLogs(seed, func(d *audience.Definition) { d.When = rewritten(d.When, withoutBucket) })
 		for _, person := range []struct{ name, device string }{{ada, browser}, {bob, second}} {
 			for range 1 + ls.source.IntN(12) {
@@ -268,7 +268,7 @@ func TestLawKiosk(t *testing.T) {
 		}
 		endBoth(ls.one, ls.other, ls.one.now+24*60*60*1000)
 		return ls.one, ls.other
-	}, func(_ *twinCase, ts []membership.Published) []string {
+	}, func(_ *differentialCase, ts []membership.Published) []string {
 		var out []string
 		for i := range ts {
 			p := &ts[i]
@@ -291,7 +291,7 @@ func TestBusyKiosk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
+	c := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
 	var versioned []audience.Versioned
 	for _, d := range defs {
 		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})

@@ -9,7 +9,7 @@ import (
 
 // shrunk removes messages, audiences, lifecycle settings and parts of conditions from a case for as long as
 // it still fails.
-func (c *twinCase) shrunk(fails func(*twinCase) bool) *twinCase {
+func (c *differentialCase) shrunk(fails func(*differentialCase) bool) *differentialCase {
 	for smaller := true; smaller; {
 		smaller = false
 		for _, other := range c.smaller() {
@@ -23,8 +23,8 @@ func (c *twinCase) shrunk(fails func(*twinCase) bool) *twinCase {
 }
 
 // smaller returns the cases that have one element less.
-func (c *twinCase) smaller() []*twinCase {
-	var out []*twinCase
+func (c *differentialCase) smaller() []*differentialCase {
+	var out []*differentialCase
 	for i := range c.log {
 		if c.applied[c.log[i].Seq] != 1 && i < len(c.log)-1 {
 			other := *c
@@ -45,7 +45,7 @@ func (c *twinCase) smaller() []*twinCase {
 	return out
 }
 
-func (c *twinCase) audiences() map[membership.AudienceKey]*audience.Definition {
+func (c *differentialCase) audiences() map[membership.AudienceKey]*audience.Definition {
 	out := make(map[membership.AudienceKey]*audience.Definition)
 	for _, defs := range c.revisions {
 		for _, v := range defs {
@@ -56,7 +56,7 @@ func (c *twinCase) audiences() map[membership.AudienceKey]*audience.Definition {
 }
 
 // without returns the case without an audience. References to it become true.
-func (c *twinCase) without(key membership.AudienceKey) *twinCase {
+func (c *differentialCase) without(key membership.AudienceKey) *differentialCase {
 	other := c.rewrite(func(d *audience.Definition) {
 		d.When = rewritten(d.When, func(c audience.Condition) audience.Condition {
 			if m, is := c.(*audience.Membership); is && m.Audience == key {

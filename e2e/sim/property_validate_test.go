@@ -17,7 +17,7 @@ import (
 func TestJudgeIsRight(t *testing.T) {
 	claims := 0
 	for seed := range uint64(metamorphicCases) {
-		c := drawTwin(seed, generate.Whole).unchanged()
+		c := drawDifferential(seed, generate.Whole).unchanged()
 		c.revisions[1] = slices.Clone(c.revisions[1])
 		says := make(map[membership.AudienceKey]string)
 		add := func(when audience.Condition, claim string) {

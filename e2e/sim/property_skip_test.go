@@ -14,8 +14,8 @@ import (
 )
 
 // drawManyEdits draws a case in which every fourth message is a rule change, most of which only add audiences.
-func drawManyEdits(seed uint64) *twinCase {
-	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
+func drawManyEdits(seed uint64) *differentialCase {
+	c := &differentialCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
 	source := generate.New(seed, 2)
 	c.pace = drawPace(source)
 	audiences := generate.New(seed, 1).Audiences(generate.Whole, c.now)
@@ -52,7 +52,7 @@ func drawManyEdits(seed uint64) *twinCase {
 }
 
 // compileWithRetentions compiles a case's revisions. For most seeds they have changing retentions of visitors.
-func compileWithRetentions(t *testing.T, c *twinCase, seed uint64) map[uint64]*rules.RuleSet {
+func compileWithRetentions(t *testing.T, c *differentialCase, seed uint64) map[uint64]*rules.RuleSet {
 	t.Helper()
 	sets, err := compileAll(c.revisions)
 	if err != nil {
@@ -103,12 +103,12 @@ func (k *skipper) skips(s *session.Session, change rules.Input) bool {
 	return true
 }
 
-// TestLawSkippedUsers checks that skipping the users whom a rule change does not affect gives the same
+// TestPropertySkippedUsers checks that skipping the users whom a rule change does not affect gives the same
 // transitions as stepping everybody.
-func TestLawSkippedUsers(t *testing.T) {
+func TestPropertySkippedUsers(t *testing.T) {
 	t.Parallel()
 	seen := make(map[string]int)
-	cases := lawCases()
+	cases := propertyCases()
 	for _, seed := range cases[:1+len(cases)/4] { // each compiles ten revisions
 		c := drawManyEdits(seed)
 		sets := compileWithRetentions(t, c, seed)

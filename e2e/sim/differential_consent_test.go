@@ -12,7 +12,7 @@ import (
 )
 
 // withConsent adds a consent trait to the messages, its audiences to every revision, and its declaration to most.
-func (c *twinCase) withConsent(t *testing.T, seed uint64) *twinCase {
+func (c *differentialCase) withConsent(t *testing.T, seed uint64) *differentialCase {
 	t.Helper()
 	parse := func(text string) []*audience.Definition {
 		defs, err := rules.Parse("consent.yaml", []byte(text))
@@ -42,7 +42,7 @@ func (c *twinCase) withConsent(t *testing.T, seed uint64) *twinCase {
 }
 
 // configure gives a driver's rule sets the case's channels.
-func (c *twinCase) configure(d *driver) {
+func (c *differentialCase) configure(d *driver) {
 	for revision, set := range d.sets {
 		d.sets[revision] = set.WithChannels(c.channels, nil)
 	}
@@ -50,7 +50,7 @@ func (c *twinCase) configure(d *driver) {
 }
 
 // auditedChannels returns the case's channels by revision.
-func (c *twinCase) auditedChannels() map[uint64][]audit.Channel {
+func (c *differentialCase) auditedChannels() map[uint64][]audit.Channel {
 	all := make(map[uint64][]audit.Channel)
 	for revision := range c.revisions {
 		for _, channel := range c.channels {
@@ -66,7 +66,7 @@ func TestConsentsAgreeWithTheAuditor(t *testing.T) {
 	first, last := valueCases()
 	failed := 0
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
-		c := drawTwin(seed, generate.Whole).withConsent(t, seed)
+		c := drawDifferential(seed, generate.Whole).withConsent(t, seed)
 		diffs, _, err := c.compare(seed)
 		if err == nil && len(diffs) == 0 {
 			var apart partitionedResult

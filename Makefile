@@ -1,7 +1,7 @@
 # How to build, test and measure Usher. `make` alone lists the targets.
 
-SHELL := /bin/bash
-.SHELLFLAGS := -euo pipefail -c
+# The flags are part of SHELL, because the make of macOS (3.81) ignores .SHELLFLAGS.
+SHELL := /bin/bash -euo pipefail
 .DEFAULT_GOAL := help
 
 GO ?= go
@@ -48,6 +48,8 @@ race race-engine: export GORACE := atexit_sleep_ms=0
 WEB := internal/server/web
 TEST := .ci/go-test
 LANES := .ci/lanes
+# The flags are those of e2e/program.Build, which reuses this binary.
+BUILD_TEST_BINARY := $(GO) build -ldflags='-s -w' -o bin/test/usher
 # The linter's cache holds absolute paths, which its keys may lack. If clones
 # shared it, nolint comments would be looked up in another clone's files.
 LINT := GOGC=300 GOLANGCI_LINT_CACHE=$(CURDIR)/bin/lint-cache $(GOLANGCI) run
@@ -75,18 +77,31 @@ REPETITIVE := '^Test(Campaigns|EveryRouteWith|RequireAuth|ForwardedIsNeverLocal)
 # The tests of package e2e/sim that `make sim` leaves to `make properties`.
 PROPERTIES := '^Test(Property|Any|Equivalent|OrderOfFiles|NamesOfAudiences|UnrelatedAudience|AnotherTime|EachRuleMatters)'
 
+# The targets that `make` lists first.
+EVERYDAY := demo build test check lint sim e2e web site test-all
+
 .PHONY: help
-help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "%-14s %s\n", $$1, $$2}'
+help:
+	@targets=$$(awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)); \
+	echo 'Everyday targets:'; \
+	for target in $(EVERYDAY); do grep "^  $$target " <<<"$$targets"; done; \
+	printf '\nSingle steps and long runs:\n'; \
+	grep -v $(foreach target,$(EVERYDAY),-e '^  $(target) ') <<<"$$targets"
+
+.PHONY: demo
+demo: ## build Usher, and run three nodes, a shop and the console: FLAGS='--for 15m'
+	@echo 'Building Usher. The first build downloads and compiles its libraries, which takes several minutes.'
+	@$(BUILD_TEST_BINARY) -v ./cmd/usher 2>&1 | .ci/build-progress
+	@echo 'Starting the demo.'
+	@exec bin/test/usher demo $(FLAGS)
 
 .PHONY: build
 build: ## build bin/usher: static, without symbols for a debugger
 	$(STATIC) $(GO) build -ldflags='-s -w' -o bin/usher ./cmd/usher
 
-# The flags are those of e2e/program.Build, which reuses this binary.
 .PHONY: test-binary
 test-binary:
-	$(GO) build -ldflags='-s -w' -o bin/test/usher ./cmd/usher
+	$(BUILD_TEST_BINARY) ./cmd/usher
 
 .PHONY: test
 test: ## unit tests, simulation, differential test, README test and a kill test; needs only Go

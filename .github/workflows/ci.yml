@@ -62,6 +62,19 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: sudo --preserve-env=HOME env "PATH=$PATH" make stage-network RETRY=true
 
+  # macOS has make 3.81 and bash 3.2.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: make demo FLAGS='--for 10s'
+      - run: make test
+
   # Windows restricts truncating, replacing and deleting open files.
   windows:
     runs-on: windows-latest

@@ -89,7 +89,8 @@ var (
 	release16 = newRelease("267fcace", 16)
 	release17 = newRelease("e300e6f5", 17)
 	release18 = newRelease("e60301b4", 18)
-	latest    = release18
+	release19 = newRelease("08352d8f", 19)
+	latest    = release19
 
 	current artifact = sync.OnceValues(func() (string, error) {
 		built, err := program.Build(root + "/cmd/usher")
@@ -112,7 +113,7 @@ func eachReleaseSince(t *testing.T, oldest *release, test func(*testing.T, *rele
 	t.Helper()
 	selected := []*release{latest}
 	if *releases == "all" {
-		selected = []*release{release15, release16, release17, release18}
+		selected = []*release{release15, release16, release17, release18, release19}
 	}
 	eachOf(t, slices.DeleteFunc(selected, func(r *release) bool { return r.evaluation < oldest.evaluation }), test)
 }

@@ -124,6 +124,9 @@ linters:
     generated: strict
     warn-unused: false
     rules:
+      # A source's driver registers itself; internal/source/driver.go says why.
+      - path: internal/source/drivers/
+        linters: [gochecknoinits]
       # A test may drop the error of closing or of a handler's write.
       - path: _test\.go
         linters: [errcheck]

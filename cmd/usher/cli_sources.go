@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	readers "github.com/usher-audiences/usher/internal/source"
+	_ "github.com/usher-audiences/usher/internal/source/drivers" // every source
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules"
 )

@@ -55,7 +55,7 @@ func bigQueryReader(t Table, u *url.URL) (Reader, error) {
 	if !bigQueryAddress.MatchString(u.Host+u.Path) || u.User != nil {
 		return nil, errors.New("expected bigquery://PROJECT/DATASET?credentials_file=FILE")
 	}
-	options, err := warehouseOptions(u, "credentials_file", "metadata_server", "location", "maximum_bytes_billed", "endpoint")
+	options, err := WarehouseOptions(u, "credentials_file", "metadata_server", "location", "maximum_bytes_billed", "endpoint")
 	if err != nil {
 		return nil, err
 	}
@@ -67,16 +67,16 @@ func bigQueryReader(t Table, u *url.URL) (Reader, error) {
 		return nil, errors.New("maximum_bytes_billed: expected a positive number of bytes")
 	}
 	if options.Has("metadata_server") {
-		if b.metadata, err = parseEndpoint(options.Get("metadata_server")); err != nil || b.keyFile != "" {
+		if b.metadata, err = ParseEndpoint(options.Get("metadata_server")); err != nil || b.keyFile != "" {
 			return nil, errors.New("metadata_server: expected a URL such as http://metadata.google.internal, in place of credentials_file")
 		}
 	} else if b.keyFile == "" {
-		b.token, b.keyFile = strings.TrimSpace(t.env("GOOGLE_OAUTH_ACCESS_TOKEN")), t.env("GOOGLE_APPLICATION_CREDENTIALS")
+		b.token, b.keyFile = strings.TrimSpace(Getenv(t, "GOOGLE_OAUTH_ACCESS_TOKEN")), Getenv(t, "GOOGLE_APPLICATION_CREDENTIALS")
 	}
 	if b.token+b.keyFile+b.metadata == "" {
 		return nil, errors.New("no BigQuery credentials: add ?credentials_file=FILE with a service account's JSON key, or ?metadata_server=URL for a workload identity")
 	}
-	b.endpoint, err = parseEndpoint(cmp.Or(options.Get("endpoint"), "https://bigquery.googleapis.com"))
+	b.endpoint, err = ParseEndpoint(cmp.Or(options.Get("endpoint"), "https://bigquery.googleapis.com"))
 	return b.read, err
 }
 
@@ -109,7 +109,7 @@ func (b *bigQuery) read(ctx context.Context, t Table, each func(Row) error) (nam
 		return nil, err
 	}
 	// The cast admits DATE and DATETIME cursors.
-	query := bigQueryQuery{Query: t.warehouseSQL(quoteBigQuery, "CAST(%s AS TIMESTAMP) >= TIMESTAMP %s"), BytesBilledMax: b.bytesBilledMax}
+	query := bigQueryQuery{Query: WarehouseSQL(t, quoteBigQuery, "CAST(%s AS TIMESTAMP) >= TIMESTAMP %s"), BytesBilledMax: b.bytesBilledMax}
 	if b.dataset != "" {
 		query.DefaultDataset = map[string]string{"projectId": b.project, "datasetId": b.dataset}
 	}
@@ -124,17 +124,17 @@ func (b *bigQuery) read(ctx context.Context, t Table, each func(Row) error) (nam
 	}
 	total := job.page.Rows
 	if total == nil { // errors beside a result are only warnings
-		return nil, fmt.Errorf("%w: the job has no result; its errors: %q", errResponse, job.page.Errors)
+		return nil, fmt.Errorf("%w: the job has no result; its errors: %q", ErrResponse, job.page.Errors)
 	}
-	rows, err := t.resultRows(job.page.Schema.columns(), each)
+	rows, err := NewResultRows(t, job.page.Schema.columns(), each)
 	if err != nil {
 		return nil, err
 	}
 	for {
-		if err := job.response.eachRow(rows.add); err != nil {
+		if err := job.response.eachRow(rows.Add); err != nil {
 			return nil, err
 		}
-		if job.page.Next == "" || rows.count > *total {
+		if job.page.Next == "" || rows.Count > *total {
 			return rows.finish(*total)
 		}
 		if err := job.fetch(ctx); err != nil {

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	tokenTimeout = 30 * time.Second
+	// TokenTimeout bounds a request for temporary credentials.
+	TokenTimeout = 30 * time.Second
 	// googleScopes includes Drive for the tables that are backed by Google Sheets.
 	googleScopes = "https://www.googleapis.com/auth/bigquery,https://www.googleapis.com/auth/drive.readonly"
 	// tokenResponseMax bounds the response of a metadata server.
@@ -46,7 +47,7 @@ func (b *bigQuery) tokens(transport http.RoundTripper) (func(context.Context) (s
 	if b.metadata != "" {
 		return cachedToken(b.workloadToken), nil
 	}
-	text, err := readKeyFile(b.keyFile)
+	text, err := ReadKeyFile(b.keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (b *bigQuery) workloadToken(ctx context.Context) (*oauth2.Token, error) {
 	}
 	request.Header.Set("Metadata-Flavor", "Google")
 	// The server identifies its caller by the connection, so the request bypasses any proxy.
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: tokenTimeout}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: TokenTimeout}
 	received, err := client.Do(request)
 	if err != nil {
 		return nil, err
@@ -92,7 +93,7 @@ func (b *bigQuery) workloadToken(ctx context.Context) (*oauth2.Token, error) {
 	}
 	token := new(oauth2.Token)
 	if json.UnmarshalRead(io.LimitReader(received.Body, tokenResponseMax), token) != nil || token.AccessToken == "" {
-		return nil, fmt.Errorf("%w: the metadata server sent no token", errResponse)
+		return nil, fmt.Errorf("%w: the metadata server sent no token", ErrResponse)
 	}
 	token.Expiry = time.Now().Add(time.Duration(token.ExpiresIn) * time.Second)
 	return token, nil
@@ -100,7 +101,7 @@ func (b *bigQuery) workloadToken(ctx context.Context) (*oauth2.Token, error) {
 
 // exchange does not quote a refusal's body, which may repeat the credentials.
 func (k *googleKey) exchange(ctx context.Context, transport http.RoundTripper) (*oauth2.Token, error) {
-	ctx, cancel := context.WithTimeout(ctx, tokenTimeout)
+	ctx, cancel := context.WithTimeout(ctx, TokenTimeout)
 	defer cancel()
 	ctx = context.WithValue(ctx, oauth2.HTTPClient, &http.Client{Transport: contextTransport{ctx, transport}})
 	endpoint := oauth2.Endpoint{TokenURL: cmp.Or(k.TokenURI, "https://oauth2.googleapis.com/token"), AuthStyle: oauth2.AuthStyleInParams}

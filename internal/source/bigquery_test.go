@@ -2,11 +2,7 @@ package source
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/rsa"
-	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -17,30 +13,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/golang-jwt/jwt/v5"
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
-
-var testKey = sync.OnceValue(func() *rsa.PrivateKey {
-	key, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		panic(err)
-	}
-	return key
-})
-
-func testKeyPEM() []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(testKey())})
-}
-
-func verifiedClaims(token string) (jwt.MapClaims, error) {
-	claims := jwt.MapClaims{}
-	_, err := jwt.ParseWithClaims(token, claims, func(*jwt.Token) (any, error) { return &testKey().PublicKey, nil }, jwt.WithExpirationRequired())
-	return claims, err
-}
-
-func envOf(variables map[string]string) func(string) (string, bool) {
-	return func(name string) (string, bool) { return variables[name], variables[name] != "" }
-}
 
 // bigQueryServer follows the REST reference of jobs.query, jobs.getQueryResults, jobs.insert,
 // jobs.get and jobs.cancel. Each page has one row.
@@ -67,8 +41,8 @@ func serveBigQuery(t *testing.T, s *bigQueryServer) Table {
 	server := httptest.NewServer(s)
 	t.Cleanup(server.Close)
 	s.url = server.URL
-	key, _ := json.Marshal(googleKey{Type: "service_account", TokenURI: s.url + "/token", ClientEmail: "usher@shop.test", PrivateKey: string(testKeyPEM())})
-	return Table{From: "bigquery://shop/crm?endpoint=" + s.url + "&credentials_file=" + file(t, "key.json", key), Name: "customers", Key: "id"}
+	key, _ := json.Marshal(googleKey{Type: "service_account", TokenURI: s.url + "/token", ClientEmail: "usher@shop.test", PrivateKey: string(sourcetest.KeyPEM())})
+	return Table{From: "bigquery://shop/crm?endpoint=" + s.url + "&credentials_file=" + sourcetest.File(t, "key.json", key), Name: "customers", Key: "id"}
 }
 
 func (s *bigQueryServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -80,7 +54,7 @@ func (s *bigQueryServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"error":{"code":%d,"message":"refused %s","errors":[{"domain":"global","reason":%q}]}}`, status, r.Header.Get("Authorization"), reason)
 	}
 	if r.URL.Path == "/token" {
-		claims, err := verifiedClaims(r.FormValue("assertion"))
+		claims, err := sourcetest.VerifiedClaims(r.FormValue("assertion"))
 		if (err != nil || claims["iss"] != "usher@shop.test" || claims["aud"] != s.url+"/token") && r.FormValue("refresh_token") != "refresh" {
 			http.Error(w, r.Form.Encode(), http.StatusBadRequest)
 			return
@@ -184,14 +158,14 @@ func TestBigQueryValues(t *testing.T) {
 		values, nulls = append(values, fmt.Sprintf(`"c%d":%s`, i, c[2])), append(nulls, fmt.Sprintf(`"c%d":null`, i))
 	}
 	rows, _ := all(t, serveBigQuery(t, s))
-	wantRows(t, rows, []string{"9007199254740993 {" + strings.Join(values, ",") + "}", "2 {" + strings.Join(nulls, ",") + "}"})
+	sourcetest.WantRows(t, rows, []string{"9007199254740993 {" + strings.Join(values, ",") + "}", "2 {" + strings.Join(nulls, ",") + "}"})
 
 	rows, _ = all(t, serveBigQuery(t, &bigQueryServer{fields: `{"name":"id","type":"FLOAT"}`, rows: []string{`{"v":"1234567.0"}`, `{"v":null}`, `{"v":"1.0E17"}`}}))
 	if rows[0] != "1234567 {}" || !strings.HasPrefix(rows[1], "bad: ") || !strings.HasPrefix(rows[2], "bad: ") {
 		t.Errorf("floating-point keys: %q", rows)
 	}
 	rows, names := all(t, serveBigQuery(t, &bigQueryServer{fields: bigQueryID + `,{"name":"plan","type":"STRING"}`}))
-	wantRows(t, append(rows, names...), []string{"plan"})
+	sourcetest.WantRows(t, append(rows, names...), []string{"plan"})
 }
 
 func TestBigQueryWaitsRetriesAndPages(t *testing.T) {
@@ -207,14 +181,14 @@ func TestBigQueryWaitsRetriesAndPages(t *testing.T) {
 	table.From += "&maximum_bytes_billed=1000"
 	table.Name, table.ReadOnly, table.Cursor = "crm.a`b", true, &Cursor{"at", "2026-01-02T03:04:05Z"}
 	rows, _ := all(t, table)
-	wantRows(t, rows, []string{`1 {"at":"2026-01-03"}`, `2 {"at":null}`, `3 {"at":"2026-01-04"}`})
+	sourcetest.WantRows(t, rows, []string{`1 {"at":"2026-01-03"}`, `2 {"at":null}`, `3 {"at":"2026-01-04"}`})
 	s.Lock()
 	defer s.Unlock()
 	if len(s.queries) != 1 || s.tokens != 1 || s.canceled {
 		t.Errorf("got %d queries, %d tokens, canceled %v; want one of each", len(s.queries), s.tokens, s.canceled)
 	}
 	for _, q := range s.queries {
-		wantRows(t, []string{q["query"].(string), fmt.Sprint(q["defaultDataset"], q["maximumBytesBilled"])}, []string{
+		sourcetest.WantRows(t, []string{q["query"].(string), fmt.Sprint(q["defaultDataset"], q["maximumBytesBilled"])}, []string{
 			"SELECT * FROM `crm`.`a\\`b` WHERE (CAST(`at` AS TIMESTAMP) >= TIMESTAMP '2026-01-02 03:04:05.000000+00:00' OR `at` IS NULL)",
 			"map[datasetId:crm projectId:shop]1000",
 		})
@@ -240,8 +214,8 @@ func TestBigQueryFailures(t *testing.T) {
 		"an invalid number":  {fields: bigQueryID, rows: []string{`{"v":"x"}`}},
 		"seconds as a float": {fields: bigQueryID + `,{"name":"at","type":"TIMESTAMP"}`, rows: []string{`{"v":"1"},{"v":"1.7E9"}`}},
 	} {
-		if err := readFailure(t, serveBigQuery(t, s)); !errors.Is(err, errResponse) {
-			t.Errorf("%s: got %v, want %v", name, err, errResponse)
+		if err := readFailure(t, serveBigQuery(t, s)); !errors.Is(err, ErrResponse) {
+			t.Errorf("%s: got %v, want %v", name, err, ErrResponse)
 		}
 	}
 	s := &bigQueryServer{fields: bigQueryID, statementType: "SCRIPT"}
@@ -321,7 +295,7 @@ func TestBigQueryCredentials(t *testing.T) {
 	table := serveBigQuery(t, s)
 	table.From = "bigquery://shop?endpoint=" + s.url
 	keyFile := func(fields string) map[string]string {
-		return map[string]string{"GOOGLE_APPLICATION_CREDENTIALS": file(t, "key.json", []byte(`{"token_uri":"`+s.url+`/token",`+fields+`}`))}
+		return map[string]string{"GOOGLE_APPLICATION_CREDENTIALS": sourcetest.File(t, "key.json", []byte(`{"token_uri":"`+s.url+`/token",`+fields+`}`))}
 	}
 	for _, c := range []struct {
 		env   map[string]string
@@ -335,7 +309,7 @@ func TestBigQueryCredentials(t *testing.T) {
 		{map[string]string{"GOOGLE_APPLICATION_CREDENTIALS": `{"private_key":"hunter2"}`}, false},
 		{nil, false},
 	} {
-		table.Env = envOf(c.env)
+		table.Env = sourcetest.Env(c.env)
 		if err := readFailure(t, table); (err == nil) != c.valid || strings.Contains(fmt.Sprint(err), "hunter2") {
 			t.Errorf("%v: got %v; want success: %v, and no secret", c.env, err, c.valid)
 		}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 // bigQueryField describes a column, a field of a struct, or a whole schema.
@@ -40,10 +42,10 @@ func (r bigQueryRecord) cells() []jsontext.Value {
 	return cells
 }
 
-func (f bigQueryField) columns() []resultColumn {
-	columns := make([]resultColumn, len(f.Fields))
+func (f bigQueryField) columns() []ResultColumn {
+	columns := make([]ResultColumn, len(f.Fields))
 	for i, field := range f.Fields {
-		columns[i] = resultColumn{name: field.Name, format: field.format(), float: strings.HasPrefix(field.Type, "FLOAT")}
+		columns[i] = ResultColumn{Name: field.Name, Format: field.format(), Float: strings.HasPrefix(field.Type, "FLOAT")}
 	}
 	return columns
 }
@@ -55,11 +57,11 @@ func (f bigQueryField) format() cellFormat {
 	}
 	switch f.Type {
 	case "INTEGER", "INT64", "NUMERIC", "BIGNUMERIC":
-		return scalar(decimalCell)
+		return scalar(DecimalCell)
 	case "FLOAT", "FLOAT64":
-		return scalar(floatCell)
+		return scalar(FloatCell)
 	case "BOOLEAN", "BOOL":
-		return scalar(booleanCell)
+		return scalar(BooleanCell)
 	case "JSON":
 		return scalar(jsonCell)
 	case "BYTES":
@@ -77,13 +79,13 @@ func (f bigQueryField) format() cellFormat {
 			return time.Parse("2006-01-02T15:04:05", strings.Replace(text, " ", "T", 1))
 		})
 	case "TIME":
-		return timeCell(timeOfDay, func(text string) (time.Time, error) { return time.Parse(timeOfDay, text) })
+		return timeCell(jsonvalue.TimeOfDay, func(text string) (time.Time, error) { return time.Parse(jsonvalue.TimeOfDay, text) })
 	case "RECORD", "STRUCT":
 		return recordCell(f.columns())
 	case "RANGE":
 		return rangeCell(bigQueryField{Type: f.Element.Type}.format())
 	}
-	return scalar(textCell)
+	return scalar(TextCell)
 }
 
 func repeatedCell(element cellFormat) cellFormat {
@@ -101,7 +103,7 @@ func repeatedCell(element cellFormat) cellFormat {
 	}
 }
 
-func recordCell(fields []resultColumn) cellFormat {
+func recordCell(fields []ResultColumn) cellFormat {
 	return func(to []byte, cell jsontext.Value) ([]byte, error) {
 		var record bigQueryRecord
 		err := json.Unmarshal(cell, &record)
@@ -113,7 +115,7 @@ func recordCell(fields []resultColumn) cellFormat {
 			if i > 0 {
 				to = append(to, ',')
 			}
-			to, err = fields[i].format.append(append(appendText(to, []byte(fields[i].name)), ':'), record.Fields[i].Value)
+			to, err = fields[i].Format.append(append(jsonvalue.AppendText(to, []byte(fields[i].Name)), ':'), record.Fields[i].Value)
 		}
 		return append(to, '}'), err
 	}
@@ -123,9 +125,9 @@ func recordCell(fields []resultColumn) cellFormat {
 func rangeCell(element cellFormat) cellFormat {
 	bound := func(to []byte, text string) ([]byte, error) {
 		if text == "UNBOUNDED" || text == "NULL" {
-			return appendNull(to), nil
+			return jsonvalue.AppendNull(to), nil
 		}
-		return element(to, appendText(nil, []byte(text)))
+		return element(to, jsonvalue.AppendText(nil, []byte(text)))
 	}
 	return scalar(func(to []byte, text string) ([]byte, error) {
 		start, end, ok := strings.Cut(strings.Trim(text, "[)"), ", ")

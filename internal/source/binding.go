@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/internal/source/naming"
 	"github.com/usher-audiences/usher/internal/source/textsample"
 )
@@ -129,7 +130,7 @@ func (b *binding) convert(row *Row) ([]byte, error) {
 		}
 		c := b.column(name, row)
 		var ok bool
-		b.buffer, ok = convertValue(append(appendText(b.buffer, name), ':'), value, c.kind)
+		b.buffer, ok = convertValue(append(jsonvalue.AppendText(b.buffer, name), ':'), value, c.kind)
 		if !ok {
 			return nil, fmt.Errorf("column %s: %.60s is not of type %s", name, value, c.kind)
 		}

@@ -5,6 +5,9 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 func TestOrdinaryTextRaisesNoDoubt(t *testing.T) {
@@ -57,7 +60,7 @@ func TestRepeatedColumnGetsAWarning(t *testing.T) {
 	for header, want := range map[string]int{"id,plan,id,x": 1, "id,plan,plan,x": 1, "id,plan,x,x": 0} {
 		part := header + "\n1,2,3,4\n"
 		rows, warnings := readWarned(t, Table{From: folderOf(t, map[string]string{"a.csv": part, "b.csv": part}), Key: "id", Columns: []Column{{"plan", "plan"}}})
-		wantRows(t, rows, []string{`1 {"plan":"2"}`, `1 {"plan":"2"}`})
+		sourcetest.WantRows(t, rows, []string{`1 {"plan":"2"}`, `1 {"plan":"2"}`})
 		if got := strings.Count(warnings, "appears twice"); got != want {
 			t.Errorf("%s: got the warnings %q, want %d", header, warnings, want)
 		}
@@ -80,7 +83,7 @@ func TestTypeColumnIsDecidedOnce(t *testing.T) {
 	} {
 		text := "user_id,timestamp,event,type\nu,t," + strings.ReplaceAll(c.rows, " ", "\nu,t,")
 		lines, warnings := readEvents(t, "a.csv", text, EventFormat{})
-		got := string(unquoted(valueAt([]byte(lines[len(lines)-1]), "type")))
+		got := string(jsonvalue.Unquoted(valueAt([]byte(lines[len(lines)-1]), "type")))
 		if got != c.want || strings.Contains(warnings, "column type") != c.warns {
 			t.Errorf("%s: got %s and %q, want %s and a warning: %t", name, got, warnings, c.want, c.warns)
 		}
@@ -89,7 +92,7 @@ func TestTypeColumnIsDecidedOnce(t *testing.T) {
 
 func TestDeclaredTypeRepairsNoCutLine(t *testing.T) {
 	t.Parallel()
-	table := Table{From: file(t, "a.jsonl", []byte(`{"userId":"u","event":"A","timestamp":"t","x":"1","y`)), Types: map[string]string{"x": typeNumber}}
+	table := Table{From: sourcetest.File(t, "a.jsonl", []byte(`{"userId":"u","event":"A","timestamp":"t","x":"1","y`)), Types: map[string]string{"x": typeNumber}}
 	log, err := OpenLog(t.Context(), table, EventFormat{}, LogOrder{})
 	if err != nil {
 		t.Fatal(err)

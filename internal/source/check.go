@@ -12,6 +12,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 	"golang.org/x/text/width"
 
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -70,7 +71,7 @@ func (c *check) inspect(t *Table, at Place, value jsontext.Value) {
 	if c.done || value[0] != '"' || len(value) <= len(`""`) || c.other && isOrdinary(value[1:len(value)-1]) {
 		return
 	}
-	text := string(unquoted(value))
+	text := string(jsonvalue.Unquoted(value))
 	if !c.other {
 		_, isBoolean := parseBoolean(text)
 		c.other = !isBoolean

@@ -34,14 +34,14 @@ func (s *csvScanner) readLine() (string, error) {
 	line, err := s.text.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
 		s.long = append(s.long[:0], line...)
-		for errors.Is(err, bufio.ErrBufferFull) && len(s.long) <= rowMax {
+		for errors.Is(err, bufio.ErrBufferFull) && len(s.long) <= RowMax {
 			line, err = s.text.ReadSlice('\n')
 			s.long = append(s.long, line...)
 		}
 		line = s.long
 	}
-	if s.size += len(line); s.size > rowMax {
-		return "", fmt.Errorf("line %d: %w", s.start, errLong)
+	if s.size += len(line); s.size > RowMax {
+		return "", fmt.Errorf("line %d: %w", s.start, ErrLong)
 	}
 	if err != nil && (len(line) == 0 || !errors.Is(err, io.EOF)) {
 		return "", err

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 // Cursor selects rows by a column that grows when a row changes.
@@ -140,7 +142,7 @@ func (f *cursorField) take(object []byte) (rest []byte, at Position) {
 				return object, at
 			}
 		case f.name == cursorLabel:
-			f.buffer = append(append(append(appendText(f.buffer, name), ':'), value...), ',')
+			f.buffer = append(append(append(jsonvalue.AppendText(f.buffer, name), ':'), value...), ',')
 		}
 	}
 	if f.name != cursorLabel {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 // cursorRows returns each row with its cursor value, and then the names of the columns.
@@ -28,13 +30,13 @@ func TestCursorOfFiles(t *testing.T) {
 		return cursorRows(t, table)
 	}
 	dated := Table{Cursor: &Cursor{"AT", "2027-02-01T00:00:00Z"}, Types: map[string]string{"at": "date-mdy"}}
-	wantRows(t, read(csv, dated), []string{`2 {"at":"2027-02-01","plan":"b"} 2027-02-01T00:00:00Z`, `3 {"at":null,"plan":"c"} `, "at,plan"})
+	sourcetest.WantRows(t, read(csv, dated), []string{`2 {"at":"2027-02-01","plan":"b"} 2027-02-01T00:00:00Z`, `3 {"at":null,"plan":"c"} `, "at,plan"})
 	dated.Columns = []Column{{"plan", "tier"}}
-	wantRows(t, read(csv, dated), []string{`2 {"tier":"b"} 2027-02-01T00:00:00Z`, `3 {"tier":"c"} `, "tier"})
+	sourcetest.WantRows(t, read(csv, dated), []string{`2 {"tier":"b"} 2027-02-01T00:00:00Z`, `3 {"tier":"c"} `, "tier"})
 	plan := []Column{{"plan", "plan"}}
-	wantRows(t, read(csv, Table{Cursor: &Cursor{"id", "3"}, Columns: plan}), []string{`3 {"plan":"c"} 3`, "plan"})
+	sourcetest.WantRows(t, read(csv, Table{Cursor: &Cursor{"id", "3"}, Columns: plan}), []string{`3 {"plan":"c"} 3`, "plan"})
 	const lines = `{"id":1,"plan":"a","v":9007199254740992}` + "\n" + `{"id":2,"plan":"b","v":9007199254740993}`
-	wantRows(t, read(lines, Table{Cursor: &Cursor{"v", "9007199254740993"}, Columns: plan}), []string{`2 {"plan":"b"} 9007199254740993`, "plan"})
+	sourcetest.WantRows(t, read(lines, Table{Cursor: &Cursor{"v", "9007199254740993"}, Columns: plan}), []string{`2 {"plan":"b"} 9007199254740993`, "plan"})
 }
 
 func TestParsePosition(t *testing.T) {

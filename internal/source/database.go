@@ -61,9 +61,9 @@ func settingsURL(text string) (*url.URL, error) {
 	return &url.URL{Scheme: "postgres", Path: "/", RawQuery: strings.ReplaceAll(query.Encode(), "+", "%20")}, nil
 }
 
-// takeOption removes an option from a URL under any of its names, and returns its value.
+// TakeOption removes an option from a URL under any of its names, and returns its value.
 // The other options keep their spelling.
-func takeOption(u *url.URL, names ...string) (value string) {
+func TakeOption(u *url.URL, names ...string) (value string) {
 	var kept []string
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
 		parsed, _ := url.ParseQuery(pair) // the driver reports malformed options
@@ -81,8 +81,8 @@ func takeOption(u *url.URL, names ...string) (value string) {
 	return value
 }
 
-// dropPoolOptions removes the options by which ORMs size their own connection pools.
-func dropPoolOptions(u *url.URL) { takeOption(u, "connection_limit", "pool_timeout") }
+// DropPoolOptions removes the options by which ORMs size their own connection pools.
+func DropPoolOptions(u *url.URL) { TakeOption(u, "connection_limit", "pool_timeout") }
 
 // databaseReader returns the reader for the scheme of a database URL.
 func databaseReader(t Table) (Reader, error) {
@@ -92,19 +92,19 @@ func databaseReader(t Table) (Reader, error) {
 	}
 	switch u.Scheme {
 	case "postgres", "postgresql", "redshift":
-		return readPostgres, nil
+		return linkedDatabase("postgres", t, u)
 	case "mysql", "mariadb":
-		return readMySQL, nil
+		return linkedDatabase("mysql", t, u)
 	case "snowflake":
-		return snowflakeReader(t, u)
+		return linkedDatabase("snowflake", t, u)
 	case "bigquery":
 		return bigQueryReader(t, u)
 	}
 	return nil, fmt.Errorf("%s://: %w", u.Scheme, ErrSource)
 }
 
-// sql returns the SELECT that reads the table. Quote writes a name.
-func (t Table) sql(quote func(string) string) string {
+// SelectSQL returns the SELECT that reads the table. Quote writes a name.
+func SelectSQL(t Table, quote func(string) string) string {
 	join := func(names []string, separator string) string {
 		for i, name := range names {
 			names[i] = quote(name)

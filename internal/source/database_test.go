@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 	"github.com/usher-audiences/usher/internal/testutil/testdb"
 )
 
@@ -28,21 +29,21 @@ INSERT INTO shop."Customers" (id, share, since) VALUES (2, 'NaN', 'infinity'), (
 		t.Fatal(err)
 	}
 	rows, _ := all(t, Table{From: url, Name: "shop.Customers", Key: "id"})
-	wantRows(t, rows, []string{
+	sourcetest.WantRows(t, rows, []string{
 		`9007199254740993 {"plan":"pro \"x\"","mrr":120.50,"seats":3,"share":0.1,"vip":true,"since":"2026-01-01T21:34:05.678Z","seen":"2026-01-02T03:04:05Z","born":"2026-01-02","about":{"a":[1,null]},"tags":["x","y z",null],"sizes":[1,2],"uid":"00000000-0000-0000-0000-000000000001","tier":"gold","code":"a","nothing":null}`,
 		`2 {"plan":null,"mrr":null,"seats":null,"share":null,"vip":null,"since":"infinity","seen":null,"born":null,"about":null,"tags":null,"sizes":null,"uid":null,"tier":null,"code":null,"nothing":null}`,
 		"bad: the key is empty",
 	})
 	rows, names := all(t, Table{From: url, Name: "shop.Customers", Key: "id", Columns: []Column{{"mrr", "value"}}})
-	wantRows(t, rows[:2], []string{`9007199254740993 {"value":120.50}`, `2 {"value":null}`})
-	wantRows(t, names, []string{"value"})
+	sourcetest.WantRows(t, rows[:2], []string{`9007199254740993 {"value":120.50}`, `2 {"value":null}`})
+	sourcetest.WantRows(t, names, []string{"value"})
 	query := Table{From: url, Query: `SELECT id, count(*) AS n FROM shop."Customers" GROUP BY id ORDER BY id -- all`, Key: "id"}
 	rows, _ = all(t, query)
-	wantRows(t, rows[:2], []string{`2 {"n":1}`, `9007199254740993 {"n":1}`})
+	sourcetest.WantRows(t, rows[:2], []string{`2 {"n":1}`, `9007199254740993 {"n":1}`})
 	query.Query = "SELECT 1 AS id, 2 AS n WHERE false"
 	rows, names = all(t, query)
-	wantRows(t, rows, nil)
-	wantRows(t, names, []string{"n"})
+	sourcetest.WantRows(t, rows, nil)
+	sourcetest.WantRows(t, names, []string{"n"})
 	for want, wrong := range map[string]Table{
 		"no such column":     {From: url, Query: "SELECT 1 AS n", Key: "id"},
 		"does not exist":     {From: url, Name: "nothing", Key: "id"},
@@ -74,7 +75,7 @@ INSERT INTO c VALUES ('u1', 'München', '{00000000-0000-0000-0000-000000000001}'
 		"host=127.0.0.1 port=" + port + ` user=shop password='a \'b' dbname=latin schema=Shop`,
 	} {
 		rows, _ := all(t, Table{From: from, Name: "c", Key: "id"})
-		wantRows(t, rows, []string{`u1 {"city":"München","ids":["00000000-0000-0000-0000-000000000001"],"tiers":["gold","a,b"],"spent":1249.50,"owed":[-0.05],"grid":[1,2,3,null],"notes":["","NULL"]}`})
+		sourcetest.WantRows(t, rows, []string{`u1 {"city":"München","ids":["00000000-0000-0000-0000-000000000001"],"tiers":["gold","a,b"],"spent":1249.50,"owed":[-0.05],"grid":[1,2,3,null],"notes":["","NULL"]}`})
 	}
 }
 
@@ -106,16 +107,13 @@ func TestPostgresTableChangesShape(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, names := all(t, Table{From: url, Name: "c", Key: "id"})
-	wantRows(t, names, []string{"tariff"})
+	sourcetest.WantRows(t, names, []string{"tariff"})
 }
 
 func TestMariaDB(t *testing.T) {
 	url := testdb.MariaDB(t)
-	config, err := mysqlConfig(Table{From: url + "?multiStatements=true"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	db, err := sql.Open("mysql", config.FormatDSN())
+	address := strings.TrimSuffix(strings.TrimPrefix(url, "mysql://root@"), "/mysql")
+	db, err := sql.Open("mysql", "root@tcp("+address+")/mysql?multiStatements=true&time_zone=%27%2B00%3A00%27")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,19 +125,19 @@ func TestMariaDB(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows, _ := all(t, Table{From: url, Name: "shop.customers", Key: "id"})
-	wantRows(t, rows, []string{
+	sourcetest.WantRows(t, rows, []string{
 		`18446744073709551615 {"plan":"é \"x\"","mrr":120.50,"share":0.1,"vip":1,"since":"2026-01-02T03:04:05Z","seen":"2026-01-02T03:04:05.678Z","born":"2026-01-02","about":"{\"a\": 1}","uid":"ff000001","flag":1,"odd ` + "`" + `name":"y"}`,
 		`2 {"plan":null,"mrr":null,"share":null,"vip":null,"since":null,"seen":null,"born":null,"about":null,"uid":null,"flag":null,"odd ` + "`" + `name":null}`,
 	})
 	rows, _ = all(t, Table{From: url, Query: "SELECT id, mrr FROM shop.customers ORDER BY id LIMIT 1;", Key: "id"})
-	wantRows(t, rows, []string{`2 {"mrr":null}`})
+	sourcetest.WantRows(t, rows, []string{`2 {"mrr":null}`})
 
 	if _, err := db.ExecContext(t.Context(), `SET sql_mode=''; CREATE TABLE shop.odd (id BINARY(16), born DATE, n INT(5) ZEROFILL, d DECIMAL(6,2) ZEROFILL, bits BIT(16), s SET('a','b'), empty_set SET('a'));
 		INSERT INTO shop.odd VALUES (x'00112233445546778899aabbccddeeff', '0000-00-00', 42, 0.5, 16706, 'a,b', '')`); err != nil {
 		t.Fatal(err)
 	}
 	rows, _ = all(t, Table{From: strings.TrimSuffix(url, "mysql") + "?schema=shop&ssl-mode=PREFERRED&connection_limit=1", Name: "odd", Key: "id"})
-	wantRows(t, rows, []string{`00112233-4455-4677-8899-aabbccddeeff {"born":null,"n":42,"d":0.50,"bits":16706,"s":["a","b"],"empty_set":[]}`})
+	sourcetest.WantRows(t, rows, []string{`00112233-4455-4677-8899-aabbccddeeff {"born":null,"n":42,"d":0.50,"bits":16706,"s":["a","b"],"empty_set":[]}`})
 	if _, err := db.ExecContext(t.Context(), `CREATE TABLE shop.c (id INT, plan TEXT, at TIMESTAMP(6) NULL) ENGINE=MyISAM;
 		INSERT INTO shop.c VALUES (1, 'a', '2026-01-02 03:04:05.000001'), (2, 'b', '2026-01-02 03:04:05.000002'), (3, 'c', NULL);
 		CREATE FUNCTION shop.bump() RETURNS INT BEGIN DELETE FROM shop.c; RETURN 1; END`); err != nil {
@@ -181,7 +179,7 @@ func checkRestricted(t *testing.T, url, name string, writes map[string]string) {
 		}
 	}
 	table.Query, table.Name, table.Columns, table.Cursor = "", name, []Column{{"plan", "plan"}}, &Cursor{"at", "2026-01-02T03:04:05.000002Z"}
-	wantRows(t, cursorRows(t, table), []string{`2 {"plan":"b"} 2026-01-02T03:04:05.000002Z`, `3 {"plan":"c"} `, "plan"})
+	sourcetest.WantRows(t, cursorRows(t, table), []string{`2 {"plan":"b"} 2026-01-02T03:04:05.000002Z`, `3 {"plan":"c"} `, "plan"})
 	table.Query, table.Name, table.Cursor = "SELECT * FROM "+name+" -- all", "", &Cursor{"id", "3"}
-	wantRows(t, cursorRows(t, table), []string{`3 {"plan":"c"} 3`, "plan"})
+	sourcetest.WantRows(t, cursorRows(t, table), []string{`3 {"plan":"c"} 3`, "plan"})
 }

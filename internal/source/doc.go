@@ -7,4 +7,6 @@
 //
 // A reader only decodes its format. One binding then applies the declared types to the rows of any
 // source and checks their values, and one event stream turns rows into events for every command.
+//
+// Sources that need a large library are in the packages below drivers, and work only in a program that imports them.
 package source

@@ -92,7 +92,7 @@ func (l *lineFeeds) Read(p []byte) (int, error) {
 // legacyText reads a field that is not UTF-8 as Windows-1252, which spreadsheets write.
 // A field with control characters is binary and is returned as it is.
 func (in *input) legacyText(field string) string {
-	if utf8.ValidString(field) || strings.ContainsFunc(field, isControl) {
+	if utf8.ValidString(field) || strings.ContainsFunc(field, IsControl) {
 		return field
 	}
 	var text strings.Builder
@@ -103,4 +103,5 @@ func (in *input) legacyText(field string) string {
 	return text.String()
 }
 
-func isControl(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' }
+// IsControl reports whether a character suggests binary data.
+func IsControl(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' }

@@ -14,6 +14,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/internal/source/naming"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -235,7 +236,7 @@ func (c *eventConverter) checkFields(fields members) error {
 // takeNamed moves the named columns to the fields that they supply.
 func (c *eventConverter) takeNamed(r *eventRow) error {
 	if c.Name != "" {
-		r.fields["type"], r.fields["event"] = jsontext.Value(`"track"`), appendText(nil, []byte(c.Name))
+		r.fields["type"], r.fields["event"] = jsontext.Value(`"track"`), jsonvalue.AppendText(nil, []byte(c.Name))
 	}
 	var taken []string
 	for i, pair := range [...][2]string{
@@ -285,7 +286,7 @@ func findMember(object members, path string) (value jsontext.Value, column strin
 
 // objectOf returns the members of an object, which may be JSON text, or nil.
 func objectOf(value jsontext.Value) (object members) {
-	if json.Unmarshal(unquoted(value), &object) != nil {
+	if json.Unmarshal(jsonvalue.Unquoted(value), &object) != nil {
 		return nil
 	}
 	return object
@@ -303,13 +304,13 @@ func (c *eventConverter) takeType(r *eventRow) (kind string) {
 	if r.fields["type"] != nil {
 		return ""
 	}
-	value := strings.ToLower(string(unquoted(r.columns[r.names["type"]])))
+	value := strings.ToLower(string(jsonvalue.Unquoted(r.columns[r.names["type"]])))
 	if value != "" && (hasValue(r.fields["event"]) || r.first("eventtext", "event", "eventname", "eventtype") != nil) {
 		kind = value
 	}
 	alwaysCall := kind == "" || value == "identify" || value == "alias" // a track call needs an event name
 	if isCallType(value) && (alwaysCall || !c.typeIsProperty) {
-		r.columns[r.names["type"]] = appendText(nil, []byte(value))
+		r.columns[r.names["type"]] = jsonvalue.AppendText(nil, []byte(value))
 	} else {
 		r.fields["type"] = jsontext.Value(`"track"`)
 	}
@@ -355,11 +356,11 @@ func (r *eventRow) take(field *eventField) {
 			continue
 		}
 		value := r.columns[name]
-		if field.name == "context" && !bytes.HasPrefix(bytes.TrimSpace(unquoted(value)), []byte("{")) {
+		if field.name == "context" && !bytes.HasPrefix(bytes.TrimSpace(jsonvalue.Unquoted(value)), []byte("{")) {
 			continue // a property of that name
 		}
 		if value.Kind() == '0' && strings.HasSuffix(field.name, "Id") && !bytes.ContainsAny(value, ".eE") {
-			value = appendText(nil, value)
+			value = jsonvalue.AppendText(nil, value)
 		}
 		if i := slices.Index(ids[:], field.name); i >= 0 {
 			r.from[i] = name
@@ -382,7 +383,7 @@ func (r *eventRow) guess(field *eventField) (column string) {
 	if i < 0 || slices.ContainsFunc(field.guesses[i+1:], has) {
 		return ""
 	}
-	if column = r.names[field.guesses[i]]; field.name == "timestamp" && isDuration(unquoted(r.columns[column])) {
+	if column = r.names[field.guesses[i]]; field.name == "timestamp" && isDuration(jsonvalue.Unquoted(r.columns[column])) {
 		return ""
 	}
 	return column
@@ -403,7 +404,7 @@ func (c *eventConverter) takeRest(r *eventRow) error {
 	for name := range nested {
 		if value := r.fields[name]; value != nil {
 			object := nested[name]
-			if err := json.Unmarshal(unquoted(value), &object); err != nil {
+			if err := json.Unmarshal(jsonvalue.Unquoted(value), &object); err != nil {
 				return fmt.Errorf("%s is not a JSON object: %w", name, err)
 			}
 			if object != nil {
@@ -521,16 +522,16 @@ func eventTime(value jsontext.Value) jsontext.Value {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		switch { // from the year 2001 on; as milliseconds, they are after the year 9999
 		case n >= 1e18:
-			return appendTime(nil, time.Unix(0, n))
+			return jsonvalue.AppendTime(nil, time.Unix(0, n))
 		case n >= 1e15 && n < 1e16:
-			return appendTime(nil, time.UnixMicro(n))
+			return jsonvalue.AppendTime(nil, time.UnixMicro(n))
 		case len(text) != len("20060102") && len(text) != len("20060102150405"):
 			return value
 		}
 	}
 	for _, layout := range [...]string{time.DateOnly, "20060102", "20060102150405", "20060102T150405Z0700"} {
 		if at, err := time.Parse(layout, text); err == nil && at.Year() < 2200 {
-			return appendTime(nil, at)
+			return jsonvalue.AppendTime(nil, at)
 		}
 	}
 	return value

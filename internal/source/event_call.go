@@ -8,6 +8,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 // shape is what the top-level members of a JSON line say about its form.
@@ -82,7 +84,7 @@ func eachMember(object []byte, yield func(name, value []byte) bool) {
 			if value == 0 && i < len(object) {
 				name = object[start:i]
 				if hasEscape {
-					name = unquoted(object[start-1 : i+1])
+					name = jsonvalue.Unquoted(object[start-1 : i+1])
 				}
 			}
 		case ':':
@@ -175,7 +177,7 @@ func repairCall(line []byte, timed bool) (repaired []byte, hasTime bool) {
 	changed := false
 	for _, name := range [...]string{"properties", "context", "traits"} {
 		if value := call[name]; value.Kind() == '"' && objectOf(value) != nil {
-			call[name], changed = unquoted(value), true
+			call[name], changed = jsonvalue.Unquoted(value), true
 		}
 	}
 	if !timed {

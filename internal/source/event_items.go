@@ -169,7 +169,7 @@ type order struct {
 	at    Place     // of the first
 	event members   // the first
 	items []members // the properties of each
-	size  int       // of all rows; items is cut short once that is over rowMax
+	size  int       // of all rows; items is cut short once that is over RowMax
 }
 
 // each emits the events. The list has every column. A column is also a property of the event
@@ -185,8 +185,8 @@ func (j *itemJoiner) each(emit func(at Place, line []byte, bad error) error) err
 		return err
 	}
 	return j.eachOrder(func(o *order) error {
-		if o.size > rowMax {
-			return emit(o.at, nil, fmt.Errorf("the rows of its order have over %d bytes; does --id name the order's id?", rowMax))
+		if o.size > RowMax {
+			return emit(o.at, nil, fmt.Errorf("the rows of its order have over %d bytes; does --id name the order's id?", RowMax))
 		}
 		properties := o.shared(ofItems)
 		list := []byte{'['}
@@ -228,7 +228,7 @@ func (j *itemJoiner) eachOrder(visit func(*order) error) error {
 			}
 			o, current = &order{at: at, event: row}, slices.Clone(key)
 		}
-		if o.size += len(line); o.size <= rowMax {
+		if o.size += len(line); o.size <= RowMax {
 			o.items = append(o.items, objectOf(row["properties"]))
 		}
 		return err

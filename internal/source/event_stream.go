@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher/internal/source/extsort"
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -173,7 +174,7 @@ func (s *eventStream) deliver(row *Row, e *event) error {
 func (s *eventStream) checkKeys(e *event) {
 	inspect := func(column string, id jsontext.Value) {
 		if id.Kind() == '"' {
-			s.columns.keys.Inspect(column, unquoted(id))
+			s.columns.keys.Inspect(column, jsonvalue.Unquoted(id))
 		}
 	}
 	for i, id := range e.ids {

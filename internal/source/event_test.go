@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 func TestEventColumns(t *testing.T) {
@@ -42,7 +44,7 @@ func TestEventColumns(t *testing.T) {
 // readEvents reads a file as an import does and as a log, and requires the same of both.
 func readEvents(t *testing.T, name, text string, f EventFormat) (lines []string, warnings string) {
 	t.Helper()
-	table := Table{From: file(t, name, []byte(text)), Warn: func(message string) { warnings += message + "\n" }}
+	table := Table{From: sourcetest.File(t, name, []byte(text)), Warn: func(message string) { warnings += message + "\n" }}
 	err := table.ReadEvents(t.Context(), f, true, func(_ Place, line []byte, bad error) error {
 		if bad != nil {
 			line = []byte(BadRowPrefix + bad.Error())

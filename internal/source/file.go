@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,16 +19,17 @@ import (
 	"github.com/usher-audiences/usher/internal/source/extsort"
 )
 
-// rowMax bounds one row of a file, in bytes, so that an unclosed quote cannot take the
+// RowMax bounds one row of a file, in bytes, so that an unclosed quote cannot take the
 // rest of the file into memory.
-const rowMax = 1 << 20
+const RowMax = 1 << 20
 
 // sampleSize is how much of a file is inspected to detect its format and header.
 const sampleSize = 1 << 16
 
 const zipMark = "PK\x03\x04"
 
-var errLong = errors.New("a row is longer than 1 MB; in CSV, a quote may not be closed")
+// ErrLong is returned for a row beyond [RowMax].
+var ErrLong = errors.New("a row is longer than 1 MB; in CSV, a quote may not be closed")
 
 var errSheet = errors.New("only an .xlsx workbook has sheets")
 
@@ -86,7 +88,7 @@ func fileReader(t Table) (Reader, error) {
 	case t.From == "-" && t.Stdin == nil:
 		return nil, errors.New("standard input is not available here")
 	case t.inS3():
-		if _, err := parseS3(t); err != nil {
+		if _, err := linkedBucket(t); err != nil {
 			return nil, err
 		}
 	case t.From == "" || t.From != "-" && t.Format == "" && !isTableFile(t.From) && !t.isFolder() && !strings.HasSuffix(t.From, "/"):
@@ -146,11 +148,11 @@ func (t Table) eachFile(ctx context.Context, read func(*input) error) error {
 		in.bytes = t.Stdin
 		return read(in)
 	case t.inS3():
-		bucket, err := openS3(t)
+		bucket, err := linkedBucket(t)
 		if err != nil {
 			return err
 		}
-		return bucket.read(ctx, in, read)
+		return readBucket(ctx, bucket, in, read)
 	case t.isFolder():
 		return readParts(ctx, folder{t}, in, read)
 	default:
@@ -293,5 +295,19 @@ func (in *input) rows(ctx context.Context, format string, deliver func(Row) erro
 	if format == formatXLSX {
 		return in.readXLSX(ctx, each)
 	}
-	return in.readParquet(ctx, each)
+	if linked.parquet == nil {
+		return nil, fmt.Errorf("%w for Parquet", errNoDriver)
+	}
+	return linked.parquet(ctx, File{Table: in.Table, Bytes: in.random, WithConstants: in.withConstants}, each)
+}
+
+func (t Table) inS3() bool { return strings.HasPrefix(t.From, "s3://") }
+
+// s3Name returns an S3 URL without credentials and options.
+func s3Name(from string) string {
+	u, err := url.Parse(from)
+	if err != nil || strings.Contains(u.Host, ":") || u.Fragment != "" { // a secret that is not percent-encoded
+		return "s3://"
+	}
+	return "s3://" + u.Host + u.Path
 }

@@ -12,6 +12,9 @@ import (
 	"testing"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 // readWarned reads a table into lines, as all does, and returns its warnings.
@@ -93,19 +96,19 @@ func TestSameTableInEveryForm(t *testing.T) {
 		"a.xlsx": {text: workbookOf("<row>" + inline("Customers") + `</row><row><c t="s"><v>0</v></c>` + inline("city") +
 			"</row><row>" + inline("u1") + `<c t="s"><v>1</v></c></row>`)},
 	} {
-		for _, table := range []Table{{From: file(t, name, []byte(c.text)), Key: "id"}, {From: "-", Stdin: strings.NewReader(c.text), Key: "id"}} {
+		for _, table := range []Table{{From: sourcetest.File(t, name, []byte(c.text)), Key: "id"}, {From: "-", Stdin: strings.NewReader(c.text), Key: "id"}} {
 			rows, warnings := readWarned(t, table)
-			wantRows(t, rows, []string{`u1 {"city":"München"}`})
+			sourcetest.WantRows(t, rows, []string{`u1 {"city":"München"}`})
 			if !strings.Contains(warnings, c.warning) || c.warning == "" && warnings != "" {
 				t.Errorf("%s: warnings %q, want %q", name, warnings, c.warning)
 			}
 		}
 	}
-	rows, _ := all(t, Table{From: file(t, "a.csv", []byte("id,city\nu1,\x93\x8c\x8b\x9e\n")), Key: "id", Encoding: "shift_jis"})
-	wantRows(t, rows, []string{`u1 {"city":"東京"}`})
-	rows, _ = all(t, Table{From: file(t, "a.tsv", []byte("id\tx\ntotal\t27\" monitor\n007\t\"Big\" one\n")), Key: "id"})
-	wantRows(t, rows, []string{`total {"x":"27\" monitor"}`, `007 {"x":"\"Big\" one"}`})
-	if readFailure(t, Table{From: file(t, "cut.json", []byte(`[{"id":"u1"},{"id":"u2"}`)), Key: "id"}) == nil {
+	rows, _ := all(t, Table{From: sourcetest.File(t, "a.csv", []byte("id,city\nu1,\x93\x8c\x8b\x9e\n")), Key: "id", Encoding: "shift_jis"})
+	sourcetest.WantRows(t, rows, []string{`u1 {"city":"東京"}`})
+	rows, _ = all(t, Table{From: sourcetest.File(t, "a.tsv", []byte("id\tx\ntotal\t27\" monitor\n007\t\"Big\" one\n")), Key: "id"})
+	sourcetest.WantRows(t, rows, []string{`total {"x":"27\" monitor"}`, `007 {"x":"\"Big\" one"}`})
+	if readFailure(t, Table{From: sourcetest.File(t, "cut.json", []byte(`[{"id":"u1"},{"id":"u2"}`)), Key: "id"}) == nil {
 		t.Error("half an array is read without an error")
 	}
 }
@@ -114,8 +117,8 @@ func TestTotalRowOfAnEventTable(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ title, column, named string }{{"", "User_ID", ""}, {"Orders,January\n", "User ID", ""}, {"Orders,January\n", "Customer", "customer"}} {
 		text := c.title + "day,n," + c.column + "\n2027-01-30,1,\n2027-01-31,1,Total\n"
-		rows, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte(text)), UserColumn: c.named})
-		wantRows(t, rows, []string{` {"day":"2027-01-30","n":"1","` + c.column + `":null}`})
+		rows, warnings := readWarned(t, Table{From: sourcetest.File(t, "a.csv", []byte(text)), UserColumn: c.named})
+		sourcetest.WantRows(t, rows, []string{` {"day":"2027-01-30","n":"1","` + c.column + `":null}`})
 		if !strings.Contains(warnings, `"Total"`) {
 			t.Errorf("%s: warnings %q", c.column, warnings)
 		}
@@ -125,7 +128,7 @@ func TestTotalRowOfAnEventTable(t *testing.T) {
 func TestRoundedUserIDOfAnEventTable(t *testing.T) {
 	t.Parallel()
 	text := workbookOf("<row>" + inline("user_id") + inline("event") + "</row><row><c><v>1.23456789012346E17</v></c>" + inline("A") + "</row>")
-	if rows, _ := all(t, Table{From: file(t, "a.xlsx", []byte(text))}); len(rows) != 1 || !strings.HasPrefix(rows[0], "bad:") {
+	if rows, _ := all(t, Table{From: sourcetest.File(t, "a.xlsx", []byte(text))}); len(rows) != 1 || !strings.HasPrefix(rows[0], "bad:") {
 		t.Errorf("got %q, want one bad row", rows)
 	}
 }
@@ -146,8 +149,8 @@ func TestWorksheetCells(t *testing.T) {
 		`<c r="C2"><v>1</v></c>`:             `null`,
 	} {
 		text := workbookOf("<row>" + inline("id") + inline("x") + "</row><row><c><v>1.234567E6</v></c>" + stored + "</row>")
-		rows, _ := all(t, Table{From: file(t, "a.xlsx", []byte(text)), Key: "id"})
-		wantRows(t, rows, []string{`1234567 {"x":` + want + "}"})
+		rows, _ := all(t, Table{From: sourcetest.File(t, "a.xlsx", []byte(text)), Key: "id"})
+		sourcetest.WantRows(t, rows, []string{`1234567 {"x":` + want + "}"})
 	}
 }
 
@@ -161,8 +164,8 @@ func TestWorksheetCellsWithoutValue(t *testing.T) {
 		`<c r="C2" t="e"><v>#N/A</v></c>`:           "",
 	} {
 		text := workbookOf("<row>" + inline("id") + inline("x") + "</row><row>" + inline("u") + stored + "</row>")
-		rows, warnings := readWarned(t, Table{From: file(t, "a.xlsx", []byte(text)), Key: "id"})
-		wantRows(t, rows, []string{`u {"x":null}`})
+		rows, warnings := readWarned(t, Table{From: sourcetest.File(t, "a.xlsx", []byte(text)), Key: "id"})
+		sourcetest.WantRows(t, rows, []string{`u {"x":null}`})
 		if !strings.Contains(warnings, want) || want == "" && warnings != "" {
 			t.Errorf("%s: warnings %q, want %q", stored, warnings, want)
 		}
@@ -171,7 +174,7 @@ func TestWorksheetCellsWithoutValue(t *testing.T) {
 
 func TestWorkbookParts(t *testing.T) {
 	t.Parallel()
-	table := Table{Key: "id", From: file(t, "a.xlsx", []byte(zipOf(map[string]string{
+	table := Table{Key: "id", From: sourcetest.File(t, "a.xlsx", []byte(zipOf(map[string]string{
 		"_rels/.rels": `<Relationships><Relationship Id="a" Type="x/officeDocument" Target="/book/main.xml"/></Relationships>`,
 		"book/main.xml": `<workbook><sheets><sheet name="Chart" id="c"/><sheet name="About" id="a"/><sheet name="Customers" id="b"/></sheets>` +
 			`<calcPr fullCalcOnLoad="1"/></workbook>`,
@@ -188,11 +191,11 @@ func TestWorkbookParts(t *testing.T) {
 	}
 	table.Sheet = "customers"
 	rows, warnings := readWarned(t, table)
-	wantRows(t, rows, []string{`u {"x":0}`})
+	sourcetest.WantRows(t, rows, []string{`u {"x":0}`})
 	if !strings.Contains(warnings, "placeholder") || strings.Contains(warnings, "--sheet") {
 		t.Errorf("warnings %q", warnings)
 	}
-	if table.From = file(t, "a.csv", []byte("id\nu\n")); !errors.Is(readFailure(t, table), errSheet) {
+	if table.From = sourcetest.File(t, "a.csv", []byte("id\nu\n")); !errors.Is(readFailure(t, table), errSheet) {
 		t.Error("a sheet of a CSV file is accepted")
 	}
 }
@@ -205,7 +208,7 @@ func TestWarningsWithoutType(t *testing.T) {
 		"id;x\nu;Mu\u0308nchen": "(NFC)", "id;x\nu;２０２７年１月３１日": "write it like",
 		"id;x\nu;1.5 kg": "without the unit", "id;x\nu;['a', 'b']": "as JSON", "id;x\nu;{a,b}": "as JSON", "ID;PLAN;SEAT COUNT\nu;pro;1": "--columns plan,seat_count ",
 	} {
-		if _, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte(text)), Key: "id"}); !strings.Contains(warnings, want) {
+		if _, warnings := readWarned(t, Table{From: sourcetest.File(t, "a.csv", []byte(text)), Key: "id"}); !strings.Contains(warnings, want) {
 			t.Errorf("%q: warnings %q, want %q", text, warnings, want)
 		}
 	}
@@ -218,12 +221,12 @@ func TestDatesOfOnlyDigits(t *testing.T) {
 		"id;mrr\nu;46418": false, "id;spend_to_date\nu;46418": false, "id;format\nu;20270131": false, "id;created_at\nu;1801353600": false,
 		"id;added_on\nu;46418\nv;12": false, "id;date\nu;2027-01-31": false,
 	} {
-		if _, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte(text)), Key: "id"}); strings.Contains(warnings, "not read as a date") != warns {
+		if _, warnings := readWarned(t, Table{From: sourcetest.File(t, "a.csv", []byte(text)), Key: "id"}); strings.Contains(warnings, "not read as a date") != warns {
 			t.Errorf("%q: warnings %q", text, warnings)
 		}
 	}
 	book := workbookOf("<row>" + inline("id") + inline("renewal_date") + "</row><row>" + inline("u") + "<c><v>46418</v></c></row>")
-	if _, warnings := readWarned(t, Table{From: file(t, "a.xlsx", []byte(book)), Key: "id"}); !strings.Contains(warnings, "renewal_date=number") {
+	if _, warnings := readWarned(t, Table{From: sourcetest.File(t, "a.xlsx", []byte(book)), Key: "id"}); !strings.Contains(warnings, "renewal_date=number") {
 		t.Errorf("a cell without a date format: warnings %q", warnings)
 	}
 	_, warnings := readEvents(t, "a.csv", "user_id,event,timestamp,ship_date\nu,A,20270131,20270202", EventFormat{})
@@ -235,15 +238,15 @@ func TestDatesOfOnlyDigits(t *testing.T) {
 func TestEscapedCells(t *testing.T) {
 	t.Parallel()
 	read := func(text string, types map[string]string) []string {
-		rows, _ := all(t, Table{From: file(t, "a.csv", []byte(text)), Key: "key", Types: types})
+		rows, _ := all(t, Table{From: sourcetest.File(t, "a.csv", []byte(text)), Key: "key", Types: types})
 		return rows
 	}
 	const other = "key,x\n'+47,'-1\n"
-	wantRows(t, read(other, nil), []string{`+47 {"x":"'-1"}`})
-	wantRows(t, read(other, map[string]string{"key": typeText}), []string{`'+47 {"x":"'-1"}`})
+	sourcetest.WantRows(t, read(other, nil), []string{`+47 {"x":"'-1"}`})
+	sourcetest.WantRows(t, read(other, map[string]string{"key": typeText}), []string{`'+47 {"x":"'-1"}`})
 	const export = "key,since,'@x\n''+47,t,'-1\ntotal,t,\n"
-	wantRows(t, read(export, nil), []string{`'+47 {"since":"t","@x":"-1"}`, `total {"since":"t","@x":null}`})
-	failed := file(t, "a.csv", []byte(export+"\"ERROR: the export is incomplete\n"))
+	sourcetest.WantRows(t, read(export, nil), []string{`'+47 {"since":"t","@x":"-1"}`, `total {"since":"t","@x":null}`})
+	failed := sourcetest.File(t, "a.csv", []byte(export+"\"ERROR: the export is incomplete\n"))
 	if err := readFailure(t, Table{From: failed, Key: "key"}); !errors.Is(err, ErrIncomplete) {
 		t.Errorf("a failed export: got %v, want %v", err, ErrIncomplete)
 	}
@@ -263,35 +266,35 @@ func TestDeclaredTypes(t *testing.T) {
 		{"+5.5", typeNumber, "5.5"}, {"pro\u00a0", typeTrimmed, `"pro"`},
 		{"1/31/2027", typeDateMDY, `"2027-01-31"`}, {"01.02.2027 9:30", typeDateDMY, `"2027-02-01T09:30:00Z"`}, {"Jan 31, 2027", typeDateMDY, `"2027-01-31"`},
 	} {
-		table := Table{From: file(t, "a.csv", []byte("id;x\nu;"+c.text+"\n")), Key: "id"}
+		table := Table{From: sourcetest.File(t, "a.csv", []byte("id;x\nu;"+c.text+"\n")), Key: "id"}
 		rows, warnings := readWarned(t, table)
-		wantRows(t, rows, []string{`u {"x":` + string(appendText(nil, []byte(c.text))) + "}"})
+		sourcetest.WantRows(t, rows, []string{`u {"x":` + string(jsonvalue.AppendText(nil, []byte(c.text))) + "}"})
 		if !strings.Contains(warnings, "--column-type x=") || !strings.Contains(warnings, c.kind) {
 			t.Errorf("%q: warnings %q", c.text, warnings)
 		}
 		table.Types, table.Columns = map[string]string{"x": c.kind}, []Column{{"x", "y"}}
 		rows, warnings = readWarned(t, table)
-		wantRows(t, append(rows, warnings), []string{`u {"y":` + c.want + "}", ""})
+		sourcetest.WantRows(t, append(rows, warnings), []string{`u {"y":` + c.want + "}", ""})
 	}
 	for _, text := range []string{"007", "-1.5", "2027-01-31", "1.2.3", "NA", "None", "+49 170 123 456", "10.0.0.1", "TRUE", "12e45", "2027-01-31 09:30:00+01", "+4712345678", "May Lee", "2027.1.5", "12 Main Street", "USD", "USD100", "[draft]", "{name}", "'t Hooft", "-", ".", "München", "銀座４丁目"} {
-		if _, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte("id;x\nu;"+text)), Key: "id"}); warnings != "" {
+		if _, warnings := readWarned(t, Table{From: sourcetest.File(t, "a.csv", []byte("id;x\nu;"+text)), Key: "id"}); warnings != "" {
 			t.Errorf("%q: %s", text, warnings)
 		}
 	}
 	for text, kind := range map[string]string{"1249,50": typeNumber, "5 kg": typeNumber, "%": typeNumber, "1.5": typeDecimalComma, "31/1/2027": typeDateMDY, "1/2/27": typeDateMDY, "maybe": typeBoolean} {
-		rows, _ := all(t, Table{From: file(t, "a.csv", []byte("id;x\nu;"+text)), Key: "id", Types: map[string]string{"x": kind}})
+		rows, _ := all(t, Table{From: sourcetest.File(t, "a.csv", []byte("id;x\nu;"+text)), Key: "id", Types: map[string]string{"x": kind}})
 		if !strings.HasPrefix(rows[0], "bad: column x") {
 			t.Errorf("%q as %s: %s", text, kind, rows)
 		}
 	}
 	for kind, key := range map[string]string{typeNumber: "1042.0", typeTrimmed: "1042 "} {
-		table := Table{From: file(t, "a.csv", []byte("id,x\n"+key+",\n")), Key: "id"}
+		table := Table{From: sourcetest.File(t, "a.csv", []byte("id,x\n"+key+",\n")), Key: "id"}
 		if rows, warnings := readWarned(t, table); rows[0] != key+` {"x":null}` || !strings.Contains(warnings, "id="+kind) {
 			t.Errorf("key %q: %q, warnings %q", key, rows, warnings)
 		}
 		table.Types = map[string]string{"id": kind}
 		rows, _ := all(t, table)
-		wantRows(t, rows, []string{`1042 {"x":null}`})
+		sourcetest.WantRows(t, rows, []string{`1042 {"x":null}`})
 		if table.Types["typo"] = kind; !errors.Is(readFailure(t, table), ErrColumn) {
 			t.Error("a type for an unknown column is accepted")
 		}
@@ -317,13 +320,13 @@ func TestFolder(t *testing.T) {
 		"_SUCCESS": "", ".DS_Store": "x", "land=DE/.part-00000.csv.crc": "x", "land=DE/part-00000.csv": "id,a\nu,1\n",
 		"land=U%2FK/part-00007.gz": gzipText("id,a\nv,2\n"), "land=FR/part-00003.csv": "",
 	})})
-	wantRows(t, append(rows, names...), []string{`u {"a":"1","land":"DE"}`, `v {"a":"2","land":"U/K"}`, "a", "land"})
+	sourcetest.WantRows(t, append(rows, names...), []string{`u {"a":"1","land":"DE"}`, `v {"a":"2","land":"U/K"}`, "a", "land"})
 	if parts != 3 || !marked {
 		t.Errorf("%d parts, marked %v", parts, marked)
 	}
 	const part = "id,a\nu,1\n"
 	rows, _ = all(t, Table{Key: "id", From: folderOf(t, map[string]string{"b=1/p.csv": part, "manifest": `{"entries":[{"url":"s3://b/x/b=1/p.csv"}]}`})})
-	wantRows(t, rows, []string{`u {"a":"1","b":"1"}`})
+	sourcetest.WantRows(t, rows, []string{`u {"a":"1","b":"1"}`})
 	for name, files := range map[string]map[string]string{
 		"no parts":                {"_SUCCESS": ""},
 		"gap":                     {"part-00000-x.csv": part, "part-00002-x.csv": part, "_SUCCESS": ""},
@@ -366,12 +369,12 @@ func TestEmptyStagingFolder(t *testing.T) {
 		t.Errorf("got %v, want %v", err, ErrIncomplete)
 	}
 	rows, _ := all(t, Table{From: dir, Key: "id", Accept: true})
-	wantRows(t, rows, []string{"u {}"})
+	sourcetest.WantRows(t, rows, []string{"u {}"})
 	if err := os.WriteFile(filepath.Join(dir, "_SUCCESS"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	rows, _ = all(t, Table{From: dir, Key: "id"})
-	wantRows(t, rows, []string{"u {}"})
+	sourcetest.WantRows(t, rows, []string{"u {}"})
 }
 
 func TestRootConfinesFiles(t *testing.T) {
@@ -383,7 +386,7 @@ func TestRootConfinesFiles(t *testing.T) {
 	}
 	defer func() { _ = root.Close() }()
 	rows, _ := all(t, Table{From: "in", Key: "id", Root: root})
-	wantRows(t, rows, []string{"u {}"})
+	sourcetest.WantRows(t, rows, []string{"u {}"})
 	if err := os.Symlink("../../other.csv", filepath.Join(dir, "allowed", "in", "b.csv")); err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/internal/source/formula"
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/internal/source/naming"
 )
 
@@ -66,7 +67,7 @@ func isExport(header []string) bool {
 
 // grid turns the records of a CSV file or a worksheet into rows.
 type grid struct {
-	object
+	Layout
 	in      *input
 	each    func(Row) error
 	header  []string
@@ -90,7 +91,7 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 	}
 	g.header, g.extra = in.withConstants(g.header)
 	var err error
-	if g.layout, err = in.layout(g.header); err != nil {
+	if g.Layout, err = NewLayout(in.Table, g.header); err != nil {
 		return nil, err
 	}
 	if g.user = naming.Index(g.header, cmp.Or(in.Key, in.UserColumn)); in.Key == "" && in.UserColumn == "" {
@@ -129,16 +130,16 @@ func (g *grid) add(record []string, literal []bool) error {
 	for _, i := range g.escaped {
 		record[i] = formula.Unescape(record[i])
 	}
-	key := g.in.legacyText(keyOf(&g.layout, record))
-	row := g.row([]byte(key), func(to []byte, i int) []byte {
+	key := g.in.legacyText(KeyOf(&g.Layout, record))
+	row := g.Row([]byte(key), func(to []byte, i int) []byte {
 		switch {
 		case record[i] == "":
-			return appendNull(to)
+			return jsonvalue.AppendNull(to)
 		case i < len(literal) && literal[i]:
 			return append(to, record[i]...)
 		}
 		g.scratch = append(g.scratch[:0], g.in.legacyText(record[i])...)
-		return appendText(to, g.scratch)
+		return jsonvalue.AppendText(to, g.scratch)
 	})
 	row.unescaped = g.export
 	if held := g.total; held != nil {
@@ -166,5 +167,5 @@ func (g *grid) finish() []string {
 	if g.total != nil {
 		g.in.warn("total", "the last row, %q, is a total and is skipped", g.totalAs)
 	}
-	return g.names
+	return g.Names
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/internal/source/naming"
 )
 
@@ -38,7 +39,7 @@ func isDocument(start []byte) bool {
 func (in *input) readLines(ctx context.Context, each func(Row) error) ([]string, error) {
 	o := objects{in: in, names: make(map[string]bool), each: each}
 	lines := bufio.NewScanner(in.bytes)
-	lines.Buffer(make([]byte, sampleSize), rowMax)
+	lines.Buffer(make([]byte, sampleSize), RowMax)
 	number, whole := 0, true
 	for ; ctx.Err() == nil && lines.Scan(); number++ {
 		line := bytes.TrimPrefix(bytes.TrimSpace(lines.Bytes()), []byte(byteOrderMark))
@@ -55,7 +56,7 @@ func (in *input) readLines(ctx context.Context, each func(Row) error) ([]string,
 		}
 	}
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
-		return nil, fmt.Errorf("line %d: %w", number+1, errLong)
+		return nil, fmt.Errorf("line %d: %w", number+1, ErrLong)
 	}
 	if in.unverified && !whole {
 		return nil, errCut
@@ -71,8 +72,8 @@ type limitedReader struct {
 }
 
 func (l *limitedReader) Read(p []byte) (int, error) {
-	if l.read > rowMax {
-		return 0, errLong
+	if l.read > RowMax {
+		return 0, ErrLong
 	}
 	n, err := l.from.Read(p[:min(len(p), sampleSize)])
 	l.read += n
@@ -151,7 +152,7 @@ func (o *objects) row(line []byte) Row {
 	}
 	for _, c := range o.in.constants {
 		if _, ok := o.members[c.name]; !ok && c.value != "" {
-			o.members[c.name] = appendText(nil, []byte(c.value))
+			o.members[c.name] = jsonvalue.AppendText(nil, []byte(c.value))
 		}
 	}
 	if o.in.Key == "" {
@@ -163,7 +164,7 @@ func (o *objects) row(line []byte) Row {
 	case len(key) == 0 || key.Kind() == 'n':
 		return Row{Bad: ErrNoKey}
 	case key.Kind() == '"':
-		key = unquoted(key)
+		key = jsonvalue.Unquoted(key)
 	case key.Kind() != '0':
 		return Row{Bad: fmt.Errorf("the key is neither text nor a number: %s", key)}
 	}
@@ -186,14 +187,14 @@ func (o *objects) assemble(key []byte, keyName string) Row {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = append(appendText(b, []byte(c.As)), ':')
+		b = append(jsonvalue.AppendText(b, []byte(c.As)), ':')
 		v := o.members[memberName(o.members, c.Name)]
 		switch v.Kind() {
 		case 0:
-			b = appendNull(b)
+			b = jsonvalue.AppendNull(b)
 			continue
 		case '{', '[':
-			b = appendJSON(b, v)
+			b = jsonvalue.AppendJSON(b, v)
 		default:
 			b = append(b, v...)
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 var (
@@ -90,5 +92,5 @@ func typedKey(key []byte, kind string) ([]byte, error) {
 	if string(value) == "null" || string(value) == `""` {
 		return nil, ErrNoKey
 	}
-	return unquoted(value), nil
+	return jsonvalue.Unquoted(value), nil
 }

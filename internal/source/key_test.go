@@ -3,6 +3,8 @@ package source
 import (
 	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 func TestKeyCheck(t *testing.T) {
@@ -35,13 +37,13 @@ func TestColumnNames(t *testing.T) {
 		"words.csv": "User ID,Seat Count\nu1,\"1,200\"\n", "upper.csv": "USER_ID,SEAT_COUNT\nu1,\"1,200\"\n", "camel.jsonl": `{"userId":"u1","seat-count":"1,200"}`,
 		"both.csv": "userid,USER_ID,seatcount,seat_count\nx,u1,x,\"1,200\"\n",
 	} {
-		table := Table{From: file(t, name, []byte(text)), Key: "user_id", Columns: []Column{{"seat_count", "seats"}}, Types: map[string]string{"seat_count": typeNumber}}
+		table := Table{From: sourcetest.File(t, name, []byte(text)), Key: "user_id", Columns: []Column{{"seat_count", "seats"}}, Types: map[string]string{"seat_count": typeNumber}}
 		rows, _ := all(t, table)
-		wantRows(t, rows, []string{`u1 {"seats":1200}`})
+		sourcetest.WantRows(t, rows, []string{`u1 {"seats":1200}`})
 	}
-	rows, _ := all(t, Table{From: file(t, "a.csv", []byte("id,ab,a_b,C D\nu,01,01,01\n")), Key: "id", Types: map[string]string{"a_b": typeNumber, "c_d": typeNumber}})
-	wantRows(t, rows, []string{`u {"ab":"01","a_b":1,"C D":1}`})
-	if readFailure(t, Table{From: file(t, "a.csv", []byte("userId,User ID\na,b\n")), Key: "user_id"}) == nil {
+	rows, _ := all(t, Table{From: sourcetest.File(t, "a.csv", []byte("id,ab,a_b,C D\nu,01,01,01\n")), Key: "id", Types: map[string]string{"a_b": typeNumber, "c_d": typeNumber}})
+	sourcetest.WantRows(t, rows, []string{`u {"ab":"01","a_b":1,"C D":1}`})
+	if readFailure(t, Table{From: sourcetest.File(t, "a.csv", []byte("userId,User ID\na,b\n")), Key: "user_id"}) == nil {
 		t.Error("one of two similar columns is chosen")
 	}
 }

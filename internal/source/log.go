@@ -91,8 +91,8 @@ func (l *Log) Next() ([]byte, error) {
 		l.unread = batch
 	}
 	l.current, l.unread = l.unread[0], l.unread[1:]
-	if len(l.current.text) >= rowMax {
-		return nil, &membership.Rejection{Reason: membership.ReasonTooLarge, Detail: fmt.Sprintf("longer than %d bytes", rowMax)}
+	if len(l.current.text) >= RowMax {
+		return nil, &membership.Rejection{Reason: membership.ReasonTooLarge, Detail: fmt.Sprintf("longer than %d bytes", RowMax)}
 	}
 	return bytes.TrimSpace(l.current.text), nil
 }
@@ -242,7 +242,7 @@ const BadRowPrefix = "unreadable row: "
 // copyLines passes on each line that is not blank, and calls idle before it waits for input. A line over
 // the limit is cut to a length that is still over it.
 func (in *input) copyLines(ctx context.Context, each func(Row) error, idle func() error) error {
-	lines := bufio.NewReaderSize(in.bytes, rowMax+16)
+	lines := bufio.NewReaderSize(in.bytes, RowMax+16)
 	for cut := false; ctx.Err() == nil; {
 		if unread, _ := lines.Peek(lines.Buffered()); in.random == nil && bytes.IndexByte(unread, '\n') < 0 { // cannot fail
 			if err := idle(); err != nil {

@@ -7,7 +7,6 @@ import (
 	"encoding/csv"
 	"fmt"
 	"io"
-	"math/big"
 	"math/rand/v2"
 	"runtime"
 	"slices"
@@ -22,6 +21,8 @@ import (
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 
 	"github.com/usher-audiences/usher/internal/source/extsort"
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 // TestCSVRoundTrip reads back whatever encoding/csv writes.
@@ -41,7 +42,7 @@ func TestCSVRoundTrip(t *testing.T) {
 			for j := range text {
 				for range random.IntN(5) {
 					text[j] += pieces[random.IntN(len(pieces))]
-					value[j] = string(appendText(nil, []byte(text[j])))
+					value[j] = string(jsonvalue.AppendText(nil, []byte(text[j])))
 				}
 			}
 			_ = w.Write([]string{text[0], strconv.Itoa(i), text[1]})
@@ -76,7 +77,7 @@ func TestParquetRoundTrip(t *testing.T) {
 			one := item{Sizes: []int32{1, -2, 3}[:random.IntN(4)], Tag: []*string{nil, &tag}[random.IntN(2)]}
 			r.Items, r.Map[tag] = append(r.Items, one), "v"+tag
 		}
-		text, _ := appendSorted([]byte(" "), r)
+		text, _ := jsonvalue.AppendSorted([]byte(" "), r)
 		records, want = append(records, r), append(want, string(text))
 	}
 	var b bytes.Buffer
@@ -84,21 +85,7 @@ func TestParquetRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows, _ := all(t, Table{From: "-", Stdin: &b})
-	wantRows(t, rows, want)
-}
-
-func TestDecimalsAreExact(t *testing.T) {
-	t.Parallel()
-	random := rand.New(rand.NewPCG(3, 4))
-	for range 500 {
-		n, scale := new(big.Int).Mul(big.NewInt(random.Int64()-1<<62), big.NewInt(random.Int64N(1<<random.IntN(62)))), random.Int64N(20)
-		stored := new(big.Int).Mod(n, new(big.Int).Lsh(big.NewInt(1), 128)).FillBytes(make([]byte, 16))
-		text := appendDecimal(nil, parquet.FixedLenByteArrayValue(stored), int32(scale))
-		got, _ := new(big.Rat).SetString(string(text))
-		if !jsontext.Value(text).IsValid() || got.Cmp(new(big.Rat).SetFrac(n, new(big.Int).Exp(big.NewInt(10), big.NewInt(scale), nil))) != 0 {
-			t.Fatalf("%v at scale %d is %s", n, scale, text)
-		}
-	}
+	sourcetest.WantRows(t, rows, want)
 }
 
 func parquetSample(tb testing.TB) []byte {
@@ -117,8 +104,8 @@ func parquetSample(tb testing.TB) []byte {
 
 func TestParquetScalars(t *testing.T) {
 	t.Parallel()
-	rows, _ := all(t, Table{From: file(t, "a.parquet", parquetSample(t)), Key: "id"})
-	wantRows(t, []string{rows[0], rows[1][:4]}, []string{`1234567 {"clock":"09:30:00.5","fixed":"0001"}`, "bad:"})
+	rows, _ := all(t, Table{From: sourcetest.File(t, "a.parquet", parquetSample(t)), Key: "id"})
+	sourcetest.WantRows(t, []string{rows[0], rows[1][:4]}, []string{`1234567 {"clock":"09:30:00.5","fixed":"0001"}`, "bad:"})
 }
 
 func leadingNumber(line []byte) (int64, bool) {
@@ -153,7 +140,7 @@ func TestSortIsStable(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Close()
-		wantRows(t, got, want)
+		sourcetest.WantRows(t, got, want)
 	}
 }
 
@@ -249,8 +236,8 @@ func TestParquetMapWithoutValues(t *testing.T) {
 	}
 	pages := data[:len(data)-8-int(binary.LittleEndian.Uint32(data[len(data)-8:]))]
 	data = slices.Concat(pages, footer, binary.LittleEndian.AppendUint32(nil, uint32(len(footer))), []byte("PAR1"))
-	rows, _ := all(t, Table{From: file(t, "a.parquet", data)})
-	wantRows(t, rows, []string{` {"keys":[1,2]}`, ` {"keys":[]}`})
+	rows, _ := all(t, Table{From: sourcetest.File(t, "a.parquet", data)})
+	sourcetest.WantRows(t, rows, []string{` {"keys":[1,2]}`, ` {"keys":[]}`})
 }
 
 // omitEmpty stores nothing for a page without values, as parquet-mr does.
@@ -273,5 +260,5 @@ func TestParquetEmptyPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows, _ := all(t, Table{From: "-", Stdin: &b})
-	wantRows(t, rows, []string{` {"value":null}`})
+	sourcetest.WantRows(t, rows, []string{` {"value":null}`})
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 // serveRestrictedS3 serves STS and a bucket. Only the role can use the bucket, and it can read only the folder users.
@@ -49,16 +51,16 @@ func TestS3EmptyStagingFolder(t *testing.T) {
 
 func TestS3WorkloadIdentity(t *testing.T) {
 	t.Parallel()
-	url, token := serveRestrictedS3(t), file(t, "token", []byte("hunter2\n"))
+	url, token := serveRestrictedS3(t), sourcetest.File(t, "token", []byte("hunter2\n"))
 	at := func(path, options string) Table {
 		return Table{From: "s3://exports/" + path + "?endpoint=" + url + options, Key: "id"}
 	}
 	role := "&sts_endpoint=" + url + "&web_identity_token_file=" + token + "&role_arn="
 	fromEnv := at("users", "")
-	fromEnv.Env = envOf(map[string]string{"AWS_ROLE_ARN": "reader", "AWS_WEB_IDENTITY_TOKEN_FILE": token, "AWS_ENDPOINT_URL_STS": url})
+	fromEnv.Env = sourcetest.Env(map[string]string{"AWS_ROLE_ARN": "reader", "AWS_WEB_IDENTITY_TOKEN_FILE": token, "AWS_ENDPOINT_URL_STS": url})
 	for _, table := range []Table{at("users", role+"reader"), at("users/all.csv", role+"reader"), fromEnv} {
 		rows, _ := all(t, table)
-		wantRows(t, rows, []string{`u {"plan":"pro"}`})
+		sourcetest.WantRows(t, rows, []string{`u {"plan":"pro"}`})
 	}
 	for want, table := range map[string]Table{
 		"HTTP 403":      at("staff.csv", role+"reader"),

@@ -15,6 +15,9 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 // serveSeaweed starts SeaweedFS on loopback and returns its S3 endpoint.
@@ -26,7 +29,7 @@ func serveSeaweed(t *testing.T) string {
 			t.Fatal("SeaweedFS is missing: run `make databases`, or put weed on the PATH")
 		}
 	}
-	config := file(t, "s3.json", []byte(`{"identities":[{"name":"test","credentials":[{"accessKey":"key","secretKey":"secret"}],"actions":["Admin","Read","List","Write"]}]}`))
+	config := sourcetest.File(t, "s3.json", []byte(`{"identities":[{"name":"test","credentials":[{"accessKey":"key","secretKey":"secret"}],"actions":["Admin","Read","List","Write"]}]}`))
 	dir := t.TempDir()
 	args := []string{
 		"server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.volumeSizeLimitMB=8", "-volume.max=32",
@@ -64,18 +67,20 @@ func serveSeaweed(t *testing.T) string {
 
 func TestS3(t *testing.T) {
 	t.Parallel()
-	endpoint := "?endpoint=" + serveSeaweed(t)
+	server := serveSeaweed(t)
+	endpoint := "?endpoint=" + server
 	at := func(prefix string) Table {
 		return Table{From: "s3://key:secret@exports/" + prefix + endpoint, Key: "id"}
 	}
-	b, err := openS3(at(""))
+	options := &minio.Options{Creds: credentials.NewStaticV4("key", "secret", ""), Region: "us-east-1", MaxRetries: 5}
+	client, err := minio.New(strings.TrimPrefix(server, "http://"), options)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for tick := time.Tick(200 * time.Millisecond); ; <-tick {
-		err := b.client.MakeBucket(ctx, "exports", minio.MakeBucketOptions{})
+		err := client.MakeBucket(ctx, "exports", minio.MakeBucketOptions{})
 		if err == nil || minio.ToErrorResponse(err).Code == minio.BucketAlreadyOwnedByYou {
 			break
 		}
@@ -84,7 +89,7 @@ func TestS3(t *testing.T) {
 		}
 	}
 	put := func(name, text string) error {
-		_, err := b.client.PutObject(ctx, "exports", name, strings.NewReader(text), int64(len(text)), minio.PutObjectOptions{})
+		_, err := client.PutObject(ctx, "exports", name, strings.NewReader(text), int64(len(text)), minio.PutObjectOptions{})
 		return err
 	}
 	for name, text := range map[string]string{
@@ -99,7 +104,7 @@ func TestS3(t *testing.T) {
 	fromEnv := Table{From: "s3://exports/users/" + endpoint, Key: "id", Env: func(name string) (string, bool) { return env[name], true }}
 	for _, table := range []Table{at("users"), fromEnv} {
 		rows, _ := all(t, table)
-		wantRows(t, rows, []string{`u {"a":"1"}`, `v {"a":"2"}`})
+		sourcetest.WantRows(t, rows, []string{`u {"a":"1"}`, `v {"a":"2"}`})
 	}
 	if rows, _ := all(t, at("one.parquet")); !strings.HasPrefix(rows[0], "1234567 ") {
 		t.Errorf("one object: %q", rows)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 // BenchmarkFormats reads the same 20,000 customers from each format, with the checks of their values.
@@ -37,7 +39,7 @@ func BenchmarkFormats(b *testing.B) {
 		c := customer{fmt.Sprint("u_", i), fmt.Sprintf("user%d@example.com", i), "pro", float64(i) + 0.5, time.Unix(1.8e9+int64(i), 0).UTC(), true, "Berlin", fmt.Sprint(i, " Main Street")}
 		customers = append(customers, c)
 		addRecord(fmt.Sprintf("%s,%s,%s,%v,%s,%t,%s,%s", c.ID, c.Email, c.Plan, c.MRR, c.Seen.Format(time.RFC3339), c.Active, c.City, c.Street))
-		line, _ := appendSorted(nil, c)
+		line, _ := jsonvalue.AppendSorted(nil, c)
 		lines.Write(append(line, '\n'))
 	}
 	if err := parquet.Write(&columns, customers, parquet.Compression(&parquet.Snappy)); err != nil {

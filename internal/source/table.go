@@ -79,8 +79,8 @@ func (t *Table) warnAt(at Place, subject, format string, args ...any) {
 	}
 }
 
-// route makes an HTTP transport connect with Table.Dial.
-func (t Table) route(transport *http.Transport) {
+// Route makes an HTTP transport connect with Table.Dial.
+func Route(t Table, transport *http.Transport) {
 	if t.Dial != nil {
 		transport.DialContext, transport.Proxy = t.Dial, nil
 	}

@@ -5,46 +5,26 @@ import (
 	"compress/gzip"
 	"errors"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 // all reads a table into lines "key object", or "bad: why".
 func all(t *testing.T, table Table) (rows, names []string) {
 	t.Helper()
 	names, err := table.Read(t.Context(), func(row Row) error {
-		text := string(row.Key) + " " + string(row.Object)
-		if row.Bad != nil {
-			text = "bad: " + row.Bad.Error()
-		}
-		rows = append(rows, text)
+		rows = append(rows, sourcetest.Line(row.Key, row.Object, row.Bad))
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return rows, names
-}
-
-func file(t *testing.T, name string, data []byte) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-func wantRows(t *testing.T, got, want []string) {
-	t.Helper()
-	if !slices.Equal(got, want) {
-		t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
 }
 
 func TestCSV(t *testing.T) {
@@ -57,42 +37,42 @@ func TestCSV(t *testing.T) {
 		`u1 {"plan":"pro","a note":"two\nlines"}`, "bad: the key is empty", `u2 {"plan":null,"a note":"007"}`,
 		"bad: wrong number of fields: 2, and the header has 3", `bad: parse error on line 7, column 6: extraneous or missing " in quoted-field`, `u5 {"plan":"ff01","a note":null}`,
 	}
-	for _, path := range []string{file(t, "a.csv", []byte(text)), file(t, "a.csv.gz", zipped.Bytes()), file(t, "a.tsv", []byte(strings.ReplaceAll(text, ",", "\t")))} {
+	for _, path := range []string{sourcetest.File(t, "a.csv", []byte(text)), sourcetest.File(t, "a.csv.gz", zipped.Bytes()), sourcetest.File(t, "a.tsv", []byte(strings.ReplaceAll(text, ",", "\t")))} {
 		rows, names := all(t, Table{From: path, Key: "id"})
 		if strings.HasSuffix(path, ".tsv") { // TSV need not be quoted
 			want[4] = `u4 {"plan":"\"a\"b","a note":null}`
 		}
-		wantRows(t, rows, want)
-		wantRows(t, names, []string{"plan", "a note"})
+		sourcetest.WantRows(t, rows, want)
+		sourcetest.WantRows(t, names, []string{"plan", "a note"})
 	}
 	for name, text := range map[string]string{
 		"semicolons.csv": "id;plan;mrr\nu;pro;1,5\n", "tabs.csv": "id\tplan\tmrr\nu\tpro\t1,5\n", "said.csv": "sep=;\r\nid;plan;mrr\r\nu;pro;1,5\r\n",
 		"BLANKS.CSV": "id , plan, mrr\nu, pro, \"1,5\"\n", "trailing.csv": "id,plan,mrr,\nu,pro,\"1,5\",\n",
 		"trailing rows.csv": "id,plan,mrr\nu,pro,\"1,5\",\n", "trailing header.csv": "id;plan;mrr;\nu;pro;1,5\n",
 	} {
-		rows, _ := all(t, Table{From: file(t, name, []byte(text)), Key: "id"})
-		wantRows(t, rows, []string{`u {"plan":"pro","mrr":"1,5"}`})
+		rows, _ := all(t, Table{From: sourcetest.File(t, name, []byte(text)), Key: "id"})
+		sourcetest.WantRows(t, rows, []string{`u {"plan":"pro","mrr":"1,5"}`})
 	}
-	shifted, _ := all(t, Table{From: file(t, "a.csv", []byte("id,name,note\nu,Lee, Ann,\nv,Bo,\n")), Key: "id"})
-	wantRows(t, shifted, []string{"bad: wrong number of fields: 4, and the header has 3", `v {"name":"Bo","note":null}`})
-	rows, _ := all(t, Table{From: file(t, "a.csv", []byte("id,plan,x\nu,pro,1\n")), Key: "id", Columns: []Column{{"x", "seats"}, {"id", "id"}}})
-	wantRows(t, rows, []string{`u {"id":"u","seats":"1"}`})
+	shifted, _ := all(t, Table{From: sourcetest.File(t, "a.csv", []byte("id,name,note\nu,Lee, Ann,\nv,Bo,\n")), Key: "id"})
+	sourcetest.WantRows(t, shifted, []string{"bad: wrong number of fields: 4, and the header has 3", `v {"name":"Bo","note":null}`})
+	rows, _ := all(t, Table{From: sourcetest.File(t, "a.csv", []byte("id,plan,x\nu,pro,1\n")), Key: "id", Columns: []Column{{"x", "seats"}, {"id", "id"}}})
+	sourcetest.WantRows(t, rows, []string{`u {"id":"u","seats":"1"}`})
 }
 
 func TestLines(t *testing.T) {
 	text := `{"id":"u1","z":1.50,"a":{"b": [1, null]}}` + "\n\n" + `{"id":12345678901234567890}` + "\n[1]\n" + `{"id":null}` + "\n" + `{"id":{}}` + "\n" + `{"id":"é\n","a":null}`
-	path := file(t, "a.jsonl", []byte(text))
+	path := sourcetest.File(t, "a.jsonl", []byte(text))
 	rows, names := all(t, Table{From: path, Key: "id"})
 	for i, row := range rows { // the library's words are its own
 		rows[i], _, _ = strings.Cut(row, ": json: ")
 	}
-	wantRows(t, rows, []string{
+	sourcetest.WantRows(t, rows, []string{
 		`u1 {"a":{"b":[1,null]},"z":1.50}`, `12345678901234567890 {}`, "bad: not a JSON object",
 		"bad: the key is empty", "bad: the key is neither text nor a number: {}", "é\n {\"a\":null}",
 	})
-	wantRows(t, names, []string{"a", "z"})
+	sourcetest.WantRows(t, names, []string{"a", "z"})
 	rows, _ = all(t, Table{From: path, Key: "id", Columns: []Column{{"z", "y"}}})
-	wantRows(t, rows[:2], []string{`u1 {"y":1.50}`, `12345678901234567890 {"y":null}`})
+	sourcetest.WantRows(t, rows[:2], []string{`u1 {"y":1.50}`, `12345678901234567890 {"y":null}`})
 }
 
 func TestParquet(t *testing.T) {
@@ -119,13 +99,13 @@ func TestParquet(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	rows, names := all(t, Table{From: file(t, "a.parquet", b.Bytes()), Key: "id"})
-	wantRows(t, rows, []string{
+	rows, names := all(t, Table{From: sourcetest.File(t, "a.parquet", b.Bytes()), Key: "id"})
+	sourcetest.WantRows(t, rows, []string{
 		`1 {"plan":"pro","at":"2026-01-02T03:04:05.6Z","day":"2026-01-02","price":120.5,"uid":"00000000-0000-0000-0000-000000000001","items":[{"at":"2026-01-02T03:04:05.6Z","sku":"a"}],"tags":["x","y"],"free":true}`,
 		`2 {"plan":null,"at":"2026-01-02T03:04:05.6Z","day":"1970-01-01","price":0,"uid":"00000000-0000-0000-0000-000000000000","items":[],"tags":[],"free":false}`,
 	})
-	wantRows(t, names, []string{"plan", "at", "day", "price", "uid", "items", "tags", "free"})
-	if _, err := (Table{From: file(t, "b.parquet", b.Bytes()[:b.Len()/2]), Key: "id"}).Read(t.Context(), func(Row) error { return nil }); err == nil {
+	sourcetest.WantRows(t, names, []string{"plan", "at", "day", "price", "uid", "items", "tags", "free"})
+	if _, err := (Table{From: sourcetest.File(t, "b.parquet", b.Bytes()[:b.Len()/2]), Key: "id"}).Read(t.Context(), func(Row) error { return nil }); err == nil {
 		t.Error("half a file is read without an error")
 	}
 }
@@ -134,13 +114,13 @@ func TestParquet(t *testing.T) {
 // not taken for a complete one.
 func TestFileBounds(t *testing.T) {
 	ignore := func(Row) error { return nil }
-	endless := `","` + strings.Repeat("x", 3*rowMax)
+	endless := `","` + strings.Repeat("x", 3*RowMax)
 	for name, text := range map[string]string{"a.csv": "id,a\nu," + endless[2:], "a.jsonl": `{"id` + endless} {
-		if _, err := (Table{From: file(t, name, []byte(text)), Key: "id"}).Read(t.Context(), ignore); !errors.Is(err, errLong) {
-			t.Errorf("%s: got %v, want %v", name, err, errLong)
+		if _, err := (Table{From: sourcetest.File(t, name, []byte(text)), Key: "id"}).Read(t.Context(), ignore); !errors.Is(err, ErrLong) {
+			t.Errorf("%s: got %v, want %v", name, err, ErrLong)
 		}
 	}
-	path := file(t, "a.csv", []byte("id,a\nu,1\nv,2\n"))
+	path := sourcetest.File(t, "a.csv", []byte("id,a\nu,1\nv,2\n"))
 	_, err := Table{From: path, Key: "id"}.Read(t.Context(), func(Row) error {
 		return os.WriteFile(path, []byte("id,a\nu,1\n"), 0o600)
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher/internal/source/formula"
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/internal/source/naming"
 )
 
@@ -70,19 +71,19 @@ func convertValue(to []byte, value jsontext.Value, kind string) ([]byte, bool) {
 	if kind == "" || value.Kind() == 'n' || value.Kind() == '0' && (kind == typeNumber || kind == typeDecimalComma) {
 		return append(to, value...), true
 	}
-	return convert(to, string(unquoted(value)), kind)
+	return convert(to, string(jsonvalue.Unquoted(value)), kind)
 }
 
 // convert appends text as a JSON value of a declared type.
 func convert(to []byte, text, kind string) ([]byte, bool) {
 	if kind == typeText {
-		return appendText(to, []byte(text)), true
+		return jsonvalue.AppendText(to, []byte(text)), true
 	}
 	if kind == typeEscaped {
 		text = unescape(text)
 	}
 	if text = strings.TrimSpace(text); text == "" || kind != typeTrimmed && isNullMarker(text) {
-		return appendNull(to), true
+		return jsonvalue.AppendNull(to), true
 	}
 	switch kind {
 	case typeNumber, typeDecimalComma:
@@ -94,9 +95,9 @@ func convert(to []byte, text, kind string) ([]byte, bool) {
 	case typeDateMDY, typeDateDMY:
 		return appendDate(to, narrow(text), kind == typeDateDMY)
 	case typeJSON:
-		return appendJSON(to, []byte(text)), jsontext.Value(text).IsValid()
+		return jsonvalue.AppendJSON(to, []byte(text)), jsontext.Value(text).IsValid()
 	default:
-		return appendText(to, []byte(text)), true
+		return jsonvalue.AppendText(to, []byte(text)), true
 	}
 }
 
@@ -153,13 +154,13 @@ func parseNumber(text string, decimalComma bool) (string, bool) {
 	text, unit := cutUnit(strings.Replace(text, "\u2212", "-", 1))
 	number, ok := parseDigits(text, decimalComma)
 	if ok && unit == "%" {
-		return decimalOf(number + "e-2"), true
+		return DecimalOf(number + "e-2"), true
 	}
 	return number, ok && !isMeasure(unit)
 }
 
-// decimalOf writes a valid number without its exponent.
-func decimalOf(text string) string {
+// DecimalOf writes a valid number without its exponent.
+func DecimalOf(text string) string {
 	number, _ := new(big.Rat).SetString(text)
 	digits, _ := number.FloatPrec()
 	return number.FloatString(digits)
@@ -174,7 +175,7 @@ func parseDigits(text string, decimalComma bool) (string, bool) {
 		text = text[:len(text)-len(unsigned)] + "0" + unsigned
 	}
 	if plain := strings.Replace(text, string(point), ".", 1); exponent.MatchString(plain) {
-		return decimalOf(plain), true
+		return DecimalOf(plain), true
 	}
 	if !pattern.MatchString(text) || strings.Contains(text, "(") != strings.Contains(text, ")") {
 		return "", false
@@ -204,7 +205,7 @@ func parseDigits(text string, decimalComma bool) (string, bool) {
 // are refused: their century would be a guess.
 func appendDate(to []byte, text string, dayFirst bool) ([]byte, bool) {
 	if _, err := time.Parse(time.RFC3339, text); err == nil {
-		return appendText(to, []byte(text)), true
+		return jsonvalue.AppendText(to, []byte(text)), true
 	}
 	numeric := "1/2/2006"
 	if dayFirst {
@@ -215,11 +216,11 @@ func appendDate(to []byte, text string, dayFirst bool) ([]byte, bool) {
 	text = strings.TrimSpace(strings.NewReplacer(".", "/", "-", "/").Replace(first) + " " + rest)
 	for _, day := range []string{numeric, "2006/1/2", "2/Jan/2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006"} {
 		if at, err := time.Parse(day, text); err == nil {
-			return appendText(to, []byte(at.Format(time.DateOnly))), true
+			return jsonvalue.AppendText(to, []byte(at.Format(time.DateOnly))), true
 		}
 		for _, clock := range []string{" 15:04:05", " 15:04", " 3:04:05 PM", " 3:04 PM"} {
 			if at, err := time.Parse(day+clock, text); err == nil {
-				return appendTime(to, at), true
+				return jsonvalue.AppendTime(to, at), true
 			}
 		}
 	}

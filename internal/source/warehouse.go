@@ -14,22 +14,24 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
-// errResponse marks a response that does not follow a warehouse's API reference.
-var errResponse = errors.New("unexpected response")
+// ErrResponse marks a response that does not follow a warehouse's API reference.
+var ErrResponse = errors.New("unexpected response")
 
-// env returns a variable from Table.Env, or "".
-func (t Table) env(name string) (value string) {
+// Getenv returns a variable from Table.Env, or "".
+func Getenv(t Table, name string) (value string) {
 	if t.Env != nil {
 		value, _ = t.Env(name)
 	}
 	return value
 }
 
-// warehouseOptions returns the options of a URL. An error does not quote them: a secret
+// WarehouseOptions returns the options of a URL. An error does not quote them: a secret
 // that is not percent-encoded can end up in any part.
-func warehouseOptions(u *url.URL, known ...string) (url.Values, error) {
+func WarehouseOptions(u *url.URL, known ...string) (url.Values, error) {
 	options, err := url.ParseQuery(u.RawQuery)
 	valid := err == nil && u.Fragment == ""
 	for name := range options {
@@ -41,8 +43,8 @@ func warehouseOptions(u *url.URL, known ...string) (url.Values, error) {
 	return options, nil
 }
 
-// parseEndpoint returns the base URL of an API, without a trailing slash.
-func parseEndpoint(endpoint string) (string, error) {
+// ParseEndpoint returns the base URL of an API, without a trailing slash.
+func ParseEndpoint(endpoint string) (string, error) {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Scheme != "https" && u.Scheme != "http" {
 		return "", errors.New("invalid endpoint: expected https://HOST")
@@ -50,8 +52,8 @@ func parseEndpoint(endpoint string) (string, error) {
 	return strings.TrimSuffix(u.String(), "/"), nil
 }
 
-// readKeyFile leaves the path out of its error, in case the key itself was given as the path.
-func readKeyFile(path string) ([]byte, error) {
+// ReadKeyFile leaves the path out of its error, in case the key itself was given as the path.
+func ReadKeyFile(path string) ([]byte, error) {
 	key, err := os.ReadFile(path)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, fmt.Errorf("read the key file: %w", failed.Err)
@@ -59,15 +61,15 @@ func readKeyFile(path string) ([]byte, error) {
 	return key, err
 }
 
-// warehouseSQL is Table.sql for a session whose time zone is not ours to set. since is the
+// WarehouseSQL is [SelectSQL] for a session whose time zone is not ours to set. since is the
 // comparison with a time cursor, as a format for the column and a literal with an offset.
-func (t Table) warehouseSQL(quote func(string) string, since string) string {
+func WarehouseSQL(t Table, quote func(string) string, since string) string {
 	if t.Cursor == nil || ParsePosition(t.Cursor.From).Kind != TimePosition {
-		return t.sql(quote)
+		return SelectSQL(t, quote)
 	}
 	column, literal := quote(t.Cursor.Column), strings.TrimSuffix(t.Cursor.literal(), "'")+"+00:00'"
 	t.Cursor = nil
-	return t.sql(quote) + " WHERE (" + fmt.Sprintf(since, column, literal) + " OR " + column + " IS NULL)"
+	return SelectSQL(t, quote) + " WHERE (" + fmt.Sprintf(since, column, literal) + " OR " + column + " IS NULL)"
 }
 
 // cellFormat appends the JSON form of a cell that is not null.
@@ -75,7 +77,7 @@ type cellFormat func(to []byte, cell jsontext.Value) ([]byte, error)
 
 func (f cellFormat) append(to []byte, cell jsontext.Value) ([]byte, error) {
 	if len(cell) == 0 || cell.Kind() == 'n' {
-		return appendNull(to), nil
+		return jsonvalue.AppendNull(to), nil
 	}
 	return f(to, cell)
 }
@@ -86,26 +88,31 @@ func scalar(convert func(to []byte, text string) ([]byte, error)) cellFormat {
 		if cell.Kind() != '"' {
 			return to, errors.New("the value is not a JSON string")
 		}
-		return convert(to, string(unquoted(cell)))
+		return convert(to, string(jsonvalue.Unquoted(cell)))
 	}
 }
 
-func textCell(to []byte, text string) ([]byte, error) { return appendText(to, []byte(text)), nil }
+// TextCell appends a cell as a string.
+func TextCell(to []byte, text string) ([]byte, error) {
+	return jsonvalue.AppendText(to, []byte(text)), nil
+}
 
-func booleanCell(to []byte, text string) ([]byte, error) {
+// BooleanCell appends a cell that holds a boolean.
+func BooleanCell(to []byte, text string) ([]byte, error) {
 	value, err := strconv.ParseBool(text)
 	return strconv.AppendBool(to, value), err
 }
 
-func floatCell(to []byte, text string) ([]byte, error) {
+// FloatCell appends a cell that holds a floating-point number.
+func FloatCell(to []byte, text string) ([]byte, error) {
 	value, err := strconv.ParseFloat(text, 64)
-	return appendFloat(to, value), err
+	return jsonvalue.AppendFloat(to, value), err
 }
 
 var decimalText = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$`)
 
-// decimalCell keeps every digit, but no trailing zeros: the key 42.00 is the user 42.
-func decimalCell(to []byte, text string) ([]byte, error) {
+// DecimalCell keeps every digit, but no trailing zeros: the key 42.00 is the user 42.
+func DecimalCell(to []byte, text string) ([]byte, error) {
 	if !decimalText.MatchString(text) {
 		return to, fmt.Errorf("%q is not a number", text)
 	}
@@ -125,59 +132,61 @@ func jsonCell(to []byte, text string) ([]byte, error) {
 func timeCell(layout string, parse func(string) (time.Time, error)) cellFormat {
 	return scalar(func(to []byte, text string) ([]byte, error) {
 		at, err := parse(text)
-		return appendFormatted(to, at.UTC(), layout), err
+		return jsonvalue.AppendFormatted(to, at.UTC(), layout), err
 	})
 }
 
-type resultColumn struct {
-	name   string
-	format cellFormat
-	float  bool
+// ResultColumn is a column of a query's result.
+type ResultColumn struct {
+	Name   string
+	Format cellFormat
+	Float  bool
 }
 
-// resultRows converts the rows of a query's result and counts them.
-type resultRows struct {
-	object
-	columns []resultColumn
+// ResultRows converts the rows of a query's result and counts them.
+type ResultRows struct {
+	Layout
+	columns []ResultColumn
 	each    func(Row) error
-	count   int64
+	Count   int64
 	keyText []byte
 }
 
-func (t Table) resultRows(columns []resultColumn, each func(Row) error) (*resultRows, error) {
+// NewResultRows returns a converter that passes each row to each.
+func NewResultRows(t Table, columns []ResultColumn, each func(Row) error) (*ResultRows, error) {
 	if len(columns) == 0 {
-		return nil, fmt.Errorf("%w: the result has no columns", errResponse)
+		return nil, fmt.Errorf("%w: the result has no columns", ErrResponse)
 	}
 	names := make([]string, len(columns))
 	for i, c := range columns {
-		names[i] = c.name
+		names[i] = c.Name
 	}
-	l, err := t.layout(names)
-	return &resultRows{object: object{layout: l}, columns: columns, each: each}, err
+	l, err := NewLayout(t, names)
+	return &ResultRows{Layout: l, columns: columns, each: each}, err
 }
 
-// add delivers one row. A cell that does not fit its column's type ends the read.
-func (r *resultRows) add(cells []jsontext.Value) (err error) {
-	r.count++
+// Add delivers one row. A cell that does not fit its column's type ends the read.
+func (r *ResultRows) Add(cells []jsontext.Value) (err error) {
+	r.Count++
 	if len(cells) != len(r.columns) {
-		return fmt.Errorf("%w: row %d has %d values for %d columns", errResponse, r.count, len(cells), len(r.columns))
+		return fmt.Errorf("%w: row %d has %d values for %d columns", ErrResponse, r.Count, len(cells), len(r.columns))
 	}
 	value := func(to []byte, i int) []byte {
-		longer, invalid := r.columns[i].format.append(to, cells[i])
+		longer, invalid := r.columns[i].Format.append(to, cells[i])
 		if invalid != nil {
-			err = fmt.Errorf("%w: row %d, column %s: %w", errResponse, r.count, r.columns[i].name, invalid)
-			return appendNull(to)
+			err = fmt.Errorf("%w: row %d, column %s: %w", ErrResponse, r.Count, r.columns[i].Name, invalid)
+			return jsonvalue.AppendNull(to)
 		}
 		return longer
 	}
 	var key []byte
 	var row Row
-	if r.key >= 0 {
-		r.keyText = value(r.keyText[:0], r.key)
-		key, row.Bad = keyOfValue(r.keyText, r.columns[r.key].inexact(r.keyText))
+	if r.Key >= 0 {
+		r.keyText = value(r.keyText[:0], r.Key)
+		key, row.Bad = KeyOfValue(r.keyText, r.columns[r.Key].inexact(r.keyText))
 	}
 	if row.Bad == nil {
-		row = r.row(key, value)
+		row = r.Row(key, value)
 	}
 	if err != nil {
 		return err
@@ -186,18 +195,18 @@ func (r *resultRows) add(cells []jsontext.Value) (err error) {
 }
 
 // inexact reports whether a floating-point value is too large to tell whole numbers apart.
-func (c resultColumn) inexact(value []byte) bool {
-	if !c.float {
+func (c ResultColumn) inexact(value []byte) bool {
+	if !c.Float {
 		return false
 	}
-	n, _ := strconv.ParseFloat(string(value), 64) // appendFloat wrote it
+	n, _ := strconv.ParseFloat(string(value), 64) // AppendFloat wrote it
 	return math.Abs(n) >= 1<<53
 }
 
 // finish returns the column names if as many rows arrived as the warehouse announced.
-func (r *resultRows) finish(total int64) ([]string, error) {
-	if r.count != total {
-		return nil, fmt.Errorf("%w: received %d of %d rows", errResponse, r.count, total)
+func (r *ResultRows) finish(total int64) ([]string, error) {
+	if r.Count != total {
+		return nil, fmt.Errorf("%w: received %d of %d rows", ErrResponse, r.Count, total)
 	}
-	return r.names, nil
+	return r.Names, nil
 }

@@ -27,10 +27,11 @@ const (
 	// attemptsMax gives a request about a minute of retries.
 	attemptsMax    = 10
 	requestTimeout = 5 * time.Minute
-	cancelTimeout  = 5 * time.Second
-	backoffMin     = 100 * time.Millisecond
-	backoffMax     = 30 * time.Second
-	pollMax        = 5 * time.Second
+	// CancelTimeout bounds the request that cancels a query.
+	CancelTimeout = 5 * time.Second
+	backoffMin    = 100 * time.Millisecond
+	backoffMax    = 30 * time.Second
+	pollMax       = 5 * time.Second
 )
 
 // apiError is a warehouse's refusal of a request.
@@ -69,7 +70,7 @@ func (r *response) decode(into any, options ...json.Options) (err error) {
 		err = json.UnmarshalRead(body, into, options...)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", errResponse, err)
+		return fmt.Errorf("%w: %w", ErrResponse, err)
 	}
 	return nil
 }
@@ -115,7 +116,7 @@ func (c *apiClient) call(ctx context.Context, path string, body, into any, revie
 			review(ctx, refusal)
 		}
 		_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-		if err == nil || refused && !refusal.temporary || untrusted || errors.Is(err, errResponse) {
+		if err == nil || refused && !refusal.temporary || untrusted || errors.Is(err, ErrResponse) {
 			return r, err
 		}
 		if attempt == attemptsMax {
@@ -165,7 +166,7 @@ func (c *apiClient) send(ctx context.Context, path string, body any) (*response,
 		return nil, err
 	}
 	if len(r.body) > responseMax {
-		return nil, fmt.Errorf("%w: a page is larger than %d MiB", errResponse, responseMax>>20)
+		return nil, fmt.Errorf("%w: a page is larger than %d MiB", ErrResponse, responseMax>>20)
 	}
 	if received.StatusCode == http.StatusOK {
 		return r, nil
@@ -190,7 +191,7 @@ func (c *apiClient) await(ctx context.Context, cancelPath string, poll func() (d
 			err = retry.Sleep(ctx, retry.Backoff(n, backoffMin, pollMax))
 		}
 		if err != nil {
-			ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+			ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), CancelTimeout)
 			_, _ = c.send(ctx, cancelPath, struct{}{}) // err says why the read failed
 			stop()
 			return err

@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 const (
@@ -316,7 +318,7 @@ func (w *workbook) number(n float64, format string) (text string, literal bool) 
 	case isDate:
 		return at.Format(time.RFC3339Nano), false
 	case isTime && days == 0:
-		return at.Format(timeOfDay), false
+		return at.Format(jsonvalue.TimeOfDay), false
 	case len(format) > 1 && strings.Trim(format, "0") == "" && fraction == 0: // an id or a postal code with leading zeros
 		return fmt.Sprintf("%0*.0f", len(format), n), false
 	case fraction != 0: // a spreadsheet shows 15 digits
@@ -383,7 +385,7 @@ func (s *sheetReader) add(r sheetRow) error {
 	width := s.grid.width // cells to the right of the header have no column
 	record := slices.Concat(r.text, make([]string, max(0, width-len(r.text))))[:width]
 	for _, f := range r.faults {
-		if f.column < width && (s.grid.labels[f.column] != nil || f.column == s.grid.key) {
+		if f.column < width && s.grid.Reads(f.column) {
 			name := s.grid.header[f.column]
 			s.in.warn("cells of "+name+f.problem, "%s: %s", strings.TrimSuffix("column "+name+", cell "+f.ref, ", cell "), f.problem)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	_ "github.com/usher-audiences/usher/internal/source/drivers" // every source
 	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 

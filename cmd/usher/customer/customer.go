@@ -3,7 +3,10 @@
 // Deprecated: the engine is internal. This package keeps existing imports working.
 package customer
 
-import "github.com/usher-audiences/usher/internal/source/traitsync"
+import (
+	_ "github.com/usher-audiences/usher/internal/source/drivers" // every source
+	"github.com/usher-audiences/usher/internal/source/traitsync"
+)
 
 type (
 	// Feed describes the tables of a sync and where its state is.

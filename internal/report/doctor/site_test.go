@@ -12,8 +12,10 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/report/doctor"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
@@ -29,8 +31,14 @@ type shop struct {
 
 func startShop(t *testing.T, documents string, allowed ...string) *shop {
 	t.Helper()
-	var c node.Config
-	testutil.Must(t, nodeconfig.Options{DestinationAllowPrivate: allowed}.Apply(&c))
+	policy := outbound.Policy{Env: func(string) (string, bool) { return "", false }}
+	for _, host := range allowed {
+		testutil.Must(t, policy.AllowPrivateHost(host))
+	}
+	c := node.Config{
+		Kinds:           control.Kinds{catalog.Resource(), catalog.ChannelResource()},
+		OpenDestination: func(cfg preset.Config) (preset.Sender, error) { return catalog.Open(cfg, policy) },
+	}
 	s := &shop{Node: testnode.Start(t, c), t: t}
 	s.site = doctor.NewSite(s.Control())
 	s.apply(documents)

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
+	_ "github.com/usher-audiences/usher/internal/source/drivers" // every source
 	"github.com/usher-audiences/usher/internal/source/traitsync"
 	"github.com/usher-audiences/usher/ushertest"
 )

@@ -21,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/source"
+	_ "github.com/usher-audiences/usher/internal/source/drivers/postgres"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/testutil/testdb"
 	"github.com/usher-audiences/usher/ushertest"

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/internal/control"
+	_ "github.com/usher-audiences/usher/internal/source/drivers/s3"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

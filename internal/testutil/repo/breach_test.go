@@ -17,7 +17,7 @@ type breach struct {
 // TestBreachesAreFound gives the checks of this package files that break one
 // rule each, so that a check that no longer works is noticed.
 func TestBreachesAreFound(t *testing.T) {
-	for _, tt := range slices.Concat(importCases(), styleCases()) {
+	for _, tt := range slices.Concat(importCases(), driverCases(), styleCases()) {
 		t.Run(tt.name, func(t *testing.T) {
 			fset := token.NewFileSet()
 			file, err := parser.ParseFile(fset, tt.file, "package a\n"+tt.body, parser.SkipObjectResolution)

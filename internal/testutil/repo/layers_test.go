@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"cmp"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -68,7 +69,10 @@ func groupOf(dir string) (group string, line int) {
 
 // forTests lists the packages that only tests and other such packages may import.
 func forTests() []string {
-	return []string{"bus/bustest", "bus/memory", "cluster/testnet", "internal/destination/preset/conformance", "internal/ops/aged/agedtest", "internal/testutil", "ushertest", "e2e"}
+	return []string{
+		"bus/bustest", "bus/memory", "cluster/testnet", "internal/destination/preset/conformance",
+		"internal/ops/aged/agedtest", "internal/source/sourcetest", "internal/testutil", "ushertest", "e2e",
+	}
 }
 
 func isForTests(dir string) bool {
@@ -194,7 +198,7 @@ func importBreaches(s source) []string {
 	}
 	var breaches []string
 	for _, imp := range s.imports() {
-		if word := importBreach(s, imp); word != "" {
+		if word := cmp.Or(importBreach(s, imp), driverBreach(s, imp)); word != "" {
 			breaches = append(breaches, s.name+" "+word+" "+imp)
 		}
 	}

@@ -3,7 +3,10 @@
 // Deprecated: the readers are internal. This package keeps existing imports working.
 package table
 
-import "github.com/usher-audiences/usher/internal/source"
+import (
+	"github.com/usher-audiences/usher/internal/source"
+	_ "github.com/usher-audiences/usher/internal/source/drivers" // every source
+)
 
 type (
 	// Table says where rows are, and which part of them is wanted.

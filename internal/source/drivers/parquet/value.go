@@ -1,4 +1,4 @@
-package source
+package parquet
 
 import (
 	"bytes"
@@ -10,12 +10,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 // appendScalar appends a stored value as its logical or converted type means it.
@@ -36,27 +38,16 @@ func (f *field) appendScalar(to []byte, v parquet.Value) []byte {
 	case parquet.Int96: // an instant, as Spark and Impala write it
 		const unixEpoch = 2440588 // its Julian day
 		n := v.Int96()
-		return appendTime(to, time.Unix((int64(n[2])-unixEpoch)*86400, int64(n[1])<<32|int64(n[0])))
+		return jsonvalue.AppendTime(to, time.Unix((int64(n[2])-unixEpoch)*86400, int64(n[1])<<32|int64(n[0])))
 	case parquet.Float:
-		return appendFloat(to, v.Float())
+		return jsonvalue.AppendFloat(to, v.Float())
 	case parquet.Double:
-		return appendFloat(to, v.Double())
+		return jsonvalue.AppendFloat(to, v.Double())
 	case parquet.ByteArray, parquet.FixedLenByteArray:
 		return f.appendBytes(to, v.ByteArray())
 	default:
-		return appendNull(to)
+		return jsonvalue.AppendNull(to)
 	}
-}
-
-func appendFloat[T float32 | float64](to []byte, f T) []byte {
-	if double, ok := any(f).(float64); ok && double >= 1e-6 && double < 1e21 { // JSON has no exponent there
-		return strconv.AppendFloat(to, double, 'f', -1, 64)
-	}
-	text, err := json.Marshal(f)
-	if err != nil { // NaN or an infinity
-		return appendNull(to)
-	}
-	return append(to, text...)
 }
 
 // inexact reports whether a floating-point value is too large to tell whole numbers apart.
@@ -64,7 +55,7 @@ func (f *field) inexact(number []byte) bool {
 	if f.Type.V != format.Float && f.Type.V != format.Double {
 		return false
 	}
-	n, _ := strconv.ParseFloat(string(number), 64) // appendFloat wrote it
+	n, _ := strconv.ParseFloat(string(number), 64) // AppendFloat wrote it
 	return math.Abs(n) >= 1<<53 || f.Type.V == format.Float && math.Abs(n) >= 1<<24
 }
 
@@ -84,20 +75,14 @@ func instantOf(n int64, unit time.Duration) time.Time {
 	return time.Unix(n/perSecond, n%perSecond*int64(unit)).UTC()
 }
 
-func appendFormatted(to []byte, at time.Time, layout string) []byte {
-	return append(at.AppendFormat(append(to, '"'), layout), '"')
-}
-
-const timeOfDay = "15:04:05.999999999"
-
 func (f *field) appendInteger(to []byte, n int64, unsigned uint64) []byte {
 	isDate := f.converted(deprecated.Date)
 	isUnsigned := f.converted(deprecated.Uint8, deprecated.Uint16, deprecated.Uint32, deprecated.Uint64)
 	switch kind := f.LogicalType.Value.(type) {
 	case *format.TimestampType:
-		return appendTime(to, instantOf(n, unitOf(kind.Unit)))
+		return jsonvalue.AppendTime(to, instantOf(n, unitOf(kind.Unit)))
 	case *format.TimeType:
-		return appendFormatted(to, instantOf(n, unitOf(kind.Unit)), timeOfDay)
+		return jsonvalue.AppendFormatted(to, instantOf(n, unitOf(kind.Unit)), jsonvalue.TimeOfDay)
 	case *format.DateType:
 		isDate = true
 	case *format.IntType:
@@ -109,13 +94,13 @@ func (f *field) appendInteger(to []byte, n int64, unsigned uint64) []byte {
 	}
 	switch {
 	case isDate:
-		return appendFormatted(to, time.Unix(n*86400, 0).UTC(), time.DateOnly)
+		return jsonvalue.AppendFormatted(to, time.Unix(n*86400, 0).UTC(), time.DateOnly)
 	case isUnsigned:
 		return strconv.AppendUint(to, unsigned, 10)
 	case f.converted(deprecated.TimestampMillis, deprecated.TimestampMicros):
-		return appendTime(to, instantOf(n, unit))
+		return jsonvalue.AppendTime(to, instantOf(n, unit))
 	case f.converted(deprecated.TimeMillis, deprecated.TimeMicros):
-		return appendFormatted(to, instantOf(n, unit), timeOfDay)
+		return jsonvalue.AppendFormatted(to, instantOf(n, unit), jsonvalue.TimeOfDay)
 	default:
 		return strconv.AppendInt(to, n, 10)
 	}
@@ -126,10 +111,10 @@ func (f *field) appendBytes(to, data []byte) []byte {
 	switch f.LogicalType.Value.(type) {
 	case *format.UUIDType:
 		if id, err := uuid.FromBytes(data); err == nil {
-			return appendText(to, []byte(id.String()))
+			return jsonvalue.AppendText(to, []byte(id.String()))
 		}
 	case *format.Float16Type:
-		return appendFloat(to, halfFloat(binary.LittleEndian.Uint16(data)))
+		return jsonvalue.AppendFloat(to, halfFloat(binary.LittleEndian.Uint16(data)))
 	case *format.JsonType:
 		isJSON = true
 	}
@@ -139,10 +124,10 @@ func (f *field) appendBytes(to, data []byte) []byte {
 			return append(to, value...)
 		}
 	}
-	if f.Type.V == format.FixedLenByteArray && bytes.ContainsFunc(data, isControl) {
+	if f.Type.V == format.FixedLenByteArray && bytes.ContainsFunc(data, source.IsControl) {
 		return append(hex.AppendEncode(append(to, '"'), data), '"')
 	}
-	return appendText(to, data)
+	return jsonvalue.AppendText(to, data)
 }
 
 func halfFloat(bits uint16) float64 {

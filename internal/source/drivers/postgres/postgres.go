@@ -1,4 +1,5 @@
-package source
+// Package postgres lets package source read PostgreSQL and Redshift.
+package postgres
 
 import (
 	"cmp"
@@ -13,11 +14,17 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/usher-audiences/usher/internal/source"
 )
+
+func init() {
+	source.RegisterDatabase("postgres", func(source.Table, *url.URL) (source.Reader, error) { return readPostgres, nil })
+}
 
 // readPostgres streams one SELECT. Values come as text, which PostgreSQL and
 // Redshift write alike.
-func readPostgres(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
+func readPostgres(ctx context.Context, t source.Table, each func(source.Row) error) (names []string, err error) {
 	config, setup, err := postgresConfig(t)
 	if err != nil {
 		return nil, err
@@ -30,7 +37,7 @@ func readPostgres(ctx context.Context, t Table, each func(Row) error) (names []s
 	if _, err := conn.Exec(ctx, setup).ReadAll(); err != nil {
 		return nil, err
 	}
-	query := t.sql(func(name string) string { return pgx.Identifier{name}.Sanitize() })
+	query := source.SelectSQL(t, func(name string) string { return pgx.Identifier{name}.Sanitize() })
 	described, err := conn.Prepare(ctx, "", query, nil)
 	if err != nil {
 		return nil, err
@@ -40,10 +47,10 @@ func readPostgres(ctx context.Context, t Table, each func(Row) error) (names []s
 		return nil, err
 	}
 	result := conn.ExecParams(ctx, query, nil, nil, nil, nil) // one statement, whatever the query holds
-	names, err = t.postgresRows(result, types, each)
+	names, err = postgresRows(t, result, types, each)
 	if err != nil {
 		// Else closing would read the rest of the table.
-		canceling, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+		canceling, stop := context.WithTimeout(context.WithoutCancel(ctx), source.CancelTimeout)
 		defer stop()
 		_ = conn.CancelRequest(canceling) // the connection ends in any case
 	}
@@ -62,7 +69,7 @@ func readPostgres(ctx context.Context, t Table, each func(Row) error) (names []s
 }
 
 // postgresConfig returns the connection settings, and the statements that prepare a connection.
-func postgresConfig(t Table) (config *pgconn.Config, setup string, err error) {
+func postgresConfig(t source.Table) (config *pgconn.Config, setup string, err error) {
 	u, err := t.DatabaseURL()
 	if err != nil {
 		return nil, "", err
@@ -72,13 +79,13 @@ func postgresConfig(t Table) (config *pgconn.Config, setup string, err error) {
 			u.Host += ":5439"
 		}
 	}
-	dropPoolOptions(u)
-	if mode := takeOption(u, "ssl-mode", "ssl_mode"); mode != "" {
+	source.DropPoolOptions(u)
+	if mode := source.TakeOption(u, "ssl-mode", "ssl_mode"); mode != "" {
 		mode = strings.NewReplacer("_", "-", "identity", "full", "required", "require", "preferred", "prefer", "disabled", "disable").Replace(strings.ToLower(mode))
 		u.RawQuery = strings.TrimPrefix(u.RawQuery+"&sslmode="+url.QueryEscape(mode), "&")
 	}
 	set := "SET "
-	if takeOption(u, "pgbouncer") == "true" { // a pooler keeps settings for one transaction only
+	if source.TakeOption(u, "pgbouncer") == "true" { // a pooler keeps settings for one transaction only
 		setup, set = "BEGIN; ", "SET LOCAL "
 	}
 	if t.ReadOnly {
@@ -88,7 +95,7 @@ func postgresConfig(t Table) (config *pgconn.Config, setup string, err error) {
 	if t.Cursor != nil {
 		setup += "; " + set + "timezone TO 'UTC'"
 	}
-	if schema := takeOption(u, "schema", "currentSchema"); schema != "" {
+	if schema := source.TakeOption(u, "schema", "currentSchema"); schema != "" {
 		setup += "; " + set + "search_path TO " + pgx.Identifier{schema}.Sanitize()
 	}
 	if t.Confined {
@@ -129,7 +136,7 @@ func dialByName(dial pgconn.DialFunc) pgconn.DialFunc {
 	}
 }
 
-func (t Table) postgresRows(result *pgconn.ResultReader, types *postgresTypes, each func(Row) error) (_ []string, err error) {
+func postgresRows(t source.Table, result *pgconn.ResultReader, types *postgresTypes, each func(source.Row) error) (_ []string, err error) {
 	fields := result.FieldDescriptions()
 	if fields == nil { // the query has failed, which closing the result reports
 		return nil, nil
@@ -138,18 +145,18 @@ func (t Table) postgresRows(result *pgconn.ResultReader, types *postgresTypes, e
 	for i, f := range fields {
 		columns[i], kinds[i] = f.Name, f.DataTypeOID
 	}
-	var o object
-	if o.layout, err = t.layout(columns); err != nil {
+	layout, err := source.NewLayout(t, columns)
+	if err != nil {
 		return nil, err
 	}
 	for result.NextRow() {
 		values := result.Values()
-		key := unpadded(keyOf(&o.layout, kinds), keyOf(&o.layout, values))
-		if err := each(o.row(key, func(to []byte, i int) []byte { return types.appendValue(to, kinds[i], values[i]) })); err != nil {
+		key := unpadded(source.KeyOf(&layout, kinds), source.KeyOf(&layout, values))
+		if err := each(layout.Row(key, func(to []byte, i int) []byte { return types.appendValue(to, kinds[i], values[i]) })); err != nil {
 			return nil, err
 		}
 	}
-	return o.names, nil
+	return layout.Names, nil
 }
 
 // confinePostgres gives every setting that the URL lacks its default. The driver would take

@@ -1,4 +1,4 @@
-package source
+package postgres
 
 import (
 	"bytes"
@@ -8,6 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 // Types that pgx does not know.
@@ -72,33 +74,33 @@ func unpadded(oid uint32, text []byte) []byte {
 
 func (p *postgresTypes) appendValue(to []byte, oid uint32, text []byte) []byte {
 	if text == nil {
-		return appendNull(to)
+		return jsonvalue.AppendNull(to)
 	}
 	switch oid {
 	case pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.UUIDOID:
-		return appendText(to, unpadded(oid, text))
+		return jsonvalue.AppendText(to, unpadded(oid, text))
 	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.Float4OID, pgtype.Float8OID, pgtype.NumericOID:
-		return appendNumber(to, text)
+		return jsonvalue.AppendNumber(to, text)
 	case moneyOID:
 		return appendMoney(to, text, p.decimals)
 	case pgtype.BoolOID:
 		return strconv.AppendBool(to, text[0] == 't')
 	case pgtype.TimestampOID, pgtype.TimestamptzOID:
-		return appendInstant(to, text, "2006-01-02 15:04:05.999999999Z07", "2006-01-02 15:04:05.999999999Z07:00", "2006-01-02 15:04:05.999999999")
+		return jsonvalue.AppendInstant(to, text, "2006-01-02 15:04:05.999999999Z07", "2006-01-02 15:04:05.999999999Z07:00", "2006-01-02 15:04:05.999999999")
 	case pgtype.JSONOID, pgtype.JSONBOID, redshiftSuperOID:
-		return appendJSON(to, text)
+		return jsonvalue.AppendJSON(to, text)
 	}
 	if element, ok := p.elements[oid]; ok {
 		return p.appendArray(to, element, text)
 	}
-	return appendText(to, text)
+	return jsonvalue.AppendText(to, text)
 }
 
 // appendArray appends an array of any dimension as one list.
 func (p *postgresTypes) appendArray(to []byte, element uint32, text []byte) []byte {
 	var items pgtype.FlatArray[pgtype.Text]
 	if p.known.Scan(pgtype.TextArrayOID, pgtype.TextFormatCode, text, &items) != nil {
-		return appendText(to, text)
+		return jsonvalue.AppendText(to, text)
 	}
 	to = append(to, '[')
 	for i, item := range items {
@@ -108,7 +110,7 @@ func (p *postgresTypes) appendArray(to []byte, element uint32, text []byte) []by
 		if item.Valid {
 			to = p.appendValue(to, element, append([]byte{}, item.String...))
 		} else {
-			to = appendNull(to)
+			to = jsonvalue.AppendNull(to)
 		}
 	}
 	return append(to, ']')

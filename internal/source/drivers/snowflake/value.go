@@ -1,4 +1,4 @@
-package source
+package snowflake
 
 import (
 	"database/sql/driver"
@@ -11,18 +11,21 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 // snowflakeColumns lowercases the names that Snowflake uppercased because they had no quotes.
 // The cells of these columns come from appendSnowflake and need no further conversion.
-func snowflakeColumns(names, kinds []string) []resultColumn {
+func snowflakeColumns(names, kinds []string) []source.ResultColumn {
 	unchanged := func(to []byte, cell jsontext.Value) ([]byte, error) { return append(to, cell...), nil }
-	columns := make([]resultColumn, len(names))
+	columns := make([]source.ResultColumn, len(names))
 	for i, name := range names {
 		if lower := strings.ToLower(name); snowflakeName(lower) == name && !slices.Contains(names, lower) {
 			name = lower
 		}
-		columns[i] = resultColumn{name: name, format: unchanged, float: kinds[i] == "REAL"}
+		columns[i] = source.ResultColumn{Name: name, Format: unchanged, Float: kinds[i] == "REAL"}
 	}
 	return columns
 }
@@ -31,21 +34,21 @@ func snowflakeColumns(names, kinds []string) []resultColumn {
 func appendSnowflake(to []byte, kind string, value driver.Value) ([]byte, error) {
 	switch value := value.(type) {
 	case nil:
-		return appendNull(to), nil
+		return jsonvalue.AppendNull(to), nil
 	case bool:
 		return strconv.AppendBool(to, value), nil
 	case float64:
-		return appendFloat(to, value), nil
+		return jsonvalue.AppendFloat(to, value), nil
 	case []byte:
 		return append(hex.AppendEncode(append(to, '"'), value), '"'), nil
 	case time.Time:
 		switch kind {
 		case "DATE":
-			return appendFormatted(to, value, time.DateOnly), nil
+			return jsonvalue.AppendFormatted(to, value, time.DateOnly), nil
 		case "TIME":
-			return appendFormatted(to, value, timeOfDay), nil
+			return jsonvalue.AppendFormatted(to, value, jsonvalue.TimeOfDay), nil
 		}
-		return appendTime(to, value), nil
+		return jsonvalue.AppendTime(to, value), nil
 	case string:
 		return appendSnowflakeText(to, kind, value)
 	}
@@ -57,17 +60,17 @@ func appendSnowflake(to []byte, kind string, value driver.Value) ([]byte, error)
 func appendSnowflakeText(to []byte, kind, text string) ([]byte, error) {
 	switch kind {
 	case "FIXED":
-		return decimalCell(to, text)
+		return source.DecimalCell(to, text)
 	case "DECFLOAT":
-		return decimalCell(to, withoutExponent(text))
+		return source.DecimalCell(to, withoutExponent(text))
 	case "REAL":
-		return floatCell(to, text)
+		return source.FloatCell(to, text)
 	case "BOOLEAN":
-		return booleanCell(to, text)
+		return source.BooleanCell(to, text)
 	case "VARIANT", "OBJECT", "ARRAY", "MAP", "VECTOR":
 		return variantCell(to, text)
 	}
-	return textCell(to, text)
+	return source.TextCell(to, text)
 }
 
 var smallExponent = regexp.MustCompile(`^-?\d+(\.\d+)?e-?[0-3]?\d$`)
@@ -75,7 +78,7 @@ var smallExponent = regexp.MustCompile(`^-?\d+(\.\d+)?e-?[0-3]?\d$`)
 // withoutExponent expands a number of ordinary size: the driver writes the key 42 as 4.2e1.
 func withoutExponent(text string) string {
 	if smallExponent.MatchString(text) {
-		return decimalOf(text)
+		return source.DecimalOf(text)
 	}
 	return text
 }
@@ -96,7 +99,7 @@ func variantCell(to []byte, text string) ([]byte, error) {
 		return "null"
 	}))
 	if value.Compact() != nil {
-		return textCell(to, text)
+		return source.TextCell(to, text)
 	}
 	return append(to, value...), nil
 }

@@ -1,4 +1,4 @@
-package source
+package snowflake
 
 import (
 	"context"
@@ -20,6 +20,10 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/youmark/pkcs8"
+
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestSnowflakeValues has the forms that fakesnow does not produce.
@@ -67,7 +71,7 @@ type snowflakeLogin struct {
 
 // snowflakeAt returns a table on a server that accepts every login, asks for telemetry and
 // passes the requests for queries to handler.
-func snowflakeAt(t *testing.T, user, options string, handler http.HandlerFunc) (Table, <-chan snowflakeLogin) {
+func snowflakeAt(t *testing.T, user, options string, handler http.HandlerFunc) (source.Table, <-chan snowflakeLogin) {
 	t.Helper()
 	requireNoProbes(t)
 	logins := make(chan snowflakeLogin, 16)
@@ -91,7 +95,7 @@ func snowflakeAt(t *testing.T, user, options string, handler http.HandlerFunc) (
 		}
 	}))
 	t.Cleanup(server.Close)
-	return Table{From: "snowflake://" + user + "@xy123.eu-central-1/shop?endpoint=" + server.URL + options, Name: "c", Key: "id"}, logins
+	return source.Table{From: "snowflake://" + user + "@xy123.eu-central-1/shop?endpoint=" + server.URL + options, Name: "c", Key: "id"}, logins
 }
 
 // twoChunks serves a result whose second row is a separate download.
@@ -106,11 +110,11 @@ func twoChunks(w http.ResponseWriter, r *http.Request) {
 
 func TestSnowflakeCredentials(t *testing.T) {
 	t.Parallel()
-	encrypted, err := pkcs8.MarshalPrivateKey(testKey(), []byte("hunter2"), nil)
+	encrypted, err := pkcs8.MarshalPrivateKey(sourcetest.Key(), []byte("hunter2"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	encryptedFile := file(t, "key.p8", pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: encrypted}))
+	encryptedFile := sourcetest.File(t, "key.p8", pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: encrypted}))
 	for _, c := range []struct {
 		user, options string
 		env           map[string]string
@@ -120,22 +124,22 @@ func TestSnowflakeCredentials(t *testing.T) {
 		{"usher", "", map[string]string{"SNOWFLAKE_PASSWORD": "p"}, "/p/"},
 		{"usher", "", map[string]string{"SNOWFLAKE_TOKEN": "t", "SNOWFLAKE_PASSWORD": "p"}, "PROGRAMMATIC_ACCESS_TOKEN//t"},
 		{"usher:t", "&authenticator=oauth", nil, "OAUTH//t"},
-		{"usher", "&private_key_file=" + file(t, "key.pem", testKeyPEM()), nil, "SNOWFLAKE_JWT//XY123.USHER"},
+		{"usher", "&private_key_file=" + sourcetest.File(t, "key.pem", sourcetest.KeyPEM()), nil, "SNOWFLAKE_JWT//XY123.USHER"},
 		{"usher", "", map[string]string{"SNOWFLAKE_PRIVATE_KEY_FILE": encryptedFile, "SNOWFLAKE_PRIVATE_KEY_PASSPHRASE": "hunter2"}, "SNOWFLAKE_JWT//XY123.USHER"},
 	} {
 		table, logins := snowflakeAt(t, c.user, c.options, twoChunks)
-		table.Env = envOf(c.env)
+		table.Env = sourcetest.Env(c.env)
 		rows, _ := all(t, table)
-		wantRows(t, rows, []string{`1 {"plan":"a","Seen":"1970-01-01T00:00:01.5Z"}`, `2 {"plan":null,"Seen":null}`})
+		sourcetest.WantRows(t, rows, []string{`1 {"plan":"a","Seen":"1970-01-01T00:00:01.5Z"}`, `2 {"plan":null,"Seen":null}`})
 		login := <-logins
-		if claims, err := verifiedClaims(login.Token); err == nil {
+		if claims, err := sourcetest.VerifiedClaims(login.Token); err == nil {
 			login.Token = fmt.Sprint(claims["sub"])
 		}
 		if got := login.Authenticator + "/" + login.Password + "/" + login.Token; got != c.want {
 			t.Errorf("%s%s: got %s, want %s", c.user, c.options, got, c.want)
 		}
 		table.Confined = true
-		if _, err := Open(table); (err != nil) != (c.user+c.options == "usher") {
+		if _, err := source.Open(table); (err != nil) != (c.user+c.options == "usher") {
 			t.Errorf("%s%s, confined: %v", c.user, c.options, err)
 		}
 	}
@@ -193,7 +197,7 @@ func TestSnowflakeCancelsItsStatement(t *testing.T) {
 		cancel()
 		<-r.Context().Done()
 	})
-	if _, err := table.Read(ctx, func(Row) error { return nil }); !errors.Is(err, context.Canceled) || aborts.Load() != 1 {
+	if _, err := table.Read(ctx, func(source.Row) error { return nil }); !errors.Is(err, context.Canceled) || aborts.Load() != 1 {
 		t.Errorf("got %v after %d aborts, want a cancellation after one", err, aborts.Load())
 	}
 }
@@ -205,7 +209,7 @@ func TestSnowflakeRefusesAnUntrustedCertificate(t *testing.T) {
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	defer server.Close()
-	err := readFailure(t, Table{From: "snowflake://usher:password@account?endpoint=" + server.URL, Name: "c"})
+	err := readFailure(t, source.Table{From: "snowflake://usher:password@account?endpoint=" + server.URL, Name: "c"})
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); !ok {
 		t.Errorf("got %v, want a certificate error", err)
 	}
@@ -233,8 +237,25 @@ func TestWarehouseRefusals(t *testing.T) {
 		{"bigquery://a:hunter2@shop/crm" + local + "&credentials_file=key", ""},
 		{"bigquery://shop/crm" + local + "&credentials_file=key&maximum_bytes_billed=1GB", ""},
 	} {
-		if _, err := Open(Table{From: c[0], Query: c[1] + " ", ReadOnly: true}); err == nil || strings.Contains(err.Error(), "hunter2") {
+		if _, err := source.Open(source.Table{From: c[0], Query: c[1] + " ", ReadOnly: true}); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %v, want an error without the secret", c, err)
 		}
 	}
+}
+
+// all reads a table into lines "key object".
+func all(t *testing.T, table source.Table) (rows, names []string) {
+	t.Helper()
+	names, err := table.Read(t.Context(), func(row source.Row) error {
+		rows = append(rows, sourcetest.Line(row.Key, row.Object, row.Bad))
+		return nil
+	})
+	testutil.Must(t, err)
+	return rows, names
+}
+
+func readFailure(t *testing.T, table source.Table) error {
+	t.Helper()
+	_, err := table.Read(t.Context(), func(source.Row) error { return nil })
+	return err
 }

@@ -1,7 +1,7 @@
-package source
+// Package parquet lets package source read Parquet files.
+package parquet
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,13 +9,17 @@ import (
 	"io"
 	"slices"
 
-	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
+
+func init() { source.RegisterParquet(read) }
 
 // The library decodes pages. Records are assembled here from repetition and definition
 // levels, because the library's own records lose the logical types of nested values
@@ -157,8 +161,8 @@ func (f *field) appendList(to []byte, item func([]byte) ([]byte, error)) ([]byte
 		if len(to) > start {
 			to = append(to, ',')
 		}
-		if to, err = item(to); err == nil && len(to)-start > 16*rowMax {
-			return errLong
+		if to, err = item(to); err == nil && len(to)-start > 16*source.RowMax {
+			return source.ErrLong
 		}
 		return err
 	})
@@ -171,7 +175,7 @@ func (f *field) appendValue(to []byte) ([]byte, error) {
 		return f.appendList(to, f.appendPresent)
 	}
 	if absent, err := f.absent(); absent || err != nil {
-		return appendNull(to), err
+		return jsonvalue.AppendNull(to), err
 	}
 	return f.appendPresent(to)
 }
@@ -203,7 +207,7 @@ func (f *field) appendPresent(to []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return appendSorted(to, members)
+	return jsonvalue.AppendSorted(to, members)
 }
 
 // appendMap appends repeated pairs as an object. The last of equal keys wins.
@@ -212,31 +216,14 @@ func (f *field) appendMap(to []byte) ([]byte, error) {
 	err := f.repeat(func() error {
 		key, err := f.children[0].appendValue(nil)
 		if err == nil {
-			members[string(unquoted(key))], err = f.children[1].appendValue(nil)
+			members[string(jsonvalue.Unquoted(key))], err = f.children[1].appendValue(nil)
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return appendSorted(to, members)
-}
-
-func appendSorted(to []byte, value any) ([]byte, error) {
-	text, err := json.Marshal(value, json.Deterministic(true))
-	return append(to, text...), err
-}
-
-// unquoted returns the text of a JSON string, and any other value as it is written. It may share their memory.
-func unquoted(value []byte) []byte {
-	switch {
-	case len(value) < len(`""`) || value[0] != '"':
-		return value
-	case bytes.IndexByte(value, '\\') < 0:
-		return slices.Clip(value[1 : len(value)-1])
-	}
-	value, _ = jsontext.AppendUnquote(nil, value) // callers pass valid JSON
-	return value
+	return jsonvalue.AppendSorted(to, members)
 }
 
 // emptyPages accepts the zero bytes that some writers store for a page of nulls.
@@ -261,14 +248,14 @@ func guarded(call func() error) (err error) {
 
 // parquetTable is an open file with the values of its current row.
 type parquetTable struct {
-	object
+	source.Layout
 	file     *parquet.File
 	fields   []*field // nil for a column that is not read
 	values   [][]byte
 	variants *parquet.GenericReader[any] // the library decodes VARIANT columns; nil without any
 }
 
-func (in *input) readParquet(ctx context.Context, each func(Row) error) ([]string, error) {
+func read(ctx context.Context, in source.File, each func(source.Row) error) ([]string, error) {
 	var p parquetTable
 	if err := guarded(func() error { return p.open(in) }); err != nil {
 		return nil, err
@@ -281,15 +268,15 @@ func (in *input) readParquet(ctx context.Context, each func(Row) error) ([]strin
 			return nil, err
 		}
 	}
-	return p.names, nil
+	return p.Names, nil
 }
 
-func (p *parquetTable) open(in *input) (err error) {
+func (p *parquetTable) open(in source.File) (err error) {
 	var codecs []compress.Codec
 	for _, code := range []format.CompressionCodec{format.Snappy, format.Gzip, format.Brotli, format.Zstd, format.Lz4Raw} {
 		codecs = append(codecs, emptyPages{parquet.LookupCompressionCodec(code)})
 	}
-	p.file, err = parquet.OpenFile(in.random, in.random.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.FileCompressionCodecs(codecs...))
+	p.file, err = parquet.OpenFile(in.Bytes, in.Bytes.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.FileCompressionCodecs(codecs...))
 	if err != nil {
 		return fmt.Errorf("not a whole Parquet file: %w", err)
 	}
@@ -298,20 +285,20 @@ func (p *parquetTable) open(in *input) (err error) {
 	for _, f := range p.fields {
 		columns = append(columns, f.Name)
 	}
-	columns, extra := in.withConstants(columns)
-	if p.layout, err = in.layout(columns); err != nil {
+	columns, extra := in.WithConstants(columns)
+	if p.Layout, err = source.NewLayout(in.Table, columns); err != nil {
 		return err
 	}
 	p.values = make([][]byte, len(p.fields))
 	for _, value := range extra {
-		text := appendNull(nil)
+		text := jsonvalue.AppendNull(nil)
 		if value != "" {
-			text = appendText(nil, []byte(value))
+			text = jsonvalue.AppendText(nil, []byte(value))
 		}
 		p.values = append(p.values, text)
 	}
 	for i, f := range p.fields {
-		if p.labels[i] == nil && i != p.key {
+		if !p.Reads(i) {
 			p.fields[i] = nil
 		} else if f.hasVariant() && p.variants == nil {
 			p.variants = parquet.NewGenericReader[any](p.file, p.file.Schema())
@@ -320,7 +307,7 @@ func (p *parquetTable) open(in *input) (err error) {
 	return nil
 }
 
-func (p *parquetTable) readGroup(ctx context.Context, group parquet.RowGroup, each func(Row) error) error {
+func (p *parquetTable) readGroup(ctx context.Context, group parquet.RowGroup, each func(source.Row) error) error {
 	var leaves []*leaf
 	for _, f := range p.fields {
 		if f != nil {
@@ -340,9 +327,9 @@ func (p *parquetTable) readGroup(ctx context.Context, group parquet.RowGroup, ea
 			return err
 		}
 		key, bad := p.currentKey()
-		row := Row{Bad: bad}
+		row := source.Row{Bad: bad}
 		if bad == nil {
-			row = p.row(key, func(to []byte, i int) []byte { return append(to, p.values[i]...) })
+			row = p.Row(key, func(to []byte, i int) []byte { return append(to, p.values[i]...) })
 		}
 		if err := each(row); err != nil {
 			return err
@@ -365,7 +352,7 @@ func (p *parquetTable) next() (err error) {
 		switch {
 		case f == nil:
 		case decoded != nil && f.hasVariant():
-			p.values[i], err = appendSorted(p.values[i][:0], decoded[f.Name])
+			p.values[i], err = jsonvalue.AppendSorted(p.values[i][:0], decoded[f.Name])
 		default:
 			p.values[i], err = f.appendValue(p.values[i][:0])
 		}
@@ -377,19 +364,6 @@ func (p *parquetTable) next() (err error) {
 }
 
 func (p *parquetTable) currentKey() ([]byte, error) {
-	key := keyOf(&p.layout, p.values)
-	return keyOfValue(key, key != nil && p.key < len(p.fields) && p.fields[p.key].inexact(key))
-}
-
-// keyOfValue returns the key that a JSON value stands for, or nil for null.
-func keyOfValue(value []byte, inexact bool) ([]byte, error) {
-	switch kind := jsontext.Value(value).Kind(); {
-	case value == nil || kind == 'n':
-		return nil, nil
-	case kind == '[' || kind == '{':
-		return nil, fmt.Errorf("the key is neither text nor a number: %.60s", value)
-	case inexact:
-		return nil, fmt.Errorf("the key %s is a floating-point number too large to hold every digit", value)
-	}
-	return unquoted(value), nil
+	key := source.KeyOf(&p.Layout, p.values)
+	return source.KeyOfValue(key, key != nil && p.Key < len(p.fields) && p.fields[p.Key].inexact(key))
 }

@@ -1,20 +1,22 @@
-package source
+package postgres
 
 import (
 	"os"
 	"path/filepath"
 	"reflect"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/source"
 )
 
 // It changes the environment, so it cannot run in parallel.
-func TestConfinedClientsIgnoreTheEnvironment(t *testing.T) {
+func TestConfinedClientIgnoresTheEnvironment(t *testing.T) {
 	home := t.TempDir()
 	if err := os.WriteFile(filepath.Join(home, ".pgpass"), []byte("*:*:*:*:from-pgpass\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("HOME", home)
-	table := Table{From: "postgres://reader@db"}
+	table := source.Table{From: "postgres://reader@db"}
 	if config, _, err := postgresConfig(table); err != nil || config.Password != "from-pgpass" {
 		t.Fatalf("usher sync no longer reads ~/.pgpass: %v", err)
 	}
@@ -45,8 +47,17 @@ func TestConfinedClientsIgnoreTheEnvironment(t *testing.T) {
 			t.Errorf("%s is accepted", table.From)
 		}
 	}
-	c, err := mysqlConfig(Table{From: "mysql://u@db/shop?allowAllFiles=true&multiStatements=true", Confined: true, ReadOnly: true})
-	if err != nil || c.AllowAllFiles || c.MultiStatements {
-		t.Errorf("got %+v, %v", c, err)
+}
+
+func TestMoneyInAnyLocale(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		text     string
+		decimals int
+		want     string
+	}{{"1.249,50 €", 2, "1249.50"}, {"($0.05)", 2, "-0.05"}, {"￥1,249", 0, "1249"}} {
+		if got := string(appendMoney(nil, []byte(c.text), c.decimals)); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.text, got, c.want)
+		}
 	}
 }

@@ -1,6 +1,6 @@
 //go:build databases
 
-package source
+package snowflake
 
 import (
 	"bufio"
@@ -14,13 +14,16 @@ import (
 	"testing"
 
 	"github.com/snowflakedb/gosnowflake/v2"
+
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/sourcetest"
 )
 
 // serveFakesnow starts fakesnow's own server on loopback and returns its endpoint.
 func serveFakesnow(t *testing.T) string {
 	t.Helper()
 	requireNoProbes(t)
-	server := exec.Command("../../bin/fakesnow/bin/python", "-m", "uvicorn", "fakesnow.server:app", "--host", "127.0.0.1", "--port", "0")
+	server := exec.Command("../../../../bin/fakesnow/bin/python", "-m", "uvicorn", "fakesnow.server:app", "--host", "127.0.0.1", "--port", "0")
 	// fakesnow imports Snowflake's connector, which must not probe cloud metadata addresses.
 	server.Env = []string{"HOME=" + t.TempDir(), "SNOWFLAKE_DISABLE_PLATFORM_DETECTION=true", "AWS_EC2_METADATA_DISABLED=true"}
 	stderr, err := server.StderrPipe()
@@ -53,7 +56,7 @@ func serveFakesnow(t *testing.T) string {
 func execSnowflake(t *testing.T, from string, statements ...string) {
 	t.Helper()
 	u, _ := url.Parse(from)
-	s, err := parseSnowflake(Table{}, u)
+	s, err := parseSnowflake(source.Table{}, u)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,30 +86,30 @@ func TestFakesnow(t *testing.T) {
 		`INSERT INTO customers (id, since, seen) VALUES (2, '2027-01-01 00:00:00+00:00', '9999-12-31'), (NULL, '2027-01-01 00:00:00+00:00', '9999-12-31')`,
 		`CREATE TABLE many AS SELECT SEQ4() AS id FROM TABLE(GENERATOR(ROWCOUNT => 25000))`,
 	)
-	rows, _ := all(t, Table{From: from, Name: "customers", Key: "id"})
-	wantRows(t, rows, []string{
+	rows, _ := all(t, source.Table{From: from, Name: "customers", Key: "id"})
+	sourcetest.WantRows(t, rows, []string{
 		`9223372036854775807 {"plan":"é \"x\"","mrr":12345678901234567890.123,"share":0.1,"vip":true,"since":"2026-01-01T21:34:05.678Z",` +
 			`"seen":"1969-12-31T23:59:59.5Z","born":"1960-01-02","wakes":"23:01:59","about":{"a":[9007199254740993,null]},"tags":["x",1],"address":{"city":"Bonn"},"uid":"ff01","Odd name":""}`,
 		`2 {"plan":null,"mrr":null,"share":null,"vip":null,"since":"2027-01-01T00:00:00Z","seen":"9999-12-31T00:00:00Z","born":null,"wakes":null,"about":null,"tags":null,"address":null,"uid":null,"Odd name":null}`,
 		"bad: the key is empty",
 	})
-	for cursor, want := range map[Cursor]int{
-		{"since", "2026-01-01T21:34:05.678Z"}: 3, {"since", "2026-01-01T21:34:05.679Z"}: 2,
-		{"mrr", "1"}: 3, {"share", "1"}: 2, // NULL is always included
+	for cursor, want := range map[source.Cursor]int{
+		{Column: "since", From: "2026-01-01T21:34:05.678Z"}: 3, {Column: "since", From: "2026-01-01T21:34:05.679Z"}: 2,
+		{Column: "mrr", From: "1"}: 3, {Column: "share", From: "1"}: 2, // NULL is always included
 	} {
-		rows, _ = all(t, Table{From: from, Name: "shop.crm.customers", Key: "ID", Columns: []Column{{"Odd name", "odd"}}, Cursor: &cursor, ReadOnly: true})
+		rows, _ = all(t, source.Table{From: from, Name: "shop.crm.customers", Key: "ID", Columns: []source.Column{{Name: "Odd name", As: "odd"}}, Cursor: &cursor, ReadOnly: true})
 		if len(rows) != want || rows[want-2] != `2 {"odd":null}` {
 			t.Errorf("from %v: got %q, want %d rows", cursor, rows, want)
 		}
 	}
-	rows, names := all(t, Table{From: from, Query: "SELECT id, plan FROM customers WHERE false;", Key: "id", ReadOnly: true})
-	wantRows(t, append(rows, names...), []string{"plan"})
+	rows, names := all(t, source.Table{From: from, Query: "SELECT id, plan FROM customers WHERE false;", Key: "id", ReadOnly: true})
+	sourcetest.WantRows(t, append(rows, names...), []string{"plan"})
 
 	nines := strings.Repeat("9", 37)
-	rows, _ = all(t, Table{From: from, Key: "id", Query: "SELECT '" + nines + "'::NUMBER(38,1) AS id, '-" + nines + ".7'::NUMBER(38,1) AS n"})
-	wantRows(t, rows, []string{nines + ` {"n":-` + nines + ".7}"})
+	rows, _ = all(t, source.Table{From: from, Key: "id", Query: "SELECT '" + nines + "'::NUMBER(38,1) AS id, '-" + nines + ".7'::NUMBER(38,1) AS n"})
+	sourcetest.WantRows(t, rows, []string{nines + ` {"n":-` + nines + ".7}"})
 
-	rows, _ = all(t, Table{From: from, Query: "SELECT id FROM many ORDER BY id"})
+	rows, _ = all(t, source.Table{From: from, Query: "SELECT id FROM many ORDER BY id"})
 	if len(rows) != 25000 {
 		t.Fatalf("got %d rows, want 25000", len(rows))
 	}
@@ -115,7 +118,7 @@ func TestFakesnow(t *testing.T) {
 			t.Fatalf("row %d is %s", i, row)
 		}
 	}
-	if refusal, ok := errors.AsType[*gosnowflake.SnowflakeError](readFailure(t, Table{From: from, Name: "absent"})); !ok || refusal.Number != 2003 {
+	if refusal, ok := errors.AsType[*gosnowflake.SnowflakeError](readFailure(t, source.Table{From: from, Name: "absent"})); !ok || refusal.Number != 2003 {
 		t.Errorf("a missing table: %v", refusal)
 	}
 }

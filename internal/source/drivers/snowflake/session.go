@@ -1,4 +1,4 @@
-package source
+package snowflake
 
 import (
 	"context"
@@ -16,6 +16,8 @@ import (
 
 	"github.com/snowflakedb/gosnowflake/v2"
 
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 	"github.com/usher-audiences/usher/internal/source/snowflakeenv"
 )
 
@@ -57,7 +59,7 @@ func (s *snowflake) connect(ctx context.Context, transport http.RoundTripper) (c
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // it holds nothing of value
 	config.ClientConfigFile = filepath.Join(dir, "config.json")
-	settings := fmt.Appendf(nil, `{"common":{"log_level":"OFF","log_path":%s}}`, appendText(nil, []byte(dir)))
+	settings := fmt.Appendf(nil, `{"common":{"log_level":"OFF","log_path":%s}}`, jsonvalue.AppendText(nil, []byte(dir)))
 	if err := os.WriteFile(config.ClientConfigFile, settings, 0o600); err != nil {
 		return nil, err
 	}
@@ -69,7 +71,7 @@ func (s *snowflake) connect(ctx context.Context, transport http.RoundTripper) (c
 func querySnowflake(ctx context.Context, conn driver.Conn, statement string) (result driver.RowsColumnTypeDatabaseTypeName, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = fmt.Errorf("%w: the driver cannot decode a column; cast it to VARIANT or VARCHAR: %v", errResponse, cause)
+			err = fmt.Errorf("%w: the driver cannot decode a column; cast it to VARIANT or VARCHAR: %v", source.ErrResponse, cause)
 		}
 	}()
 	rows, err := conn.(driver.QueryerContext).QueryContext(gosnowflake.WithMultiStatement(ctx, 1), statement, nil)
@@ -97,7 +99,7 @@ func (t snowflakeTransport) RoundTrip(request *http.Request) (*http.Response, er
 		return refuse(request), nil
 	case "/queries/v1/abort-request", "/session":
 		// An interrupted read waits for the abort and the logout, so each gets one short attempt.
-		response, err := (&http.Client{Transport: t.base, Timeout: cancelTimeout}).Do(request)
+		response, err := (&http.Client{Transport: t.base, Timeout: source.CancelTimeout}).Do(request)
 		if err == nil {
 			if response.StatusCode == http.StatusOK {
 				return response, nil
@@ -107,7 +109,7 @@ func (t snowflakeTransport) RoundTrip(request *http.Request) (*http.Response, er
 		return refuse(request), nil
 	}
 	response, err := t.base.RoundTrip(request)
-	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted || errors.Is(err, ErrPrivate) {
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted || errors.Is(err, source.ErrPrivate) {
 		t.fail(err)
 	}
 	return response, err

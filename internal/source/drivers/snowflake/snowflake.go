@@ -1,4 +1,5 @@
-package source
+// Package snowflake lets package source read Snowflake.
+package snowflake
 
 import (
 	"cmp"
@@ -18,7 +19,11 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/snowflakedb/gosnowflake/v2"
 	"github.com/youmark/pkcs8"
+
+	"github.com/usher-audiences/usher/internal/source"
 )
+
+func init() { source.RegisterDatabase("snowflake", snowflakeReader) }
 
 // snowflake is a parsed snowflake://USER[:SECRET]@ACCOUNT/DATABASE/SCHEMA?OPTIONS. The
 // driver never sees the URL, so none of its own options can be set there.
@@ -32,7 +37,7 @@ var (
 	plainIdentifier  = regexp.MustCompile(`^[A-Za-z_][\w$]*$`)
 )
 
-func snowflakeReader(t Table, u *url.URL) (Reader, error) {
+func snowflakeReader(t source.Table, u *url.URL) (source.Reader, error) {
 	// The query becomes a subquery, so it needs one of these to add a statement of its own.
 	if query := strings.TrimRight(t.Query, "; \t\r\n"); t.ReadOnly && (strings.Contains(query, ";") || strings.Contains(query, "->>")) {
 		return nil, errors.New("a read-only Snowflake query cannot contain ; or ->>, even in a string or a comment")
@@ -44,12 +49,12 @@ func snowflakeReader(t Table, u *url.URL) (Reader, error) {
 	return s.read, nil
 }
 
-func parseSnowflake(t Table, u *url.URL) (*snowflake, error) {
+func parseSnowflake(t source.Table, u *url.URL) (*snowflake, error) {
 	path := append(strings.Split(strings.Trim(u.Path, "/"), "/"), "")
 	if !snowflakeAccount.MatchString(u.Host) || u.User.Username() == "" || len(path) > 3 {
 		return nil, errors.New("expected snowflake://USER@ACCOUNT/DATABASE/SCHEMA?warehouse=NAME, with any :PASSWORD after the user percent-encoded")
 	}
-	options, err := warehouseOptions(u, "warehouse", "role", "authenticator", "private_key_file", "private_key_passphrase", "endpoint")
+	options, err := source.WarehouseOptions(u, "warehouse", "role", "authenticator", "private_key_file", "private_key_passphrase", "endpoint")
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +78,7 @@ func parseSnowflake(t Table, u *url.URL) (*snowflake, error) {
 }
 
 func (s *snowflake) setEndpoint(endpoint string) error {
-	endpoint, err := parseEndpoint(endpoint)
+	endpoint, err := source.ParseEndpoint(endpoint)
 	if err != nil {
 		return err
 	}
@@ -91,19 +96,19 @@ func (s *snowflake) setEndpoint(endpoint string) error {
 }
 
 // setCredentials prefers the URL to the environment, and a key to a token to a password.
-func (s *snowflake) setCredentials(t Table, secret string, options url.Values) error {
+func (s *snowflake) setCredentials(t source.Table, secret string, options url.Values) error {
 	s.keyFile = options.Get("private_key_file")
-	s.passphrase = cmp.Or(options.Get("private_key_passphrase"), t.env("SNOWFLAKE_PRIVATE_KEY_PASSPHRASE"))
+	s.passphrase = cmp.Or(options.Get("private_key_passphrase"), source.Getenv(t, "SNOWFLAKE_PRIVATE_KEY_PASSPHRASE"))
 	authenticator := strings.ToLower(options.Get("authenticator"))
 	if authenticator != "" && authenticator != "oauth" && authenticator != "programmatic_access_token" {
 		return errors.New("authenticator: expected oauth or programmatic_access_token; omit it for a key pair or a password")
 	}
 	if secret+s.keyFile == "" {
-		s.keyFile = t.env("SNOWFLAKE_PRIVATE_KEY_FILE")
-		if secret = strings.TrimSpace(t.env("SNOWFLAKE_TOKEN")); secret != "" {
+		s.keyFile = source.Getenv(t, "SNOWFLAKE_PRIVATE_KEY_FILE")
+		if secret = strings.TrimSpace(source.Getenv(t, "SNOWFLAKE_TOKEN")); secret != "" {
 			authenticator = cmp.Or(authenticator, "programmatic_access_token")
 		} else if authenticator == "" {
-			secret = t.env("SNOWFLAKE_PASSWORD")
+			secret = source.Getenv(t, "SNOWFLAKE_PASSWORD")
 		}
 	}
 	switch {
@@ -122,7 +127,7 @@ func (s *snowflake) setCredentials(t Table, secret string, options url.Values) e
 }
 
 func (s *snowflake) privateKey() (*rsa.PrivateKey, error) {
-	text, err := readKeyFile(s.keyFile)
+	text, err := source.ReadKeyFile(s.keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -161,18 +166,18 @@ func loginName(name string) string {
 	return quoteSnowflake(name)
 }
 
-func (s *snowflake) read(ctx context.Context, t Table, each func(Row) error) ([]string, error) {
+func (s *snowflake) read(ctx context.Context, t source.Table, each func(source.Row) error) ([]string, error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil) // ends the downloads that run ahead
 	transport := newSnowflakeTransport(stop)
-	t.route(transport.base)
+	source.Route(t, transport.base)
 	defer transport.base.CloseIdleConnections()
 	conn, err := s.connect(ctx, transport)
 	if err != nil {
 		return nil, s.explain(ctx, err)
 	}
 	defer func() { _ = conn.Close() }() // the session only read
-	result, err := querySnowflake(ctx, conn, t.warehouseSQL(quoteSnowflake, "%s >= %s"))
+	result, err := querySnowflake(ctx, conn, source.WarehouseSQL(t, quoteSnowflake, "%s >= %s"))
 	if err != nil {
 		return nil, s.explain(ctx, err)
 	}
@@ -182,7 +187,7 @@ func (s *snowflake) read(ctx context.Context, t Table, each func(Row) error) ([]
 	for i := range kinds {
 		kinds[i] = result.ColumnTypeDatabaseTypeName(i)
 	}
-	rows, err := t.resultRows(snowflakeColumns(names, kinds), each)
+	rows, err := source.NewResultRows(t, snowflakeColumns(names, kinds), each)
 	if err != nil {
 		return nil, err
 	}
@@ -190,16 +195,16 @@ func (s *snowflake) read(ctx context.Context, t Table, each func(Row) error) ([]
 	for {
 		// Only a bare io.EOF ends the rows: a wrapped one is a failed download.
 		if err := cmp.Or(ctx.Err(), result.Next(values)); err == io.EOF { //nolint:errorlint // see above
-			return rows.names, nil
+			return rows.Names, nil
 		} else if err != nil {
 			return nil, s.explain(ctx, err)
 		}
 		for i, value := range values {
 			if cells[i], err = appendSnowflake(cells[i][:0], kinds[i], value); err != nil {
-				return nil, fmt.Errorf("%w: row %d, column %s: %w", errResponse, rows.count+1, names[i], err)
+				return nil, fmt.Errorf("%w: row %d, column %s: %w", source.ErrResponse, rows.Count+1, names[i], err)
 			}
 		}
-		if err := rows.add(cells); err != nil {
+		if err := rows.Add(cells); err != nil {
 			return nil, err
 		}
 	}

@@ -1,4 +1,5 @@
-package source
+// Package mysql lets package source read MySQL and MariaDB.
+package mysql
 
 import (
 	"cmp"
@@ -9,15 +10,23 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
+func init() {
+	source.RegisterDatabase("mysql", func(source.Table, *url.URL) (source.Reader, error) { return readMySQL, nil })
+}
+
 // readMySQL streams one SELECT, of MySQL or MariaDB.
-func readMySQL(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
+func readMySQL(ctx context.Context, t source.Table, each func(source.Row) error) (names []string, err error) {
 	config, err := mysqlConfig(t)
 	if err != nil {
 		return nil, err
@@ -28,7 +37,7 @@ func readMySQL(ctx context.Context, t Table, each func(Row) error) (names []stri
 	}
 	db := sql.OpenDB(connector)
 	defer func() { err = errors.Join(err, db.Close()) }()
-	query := t.sql(func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" })
+	query := source.SelectSQL(t, func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" })
 	ctx, cancel := context.WithCancel(ctx) // else closing would read the rest of the table
 	defer cancel()
 	conn, err := db.Conn(ctx)
@@ -45,7 +54,7 @@ func readMySQL(ctx context.Context, t Table, each func(Row) error) (names []stri
 	if err != nil {
 		return nil, err
 	}
-	names, err = t.mysqlRows(rows, each)
+	names, err = mysqlRows(t, rows, each)
 	if err != nil {
 		cancel()
 		_ = rows.Close() // the connection is given up
@@ -56,14 +65,14 @@ func readMySQL(ctx context.Context, t Table, each func(Row) error) (names []stri
 
 // mysqlConfig reads mysql://user:password@host:port/name?option=value, with the
 // options of the driver.
-func mysqlConfig(t Table) (*mysql.Config, error) {
+func mysqlConfig(t source.Table) (*mysql.Config, error) {
 	u, err := t.DatabaseURL()
 	if err != nil {
 		return nil, err
 	}
-	dropPoolOptions(u)
-	schema, user, password := takeOption(u, "schema"), takeOption(u, "user"), takeOption(u, "password")
-	mode, authority := takeOption(u, "ssl-mode", "ssl_mode", "sslmode", "sslMode"), takeOption(u, "ssl-ca", "ssl_ca")
+	source.DropPoolOptions(u)
+	schema, user, password := source.TakeOption(u, "schema"), source.TakeOption(u, "user"), source.TakeOption(u, "password")
+	mode, authority := source.TakeOption(u, "ssl-mode", "ssl_mode", "sslmode", "sslMode"), source.TakeOption(u, "ssl-ca", "ssl_ca")
 	config, err := mysql.ParseDSN("/?" + u.RawQuery)
 	if err != nil {
 		return nil, err
@@ -82,11 +91,11 @@ func mysqlConfig(t Table) (*mysql.Config, error) {
 		config.Params = make(map[string]string)
 	}
 	config.Params["time_zone"] = "'+00:00'"
-	return config, t.restrictMySQL(config)
+	return config, restrictMySQL(t, config)
 }
 
 // restrictMySQL applies Table.Confined and Table.ReadOnly, whatever the URL's options allow.
-func (t Table) restrictMySQL(config *mysql.Config) error {
+func restrictMySQL(t source.Table, config *mysql.Config) error {
 	if t.Confined {
 		config.AllowAllFiles = false // else the server can ask for any file, as for LOAD DATA LOCAL
 		config.Timeout = cmp.Or(config.Timeout, 30*time.Second)
@@ -150,7 +159,7 @@ func verifyChain(roots *x509.CertPool) func(tls.ConnectionState) error {
 	}
 }
 
-func (t Table) mysqlRows(rows *sql.Rows, each func(Row) error) ([]string, error) {
+func mysqlRows(t source.Table, rows *sql.Rows, each func(source.Row) error) ([]string, error) {
 	columns, err := rows.Columns()
 	if err != nil {
 		return nil, err
@@ -159,8 +168,8 @@ func (t Table) mysqlRows(rows *sql.Rows, each func(Row) error) ([]string, error)
 	if err != nil {
 		return nil, err
 	}
-	var o object
-	if o.layout, err = t.layout(columns); err != nil {
+	layout, err := source.NewLayout(t, columns)
+	if err != nil {
 		return nil, err
 	}
 	values, into, kinds := make([]sql.RawBytes, len(columns)), make([]any, len(columns)), make([]func(to, text []byte) []byte, len(columns))
@@ -169,21 +178,21 @@ func (t Table) mysqlRows(rows *sql.Rows, each func(Row) error) ([]string, error)
 	}
 	value := func(to []byte, i int) []byte {
 		if values[i] == nil {
-			return appendNull(to)
+			return jsonvalue.AppendNull(to)
 		}
 		return kinds[i](to, values[i])
 	}
 	keyType := ""
-	if key := keyOf(&o.layout, types); key != nil {
+	if key := source.KeyOf(&layout, types); key != nil {
 		keyType = key.DatabaseTypeName()
 	}
 	for rows.Next() {
 		if err := rows.Scan(into...); err != nil {
 			return nil, err
 		}
-		if err := each(o.row(mysqlKey(keyType, keyOf(&o.layout, values)), value)); err != nil {
+		if err := each(layout.Row(mysqlKey(keyType, source.KeyOf(&layout, values)), value)); err != nil {
 			return nil, err
 		}
 	}
-	return o.names, rows.Err()
+	return layout.Names, rows.Err()
 }

@@ -1,4 +1,4 @@
-package source
+package mysql
 
 import (
 	"bytes"
@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/usher-audiences/usher/internal/source/jsonvalue"
 )
 
 // mysqlKind returns how values of a type are written. BOOLEAN is a TINYINT there,
@@ -18,13 +20,13 @@ func mysqlKind(name string) func(to, text []byte) []byte {
 	case "DATE", "DATETIME", "TIMESTAMP":
 		return appendMySQLInstant
 	case "JSON":
-		return appendJSON
+		return jsonvalue.AppendJSON
 	case "BIT":
 		return appendBits
 	case "SET":
 		return appendSet
 	default:
-		return appendText
+		return jsonvalue.AppendText
 	}
 }
 
@@ -46,14 +48,14 @@ func appendZeroFilled(to, text []byte) []byte {
 	for len(text) > 1 && text[0] == '0' && '0' <= text[1] && text[1] <= '9' {
 		text = text[1:]
 	}
-	return appendNumber(to, text)
+	return jsonvalue.AppendNumber(to, text)
 }
 
 func appendMySQLInstant(to, text []byte) []byte {
 	if bytes.HasPrefix(text, []byte("0000-00-00")) { // how MySQL writes that there is none
-		return appendNull(to)
+		return jsonvalue.AppendNull(to)
 	}
-	return appendInstant(to, text, "2006-01-02 15:04:05.999999999")
+	return jsonvalue.AppendInstant(to, text, "2006-01-02 15:04:05.999999999")
 }
 
 // appendBits appends up to 64 bits as a number.
@@ -72,7 +74,7 @@ func appendSet(to, text []byte) []byte {
 		if i > 0 {
 			to = append(to, ',')
 		}
-		to = appendText(to, member)
+		to = jsonvalue.AppendText(to, member)
 	}
 	return append(to, ']')
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 )
 
 // rewriteBatchMax and rewriteBytesMax bound the writes of a rewrite that are in flight, so that saves do not queue
@@ -87,7 +88,7 @@ func (b *Bus) parsePart(subj string) (record, id string, ok bool) {
 
 // namesParts reports whether a record's header names the parts of a save.
 func namesParts(header nats.Header, id string) bool {
-	return strings.HasPrefix(header.Get(headerParts), id+" ")
+	return snapshotparts.Of(header).ID == id
 }
 
 // rewriteWithParts saves a large record again and removes its old parts, which are at or before last. A copied part

@@ -19,6 +19,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -299,7 +300,7 @@ func TestCleaningWaitsForASaveInParts(t *testing.T) {
 	s := newCleaningSite(t, 1, true)
 	want := bytes.Repeat([]byte("0123456789"), 4000)
 	subj, id := s.bus.snapshotSubject(0, "slow"), nuid.Next()
-	for _, part := range []string{partSubject(subj, id, 0), partSubject(subj, nuid.Next(), 0)} { // the second is abandoned
+	for _, part := range []string{subj + "." + id + ".0", subj + "." + nuid.Next() + ".0"} { // the second is abandoned
 		check(t, s.conn.storeWithRetry(t.Context(), &nats.Msg{Subject: part, Data: want[100:]}))
 	}
 	c := s.beginCleaning()
@@ -307,7 +308,7 @@ func TestCleaningWaitsForASaveInParts(t *testing.T) {
 	if err := c.finish(t.Context(), time.Time{}); err == nil || !strings.Contains(err.Error(), "a save in progress") {
 		t.Errorf("a purge of new parts: got %v, want a refusal", err)
 	}
-	check(t, s.conn.storeWithRetry(t.Context(), &nats.Msg{Subject: subj, Data: want[:100], Header: nats.Header{headerParts: {id + " 1"}}}))
+	check(t, s.conn.storeWithRetry(t.Context(), &nats.Msg{Subject: subj, Data: want[:100], Header: nats.Header{snapshotparts.Header: {id + " 1"}}}))
 	s.users["slow"] = want
 	s.conn.SetAhead(time.Hour)
 	check(t, c.copyForward(t.Context()))

@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 )
 
 // A file's commit has a cursor, up to which it has read the stream, and a random token. The token is stored
@@ -458,7 +459,7 @@ func (f follower) store(m *nats.Msg, seq uint64) uint64 {
 		return 0
 	}
 	r := recordfile.Record{Kind: recordfile.Whole, Seq: seq, Key: key, Data: m.Data}
-	if m.Header.Get(headerParts) != "" {
+	if m.Header.Get(snapshotparts.Header) != "" {
 		r.Kind = recordfile.Partial
 	}
 	f.shard.mu.Lock()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 )
 
 const (
@@ -150,14 +151,14 @@ func (c *shardCopy) copyRecord(ctx context.Context, w *copyWriter, m *nats.Msg) 
 	if t == nil {
 		return nil
 	}
-	parts, previous := m.Header.Get(headerParts), t.base+t.digest.count
+	parts, previous := m.Header.Get(snapshotparts.Header), t.base+t.digest.count
 	t.digest.add(subj, parts, m.Data)
 	if c.total++; previous < t.last {
 		return nil
 	}
 	header := nats.Header{nats.ExpectedLastSeqHdr: {strconv.FormatUint(previous, 10)}}
 	if parts != "" {
-		header.Set(headerParts, parts)
+		header.Set(snapshotparts.Header, parts)
 	}
 	if err := w.write(ctx, &nats.Msg{Subject: subj, Header: header, Data: m.Data}); err != nil {
 		return err
@@ -206,7 +207,7 @@ func (c *shardCopy) verify(ctx context.Context) error {
 			if err == nil {
 				err = c.readThrough(reading, t.stream, state.Last, func(m *nats.Msg, _ metadata) error {
 					read.Add(1)
-					found.add(m.Subject, m.Header.Get(headerParts), m.Data)
+					found.add(m.Subject, m.Header.Get(snapshotparts.Header), m.Data)
 					return nil
 				})
 			}

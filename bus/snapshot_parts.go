@@ -3,21 +3,17 @@ package bus
 import (
 	"errors"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 )
 
 // A very active user's snapshot may exceed the message size. Its main record then holds the beginning, which
 // includes everything that a scan needs, and names the parts that hold the rest. Parts are stored first and
 // under a new id, so the previous snapshot stays complete until the main record is replaced. They are purged
 // once no record names them.
-
-// headerParts holds the id and the number of a record's parts.
-const headerParts = "Usher-Parts"
 
 // snapshotHeadersMax is the space reserved in a message for its headers.
 const snapshotHeadersMax = 1024
@@ -29,7 +25,8 @@ var errPartGone = errors.New("the snapshot was replaced while it was read")
 func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, size int, done func(partition.Outcome, uint64)) {
 	parts := slices.Collect(slices.Chunk(s.Data[size:], size))
 	m := expecting(subj, s.Data[:size], s.Revision)
-	m.Header.Set(headerParts, id+" "+strconv.Itoa(len(parts)))
+	named := snapshotparts.Parts{ID: id, Count: len(parts)}
+	m.Header.Set(snapshotparts.Header, named.String())
 	b.inParts.Store(subj, nil)
 	first := s.Revision + 1 // the first new part's sequence; without any, the old parts precede the old record
 	var next func(i int)
@@ -43,7 +40,7 @@ func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, siz
 			})
 			return
 		}
-		part := &nats.Msg{Subject: partSubject(subj, id, i), Data: parts[i]}
+		part := &nats.Msg{Subject: named.Subject(subj, i), Data: parts[i]}
 		b.store(&b.limiters.parts, part, func(outcome partition.Outcome, seq uint64) {
 			if outcome != partition.Stored {
 				done(partition.Doubt, 0)
@@ -57,8 +54,6 @@ func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, siz
 	}
 	next(0)
 }
-
-func partSubject(subj, id string, i int) string { return subj + "." + id + "." + strconv.Itoa(i) }
 
 // saveWhole stores a record without parts, and purges the previous record's parts.
 func (b *Bus) saveWhole(p int, subj string, s *partition.SaveSnapshot, done func(partition.Outcome, uint64)) {
@@ -87,36 +82,25 @@ func (b *Bus) purgeParts(p int, subj string, below uint64) {
 // appendParts appends a record's parts, if any, to its data. If a part is missing although the record is
 // current, the data stays truncated and will not decode.
 func (b *Bus) appendParts(stream, subj string, h nats.Header, data []byte, seq uint64, done func([]byte, error)) {
-	id, count, _ := strings.Cut(h.Get(headerParts), " ")
-	parts, _ := strconv.Atoi(count) // 0 if there are none
-	if parts > 0 {
-		b.inParts.Store(subj, nil)
+	parts := snapshotparts.Of(h)
+	if parts.Count == 0 {
+		done(slices.Clip(data), nil)
+		return
 	}
-	data = slices.Clip(data)
-	var next func(i int)
-	next = func(i int) {
-		if i == parts {
-			done(data, nil)
+	b.inParts.Store(subj, nil)
+	read := func(part string, done func([]byte, error)) { b.readPart(stream, part, done) }
+	parts.JoinAsync(subj, data, read, func(data []byte, whole bool, err error) {
+		if whole || err != nil {
+			done(data, err)
 			return
 		}
-		b.readPart(stream, partSubject(subj, id, i), func(part []byte, err error) {
-			switch {
-			case err != nil:
-				done(nil, err)
-			case part != nil:
-				data = append(data, part...)
-				next(i + 1)
-			default:
-				b.getMessage(stream, getQuery{Last: subj}, func(now *storedMessage, err error) {
-					if err == nil && (now == nil || now.Seq != seq) {
-						err = errPartGone
-					}
-					done(data, err)
-				})
+		b.getMessage(stream, getQuery{Last: subj}, func(now *storedMessage, err error) {
+			if err == nil && (now == nil || now.Seq != seq) {
+				err = errPartGone
 			}
+			done(data, err)
 		})
-	}
-	next(0)
+	})
 }
 
 // readPart reads a part, or nil if it is gone. Parts are immutable, so any replica that has it will do; a

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/internal/wire/address"
+	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -156,17 +156,19 @@ func (r *Installation) records(ctx context.Context, p int, keys keySet, each fun
 
 // joinParts returns a snapshot's data, including any further parts of a large one.
 func (r *Installation) joinParts(ctx context.Context, stream string, m *jetstream.RawStreamMsg) (data []byte, whole bool, err error) {
-	id, parts, inParts := strings.Cut(m.Header.Get("Usher-Parts"), " ")
-	if !inParts {
+	parts := snapshotparts.Of(m.Header)
+	if parts.Count == 0 {
 		return m.Data, true, nil
 	}
-	data, n := slices.Clone(m.Data), 0
-	err = r.conn.Scan(ctx, stream, bus.Range{Filters: []string{m.Subject + "." + id + ".*"}}, func(part *jetstream.RawStreamMsg) error {
-		data = append(data, part.Data...)
-		n++
+	stored := make(map[string][]byte)
+	err = r.conn.Scan(ctx, stream, bus.Range{Filters: []string{parts.Filter(m.Subject)}}, func(part *jetstream.RawStreamMsg) error {
+		stored[part.Subject] = part.Data
 		return nil
 	})
-	return data, strconv.Itoa(n) == parts, err
+	if err != nil {
+		return nil, false, err
+	}
+	return parts.Join(m.Subject, m.Data, func(part string) ([]byte, error) { return stored[part], nil })
 }
 
 // storedKeys lists the keys of a partition's snapshots, in order. Some may be deleted. It scans them, because a list of

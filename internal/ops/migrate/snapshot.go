@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -82,7 +83,7 @@ func (m *migration) readSnapshots(ctx context.Context, p int) (users []*storedUs
 		if err != nil {
 			return m.unreadable(membership.UserKey(encoded), err)
 		}
-		u := &storedUser{name: prefix + encoded, hadParts: msg.Header.Get(headerParts) != ""}
+		u := &storedUser{name: prefix + encoded, hadParts: msg.Header.Get(snapshotparts.Header) != ""}
 		u.key, u.idle, u.texts = membership.UserKey(key), int64(m.installation.Idle), m.texts
 		data, err := m.wholeSnapshot(ctx, u.name, msg)
 		if err != nil {

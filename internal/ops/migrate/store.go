@@ -6,19 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/snapshotparts"
 )
 
 const (
-	// headerParts names the further messages of a snapshot that is too large for one.
-	headerParts = "Usher-Parts"
 	// headerDeleted marks a key that a key-value client deleted.
 	headerDeleted = "KV-Operation"
 	headersMax    = 1024
@@ -87,17 +84,10 @@ func (s store) putJSON(ctx context.Context, bucket, key string, value any) error
 // wholeSnapshot appends a snapshot's parts. A missing part leaves the data cut off,
 // which the decoder reports.
 func (s store) wholeSnapshot(ctx context.Context, key string, m *jetstream.RawStreamMsg) ([]byte, error) {
-	id, count, _ := strings.Cut(m.Header.Get(headerParts), " ")
-	parts, _ := strconv.Atoi(count) // 0 without the header
-	data := slices.Clip(m.Data)
-	for i := range parts {
-		part, err := s.get(ctx, subject.BucketSnapshots, fmt.Sprintf("%s.%s.%d", key, id, i))
-		if err != nil || part == nil {
-			return data, err
-		}
-		data = append(data, part...)
-	}
-	return data, nil
+	data, _, err := snapshotparts.Of(m.Header).Join(key, m.Data, func(part string) ([]byte, error) {
+		return s.get(ctx, subject.BucketSnapshots, part)
+	})
+	return data, err
 }
 
 // putSnapshot replaces a snapshot, including the parts that it had.
@@ -108,12 +98,13 @@ func (s store) putSnapshot(ctx context.Context, key string, data []byte, hadPart
 		}
 	}
 	parts := slices.Collect(slices.Chunk(data, int(s.js.Conn().MaxPayload())-headersMax))
+	named := snapshotparts.Parts{ID: "migrated", Count: len(parts) - 1}
 	var header nats.Header
 	for i, part := range parts[1:] {
-		if err := s.put(ctx, subject.BucketSnapshots, fmt.Sprintf("%s.migrated.%d", key, i), part, nil); err != nil {
+		if err := s.put(ctx, subject.BucketSnapshots, named.Subject(key, i), part, nil); err != nil {
 			return err
 		}
-		header = nats.Header{headerParts: {"migrated " + strconv.Itoa(i+1)}}
+		header = nats.Header{snapshotparts.Header: {named.String()}}
 	}
 	return s.put(ctx, subject.BucketSnapshots, key, parts[0], header)
 }

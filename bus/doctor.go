@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
+	"github.com/usher-audiences/usher/internal/replay/logsample"
 )
 
 // Severity is how bad a finding is.
@@ -63,8 +64,11 @@ const denialPoll = 20 * time.Millisecond
 
 // Examine checks the servers that cfg names, and the installation on them, with the credentials of cfg. It
 // returns both good and bad findings, and changes nothing.
-func Examine(ctx context.Context, cfg Config) []Finding {
-	e := &examination{cfg: cfg, network: newNetwork()}
+func Examine(ctx context.Context, cfg Config) []Finding { return ExamineWith(ctx, cfg, nil) }
+
+// ExamineWith is [Examine] for Usher's own further checks, which observe its sample of the logs.
+func ExamineWith(ctx context.Context, cfg Config, observer logsample.Observer) []Finding {
+	e := &examination{cfg: cfg, observer: observer, network: newNetwork()}
 	if err := e.cfg.validate(); err != nil {
 		e.add(Failure, checkReach, "", err.Error(), "")
 		return e.findings
@@ -129,6 +133,7 @@ func (c *Conn) Health(ctx context.Context) []Finding {
 // examination is one run of Examine.
 type examination struct {
 	cfg      Config
+	observer logsample.Observer // may be nil
 	findings []Finding
 
 	nc         *nats.Conn

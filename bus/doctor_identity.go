@@ -15,8 +15,8 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
+	"github.com/usher-audiences/usher/internal/replay/logsample"
 	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -26,9 +26,7 @@ import (
 const checkIdentity = "identity"
 
 const (
-	// identitySampleMax is how many of the latest log messages are read, over all partitions.
-	identitySampleMax = 50_000
-	// plausibleLinksMax is the most ids that one person is plausibly merged with in that sample.
+	// plausibleLinksMax is the most ids that one person is plausibly merged with in the sample.
 	plausibleLinksMax = 20
 	// unmergedPercentMax is the share of logins that may lack an identify call.
 	unmergedPercentMax = 10
@@ -39,9 +37,13 @@ const (
 // identities looks for ids in recent traffic that merge unrelated users, for logins that
 // cause no identity merge, and for events without their entity's id.
 func (e *examination) identities(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*examineMax)
+	timeout := 2 * examineMax
+	if e.observer != nil {
+		timeout *= 2 // for two checks
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	s, err := sampleIdentities(ctx, e.cfg, &e.inst)
+	s, err := e.sampleIdentities(ctx)
 	if err != nil {
 		e.add(Note, checkIdentity, "", "cannot read the latest events: "+err.Error(), natsconf.ReadRemedy(err))
 		return
@@ -71,7 +73,12 @@ func (e *examination) identityFindings(s *identitySample) {
 		e.add(Warning, checkIdentity, "placeholders", fmt.Sprintf("placeholder ids %s: %s", among, mostFrequent(s.placeholders, "messages")),
 			"fix the producers to leave out an id that they do not have; `usher inspect ID` shows data stored under such an id earlier, and `usher forget ID` erases it")
 	}
-	if crowded := s.crowded(); len(crowded) > 0 {
+	crowded := s.crowded()
+	plausible := len(crowded) == 0
+	for _, id := range s.reported {
+		delete(crowded, id)
+	}
+	if len(crowded) > 0 {
 		e.add(Warning, checkIdentity, "links", fmt.Sprintf("ids merged with more than %d others %s: %s", plausibleLinksMax, among, mostFrequent(crowded, "ids")),
 			"if an id is neither one person nor a shared device, fix the producer and run `usher placeholders --add ID`")
 	}
@@ -85,7 +92,7 @@ func (e *examination) identityFindings(s *identitySample) {
 				"send "+entity.ID+" with each event; a group call alone does not assign later events (docs/recipes.md)")
 		}
 	}
-	if len(e.findings) == before {
+	if len(e.findings) == before && plausible {
 		e.add(Fine, checkIdentity, "", "no placeholder id, implausible link or missed identity merge "+among, "")
 	}
 }
@@ -115,6 +122,7 @@ type identitySample struct {
 	pairs        map[idPair]*pairSighting
 	taken        map[string]int // by entity, the events that it lists
 	withoutID    map[string]int // those of them that lack a valid id
+	reported     []string       // the ids of many people, of which another check warns
 }
 
 // idPair is a user id and another id in the same event.
@@ -126,8 +134,8 @@ type pairSighting struct {
 	covered int64
 }
 
-func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (_ *identitySample, err error) {
-	conn, err := Connect(ctx, cfg)
+func (e *examination) sampleIdentities(ctx context.Context) (_ *identitySample, err error) {
+	conn, err := Connect(ctx, e.cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -146,38 +154,33 @@ func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (_ *i
 		return nil, err
 	}
 	s := &identitySample{
-		decoder: set, list: manifest.Placeholders(), linkCalls: inst.LinkCalls,
+		decoder: set, list: manifest.Placeholders(), linkCalls: e.inst.LinkCalls,
 		placeholders: make(map[string]int), anonymous: make(map[string]int64), pairs: make(map[idPair]*pairSighting),
 		taken: make(map[string]int), withoutID: make(map[string]int),
 	}
-	for p := 0; p < inst.Partitions && err == nil; p++ {
-		err = s.read(ctx, conn, subject.LogStream(p), uint64(identitySampleMax/inst.Partitions))
-	}
-	return s, err
+	return s, s.read(ctx, conn, e.inst.Partitions, e.observer)
 }
 
-// read adds the last n messages of a log to the sample.
-func (s *identitySample) read(ctx context.Context, conn *Conn, stream string, n uint64) error {
-	state, err := conn.streamState(ctx, stream)
-	if err != nil || state.Last == 0 || state.First > state.Last {
-		return err
-	}
-	from, covered := max(state.First, state.Last-min(state.Last, n)+1), int64(0)
-	each := func(m *nats.Msg, meta metadata) error {
-		if covered == 0 && from > 1 {
-			covered = meta.time
-		}
-		msg := logMessage(m, meta)
-		s.add(&msg, covered)
-		return nil
-	}
-	for last := from - 1; last < state.Last; {
-		before := last
-		if err := conn.sweepPart(ctx, stream, &last, state.Last, each); err != nil || last == before {
+// read adds the latest messages to the sample, and shows them to the observer, if there is one.
+func (s *identitySample) read(ctx context.Context, conn *Conn, partitions int, observer logsample.Observer) error {
+	observed := false
+	if observer != nil {
+		manifest, definitions, err := conn.Definitions().Current(ctx)
+		if err != nil {
 			return err
 		}
+		observed = observer.Begin(manifest.Revision, definitions, manifest.Placeholders(), conn.Now()) == nil
 	}
-	return nil
+	err := conn.sampleLogs(ctx, partitions, 0, func(m *partition.Message, covered int64) {
+		s.add(m, covered)
+		if observed {
+			observer.Add(m)
+		}
+	})
+	if err == nil && observed {
+		s.reported = observer.End()
+	}
+	return err
 }
 
 func (s *identitySample) add(m *partition.Message, covered int64) {

@@ -79,28 +79,21 @@ func (s *snapshotSampler) readRuns(ctx context.Context, first, end, runs uint64)
 // readRun adds up to limit messages of a run. Their weight makes up for the sequences that it did not reach.
 func (s *snapshotSampler) readRun(ctx context.Context, first, end uint64, limit int) error {
 	begin := len(s.sample)
-	next, read := first, 0
-	for next < end && read < limit {
-		stopped := false
-		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: next, Want: runSampleMax}
-		err := s.conn.sweepTo(ctx, s.layout.Stream(0), cfg, end-1, func(m *nats.Msg, meta metadata) error {
+	next, read := end, 0
+	run := scan{stream: s.layout.Stream(0), cfg: consumerConfig{Want: runSampleMax}, after: max(first, 1) - 1, end: end - 1}
+	err := s.conn.scan(ctx, &run, func(m *nats.Msg, meta metadata) error {
+		if key, ok := s.layout.Key(m.Subject); ok && len(m.Data) > 0 {
+			s.sample = append(s.sample, sampledSnapshot{key: membership.UserKey(key), data: bytes.Clone(m.Data)})
+		}
+		read++
+		if read == limit {
 			next = meta.seq + 1
-			read++
-			if key, ok := s.layout.Key(m.Subject); ok && len(m.Data) > 0 {
-				s.sample = append(s.sample, sampledSnapshot{key: membership.UserKey(key), data: bytes.Clone(m.Data)})
-			}
-			stopped = read == limit || len(m.Data) == 0 // an empty message ends the responses to another account
-			if stopped {
-				return errEnough
-			}
-			return nil
-		})
-		if err != nil {
-			return err
+			return errEnough
 		}
-		if !stopped {
-			next = end
-		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	for i := begin; i < len(s.sample); i++ {
 		s.sample[i].weight = s.scale * float64(end-first) / float64(next-first)

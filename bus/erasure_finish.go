@@ -240,13 +240,13 @@ func (b *Bus) findErasedSnapshots(ctx context.Context, erased *BlockedKeys, foun
 		if err != nil {
 			return err
 		}
-		r := shardReader{conn: b.Conn, layout: layout, shard: shard, visit: func(key membership.UserKey, data []byte) error {
+		r := shardReader{conn: b.Conn, layout: layout, shard: shard, follow: true, visit: func(key membership.UserKey, data []byte) error {
 			if e, ok := erased.listOf(key).Covers(key, data); ok {
 				found[key] = e
 			}
 			return nil
 		}}
-		if err := r.read(ctx, state.Last, math.MaxUint64); err != nil {
+		if err := r.read(ctx, state.Last); err != nil {
 			return err
 		}
 	}

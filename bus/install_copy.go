@@ -130,20 +130,10 @@ func (c *Conn) CopyTo(ctx context.Context, stream string, end uint64, each func(
 
 // CopyAfter is [Conn.CopyTo] for the messages after the sequence last.
 func (c *Conn) CopyAfter(ctx context.Context, stream string, last, end uint64, each func(Stored) error) error {
-	if last >= end {
-		return nil
-	}
-	part := func() error {
-		return c.sweepPart(ctx, stream, &last, end, func(m *nats.Msg, meta metadata) error {
-			return each(Stored{Subject: m.Subject, Header: wireHeader(m.Header), Data: m.Data, Seq: meta.seq, Time: meta.time})
-		})
-	}
-	for {
-		before := last
-		if err := c.retry(ctx, c.cfg.Patience, "copy "+stream, part); err != nil || last == before || last >= end {
-			return err
-		}
-	}
+	s := scan{stream: stream, after: last, end: end, resume: c.resumeWithin(ctx, c.cfg.Patience, "copy "+stream)}
+	return c.scan(ctx, &s, func(m *nats.Msg, meta metadata) error {
+		return each(Stored{Subject: m.Subject, Header: wireHeader(m.Header), Data: m.Data, Seq: meta.seq, Time: meta.time})
+	})
 }
 
 // wireHeader encodes headers in the wire format.

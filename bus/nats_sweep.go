@@ -177,18 +177,3 @@ func (c *Conn) find(ctx context.Context, stream string, cfg consumerConfig, end 
 	}
 	return found, nil
 }
-
-// sweepPart passes the messages after *last and up to end to each, and advances *last. It stops after an
-// empty message, which ends a server's responses to another account, so call it until *last stays or reaches
-// end.
-func (c *Conn) sweepPart(ctx context.Context, stream string, last *uint64, end uint64, each func(*nats.Msg, metadata) error) error {
-	from := consumerConfig{Deliver: deliverFrom, StartSeq: *last + 1}
-	return c.sweepTo(ctx, stream, from, end, func(m *nats.Msg, meta metadata) error {
-		*last = meta.seq
-		err := each(m, meta)
-		if err == nil && len(m.Data) == 0 && len(m.Header) == 0 {
-			return errEnough
-		}
-		return err
-	})
-}

@@ -3,9 +3,7 @@ package bus
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -43,16 +41,13 @@ func (c *Conn) CountSnapshots(ctx context.Context) (count uint64, ends SnapshotE
 	return count, ends, nil
 }
 
-// errMarker restarts a scan behind an empty record, which ends a response to another account.
-var errMarker = errors.New("empty record")
-
 // EachSnapshot visits the snapshots of users and entities up to the ends, shard by shard in the order in which they
 // are stored, so that the server reads its files sequentially. A key is visited at most once, and
 // not if its snapshot is replaced first or is older than its erasure. Of a snapshot in parts, data is only the main record.
 func (c *Conn) EachSnapshot(ctx context.Context, ends SnapshotEnds, visit func(key membership.UserKey, data []byte) error) error {
 	for shard, last := range ends.last {
 		r := shardReader{conn: c, layout: ends.layout, erased: ends.erased, shard: shard, visit: visit}
-		if err := r.read(ctx, last, last); err != nil {
+		if err := r.read(ctx, last); err != nil {
 			return err
 		}
 	}
@@ -66,41 +61,32 @@ type shardReader struct {
 	erased *BlockedKeys
 	shard  int
 	visit  func(key membership.UserKey, data []byte) error
+	follow bool   // read beyond the end, until it has caught up
 	seen   uint64 // the sequence read last
 }
 
-// read continues up to last, and beyond it up to limit until it has caught up.
-func (r *shardReader) read(ctx context.Context, last, limit uint64) error {
-	const attemptsMax = 5 // in a row without progress
-
-	var failed error // of visit
-	each := func(m *nats.Msg, meta metadata) error {
-		if meta.seq > limit {
-			return errEnough
+// read continues up to the sequence last.
+func (r *shardReader) read(ctx context.Context, last uint64) error {
+	// With a filter, the server would first count all subjects.
+	s := scan{stream: r.layout.Stream(r.shard), after: r.seen, end: last, beyond: r.follow}
+	s.resume = func(err error, stalls int) error {
+		if ctx.Err() != nil || stalls == sweepAttemptsMax {
+			return fmt.Errorf("read the snapshots: %w", err)
 		}
+		return nil
+	}
+	return r.conn.scan(ctx, &s, func(m *nats.Msg, meta metadata) error {
 		r.seen = meta.seq
-		if len(m.Data) == 0 {
-			return errMarker
-		}
 		name, ok := r.layout.Key(m.Subject)
 		key := membership.UserKey(name)
-		if _, erased := r.erased.listOf(key).Covers(key, m.Data); ok && !erased && !address.IsKey(key) {
-			failed = r.visit(key, m.Data)
+		if !ok || len(m.Data) == 0 || address.IsKey(key) {
+			return nil
 		}
-		return failed
-	}
-	for attempts := 1; ; attempts++ {
-		before := r.seen
-		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: r.seen + 1} // with a filter, the server first counts all subjects
-		switch err := r.conn.sweep(ctx, r.layout.Stream(r.shard), cfg, last, each); {
-		case err == nil || failed != nil:
-			return failed
-		case ctx.Err() != nil || r.seen == before && attempts >= attemptsMax:
-			return fmt.Errorf("read the snapshots: %w", err)
-		case r.seen > before:
-			attempts = 0
+		if _, erased := r.erased.listOf(key).Covers(key, m.Data); erased {
+			return nil
 		}
-	}
+		return r.visit(key, m.Data)
+	})
 }
 
 // followRounds is how often the shards are read again after the first pass. An identity merge
@@ -112,8 +98,8 @@ const followRounds = 2
 func (c *Conn) FollowSnapshots(ctx context.Context, ends SnapshotEnds, visit func(key membership.UserKey, data []byte) error) error {
 	readers := make([]shardReader, len(ends.last))
 	for shard, last := range ends.last {
-		readers[shard] = shardReader{conn: c, layout: ends.layout, erased: ends.erased, shard: shard, visit: visit}
-		if err := readers[shard].read(ctx, last, math.MaxUint64); err != nil {
+		readers[shard] = shardReader{conn: c, layout: ends.layout, erased: ends.erased, shard: shard, visit: visit, follow: true}
+		if err := readers[shard].read(ctx, last); err != nil {
 			return err
 		}
 	}
@@ -121,7 +107,7 @@ func (c *Conn) FollowSnapshots(ctx context.Context, ends SnapshotEnds, visit fun
 		for shard := range readers {
 			state, err := c.StreamState(ctx, ends.layout.Stream(shard))
 			if err == nil && state.Last > readers[shard].seen {
-				err = readers[shard].read(ctx, state.Last, math.MaxUint64)
+				err = readers[shard].read(ctx, state.Last)
 			}
 			if err != nil {
 				return err

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"slices"
 	"strings"
 	"time"
 
@@ -28,7 +27,7 @@ func (n *Node) examine(ctx context.Context, site *doctor.Site) []bus.Finding {
 		_, address, _ := strings.Cut(n.server.ClientURL(), "://")
 		c.URL = "nats://" + address // only a label: the connection is in-process
 	}
-	return slices.Concat(bus.Examine(ctx, c), doctor.ExamineProduct(ctx, n.conn, n.destinations), site.Examine(ctx))
+	return site.ExamineAll(ctx, c, n.destinations)
 }
 
 // Examination is the result of the checks of `usher doctor`, run with a node's credentials.

@@ -151,7 +151,7 @@ func TestPlaceholdersInProducers(t *testing.T) {
 	}
 
 	for n := range 21 {
-		identify := usher.Event{Type: usher.Identify, UserID: "everybody", AnonymousID: fmt.Sprint("device", n)}
+		identify := usher.Event{Type: usher.Identify, UserID: fmt.Sprint("customer", n), AnonymousID: "everybody"}
 		visitor := fmt.Sprint("visitor", n)
 		if err := errors.Join(plain.PublishAsync(ctx, identify), plain.PublishAsync(ctx, added("", visitor)), plain.PublishAsync(ctx, added("u-"+visitor, visitor))); err != nil {
 			t.Fatal(err)

@@ -17,7 +17,8 @@ import (
 // Examine returns all findings. It skips the product's checks if the engine's did not get
 // as far as the nodes.
 func Examine(ctx context.Context, cfg bus.Config, kinds control.Kinds) []bus.Finding {
-	findings := bus.Examine(ctx, cfg)
+	latest := new(sample)
+	findings := bus.ExamineWith(ctx, cfg, latest)
 	if !slices.ContainsFunc(findings, func(f bus.Finding) bool { return f.Check == "members" }) {
 		return findings
 	}
@@ -30,7 +31,7 @@ func Examine(ctx context.Context, cfg bus.Config, kinds control.Kinds) []bus.Fin
 	if slices.ContainsFunc(findings, func(f bus.Finding) bool { return f.Check == "permissions" && f.Severity == bus.Failure }) {
 		return findings // a denied read would only time out
 	}
-	return append(findings, NewSite(control.New(conn, control.Config{Kinds: kinds})).Examine(ctx)...)
+	return append(findings, NewSite(control.New(conn, control.Config{Kinds: kinds})).findings(ctx, latest)...)
 }
 
 // ExamineProduct runs the checks that follow [bus.Examine], for the command and for a node.

@@ -1,36 +1,31 @@
 package doctor
 
 import (
-	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/replay"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-const (
-	// sampleMax is how many of the latest log messages are read, over all partitions.
-	sampleMax = 50_000
-	// sampleAgeMax is the age from which an event is ignored, so that a quiet site's repaired fault is not reported for long.
-	sampleAgeMax = 24 * time.Hour
-)
+// sampleAgeMax is the age from which an event is ignored, so that a quiet site's repaired fault is not reported for long.
+const sampleAgeMax = 24 * time.Hour
 
-// sample holds what the checks need to know of the latest events.
+// sample holds what the checks need to know of the latest events. It implements logsample.Observer.
 type sample struct {
-	decoder *rules.RuleSet // has only the entities
-	uses    []use
-	events  int
+	revision uint64         // of the definitions
+	decoder  *rules.RuleSet // has only the entities
+	uses     []use
+	since    time.Time // earlier events are ignored
+	events   int
+	complete bool
 
 	names   map[eventName]*occurrences
 	senders *senders
@@ -75,8 +70,10 @@ func (u *use) selects(e eventName) bool {
 	return u.match.Call == e.call && (len(u.match.Names) == 0 || rules.Names(u.match.Names).Has(e.name))
 }
 
-func newSample(definitions []*audience.Definition, placeholders membership.Placeholders) (*sample, error) {
-	s := &sample{names: make(map[eventName]*occurrences), senders: newSenders(placeholders), orders: newOrders(placeholders)}
+// Begin empties the sample.
+func (s *sample) Begin(revision uint64, definitions []*audience.Definition, placeholders membership.Placeholders, now time.Time) error {
+	*s = sample{names: make(map[eventName]*occurrences), senders: newSenders(placeholders), orders: newOrders(placeholders)}
+	s.revision, s.since = revision, now.Add(-sampleAgeMax)
 	var entities []audience.Versioned
 	var aggregating []*audience.Definition
 	for _, d := range definitions {
@@ -94,10 +91,10 @@ func newSample(definitions []*audience.Definition, placeholders membership.Place
 	}
 	var err error
 	if s.decoder, err = rules.Compile(0, entities); err != nil {
-		return nil, err
+		return err
 	}
 	s.amounts = s.decoder.Sightings(aggregating)
-	return s, nil
+	return nil
 }
 
 // usesOf returns where a definition selects events, and whether it has an aggregate.
@@ -154,35 +151,19 @@ func testsPresence(operators []audience.Operator) bool {
 	}
 }
 
-// read adds the last messages of each log.
-func (s *sample) read(ctx context.Context, conn *bus.Conn, partitions int) error {
-	share, since := uint64(sampleMax/partitions), conn.Now().Add(-sampleAgeMax)
-	for p := range partitions {
-		state, err := conn.StreamState(ctx, subject.LogStream(p))
-		if err != nil {
-			return err
-		}
-		if state.Messages == 0 {
-			continue
-		}
-		err = conn.Scan(ctx, subject.LogStream(p), bus.Range{After: state.Last - min(state.Last, share)}, func(m *jetstream.RawStreamMsg) error {
-			if m.Sequence > state.Last {
-				return replay.ErrEnough
-			}
-			if logged := replay.Logged(m); logged.Kind == subject.KindEvents && m.Time.After(since) {
-				s.add(m.Data, logged.Encoding, m.Time)
-			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, replay.ErrEnough) {
-			return err
-		}
-	}
-	return nil
+// End marks the sample as complete, and returns the user ids of which it warns.
+func (s *sample) End() []string {
+	s.complete = true
+	return slices.Sorted(maps.Keys(s.senders.crowded()))
 }
 
-func (s *sample) add(payload []byte, encoding membership.Encoding, at time.Time) {
-	ev, err := s.decoder.DecodeEvent(payload, encoding)
+// Add counts a message if it is a recent event.
+func (s *sample) Add(m *partition.Message) {
+	at := time.Unix(0, m.Time)
+	if m.Kind != partition.EventMessage || !at.After(s.since) {
+		return
+	}
+	ev, err := s.decoder.DecodeEvent(m.Payload, m.Encoding)
 	if err != nil || ev.Import != nil { // the check "rejected" reports invalid events
 		return
 	}
@@ -193,7 +174,7 @@ func (s *sample) add(payload []byte, encoding membership.Encoding, at time.Time)
 	}
 	s.names[name].add(at)
 	s.senders.add(ev, name)
-	s.orders.add(ev, name, payload, encoding, at)
+	s.orders.add(ev, name, m.Payload, m.Encoding, at)
 	s.amounts.Event(ev, at.UnixMilli())
 }
 

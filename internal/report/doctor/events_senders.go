@@ -91,19 +91,28 @@ func (s *senders) madeUp() bool {
 	return users >= madeUpUsers
 }
 
-func (s *senders) findings(uses []use) (found []finding) {
+// crowded returns the user ids that come from implausibly many devices, and from how many.
+func (s *senders) crowded() map[string]int {
 	madeUp := s.madeUp()
-	for _, id := range slices.Sorted(maps.Keys(s.users)) {
-		user := s.users[id]
+	crowded := make(map[string]int)
+	for id, user := range s.users {
 		devices := len(user.devices)
 		if madeUp {
 			devices -= user.doubtful()
 		}
 		if devices > devicesMax {
-			found = append(found, eventsWarning("ids",
-				fmt.Sprintf("the user id %q comes from %d devices, so strangers probably share one profile", audience.ClipWord(id), devices),
-				"if it is no person, have the site leave it out, and run `usher placeholders --add ID` and `usher forget ID`", user.affects(uses)))
+			crowded[id] = devices
 		}
+	}
+	return crowded
+}
+
+func (s *senders) findings(uses []use) (found []finding) {
+	crowded := s.crowded()
+	for _, id := range slices.Sorted(maps.Keys(crowded)) {
+		found = append(found, eventsWarning("ids",
+			fmt.Sprintf("the user id %q comes from %d devices, so strangers probably share one profile", audience.ClipWord(id), crowded[id]),
+			"if it is no person, have the site leave it out, and run `usher placeholders --add ID` and `usher forget ID`", s.users[id].affects(uses)))
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.shared)) {
 		found = append(found, eventsWarning("ids",

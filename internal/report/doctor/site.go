@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -65,18 +66,32 @@ func NewSite(svc *control.Service) *Site {
 }
 
 // Examine returns the findings of the checks "definitions" and "events".
-func (s *Site) Examine(ctx context.Context) []bus.Finding {
-	r, err := s.report(ctx)
-	if err != nil {
-		return []bus.Finding{notChecked(checkDefinitions, err).Finding}
+func (s *Site) Examine(ctx context.Context) []bus.Finding { return s.findings(ctx, new(sample)) }
+
+// ExamineAll is the function [Examine] for a node, which has a connection and destinations already.
+func (s *Site) ExamineAll(ctx context.Context, cfg bus.Config, destinations *destination.Service) []bus.Finding {
+	latest := new(sample)
+	engine := bus.ExamineWith(ctx, cfg, latest)
+	return slices.Concat(engine, ExamineProduct(ctx, s.control.Conn(), destinations), s.findings(ctx, latest))
+}
+
+// findings is [Site.Examine] with a sample, which it reads unless that is complete.
+func (s *Site) findings(ctx context.Context, latest *sample) []bus.Finding {
+	r, err := s.report(ctx, latest)
+	if err == nil {
+		return bounded(r.findings)
 	}
-	return bounded(r.findings)
+	found := []finding{notChecked(checkDefinitions, err)}
+	if latest.complete { // the check "identity" has left some warnings to it
+		found = append(found, latest.findings()...)
+	}
+	return bounded(found)
 }
 
 // Affecting returns the warnings and errors that concern an audience: those about it, about the definitions that it
 // reads, and about its destinations and their channels. It chooses among its own findings and those of the destinations.
 func (s *Site) Affecting(ctx context.Context, key membership.AudienceKey, destinations []bus.Finding) ([]bus.Finding, error) {
-	r, err := s.report(ctx)
+	r, err := s.report(ctx, new(sample))
 	if err != nil {
 		return nil, err
 	}
@@ -131,8 +146,8 @@ func bounded(all []finding) []bus.Finding {
 	return found
 }
 
-// report returns the last examination if it is current, and otherwise makes one.
-func (s *Site) report(ctx context.Context) (*siteReport, error) {
+// report returns the last examination if it is current and there is no newer sample, and otherwise makes one.
+func (s *Site) report(ctx context.Context, latest *sample) (*siteReport, error) {
 	if err := s.turn.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
@@ -143,10 +158,10 @@ func (s *Site) report(ctx context.Context) (*siteReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.last != nil && time.Since(s.last.at) < reuseFor && slices.Equal(s.last.revisions, revisions) {
+	if !latest.complete && s.last != nil && time.Since(s.last.at) < reuseFor && slices.Equal(s.last.revisions, revisions) {
 		return s.last, nil
 	}
-	r, err := s.examine(limited)
+	r, err := s.examine(limited, latest)
 	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
 	}
@@ -171,7 +186,7 @@ func (s *Site) revisions(ctx context.Context) ([]uint64, error) {
 	return revisions, nil
 }
 
-func (s *Site) examine(ctx context.Context) (*siteReport, error) {
+func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error) {
 	conn, r := s.control.Conn(), new(siteReport)
 	installation, err := conn.Installation(ctx)
 	if err != nil {
@@ -199,14 +214,17 @@ func (s *Site) examine(ctx context.Context) (*siteReport, error) {
 	if len(warnings) == 0 {
 		r.findings = append(r.findings, fine(checkDefinitions, "no stored definition or resource has a warning"))
 	}
-	sample, err := newSample(definitions, manifest.Placeholders())
-	if err == nil {
-		err = sample.read(ctx, conn, installation.Partitions)
+	// A sample that was read for other definitions must not be reused for these.
+	if !latest.complete || latest.revision != manifest.Revision {
+		err = latest.Begin(manifest.Revision, definitions, manifest.Placeholders(), conn.Now())
+		if err == nil {
+			err = conn.SampleLogs(ctx, installation.Partitions, latest.Add)
+		}
 	}
 	if err != nil {
 		r.findings = append(r.findings, notChecked(checkEvents, err))
 	} else {
-		r.findings = append(r.findings, sample.findings()...)
+		r.findings = append(r.findings, latest.findings()...)
 	}
 	return r, nil
 }

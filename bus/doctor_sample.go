@@ -1,0 +1,53 @@
+package bus
+
+import (
+	"context"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/replay/logsample"
+)
+
+// SampleLogs passes the log messages that [Examine] checks to each: the latest, in equal shares from all partitions.
+func (c *Conn) SampleLogs(ctx context.Context, partitions int, each func(*partition.Message)) error {
+	return c.sampleLogs(ctx, partitions, c.cfg.Patience, func(m *partition.Message, _ int64) { each(m) })
+}
+
+// sampleVisitor gets a message, and the time since which the sample has all of its log, in Unix nanoseconds.
+type sampleVisitor func(m *partition.Message, covered int64)
+
+// sampleLogs retries transient errors for the timeout.
+func (c *Conn) sampleLogs(ctx context.Context, partitions int, timeout time.Duration, visit sampleVisitor) error {
+	for p := range partitions {
+		if err := c.sampleLog(ctx, subject.LogStream(p), uint64(logsample.Max/partitions), timeout, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sampleLog visits the last n messages of a log.
+func (c *Conn) sampleLog(ctx context.Context, stream string, n uint64, timeout time.Duration, visit sampleVisitor) error {
+	var state streamState
+	err := c.retry(ctx, timeout, "get the state of "+stream, func() (err error) {
+		state, err = c.streamState(ctx, stream)
+		return err
+	})
+	if err != nil || state.Messages == 0 {
+		return err
+	}
+	from := max(state.First, state.Last-min(state.Last, n)+1)
+	s := scan{stream: stream, after: from - 1, end: state.Last, resume: c.resumeWithin(ctx, timeout, "sample "+stream)}
+	var covered int64
+	return c.scan(ctx, &s, func(m *nats.Msg, meta metadata) error {
+		if covered == 0 && from > 1 {
+			covered = meta.time
+		}
+		msg := logMessage(m, meta)
+		visit(&msg, covered)
+		return nil
+	})
+}

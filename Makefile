@@ -267,7 +267,7 @@ test-sdks: databases languages event-sdks ## databases, languages and event-sdks
 
 .PHONY: databases
 databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS
-	$(TEST) ./internal/source -- -tags databases
+	$(TEST) ./internal/source ./internal/source/drivers/snowflake -- -tags databases
 	$(TEST) ./internal/source/traitsync -- -tags databases -run Postgres -bench Postgres -benchtime 1x
 
 .PHONY: languages

@@ -3,6 +3,7 @@ package usher
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/leader"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // AllAudiences selects every audience in [Client.Watch], [Client.Consume] and the methods that manage
@@ -217,10 +219,14 @@ func (c *Client) openRecordReader(ctx context.Context, pattern string) (*recordR
 	if err != nil {
 		return nil, classify(err)
 	}
-	consumer, err := stream.OrderedConsumer(withDefaultTimeout(ctx), jetstream.OrderedConsumerConfig{
+	config := jetstream.OrderedConsumerConfig{
+		NamePrefix:        rand.Text(), // so that a resend creates no second consumer
 		FilterSubjects:    []string{pattern},
 		DeliverPolicy:     jetstream.DeliverLastPerSubjectPolicy,
 		InactiveThreshold: time.Minute,
+	}
+	consumer, err := natslink.Resend(ctx, func(ctx context.Context) (jetstream.Consumer, error) {
+		return stream.OrderedConsumer(withDefaultTimeout(ctx), config)
 	})
 	if err != nil {
 		return nil, classify(err)

@@ -184,6 +184,9 @@ func (c *Conn) options() []nats.Option {
 			}
 		}),
 	}
+	if cfg.Name == NodeName {
+		opts = append(opts, natslink.PreferLocal)
+	}
 	if cfg.InProcess != nil {
 		opts = append(opts, nats.InProcessServer(cfg.InProcess))
 	}

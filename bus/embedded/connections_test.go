@@ -17,3 +17,14 @@ func TestConnectionsMax(t *testing.T) {
 		}
 	}
 }
+
+func TestBusyClientsGetTheDefaultPingTimeout(t *testing.T) {
+	t.Parallel()
+	options, err := (&Config{Listen: "127.0.0.1:0"}).options()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if options.PingInterval != 0 || options.MaxPingsOut != 0 {
+		t.Errorf("got %d pings every %v, want the server's defaults", options.MaxPingsOut, options.PingInterval)
+	}
+}

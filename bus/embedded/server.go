@@ -18,7 +18,6 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/filelock"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
-	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 var (
@@ -258,7 +257,6 @@ func (c *Config) options() (*server.Options, error) {
 		JetStreamLimits: server.JSLimitOpts{DefaultMaxConsumers: consumersMax},
 		SyncInterval:    syncInterval, SyncAlways: c.SyncAlways,
 		WriteDeadline: writeDeadline, WriteTimeout: server.WriteTimeoutPolicyRetry,
-		PingInterval: natslink.PingInterval, MaxPingsOut: natslink.PingsMax,
 		// Most subjects name a user or a request, and are matched once. Each connection has its own cache for the others.
 		NoSublistCache: true,
 		Username:       c.User, Password: c.Password, Authorization: c.Token,

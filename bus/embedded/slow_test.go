@@ -15,11 +15,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/conf"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // notes records log output.
@@ -85,7 +87,8 @@ func TestDeafSubscriber(t *testing.T) {
 	}
 }
 
-// TestAsDeployed checks that deploy/nats has the same settings for clients that do not read, or are silent.
+// TestAsDeployed checks that deploy/nats has the same settings for clients that do not read. Its pings must
+// suit the routes, because an older cluster.conf sets none for them.
 func TestAsDeployed(t *testing.T) {
 	t.Setenv("USHER_NATS_STORE", t.TempDir())
 	deployed, err := server.ProcessConfigFile(filepath.Join("..", "..", "deploy", "nats", "storage.conf"))
@@ -98,9 +101,45 @@ func TestAsDeployed(t *testing.T) {
 	if deployed.PingInterval != natslink.PingInterval || deployed.MaxPingsOut != natslink.PingsMax {
 		t.Errorf("pings: got %d every %v, want %d every %v", deployed.MaxPingsOut, deployed.PingInterval, natslink.PingsMax, natslink.PingInterval)
 	}
-	values, err := os.ReadFile(filepath.Join("..", "..", "deploy", "helm", "nats-values.yaml"))
-	want := fmt.Sprintf("    ping_interval: %v\n    ping_max: %d\n", natslink.PingInterval, natslink.PingsMax)
-	if err != nil || !strings.Contains(string(values), want) {
-		t.Errorf("nats-values.yaml lacks %q (%v)", want, err)
+}
+
+// TestDeployedServersWaitForBusyClients: a handler may block for an ack wait of 30 s, and routes still close early.
+func TestDeployedServersWaitForBusyClients(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"single.conf", "cluster.conf", "cluster-tls.conf"} {
+		settings := deployedSettings(t, name)
+		if got := settings["ping_max"]; got != int64(natslink.ClientPingsMax) {
+			t.Errorf("%s: got ping_max %v for clients, want %d", name, got, natslink.ClientPingsMax)
+		}
+		if routes, ok := settings["cluster"].(map[string]any); ok && routes["ping_max"] != int64(natslink.PingsMax) {
+			t.Errorf("%s: got ping_max %v for routes, want %d", name, routes["ping_max"], natslink.PingsMax)
+		}
 	}
+	values, err := os.ReadFile(filepath.Join("..", "..", "deploy", "helm", "nats-values.yaml"))
+	testutil.Must(t, err)
+	for _, want := range []string{
+		fmt.Sprintf("\n    ping_interval: %v\n    ping_max: %d\n", natslink.PingInterval, natslink.ClientPingsMax),
+		fmt.Sprintf("\n      ping_max: %d\n      routes:", natslink.PingsMax),
+	} {
+		if !strings.Contains(string(values), want) {
+			t.Errorf("nats-values.yaml lacks %q", want)
+		}
+	}
+}
+
+// deployedSettings parses a file of deploy/nats, with each variable's name as its value.
+func deployedSettings(t *testing.T, name string) map[string]any {
+	t.Helper()
+	dir := t.TempDir()
+	paths, err := filepath.Glob(filepath.Join("..", "..", "deploy", "nats", "*.conf"))
+	testutil.Must(t, err)
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		testutil.Must(t, err)
+		text = bytes.ReplaceAll(text, []byte("$USHER_"), []byte("USHER_"))
+		testutil.Must(t, os.WriteFile(filepath.Join(dir, filepath.Base(path)), text, 0o600))
+	}
+	settings, err := conf.ParseFile(filepath.Join(dir, name))
+	testutil.Must(t, err)
+	return settings
 }

@@ -8,6 +8,7 @@ config:
     replicas: 3
     merge:
       no_advertise: true
+      ping_max: 3
       routes: << $USHER_NATS_ROUTES >>
       authorization:
         user: usher
@@ -30,7 +31,7 @@ config:
     write_deadline: 2s
     write_timeout: retry
     ping_interval: 2s
-    ping_max: 3
+    ping_max: 20
     usher$include: ../usher-nats/account.conf
 
 container:

@@ -50,31 +50,45 @@ type cluster struct {
 	healthy []*host
 }
 
-// startCluster connects each node to its own host's server. The victim is the host that leads the nodes'
+// startCluster starts a server and a node on each host. The victim is the host that leads the nodes'
 // leases, so that a fault there interrupts all nodes.
 func startCluster(t *testing.T, receiver string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, dir: t.TempDir(), hosts: newHosts(t)}
+	filter(t)
 	args := []string{"cluster", "init", "--dir", c.dir, "--partitions", strconv.Itoa(partitions)}
 	for _, h := range c.hosts {
 		args = append(args, h.address)
 	}
 	c.run(args...)
-	var onlyOwn []string
 	for _, h := range c.hosts {
 		h.server = c.start(h, "cluster", "server", c.folder(h.address))
-		onlyOwn = append(onlyOwn, "ip saddr "+h.address+" "+refuseClients)
+		h.server.Await(t, h.server.Err, "Listening for client connections")
 	}
-	filter(t, onlyOwn...)
 	for _, h := range c.hosts {
 		h.node = c.start(h, "serve", "--config", c.folder(h.address), "--http", h.address+":8081", "--require-auth=false",
 			"--session-timeout", sessionTimeout.String(), "--destination-allow-private", receiver)
 		h.node.Await(t, h.node.Err, "usher is ready")
 	}
-	filter(t)
 	t.Cleanup(c.showLogs)
+	c.awaitOwnServers()
 	c.chooseVictim()
 	return c
+}
+
+// awaitOwnServers waits until no node is connected to another host's server.
+func (c *cluster) awaitOwnServers() {
+	c.t.Helper()
+	for _, h := range c.hosts {
+		c.await("the node of "+h.address+" uses its own server", func(ctx context.Context) error {
+			out, err := exec.CommandContext(ctx, "ip", "netns", "exec", h.namespace,
+				"ss", "-Htn", "state", "established", "dport = :4222 and not dst "+h.address).CombinedOutput()
+			if len(out) > 0 {
+				return fmt.Errorf("got %s", out)
+			}
+			return err
+		})
+	}
 }
 
 func (c *cluster) chooseVictim() {

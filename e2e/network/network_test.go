@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/internal/testutil"
@@ -119,6 +120,28 @@ func TestNodeLeavesFrozenServer(t *testing.T) {
 	s.awaitServing(s.bystander.Conn())
 	s.awaitDiagnosis(s.victim.address)
 	s.victim.server.Signal(t, syscall.SIGCONT)
+	s.awaitOwnServers()
+	s.judge()
+}
+
+// TestClientsRetryPastFrozenNode: the victim's server is healthy, and keeps sending requests to its frozen node.
+func TestClientsRetryPastFrozenNode(t *testing.T) {
+	s := workingShop(t)
+	s.victim.node.Signal(t, syscall.SIGSTOP)
+	testutil.Must(t, program.AwaitStopped(s.victim.node.Cmd.Process.Pid))
+	since := time.Now()
+	s.awaitWorking(since, s.healthy)
+	for _, key := range s.newKeys() {
+		_, err := s.subscriber.Profile(t.Context(), usher.UserKey(key))
+		testutil.Must(t, err)
+		_, err = s.subscriber.Memberships(t.Context(), usher.UserKey(key))
+		testutil.Must(t, err)
+		s.operate("inspect", key)
+	}
+	t.Logf("the SDK and the CLI had answered for every partition by %.1f s", time.Since(since).Seconds())
+	s.awaitSteady(since, s.healthy)
+	s.outlast(since, *lasting, s.healthy)
+	s.victim.node.Signal(t, syscall.SIGCONT)
 	s.judge()
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -127,7 +128,7 @@ func (s *Service) reportedRevisions(ctx context.Context) map[int]uint64 {
 		}
 	}
 	revisions := make(map[int]uint64)
-	if m, err := s.conn.NATS().RequestWithContext(ctx, subject.RequestStatus, nil); err != nil || json.Unmarshal(m.Data, &status) != nil {
+	if m, err := natslink.Request(ctx, s.conn.NATS(), subject.RequestStatus, nil); err != nil || json.Unmarshal(m.Data, &status) != nil {
 		return revisions
 	}
 	for _, p := range status.Partitions {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // SubjectCaughtUp is where a trigger asks whether a user's stored transitions reflect
@@ -88,8 +89,12 @@ func (b *barrier) pass(ctx context.Context, r CaughtUpRequest) error {
 	if ask, err := b.admit(token, r.Anonymous); !ask {
 		return err
 	}
-	var response CaughtUp
-	err = askNode(ctx, b.nc, SubjectCaughtUp, r, &response)
+	ctx, cancel := context.WithTimeout(ctx, caughtUpTimeout)
+	defer cancel()
+	response, err := natslink.Resend(ctx, func(ctx context.Context) (response CaughtUp, err error) {
+		err = askNode(ctx, b.nc, SubjectCaughtUp, r, &response)
+		return response, err
+	})
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 const (
@@ -38,6 +39,8 @@ type route struct {
 	clock      time.Time // the servers' time in that response
 	probeAt    time.Time // the earliest time of the next probe
 	misses     int       // unanswered probes in a row
+	lostAt     time.Time // when a batch last timed out
+	plainUntil time.Time // no probe is sent before it
 
 	candidates int     // messages of the current dispatch that could be batched
 	items      []*item // of the batch being filled
@@ -50,6 +53,15 @@ func (r *route) usable(now time.Time) bool {
 
 // stop ends batching until a probe, at probeAt or later, succeeds.
 func (r *route) stop(probeAt time.Time) { r.heard, r.probeAt = time.Time{}, probeAt }
+
+// lose accounts for a batch that timed out. A node that dies loses only the batches under way. If a later one is
+// lost too, a frozen node may be getting its share, so batching pauses until the server has dropped that node.
+func (r *route) lose(sent, now time.Time) {
+	if sent.After(r.lostAt) && now.Sub(r.lostAt) < natslink.ClientSilenceMax {
+		r.plainUntil = r.lostAt.Add(natslink.ClientSilenceMax)
+	}
+	r.lostAt = now
+}
 
 func (s *Sender) route(kind subject.Kind) *route {
 	if kind == subject.KindTraits {

@@ -86,6 +86,8 @@ func (s *Sender) expire(now time.Time) {
 			s.failBatch(b, jetstream.ErrAsyncPublishTimeout, now)
 			if len(b.items) == 0 {
 				s.probeTimedOut(b, now)
+			} else {
+				s.route(b.kind).lose(b.sent, now)
 			}
 		}
 	}

@@ -42,7 +42,7 @@ func IsProbe(err error) bool {
 // probe takes the next step toward sending batches of a kind, if one is due.
 func (s *Sender) probe(kind subject.Kind, now time.Time) {
 	r := s.route(kind)
-	if s.unbatched || r.usable(now) || now.Before(r.probeAt) {
+	if s.unbatched || r.usable(now) || now.Before(r.probeAt) || now.Before(r.plainUntil) {
 		return
 	}
 	m := &nats.Msg{Subject: Subject(kind)}

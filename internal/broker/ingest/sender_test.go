@@ -197,6 +197,27 @@ func TestDeniedProbeIsNotRepeated(t *testing.T) {
 	})
 }
 
+func TestRepeatedLossPausesBatches(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t).sender("producer", Config{})
+	s.update(func(start time.Time) {
+		at := func(seconds time.Duration) time.Time { return start.Add(seconds * time.Second) }
+		expectProbes := func(when string, now time.Time, want int) {
+			s.probe(subject.KindEvents, now)
+			if got := len(s.batches); got != want {
+				t.Errorf("%s: got %d probes, want %d", when, got, want)
+			}
+			clear(s.batches)
+		}
+		s.events.lose(at(0), at(5))
+		s.events.lose(at(1), at(6))
+		expectProbes("after a node died with two batches", at(7), 1)
+		s.events.lose(at(8), at(13))
+		expectProbes("while a node may be frozen", at(30), 0)
+		expectProbes("after the server has dropped it", at(50), 1)
+	})
+}
+
 // TestNodeFailsInMidBatch: the node stores half of a batch and never responds. Its copy
 // of the batch cannot be stored later, when it would follow newer messages.
 func TestNodeFailsInMidBatch(t *testing.T) {

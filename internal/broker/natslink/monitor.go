@@ -24,6 +24,9 @@ type Monitor struct {
 	passed  atomic.Pointer[time.Time] // when the connection last passed a check
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+
+	localTried  time.Time // when returnToLocal last ran
+	localPasses int       // consecutive checks that the local server has passed
 }
 
 // StartMonitor monitors a connection until [Monitor.Stop]. At each [PingInterval] it calls due, which returns
@@ -61,7 +64,11 @@ func (m *Monitor) run(ctx context.Context) {
 			return
 		}
 		check := m.due()
-		if check == nil || !m.clustered() || m.verify(ctx, check) == nil {
+		if check == nil || !m.clustered() {
+			continue
+		}
+		if m.verify(ctx, check) == nil {
+			m.returnToLocal(ctx, check)
 			continue
 		}
 		if leaderDenied(m.nc) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
 
 	"github.com/nats-io/nats.go"
 )
@@ -18,7 +17,7 @@ func Move(ctx context.Context, nc *nats.Conn, log *slog.Logger, check Check) boo
 	if nc.ConnectedClusterName() == "" {
 		return false
 	}
-	urls := slices.Clone(nc.Opts.Servers)
+	urls := configuredServers(nc)
 	for _, i := range rand.Perm(len(urls)) {
 		if ctx.Err() != nil {
 			return false
@@ -43,7 +42,7 @@ func Move(ctx context.Context, nc *nats.Conn, log *slog.Logger, check Check) boo
 // LeaveMinority moves a new connection if it has landed on a server that does not reach the cluster's leader. It
 // is for commands that end before a [Monitor] would act.
 func LeaveMinority(ctx context.Context, nc *nats.Conn) {
-	if len(nc.Opts.Servers) < 2 || nc.ConnectedClusterName() == "" {
+	if len(configuredServers(nc)) < 2 || nc.ConnectedClusterName() == "" {
 		return
 	}
 	if Check(ReachLeader).run(ctx, nc) != nil && !leaderDenied(nc) {
@@ -54,6 +53,7 @@ func LeaveMinority(ctx context.Context, nc *nats.Conn) {
 // try reports whether url leads to another server than nc's that passes the check, and that server's name.
 func try(ctx context.Context, nc *nats.Conn, url string, check Check) (name string, works bool) {
 	options := nc.Opts
+	options.Url = ""
 	options.Servers = []string{url}
 	options.AllowReconnect = false
 	options.RetryOnFailedConnect = false

@@ -12,11 +12,18 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// The ping settings of every client, of the embedded server and of deploy/nats. They detect a silent peer
+// The ping settings of Usher's clients, and of the routes in deploy/nats. They detect a silent peer
 // after 6 to 8 s, while NATS is still electing new leaders (4 to 9 s). Its own defaults take minutes.
 const (
 	PingInterval = 2 * time.Second
 	PingsMax     = 3
+)
+
+// The servers of deploy/nats wait longer for a client. One with a single thread answers no ping while its
+// handler runs, which may take the usual ack wait of 30 s.
+const (
+	ClientPingsMax   = 20
+	ClientSilenceMax = (ClientPingsMax + 1) * PingInterval
 )
 
 // Options returns the ping settings together with a connection's other options, which may override them.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -76,7 +77,7 @@ func query(ctx context.Context, nc *nats.Conn, subj string, key usher.UserKey) (
 	if err != nil {
 		return nil, err
 	}
-	m, err := nc.RequestWithContext(ctx, subj, request)
+	m, err := natslink.Request(ctx, nc, subj, request)
 	if err != nil {
 		return nil, err
 	}

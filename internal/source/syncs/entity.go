@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/micro"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // SubjectEntity is where a sync asks whether an entity is declared. Producers cannot read definitions.
@@ -31,7 +32,7 @@ func AwaitEntity(ctx context.Context, nc *nats.Conn, name, owner string, warn fu
 	ctx, cancel := context.WithTimeout(ctx, EntityTimeout+time.Second)
 	defer cancel()
 	request, _ := json.Marshal(EntityRequest{Name: name}) // text always encodes
-	m, err := nc.RequestWithContext(ctx, SubjectEntity, request)
+	m, err := natslink.Request(ctx, nc, SubjectEntity, request)
 	switch {
 	case err != nil:
 		return fmt.Errorf("ask a node whether the entity %s is declared: %w", name, err)

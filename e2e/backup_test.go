@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -61,10 +60,7 @@ func TestBackup(t *testing.T) {
 	restored.start()
 	restored.awaitReady()
 	restored.awaitQuiet()
-	restored.node.Signal(t, syscall.SIGTERM)
-	if code := restored.node.End(t); code != 0 {
-		t.Fatalf("the last stop: exit code %d\n%s", code, restored.node.Err)
-	}
+	restored.node.Stop(t)
 	plan.transitions, plan.byTime = plan.transitions/4, plan.byTime/4
 	auditKill(t, plan, restored.data)
 }
@@ -102,7 +98,7 @@ func TestRestoreOnServers(t *testing.T) {
 	}
 	serveOn := func(s *servers.Cluster) *program.Program {
 		n := start(t, as(s, "usher", "serve", "--http", "")...)
-		n.Await(t, n.Err, "usher is ready")
+		n.AwaitReady(t)
 		return n
 	}
 	page := func(s *servers.Cluster) {
@@ -126,10 +122,7 @@ func TestRestoreOnServers(t *testing.T) {
 	if code, _, said := run(t, over...); code != 1 || !strings.Contains(said, "stop all nodes first") {
 		t.Errorf("restore below a node: exit code %d, %s", code, said)
 	}
-	n.Signal(t, syscall.SIGTERM)
-	if code := n.End(t); code != 0 {
-		t.Fatalf("drain: exit code %d\n%s", code, n.Err)
-	}
+	n.Stop(t)
 	mustRun(t, over...)
 	serveOn(second)
 	page(second) // again the second one

@@ -15,6 +15,8 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestClockWasAhead has the server store one message while its clock is a day ahead. Afterwards, current
@@ -27,7 +29,7 @@ func TestClockWasAhead(t *testing.T) {
 	n.End(t)
 	storeTomorrow(t, n.data)
 
-	n = serveAt(t, "127.0.0.1:0", n.data)
+	n = serveAt(t, program.AnyPort, n.data)
 	ctx, c := limited(t), connect(t, n.url)
 	w, err := c.Watch(ctx, "lately")
 	if err != nil {
@@ -51,7 +53,7 @@ func storeTomorrow(t *testing.T, data string) {
 	}
 	nc, err := nats.Connect(s.ClientURL())
 	if err == nil {
-		_, err = nc.Request(subject.Events("bob"), []byte(`{"type":"track","event":"Seen","userId":"bob"}`), waitMax)
+		_, err = nc.Request(subject.Events("bob"), []byte(`{"type":"track","event":"Seen","userId":"bob"}`), testutil.Timeout)
 		nc.Close()
 	}
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -39,11 +38,11 @@ func TestClocks(t *testing.T) {
 // serveBy starts a node with a settable clock, and waits until it is ready.
 func serveBy(t *testing.T, clock *program.Clock, path string, args ...string) (p *program.Program, url, http string) {
 	t.Helper()
-	cmd := exec.Command(path, append([]string{"serve", "--http", "127.0.0.1:0", "--audiences", filepath.Dir(write(t, "lately.yaml", latelyText))}, args...)...)
-	cmd.Env = []string{clock.Variable()}
-	p = program.Start(t, cmd)
-	found := p.Await(t, p.Err, `(?s)NATS +(\S+)\n.*operators +(\S+).*Ctrl-C`)
-	return p, found[1], found[2]
+	n := program.StartNode(t, program.NodeConfig{
+		Binary: path, HTTP: program.AnyPort, Env: []string{clock.Variable()},
+		Flags: append([]string{"--audiences", filepath.Dir(write(t, "lately.yaml", latelyText))}, args...),
+	})
+	return n.Program, n.NATS, n.HTTP
 }
 
 // see has a user enter the audience by an event of an instant, and exit by time.

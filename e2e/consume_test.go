@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestSubscriberConsumes runs a durable consumer with the subscriber's permissions.
@@ -40,7 +41,7 @@ func TestSubscriberConsumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	for range 2 { // the second takes over from the first, at once
 		replica, end := context.WithCancel(ctx)
@@ -61,7 +62,7 @@ func TestSubscriberConsumes(t *testing.T) {
 	}
 	for done := 0; done < 2; {
 		n, err := client.ConsumeParked(ctx, "mail", "vip", func(_ context.Context, p usher.Parked) error {
-			if p.Key != "bad" || p.Reason != "parked: no address" || time.Since(p.Since) > waitMax {
+			if p.Key != "bad" || p.Reason != "parked: no address" || time.Since(p.Since) > testutil.Timeout {
 				t.Errorf("parked: %+v", p)
 			}
 			return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // singleConfPartitions is the partition count of deploy/nats/single.conf.
@@ -42,7 +43,7 @@ func TestSingleConfMapsToPartitions(t *testing.T) {
 			if err := producer.Publish(from, []byte(key)); err != nil {
 				t.Fatal(err)
 			}
-			m, err := logs.NextMsg(waitMax)
+			m, err := logs.NextMsg(testutil.Timeout)
 			if err != nil {
 				t.Fatalf("%s did not arrive: %v", from, err)
 			}
@@ -145,7 +146,7 @@ func TestSingleConfSubscriber(t *testing.T) {
 	if _, err := node.Publish(t.Context(), subject.Transition("vip", "k1"), []byte(entered)); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	if got, err := watcher.Next(ctx); err != nil || got.Key != "k1" {
 		t.Errorf("the watcher got %+v, %v; want k1", got, err)
@@ -157,7 +158,7 @@ func TestSingleConfSubscriber(t *testing.T) {
 	if err != nil {
 		t.Fatalf("durable consumer: %v", err)
 	}
-	m, err := durable.Next(jetstream.FetchMaxWait(waitMax))
+	m, err := durable.Next(jetstream.FetchMaxWait(testutil.Timeout))
 	if err != nil {
 		t.Fatalf("durable consumer: %v", err)
 	}
@@ -204,15 +205,12 @@ func TestSingleConfRefuses(t *testing.T) {
 				if !errors.Is(err, nats.ErrPermissionViolation) {
 					t.Errorf("got %v, want a refusal", err)
 				}
-			case <-time.After(waitMax):
+			case <-time.After(testutil.Timeout):
 				t.Error("the server permitted it")
 			}
 		})
 	}
 }
-
-// waitMax is the timeout of every wait. It expires only when something is broken.
-const waitMax = time.Minute
 
 // startSingleConf runs the unchanged files, on free ports.
 func startSingleConf(t *testing.T) *servers.Cluster {
@@ -240,7 +238,7 @@ func create(t *testing.T, js jetstream.JetStream, config jetstream.StreamConfig)
 
 func flush(t *testing.T, nc *nats.Conn) {
 	t.Helper()
-	if err := nc.FlushTimeout(waitMax); err != nil {
+	if err := nc.FlushTimeout(testutil.Timeout); err != nil {
 		t.Fatal(err)
 	}
 }

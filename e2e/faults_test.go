@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // plainServer starts a NATS server without Usher's configuration, except for the given mappings.
@@ -33,7 +34,7 @@ func plainServer(t *testing.T, mappings ...subject.Mapping) string {
 		s.Shutdown()
 		s.WaitForShutdown()
 	})
-	if !s.ReadyForConnections(waitMax) {
+	if !s.ReadyForConnections(testutil.Timeout) {
 		t.Fatal("the server is not ready")
 	}
 	return s.ClientURL()

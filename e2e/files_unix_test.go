@@ -7,6 +7,7 @@ import (
 	"net"
 	"os/exec"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -26,7 +27,7 @@ func TestClientsLeaveFilesToTheServer(t *testing.T) {
 	const files = "300"
 	p := program.Start(t, exec.Command("bash", "-c", `ulimit -n `+files+`; exec "$0" "$@"`,
 		path, "serve", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--http", ""))
-	url := p.Await(t, p.Err, `is ready[^/]*(nats://\S+)`)[1]
+	url := p.AwaitReady(t).NATS
 	ctx, c := limited(t), connect(t, url)
 	for i := 0; ; i++ {
 		idle, err := nats.Connect(url, nats.NoReconnect())
@@ -54,10 +55,10 @@ func TestVisitorsLeaveFilesToTheServer(t *testing.T) {
 	}
 	p := program.Start(t, exec.Command("bash", "-c", `ulimit -n 300; exec "$0" "$@"`,
 		path, "serve", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "", "--gateway", "127.0.0.1:0", "--gateway-any-key"))
-	found := p.Await(t, p.Err, `is ready[^/]*(nats://\S+)[^$]*events +http://(\S+)`)
-	ctx, c := limited(t), connect(t, found[1])
+	addresses := p.AwaitReady(t)
+	ctx, c := limited(t), connect(t, addresses.NATS)
 	for range 400 {
-		idle, err := net.Dial("tcp", found[2])
+		idle, err := net.Dial("tcp", strings.TrimPrefix(addresses.Gateway, "http://"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,6 +10,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // idlers is how many clients connect to a gateway and send no complete request.
@@ -19,8 +22,8 @@ const idlers = 10_000
 // body are disconnected, and delay no other client.
 func TestGatewayIsKeptWaiting(t *testing.T) {
 	t.Parallel()
-	node := start(t, "serve", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "", "--gateway", "127.0.0.1:0", "--gateway-any-key")
-	address := strings.TrimPrefix(node.Await(t, node.Err, `events +(\S+)`)[1], "http://")
+	node := serve(t, "--gateway", program.AnyPort, "--gateway-any-key")
+	address := strings.TrimPrefix(node.Gateway, "http://")
 	connect := func(says string) net.Conn {
 		t.Helper()
 		c, err := net.Dial("tcp", address)
@@ -73,7 +76,7 @@ func TestGatewayIsKeptWaiting(t *testing.T) {
 		t.Errorf("whoever trickles got %d after %v", answer.StatusCode, time.Since(begun))
 	}
 	for i, c := range idle {
-		if err := c.SetReadDeadline(time.Now().Add(waitMax)); err != nil {
+		if err := c.SetReadDeadline(time.Now().Add(testutil.Timeout)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := io.Copy(io.Discard, c); err != nil && !strings.Contains(err.Error(), "reset") {

@@ -9,14 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
-
-// waitMax is the timeout of every wait for a program. It expires only when something is broken.
-const waitMax = 60 * time.Second
 
 // build returns the path of the usher binary, built once for all tests.
 var build = sync.OnceValues(func() (string, error) { return program.Build("../cmd/usher") })
@@ -32,14 +29,17 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+func usherBinary(t *testing.T) string {
+	t.Helper()
+	path, err := build()
+	testutil.Must(t, err)
+	return path
+}
+
 // start runs the binary, without the test's USHER_ environment variables.
 func start(t *testing.T, args ...string) *program.Program {
 	t.Helper()
-	path, err := build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return program.Start(t, exec.Command(path, args...))
+	return program.Start(t, exec.Command(usherBinary(t), args...))
 }
 
 // run runs the binary to its end.
@@ -62,7 +62,7 @@ func mustRun(t *testing.T, args ...string) (out string) {
 
 // node is a running `usher serve`.
 type node struct {
-	*program.Program
+	*program.Node
 	url  string
 	data string
 }
@@ -77,9 +77,8 @@ func serve(t *testing.T, args ...string) *node {
 // ready.
 func serveAt(t *testing.T, address, data string, args ...string) *node {
 	t.Helper()
-	p := start(t, append([]string{"serve", "--listen", address, "--http", "", "--data", data}, args...)...)
-	url := p.Await(t, p.Err, `(?s)NATS +(\S+)\n.*Ctrl-C`)[1]
-	return &node{Program: p, url: url, data: data}
+	n := program.StartNode(t, program.NodeConfig{Binary: usherBinary(t), Listen: address, Data: data, Flags: args})
+	return &node{Node: n, url: n.NATS, data: data}
 }
 
 func connect(t *testing.T, url string) *usher.Client {
@@ -95,7 +94,7 @@ func connect(t *testing.T, url string) *usher.Client {
 // limited is a context for one test's requests.
 func limited(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var importUsers = flag.Int("import-users", 200, "users in the import benchmarks, with 10 events each")
@@ -41,8 +42,8 @@ func newImportBench(b *testing.B) *importBench {
 	if err != nil {
 		b.Fatal(err)
 	}
-	serving := program.Start(b, exec.Command(binary, "serve", "--listen", "127.0.0.1:0", "--http", "", "--data", b.TempDir()))
-	in := &importBench{B: b, binary: binary, url: serving.Await(b, serving.Err, `(?s)NATS +(\S+)\n.*Ctrl-C`)[1]}
+	serving := program.StartNode(b, program.NodeConfig{Binary: binary, Data: b.TempDir()})
+	in := &importBench{B: b, binary: binary, url: serving.NATS}
 	in.run("apply", in.file("a.yaml", []byte(importAudiences)))
 	if in.client, err = usher.Connect(in.url); err != nil {
 		b.Fatal(err)
@@ -128,7 +129,7 @@ func BenchmarkImportBesideLive(b *testing.B) {
 	})
 	select {
 	case <-begun:
-	case <-time.After(time.Until(due(baseline)) + waitMax):
+	case <-time.After(time.Until(due(baseline)) + testutil.Timeout):
 		b.Fatal("the live events were not evaluated")
 	}
 	in.measure()

@@ -13,7 +13,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -84,10 +83,7 @@ func TestKill(t *testing.T) {
 	}
 	k.awaitQuiet()
 	k.checkBack()
-	k.node.Signal(t, syscall.SIGTERM)
-	if code := k.node.End(t); code != 0 {
-		t.Fatalf("the last stop: exit code %d\n%s", code, k.node.Err)
-	}
+	k.node.Stop(t)
 	t.Logf("%d kills under load, %d during recovery; %d users erased; %d keys, %d sessions at most, %d passivations seen",
 		k.kills, k.inRecovery, k.erased, load.keys, k.sessionsMax(), k.passivations+k.passivated)
 	if k.kills < plan.kills || k.inRecovery < plan.inRecovery || k.passivations == 0 || k.passivated == 0 || len(k.firstCopy) == 0 {
@@ -124,10 +120,13 @@ func (k *killing) url() string { return "nats://" + k.address }
 func (k *killing) sessionsMax() int { return max(1, k.load.keys/10) }
 
 func (k *killing) start() {
-	k.node = start(k.t, "serve", "--listen", k.address, "--http", "", "--data", k.data,
-		"--partitions", strconv.Itoa(k.plan.partitions), "--idle", killIdle.String(),
-		"--sessions-max", strconv.Itoa(k.sessionsMax()), "--audiences", k.definitions())
-	k.node.Timeout = killTimeout
+	k.node = program.LaunchNode(k.t, program.NodeConfig{
+		Binary: usherBinary(k.t), Listen: k.address, Data: k.data, Timeout: killTimeout,
+		Flags: []string{
+			"--partitions", strconv.Itoa(k.plan.partitions), "--idle", killIdle.String(),
+			"--sessions-max", strconv.Itoa(k.sessionsMax()), "--audiences", k.definitions(),
+		},
+	})
 }
 
 // killEdit edits the entities and their audiences.

@@ -74,7 +74,7 @@ func TestMoveToClusterAsDocumented(t *testing.T) {
 			wantSuccess(t, p)
 		case "serve":
 			n := program.Start(t, page.command(t, append(args, "--http=", "--lease=10s", allow)...))
-			n.Await(t, n.Err, "usher is ready")
+			n.AwaitReady(t)
 		case "doctor":
 			testutil.Eventually(t, func() error {
 				p := program.Start(t, page.command(t, args...))

@@ -8,10 +8,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const audiencesText = `audience: big-cart
@@ -46,7 +48,7 @@ func TestFirstLight(t *testing.T) {
 	if err := nc.Publish("events.u_42", []byte(`{"type":"track","event":"Product Added","userId":"u_42","properties":{"price":120}}`)); err != nil {
 		t.Fatal(err)
 	}
-	m, err := sub.NextMsg(waitMax)
+	m, err := sub.NextMsg(testutil.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +177,7 @@ func TestSDKWithoutUsher(t *testing.T) {
 	t.Parallel()
 	url := plainServer(t)
 	c := connect(t, url)
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax/100)
+	ctx, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
 	defer cancel()
 	err := c.Publish(ctx, usher.Event{Event: "E", UserID: "u"})
 	if !errors.Is(err, usher.ErrNotStored) || !errors.Is(err, usher.ErrNotInstalled) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestTerminalIsLeftAlone runs a command in a terminal that never responds, like those of containers and CI.
@@ -21,7 +23,7 @@ func TestTerminalIsLeftAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	ours, theirs := openTerminal(t)
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, "version")
 	cmd.Env = append(os.Environ(), "TERM=xterm-256color", "CI=")

@@ -46,8 +46,8 @@ func TestMain(m *testing.M) {
 const (
 	secretsKey = "the-key-of-this-test-0123456789-abcdefgh"
 	buyers     = "audience: buyers\nwhen: {event: Order Completed, within: 1h}\n"
-	// waitMax exceeds the longest delay of a rule that these tests expect to fire.
-	waitMax = 18 * time.Minute
+	// alertTimeout exceeds the longest delay of a rule that these tests expect to fire.
+	alertTimeout = 18 * time.Minute
 )
 
 // installation is servers and nodes, as processes.
@@ -60,9 +60,8 @@ type installation struct {
 }
 
 type node struct {
-	*program.Program
+	*program.Node
 	http, key string
-	args      []string
 }
 
 // startServers starts servers without nodes. By default they map two partitions.
@@ -83,23 +82,23 @@ func (in *installation) login(user string) []string {
 // addNode starts a node, and waits until it is ready.
 func (in *installation) addNode(args ...string) *node {
 	in.t.Helper()
-	n := &node{http: testnet.FreeAddress(in.t), key: secretsKey}
-	n.args = append([]string{"serve", "--name", fmt.Sprint("node", len(in.nodes)), "--http", n.http, "--partitions", strconv.Itoa(in.partitions)}, args...)
-	if in.servers != nil {
-		n.args = append(n.args, in.login("usher")...)
+	c := program.NodeConfig{
+		Binary: *binary, HTTP: testnet.FreeAddress(in.t), Timeout: alertTimeout, Env: []string{"USHER_SECRETS_KEY=" + secretsKey},
+		Flags: append([]string{"--name", fmt.Sprint("node", len(in.nodes)), "--partitions", strconv.Itoa(in.partitions)}, args...),
 	}
+	if in.servers != nil {
+		c.NATS = in.url
+	}
+	n := &node{Node: program.StartNode(in.t, c), http: c.HTTP, key: secretsKey}
 	in.nodes = append(in.nodes, n)
-	n.start(in.t)
 	return n
 }
 
+// start starts a node that has ended, with its present key.
 func (n *node) start(t testing.TB) {
 	t.Helper()
-	cmd := exec.Command(*binary, n.args...)
-	cmd.Env = []string{"USHER_SECRETS_KEY=" + n.key}
-	n.Program = program.Start(t, cmd)
-	n.Timeout = waitMax
-	n.Await(t, n.Err, "Ctrl-C")
+	n.Config.Env = []string{"USHER_SECRETS_KEY=" + n.key}
+	n.Restart(t)
 }
 
 func (n *node) stop(t testing.TB) {
@@ -155,7 +154,7 @@ func (in *installation) awaitDoctor(severity bus.Severity, check, words string) 
 	var findings []bus.Finding
 	testutil.Eventually(in.t, func() error {
 		p := program.Start(in.t, exec.Command(*binary, append([]string{"doctor", "--json"}, in.login("operator")...)...))
-		p.Timeout = waitMax
+		p.Timeout = alertTimeout
 		code := p.End(in.t)
 		var report struct{ Findings []bus.Finding }
 		testutil.Must(in.t, json.Unmarshal([]byte(p.Out.String()), &report))

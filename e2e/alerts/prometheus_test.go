@@ -99,7 +99,7 @@ func (p *prometheus) await(expression string) {
 	p.t.Helper()
 	began, tick := time.Now(), time.Tick(time.Second)
 	for len(p.query(expression)) == 0 {
-		if now := <-tick; now.Sub(began) > testutil.Timeout+waitMax/time.Duration(*speedup) {
+		if now := <-tick; now.Sub(began) > testutil.Timeout+alertTimeout/time.Duration(*speedup) {
 			p.t.Fatalf("got %v, want %s", p.query("ALERTS or "+anyFault), expression)
 		}
 	}

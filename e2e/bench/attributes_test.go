@@ -7,6 +7,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -19,7 +20,7 @@ var attributes []byte
 func withAttributes(b *testing.B, run func(*testing.B, []*audience.Definition)) {
 	b.Helper()
 	ten, err := rules.Parse("attributes.yaml", attributes)
-	check(b, err)
+	testutil.Must(b, err)
 	b.Run("attributes=0", func(b *testing.B) { run(b, benchmarkSet(b)) })
 	b.Run("attributes=10", func(b *testing.B) { run(b, append(benchmarkSet(b), ten...)) })
 }
@@ -38,7 +39,7 @@ func attributeMemory(b *testing.B, defs []*audience.Definition) {
 		versioned[i] = audience.Versioned{Definition: d, Version: 1}
 	}
 	set, err := rules.Compile(1, versioned)
-	check(b, err)
+	testutil.Must(b, err)
 	load, evaluator := workload.NewLoad(1, 1), rules.NewEvaluator()
 	var sessions []*session.Session
 	before := liveHeap()
@@ -47,9 +48,9 @@ func attributeMemory(b *testing.B, defs []*audience.Definition) {
 		for seq := range uint64(10) {
 			payload := load.Next().Payload
 			event, err := set.DecodeEvent(payload, membership.JSON)
-			check(b, err)
+			testutil.Must(b, err)
 			_, err = s.Step(evaluator, rules.Input{Kind: rules.EventInput, At: 1_767_225_600_000 + int64(seq)*1000, Seq: seq + 1, Event: event})
-			check(b, err)
+			testutil.Must(b, err)
 		}
 		sessions = append(sessions, s)
 	}

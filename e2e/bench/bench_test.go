@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -47,7 +48,7 @@ func throughput(b *testing.B, defs []*audience.Definition) {
 func processorTime(b *testing.B) time.Duration {
 	b.Helper()
 	var u syscall.Rusage
-	check(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
+	testutil.Must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
@@ -55,8 +56,8 @@ func processorTime(b *testing.B) time.Duration {
 func publishAll(b *testing.B, nc *nats.Conn, events []workload.Event) {
 	b.Helper()
 	p, err := workload.Plain(nc)
-	check(b, err)
-	check(b, workload.Publish(b.Context(), p, events))
+	testutil.Must(b, err)
+	testutil.Must(b, workload.Publish(b.Context(), p, events))
 }
 
 // done reports whether count events have been read and all their transitions are acknowledged.
@@ -92,8 +93,8 @@ func (n *site) transitions(b *testing.B) *received {
 		}
 		r.each(t, now)
 	})
-	check(b, err)
-	check(b, n.client.Flush())
+	testutil.Must(b, err)
+	testutil.Must(b, n.client.Flush())
 	return r
 }
 
@@ -119,7 +120,7 @@ func report(b *testing.B, took []time.Duration, what string) {
 // from each exact deadline until a core subscriber receives the exit.
 func BenchmarkWindowExit(b *testing.B) {
 	defs, err := rules.Parse("window.yaml", []byte("audience: lately\nwhen: {event: Product Viewed, within: 2s}\n"))
-	check(b, err)
+	testutil.Must(b, err)
 	n := start(b, defs, 0, 0)
 	seen := n.transitions(b)
 	var late []time.Duration
@@ -135,10 +136,10 @@ func BenchmarkWindowExit(b *testing.B) {
 	b.ResetTimer()
 	for i := range b.N {
 		<-pace.C
-		check(b, n.client.Publish(subject.Events(subject.Token(fmt.Sprintf("u%d", i))), fmt.Appendf(nil,
+		testutil.Must(b, n.client.Publish(subject.Events(subject.Token(fmt.Sprintf("u%d", i))), fmt.Appendf(nil,
 			`{"type":"track","event":"Product Viewed","userId":"u%d","messageId":"m%d"}`, i, i)))
 	}
-	check(b, n.client.Flush())
+	testutil.Must(b, n.client.Flush())
 	for range b.N {
 		<-exits
 	}

@@ -1,6 +1,7 @@
 package bench_test
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -23,6 +24,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // build is a usher binary and the folder of its NATS configuration files. An empty folder is deploy/nats.
@@ -44,16 +46,18 @@ func install(b *testing.B, of build) *installation {
 	b.Helper()
 	address := testnet.FreeAddress(b)
 	in := &installation{build: of, profilers: map[string]string{"node": address}}
-	args := []string{"serve", "--audiences", "../../internal/ops/workload/audiences.yaml", "--http", address, "--pprof", "--partitions", strconv.Itoa(*ingestPartitions)}
+	c := program.NodeConfig{Binary: in.binary, HTTP: address, Flags: []string{
+		"--audiences", "../../internal/ops/workload/audiences.yaml", "--pprof", "--partitions", strconv.Itoa(*ingestPartitions),
+	}}
 	if *ingestEmbedded {
-		in.node = program.Start(b, exec.Command(in.binary, append(args, "--listen", "127.0.0.1:0", "--data", b.TempDir())...))
-		in.url = in.node.Await(b, in.node.Err, `is ready[^/]*(nats://\S+)`)[1]
+		c.Data = b.TempDir()
 	} else {
 		in.startServers(b)
-		// A saturated machine must not cost the node its partitions.
-		in.node = program.Start(b, in.command("usher", append(args, "--lease", "10s")...))
-		in.node.Await(b, in.node.Err, "usher is ready")
+		c.NATS = in.url
+		c.Flags = append(c.Flags, "--lease", "10s") // a saturated machine must not cost the node its partitions
 	}
+	started := program.StartNode(b, c)
+	in.node, in.url = started.Program, cmp.Or(in.url, started.NATS)
 	address = testnet.FreeAddress(b)
 	in.gateway = program.Start(b, in.command("gateway", "gateway", "--any-key", "--listen", address))
 	in.gateway.Await(b, in.gateway.Err, "gateway is ready")
@@ -61,7 +65,7 @@ func install(b *testing.B, of build) *installation {
 	in.operator, in.producer = in.connect(b, "operator"), in.connect(b, "producer")
 	awaitCluster(b, in.operator, func(s *clusterStatus) error { return s.shared(1) })
 	_, err := node.AwaitRevision(b.Context(), in.operator, 1)
-	check(b, err)
+	testutil.Must(b, err)
 	return in
 }
 
@@ -70,7 +74,7 @@ func (in *installation) startServers(b *testing.B) {
 	in.cluster = servers.Start(b, servers.Config{Servers: 3, Partitions: *ingestPartitions, Edit: func(name, text string) string {
 		if in.files != "" && name != "mapping.conf" {
 			other, err := os.ReadFile(filepath.Join(in.files, name))
-			check(b, err)
+			testutil.Must(b, err)
 			text = string(other)
 		}
 		if name == "storage.conf" {
@@ -104,7 +108,7 @@ func (in *installation) connect(b *testing.B, user string) *nats.Conn {
 		return in.cluster.Connect(b, user)
 	}
 	nc, err := nats.Connect(in.url)
-	check(b, err)
+	testutil.Must(b, err)
 	b.Cleanup(nc.Close)
 	return nc
 }
@@ -138,9 +142,9 @@ func (in *installation) cpu(b *testing.B) ingestResult {
 	b.Helper()
 	of := func(pid int) float64 {
 		p, err := procfs.NewProc(pid)
-		check(b, err)
+		testutil.Must(b, err)
 		stat, err := p.Stat()
-		check(b, err)
+		testutil.Must(b, err)
 		return stat.CPUTime()
 	}
 	used := ingestResult{"node": of(in.node.Cmd.Process.Pid), "gateway": of(in.gateway.Cmd.Process.Pid), "producer": processorTime(b).Seconds()}
@@ -155,9 +159,9 @@ func (in *installation) cpu(b *testing.B) ingestResult {
 func machineTime(b *testing.B) (busy, stolen, all float64) {
 	b.Helper()
 	fs, err := procfs.NewDefaultFS()
-	check(b, err)
+	testutil.Must(b, err)
 	stat, err := fs.Stat()
-	check(b, err)
+	testutil.Must(b, err)
 	t := stat.CPUTotal
 	busy = t.User + t.Nice + t.System + t.IRQ + t.SoftIRQ
 	return busy, t.Steal, busy + t.Steal + t.Idle + t.Iowait
@@ -167,14 +171,14 @@ func machineTime(b *testing.B) (busy, stolen, all float64) {
 func (in *installation) snapshotWrites(b *testing.B) (writes float64) {
 	b.Helper()
 	js, err := jetstream.New(in.operator)
-	check(b, err)
+	testutil.Must(b, err)
 	streams := js.ListStreams(b.Context())
 	for s := range streams.Info() {
 		if slices.ContainsFunc(s.Config.Subjects, func(subject string) bool { return strings.Contains(subject, "snapshots") }) {
 			writes += float64(s.State.LastSeq)
 		}
 	}
-	check(b, streams.Err())
+	testutil.Must(b, streams.Err())
 	return writes
 }
 

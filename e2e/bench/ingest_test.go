@@ -22,6 +22,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var (
@@ -89,7 +90,7 @@ func (in *installation) measure(b *testing.B, phase string, load *workload.Load,
 		send = func() { publishAll(b, in.producer, events) }
 	case phase == "gateway":
 		requests := requestBodies(load.Draw(count))
-		send = func() { check(b, workload.Publish(b.Context(), in.poster(b, senders), requests)) }
+		send = func() { testutil.Must(b, workload.Publish(b.Context(), in.poster(b, senders), requests)) }
 	case phase == "replay":
 		file := eventFile(b, load.Draw(count))
 		send = func() { others["producer"] = in.replay(b, file).Seconds() }
@@ -176,7 +177,7 @@ func (p *poster) err() error {
 func eventFile(b *testing.B, events []workload.Event) string {
 	b.Helper()
 	path := filepath.Join(b.TempDir(), "events.jsonl")
-	check(b, os.WriteFile(path, joinPayloads(events, "\n"), 0o600))
+	testutil.Must(b, os.WriteFile(path, joinPayloads(events, "\n"), 0o600))
 	return path
 }
 
@@ -188,7 +189,7 @@ func (in *installation) replay(b *testing.B, file string) time.Duration {
 	if code := p.End(b); code != 0 {
 		b.Fatalf("replay: exit code %d\n%s", code, p.Err)
 	}
-	return p.Cmd.ProcessState.UserTime() + p.Cmd.ProcessState.SystemTime()
+	return p.CPU(b)
 }
 
 // pacedPhase sends events at a fixed rate and times their transitions from when each was due.
@@ -215,17 +216,17 @@ func (in *installation) pace(b *testing.B, path, perSecond string, load *workloa
 		p.producer, p.messages, group = in.poster(b, 256), requestBodies(events), *ingestBatch
 	} else {
 		p.producer, err = workload.Plain(in.producer)
-		check(b, err)
+		testutil.Must(b, err)
 	}
 	p.rate = rate / group
 	for i, e := range events {
 		p.index[e.ID] = i / group
 	}
 	p.received, err = workload.Subscribe(p.subscriber)
-	check(b, err)
+	testutil.Must(b, err)
 	// This request follows the subscription to the server that republishes the transitions.
 	_, err = p.subscriber.Request("$JS.API.STREAM.INFO."+subject.StreamTransitions, nil, awaitMax)
-	check(b, err)
+	testutil.Must(b, err)
 	return p
 }
 
@@ -233,16 +234,16 @@ func (p *pacedPhase) send(b *testing.B) {
 	b.Helper()
 	var err error
 	p.schedule, err = workload.Pace(b.Context(), p.producer, p.messages, p.rate)
-	check(b, err)
+	testutil.Must(b, err)
 }
 
 // report adds the latency to the result, and logs the slowest transition of each second.
 func (p *pacedPhase) report(b *testing.B, result ingestResult) {
 	b.Helper()
-	check(b, p.subscriber.Flush())
+	testutil.Must(b, p.subscriber.Flush())
 	p.subscriber.Close()
 	arrivals, err := p.received.Arrivals()
-	check(b, err)
+	testutil.Must(b, err)
 	var took []time.Duration
 	slowest := make([]int64, *ingestPacedFor/time.Second+1)
 	for _, a := range arrivals {

@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -120,7 +121,7 @@ func BenchmarkLargeValues(b *testing.B) {
 func costOf(b *testing.B, definitions string, events []workload.Event) (time.Duration, *usher.Profile) {
 	b.Helper()
 	defs, err := rules.Parse("", []byte(definitions))
-	check(b, err)
+	testutil.Must(b, err)
 	n := startNode(b, node.Config{Installation: bus.Installation{Partitions: 1}, Audiences: defs})
 	runtime.GC()
 	used := processorTime(b)
@@ -131,9 +132,9 @@ func costOf(b *testing.B, definitions string, events []workload.Event) (time.Dur
 		b.Errorf("%d events were rejected", rejected)
 	}
 	client, err := usher.Connect(n.URL())
-	check(b, err)
+	testutil.Must(b, err)
 	defer client.Close()
 	profile, err := client.Profile(b.Context(), events[0].Key)
-	check(b, err)
+	testutil.Must(b, err)
 	return used, profile
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -41,7 +42,7 @@ func benchmarkSignIn(b *testing.B, binary string, nodes int) {
 	serveAll(b, binary, cluster.URL(), nodes)
 	awaitCluster(b, operator, func(s *clusterStatus) error { return s.shared(nodes) })
 	file := filepath.Join(b.TempDir(), "cart.yaml")
-	check(b, os.WriteFile(file, []byte("audience: cart\nwhen: {event: Product Added, since: {event: Order Completed}}\n"), 0o600))
+	testutil.Must(b, os.WriteFile(file, []byte("audience: cart\nwhen: {event: Product Added, since: {event: Order Completed}}\n"), 0o600))
 	if out, err := exec.Command(binary, "apply", file, "--nats", cluster.URL(), "--user", "operator", "--password", "operator").CombinedOutput(); err != nil {
 		b.Fatalf("apply: %v\n%s", err, out)
 	}
@@ -62,23 +63,23 @@ func benchmarkSignIn(b *testing.B, binary string, nodes int) {
 			entered <- now.Sub(called[i])
 		}
 	})
-	check(b, err)
-	check(b, nc.Flush())
+	testutil.Must(b, err)
+	testutil.Must(b, nc.Flush())
 	pace := time.NewTicker(time.Second / signInsPerSecond)
 	defer pace.Stop()
 	b.ResetTimer()
 	for i := range b.N + cartsAhead {
 		<-pace.C
 		if i < b.N {
-			check(b, nc.Publish("events.browser-"+strconv.Itoa(i), fmt.Appendf(nil, `{"type":"track","event":"Product Added","anonymousId":"browser-%d"}`, i)))
+			testutil.Must(b, nc.Publish("events.browser-"+strconv.Itoa(i), fmt.Appendf(nil, `{"type":"track","event":"Product Added","anonymousId":"browser-%d"}`, i)))
 		}
 		if i -= cartsAhead; i >= 0 {
 			mu.Lock()
 			called[i] = time.Now()
 			mu.Unlock()
-			check(b, nc.Publish("events.user-"+strconv.Itoa(i), fmt.Appendf(nil, `{"type":"identify","userId":"user-%d","anonymousId":"browser-%d"}`, i, i)))
+			testutil.Must(b, nc.Publish("events.user-"+strconv.Itoa(i), fmt.Appendf(nil, `{"type":"identify","userId":"user-%d","anonymousId":"browser-%d"}`, i, i)))
 		}
-		check(b, nc.Flush())
+		testutil.Must(b, nc.Flush())
 	}
 	took := make([]time.Duration, b.N)
 	for i := range took {

@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -34,19 +35,19 @@ func startNode(b *testing.B, cfg node.Config) *site {
 	b.Helper()
 	cfg.Server = embedded.Config{Data: b.TempDir(), Listen: "127.0.0.1:0"}
 	n, err := node.Start(b.Context(), cfg)
-	check(b, err)
+	testutil.Must(b, err)
 	s := &site{Node: n}
 	s.client, err = nats.Connect(n.URL())
-	check(b, err)
+	testutil.Must(b, err)
 	b.Cleanup(func() {
 		s.client.Close()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		check(b, n.Stop(ctx))
+		testutil.Must(b, n.Stop(ctx))
 	})
-	check(b, n.AwaitReady(b.Context()))
+	testutil.Must(b, n.AwaitReady(b.Context()))
 	_, err = node.AwaitRevision(b.Context(), s.client, 1)
-	check(b, err)
+	testutil.Must(b, err)
 	return s
 }
 
@@ -67,17 +68,10 @@ func (n *site) await(b *testing.B, so func() bool) {
 	}
 }
 
-func check(b *testing.B, err error) {
-	b.Helper()
-	if err != nil {
-		b.Fatal(err)
-	}
-}
-
 func benchmarkSet(b *testing.B) []*audience.Definition {
 	b.Helper()
 	defs, err := rules.Parse("audiences.yaml", []byte(workload.Audiences))
-	check(b, err)
+	testutil.Must(b, err)
 	if len(defs) != 100 {
 		b.Fatalf("%d audiences in the benchmark set, want 100", len(defs))
 	}

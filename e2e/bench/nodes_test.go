@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os/exec"
 	"strconv"
 	"testing"
 	"time"
@@ -18,11 +17,8 @@ func serveAll(b *testing.B, binary, url string, nodes int) []*program.Program {
 	b.Helper()
 	var running []*program.Program
 	for i := range nodes {
-		cmd := exec.Command(binary, "serve", "--nats", url, "--user", "usher", "--password", "usher",
-			"--name", "node"+strconv.Itoa(i+1), "--http", "")
-		p := program.Start(b, cmd)
-		p.Await(b, p.Err, "usher is ready")
-		running = append(running, p)
+		n := program.StartNode(b, program.NodeConfig{Binary: binary, NATS: url, Flags: []string{"--name", "node" + strconv.Itoa(i+1)}})
+		running = append(running, n.Program)
 	}
 	return running
 }

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -23,6 +22,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var populationMemory = flag.Int("population.memory", 16_000, "MB of resident memory at which BenchmarkPopulation stops adding users")
@@ -108,17 +108,17 @@ func populationUser(i int) string { return fmt.Sprintf("user-%011d", i) }
 func (p *population) serve(b *testing.B, name string) *program.Program {
 	b.Helper()
 	file := filepath.Join(b.TempDir(), "population.yaml")
-	check(b, os.WriteFile(file, []byte(populationAudiences), 0o600))
+	testutil.Must(b, os.WriteFile(file, []byte(populationAudiences), 0o600))
 	// A saturated machine must not cost a node its lease. A killed node is noticed without one.
 	// Sessions outlast the run: every user has a deadline, but millions do not fire during a measurement.
-	cmd := exec.Command(p.binary, "serve", "--nats", p.cluster.URL(), "--user", "usher", "--password", "usher", "--http", "",
-		"--name", name, "--lease", "10s", "--sessions-max", "100000", "--session-timeout", "6h",
-		"--wait", awaitMax.String(), "--audiences", file, "--local-copy", filepath.Join(p.copies, name))
-	cmd.Env = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", *populationMemory*150_000))
-	node := program.Start(b, cmd)
-	node.Timeout = awaitMax
-	node.Await(b, node.Err, "usher is ready")
-	return node
+	return program.StartNode(b, program.NodeConfig{
+		Binary: p.binary, NATS: p.cluster.URL(), Timeout: awaitMax,
+		Env: append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", *populationMemory*150_000)),
+		Flags: []string{
+			"--name", name, "--lease", "10s", "--sessions-max", "100000", "--session-timeout", "6h",
+			"--wait", awaitMax.String(), "--audiences", file, "--local-copy", filepath.Join(p.copies, name),
+		},
+	}).Program
 }
 
 // grow identifies n more users and waits until they are members.
@@ -211,8 +211,8 @@ func (p *population) awaitSaved(b *testing.B) {
 func (p *population) probe(b *testing.B, audience string, ids []string) {
 	b.Helper()
 	entries, err := p.client.SubscribeSync("audiences." + audience + ".*")
-	check(b, err)
-	defer func() { check(b, entries.Unsubscribe()) }()
+	testutil.Must(b, err)
+	defer func() { testutil.Must(b, entries.Unsubscribe()) }()
 	for _, id := range ids {
 		retry(b, time.Now(), func() error {
 			_, err := p.client.Request("events."+id, fmt.Appendf(nil, `{"type":"track","event":%q,"userId":%q}`, audience, id), 5*time.Second)
@@ -221,7 +221,7 @@ func (p *population) probe(b *testing.B, audience string, ids []string) {
 	}
 	for range ids {
 		_, err := entries.NextMsg(awaitMax)
-		check(b, err)
+		testutil.Must(b, err)
 	}
 }
 
@@ -242,9 +242,9 @@ func retry(b *testing.B, start time.Time, try func() error) float64 {
 func processStat(b *testing.B, pid int) procfs.ProcStat {
 	b.Helper()
 	process, err := procfs.NewProc(pid)
-	check(b, err)
+	testutil.Must(b, err)
 	stat, err := process.Stat()
-	check(b, err)
+	testutil.Must(b, err)
 	return stat
 }
 
@@ -257,7 +257,7 @@ func residentMB(b *testing.B, pid int) float64 {
 func streamsMB(b *testing.B, store, pattern string) float64 {
 	b.Helper()
 	files, err := fs.Glob(os.DirFS(store), "jetstream/*/streams/"+pattern+"/msgs/*")
-	check(b, err)
+	testutil.Must(b, err)
 	var size int64
 	for _, file := range files {
 		if info, err := os.Stat(filepath.Join(store, file)); err == nil { // the server may have removed it

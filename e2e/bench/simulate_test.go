@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -50,9 +51,9 @@ func pass(b *testing.B, set *rules.RuleSet, log []byte) (transitions int) {
 		if errors.Is(err, io.EOF) {
 			return transitions
 		}
-		check(b, err)
+		testutil.Must(b, err)
 		d.DecodeLine(set, string(text), lines.Number())
-		check(b, run.Take(&d))
+		testutil.Must(b, run.Take(&d))
 	}
 }
 
@@ -63,7 +64,7 @@ func compileSet(b *testing.B, defs []*audience.Definition) *rules.RuleSet {
 		versioned[i] = audience.Versioned{Definition: d, Version: 1}
 	}
 	set, err := rules.Compile(1, versioned)
-	check(b, err)
+	testutil.Must(b, err)
 	return set
 }
 
@@ -71,7 +72,7 @@ func simulated(b *testing.B) []byte {
 	b.Helper()
 	if *simulatedLog != "" {
 		log, err := os.ReadFile(*simulatedLog)
-		check(b, err)
+		testutil.Must(b, err)
 		return log
 	}
 	load, log := workload.NewLoad(1, users), []byte(nil)

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -32,19 +32,18 @@ import (
 // browsers meanwhile, which share the machine.
 func BenchmarkStreams(b *testing.B) {
 	binary := buildUsher(b)
-	node := program.Start(b, exec.Command(binary, "serve", "--data", b.TempDir(), "--listen", "127.0.0.1:0", "--http", ""))
-	server := node.Await(b, node.Err, `NATS +(\S+)`)[1]
+	server := program.StartNode(b, program.NodeConfig{Binary: binary, Data: b.TempDir()}).NATS
 	conn, err := bus.Connect(b.Context(), bus.Config{URL: server})
-	check(b, err)
+	testutil.Must(b, err)
 	defer conn.Close()
 	site := &bus.WriteKey{Name: "site", Public: true}
 	key, err := conn.WriteKeys().Create(b.Context(), site)
-	check(b, err)
+	testutil.Must(b, err)
 	gateway := program.Start(b, exec.Command(binary, "gateway", "--nats", server, "--listen", "127.0.0.1:0"))
 	address := strings.TrimPrefix(gateway.Await(b, gateway.Err, `events +(\S+)`)[1], "http://")
 	open := func(n int) *browser { return openStream(b, address, key, site.Secret, visitor(n)) }
 	open(b.N) // excludes one-time costs from the measurement
-	before := resident(b, gateway.Cmd.Process.Pid)
+	before := gateway.Resident(b)
 
 	browsers := make([]*browser, b.N)
 	var opening sync.WaitGroup
@@ -56,7 +55,7 @@ func BenchmarkStreams(b *testing.B) {
 		})
 	}
 	opening.Wait()
-	grown := resident(b, gateway.Cmd.Process.Pid) - before
+	grown := gateway.Resident(b) - before
 
 	var hearing sync.WaitGroup
 	for _, w := range browsers {
@@ -65,24 +64,24 @@ func BenchmarkStreams(b *testing.B) {
 	messages := make([]*nats.Msg, b.N)
 	for n := range messages {
 		token, err := subject.Encode(string(visitor(n)))
-		check(b, err)
+		testutil.Must(b, err)
 		m := nats.NewMsg(subject.Audience("all", token))
 		m.Header.Set("Nats-Sequence", strconv.Itoa(1_000_000+n))
 		entry := membership.Published{N: 1, Transition: membership.Transition{Kind: membership.Entered, Audience: "all", Key: visitor(n), UserID: string(visitor(n))}}
 		m.Data, err = entry.MarshalJSON()
-		check(b, err)
+		testutil.Must(b, err)
 		messages[n] = m
 	}
-	own, its := processorTime(b), ticks(b, gateway.Cmd.Process.Pid)
+	own, its := processorTime(b), gateway.CPU(b)
 	b.ResetTimer()
 	for _, m := range messages {
-		check(b, conn.NATS().PublishMsg(m))
+		testutil.Must(b, conn.NATS().PublishMsg(m))
 	}
-	check(b, conn.NATS().Flush())
+	testutil.Must(b, conn.NATS().Flush())
 	hearing.Wait()
 	b.StopTimer()
 	b.ReportMetric(float64((processorTime(b) - own).Milliseconds()), "browsers-cpu-ms")
-	b.ReportMetric(float64((ticks(b, gateway.Cmd.Process.Pid) - its).Milliseconds()), "gateway-cpu-ms")
+	b.ReportMetric(float64((gateway.CPU(b) - its).Milliseconds()), "gateway-cpu-ms")
 	b.ReportMetric(float64(grown)/float64(b.N), "B/stream")
 	b.ReportMetric(float64(b.Elapsed().Microseconds())/1000, "ms/all")
 	b.ReportMetric(0, "ns/op")
@@ -131,35 +130,4 @@ func (w *browser) await(b *testing.B, begins string) {
 			return
 		}
 	}
-}
-
-// ticks is the processor time of a process, to a hundredth of a second.
-func ticks(b *testing.B, pid int) time.Duration {
-	b.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	check(b, err)
-	_, rest, _ := strings.Cut(string(stat), ") ")
-	fields := strings.Fields(rest)
-	var sum time.Duration
-	for _, field := range fields[11:13] { // of the user and of the system
-		n, err := strconv.Atoi(field)
-		check(b, err)
-		sum += time.Duration(n) * 10 * time.Millisecond
-	}
-	return sum
-}
-
-// resident is the memory of a process, in bytes.
-func resident(b *testing.B, pid int) int64 {
-	b.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		b.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(string(status), "VmRSS:")
-	kilobytes, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-	if err != nil {
-		b.Fatal(err)
-	}
-	return kilobytes << 10
 }

@@ -5,12 +5,10 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -19,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -108,24 +107,20 @@ func BenchmarkTransfers(b *testing.B) {
 func (c transferCase) serve(b *testing.B) (*program.Program, *nats.Conn) {
 	b.Helper()
 	dir := b.TempDir()
-	check(b, os.WriteFile(filepath.Join(dir, "audiences.yaml"), []byte(c.definitions), 0o600))
-	args := []string{"serve", "--data", b.TempDir(), "--listen", "127.0.0.1:0", "--http", "", "--audiences", dir}
-	p := program.Start(b, exec.Command(c.binary, append(args, c.flags...)...))
-	nc, err := nats.Connect(p.Await(b, p.Err, `is ready[^/]*(nats://\S+)`)[1])
-	check(b, err)
+	testutil.Must(b, os.WriteFile(filepath.Join(dir, "audiences.yaml"), []byte(c.definitions), 0o600))
+	n := program.StartNode(b, program.NodeConfig{Binary: c.binary, Data: b.TempDir(), Flags: append([]string{"--audiences", dir}, c.flags...)})
+	nc, err := nats.Connect(n.NATS)
+	testutil.Must(b, err)
 	awaitCluster(b, nc, func(s *clusterStatus) error { return s.shared(1) })
-	return p, nc
+	return n.Program, nc
 }
 
 // stopNode stops a node and returns its CPU time.
 func stopNode(b *testing.B, p *program.Program, nc *nats.Conn) time.Duration {
 	b.Helper()
 	nc.Close()
-	p.Signal(b, syscall.SIGTERM)
-	if code := p.End(b); code != 0 {
-		b.Fatalf("exit code %d\n%s", code, p.Err)
-	}
-	return p.Cmd.ProcessState.UserTime() + p.Cmd.ProcessState.SystemTime()
+	p.Stop(b)
+	return p.CPU(b)
 }
 
 // task returns the i-th event, of a user and an account.
@@ -179,13 +174,13 @@ func (c transferCase) p99(b *testing.B) time.Duration {
 	}
 	entered := watchDone(b, nc, len(events)/2)
 	producer, err := workload.Plain(nc)
-	check(b, err)
+	testutil.Must(b, err)
 	schedule, err := workload.Pace(b.Context(), producer, events, pacedRate)
-	check(b, err)
+	testutil.Must(b, err)
 	var took []time.Duration
 	for key, at := range entered() {
 		i, err := strconv.Atoi(strings.TrimPrefix(string(key), "account:"))
-		check(b, err)
+		testutil.Must(b, err)
 		took = append(took, at.Sub(schedule.Due(i)))
 	}
 	stopNode(b, p, nc)
@@ -202,15 +197,15 @@ func watchDone(b *testing.B, nc *nats.Conn, count int) func() map[membership.Use
 	}
 	arrivals := make(chan arrival, count)
 	_, err := nc.Subscribe("audiences.done.*", func(m *nats.Msg) { arrivals <- arrival{time.Now(), m.Data} })
-	check(b, err)
-	check(b, nc.Flush())
+	testutil.Must(b, err)
+	testutil.Must(b, nc.Flush())
 	return func() map[membership.UserKey]time.Time {
 		entered := make(map[membership.UserKey]time.Time)
 		for timeout := time.After(awaitMax); len(entered) < count; {
 			select {
 			case a := <-arrivals:
 				var t membership.Published
-				check(b, json.Unmarshal(a.data, &t))
+				testutil.Must(b, json.Unmarshal(a.data, &t))
 				entered[t.Key] = a.at
 			case <-timeout:
 				b.Fatalf("%d of %d keys entered", len(entered), count)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // entry is a typical transition. Its only verb is the user's key.
@@ -45,18 +46,18 @@ func BenchmarkTransitionsCeiling(b *testing.B) {
 func storeEntries(b *testing.B, nc *nats.Conn) {
 	b.Helper()
 	js, err := jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(4096), jetstream.WithPublishAsyncTimeout(time.Minute))
-	check(b, err)
+	testutil.Must(b, err)
 	for i := range b.N {
 		key := populationUser(i)
 		_, err := js.PublishMsgAsync(&nats.Msg{
 			Subject: subject.Transition("browsing", subject.Token(key)), Data: fmt.Appendf(nil, entry, key),
 			Header: nats.Header{subject.HeaderPosition: {"1795428000123-48213-0"}},
 		}, jetstream.WithExpectLastSequencePerSubject(0), jetstream.WithStallWait(time.Minute))
-		check(b, err)
+		testutil.Must(b, err)
 	}
 	<-js.PublishAsyncComplete()
 	stream, err := js.Stream(b.Context(), subject.StreamTransitions)
-	check(b, err)
+	testutil.Must(b, err)
 	if stored := stream.CachedInfo().State.Msgs; stored != uint64(b.N) {
 		b.Fatalf("%d of %d transitions are stored", stored, b.N)
 	}

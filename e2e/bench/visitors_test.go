@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -21,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var (
@@ -45,17 +45,17 @@ func BenchmarkVisitors(b *testing.B) {
 		window, pprof = min(window, time.Second), ""
 	}
 	file := filepath.Join(b.TempDir(), "visitors.yaml")
-	check(b, os.WriteFile(file, fmt.Appendf(nil, `
+	testutil.Must(b, os.WriteFile(file, fmt.Appendf(nil, `
 - {audience: week, when: {event: Product Viewed, within: 7d}}
 - {audience: moment, when: {event: Product Viewed, within: %dms}}`, window.Milliseconds()), 0o600))
-	cmd := exec.Command(binary, "serve", "--nats", cluster.URL(), "--user", "usher", "--password", "usher", "--http", pprof,
-		"--idle", "1m", "--sessions-max", "50000", "--audiences", file)
-	if pprof != "" {
-		cmd.Args = append(cmd.Args, "--pprof")
+	c := program.NodeConfig{
+		Binary: binary, NATS: cluster.URL(), HTTP: pprof, Env: append(os.Environ(), "GOMEMLIMIT="+*visitorsMemory),
+		Flags: []string{"--idle", "1m", "--sessions-max", "50000", "--audiences", file},
 	}
-	cmd.Env = append(os.Environ(), "GOMEMLIMIT="+*visitorsMemory)
-	node := program.Start(b, cmd)
-	node.Await(b, node.Err, "usher is ready")
+	if pprof != "" {
+		c.Flags = append(c.Flags, "--pprof")
+	}
+	node := program.StartNode(b, c)
 
 	events := make([]workload.Event, b.N)
 	for i := range events {
@@ -65,9 +65,9 @@ func BenchmarkVisitors(b *testing.B) {
 	}
 	nc := cluster.Connect(b, "usher")
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))
-	check(b, err)
+	testutil.Must(b, err)
 	transitions, err := js.Stream(b.Context(), subject.StreamTransitions)
-	check(b, err)
+	testutil.Must(b, err)
 	b.ResetTimer()
 	publishAll(b, nc, events)
 	poll := time.NewTicker(100 * time.Millisecond)
@@ -75,7 +75,7 @@ func BenchmarkVisitors(b *testing.B) {
 	// The nodes' counter leaves out a transition that was stored after its publish timed out.
 	for want := uint64(3 * b.N); ; <-poll.C {
 		info, err := transitions.Info(b.Context())
-		check(b, err)
+		testutil.Must(b, err)
 		got := info.State.LastSeq
 		if got >= want {
 			break
@@ -86,12 +86,12 @@ func BenchmarkVisitors(b *testing.B) {
 	}
 	b.StopTimer()
 
-	process, err := procfs.NewProc(cmd.Process.Pid)
-	check(b, err)
+	process, err := procfs.NewProc(node.Cmd.Process.Pid)
+	testutil.Must(b, err)
 	status, err := process.NewStatus()
-	check(b, err)
+	testutil.Must(b, err)
 	stat, err := process.Stat()
-	check(b, err)
+	testutil.Must(b, err)
 	b.ReportMetric(float64(status.VmHWM)/1e6, "node-peak-MB")
 	b.ReportMetric(stat.CPUTime(), "node-cpu-s")
 	reportReads(b, operator)
@@ -102,11 +102,11 @@ func BenchmarkVisitors(b *testing.B) {
 func reportReads(b *testing.B, nc *nats.Conn) {
 	b.Helper()
 	m, err := nc.Request("usher.status", nil, time.Minute)
-	check(b, err)
+	testutil.Must(b, err)
 	var s struct {
 		Total struct{ Loads, RegisterReads, Activations, Doubts float64 }
 	}
-	check(b, json.Unmarshal(m.Data, &s))
+	testutil.Must(b, json.Unmarshal(m.Data, &s))
 	b.ReportMetric(s.Total.Loads/float64(b.N), "snapshot-reads/op")
 	b.ReportMetric(s.Total.RegisterReads/float64(b.N), "record-reads/op")
 	b.ReportMetric(s.Total.Activations/float64(b.N), "activations/op")

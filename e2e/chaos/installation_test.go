@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -20,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/e2e/stored"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -27,8 +27,8 @@ const (
 	nodes = 3
 	// idle ends sessions soon enough for the tests to wait for them.
 	idle = 6 * time.Second
-	// waitMax is the timeout of every wait. It expires only when something is broken.
-	waitMax = 3 * time.Minute
+	// waitMax is the timeout of every wait. It allows for the recovery from a fault.
+	waitMax = testutil.Timeout + time.Minute
 	// step is the polling interval.
 	step = 50 * time.Millisecond
 )
@@ -110,11 +110,11 @@ func (n *node) start() {
 		n.in.t.Fatal(err)
 	}
 	n.down = false
-	n.Program = program.Start(n.in.t, exec.Command(path, "serve", "--nats", n.link.URL(), "--name", n.name,
-		"--user", "usher", "--password", "usher", "--partitions", strconv.Itoa(*partition), "--replicas", "3",
-		"--idle", idle.String(), "--http", "", "--drain-timeout", drainMax.String(),
-		"--local-copy", n.dir, "--sessions-max", strconv.Itoa(max(100, *users/20))))
-	n.Timeout = 2 * drainMax
+	n.Program = program.LaunchNode(n.in.t, program.NodeConfig{Binary: path, NATS: n.link.URL(), Timeout: 2 * drainMax, Flags: []string{
+		"--name", n.name, "--partitions", strconv.Itoa(*partition), "--replicas", "3",
+		"--idle", idle.String(), "--drain-timeout", drainMax.String(),
+		"--local-copy", n.dir, "--sessions-max", strconv.Itoa(max(100, *users/20)),
+	}})
 }
 
 // die kills the process.

@@ -133,14 +133,7 @@ func newRelease(commit string, evaluation int) *release {
 	r := &release{commit: commit, evaluation: evaluation}
 	r.source = sync.OnceValues(func() (string, error) {
 		dir := filepath.Join(scratch, commit)
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			return "", err
-		}
-		if _, err := command(root, "git", "archive", "-o", dir+".tar", commit); err != nil {
-			return "", fmt.Errorf("%w\nin a shallow clone, run `git fetch --unshallow` first", err)
-		}
-		_, err := command(dir, "tar", "-xf", dir+".tar")
-		return dir, err
+		return dir, program.CheckOut(root, commit, dir)
 	})
 	r.binary = sync.OnceValues(r.build)
 	return r
@@ -158,11 +151,7 @@ func (r *release) build() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	partial := fmt.Sprint(path, ".", os.Getpid()) // an interrupted build must not be reused
-	if _, err := command(source, "go", "build", "-ldflags=-s -w", "-o", partial, "./cmd/usher"); err != nil {
-		return "", err
-	}
-	return path, os.Rename(partial, path)
+	return path, program.BuildSource(source, path)
 }
 
 // install builds a Go program at a fixed version into the repository's bin
@@ -199,9 +188,7 @@ func mustCommand(t *testing.T, dir, name string, args ...string) string {
 
 func start(t *testing.T, usher artifact, args ...string) *program.Program {
 	t.Helper()
-	p := program.Start(t, exec.Command(usher.path(t), args...))
-	p.Timeout = testutil.Timeout
-	return p
+	return program.Start(t, exec.Command(usher.path(t), args...))
 }
 
 // run runs an usher command that must succeed and returns its standard output.
@@ -231,11 +218,10 @@ func serveData(t *testing.T, usher artifact, data string, args ...string) *node 
 
 func serve(t *testing.T, usher artifact, args ...string) *node {
 	t.Helper()
-	usher.path(t) // build before reserving ports
-	web, gateway := testnet.FreeAddress(t), testnet.FreeAddress(t)
-	p := start(t, usher, append([]string{"serve", "--http", web, "--gateway", gateway, "--lease", "10s"}, args...)...)
-	url := p.Await(t, p.Err, `(?s)NATS +(\S+)\n.*Ctrl-C`)[1]
-	return &node{Program: p, usher: usher, nats: url, http: "http://" + web, gateway: "http://" + gateway}
+	c := program.NodeConfig{Binary: usher.path(t), Flags: append([]string{"--lease", "10s"}, args...)}
+	c.HTTP, c.Gateway = testnet.FreeAddress(t), testnet.FreeAddress(t) // after the build, which takes long
+	n := program.StartNode(t, c)
+	return &node{Program: n.Program, usher: usher, nats: n.NATS, http: "http://" + c.HTTP, gateway: "http://" + c.Gateway}
 }
 
 // run runs a command of the node's own build against the node.
@@ -254,10 +240,7 @@ func (n *node) apply(t *testing.T, definitions string, args ...string) {
 
 func (n *node) stop(t *testing.T) {
 	t.Helper()
-	n.Signal(t, syscall.SIGTERM)
-	if code := n.End(t); code != 0 {
-		t.Fatalf("shutdown: exit code %d\n%s", code, n.Err)
-	}
+	n.Stop(t)
 }
 
 // interrupt stops a node that may be unable to drain, so its exit code does not matter.

@@ -200,7 +200,7 @@ func TestMigrateWithoutDefinitions(t *testing.T) {
 
 func refuse(t *testing.T, data string) {
 	t.Helper()
-	p := start(t, current, "serve", "--data", data, "--listen", "127.0.0.1:0", "--http", "")
+	p := program.LaunchNode(t, program.NodeConfig{Binary: current.path(t), Data: data})
 	if p.End(t) == 0 || !strings.Contains(p.Err.String(), "usher migrate") {
 		t.Errorf("want a refusal that names usher migrate:\n%s", p.Err)
 	}
@@ -215,18 +215,14 @@ type site struct {
 
 func openSite(t *testing.T, usher artifact, data string) *site {
 	t.Helper()
-	p := start(t, usher, "serve", "--listen", "127.0.0.1:0", "--http", "", "--data", data, "--partitions", fmt.Sprint(firstPartitions), "--lease", "5s")
-	s := &site{node: &node{Program: p, usher: usher, nats: awaitURL(t, p)}, data: data}
+	flags := []string{"--partitions", fmt.Sprint(firstPartitions), "--lease", "5s"}
+	n := program.StartNode(t, program.NodeConfig{Binary: usher.path(t), Data: data, Flags: flags})
+	s := &site{node: &node{Program: n.Program, usher: usher, nats: n.NATS}, data: data}
 	var err error
 	if s.js, err = jetstream.New(dial(t, s.node)); err != nil {
 		t.Fatal(err)
 	}
 	return s
-}
-
-func awaitURL(t *testing.T, p *program.Program) string {
-	t.Helper()
-	return p.Await(t, p.Err, `(?s)NATS +(\S+)\n.*Ctrl-C`)[1]
 }
 
 func (s *site) kill(t *testing.T) {

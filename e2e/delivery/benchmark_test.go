@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var (
@@ -40,7 +41,7 @@ func fill(s *site, prefix string, n, carried int) {
 			`{"type":"entered","audience":"cart","version":1,"key":"%s%d","userId":"%[1]s%[2]d","sessionId":"%[3]d","n":1,"position":"%[3]d-%[2]d-0",`+
 				`"at":%[4]q,"cause":"event","event":{"messageId":"message-%[2]d","name":"Product Added"},"expiresAt":null,`+
 				`"because":[{"condition":"event Product Added","observed":1,"needs":">= 1","true":true}],"data":{"cart":"%[5]s"}}`,
-			prefix, i, now.UnixMilli(), now.Format(time.RFC3339), strings.Repeat("x", carried)), jetstream.WithStallWait(waitMax))
+			prefix, i, now.UnixMilli(), now.Format(time.RFC3339), strings.Repeat("x", carried)), jetstream.WithStallWait(testutil.Timeout))
 		s.must(err)
 	}
 	<-js.PublishAsyncComplete()

@@ -19,13 +19,11 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
-const (
-	cart    = "audience: cart\nwhen: {event: Product Added, since: Order Completed}\n"
-	waitMax = 2 * time.Minute
-)
+const cart = "audience: cart\nwhen: {event: Product Added, since: Order Completed}\n"
 
 // open lets destinations reach the tests' receivers on loopback.
 func open(d preset.Config) (preset.Sender, error) {
@@ -95,7 +93,7 @@ func (s *site) until(what string, holds func() bool) {
 	s.Helper()
 	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(waitMax); !holds(); <-tick.C {
+	for deadline := time.Now().Add(testutil.Timeout); !holds(); <-tick.C {
 		if time.Now().After(deadline) {
 			all, err := s.service.Statuses(s.Context())
 			s.Fatalf("timed out waiting until %s: %+v, %v", what, all, err)

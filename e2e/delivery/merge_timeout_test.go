@@ -161,7 +161,7 @@ func TestTriggersWaitForTimedOutMerges(t *testing.T) {
 	o.await("redriven", func(s *destination.Status) bool { return s.DeadLetters >= 3 }) // of those three
 	redriven.set(ok)
 	awaitRedrive := o.background(func(context.Context) error { // it must end by itself
-		ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		defer cancel()
 		_, err := o.service.Redrive(ctx, "redriven")
 		return err

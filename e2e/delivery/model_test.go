@@ -388,11 +388,6 @@ func (m *model) write(name, text string) string {
 	return path
 }
 
-func (m *model) command(args ...string) *program.Program {
-	args = append(args, "--nats", m.url, "--user", "usher", "--password", "usher")
-	return program.Start(m.t, exec.Command(m.binary, args...))
-}
-
 // run returns the output of a command that must succeed.
 func (m *model) run(args ...string) string {
 	m.Helper()
@@ -428,9 +423,12 @@ func (m *model) connect() {
 
 func (m *model) serve() {
 	m.Helper()
-	m.serving = m.command("serve", "--partitions", "2", "--http", "", "--destination-allow-private", m.mail.Listener.Addr().String(),
-		"--destination-allow-private", m.trigger.Listener.Addr().String(), "--destination-allow-private", m.mirror.Listener.Addr().String())
-	m.serving.Await(m.t, m.serving.Err, "usher is ready")
+	m.serving = program.StartNode(m.t, program.NodeConfig{Binary: m.binary, NATS: m.url, Flags: []string{
+		"--partitions", "2",
+		"--destination-allow-private", m.mail.Listener.Addr().String(),
+		"--destination-allow-private", m.trigger.Listener.Addr().String(),
+		"--destination-allow-private", m.mirror.Listener.Addr().String(),
+	}}).Program
 }
 
 func (m *model) stop() {

@@ -158,10 +158,7 @@ func (n namespace) wantSecrets(want string) {
 func releasedChart(t *testing.T, commit string) string {
 	t.Helper()
 	dir := t.TempDir()
-	unpack := exec.Command("sh", "-c", `git -C ../.. archive "$1" deploy/helm/usher | tar -x -C "$2"`, "sh", commit, dir)
-	if out, err := unpack.CombinedOutput(); err != nil {
-		t.Fatalf("the chart of %s: %v\n%s", commit, err, out)
-	}
+	testutil.Must(t, program.CheckOut("../..", commit, dir))
 	return filepath.Join(dir, "deploy", "helm", "usher")
 }
 

@@ -63,8 +63,7 @@ func TestOtherEvaluation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := program.Start(t, exec.Command(path, "serve", "--nats", s.servers.URL(), "--user", "usher", "--password", "usher", "--name", "a", "--http", ""))
-	a.Await(t, a.Err, "usher is ready")
+	a := program.StartNode(t, program.NodeConfig{Binary: path, NATS: s.servers.URL(), Flags: []string{"--name", "a"}})
 	refused(s, theirs, serve...)
 	if owners, _ := s.owners(); !slices.Equal(owners, before) {
 		t.Errorf("owners: got %v, want a of all", owners)

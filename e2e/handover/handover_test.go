@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var (
@@ -26,8 +26,6 @@ var (
 	calm       = flag.Duration("calm", 200*time.Millisecond, "how long to measure before and after each change")
 	stormy     = flag.Bool("storm", false, "at the kill every user of the node sends an event at once, instead of some at the rate")
 )
-
-const waitMax = 2 * time.Minute
 
 // usher builds the program once.
 var usher = sync.OnceValues(func() (string, error) { return program.Build("../../cmd/usher") })
@@ -64,10 +62,10 @@ func (s *site) start(name string) *program.Program {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	p := program.Start(s.t, exec.Command(path, "serve", "--nats", s.servers.URL(), "--user", "usher", "--password", "usher",
-		"--local-copy", filepath.Join(s.copies, name),
-		"--name", name, "--http", "", "--partitions", strconv.Itoa(*partitions), "--audiences", s.folder, "--sessions-max", strconv.Itoa(2**users)))
-	p.Await(s.t, p.Err, "usher is ready")
+	p := program.StartNode(s.t, program.NodeConfig{Binary: path, NATS: s.servers.URL(), Flags: []string{
+		"--local-copy", filepath.Join(s.copies, name), "--name", name, "--partitions", strconv.Itoa(*partitions),
+		"--audiences", s.folder, "--sessions-max", strconv.Itoa(2 * *users),
+	}}).Program
 	s.t.Cleanup(func() {
 		if s.t.Failed() {
 			s.t.Logf("node %s (running: %t) logged:\n%s", name, p.Running(), p.Err)
@@ -113,7 +111,7 @@ func (s *site) owners() (owners []string, served bool) {
 // behind describes how far a node's checkpoints lag behind its work.
 func (s *site) behind(node string) string {
 	s.t.Helper()
-	m, err := s.nc.Request("usher.status", nil, waitMax)
+	m, err := s.nc.Request("usher.status", nil, testutil.Timeout)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -141,7 +139,7 @@ func (s *site) behind(node string) string {
 // await waits until all partitions are served and holds, if not nil, is true.
 func (s *site) await(holds func(owners []string) bool) []string {
 	s.t.Helper()
-	deadline, tick := time.After(waitMax), time.NewTicker(20*time.Millisecond)
+	deadline, tick := time.After(testutil.Timeout), time.NewTicker(20*time.Millisecond)
 	defer tick.Stop()
 	for {
 		owners, served := s.owners()
@@ -151,7 +149,7 @@ func (s *site) await(holds func(owners []string) bool) []string {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			s.t.Fatalf("not served after %v: %v", waitMax, owners)
+			s.t.Fatalf("not served after %v: %v", testutil.Timeout, owners)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func newLoad(t *testing.T, connect func() *nats.Conn, users int) *load {
 	sub, err := subscriber.Subscribe("audiences.lit.*", l.received)
 	testutil.Must(t, err)
 	testutil.Must(t, sub.SetPendingLimits(-1, -1))
-	testutil.Must(t, subscriber.FlushTimeout(waitMax))
+	testutil.Must(t, subscriber.FlushTimeout(testutil.Timeout))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the publisher: %+v; the subscriber: %+v", l.nc.Stats(), subscriber.Stats())
@@ -124,7 +124,7 @@ func (l *load) seen(i int) int {
 // settle waits until no event is in flight.
 func (l *load) settle() {
 	l.t.Helper()
-	deadline := time.After(waitMax)
+	deadline := time.After(testutil.Timeout)
 	for {
 		l.mu.Lock()
 		open, changed := l.open, l.changed
@@ -135,7 +135,7 @@ func (l *load) settle() {
 		select {
 		case <-changed:
 		case <-deadline:
-			l.t.Fatalf("%d of %d users got no transition within %v", open, len(l.users), waitMax)
+			l.t.Fatalf("%d of %d users got no transition within %v", open, len(l.users), testutil.Timeout)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestSignInElsewhere merges ids that are on different nodes, on one node, and in one partition, and again
@@ -28,7 +29,7 @@ func TestSignInElsewhere(t *testing.T) {
 	}
 	publish := func(key, format string, args ...any) {
 		t.Helper()
-		if _, err := nc.Request("events."+key, fmt.Appendf(nil, format, args...), waitMax); err != nil {
+		if _, err := nc.Request("events."+key, fmt.Appendf(nil, format, args...), testutil.Timeout); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -43,7 +44,7 @@ func TestSignInElsewhere(t *testing.T) {
 				}
 				said := strings.TrimSpace(c.Type + " " + c.Key + " " + c.MergedWith)
 				what = slices.DeleteFunc(what, func(want string) bool { return want == said })
-			case <-time.After(waitMax):
+			case <-time.After(testutil.Timeout):
 				t.Fatalf("never said: %q", what)
 			}
 		}

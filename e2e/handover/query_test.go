@@ -200,12 +200,11 @@ func TestEmbedded(t *testing.T) {
 		t.Fatal(err)
 	}
 	serve := func(args ...string) *program.Program {
-		return program.Start(t, exec.Command(path, append([]string{"serve", "--http", ""}, args...)...))
+		return program.LaunchNode(t, program.NodeConfig{Binary: path, Flags: args})
 	}
 	folder := t.TempDir()
 	first := serve("--listen", "127.0.0.1:0", "--data", folder, "--partitions", "4", "--name", "first")
-	url := first.Await(t, first.Err, `NATS +(\S+)`)[1]
-	first.Await(t, first.Err, "Ctrl-C")
+	url := first.AwaitReady(t).NATS
 	second := serve("--nats", url, "--name", "second")
 	second.Await(t, second.Err, "second, one of 2")
 	second.Kill(t)

@@ -9,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/procfs"
+	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var members = flag.Int("members", 2000, "members of the audience that the benchmarks use")
@@ -54,7 +55,7 @@ func BenchmarkLookup(b *testing.B) {
 func BenchmarkExport(b *testing.B) {
 	n := start(b, *members)
 	measure := func(name string, export func(b *testing.B, to *lineCounter)) {
-		n.restart(b)
+		n.Restart(b) // which leaves every user's state in storage only
 		n.awaitMembers(b, *members)
 		n.awaitIdle()
 		b.Run(name, func(b *testing.B) {
@@ -72,16 +73,16 @@ func BenchmarkExport(b *testing.B) {
 		})
 	}
 	measure("http", func(b *testing.B, to *lineCounter) {
-		check(b, n.get(b, "/v1/audiences/buyers/export?traits=email,plan", to))
+		testutil.Must(b, n.get(b, "/v1/audiences/buyers/export?traits=email,plan", to))
 	})
 	measure("command", func(b *testing.B, to *lineCounter) {
 		cmd := n.command("members", "buyers", "--traits", "email,plan")
 		cmd.Stdout = to
-		check(b, cmd.Start())
+		testutil.Must(b, cmd.Start())
 		stop := watchMemory(cmd.Process.Pid)
 		err := cmd.Wait()
 		_, peak := stop()
-		check(b, err)
+		testutil.Must(b, err)
 		b.ReportMetric(peak, "command-MB")
 	})
 }
@@ -89,24 +90,22 @@ func BenchmarkExport(b *testing.B) {
 // awaitIdle waits for the end of the node's background work, such as the scans after a start.
 func (n *node) awaitIdle() {
 	const interval, busy = 500 * time.Millisecond, 0.15
-	used := statOf(n.Cmd.Process.Pid).CPUTime()
+	used := usageOf(n.Cmd.Process.Pid).CPU.Seconds()
 	sample := time.NewTicker(interval)
 	defer sample.Stop()
 	for deadline := time.Now().Add(n.Timeout); time.Now().Before(deadline); {
 		<-sample.C
 		before := used
-		if used = statOf(n.Cmd.Process.Pid).CPUTime(); used-before < busy*interval.Seconds() {
+		if used = usageOf(n.Cmd.Process.Pid).CPU.Seconds(); used-before < busy*interval.Seconds() {
 			return
 		}
 	}
 }
 
-// statOf returns zero values without /proc, and once the process has ended.
-func statOf(pid int) (stat procfs.ProcStat) {
-	if p, err := procfs.NewProc(pid); err == nil {
-		stat, _ = p.Stat()
-	}
-	return stat
+// usageOf returns zero values without /proc, and once the process has ended.
+func usageOf(pid int) program.Usage {
+	usage, _ := program.UsageOf(pid)
+	return usage
 }
 
 type lineCounter int
@@ -118,7 +117,7 @@ func (c *lineCounter) Write(p []byte) (int, error) {
 
 // watchMemory samples a process's resident megabytes until stop is called.
 func watchMemory(pid int) (stop func() (first, peak float64)) {
-	resident := func() float64 { return float64(statOf(pid).ResidentMemory()) / 1e6 }
+	resident := func() float64 { return float64(usageOf(pid).Resident) / 1e6 }
 	first := resident()
 	peak, done := first, make(chan struct{})
 	var sampling sync.WaitGroup

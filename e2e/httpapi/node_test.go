@@ -8,13 +8,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // tokenName is the name of the admin token that the tests use.
@@ -24,29 +23,31 @@ const definitions = "audience: buyers\nwhen: {trait: plan, eq: pro}\n"
 
 // node is a running `usher serve` that requires a token.
 type node struct {
-	*program.Program
-	binary, data, nats, http, token string
-	client                          *http.Client
+	*program.Node
+	token  string
+	client *http.Client
 }
 
 // start starts a node whose audience "buyers" has so many members.
 func start(t testing.TB, members int) *node {
 	t.Helper()
 	binary, err := program.Build("github.com/usher-audiences/usher/cmd/usher")
-	check(t, err)
-	t.Cleanup(func() { check(t, os.RemoveAll(filepath.Dir(binary))) })
-	n := &node{binary: binary, data: t.TempDir(), client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
-	n.serve(t)
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, os.RemoveAll(filepath.Dir(binary))) })
+	n := &node{client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
+	n.Node = program.StartNode(t, program.NodeConfig{
+		Binary: binary, Data: t.TempDir(), HTTP: program.AnyPort, Flags: []string{"--require-auth"}, Timeout: 10 * time.Minute,
+	})
 	n.token = strings.TrimSpace(n.run(t, "", "tokens", "create", tokenName, "--scope", "admin"))
 	n.run(t, definitions, "apply", "-")
-	producer, err := usher.Connect(n.nats)
-	check(t, err)
+	producer, err := usher.Connect(n.NATS)
+	testutil.Must(t, err)
 	defer producer.Close()
 	for i := range members {
 		traits := map[string]any{"plan": "pro", "email": fmt.Sprintf("user%d@example.com", i), "name": "Ann Example", "country": "NO", "orders": i % 20}
-		check(t, producer.PublishAsync(t.Context(), usher.Event{Type: "identify", UserID: userID(i), Traits: traits}))
+		testutil.Must(t, producer.PublishAsync(t.Context(), usher.Event{Type: "identify", UserID: userID(i), Traits: traits}))
 	}
-	check(t, producer.Flush(t.Context()))
+	testutil.Must(t, producer.Flush(t.Context()))
 	n.awaitMembers(t, members)
 	return n
 }
@@ -54,25 +55,8 @@ func start(t testing.TB, members int) *node {
 // userID returns ids whose order is unrelated to the order in which they are stored.
 func userID(i int) string { return fmt.Sprintf("user-%016x", uint64(i)*0x9e3779b97f4a7c15) }
 
-func (n *node) serve(t testing.TB) {
-	t.Helper()
-	listen, address := testnet.FreeAddress(t), testnet.FreeAddress(t)
-	n.nats, n.http = "nats://"+listen, "http://"+address
-	n.Program = program.Start(t, exec.Command(n.binary, "serve", "--data", n.data, "--listen", listen, "--http", address, "--require-auth"))
-	n.Timeout = 10 * time.Minute
-	n.Await(t, n.Err, "usher is ready")
-}
-
-// restart leaves every user's state in storage only.
-func (n *node) restart(t testing.TB) {
-	t.Helper()
-	n.Signal(t, syscall.SIGTERM)
-	n.End(t)
-	n.serve(t)
-}
-
 func (n *node) command(args ...string) *exec.Cmd {
-	return exec.Command(n.binary, append(args, "--nats", n.nats)...)
+	return exec.Command(n.Config.Binary, append(args, "--nats", n.NATS)...)
 }
 
 func (n *node) run(t testing.TB, input string, args ...string) string {
@@ -89,7 +73,7 @@ func (n *node) run(t testing.TB, input string, args ...string) string {
 // get copies the response to an authenticated request. A status other than 200 is an error.
 func (n *node) get(t testing.TB, path string, to io.Writer) error {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, n.http+path, nil)
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, n.HTTP+path, nil)
 	if err != nil {
 		return err
 	}
@@ -118,12 +102,5 @@ func (n *node) awaitMembers(t testing.TB, members int) {
 		if time.Now().After(deadline) || !n.Running() {
 			t.Fatalf("got %s, %v; want %d members\n%s", &response, err, members, n.Err)
 		}
-	}
-}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

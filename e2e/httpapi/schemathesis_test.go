@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var (
@@ -28,11 +29,11 @@ func TestSchemathesis(t *testing.T) {
 	t.Parallel()
 	n := start(t, 3)
 	testdata, err := filepath.Abs("testdata")
-	check(t, err)
+	testutil.Must(t, err)
 	tool, err := filepath.Abs(cmp.Or(os.Getenv("SCHEMATHESIS"), "../../bin/schemathesis/bin/schemathesis"))
-	check(t, err)
-	cmd := exec.Command(tool, "--no-color", "--config-file", filepath.Join(testdata, "schemathesis.toml"), "run", n.http+"/v1/openapi.json",
-		"--url", n.http, "--exclude-tag", "gateway", "--header", "Authorization: Bearer "+n.token, "--seed", *seed, "--max-examples", *examples)
+	testutil.Must(t, err)
+	cmd := exec.Command(tool, "--no-color", "--config-file", filepath.Join(testdata, "schemathesis.toml"), "run", n.HTTP+"/v1/openapi.json",
+		"--url", n.HTTP, "--exclude-tag", "gateway", "--header", "Authorization: Bearer "+n.token, "--seed", *seed, "--max-examples", *examples)
 	cmd.Dir = t.TempDir()
 	cmd.Env = []string{"SCHEMATHESIS_HOOKS=" + filepath.Join(testdata, "hooks.py"), "PYTHONDONTWRITEBYTECODE=1", "TOKEN_NAME=" + tokenName}
 	p := program.Start(t, cmd)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -36,15 +35,12 @@ func findUsher(b *testing.B, name string) string {
 	source := root
 	if name != "" {
 		source = b.TempDir()
-		extract := exec.Command("bash", "-o", "pipefail", "-c", `git -C "$1" archive -- "$2" | tar -x -C "$3"`, "-", root, name, source)
-		if out, err := extract.CombinedOutput(); err != nil {
-			b.Fatalf("%s is neither the absolute path of a binary nor a commit of this clone: %v\n%s", name, err, out)
+		if err := program.CheckOut(root, name, source); err != nil {
+			b.Fatalf("%s is neither the absolute path of a binary nor a commit of this clone: %v", name, err)
 		}
 	}
 	binary := filepath.Join(b.TempDir(), "usher")
-	if out, err := exec.Command("go", "build", "-C", source, "-o", binary, "./cmd/usher").CombinedOutput(); err != nil {
-		b.Fatalf("build usher: %v\n%s", err, out)
-	}
+	testutil.Must(b, program.BuildSource(source, binary))
 	return binary
 }
 
@@ -61,25 +57,21 @@ type usherSystem struct {
 
 // startUsher starts a node with default flags. Its events are sent by the SDK, or else as plain publishes.
 func startUsher(b *testing.B, binary string, sdk bool) *usherSystem {
-	const anyPort = "127.0.0.1:0"
-	cmd := exec.Command(binary, "serve", "--data", b.TempDir(), "--listen", anyPort, "--http", anyPort, "--audiences", "testdata/audiences.yaml")
-	cmd.Args = append(cmd.Args, strings.Fields(*serveFlags)...)
-	s := &usherSystem{b: b, node: program.Start(b, cmd)}
-	s.node.Await(b, s.node.Err, "Ctrl-C")
-	url := s.node.Await(b, s.node.Err, `NATS +(\w+://[\d.:]+)`)[1]
-	console := s.node.Await(b, s.node.Err, `http://[\d.:]+`)[0]
-	progress("%s serves %s, as process %d", binary, console, cmd.Process.Pid)
+	flags := append([]string{"--audiences", "testdata/audiences.yaml"}, strings.Fields(*serveFlags)...)
+	n := program.StartNode(b, program.NodeConfig{Binary: binary, Data: b.TempDir(), HTTP: program.AnyPort, Flags: flags})
+	s := &usherSystem{b: b, node: n.Program}
+	progress("%s serves %s, as process %d", binary, n.HTTP, n.Cmd.Process.Pid)
 
-	s.nc = connect(b, url)
+	s.nc = connect(b, n.NATS)
 	_, err := s.nc.Subscribe(subject.AudiencesAll, s.onTransition)
 	testutil.Must(b, err)
 	if sdk {
-		client, err := usher.FromConn(connect(b, url))
+		client, err := usher.FromConn(connect(b, n.NATS))
 		testutil.Must(b, err)
 		b.Cleanup(client.Close)
 		s.producer = workload.Async(client)
 	} else {
-		s.producer, err = workload.Plain(connect(b, url))
+		s.producer, err = workload.Plain(connect(b, n.NATS))
 		testutil.Must(b, err)
 	}
 	testutil.Must(b, settle(b.Context(), s))

@@ -4,7 +4,6 @@ package life
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -23,14 +22,9 @@ const (
 
 // checkOut returns a directory with the source of a commit.
 func checkOut(b *testing.B, commit string) string {
-	archive, dir := filepath.Join(b.TempDir(), "source.tar"), b.TempDir()
-	for _, cmd := range []*exec.Cmd{
-		exec.Command("git", "-C", root, "archive", "-o", archive, "--", commit),
-		exec.Command("tar", "-C", dir, "-xf", archive),
-	} {
-		if out, err := cmd.CombinedOutput(); err != nil {
-			b.Fatalf("%v: %v\n%s-life.base must be a commit of this repository; in a shallow clone, run `git fetch --unshallow`", cmd, err, out)
-		}
+	dir := b.TempDir()
+	if err := program.CheckOut(root, commit, dir); err != nil {
+		b.Fatalf("-life.base must be a commit of this repository: %v", err)
 	}
 	return dir
 }

@@ -79,17 +79,18 @@ func (p *process) run(args ...string) (string, time.Duration) {
 	if code := cmd.End(p.b); code != 0 {
 		p.b.Fatalf("%s: usher %v: got exit code %d, want 0\n%s%s", p.name, args, code, cmd.Out, cmd.Err)
 	}
-	return cmd.Out.String(), cmd.Cmd.ProcessState.UserTime() + cmd.Cmd.ProcessState.SystemTime()
+	return cmd.Out.String(), cmd.CPU(p.b)
 }
 
 // start starts the node, and waits until it has evaluated its logs.
 func (p *process) start(profileRate int) {
-	const anyPort = "127.0.0.1:0"
-	p.program = p.command(fmt.Sprint("GODEBUG=memprofilerate=", profileRate), "serve", "--data", p.data, "--listen", anyPort, "--http", anyPort)
-	p.program.Await(p.b, p.program.Err, "Ctrl-C")
-	url := p.program.Await(p.b, p.program.Err, `NATS +(\w+://[\d.:]+)`)[1]
+	n := program.StartNode(p.b, program.NodeConfig{
+		Binary: p.binary, Data: p.data, HTTP: program.AnyPort, Timeout: jobTimeout,
+		Env: []string{fmt.Sprint("GODEBUG=memprofilerate=", profileRate), p.clock.Variable()},
+	})
+	p.program = n.Program
 	var err error
-	p.nc, err = nats.Connect(url)
+	p.nc, err = nats.Connect(n.NATS)
 	p.must(err)
 	p.b.Cleanup(p.nc.Close)
 	p.js, err = jetstream.New(p.nc, jetstream.WithDefaultTimeout(testutil.Timeout))

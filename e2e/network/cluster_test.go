@@ -35,8 +35,6 @@ const (
 	partitions = 6
 	// sessionTimeout is short, so that the auditor need not wait long for the last deadline.
 	sessionTimeout = 4 * time.Second
-	// waitMax bounds every wait. Only a failing test reaches it.
-	waitMax = testutil.Timeout
 	// attemptMax bounds one request.
 	attemptMax = 3 * time.Second
 )
@@ -68,7 +66,7 @@ func startCluster(t *testing.T, receiver string) *cluster {
 	for _, h := range c.hosts {
 		h.node = c.start(h, "serve", "--config", c.folder(h.address), "--http", h.address+":8081", "--require-auth=false",
 			"--session-timeout", sessionTimeout.String(), "--destination-allow-private", receiver)
-		h.node.Await(t, h.node.Err, "usher is ready")
+		h.node.AwaitReady(t)
 	}
 	t.Cleanup(c.showLogs)
 	c.awaitOwnServers()
@@ -118,9 +116,7 @@ func (c *cluster) start(h *host, args ...string) *program.Program {
 	if h != nil {
 		args = append([]string{"ip", "netns", "exec", h.namespace}, args...)
 	}
-	p := program.Start(c.t, exec.Command(args[0], args[1:]...))
-	p.Timeout = testutil.Timeout
-	return p
+	return program.Start(c.t, exec.Command(args[0], args[1:]...))
 }
 
 // run returns the output of a command that must succeed.
@@ -173,7 +169,7 @@ func (c *cluster) connect(folder string, hosts ...*host) *usher.Client {
 func (c *cluster) connectAsNode() *bus.Conn {
 	c.t.Helper()
 	login := c.credentials("node")
-	login.Name, login.ConnectPatience = bus.NodeName, waitMax
+	login.Name, login.ConnectPatience = bus.NodeName, testutil.Timeout
 	conn, err := bus.Connect(c.t.Context(), login)
 	testutil.Must(c.t, err)
 	c.t.Cleanup(conn.Close)
@@ -188,9 +184,9 @@ func natsURLs(hosts ...*host) string {
 	return strings.Join(urls, ",")
 }
 
-// poll repeats a check until it passes or waitMax is over. Any goroutine may call it.
+// poll repeats a check until it passes or testutil.Timeout is over. Any goroutine may call it.
 func (c *cluster) poll(check func(context.Context) error) error {
-	for end := time.Now().Add(waitMax); ; {
+	for end := time.Now().Add(testutil.Timeout); ; {
 		attempt, cancel := context.WithTimeout(c.t.Context(), attemptMax)
 		err := check(attempt)
 		cancel()
@@ -203,7 +199,7 @@ func (c *cluster) poll(check func(context.Context) error) error {
 func (c *cluster) await(what string, check func(context.Context) error) {
 	c.t.Helper()
 	if err := c.poll(check); err != nil {
-		c.t.Fatalf("waited %v until %s: %v", waitMax, what, err)
+		c.t.Fatalf("waited %v until %s: %v", testutil.Timeout, what, err)
 	}
 }
 

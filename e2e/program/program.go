@@ -1,5 +1,5 @@
 // Package program runs real programs for tests. A program ends with its test, even if the test is killed, and
-// a test can wait for its output.
+// a test can wait for its output. [StartNode] runs `usher serve`.
 package program
 
 import (
@@ -13,10 +13,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
-)
 
-// waitMax is the default timeout of every wait for a program. It expires only when something is broken.
-const waitMax = 60 * time.Second
+	"github.com/usher-audiences/usher/internal/testutil"
+)
 
 // Transcript is an output that a test can wait on.
 type Transcript struct {
@@ -62,7 +61,7 @@ type Program struct {
 // Start starts a program. It does not inherit the test's USHER_ environment variables.
 func Start(t testing.TB, cmd *exec.Cmd) *Program {
 	t.Helper()
-	p := &Program{Cmd: cmd, Out: newTranscript(), Err: newTranscript(), Ended: make(chan struct{}), Timeout: waitMax}
+	p := &Program{Cmd: cmd, Out: newTranscript(), Err: newTranscript(), Ended: make(chan struct{}), Timeout: testutil.Timeout}
 	p.Cmd.Stdout, p.Cmd.Stderr = p.Out, p.Err
 	p.Cmd.SysProcAttr = DieWithParent()
 	for _, variable := range os.Environ() {
@@ -94,6 +93,15 @@ func (p *Program) Kill(t testing.TB) {
 	t.Helper()
 	p.Signal(t, syscall.SIGKILL)
 	<-p.Ended
+}
+
+// Stop sends SIGTERM, and fails the test unless the program then succeeds.
+func (p *Program) Stop(t testing.TB) {
+	t.Helper()
+	p.Signal(t, syscall.SIGTERM)
+	if code := p.End(t); code != 0 {
+		t.Fatalf("%v: got exit code %d after SIGTERM, want 0\n%s", p.Cmd.Args, code, p.Err)
+	}
 }
 
 // End waits until the program has ended by itself and returns its exit code,

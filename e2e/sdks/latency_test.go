@@ -32,9 +32,8 @@ func BenchmarkPage(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = os.RemoveAll(filepath.Dir(binary)) })
-	node := program.Start(b, exec.Command(binary, "serve", "--data", b.TempDir(), "--listen", "127.0.0.1:0", "--http", "", "--gateway", "127.0.0.1:0"))
-	url := node.Await(b, node.Err, `NATS +(\S+)`)[1]
-	gateway := node.Await(b, node.Err, `events +(\S+)`)[1]
+	node := program.StartNode(b, program.NodeConfig{Binary: binary, Data: b.TempDir(), Gateway: program.AnyPort})
+	url, gateway := node.NATS, node.Gateway
 	run := func(input string, args ...string) string {
 		b.Helper()
 		cmd := exec.Command(binary, append(args, "--nats", url)...)

@@ -44,12 +44,12 @@ func TestOpenFeature(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(filepath.Dir(binary)) })
-	node := program.Start(t, exec.Command(binary, "serve", "--data", t.TempDir(), "--partitions", "2",
-		"--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--gateway", "127.0.0.1:0"))
-	address := func(name string) string { return node.Await(t, node.Err, `(?m)^ +`+name+` +(\S+)`)[1] }
+	node := program.StartNode(t, program.NodeConfig{
+		Binary: binary, Data: t.TempDir(), HTTP: program.AnyPort, Gateway: program.AnyPort, Flags: []string{"--partitions", "2"},
+	})
 	run := func(args ...string) string {
 		t.Helper()
-		cmd := exec.Command(binary, append(args, "--nats", address("NATS"))...)
+		cmd := exec.Command(binary, append(args, "--nats", node.NATS)...)
 		cmd.Stdin = strings.NewReader(flagDefinitions)
 		out, err := cmd.Output()
 		if err != nil {
@@ -59,7 +59,7 @@ func TestOpenFeature(t *testing.T) {
 	}
 	run("apply", "-")
 	args := []string{
-		address("console"), address("events"),
+		node.HTTP + "/", node.Gateway,
 		run("tokens", "create", "flags", "--scope", "lookup"), run("keys", "create", "page", "--public", "--json"), run("keys", "create", "backend"),
 	}
 	for interpreter, script := range map[string]string{"node": "openfeature.cjs", "../../bin/python/bin/python": "openfeature-python.py"} {

@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/bus/bustest"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -208,7 +209,7 @@ func (s *site) awaitConnection() {
 	s.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(waitMax); !s.conn.NATS().IsConnected(); {
+	for end := time.Now().Add(testutil.Timeout); !s.conn.NATS().IsConnected(); {
 		if time.Now().After(end) {
 			s.t.Fatal("the connection does not come back")
 		}

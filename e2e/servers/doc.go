@@ -4,7 +4,7 @@
 // repository's bin folder.
 //
 //	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 4})
-//	node := exec.Command(usher, "serve", "--nats", c.URL(), "--user", "usher", "--password", "usher", ...)
+//	node := program.StartNode(t, program.NodeConfig{Binary: usher, NATS: c.URL()})
 //	c.Server(1).Kill()        // SIGKILL
 //	c.Server(1).Start()       // on the same port and files
 //	c.AwaitReady(t)           // all have caught up, every stream has a leader

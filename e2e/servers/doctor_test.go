@@ -79,7 +79,7 @@ func install(t *testing.T, c *servers.Cluster, want bus.Installation) jetstream.
 
 // patient makes a connection outlast the elections that a busy machine causes, and log its retries.
 func patient(cfg bus.Config) bus.Config {
-	cfg.ConnectPatience, cfg.Patience = waitMax, waitMax
+	cfg.ConnectPatience, cfg.Patience = testutil.Timeout, testutil.Timeout
 	cfg.Logger = slog.Default()
 	return cfg
 }
@@ -204,7 +204,7 @@ func awaitWell(t *testing.T, c *servers.Cluster) {
 	t.Helper()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(waitMax); ; <-tick.C {
+	for end := time.Now().Add(testutil.Timeout); ; <-tick.C {
 		e := examine(t, c, "operator")
 		if !e.has(bus.Note, "replicas", "", "") && !slices.ContainsFunc(e, isFault) {
 			return

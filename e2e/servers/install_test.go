@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestInstallOnCluster checks that more replicas than servers are refused, with a remedy, and that three are
@@ -96,7 +97,7 @@ func TestMappingWithoutLeader(t *testing.T) {
 	c.Server(1).Kill()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(waitMax); c.StreamLeader(t, subject.LogStream(0)) >= 0; <-tick.C {
+	for end := time.Now().Add(testutil.Timeout); c.StreamLeader(t, subject.LogStream(0)) >= 0; <-tick.C {
 		if time.Now().After(end) {
 			t.Fatal("a server without the others still leads the log")
 		}

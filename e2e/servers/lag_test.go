@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -66,7 +67,7 @@ func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(waitMax); !holds(); <-tick.C {
+	for end := time.Now().Add(testutil.Timeout); !holds(); <-tick.C {
 		if time.Now().After(end) {
 			t.Fatalf("timed out waiting until %s", what)
 		}

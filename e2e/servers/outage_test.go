@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -231,7 +232,7 @@ func (w *work) awaitDisconnect(t *testing.T) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(waitMax); w.site.conn.NATS().IsConnected(); {
+	for end := time.Now().Add(testutil.Timeout); w.site.conn.NATS().IsConnected(); {
 		if time.Now().After(end) {
 			t.Fatal("the node does not notice that it is cut off")
 		}
@@ -243,7 +244,7 @@ func (w *work) awaitDisconnect(t *testing.T) {
 func (w *work) compare(t *testing.T) {
 	t.Helper()
 	state := w.site.stream("LOG_0").CachedInfo().State
-	late := time.After(waitMax)
+	late := time.After(testutil.Timeout)
 	for {
 		w.mu.Lock()
 		read, moved := len(w.read), w.moved

@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // roles returns the users of deploy/nats other than the nodes and the system, with the state that each may
@@ -115,7 +116,7 @@ func TestRolesDoNotOverhear(t *testing.T) {
 
 func flush(t *testing.T, nc *nats.Conn) {
 	t.Helper()
-	if err := nc.FlushTimeout(waitMax); err != nil {
+	if err := nc.FlushTimeout(testutil.Timeout); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -433,7 +434,7 @@ func BenchmarkProduce(b *testing.B) {
 			b.ReportAllocs()
 			var last jetstream.PubAckFuture
 			for b.Loop() {
-				if last, err = js.PublishAsync("events.u", []byte(`{"userId": "u", "event": "Product Added", "properties": {"price": 100}}`), jetstream.WithStallWait(waitMax)); err != nil {
+				if last, err = js.PublishAsync("events.u", []byte(`{"userId": "u", "event": "Product Added", "properties": {"price": 100}}`), jetstream.WithStallWait(testutil.Timeout)); err != nil {
 					b.Fatal(err)
 				}
 			}

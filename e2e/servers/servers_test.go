@@ -12,15 +12,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
-
-// waitMax is the timeout of every wait. It is long, because an election takes 4 to 10 s and may have no
-// winner.
-const waitMax = 2 * time.Minute
 
 func limited(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -51,7 +48,7 @@ func store(t *testing.T, js jetstream.JetStream, text string) {
 // persist retries until do succeeds, because a request gets no response when its leader steps down.
 func persist(what string, do func(context.Context) error) error {
 	const attempt = 2 * time.Second
-	for end := time.Now().Add(waitMax); ; {
+	for end := time.Now().Add(testutil.Timeout); ; {
 		ctx, cancel := context.WithTimeout(context.Background(), attempt)
 		err := do(ctx)
 		cancel()
@@ -89,7 +86,7 @@ func leads(t *testing.T, c *servers.Cluster, stream string) int {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(waitMax); ; <-tick.C {
+	for end := time.Now().Add(testutil.Timeout); ; <-tick.C {
 		if leader := c.StreamLeader(t, stream); leader >= 0 {
 			return leader
 		}
@@ -199,7 +196,7 @@ func TestLink(t *testing.T) {
 		t.Errorf("%d messages are stored, want the one whose acknowledgement was lost", got)
 	}
 	link.Heal()
-	if err := publish(waitMax); err != nil {
+	if err := publish(testutil.Timeout); err != nil {
 		t.Errorf("healed: %v", err)
 	}
 
@@ -215,13 +212,13 @@ func TestLink(t *testing.T) {
 	const delay = 200 * time.Millisecond
 	link.Set(servers.Upstream, servers.Fault{Delay: delay})
 	start := time.Now()
-	if err := publish(waitMax); err != nil || time.Since(start) < delay {
+	if err := publish(testutil.Timeout); err != nil || time.Since(start) < delay {
 		t.Errorf("delayed by %v it took %v, %v", delay, time.Since(start), err)
 	}
 	link.Heal()
 	link.Set(servers.Upstream, servers.Fault{BytesPerSecond: 100})
 	start = time.Now()
-	if err := publish(waitMax); err != nil || time.Since(start) < delay {
+	if err := publish(testutil.Timeout); err != nil || time.Since(start) < delay {
 		t.Errorf("at 100 bytes a second it took %v, %v", time.Since(start), err)
 	}
 	link.Heal()

@@ -133,7 +133,7 @@ func placementOf(t *testing.T, js jetstream.JetStream, stream string) (on []stri
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(waitMax); time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(testutil.Timeout); time.Now().Before(end); <-tick.C {
 		s, err := js.Stream(t.Context(), stream)
 		if err != nil {
 			continue

@@ -91,7 +91,7 @@ func TestSpreadFromThreeServersToFiveUnderLoad(t *testing.T) {
 
 func spreadAs(ctx context.Context, t *testing.T, url, user string, cfg spread.Config) (spread.Result, error) {
 	t.Helper()
-	conn, err := bus.Connect(ctx, bus.Config{URL: url, User: user, Password: user, ConnectPatience: waitMax})
+	conn, err := bus.Connect(ctx, bus.Config{URL: url, User: user, Password: user, ConnectPatience: testutil.Timeout})
 	testutil.Must(t, err)
 	defer conn.Close()
 	return spread.Run(ctx, conn, cfg)

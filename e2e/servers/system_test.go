@@ -9,6 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestSystemAccountTells checks the imports of deploy/nats from the system account: disconnect events from
@@ -25,7 +26,7 @@ func TestSystemAccountTells(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := node.FlushTimeout(waitMax); err != nil {
+	if err := node.FlushTimeout(testutil.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	// The other servers hear of the subscription over their routes, later.
@@ -63,7 +64,7 @@ func TestSystemAccountTells(t *testing.T) {
 	}
 	seen := make(map[string]bool)
 	for len(seen) < 3 {
-		m, err := answers.NextMsg(waitMax)
+		m, err := answers.NextMsg(testutil.Timeout)
 		if err != nil {
 			t.Fatalf("heard of %v only: %v", seen, err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -25,8 +26,8 @@ type archive struct {
 
 func (s *soak) copyNew(stream string, each func(bus.Stored) error) {
 	state, err := s.conn.StreamState(s.t.Context(), stream)
-	s.must(err)
-	s.must(s.conn.CopyAfter(s.t.Context(), stream, s.archive.copied[stream], state.Last, each))
+	testutil.Must(s.t, err)
+	testutil.Must(s.t, s.conn.CopyAfter(s.t.Context(), stream, s.archive.copied[stream], state.Last, each))
 	s.archive.copied[stream] = state.Last
 }
 
@@ -62,10 +63,10 @@ func (s *soak) auditConfig() audit.Config {
 		ForgetAnonymous: map[uint64]audience.Millis{}, ForgetBlank: map[uint64]audience.Millis{},
 	}
 	newest, err := s.conn.Definitions().Newest(s.t.Context())
-	s.must(err)
+	testutil.Must(s.t, err)
 	for revision := uint64(1); revision <= newest; revision++ {
 		manifest, definitions, err := s.conn.Definitions().Revision(s.t.Context(), revision)
-		s.must(err)
+		testutil.Must(s.t, err)
 		versioned := make([]audience.Versioned, len(definitions))
 		for i, d := range definitions {
 			versioned[i] = audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version}
@@ -86,7 +87,7 @@ func (s *soak) audit() {
 		logs[p] = slices.Values(s.archive.logs[p])
 	}
 	verdicts, err := audit.Installation(cfgs, logs)
-	s.must(err)
+	testutil.Must(s.t, err)
 	var differences []audit.Difference
 	var stored, judged int
 	causes := map[membership.Cause]int{}

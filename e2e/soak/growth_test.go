@@ -59,9 +59,9 @@ func (s *soak) measure() {
 			s.add("visitors' "+name, s.count(info.Config.Name, ".visitor"))
 		}
 	}
-	s.must(streams.Err())
+	testutil.Must(s.t, streams.Err())
 	s.add("notes of replaced transitions", s.count(installationStream, ".replaced."))
-	s.must(filepath.Walk(filepath.Join(s.dir, "data"), func(_ string, info fs.FileInfo, err error) error {
+	testutil.Must(s.t, filepath.Walk(filepath.Join(s.dir, "data"), func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() { // the node deletes files meanwhile
 			s.add("bytes on disk", int(info.Size()))
 		}
@@ -87,9 +87,9 @@ func (s *soak) measure() {
 func (s *soak) fillCaches() {
 	names := s.js.StreamNames(s.t.Context())
 	for name := range names.Name() {
-		s.must(s.conn.Copy(s.t.Context(), name, func(bus.Stored) error { return nil }))
+		testutil.Must(s.t, s.conn.Copy(s.t.Context(), name, func(bus.Stored) error { return nil }))
 	}
-	s.must(names.Err())
+	testutil.Must(s.t, names.Err())
 }
 
 // objects counts those in the last heap profile that pass pprof's filters.
@@ -102,15 +102,15 @@ func (s *soak) objects(filters ...string) int {
 		s.t.Fatalf("pprof: %v\n%s", err, out)
 	}
 	n, err := strconv.Atoi(string(found[1]))
-	s.must(err)
+	testutil.Must(s.t, err)
 	return n
 }
 
 // ask reads one of the node's probes.
 func (s *soak) ask(probe string, value any) {
 	response, err := s.conn.NATS().Request(probe, nil, testutil.Timeout)
-	s.must(err)
-	s.must(json.Unmarshal(response.Data, value))
+	testutil.Must(s.t, err)
+	testutil.Must(s.t, json.Unmarshal(response.Data, value))
 }
 
 // received returns how many messages the node has received from NATS.
@@ -128,14 +128,14 @@ func (s *soak) snapshots() (stored, written int) {
 			written += int(info.State.LastSeq)
 		}
 	}
-	s.must(streams.Err())
+	testutil.Must(s.t, streams.Err())
 	return stored, written
 }
 
 // awaitCheckpoints waits until the work of the newest revision is saved.
 func (s *soak) awaitCheckpoints() {
 	newest, err := s.conn.Definitions().Newest(s.t.Context())
-	s.must(err)
+	testutil.Must(s.t, err)
 	for p := range partitions {
 		testutil.Eventually(s.t, func() error {
 			c, err := s.conn.Checkpoint(s.t.Context(), p)

@@ -93,11 +93,6 @@ func build(t *testing.T) string {
 	return binary
 }
 
-func (in *installation) must(err error) {
-	in.t.Helper()
-	testutil.Must(in.t, err)
-}
-
 func (in *installation) now() time.Time { return time.Now().Add(in.ahead) }
 
 func (in *installation) skip(d time.Duration) {
@@ -108,9 +103,9 @@ func (in *installation) skip(d time.Duration) {
 // write replaces a file atomically, and returns its name.
 func (in *installation) write(name, text string) string {
 	path := filepath.Join(in.dir, name)
-	in.must(os.MkdirAll(filepath.Dir(path), 0o700))
-	in.must(os.WriteFile(path+".new", []byte(text), 0o600))
-	in.must(os.Rename(path+".new", path))
+	testutil.Must(in.t, os.MkdirAll(filepath.Dir(path), 0o700))
+	testutil.Must(in.t, os.WriteFile(path+".new", []byte(text), 0o600))
+	testutil.Must(in.t, os.Rename(path+".new", path))
 	return name
 }
 
@@ -124,9 +119,7 @@ func (in *installation) start(line string) *program.Program {
 	if !regexp.MustCompile(`^(serve|demo|bench|restore|erasures import)\b`).MatchString(line) {
 		cmd.Env = append(cmd.Env, "USHER_NATS="+in.url)
 	}
-	p := program.Start(in.t, cmd)
-	p.Timeout = testutil.Timeout
-	return p
+	return program.Start(in.t, cmd)
 }
 
 // run returns the output of a command that must succeed.
@@ -150,23 +143,23 @@ func (in *installation) startNode(flags string) *program.Program {
 			in.t.Errorf("a node logged: %s", line)
 		}
 	})
-	p.Await(in.t, p.Err, "Ctrl-C")
+	p.AwaitReady(in.t)
 	return p
 }
 
 // serve starts the node on a data directory, and connects to it.
 func (in *installation) serve(data string) {
 	in.node = in.startNode(fmt.Sprintf("--data %s --listen %s --gateway %[2]s --pprof", data, anyPort))
-	address := func(name string) string { return in.node.Await(in.t, in.node.Err, name+` +(\w+://[\d.:]+)`)[1] }
-	in.url, in.console, in.gateway = address("NATS"), address("operators"), address("events")
+	addresses := in.node.AwaitReady(in.t)
+	in.url, in.console, in.gateway = addresses.NATS, addresses.HTTP, addresses.Gateway
 	var err error
 	in.conn, err = bus.Connect(in.t.Context(), bus.Config{URL: in.url})
-	in.must(err)
+	testutil.Must(in.t, err)
 	in.t.Cleanup(in.conn.Close)
 	in.js, err = jetstream.New(in.conn.NATS())
-	in.must(err)
+	testutil.Must(in.t, err)
 	in.client, err = usher.FromConn(in.conn.NATS())
-	in.must(err)
+	testutil.Must(in.t, err)
 	in.t.Cleanup(in.client.Close)
 	in.awaitEvaluated()
 }
@@ -190,12 +183,12 @@ func (in *installation) awaitEvaluated() {
 func (in *installation) fetch(method, url, payload string) string {
 	in.t.Helper()
 	request, err := http.NewRequestWithContext(in.t.Context(), method, url, strings.NewReader(payload))
-	in.must(err)
+	testutil.Must(in.t, err)
 	response, err := http.DefaultClient.Do(request)
-	in.must(err)
+	testutil.Must(in.t, err)
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
-	in.must(err)
+	testutil.Must(in.t, err)
 	if response.StatusCode != http.StatusOK {
 		in.t.Fatalf("%s: got %s, want 200: %s", url, response.Status, body)
 	}
@@ -205,9 +198,9 @@ func (in *installation) fetch(method, url, payload string) string {
 // count returns the number of a stream's messages whose subjects contain a text.
 func (in *installation) count(name, text string) (n int) {
 	stream, err := in.js.Stream(in.t.Context(), name)
-	in.must(err)
+	testutil.Must(in.t, err)
 	info, err := stream.Info(in.t.Context(), jetstream.WithSubjectFilter(">"))
-	in.must(err)
+	testutil.Must(in.t, err)
 	for subj, messages := range info.State.Subjects {
 		key, _ := subject.FromBucketKey(subj[strings.LastIndexByte(subj, '.')+1:]) // empty unless it is a snapshot's
 		if strings.Contains(subj+"."+key, text) {

@@ -83,7 +83,7 @@ func install(t *testing.T) *soak {
 	s.serve("data")
 	s.publicKey, s.serverKey = s.createKey("page --public"), s.createKey("server")
 	definitions, err := os.ReadFile("testdata/shop.yaml")
-	s.must(err)
+	testutil.Must(s.t, err)
 	s.write("shop/shop.yaml", strings.ReplaceAll(string(definitions), "RECEIVER", receiver.URL))
 	s.defineLoyal(loyalPoints)
 	s.defineBrowsing()
@@ -105,7 +105,7 @@ func install(t *testing.T) *soak {
 
 func (s *soak) createKey(args string) string {
 	var created struct{ Key string }
-	s.must(json.Unmarshal([]byte(s.run("keys create --json "+args)), &created))
+	testutil.Must(s.t, json.Unmarshal([]byte(s.run("keys create --json "+args)), &created))
 	return created.Key
 }
 
@@ -175,7 +175,7 @@ func (s *soak) settle() {
 				State   string
 				Pending int
 			}
-			s.must(json.Unmarshal([]byte(line), &d))
+			testutil.Must(s.t, json.Unmarshal([]byte(line), &d))
 			if d.State == "running" && d.Pending == 0 {
 				idle++
 			}
@@ -190,7 +190,7 @@ func (s *soak) settle() {
 
 func (s *soak) checkMembers() {
 	members, err := s.client.Members(s.t.Context(), "loyal")
-	s.must(err)
+	testutil.Must(s.t, err)
 	keys := make([]string, len(members))
 	for i := range members {
 		keys[i] = string(members[i].Key)
@@ -203,7 +203,7 @@ func (s *soak) checkMembers() {
 // awaitDailySearch waits for today's search for the data of erased users, which would count as other work.
 func (s *soak) awaitDailySearch() {
 	stream, err := s.js.Stream(s.t.Context(), installationStream)
-	s.must(err)
+	testutil.Must(s.t, err)
 	testutil.Eventually(s.t, func() error {
 		m, err := stream.GetLastMsgForSubject(s.t.Context(), "$KV.*.searched")
 		if err == nil && s.now().Sub(m.Time) > time.Hour {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // command is a command line, and an expression that its output must match.
@@ -173,7 +174,7 @@ func (s *soak) checkCommandsCovered() {
 func (s *soak) openEveryPage() {
 	s.run("accounts create admin --admin --stdin")
 	modules, err := filepath.Abs("../../bin/events/node_modules")
-	s.must(err)
+	testutil.Must(s.t, err)
 	cmd := exec.Command("node", "testdata/console.cjs", s.console, secret, s.now().Format(time.RFC3339))
 	cmd.Env = []string{"NODE_PATH=" + modules}
 	browser := program.Start(s.t, cmd)

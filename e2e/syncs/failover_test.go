@@ -14,22 +14,17 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/internal/source/traitsync"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func TestAnotherNodeContinuesTheSync(t *testing.T) {
 	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	cluster, dir, kinds := servers.Start(t, servers.Config{Servers: 3, Partitions: 2}), t.TempDir(), control.Kinds{traitsync.Resource()}
 	var catalog traitsync.Catalog
 	documents, err := kinds.Parse(map[string][]byte{"crm.yaml": []byte("{sync: crm, directory: d, path: people.csv, key: id, removed: unset}")})
-	must(errors.Join(err, catalog.AddDirectory("d="+dir)))
+	testutil.Must(t, errors.Join(err, catalog.AddDirectory("d="+dir)))
 	operator, err := bus.Connect(t.Context(), bus.Config{URL: cluster.URL(), User: "operator", Password: "operator"})
-	must(err)
+	testutil.Must(t, err)
 	defer operator.Close()
 	service := syncs.NewService(operator, syncs.Config{})
 	for _, step := range []struct {
@@ -39,20 +34,20 @@ func TestAnotherNodeContinuesTheSync(t *testing.T) {
 		{"first", "id,plan\nstays,pro\nchanges,pro\ngoes,pro\n", 3, 0},
 		{"second", "id,plan\nstays,pro\nchanges,free\n", 1, 1},
 	} {
-		must(os.WriteFile(filepath.Join(dir, "people.csv"), []byte(step.rows), 0o600))
+		testutil.Must(t, os.WriteFile(filepath.Join(dir, "people.csv"), []byte(step.rows), 0o600))
 		n, err := node.Start(t.Context(), node.Config{
 			Name: step.node, NATS: &bus.Config{URL: cluster.URL(), User: "usher", Password: "usher"},
 			Installation: bus.Installation{Partitions: 2}, Kinds: kinds, Documents: documents, SyncEngine: &catalog,
 		})
-		must(err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { _ = n.Stop(context.WithoutCancel(t.Context())) })
 		ticket, err := service.Request(t.Context(), control.Actor{}, "crm", syncs.RunOptions{})
-		must(err)
+		testutil.Must(t, err)
 		run, err := service.Await(t.Context(), ticket)
-		must(err)
+		testutil.Must(t, err)
 		if run.Node != step.node || run.Updated != step.updated || run.Removed != step.removed || run.Error != "" {
 			t.Errorf("got %+v, want %+v", run, step)
 		}
-		must(errors.Join(n.AwaitReady(t.Context()), n.Stop(t.Context())))
+		testutil.Must(t, errors.Join(n.AwaitReady(t.Context()), n.Stop(t.Context())))
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/e2e/stored"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -77,7 +77,10 @@ func (c *cluster) run(build func() (string, error), command, user string, args .
 
 func (c *cluster) serve(build func() (string, error), name string) *program.Program {
 	c.t.Helper()
-	return c.run(build, "serve", "usher", "--name", name, "--http", "", "--partitions", fmt.Sprint(partitions), "--idle", idle.String(), "--audiences", c.folder)
+	path, err := build()
+	testutil.Must(c.t, err)
+	flags := []string{"--name", name, "--partitions", fmt.Sprint(partitions), "--idle", idle.String(), "--audiences", c.folder}
+	return program.LaunchNode(c.t, program.NodeConfig{Binary: path, NATS: c.servers.URL(), Flags: flags})
 }
 
 // produce publishes until stop is called, whether or not a node runs. stop returns the number of events, and
@@ -128,7 +131,7 @@ func (c *cluster) awaitQuiet() {
 	look := time.NewTicker(100 * time.Millisecond)
 	defer look.Stop()
 	for began := since; time.Since(since) < idle+windowMax; <-look.C {
-		if time.Since(began) > 2*waitMax {
+		if time.Since(began) > testutil.Timeout {
 			c.t.Fatal("not quiet in time")
 		}
 		var s struct {
@@ -163,7 +166,7 @@ func (c *cluster) refused(p *program.Program, want string) {
 func TestUnderLoad(t *testing.T) {
 	c := newCluster(t)
 	old := c.serve(present, "old")
-	old.Await(t, old.Err, "usher is ready")
+	old.AwaitReady(t)
 	await, stop := c.produce()
 	defer stop()
 
@@ -174,10 +177,7 @@ func TestUnderLoad(t *testing.T) {
 		t.Errorf("partitions were handed over to it:\n%s", old.Err)
 	}
 
-	old.Signal(t, syscall.SIGTERM)
-	if code := old.End(t); code != 0 {
-		t.Fatalf("drain: exit code %d\n%s", code, old.Err)
-	}
+	old.Stop(t)
 	in := c.upgraded()
 	for range 3 {
 		p := c.serve(next, "new")
@@ -189,14 +189,11 @@ func TestUnderLoad(t *testing.T) {
 		p.Kill(t)
 	}
 	p := c.serve(next, "new")
-	p.Await(t, p.Err, "usher is ready")
+	p.AwaitReady(t)
 	await(1000) // events that only the new evaluation sees
 	sent := stop()
 	c.awaitQuiet()
-	p.Signal(t, syscall.SIGTERM)
-	if code := p.End(t); code != 0 {
-		t.Fatalf("drain: exit code %d\n%s", code, p.Err)
-	}
+	p.Stop(t)
 	c.refused(c.serve(present, "old"), "restore the backup")
 
 	report, err := stored.Judge(t.Context(), c.conn.NATS(), in)

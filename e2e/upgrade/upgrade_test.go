@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -21,11 +20,13 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const (
-	source  = "../../cmd/usher"
-	waitMax = time.Minute
+	source = "../../cmd/usher"
+	// crowdTimeout bounds the work that grows with -crowd.
+	crowdTimeout = 10 * time.Minute
 )
 
 // present builds the program, and next a later evaluation version.
@@ -57,7 +58,7 @@ type installation struct {
 func (i *installation) serve(build func() (string, error), args ...string) (p *program.Program, url string) {
 	i.t.Helper()
 	p = i.start(build, args...)
-	return p, p.Await(i.t, p.Err, `(?s)NATS +(\S+)\n.*Ctrl-C`)[1]
+	return p, p.AwaitReady(i.t).NATS
 }
 
 func (i *installation) start(build func() (string, error), args ...string) *program.Program {
@@ -66,9 +67,7 @@ func (i *installation) start(build func() (string, error), args ...string) *prog
 	if err != nil {
 		i.t.Fatal(err)
 	}
-	p := program.Start(i.t, exec.Command(path, append([]string{"serve", "--listen", "127.0.0.1:0", "--http", "", "--data", i.data}, args...)...))
-	p.Timeout = 10 * waitMax
-	return p
+	return program.LaunchNode(i.t, program.NodeConfig{Binary: path, Data: i.data, Flags: args, Timeout: crowdTimeout})
 }
 
 func connect(t *testing.T, url string) *usher.Client {
@@ -136,10 +135,7 @@ func last(t *testing.T, url, user, want string) {
 
 func end(t *testing.T, p *program.Program) {
 	t.Helper()
-	p.Signal(t, syscall.SIGTERM)
-	if code := p.End(t); code != 0 {
-		t.Fatalf("drain: exit code %d\n%s", code, p.Err)
-	}
+	p.Stop(t)
 }
 
 // TestRestart drains one node, starts the next build on its data, and goes back by the
@@ -151,7 +147,7 @@ func TestRestart(t *testing.T) {
 	}
 	i := &installation{t: t, data: t.TempDir()}
 	p, url := i.serve(present, "--audiences", audiences)
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax+time.Duration(*crowd)*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout+time.Duration(*crowd)*time.Millisecond)
 	defer cancel()
 	client := connect(t, url)
 	publish(ctx, t, client, 2, slices.All([]string{"one", "two"}))
@@ -167,7 +163,7 @@ func TestRestart(t *testing.T) {
 	if _, err := next(); err != nil { // built before the clock runs
 		t.Fatal(err)
 	}
-	ctx, cancel = context.WithTimeout(t.Context(), 10*waitMax)
+	ctx, cancel = context.WithTimeout(t.Context(), crowdTimeout)
 	defer cancel()
 	// On the publisher's connection, because another might reconnect only after the transition.
 	entered, err := client.Conn().SubscribeSync("audiences.keen.three")
@@ -187,13 +183,13 @@ func TestRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	waited := time.Since(drained)
-	p.Await(t, p.Err, `(?s)NATS +(\S+)\n.*Ctrl-C`)
+	p.AwaitReady(t)
 	t.Logf("%d users: drained in %v; the first transition %v later, all re-evaluated after %v", *crowd,
 		drained.Sub(began).Round(time.Millisecond), waited.Round(time.Millisecond), time.Since(drained).Round(time.Millisecond))
 	last(t, url, "one", `"type":"exited".*"cause":"rule_changed"`)
 	last(t, url, "two", `"type":"entered".*"n":1,`)
 	end(t, p)
-	t.Logf("with %v of processor time from start to end", (p.Cmd.ProcessState.UserTime() + p.Cmd.ProcessState.SystemTime()).Round(time.Millisecond))
+	t.Logf("with %v of processor time from start to end", p.CPU(t).Round(time.Millisecond))
 
 	p = i.start(present)
 	if code := p.End(t); code != 1 || !strings.Contains(p.Err.String(), "restore the backup") {
@@ -214,7 +210,7 @@ func (i *installation) run(build func() (string, error), args ...string) {
 		i.t.Fatal(err)
 	}
 	p := program.Start(i.t, exec.Command(path, args...))
-	p.Timeout = 10 * waitMax
+	p.Timeout = crowdTimeout
 	if code := p.End(i.t); code != 0 {
 		i.t.Fatalf("usher %s: exit code %d\n%s", args[0], code, p.Err)
 	}

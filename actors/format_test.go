@@ -58,6 +58,9 @@ func TestFormats(t *testing.T) {
 			if was == nil && version < addressesSince && strings.HasPrefix(s.name, "address ") {
 				continue
 			}
+			if was == nil && version < grantsSince && strings.HasPrefix(s.name, "guest ") {
+				continue
+			}
 			again, err := s.read(was)
 			switch {
 			case version < rules.EvaluationVersion && err != nil:
@@ -138,7 +141,24 @@ func examples(t *testing.T) []stored {
 	for _, s := range []*session.Session{device, user} {
 		out = append(out, storedState("session "+string(s.Key()), s, set))
 	}
-	return slices.Concat(out, messages(user.Encode(nil)), entityExamples(t), overdueExamples(t), addressExamples(t))
+	return slices.Concat(out, messages(user.Encode(nil)), entityExamples(t), overdueExamples(t), addressExamples(t), guestExamples(t))
+}
+
+// grantsSince is the first evaluation version in which an anonymous id remembers its grants.
+const grantsSince = 20
+
+// guestExamples returns the state of a guest who has granted one consent and declined another.
+func guestExamples(t *testing.T) []stored {
+	t.Helper()
+	const body = `{"type":"identify","anonymousId":"a_9","traits":{"email":"a@shop.example","ads":true,"news":false}}`
+	channels := []rules.Channel{{Name: "email", Address: "email", Consent: "news"}}
+	set := compiled(t, 7, "consent: ads\n---\nconsent: news\n").WithChannels(channels, nil)
+	call, err := set.DecodeEvent([]byte(body), membership.JSON)
+	testutil.Must(t, err)
+	guest := session.New("a_9", set, session.Config{})
+	_, err = guest.Step(rules.NewEvaluator(), rules.Input{At: 1_767_225_600_000, Seq: 1, Event: call})
+	testutil.Must(t, err)
+	return []stored{storedState("guest state", guest, set)}
 }
 
 // overdueSince is the first evaluation version with overdue links.

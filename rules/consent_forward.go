@@ -18,7 +18,7 @@ func (e *Evaluator) ForwardedWithdrawals(sent map[string]any, linkedAt int64, se
 	p := position{at: min(linkedAt, e.now), ingested: e.now, seq: seq, part: uint16(partition)}
 	for _, c := range e.consents() {
 		value, withdraws := c.Withdrawal(sent[c.Name])
-		if !withdraws {
+		if !withdraws || slices.Contains(e.declined, c.Name) {
 			continue
 		}
 		ts := Traits{{name: c.Name, value: value, position: p, setBy: setBy{mark: pageWithdrawal, neverGranted: !c.Grants(nil)}}}

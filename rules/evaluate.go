@@ -65,6 +65,7 @@ type Evaluator struct {
 	valueScratch valueScratch
 	traitBuffers traitBuffers
 	ignored      []string // see Ignored
+	declined     []string // see Decline
 	waits        waitTracker
 
 	touched   []condIndex         // conditions to recompute
@@ -93,7 +94,7 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.ledger, e.liveCopy = nil, nil
 	e.save()
 	e.traitBuffers.begin()
-	e.ignored = e.ignored[:0]
+	e.ignored, e.declined = e.ignored[:0], e.declined[:0]
 	e.sessionEnded, e.valueScratch.publicTouched = false, false
 	e.waits.cause, e.waits.direct = OwnWait, false
 	clear(e.waits.restoring)

@@ -137,7 +137,11 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	e.noteInterrupted()
 	e.joinDedup(history)
 	e.Greet()
-	traits, left := st.Traits.join(history.Traits.meantFor(before), e.consents())
+	theirs := history.Traits.meantFor(before)
+	if t.From != "" { // otherwise Cut is restoring the key's own
+		theirs = e.withoutDeclined(theirs, before)
+	}
+	traits, left := st.Traits.join(theirs, e.consents())
 	if st.Traits = traits; !t.Recalled && !t.Late {
 		e.joinLingers(history, before)
 	}

@@ -279,13 +279,20 @@ func (p *position) read(r *SnapshotReader) {
 // from its key, or if more follow: its consent mark, and the value that it hides, each if it has one.
 const traitFields = 4
 
-// neverGrantedBit is added to a stored consent mark.
-const neverGrantedBit = 8
+// These bits are added to a stored consent mark.
+const (
+	neverGrantedBit = 8
+	declinedBit     = 16 // since evaluation 20
+	consentBits     = neverGrantedBit | declinedBit
+)
 
 func (t *trait) writeTrait(w *SnapshotWriter) {
 	fields, mark := traitFields, uint64(t.mark)
 	if t.neverGranted {
 		mark |= neverGrantedBit
+	}
+	if t.declined {
+		mark |= declinedBit
 	}
 	if mark != 0 {
 		fields++
@@ -323,8 +330,9 @@ func readTrait(r *SnapshotReader, mayHide bool) trait {
 		optional--
 	}
 	if optional > 0 && !r.listFollows() {
-		mark := r.Count(neverGrantedBit | int64(lastMark))
-		t.mark, t.neverGranted = consentMark(mark&^neverGrantedBit), mark&neverGrantedBit != 0
+		mark := r.Count(consentBits | int64(lastMark))
+		t.mark = consentMark(mark &^ consentBits)
+		t.neverGranted, t.declined = mark&neverGrantedBit != 0, mark&declinedBit != 0
 		if t.mark > lastMark {
 			r.Fail("the consent mark %d", mark)
 		}

@@ -34,6 +34,8 @@ type setBy struct {
 	mark      consentMark
 	// neverGranted is set for a consent's withdrawal that replaced no grant, and so may mean "never asked".
 	neverGranted bool
+	// declined is set for such a withdrawal that no user takes from its anonymous id: see [Evaluator.Decline].
+	declined bool
 }
 
 // The authority of a value's source.
@@ -274,6 +276,11 @@ func (e *Evaluator) mergeTraits(u *TraitUpdate, p position, by setBy) (evicted [
 	}
 	if out, evicted, rejection = st.Traits.mergeInto(out, u, p, by, e.consents()); rejection != nil {
 		return nil, rejection
+	}
+	for _, name := range e.declined {
+		if i, found := out.search(name); found {
+			out[i].declined = out[i].neverGranted && !st.Traits.withdrawsForUser(e.consents().find(name))
+		}
 	}
 	if long {
 		clear(out[len(out):cap(out)]) // it may have been another user's

@@ -76,7 +76,8 @@ func (c *Consent) read(t *trait) (trait, bool) {
 	case withdraws && t.public:
 		return trait{name: t.name, value: declared, position: t.position, setBy: setBy{mark: pageWithdrawal}}, true
 	case withdraws:
-		return trait{name: t.name, value: t.value, position: t.position, setBy: setBy{mark: t.mark, neverGranted: t.neverGranted}}, true
+		by := setBy{mark: t.mark, neverGranted: t.neverGranted, declined: t.declined}
+		return trait{name: t.name, value: t.value, position: t.position, setBy: by}, true
 	case t.hidden != nil:
 		return c.read(t.hidden)
 	case t.mark == pageWithdrawal && c.Grants(t.value): // it was trusted only as a withdrawal
@@ -127,13 +128,14 @@ func (c *Consent) resolve(stored *trait, next trait, merged bool) trait {
 			kept = next
 		}
 		kept.neverGranted = stored.neverGranted && next.neverGranted
+		kept.declined = stored.declined && next.declined
 	case refused && merged: // another id's grant says nothing about this one's withdrawal
 	case refused:
 		if c.undoes(&next, &kept) {
 			return next
 		}
 		if c.Grants(next.value) && next.decidedBefore(&kept) { // it is late, and the withdrawal replaces it
-			kept.neverGranted = false
+			kept.neverGranted, kept.declined = false, false
 		}
 	case refuses:
 		if !c.undoes(&kept, &next) {

@@ -210,9 +210,9 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 		w.List(0)
 		return
 	}
-	optional := 0 // last fields, which are the standing links, the overdue ones and the aside
+	optional := 0 // last fields, which are the standing links, the overdue ones, and the aside with the grants
 	switch {
-	case !ls.aside.empty():
+	case !ls.aside.empty() || !ls.grants.empty():
 		optional = 3
 	case len(ls.overdue.refs) > 0:
 		optional = 2
@@ -241,7 +241,7 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 		ls.overdue.write(w)
 	}
 	if optional > 2 {
-		ls.aside.write(w)
+		ls.writeAsideAndGrants(w)
 	}
 }
 
@@ -278,7 +278,33 @@ func (s *Session) readLinks(r *rules.SnapshotReader, version uint64) {
 		s.linked.overdue.read(r)
 	}
 	if version >= 5 && optional > 2 {
-		s.linked.aside.read(r)
+		s.linked.readAsideAndGrants(r)
+	}
+}
+
+// asideFields is the number of stored fields of an aside. The grants follow in the same list, because a fourth
+// optional field of the links would be read as a link.
+const asideFields = 2
+
+func (ls *links) writeAsideAndGrants(w *rules.SnapshotWriter) {
+	if ls.grants.empty() {
+		w.List(asideFields)
+		ls.aside.write(w)
+		return
+	}
+	w.List(asideFields + 1)
+	ls.aside.write(w)
+	ls.grants.write(w)
+}
+
+func (ls *links) readAsideAndGrants(r *rules.SnapshotReader) {
+	n := r.List()
+	if n != asideFields && n != asideFields+1 {
+		r.Fail("sign-ins and grants of %d fields", n)
+	}
+	ls.aside.read(r)
+	if n > asideFields { // since evaluation 20
+		ls.grants = readGrants(r)
 	}
 }
 

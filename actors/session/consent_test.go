@@ -188,6 +188,7 @@ func TestAServersWithdrawalUnderAGuestsIDReachesItsLastUser(t *testing.T) {
 			user.s = session.New("u", user.s.Rules().WithChannels(channels, nil), session.Config{})
 			user.send(`"type":"identify","traits":{"news":true,"email":"ann@example.com","phone":"1"}`)
 			device := user.anonymous()
+			device.exchange(guest + `"traits":{"news":true}`)
 			user.deliver(device.deliver(user.exchange(signIn + guest + `"userId":"u"`)))
 			device.at = user.at
 			for _, message := range c.later {

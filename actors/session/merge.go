@@ -48,6 +48,7 @@ type links struct {
 	withholder linkRef        // the standing link to this key; zero if there is none
 	overdue    overdue
 	aside      aside
+	grants     grants
 }
 
 // SignedInAs returns the user into which the key was last merged, or "" if it never was.
@@ -394,6 +395,7 @@ func (st *step) handOver(l rules.Link, renamed bool) (sent bool) {
 	if renamed {
 		st.forwardRenamed(st.in.At, st.in.At)
 	}
+	s.rememberGrants(nil)
 	history := st.ev.Cut(since, l.At)
 	st.sendHistory(history, l, outgoing, s.messageIDs.inOrder(), st.ev.Ledger().Between(since, l.At), false)
 	if history != nil {

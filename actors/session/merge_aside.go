@@ -149,7 +149,6 @@ func (a *aside) traits() (all []rules.Traits) {
 const signInFields = 3
 
 func (a *aside) write(w *rules.SnapshotWriter) {
-	w.List(2)
 	w.List(signInFields * len(a.byPage))
 	for _, in := range a.byPage {
 		w.Uint(in.guest)
@@ -173,7 +172,6 @@ func (a *aside) read(r *rules.SnapshotReader) {
 		}
 		return n / signInFields
 	}
-	r.Fields(2)
 	for range records() {
 		a.byPage = append(a.byPage, signIn{guest: r.Uint(), until: r.Int(), traits: rules.ReadTraits(r)})
 	}

@@ -87,7 +87,7 @@ type header struct {
 	userID        string // as last seen
 	anonymousID   string
 	messageIDs    dedupRing
-	linked        *links     // nil if the key was never part of an identity merge
+	linked        *links     // nil if the key was never part of an identity merge, and remembers no grant
 	wait          *mergeWait // nil unless decisions are deferred
 	imported      *rules.ImportLedger
 	ownership     *ownership      // nil unless the key owns an entity, or is owned

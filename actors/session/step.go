@@ -238,6 +238,8 @@ func (st *step) applyTraits(u *rules.TraitUpdate) *membership.Rejection {
 	if u.UserID != "" {
 		st.s.dropPublicLinks()
 		st.forwardRenamed(eventTime, st.in.At)
+	} else {
+		st.noteGuestTraits(u.Traits, u.Public, false)
 	}
 	if u.Imported {
 		st.beginImport()
@@ -285,7 +287,12 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 		st.s.lastMessageAt = st.in.At // the backfill revived the key, and its retention starts here
 	}
 	rescoped := rs.ScopeOf(st.s.key) != st.s.set.ScopeOf(st.s.key)
-	if st.s.set = rs; rescoped {
+	upgraded := st.s.set.Evaluation() < grantsSince
+	st.s.set = rs
+	if upgraded {
+		st.upgradeGrants()
+	}
+	if rescoped {
 		st.changeScope()
 		return
 	}
@@ -317,6 +324,8 @@ func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
 		s.dropPublicLinks()
 		s.noteAlias(e, others, eventTime)
 		st.forwardRenamed(eventTime, st.in.At)
+	} else if e.SetsTraits() {
+		st.noteGuestTraits(e.Traits, e.Public, e.Verified)
 	}
 	active := st.in.At-eventTime < int64(s.idle) && (s.noActivity == nil || !s.noActivity.Has(e.Name))
 	countsAt, original, refused := st.recognize(e)

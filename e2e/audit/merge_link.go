@@ -154,6 +154,7 @@ func (k *keyAudit) applyLink(l link, unstored bool) []transfer {
 func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
 	since, at := k.linksFrom, l.at // entries up to since have no known owner, and stay
 	l.rank = k.addLink(l)
+	k.noteStoredGrants()
 	says := slices.DeleteFunc(slices.Clone(k.list), func(e *entry) bool { return e.update && len(e.traits) == 0 })
 	gone, left := says.split(since, at)
 	if renamed {
@@ -444,7 +445,7 @@ func (k *keyAudit) mergeState(p *linkedHistory) {
 	k.expireActivity()
 	k.joinFirsts(p.firsts)
 	own := k.events
-	k.reset(k.list.joined(p.entries, k.rules.consents, true))
+	k.reset(k.list.joined(k.withoutDeclined(p.entries), k.rules.consents, true))
 	k.markCounted()
 	if k.reachesBack(own, k.expiredBefore) || k.reachesBack(p.entries, p.expiredBefore) {
 		k.markInexact(map[string]bool{inexactSessions: true})

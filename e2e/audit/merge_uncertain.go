@@ -55,7 +55,7 @@ func (k *keyAudit) mayOnlyCount(at int64) bool {
 
 // joinedWith returns a scratch user with both the key's history and a transferred one.
 func (k *keyAudit) joinedWith(p *linkedHistory) *keyAudit {
-	return k.withHistory(k.list.joined(p.entries, k.rules.consents, true), nil)
+	return k.withHistory(k.list.joined(k.withoutDeclined(p.entries), k.rules.consents, true), nil)
 }
 
 // checkSessionNumber marks the session number as inexact if a merge joins sessions that are only counted. It

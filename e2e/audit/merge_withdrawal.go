@@ -20,7 +20,7 @@ func (k *keyAudit) passOnWithdrawals(e *entry, l *link) (out []transfer) {
 	}
 	for _, d := range k.rules.consents {
 		value, withdraws := d.matching(e, d.withdrawn)
-		if !withdraws || !e.sets(d.name) {
+		if !withdraws || !e.sets(d.name) || slices.Contains(e.declines, d.name) {
 			continue
 		}
 		late := e.onlyWith(d.name, value)

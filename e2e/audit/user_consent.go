@@ -217,11 +217,14 @@ func (d *declaration) prevailing(own, next *entry, merged bool) *entry {
 	switch {
 	case d.withdraws(other):
 		result.unasked = own.unasked && next.unasked
+		if !slices.Contains(other.declines, d.name) {
+			result.declines = nil
+		}
 	case merged && other == next:
 	case d.mayUndo(other, !withdrawal.unasked) && other.decidedAfter(withdrawal):
 		return other
 	case d.grants(other) && (other == own || withdrawal.decidedAfter(other)):
-		result.unasked = false
+		result.unasked, result.declines = false, nil
 	}
 	return &result
 }

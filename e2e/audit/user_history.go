@@ -27,6 +27,7 @@ type entry struct {
 
 	declared declarations // the consents that were declared at its ingestion
 	struck   []string     // the traits of its message that it no longer sets
+	declines []string     // the consents that it withdraws only for its anonymous id
 	consent  string       // the trait, if the entry is only the value of a consent
 	consentValue
 }

@@ -41,6 +41,7 @@ type keyAudit struct {
 	stranded *list
 
 	pageSignIns, serverSignIns []signIn
+	everGranted                map[string]bool // by trait, while the key is an anonymous id
 
 	inexact       map[string]bool // state that a merge or an edit cannot have passed on in full
 	inexactAt     int64
@@ -105,6 +106,7 @@ func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit 
 		linksFrom:     -1,
 		refused:       new([]refusedLink),
 		stranded:      new(list),
+		everGranted:   make(map[string]bool),
 		inexact:       make(map[string]bool),
 		uncertainties: make(map[membership.AudienceKey][]uncertainty),
 		audiences:     make(map[membership.AudienceKey]*lifecycle),
@@ -209,16 +211,13 @@ func (k *keyAudit) apply(s step) []transfer {
 	k.applied++
 	k.place(s.at, s.message.Seq)
 	others := e.linkedKeys(k.linkCalls)
-	for _, key := range others {
-		if k.await(key, e.o); e.renames(key) && e.o > k.aliasAt {
-			k.renamedTo, k.aliasAt = "", e.o
-		}
-	}
+	k.awaitMerges(e, others)
 	var out []transfer
 	signedIn := k.lastLink()
 	if k.noteUserID(e.userID); e.userID != "" {
 		k.namedAt, out = s.at, k.forward(e.o, s.at)
 	}
+	k.noteGuestMessage(e)
 	if l := k.owner(e.o, nil); l != nil {
 		out = append(out, transfer{from: k.key, to: l.to, at: l.at, history: k.lateHistory(e, l)})
 	} else {
@@ -234,6 +233,16 @@ func (k *keyAudit) apply(s step) []transfer {
 		out = append(out, transfer{from: k.key, to: key, link: &link{to: k.key, at: e.o, public: e.public, rename: e.renames(key)}})
 	}
 	return k.withhold(out)
+}
+
+// awaitMerges makes the key wait for the ids that a call merges. Renaming one to the key ends the key's own rename.
+func (k *keyAudit) awaitMerges(e *entry, others []membership.UserKey) {
+	for _, key := range others {
+		k.await(key, e.o)
+		if e.renames(key) && e.o > k.aliasAt {
+			k.renamedTo, k.aliasAt = "", e.o
+		}
+	}
 }
 
 // lateHistory returns an entry from before a link as the history that follows that link.

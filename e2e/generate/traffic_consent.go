@@ -12,6 +12,7 @@ const ConsentDefinitions = `
 - audience: consent-stated
   when: {trait: newsletter, exists: true}
   carry: {plain: {trait: newsletter, on_change: true}, trusted: {trait: newsletter, trusted_only: true}}
+- {audience: consent-addressed, when: {trait: mailbox, eq: token-b}}
 - {consent: newsletter}
 `
 
@@ -49,6 +50,11 @@ func (s *Source) WithConsent(payload []byte) []byte {
 	doc["origin"] = pick(s, "public", "server")
 	doc["verified"] = s.chance(30)
 	doc["withdrawal"] = s.chance(10)
+	if doc["userId"] == nil && s.chance(50) { // a guest's checkout, mostly with an unticked box
+		doc["origin"] = "server"
+		traits["newsletter"] = s.chance(20)
+		traits[ConsentAddress] = pick(s, "token-a", "token-b")
+	}
 	if s.chance(25) {
 		doc["initial"] = []string{pick(s, "newsletter", "newsletter", "plan")}
 	}

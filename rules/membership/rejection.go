@@ -9,6 +9,9 @@ type Encoding uint8
 const (
 	JSON Encoding = iota
 	MessagePack
+	// LegacyMessagePack is MessagePack that was stored before evaluation 20: a 32-bit float has its binary
+	// value, and numeric keys and undefined are invalid.
+	LegacyMessagePack
 )
 
 // The reasons for rejecting a message, as the Usher-Reason header has them.

@@ -63,6 +63,7 @@ nav:
           - docs/snowplow.md
           - docs/sync-guide.md
           - docs/sources.md
+          - docs/forward.md
           - docs/import.md
       - Data out:
           - docs/send.md

@@ -121,14 +121,14 @@ func (a *connFlags) conn() (*nats.Conn, error) {
 }
 
 // dial is conn on any server, for an optional query. Unlike conn, it sends nothing that a producer may not.
-func (a *connFlags) dial() (*nats.Conn, error) {
+func (a *connFlags) dial(more ...nats.Option) (*nats.Conn, error) {
 	options, err := a.natsOptions()
 	if err != nil {
 		return nil, err
 	}
 	options = append(options, nats.MaxReconnects(-1),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the failed request returns the error too
-	nc, err := nats.Connect(a.url, natslink.Options(options...)...)
+	nc, err := nats.Connect(a.url, natslink.Options(append(options, more...)...)...)
 	if err != nil {
 		return nil, a.withRemedy(fmt.Errorf("%w at %s: %w", usher.ErrConnect, a.url, err))
 	}

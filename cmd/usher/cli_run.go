@@ -104,7 +104,7 @@ func addCommands(root *cobra.Command, term *terminal) {
 	group(groupStart, newDemo, newServe, newVersion)
 	group("Write and test definitions", newValidate, newTest, newSimulate, newSchema)
 	group("Deploy definitions", newDiff, newApply, newGet, newVersions, newDelete)
-	group("Bring data in", newGateway, newPublish, newReplay, newImport, newSync, newSyncs, newUpload, newPlaceholders)
+	group("Bring data in", newGateway, newPublish, newForward, newReplay, newImport, newSync, newSyncs, newUpload, newPlaceholders)
 	group("Use audiences", newMembers, newWatch, newLift, newDestinations, newSuppress, newWebhooks)
 	group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newWhy, newEvents)
 	group("Erase users", newForget, newErasures)

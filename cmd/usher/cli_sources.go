@@ -30,6 +30,12 @@ func (l *logFlags) addLogFlags(cmd *cobra.Command) {
 
 // addColumnFlags adds the flags that name the columns of an event table.
 func addColumnFlags(cmd *cobra.Command, c *readers.EventColumns) {
+	addFieldFlags(cmd, c)
+	cmd.Flags().StringVar(&c.Items, "items", "", "join the rows of one order into one event, and list them in the property `NAME`")
+}
+
+// addFieldFlags adds those that concern a single row.
+func addFieldFlags(cmd *cobra.Command, c *readers.EventColumns) {
 	f := cmd.Flags()
 	f.StringVar(&c.UserID, "key", "", "`COLUMN` that holds the user id, or a path such as user.id (default: user_id)")
 	f.StringVar(&c.AnonymousID, "anonymous-id", "", "`COLUMN` that holds the anonymous id (default: anonymous_id)")
@@ -38,7 +44,6 @@ func addColumnFlags(cmd *cobra.Command, c *readers.EventColumns) {
 	f.StringVar(&c.Event, "event-column", "", "`COLUMN` that holds the event name (default: event_text or event)")
 	f.StringVar(&c.Name, "event", "", "`NAME` of every row's event")
 	f.StringVar(&c.Properties, "properties", "", "`COLUMN` that holds an object of properties (default: properties and event_properties)")
-	f.StringVar(&c.Items, "items", "", "join the rows of one order into one event, and list them in the property `NAME`")
 	cmd.MarkFlagsMutuallyExclusive("event", "event-column")
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/testutil"
@@ -111,6 +113,7 @@ func (s *soak) runEveryCommand() {
 	}
 
 	s.runClusterCommands()
+	s.runForward()
 
 	watch := s.start("watch loyal --members")
 	watch.Await(s.t, watch.Out, s.leaver)
@@ -126,6 +129,22 @@ func (s *soak) runEveryCommand() {
 	for _, p := range []*program.Program{webhooks, receiver, gateway} {
 		p.Kill(s.t)
 	}
+}
+
+// runForward forwards one message from a stream, which it then deletes.
+func (s *soak) runForward() {
+	js, err := jetstream.New(s.conn.NATS())
+	testutil.Must(s.t, err)
+	_, err = js.CreateStream(s.t.Context(), jetstream.StreamConfig{Name: "SHOP", Subjects: []string{"shop.*"}})
+	testutil.Must(s.t, err)
+	_, err = js.Publish(s.t.Context(), "shop.customer5", []byte(`{"event": "Product Wished"}`))
+	testutil.Must(s.t, err)
+	forward := s.start("forward SHOP --key token.2 --start-sequence 1")
+	watch := s.start("watch wishing --members")
+	watch.Await(s.t, watch.Out, "customer5")
+	watch.Kill(s.t)
+	forward.Kill(s.t)
+	testutil.Must(s.t, js.DeleteStream(s.t.Context(), "SHOP"))
 }
 
 // runClusterCommands starts a separate cluster, with one node.

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/usher-audiences/usher/internal/ops/tuning"
+	"github.com/usher-audiences/usher/internal/source/forward"
+)
+
+const forwardRemedy = "--nats and its credentials publish to Usher, and the --source flags read the stream; see docs/forward.md"
+
+type forwardFlags struct {
+	connFlags
+	source       connFlags
+	config       forward.Config
+	placeholders placeholderList
+	logFormat    string
+}
+
+func newForward(term *terminal) *cobra.Command {
+	var flags forwardFlags
+	cmd := &cobra.Command{
+		Use:   "forward STREAM",
+		Short: "Publish the messages of your own NATS stream as events",
+		Long: `Publish the new messages of a JetStream stream as events, until interrupted.
+They may be Segment-spec calls, CloudEvents or your own JSON. A COLUMN is a
+member of the message, a path such as customer.id, a token of its subject such
+as token.2, or a header such as header.User-Id.
+
+Each message counts once, also after a restart. Run several copies for failover.
+An unreadable message is logged and skipped.
+
+The stream is read over a second connection. Without any --source flag, that
+uses the same server and credentials. See docs/forward.md.`,
+		Example: `  usher forward ORDERS --key token.2 --event 'Order Completed'
+  usher forward SHOP --subject 'shop.cart.>' --key customer.id --event-column type
+  usher forward CLOUDEVENTS --key subject --user producer --source-creds shop.creds`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			flags.config.Stream = args[0]
+			err := runForward(cmd.Context(), term, &flags)
+			if cmd.Context().Err() != nil {
+				return endedBySignal(cmd.Context())
+			}
+			return err
+		},
+	}
+	flags.addClientFlags(cmd)
+	f := cmd.Flags()
+	addFieldFlags(cmd, &flags.config.Columns)
+	f.Lookup("id").Usage = "`COLUMN` that holds the messageId (default: messageId, else the position in the stream)"
+	f.Lookup("time").Usage = "`COLUMN` that holds the event time (default: timestamp, else when it was stored)"
+	f.Lookup("event").Usage = "`NAME` of every message's event"
+	f.StringArrayVar(&flags.config.Subjects, "subject", nil, "forward only the subjects that match `FILTER`; repeatable")
+	f.StringVar(&flags.config.Consumer, "consumer", forward.DefaultConsumer, "`NAME` of the durable consumer")
+	f.Uint64Var(&flags.config.StartSequence, "start-sequence", 0, "start a new consumer at this `SEQUENCE` of the stream")
+	f.StringVar(&flags.logFormat, "log-format", "text", "log format: text or json")
+	flags.placeholders.addFallbackTo(f)
+	flags.addSourceFlags(f)
+	return cmd
+}
+
+func (o *forwardFlags) addSourceFlags(f *pflag.FlagSet) {
+	s := &o.source
+	f.StringVar(&s.url, "source-nats", "", "`URL` of the stream's NATS server (default: --nats)")
+	f.StringVar(&s.token, "source-token", "", "token for the stream's account")
+	f.StringVar(&s.user, "source-user", "", "user in the stream's account")
+	f.StringVar(&s.password, "source-password", "", "password of that user")
+	f.StringVar(&s.creds, "source-creds", "", "credentials `FILE` for the stream's account")
+	f.StringVar(&s.tlsCA, "source-tls-ca", "", "CA certificate `FILE` for verifying the stream's server")
+	f.StringVar(&s.tlsCert, "source-tls-cert", "", "client certificate `FILE` for the stream's server")
+	f.StringVar(&s.tlsKey, "source-tls-key", "", "private key `FILE` of that certificate")
+	markAlternatives(f, []string{"source-token"}, []string{"source-user", "source-password", "source-creds"})
+	markAlternatives(f, []string{"source-creds"}, []string{"source-user", "source-password"})
+}
+
+// sourceFlags returns the settings of the stream's connection. Another server never gets Usher's credentials.
+func (o *forwardFlags) sourceFlags() *connFlags {
+	s := o.source
+	if s == (connFlags{}) {
+		return &o.connFlags
+	}
+	if s.url == "" {
+		s.url, s.tlsCA = o.url, cmp.Or(s.tlsCA, o.tlsCA)
+		if s.tlsCert == "" && s.tlsKey == "" {
+			s.tlsCert, s.tlsKey = o.tlsCert, o.tlsKey
+		}
+	}
+	return &s
+}
+
+func runForward(ctx context.Context, term *terminal, flags *forwardFlags) error {
+	defer tuning.ForProducer(os.Getenv)()
+	// Neither connection buffers during an outage: its messages would arrive long after a successor's.
+	unbuffered := nats.ReconnectBufSize(-1)
+	to, err := flags.dial(unbuffered)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	from, err := flags.sourceFlags().dial(unbuffered)
+	if err != nil {
+		if advised, ok := errors.AsType[*remedyError](err); ok { // its remedy names the other connection's flags
+			err = advised.Unwrap()
+		}
+		return &remedyError{fmt.Errorf("the stream's connection: %w", err), forwardRemedy}
+	}
+	defer from.Close()
+	config := flags.config
+	config.Logger = newLogger(term, flags.logFormat)
+	if config.Placeholders, err = flags.placeholders.resolve(ctx, term, &flags.connFlags); err != nil {
+		return err
+	}
+	forwarder, err := forward.New(ctx, from, to, config)
+	if err != nil {
+		return &remedyError{err, forwardRemedy}
+	}
+	term.say("forwarding %s; press Ctrl-C to stop", config.Stream)
+	err = forwarder.Run(ctx)
+	forwarded, skipped := forwarder.Totals()
+	term.say("forwarded %d, skipped %d", forwarded, skipped)
+	if errors.Is(err, nats.ErrPermissionViolation) {
+		return &remedyError{err, forwardRemedy}
+	}
+	return err
+}

@@ -27,6 +27,7 @@ type Client struct {
 	monitor    *natslink.Monitor // nil unless ownsConn
 	doubts     doubts
 	propagator propagation.TextMapPropagator // nil disables tracing
+	consistent bool                          // see WithConsistentLookups
 
 	placeholders membership.Placeholders
 }
@@ -38,6 +39,7 @@ type clientConfig struct {
 	nats       []nats.Option
 	propagator propagation.TextMapPropagator
 	paced      bool
+	consistent bool
 
 	placeholders    membership.Placeholders
 	placeholdersErr error
@@ -138,7 +140,7 @@ func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("jetstream on %s: %w", nc.ConnectedUrl(), err)
 	}
-	c := &Client{nc: nc, js: js, propagator: s.propagator, placeholders: s.placeholders}
+	c := &Client{nc: nc, js: js, propagator: s.propagator, placeholders: s.placeholders, consistent: s.consistent}
 	c.sender = ingest.NewSender(nc, ingest.Config{Paced: s.paced, Failed: c.doubts.publishFailed})
 	return c, nil
 }

@@ -24,6 +24,11 @@ var (
 	// the message may have been stored. It is safe to publish an event again if the caller set
 	// [Event.MessageID] and reuses it.
 	ErrNotStored = errors.New("the log did not acknowledge the message in time")
+	// ErrNoProfile is returned by [Client.PublishAndProfile] when only the lookup failed. Do not publish the
+	// event again.
+	ErrNoProfile = errors.New("the event is stored, but the profile could not be read")
+	// ErrStale is returned by [MemberSet.Err] from a fault, such as a lost connection, until the set is reloaded.
+	ErrStale = errors.New("the member set may be out of date")
 	// ErrNotInstalled is returned when the NATS server is reachable but Usher is not: its streams are
 	// missing, or no node responds to a query.
 	ErrNotInstalled = errors.New("this NATS server has no Usher installation (is `usher serve` running on it?)")

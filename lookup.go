@@ -42,6 +42,8 @@ type lookupRequest struct {
 	Key      UserKey     `json:"key,omitempty"`
 	After    UserKey     `json:"after,omitempty"`
 	Limit    int         `json:"limit,omitempty"`
+
+	Consistent bool `json:"consistent,omitempty"`
 }
 
 // Membership is a user's current status in one audience.
@@ -71,7 +73,8 @@ func (c *Client) Membership(ctx context.Context, audience AudienceKey, key UserK
 		return Membership{}, fmt.Errorf("is a member of %s: %w: %w", audience, ErrNoKey, err)
 	}
 	var m Membership
-	err := c.audienceRequest(ctx, subject.RequestMembers, lookupRequest{Audience: audience, Key: key}, &m)
+	request := lookupRequest{Audience: audience, Key: key, Consistent: c.consistent}
+	err := c.audienceRequest(ctx, subject.RequestMembers, request, &m)
 	return m, err
 }
 
@@ -122,6 +125,9 @@ func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, er
 	if err != nil {
 		return nil, fmt.Errorf("memberships: %w: %w", ErrNoKey, err)
 	}
+	if err := c.awaitUser(ctx, key); err != nil {
+		return nil, err
+	}
 	memberships, err := c.currentEntries(ctx, subject.UserTransitions(token))
 	if err != nil {
 		return nil, fmt.Errorf("memberships of %s: %w", key, err)
@@ -135,6 +141,9 @@ func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, er
 func (c *Client) Explain(ctx context.Context, audience AudienceKey, key UserKey) (*Explanation, error) {
 	if _, err := subject.Encode(string(key)); err != nil {
 		return nil, fmt.Errorf("explain %s: %w: %w", audience, ErrNoKey, err)
+	}
+	if err := c.awaitUser(ctx, key); err != nil {
+		return nil, err
 	}
 	x := new(Explanation)
 	if err := c.audienceRequest(ctx, subject.RequestExplain, lookupRequest{Audience: audience, Key: key}, x); err != nil {
@@ -152,8 +161,12 @@ func (c *Client) Profile(ctx context.Context, key UserKey) (*Profile, error) {
 	if _, err := subject.Encode(string(key)); err != nil {
 		return nil, fmt.Errorf("look up a profile: %w: %w", ErrNoKey, err)
 	}
+	return c.profile(ctx, lookupRequest{Key: key, Consistent: c.consistent})
+}
+
+func (c *Client) profile(ctx context.Context, request lookupRequest) (*Profile, error) {
 	profile := new(Profile)
-	if err := c.request(ctx, subject.RequestProfile, "a profile", lookupRequest{Key: key}, profile); err != nil {
+	if err := c.request(ctx, subject.RequestProfile, "a profile", request, profile); err != nil {
 		return nil, err
 	}
 	return profile, nil

@@ -138,6 +138,11 @@ func BenchmarkProfileLookup(b *testing.B) {
 	const users = 1000
 	i := ushertest.Start(b)
 	i.Apply(profileDefinitions)
+	plain, err := usher.FromConn(i.Client.Conn()) // the installation's own client makes consistent look-ups
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer plain.Close()
 	key := func(n int) usher.UserKey { return usher.UserKey(fmt.Sprint("u", n%users)) }
 	for n := range users {
 		view(b, i, string(key(n)), n)
@@ -158,7 +163,7 @@ func BenchmarkProfileLookup(b *testing.B) {
 		}
 		sent := time.Now()
 		pending.Go(func() {
-			p, err := i.Client.Profile(b.Context(), key(n))
+			p, err := plain.Profile(b.Context(), key(n))
 			if err != nil || p.Values["views"] != 1.0 {
 				b.Errorf("got %+v, %v", p, err)
 			}

@@ -49,7 +49,8 @@ func (n *Node) AddRoutes(a *api.API) {
 		})
 	api.Register(a, lookup("is-member", "/v1/audiences/{audience}/members/{key}", "Check whether a user is in an audience"),
 		func(ctx context.Context, in *memberPath) (*api.Response[MemberAnswer], error) {
-			return queryMembers[MemberAnswer](ctx, n, membersRequest{Audience: in.Audience, Key: in.Key})
+			r := membersRequest{Audience: in.Audience, Key: in.Key, Consistent: in.Consistent}
+			return queryMembers[MemberAnswer](ctx, n, r)
 		})
 	for _, q := range s.queries() {
 		a.AddQuery(q.Wrap(forHTTP))
@@ -111,6 +112,8 @@ type pagePath struct {
 type memberPath struct {
 	Audience membership.AudienceKey `path:"audience"`
 	Key      membership.UserKey     `path:"key" doc:"the user id, or the anonymous id of an unidentified visitor"`
+
+	Consistent bool `query:"consistent" doc:"wait for the messages that were acknowledged under this key"`
 }
 
 // httpRetryFor is how long a look-up is retried while partitions move.

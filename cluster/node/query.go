@@ -17,6 +17,7 @@ import (
 func (s *services) queries() []api.Query {
 	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.recipientQuery(), s.historyQuery(), s.sizeHistoryQuery(),
 		s.paceQuery(), s.entityQuery(), s.columnsQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery(), s.findQuery(),
+		s.backendPublicProfileQuery(),
 		s.transitionsStoredQuery(), s.readAddressesQuery(), s.changeAddressesQuery(), s.guestsQuery(), s.whyQuery())
 }
 

@@ -15,33 +15,53 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// publicProfileQuery is for gateways. It is never consistent, so that visitors cannot make a node wait.
 func (s *services) publicProfileQuery() api.Query {
+	spec := api.Spec{Subject: subject.RequestPublicProfile}
+	return api.NewQuery(spec, func(ctx context.Context, r *keyRequest) (*membership.Profile, error) {
+		return s.publicProfile(ctx, &profileRequest{Key: r.Key})
+	})
+}
+
+// backendPublicProfileQuery is for servers that render a visitor's page.
+func (s *services) backendPublicProfileQuery() api.Query {
 	return api.NewQuery(api.Spec{
-		Subject: subject.RequestPublicProfile, Scope: auth.Lookup, Route: "GET /v1/profiles/{key}/public", ID: "ask-public-profile",
+		Subject: subject.LookupPrefix + "public-profile", Scope: auth.Lookup,
+		Route: "GET /v1/profiles/{key}/public", ID: "ask-public-profile",
 		Summary:     "Get the attributes and memberships that a browser may see",
 		Description: "If `identified` is set, the key is a user ID: do not show the response to a visitor who gave it as an anonymous ID.",
-	}, func(ctx context.Context, r *keyRequest) (*membership.Profile, error) {
-		flags, err := s.flags(ctx, r, true)
-		if err != nil {
-			return nil, err
-		}
-		return &flags.Profile, nil
-	})
+	}, s.publicProfile)
+}
+
+func (s *services) publicProfile(ctx context.Context, r *profileRequest) (*membership.Profile, error) {
+	flags, err := s.flags(ctx, r, true)
+	if err != nil {
+		return nil, err
+	}
+	return &flags.Profile, nil
 }
 
 func (s *services) publicFlagsQuery() api.Query {
 	return api.NewQuery(api.Spec{Subject: subject.RequestPublicFlags}, func(ctx context.Context, r *keyRequest) (*ofrep.Flags, error) {
-		return s.flags(ctx, r, true)
+		return s.flags(ctx, &profileRequest{Key: r.Key}, true)
 	})
 }
 
 // Flags returns a user's whole profile with the names of all audiences and attributes of its scope.
 func (n *Node) Flags(ctx context.Context, key membership.UserKey) (*ofrep.Flags, error) {
-	return n.services.flags(ctx, &keyRequest{key}, false)
+	return n.services.flags(ctx, &profileRequest{Key: key}, false)
 }
 
-func (s *services) flags(ctx context.Context, r *keyRequest, public bool) (*ofrep.Flags, error) {
-	p, err := call[membership.Profile](ctx, s.routed(profileRoute(public)), r)
+// ConsistentFlags is [Node.Flags] after every message that was acknowledged under the key. It retries for up to 5 s.
+func (n *Node) ConsistentFlags(ctx context.Context, key membership.UserKey) (*ofrep.Flags, error) {
+	read := func(ctx context.Context, _ []byte) (any, error) {
+		return n.services.flags(ctx, &profileRequest{Key: key, Consistent: true}, false)
+	}
+	return typed[ofrep.Flags](withRetries(ctx, nil, read))
+}
+
+func (s *services) flags(ctx context.Context, r *profileRequest, public bool) (*ofrep.Flags, error) {
+	p, err := call[membership.Profile](ctx, s.routedLookup(profileRoute(public), r.Consistent), r)
 	if err != nil {
 		return nil, err
 	}

@@ -33,6 +33,8 @@ type membersRequest struct {
 	Except  membership.AudienceKey `json:"except,omitempty"`  // for a page: omit the members of this audience
 	Shadows bool                   `json:"shadows,omitempty"` // for a page or counts: include shadow memberships
 
+	Consistent bool `json:"consistent,omitempty" doc:"with key: wait for the messages that were acknowledged under it"`
+
 	// Partitions is set between nodes. It names the partitions that the receiver reports on.
 	Partitions []int `json:"partitions,omitempty"`
 }
@@ -80,7 +82,7 @@ func (s *services) members(ctx context.Context, body []byte) (any, error) {
 	case r.Audience == "":
 		return s.counts(ctx, r.Shadows)
 	case r.Key != "":
-		return s.routed(memberRoute())(ctx, body)
+		return s.routedLookup(memberRoute(), r.Consistent)(ctx, body)
 	default:
 		return s.page(ctx, r)
 	}
@@ -235,13 +237,21 @@ func askNode[A any](ctx context.Context, s *services, m *memberTerm, id, name st
 }
 
 // ignoredKey warns if a members request has a key but gets a page or counts, as happens
-// when the caller's variable for the key or the audience is unset.
+// when the caller's variable for the key or the audience is unset. It also warns that those are never consistent.
 func ignoredKey(body []byte) []api.Warning {
 	var r struct {
-		Audience string          `json:"audience"`
-		Key      json.RawMessage `json:"key"`
+		Audience   string          `json:"audience"`
+		Key        json.RawMessage `json:"key"`
+		Consistent bool            `json:"consistent"`
 	}
-	if json.Unmarshal(body, &r) != nil || r.Key == nil {
+	if json.Unmarshal(body, &r) != nil {
+		return nil
+	}
+	if r.Key == nil && r.Consistent {
+		const message = "consistent was ignored: it applies to one membership, not to pages and counts"
+		return []api.Warning{{Code: api.CodeIgnoredField, Field: "consistent", Message: message}}
+	}
+	if r.Key == nil {
 		return nil
 	}
 	if key := string(r.Key); r.Audience != "" && key != `""` && key != "null" {

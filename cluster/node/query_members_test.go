@@ -94,6 +94,7 @@ func TestIgnoredKey(t *testing.T) {
 		`{}`:                             false,
 		`{"audience": "a", "key": ""}`:   true,
 		`{"audience": "a", "key": null}`: true,
+		`{"consistent": true}`:           true,
 		`{"key": "u"}`:                   true,
 	} {
 		if got := ignoredKey([]byte(body)); (got != nil) != warns {

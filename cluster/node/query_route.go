@@ -45,6 +45,8 @@ type ownerQuery struct {
 	at        int64         // the time that is asked about; 0 for now
 	timeout   time.Duration // overrides the route's timeout
 	serve     func(context.Context, *actors.Node) (any, error)
+	// admit, if set, applies a limit of its own on each node that the query passes.
+	admit func(context.Context) (release func(), err error)
 }
 
 // keyRoute returns a route for requests about one key.
@@ -67,6 +69,13 @@ func (route ownerRoute) handler(serve func(ctx context.Context, q ownerQuery, bo
 		q, err := route.decode(body)
 		if err != nil {
 			return nil, err
+		}
+		if q.admit != nil {
+			release, err := q.admit(ctx)
+			if err != nil {
+				return nil, err
+			}
+			defer release()
 		}
 		ctx, cancel := context.WithTimeout(ctx, cmp.Or(q.timeout, route.timeout))
 		defer cancel()
@@ -171,6 +180,7 @@ func (s *services) listen(m *memberTerm) error {
 	for _, route := range []ownerRoute{
 		inspectRoute(), s.explainRoute(), s.erasureRoute(), memberRoute(), reconcileRoute(), s.unsavedRoute(), s.transitionProgressRoute(),
 		profileRoute(false), profileRoute(true), s.transferProgressRoute(), s.contactRoute(), addressesRoute(), s.addressRecordRoute(), guestRoute(),
+		s.consistentRoute(memberRoute()), s.consistentRoute(profileRoute(false)), s.consistentRoute(profileRoute(true)),
 	} {
 		answers[route.name] = route.handler(func(ctx context.Context, q ownerQuery, _ []byte) (any, error) { return s.local(ctx, m, q) })
 	}

@@ -57,6 +57,8 @@ type services struct {
 	slots          *semaphore.Weighted // limits requests from clients
 	forwardedSlots *semaphore.Weighted // limits forwarded requests separately, so that two nodes cannot deadlock
 	running        sync.WaitGroup
+
+	consistentSlots *semaphore.Weighted // limits consistent look-ups, which give up their other slot
 }
 
 // handler decodes a request's body and returns the response.
@@ -72,6 +74,7 @@ func startServices(n *Node) (*services, error) {
 		erasures:  erasureJobs{byID: make(map[string]*erasureJob)},
 		previewer: previewer{slot: semaphore.NewWeighted(1), backtestSlot: semaphore.NewWeighted(1)}, doctorCache: newDoctorCache(n),
 	}
+	s.consistentSlots = semaphore.NewWeighted(consistentMax)
 	var err error
 	if s.logs, err = journal.New(nc, n.installation.Partitions); err != nil {
 		return nil, err
@@ -137,11 +140,23 @@ func (s *services) begin(slots *semaphore.Weighted, run func(context.Context)) {
 	}
 	go func() {
 		defer s.running.Done()
-		defer slots.Release(1)
+		release := sync.OnceFunc(func() { slots.Release(1) })
+		defer release()
 		ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 		defer cancel()
-		run(ctx)
+		run(context.WithValue(ctx, slotKey{}, release))
 	}()
+}
+
+// slotKey is the context key of the function that releases a request's slot.
+type slotKey struct{}
+
+// releaseSlot frees the slot that [services.begin] took for a request, which another limit must bound from then on.
+// An HTTP request has no slot.
+func releaseSlot(ctx context.Context) {
+	if release, ok := ctx.Value(slotKey{}).(func()); ok {
+		release()
+	}
 }
 
 func (s *services) logSendError(subject string, err error) {

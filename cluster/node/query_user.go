@@ -14,13 +14,20 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// profileRequest asks for a user's profile.
+type profileRequest struct {
+	Key membership.UserKey `json:"key"`
+
+	Consistent bool `json:"consistent,omitempty" doc:"wait for the messages that were acknowledged under this key"`
+}
+
 func (s *services) profileQuery() api.Query {
 	return api.NewQuery(api.Spec{
 		Subject: subject.RequestProfile, Scope: auth.Lookup, Route: "GET /v1/profiles/{key}",
 		Summary:     "Get a user's attributes and memberships",
 		Description: "Values are as of the time of the request. An unknown user has the values of an empty history.",
-	}, func(ctx context.Context, r *keyRequest) (*membership.Profile, error) {
-		return call[membership.Profile](ctx, s.routed(profileRoute(false)), r)
+	}, func(ctx context.Context, r *profileRequest) (*membership.Profile, error) {
+		return call[membership.Profile](ctx, s.routedLookup(profileRoute(false), r.Consistent), r)
 	})
 }
 

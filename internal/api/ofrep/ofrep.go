@@ -54,6 +54,8 @@ type Target struct {
 	Key membership.UserKey
 	// Token is the context's usherToken, with which a browser proves who is signed in.
 	Token string
+	// Consistent asks for flags that include the messages acknowledged under Key. Gateways ignore it.
+	Consistent bool
 }
 
 // Source returns the flags of a target.
@@ -105,7 +107,8 @@ func readTarget(body io.Reader) (Target, error) {
 	if _, err := subject.Encode(texts[0]); err != nil {
 		return Target{}, fmt.Errorf("%w: targetingKey: %w", ErrContext, err)
 	}
-	return Target{Key: membership.UserKey(texts[0]), Token: texts[1]}, nil
+	consistent, _ := request.Context["consistent"].(bool) // a value of another type is the application's own
+	return Target{Key: membership.UserKey(texts[0]), Token: texts[1], Consistent: consistent}, nil
 }
 
 func failure(err error) (status int, e evaluation) {

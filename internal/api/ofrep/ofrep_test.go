@@ -18,6 +18,9 @@ func post(path, body, etag string) *httptest.ResponseRecorder {
 		}
 		f := &Flags{Names: Names{Audiences: []membership.AudienceKey{"vip", "intent"}, Attributes: []string{"intent", "missing", "huge", "name"}}}
 		f.Profile.Memberships = []membership.AudienceKey{"vip"}
+		if target.Consistent {
+			f.Profile.Memberships = append(f.Profile.Memberships, "intent")
+		}
 		f.Profile.Values = membership.Values{"intent": 0.0, "name": string(target.Key)}
 		f.Profile.Inexact, f.Profile.Omitted = []string{"intent"}, []string{"huge"}
 		return f, nil
@@ -43,6 +46,8 @@ func TestServe(t *testing.T) {
 	}{
 		{"/vip", ann, 200, `"key":"vip","value":true`},
 		{"/intent", ann, 200, `"key":"intent","value":false`},
+		{"/intent", `{"context": {"targetingKey": "ann", "consistent": true}}`, 200, `"value":true`},
+		{"/intent", `{"context": {"targetingKey": "ann", "consistent": "mostly"}}`, 200, `"value":false`},
 		{"/attribute:intent", ann, 200, `"value":0,"reason":"TARGETING_MATCH","variant":"value","metadata":{"inexact":true}`},
 		{"/missing", ann, 404, `"key":"missing","errorCode":"FLAG_NOT_FOUND"`},
 		{"/unknown", ann, 404, codeNotFound},

@@ -58,6 +58,9 @@ func (con *Console) routeTable(ctx context.Context, mon *monitor) []route {
 // serveFlags serves OFREP with all audiences and attributes of any user.
 func (con *Console) serveFlags(w http.ResponseWriter, r *http.Request) {
 	ofrep.Serve(w, r, func(ctx context.Context, target ofrep.Target) (*ofrep.Flags, error) {
+		if target.Consistent {
+			return con.node.ConsistentFlags(ctx, target.Key)
+		}
 		return con.node.Flags(ctx, target.Key)
 	})
 }

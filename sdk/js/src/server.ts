@@ -7,10 +7,15 @@ export interface ServerOptions {
   url: string
   /** An API token with the scope `lookup`. Never send it to a browser. */
   token?: string
-  /** How long a look-up may take, in milliseconds. Defaults to 200. */
+  /** How long a look-up may take, in milliseconds. Defaults to 200, and to 1,000 for a consistent one. */
   timeout?: number
   /** Receives each failure. By default, the first of consecutive failures is logged with `console.warn`. */
   onError?: (error: Error) => void
+}
+
+export interface LookUpOptions {
+  /** Includes every event that was acknowledged under this key. After a sign-in, pass the user's ID. */
+  consistent?: boolean
 }
 
 /** A user ID or an anonymous ID. Without one, nothing is requested. */
@@ -23,25 +28,32 @@ type PublicProfile = Pick<InitialState, 'attributes'> & { memberships: string[];
 
 /** Its methods do not reject: after a failure or the timeout, the user is in no audience and has no attributes. */
 export interface ServerClient {
-  isMember(audience: string, key: Key): Promise<boolean>
+  isMember(audience: string, key: Key, options?: LookUpOptions): Promise<boolean>
   /** Returns the named memberships and attributes, for `UsherProvider`. It leaves out those that are not public. */
   lookUp(
     visitor: Visitor,
     names: { audiences?: readonly string[]; attributes?: readonly string[] },
+    options?: LookUpOptions,
   ): Promise<InitialState>
 }
 
 /** Returns a client for look-ups during server rendering. */
-export function createServerClient({ url, token, timeout = 200, onError }: ServerOptions): ServerClient {
+export function createServerClient({ url, token, timeout, onError }: ServerOptions): ServerClient {
   let failing = false
 
-  async function get<Body, T>(path: string, key: Key, read: (body: Body) => T): Promise<T | undefined> {
+  async function get<Body, T>(
+    route: string,
+    key: Key,
+    options: LookUpOptions | undefined,
+    read: (body: Body) => T,
+  ): Promise<T | undefined> {
     if (!key && key !== 0) return undefined
+    const path = options?.consistent ? `${route}?consistent=true` : route
     try {
       const response = await fetch(`${url.replace(/\/+$/, '')}/v1/${path.replace('{key}', encodeURIComponent(key))}`, {
         headers: token ? { Authorization: `Bearer ${token}` } : {},
         cache: 'no-store', // frameworks such as Next.js may otherwise cache the response
-        signal: AbortSignal.timeout(timeout),
+        signal: AbortSignal.timeout(timeout ?? (options?.consistent ? 1000 : 200)),
       })
       if (!response.ok) throw new Error(`status ${response.status}: ${(await response.text()).trim().slice(0, 300)}`)
       const result = read(await response.json())
@@ -57,14 +69,14 @@ export function createServerClient({ url, token, timeout = 200, onError }: Serve
   }
 
   return {
-    async isMember(audience, key) {
+    async isMember(audience, key, options) {
       const path = `audiences/${encodeURIComponent(audience)}/members/{key}`
-      return (await get(path, key, (body: { member: boolean }) => body.member)) === true
+      return (await get(path, key, options, (body: { member: boolean }) => body.member)) === true
     },
-    async lookUp(visitor, { audiences = [], attributes = [] }) {
+    async lookUp(visitor, { audiences = [], attributes = [] }, options) {
       const anonymous = typeof visitor === 'object' && visitor !== null
       const key = anonymous ? visitor.anonymousId : visitor
-      const state = await get('profiles/{key}/public', key, (profile: PublicProfile) => {
+      const state = await get('profiles/{key}/public', key, options, (profile: PublicProfile) => {
         if (anonymous && profile.identified) return undefined
         return {
           audiences: audiences.filter((audience) => profile.memberships.includes(audience)),

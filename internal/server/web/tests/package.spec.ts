@@ -256,6 +256,21 @@ test('the server client looks up any key', async () => {
   await expect.poll(() => onServer(members)).toEqual({ result: [true, false, false], stderr: '' })
 })
 
+test('the server client makes consistent look-ups on request', async () => {
+  const both = (url: string): string => `(async (usher) => [
+    await usher.isMember('hesitating', 'cleo', { consistent: true }),
+    (await usher.lookUp('cleo', { audiences: ['hesitating'] }, { consistent: true })).audiences,
+  ])(createServerClient(${JSON.stringify({ url, token, timeout: 60_000 })}))`
+  const stub = await listen((request, response) => {
+    response.statusCode = request.url?.endsWith('?consistent=true') ? 200 : 400
+    response.end('{"member": true, "memberships": ["hesitating"], "attributes": {}}')
+  })
+  node.run('publish', 'cleo', '{"event": "Product Viewed"}')
+  for (const url of [node.console, stub]) {
+    expect(await onServer(both(url))).toEqual({ result: [true, ['hesitating']], stderr: '' })
+  }
+})
+
 test('a cookie that names a user finds nothing', async () => {
   const key = randomUUID()
   node.run('publish', key, '{"event": "Product Viewed"}')

@@ -1,0 +1,89 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// A consistent look-up includes every message that was acknowledged under its key, and the identity merges that
+// those began. The key's owner waits for them, and then serves the plain look-up.
+
+const (
+	// consistentMax bounds a node's consistent look-ups, including those that other nodes have forwarded.
+	consistentMax = 256
+	// The pause between two checks of a user doubles from consistentPollMin to consistentPollMax.
+	consistentPollMin = 100 * time.Microsecond
+	consistentPollMax = 20 * time.Millisecond
+)
+
+// consistentRoute returns a route about one key whose requests first wait for that key's messages.
+func (s *services) consistentRoute(plain ownerRoute) ownerRoute {
+	return ownerRoute{"consistent-" + plain.name, plain.timeout, func(body []byte) (ownerQuery, error) {
+		q, err := plain.decode(body)
+		read := q.serve
+		q.admit = s.admitConsistent
+		q.serve = func(ctx context.Context, n *actors.Node) (any, error) {
+			if err := s.awaitUser(ctx, n, q.key); err != nil {
+				return nil, err
+			}
+			return read(ctx, n)
+		}
+		return q, err
+	}}
+}
+
+// routedLookup is [services.routed] for a look-up that may be consistent.
+func (s *services) routedLookup(route ownerRoute, consistent bool) handler {
+	if consistent {
+		route = s.consistentRoute(route)
+	}
+	return s.routed(route)
+}
+
+// admitConsistent moves a request to the slots of consistent look-ups, so that its wait delays no other query.
+// Its refusal is not [retryable], or HTTP requests would queue in the node.
+func (s *services) admitConsistent(ctx context.Context) (release func(), err error) {
+	if !s.consistentSlots.TryAcquire(1) {
+		return nil, api.Errorf(http.StatusServiceUnavailable, errorUnavailable,
+			"%d consistent look-ups are already waiting on this node: retry, or omit consistent", consistentMax)
+	}
+	releaseSlot(ctx)
+	return func() { s.consistentSlots.Release(1) }, nil
+}
+
+// awaitUser waits until a user's state and stored transitions reflect all that their log has now. Unlike
+// [services.awaitLogEnd], it gives a merge the whole of catchUpMax, and never waits for later messages.
+func (s *services) awaitUser(ctx context.Context, n *actors.Node, key membership.UserKey) error {
+	began := time.Now()
+	now := s.node.conn.Now()
+	settled := s.merges.settledUntil(now) // first, so that the log's end includes what that pass has stored
+	end, err := s.logEnd(ctx, s.partition(ownerQuery{key: key}))
+	if err != nil {
+		return err
+	}
+	for attempt := 0; ; attempt++ {
+		user, err := n.Contact(ctx, key, end, now.UnixMilli(), session.ContactQuery{})
+		switch {
+		case err != nil:
+			return err
+		case user.OverdueSince > settled:
+			s.merges.request()
+			return fmt.Errorf("%w: the user's identity merge is overdue", actors.ErrUnavailable)
+		case user.Progress == actors.CaughtUp:
+			return nil
+		case time.Since(began) > catchUpMax:
+			return fmt.Errorf("%w: the user's messages were not evaluated within %v", actors.ErrUnavailable, catchUpMax)
+		}
+		if err := retry.Sleep(ctx, retry.Backoff(attempt, consistentPollMin, consistentPollMax)); err != nil {
+			return err
+		}
+	}
+}

@@ -181,13 +181,7 @@ func (c *Client) currentEntries(ctx context.Context, pattern string) ([]Transiti
 	}
 	defer r.messages.stop()
 	open := map[recordKey]Transition{}
-	for {
-		if more, err := r.more(ctx); err != nil {
-			return nil, err
-		} else if !more {
-			break
-		}
-		t, err := r.next(ctx)
+	for t, err := range r.initial(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -206,6 +200,7 @@ type recordReader struct {
 	client   *Client
 	pattern  string
 	messages *messageReader
+	created  time.Time // of the stream
 	// startSeq is the stream's last sequence when reading began. Messages up to it form the initial state.
 	startSeq uint64
 	// pending is the consumer's pending count as of the latest message. At 0 the reader has caught up.
@@ -245,6 +240,7 @@ func (c *Client) openRecordReader(ctx context.Context, pattern string) (*recordR
 		client:   c,
 		pattern:  pattern,
 		messages: newMessageReader(messages, release),
+		created:  stream.CachedInfo().Created,
 		startSeq: stream.CachedInfo().State.LastSeq,
 		pending:  consumer.CachedInfo().NumPending,
 		readSeq:  consumer.CachedInfo().Delivered.Stream,
@@ -257,11 +253,54 @@ func (r *recordReader) more(ctx context.Context) (bool, error) {
 	if r.pending > 0 || r.readSeq >= r.startSeq {
 		return r.pending > 0, nil
 	}
-	m, err := leader.Get(ctx, r.client.nc, subject.StreamTransitions, leader.Query{Seq: r.readSeq + 1, Next: r.pattern})
-	if err != nil {
-		return false, classify(err)
+	m, err := r.firstUnread(ctx)
+	return m != nil && m.Seq <= r.startSeq, err
+}
+
+// firstUnread asks the stream's leader for the next message. It returns nil if there is none.
+func (r *recordReader) firstUnread(ctx context.Context) (*leader.Message, error) {
+	query := leader.Query{Seq: r.readSeq + 1, Next: r.pattern}
+	m, err := leader.Get(withDefaultTimeout(ctx), r.client.nc, subject.StreamTransitions, query)
+	return m, classify(err)
+}
+
+// silenceMax is how long a reader waits for a pending message before it asks whether that still exists.
+const silenceMax = time.Second
+
+// initial yields transitions until the reader has caught up. Only after [ErrUnreadable] may the caller continue.
+func (r *recordReader) initial(ctx context.Context) iter.Seq2[Transition, error] {
+	return func(yield func(Transition, error) bool) {
+		for {
+			more, err := r.more(ctx)
+			var t Transition
+			if more {
+				t, more, err = r.nextPending(ctx)
+			}
+			caughtUp := !more && err == nil
+			if caughtUp || !yield(t, err) {
+				return
+			}
+		}
 	}
-	return m != nil && m.Seq <= r.startSeq, nil
+}
+
+// nextPending is next for a message that the consumer has announced. If the last ones are erased, none arrives
+// with a pending count of 0, and found is false.
+func (r *recordReader) nextPending(ctx context.Context) (t Transition, found bool, err error) {
+	for {
+		wait, cancel := context.WithTimeout(ctx, silenceMax)
+		t, err = r.next(wait)
+		cancel()
+		if ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
+			return t, err == nil, err
+		}
+		wait, cancel = context.WithTimeout(ctx, silenceMax)
+		m, err := r.firstUnread(wait)
+		cancel()
+		if err == nil && m == nil { // an error may be an election, which the consumer survives
+			return Transition{}, false, nil
+		}
+	}
 }
 
 // next returns the next message, decoded.

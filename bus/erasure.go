@@ -272,7 +272,7 @@ func (b *Bus) eraseTransitions(ctx context.Context, p int, e *pendingErasure, re
 			seqs, e.found = append(seqs, m.Seq), true
 		}
 	}
-	return b.eraseMessages(ctx, p, subject.StreamTransitions, seqs)
+	return b.eraseWithNotice(ctx, p, seqs)
 }
 
 // transitionsOn returns the transitions that match one user's filter, those of each subject in order. For a

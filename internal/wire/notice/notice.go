@@ -1,0 +1,15 @@
+// Package notice declares the notifications that nodes publish to subscribers. They hold no personal data, are not
+// stored, and can be lost or repeated.
+package notice
+
+// SubjectErased carries an [Erased].
+const SubjectErased = "usher.notice.erased"
+
+// SequencesMax bounds the sequences of one notice, so that it fits a message of 64 KB.
+const SequencesMax = 2000
+
+// Erased names the transitions that an erasure deletes. No exit follows an erased entry.
+type Erased struct {
+	// Sequences are positions in the stream of transitions.
+	Sequences []uint64 `json:"sequences"`
+}

@@ -1,0 +1,140 @@
+package usher
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
+)
+
+func TestMemberTable(t *testing.T) {
+	t.Parallel()
+	const erased TransitionType = "erased"
+	type step struct {
+		kind TransitionType
+		seq  uint64
+	}
+	for name, tt := range map[string]struct {
+		steps []step
+		want  int
+	}{
+		"an exit":                        {[]step{{Entered, 2}, {Exited, 3}}, 0},
+		"an erasure":                     {[]step{{Entered, 2}, {erased, 2}}, 0},
+		"another user's erasure":         {[]step{{Entered, 2}, {erased, 3}}, 1},
+		"a notice before its entry":      {[]step{{erased, 2}, {Entered, 2}}, 0},
+		"a late notice after a re-entry": {[]step{{Entered, 2}, {Entered, 3}, {erased, 2}}, 1},
+	} {
+		m := newMemberTable()
+		for _, s := range tt.steps {
+			if s.kind == erased {
+				m.erase([]uint64{s.seq})
+			} else {
+				m.apply(s.seq, "ann", s.kind)
+			}
+		}
+		if m.size() != tt.want || len(m.keys) != tt.want {
+			t.Errorf("%s: got %v and %v, want %d members", name, m.entries, m.keys, tt.want)
+		}
+	}
+}
+
+// recordSite is a server with the stream of transitions, and no node.
+type recordSite struct {
+	t      *testing.T
+	client *Client
+	stream jetstream.Stream
+}
+
+func newRecordSite(t *testing.T) *recordSite {
+	t.Helper()
+	client, err := Connect(testserver.Start(t, embedded.Config{}).ClientURL())
+	testutil.Must(t, err)
+	t.Cleanup(client.Close)
+	s := &recordSite{t: t, client: client}
+	s.createStream()
+	return s
+}
+
+func (s *recordSite) createStream() {
+	s.t.Helper()
+	config := jetstream.StreamConfig{Name: subject.StreamTransitions, Subjects: []string{subject.TransitionsAll}}
+	stream, err := s.client.js.CreateStream(s.t.Context(), config)
+	testutil.Must(s.t, err)
+	s.stream = stream
+}
+
+// enter stores an entry into the audience vip, and returns its sequence.
+func (s *recordSite) enter(key subject.Token) uint64 {
+	s.t.Helper()
+	const entry = `{"type": "entered", "audience": "vip", "key": %q, "position": "1-1-0", "at": "2026-01-01T00:00:00.000Z"}`
+	ack, err := s.client.js.Publish(s.t.Context(), subject.Transition("vip", key), fmt.Appendf(nil, entry, key))
+	testutil.Must(s.t, err)
+	return ack.Sequence
+}
+
+func TestMemberSetSurvivesFaults(t *testing.T) {
+	t.Parallel()
+	s := newRecordSite(t)
+	ann := s.enter("ann")
+	set, err := s.client.MemberSet(t.Context(), "vip")
+	testutil.Must(t, err)
+	defer set.Stop()
+	await := func(members int, want error) {
+		t.Helper()
+		testutil.Eventually(t, func() error {
+			if set.Len() != members || !errors.Is(set.Err(), want) {
+				return errors.New(fmt.Sprintln("got", set.Len(), set.Err(), "want", members, want))
+			}
+			return nil
+		})
+	}
+
+	testutil.Must(t, s.stream.DeleteMsg(t.Context(), ann)) // an erasure whose notice is lost
+	testutil.Must(t, s.client.nc.ForceReconnect())
+	await(0, nil)
+
+	_, err = s.client.js.Publish(t.Context(), subject.Transition("vip", "ben"), []byte("not JSON"))
+	testutil.Must(t, err)
+	s.enter("cid")
+	await(1, ErrUnreadable)
+
+	testutil.Must(t, s.client.js.DeleteStream(t.Context(), subject.StreamTransitions))
+	testutil.Must(t, s.client.nc.ForceReconnect())
+	await(1, ErrStale)
+
+	s.client.nc.Close()
+	await(1, ErrClosed)
+}
+
+func TestMemberViewNoticesReplacedStream(t *testing.T) {
+	t.Parallel()
+	s := newRecordSite(t)
+	view, err := s.client.loadView(t.Context(), "vip")
+	testutil.Must(t, err)
+	defer view.stop()
+	testutil.Must(t, view.check(t.Context()))
+	testutil.Must(t, s.client.js.DeleteStream(t.Context(), subject.StreamTransitions))
+	s.createStream()
+	if err := view.check(t.Context()); err == nil {
+		t.Error("got no error, want a reason to reload")
+	}
+}
+
+func TestLoadEndsWhenLastPendingEntryIsErased(t *testing.T) {
+	t.Parallel()
+	s := newRecordSite(t)
+	ann := s.enter("ann")
+	r, err := s.client.openRecordReader(t.Context(), subject.Transitions("vip")) // it pulls at the first read
+	testutil.Must(t, err)
+	defer r.messages.stop()
+	testutil.Must(t, s.stream.DeleteMsg(t.Context(), ann))
+	for got, err := range r.initial(t.Context()) {
+		t.Fatalf("got %+v, %v; want nothing", got, err)
+	}
+}

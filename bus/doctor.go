@@ -106,6 +106,7 @@ func (e *examination) examine(ctx context.Context) {
 		e.rejected(ctx, status.RejectedBy)
 	}
 	if !e.failed(checkPermissions) {
+		e.audienceStreams(ctx)
 		e.identities(ctx)
 		e.memory(ctx, streams)
 		e.cleanings(ctx)

@@ -147,6 +147,7 @@ func (p *InstallPlan) Apply(ctx context.Context) (inst Installation, err error) 
 	if err != nil {
 		return Installation{}, err
 	}
+	c.reserveAudiences(ctx)
 	c.balanceNewShards(ctx, &inst)
 	if p.isNew() && !p.want.Recreate {
 		c.log.Info("creating a new installation", "partitions", inst.Partitions)

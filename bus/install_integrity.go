@@ -172,7 +172,11 @@ func (c *Conn) inferPartitions(ctx context.Context, existing []string) (int, err
 }
 
 func (c *Conn) streamNames(ctx context.Context, filter ...jetstream.StreamListOpt) ([]string, error) {
-	lister := c.js.StreamNames(ctx, filter...)
+	return streamNames(ctx, c.js, filter...)
+}
+
+func streamNames(ctx context.Context, js jetstream.JetStream, filter ...jetstream.StreamListOpt) ([]string, error) {
+	lister := js.StreamNames(ctx, filter...)
 	var existing []string
 	for name := range lister.Name() {
 		existing = append(existing, name)

@@ -252,7 +252,7 @@ func checkCompatible(have, want *jetstream.StreamConfig) error {
 
 // withManagedSettings returns have with the settings that Usher manages taken from want.
 func withManagedSettings(have jetstream.StreamConfig, want *jetstream.StreamConfig) jetstream.StreamConfig {
-	have.Subjects = want.Subjects
+	have.Subjects = keepReservation(have.Subjects, want.Subjects)
 	have.Discard, have.DiscardNewPerSubject = want.Discard, false
 	have.MaxAge, have.MaxMsgsPerSubject, have.MaxMsgs = want.MaxAge, want.MaxMsgsPerSubject, cmp.Or(want.MaxMsgs, -1)
 	have.Replicas, have.RePublish = want.Replicas, want.RePublish

@@ -114,6 +114,20 @@ func hasConsumers(stream string) bool {
 	return stream == subject.StreamTransitions || stream == subject.StreamParked
 }
 
+// portableConfig omits the subject that STRAYS reserves below audiences., because a stream of the target account
+// may overlap it. A restore reserves it again if it can.
+func portableConfig(stream string, config json.RawMessage) (json.RawMessage, error) {
+	if stream != subject.StreamStrays {
+		return config, nil
+	}
+	var settings map[string]json.RawMessage
+	if err := json.Unmarshal(config, &settings); err != nil {
+		return nil, fmt.Errorf("read the configuration of %s: %w", stream, err)
+	}
+	settings["subjects"], _ = json.Marshal(subject.Strays()) // strings cannot fail
+	return json.Marshal(settings)
+}
+
 func (w *writer) stream(ctx context.Context, name string, stopped bool) (Stream, error) {
 	state, noted := w.ends[name]
 	if !noted {
@@ -122,7 +136,11 @@ func (w *writer) stream(ctx context.Context, name string, stopped bool) (Stream,
 			return Stream{}, err
 		}
 	}
-	out := Stream{Name: name, Config: state.Config}
+	config, err := portableConfig(name, state.Config)
+	if err != nil {
+		return Stream{}, err
+	}
+	out := Stream{Name: name, Config: config}
 	file, err := w.zip.CreateHeader(&zip.FileHeader{Name: fileName(name), Method: zip.Store, Modified: time.Now()})
 	if err != nil {
 		return out, err

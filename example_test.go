@@ -2,40 +2,41 @@ package usher_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 
 	"github.com/usher-audiences/usher"
 )
 
-// Publish one event and wait until it is stored.
+// Publish one event and wait until it is stored. With a MessageID, it is safe to publish again after ErrNotStored.
 func ExampleClient_Publish() {
-	client, err := usher.Connect("nats://127.0.0.1:4222")
+	const definitions = "{attribute: orders, value: {event: Order Completed, within: 30d}}"
+	client, stop := startExample(definitions, usher.WithConsistentLookups()) // or usher.Connect
+	defer stop()
+	ctx := context.Background()
+
+	order := usher.Event{Event: "Order Completed", UserID: "u_42", MessageID: "order-17-completed"}
+	for range 2 {
+		if err := client.Publish(ctx, order); err != nil {
+			log.Fatal(err)
+		}
+	}
+	profile, err := client.Profile(ctx, "u_42")
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer client.Close()
-	err = client.Publish(context.Background(), usher.Event{
-		Event:      "Product Added",
-		UserID:     "u_42",
-		Properties: map[string]any{"product_id": "p_7", "price": 120},
-	})
-	if errors.Is(err, usher.ErrNotStored) {
-		log.Print("not acknowledged in time; publishing it again, with the same MessageID, is safe")
-	}
+	fmt.Println("orders:", profile.Values["orders"])
+	// Output: orders: 1
 }
 
 // Publish many events, and wait once.
 func ExampleClient_PublishAsync() {
-	client, err := usher.Connect("nats://127.0.0.1:4222")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer client.Close()
+	client, stop := startExample("{audience: cart, when: {event: Product Added, within: 1d}}") // or usher.Connect
+	defer stop()
 	ctx := context.Background()
-	for i := range 10_000 {
-		e := usher.Event{Type: usher.Page, Name: "Pricing", AnonymousID: fmt.Sprint("a_", i)}
+
+	for i := range 100 {
+		e := usher.Event{Event: "Product Added", AnonymousID: fmt.Sprint("a_", i)}
 		if err := client.PublishAsync(ctx, e); err != nil {
 			log.Fatal(err)
 		}
@@ -43,42 +44,103 @@ func ExampleClient_PublishAsync() {
 	if err := client.Flush(ctx); err != nil {
 		log.Fatal(err)
 	}
+	fmt.Println("pending:", client.Pending())
+	// Output: pending: 0
+}
+
+// Sign a guest in, and render the next page with their history.
+func ExampleClient_PublishAndProfile() {
+	client, stop := startExample("{audience: cart, when: {event: Product Added, within: 1d}}") // or usher.Connect
+	defer stop()
+	ctx := context.Background()
+
+	if err := client.Publish(ctx, usher.Event{Event: "Product Added", AnonymousID: "a_7"}); err != nil {
+		log.Fatal(err)
+	}
+	profile, err := client.PublishAndProfile(ctx, usher.Event{Type: usher.Identify, UserID: "u_42", AnonymousID: "a_7"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(profile.Memberships)
+	// Output: [cart]
+}
+
+// Set a trait, and check a membership that depends on it.
+func ExampleClient_IsMember() {
+	const definitions = "{audience: paying, when: {trait: plan, eq: pro}}"
+	client, stop := startExample(definitions, usher.WithConsistentLookups()) // or usher.Connect
+	defer stop()
+	ctx := context.Background()
+
+	if err := client.UpdateTraits(ctx, "u_42", map[string]any{"plan": "pro"}); err != nil {
+		log.Fatal(err)
+	}
+	member, err := client.IsMember(ctx, "paying", "u_42")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(member)
+	// Output: true
 }
 
 // Follow an audience, starting with its current members.
 func ExampleClient_Watch() {
-	client, err := usher.Connect("nats://127.0.0.1:4222")
+	client, stop := startExample("{audience: cart, when: {event: Product Added, within: 1d}}") // or usher.Connect
+	defer stop()
+	ctx := context.Background()
+
+	w, err := client.Watch(ctx, "cart", usher.WithMembers())
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer client.Close()
-	w, err := client.Watch(context.Background(), "high-intent", usher.WithMembers())
+	defer w.Stop()
+	if err := client.Publish(ctx, usher.Event{Event: "Product Added", UserID: "u_42"}); err != nil {
+		log.Fatal(err)
+	}
+	t, err := w.Next(ctx) // or range over w.All()
 	if err != nil {
 		log.Fatal(err)
 	}
-	for t, err := range w.All() {
-		if err != nil {
-			log.Print(err)
-			continue
-		}
-		fmt.Println(t.Key, t.Type, t.Cause)
-	}
+	fmt.Println(t.Key, t.Type, t.Audience, t.Cause)
+	// Output: u_42 entered cart session_start
 }
 
 // List a user's current audiences.
 func ExampleClient_Memberships() {
-	client, err := usher.Connect("nats://127.0.0.1:4222")
-	if err != nil {
+	const definitions = "{audience: cart, when: {event: Product Added, within: 1d}}"
+	client, stop := startExample(definitions, usher.WithConsistentLookups()) // or usher.Connect
+	defer stop()
+	ctx := context.Background()
+
+	if err := client.Publish(ctx, usher.Event{Event: "Product Added", UserID: "u_42"}); err != nil {
 		log.Fatal(err)
 	}
-	defer client.Close()
-	memberships, err := client.Memberships(context.Background(), "u_42")
+	memberships, err := client.Memberships(ctx, "u_42")
 	if err != nil {
 		log.Fatal(err)
 	}
 	for _, m := range memberships {
-		fmt.Println(m.Audience, "since", m.At)
+		fmt.Println(m.Audience)
 	}
+	// Output: cart
+}
+
+// Keep an audience in memory, and check memberships without a request.
+func ExampleClient_MemberSet() {
+	client, stop := startExample("{audience: cart, when: {event: Product Added, within: 1d}}") // or usher.Connect
+	defer stop()
+	ctx := context.Background()
+
+	if _, err := client.PublishAndProfile(ctx, usher.Event{Event: "Product Added", UserID: "u_42"}); err != nil {
+		log.Fatal(err)
+	}
+	members, err := client.MemberSet(ctx, "cart")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer members.Stop()
+	fmt.Println(members.Len(), members.Has("u_42"), members.Has("u_43"), members.Err())
+	// Output: 1 true false <nil>
 }
 
 func ExampleEvent() {

@@ -35,7 +35,8 @@
 // [Client.IsMember], [Client.Count], [Client.MembersAfter], [Client.Profile] and [Client.Explain] query the
 // running nodes. [Client.Members] and [Client.Memberships] read the stored transitions instead, and need only
 // NATS. Events are evaluated asynchronously, so a lookup that directly follows Publish may not reflect the
-// event yet.
+// event yet. [Client.PublishAndProfile] and [WithConsistentLookups] wait for it. [Client.MemberSet] keeps an
+// audience in memory, for checks without a request.
 //
 // # Guarantees
 //

@@ -6536,6 +6536,13 @@ paths:
           schema:
             description: the user id, or the anonymous id of an unidentified visitor
             type: string
+        - description: wait for the messages that were acknowledged under this key
+          explode: false
+          in: query
+          name: consistent
+          schema:
+            description: wait for the messages that were acknowledged under this key
+            type: boolean
       responses:
         "200":
           content:
@@ -9779,6 +9786,9 @@ paths:
                   type: string
                 audience:
                   type: string
+                consistent:
+                  description: "with key: wait for the messages that were acknowledged under it"
+                  type: boolean
                 except:
                   type: string
                 key:
@@ -10200,6 +10210,12 @@ paths:
       description: Values are as of the time of the request. An unknown user has the values of an empty history. On NATS, this query is `usher.lookup.profile`.
       operationId: ask-profile
       parameters:
+        - description: wait for the messages that were acknowledged under this key
+          in: query
+          name: consistent
+          schema:
+            description: wait for the messages that were acknowledged under this key
+            type: boolean
         - in: path
           name: key
           required: true
@@ -10261,9 +10277,15 @@ paths:
       x-scope: lookup
   /v1/profiles/{key}/public:
     get:
-      description: "If `identified` is set, the key is a user ID: do not show the response to a visitor who gave it as an anonymous ID. On NATS, this query is `usher.public.profile`."
+      description: "If `identified` is set, the key is a user ID: do not show the response to a visitor who gave it as an anonymous ID. On NATS, this query is `usher.lookup.public-profile`."
       operationId: ask-public-profile
       parameters:
+        - description: wait for the messages that were acknowledged under this key
+          in: query
+          name: consistent
+          schema:
+            description: wait for the messages that were acknowledged under this key
+            type: boolean
         - in: path
           name: key
           required: true

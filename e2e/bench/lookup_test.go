@@ -7,6 +7,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -16,22 +17,22 @@ func BenchmarkConsistentLookup(b *testing.B) {
 	defs, err := rules.Parse("lookup.yaml", []byte(`
 - {audience: watched, when: {event: Watched, within: 1d}}
 - {audience: asked, when: {event: Asked, within: 1d}}`))
-	check(b, err)
+	testutil.Must(b, err)
 	client, err := usher.FromConn(start(b, defs, 0, 0).client)
-	check(b, err)
+	testutil.Must(b, err)
 	defer client.Close()
 	watcher, err := client.Watch(b.Context(), "watched")
-	check(b, err)
+	testutil.Must(b, err)
 	defer watcher.Stop()
 
 	var transitions, lookups []time.Duration
 	for i := 0; b.Loop(); i++ {
 		began := time.Now()
-		check(b, client.PublishAsync(b.Context(), usher.Event{Event: "Watched", UserID: fmt.Sprint("w", i)}))
+		testutil.Must(b, client.PublishAsync(b.Context(), usher.Event{Event: "Watched", UserID: fmt.Sprint("w", i)}))
 		_, err := watcher.Next(b.Context())
 		transitions = append(transitions, time.Since(began))
-		check(b, err)
-		check(b, client.Flush(b.Context()))
+		testutil.Must(b, err)
+		testutil.Must(b, client.Flush(b.Context()))
 
 		began = time.Now()
 		profile, err := client.PublishAndProfile(b.Context(), usher.Event{Event: "Asked", UserID: fmt.Sprint("a", i)})

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"sync"
@@ -18,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/gap"
 	"github.com/usher-audiences/usher/internal/broker/leader"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 const (
@@ -51,6 +54,7 @@ type consumeConfig struct {
 	backoffMax  time.Duration
 	concurrency int
 	takeover    time.Duration
+	ready       func()
 }
 
 // FromMembers starts a new consumer with the current members instead of only
@@ -82,10 +86,16 @@ func WithTakeover(after time.Duration) ConsumeOption {
 	return func(c *consumeConfig) { c.takeover = max(takeoverMin, after) }
 }
 
+// WithReady has Consume call ready once its durable consumer exists, before the first call of the handler. Every
+// transition from then on is kept for the consumer.
+func WithReady(ready func()) ConsumeOption {
+	return func(c *consumeConfig) { c.ready = ready }
+}
+
 // Consume calls do for each transition of an audience, or of [AllAudiences],
 // until ctx ends; then it returns nil. The named durable consumer resumes after
 // a restart or on another machine. Among replicas with the same name and
-// audience, one is active at a time, with automatic failover.
+// audience, one is active at a time, with automatic failover. To share the work, use [Client.Work].
 //
 // A new consumer starts with the next transition, unless [FromMembers] is given. The handler is called
 // concurrently for different users ([WithConcurrency]).
@@ -100,7 +110,8 @@ func WithTakeover(after time.Duration) ConsumeOption {
 //
 // An error from do is retried with exponential backoff ([WithBackoff]). After the last attempt
 // ([WithAttempts]), or at once if the error wraps [ErrPark], the transition becomes a dead letter and the
-// user's next one is delivered. [Client.ConsumeParked] redrives dead letters.
+// user's next one is delivered. [Client.ConsumeParked] redrives dead letters. A panic in do is logged with
+// [log/slog], and counts as an error.
 //
 // The name must have 1 to 64 letters, digits and dashes, or Consume returns [ErrConsumerName]. For a new
 // consumer, it returns [ErrNoAudience] if a node reports that the audience does not exist.
@@ -116,6 +127,9 @@ func (c *Client) Consume(ctx context.Context, name string, audience AudienceKey,
 	c.doubts.listens.Store(true)
 	consumer, err := c.ensureConsumer(ctx, durable, audience, &cfg)
 	if err == nil {
+		if cfg.ready != nil {
+			cfg.ready()
+		}
 		err = newDispatcher(c, consumer, cfg, do).run(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -184,7 +198,9 @@ func (c *Client) ensureConsumer(ctx context.Context, name string, audience Audie
 		if err := c.checkAudience(ctx, audience); err != nil {
 			return nil, err
 		}
-		have, err = stream.CreateConsumer(ctx, want)
+		have, err = natslink.Resend(ctx, func(ctx context.Context) (jetstream.Consumer, error) {
+			return stream.CreateConsumer(ctx, want)
+		})
 		if errors.Is(err, jetstream.ErrConsumerExists) { // another replica was faster
 			have, err = stream.Consumer(ctx, name)
 		}
@@ -194,7 +210,9 @@ func (c *Client) ensureConsumer(ctx context.Context, name string, audience Audie
 	}
 	changed := have.CachedInfo().Config
 	changed.AckWait = cfg.takeover
-	have, err = stream.UpdateConsumer(ctx, changed)
+	have, err = natslink.Resend(ctx, func(ctx context.Context) (jetstream.Consumer, error) {
+		return stream.UpdateConsumer(ctx, changed)
+	})
 	return have, classify(err)
 }
 
@@ -522,7 +540,19 @@ func (c *dispatcher) handleOnce(ctx context.Context, d *delivery, n int) error {
 			return err
 		}
 	}
-	return c.handler(ctx, d.transition)
+	return callHandler(ctx, c.handler, d.transition)
+}
+
+// callHandler turns a handler's panic into an error. Otherwise one transition would end the process at each
+// redelivery.
+func callHandler[T interface{ ID() string }](ctx context.Context, do func(context.Context, T) error, t T) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("panic: %v", cause)
+			slog.ErrorContext(ctx, "usher: a handler panicked", "transition", t.ID(), "err", err, "stack", string(debug.Stack()))
+		}
+	}()
+	return do(ctx, t)
 }
 
 // checkErased returns errErased if the transition's user was erased. It retries until the server responds. A

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 // Parked is a dead letter: a transition that a consumer failed to handle.
@@ -45,9 +46,11 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 	if err != nil {
 		return 0, err
 	}
-	consumer, err := c.js.CreateOrUpdateConsumer(withDefaultTimeout(ctx), subject.StreamParked, jetstream.ConsumerConfig{
-		Durable: durable, FilterSubjects: subject.ParkedBy(durable),
-		AckPolicy: jetstream.AckExplicitPolicy, AckWait: 30 * time.Second, MaxAckPending: -1,
+	consumer, err := natslink.Resend(withDefaultTimeout(ctx), func(ctx context.Context) (jetstream.Consumer, error) {
+		return c.js.CreateOrUpdateConsumer(ctx, subject.StreamParked, jetstream.ConsumerConfig{
+			Durable: durable, FilterSubjects: subject.ParkedBy(durable),
+			AckPolicy: jetstream.AckExplicitPolicy, AckWait: 30 * time.Second, MaxAckPending: -1,
+		})
 	})
 	if err != nil {
 		return 0, fmt.Errorf("dead letters of %s: %w", durable, classify(err))
@@ -107,5 +110,5 @@ func (c *Client) redrive(ctx context.Context, m jetstream.Msg, do func(context.C
 	if err != nil {
 		return false, err
 	}
-	return true, do(ctx, Parked{Transition: t, Reason: advisory.Reason, Since: advisory.Time})
+	return true, callHandler(ctx, do, Parked{Transition: t, Reason: advisory.Reason, Since: advisory.Time})
 }

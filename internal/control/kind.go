@@ -58,6 +58,8 @@ type Spec struct {
 	Suits   func(channel []byte) error
 	// Listed is what each revision lists of a channel.
 	Listed *rules.Channel
+	// Feature, if set, names what needs the current NATS configuration files.
+	Feature string
 }
 
 // Kinds are the kinds of resource that a program knows.

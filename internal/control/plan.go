@@ -186,7 +186,7 @@ func (s *Service) planDefinitions(ctx context.Context, r *Request) (bus.Change, 
 		if err != nil {
 			return change, r.Documents.Locate(err)
 		}
-		return change, s.checkFeatures(ctx, r.Documents.Definitions, &change)
+		return change, s.checkFeatures(ctx, r.Documents, &change)
 	}
 	var keys []membership.AudienceKey
 	for _, ref := range r.Delete {
@@ -260,10 +260,15 @@ func (s *Service) endedMeasurements(ctx context.Context, r *Request, change *bus
 	return ended, err
 }
 
-// checkFeatures refuses new or changed definitions that need newer NATS configuration
+// checkFeatures refuses resources, and new or changed definitions, that need newer NATS configuration
 // files than the servers run.
-func (s *Service) checkFeatures(ctx context.Context, definitions []*audience.Definition, change *bus.Change) error {
-	for _, def := range definitions {
+func (s *Service) checkFeatures(ctx context.Context, documents *Documents, change *bus.Change) error {
+	for _, r := range documents.Resources {
+		if r.Spec.Feature != "" {
+			return natsconf.Require(ctx, s.conn.NATS(), r.Spec.Feature)
+		}
+	}
+	for _, def := range documents.Definitions {
 		if feature := newerFeature(def); feature != "" && versionIn(change.Unchanged, def.Audience) == 0 {
 			return natsconf.Require(ctx, s.conn.NATS(), feature)
 		}

@@ -1,6 +1,7 @@
 package destination
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -37,6 +38,7 @@ type breaker struct {
 	state     State // StateOutage or StateBlocked while open, else empty
 	successes uint64
 	streak    int // users who failed since the last success
+	threshold int // the streak that is an outage; 0 means outageUsers
 
 	recovered time.Time // when a success last ended an outage
 	allowance int       // of quick probes, in the current or last outage
@@ -53,7 +55,7 @@ func (b *breaker) close() {
 	if b.open() {
 		b.recovered = time.Now()
 	}
-	*b = breaker{successes: b.successes, recovered: b.recovered, allowance: b.allowance}
+	*b = breaker{threshold: b.threshold, successes: b.successes, recovered: b.recovered, allowance: b.allowance}
 }
 
 // fail accounts for a failed request. Only a user's first failure is evidence
@@ -62,7 +64,7 @@ func (b *breaker) fail(now time.Time, first, blocked bool) {
 	if first {
 		b.streak++
 	}
-	if !b.open() && (!first || !blocked && b.streak < outageUsers) {
+	if !b.open() && (!first || !blocked && b.streak < cmp.Or(b.threshold, outageUsers)) {
 		return
 	}
 	if !b.open() {

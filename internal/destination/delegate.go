@@ -15,7 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
-// A node that lacks a destination's secret or address permission leaves a redrive or a test
+// A node that lacks a destination's secret or address permission, or a group's workers, leaves a redrive or a test
 // to another. It names the destination on subjectVolunteers, and sends the task to the first
 // node that responds with its inbox. The others decline with an empty response, so that a slow node is not
 // mistaken for one that may not send.
@@ -46,6 +46,9 @@ func isRefusal(err error) bool {
 
 // permitted returns why this node may not send to a destination. It may resolve the host's name.
 func (s *Service) permitted(ctx context.Context, cfg *preset.Config) error {
+	if cfg.To == preset.Workers && !s.hub.Serves(cfg.Name) {
+		return errGroupElsewhere
+	}
 	sender, err := s.open(*cfg)
 	if overHTTP, ok := sender.(*outbound.Sender); ok && err == nil {
 		defer overHTTP.Close()
@@ -189,5 +192,6 @@ func (s *Service) redriveHere(ctx context.Context, d *stored) (Redriven, error) 
 		return Redriven{}, control.Refusef(control.CodeInvalid, "destination %s cannot run on this node: %v", d.Destination.Name, err)
 	}
 	defer e.Close()
+	defer s.borrowWorkers(ctx, &d.Destination)()
 	return e.Redrive(ctx)
 }

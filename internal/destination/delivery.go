@@ -82,7 +82,9 @@ type delivery struct {
 	*record
 	reply   string // where to acknowledge it
 	arrived time.Time
-	size    int // of data
+	size    int               // of data
+	seen    time.Time         // when a read-ahead last found it stored
+	trace   map[string]string // the headers that a worker gets
 	// bodiless is set if data is only there during a request, to save memory.
 	bodiless bool
 	// onlyCurrent skips the transition if a later one exists, which may have been

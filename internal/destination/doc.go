@@ -26,5 +26,5 @@
 // A newly pinned engine briefly shortens the consumer's ack wait, to collect
 // everything that is unacknowledged. An engine that is idle for 5 seconds, without open entries, releases
 // the pin and leaves one long pull request, so the next transition pins a node. It
-// polls again only when the cluster's nodes change.
+// polls again only when the cluster's nodes change. A worker group's engine keeps the pin.
 package destination

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/broker/gap"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -106,6 +107,8 @@ func (s *Status) findings() []bus.Finding {
 		add(bus.Note, found, "its channel is paused: run "+ResumeChannelCommand(s.Channel)+"; "+s.meanwhile())
 	case s.State == StatePaused:
 		add(bus.Note, found, "run "+resume+"; "+s.meanwhile())
+	case s.Lag() >= lagWarning && s.To == preset.Workers:
+		add(bus.Warning, found, "check that its workers run, and their errors; or start more of them")
 	case s.Lag() >= lagWarning || s.Problem != "":
 		add(bus.Warning, found, cmp.Or(s.Problem, "check the receiver's errors and rate limit, and the destination's `rate`"))
 	default:

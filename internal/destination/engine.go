@@ -109,6 +109,9 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 	if cfg.Sender != nil {
 		e.filter.joins = cfg.Sender.Limits().JoinsIdentities
 	}
+	if cfg.group() {
+		e.filter.ahead = &readAhead{read: e.storedSequences}
+	}
 	if sender, ok := cfg.Sender.(keyed); ok {
 		e.filter.keyFields, e.filter.byID = sender.KeyFields(), sender.FindsByID()
 	}

@@ -23,6 +23,7 @@ type filter struct {
 	rule  control.Rule
 	joins bool // the receiver merges anonymous IDs into users
 	read  reader
+	ahead *readAhead // nil unless it is a worker group's
 	// keyFields are the carried fields by which a mirror's receiver finds a person, if not by ID.
 	keyFields []string
 	byID      bool // the receiver needs no exit when an address changes
@@ -92,6 +93,18 @@ func (f *filter) precedesSkip(r *record) bool {
 	return until > 0 && r.Type == usher.Entered && r.At.UnixMilli() <= until
 }
 
+func (d *delivery) fresh() bool {
+	return time.Since(d.arrived) < freshFor || time.Since(d.seen) < freshFor
+}
+
+// refresh tries to spare a mirror's first attempt the read that only its age calls for.
+func (f *filter) refresh(ctx context.Context, d *delivery) {
+	readAnyway := f.cfg.Mode == preset.Trigger || f.cfg.RemoveErased || d.onlyCurrent || d.bodiless || d.failures > 0
+	if f.ahead != nil && !readAnyway && !d.fresh() {
+		d.seen = f.ahead.seen(ctx, d.seq)
+	}
+}
+
 // needsRead reports whether beforeAttempt would read the stream.
 func (f *filter) needsRead(d *delivery) bool {
 	if f.cfg.Mode == preset.Trigger || d.onlyCurrent || f.joins && d.isMerge(usher.Exited) {
@@ -100,7 +113,7 @@ func (f *filter) needsRead(d *delivery) bool {
 	if !f.readDenied.Load() && (f.cfg.RemoveErased || f.isKeyedExit(d) || f.precedesSkip(d.record)) {
 		return true
 	}
-	return (d.failures > 0 || time.Since(d.arrived) >= freshFor) && !f.readDenied.Load()
+	return (d.failures > 0 || !d.fresh()) && !f.readDenied.Load()
 }
 
 // beforeAttempt decides on the current state of the membership record.

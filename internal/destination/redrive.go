@@ -96,6 +96,7 @@ func (e *Engine) Redrive(ctx context.Context) (Redriven, error) {
 	}
 	r.result.Skipped, r.result.Untried = make(map[Skip]int), int(info.NumPending)+info.NumAckPending
 	r.scheduler = e.newScheduler(policy{attempts: 1}, new(tally), r.settle)
+	r.scheduler.grace = stopGrace // the caller waits no longer for a group
 	r.scheduler.extend(time.Now().AddDate(1, 0, 0))
 
 	defer e.outcomes.start(ctx)()

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/destination/workers"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const (
@@ -54,6 +56,8 @@ func (s *scheduler) perform(ctx context.Context, r *request) {
 	if len(p.items) > 0 {
 		s.announce(started)
 		result = s.sender.Write(ctx, p.items)
+	} else if s.workers != nil {
+		s.workers.Release()
 	}
 	s.release(ctx, r.batch, p.send, &result)
 	s.mu.Lock()
@@ -135,7 +139,11 @@ func (s *scheduler) check(ctx context.Context, batch []*delivery) []verdict {
 		if err := s.names.rename(ctx, d.record); err != nil {
 			s.warn(d, err)
 			verdicts[i].wait = retryWaitMin
-		} else if verdicts[i].send = d.record; d.bodiless || s.filter.needsRead(d) {
+			continue
+		}
+		verdicts[i].send = d.record
+		s.filter.refresh(ctx, d)
+		if d.bodiless || s.filter.needsRead(d) {
 			reads <- i
 		}
 	}
@@ -180,6 +188,9 @@ func (s *scheduler) examine(ctx context.Context, d *delivery) (verdict, error) {
 // encode uses the delivery's own ID even if a later entry is sent in its place,
 // so that the receiver can deduplicate the two.
 func (s *scheduler) encode(d *delivery, send *record, to *Recipient) (preset.Item, error) {
+	if s.workers != nil && send == d.identity() && to == nil && send.Key != "" { // it is readable, and sent as stored
+		return preset.Item{Body: membership.WithID(send.data), Header: d.trace}, nil
+	}
 	t, err := d.identity().transition()
 	if err != nil {
 		return preset.Item{}, errUnreadable
@@ -235,6 +246,9 @@ func (s *scheduler) warn(d *delivery, err error) {
 func (s *scheduler) judge(batch []*delivery, result *preset.Result, started time.Time) []outcome {
 	now := time.Now()
 	switch {
+	case errors.Is(result.Err, workers.ErrNoWorker), errors.Is(result.Err, workers.ErrInterrupted):
+		s.requeue(batch[0])
+		return nil
 	case result.Outcome == preset.Throttled && result.PerAddress && len(batch) == 1:
 		return s.addressThrottled(batch[0], result, started, now)
 	case result.Outcome == preset.Throttled:
@@ -263,7 +277,7 @@ func (s *scheduler) judge(batch []*delivery, result *preset.Result, started time
 		return nil
 	case s.policy.pauses && permanent:
 		s.breaker.close()
-	case s.policy.pauses:
+	case s.policy.pauses && !errors.Is(result.Err, workers.ErrOverdue): // a dead worker says nothing about the others
 		d := batch[0]
 		if d.failures == 0 {
 			d.successesBefore = s.breaker.successes

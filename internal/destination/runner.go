@@ -48,6 +48,11 @@ type worker struct {
 // Run runs the stored destinations until ctx ends. Every node does so, and for
 // each destination one of them is active.
 func (s *Service) Run(ctx context.Context) {
+	stopHub, err := s.hub.Start()
+	if err != nil {
+		s.log.Error("this node cannot respond to workers", "err", err)
+	}
+	defer stopHub()
 	r := &runner{Service: s, workers: make(map[string]*worker)}
 	defer r.running.Wait()
 	changed := make(chan struct{}, 1)
@@ -236,7 +241,7 @@ func (r *runner) sweep(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	in, err := inspect(ctx, r.js)
-	if err == nil && len(in.consumers) > 0 {
+	if err == nil && len(in.consumers)+len(in.clients) > 0 {
 		var parked jetstream.Stream
 		if parked, err = in.js.Stream(ctx, subject.StreamParked); err == nil {
 			err = errors.Join(r.sweepConsumers(ctx, in, parked), r.sweepDeadLetters(ctx, parked))

@@ -43,10 +43,12 @@ type scheduler struct {
 	// refused, if set, is called when this node may not send to the destination.
 	refused func(error)
 	open    *openEntries // nil unless it runs a campaign's consumer
+	workers pool         // nil unless it runs a worker group
 	tally   *tally
 	log     *slog.Logger
 
 	concurrency int
+	grace       time.Duration // see stopGrace
 	wake        chan struct{}
 	logFailure  rate.Sometimes
 
@@ -76,12 +78,16 @@ type request struct {
 
 func (e *Engine) newScheduler(p policy, t *tally, settle func(context.Context, []outcome)) *scheduler {
 	limits := e.cfg.Sender.Limits()
-	return &scheduler{
+	s := &scheduler{
 		sender: e.cfg.Sender, limits: limits, filter: e.filter, names: e.names, policy: p, settle: settle, tally: t, log: e.log, channel: e.cfg.rate,
-		concurrency: cmp.Or(e.cfg.Destination.Concurrency, defaultConcurrency),
-		wake:        make(chan struct{}, 1), logFailure: rate.Sometimes{Interval: time.Second},
+		concurrency: cmp.Or(e.cfg.Destination.Concurrency, defaultConcurrency), grace: stopGrace,
+		wake: make(chan struct{}, 1), logFailure: rate.Sometimes{Interval: time.Second},
 		lanes: make(map[usher.UserKey][]*delivery), pacer: pacer{limit: limits.Rate}, limited: make(map[usher.UserKey]bool),
 	}
+	if workers, ok := e.cfg.Sender.(pool); ok {
+		s.useWorkers(workers)
+	}
+	return s
 }
 
 // add appends deliveries to their users' lanes.
@@ -162,7 +168,7 @@ func (s *scheduler) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		r, at := s.next(time.Now())
+		r, at := s.nextWithWorker(time.Now())
 		if r != nil {
 			requests.Go(func() { s.perform(work, r) })
 			continue
@@ -176,7 +182,7 @@ func (s *scheduler) run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
-	grace := time.AfterFunc(stopGrace, cancel)
+	grace := time.AfterFunc(s.grace, cancel)
 	defer grace.Stop()
 	requests.Wait()
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/destination/workers"
 	"github.com/usher-audiences/usher/internal/wire/pause"
 )
 
@@ -52,6 +53,7 @@ type Service struct {
 	open    func(preset.Config) (preset.Sender, error)
 	peers   func() []string
 	host    *host
+	hub     *workers.Hub
 	history *history
 	log     *slog.Logger
 	parsed  parseCache
@@ -75,7 +77,11 @@ func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 	if cfg.Open == nil {
 		cfg.Open = func(d preset.Config) (preset.Sender, error) { return catalog.Open(d, outbound.Policy{}) }
 	}
+	s.hub = workers.NewHub(conn.NATS(), s.hasGroup)
 	s.open = func(d preset.Config) (preset.Sender, error) {
+		if d.To == preset.Workers {
+			return s.hub.Sender(&d), nil
+		}
 		d.Store = cfg.Secrets
 		return cfg.Open(d)
 	}
@@ -180,10 +186,21 @@ func (s *Service) all(ctx context.Context) ([]*stored, error) {
 
 // Statuses returns the stored destinations and then the webhooks, each by name.
 func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
+	statuses, _, err := s.Overview(ctx)
+	return statuses, err
+}
+
+// Overview returns the [Service.Statuses], and the number of [Consumers].
+func (s *Service) Overview(ctx context.Context) (statuses []Status, consumers int, err error) {
 	in, err := inspect(ctx, s.js)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
+	statuses, err = s.statuses(ctx, in)
+	return statuses, len(in.clients), err
+}
+
+func (s *Service) statuses(ctx context.Context, in *inspector) ([]Status, error) {
 	all, err := s.all(ctx)
 	if err != nil {
 		return nil, err

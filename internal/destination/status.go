@@ -63,6 +63,7 @@ func States() []State {
 type inspector struct {
 	js        jetstream.JetStream
 	consumers map[string]*jetstream.ConsumerInfo // of the transitions, by name
+	clients   []*jetstream.ConsumerInfo          // the durable ones of no destination
 	count     int                                // of all consumers of the transitions
 	listed    int                                // of those that responded
 	now       time.Time                          // by the servers' clock
@@ -83,6 +84,8 @@ func inspect(ctx context.Context, js jetstream.JetStream) (*inspector, error) {
 		in.listed++
 		if info.Config.Metadata[reportKey] != "" {
 			in.consumers[info.Name] = info
+		} else if info.Config.Durable != "" {
+			in.clients = append(in.clients, info)
 		}
 	}
 	if err := list.Err(); err != nil {

@@ -22,7 +22,7 @@ import (
 // message. It begins with a recovery: messages are only collected until all that
 // the server counts as unacknowledged have arrived, including those that went to
 // an earlier holder. They are then scheduled in stream order. A node ends its term
-// when it has had nothing to do for idleAfter.
+// when it has had nothing to do for idleAfter, except in a worker group.
 type subscription struct {
 	*Engine
 	consumer jetstream.Consumer
@@ -104,6 +104,9 @@ func (s *subscription) receive(m *nats.Msg) {
 	// An unreadable transition becomes a dead letter when it is encoded.
 	r, _ := newRecord(m.Subject, meta.Sequence.Stream, meta.Timestamp, m.Header, m.Data)
 	d := &delivery{record: r, reply: m.Reply, arrived: time.Now(), size: len(m.Data)}
+	if s.cfg.group() {
+		d.trace = traceOf(m.Header)
+	}
 	first := meta.NumDelivered == 1
 
 	s.mu.Lock()

@@ -120,7 +120,7 @@ func (s *subscription) poll(ctx context.Context) (idle bool, err error) {
 // miss. The caller holds s.mu.
 func (s *subscription) retire(info *jetstream.ConsumerInfo, asked time.Time) bool {
 	t := s.term
-	if s.cfg.host == nil || t == nil || t.scheduler == nil {
+	if s.cfg.host == nil || s.cfg.group() || t == nil || t.scheduler == nil {
 		return false
 	}
 	if len(t.held) > 0 || info.NumPending > 0 || info.NumAckPending > 0 || !t.scheduler.open.idle() {
@@ -204,6 +204,7 @@ func (s *subscription) activate(ctx context.Context, t *term, info *jetstream.Co
 		s.schedule(t, t.held[seq])
 	}
 	ctx, t.stop = context.WithCancel(ctx)
+	s.serveWorkers(ctx)
 	stopRetries := s.retryOpen(ctx, t, info)
 	s.running.Go(func() {
 		t.scheduler.run(ctx)

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/destination/preset/klaviyo"
+	"github.com/usher-audiences/usher/internal/destination/workers"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -249,10 +250,14 @@ func (s *Service) sendTest(ctx context.Context, cfg *preset.Config, batch []pres
 	}
 	var result preset.Result
 	var body string
-	if overHTTP, ok := sender.(*outbound.Sender); ok {
-		defer overHTTP.Close()
-		result, body = overHTTP.Test(ctx, batch)
-	} else {
+	switch sender := sender.(type) {
+	case *outbound.Sender:
+		defer sender.Close()
+		result, body = sender.Test(ctx, batch)
+	case *workers.Sender:
+		defer s.borrowWorkers(ctx, cfg)()
+		result = sender.Test(ctx, batch)
+	default:
 		result = sender.Write(ctx, batch)
 	}
 	if refused := result.Failed[0]; refused != nil {

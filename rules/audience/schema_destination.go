@@ -1,5 +1,7 @@
 package audience
 
+import "slices"
+
 // schemaDestination describes the destinations that share files with definitions.
 // Package internal/destination/catalog reads them, and tests that the two agree.
 func schemaDestination() schema {
@@ -23,7 +25,7 @@ func schemaDestination() schema {
 			"description": text("For people; it has no effect."),
 			"audience":    schemaRef("key"),
 			"channel":     schema{"type": "string", "pattern": `^[A-Za-z0-9-]{1,64}$`, "description": "The channel's name."},
-			"to":          word("The preset. Default: http.", "http", "segment", "braze", "klaviyo", "fcm"),
+			"to":          word("The preset. Default: http.", "http", "segment", "braze", "klaviyo", "fcm", "workers"),
 			"url":         text("The endpoint. It may hold ${SECRET} references and {param} placeholders."),
 			"params":      values("The values of the URL's placeholders, each text or {formula: ...}."),
 			"secret":      schema{"anyOf": []any{secret, schema{"type": "array", "items": secret, "minItems": 1, "maxItems": 2}}},
@@ -40,6 +42,7 @@ func schemaDestination() schema {
 			"batch":       count("The most transitions in a request.", 1),
 			"concurrency": count("The most requests in flight.", 1),
 			"attempts":    count("Failed attempts before a transition becomes a dead letter.", 0),
+			"ack_wait":    schemaRef("duration"),
 			"address": schema{
 				"anyOf":       []any{schema{"type": "string"}, schema{"type": "array", "items": schema{"type": "string"}, "minItems": 1}},
 				"description": "The fields that hold the recipient's address, such as map.to, or none. Default: the preset's.",
@@ -55,9 +58,11 @@ func schemaChannel() schema {
 		return schema{"type": "object", "required": required, "additionalProperties": false, "properties": properties}
 	}
 	fields := schemaDestination()["properties"].(schema)
-	for _, name := range []string{"destination", "audience", "body", "mode", "require", "from", "users", "on_erasure", "max_age"} {
+	for _, name := range []string{"destination", "audience", "body", "mode", "require", "from", "users", "on_erasure", "max_age", "ack_wait"} {
 		delete(fields, name)
 	}
+	to := fields["to"].(schema)
+	to["enum"] = slices.DeleteFunc(to["enum"].([]string), func(name string) bool { return name == "workers" })
 	region := schema{"type": "string", "pattern": "^[A-Za-z]{2}$", "description": "The country of phone numbers without a country code, such as US."}
 	fields["address"] = object(schema{"trait": schemaRef("path"), "field": schemaRef("path"), "region": region}, "trait")
 	fields["consent"] = schema{"type": "string", "description": "A declared consent, or none for service messages."}

@@ -19,7 +19,7 @@ import (
 // Kind is the key that introduces a stored destination.
 const Kind = "destination"
 
-// plainHTTP is the default preset. It alone takes secret and no credentials.
+// plainHTTP is the default preset. It alone takes secret.
 const plainHTTP = "http"
 
 type entry struct {
@@ -52,6 +52,7 @@ func presets() []entry {
 			kinds: map[string]preset.AddressKind{"profile.email": preset.EmailAddress, klaviyo.PhoneField: preset.PhoneNumber},
 		},
 		{name: "fcm", format: fcm.New, address: "token", content: []string{"notification", "data", "android", "apns", "webpush", "fcm_options"}},
+		{name: preset.Workers, format: groupFormat},
 	}
 }
 
@@ -82,7 +83,7 @@ func Encoder(cfg preset.Config) (*outbound.Encoder, error) {
 		return nil, preset.Invalid("credentials", "is for vendors: add `to`, or use secret or headers")
 	case e.name != plainHTTP && len(cfg.Secrets) > 0:
 		return nil, preset.Invalid("secret", "%s does not sign requests; use credentials", e.name)
-	case e.name != plainHTTP && cfg.Credentials == "":
+	case e.name != plainHTTP && e.name != preset.Workers && cfg.Credentials == "":
 		return nil, preset.Invalid("credentials", "is required for %s, such as credentials: ${%s_KEY}", e.name, strings.ToUpper(e.name))
 	}
 	format, err := e.format(&cfg)

@@ -33,6 +33,7 @@ type document struct {
 	Batch       int               `json:"batch,omitempty"`
 	Concurrency int               `json:"concurrency,omitempty"`
 	Attempts    int               `json:"attempts,omitempty"`
+	AckWait     string            `json:"ack_wait,omitempty"`
 	Address     any               `json:"address,omitempty"`
 	Map         any               `json:"map,omitempty"`
 
@@ -53,6 +54,9 @@ func Marshal(cfg preset.Config) []byte {
 	}
 	if cfg.MaxAge > 0 {
 		d.MaxAge = audience.Millis(cfg.MaxAge.Milliseconds()).String()
+	}
+	if cfg.AckWait > 0 {
+		d.AckWait = audience.Millis(cfg.AckWait.Milliseconds()).String()
 	}
 	d.Secret, d.Address = oneOrList(cfg.Secrets), oneOrList(cfg.Address)
 	if cfg.FromMembers {

@@ -34,7 +34,8 @@ const (
 func fields() []string {
 	return []string{
 		"description", "audience", "to", "url", "params", "secret", "credentials", "headers", "body",
-		"mode", "require", "from", "users", "on_erasure", "max_age", "rate", "batch", "concurrency", "attempts", "address", "map",
+		"mode", "require", "from", "users", "on_erasure", "max_age", "rate", "batch", "concurrency", "attempts",
+		"ack_wait", "address", "map",
 	}
 }
 
@@ -132,6 +133,8 @@ func (r *reader) destination(kind string, name, n *yaml.Node, pairs []pair) pres
 	}
 	for _, p := range pairs {
 		switch {
+		case !slices.Contains(known, "to") && p.key.Value == "to" && p.value.Value == preset.Workers:
+			r.reportf(p.key, "a worker group cannot use a channel: remove channel")
 		case kind == Kind && !slices.Contains(known, p.key.Value) && slices.Contains(channelFields(), p.key.Value):
 			r.reportf(p.key, "%s is a field of the channel, which an administrator defines: remove it here", p.key.Value)
 		case !slices.Contains(known, p.key.Value):
@@ -139,6 +142,9 @@ func (r *reader) destination(kind string, name, n *yaml.Node, pairs []pair) pres
 		case !isNull(p.value), p.key.Value == "require": // an empty one would drop the check
 			read(&cfg, p.key.Value, p.value)
 		}
+	}
+	if len(r.diags) == before {
+		r.checkGroupFields(kind, &cfg, pairs)
 	}
 	if len(r.diags) > before {
 		return cfg
@@ -219,6 +225,8 @@ func (r *reader) field(cfg *preset.Config, name string, n *yaml.Node) {
 		cfg.Concurrency = r.whole(n, name, 1, concurrencyMax)
 	case "attempts":
 		cfg.Attempts = r.whole(n, name, 0, math.MaxInt32)
+	case "ack_wait":
+		cfg.AckWait = r.duration(n, name)
 	case "address":
 		cfg.Address = r.address(n)
 	case "map":

@@ -22,6 +22,9 @@ func Resource() control.Kind {
 			return control.Spec{}, err
 		}
 		spec := control.Spec{JSON: Marshal(cfg), Channel: cfg.Channel}
+		if cfg.To == preset.Workers {
+			spec.Feature = "a worker group"
+		}
 		cfg = alone(cfg)
 		spec.Suits = func(channel []byte) error {
 			_, err := OnChannel(cfg, channel)

@@ -75,7 +75,7 @@ func (e *Encoder) FindsByID() bool {
 // CheckEntity returns why the destination cannot send the transitions of an entity, or nil. Vendors keep
 // one state for each person, which cannot mirror several orders of that person.
 func (e *Encoder) CheckEntity(name string, owned bool) error {
-	vendor := e.cfg.To != "http" || e.cfg.Body == "segment"
+	vendor := (e.cfg.To != "http" && e.cfg.To != preset.Workers) || e.cfg.Body == "segment"
 	switch mirror := e.cfg.Mode != preset.Trigger; {
 	case !owned && vendor:
 		return fmt.Errorf("the receiver knows only people, and the entity %s has no owner: use to: http with its default body", name)

@@ -36,7 +36,7 @@ func NewEncoder(cfg preset.Config, format *Format) (*Encoder, error) {
 		return nil, preset.Invalid("batch", "the limit for %s is %d", cfg.To, e.limits.Items)
 	}
 	e.limits.Items, e.limits.Rate = cmp.Or(cfg.Batch, e.limits.Items), cmp.Or(cfg.Rate, e.limits.Rate)
-	if err := checkURL(cfg.URL, cfg.Params); err != nil {
+	if err := checkURL(cfg.URL, cfg.Params); err != nil && format.Subject == "" {
 		return nil, err
 	}
 	if len(cfg.Params) > 0 && format.Limits.Items > 1 {
@@ -252,6 +252,9 @@ type Preview struct {
 
 // Preview returns the request that Write would send for a batch.
 func (e *Encoder) Preview(batch []preset.Item) Preview {
+	if e.format.Subject != "" {
+		return Preview{Method: "NATS", URL: e.format.Subject, Header: map[string]string{}, Body: string(batch[0].Body)}
+	}
 	p := Preview{
 		Method: http.MethodPost, URL: showURL(e.cfg.URL, e.format.Path, batch[0].Path),
 		Header: map[string]string{}, Body: string(e.payload(batch)),

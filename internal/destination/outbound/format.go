@@ -17,6 +17,8 @@ var ErrAnonymous = errors.New("an anonymous user")
 
 // Format is a preset's part of the sender, for one destination.
 type Format struct {
+	// Subject is set for a worker group, which has no URL: its workers request their messages there.
+	Subject string
 	// Limits are the vendor's. Config.Batch may lower Items, and Config.Rate
 	// replaces Rate.
 	Limits preset.Limits

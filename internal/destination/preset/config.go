@@ -23,6 +23,9 @@ var ErrNoAddress = errors.New("the entry has no address")
 // NoAddress is the only item of Config.Address if no field is an address.
 const NoAddress = "none"
 
+// Workers is the Config.To of a worker group.
+const Workers = "workers"
+
 // Mode selects the transitions that a destination sends.
 type Mode string
 
@@ -59,6 +62,8 @@ type Config struct {
 	Attempts int
 	// Concurrency is the most requests in flight. 0 means the engine's default.
 	Concurrency int
+	// AckWait is how long a group's worker may hold a transition in silence. 0 means the default.
+	AckWait time.Duration
 
 	// Rate is the most requests per second. 0 means the preset's default. The
 	// engine reads it from Sender.Limits.

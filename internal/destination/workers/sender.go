@@ -1,0 +1,231 @@
+package workers
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/work"
+)
+
+const (
+	defaultAckWait = 30 * time.Second
+	// testTimeout bounds a test, from the wait for a worker to its acknowledgement.
+	testTimeout = 10 * time.Second
+)
+
+// The errors in the result of [Sender.Write].
+var (
+	ErrNoWorker    = errors.New("no worker is waiting")
+	ErrInterrupted = errors.New("the node stopped waiting for the worker's acknowledgement")
+	ErrOverdue     = errors.New("the worker did not acknowledge within ack_wait")
+
+	errNak  = errors.New("the worker responded " + work.Nak)
+	errTerm = errors.New("the worker responded " + work.Term)
+)
+
+// Sender is a group's [preset.Sender]. All senders of a group share its waiting workers.
+type Sender struct {
+	hub     *Hub
+	queue   *queue
+	group   string
+	rate    float64
+	ackWait time.Duration
+}
+
+// Sender returns a sender for a destination with `to: workers`.
+func (h *Hub) Sender(cfg *preset.Config) *Sender {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.queues[cfg.Name] == nil {
+		h.queues[cfg.Name] = &queue{hub: h}
+	}
+	ackWait := cmp.Or(cfg.AckWait, defaultAckWait)
+	return &Sender{hub: h, queue: h.queues[cfg.Name], group: cfg.Name, rate: cfg.Rate, ackWait: ackWait}
+}
+
+// Serve makes the group's requests wait at this node, until ctx ends.
+func (s *Sender) Serve(ctx context.Context) error {
+	s.hub.mu.Lock()
+	s.queue.serving++
+	s.hub.mu.Unlock()
+	defer s.stopServing()
+	// A node that has lost the group may still be subscribed. In a queue group, only one gets each request.
+	sub, err := s.hub.nc.QueueSubscribe(forwardPrefix+s.group, subject.Queue, s.queue.receive)
+	if err != nil {
+		return fmt.Errorf("receive the workers' requests: %w", err)
+	}
+	<-ctx.Done()
+	_ = sub.Drain() // it fails only on a closed connection
+	return nil
+}
+
+func (s *Sender) stopServing() {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	s.queue.serving--
+	s.queue.dismiss(func(*request) bool { return true })
+	s.queue.signal()
+}
+
+// Reserve claims a waiting worker for one call of Write or Release. If there is none, it returns false, and signals
+// wake when that may have changed.
+func (s *Sender) Reserve(wake chan<- struct{}) bool {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	q := s.queue
+	if q.reserved < len(q.waiting) {
+		q.reserved++
+		return true
+	}
+	if !slices.Contains(q.starved, wake) {
+		q.starved = append(q.starved, wake)
+	}
+	return false
+}
+
+// Release returns a reserved worker unused.
+func (s *Sender) Release() {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	s.queue.reserved--
+	s.queue.signal()
+}
+
+// Limits implements [preset.Sender].
+func (s *Sender) Limits() preset.Limits { return preset.Limits{Items: 1, Rate: s.rate} }
+
+// Encode implements [preset.Sender].
+func (*Sender) Encode(id string, t *usher.Transition) (preset.Item, error) {
+	body, err := t.MarshalJSON()
+	return preset.Item{ID: id, Body: body}, err
+}
+
+// attempt is a transition that a worker holds.
+type attempt struct {
+	ackWait time.Duration
+	overdue *time.Timer
+	result  chan preset.Result // gets one value, from whoever removes the attempt from the hub
+}
+
+// Write gives a transition to a reserved worker, and waits for the acknowledgement.
+func (s *Sender) Write(ctx context.Context, batch []preset.Item) preset.Result {
+	h := s.hub
+	ack := work.AckSubject(s.group, h.id, rand.Text())
+	r, a := s.begin(ack)
+	if r == nil {
+		return failed(ErrNoWorker)
+	}
+	m := &nats.Msg{Subject: r.Reply, Data: batch[0].Body, Header: nats.Header{
+		work.HeaderAck:     {ack},
+		work.HeaderAckWait: {strconv.FormatInt(s.ackWait.Milliseconds(), 10)},
+	}}
+	for name, value := range batch[0].Header {
+		m.Header.Set(name, value)
+	}
+	if err := h.nc.PublishMsg(m); err != nil {
+		h.end(ack, failed(err))
+	}
+	select {
+	case result := <-a.result:
+		return result
+	case <-ctx.Done():
+	case <-h.abandoned:
+	}
+	h.end(ack, failed(ErrInterrupted))
+	return <-a.result
+}
+
+// begin uses up a reservation. It returns nil if no request is left.
+func (s *Sender) begin(ack string) (*request, *attempt) {
+	h := s.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.queue.reserved--
+	r := s.queue.take()
+	if r == nil {
+		return nil, nil
+	}
+	a := &attempt{ackWait: s.ackWait, result: make(chan preset.Result, 1)}
+	a.overdue = time.AfterFunc(s.ackWait, func() { h.end(ack, failed(ErrOverdue)) })
+	h.attempts[ack] = a
+	return r, a
+}
+
+// Test is Write without a reservation: it waits for a worker.
+func (s *Sender) Test(ctx context.Context, batch []preset.Item) preset.Result {
+	ctx, cancel := context.WithTimeout(ctx, testTimeout)
+	defer cancel()
+	wake := make(chan struct{}, 1)
+	for !s.Reserve(wake) {
+		select {
+		case <-wake:
+		case <-ctx.Done():
+			return failed(ErrNoWorker)
+		}
+	}
+	return s.Write(ctx, batch)
+}
+
+func failed(err error) preset.Result { return preset.Result{Outcome: preset.Retry, Err: err} }
+
+// acknowledge receives a worker's acknowledgement.
+func (h *Hub) acknowledge(m *nats.Msg) {
+	kind, delay, err := work.ParseAck(m.Data)
+	if err != nil {
+		h.respond(m.Reply, api.Errorf(http.StatusBadRequest, api.CodeInvalidRequest, "%v", err))
+		return
+	}
+	var held bool
+	switch kind {
+	case work.Ack:
+		held = h.end(m.Subject, preset.Result{Outcome: preset.Delivered})
+	case work.Nak:
+		delay = min(delay, preset.RetryAfterMax)
+		held = h.end(m.Subject, preset.Result{Outcome: preset.Retry, Err: errNak, RetryAfter: delay})
+	case work.Term:
+		held = h.end(m.Subject, preset.Result{Outcome: preset.Rejected, Err: errTerm})
+	case work.InProgress:
+		held = h.extend(m.Subject)
+	}
+	var refusal *api.Error
+	if !held {
+		refusal = api.Errorf(http.StatusConflict, work.CodeAckExpired,
+			"the transition is already acknowledged, or was taken back: send +WPI during long work, or raise ack_wait")
+	}
+	h.respond(m.Reply, refusal)
+}
+
+// end gives an attempt its result. It returns false if the attempt has one already.
+func (h *Hub) end(ack string, result preset.Result) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	a := h.attempts[ack]
+	if a == nil {
+		return false
+	}
+	delete(h.attempts, ack)
+	a.overdue.Stop()
+	a.result <- result
+	return true
+}
+
+// extend restarts an attempt's ack wait. It returns false if that has passed.
+func (h *Hub) extend(ack string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	a := h.attempts[ack]
+	return a != nil && a.overdue.Reset(a.ackWait)
+}

@@ -1117,6 +1117,9 @@ components:
           items:
             $ref: "#/components/schemas/DestinationStatus"
           type: array
+        durableConsumers:
+          format: int64
+          type: integer
         evaluation:
           format: int64
           type: integer
@@ -1174,6 +1177,19 @@ components:
         - version
         - go
         - evaluation
+      type: object
+    ConsumerList:
+      additionalProperties: false
+      properties:
+        consumers:
+          items:
+            $ref: "#/components/schemas/DestinationConsumer"
+          type: array
+        next:
+          description: The next page's after. Absent on the last page.
+          type: string
+      required:
+        - consumers
       type: object
     ControlActor:
       additionalProperties: false
@@ -1628,6 +1644,35 @@ components:
         - paused
         - campaigns
         - pending
+      type: object
+    DestinationConsumer:
+      additionalProperties: false
+      properties:
+        deadLetters:
+          description: Dead letters that wait for a redrive.
+          format: int64
+          minimum: 0
+          type: integer
+        lagSeconds:
+          description: The age of the oldest pending transition.
+          format: double
+          type: number
+        name:
+          description: Its name in NATS. The Go SDK's are NAME_AUDIENCE.
+          type: string
+        pending:
+          description: Transitions that are not yet acknowledged or dead-lettered.
+          format: int64
+          minimum: 0
+          type: integer
+        stuck:
+          description: It gets the same transitions again and again, and no others.
+          type: boolean
+      required:
+        - name
+        - pending
+        - lagSeconds
+        - deadLetters
       type: object
     DestinationDelivery:
       additionalProperties: false
@@ -7378,6 +7423,75 @@ paths:
         - token: []
         - {}
       summary: Resume a channel without its campaigns' entries up to now
+      x-scope: admin
+  /v1/consumers:
+    get:
+      description: A NATS subscriber who knows a consumer's name can read from it.
+      operationId: list-consumers
+      parameters:
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ConsumerList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the clients' durable consumers with their backlog and dead letters
       x-scope: admin
   /v1/cost:
     post:

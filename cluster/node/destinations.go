@@ -28,17 +28,53 @@ func (n *Node) peerIDs() (ids []string) {
 // destinationStatuses returns none while NATS is unavailable, which the rest of
 // the status and the metrics report.
 func (n *Node) destinationStatuses(ctx context.Context) []destination.Status {
+	all, _ := n.deliveryOverview(ctx)
+	return all
+}
+
+// deliveryOverview is destinationStatuses with the number of the clients' durable consumers.
+func (n *Node) deliveryOverview(ctx context.Context) ([]destination.Status, int) {
+	if !n.conn.NATS().IsConnected() {
+		return nil, 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, destinationsTimeout)
+	defer cancel()
+	all, consumers, err := n.destinations.Overview(ctx)
+	if err != nil {
+		n.log.Debug("the status of the destinations is unavailable", "err", err)
+		return nil, 0
+	}
+	return all, consumers
+}
+
+// consumerStatuses returns none while NATS is unavailable, like destinationStatuses.
+func (n *Node) consumerStatuses(ctx context.Context) []destination.Consumer {
 	if !n.conn.NATS().IsConnected() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, destinationsTimeout)
 	defer cancel()
-	all, err := n.destinations.Statuses(ctx)
+	all, err := destination.Consumers(ctx, n.conn.NATS())
 	if err != nil {
-		n.log.Debug("the status of the destinations is unavailable", "err", err)
-		return nil
+		n.log.Debug("the status of the durable consumers is unavailable", "err", err)
 	}
 	return all
+}
+
+// newConsumerCollector exports the clients' durable consumers. All nodes export the same values.
+func newConsumerCollector(statuses func(context.Context) []destination.Consumer) *collector {
+	c := new(collector)
+	pending := c.declare(gauge, "consumer_pending", "Transitions that a durable consumer has not acknowledged.", "consumer")
+	lag := c.declare(gauge, "consumer_lag_seconds", "Age of a durable consumer's oldest pending transition.", "consumer")
+	deadLetters := c.declare(gauge, "consumer_dead_letters", "A durable consumer's dead letters.", "consumer")
+	c.collect = func(out scrape) {
+		for _, s := range statuses(context.Background()) {
+			pending(out, float64(s.Pending), s.Name)
+			lag(out, s.LagSeconds, s.Name)
+			deadLetters(out, float64(s.DeadLetters), s.Name)
+		}
+	}
+	return c
 }
 
 // newDestinationCollector exports every destination of the installation, so all

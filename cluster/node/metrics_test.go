@@ -274,6 +274,9 @@ func registryWithDestination() *prometheus.Registry {
 	}), newSyncCollector(func(context.Context) []syncs.Status {
 		return []syncs.Status{{Name: "crm", LastSuccess: time.Unix(1, 0), StaleAt: time.Unix(2, 0), LastRun: &syncs.Run{Code: syncs.CodeFailed}}}
 	}), batchedCounter(new(ingest.Receiver)))
+	r.MustRegister(newConsumerCollector(func(context.Context) []destination.Consumer {
+		return []destination.Consumer{{Name: "mailer"}}
+	}))
 	health := newHealthCollector()
 	health.record([]bus.Finding{{Check: "streams", Severity: bus.Fine}})
 	r.MustRegister(health)

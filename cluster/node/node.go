@@ -139,6 +139,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.syncs = syncs.NewService(n.conn, syncs.Config{Engine: n.config.SyncEngine, Secrets: n.secrets, Node: n.config.Name, Logger: n.log})
 	n.metrics = newMetrics(n.scrapeStatus, n.instruments)
 	n.metrics.MustRegister(newDestinationCollector(n.destinationStatuses), newSyncCollector(n.syncStatuses))
+	n.metrics.MustRegister(newConsumerCollector(n.consumerStatuses))
 	n.rates = startRates(func() actors.PartitionCounts { return n.Status().Total }, n.instruments.recentLatency, n.instruments.recentLateness)
 	n.services, err = startServices(n)
 	return err
@@ -263,6 +264,9 @@ func (n *Node) shutDown(ctx context.Context) error {
 	n.stopping.Store(true)
 	if n.services != nil {
 		n.services.batches.Drain()
+	}
+	if n.destinations != nil {
+		defer context.AfterFunc(ctx, n.destinations.AbandonWork)()
 	}
 	n.cancel()
 	n.running.Wait()

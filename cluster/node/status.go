@@ -52,6 +52,8 @@ type ClusterStatus struct {
 	// Destinations has the stored ones, and then all webhooks as one without a name.
 	Destinations []destination.Status `json:"destinations,omitempty"`
 	Syncs        []syncs.Status       `json:"syncs,omitempty"` // the stored ones
+	// DurableConsumers counts those of clients. Their names would let any subscriber read from them.
+	DurableConsumers int `json:"durableConsumers,omitempty"`
 }
 
 // MemberStatus is the status of one node.
@@ -176,7 +178,8 @@ func (s *services) status(ctx context.Context, _ []byte) (any, error) {
 	defer cancel()
 	var wg sync.WaitGroup
 	var destinations []destination.Status
-	wg.Go(func() { destinations = destination.WithoutWebhookNames(s.node.destinationStatuses(ctx)) })
+	var consumers int
+	wg.Go(func() { destinations, consumers = s.node.deliveryOverview(ctx) })
 	var synced []syncs.Status
 	wg.Go(func() { synced = s.node.syncStatuses(ctx) })
 	status, err := s.nodesStatus(ctx)
@@ -184,7 +187,8 @@ func (s *services) status(ctx context.Context, _ []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	status.Destinations, status.Syncs = destinations, synced
+	status.Destinations, status.Syncs = destination.WithoutWebhookNames(destinations), synced
+	status.DurableConsumers = consumers
 	return status, nil
 }
 

@@ -36,11 +36,16 @@ when a node joins, and exclude nodes that have left or do not respond.`,
 			return err
 		}
 		s.Destinations = destination.WithWebhookNames(ctx, nc, s.Destinations)
+		consumers := listConsumers(ctx, term, nc, s.DurableConsumers)
 		if term.asJSON {
-			return term.object(s)
+			return term.object(struct {
+				*node.ClusterStatus
+				Consumers []destination.Consumer `json:"consumers,omitempty"`
+			}{s, consumers})
 		}
 		printCluster(term, s)
 		printDestinationStatus(term, s.Destinations)
+		printConsumerStatus(term, consumers)
 		printSyncStatus(term, s.Syncs)
 		return nil
 	})
@@ -198,5 +203,38 @@ func printDestinationStatus(term *terminal, all []destination.Status) {
 			named[s.Channel] = true
 			term.print("channel %s is paused, with all its campaigns; %s continues", s.Channel, destination.ResumeChannelCommand(s.Channel))
 		}
+	}
+}
+
+// listConsumers returns the durable consumers that a node has counted, if the credentials may list them.
+func listConsumers(ctx context.Context, term *terminal, nc *nats.Conn, counted int) []destination.Consumer {
+	if counted == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a denied request gets no response
+	defer cancel()
+	all, err := destination.Consumers(ctx, nc)
+	if err != nil {
+		term.say("%s not shown, which takes an operator's credentials: %v", count(counted, "durable consumer"), err)
+	}
+	return all
+}
+
+func printConsumerStatus(term *terminal, all []destination.Consumer) {
+	if len(all) == 0 {
+		return
+	}
+	width := len("CONSUMER")
+	for _, c := range all {
+		width = max(width, utf8.RuneCountInString(oneLine(c.Name)))
+	}
+	term.print("")
+	term.print("%-*s %9s %9s %12s", width, "CONSUMER", "PENDING", "LAG", "DEAD LETTERS")
+	for _, c := range all {
+		note := ""
+		if c.Stuck {
+			note = "  stuck; run `usher doctor`"
+		}
+		term.print("%-*s %9d %9v %12d%s", width, oneLine(c.Name), c.Pending, c.Lag(), c.DeadLetters, note)
 	}
 }

@@ -64,6 +64,22 @@ func (r *controlRoutes) addDestinations() {
 		Summary:     "List a user's recent deliveries, skips and failures",
 		Description: "At most 100, newest first, of the stored destinations. An outcome appears within about a second.",
 	}, (*call).listDeliveries)
+	manage(r, &api.Route{
+		ID: "list-consumers", Method: http.MethodGet, Path: "/v1/consumers", Scope: auth.Admin,
+		Summary:     "List the clients' durable consumers with their backlog and dead letters",
+		Description: "A NATS subscriber who knows a consumer's name can read from it.",
+	}, (*call).listConsumers)
+}
+
+type consumerList struct {
+	Consumers []destination.Consumer `json:"consumers"`
+	Next      string                 `json:"next,omitempty" doc:"The next page's after. Absent on the last page."`
+}
+
+func (c *call) listConsumers(ctx context.Context, in *Page) (*consumerList, error) {
+	all, err := destination.Consumers(ctx, c.node.Conn().NATS())
+	page, next := paginate(*in, all, func(c *destination.Consumer) string { return c.Name })
+	return &consumerList{Consumers: page, Next: next}, err
 }
 
 type previewDestinationRequest struct {

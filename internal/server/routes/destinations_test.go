@@ -69,6 +69,8 @@ func TestManageDestinations(t *testing.T) {
 	m.expectAudit("api definitions.apply", "api destinations.test", "api destinations.pause", "api destinations.resume", "api destinations.redrive",
 		"api destinations.discard")
 
+	m.expect("GET /v1/consumers", nil, http.StatusOK, `"consumers":[]`) // a destination's is not listed
+
 	m.scope = auth.Edit
 	m.expect("GET /v1/destinations", nil, http.StatusOK, `"name":"crm"`)
 	m.expect("PUT "+resource, document("v2 ${KEY}"), http.StatusForbidden)

@@ -15,6 +15,11 @@
 //		i.Await(usher.Entered, "big-cart", "u_7")
 //	}
 //
+// To test a handler, start it with [Installation.Work] or [Installation.Consume], publish, and wait for its effect:
+// Await does not wait for handlers. If the code under test calls Consume itself, call [Installation.AwaitConsumer]
+// before you publish. A watcher gets what happens after Watch has returned, so call that before you start its
+// goroutine, or pass [usher.WithMembers].
+//
 // The installation runs in real time, so a timed transition takes its full duration. To test definitions in
 // virtual time, give them test blocks and run `usher test`.
 package ushertest

@@ -10,6 +10,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -24,6 +26,7 @@ type Installation struct {
 	Node   *node.Node    // stopped when the test ends
 
 	t        testing.TB
+	kinds    control.Kinds // of the resources that Apply accepts
 	watching sync.WaitGroup
 	mu       sync.Mutex
 	last     map[recordKey]usher.Transition
@@ -54,6 +57,10 @@ func Start(t testing.TB, changes ...func(c *node.Config)) *Installation {
 	}
 	i := &Installation{URL: n.URL(), Node: n, t: t, last: make(map[recordKey]usher.Transition), changed: make(chan struct{})}
 	t.Cleanup(i.stop)
+	i.kinds = c.Kinds
+	if len(i.kinds) == 0 {
+		i.kinds = control.Kinds{catalog.Resource(), catalog.ChannelResource()}
+	}
 	if i.Client, err = usher.Connect(i.URL); err != nil {
 		t.Fatal(err)
 	}
@@ -80,6 +87,7 @@ func (i *Installation) stop() {
 		i.Client.Close()
 	}
 	i.watching.Wait()
+	i.Node.Destinations().AbandonWork()
 	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
 	defer cancel()
 	if err := i.Node.Stop(ctx); err != nil {
@@ -101,22 +109,37 @@ func (i *Installation) watch(w *usher.Watcher) {
 	}
 }
 
-// Apply applies definitions in YAML, like `usher apply`, and returns when they are active.
+// Apply applies definitions in YAML, like `usher apply`, and returns when they are active. They may include
+// destinations, such as a worker group, which then get every later transition. For one that needs a secret or a local
+// receiver, configure the node with package nodeconfig.
 func (i *Installation) Apply(definitions string) {
 	i.t.Helper()
 	ctx, cancel := i.withTimeout()
 	defer cancel()
-	parsed, err := rules.Parse("definitions", []byte(definitions))
-	if err != nil {
-		i.t.Fatal(err)
-	}
-	change, err := i.Node.Conn().Definitions().Apply(ctx, parsed, bus.ApplyOptions{})
+	change, err := i.store(ctx, []byte(definitions))
 	if err != nil {
 		i.t.Fatal(err)
 	}
 	if _, err := node.AwaitApplied(ctx, i.Node.Conn().NATS(), change.Revision); err != nil {
 		i.t.Fatalf("revision %d is not active: %v", change.Revision, err)
 	}
+}
+
+// store needs the installation's write path only if the text has more than definitions.
+func (i *Installation) store(ctx context.Context, text []byte) (bus.Change, error) {
+	if parsed, err := rules.Parse("definitions", text); err == nil {
+		return i.Node.Conn().Definitions().Apply(ctx, parsed, bus.ApplyOptions{})
+	}
+	documents, err := i.kinds.Parse(map[string][]byte{"definitions": text})
+	if err != nil {
+		return bus.Change{}, err
+	}
+	service := control.New(i.Node.Conn(), control.Config{Kinds: i.kinds})
+	plan, err := service.Apply(ctx, control.Actor{Name: "ushertest"}, &control.Request{Documents: documents})
+	if err != nil {
+		return bus.Change{}, err
+	}
+	return plan.Definitions, nil
 }
 
 // Await waits until the user's latest transition in the audience has the given type, and returns it. It

@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 )
 
 // Bus is a [partition.Bus] on NATS. It stops calling back once the context passed to [Conn.Open] ends.
@@ -46,6 +47,7 @@ type Bus struct {
 	// overwriting is held while a message is erased. The server rewrites its file, and its stream stores nothing meanwhile.
 	overwriting sync.Mutex
 	copies      copyEraser
+	takeover    logform.Cache
 }
 
 // Open returns the installation's bus, which runs until ctx ends or Close is called. The error wraps

@@ -16,6 +16,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/parallel"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -90,7 +91,7 @@ const partMax = 2000
 
 // The keys and key prefixes of the definitions bucket.
 const (
-	headKey     = "head"
+	headKey     = logform.HeadKey
 	revisionKey = "rev."
 	docKey      = "doc."
 	partKey     = "part."
@@ -121,9 +122,9 @@ func digestOf(m *Manifest) string {
 
 // headRecord names the newest revision, and the installation's evaluation version.
 type headRecord struct {
-	Revision   uint64 `json:"revision"`
-	Digest     string `json:"digest"`
-	Evaluation int    `json:"evaluation"`
+	Revision uint64 `json:"revision"`
+	Digest   string `json:"digest"`
+	logform.Takeover
 }
 
 // headState is the newest revision, and the head record's own sequence.
@@ -131,6 +132,7 @@ type headState struct {
 	revision   uint64
 	evaluation int // 0 before anything was stored
 	seq        uint64
+	legacyEnds []logform.End
 }
 
 // head finds the newest revision. It advances the head record if the writer of a later manifest stopped
@@ -147,7 +149,7 @@ func (d *Definitions) head(ctx context.Context) (headState, error) {
 			if err := json.Unmarshal(m.Data, &r); err != nil {
 				return headState{}, fmt.Errorf("read the definitions' head: %w", err)
 			}
-			h = headState{revision: r.Revision, evaluation: r.Evaluation, seq: m.Seq}
+			h = headState{revision: r.Revision, evaluation: r.Evaluation, seq: m.Seq, legacyEnds: r.Ends}
 		}
 		if h.evaluation > rules.EvaluationVersion {
 			return headState{}, fmt.Errorf("the installation has evaluation %d, this build has %d: %w; use a build with evaluation %[1]d (see `usher version`)",
@@ -184,7 +186,8 @@ func (d *Definitions) advancePast(ctx context.Context, from headState, r *manife
 
 // advance moves the head record to m, unless it has changed.
 func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) (moved bool, err error) {
-	data, err := json.Marshal(headRecord{Revision: m.Revision, Digest: m.Digest, Evaluation: max(m.Evaluation, from.evaluation)})
+	takeover := logform.Takeover{Evaluation: max(m.Evaluation, from.evaluation), Ends: from.legacyEnds}
+	data, err := json.Marshal(headRecord{Revision: m.Revision, Digest: m.Digest, Takeover: takeover})
 	if err != nil {
 		return false, fmt.Errorf("encode the definitions' head: %w", err)
 	}

@@ -5,7 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -60,9 +64,63 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 		if err != nil {
 			return 0, err
 		}
+		if (logform.Takeover{Evaluation: head.evaluation}).Pending() {
+			if head.legacyEnds, err = d.conn.currentLogEnds(ctx); err != nil {
+				return 0, fmt.Errorf("record the ends of the logs: %w", err)
+			}
+		}
 		m.Evaluation = rules.EvaluationVersion
 		if moved, err := d.advance(ctx, head, m); err != nil || moved {
 			return head.evaluation, err
 		}
 	}
+}
+
+// currentLogEnds returns where each log ends now.
+func (c *Conn) currentLogEnds(ctx context.Context) ([]logform.End, error) {
+	inst, err := c.Installation(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ends := make([]logform.End, inst.Partitions)
+	for p := range ends {
+		name := subject.LogStream(p)
+		stream, err := retried(ctx, c, "look up "+name, func() (jetstream.Stream, error) {
+			stream, err := c.js.Stream(ctx, name)
+			if err == nil && leaderless(stream.CachedInfo()) { // a replica may lag
+				return nil, nats.ErrNoResponders
+			}
+			return stream, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		state := stream.CachedInfo().State
+		latest := c.Now()
+		if state.LastTime.After(latest) { // a server's clock was ahead
+			latest = state.LastTime
+		}
+		ends[p] = logform.End{Seq: state.LastSeq, Time: latest.UnixNano()}
+	}
+	return ends, nil
+}
+
+// legacyEnd returns where the rules from before evaluation 20 end in p's log. A node opens its bus before it takes
+// the installation over, so this is read at the first use.
+func (b *Bus) legacyEnd(ctx context.Context, p int) (logform.End, error) {
+	if err := b.loadTakeover(ctx, &b.takeover); err != nil {
+		return logform.End{}, err
+	}
+	return b.takeover.End(p), nil
+}
+
+// loadTakeover makes one attempt to fill a cache.
+func (c *Conn) loadTakeover(ctx context.Context, cache *logform.Cache) error {
+	return cache.Load(func() ([]byte, error) {
+		m, err := c.getMessageWait(ctx, bucketStream(subject.BucketDefinitions), getQuery{Last: definitionSubject(headKey)})
+		if err != nil || m == nil {
+			return nil, err
+		}
+		return m.Data, nil
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/replay/logsample"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 )
 
 // SampleLogs passes the log messages that [Examine] checks to each: the latest, in equal shares from all partitions.
@@ -21,8 +22,13 @@ type sampleVisitor func(m *partition.Message, covered int64)
 
 // sampleLogs retries transient errors for the timeout.
 func (c *Conn) sampleLogs(ctx context.Context, partitions int, timeout time.Duration, visit sampleVisitor) error {
+	var takeover logform.Cache
+	if err := c.retry(ctx, timeout, "sample the logs", func() error { return c.loadTakeover(ctx, &takeover) }); err != nil {
+		return err
+	}
+	share := uint64(logsample.Max / partitions)
 	for p := range partitions {
-		if err := c.sampleLog(ctx, subject.LogStream(p), uint64(logsample.Max/partitions), timeout, visit); err != nil {
+		if err := c.sampleLog(ctx, p, share, takeover.End(p), timeout, visit); err != nil {
 			return err
 		}
 	}
@@ -30,7 +36,8 @@ func (c *Conn) sampleLogs(ctx context.Context, partitions int, timeout time.Dura
 }
 
 // sampleLog visits the last n messages of a log.
-func (c *Conn) sampleLog(ctx context.Context, stream string, n uint64, timeout time.Duration, visit sampleVisitor) error {
+func (c *Conn) sampleLog(ctx context.Context, p int, n uint64, legacy logform.End, timeout time.Duration, visit sampleVisitor) error {
+	stream := subject.LogStream(p)
 	var state streamState
 	err := c.retry(ctx, timeout, "get the state of "+stream, func() (err error) {
 		state, err = c.streamState(ctx, stream)
@@ -46,7 +53,7 @@ func (c *Conn) sampleLog(ctx context.Context, stream string, n uint64, timeout t
 		if covered == 0 && from > 1 {
 			covered = meta.time
 		}
-		msg := logMessage(m, meta)
+		msg := logMessage(m, meta, legacy)
 		visit(&msg, covered)
 		return nil
 	})

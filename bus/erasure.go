@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/wire/logfilter"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -361,6 +362,7 @@ func ownerOf(m *nats.Msg) (key membership.UserKey, readable bool) {
 	default:
 		return "", true
 	}
-	key, err := rules.KeyOf(m.Data, encodingOf(m))
+	// The current rules also find the key of an older message that was rejected for its form.
+	key, err := rules.KeyOf(m.Data, logform.EncodingOf(m.Data))
 	return key, err == nil
 }

@@ -64,9 +64,13 @@ func (b *Bus) DeleteDropped(p int, d partition.DeleteDropped, done func(partitio
 		if err != nil {
 			return err
 		}
+		legacy, err := b.legacyEnd(ctx, p)
+		if err != nil {
+			return err
+		}
 		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: d.From}
 		found, err := b.find(ctx, subject.LogStream(p), cfg, d.Below-1, func(m *nats.Msg, meta metadata) bool {
-			msg := logMessage(m, meta)
+			msg := logMessage(m, meta, legacy)
 			return list.Drops(&msg)
 		})
 		for i := 0; err == nil && i < len(found); i++ {

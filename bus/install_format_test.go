@@ -15,7 +15,7 @@ func TestRecordFormats(t *testing.T) {
 		stored string
 		as     any
 	}{
-		{`{"revision":1,"digest":"d","evaluation":7}`, &headRecord{}},
+		{`{"revision":1,"digest":"d","evaluation":20,"legacyEnds":[{"seq":2,"time":3}]}`, &headRecord{}},
 		{`{"revision":1,"evaluation":7,"digest":"d","audiences":[{"key":"a","version":2,"digest":"e"}],"placeholders":["guest"],"forgetAnonymous":6,"forgetBlank":4,"channels":[{"name":"sms","address":"phone","consent":"texts","region":"US"}],"interim":{"follows":2,"pending":3},"parts":["p"],"then":{"revision":2},"sessions":{"since":60008,"groups":"AB","oldest":8}}`, &manifestRecord{}},
 		{`{"partitions":4,"idle":1,"forgetKeys":2,"forgetAnonymous":6,"forgetBlank":4,"noActivity":["Tab *"],"linkCalls":true,"replicas":3,"logBytesMax":5,"storageBytesMax":7,"snapshotShards":4}`, &Installation{}},
 		{`{"partitions":4,"idle":1,"forgetKeys":2,"forgetAnonymous":6,"forgetBlank":4,"noActivity":["Tab *"],"linkCalls":true,"replicas":3,"logBytesMax":5,"storageBytesMax":7,"snapshotShards":4,"checked":true}`, &installationRecord{}},
@@ -27,6 +27,18 @@ func TestRecordFormats(t *testing.T) {
 			t.Errorf("%T is written as %s, %v, want %s", f.as, again, err, f.stored)
 		}
 		filled(t, reflect.ValueOf(f.as).Elem())
+	}
+}
+
+func TestHeadWithoutLogEndsKeepsItsFormat(t *testing.T) {
+	t.Parallel()
+	const stored = `{"revision":1,"digest":"d","evaluation":7}`
+	var head headRecord
+	if err := json.Unmarshal([]byte(stored), &head); err != nil {
+		t.Fatal(err)
+	}
+	if again, err := json.Marshal(head); string(again) != stored {
+		t.Errorf("got %s, %v, want %s", again, err, stored)
 	}
 }
 

@@ -2,7 +2,6 @@ package bus
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strconv"
 
@@ -11,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/ingest"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const (
@@ -71,10 +70,7 @@ func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored
 		b.storeRejected(p, r, done)
 		return
 	}
-	msg := partition.Message{Kind: r.Kind, Payload: r.Payload}
-	if !json.Valid(r.Payload) {
-		msg.Encoding = membership.MessagePack
-	}
+	msg := partition.Message{Kind: r.Kind, Encoding: logform.EncodingOf(r.Payload), Payload: r.Payload}
 	var erased bool
 	b.retryInBackground("read the erasure list", func(ctx context.Context) (err error) {
 		erased, err = b.isErased(ctx, &msg, b.inst.Partitions)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/rules/membership"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 )
 
 const (
@@ -26,13 +26,18 @@ const (
 func (b *Bus) ReadRange(p int, r partition.ReadRange, done func(partition.RangeRead)) {
 	var in partition.RangeRead
 	b.retryInBackground("reread a log", func(ctx context.Context) (err error) {
-		in, err = b.readRange(ctx, subject.LogStream(p), r)
+		in, err = b.readRange(ctx, p, r)
 		return err
 	}, func() { done(in) }, "partition", p)
 }
 
-func (b *Bus) readRange(ctx context.Context, stream string, r partition.ReadRange) (partition.RangeRead, error) {
+func (b *Bus) readRange(ctx context.Context, p int, r partition.ReadRange) (partition.RangeRead, error) {
 	in := partition.RangeRead{Range: r.Range}
+	legacy, err := b.legacyEnd(ctx, p)
+	if err != nil {
+		return in, err
+	}
+	stream := subject.LogStream(p)
 	state, err := b.streamState(ctx, stream)
 	if err != nil {
 		return in, err
@@ -52,7 +57,7 @@ func (b *Bus) readRange(ctx context.Context, stream string, r partition.ReadRang
 		if meta.seq >= r.Below {
 			return errEnough
 		}
-		in.Messages = append(in.Messages, logMessage(m, meta))
+		in.Messages = append(in.Messages, logMessage(m, meta, legacy))
 		if size += len(m.Data); len(in.Messages) == most || size >= rangeBytesMax {
 			full = true
 			return errEnough
@@ -64,18 +69,10 @@ func (b *Bus) readRange(ctx context.Context, stream string, r partition.ReadRang
 	return in, err
 }
 
-// logMessage converts a delivered log message.
-func logMessage(m *nats.Msg, meta metadata) partition.Message {
+// logMessage converts a delivered message of a log, which has the earlier rules up to legacy.
+func logMessage(m *nats.Msg, meta metadata, legacy logform.End) partition.Message {
 	msg := partition.Message{Seq: meta.seq, Time: meta.time, Payload: m.Data}
 	msg.Kind = partition.MessageKind(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:])
-	msg.Encoding = encodingOf(m)
+	msg.Encoding, msg.PublishID = legacy.Read(meta.seq, meta.time, m.Header, m.Data)
 	return msg
-}
-
-// encodingOf returns the payload encoding that the producer declared.
-func encodingOf(m *nats.Msg) membership.Encoding {
-	if len(m.Header) > 0 && strings.HasPrefix(m.Header.Get(headerContentType), typeMessagePack) {
-		return membership.MessagePack
-	}
-	return membership.JSON
 }

@@ -9,11 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
-)
-
-const (
-	headerContentType = "Content-Type"
-	typeMessagePack   = "application/msgpack"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 )
 
 // reader reads one log through a succession of unfiltered consumers. The client library's ordered consumer
@@ -38,6 +34,7 @@ type reader struct {
 	cursor partition.Cursor
 	intact bool // the next messages follow cursor by sequence
 	next   partition.Message
+	legacy logform.End
 }
 
 // Read delivers LogOpened and then each Message, in order, until the reader is stopped. It calls deliver on a
@@ -118,6 +115,9 @@ func (r *reader) open() (*pull, partition.LogOpened, error) {
 	opened := partition.LogOpened{Reading: r.reading}
 	state, err := r.bus.streamState(r.ctx, r.stream)
 	if err != nil {
+		return nil, opened, err
+	}
+	if r.legacy, err = r.bus.legacyEnd(r.ctx, r.number); err != nil {
 		return nil, opened, err
 	}
 	found, err := r.checkCursor()
@@ -209,7 +209,7 @@ func (r *reader) message(m *nats.Msg, meta metadata) {
 	}
 	r.cursor, r.intact = partition.Cursor{Seq: meta.seq, Time: meta.time}, true
 	r.end.Store(meta.seq + meta.pending)
-	r.next = logMessage(m, meta)
+	r.next = logMessage(m, meta, r.legacy)
 	r.next.Reading = r.reading
 	if len(m.Header) > 0 {
 		r.next.Trace = r.bus.readTrace(r.number, r.next, m.Header)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -215,7 +216,7 @@ func (b *Bus) rulesAfter(ctx context.Context, p int, seq, last uint64) ([]partit
 	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: seq + 1, Filters: []string{subject.Log(p, subject.KindRules)}}
 	var found []partition.Message
 	err := b.sweep(ctx, subject.LogStream(p), cfg, last, func(m *nats.Msg, meta metadata) error {
-		found = append(found, logMessage(m, meta))
+		found = append(found, logMessage(m, meta, logform.End{})) // a rule change has one form
 		return nil
 	})
 	return found, err

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,6 +47,7 @@ type Event struct {
 	Withdrawal bool
 
 	context string // the message from its context on, if it sets traits
+	retryID string // see SetPublishID
 	noID    string // the name of a secondary id that is neither text nor a number
 	// values holds the extracted values, one per path of the rule set from. body is kept to extract them
 	// again for another rule set.
@@ -61,7 +63,20 @@ func (ev *Event) reset(rs *RuleSet, body string) {
 	ev.SessionID, ev.Name, ev.Traits, ev.Public, ev.Import = "", "", nil, false, nil
 	ev.Verified, ev.Withdrawal, ev.DedupID, ev.context = false, false, "", ""
 	ev.noID, ev.values, ev.from, ev.body = "", ev.values[:0], rs, body
+	ev.retryID = ""
 }
+
+// SetPublishID gives a decoded event its message's Nats-Msg-Id, which may be empty. The payload is part of the
+// [Event.RetryID], because producers reuse an id, such as an order's, for different events.
+func (ev *Event) SetPublishID(id string, payload []byte) {
+	if id != "" && ev.MessageID == "" {
+		ev.retryID = id + "\n" + string(payload) // no header has a line feed
+	}
+}
+
+// RetryID returns the text that an event shares with its retries, or "". Only its hash may be stored, and it must
+// not be shown as a messageId, by which imports pair events.
+func (ev *Event) RetryID() string { return cmp.Or(ev.MessageID, ev.retryID) }
 
 // Others returns the distinct ids to merge into the userId. refused is set if one of them is invalid.
 func (ev *Event) Others() (keys []membership.UserKey, refused *membership.Rejection) {
@@ -143,6 +158,7 @@ func (ev *Event) under(rs *RuleSet) *Event {
 		panic("rules: a decoded event does not decode again: " + rejection.Error())
 	}
 	again.Timestamp = ev.Timestamp // which may have been corrected
+	again.retryID = ev.retryID
 	return again
 }
 
@@ -211,8 +227,8 @@ func bodyText(payload []byte, enc membership.Encoding) (string, *membership.Reje
 	if rejection := tooLarge(len(payload)); rejection != nil {
 		return "", rejection
 	}
-	if enc == membership.MessagePack {
-		return transcode(payload)
+	if enc == membership.MessagePack || enc == membership.LegacyMessagePack {
+		return transcode(payload, enc)
 	}
 	return string(payload), nil
 }

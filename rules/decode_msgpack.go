@@ -17,22 +17,27 @@ import (
 // timestampExtension is MessagePack's predefined extension type for timestamps.
 const timestampExtension = -1
 
+// undefinedValue is JavaScript's undefined as msgpackr writes it: an extension of type 0 with one zero byte.
+const undefinedValue = "\xd4\x00\x00"
+
 // transcoder converts one MessagePack value to JSON text, so that one decoder serves both encodings. Binary
-// becomes text and a timestamp its RFC 3339 form; map keys must be strings. It allocates in proportion to the
+// and numeric keys become text, and a timestamp its RFC 3339 form. It allocates in proportion to the
 // input, whatever lengths the input declares.
 type transcoder struct {
-	d     *msgpack.Decoder
-	r     *bytes.Reader
-	out   []byte
-	depth int
+	d      *msgpack.Decoder
+	r      *bytes.Reader
+	out    []byte
+	depth  int
+	legacy bool // see [membership.LegacyMessagePack]
 }
 
-func transcode(payload []byte) (string, *membership.Rejection) {
+func transcode(payload []byte, enc membership.Encoding) (string, *membership.Rejection) {
 	r := bytes.NewReader(payload)
 	d := msgpack.GetDecoder()
 	defer msgpack.PutDecoder(d)
 	d.Reset(r)
 	t := transcoder{d: d, r: r, out: make([]byte, 0, len(payload)+len(payload)/4)}
+	t.legacy = enc == membership.LegacyMessagePack
 	if rejection := t.value(); rejection != nil {
 		return "", rejection
 	}
@@ -58,11 +63,30 @@ func (t *transcoder) value() *membership.Rejection {
 		return t.collection('[', ']', t.d.DecodeArrayLen, t.value)
 	case msgpcode.IsString(c) || msgpcode.IsBin(c):
 		return t.text()
+	case t.skipUndefined(): // in a list
+		t.out = append(t.out, "null"...)
+		return nil
 	case msgpcode.IsExt(c):
 		return t.instant()
 	default:
 		return t.scalar(c)
 	}
+}
+
+// skipUndefined passes over the next value if it is undefined, and reports whether it was.
+func (t *transcoder) skipUndefined() bool {
+	var next [len(undefinedValue)]byte
+	n, _ := t.r.ReadAt(next[:], t.r.Size()-int64(t.r.Len())) // short at the end of the data
+	if t.legacy || string(next[:n]) != undefinedValue {
+		return false
+	}
+	_, err := t.r.Seek(int64(n), io.SeekCurrent)
+	return err == nil
+}
+
+// isNumberCode reports whether a code begins a number. The codes of floats and sized integers are consecutive.
+func isNumberCode(c byte) bool {
+	return msgpcode.IsFixedNum(c) || (c >= msgpcode.Float && c <= msgpcode.Int64)
 }
 
 func isMap(c byte) bool {
@@ -87,7 +111,11 @@ func (t *transcoder) scalar(c byte) *membership.Rejection {
 		if math.IsNaN(f) || math.IsInf(f, 0) {
 			return &membership.Rejection{Reason: membership.ReasonBadNumber, Detail: "NaN or Infinity"}
 		}
-		t.out = strconv.AppendFloat(t.out, f, 'g', -1, 64)
+		bits := 64
+		if c == msgpcode.Float && !t.legacy && f != math.Trunc(f) { // a whole number may be an id, and keeps its digits
+			bits = 32
+		}
+		t.out = strconv.AppendFloat(t.out, f, 'g', -1, bits)
 		return t.check(err)
 	case msgpcode.Uint64:
 		n, err := t.d.DecodeUint64()
@@ -117,30 +145,47 @@ func (t *transcoder) collection(opening, closing byte, length func() (int, error
 		return &membership.Rejection{Reason: membership.ReasonTooDeep, Detail: "nested deeper than " + strconv.Itoa(depthMax)}
 	}
 	t.out = append(t.out, opening)
-	for i := range n {
-		if i > 0 {
-			t.out = append(t.out, ',')
-		}
+	for range n {
+		start := len(t.out)
 		if rejection := item(); rejection != nil {
 			return rejection
 		}
+		if len(t.out) > start {
+			t.out = append(t.out, ',')
+		}
 	}
-	t.out = append(t.out, closing)
+	t.out = append(bytes.TrimSuffix(t.out, []byte(",")), closing)
 	t.depth--
 	return nil
 }
 
-// member copies a name and its value.
+// member copies a name and its value. It omits an undefined one, as JSON does: null would delete a trait.
 func (t *transcoder) member() *membership.Rejection {
-	c, err := t.d.PeekCode()
-	if err != nil || !msgpcode.IsString(c) && !msgpcode.IsBin(c) {
-		return t.malformed("expected a name")
-	}
-	if rejection := t.text(); rejection != nil {
+	start := len(t.out)
+	if rejection := t.name(); rejection != nil {
 		return rejection
+	}
+	if t.skipUndefined() {
+		t.out = t.out[:start]
+		return nil
 	}
 	t.out = append(t.out, ':')
 	return t.value()
+}
+
+// name copies a map's key as text.
+func (t *transcoder) name() *membership.Rejection {
+	c, err := t.d.PeekCode()
+	if err == nil && (msgpcode.IsString(c) || msgpcode.IsBin(c)) {
+		return t.text()
+	}
+	if err != nil || t.legacy || !isNumberCode(c) {
+		return t.malformed("expected a name")
+	}
+	t.out = append(t.out, '"')
+	rejection := t.scalar(c)
+	t.out = append(t.out, '"')
+	return rejection
 }
 
 // text copies a string or binary value, escaped. It checks the declared length against the remaining input.

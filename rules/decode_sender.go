@@ -100,7 +100,7 @@ func (s *sender) readMessagePack(payload []byte) {
 		return payload[from : len(payload)-r.Len()], ok
 	}
 	text := func(value []byte) string {
-		body, _ := transcode(value) // empty if it is invalid
+		body, _ := transcode(value, membership.MessagePack) // empty if it is invalid
 		return idText(body)
 	}
 	members, _ := d.DecodeMapLen() // none if it is cut short
@@ -110,7 +110,7 @@ func (s *sender) readMessagePack(payload []byte) {
 		if !named || !whole {
 			return
 		}
-		if to := s.member(text(name)); to != nil {
+		if to := s.member(text(name)); to != nil && string(value) != undefinedValue {
 			*to = text(value)
 		}
 	}

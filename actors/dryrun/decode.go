@@ -34,6 +34,9 @@ func (d *Decoded) Decode(set *rules.RuleSet, m Message) {
 			d.input.Transfer.Recalled = m.Recalled > 0
 		}
 	}
+	if ev := d.Event(); ev != nil {
+		ev.SetPublishID(m.PublishID, m.Body)
+	}
 }
 
 func (d *Decoded) decodeText(set *rules.RuleSet, body string) {

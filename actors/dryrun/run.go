@@ -31,6 +31,8 @@ type Message struct {
 	// Revision is the revision that a definition change activates, or 0 for other messages. The Kind of a
 	// change is TickInput.
 	Revision uint64
+	// PublishID is the Nats-Msg-Id header, if it counts: see [rules.Event.SetPublishID].
+	PublishID string
 }
 
 // Run evaluates one log. It is not safe for concurrent use.

@@ -220,6 +220,7 @@ func (bf *backfiller) decode(set *rules.RuleSet, msg *Message, in *rules.Input) 
 		}
 		if err = set.DecodeEventInto(in.Event, msg.Payload, msg.Encoding); err == nil {
 			dropped = bf.m.eraser.list.dropsDated(msg, in.Event.Key, in.Event.Timestamp)
+			in.Event.SetPublishID(msg.PublishID, msg.Payload)
 			key, in.Event.Timestamp = in.Event.Key, Occurred(in.Event.Timestamp, in.At, msg)
 		}
 	case TraitsMessage:

@@ -37,7 +37,7 @@ func (d *dormantKey) addEvent(in *rules.Input) bool {
 	if len(d.ids) == dormantIDsMax || len(d.ids) > 0 && d.last == 0 && in.Event.UserID != "" {
 		return false
 	}
-	if id := in.Event.MessageID; id != "" && in.Event.Import == nil {
+	if id := in.Event.RetryID(); id != "" && in.Event.Import == nil {
 		hash := fnv.New64a()
 		_, _ = hash.Write([]byte(id)) // cannot fail
 		d.ids = append(d.ids, hash.Sum64())

@@ -111,6 +111,8 @@ type Message struct {
 	Encoding membership.Encoding
 	Payload  []byte // retained
 	Trace    *Trace // nil unless the message is traced
+	// PublishID is the Nats-Msg-Id header, if it counts: see [rules.Event.SetPublishID].
+	PublishID string
 }
 
 // Trace holds a [Message]'s W3C Trace Context headers. The machine copies it, unread, to the [Publish] of

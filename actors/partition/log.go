@@ -158,6 +158,7 @@ func (lr *logReader) onEvent(f *flight) {
 		lr.m.eraser.discard(f)
 		return
 	}
+	ev.SetPublishID(f.message.PublishID, f.message.Payload)
 	ev.Timestamp = Occurred(ev.Timestamp, f.at.logTime, &f.message)
 	lr.m.cache.deliver(ev.Key, rules.Input{Kind: rules.EventInput, At: f.at.logTime, Seq: f.at.seq, Partition: lr.m.cfg.Partition, Event: ev}, f)
 }

@@ -130,7 +130,7 @@ func (r *Replay) step(k *backfillKey, in rules.Input) (recalls []Recalled) {
 			}
 		} else if r.cfg.Without&RuleRepeated == 0 {
 			sessions[i].lastMessageAt = in.At // otherwise the state would expire, with its messageIds
-			sessions[i].addMessageID(in.Event.MessageID)
+			sessions[i].addMessageID(in.Event.RetryID())
 		}
 	}
 	if named && in.At > r.reach.Before(limit) { // callers need not read earlier messages

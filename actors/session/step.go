@@ -304,7 +304,7 @@ func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 
 // applyEvent applies an event and copies it to its entities, unless it is a duplicate.
 func (st *step) applyEvent(e *rules.Event) *membership.Rejection {
-	if !st.s.addMessageID(e.MessageID) || st.ev.Deduplicate(e, st.in.Seq, st.in.Partition) {
+	if !st.s.addMessageID(e.RetryID()) || st.ev.Deduplicate(e, st.in.Seq, st.in.Partition) {
 		st.duplicate = true
 		return nil
 	}
@@ -332,7 +332,7 @@ func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
 	if refused != nil {
 		return refused
 	}
-	if st.forwardLate(countsAt, e.MessageID, original, func() { _, refused = st.countEvent(e, eventTime, active) }) {
+	if st.forwardLate(countsAt, e.RetryID(), original, func() { _, refused = st.countEvent(e, eventTime, active) }) {
 		st.sendLinks(e, others, eventTime) // the other id's history is forwarded along the same link
 		return refused
 	}

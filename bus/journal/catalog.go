@@ -206,6 +206,9 @@ func (j *Journal) describe(ctx context.Context, names []*Named) error {
 
 // eventsAt reads the event at each place; it is nil if it has been removed.
 func (j *Journal) eventsAt(ctx context.Context, places []place) ([]*Event, error) {
+	if err := j.takeover.Fetch(ctx, j.streams.Conn()); err != nil {
+		return nil, err
+	}
 	streams := make([]func() (jetstream.Stream, error), j.partitions)
 	for p := range streams {
 		streams[p] = sync.OnceValues(func() (jetstream.Stream, error) { return j.streams.Stream(ctx, subject.LogStream(p)) })

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/replay"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -34,6 +35,7 @@ type Journal struct {
 	partitions int
 	decoder    *rules.RuleSet // an empty rule set, which decodes an event's envelope but no properties
 	census     *census
+	takeover   logform.Cache // fetched by each method that reads messages from a log
 }
 
 // New returns a journal that reads over nc. The caller closes the connection.
@@ -43,7 +45,7 @@ func New(nc *nats.Conn, partitions int) (*Journal, error) {
 		return nil, err
 	}
 	decoder, err := rules.Compile(0, nil)
-	return &Journal{streams, partitions, decoder, newCensus()}, err
+	return &Journal{streams: streams, partitions: partitions, decoder: decoder, census: newCensus()}, err
 }
 
 // Event is one event or trait update as it was recorded.
@@ -60,10 +62,15 @@ type Event struct {
 	Body      json.RawMessage    `json:"body" raw:"object"` // as received, with MessagePack converted to JSON
 	// Ignored says, in a timeline, which of its traits did not count.
 	Ignored string `json:"ignored,omitempty"`
+	// RetryID is [rules.Event.RetryID].
+	RetryID string `json:"-"`
 }
 
 // read passes a stream's messages from one sequence up to another to each. It skips deleted ones.
 func (j *Journal) read(ctx context.Context, stream string, from, to uint64, each func(*jetstream.RawStreamMsg)) error {
+	if err := j.takeover.Fetch(ctx, j.streams.Conn()); err != nil {
+		return err
+	}
 	for ; from <= to && ctx.Err() == nil; from += batchMax {
 		size := min(batchMax, to-from+1)
 		batch, err := collect(jetstreamext.GetBatch(ctx, j.streams, stream, int(size), jetstreamext.GetBatchSeq(from)))
@@ -124,7 +131,7 @@ func (j *Journal) receivedOnce() func(p int, m *jetstream.RawStreamMsg) *Event {
 // event decodes a log message. It returns nil for an invalid one, and for any that is neither an event nor a
 // trait update.
 func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
-	logged := replay.Logged(m)
+	logged := replay.Logged(m, j.takeover.End(partition))
 	kind, encoding := logged.Kind, logged.Encoding
 	out := &Event{Partition: partition, Sequence: m.Sequence, At: m.Time.UnixMilli()}
 	var occurred int64 // Never without a timestamp
@@ -135,6 +142,8 @@ func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
 			return nil
 		}
 		out.Key, out.Type, out.Name, out.MessageID, occurred = ev.Key, audience.CallTypes()[ev.Call], ev.Name, ev.MessageID, ev.Timestamp
+		ev.SetPublishID(logged.PublishID, m.Data)
+		out.RetryID = ev.RetryID()
 	case subject.KindTraits:
 		u, err := rules.DecodeTraits(m.Data, encoding)
 		if err != nil {

@@ -33,6 +33,8 @@ type Message struct {
 	Span     int
 	// Name and MessageID are those of an event.
 	Name, MessageID string
+	// PublishID is the Nats-Msg-Id header, if it counts: see [rules.Event.SetPublishID].
+	PublishID string
 }
 
 // Own is one user's history: their messages and the rule changes from a log, in order. [Journal.Read] extends
@@ -180,6 +182,9 @@ func (j *Journal) ofKind(ctx context.Context, o *Own, kind subject.Kind, start j
 
 // messages reads single messages of a log, and omits deleted ones.
 func (j *Journal) messages(ctx context.Context, stream jetstream.Stream, at []uint64) ([]*jetstream.RawStreamMsg, error) {
+	if err := j.takeover.Fetch(ctx, j.streams.Conn()); err != nil {
+		return nil, err
+	}
 	found, err := parallel.Map(len(at), singlesAtOnce, func(i int) (*jetstream.RawStreamMsg, error) { return getMessage(ctx, stream, at[i]) })
 	return slices.DeleteFunc(found, func(m *jetstream.RawStreamMsg) bool { return m == nil }), err
 }
@@ -220,7 +225,7 @@ func (o *Own) add(j *Journal, m *jetstream.RawStreamMsg, may func([]byte) bool) 
 	if o.Begins == 0 {
 		o.Begins = o.now
 	}
-	logged := replay.Logged(m)
+	logged := replay.Logged(m, j.takeover.End(o.Partition))
 	if logged.Kind != subject.KindRules && !may(m.Data) {
 		return
 	}
@@ -238,6 +243,7 @@ func (o *Own) add(j *Journal, m *jetstream.RawStreamMsg, may func([]byte) bool) 
 		return
 	}
 	out := Message{Kind: logged.Kind, At: in.At, Sequence: in.Seq, Encoding: in.Encoding, Body: in.Body, Recalled: in.Recalled, Span: in.Span}
+	out.PublishID = in.PublishID
 	if event != nil {
 		out.Name, out.MessageID = event.Name, event.MessageID
 	}
@@ -256,8 +262,9 @@ func (j *Journal) Single(ctx context.Context, p int, at []uint64) ([]Message, er
 	found, err := j.messages(ctx, stream, at)
 	all := make([]Message, len(found))
 	for i, m := range found {
-		logged := replay.Logged(m)
+		logged := replay.Logged(m, j.takeover.End(p))
 		all[i] = Message{Kind: logged.Kind, At: m.Time.UnixMilli(), Sequence: m.Sequence, Encoding: logged.Encoding, Body: m.Data}
+		all[i].PublishID = logged.PublishID
 	}
 	return all, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/replay"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -28,11 +29,13 @@ type Installation struct {
 	conn    *bus.Conn
 	streams jetstream.JetStream
 	logs    *journal.Journal
+
+	takeover *logform.Cache
 }
 
 // Of returns a reader of conn's installation. The caller closes conn.
 func Of(ctx context.Context, conn *bus.Conn) (*Installation, error) {
-	r := &Installation{conn: conn}
+	r := &Installation{conn: conn, takeover: new(logform.Cache)}
 	var err error
 	if r.Settings, err = conn.Installation(ctx); err == nil {
 		r.streams, err = jetstream.New(conn.NATS())
@@ -72,14 +75,20 @@ func (r *Installation) source(p int, part bus.Range, earlier ...journal.Message)
 		if err != nil {
 			return err
 		}
+		if err := r.takeover.Fetch(ctx, r.conn.NATS()); err != nil {
+			return err
+		}
 		for _, m := range earlier {
 			logged := partition.Message{Kind: m.Kind, Time: time.UnixMilli(m.At).UnixNano(), Seq: m.Sequence, Encoding: m.Encoding, Payload: m.Body}
+			logged.PublishID = m.PublishID
 			if err := each(d.Decode(logged)); err != nil {
 				return err
 			}
 		}
 		part.Since = since
-		return r.conn.Scan(ctx, subject.LogStream(p), part, func(m *jetstream.RawStreamMsg) error { return each(d.Decode(replay.Logged(m))) })
+		return r.conn.Scan(ctx, subject.LogStream(p), part, func(m *jetstream.RawStreamMsg) error {
+			return each(d.Decode(replay.Logged(m, r.takeover.End(p))))
+		})
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -13,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/wire/address"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -57,13 +57,11 @@ func (m *Message) Response() *rules.Transfer {
 	return t
 }
 
-// Logged converts a stored message of a log.
-func Logged(m *jetstream.RawStreamMsg) partition.Message {
+// Logged converts a stored message of a log, which has the earlier rules up to legacy.
+func Logged(m *jetstream.RawStreamMsg, legacy logform.End) partition.Message {
 	_, kind, _ := subject.ParseLog(m.Subject)
 	out := partition.Message{Kind: kind, Time: m.Time.UnixNano(), Seq: m.Sequence, Payload: m.Data}
-	if strings.HasPrefix(m.Header.Get("Content-Type"), "application/msgpack") {
-		out.Encoding = membership.MessagePack
-	}
+	out.Encoding, out.PublishID = legacy.Read(out.Seq, out.Time, m.Header, m.Data)
 	return out
 }
 
@@ -79,6 +77,7 @@ type Decoder struct {
 // Decode decodes the next message.
 func (d *Decoder) Decode(m partition.Message) *Message {
 	in := &Message{Message: dryrun.Message{Kind: rules.TickInput, At: m.Time / int64(time.Millisecond), Seq: m.Seq, Encoding: m.Encoding, Body: m.Payload}}
+	in.PublishID = m.PublishID
 	switch m.Kind {
 	case subject.KindEvents:
 		in.Kind = rules.EventInput

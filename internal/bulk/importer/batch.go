@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -146,9 +147,10 @@ type Batch struct {
 	unlinked         spool // anonymous events that no sign-in of the source assigns
 	merged           spool // those of them that a sign-in of the log assigns, by user
 
-	logBegins int64    // the spools have the live events that were ingested since
-	logEnds   []uint64 // by partition, the last sequence that was read
-	idsMatch  bool     // the source's ids are the messageIds of live events
+	logBegins int64         // the spools have the live events that were ingested since
+	logEnds   []uint64      // by partition, the last sequence that was read
+	takeover  logform.Cache // fetched by readLog
+	idsMatch  bool          // the source's ids are the messageIds of live events
 	unowned   unowned
 	survey    *survey
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -21,6 +23,9 @@ import (
 func (b *Batch) readLog(ctx context.Context, conn *bus.Conn, guaranteed int64, progress func(messages int)) error {
 	installation, err := conn.Installation(ctx)
 	if err != nil {
+		return err
+	}
+	if err := b.takeover.Fetch(ctx, conn.NATS()); err != nil {
 		return err
 	}
 	add, begins, read := b.logReader(), int64(history.Always), 0
@@ -55,16 +60,18 @@ type logHandler func(payload []byte, encoding membership.Encoding, ingested int6
 
 // logged passes on a message of the log, if it is an event or, in an import for an entity, a copy.
 func (b *Batch) logged(m bus.Stored, handle logHandler) error {
-	switch _, kind, _ := subject.ParseLog(m.Subject); {
+	p, kind, _ := subject.ParseLog(m.Subject)
+	switch {
 	case kind == subject.KindTransfers && b.options.Entity != "":
 		m.Data = journal.CopiedEvent(b.decoder, m.Data)
 	case kind != subject.KindEvents:
 		return nil
 	}
-	encoding := membership.JSON
-	if bytes.Contains(m.Header, []byte("application/msgpack")) {
-		encoding = membership.MessagePack
+	var header nats.Header
+	if len(m.Header) > 0 {
+		header, _ = nats.DecodeHeadersMsg(m.Header) // nil if it is invalid, as for the owner
 	}
+	encoding, _ := b.takeover.End(p).Read(m.Seq, m.Time, header, m.Data)
 	return handle(m.Data, encoding, time.Unix(0, m.Time).UnixMilli())
 }
 

@@ -20,8 +20,9 @@ func (m *migration) eachEvent(ctx context.Context, p int, visit func(event *part
 	return m.conn.Scan(ctx, subject.LogStream(p), bus.Range{}, func(msg *jetstream.RawStreamMsg) error {
 		event := &partition.Message{Seq: msg.Sequence, Time: msg.Time.UnixNano(), Payload: msg.Data}
 		at = partition.LogTime(at, event)
+		// Evaluation 1 has its own rule, which is neither of those in package logform.
 		if strings.Contains(strings.ToLower(msg.Header.Get("Content-Type")), "msgpack") {
-			event.Encoding = membership.MessagePack
+			event.Encoding = membership.LegacyMessagePack
 		}
 		if _, kind, _ := subject.ParseLog(msg.Subject); kind == subject.KindEvents {
 			visit(event, at)
@@ -54,7 +55,7 @@ func (m *migration) collectTexts(ctx context.Context) error {
 
 func (m *migration) collectFrom(event *partition.Message, paths []string) {
 	decode := json.Unmarshal
-	if event.Encoding == membership.MessagePack {
+	if event.Encoding == membership.LegacyMessagePack {
 		decode = unmarshal
 	}
 	var body any

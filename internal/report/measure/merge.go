@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/replay"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -31,7 +32,7 @@ func (c *collector) readMerges(ctx context.Context, conn *bus.Conn, checkpoints 
 		var decoder replay.Decoder
 		recent := bus.Range{Filters: []string{subject.Log(p, subject.KindTransfers)}, Since: c.savedUntil}
 		err := conn.Scan(ctx, subject.LogStream(p), recent, func(m *jetstream.RawStreamMsg) error {
-			logged := replay.Logged(m)
+			logged := replay.Logged(m, logform.End{}) // a transfer has one form
 			in := decoder.Decode(logged)
 			if in.Kind != rules.TransferInput || in.Recalled > 0 {
 				return nil

@@ -73,9 +73,9 @@ func withoutRetries(events []*journal.Event) []*journal.Event {
 	type message struct{ id, name string }
 	seen := make(map[message]bool)
 	return slices.DeleteFunc(events, func(ev *journal.Event) bool {
-		m := message{ev.MessageID, ev.Name}
+		m := message{cmp.Or(ev.MessageID, ev.RetryID), ev.Name}
 		repeated := seen[m]
-		seen[m] = ev.MessageID != ""
+		seen[m] = m.id != ""
 		return repeated
 	})
 }

@@ -110,7 +110,7 @@ func (k *keyAudit) backfillMerged(f *ruleSet, id string, since int64) {
 	// A duplicate counts if its original is older than the backfill reads.
 	duplicated := slices.ContainsFunc(k.duplicates, elsewhere) || slices.ContainsFunc(*k.stranded, func(e *entry) bool {
 		return elsewhere(e) && slices.ContainsFunc(k.list, func(original *entry) bool {
-			return original.messageID == e.messageID && original.at <= since-f.plan.margin
+			return original.retryID == e.retryID && original.at <= since-f.plan.margin
 		})
 	})
 	if _, found := f.remoteLinks[k.key]; found || duplicated || k.replaysRefusedLink(f, since) || held && slices.ContainsFunc(k.list, elsewhere) {
@@ -178,7 +178,7 @@ func (k *keyAudit) replay(cfg *Config, f *ruleSet, steps []step, span int64) *ke
 			continue // a copy leaves no messageId, and one that was sent before the reading began may be a duplicate
 		}
 		if s.at <= f.plan.until-span && s.at > f.plan.until-span-f.plan.margin {
-			r.seen(s.body.messageID)
+			r.seen(s.body.retryID)
 		}
 		if s.at <= f.plan.until-span && s.at > f.plan.readAfter() {
 			r.userID = cmp.Or(s.body.userID, r.userID)

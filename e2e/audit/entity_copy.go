@@ -68,7 +68,7 @@ func (tl *timeline) copiesOf(s *step) (copies []*body, invalid bool) {
 func copyFor(s *step, entity *audience.Entity, id string) *body {
 	b := s.body
 	c := &body{
-		key: membership.UserKey(entity.Name + ":" + id), call: b.call, name: b.name, messageID: b.messageID,
+		key: membership.UserKey(entity.Name + ":" + id), call: b.call, name: b.name, messageID: b.messageID, retryID: b.messageID,
 		timestamp:  eventTime(b.timestamp, s.at, s.message.Time/1_000_000),
 		properties: b.properties, public: b.public, exprs: b.exprs,
 		context: map[string]any{"actor": Pseudonym(b.key)},
@@ -159,7 +159,7 @@ func matchCopies(logs []*timeline, usersAudited bool) (out []Difference) {
 // markRepeats marks each event as a duplicate that may be one, whichever merges and erasures happened: its log has
 // an earlier event with its messageId or dedupId, or another log has any.
 func markRepeats(logs []*timeline) {
-	for _, idIn := range []func(*body) string{func(b *body) string { return b.messageID }, func(b *body) string { return b.dedupID }} {
+	for _, idIn := range []func(*body) string{func(b *body) string { return b.retryID }, func(b *body) string { return b.dedupID }} {
 		type first struct {
 			log   int
 			event *body

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"math"
 	"regexp"
 	"slices"
@@ -15,8 +13,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/vmihailenco/msgpack/v5"
-
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -24,11 +20,12 @@ import (
 
 // Message is one stored message of a partition's log.
 type Message struct {
-	Seq      uint64
-	Time     int64 // the stream's timestamp, Unix nanoseconds
-	Kind     subject.Kind
-	Encoding membership.Encoding
-	Payload  []byte
+	Seq       uint64
+	Time      int64 // the stream's timestamp, Unix nanoseconds
+	Kind      subject.Kind
+	Encoding  membership.Encoding
+	Payload   []byte
+	PublishID string // its Nats-Msg-Id, if that counts
 }
 
 // leadMax is how far log time may be ahead of a message's timestamp, in milliseconds. A larger lead means
@@ -70,6 +67,7 @@ type body struct {
 	anonymousID string
 	previousID  string
 	messageID   string
+	retryID     string // the messageId, else the Nats-Msg-Id with the payload
 	dedupID     string
 	update      bool // a trait update; else an event
 	call        audience.CallType
@@ -138,6 +136,10 @@ func decode(m *Message, partition, partitions int) (*body, error) {
 	if !b.update && b.call == audience.Identify && doc["withdrawal"] == true {
 		b.update, b.withdrawal, b.verified = true, true, false
 		b.messageID, b.dedupID, b.renews = "", "", nil
+	}
+	b.retryID = b.messageID
+	if b.retryID == "" && m.PublishID != "" && !b.update {
+		b.retryID = fmt.Sprintf("%q %q", m.PublishID, m.Payload)
 	}
 	if stamp := doc["timestamp"]; stamp != nil && stamp != "" {
 		at, isInstant := parseTimestamp(stamp)
@@ -247,8 +249,8 @@ func idOf(v any) string {
 func document(m *Message) (map[string]any, error) {
 	var doc any
 	var err error
-	if m.Encoding == membership.MessagePack {
-		doc, err = fromMessagePack(m.Payload)
+	if m.Encoding != membership.JSON {
+		doc, err = fromMessagePack(m.Payload, m.Encoding == membership.LegacyMessagePack)
 	} else {
 		doc, err = fromJSON(m.Payload)
 	}
@@ -276,20 +278,6 @@ func fromJSON(payload []byte) (any, error) {
 	d.UseNumber()
 	var doc any
 	if err := d.Decode(&doc); err != nil {
-		return nil, rejection(membership.ReasonNotJSON)
-	}
-	return doc, nil
-}
-
-func fromMessagePack(payload []byte) (any, error) {
-	r := bytes.NewReader(payload)
-	d := msgpack.NewDecoder(r)
-	d.UseLooseInterfaceDecoding(true)
-	doc, err := d.DecodeInterface()
-	if err != nil {
-		return nil, rejection(membership.ReasonNotJSON)
-	}
-	if _, err := r.ReadByte(); !errors.Is(err, io.EOF) {
 		return nil, rejection(membership.ReasonNotJSON)
 	}
 	return doc, nil

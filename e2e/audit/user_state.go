@@ -203,7 +203,7 @@ func (k *keyAudit) apply(s step) []transfer {
 		}
 	}
 	k.durable = k.durable || !e.public || e.origin != nil && e.origin.event.userID != ""
-	if e.origin == nil && k.seen(s.body.messageID) || k.repeatsID(e) {
+	if e.origin == nil && k.seen(s.body.retryID) || k.repeatsID(e) {
 		e.duplicate = e.duplicate || !k.backfill
 		k.duplicates = k.duplicates.with(e)
 		return nil
@@ -251,8 +251,8 @@ func (k *keyAudit) lateHistory(e *entry, l *link) *linkedHistory {
 	if e.dedupID != "" {
 		late.firsts = firsts{e.dedupID: e}
 	}
-	if e.messageID != "" {
-		late.messageIDs = []string{e.messageID}
+	if e.retryID != "" {
+		late.messageIDs = []string{e.retryID}
 	}
 	return late
 }

@@ -22,6 +22,8 @@ type Message struct {
 	Encoding membership.Encoding
 	Payload  []byte
 	Fault    string // how it is unusual; empty for an ordinary message
+	// PublishID is its Nats-Msg-Id header.
+	PublishID string
 }
 
 // PanicPrefix starts the messageId of a message whose step the simulation makes panic.
@@ -34,6 +36,7 @@ type Traffic struct {
 	ids       map[string][]string // messageIds by user
 	sessions  map[string]int      // how many sessions each device has had
 	published int
+	sent      []Message // the events that a plain client may retry
 
 	// Malformed and Panics are how many of 1,000 messages are invalid, and how many make their step panic.
 	Malformed, Panics int
@@ -45,6 +48,9 @@ type Traffic struct {
 	Merged bool
 	// Visitors is how many of the users, the last ones, send no userId. Most of their traits are public.
 	Visitors int
+	// PlainClients makes most events rely on a reused Nats-Msg-Id, adds their retries, and writes MessagePack as
+	// common libraries do.
+	PlainClients bool
 	// FewTraits leaves out most of the visitors' traits, so that they can become blank.
 	FewTraits bool
 	// Entities, if not nil, adds the ids of entities to events. It draws from its own source.
@@ -384,6 +390,9 @@ func (t *Traffic) number(doc map[string]any, ids ...string) {
 
 func (t *Traffic) encode(user string, kind subject.Kind, doc map[string]any) Message {
 	m := Message{Key: user, Kind: kind}
+	if t.PlainClients {
+		return t.encodeAsClient(m, doc)
+	}
 	var err error
 	if t.chance(15) {
 		m.Encoding = membership.MessagePack

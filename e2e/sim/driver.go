@@ -131,6 +131,7 @@ func (d *driver) apply(m *audit.Message, revision uint64) error {
 		if err != nil {
 			return d.reject(m.Seq, err)
 		}
+		e.SetPublishID(m.PublishID, m.Payload)
 		e.Timestamp = partition.Occurred(e.Timestamp, d.at, &stored)
 		in.Kind, in.Event = rules.EventInput, e
 		if panicInjected(in) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
+	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -56,13 +57,20 @@ func (s *streams) each(stream string, visit func(jetstream.Msg, *jetstream.MsgMe
 }
 
 func (s *streams) log(p int) ([]audit.Message, error) {
+	var takeover logform.Cache
+	if err := takeover.Fetch(s.ctx, s.js.Conn()); err != nil {
+		return nil, err
+	}
+	legacy := takeover.End(p)
 	var log []audit.Message
 	err := s.each(subject.LogStream(p), func(m jetstream.Msg, meta *jetstream.MsgMetadata) error {
 		_, kind, ok := subject.ParseLog(m.Subject())
 		if !ok {
 			return fmt.Errorf("it is on %s", m.Subject())
 		}
-		log = append(log, audit.Message{Seq: meta.Sequence.Stream, Time: meta.Timestamp.UnixNano(), Kind: kind, Payload: m.Data()})
+		logged := audit.Message{Seq: meta.Sequence.Stream, Time: meta.Timestamp.UnixNano(), Kind: kind, Payload: m.Data()}
+		logged.SetHeaders(m.Headers().Get, logged.Seq <= legacy.Seq && logged.Time <= legacy.Time)
+		log = append(log, logged)
 		return nil
 	})
 	return log, err

@@ -5,11 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/testutil"
-	"github.com/usher-audiences/usher/internal/testutil/testnode"
+	"github.com/usher-audiences/usher/internal/testutil/testserver"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -70,7 +71,9 @@ func TestStoredResourcesBeyondALimitApplyWithAWarning(t *testing.T) {
 	text := "audience: cart\nwhen: {event: Added}\n---\n" +
 		"destination: hook\naudience: cart\nurl: https://receiver.invalid/\nmap: {a: [" + deep + "]}\n---\n" +
 		channelWith("mail", `"trait": "email", "field": "`+path(101)+`"`, "")
-	conn := testnode.Start(t, node.Config{}).Conn()
+	conn := testserver.Start(t, embedded.Config{Partitions: 1}).Connect()
+	_, err := conn.Install(t.Context(), bus.Installation{Partitions: 1})
+	testutil.Must(t, err)
 	svc := control.New(conn, control.Config{Kinds: control.Kinds{catalog.Resource(), catalog.ChannelResource()}})
 	apply := func(kinds control.Kinds, text string) (*control.Plan, error) {
 		documents, err := kinds.ParseChange(map[string][]byte{"f": []byte(text)})
@@ -81,7 +84,7 @@ func TestStoredResourcesBeyondALimitApplyWithAWarning(t *testing.T) {
 	for i := range unlimited {
 		unlimited[i].Limit = nil
 	}
-	_, err := apply(unlimited, text)
+	_, err = apply(unlimited, text)
 	testutil.Must(t, err)
 
 	plan, err := apply(svc.Kinds(), text)

@@ -1,4 +1,4 @@
-package measure_test
+package funnel_test
 
 import (
 	"context"

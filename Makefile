@@ -47,6 +47,8 @@ race race-engine: export GORACE := atexit_sleep_ms=0
 
 WEB := internal/server/web
 TEST := .ci/go-test
+# Tests that run in one process trade memory for CPU time. Real nodes would inherit GOGC, and not tune it.
+TEST_IN_PROCESS := GOGC=400 $(TEST)
 LANES := .ci/lanes
 # The flags are those of e2e/program.Build, which reuses this binary.
 BUILD_TEST_BINARY := $(GO) build -ldflags='-s -w' -o bin/test/usher
@@ -56,6 +58,12 @@ LINT := GOGC=300 GOLANGCI_LINT_CACHE=$(CURDIR)/bin/lint-cache $(GOLANGCI) run
 
 # Package lists. Those of e2e start real programs, except for sim and audit.
 UNIT = $(shell $(GO) list ./... | grep -v '/e2e\(/\|$$\)')
+# `make test` leaves the unit tests in and below these folders to `make test-rest`: the commands, and the tools
+# and integrations around the engine. Most of them link and start a node. It runs those of every other package.
+SLOW_FOLDERS := cmd bus/backup cluster/node/nodeconfig cluster/past cluster/recorded \
+	$(addprefix internal/,bulk destination/preset ops report server/admin server/routes source testutil/testnode)
+UNIT_REST = $(shell $(GO) list $(SLOW_FOLDERS:%=./%/...))
+UNIT_SMOKE = $(filter-out $(UNIT_REST),$(UNIT))
 E2E = $(shell $(GO) list ./e2e/... | grep -v '/e2e/\(sim\|audit\)$$' | grep -v '/e2e$$')
 # The pure packages have no goroutines (TestStyle), so they cannot race.
 IMPURE = $(filter-out %/rules %/audience %/membership %/session %/partition %/dryrun %/subject %/placement %/testutil/repo,$(UNIT))
@@ -66,10 +74,9 @@ CONCURRENT = $(shell $(GO) list -f '{{.ImportPath}} {{.Dir}}' $(IMPURE) | while 
 ENGINE = $(shell printf '%s\n' $(CONCURRENT) | grep -E '/usher/(actors|bus|cluster|internal/(base|broker|celfunc|destination|server/feed|tracker|wire))(/|$$)')
 BENCHMARKED = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=bin --exclude-dir=node_modules --exclude-dir=sdks '^func Benchmark' .)))
 
-# The tests of package e2e that `make test` runs.
-SMOKE := '^Test(Readme|Kill)$$'
-# The tests of package e2e/sim that `make test` runs.
-SIM_SMOKE := '^Test(Simulation|Differential|Cases)$$'
+# The tests of the packages e2e and e2e/sim that only `make test` runs.
+SMOKE := '^TestReadme$$'
+SIM_SMOKE := '^TestCases$$'
 # The test that checks the simulation itself, by breaking each rule of the protocol.
 SIM_MUTANTS := '^TestEachRuleMatters$$'
 # Tests that repeat one path for many seeds, routes or roles. Only `make race-all` runs them with the race detector.
@@ -104,22 +111,23 @@ test-binary:
 	$(BUILD_TEST_BINARY) ./cmd/usher
 
 .PHONY: test
-test: ## unit tests, simulation, differential test, README test and a kill test; needs only Go
-	@$(LANES) 'fmt-check test-binary' 'unit smoke | idle: sim-smoke'
+test: ## the engine's unit tests, the README test, and a short simulation, differential test and kill test; needs only Go
+	@$(LANES) 'fmt-check test-binary' 'unit-smoke smoke | idle: sim-smoke'
 
 .PHONY: check
 check: fmt-check $(GOLANGCI) ## lint and test the packages that differ from BASE=HEAD, and their dependents
 	@packages=$$(.ci/changed $(BASE)); \
 	$(LINT) $$packages; \
-	$(TEST) $$(grep -vE '^\./e2e(/|$$)' <<<"$$packages") -- -p 3 -parallel 8; \
+	$(TEST_IN_PROCESS) $$(grep -vE '^\./e2e(/|$$)' <<<"$$packages") -- -p 3 -parallel 8; \
 	if grep -qx ./e2e/sim <<<"$$packages"; then $(MAKE) --no-print-directory sim SEEDS=20; fi
 
 .PHONY: test-all
 test-all: test test-rest ## test and test-rest
 
+# The simulations use the CPU time that the other stages leave while they wait. In stage-e2e, the linter does.
 .PHONY: test-rest
-test-rest: ## linter, race detector on the engine, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
-	@$(LANES) 'stage-e2e stage-static stage-clients stage-race stage-network'
+test-rest: ## the other unit tests and simulations, linter, race detector on the engine, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
+	@$(LANES) stage-e2e 'stage-static stage-network stage-clients stage-unit stage-race | idle: stage-sim'
 
 .PHONY: release-check
 release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the soak test
@@ -139,19 +147,25 @@ alerts-live: bin/prometheus bin/prometheus-node-exporter ## real faults under a 
 
 # The stages of test-rest. Each is also a job of .github/workflows/ci.yml, so it must work on a new clone.
 # A stage pairs suites that mostly wait with work that needs CPU.
-.PHONY: stage-e2e stage-static stage-clients stage-race stage-network stage-long
+.PHONY: stage-e2e stage-static stage-clients stage-unit stage-sim stage-race stage-network stage-long
 
 # This stage tests the program as it is released.
 stage-e2e:
 	@$(STATIC) $(LANES) test-binary 'e2e-packages | e2e-root | idle: install lint'
 
-# web-check rewrites files that Go embeds, so nothing compiles beside it.
+# web-check rewrites files that Go embeds, so nothing that imports them compiles beside it.
 stage-static:
 	@$(LANES) 'web-check | alerts site workflows'
 
 stage-clients:
 	@$(LANES) 'test-binary install' \
-		'browser nextjs | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: sim-rest race-build'
+		'browser nextjs | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: unit-build race-build'
+
+stage-unit:
+	@$(LANES) unit-rest
+
+stage-sim:
+	@$(LANES) sim-rest
 
 stage-race:
 	@$(LANES) race-engine
@@ -170,18 +184,19 @@ fmt-check: ## fail if gofmt would change a file
 	@files=$$(find . \( -name node_modules -o -path ./bin \) -prune -o -name '*.go' -exec "$$($(GO) env GOROOT)/bin/gofmt" -l {} +); \
 	if [ -n "$$files" ]; then echo "not formatted by gofmt:"; echo "$$files"; exit 1; fi
 
-.PHONY: unit
-unit: ## every test outside e2e
-	@$(TEST) $(UNIT) -- -p 3 -parallel 8
+.PHONY: unit-smoke
+unit-smoke: ## the tests outside e2e and SLOW_FOLDERS
+	@$(TEST_IN_PROCESS) $(UNIT_SMOKE) -- -p 3 -parallel 8
 
+# The seeds and cases follow those of sim-rest.
 .PHONY: sim-smoke
-sim-smoke: ## the main simulation, the main differential test and the auditor's tests
-	GOGC=400 $(TEST) ./e2e/sim -- -run $(SIM_SMOKE) -timeout 1h
-	$(TEST) ./e2e/audit
+sim-smoke: ## a short run of the main simulation and the main differential test
+	$(TEST_IN_PROCESS) ./e2e/sim -- -run $(SIM_SMOKE)'|^Test(Simulation|Differential)$$' -timeout 1h \
+		-first=101 -seeds=10 -firstcase=900 -cases=150
 
 .PHONY: smoke
-smoke: ## the README's commands and one kill test, with the real binary
-	$(TEST) ./e2e -- -run $(SMOKE)
+smoke: ## the README's commands and a short kill test, with the real binary
+	$(TEST) ./e2e -- -run $(SMOKE)'|^TestKill$$' -kill.events=4000
 
 # Steps of `make test-rest`.
 
@@ -189,19 +204,28 @@ smoke: ## the README's commands and one kill test, with the real binary
 lint: $(GOLANGCI) ## golangci-lint at the pinned version; includes go vet and files behind build tags
 	$(LINT) ./...
 
+.PHONY: unit-rest
+unit-rest: ## the tests of SLOW_FOLDERS
+	@$(TEST_IN_PROCESS) $(UNIT_REST) -- -p 3 -parallel 8
+
+.PHONY: unit-build
+unit-build:
+	@$(GO) list -export -deps -test $(UNIT_REST) >/dev/null
+
 .PHONY: sim-rest
-sim-rest: ## the other simulations and differential tests, and the property tests
-	GOGC=400 $(TEST) ./e2e/sim -- -skip $(SIM_SMOKE)'|'$(SIM_MUTANTS) -timeout 1h -links=$(SEEDS)
+sim-rest: ## all simulations and differential tests, the property tests and the auditor's tests
+	$(TEST) ./e2e/audit
+	$(TEST_IN_PROCESS) ./e2e/sim -- -skip $(SIM_SMOKE)'|'$(SIM_MUTANTS) -timeout 1h -links=$(SEEDS)
 
 .PHONY: sim-mutants
 sim-mutants: ## that the simulation detects each broken protocol rule
-	GOGC=400 $(TEST) ./e2e/sim -- -run $(SIM_MUTANTS) -timeout 30m
+	$(TEST_IN_PROCESS) ./e2e/sim -- -run $(SIM_MUTANTS) -timeout 30m
 
 .PHONY: e2e e2e-root e2e-packages
 e2e: e2e-root e2e-packages ## the other tests with real binaries and servers: faults, failover, upgrades, a short chaos run
 
 e2e-root:
-	$(TEST) ./e2e -- -parallel 4 -skip $(SMOKE)
+	$(TEST) ./e2e -- -parallel 4 -skip $(SMOKE) -timeout 15m
 
 e2e-packages:
 	@$(TEST) $(E2E) -- -p 2 -parallel 3 -timeout 15m
@@ -242,9 +266,10 @@ workflows: bin/actionlint ## lint the GitHub workflows and the scripts of .ci
 	bin/actionlint/bin/actionlint -shellcheck bin/actionlint/bin/shellcheck .github/workflows/*.yml
 	bin/actionlint/bin/shellcheck $(filter-out %.mk,$(wildcard .ci/*))
 
+# oidc and nginx have the same tags, so that the package's tests are compiled once for both.
 .PHONY: oidc
 oidc: bin/installed/oidc ## single sign-on against npm's oidc-provider; needs Node
-	$(TEST) ./cmd/usher -- -tags sdks -run '^TestOIDCProvider$$'
+	$(TEST) ./cmd/usher -- -tags nginx,sdks -run '^TestOIDCProvider$$'
 
 .PHONY: schemathesis
 schemathesis: bin/installed/schemathesis ## generated requests to every operation of the HTTP API
@@ -252,7 +277,7 @@ schemathesis: bin/installed/schemathesis ## generated requests to every operatio
 
 .PHONY: nginx
 nginx: bin/installed/nginx ## the console and the gateway behind nginx
-	$(TEST) ./cmd/usher -- -tags nginx -run '^TestBehindNginx'
+	$(TEST) ./cmd/usher -- -tags nginx,sdks -run '^TestBehindNginx'
 
 .PHONY: deployment
 deployment: bin/helm bin/installed/deployment ## run the commands of the Helm chart, the Compose cluster and `usher cluster` as processes
@@ -306,18 +331,21 @@ nextjs: test-binary $(addprefix bin/installed/,web sdk chromium next) ## a produ
 pictures: test-binary bin/installed/web bin/installed/chromium ## regenerate the screenshots in the documentation
 	cd $(WEB) && USHER=$(CURDIR)/bin/test/usher CHROMIUM=$$(command -v chromium) PICTURES=$(CURDIR)/docs/pictures npm test
 
+.PHONY: unit
+unit: unit-smoke unit-rest ## every test outside e2e
+
 .PHONY: vet
 vet: ## go vet
 	$(GO) vet ./...
 
 .PHONY: sim
 sim: ## the simulation and the differential test: SEEDS=10000 for a long run, RACE=-race
-	GOGC=400 $(TEST) ./e2e/sim -- $(RACE) -skip $(PROPERTIES) -timeout 4h -seeds=$(SEEDS) -links=$(SEEDS)
+	$(TEST_IN_PROCESS) ./e2e/sim -- $(RACE) -skip $(PROPERTIES) -timeout 4h -seeds=$(SEEDS) -links=$(SEEDS)
 	$(TEST) ./e2e/audit -- $(RACE)
 
 .PHONY: properties
 properties: ## property tests of the evaluator, and that the simulation detects each broken protocol rule
-	GOGC=400 $(TEST) ./e2e/sim -- -run $(PROPERTIES) -timeout 30m
+	$(TEST_IN_PROCESS) ./e2e/sim -- -run $(PROPERTIES) -timeout 30m
 
 .PHONY: race-all
 race-all: ## the race detector on every test outside e2e and the pure packages

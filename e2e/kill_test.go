@@ -23,8 +23,11 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 )
 
+// killEventsDefault is enough for the client to send batches before the first kill. A shorter run does not check that.
+const killEventsDefault = 20_000
+
 var (
-	killEvents = flag.Int("kill.events", 20_000, "events of the kill test; from 1,000,000 on it demands 20 kills and 10,000 transitions")
+	killEvents = flag.Int("kill.events", killEventsDefault, "events of the kill test; from 1,000,000 on it demands 20 kills and 10,000 transitions")
 	killShop   = flag.String("kill.shop", "", "recorded events to clone for the kill test; empty is a log made up from the seed")
 	killSeed   = flag.Uint64("kill.seed", 0, "seed of the kill test; 0 is another one each time")
 )
@@ -78,7 +81,7 @@ func TestKill(t *testing.T) {
 		t.Fatalf("publish: %v", err)
 	}
 	t.Logf("published after %v, %d events in batches", time.Since(began).Round(time.Second), load.batched.Load())
-	if load.batched.Load() == 0 {
+	if load.batched.Load() == 0 && plan.events >= killEventsDefault {
 		t.Error("no event was stored from a batch")
 	}
 	k.awaitQuiet()

@@ -29,7 +29,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [e2e, static, clients, race, long]
+        stage: [e2e, static, clients, unit, sim, race, long]
     runs-on: ubuntu-latest
     # The stages install Debian packages as root.
     container: golang:1.26-trixie

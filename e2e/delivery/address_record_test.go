@@ -20,7 +20,7 @@ import (
 func (s *site) recordOf(canonical string) address.Status {
 	s.Helper()
 	found, err := node.Ask[address.ReadResponse](s.Context(), s.client.Conn(), address.SubjectRead, address.ReadRequest{Addresses: []string{canonical}}, testutil.Timeout)
-	s.must(err)
+	testutil.Must(s, err)
 	return found.Records[0]
 }
 
@@ -40,7 +40,7 @@ func (s *site) optOutWithAddress(user string) {
 func (s *site) wantListed(want ...rules.Channel) uint64 {
 	s.Helper()
 	m, err := s.control.Conn().Definitions().Manifest(s.Context())
-	s.must(err)
+	testutil.Must(s, err)
 	if !slices.Equal(m.Channels, want) {
 		s.Fatalf("the channels of revision %d: got %+v, want %+v", m.Revision, m.Channels, want)
 	}
@@ -62,15 +62,15 @@ func TestRevisionsListTheChannels(t *testing.T) {
 	s.apply("{audience: other, when: {event: A, within: 1d}}")
 	s.wantListed(email, rules.Channel{Name: "sms", Address: "phone", Region: "US"})
 	_, err := s.control.Apply(t.Context(), control.Actor{Name: "test"}, &control.Request{Delete: []control.Ref{{Kind: control.KindChannel, Name: "sms"}}})
-	s.must(err)
+	testutil.Must(s, err)
 	revision := s.wantListed(email)
 
 	// An earlier release has stored the channel, and no list.
 	definitions := n.Conn().Definitions()
 	change, err := definitions.PlanChannels(t.Context(), bus.Change{Revision: revision}, map[string]*rules.Channel{"email": nil})
-	s.must(err)
+	testutil.Must(s, err)
 	_, err = definitions.Make(t.Context(), change)
-	s.must(err)
+	testutil.Must(s, err)
 	s.wantListed()
 	n.Restart()
 	s = connect(t, n)
@@ -88,7 +88,7 @@ func TestAddressRecordOutlastsItsUserAndIsNoUser(t *testing.T) {
 	for i := range 50 {
 		bounced = append(bounced, fmt.Sprintf("gone%d@shop.example", i))
 	}
-	s.must(s.changeRecords(address.Change{Block: true}, bounced...))
+	testutil.Must(s, s.changeRecords(address.Change{Block: true}, bounced...))
 	if err := s.changeRecords(address.Change{Block: true}, "fine@shop.example", "Not@Normalized.example"); err == nil || !s.recordOf("fine@shop.example").Empty() {
 		t.Errorf("a request with a bad address: got %v and %+v, want an error and no record", err, s.recordOf("fine@shop.example"))
 	}
@@ -96,17 +96,17 @@ func TestAddressRecordOutlastsItsUserAndIsNoUser(t *testing.T) {
 		t.Errorf("cached users: got %d, want at most 1", got)
 	}
 	_, err := node.Ask[struct{}](t.Context(), s.client.Conn(), subject.RequestForget, map[string]string{"key": "ann"}, testutil.Timeout)
-	s.must(err)
+	testutil.Must(s, err)
 
 	n.Age()
 	s = connect(t, n)
 	s.applyActive("{audience: everybody, when: {not: {event: A, within: 1d}}}")
 	page, err := node.Ask[node.MembersPage](t.Context(), s.client.Conn(), subject.RequestMembers, map[string]string{"audience": "everybody"}, testutil.Timeout)
-	s.must(err)
+	testutil.Must(s, err)
 	var stored []membership.UserKey
 	_, ends, err := n.Conn().CountSnapshots(t.Context())
-	s.must(err)
-	s.must(n.Conn().EachSnapshot(t.Context(), ends, func(key membership.UserKey, _ []byte) error {
+	testutil.Must(s, err)
+	testutil.Must(s, n.Conn().EachSnapshot(t.Context(), ends, func(key membership.UserKey, _ []byte) error {
 		stored = append(stored, key)
 		return nil
 	}))
@@ -127,16 +127,16 @@ func TestDamagedAddressRecordIsRebuiltFromTheLog(t *testing.T) {
 	const to = "gone@shop.example"
 	n := testnode.Start(t, node.Config{Installation: bus.Installation{Partitions: 1}})
 	s := connect(t, n)
-	s.must(s.changeRecords(address.Change{Block: true}, to))
-	s.must(s.changeRecords(address.Change{OptOuts: map[string]int64{"newsletter": 0}}, to))
+	testutil.Must(s, s.changeRecords(address.Change{Block: true}, to))
+	testutil.Must(s, s.changeRecords(address.Change{OptOuts: map[string]int64{"newsletter": 0}}, to))
 	n.Restart()
 	secret, err := n.Conn().Definitions().AddressSecret(t.Context())
-	s.must(err)
+	testutil.Must(s, err)
 	name, err := subject.BucketKey(string(address.Secret(secret).Key(to)))
-	s.must(err)
+	testutil.Must(s, err)
 	installation := n.Installation()
 	_, err = n.Conn().NATS().Request(installation.Snapshots().Prefix(0)+name, []byte("damaged"), testutil.Timeout)
-	s.must(err)
+	testutil.Must(s, err)
 
 	n.Restart()
 	if got := connect(t, n).recordOf(to); got.BlockedAt == 0 || got.OptOuts["newsletter"] == 0 {

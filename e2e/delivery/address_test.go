@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 	"github.com/usher-audiences/usher/ushertest"
 )
@@ -36,8 +37,8 @@ func startNews(t *testing.T, options string) *site {
 func (s *site) identify(event usher.Event, traits string) {
 	s.Helper()
 	event.Type = "identify"
-	s.must(json.Unmarshal([]byte("{"+traits+"}"), &event.Traits))
-	s.must(s.client.Publish(s.Context(), event))
+	testutil.Must(s, json.Unmarshal([]byte("{"+traits+"}"), &event.Traits))
+	testutil.Must(s, s.client.Publish(s.Context(), event))
 }
 
 func (s *site) set(user, traits string) { s.identify(usher.Event{UserID: user}, traits) }
@@ -58,7 +59,7 @@ func (s *site) listed(r *receiver, want ...string) {
 
 func (s *site) pause(name string) {
 	s.Helper()
-	s.must(s.service.Pause(s.Context(), name))
+	testutil.Must(s, s.service.Pause(s.Context(), name))
 	s.awaitConsumer(name, isUnused)
 }
 
@@ -78,7 +79,7 @@ func (s *site) awaitConsumer(name string, holds func(*jetstream.ConsumerInfo) bo
 // stored counts the messages of the transitions stream that hold a text.
 func (s *site) stored(text string) (n int) {
 	s.Helper()
-	s.must(s.node.Conn().Copy(s.Context(), subject.StreamTransitions, func(m bus.Stored) error {
+	testutil.Must(s, s.node.Conn().Copy(s.Context(), subject.StreamTransitions, func(m bus.Stored) error {
 		if bytes.Contains(m.Data, []byte(text)) {
 			n++
 		}
@@ -91,7 +92,7 @@ func (s *site) erase(keys ...membership.UserKey) {
 	s.Helper()
 	for _, key := range keys {
 		_, err := node.Erase(s.Context(), s.node.Conn().NATS(), []membership.UserKey{key}, func(node.ErasureProgress) {})
-		s.must(err)
+		testutil.Must(s, err)
 	}
 }
 
@@ -134,8 +135,8 @@ func TestRenamedAddress(t *testing.T) {
 	// stop returns when no engine has the present maps.
 	stop := func() { s.pause("list"); s.pause("welcome") }
 	resume := func() {
-		s.must(s.service.Resume(s.Context(), "list"))
-		s.must(s.service.Resume(s.Context(), "welcome"))
+		testutil.Must(s, s.service.Resume(s.Context(), "list"))
+		testutil.Must(s, s.service.Resume(s.Context(), "welcome"))
 	}
 	read("data.email")
 	for _, user := range []string{"erased", "last", "leaves"} {
@@ -174,7 +175,7 @@ func TestRenamedAddress(t *testing.T) {
 	read("data.?work.or(data.?to)")
 	resume()
 	_, err := s.service.Redrive(t.Context(), "list")
-	s.must(err)
+	testutil.Must(s, err)
 	s.listed(list, "early", "pending")
 }
 
@@ -193,8 +194,8 @@ func TestChangedAddress(t *testing.T) {
 	s.set("ann", `"email": "b"`)
 	s.set("ann", `"email": "c"`)
 	s.await("list", func(s *destination.Status) bool { return s.Pending == 4 })
-	s.must(s.service.Resume(s.Context(), "list"))
-	s.must(s.service.Resume(s.Context(), "welcome"))
+	testutil.Must(s, s.service.Resume(s.Context(), "list"))
+	testutil.Must(s, s.service.Resume(s.Context(), "welcome"))
 	s.listed(list, "c")
 	s.await("welcome", func(s *destination.Status) bool { return s.Delivered == 1 })
 
@@ -209,7 +210,7 @@ func TestChangedAddress(t *testing.T) {
 	list.set(always(http.StatusOK))
 	s.await("list", func(s *destination.Status) bool { return s.DeadLetters == 1 })
 	_, err := s.service.Redrive(t.Context(), "list")
-	s.must(err)
+	testutil.Must(s, err)
 	s.listed(list, "d")
 
 	s.await("crm", func(s *destination.Status) bool { return s.Pending == 0 && s.Delivered >= 4 })
@@ -245,7 +246,7 @@ func TestRemovalOnErasure(t *testing.T) {
 	s.erase("back", "leaves", "moves")
 	s.set("back", `"news": true, "email": "back@old"`)
 	s.until("the new profile has entered", func() bool { return s.stored("back@old") == 2 })
-	s.must(s.service.Resume(s.Context(), "list"))
+	testutil.Must(s, s.service.Resume(s.Context(), "list"))
 	s.listed(list, "back@old", "stays@old")
 	s.until("the removals are deleted", func() bool { return s.stored(`"cause":"erased"`) == 0 })
 	if n := s.stored("moves") + s.stored("leaves") + s.stored("running"); n > 0 {
@@ -257,7 +258,7 @@ func TestRemovalOnErasure(t *testing.T) {
 		t.Error("a paused mirror has no removal")
 	}
 	_, err := s.control.Apply(t.Context(), control.Actor{Name: "test"}, &control.Request{Delete: []control.Ref{{Kind: "destination", Name: "list"}}})
-	s.must(err)
+	testutil.Must(s, err)
 	s.until("the removal of a deleted mirror is deleted", func() bool { return s.stored("stays") == 0 })
 	if got := other.got(); slices.Contains(got, "running exited") {
 		t.Errorf("a mirror that asked for no removals got %v", got)
@@ -291,7 +292,7 @@ func TestOrderOfSharedIDReachesOnlyItsOwnAddress(t *testing.T) {
 	s.await("receipt", is(destination.StateRunning))
 	s.identify(usher.Event{AnonymousID: "guest"}, `"email": "stranger@example.com"`)
 	order := usher.Event{AnonymousID: "guest", Event: "Placed", Properties: map[string]any{"order_id": "1", "email": "buyer@example.com"}}
-	s.must(s.client.Publish(t.Context(), order))
+	testutil.Must(s, s.client.Publish(t.Context(), order))
 	s.await("campaign", func(s *destination.Status) bool { return s.Skipped[destination.SkipAnonymous]+s.Delivered > 0 })
 	s.await("receipt", func(s *destination.Status) bool { return s.Delivered == 1 })
 	if got := carried.got(); len(profile.got()) > 0 || !slices.Equal(got, []string{"buyer@example.com entered"}) {

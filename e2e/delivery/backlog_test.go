@@ -48,7 +48,7 @@ func TestTriggersWaitForTheLog(t *testing.T) {
 	first := joinNode(t, url, "first", open)
 	client, err := usher.Connect(url, usher.WithUser("operator", "operator"))
 	s := siteOf(t, first, client)
-	s.must(err)
+	testutil.Must(s, err)
 	t.Cleanup(client.Close)
 	s.applyCart()
 	stored, hook := receive(t, always(http.StatusBadRequest)), receive(t, always(http.StatusOK))
@@ -58,17 +58,17 @@ func TestTriggersWaitForTheLog(t *testing.T) {
 	s.await("push", func(s *destination.Status) bool { return s.DeadLetters == 1 })
 	stored.set(always(http.StatusOK))
 	s.background(s.webhook(client, preset.Config{URL: hook.URL, Mode: preset.Trigger}).Run)
-	s.must(first.Stop(t.Context()))
+	testutil.Must(s, first.Stop(t.Context()))
 
 	abandons := inPartition("abandons", 0, 1)[0]
 	s.add(append(buyers[:10:10], abandons)...)
 	for _, guest := range guests {
-		s.must(client.Publish(t.Context(), usher.Event{Event: "Product Added", AnonymousID: guest}))
+		testutil.Must(s, client.Publish(t.Context(), usher.Event{Event: "Product Added", AnonymousID: guest}))
 	}
 	s.track("Page Viewed", inPartition("other", 0, 10_000)...)
 	s.pay(buyers...)
 	for _, guest := range guests {
-		s.must(client.Publish(t.Context(), usher.Event{Type: "identify", UserID: abandons, AnonymousID: guest}))
+		testutil.Must(s, client.Publish(t.Context(), usher.Event{Type: "identify", UserID: abandons, AnonymousID: guest}))
 	}
 
 	s = siteOf(t, joinNode(t, url, "second", open), client)

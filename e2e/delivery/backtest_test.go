@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func TestBacktestCountsTheMessagesThatACampaignWithAHoldoutSent(t *testing.T) {
@@ -26,7 +27,7 @@ func TestBacktestCountsTheMessagesThatACampaignWithAHoldoutSent(t *testing.T) {
 	for partition, partitions := 0, 1; partition < partitions; partition++ {
 		request["partition"] = partition
 		f, err := node.Ask[recorded.Forecast](t.Context(), s.client.Conn(), subject.RequestPreview, request, time.Minute)
-		s.must(err)
+		testutil.Must(s, err)
 		partitions = f.Of
 		messages += f.Past.Sends.Messages
 	}

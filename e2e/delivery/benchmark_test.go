@@ -34,7 +34,7 @@ var (
 func fill(s *site, prefix string, n, carried int) {
 	s.Helper()
 	js, err := jetstream.New(s.client.Conn(), jetstream.WithPublishAsyncMaxPending(2000))
-	s.must(err)
+	testutil.Must(s, err)
 	now := time.Now().UTC()
 	for i := range n {
 		_, err := js.PublishAsync(fmt.Sprint("transitions.cart.", prefix, i), fmt.Appendf(nil,
@@ -42,7 +42,7 @@ func fill(s *site, prefix string, n, carried int) {
 				`"at":%[4]q,"cause":"event","event":{"messageId":"message-%[2]d","name":"Product Added"},"expiresAt":null,`+
 				`"because":[{"condition":"event Product Added","observed":1,"needs":">= 1","true":true}],"data":{"cart":"%[5]s"}}`,
 			prefix, i, now.UnixMilli(), now.Format(time.RFC3339), strings.Repeat("x", carried)), jetstream.WithStallWait(testutil.Timeout))
-		s.must(err)
+		testutil.Must(s, err)
 	}
 	<-js.PublishAsyncComplete()
 }
@@ -92,9 +92,9 @@ func enterUnreachable(s *site, n int) {
 	entered := 0
 	for some := range slices.Chunk(names("visitor-", n), stepMax) {
 		for _, id := range some {
-			s.must(s.client.PublishAsync(s.Context(), usher.Event{Event: "Product Added", AnonymousID: id}))
+			testutil.Must(s, s.client.PublishAsync(s.Context(), usher.Event{Event: "Product Added", AnonymousID: id}))
 		}
-		s.must(s.client.Flush(s.Context()))
+		testutil.Must(s, s.client.Flush(s.Context()))
 		entered += len(some)
 		s.await("push", func(s *destination.Status) bool { return s.SkippedTotal() >= uint64(entered) && s.Pending == 0 })
 	}
@@ -152,7 +152,7 @@ func triggerLatency(b *testing.B, limit bool, unreachable int, event func(id str
 		tick := time.NewTicker(time.Second / 200)
 		for _, user := range users {
 			<-tick.C
-			s.must(s.client.PublishAsync(b.Context(), event(user)))
+			testutil.Must(s, s.client.PublishAsync(b.Context(), event(user)))
 		}
 		tick.Stop()
 		for range *samples {
@@ -174,7 +174,7 @@ func BenchmarkBacklogMemory(b *testing.B) {
 	for _, name := range all {
 		s.apply("{destination: %s, audience: cart, url: '%s'}", name, r.URL)
 		s.await(name, is(destination.StateRunning))
-		s.must(s.service.Pause(b.Context(), name))
+		testutil.Must(s, s.service.Pause(b.Context(), name))
 	}
 	s.until("they have stopped pulling", func() bool {
 		return allConsumers(s, func(c *jetstream.ConsumerInfo) bool { return c.NumWaiting == 0 })
@@ -183,7 +183,7 @@ func BenchmarkBacklogMemory(b *testing.B) {
 	before := heap()
 	for b.Loop() {
 		for _, name := range all {
-			s.must(s.service.Resume(b.Context(), name))
+			testutil.Must(s, s.service.Resume(b.Context(), name))
 			s.await(name, func(s *destination.Status) bool {
 				return s.State == destination.StateOutage && s.Pending == uint64(*backlog)
 			})
@@ -216,7 +216,7 @@ func BenchmarkIdle(b *testing.B) {
 	s.until("all are idle", func() bool { return s.idle(*idlers) })
 	used := func() time.Duration {
 		var usage syscall.Rusage
-		s.must(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+		testutil.Must(s, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 	}
 	before, second := used(), time.NewTicker(time.Second)

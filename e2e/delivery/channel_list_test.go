@@ -26,10 +26,10 @@ const excluding = "- {channel: email, url: '%s', address: {trait: email}, consen
 func (s *site) holdBackfill() (release func()) {
 	s.Helper()
 	js, err := jetstream.New(s.client.Conn())
-	s.must(err)
+	testutil.Must(s, err)
 	report := func(revision string) {
 		_, err := js.Publish(s.Context(), "$KV."+subject.BucketDefinitions+".prepared.9999", []byte(revision))
-		s.must(err)
+		testutil.Must(s, err)
 	}
 	report("0")
 	s.apply(`{audience: weekly, when: {event: Product Viewed, within: 7d}}`)
@@ -51,7 +51,7 @@ func (s *site) upload(scope auth.Scope, ids ...string) *lists.Result {
 	defer cancel()
 	select {
 	case err := <-done:
-		s.must(err)
+		testutil.Must(s, err)
 	case <-waiting.Done():
 		s.Fatal("the upload has not returned")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
 )
 
@@ -32,8 +33,8 @@ func TestPausedChannelHoldsEveryCampaignAndResumesWithCurrentChecks(t *testing.T
 	s.subscribe("ann", "withdraws", "erased")
 	s.enter("own", "withdraws", "delivered")
 
-	s.must(s.service.Pause(t.Context(), "own"))
-	s.must(s.service.PauseChannelAs(t.Context(), control.Actor{}, "email"))
+	testutil.Must(s, s.service.Pause(t.Context(), "own"))
+	testutil.Must(s, s.service.PauseChannelAs(t.Context(), control.Actor{}, "email"))
 	s.track("a", "ann", "withdraws", "erased") // before the node has noticed the pause
 	s.track("own", "ann")
 	s.track("brief", "ann")
@@ -50,7 +51,7 @@ func TestPausedChannelHoldsEveryCampaignAndResumesWithCurrentChecks(t *testing.T
 	s.await("brief", func(s *destination.Status) bool { return s.LagSeconds > 1 })
 	s.wantMail(r, "own withdraws@", "text ann@")
 
-	s.must(s.service.ResumeChannelAs(t.Context(), control.Actor{}, "email"))
+	testutil.Must(s, s.service.ResumeChannelAs(t.Context(), control.Actor{}, "email"))
 	s.ends("a", "ann", "delivered")
 	s.ends("a", "withdraws", "no_consent")
 	s.ends("later", "ann", "delivered")
@@ -70,14 +71,14 @@ func TestPausedChannelRefusesARedriveAndCanSkipWhatWaits(t *testing.T) {
 	s.enter("a", "failed", "failed")
 	status.Store(http.StatusOK)
 
-	s.must(s.service.PauseChannelAs(t.Context(), control.Actor{}, "email"))
+	testutil.Must(s, s.service.PauseChannelAs(t.Context(), control.Actor{}, "email"))
 	if _, err := s.service.Redrive(t.Context(), "a"); control.CodeOf(err) != control.CodeInvalid {
 		t.Errorf("a redrive during the pause: got %v, want a refusal", err)
 	}
-	s.must(s.service.SkipAs(t.Context(), control.Actor{}, "a")) // an editor's resume does not end the channel's pause
+	testutil.Must(s, s.service.SkipAs(t.Context(), control.Actor{}, "a")) // an editor's resume does not end the channel's pause
 	s.track("a", "waits")
 	s.awaitWaiting("a", 1)
-	s.must(s.service.SkipChannelAs(t.Context(), control.Actor{}, "email"))
+	testutil.Must(s, s.service.SkipChannelAs(t.Context(), control.Actor{}, "email"))
 	s.ends("a", "waits", "discarded")
 	s.enter("a", "next", "delivered")
 	s.wantMail(r, "a next@")
@@ -101,7 +102,7 @@ func TestSkipOfAChannelStopsItsBacklogAtOnce(t *testing.T) {
 	s.track("a", "second")
 	s.await("a", func(s *destination.Status) bool { return s.Pending == 2 })
 
-	s.must(s.service.SkipChannelAs(t.Context(), control.Actor{}, "email"))
+	testutil.Must(s, s.service.SkipChannelAs(t.Context(), control.Actor{}, "email"))
 	release()
 	s.ends("a", "second", "discarded")
 }

@@ -57,14 +57,14 @@ func (s *site) applyActive(format string, args ...any) {
 	s.Helper()
 	s.apply(format, args...)
 	revision, err := s.control.Conn().Definitions().Newest(s.Context())
-	s.must(err)
+	testutil.Must(s, err)
 	_, err = node.AwaitApplied(s.Context(), s.client.Conn(), revision)
-	s.must(err)
+	testutil.Must(s, err)
 }
 
 func (s *site) send(key, format string, args ...any) {
 	s.Helper()
-	s.must(s.client.PublishRaw(s.Context(), usher.UserKey(key), fmt.Appendf(nil, format, args...)))
+	testutil.Must(s, s.client.PublishRaw(s.Context(), usher.UserKey(key), fmt.Appendf(nil, format, args...)))
 }
 
 // subscribe gives users an address, which is their name and "@", and the consent.
@@ -133,7 +133,7 @@ func TestSkippedMessagesHaveAReasonAndUseNoSlot(t *testing.T) {
 	s.send("silent", `{"type":"identify","userId":"silent","traits":{"email":"silent@"}}`)
 	s.send("silent", `{"type":"identify","userId":"silent","origin":"public","traits":{"newsletter":true}}`)
 	s.send("withdrew", `{"type":"identify","userId":"withdrew","origin":"public","traits":{"newsletter":false}}`)
-	s.must(s.client.UpdateTraits(t.Context(), "blocked", map[string]any{"blocked": true}))
+	testutil.Must(s, s.client.UpdateTraits(t.Context(), "blocked", map[string]any{"blocked": true}))
 	ends := map[string]string{"fine": "delivered", "page": "no_address", "merged": "no_address", "silent": "no_consent", "withdrew": "no_consent", "blocked": "excluded"}
 	users := slices.Sorted(maps.Keys(ends))
 	s.track("browse", users...)
@@ -141,14 +141,14 @@ func TestSkippedMessagesHaveAReasonAndUseNoSlot(t *testing.T) {
 		s.ends("browse", user, want)
 	}
 	report, err := funnel.Read(t.Context(), s.node.Conn(), s.service, "browse")
-	s.must(err)
+	testutil.Must(s, err)
 	want := map[destination.Skip]int{destination.SkipNoConsent: 2, destination.SkipExcluded: 1}
 	if got := report.Overall; got.Delivered != 1 || got.NoAddress != 2 || !maps.Equal(got.Skipped, want) {
 		t.Errorf("the funnel: got %+v, want 1 delivered, 2 without an address and %v", got, want)
 	}
 
 	s.subscribe(users...)
-	s.must(s.client.UpdateTraits(t.Context(), "blocked", map[string]any{"blocked": false}))
+	testutil.Must(s, s.client.UpdateTraits(t.Context(), "blocked", map[string]any{"blocked": false}))
 	s.track("checkout", users...)
 	s.ends("checkout", "fine", "limit_reached")
 	s.until("the others have their message", func() bool { return r.count() >= len(users) })
@@ -240,7 +240,7 @@ func TestLimitCountsAPersonAcrossSignInsOrdersAndRestarts(t *testing.T) {
 		s.ends("review", fmt.Sprint("order:", i+1), want)
 	}
 	restored := startSite(t, restore(s, s.backup()))
-	restored.must(restored.service.Resume(t.Context(), "b"))
+	testutil.Must(restored, restored.service.Resume(t.Context(), "b"))
 	restored.enter("b", "ann", "limit_reached")
 	restored.enter("b", "bob", "delivered")
 	s.wantMail(r, "a guest@", "a bob@", "review ann@", "b bob@")
@@ -262,9 +262,9 @@ func TestErasureRemovesSlotsAndDropsLateReservations(t *testing.T) {
 	})
 	seen := time.Now().Add(-time.Hour).UnixMilli()
 	js, err := jetstream.New(s.node.Conn().NATS())
-	s.must(err)
+	testutil.Must(s, err)
 	stored, err := js.Publish(t.Context(), subject.Log(p, subject.KindTransfers), partition.EncodeReservation("ann", seen, slot, 1))
-	s.must(err)
+	testutil.Must(s, err)
 	s.until("the reservation is read", func() bool {
 		user, err := node.Inspect(t.Context(), s.client.Conn(), "ann")
 		if err == nil && user.Seq != 0 {
@@ -282,13 +282,13 @@ func TestResumedCampaignSkipsStaleEntriesAndFollowsItsChannel(t *testing.T) {
 	s, old, r := start(t), receive(t, always(http.StatusOK)), receive(t, always(http.StatusOK))
 	s.applyActive(channelRules+campaigns("a"), old.URL, "")
 	s.subscribe("ann", "bob")
-	s.must(s.service.Pause(t.Context(), "a"))
+	testutil.Must(s, s.service.Pause(t.Context(), "a"))
 	at := time.Now().Add(-2 * time.Hour)
 	_, err := s.node.Conn().NATS().RequestWithContext(t.Context(), "transitions.a.ann", fmt.Appendf(nil,
 		`{"type":"entered","audience":"a","version":1,"key":"ann","userId":"ann","n":1,"position":"%d-1-0","at":%q,"cause":"event"}`, at.UnixMilli(), at.Format(time.RFC3339)))
-	s.must(err)
+	testutil.Must(s, err)
 	s.track("a", "bob")
-	s.must(s.service.Resume(t.Context(), "a"))
+	testutil.Must(s, s.service.Resume(t.Context(), "a"))
 	s.ends("a", "ann", "expired")
 	s.ends("a", "bob", "delivered")
 

@@ -53,28 +53,21 @@ func siteOf(tb testing.TB, n *node.Node, client *usher.Client) *site {
 
 func kinds() control.Kinds { return control.Kinds{catalog.Resource(), catalog.ChannelResource()} }
 
-func (s *site) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
-
 func (s *site) apply(format string, args ...any) {
 	s.Helper()
 	documents, err := kinds().Parse(map[string][]byte{"test.yaml": fmt.Appendf(nil, format, args...)})
-	s.must(err)
+	testutil.Must(s, err)
 	_, err = s.control.Apply(s.Context(), control.Actor{Name: "test"}, &control.Request{Documents: documents})
-	s.must(err)
+	testutil.Must(s, err)
 }
 
 // track publishes an event for each user, in order.
 func (s *site) track(event string, users ...string) {
 	s.Helper()
 	for _, user := range users {
-		s.must(s.client.PublishAsync(s.Context(), usher.Event{Event: event, UserID: user}))
+		testutil.Must(s, s.client.PublishAsync(s.Context(), usher.Event{Event: event, UserID: user}))
 	}
-	s.must(s.client.Flush(s.Context()))
+	testutil.Must(s, s.client.Flush(s.Context()))
 }
 
 func (s *site) add(users ...string) { s.track("Product Added", users...) }

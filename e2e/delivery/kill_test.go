@@ -24,6 +24,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var (
@@ -73,8 +74,8 @@ func startServers(s *site) (url string, restart func(round int)) {
 		}
 	}
 	server, err := embedded.Start(embedded.Config{Data: s.TempDir(), Listen: "127.0.0.1:0", Partitions: 2})
-	s.must(err)
-	s.Cleanup(func() { s.must(server.Shutdown()) })
+	testutil.Must(s, err)
+	s.Cleanup(func() { testutil.Must(s, server.Shutdown()) })
 	return server.ClientURL(), func(int) {}
 }
 
@@ -83,10 +84,10 @@ func startNodes(t *testing.T, s *site, url string) []*program.Program {
 	t.Helper()
 	nodes := []*program.Program{startProcess(t, url), startProcess(t, url)}
 	conn, err := bus.Connect(t.Context(), bus.Config{URL: url, User: "operator", Password: "operator"})
-	s.must(err)
+	testutil.Must(s, err)
 	t.Cleanup(conn.Close)
 	s.client, err = usher.Connect(url, usher.WithUser("operator", "operator"))
-	s.must(err)
+	testutil.Must(s, err)
 	t.Cleanup(s.client.Close)
 	s.control, s.service = control.New(conn, control.Config{Kinds: kinds()}), destination.NewService(conn, destination.ServiceConfig{Open: open})
 	s.applyCart()
@@ -108,9 +109,9 @@ func flaky(random *rand.Rand) int {
 // attempted again after the receiver has seen its exit in the stream.
 func staleTriggers(s *site, random *rand.Rand) func(*call) int {
 	js, err := jetstream.New(s.client.Conn())
-	s.must(err)
+	testutil.Must(s, err)
 	stream, err := js.Stream(s.Context(), subject.StreamTransitions)
-	s.must(err)
+	testutil.Must(s, err)
 	exited := map[string]bool{}
 	return func(c *call) int {
 		if exited[c.ID] || c.Type != "entered" {
@@ -194,7 +195,7 @@ func compare(s *site, calls []call) {
 		}
 	}
 	members, err := s.client.Members(s.Context(), "cart")
-	s.must(err)
+	testutil.Must(s, err)
 	var want []string
 	for _, m := range members {
 		want = append(want, string(m.Key))

@@ -66,7 +66,7 @@ func userID(name string) string  { return inPartition(name, 0, 1)[0] }
 func guestID(name string) string { return inPartition(name+"-device", 1, 1)[0] }
 
 func (o *outage) asGuest(name, event string) {
-	o.must(o.client.Publish(o.Context(), usher.Event{Event: event, AnonymousID: guestID(name)}))
+	testutil.Must(o, o.client.Publish(o.Context(), usher.Event{Event: event, AnonymousID: guestID(name)}))
 }
 
 // signUp makes a user a member of "coupon", unless one of the devices has ordered.
@@ -84,7 +84,7 @@ func (o *outage) rename(from, to string) {
 
 func (o *outage) requestSample(name string) {
 	id := strings.TrimPrefix(userID("order:"+name), "order:")
-	o.must(o.client.Publish(o.Context(), usher.Event{Event: "Sample Requested", UserID: userID(name), Properties: map[string]any{"order_id": id}}))
+	testutil.Must(o, o.client.Publish(o.Context(), usher.Event{Event: "Sample Requested", UserID: userID(name), Properties: map[string]any{"order_id": id}}))
 }
 
 func (o *outage) awaitEntry(name string) {

@@ -21,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 var modelRounds = flag.Int("rounds", 1, "how often TestModel performs each operation")
@@ -111,8 +112,8 @@ func newModel(t *testing.T) *model {
 	}
 	var err error
 	m.binary, err = program.Build("../../cmd/usher")
-	m.must(err)
-	t.Cleanup(func() { m.must(os.RemoveAll(filepath.Dir(m.binary))) })
+	testutil.Must(m, err)
+	t.Cleanup(func() { testutil.Must(m, os.RemoveAll(filepath.Dir(m.binary))) })
 	m.trigger, m.mirror = receive(t, m.judge), receive(t, always(http.StatusOK))
 	m.mail = receive(t, always(http.StatusOK))
 	m.startServer()
@@ -220,9 +221,9 @@ func (m *model) resend() {
 	keys := m.some(10, func(p person) bool { return p.row })
 	m.change(true, keys, func(p *person) { p.wants = false })
 	for _, key := range keys {
-		m.must(m.client.UpdateTraitsRawAsync(m.Context(), usher.UserKey(key), fmt.Appendf(nil, `{"userId": %q, "traits": {"wants": false}}`, key)))
+		testutil.Must(m, m.client.UpdateTraitsRawAsync(m.Context(), usher.UserKey(key), fmt.Appendf(nil, `{"userId": %q, "traits": {"wants": false}}`, key)))
 	}
-	m.must(m.client.Flush(m.Context()))
+	testutil.Must(m, m.client.Flush(m.Context()))
 	m.settle()
 	m.change(false, keys, func(p *person) { p.wants = true })
 	m.sync("--full")
@@ -384,7 +385,7 @@ func (m *model) sync(flags ...string) {
 
 func (m *model) write(name, text string) string {
 	path := filepath.Join(m.dir, name)
-	m.must(os.WriteFile(path, []byte(text), 0o600))
+	testutil.Must(m, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
@@ -406,17 +407,17 @@ func (m *model) output(args ...string) string {
 
 func (m *model) startServer() {
 	server, err := embedded.Start(embedded.Config{Data: m.t.TempDir(), Listen: "127.0.0.1:0", Partitions: 2})
-	m.must(err)
-	m.Cleanup(func() { m.must(server.Shutdown()) })
+	testutil.Must(m, err)
+	m.Cleanup(func() { testutil.Must(m, server.Shutdown()) })
 	m.url = server.ClientURL()
 }
 
 func (m *model) connect() {
 	conn, err := bus.Connect(m.Context(), bus.Config{URL: m.url, User: "operator", Password: "operator"})
-	m.must(err)
+	testutil.Must(m, err)
 	m.Cleanup(conn.Close)
 	m.client, err = usher.Connect(m.url, usher.WithUser("operator", "operator"))
-	m.must(err)
+	testutil.Must(m, err)
 	m.Cleanup(m.client.Close)
 	m.service = destination.NewService(conn, destination.ServiceConfig{Open: open})
 }

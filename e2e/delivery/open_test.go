@@ -44,7 +44,7 @@ func (s *site) awaitDelivery(key, want string) {
 func (s *site) funnel(audience usher.AudienceKey) funnel.Stages {
 	s.Helper()
 	report, err := funnel.Read(s.Context(), s.node.Conn(), s.service, audience)
-	s.must(err)
+	testutil.Must(s, err)
 	return report.Overall
 }
 
@@ -68,7 +68,7 @@ func TestLateAddressGetsItsMessageOnce(t *testing.T) {
 			t.Helper()
 			s.pause("welcome")
 			s.subscribe("u0")
-			s.must(s.service.Resume(t.Context(), "welcome"))
+			testutil.Must(s, s.service.Resume(t.Context(), "welcome"))
 			return s
 		},
 	} {
@@ -77,13 +77,13 @@ func TestLateAddressGetsItsMessageOnce(t *testing.T) {
 			n, r, users := testnode.Start(t, node.Config{OpenDestination: open}), receive(t, always(http.StatusOK)), names("u", 20)
 			s, others := connect(t, n), []string{"leaves", "opts-out", "erased", "silent"}
 			s.applyActive(channelRules+welcome, r.URL, oneADay)
-			s.must(s.client.UpdateTraits(t.Context(), "opts-out", map[string]any{"newsletter": true}))
+			testutil.Must(s, s.client.UpdateTraits(t.Context(), "opts-out", map[string]any{"newsletter": true}))
 			s.send("u1", `{"type":"identify","userId":"u1","traits":{"email":"u1@","newsletter":false}}`) // never asked
 			s.track("Signed Up", slices.Concat(users, others)...)
 			s.await("welcome", func(s *destination.Status) bool { return s.SkippedTotal() == 24 && s.Pending == 0 })
 			s.awaitDelivery("u1", "no_consent open")
 			s.track("Closed", "leaves")
-			s.must(s.client.UpdateTraits(t.Context(), "opts-out", map[string]any{"email": "opts-out@", "newsletter": false}))
+			testutil.Must(s, s.client.UpdateTraits(t.Context(), "opts-out", map[string]any{"email": "opts-out@", "newsletter": false}))
 			s.erase("erased")
 
 			s = interrupt(t, n, s)
@@ -152,7 +152,7 @@ func TestSignInTakesOverAGuestsOpenEntry(t *testing.T) {
 	}
 	s.awaitDelivery("u19-device", "no_address open")
 	entry, err := s.client.Members(t.Context(), "welcome")
-	s.must(err)
+	testutil.Must(s, err)
 	for _, user := range users[:10] {
 		s.send(user+"-device", `{"type":"identify","anonymousId":"%s-device","traits":{"email":"%[1]s@","newsletter":true}}`, user)
 	}
@@ -213,7 +213,7 @@ func TestSkipAndMaxAgeCloseEntriesAndReleaseThePin(t *testing.T) {
 	s.applyActive(channelRules+welcome, r.URL, "")
 	s.track("Signed Up", "ann")
 	s.awaitDelivery("ann", "no_address open")
-	s.must(s.service.SkipAs(t.Context(), control.Actor{Name: "test"}, "welcome"))
+	testutil.Must(s, s.service.SkipAs(t.Context(), control.Actor{Name: "test"}, "welcome"))
 	s.awaitDelivery("ann", "no_address")
 
 	s.apply("{destination: welcome, audience: welcome, channel: email, max_age: 1s}")

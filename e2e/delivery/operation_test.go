@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // idle reports whether every destination has a waiting request and no active process.
@@ -49,13 +50,13 @@ func TestBacklogBeyondTheBudget(t *testing.T) {
 	const users, limit = 300, 200
 	s, r := start(t), receive(t, always(http.StatusServiceUnavailable))
 	js, err := jetstream.New(s.node.Conn().NATS())
-	s.must(err)
+	testutil.Must(s, err)
 	stream, err := js.Stream(t.Context(), subject.StreamTransitions)
-	s.must(err)
+	testutil.Must(s, err)
 	cfg := stream.CachedInfo().Config
 	cfg.ConsumerLimits.MaxAckPending = limit
 	_, err = js.UpdateStream(t.Context(), cfg)
-	s.must(err)
+	testutil.Must(s, err)
 	s.apply("{destination: crm, audience: cart, url: '%s'}", r.URL)
 	s.await("crm", is(destination.StateRunning))
 	fill(s, "u", users-1, 100_000)
@@ -64,8 +65,8 @@ func TestBacklogBeyondTheBudget(t *testing.T) {
 		consumers, err := s.node.Conn().Durables(t.Context(), subject.StreamTransitions)
 		return err == nil && consumers[0].NumAckPending == limit
 	})
-	s.must(s.service.Pause(t.Context(), "crm")) // the next engine starts with a smaller window
-	s.must(s.service.Resume(t.Context(), "crm"))
+	testutil.Must(s, s.service.Pause(t.Context(), "crm")) // the next engine starts with a smaller window
+	testutil.Must(s, s.service.Resume(t.Context(), "crm"))
 	r.set(always(http.StatusOK))
 	s.until("all are delivered", func() bool { return len(r.calls()) >= users })
 	for _, c := range r.calls() {
@@ -83,7 +84,7 @@ func TestAnotherNodeSends(t *testing.T) {
 	url, _ := startServers(&site{TB: t})
 	client, err := usher.Connect(url, usher.WithUser("operator", "operator"))
 	s := siteOf(t, joinNode(t, url, "restricted", func(d preset.Config) (preset.Sender, error) { return catalog.Open(d, outbound.Policy{}) }), client)
-	s.must(err)
+	testutil.Must(s, err)
 	t.Cleanup(client.Close)
 	s.applyCart()
 	r := receive(t, always(http.StatusBadRequest))
@@ -106,7 +107,7 @@ func TestAnotherNodeSends(t *testing.T) {
 			t.Errorf("redriving %s on the restricted node returned %+v, %v", name, result, err)
 		}
 		result, err := s.service.Test(t.Context(), control.Actor{Name: "test"}, name, new(destination.TestOptions))
-		if s.must(err); result.Response.Outcome != preset.Delivered {
+		if testutil.Must(s, err); result.Response.Outcome != preset.Delivered {
 			t.Errorf("testing %s on the restricted node returned %+v", name, result.Response)
 		}
 	}
@@ -124,6 +125,6 @@ func TestDeletedAudienceHasNoMetrics(t *testing.T) {
 	s.add("ann")
 	s.until("both audiences have series", func() bool { return exported("cart") && exported("kept") })
 	_, err := s.control.Apply(t.Context(), control.Actor{Name: "test"}, &control.Request{Delete: []control.Ref{{Kind: "audience", Name: "cart"}}})
-	s.must(err)
+	testutil.Must(s, err)
 	s.until("only the other has series", func() bool { return !exported("cart") && exported("kept") })
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // outcomes waits until a user's deliveries, newest first, are as expected.
@@ -23,7 +24,7 @@ func (s *site) outcomes(key usher.UserKey, want string) {
 	s.Helper()
 	s.until(fmt.Sprintf("the deliveries of %s are %q", key, want), func() bool {
 		all, err := s.service.Deliveries(s.Context(), []usher.UserKey{key})
-		s.must(err)
+		testutil.Must(s, err)
 		var lines []string
 		for _, d := range all {
 			line := fmt.Sprint(d.Destination, " ", d.Type, " ", d.Outcome)
@@ -65,15 +66,15 @@ func TestOutcomesOfAUser(t *testing.T) {
 
 	r.set(always(http.StatusOK))
 	_, err := s.service.Redrive(t.Context(), "reminder")
-	s.must(err)
+	testutil.Must(s, err)
 	s.outcomes("carl", "reminder entered delivered")
 
 	_, err = node.Erase(t.Context(), s.node.Conn().NATS(), []usher.UserKey{"bob"}, func(node.ErasureProgress) {})
-	s.must(err)
+	testutil.Must(s, err)
 	s.outcomes("bob", "")
 
 	_, err = s.control.Apply(t.Context(), control.Actor{}, &control.Request{Delete: []control.Ref{{Kind: "destination", Name: "reminder"}}})
-	s.must(err)
+	testutil.Must(s, err)
 	s.until("the outcomes are deleted", func() bool {
 		latest, err := s.node.Conn().Records("outcomes").Latest(t.Context())
 		return err == nil && latest == 0
@@ -118,12 +119,12 @@ func BenchmarkOutcomeLog(b *testing.B) {
 	s.await("stored", is(destination.StateRunning))
 	var with, without time.Duration
 	for round := 0; b.Loop(); round++ {
-		s.must(s.service.Pause(b.Context(), "stored"))
+		testutil.Must(s, s.service.Pause(b.Context(), "stored"))
 		s.until("the pause has taken effect", func() bool { return !s.pulled() })
 		fill(s, fmt.Sprint("r", round, "u"), *backlog, 0)
 		without += drain(func() func() { return s.background(e.Run) })
 		with += drain(func() func() {
-			s.must(s.service.Resume(b.Context(), "stored"))
+			testutil.Must(s, s.service.Resume(b.Context(), "stored"))
 			return func() {}
 		})
 	}
@@ -133,6 +134,6 @@ func BenchmarkOutcomeLog(b *testing.B) {
 // pulled reports whether any consumer of the transitions has a process that waits for them.
 func (s *site) pulled() bool {
 	all, err := s.node.Conn().Durables(s.Context(), subject.StreamTransitions)
-	s.must(err)
+	testutil.Must(s, err)
 	return slices.ContainsFunc(all, func(c *jetstream.ConsumerInfo) bool { return c.NumWaiting > 0 })
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const abandoned = "{audience: cart, when: {sequence: [{event: Product Added}, {absent: Order Completed, for: 2s}], lasts: 1d}}"
@@ -24,9 +25,9 @@ const abandoned = "{audience: cart, when: {sequence: [{event: Product Added}, {a
 func (s *site) backup() string {
 	s.Helper()
 	file, err := os.Create(filepath.Join(s.TempDir(), "backup"))
-	s.must(err)
+	testutil.Must(s, err)
 	_, err = backup.Write(s.Context(), s.node.Conn(), file, func(backup.Progress) {})
-	s.must(errors.Join(err, file.Close()))
+	testutil.Must(s, errors.Join(err, file.Close()))
 	return file.Name()
 }
 
@@ -54,7 +55,7 @@ func TestRestorePausesTriggers(t *testing.T) {
 				return s.State == destination.StatePaused && s.Restored && s.Pending == 1
 			})
 		}
-		s.must(s.service.Resume(t.Context(), "mirror"))
+		testutil.Must(s, s.service.Resume(t.Context(), "mirror"))
 		s.await("mirror", func(s *destination.Status) bool { return s.Delivered == 1 })
 		return s, e, stop
 	}
@@ -62,11 +63,11 @@ func TestRestorePausesTriggers(t *testing.T) {
 	if err := s.service.SkipAs(t.Context(), control.Actor{Name: "test"}, "mirror"); control.CodeOf(err) != control.CodeInvalid {
 		t.Errorf("skipping for a mirror returned %v", err)
 	}
-	s.must(s.service.SkipAs(t.Context(), control.Actor{Name: "test"}, "push"))
-	s.must(s.service.Pause(t.Context(), "push")) // pausing and resuming must not undo the skip
-	s.must(s.service.Resume(t.Context(), "push"))
+	testutil.Must(s, s.service.SkipAs(t.Context(), control.Actor{Name: "test"}, "push"))
+	testutil.Must(s, s.service.Pause(t.Context(), "push")) // pausing and resuming must not undo the skip
+	testutil.Must(s, s.service.Resume(t.Context(), "push"))
 	_, err := e.Resume(t.Context(), true)
-	s.must(err)
+	testutil.Must(s, err)
 	s.add("bob")
 	for _, name := range []string{"push", "crm"} {
 		s.await(name, func(s *destination.Status) bool { return s.Pending == 0 && s.Skipped[destination.SkipDiscarded] == 1 })
@@ -83,9 +84,9 @@ func TestRestorePausesTriggers(t *testing.T) {
 	s, e, _ = start()
 	s.apply("{destination: new, audience: cart, mode: trigger, url: '%s'}", mirror.URL)
 	s.await("new", is(destination.StateRunning))
-	s.must(s.service.Resume(t.Context(), "push"))
+	testutil.Must(s, s.service.Resume(t.Context(), "push"))
 	_, err = e.Resume(t.Context(), false)
-	s.must(err)
+	testutil.Must(s, err)
 	s.until("the restored entry is sent", func() bool { return len(push.got()) == 3 && len(hook.got()) == 2 })
 }
 
@@ -102,12 +103,12 @@ func TestSkipCoversUnnoticedDeadlines(t *testing.T) {
 	s.stop()
 	data := restore(s.site, file)
 	server, err := embedded.Start(embedded.Config{Data: data, Partitions: 2})
-	s.must(err)
+	testutil.Must(s, err)
 	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: server.InProcess()})
-	s.must(err)
+	testutil.Must(s, err)
 	err = destination.NewService(conn, destination.ServiceConfig{}).SkipAs(t.Context(), control.Actor{Name: "test"}, "push")
 	conn.Close()
-	s.must(errors.Join(err, server.Shutdown()))
+	testutil.Must(s, errors.Join(err, server.Shutdown()))
 	s = startSite(t, data)
 	s.await("push", func(s *destination.Status) bool { return s.Skipped[destination.SkipDiscarded] == 1 })
 	if r.count() != 1 {
@@ -146,9 +147,9 @@ func TestRestoredMirrorAddsNobodyWhoLeft(t *testing.T) {
 			t.Errorf("doctor: got %v, want a warning about %s", found, name)
 		}
 	}
-	s.must(s.service.Resume(t.Context(), "list"))
+	testutil.Must(s, s.service.Resume(t.Context(), "list"))
 	_, err := e.Resume(t.Context(), false)
-	s.must(err)
+	testutil.Must(s, err)
 	want := []string{"stays entered"}
 	for _, user := range leavers {
 		want = append(want, user+" exited")
@@ -170,10 +171,10 @@ func TestSkipOutlastsConcurrentReport(t *testing.T) {
 	s.background(e.Run)
 	s.await("crm", is(destination.StateRunning))
 	js, err := jetstream.New(s.client.Conn())
-	s.must(err)
+	testutil.Must(s, err)
 	read := func() jetstream.ConsumerConfig {
 		consumer, err := js.Consumer(t.Context(), subject.StreamTransitions, "crm_cart")
-		s.must(err)
+		testutil.Must(s, err)
 		return consumer.CachedInfo().Config
 	}
 	stale, done := read(), make(chan error, 1)
@@ -188,8 +189,8 @@ func TestSkipOutlastsConcurrentReport(t *testing.T) {
 		return want != ""
 	})
 	_, err = js.UpdateConsumer(t.Context(), subject.StreamTransitions, stale)
-	s.must(err)
-	s.must(<-done)
+	testutil.Must(s, err)
+	testutil.Must(s, <-done)
 	if got := read().Metadata[key]; got != want {
 		t.Errorf("got a skip until %q, want %q", got, want)
 	}
@@ -203,7 +204,7 @@ func TestNewDestinationStartsAtTheLeadersSequence(t *testing.T) {
 	s.add("earlier")
 	s.await("before", func(s *destination.Status) bool { return s.Delivered == 1 })
 	stored, err := s.node.Conn().Transitions(t.Context())
-	s.must(err)
+	testutil.Must(s, err)
 	s.apply("{destination: after, audience: cart, url: '%s'}", r.URL)
 	s.add("later")
 	var got uint64
@@ -223,13 +224,13 @@ func TestOldMarkDoesNotPauseRunningMirror(t *testing.T) {
 	s, r := start(t), receive(t, always(http.StatusOK))
 	e := s.webhook(s.client, preset.Config{URL: r.URL})
 	js, err := jetstream.New(s.client.Conn())
-	s.must(err)
+	testutil.Must(s, err)
 	consumer, err := js.Consumer(t.Context(), subject.StreamTransitions, "crm_cart")
-	s.must(err)
+	testutil.Must(s, err)
 	config := consumer.CachedInfo().Config
 	config.Metadata[bus.RestoredKey] = "2026-01-01T00:00:00Z"
 	_, err = js.UpdateConsumer(t.Context(), subject.StreamTransitions, config)
-	s.must(err)
+	testutil.Must(s, err)
 	s.background(e.Run)
 	s.add("ann")
 	s.await("crm", func(s *destination.Status) bool { return s.Delivered == 1 })
@@ -245,13 +246,13 @@ func TestRestorePausesWebhooksWithoutReport(t *testing.T) {
 		s.applyFirst("{audience: cart, when: {event: Product Added, within: 1d}}")
 		s.webhook(s.client, webhook)
 		js, err := jetstream.New(s.client.Conn())
-		s.must(err)
+		testutil.Must(s, err)
 		consumer, err := js.Consumer(t.Context(), subject.StreamTransitions, "crm_cart")
-		s.must(err)
+		testutil.Must(s, err)
 		config := consumer.CachedInfo().Config
 		delete(config.Metadata, bus.DestinationKey)
 		_, err = js.UpdateConsumer(t.Context(), subject.StreamTransitions, config)
-		s.must(err)
+		testutil.Must(s, err)
 		s.add("ann")
 		file := s.backup()
 		s.stop()
@@ -264,7 +265,7 @@ func TestRestorePausesWebhooksWithoutReport(t *testing.T) {
 			t.Fatalf("%s: got the state %s and the requests %v, want a pause", mode, status.State, r.got())
 		}
 		_, err = e.Resume(t.Context(), false)
-		s.must(err)
+		testutil.Must(s, err)
 		s.until("the restored entry is sent", func() bool { return len(r.got()) == 1 })
 		stop()
 	}
@@ -277,12 +278,12 @@ func TestTriggerSendsNothingOncePauseReturns(t *testing.T) {
 	s.add("first")
 	for i, user := range names("u", 3) {
 		s.until("the earlier entries are sent", func() bool { return r.count() == i+1 })
-		s.must(s.service.Pause(t.Context(), "push"))
+		testutil.Must(s, s.service.Pause(t.Context(), "push"))
 		s.add(user)
 		s.awaitConsumer("push", isUnused)
 		if got := r.count(); got != i+1 {
 			t.Fatalf("requests: got %d, want %d", got, i+1)
 		}
-		s.must(s.service.Resume(t.Context(), "push"))
+		testutil.Must(s, s.service.Resume(t.Context(), "push"))
 	}
 }

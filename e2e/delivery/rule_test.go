@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
 )
 
@@ -51,7 +52,7 @@ func TestTriggerStartsWithItsRule(t *testing.T) {
 			s, r := start(t), receive(t, always(http.StatusOK))
 			s.subscribe("plain", "vip", "later")
 			for _, user := range []usher.UserKey{"vip", "later"} {
-				s.must(s.client.UpdateTraits(t.Context(), user, map[string]any{"vip": true}))
+				testutil.Must(s, s.client.UpdateTraits(t.Context(), user, map[string]any{"vip": true}))
 			}
 			s.applyActive(channelRules+before+c.running, r.URL, "")
 			release := s.holdBackfill()
@@ -75,7 +76,7 @@ func TestTriggerStartsWithItsRule(t *testing.T) {
 func (s *site) awaitRestart(name string) {
 	s.Helper()
 	s.pause(name)
-	s.must(s.service.Resume(s.Context(), name))
+	testutil.Must(s, s.service.Resume(s.Context(), name))
 	s.await(name, is(destination.StateRunning))
 }
 

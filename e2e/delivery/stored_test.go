@@ -20,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // runningSite is a site that a test can stop early.
@@ -106,23 +107,23 @@ func TestPauseDisableAndDelete(t *testing.T) {
 	s.await("broken", func(s *destination.Status) bool {
 		return s.State == destination.StateStopped && s.Problem != "" && s.Pending == 1
 	})
-	s.must(s.service.Pause(t.Context(), "push"))
+	testutil.Must(s, s.service.Pause(t.Context(), "push"))
 	s.await("push", is(destination.StatePaused))
 	s.add("stays")
 	s.pay("buyer")
 	s.await("broken", func(s *destination.Status) bool { return s.Pending == 3 })
 	r.set(always(http.StatusOK))
-	s.must(s.service.Resume(t.Context(), "push"))
+	testutil.Must(s, s.service.Resume(t.Context(), "push"))
 	s.await("push", func(s *destination.Status) bool { return s.Delivered == 1 && s.Skipped[destination.SkipLeft] == 1 })
 	if got := r.got(); !slices.Equal(got, []string{"stays entered"}) || r.count() != 2 {
 		t.Errorf("the receiver got %v in %d requests", got, r.count())
 	}
 	_, err := s.control.Apply(t.Context(), control.Actor{Name: "test"}, &control.Request{Delete: []control.Ref{{Kind: "destination", Name: "push"}}})
-	s.must(err)
+	testutil.Must(s, err)
 	js, err := jetstream.New(s.client.Conn())
-	s.must(err)
+	testutil.Must(s, err)
 	stream, err := js.Stream(t.Context(), subject.StreamTransitions)
-	s.must(err)
+	testutil.Must(s, err)
 	s.until("its consumer is deleted", func() bool {
 		found := false
 		for name := range stream.ConsumerNames(t.Context()).Name() {
@@ -138,7 +139,7 @@ func TestRepeatedPauseAndResume(t *testing.T) {
 	s.apply("{destination: crm, url: '%s'}", r.URL)
 	twice := func(change func(context.Context, string) error) {
 		t.Helper()
-		s.must(change(t.Context(), "crm"))
+		testutil.Must(s, change(t.Context(), "crm"))
 		if err := change(t.Context(), "crm"); !errors.Is(err, control.ErrUnchanged) {
 			t.Fatalf("the second call returned %v", err)
 		}
@@ -164,7 +165,7 @@ func TestMonitoring(t *testing.T) {
 
 	s.until("the node's status has the counts", func() bool { // it omits destinations that are slow to list
 		status, err := node.Status(t.Context(), s.client.Conn())
-		s.must(err)
+		testutil.Must(s, err)
 		d := status.Destinations
 		return len(d) == 1 && d[0].DeadLetters == 30 && d[0].Pending == 1 && d[0].Failures >= 31
 	})
@@ -210,7 +211,7 @@ func TestRestartAndRestore(t *testing.T) {
 	for _, dir := range []string{data, restore(s.site, file)} {
 		s = startSite(t, dir)
 		if dir != data {
-			s.must(s.service.Resume(t.Context(), "crm"))
+			testutil.Must(s, s.service.Resume(t.Context(), "crm"))
 		}
 		s.await("crm", func(s *destination.Status) bool { return s.Delivered == 2 && s.DeadLetters == 1 && s.Pending == 0 })
 		_, err := s.service.Redrive(t.Context(), "crm")
@@ -226,13 +227,13 @@ func restore(s *site, path string) string {
 	s.Helper()
 	data := s.TempDir()
 	server, err := embedded.Start(embedded.Config{Data: data, Partitions: 2})
-	s.must(err)
+	testutil.Must(s, err)
 	conn, err := bus.Connect(s.Context(), bus.Config{InProcess: server.InProcess()})
-	s.must(err)
+	testutil.Must(s, err)
 	file, err := backup.Open(path)
-	s.must(err)
+	testutil.Must(s, err)
 	err = file.Restore(s.Context(), conn, func(backup.Progress) {})
 	conn.Close()
-	s.must(errors.Join(err, file.Close(), server.Shutdown()))
+	testutil.Must(s, errors.Join(err, file.Close(), server.Shutdown()))
 	return data
 }

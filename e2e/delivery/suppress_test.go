@@ -45,14 +45,14 @@ func (s *site) guestEnds(campaign, id, address, want string) {
 func (s *site) uploadList(list usher.AudienceKey, r lists.Request) {
 	s.Helper()
 	_, err := lists.Upload(s.Context(), s.control, control.Actor{}, list, &r)
-	s.must(err)
+	testutil.Must(s, err)
 }
 
 func (s *site) applySuppression(r suppress.Request, addresses ...string) {
 	s.Helper()
 	r.Addresses = addresses
 	_, err := suppress.Apply(s.Context(), s.control, control.Actor{}, &r)
-	s.must(err)
+	testutil.Must(s, err)
 }
 
 // awaitSkips waits until the pages of some IDs show a reason, also one after which the entry is tried again.
@@ -70,7 +70,7 @@ func TestListedAddressIsExcludedUnderEveryID(t *testing.T) {
 	t.Parallel()
 	s, r := start(t), receive(t, always(http.StatusOK))
 	_, err := s.control.SetAddressIndex(t.Context(), control.Actor{}, []string{"email"})
-	s.must(err)
+	testutil.Must(s, err)
 	s.uploadList("complaints", lists.Request{Text: "Ann@Example.com\nbob@example.com", ByAddress: true})
 	s.uploadList("vip", lists.Request{Text: "cy@example.com", ByAddress: true})
 	s.applyActive(strings.Replace(channelRules, "{trait: blocked, eq: true}",
@@ -114,7 +114,7 @@ func TestBlocksAndOptOutsHoldForEveryIDAfterErasureAndRestore(t *testing.T) {
 	s = connect(t, n)
 
 	s = startSite(t, restore(s, s.backup())).site
-	s.must(s.service.Resume(t.Context(), "a"))
+	testutil.Must(s, s.service.Resume(t.Context(), "a"))
 	s.guestEnds("a", "g1", "ann@example.com", "suppressed")
 	s.guestEnds("a", "later-grant", "bob@example.com", "delivered")
 	s.enter("a", "bob2", "no_consent")
@@ -127,7 +127,7 @@ func TestIDsShareTheLimitOfTheirAddress(t *testing.T) {
 	const people, devices = 10, 3
 	s, r := start(t), receive(t, always(http.StatusOK))
 	s.applyActive(channelRules+campaigns("a", "b"), r.URL, oneADay)
-	s.must(s.service.Pause(t.Context(), "a")) // so that the attempts are concurrent
+	testutil.Must(s, s.service.Pause(t.Context(), "a")) // so that the attempts are concurrent
 	ids := names("device", people*devices)
 	var want []string
 	for i, id := range ids {
@@ -136,7 +136,7 @@ func TestIDsShareTheLimitOfTheirAddress(t *testing.T) {
 			want = append(want, fmt.Sprintf("a p%d@example.com", i/devices))
 		}
 	}
-	s.must(s.service.Resume(t.Context(), "a"))
+	testutil.Must(s, s.service.Resume(t.Context(), "a"))
 	s.await("a", func(s *destination.Status) bool {
 		return s.Delivered+s.Skipped[destination.SkipLimitReached] >= people*devices
 	})
@@ -200,7 +200,7 @@ func TestUnusableNumberIsSkippedWithoutASlot(t *testing.T) {
 
 	var reach *recorded.Forecast
 	draft := node.Draft{Channel: "email", Definitions: "{audience: reach, when: {trait: phone, exists: true}, carry: {address: {trait: phone}}}"}
-	s.must(node.Preview(t.Context(), s.client.Conn(), draft, func(f *recorded.Forecast) { reach = f }))
+	testutil.Must(s, node.Preview(t.Context(), s.client.Conn(), draft, func(f *recorded.Forecast) { reach = f }))
 	if len(reach.Missing) != 1 || reach.Missing[0].Members != 2 {
 		t.Errorf("unreachable users: got %+v, want 2", reach.Missing)
 	}
@@ -210,7 +210,7 @@ func TestUnusableNumberIsSkippedWithoutASlot(t *testing.T) {
 	}
 	for _, o := range []destination.TestOptions{{DryRun: true}, {SendTo: "415-555-0199"}} {
 		_, err := s.service.Test(t.Context(), control.Actor{}, "a", &o)
-		s.must(err)
+		testutil.Must(s, err)
 	}
 	s.send("cy", `{"type":"identify","userId":"cy","traits":{"phone":"+44 20 7946 0958"}}`)
 	s.applyActive("%s", campaigns("b"))
@@ -297,7 +297,7 @@ func TestListedGuestStaysAGuest(t *testing.T) {
 	t.Parallel()
 	s := start(t)
 	_, err := s.control.SetAddressIndex(t.Context(), control.Actor{}, []string{"email"})
-	s.must(err)
+	testutil.Must(s, err)
 	s.track("Product Added", "cy@example.com")
 	for _, id := range []string{"by-address", "by-id", "removed"} {
 		s.asGuest("Product Added", id, id+"@example.com")

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/broker/leader"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // startRoles starts an installation with separate accounts. Its client is an
@@ -27,7 +28,7 @@ func startRoles(t *testing.T) (*site, *usher.Client) {
 	})
 	s.applyCart()
 	subscriber, err := usher.Connect(s.node.URL(), usher.WithUser("subscriber", "subscriber"))
-	s.must(err)
+	testutil.Must(s, err)
 	t.Cleanup(subscriber.Close)
 	return s, subscriber
 }
@@ -38,11 +39,11 @@ func (s *site) webhook(client *usher.Client, d preset.Config) *destination.Engin
 	d.Name = "crm"
 	d.Audience = cmp.Or(d.Audience, "cart")
 	sender, err := open(d)
-	s.must(err)
+	testutil.Must(s, err)
 	e, err := destination.New(client.Conn(), destination.Config{Destination: d, Sender: sender})
-	s.must(err)
+	testutil.Must(s, err)
 	_, err = e.Prepare(s.Context())
-	s.must(err)
+	testutil.Must(s, err)
 	return e
 }
 
@@ -52,7 +53,7 @@ func TestWebhookAfterErasure(t *testing.T) {
 	s.background(s.webhook(s.client, preset.Config{URL: r.URL, Body: "segment"}).Run)
 	s.add("u1@example.com")
 	s.until("it is attempted", func() bool { return r.count() > 0 })
-	s.must(node.Forget(t.Context(), s.client.Conn(), "u1@example.com"))
+	testutil.Must(s, node.Forget(t.Context(), s.client.Conn(), "u1@example.com"))
 	r.set(always(http.StatusOK))
 	s.await("crm", func(s *destination.Status) bool { return s.Skipped[destination.SkipErased] == 1 })
 	if calls := r.calls(); len(calls) > 0 {
@@ -94,7 +95,7 @@ func TestSignIn(t *testing.T) {
 	s.apply("{destination: push, audience: cart, mode: trigger, url: '%s'}", trigger.URL)
 	ids := names("a", people)
 	add := func(id string) {
-		s.must(s.client.Publish(t.Context(), usher.Event{Event: "Product Added", AnonymousID: id}))
+		testutil.Must(s, s.client.Publish(t.Context(), usher.Event{Event: "Product Added", AnonymousID: id}))
 	}
 	for _, id := range ids[:people/2] {
 		add(id)
@@ -104,7 +105,7 @@ func TestSignIn(t *testing.T) {
 		if i >= people/2 {
 			add(id)
 		}
-		s.must(s.client.Publish(t.Context(), usher.Event{Type: "identify", AnonymousID: id, UserID: "user-" + id}))
+		testutil.Must(s, s.client.Publish(t.Context(), usher.Event{Type: "identify", AnonymousID: id, UserID: "user-" + id}))
 	}
 	s.await("crm", func(s *destination.Status) bool { return s.Pending == 0 && s.Delivered+s.SkippedTotal() == 3*people })
 	s.await("push", func(s *destination.Status) bool { return s.Pending == 0 && s.Delivered+s.SkippedTotal() == 2*people })
@@ -136,12 +137,12 @@ func TestRedriveSkipsSuperseded(t *testing.T) {
 	s.add("buyer", "stays", "fails", "erased")
 	s.pay("buyer")
 	s.await("crm", func(s *destination.Status) bool { return s.DeadLetters == 4 && s.Pending == 0 })
-	s.must(node.Forget(t.Context(), s.client.Conn(), "erased"))
+	testutil.Must(s, node.Forget(t.Context(), s.client.Conn(), "erased"))
 	r.set(func(c *call) int {
 		return map[bool]int{true: http.StatusBadRequest, false: http.StatusOK}[c.Key == "fails"]
 	})
 	result, err := e.Redrive(t.Context())
-	s.must(err)
+	testutil.Must(s, err)
 	if result.Sent != 1 || result.Failed != 1 || result.Untried != 0 || result.Skipped[destination.SkipSuperseded] != 2 {
 		t.Errorf("the redrive returned %+v", result)
 	}
@@ -184,7 +185,7 @@ func TestWebhookContinuesConsumer(t *testing.T) {
 		t.Errorf("the receiver got %v, %v", got, err)
 	}
 	status, err := node.Status(t.Context(), subscriber.Conn())
-	s.must(err)
+	testutil.Must(s, err)
 	if d := status.Destinations; len(d) != 1 || d[0].Name != "" || d[0].Delivered != 2 {
 		t.Errorf("a subscriber sees %+v", d)
 	}

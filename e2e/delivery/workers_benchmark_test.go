@@ -45,7 +45,7 @@ func (g *groupBench) timeCalls(n int, run func(ctx context.Context, handled func
 	var calls atomic.Int64
 	var took time.Duration
 	began := time.Now()
-	g.must(run(ctx, func() {
+	testutil.Must(g, run(ctx, func() {
 		if calls.Add(1) == int64(n) {
 			took = time.Since(began)
 			cancel()
@@ -89,12 +89,12 @@ func BenchmarkWorkersScale(b *testing.B) {
 func BenchmarkWorkersAgainstPull(b *testing.B) {
 	g := startGroupBench(b)
 	js, err := jetstream.New(g.client.Conn())
-	g.must(err)
+	testutil.Must(g, err)
 	consumer, err := js.CreateConsumer(b.Context(), subject.StreamTransitions, jetstream.ConsumerConfig{
 		Durable: "plain", FilterSubject: subject.Transitions("cart"), AckPolicy: jetstream.AckExplicitPolicy,
 		DeliverPolicy: jetstream.DeliverNewPolicy,
 	})
-	g.must(err)
+	testutil.Must(g, err)
 	var grouped, plain time.Duration
 	for b.Loop() {
 		grouped += g.drain(*workBacklog, benchmarkWorkers, 0)

@@ -37,7 +37,7 @@ func groupDocuments(name, fields string) string {
 func (g *group) request(subject, body string) *nats.Msg {
 	g.Helper()
 	m, err := g.subscriber.Conn().Request(subject, []byte(body), testutil.Timeout)
-	g.must(err)
+	testutil.Must(g, err)
 	return m
 }
 
@@ -50,7 +50,7 @@ func (g *group) take(want string) (ack string) {
 		return len(m.Data) > 0
 	})
 	var got call
-	g.must(json.Unmarshal(m.Data, &got))
+	testutil.Must(g, json.Unmarshal(m.Data, &got))
 	if got.Key+" "+got.Type != want {
 		g.Fatalf("got %s, want %s", m.Data, want)
 	}
@@ -77,7 +77,7 @@ func TestWorkerGroups(t *testing.T) {
 		c.Server.User, c.Server.Password, c.Server.SubscriberPassword = "operator", "operator", "subscriber"
 	})
 	subscriber, err := usher.Connect(s.node.URL(), usher.WithUser("subscriber", "subscriber"))
-	s.must(err)
+	testutil.Must(s, err)
 	t.Cleanup(subscriber.Close)
 	cases := []struct {
 		name, fields string
@@ -190,7 +190,7 @@ func testOverrun(g *group) {
 func (g *group) erase(key usher.UserKey) {
 	g.Helper()
 	_, err := node.Erase(g.Context(), g.node.Conn().NATS(), []usher.UserKey{key}, func(node.ErasureProgress) {})
-	g.must(err)
+	testutil.Must(g, err)
 }
 
 // awaitHeld waits until the node has n transitions in memory.
@@ -255,7 +255,7 @@ func testWorkerRefusals(g *group) {
 
 	deletion := &control.Request{Delete: []control.Ref{{Kind: "destination", Name: g.name}}}
 	_, err := g.control.Apply(g.Context(), control.Actor{Name: "test"}, deletion)
-	g.must(err)
+	testutil.Must(g, err)
 	ctx, cancel := context.WithTimeout(g.Context(), testutil.Timeout)
 	defer cancel()
 	if err := g.subscriber.Work(ctx, g.name, nil); !errors.Is(err, usher.ErrNoGroup) {
@@ -267,15 +267,15 @@ func (g *group) expectBoundedWaiting() {
 	g.Helper()
 	nc := g.subscriber.Conn()
 	responses, err := nc.SubscribeSync(nc.NewInbox())
-	g.must(err)
+	testutil.Must(g, err)
 	const requests = workers.WaitingMax + 1
 	for range requests {
-		g.must(nc.PublishRequest(work.Next(g.name), responses.Subject, nil))
+		testutil.Must(g, nc.PublishRequest(work.Next(g.name), responses.Subject, nil))
 	}
 	codes := map[string]int{}
 	for range requests {
 		m, err := responses.NextMsg(testutil.Timeout)
-		g.must(err)
+		testutil.Must(g, err)
 		codes[m.Header.Get("Usher-Error-Code")]++
 	}
 	if codes[""] < workers.WaitingMax || codes["unavailable"] == 0 {
@@ -311,7 +311,7 @@ func TestWorkerGroupMovesToAnotherNode(t *testing.T) {
 	go func() { stopped <- first.Stop(t.Context()) }()
 	g.until("the first node has drained", func() bool { return len(first.Status().Partitions) == 0 })
 	g.expect(ack, "+ACK", "")
-	g.must(<-stopped)
+	testutil.Must(g, <-stopped)
 
 	// No transition is pending, so no node has the pin.
 	stop = g.work(1, func(context.Context, usher.Transition) error { return nil })

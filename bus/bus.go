@@ -14,7 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/internal/base/retry"
-	"github.com/usher-audiences/usher/internal/wire/logform"
+	"github.com/usher-audiences/usher/internal/broker/logform"
 )
 
 // Bus is a [partition.Bus] on NATS. It stops calling back once the context passed to [Conn.Open] ends.

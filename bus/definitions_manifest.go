@@ -16,7 +16,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/parallel"
-	"github.com/usher-audiences/usher/internal/wire/logform"
+	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"

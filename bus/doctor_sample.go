@@ -8,8 +8,8 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/internal/replay/logsample"
-	"github.com/usher-audiences/usher/internal/wire/logform"
 )
 
 // SampleLogs passes the log messages that [Examine] checks to each: the latest, in equal shares from all partitions.

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/ingest"
-	"github.com/usher-audiences/usher/internal/wire/logform"
+	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/rules"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/wire/logform"
+	"github.com/usher-audiences/usher/internal/broker/logform"
 )
 
 // reader reads one log through a succession of unfiltered consumers. The client library's ordered consumer

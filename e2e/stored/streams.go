@@ -11,7 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
-	"github.com/usher-audiences/usher/internal/wire/logform"
+	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/logform"
 	"github.com/usher-audiences/usher/internal/wire/address"
-	"github.com/usher-audiences/usher/internal/wire/logform"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )

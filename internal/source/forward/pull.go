@@ -24,7 +24,7 @@ const (
 
 var (
 	errDeleted = errors.New("its consumer was deleted; a restart creates one for new messages, or from --start-sequence")
-	errExpired = errors.New("the batch took so long that another forwarder may have taken over")
+	errExpired = errors.New("this forwarder stalled for so long that another may have taken over")
 )
 
 // position is a message's place in the source stream.
@@ -81,6 +81,9 @@ func (c *consumer) fetch(ctx context.Context) ([]delivery, error) {
 
 // keepPulling sends a pull unless one is waiting, so that the next batch arrives while this one is stored.
 func (c *consumer) keepPulling() (err error) {
+	if c.nc.IsReconnecting() {
+		return errors.New("the stream's server is unreachable")
+	}
 	if c.pin != "" && !c.pinned() {
 		c.pin = ""
 		return errExpired

@@ -231,10 +231,15 @@ func statuses(t *testing.T, usher artifact, of *release) map[string]int {
 	}
 	try(http.MethodPost, n.gateway, key, `{"anonymousId": "0b8f6c1e-52d3-4c7a-9e41-7a3d5f2b8c90"}`, `/v1/me/token`)
 	try(http.MethodGet, n.gateway, key, "", `/v1/projects/KEY/settings /sourceConfig /v1/usher.js /v1/me/stream`)
-	if of == release15 {
-		return got
+	if of != release15 {
+		tryLaterRoutes(t, n, of, key, try)
 	}
+	return got
+}
 
+// tryLaterRoutes requests the routes that were added after the first release.
+func tryLaterRoutes(t *testing.T, n *node, of *release, key string, try func(method, base, key, body, paths string)) {
+	t.Helper()
 	const visitor = `{"context": {"targetingKey": "0b8f6c1e-52d3-4c7a-9e41-7a3d5f2b8c90"}}`
 	try(http.MethodGet, n.gateway, "", "", `/v1/plugin.js`)
 	try(http.MethodPost, n.gateway, key, visitor, `/ofrep/v1/evaluate/flags`)
@@ -251,19 +256,20 @@ func statuses(t *testing.T, usher artifact, of *release) map[string]int {
 	try(http.MethodPut, n.http, admin, `{"text": "ann"}`, `/v1/lists/new`)
 	try(http.MethodDelete, n.http, admin, "", `/v1/tokens/new /v1/keys/new /v1/accounts/new /v1/definitions/new`)
 	if of == release16 {
-		return got
+		return
 	}
 
 	try(http.MethodPut, n.http, admin, `{"value": "0123456789abcdef", "hosts": ["crm.example"]}`, `/v1/secrets/new`)
 	try(http.MethodGet, n.http, admin, "", `/v1/secrets /v1/audiences/viewer/funnel`)
 	try(http.MethodDelete, n.http, admin, "", `/v1/secrets/new`)
 	try(http.MethodPost, n.http, admin, `{}`, `/v1/find`)
-	if of == release17 {
-		return got
+	if of.evaluation >= release18.evaluation {
+		try(http.MethodGet, n.http, admin, "", `/v1/resources/channel`)
 	}
-
-	try(http.MethodGet, n.http, admin, "", `/v1/resources/channel`)
-	return got
+	if of.evaluation >= release19.evaluation {
+		try(http.MethodGet, n.http, admin, "", `/v1/channels`)
+		try(http.MethodPost, n.http, admin, `{"addresses": ["a@shop.example"]}`, `/v1/suppressions /v1/suppressions/search`)
+	}
 }
 
 // TestOpenAPI fails if a documented path, parameter, response or field is gone

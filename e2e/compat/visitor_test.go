@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -23,6 +25,10 @@ const visitorDefinitions = `{audience: checking-out, when: {event: Checkout, wit
 {audience: abandoned, when: {sequence: [{event: Checkout}, {absent: Paid, for: 12s}], lasts: 1d}}
 ---
 {audience: seen, when: {event: Viewed, within: lifetime}}
+---
+{audience: curious, when: {event: Glanced, count: 2, within: 1h}}
+---
+{audience: collector, when: {event: Added, count: 2, within: lifetime}}
 `
 
 // leavers are anonymous visitors who check out. Each is in another partition, because any later message in a log
@@ -30,7 +36,7 @@ const visitorDefinitions = `{audience: checking-out, when: {event: Checkout, wit
 var leavers = []string{"visitor-b", "visitor-a"}
 
 // TestVisitorDeadlines stops a release whose logs refuse ticks, so that no deadline can fire. This build must fire
-// each once, at its time and with its cause, and must not move the expiry of an idle visitor.
+// each once, at its time and with its cause, and must not move the expiry of an idle or a blank visitor.
 func TestVisitorDeadlines(t *testing.T) {
 	t.Parallel()
 	eachReleaseSince(t, release18, func(t *testing.T, r *release) {
@@ -42,7 +48,8 @@ func TestVisitorDeadlines(t *testing.T) {
 		run(t, r.binary, "backup", backup, "--stopped", copyData(t, data)) // so that it has the snapshots
 
 		continueFrom(t, data, backup, func(t *testing.T, data string, _ bool) {
-			due, expiry := storedDeadlines(t, openCopy(t, data))
+			stored := openCopy(t, data)
+			due, expiry := storedDeadlines(t, stored)
 			n := serveData(t, current, data)
 			awaitMembers(t, connect(t, n), "abandoned", "visitor-a visitor-b")
 			n.stop(t)
@@ -61,6 +68,11 @@ func TestVisitorDeadlines(t *testing.T) {
 			if got := snapshotHeads(t, conn)["idle"]; got.Next != expiry || got.Evaluation != rules.EvaluationVersion {
 				t.Errorf("the idle visitor: got %+v, want the expiry %d under evaluation %d", got, expiry, rules.EvaluationVersion)
 			}
+			if r.evaluation >= release19.evaluation {
+				wantBlankExpiry(t, stored, conn)
+			}
+			publish(t, c, usher.Event{AnonymousID: "blank", Event: "Glanced"})
+			awaitMembers(t, c, "curious", "blank")
 		})
 	})
 }
@@ -71,6 +83,7 @@ func populateVisitors(t *testing.T, n *node) {
 	n.apply(t, visitorDefinitions)
 	c := connect(t, n)
 	publish(t, c, usher.Event{AnonymousID: "idle", Event: "Viewed"})
+	publish(t, c, usher.Event{AnonymousID: "blank", Event: "Glanced"}, usher.Event{AnonymousID: "kept", Event: "Added"})
 	refuseInLogs(t, connectBus(t, n.nats), subject.KindTick)
 	for p, key := range leavers {
 		if got := subject.Partition(subject.Token(key), 2); got != p {
@@ -133,4 +146,36 @@ func wantCheckoutTransitions(t *testing.T, conn *bus.Conn, key string, want []st
 	if !slices.Equal(got, want) {
 		t.Errorf("transitions of %s: got %q, want %q", key, got, want)
 	}
+}
+
+// wantBlankExpiry checks that the release expires a blank visitor early, and that this build moves no such expiry.
+func wantBlankExpiry(t *testing.T, released, upgraded *bus.Conn) {
+	t.Helper()
+	const leadMin = 24 * 24 * time.Hour // the default retentions are 5 and 30 days
+	lead := storedSnapshot(t, released, "kept").Silent - storedSnapshot(t, released, "blank").Silent
+	if lead < leadMin.Milliseconds() {
+		t.Fatalf("the release expires the blank visitor %d ms before the other, want at least %v", lead, leadMin)
+	}
+	for _, key := range []string{"blank", "kept"} {
+		want, got := storedSnapshot(t, released, key), storedSnapshot(t, upgraded, key)
+		if got.Silent != want.Silent || got.Next != want.Next || got.Evaluation != rules.EvaluationVersion {
+			t.Errorf("the %s visitor: got %+v, want the instants of %+v under this evaluation", key, got, want)
+		}
+	}
+}
+
+func storedSnapshot(t *testing.T, conn *bus.Conn, key string) (snapshot *partition.Snapshot) {
+	t.Helper()
+	_, ends, err := conn.CountSnapshots(t.Context())
+	testutil.Must(t, err)
+	testutil.Must(t, conn.EachSnapshot(t.Context(), ends, func(of usher.UserKey, data []byte) (err error) {
+		if string(of) == key {
+			snapshot, err = partition.DecodeSnapshot(slices.Clone(data))
+		}
+		return err
+	}))
+	if snapshot == nil {
+		t.Fatalf("got no snapshot of %s, want one", key)
+	}
+	return snapshot
 }

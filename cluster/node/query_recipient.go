@@ -9,9 +9,9 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/destination/outbound"
-	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/internal/wire/sharedid"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -34,6 +34,8 @@ type contact struct {
 	ofEntity bool
 }
 
+func (c *contact) state() *session.Contact { return &c.Contact.Contact }
+
 // recipient returns the user whom a key's trigger reaches, after every message in that user's log.
 func (s *services) recipient(ctx context.Context, r destination.RecipientRequest) (*destination.Recipient, error) {
 	var user *contact
@@ -53,7 +55,8 @@ func (s *services) recipient(ctx context.Context, r destination.RecipientRequest
 		return &destination.Recipient{Skip: skip}, nil
 	}
 	if skip := user.skip(&r); skip != "" {
-		return &destination.Recipient{Skip: skip, OptedOut: user.OptedOut, Incomplete: user.incomplete(r.Policy)}, nil
+		incomplete := r.Policy != nil && r.Policy.Incomplete(user.state())
+		return &destination.Recipient{Skip: skip, OptedOut: user.OptedOut, Incomplete: incomplete}, nil
 	}
 	to := &destination.Recipient{UserID: user.UserID, AnonymousID: user.AnonymousID, Attributes: user.Attributes}
 	if r.Policy != nil {
@@ -68,14 +71,6 @@ func (c *contact) skip(r *destination.RecipientRequest) destination.Skip {
 		return destination.SkipNotRequiredMember
 	}
 	return ""
-}
-
-// incomplete reports whether a person lacks the address or the grant that a channel needs. p is nil without one.
-func (c *contact) incomplete(p *preset.Policy) bool {
-	if p == nil {
-		return false
-	}
-	return outbound.IsBlank(c.Address) || (p.Consent != preset.NoConsent && !c.Consents)
 }
 
 // owner returns the user who now has the history from which an entity got its owner. On a shared device,
@@ -121,7 +116,7 @@ func (s *services) owner(ctx context.Context, r *destination.RecipientRequest) (
 	switch {
 	case holder == "": // the device has had more sign-ins than it remembers
 		return nil, destination.SkipNoAddress, nil
-	case outbound.IsBlank(entity.Address) && isOtherPerson(entity, user):
+	case address.IsBlank(entity.Address) && campaign.IsOtherPerson(entity.state(), user.state()):
 		return nil, destination.SkipNoAddress, nil
 	case holder == first:
 		user.UserID = cmp.Or(user.UserID, entity.UserID)

@@ -1,19 +1,15 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
@@ -21,8 +17,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// A channel decides by two keys: the recipient's, and that of their address, which all ids with that address share.
-// A trait may hold a list of addresses. Each is then judged alone, and the message goes to those that pass.
+// Package campaign decides who gets a channel's message. The node reads the facts, and reserves the slots.
 
 const (
 	// A token that its vendor no longer knows is a slot of the recipient on unregisteredChannel, which is no valid
@@ -30,14 +25,6 @@ const (
 	unregisteredChannel = "/unregistered"
 	unregisteredFor     = 30 * 24 * time.Hour
 )
-
-// admission is a channel's decision on a recipient.
-type admission struct {
-	skip     destination.Skip // the reason of the first address, if none passes
-	optedOut bool
-	value    any             // what the channel sends as the address
-	hasSlot  map[string]bool // by canonical address in value: whether the message has one of its slots
-}
 
 // channelRecipient completes a recipient for a channel, or returns why they are skipped.
 func (s *services) channelRecipient(ctx context.Context, r *destination.RecipientRequest, user *contact, to *destination.Recipient) (*destination.Recipient, error) {
@@ -47,95 +34,41 @@ func (s *services) channelRecipient(ctx context.Context, r *destination.Recipien
 		return &destination.Recipient{Behind: true}, nil
 	case err != nil:
 		return nil, err
-	case a.skip != "":
-		return &destination.Recipient{Skip: a.skip, OptedOut: a.optedOut}, nil
+	case a.Skip != "":
+		return &destination.Recipient{Skip: destination.Skip(a.Skip), OptedOut: a.OptedOut}, nil
 	}
-	to.Attributes = preset.WithAddress(user.Attributes, a.value)
+	to.Attributes = preset.WithAddress(user.Attributes, a.Value)
 	to.Unregister = func(ctx context.Context, token string) error {
-		slot := rules.Slot{Channel: unregisteredChannel, Message: tokenHash(token), Until: s.node.conn.Now().Add(unregisteredFor).UnixMilli()}
+		slot := rules.Slot{Channel: unregisteredChannel, Message: campaign.TokenHash(token), Until: s.node.conn.Now().Add(unregisteredFor).UnixMilli()}
 		return s.reserveUser(ctx, user, slot, audience.CapCountMax)
 	}
 	if r.Policy.Limit > 0 {
-		to.Slot = (&reservation{s, r, user, a}).slot()
+		to.Slot = (&reservation{services: s, request: r, user: user, admitted: a}).slot()
 	}
 	return to, nil
 }
 
-// admit applies a channel's checks to each of a recipient's addresses.
-func (s *services) admit(ctx context.Context, r *destination.RecipientRequest, user *contact) (*admission, error) {
-	a := &admission{optedOut: user.OptedOut, hasSlot: map[string]bool{}}
-	items, isList := user.Address.([]any)
-	if isList = isList && r.Policy.Kind == preset.AnyAddress; !isList {
-		items = []any{user.Address}
-	}
-	var passed []any
-	for _, item := range items {
-		if outbound.IsBlank(item) {
-			continue
-		}
-		value, skip, err := s.admitAddress(ctx, r, user, item, a)
+// admit reads the records of a recipient's addresses, and returns the channel's decision.
+func (s *services) admit(ctx context.Context, r *destination.RecipientRequest, user *contact) (*campaign.Admission, error) {
+	records := make(map[string]campaign.Record)
+	for _, canonical := range r.Policy.RecordsNeeded(user.state()) {
+		status, err := s.addressRecord(ctx, canonical, r.Channel, r.Message)
 		if err != nil {
 			return nil, err
 		}
-		if a.skip = cmp.Or(a.skip, skip); skip == "" {
-			passed = append(passed, value)
+		listed, err := s.isExcluded(ctx, r.Policy, status)
+		if err != nil {
+			return nil, err
+		}
+		records[canonical] = campaign.Record{
+			Record: status.Record, Listed: listed, Slots: status.Slots[r.Channel], HasSlot: status.HasSlot,
 		}
 	}
-	switch {
-	case len(passed) == 0:
-		a.skip = cmp.Or(a.skip, destination.SkipNoAddress)
-	case isList:
-		a.skip, a.value = "", passed
-	default:
-		a.value = passed[0]
-	}
-	return a, nil
-}
-
-// admitAddress returns the value to send for one address, or the first reason against it. It notes an opt-out and the
-// slot in a.
-func (s *services) admitAddress(ctx context.Context, r *destination.RecipientRequest, user *contact, item any, a *admission) (any, destination.Skip, error) {
-	p := r.Policy
-	value, usable := p.Usable(item)
-	if !usable {
-		return nil, destination.SkipBadAddress, nil
-	}
-	if token, ok := item.(string); ok && len(user.Noted) > 0 && slices.Contains(user.Noted, tokenHash(token)) {
-		return nil, destination.SkipUnregistered, nil
-	}
-	canonical, record := address.Canonical(item, p.Region()), new(address.Status)
-	var err error
-	if canonical != "" {
-		if record, err = s.addressRecord(ctx, canonical, r.Channel, r.Message); err != nil {
-			return nil, "", err
-		}
-	}
-	listed, err := s.isExcluded(ctx, p, record)
-	if err != nil {
-		return nil, "", err
-	}
-	optOut := record.OptOuts[p.Consent]
-	optedOut := optOut != 0 && user.GrantedAt <= optOut
-	a.optedOut = a.optedOut || optedOut
-	full := func(used int, held bool) bool { return p.Limit > 0 && used >= p.Limit && !held }
-	switch {
-	case record.BlockedAt != 0:
-		return nil, destination.SkipSuppressed, nil
-	case p.Consent != preset.NoConsent && (!user.Consents || optedOut):
-		return nil, destination.SkipNoConsent, nil
-	case user.Excluded || listed:
-		return nil, destination.SkipExcluded, nil
-	case full(user.Slots, user.HasSlot) || full(record.Slots[r.Channel], record.HasSlot):
-		return nil, destination.SkipLimitReached, nil
-	}
-	if canonical != "" {
-		a.hasSlot[canonical] = record.HasSlot
-	}
-	return value, "", nil
+	return r.Policy.Admit(user.state(), records), nil
 }
 
 // isExcluded reports whether an address is on a list that a channel excludes. It reads nothing for one on no list.
-func (s *services) isExcluded(ctx context.Context, p *preset.Policy, record *address.Status) (bool, error) {
+func (s *services) isExcluded(ctx context.Context, p *campaign.Policy, record *address.Status) (bool, error) {
 	if p.Exclude == "" || len(record.Lists) == 0 {
 		return false, nil
 	}
@@ -159,11 +92,6 @@ func (s *services) isExcluded(ctx context.Context, p *preset.Policy, record *add
 	return false, nil
 }
 
-func tokenHash(token string) string {
-	sum := sha256.Sum256([]byte(token))
-	return hex.EncodeToString(sum[:8])
-}
-
 // reserveUser asks for a slot of a user within a limit. An expired slot releases that of its message.
 func (s *services) reserveUser(ctx context.Context, user *contact, slot rules.Slot, limit int) error {
 	return s.appendTransfer(ctx, user.key, partition.EncodeReservation(user.key, user.Applied, slot, limit))
@@ -174,20 +102,11 @@ type reservation struct {
 	*services
 	request  *destination.RecipientRequest
 	user     *contact
-	admitted *admission
+	admitted *campaign.Admission
 }
 
 func (v *reservation) slot() *destination.Slot {
-	return &destination.Slot{Held: v.user.HasSlot && v.admitted.hasAllSlots(), Take: v.take, Release: v.release}
-}
-
-func (a *admission) hasAllSlots() bool {
-	for _, has := range a.hasSlot {
-		if !has {
-			return false
-		}
-	}
-	return true
+	return &destination.Slot{Held: v.user.HasSlot && v.admitted.HasAllSlots(), Take: v.take, Release: v.release}
 }
 
 // take asks for an address's slot only once the user's is granted. If two messages to one person could each get one of
@@ -202,13 +121,13 @@ func (v *reservation) take(ctx context.Context) (bool, error) {
 	if err != nil || !user.HasSlot || user.skip(r) != "" {
 		return false, err
 	}
-	for canonical := range v.admitted.hasSlot {
+	for canonical := range v.admitted.HasSlot {
 		if err := v.reserveAddress(ctx, canonical, slot, r.Policy.Limit); err != nil {
 			return false, fmt.Errorf("reserve a slot of the address: %w", err)
 		}
 	}
 	after, err := v.admit(ctx, r, user)
-	return err == nil && after.hasAllSlots() && reflect.DeepEqual(after.value, v.admitted.value), err
+	return err == nil && after.HasAllSlots() && reflect.DeepEqual(after.Value, v.admitted.Value), err
 }
 
 // release frees the slots that no earlier attempt held. The address's go first, so that the user's next message does
@@ -216,7 +135,7 @@ func (v *reservation) take(ctx context.Context) (bool, error) {
 func (v *reservation) release(ctx context.Context) (err error) {
 	r := v.request
 	expired := rules.Slot{Channel: r.Channel, Message: r.Message}
-	for canonical, held := range v.admitted.hasSlot {
+	for canonical, held := range v.admitted.HasSlot {
 		if !held {
 			err = errors.Join(err, v.reserveAddress(ctx, canonical, expired, r.Policy.Limit))
 		}

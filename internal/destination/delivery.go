@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/leader"
+	"github.com/usher-audiences/usher/internal/campaign"
 )
 
 // record is a stored transition. Only the fields that scheduling needs are
@@ -120,25 +121,26 @@ type Skip string
 
 // The reasons.
 const (
-	SkipAnonymous    Skip = "anonymous"    // the destination takes known users only, or strangers share the id
-	SkipLeft         Skip = "left"         // the user left before the trigger was sent
-	SkipErased       Skip = "erased"       // the user was erased
-	SkipExpired      Skip = "expired"      // max_age passed
-	SkipRuleChanged  Skip = "rule_changed" // a definition change caused the entry
-	SkipReconciled   Skip = "reconciled"   // a repair caused the entry
-	SkipImported     Skip = "imported"     // an old event caused the entry
-	SkipMerged       Skip = "merged"       // the membership continues under another ID
-	SkipSuperseded   Skip = "superseded"   // a later transition exists
-	SkipNoAddress    Skip = "no_address"   // the entry lacks its mapped address
-	SkipUnregistered Skip = "unregistered" // the receiver says that the address no longer exists
-	SkipDiscarded    Skip = "discarded"    // an operator skipped the entries up to some time
+	SkipAnonymous   Skip = "anonymous"    // the destination takes known users only, or strangers share the id
+	SkipLeft        Skip = "left"         // the user left before the trigger was sent
+	SkipErased      Skip = "erased"       // the user was erased
+	SkipExpired     Skip = "expired"      // max_age passed
+	SkipRuleChanged Skip = "rule_changed" // a definition change caused the entry
+	SkipReconciled  Skip = "reconciled"   // a repair caused the entry
+	SkipImported    Skip = "imported"     // an old event caused the entry
+	SkipMerged      Skip = "merged"       // the membership continues under another ID
+	SkipSuperseded  Skip = "superseded"   // a later transition exists
+	SkipDiscarded   Skip = "discarded"    // an operator skipped the entries up to some time
 
 	SkipNotRequiredMember Skip = "not_required_member" // the recipient is not in the audience that require names
-	SkipNoConsent         Skip = "no_consent"          // the recipient has not granted the channel's consent
-	SkipExcluded          Skip = "excluded"            // the recipient is in the channel's exclusion
-	SkipLimitReached      Skip = "limit_reached"       // the recipient has had as many messages as the channel allows
-	SkipBadAddress        Skip = "bad_address"         // the channel's vendor cannot use the address
-	SkipSuppressed        Skip = "suppressed"          // the address is blocked on every channel
+
+	SkipNoAddress    = Skip(campaign.SkipNoAddress)    // the entry lacks its mapped address
+	SkipBadAddress   = Skip(campaign.SkipBadAddress)   // the channel's vendor cannot use the address
+	SkipUnregistered = Skip(campaign.SkipUnregistered) // the receiver says that the address no longer exists
+	SkipSuppressed   = Skip(campaign.SkipSuppressed)   // the address is blocked on every channel
+	SkipNoConsent    = Skip(campaign.SkipNoConsent)    // the recipient has not granted the channel's consent
+	SkipExcluded     = Skip(campaign.SkipExcluded)     // the recipient is in the channel's exclusion
+	SkipLimitReached = Skip(campaign.SkipLimitReached) // the recipient has had as many messages as the channel allows
 
 	// skipIgnored is for transitions that the destination never sends. It is not counted.
 	skipIgnored Skip = "ignored"

@@ -9,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/wire/address"
 )
 
 // Address is a mapped field that identifies the recipient, such as an email address or a device token.
@@ -198,17 +199,5 @@ func (e *Encoder) checkAddress(in *mapping.Input) error {
 	return nil
 }
 
-// emptyHash is sha256(""), which would pass for an address that all users without one share.
-const emptyHash = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-
-// IsBlank reports whether a mapped value is null, white space, the hash of empty text, or
-// a list of those.
-func IsBlank(value any) bool {
-	switch value := value.(type) {
-	case string:
-		return strings.TrimSpace(value) == "" || value == emptyHash
-	case []any:
-		return !slices.ContainsFunc(value, func(item any) bool { return !IsBlank(item) })
-	}
-	return value == nil
-}
+// IsBlank reports whether a mapped value holds no address.
+func IsBlank(value any) bool { return address.IsBlank(value) }

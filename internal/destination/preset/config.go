@@ -100,36 +100,8 @@ type Config struct {
 	Policy *Policy
 }
 
-// Policy says whom a channel may reach.
-type Policy struct {
-	Address AddressSource
-	Consent string // a declared trait, or NoConsent
-	Exclude usher.AudienceKey
-	// Limit is the most messages that a person gets Within a time. 0 means no limit.
-	Limit         int
-	Within        time.Duration
-	TestAddresses []string
-
-	// Kind is what the vendor needs in the address field, and Country the region that the channel's map gives the
-	// vendor's profiles. The parser derives both.
-	Kind    AddressKind
-	Country string
-}
-
-// AddressSource names the trait that holds a channel's address, and its path in the payload if that is not the preset's.
-type AddressSource struct {
-	Trait string `json:"trait"`
-	Field string `json:"field,omitempty"`
-	// Region is the country in which a phone number without a country code is read, such as US.
-	Region string `json:"region,omitempty"`
-}
-
-const (
-	// NoConsent is the Policy.Consent of service messages.
-	NoConsent = "none"
-	// AddressAttribute gives formulas the address on a channel. No defined attribute has capitals.
-	AddressAttribute = "ADDRESS"
-)
+// AddressAttribute gives formulas the address on a channel. No defined attribute has capitals.
+const AddressAttribute = "ADDRESS"
 
 // WithAddress returns a copy of a recipient's attributes with the AddressAttribute.
 func WithAddress(attributes usher.Values, address any) usher.Values {

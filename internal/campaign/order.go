@@ -1,0 +1,62 @@
+package campaign
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/wire/address"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// A guest's order has the address and consent that the guest had when a server created it. The user who holds the
+// guest's history is taken for the buyer only if they have that address too. Otherwise they may be either person, so
+// what they refuse still counts, and nothing that they permit or that describes them does.
+
+// Guest returns the recipient at an entity's own address, or nil if the message goes to the holder. path lists
+// the keys that the owner's history has passed, and ends with the holder if that is known. The first key has the slots.
+func (p *Policy) Guest(key membership.UserKey, entity *session.Contact, path []*session.Contact, holderKnown bool) *session.Contact {
+	holder := path[len(path)-1]
+	if address.IsBlank(entity.Address) {
+		return nil
+	}
+	if holderKnown && shareAddress(entity.Address, holder.Address, p.Region()) {
+		return nil
+	}
+	to := *path[0]
+	to.UserID, to.Attributes = "", nil
+	// The guest's id now stands for the holder: a vendor could join the two, or report an unsubscribe under it.
+	to.AnonymousID = string(key)
+	to.Address, to.Member = entity.Address, holder.Member
+	to.Consents, to.OptedOut, to.GrantedAt = entity.Consents, entity.OptedOut, entity.GrantedAt
+	for _, c := range path {
+		to.Excluded = to.Excluded || c.Excluded
+		if c.WithdrawnAt > 0 && c.WithdrawnAt >= entity.GrantedAt {
+			to.Consents, to.OptedOut = false, true
+		}
+	}
+	return &to
+}
+
+// IsOtherPerson reports whether a holder's address differs from an entity's on some channel, and agrees on none. Such
+// a holder gets no message on a channel for which the guest gave no address.
+func IsOtherPerson(entity, holder *session.Contact) (differs bool) {
+	for channel, own := range entity.Addresses { // the order does not matter
+		held := holder.Addresses[channel]
+		if slices.ContainsFunc(held, func(a string) bool { return slices.Contains(own, a) }) {
+			return false
+		}
+		differs = differs || len(held) > 0
+	}
+	return differs
+}
+
+// shareAddress reports whether two values of an address trait, which may be lists, have an address in common.
+func shareAddress(a, b any, region string) bool {
+	return slices.ContainsFunc(address.Items(a), func(one any) bool {
+		canonical := address.Canonical(one, region)
+		return slices.ContainsFunc(address.Items(b), func(other any) bool {
+			return reflect.DeepEqual(one, other) || (canonical != "" && canonical == address.Canonical(other, region))
+		})
+	})
+}

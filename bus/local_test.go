@@ -36,25 +36,18 @@ func (s *site) newCopier() *copier {
 	return c
 }
 
-func (c *copier) must(err error) {
-	c.s.t.Helper()
-	if err != nil {
-		c.s.t.Fatal(err)
-	}
-}
-
 func (c *copier) start() {
 	var err error
 	c.Bus, err = c.s.conn.Open(context.Background())
-	c.must(err)
+	testutil.Must(c.s.t, err)
 	c.s.t.Cleanup(c.Close)
-	c.must(c.KeepLocalCopy(c.s.t.Context(), bus.LocalCopy{Dir: c.dir, Wanted: func() []int { return []int{0} }}))
+	testutil.Must(c.s.t, c.KeepLocalCopy(c.s.t.Context(), bus.LocalCopy{Dir: c.dir, Wanted: func() []int { return []int{0} }}))
 }
 
 // holds reports whether a text is in the copy's files.
 func (c *copier) holds(text string) bool {
 	n, _, err := disksearch.Count(c.dir, text)
-	c.must(err)
+	testutil.Must(c.s.t, err)
 	return n > 0
 }
 
@@ -160,7 +153,7 @@ func TestCopyDeletedWhileOpenReturns(t *testing.T) {
 	c, want := newSite(t, 1).newCopier(), map[membership.UserKey]int64{"ann": 1}
 	saveSnapshot(t, c.Bus, "ann", 1, []byte("her address"))
 	c.takeOver(want)
-	c.must(os.RemoveAll(c.dir))
+	testutil.Must(t, os.RemoveAll(c.dir))
 	if c.takeOver(want); !c.holds("her address") {
 		t.Error("the copy was not filled again")
 	}
@@ -190,7 +183,7 @@ func TestLocalCopyAgreesWithStream(t *testing.T) {
 		work(c)
 		file := filepath.Join(c.dir, "0-0.snapshots")
 		old, err := os.ReadFile(file)
-		c.must(err)
+		testutil.Must(t, err)
 		work(nodes[random.IntN(2)])
 		work(c)
 		stopped := round/4%2 == 0
@@ -199,11 +192,11 @@ func TestLocalCopyAgreesWithStream(t *testing.T) {
 		}
 		switch round % 4 {
 		case 0:
-			c.must(os.RemoveAll(c.dir))
+			testutil.Must(t, os.RemoveAll(c.dir))
 		case 1:
-			c.must(os.Truncate(file, random.Int64N(int64(len(old)))))
+			testutil.Must(t, os.Truncate(file, random.Int64N(int64(len(old)))))
 		case 2:
-			c.must(os.WriteFile(file, old, 0o600))
+			testutil.Must(t, os.WriteFile(file, old, 0o600))
 		}
 		if stopped {
 			c.start()
@@ -256,8 +249,8 @@ func TestErasureReachesEveryCopy(t *testing.T) {
 		t.Error("the owner still has the erased user")
 	}
 	stream, err := s.js.Stream(t.Context(), subject.SnapshotLayout(1).Stream(0))
-	owner.must(err)
-	owner.must(stream.Purge(t.Context(), jetstream.WithPurgeSubject(subject.SnapshotLayout(1).Prefix(0)+"Ym9i")))
+	testutil.Must(t, err)
+	testutil.Must(t, stream.Purge(t.Context(), jetstream.WithPurgeSubject(subject.SnapshotLayout(1).Prefix(0)+"Ym9i")))
 	if readSnapshot(owner.Bus, "bob").Data == nil {
 		t.Error("after the erasure another user was read from NATS, want the local copy")
 	}
@@ -288,9 +281,9 @@ func TestErasureOverwritesACopyInPlace(t *testing.T) {
 	}
 	old := filepath.Join(c.dir, "0-0.snapshots")
 	link := filepath.Join(t.TempDir(), "link") // so that no new file gets its identity
-	c.must(os.Link(old, link))
+	testutil.Must(t, os.Link(old, link))
 	before, err := os.Stat(link)
-	c.must(err)
+	testutil.Must(t, err)
 	in := call(func(done func(partition.ErasuresRead)) { s.bus.ReadErasures(0, done) })
 	tombstone := partition.Tombstone{Hash: partition.NewErasureList(in.Secrets, nil).Hashes(key)[0], Seq: 5, Time: 5, LogTime: 5}
 	call(func(done func(partition.TombstonesStored)) {
@@ -305,14 +298,14 @@ func TestErasureOverwritesACopyInPlace(t *testing.T) {
 		return nil
 	})
 	after, err := os.Stat(names[0])
-	c.must(err)
+	testutil.Must(t, err)
 	if !os.SameFile(before, after) || c.holds(key) || c.holds("her address") || !c.holds("his address") {
 		t.Errorf("the same file: got %t, want it without ann and with bob", os.SameFile(before, after))
 	}
 
 	// A crash before the file has its new name may have left any of the records.
 	c.Close()
-	c.must(os.Rename(names[0], old))
+	testutil.Must(t, os.Rename(names[0], old))
 	c.start()
 	if c.holds("his address") {
 		t.Error("a file with an unfinished erasure was kept, want it deleted")
@@ -332,9 +325,9 @@ func TestRestoreDiscardsCopies(t *testing.T) {
 	c.takeOver(map[membership.UserKey]int64{"ann": 1})
 	c.Close()
 	stream, err := s.js.Stream(t.Context(), subject.SnapshotLayout(1).Stream(0))
-	c.must(err)
-	c.must(stream.Purge(t.Context(), jetstream.WithPurgeSubject(subject.SnapshotLayout(1).Prefix(0)+"YW5u")))
-	c.must(s.conn.Restoration().DiscardLocalCopies(t.Context()))
+	testutil.Must(t, err)
+	testutil.Must(t, stream.Purge(t.Context(), jetstream.WithPurgeSubject(subject.SnapshotLayout(1).Prefix(0)+"YW5u")))
+	testutil.Must(t, s.conn.Restoration().DiscardLocalCopies(t.Context()))
 	c.start()
 	c.takeOver(map[membership.UserKey]int64{})
 }
@@ -373,7 +366,7 @@ func TestExpiryReachesEveryCopy(t *testing.T) {
 		save(key, 1000)
 		var err error
 		cleanings[key], err = owner.BeginCleaning(t.Context())
-		owner.must(err)
+		testutil.Must(t, err)
 	}
 	for n := range 200 {
 		save(membership.UserKey(fmt.Sprint("u", n)), membership.Never)
@@ -385,8 +378,8 @@ func TestExpiryReachesEveryCopy(t *testing.T) {
 		owner.SaveCheckpoint(0, partition.SaveCheckpoint{Checkpoint: partition.Checkpoint{Seq: 1, LogTime: time.Now().UnixMilli()}}, done)
 	})
 	stream, err := s.js.Stream(t.Context(), subject.SnapshotLayout(1).Stream(0))
-	owner.must(err)
-	owner.must(stream.Purge(t.Context(), jetstream.WithPurgeSubject(subject.SnapshotLayout(1).Prefix(0)+"YW5u")))
+	testutil.Must(t, err)
+	testutil.Must(t, stream.Purge(t.Context(), jetstream.WithPurgeSubject(subject.SnapshotLayout(1).Prefix(0)+"YW5u")))
 	expire := func(c *copier, key membership.UserKey) {
 		delete(want, key)
 		before := s.conn.NATS().Stats().InMsgs

@@ -10,6 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func TestParseMetadata(t *testing.T) {
@@ -125,25 +127,20 @@ func TestSilence(t *testing.T) {
 // does until it has learned of that consumer.
 func TestSweepReplacesUnreachableConsumer(t *testing.T) {
 	t.Parallel()
-	must := func(err error) {
-		if t.Helper(); err != nil {
-			t.Fatal(err)
-		}
-	}
 	srv, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
-	must(err)
+	testutil.Must(t, err)
 	srv.Start()
 	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
 	c, err := Connect(t.Context(), Config{InProcess: srv})
-	must(err)
+	testutil.Must(t, err)
 	t.Cleanup(c.Close)
 	_, err = c.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"})
-	must(err)
+	testutil.Must(t, err)
 	_, err = c.js.Publish(t.Context(), "S", []byte("one"))
-	must(err)
-	must(srv.GlobalAccount().AddMapping(apiConsumerNext+"S.*", "nobody"))
+	testutil.Must(t, err)
+	testutil.Must(t, srv.GlobalAccount().AddMapping(apiConsumerNext+"S.*", "nobody"))
 	_, err = c.nc.Subscribe(apiConsumerDelete+"S.*", func(*nats.Msg) { srv.GlobalAccount().RemoveMapping(apiConsumerNext + "S.*") })
-	must(err)
+	testutil.Must(t, err)
 	found, err := c.findAll(t.Context(), "S", nil, func(*nats.Msg, metadata) bool { return true })
 	if err != nil || len(found) != 1 {
 		t.Errorf("found %v, %v; want one message", found, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -51,14 +52,11 @@ func (s *told) await(t *testing.T, n int) {
 		}
 		select {
 		case <-more:
-		case <-time.After(waitMax):
+		case <-time.After(testutil.Timeout):
 			t.Fatalf("told %d of %d", count, n)
 		}
 	}
 }
-
-// waitMax is reached only if a test hangs.
-const waitMax = time.Minute
 
 func publish(t *testing.T, i *ushertest.Installation, event string, key string) {
 	t.Helper()

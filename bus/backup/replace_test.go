@@ -20,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const (
@@ -52,7 +53,7 @@ func newSite(t *testing.T, storeMax int64, events ...string) *site {
 		t.Fatal(err)
 	}
 	for _, m := range subject.Mappings(1) {
-		must(t, srv.GlobalAccount().AddMapping(m.Source, m.Destination))
+		testutil.Must(t, srv.GlobalAccount().AddMapping(m.Source, m.Destination))
 	}
 	srv.Start()
 	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
@@ -62,25 +63,18 @@ func newSite(t *testing.T, storeMax int64, events ...string) *site {
 	s := &site{t: t, srv: srv, save: filepath.Join(t.TempDir(), "saved.zip")}
 	s.conn = s.connect(slog.New(slog.NewTextHandler(failOnLog{t}, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	s.js, err = jetstream.New(s.conn.NATS())
-	must(t, err)
-	must(t, s.start(bus.Installation{Partitions: 1}))
+	testutil.Must(t, err)
+	testutil.Must(t, s.start(bus.Installation{Partitions: 1}))
 	for _, event := range events {
-		must(t, s.publish(event))
+		testutil.Must(t, s.publish(event))
 	}
 	return s
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func (s *site) connect(log *slog.Logger) *bus.Conn {
 	s.t.Helper()
 	conn, err := bus.Connect(s.t.Context(), bus.Config{URL: s.srv.ClientURL(), Logger: log})
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	s.t.Cleanup(conn.Close)
 	return conn
 }
@@ -99,17 +93,17 @@ func (s *site) publish(event string) error {
 func (s *site) backup() *backup.File {
 	s.t.Helper()
 	out, err := os.Create(filepath.Join(s.t.TempDir(), "backup.zip"))
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	_, err = backup.Write(s.t.Context(), s.conn, out, func(backup.Progress) {})
-	must(s.t, errors.Join(err, out.Close()))
+	testutil.Must(s.t, errors.Join(err, out.Close()))
 	return open(s.t, out.Name())
 }
 
 func open(t *testing.T, path string) *backup.File {
 	t.Helper()
 	f, err := backup.Open(path)
-	must(t, err)
-	t.Cleanup(func() { must(t, f.Close()) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, f.Close()) })
 	return f
 }
 
@@ -120,7 +114,7 @@ func (s *site) replace(ctx context.Context, f *backup.File, tell func(backup.Pro
 func (s *site) streams() []string {
 	s.t.Helper()
 	names, err := s.conn.Restoration().StreamNames(s.t.Context())
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	slices.Sort(names)
 	return names
 }
@@ -129,9 +123,9 @@ func (s *site) streams() []string {
 // missing or left over, and that a node would start.
 func (s *site) wantUsable(events ...string) {
 	s.t.Helper()
-	must(s.t, s.publish("next"))
+	testutil.Must(s.t, s.publish("next"))
 	var got []string
-	must(s.t, s.conn.Copy(s.t.Context(), subject.LogStream(0), func(m bus.Stored) error {
+	testutil.Must(s.t, s.conn.Copy(s.t.Context(), subject.LogStream(0), func(m bus.Stored) error {
 		got = append(got, string(m.Data))
 		return nil
 	}))
@@ -142,7 +136,7 @@ func (s *site) wantUsable(events ...string) {
 	if slices.Sort(want); !slices.Equal(s.streams(), want) {
 		s.t.Errorf("streams = %v, want %v", s.streams(), want)
 	}
-	must(s.t, s.start(bus.Installation{}))
+	testutil.Must(s.t, s.start(bus.Installation{}))
 }
 
 func wantErrors(t *testing.T, err error, want ...error) {
@@ -169,9 +163,9 @@ func TestReplace(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, reserved+1<<20, "first") // no room for a second set of reservations
 	f := s.backup()
-	must(t, s.publish("second"))
+	testutil.Must(t, s.publish("second"))
 	before := len(s.streams())
-	must(t, s.replace(t.Context(), f, func(p backup.Progress) {
+	testutil.Must(t, s.replace(t.Context(), f, func(p backup.Progress) {
 		if p.Phase == backup.Verifying && len(s.streams()) > before+1 {
 			t.Errorf("the trial holds several streams at once: %v", s.streams())
 		}
@@ -181,7 +175,7 @@ func TestReplace(t *testing.T) {
 	}))
 	s.wantUsable("first")
 
-	must(t, open(t, s.save).Replace(t.Context(), s.conn, nil))
+	testutil.Must(t, open(t, s.save).Replace(t.Context(), s.conn, nil))
 	s.wantUsable("first", "second")
 }
 
@@ -190,10 +184,10 @@ func TestReplaceRefusesWhatDoesNotFit(t *testing.T) {
 	for name, grow := range map[string]func(*site){
 		"messages": func(s *site) {
 			for range 4 {
-				must(s.t, s.publish(strings.Repeat("x", 512<<10)))
+				testutil.Must(s.t, s.publish(strings.Repeat("x", 512<<10)))
 			}
 		},
-		"reservations": func(s *site) { must(s.t, s.start(bus.Installation{LogBytesMax: 2 << 20})) },
+		"reservations": func(s *site) { testutil.Must(s.t, s.start(bus.Installation{LogBytesMax: 2 << 20})) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -210,22 +204,22 @@ func TestReplaceWaitsForPlacement(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, roomy, "old")
 	f := s.backup()
-	must(t, s.publish("new"))
+	testutil.Must(t, s.publish("new"))
 	request := "$JS.API.STREAM.RESTORE." + subject.LogStream(0)
-	must(t, s.srv.GlobalAccount().AddMapping(request, "refuse"))
+	testutil.Must(t, s.srv.GlobalAccount().AddMapping(request, "refuse"))
 	_, err := s.conn.NATS().Subscribe("refuse", func(m *nats.Msg) {
 		s.srv.GlobalAccount().RemoveMapping(request)
 		_ = m.Respond([]byte(`{"error": {"code": 400, "err_code": 10005, "description": "peer offline"}}`)) // else the restore fails
 	})
-	must(t, err)
-	must(t, s.replace(t.Context(), f, func(backup.Progress) {}))
+	testutil.Must(t, err)
+	testutil.Must(t, s.replace(t.Context(), f, func(backup.Progress) {}))
 	s.wantUsable("old")
 }
 
 func TestReplaceNeedsASafetyCopy(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, roomy, "old")
-	must(t, os.WriteFile(s.save, []byte("precious"), 0o600))
+	testutil.Must(t, os.WriteFile(s.save, []byte("precious"), 0o600))
 	wantErrors(t, s.replace(t.Context(), s.backup(), nil), backup.ErrUnchanged, backup.ErrSave)
 	if data, err := os.ReadFile(s.save); string(data) != "precious" {
 		t.Errorf("the existing file has %q, %v", data, err)
@@ -240,7 +234,7 @@ func TestReplaceInterrupted(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, roomy, "first")
 			f := s.backup()
-			must(t, s.publish("second"))
+			testutil.Must(t, s.publish("second"))
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			wantErrors(t, s.replace(ctx, f, at(phase, cancel)), want, context.Canceled)
@@ -253,12 +247,12 @@ func TestReplaceRollsBack(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, roomy, "first")
 	f := s.backup()
-	must(t, s.publish("second"))
+	testutil.Must(t, s.publish("second"))
 	block := at(backup.Restoring, func() { // takes the subjects of a stream that comes later
 		_, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "OTHER", Subjects: []string{subject.RejectedAll}})
-		must(t, err)
+		testutil.Must(t, err)
 	})
-	unblock := at(backup.RollingBack, func() { must(t, s.js.DeleteStream(t.Context(), "OTHER")) })
+	unblock := at(backup.RollingBack, func() { testutil.Must(t, s.js.DeleteStream(t.Context(), "OTHER")) })
 	wantErrors(t, s.replace(t.Context(), f, func(p backup.Progress) { block(p); unblock(p) }), backup.ErrRolledBack)
 	s.wantUsable("first", "second")
 }
@@ -268,7 +262,7 @@ func TestReplaceCrashes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, roomy, "first")
 	f := s.backup()
-	must(t, s.publish("second"))
+	testutil.Must(t, s.publish("second"))
 	doomed := s.connect(nil)
 	crash := func(p backup.Progress) {
 		if p.Phase == backup.Restoring {
@@ -282,7 +276,7 @@ func TestReplaceCrashes(t *testing.T) {
 			t.Errorf("the error does not name the safety copy: %v", err)
 		}
 	}
-	must(t, open(t, s.save).Replace(t.Context(), s.conn, nil))
+	testutil.Must(t, open(t, s.save).Replace(t.Context(), s.conn, nil))
 	s.wantUsable("first", "second")
 }
 
@@ -290,8 +284,8 @@ func TestReplaceCrashes(t *testing.T) {
 func TestNodeResumesPausedLogs(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, roomy, "old")
-	must(t, s.conn.Restoration().PauseLogs(t.Context()))
-	must(t, s.start(bus.Installation{}))
+	testutil.Must(t, s.conn.Restoration().PauseLogs(t.Context()))
+	testutil.Must(t, s.start(bus.Installation{}))
 	s.wantUsable("old")
 }
 
@@ -316,7 +310,7 @@ func TestReplaceIncompleteInstallation(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, roomy, "first")
 			f := s.backup()
-			must(t, s.js.DeleteStream(t.Context(), lost))
+			testutil.Must(t, s.js.DeleteStream(t.Context(), lost))
 			before := s.streams()
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -324,7 +318,7 @@ func TestReplaceIncompleteInstallation(t *testing.T) {
 			if !slices.Equal(s.streams(), before) || !open(t, s.save).Manifest.Partial {
 				t.Errorf("streams = %v, want %v and a partial safety copy", s.streams(), before)
 			}
-			must(t, f.Replace(t.Context(), s.conn, nil))
+			testutil.Must(t, f.Replace(t.Context(), s.conn, nil))
 			s.wantUsable("first")
 		})
 	}
@@ -335,17 +329,17 @@ func TestTrialDeliversNothing(t *testing.T) {
 	s := newSite(t, roomy)
 	for i := range 3 {
 		_, err := s.js.Publish(t.Context(), fmt.Sprintf("transitions.vip.k%d", i), []byte("{}"))
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err := s.js.CreatePushConsumer(t.Context(), subject.StreamTransitions, jetstream.ConsumerConfig{Durable: "push", DeliverSubject: "deliver"})
-	must(t, err)
+	testutil.Must(t, err)
 	f := s.backup()
 	sub, err := s.conn.NATS().SubscribeSync("deliver")
-	must(t, err)
-	must(t, s.replace(t.Context(), f, nil))
+	testutil.Must(t, err)
+	testutil.Must(t, s.replace(t.Context(), f, nil))
 	for range 6 { // three from the old stream and three from the restored one
 		m, err := sub.NextMsg(time.Minute)
-		must(t, err)
+		testutil.Must(t, err)
 		if meta, err := m.Metadata(); err != nil || meta.Stream != subject.StreamTransitions {
 			t.Fatalf("delivered from %+v, %v", meta, err)
 		}
@@ -358,12 +352,12 @@ func TestReplaceAfterOlderReleaseStarted(t *testing.T) {
 	s := newSite(t, roomy, "kept")
 	f := s.backup()
 	stream, err := s.js.Stream(t.Context(), subject.StreamTransitions)
-	must(t, err)
+	testutil.Must(t, err)
 	config := stream.CachedInfo().Config
 	config.Subjects = []string{subject.TransitionsAll, subject.ShadowAll}
 	_, err = s.js.UpdateStream(t.Context(), config)
-	must(t, err)
-	must(t, s.replace(t.Context(), f, nil))
+	testutil.Must(t, err)
+	testutil.Must(t, s.replace(t.Context(), f, nil))
 	s.wantUsable("kept")
 	if open(t, s.save).Manifest.Partial {
 		t.Error("safety copy: got a partial one, want all streams")
@@ -378,13 +372,13 @@ func TestStoppedBackupExceedsServersWindow(t *testing.T) {
 	for range messages {
 		rand.Read(data)
 		_, err := s.js.Publish(t.Context(), subject.Transition("vip", "ann"), data)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	out, err := os.Create(filepath.Join(t.TempDir(), "backup.zip"))
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = backup.WriteStopped(t.Context(), s.conn, out, func(backup.Progress) {})
-	must(t, errors.Join(err, out.Close()))
-	must(t, s.replace(t.Context(), open(t, out.Name()), nil))
+	testutil.Must(t, errors.Join(err, out.Close()))
+	testutil.Must(t, s.replace(t.Context(), open(t, out.Name()), nil))
 	if got, err := s.conn.StreamState(t.Context(), subject.StreamTransitions); err != nil || got.Messages != messages {
 		t.Errorf("transitions: got %d, %v, want %d", got.Messages, err, messages)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/micro"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestBetweenMemberships: a node that has lost its membership says so in a retryable error.
@@ -48,7 +49,7 @@ func TestAsk(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			answerInTurn(t, nc, "test.question", tt.answers)
 			if tt.all == 0 {
-				tt.all = waitMax
+				tt.all = testutil.Timeout
 			}
 			got, err := ask[struct{ By string }](t.Context(), nc, "test.question", struct{}{}, timeouts{10 * time.Millisecond, tt.all})
 			switch {
@@ -84,7 +85,7 @@ func TestAskAmongOthers(t *testing.T) {
 	}
 	srv.Start()
 	defer srv.Shutdown()
-	if !srv.ReadyForConnections(waitMax) {
+	if !srv.ReadyForConnections(testutil.Timeout) {
 		t.Fatal("the server is not ready")
 	}
 	told := make(chan error, 3)
@@ -100,10 +101,10 @@ func TestAskAmongOthers(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := ask[struct{ By string }](t.Context(), nc, "test.question", struct{}{}, timeouts{waitMax, waitMax}); err != nil || got.By != "a" {
+	if got, err := ask[struct{ By string }](t.Context(), nc, "test.question", struct{}{}, timeouts{testutil.Timeout, testutil.Timeout}); err != nil || got.By != "a" {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if _, err := ask[struct{}](t.Context(), nc, "forbidden", struct{}{}, timeouts{waitMax, waitMax}); !errors.Is(err, nats.ErrPermissionViolation) {
+	if _, err := ask[struct{}](t.Context(), nc, "forbidden", struct{}{}, timeouts{testutil.Timeout, testutil.Timeout}); !errors.Is(err, nats.ErrPermissionViolation) {
 		t.Errorf("a forbidden question: got %v", err)
 	}
 	if _, err := AwaitRevision(t.Context(), nc, 1); !errors.Is(err, nats.ErrPermissionViolation) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -16,13 +15,10 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
-
-// waitMax bounds every wait of a test. It is long because it only passes when
-// something is broken.
-const waitMax = 2 * time.Minute
 
 const buyersText = `audience: buyers
 when: {event: Order Completed, within: lifetime}
@@ -50,7 +46,7 @@ func startForTest(t *testing.T, change func(*Config)) *Node {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), waitMax)
+		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 		defer cancel()
 		if err := n.Stop(ctx); err != nil {
 			t.Errorf("stop: %v", err)

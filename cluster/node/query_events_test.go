@@ -92,7 +92,7 @@ func TestRecorded(t *testing.T) {
 // wantCatalog checks the summary of incoming events, which reads only a part of them.
 func wantCatalog(t *testing.T, nc *nats.Conn, noise int) {
 	t.Helper()
-	if _, err := nc.Request("events.bob", []byte(`{"userId": "bob", "event": "Late", "timestamp": "yesterday"}`), waitMax); err != nil {
+	if _, err := nc.Request("events.bob", []byte(`{"userId": "bob", "event": "Late", "timestamp": "yesterday"}`), testutil.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	var c *journal.Catalog
@@ -188,7 +188,7 @@ func publishOnce(t *testing.T, nc *nats.Conn, count int, event func(i int) (user
 	t.Helper()
 	testutil.Must(t, parallel.Each(count, 64, func(i int) error {
 		user, fields := event(i)
-		_, err := nc.Request("events."+user, fmt.Appendf(nil, `{"userId": %q, %s}`, user, fields), waitMax)
+		_, err := nc.Request("events."+user, fmt.Appendf(nil, `{"userId": %q, %s}`, user, fields), testutil.Timeout)
 		return err
 	}))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -29,7 +30,7 @@ type findTest struct {
 
 func (f *findTest) send(subj, body string) {
 	f.Helper()
-	if _, err := f.nc.Request(subj, []byte(body), waitMax); err != nil {
+	if _, err := f.nc.Request(subj, []byte(body), testutil.Timeout); err != nil {
 		f.Fatal(err)
 	}
 }
@@ -70,7 +71,7 @@ func (f *findTest) want(address, want string) {
 // await is want for a result that needs an identity merge, which crosses logs.
 func (f *findTest) await(address, want string) {
 	f.Helper()
-	for end := time.Now().Add(waitMax); f.found(address) != want && time.Now().Before(end); {
+	for end := time.Now().Add(testutil.Timeout); f.found(address) != want && time.Now().Before(end); {
 		runtime.Gosched()
 	}
 	f.want(address, want)
@@ -139,7 +140,7 @@ func TestFindExisting(t *testing.T) {
 	f = restart(f)
 	check()
 	second := startForTest(t, func(c *Config) { c.NATS = &bus.Config{URL: f.n.URL()} })
-	for end := time.Now().Add(waitMax); !slices.Contains(f.n.term.Load().member.Owners(), second.config.Name); runtime.Gosched() {
+	for end := time.Now().Add(testutil.Timeout); !slices.Contains(f.n.term.Load().member.Owners(), second.config.Name); runtime.Gosched() {
 		if time.Now().After(end) {
 			t.Fatal("the second node got no partition")
 		}
@@ -206,35 +207,29 @@ var customersFlag = flag.Int("customers", 5000, "stored customers of BenchmarkFi
 // time to build the index and its size.
 func BenchmarkFind(b *testing.B) {
 	customers := *customersFlag
-	must := func(err error) {
-		b.Helper()
-		if err != nil {
-			b.Fatal(err)
-		}
-	}
 	ctx := b.Context()
 	n, err := Start(ctx, Config{Server: embedded.Config{Data: b.TempDir(), Listen: "127.0.0.1:0"}})
-	must(err)
-	defer func() { must(n.Stop(context.WithoutCancel(ctx))) }()
-	must(n.AwaitReady(ctx))
+	testutil.Must(b, err)
+	defer func() { testutil.Must(b, n.Stop(context.WithoutCancel(ctx))) }()
+	testutil.Must(b, n.AwaitReady(ctx))
 	nc, err := nats.Connect(n.URL())
-	must(err)
+	testutil.Must(b, err)
 	defer nc.Close()
 	client, err := usher.FromConn(nc, usher.WithPacing())
-	must(err)
+	testutil.Must(b, err)
 	defer client.Close()
 	key := func(i int) membership.UserKey { return membership.UserKey(fmt.Sprintf("customer-%07d", i)) }
 	email := func(i int) string { return fmt.Sprintf("person%d@example.com", i) }
 	for i := range customers {
 		update := fmt.Appendf(nil, `{"userId": %q, "traits": {"email": %q, "phone": "+1415%07d", "plan": "pro"}}`, key(i), email(i), i)
-		must(client.UpdateTraitsRawAsync(ctx, key(i), update))
+		testutil.Must(b, client.UpdateTraitsRawAsync(ctx, key(i), update))
 	}
-	must(client.Flush(ctx))
+	testutil.Must(b, client.Flush(ctx))
 	index := func(traits ...string) {
 		_, err := n.Control().SetAddressIndex(ctx, control.Actor{}, traits)
-		must(err)
+		testutil.Must(b, err)
 		_, err = Ask[findResponse](ctx, nc, findSubject, findRequest{[]string{email(0)}, true}, 10*time.Minute)
-		must(err)
+		testutil.Must(b, err)
 	}
 	index("none") // waits for the logs
 	began := time.Now()
@@ -245,7 +240,7 @@ func BenchmarkFind(b *testing.B) {
 		i, began := len(took)*7919%customers, time.Now()
 		results, err := Find(ctx, nc, []string{email(i)}, false)
 		took = append(took, time.Since(began))
-		if must(err); len(results[0].Users) != 1 || results[0].Users[0].Key != key(i) {
+		if testutil.Must(b, err); len(results[0].Users) != 1 || results[0].Users[0].Key != key(i) {
 			b.Fatalf("got %+v, want %s", results, key(i))
 		}
 	}

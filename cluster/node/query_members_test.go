@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -39,7 +40,7 @@ func TestShadows(t *testing.T) {
 		t.Fatal(err)
 	}
 	for key, price := range map[string]string{"little": "60", "both": "120", "more": "140", "much": "900"} {
-		if _, err := nc.Request("events."+key, []byte(`{"event": "Product Added", "userId": "`+key+`", "properties": {"price": `+price+`}}`), waitMax); err != nil {
+		if _, err := nc.Request("events."+key, []byte(`{"event": "Product Added", "userId": "`+key+`", "properties": {"price": `+price+`}}`), testutil.Timeout); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -113,11 +114,11 @@ func TestMembersProblemsAreReportedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	response, err := Ask[struct{ Warnings []api.Warning }](t.Context(), nc, subject.RequestMembers, json.RawMessage(`{"key": "u"}`), waitMax)
+	response, err := Ask[struct{ Warnings []api.Warning }](t.Context(), nc, subject.RequestMembers, json.RawMessage(`{"key": "u"}`), testutil.Timeout)
 	if err != nil || len(response.Warnings) != 1 || response.Warnings[0].Code != api.CodeIgnoredField {
 		t.Errorf("a key without an audience: got %+v, %v", response, err)
 	}
-	_, err = Ask[MembersPage](t.Context(), nc, subject.RequestMembers, membersRequest{Audience: "missing"}, waitMax)
+	_, err = Ask[MembersPage](t.Context(), nc, subject.RequestMembers, membersRequest{Audience: "missing"}, testutil.Timeout)
 	if ErrorCode(err) != errorAudienceNotFound || strings.Count(err.Error(), "missing") != 1 {
 		t.Errorf("an unknown audience: got %v", err)
 	}

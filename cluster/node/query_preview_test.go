@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestPreviewBesideFrozen: an impact preview finishes although a frozen node receives some of its requests.
@@ -22,7 +23,7 @@ func TestPreviewBesideFrozen(t *testing.T) {
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
 	nc := connect(t, n)
 	for i := range 9 {
-		if _, err := nc.Request(fmt.Sprintf("events.u%d", i), fmt.Appendf(nil, `{"userId": "u%d", "event": "Product Added"}`, i), waitMax); err != nil {
+		if _, err := nc.Request(fmt.Sprintf("events.u%d", i), fmt.Appendf(nil, `{"userId": "u%d", "event": "Product Added"}`, i), testutil.Timeout); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -115,14 +116,14 @@ func TestBacktestHoldout(t *testing.T) {
 	nc := connect(t, n)
 	since := time.Now().UnixMilli() - 1000
 	for i := range users {
-		if _, err := nc.Request(fmt.Sprintf("events.u%d", i), fmt.Appendf(nil, `{"userId": "u%d", "event": "Product Added"}`, i), waitMax); err != nil {
+		if _, err := nc.Request(fmt.Sprintf("events.u%d", i), fmt.Appendf(nil, `{"userId": "u%d", "event": "Product Added"}`, i), testutil.Timeout); err != nil {
 			t.Fatal(err)
 		}
 	}
 	until := time.Now().UnixMilli() + 1
 	for _, draft := range []string{live, plain, strings.Replace(live, "50", "50, salt: again", 1), strings.Replace(live, "1d", "2d", 1)} {
 		request := previewRequest{Draft: Draft{Definitions: draft}}
-		preview, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, waitMax)
+		preview, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, testutil.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +132,7 @@ func TestBacktestHoldout(t *testing.T) {
 			t.Fatalf("%d of %d users are treated", want.Members, users)
 		}
 		request.Since, request.Until = since, until
-		backtest, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, waitMax)
+		backtest, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, testutil.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}

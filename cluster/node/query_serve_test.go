@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/micro"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestAnswers queries a node as a plain NATS client.
@@ -37,7 +38,7 @@ func TestAnswers(t *testing.T) {
 	}
 	request := func(subject, body string) *nats.Msg {
 		t.Helper()
-		m, err := nc.Request(subject, []byte(body), waitMax)
+		m, err := nc.Request(subject, []byte(body), testutil.Timeout)
 		if err != nil {
 			t.Fatalf("%s %s: %v", subject, body, err)
 		}
@@ -57,7 +58,7 @@ func TestAnswers(t *testing.T) {
 	if members.Count != 1 || members.Members[0].Key != "u.1" {
 		t.Errorf("usher.members: %+v, %v", members, err)
 	}
-	if since := members.Members[0].Since; time.Since(since) > waitMax {
+	if since := members.Members[0].Since; time.Since(since) > testutil.Timeout {
 		t.Errorf("a member since %v", since)
 	}
 	var status ClusterStatus

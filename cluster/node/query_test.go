@@ -20,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const carts = "audience: carts\nwhen: {event: Product Added, within: 1h}\n"
@@ -30,7 +31,7 @@ func TestQuestions(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
 	nc := connect(t, n)
-	if _, err := nc.Request("events.ann", []byte(`{"userId": "ann", "event": "Order Completed"}`), waitMax); err != nil {
+	if _, err := nc.Request("events.ann", []byte(`{"userId": "ann", "event": "Order Completed"}`), testutil.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	page, err := os.ReadFile("../../docs/nats-api.md")
@@ -46,7 +47,7 @@ func TestQuestions(t *testing.T) {
 		if !strings.Contains(string(page), "`"+q.Subject+"`") {
 			t.Errorf("docs/nats-api.md does not name %s", q.Subject)
 		}
-		m, err := firstResponse(t.Context(), nc, q.Subject, []byte(bodies[q.Name()]), waitMax)
+		m, err := firstResponse(t.Context(), nc, q.Subject, []byte(bodies[q.Name()]), testutil.Timeout)
 		if err != nil || m.Header.Get(micro.ErrorCodeHeader) != "" {
 			t.Errorf("%s: %v, %v", q.Subject, err, m)
 			continue
@@ -57,7 +58,7 @@ func TestQuestions(t *testing.T) {
 		if q.Name() == "status" || q.Name() == "sizes" || q.Name() == "doctor" || q.Name() == "catalog" || q.Name() == "events" {
 			continue // only malformed JSON is invalid for these
 		}
-		if m, err := nc.Request(q.Subject, []byte(`[]`), waitMax); err != nil || m.Header.Get(micro.ErrorCodeHeader) != "400" {
+		if m, err := nc.Request(q.Subject, []byte(`[]`), testutil.Timeout); err != nil || m.Header.Get(micro.ErrorCodeHeader) != "400" {
 			t.Errorf("%s of nonsense: %v, %v", q.Subject, err, m)
 		}
 	}
@@ -118,7 +119,7 @@ func TestHindsight(t *testing.T) {
 		t.Helper()
 		for p := range n.Installation().Partitions {
 			f, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview",
-				previewRequest{Draft: Draft{Definitions: draft}, Partition: p, Since: began, Until: until}, waitMax)
+				previewRequest{Draft: Draft{Definitions: draft}, Partition: p, Since: began, Until: until}, testutil.Timeout)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -159,7 +160,7 @@ func TestYoungBacktestBeginsWithTheOldestLog(t *testing.T) {
 	var begins [2]int64
 	for p := range begins {
 		request := previewRequest{Draft: Draft{Definitions: carts}, Partition: p, Since: now - 60_000, Until: now}
-		f, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, waitMax)
+		f, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, testutil.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -191,7 +192,7 @@ func TestBacktestAppliesCaps(t *testing.T) {
 	request.Until = time.Now().UnixMilli() + 1
 	entries := 0
 	for request.Partition = range n.Installation().Partitions {
-		f, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, waitMax)
+		f, err := Ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, testutil.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -220,7 +221,7 @@ func TestTrailSurvives(t *testing.T) {
 	publish := func(who string, times int) {
 		t.Helper()
 		for range times {
-			if _, err := connect(t, n).Request("events."+who, []byte(`{"userId": "`+who+`", "event": "Order Completed"}`), waitMax); err != nil {
+			if _, err := connect(t, n).Request("events."+who, []byte(`{"userId": "`+who+`", "event": "Order Completed"}`), testutil.Timeout); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -126,7 +127,7 @@ func awaitTimed(t *testing.T, nc *nats.Conn, audience membership.AudienceKey) {
 // starved machine can miss on every attempt of one call.
 func awaitObserved(t *testing.T, nc *nats.Conn, q past.Question, want float64) *membership.Explanation {
 	t.Helper()
-	for deadline := time.Now().Add(waitMax); ; {
+	for deadline := time.Now().Add(testutil.Timeout); ; {
 		x, err := ExplainMore(t.Context(), nc, q)
 		if err == nil && x.When.Observed == want {
 			return x
@@ -150,7 +151,7 @@ func TestPastOfMany(t *testing.T) {
 	nc := connect(t, n)
 	var said []*membership.Explanation
 	for i := range 1300 {
-		if _, err := nc.Request("events.ann", []byte(`{"userId": "ann", "event": "Viewed", "properties": {"points": 1}}`), waitMax); err != nil {
+		if _, err := nc.Request("events.ann", []byte(`{"userId": "ann", "event": "Viewed", "properties": {"points": 1}}`), testutil.Timeout); err != nil {
 			t.Fatal(err)
 		}
 		if i < 1200 || i%10 > 4 {

@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/report/sizes"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -32,12 +33,12 @@ func publishAll(t *testing.T, n *Node, count int, event func(i int) usher.Event)
 // awaitEntries waits until a node reports that many entries and members of buyers.
 func awaitEntries(t *testing.T, n *Node, want uint64) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	nc, poll := connect(t, n), time.NewTicker(50*time.Millisecond)
 	defer poll.Stop()
 	for ; ; <-poll.C {
-		h, err := Ask[sizes.History](ctx, nc, subject.AdminPrefix+"size-history", sizeHistoryRequest{Audience: "buyers"}, waitMax)
+		h, err := Ask[sizes.History](ctx, nc, subject.AdminPrefix+"size-history", sizeHistoryRequest{Audience: "buyers"}, testutil.Timeout)
 		if err != nil || h.Total.Entered > want {
 			t.Fatalf("got %+v, %v; want %d entries", h, err, want)
 		}
@@ -71,7 +72,7 @@ func TestSizeHistorySurvivesMovesAndRestarts(t *testing.T) {
 	if counts, err := again.RecordedCounts(t.Context()); err != nil || counts.Audiences["buyers"] != (actors.AudienceCounts{Members: 300, Entered: 300}) {
 		t.Errorf("got %+v, %v", counts, err)
 	}
-	_, err := Ask[sizes.History](t.Context(), connect(t, again), subject.AdminPrefix+"size-history", sizeHistoryRequest{Audience: "missing"}, waitMax)
+	_, err := Ask[sizes.History](t.Context(), connect(t, again), subject.AdminPrefix+"size-history", sizeHistoryRequest{Audience: "missing"}, testutil.Timeout)
 	if ErrorCode(err) != "audience_not_found" {
 		t.Errorf("an unknown audience: %v", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/backup"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -226,10 +227,10 @@ func TestDeletedResourcesAreRetired(t *testing.T) {
 	watch := func() {
 		t.Helper()
 		before, err := f.ResourcesRevision(t.Context(), "hook")
-		f.must(err)
-		f.must(f.report(t.Context(), "hook", func([]Resource) {}))
+		testutil.Must(t, err)
+		testutil.Must(t, f.report(t.Context(), "hook", func([]Resource) {}))
 		_, deleted, err := f.list(t.Context(), "hook")
-		f.must(err)
+		testutil.Must(t, err)
 		if after, err := f.ResourcesRevision(t.Context(), "hook"); err != nil || after != before || len(deleted) > 1 {
 			t.Errorf("revision %d became %d, and a listing reads the deleted %q; %v", before, after, deleted, err)
 		}
@@ -246,7 +247,7 @@ func TestDeletedResourcesAreRetired(t *testing.T) {
 		return nil
 	}
 	f.expect(recreate, "hook/a added 2")
-	f.must(f.retire(t.Context(), "hook", "a")) // by a node that listed it before
+	testutil.Must(t, f.retire(t.Context(), "hook", "a")) // by a node that listed it before
 	f.expect(f.request(hook("a", "y"), hook("b", "y")), "hook/a unchanged 2", "hook/b added 2")
 	f.expect(&Request{Delete: []Ref{{"hook", "a"}, {"hook", "b"}}}, "hook/a removed 2", "hook/b removed 2")
 	watch()
@@ -260,15 +261,15 @@ func TestBackupHasResourcesAndAudit(t *testing.T) {
 	f.expect(f.request(buyers, hook("a", "x")), "buyers added 1", "hook/a added 1")
 	path := filepath.Join(t.TempDir(), "backup")
 	out, err := os.Create(path)
-	f.must(err)
+	testutil.Must(t, err)
 	_, err = backup.Write(t.Context(), f.conn, out, func(backup.Progress) {})
-	f.must(errors.Join(err, out.Close()))
+	testutil.Must(t, errors.Join(err, out.Close()))
 	file, err := backup.Open(path)
-	f.must(err)
+	testutil.Must(t, err)
 	defer func() { _ = file.Close() }()
 
 	restored := &fixture{New(connect(t), Config{Kinds: f.kinds}), t}
-	f.must(file.Restore(t.Context(), restored.conn, func(backup.Progress) {}))
+	testutil.Must(t, file.Restore(t.Context(), restored.conn, func(backup.Progress) {}))
 	restored.expect(f.request(hook("a", "y")), "hook/a changed 2")
 	if records := restored.records(); len(records) != 2 || !records[0].Time.Equal(f.records()[0].Time) {
 		t.Errorf("got %+v, want the restored record and a new one", records)
@@ -289,9 +290,9 @@ func TestReviewFindsHeldOutNonMembersInEitherOrder(t *testing.T) {
 	}{{plain, 0}, {rest, 0}, {tested, 1}, {rest, 1}, {plain, 0}} {
 		r := f.request(step.text)
 		plan, err := f.Apply(t.Context(), ann(), r)
-		f.must(err)
+		testutil.Must(t, err)
 		review, err := f.Review(t.Context(), plan)
-		if f.must(err); len(review.Warnings) != step.want {
+		if testutil.Must(t, err); len(review.Warnings) != step.want {
 			t.Errorf("%s: got %v, want %d warnings", step.text, review.Warnings, step.want)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func TestAuditedOutcomes(t *testing.T) {
@@ -33,7 +34,7 @@ func TestAuditedOutcomes(t *testing.T) {
 func TestNoChangeWithoutRecord(t *testing.T) {
 	t.Parallel()
 	f := install(t)
-	f.must(f.conn.Records(auditKind).Put(t.Context(), auditHead, []byte("damaged")))
+	testutil.Must(t, f.conn.Records(auditKind).Put(t.Context(), auditHead, []byte("damaged")))
 	if _, err := f.Apply(t.Context(), ann(), f.request(buyers)); err == nil {
 		t.Error("the definition was applied")
 	}
@@ -47,7 +48,7 @@ func (f *fixture) ids(q AuditQuery) (ids []uint64) {
 	f.t.Helper()
 	for {
 		page, err := f.Audit(f.t.Context(), &q)
-		f.must(err)
+		testutil.Must(f.t, err)
 		if q.Limit > 0 && len(page.Records) > q.Limit {
 			f.t.Errorf("got %d records with limit %d", len(page.Records), q.Limit)
 		}
@@ -64,9 +65,9 @@ func TestAuditFilters(t *testing.T) {
 	t.Parallel()
 	f := install(t)
 	ci := Actor{Name: "ci", Kind: "token", Via: ViaAPI}
-	f.must(f.Record(t.Context(), ann(), oneItem("keys.create", Item{Name: "shop"}, "")))
-	f.must(f.Record(t.Context(), ci, oneItem("keys.revoke", Item{Name: "shop"}, "")))
-	f.must(f.Record(t.Context(), ci, &Entry{Action: "keystone.x", Items: make([]Item, itemsMax+7)}))
+	testutil.Must(t, f.Record(t.Context(), ann(), oneItem("keys.create", Item{Name: "shop"}, "")))
+	testutil.Must(t, f.Record(t.Context(), ci, oneItem("keys.revoke", Item{Name: "shop"}, "")))
+	testutil.Must(t, f.Record(t.Context(), ci, &Entry{Action: "keystone.x", Items: make([]Item, itemsMax+7)}))
 	records := f.records()
 	for _, c := range []struct {
 		query AuditQuery
@@ -102,11 +103,11 @@ func TestAuditFilters(t *testing.T) {
 func TestAuditOverwritesOldest(t *testing.T) {
 	t.Parallel()
 	f := install(t)
-	record := func() { f.must(f.Record(t.Context(), ann(), &Entry{Action: "a.b"})) }
+	record := func() { testutil.Must(t, f.Record(t.Context(), ann(), &Entry{Action: "a.b"})) }
 	record()
 	record()
 	head, err := json.Marshal(auditCounter{ID: AuditMax - 1})
-	f.must(errors.Join(err, f.conn.Records(auditKind).Put(t.Context(), auditHead, head)))
+	testutil.Must(t, errors.Join(err, f.conn.Records(auditKind).Put(t.Context(), auditHead, head)))
 	record()
 	record()
 	if got := f.ids(AuditQuery{Before: 10}); !slices.Equal(got, []uint64{2}) {
@@ -129,21 +130,21 @@ func TestCredentialsAreAuditedWithoutSecrets(t *testing.T) {
 	}
 	key := &bus.WriteKey{Name: "shop", Public: true}
 	value, err := f.CreateKey(ctx, ann(), key)
-	f.must(err)
+	testutil.Must(t, err)
 	_, err = f.CreateKey(ctx, ann(), &bus.WriteKey{Name: "shop"})
 	refused(err, CodeExists)
 	_, err = f.UpdateKey(ctx, ann(), "shop", func(k *bus.WriteKey) { k.Origins = []string{"shop.example"} })
 	refused(err, CodeInvalid)
 	for range 2 {
 		_, err = f.UpdateKey(ctx, ann(), "shop", func(k *bus.WriteKey) { k.Rate = 5 })
-		f.must(err)
+		testutil.Must(t, err)
 	}
-	f.must(f.RevokeKey(ctx, ann(), value))
+	testutil.Must(t, f.RevokeKey(ctx, ann(), value))
 	refused(f.RevokeKey(ctx, ann(), value), CodeNotFound)
 
 	secret, err := f.CreateToken(ctx, ann(), &auth.Token{Name: "ci", Scope: auth.Edit}, time.Hour)
-	f.must(err)
-	f.must(f.RevokeToken(ctx, ann(), secret))
+	testutil.Must(t, err)
+	testutil.Must(t, f.RevokeToken(ctx, ann(), secret))
 	refused(f.RevokeToken(ctx, ann(), secret), CodeNotFound)
 
 	const password = "correct horse battery"
@@ -151,21 +152,21 @@ func TestCredentialsAreAuditedWithoutSecrets(t *testing.T) {
 	refused(err, CodeInvalid)
 	for range 2 {
 		_, err = f.PutAccount(ctx, ann(), "bob", auth.Editor, password)
-		f.must(err)
+		testutil.Must(t, err)
 	}
-	f.must(f.RemoveAccount(ctx, ann(), "bob"))
+	testutil.Must(t, f.RemoveAccount(ctx, ann(), "bob"))
 	refused(f.RemoveAccount(ctx, ann(), "bob"), CodeNotFound)
 
 	for range 2 {
 		_, err = f.EditPlaceholders(ctx, ann(), &PlaceholderEdit{Add: []string{"guest-77"}})
-		f.must(err)
+		testutil.Must(t, err)
 	}
 	f.expectActions("keys.create", "keys.update", "keys.revoke", "tokens.create", "tokens.revoke",
 		"accounts.create", "accounts.reset", "accounts.remove", "placeholders.edit")
 	if r := f.records(); r[1].Detail != "rate" || r[2].Items[0].Name != "shop" || r[4].Items[0].Name != "ci" || r[8].Revision != 1 {
 		t.Errorf("got %+v", r)
 	}
-	f.must(f.conn.Records(auditKind).Each(ctx, func(_ string, data []byte) error {
+	testutil.Must(t, f.conn.Records(auditKind).Each(ctx, func(_ string, data []byte) error {
 		for _, hidden := range []string{value, key.Secret, secret, password, "guest-77"} {
 			if strings.Contains(string(data), hidden) {
 				t.Errorf("%s holds %q", data, hidden)

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func TestConcurrentCreates(t *testing.T) {
@@ -79,26 +80,26 @@ func TestKeysThatShareAName(t *testing.T) {
 	t.Parallel()
 	f, ctx := install(t), t.Context()
 	js, err := jetstream.New(f.conn.NATS())
-	f.must(err)
+	testutil.Must(t, err)
 	kv, err := js.KeyValue(ctx, subject.BucketKeys)
-	f.must(err)
+	testutil.Must(t, err)
 	var values []string
 	for i, rate := range []int{5, 0, 0} {
 		value := "server_" + strings.Repeat(fmt.Sprint(i), 26)
 		_, err := kv.Put(ctx, fmt.Sprintf("%x", sha256.Sum256([]byte(value))), fmt.Appendf(nil, `{"name": "shop", "rate": %d}`, rate))
-		f.must(err)
+		testutil.Must(t, err)
 		values = append(values, value)
 	}
 
-	f.must(f.RevokeKey(ctx, ann(), values[2]))
+	testutil.Must(t, f.RevokeKey(ctx, ann(), values[2]))
 	_, err = f.UpdateKey(ctx, ann(), "shop", func(key *bus.WriteKey) { key.Rate = 5 })
-	f.must(err)
+	testutil.Must(t, err)
 	for _, value := range values[:2] {
 		if key, err := f.conn.WriteKeys().Find(ctx, value); err != nil || key.Rate != 5 {
 			t.Errorf("after the update: got %+v, %v; want rate 5", key, err)
 		}
 	}
-	f.must(f.RevokeKey(ctx, ann(), "shop"))
+	testutil.Must(t, f.RevokeKey(ctx, ann(), "shop"))
 	for _, value := range values {
 		if _, err := f.conn.WriteKeys().Find(ctx, value); !errors.Is(err, bus.ErrNoKey) {
 			t.Errorf("after the revocation: got %v, want %v", err, bus.ErrNoKey)
@@ -113,7 +114,7 @@ func TestSignOutByAnyName(t *testing.T) {
 	sessions := auth.NewSessions(f.conn)
 	for _, name := range []string{"x7Qp", "ADA@example.com", "ada"} {
 		_, err := sessions.SignInOIDC(ctx, auth.Identity{Name: "x7Qp", Aliases: []string{"ada@example.com", "ada"}, Role: auth.Administrator})
-		f.must(err)
+		testutil.Must(t, err)
 		if _, err := f.SignOut(ctx, ann(), "ben"); CodeOf(err) != CodeNotFound {
 			t.Errorf("an unknown name: got %v, want %s", err, CodeNotFound)
 		}

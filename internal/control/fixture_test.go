@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -75,17 +76,10 @@ func install(t *testing.T) *fixture {
 	return &fixture{New(conn, Config{Kinds: Kinds{hookKind()}}), t}
 }
 
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f *fixture) request(documents ...string) *Request {
 	f.t.Helper()
 	parsed, err := f.kinds.Parse(map[string][]byte{"a.yaml": []byte(strings.Join(documents, "---\n"))})
-	f.must(err)
+	testutil.Must(f.t, err)
 	return &Request{Documents: parsed}
 }
 
@@ -93,7 +87,7 @@ func (f *fixture) request(documents ...string) *Request {
 func (f *fixture) expect(r *Request, want ...string) {
 	f.t.Helper()
 	plan, err := f.Apply(f.t.Context(), ann(), r)
-	f.must(err)
+	testutil.Must(f.t, err)
 	if got := describe(plan.Items()); !slices.Equal(got, want) {
 		f.t.Errorf("got %q, want %q", got, want)
 	}
@@ -117,7 +111,7 @@ func describe(items []Item) (out []string) {
 func (f *fixture) records() []AuditRecord {
 	f.t.Helper()
 	page, err := f.Audit(f.t.Context(), &AuditQuery{Limit: AuditPageMax})
-	f.must(err)
+	testutil.Must(f.t, err)
 	slices.Reverse(page.Records)
 	return page.Records
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/celfunc"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -21,12 +22,12 @@ func TestStoredDefinitionBeyondALimitAppliesOnlyUnchanged(t *testing.T) {
 	const limit = "33 levels deep"
 	f, deep := install(t), withLists("deep", 1, 33)
 	stored, err := audience.Parse("", []byte(deep))
-	f.must(err)
+	testutil.Must(t, err)
 	_, err = f.conn.Definitions().Apply(t.Context(), stored, bus.ApplyOptions{})
-	f.must(err)
+	testutil.Must(t, err)
 	request := func(text string) *Request {
 		d, err := f.kinds.ParseChange(map[string][]byte{"a.yaml": []byte(text)})
-		f.must(err)
+		testutil.Must(t, err)
 		return &Request{Documents: d}
 	}
 
@@ -36,7 +37,7 @@ func TestStoredDefinitionBeyondALimitAppliesOnlyUnchanged(t *testing.T) {
 		t.Errorf("got the warnings %q, want %q", got, limit)
 	}
 	_, err = ParseDrafts(t.Context(), f.conn, folder)
-	f.must(err)
+	testutil.Must(t, err)
 
 	for _, text := range []string{withLists("deep", 2, 33), strings.Replace(deep, "deep", "copy", 1)} {
 		if _, err := f.Apply(t.Context(), ann(), request(text)); err == nil || !strings.Contains(err.Error(), limit) {

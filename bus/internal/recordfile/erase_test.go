@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func hashOf(key string) []byte {
@@ -28,7 +29,7 @@ func always(recordfile.Record) bool { return true }
 func inventory(t *testing.T, f *recordfile.File) (stored map[string]uint64, withheld map[uint64]bool) {
 	t.Helper()
 	stored, withheld = map[string]uint64{}, map[uint64]bool{}
-	must(t, f.Each(func(r recordfile.Record) error {
+	testutil.Must(t, f.Each(func(r recordfile.Record) error {
 		if r.Kind == recordfile.Withheld {
 			withheld[r.Seq] = true
 			return nil
@@ -71,7 +72,7 @@ func TestEraseLeavesNoUnwantedVersion(t *testing.T) {
 			}
 			left := 3 * min(int(want[key]), 1) // a version has its key once, and twice in its data
 			data, err := os.ReadFile(path)
-			must(t, err)
+			testutil.Must(t, err)
 			if got := bytes.Count(data, []byte(key)); got != left {
 				t.Fatalf("step %d: got %s %d times in the file, want %d", seq, key, got, left)
 			}
@@ -115,17 +116,17 @@ func TestEraseDuringReadsLeavesTheFileUsable(t *testing.T) {
 		}
 	}
 	erasing.Wait()
-	must(t, f.Err())
+	testutil.Must(t, f.Err())
 }
 
 func TestFileOfTheEarlierFormatOpensEmpty(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "f")
 	old, _ := hex.DecodeString("3f9625bf210000000100000000000000030001616e6e6865722061646472657373beda32591c00000001000000000000000000046120746f6b656e4031") // a record and a commit
-	must(t, os.WriteFile(path, old, 0o600))
+	testutil.Must(t, os.WriteFile(path, old, 0o600))
 	f := open(t, path)
 	data, err := os.ReadFile(path)
-	must(t, err)
+	testutil.Must(t, err)
 	if len(data) > 0 || f.Last().Token != "" || f.Has("ann") {
 		t.Errorf("got %d bytes and the commit %+v, want an empty file", len(data), f.Last())
 	}

@@ -12,21 +12,15 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/bus/internal/recordfile"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const secret = "secret"
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t *testing.T, path string) *recordfile.File {
 	t.Helper()
 	f, err := recordfile.Open(path, []byte(secret))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(f.Close)
 	return f
 }
@@ -40,7 +34,7 @@ func version(key string, seq uint64, repeats int) recordfile.Record {
 func contents(t *testing.T, f *recordfile.File, repeats int) map[string]uint64 {
 	t.Helper()
 	all := make(map[string]uint64)
-	must(t, f.Each(func(r recordfile.Record) error {
+	testutil.Must(t, f.Each(func(r recordfile.Record) error {
 		got, ok := f.Get(r.Key)
 		if want := version(r.Key, r.Seq, repeats); all[r.Key] != 0 || !ok || !bytes.Equal(r.Data, want.Data) || !bytes.Equal(got.Data, want.Data) {
 			t.Errorf("%s at %d is repeated or has other data", r.Key, r.Seq)
@@ -71,13 +65,13 @@ func TestDamageReturnsToACommit(t *testing.T) {
 	contents(t, f, 1) // writes the uncommitted records
 	f.Close()
 	whole, err := os.ReadFile(path)
-	must(t, err)
+	testutil.Must(t, err)
 	reached := make(map[string]bool)
 	for i := range whole {
 		flipped := bytes.Clone(whole)
 		flipped[i] ^= 1
 		for _, damaged := range [][]byte{whole[:i], flipped} {
-			must(t, os.WriteFile(path, damaged, 0o600))
+			testutil.Must(t, os.WriteFile(path, damaged, 0o600))
 			f := open(t, path)
 			if got, want := contents(t, f, 1), at[f.Last().Token]; !maps.Equal(got, want) {
 				t.Fatalf("damage at %d leaves %v, want %v", i, got, want)
@@ -97,7 +91,7 @@ func TestDamageWhileOpenDeletes(t *testing.T) {
 	f := open(t, path)
 	f.Put(version("a", 1, 9))
 	f.Commit(recordfile.Commit{Seq: 1, Token: "t"})
-	must(t, os.Truncate(path, 30))
+	testutil.Must(t, os.Truncate(path, 30))
 	if r, ok := f.Get("a"); ok || !recordfile.IsDamage(f.Err()) {
 		t.Errorf("read %+v, with the error %v", r, f.Err())
 	}
@@ -131,7 +125,7 @@ func TestCompactionKeepsConcurrentWrites(t *testing.T) {
 		t.Errorf("reopened, it has %v, want %v", got, want)
 	}
 	info, err := os.Stat(path)
-	if must(t, err); info.Size() > 1<<20 {
+	if testutil.Must(t, err); info.Size() > 1<<20 {
 		t.Errorf("%d bytes are left", info.Size())
 	}
 }
@@ -156,7 +150,7 @@ func TestFileIsReplacedAndRenamedWhileItIsRead(t *testing.T) {
 	f := open(t, filepath.Join(dir, "old"))
 	f.Put(version("kept", 1, 1))
 	f.Put(version("erased", 2, 1))
-	must(t, f.Each(func(visited recordfile.Record) error {
+	testutil.Must(t, f.Each(func(visited recordfile.Record) error {
 		if visited.Key != "kept" {
 			return nil
 		}

@@ -3,6 +3,8 @@ package ingest
 import (
 	"bytes"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestCloseSendsQueuedMessages has a producer that reuses its buffer and does not flush.
@@ -11,14 +13,14 @@ func TestCloseSendsQueuedMessages(t *testing.T) {
 	f := newFixture(t)
 	f.node()
 	s := f.sender("producer", Config{})
-	s.closeWait = waitMax
+	s.closeWait = testutil.Timeout
 	f.warm(s)
 	var l load
 	var buffer []byte
 	for _, m := range l.events(8*WindowMax, 1) {
 		buffer = append(buffer[:0], m.Payload...)
 		m.Payload = buffer
-		f.must(s.Enqueue(f.ctx, m))
+		testutil.Must(t, s.Enqueue(f.ctx, m))
 	}
 	s.Close()
 	f.until("the last message is stored", func() bool {

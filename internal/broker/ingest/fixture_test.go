@@ -17,12 +17,10 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/deploy"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
-const (
-	waitMax    = time.Minute
-	partitions = 4
-)
+const partitions = 4
 
 // fixture is a server with the accounts of deploy/nats, and the logs.
 type fixture struct {
@@ -45,7 +43,7 @@ func firstRelease(config string) string {
 
 func newFixture(t *testing.T, edits ...func(string) string) *fixture {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	t.Cleanup(cancel)
 	var mappings strings.Builder
 	for _, m := range subject.Mappings(partitions) {
@@ -61,30 +59,23 @@ func newFixture(t *testing.T, edits ...func(string) string) *fixture {
 	t.Cleanup(func() { f.server.Shutdown() })
 	var err error
 	f.js, err = jetstream.New(f.connect("usher"))
-	f.must(err)
+	testutil.Must(f, err)
 	for p := range partitions {
 		f.limit(p, -1)
 	}
 	return f
 }
 
-func (f *fixture) must(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
-	}
-}
-
 func (f *fixture) start() {
 	f.Helper()
 	var opts server.Options
-	f.must(opts.ProcessConfigString(f.config))
+	testutil.Must(f, opts.ProcessConfigString(f.config))
 	opts.Host, opts.Port, opts.NoSigs, opts.JetStream, opts.StoreDir = "127.0.0.1", f.port, true, true, f.store
 	var err error
 	f.server, err = server.NewServer(&opts)
-	f.must(err)
+	testutil.Must(f, err)
 	f.server.Start()
-	if !f.server.ReadyForConnections(waitMax) {
+	if !f.server.ReadyForConnections(testutil.Timeout) {
 		f.Fatal("the server did not start")
 	}
 	if address, ok := f.server.Addr().(*net.TCPAddr); ok {
@@ -98,19 +89,19 @@ func (f *fixture) limit(p int, bytes int64) {
 	_, err := f.js.CreateOrUpdateStream(f.ctx, jetstream.StreamConfig{
 		Name: subject.LogStream(p), Subjects: []string{subject.LogAll(p)}, Discard: jetstream.DiscardNew, MaxBytes: bytes,
 	})
-	f.must(err)
+	testutil.Must(f, err)
 }
 
 func (f *fixture) connect(user string) *nats.Conn {
 	f.Helper()
-	nc, err := nats.Connect(f.server.ClientURL(), nats.UserInfo(user, "secret"), nats.Timeout(waitMax), nats.CustomInboxPrefix(inboxOf(user)),
+	nc, err := nats.Connect(f.server.ClientURL(), nats.UserInfo(user, "secret"), nats.Timeout(testutil.Timeout), nats.CustomInboxPrefix(inboxOf(user)),
 		nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond), nats.ReconnectJitter(0, 0),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			f.errors = append(f.errors, err)
 		}))
-	f.must(err)
+	testutil.Must(f, err)
 	f.Cleanup(nc.Close)
 	return nc
 }
@@ -131,8 +122,8 @@ func (f *fixture) node() *Receiver {
 		Now:        func() time.Time { return time.Now().Add(time.Hour) },
 		Permitted:  func() bool { return strings.Contains(f.config, "usher.batch") },
 	})
-	f.must(err)
-	f.must(nc.Flush())
+	testutil.Must(f, err)
+	testutil.Must(f, nc.Flush())
 	return r
 }
 
@@ -162,7 +153,7 @@ func (f *fixture) warm(s *Sender) {
 	f.until("batches are accepted", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		f.must(s.start())
+		testutil.Must(f, s.start())
 		now := time.Now()
 		s.probe(subject.KindEvents, now)
 		s.probe(subject.KindTraits, now)
@@ -177,10 +168,10 @@ func (f *fixture) stored() []jetstream.Msg {
 	var all []jetstream.Msg
 	for p := range partitions {
 		c, err := f.js.CreateConsumer(f.ctx, subject.LogStream(p), jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true})
-		f.must(err)
+		testutil.Must(f, err)
 		if n := int(c.CachedInfo().NumPending); n > 0 {
 			messages, err := c.Fetch(n, jetstream.FetchContext(f.ctx))
-			f.must(err)
+			testutil.Must(f, err)
 			for m := range messages.Messages() {
 				all = append(all, m)
 			}

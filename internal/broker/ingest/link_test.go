@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func TestLinkedKeys(t *testing.T) {
@@ -57,7 +58,7 @@ func TestMergesKeepTheirPlace(t *testing.T) {
 		}
 	}
 	for _, m := range messages {
-		f.must(s.Enqueue(f.ctx, m))
+		testutil.Must(t, s.Enqueue(f.ctx, m))
 	}
 	f.flush(s)
 	next := make(map[int]int)

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func (f *fixture) enqueueAll(s *Sender, messages []Message) {
 	f.Helper()
 	for _, m := range messages {
-		f.must(s.Enqueue(f.ctx, m))
+		testutil.Must(f, s.Enqueue(f.ctx, m))
 	}
 }
 
@@ -23,7 +25,7 @@ func TestPacedSenderWaits(t *testing.T) {
 	f.node()
 	node := f.connect("usher")
 	requests, err := node.SubscribeSync(SubjectPace)
-	f.must(errors.Join(err, node.Flush()))
+	testutil.Must(t, errors.Join(err, node.Flush()))
 	s := f.sender("producer", Config{Paced: true})
 	f.warm(s)
 	var l load
@@ -34,7 +36,7 @@ func TestPacedSenderWaits(t *testing.T) {
 	next, result := l.events(1, 1)[0], make(chan error)
 	go func() { result <- s.Enqueue(ctx, next) }()
 	_, err = requests.NextMsgWithContext(f.ctx)
-	f.must(err)
+	testutil.Must(t, err)
 	if pending := s.Pending(); pending != 0 {
 		t.Errorf("%d messages were pending during the request", pending)
 	}
@@ -43,9 +45,9 @@ func TestPacedSenderWaits(t *testing.T) {
 		t.Fatalf("the message after the burst did not wait: %v", err)
 	}
 
-	f.must(requests.Unsubscribe())
+	testutil.Must(t, requests.Unsubscribe())
 	_, err = node.Subscribe(SubjectPace, func(m *nats.Msg) { _ = m.Respond(nil) })
-	f.must(errors.Join(err, node.Flush()))
+	testutil.Must(t, errors.Join(err, node.Flush()))
 	f.enqueueAll(s, append([]Message{next}, l.events(3*burstMin, 100)...))
 	f.flush(s)
 	f.audit(&l)

@@ -9,12 +9,13 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func (f *fixture) request(nc *nats.Conn, body string, header nats.Header) *nats.Msg {
 	f.Helper()
 	m, err := nc.RequestMsgWithContext(f.ctx, &nats.Msg{Subject: Subject(subject.KindEvents), Header: header, Data: []byte(body)})
-	f.must(err)
+	testutil.Must(f, err)
 	return m
 }
 
@@ -81,7 +82,7 @@ func TestSubjectsOfBatches(t *testing.T) {
 	f.node()
 	body := []byte("u 2\n{}\n")
 	gateway, node := f.connect("gateway"), f.connect("usher")
-	f.must(errors.Join(gateway.PublishRequest(Subject(subject.KindTraits), gateway.NewInbox(), body), gateway.Flush()))
+	testutil.Must(t, errors.Join(gateway.PublishRequest(Subject(subject.KindTraits), gateway.NewInbox(), body), gateway.Flush()))
 	if !IsProbe(gateway.LastError()) {
 		t.Errorf("a gateway's batch of trait updates got %v, want a permission violation", gateway.LastError())
 	}
@@ -92,7 +93,7 @@ func TestSubjectsOfBatches(t *testing.T) {
 	}
 	// The response must not become a tick, whichever account names that reply subject.
 	for _, nc := range []*nats.Conn{gateway, node} {
-		f.must(nc.PublishRequest(Subject(subject.KindEvents), subject.Log(0, subject.KindTick), nil))
+		testutil.Must(t, nc.PublishRequest(Subject(subject.KindEvents), subject.Log(0, subject.KindTick), nil))
 		f.request(nc, "", nil)
 	}
 	if stored := f.stored(); len(stored) > 0 {
@@ -105,15 +106,15 @@ func TestReceiverIsBounded(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	r, nc := f.node(), f.connect("producer")
-	f.must(f.js.DeleteStream(f.ctx, subject.LogStream(subject.Partition("u", partitions))))
+	testutil.Must(t, f.js.DeleteStream(f.ctx, subject.LogStream(subject.Partition("u", partitions))))
 	_, err := r.nc.Subscribe(subject.LogsAll, func(*nats.Msg) {})
-	f.must(errors.Join(err, r.nc.Flush()))
+	testutil.Must(t, errors.Join(err, r.nc.Flush()))
 	m := f.request(nc, "u 2\n{}\nu 2\n{}\n", nats.Header{headerTimeout: {"50"}})
 	if result, err := readResponse(m, 2); err != nil || len(result.errs) != 2 || !result.delayed {
 		t.Errorf("got %s, want two timeouts", m.Data)
 	}
-	id, err := r.accept("_USHER.test", unacknowledgedMax, waitMax)
-	f.must(err)
+	id, err := r.accept("_USHER.test", unacknowledgedMax, testutil.Timeout)
+	testutil.Must(t, err)
 	if m := f.request(nc, "u 2\n{}\n", nil); m.Header.Get(headerErrorCode) != codeUnavailable {
 		t.Errorf("beyond the bound: got %v, %s", m.Header, m.Data)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // quick shortens the wait for responses that a test knows to be lost.
@@ -39,7 +40,7 @@ func TestOrder(t *testing.T) {
 			f.storeAll(s, m)
 			f.flush(s)
 		} else {
-			f.must(s.Enqueue(f.ctx, m))
+			testutil.Must(t, s.Enqueue(f.ctx, m))
 		}
 	}
 	f.flush(s)
@@ -66,7 +67,7 @@ func TestLoneMessagesArePlainAndImmediate(t *testing.T) {
 	var l load
 	for _, m := range l.events(busyMin, 3) {
 		before := s.nc.Stats().OutMsgs
-		f.must(s.Enqueue(f.ctx, m))
+		testutil.Must(t, s.Enqueue(f.ctx, m))
 		if got := s.nc.Stats().OutMsgs - before; got != 1 {
 			t.Fatalf("Enqueue published %d messages before it returned, want 1", got)
 		}
@@ -148,7 +149,7 @@ func TestFallback(t *testing.T) {
 			r, s := f.node(), f.sender("producer", Config{})
 			f.warm(s)
 			r.Close()
-			f.must(r.nc.Flush())
+			testutil.Must(t, r.nc.Flush())
 			return f, s
 		},
 	} {
@@ -176,7 +177,7 @@ func TestFallback(t *testing.T) {
 // countingTimeout counts responses. A message that waited for its timeout would fail the test.
 type countingTimeout struct{ answered int }
 
-func (*countingTimeout) Current() time.Duration   { return waitMax }
+func (*countingTimeout) Current() time.Duration   { return testutil.Timeout }
 func (c *countingTimeout) Answered(time.Duration) { c.answered++ }
 func (*countingTimeout) Missed(time.Time)         {}
 
@@ -226,9 +227,9 @@ func TestNodeFailsInMidBatch(t *testing.T) {
 	r, s := f.node(), f.sender("producer", quick())
 	f.warm(s)
 	r.Close()
-	f.must(r.nc.Flush())
+	testutil.Must(t, r.nc.Flush())
 	taken, err := r.nc.SubscribeSync(Subject(subject.KindEvents))
-	f.must(errors.Join(err, taken.AutoUnsubscribe(1), r.nc.Flush()))
+	testutil.Must(t, errors.Join(err, taken.AutoUnsubscribe(1), r.nc.Flush()))
 	var l load
 	var storing sync.WaitGroup
 	messages := l.events(2000, 4)
@@ -238,18 +239,18 @@ func TestNodeFailsInMidBatch(t *testing.T) {
 		}
 	})
 	lost, err := taken.NextMsgWithContext(f.ctx)
-	f.must(err)
+	testutil.Must(t, err)
 	batch, err := parseBatch(nil, lost.Data)
-	f.must(err)
+	testutil.Must(t, err)
 	for _, m := range batch[:len(batch)/2] {
-		f.must(r.nc.Publish(subject.Events(m.Key), m.Payload))
+		testutil.Must(t, r.nc.Publish(subject.Events(m.Key), m.Payload))
 	}
-	f.must(r.nc.Flush())
+	testutil.Must(t, r.nc.Flush())
 	storing.Wait()
 
 	f.node()
 	late, err := s.nc.RequestMsgWithContext(f.ctx, &nats.Msg{Subject: lost.Subject, Header: lost.Header, Data: lost.Data})
-	f.must(err)
+	testutil.Must(t, err)
 	if !bytes.HasPrefix(late.Data, []byte(`{"stored":0,"failed":[{"code":"expired"`)) {
 		t.Errorf("the late batch got %.100s", late.Data)
 	}
@@ -354,7 +355,7 @@ func TestDeniedMessagesAreNotRetried(t *testing.T) {
 	if got := len(f.stored()); got > 0 || r.Stored() > 0 {
 		t.Errorf("a gateway stored %d trait updates", got)
 	}
-	f.must(s.Enqueue(f.ctx, l.next(subject.KindEvents, "u")))
+	testutil.Must(t, s.Enqueue(f.ctx, l.next(subject.KindEvents, "u")))
 	f.flush(s)
 }
 
@@ -398,13 +399,13 @@ func TestClose(t *testing.T) {
 	f.limit(subject.Partition("u", partitions), 1)
 	m := new(load).next(subject.KindEvents, "u")
 	s := f.sender("producer", Config{})
-	f.must(s.Enqueue(f.ctx, m))
+	testutil.Must(t, s.Enqueue(f.ctx, m))
 	s.nc.Close()
 	if failures, err := s.Flush(f.ctx); err != nil || failures.Count != 1 || !errors.Is(failures.First[0].Err, nats.ErrConnectionClosed) {
 		t.Errorf("after the connection closed: got %v, %+v", err, failures)
 	}
 	s = f.sender("producer", Config{})
-	f.must(s.Enqueue(f.ctx, m))
+	testutil.Must(t, s.Enqueue(f.ctx, m))
 	s.Close()
 	_, flushing := s.Flush(f.ctx)
 	_, storing := s.Store(f.ctx, m)

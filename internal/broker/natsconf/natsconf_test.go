@@ -7,15 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/deploy"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
-
-const waitMax = time.Minute
 
 // start runs a server with the shipped accounts, after edit, and connects each user.
 func start(t *testing.T, edit func(string) string) map[string]*nats.Conn {
@@ -32,12 +30,12 @@ func start(t *testing.T, edit func(string) string) map[string]*nats.Conn {
 	}
 	s.Start()
 	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(waitMax) {
+	if !s.ReadyForConnections(testutil.Timeout) {
 		t.Fatal("the server did not start")
 	}
 	conns := make(map[string]*nats.Conn)
 	for _, user := range []string{"usher", "operator", "subscriber", "gateway", "producer"} {
-		conns[user], err = nats.Connect("", nats.InProcessServer(s), nats.UserInfo(user, "secret"), nats.Timeout(waitMax),
+		conns[user], err = nats.Connect("", nats.InProcessServer(s), nats.UserInfo(user, "secret"), nats.Timeout(testutil.Timeout),
 			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 		if err != nil {
 			t.Fatal(err)
@@ -82,7 +80,7 @@ func TestRequire(t *testing.T) {
 func denied(t *testing.T, nc *nats.Conn, do func() error) bool {
 	t.Helper()
 	before := nc.LastError()
-	if err := errors.Join(do(), nc.FlushTimeout(waitMax)); err != nil {
+	if err := errors.Join(do(), nc.FlushTimeout(testutil.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	return nc.LastError() != before //nolint:errorlint // whether it is another error
@@ -110,7 +108,7 @@ func TestServicesByRole(t *testing.T) {
 				if !denied(t, nc, func() error { return nc.Publish(subject, nil) }) {
 					t.Errorf("%s may publish on %s", role, subject)
 				}
-			} else if _, err := nc.Request(subject, nil, waitMax); err != nil {
+			} else if _, err := nc.Request(subject, nil, testutil.Timeout); err != nil {
 				t.Errorf("%s on %s: %v", role, subject, err)
 			}
 		}
@@ -139,7 +137,7 @@ func TestStreamsByRole(t *testing.T) {
 			if err := conns["usher"].Publish(subject, nil); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := sub.NextMsg(waitMax); err != nil {
+			if _, err := sub.NextMsg(testutil.Timeout); err != nil {
 				t.Errorf("%s on %s: %v", role, subject, err)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -26,7 +27,7 @@ func (o *offline) reported(at int64, lines ...string) (n int) {
 		if errors.As(err, &rejection) && rejection.Reason == membership.ReasonImportOverlap {
 			n++
 		} else {
-			must(o.t, err)
+			testutil.Must(o.t, err)
 		}
 	}
 	return n

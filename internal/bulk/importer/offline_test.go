@@ -15,19 +15,13 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const cutoff = 20_000 * day
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // offline is an installation without NATS, whose conditions are all live since the cutoff.
 type offline struct {
@@ -58,13 +52,13 @@ func (o *offline) AddedAfter(_, revision uint64) bool { return o.recreated > rev
 func compile(t *testing.T, revision uint64, text string) *rules.RuleSet {
 	t.Helper()
 	defs, err := rules.Parse("test.yaml", []byte(text))
-	must(t, err)
+	testutil.Must(t, err)
 	var versioned []audience.Versioned
 	for _, d := range defs {
 		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
 	}
 	set, err := rules.Compile(revision, versioned)
-	must(t, err)
+	testutil.Must(t, err)
 	return set
 }
 
@@ -82,14 +76,14 @@ func (o *offline) next(m dryrun.Message) dryrun.Message {
 
 func (o *offline) send(at int64, body string) {
 	o.t.Helper()
-	must(o.t, o.run.Apply(o.next(dryrun.Message{Kind: rules.EventInput, At: at, Body: []byte(body)})))
+	testutil.Must(o.t, o.run.Apply(o.next(dryrun.Message{Kind: rules.EventInput, At: at, Body: []byte(body)})))
 }
 
 func (o *offline) edit(at int64, text string) {
 	o.t.Helper()
 	past := slices.Clone(o.log)
 	change := dryrun.Change{At: at, Seq: o.next(dryrun.Message{Kind: rules.TickInput, At: at}).Seq, Rules: compile(o.t, o.Rules().Revision()+1, text)}
-	must(o.t, o.run.Replace(change, func(_ int64, each func(dryrun.Message)) error {
+	testutil.Must(o.t, o.run.Replace(change, func(_ int64, each func(dryrun.Message)) error {
 		for _, m := range past {
 			each(m)
 		}
@@ -101,19 +95,19 @@ func (o *offline) edit(at int64, text string) {
 func (o *offline) plan(now int64, lines []string) *Batch {
 	o.t.Helper()
 	b, err := NewBatch(o, time.UnixMilli(now), o.options)
-	must(o.t, err)
+	testutil.Must(o.t, err)
 	b.earlier = o.summaries
 	for _, line := range lines {
-		must(o.t, b.Add([]byte(line)))
+		testutil.Must(o.t, b.Add([]byte(line)))
 	}
 	add := b.logReader()
 	for _, m := range o.log[o.purged:] {
-		must(o.t, add(m.Body, membership.JSON, m.At))
+		testutil.Must(o.t, add(m.Body, membership.JSON, m.At))
 	}
 	if b.logBegins = history.Always; o.purged > 0 {
 		b.logBegins = now
 	}
-	must(o.t, b.plan())
+	testutil.Must(o.t, b.plan())
 	return b
 }
 
@@ -140,9 +134,9 @@ func (o *offline) messages(now int64, lines []string) (all []message) {
 	defer b.Close()
 	o.summaries = b.addSummaries(o.summaries, true)
 	cutoffs, err := b.cutoffs()
-	must(o.t, err)
+	testutil.Must(o.t, err)
 	for part := range parts {
-		must(o.t, b.messages(part, cutoffs, func(m message) error { all = append(all, m); return nil }))
+		testutil.Must(o.t, b.messages(part, cutoffs, func(m message) error { all = append(all, m); return nil }))
 	}
 	return all
 }
@@ -154,7 +148,7 @@ func (o *offline) load(now int64, lines []string) {
 		o.send(now, string(m.payload))
 		s := o.run.Session(m.key)
 		restored, err := session.Decode(m.key, s.Encode(nil), o.Rules(), session.Config{})
-		must(o.t, err)
+		testutil.Must(o.t, err)
 		*s = *restored
 	}
 }
@@ -201,7 +195,7 @@ when: {event: Order}
 	o.send(cutoff, lines[4999]) // arrived live, but late
 	lines = append(lines, order("userId", "u", cutoff+1, 7))
 	o.send(cutoff+1, lines[5000])
-	must(t, o.run.Advance(now))
+	testutil.Must(t, o.run.Advance(now))
 	o.transitions = nil
 
 	o.load(now, lines)
@@ -274,7 +268,7 @@ func TestSignedInAndRenamedIDs(t *testing.T) {
 	for range 2 {
 		o.load(cutoff+day, lines)
 	}
-	must(t, o.run.Advance(cutoff+2*day))
+	testutil.Must(t, o.run.Advance(cutoff+2*day))
 	for key, want := range map[membership.UserKey]float64{"u": 1000, "new": 1000, "v": 1000, "a": 0, "old": 0, "b": 0} {
 		o.expect(key, "spent", want)
 	}
@@ -299,7 +293,7 @@ func TestInterruptedUserIsEvaluatedAndCompleted(t *testing.T) {
 	if len(o.transitions) != 0 {
 		t.Fatalf("evaluated before the last message: %+v", o.transitions)
 	}
-	must(t, o.run.Advance(cutoff+day))
+	testutil.Must(t, o.run.Advance(cutoff+day))
 	if len(o.transitions) != 1 || !o.transitions[0].Imported {
 		t.Errorf("got %+v, want an imported entry at the deadline", o.transitions)
 	}
@@ -311,7 +305,7 @@ func TestBadInput(t *testing.T) {
 	t.Parallel()
 	o := newOffline(t, compile(t, 1, spent))
 	b, err := NewBatch(o, time.UnixMilli(cutoff), Options{})
-	must(t, err)
+	testutil.Must(t, err)
 	defer b.Close()
 	good := order("userId", "u", cutoff-day, 1)
 	for _, line := range []string{
@@ -423,7 +417,7 @@ func TestImportThenLiveEqualsAllLive(t *testing.T) {
 func (o *offline) expectEqual(reference *offline, end int64, about string) {
 	o.t.Helper()
 	for _, at := range []int64{end + 60_000, end + 8*day} {
-		must(o.t, errors.Join(reference.run.Advance(at), o.run.Advance(at)))
+		testutil.Must(o.t, errors.Join(reference.run.Advance(at), o.run.Advance(at)))
 		for _, key := range []membership.UserKey{"u0", "u1", "u2", "d0", "d1", "d2"} {
 			want, got := reference.run.Profile(key, false), o.run.Profile(key, false)
 			if !slices.Equal(got.Memberships, want.Memberships) || !reflect.DeepEqual(got.Values, want.Values) {

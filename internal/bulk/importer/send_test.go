@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -22,15 +23,15 @@ import (
 func orders(t testing.TB, in *ushertest.Installation, now time.Time, users, each int) *Batch {
 	t.Helper()
 	h, err := history.Load(t.Context(), in.Node.Conn())
-	must(t, err)
+	testutil.Must(t, err)
 	b, err := NewBatch(h, time.Now(), Options{CoversFrom: history.Always})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(b.Close)
 	for i := range users * each {
 		at := now.Add(-time.Duration(1+i/users) * time.Hour).Format(time.RFC3339)
-		must(t, b.Add(fmt.Appendf(nil, `{"messageId":"%d","userId":"u%d","event":"Order","timestamp":%q,"properties":{"total":1}}`, i, i%users, at)))
+		testutil.Must(t, b.Add(fmt.Appendf(nil, `{"messageId":"%d","userId":"u%d","event":"Order","timestamp":%q,"properties":{"total":1}}`, i, i%users, at)))
 	}
-	must(t, b.plan())
+	testutil.Must(t, b.plan())
 	return b
 }
 
@@ -40,10 +41,10 @@ func TestResumeAndErasure(t *testing.T) {
 	in, now := ushertest.Start(t), time.Now()
 	in.Apply("audience: five\nwhen: {sum: total, of: Order, within: lifetime, eq: 5}")
 	conn := in.Node.Conn()
-	must(t, node.Forget(t.Context(), conn.NATS(), "u7"))
+	testutil.Must(t, node.Forget(t.Context(), conn.NATS(), "u7"))
 	gaps := func() int {
 		h, err := history.Load(t.Context(), conn)
-		must(t, err)
+		testutil.Must(t, err)
 		return len(h.Gaps(time.Now(), "five"))
 	}
 
@@ -60,7 +61,7 @@ func TestResumeAndErasure(t *testing.T) {
 	cfg.Progress = nil
 	for _, resumes := range []bool{true, false} {
 		result, err := (&sending{Config: cfg, conn: conn}).run(t.Context(), orders(t, in, now, users, 5))
-		must(t, err)
+		testutil.Must(t, err)
 		if (result.Resumed > 0) != resumes || gaps() != 0 {
 			t.Errorf("got %+v and %d gaps", result, gaps())
 		}
@@ -68,7 +69,7 @@ func TestResumeAndErasure(t *testing.T) {
 	for i := range users {
 		key := usher.UserKey(fmt.Sprint("u", i))
 		p, err := in.Client.Profile(t.Context(), key)
-		must(t, err)
+		testutil.Must(t, err)
 		if (len(p.Memberships) == 0) != (key == "u7") {
 			t.Errorf("%s is in %v", key, p.Memberships)
 		} else if key != "u7" {
@@ -90,18 +91,18 @@ func TestReplayThenImport(t *testing.T) {
 		at := now.Add(-time.Duration(1+i) * time.Hour)
 		rows += fmt.Sprintf("%d,u,Order,%s,1\n", i, at.UTC().Format(time.DateTime))
 		if i < 200 {
-			must(t, in.Client.PublishAsync(t.Context(), usher.Event{UserID: "u", Event: "Order", Timestamp: at, Properties: map[string]any{"total": 1}}))
+			testutil.Must(t, in.Client.PublishAsync(t.Context(), usher.Event{UserID: "u", Event: "Order", Timestamp: at, Properties: map[string]any{"total": 1}}))
 		}
 	}
-	must(t, in.Client.Flush(t.Context()))
+	testutil.Must(t, in.Client.Flush(t.Context()))
 	report, err := Run(t.Context(), control.New(in.Node.Conn(), control.Config{}), &Config{Source: source.Table{From: "-", Stdin: strings.NewReader(rows)}})
-	must(t, err)
+	testutil.Must(t, err)
 	if report.Live != 200 || report.Usable != 100 || len(report.Warnings) > 0 {
 		t.Errorf("got %+v", report)
 	}
 	in.Await(usher.Entered, "all", "u")
 	nc, err := nats.Connect(in.URL)
-	must(t, err)
+	testutil.Must(t, err)
 	defer nc.Close()
 	if from, until := Period(t.Context(), nc); from != now.Add(-300*time.Hour).Unix()*second || until != now.Add(-time.Hour).Unix()*second+999 {
 		t.Errorf("the imported period is %d to %d", from, until)
@@ -137,11 +138,11 @@ func TestCopiesDuringAnImportAreReported(t *testing.T) {
 			return
 		}
 		for id, at := range map[string]time.Time{"moved": at.Add(time.Minute), "same": at, "new": at} {
-			must(t, in.Client.Publish(t.Context(), usher.Event{UserID: id, MessageID: id, Event: "Order", Timestamp: at}))
+			testutil.Must(t, in.Client.Publish(t.Context(), usher.Event{UserID: id, MessageID: id, Event: "Order", Timestamp: at}))
 		}
 	}
 	report, err := Run(t.Context(), control.New(in.Node.Conn(), control.Config{}), cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	if w := report.Warnings; len(w) != 1 || w[0].Code != "concurrent_copies" || !strings.HasPrefix(w[0].Message, "1 event ") {
 		t.Errorf("got %+v", w)
 	}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const token = "tok/en+0123456789abcdef"
@@ -50,13 +51,6 @@ func open(t *testing.T, cfg preset.Config, policy Policy) (*Sender, error) {
 	return s, err
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func serve(t *testing.T, handler http.HandlerFunc) string {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
@@ -69,8 +63,8 @@ func one() []preset.Item { return []preset.Item{{Body: []byte("{}")}} }
 func TestBinding(t *testing.T) {
 	t.Parallel()
 	policy := Policy{Env: environment("KEY", "s3cr3t-value", "OTHER", "x", "HOOK", "https://crm.example/hook/s3cr3t-value")}
-	must(t, policy.AllowSecret("KEY=crm.example,http://plain.example:8080"))
-	must(t, policy.AllowSecret("HOOK=crm.example"))
+	testutil.Must(t, policy.AllowSecret("KEY=crm.example,http://plain.example:8080"))
+	testutil.Must(t, policy.AllowSecret("HOOK=crm.example"))
 	for address, allowed := range map[string]bool{
 		"https://crm.example/x?key=${KEY}": true, "https://CRM.example:443/${KEY}": true, "http://plain.example:8080/${KEY}": true,
 		"https://${KEY}:@crm.example": true, "${HOOK}": true,
@@ -115,7 +109,7 @@ func TestSecretsInURLs(t *testing.T) {
 	})
 	policy := Policy{AllowPrivate: true, Env: environment("KEY", key, "LOGIN", "me:p/w", "PATH", "a/b", "QUERY", "x=1&key=%2B", "HOOK", address+"/h?key=%2B")}
 	for _, name := range []string{"KEY", "LOGIN", "PATH", "QUERY", "HOOK"} {
-		must(t, policy.AllowSecret(name+"="+address))
+		testutil.Must(t, policy.AllowSecret(name+"="+address))
 	}
 	for template, want := range map[string][4]string{
 		address + "/?x=1&key=${KEY}&y=2":                  {"/", key},
@@ -125,8 +119,8 @@ func TestSecretsInURLs(t *testing.T) {
 		strings.Replace(address, "//", "//${LOGIN}@", 1):  {"/", "", "me", "p/w"},
 	} {
 		s, err := open(t, preset.Config{URL: template}, policy)
-		must(t, err)
-		must(t, s.Write(t.Context(), one()).Err)
+		testutil.Must(t, err)
+		testutil.Must(t, s.Write(t.Context(), one()).Err)
 		if got := <-got; got != want {
 			t.Errorf("%s: got %q, want %q", template, got, want)
 		}
@@ -151,7 +145,7 @@ func TestEchoes(t *testing.T) {
 		address = strings.Replace(address, "//", "//me:pass-0123456789@", 1) + "/services/path-0123456789"
 		s, err := open(t, preset.Config{URL: "${HOOK}", Headers: map[string]any{"X-Custom": "v=${KEY}"}},
 			Policy{Trusted: true, AllowPrivate: true, Env: environment("KEY", token, "HOOK", address)})
-		must(t, err)
+		testutil.Must(t, err)
 		_, body := s.Test(t.Context(), one())
 		if !strings.Contains(body, Redacted) || strings.Contains(body, "0123456") || strings.Contains(body, "MDEyMzQ1") || strings.Contains(body, "MTIzNDU2") || strings.Contains(body, "MjM0NTY3") {
 			t.Errorf("%s: got %s", name, body[max(0, len(body)-100):])
@@ -169,7 +163,7 @@ func TestNetworkErrorsHideSecrets(t *testing.T) {
 	})
 	s, err := open(t, preset.Config{URL: address + "/${KEY}", Headers: map[string]any{"X-Custom": "${KEY}"}},
 		Policy{Trusted: true, AllowPrivate: true, Env: environment("KEY", token)})
-	must(t, err)
+	testutil.Must(t, err)
 	if got := s.Write(t.Context(), one()); got.Outcome != preset.Retry || strings.Contains(fmt.Sprint(got.Err, errors.Unwrap(got.Err)), "0123456") {
 		t.Errorf("got %+v", got)
 	}
@@ -181,10 +175,10 @@ func TestSecretFileIsReloaded(t *testing.T) {
 	address := serve(t, func(_ http.ResponseWriter, r *http.Request) { sent.Store(r.Header.Get("X-Custom")) })
 	path := filepath.Join(t.TempDir(), "key")
 	policy := Policy{AllowPrivate: true}
-	must(t, policy.AllowSecret("file:"+path+"="+address))
-	must(t, os.WriteFile(path, []byte("\ufefffirst\r\n"), 0o600))
+	testutil.Must(t, policy.AllowSecret("file:"+path+"="+address))
+	testutil.Must(t, os.WriteFile(path, []byte("\ufefffirst\r\n"), 0o600))
 	s, err := open(t, preset.Config{URL: address, Headers: map[string]any{"X-Custom": "${file:" + path + "}"}}, policy)
-	must(t, err)
+	testutil.Must(t, err)
 	now := time.Now()
 	s.now = func() time.Time { return now }
 	for _, step := range []struct{ want, next string }{{"first", "second\n"}, {"second", "a\nb"}, {"", ""}, {"", "third"}, {"third", "x"}} {
@@ -192,7 +186,7 @@ func TestSecretFileIsReloaded(t *testing.T) {
 		if got := s.Write(t.Context(), one()); sent.Load() != step.want || (got.Outcome == preset.Blocked) != (step.want == "") {
 			t.Errorf("sent %q with %+v, want %q", sent.Load(), got, step.want)
 		}
-		must(t, os.WriteFile(path, []byte(step.next), 0o600))
+		testutil.Must(t, os.WriteFile(path, []byte(step.next), 0o600))
 		now = now.Add(reloadEvery)
 	}
 }
@@ -215,10 +209,10 @@ func TestPrivateHostAllowsOnlyItself(t *testing.T) {
 	ok := func(http.ResponseWriter, *http.Request) {}
 	allowed, other := serve(t, ok), serve(t, ok)
 	var policy Policy
-	must(t, policy.AllowPrivateHost(allowed))
+	testutil.Must(t, policy.AllowPrivateHost(allowed))
 	for address, want := range map[string]preset.Outcome{allowed: preset.Delivered, other: preset.Blocked} {
 		s, err := open(t, preset.Config{URL: address}, policy)
-		must(t, err)
+		testutil.Must(t, err)
 		if got := s.Write(t.Context(), one()); got.Outcome != want {
 			t.Errorf("got %+v, want %s", got, want)
 		}
@@ -268,7 +262,7 @@ func TestProxy(t *testing.T) {
 		{proxy, nil, preset.Blocked, 0},
 	} {
 		s, err := open(t, preset.Config{URL: c.url}, Policy{Env: environment("HTTPS_PROXY", proxy)})
-		must(t, err)
+		testutil.Must(t, err)
 		s.transport.proxied.TLSClientConfig = receiver.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 		s.transport.lookup = func(context.Context, string, string) ([]netip.Addr, error) {
 			if c.addresses == nil {

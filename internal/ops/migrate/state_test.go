@@ -9,6 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -26,8 +27,8 @@ type fixture struct {
 func readFixture(t *testing.T) (f fixture) {
 	t.Helper()
 	data, err := os.ReadFile("testdata/evaluation1.json")
-	must(t, err)
-	must(t, json.Unmarshal(data, &f))
+	testutil.Must(t, err)
+	testutil.Must(t, json.Unmarshal(data, &f))
 	return f
 }
 
@@ -36,10 +37,10 @@ func fixtureRevision(t *testing.T) *revision {
 	r := &revision{manifest: manifest{Manifest: bus.Manifest{Revision: 1}}}
 	for _, stored := range readFixture(t).Definitions {
 		d, err := rewrite("fixture", stored)
-		must(t, err)
+		testutil.Must(t, err)
 		r.documents, r.manifest.Audiences = append(r.documents, d), append(r.manifest.Audiences, bus.ManifestEntry{Version: 1})
 	}
-	must(t, r.compile())
+	testutil.Must(t, r.compile())
 	return r
 }
 
@@ -55,9 +56,9 @@ func TestStateContinuesWithoutLog(t *testing.T) {
 	t.Parallel()
 	r, ev := fixtureRevision(t), rules.NewEvaluator()
 	state, err := convertSnapshot(r, readFixture(t).Snapshot)
-	must(t, err)
+	testutil.Must(t, err)
 	s, err := session.Decode("ann", state, r.current, session.Config{})
-	must(t, err)
+	testutil.Must(t, err)
 	var got []string
 	for i, body := range []string{
 		`"event": "View", "properties": {"sku": "hat", "price": 4}`,
@@ -65,9 +66,9 @@ func TestStateContinuesWithoutLog(t *testing.T) {
 		`"event": "View", "properties": {"sku": "sock"}`,
 	} {
 		event, err := r.current.DecodeEvent([]byte(`{"userId": "ann", `+body+`}`), membership.JSON)
-		must(t, err)
+		testutil.Must(t, err)
 		out, err := s.Step(ev, rules.Input{Kind: rules.EventInput, At: fixtureStart + int64(i+1)*250_000, Seq: uint64(i + 4), Event: event})
-		must(t, err)
+		testutil.Must(t, err)
 		for _, tr := range out.Transitions {
 			got = append(got, fmt.Sprintf("%ds %s %s", (tr.Position.At-fixtureStart)/1000, tr.Audience, tr.Kind))
 		}
@@ -113,9 +114,9 @@ func TestRewrite(t *testing.T) {
 		{`{"event": ["A*"], "where": {"x": {"eq": "a"}}, ` + count + `}`, `{event: "A**", where: {x: a}}`, "longer_names"},
 	} {
 		got, err := rewrite("old", []byte(`{"audience": "a", "when": `+c.old+`}`))
-		must(t, err)
+		testutil.Must(t, err)
 		want, err := rules.Parse("want.yaml", []byte("audience: a\nwhen: "+c.want))
-		must(t, err)
+		testutil.Must(t, err)
 		if got.Digest() != want[0].Digest() || !slices.ContainsFunc(got.findings, func(f Finding) bool { return f.Code == c.code }) {
 			t.Errorf("%s became %s with %+v, want %s with %s", c.old, got.Canonical(), got.findings, c.want, c.code)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/report/funnel"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -98,24 +99,17 @@ func start(t *testing.T, data string) *campaign {
 	return &campaign{ushertest.Start(t, func(c *node.Config) { configure(c, data) }), t}
 }
 
-func (c *campaign) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 func (c *campaign) addDestination(text string) {
 	c.t.Helper()
 	documents, err := control.Kinds{catalog.Resource()}.Parse(map[string][]byte{"destination.yaml": []byte(text)})
-	c.must(err)
+	testutil.Must(c.t, err)
 	_, err = c.Node.Control().Apply(c.t.Context(), control.Actor{}, &control.Request{Documents: documents})
-	c.must(err)
+	testutil.Must(c.t, err)
 }
 
 func (c *campaign) publish(e usher.Event) {
 	c.t.Helper()
-	c.must(c.Client.Publish(c.t.Context(), e))
+	testutil.Must(c.t, c.Client.Publish(c.t.Context(), e))
 }
 
 func added(email string) map[string]any {
@@ -142,7 +136,7 @@ func (c *campaign) await(done func(*funnel.Report) bool) *funnel.Report {
 	c.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
 		r, err := funnel.Read(c.t.Context(), c.Node.Conn(), c.Node.Destinations(), "cart")
-		c.must(err)
+		testutil.Must(c.t, err)
 		for _, s := range append([]funnel.Stages{r.Overall}, r.Destinations...) {
 			sum := r.HeldOut + s.Delivered + s.Pending + s.Failed + s.Unrecorded + s.NoAddress + s.Earlier
 			for _, n := range s.Skipped {
@@ -158,7 +152,7 @@ func (c *campaign) await(done func(*funnel.Report) bool) *funnel.Report {
 		if time.Now().After(deadline) {
 			c.t.Fatalf("got %+v", r)
 		}
-		c.must(retry.Sleep(c.t.Context(), 50*time.Millisecond))
+		testutil.Must(c.t, retry.Sleep(c.t.Context(), 50*time.Millisecond))
 	}
 }
 
@@ -215,7 +209,7 @@ func TestEveryUserIsInOneStage(t *testing.T) {
 		to.repaired = true
 		to.mu.Unlock()
 		_, err := c.Node.Destinations().Redrive(t.Context(), "mail")
-		c.must(err)
+		testutil.Must(t, err)
 		c.expect(funnel.Stages{Delivered: 4, NoAddress: 1, Skipped: skips{"left": 1}, Earlier: 1, Deliveries: 5})
 
 		to.block("mail", true)
@@ -234,7 +228,7 @@ func TestEveryUserIsInOneStage(t *testing.T) {
 		t.Errorf("got %+v, but the receiver accepted %d and %d", r, to.count("mail"), to.count("push"))
 	}
 	activity, err := c.Node.Destinations().Activity(t.Context(), "mail")
-	c.must(err)
+	testutil.Must(t, err)
 	var total destination.Period
 	for _, p := range activity.Periods {
 		total.Delivered, total.Skipped, total.Failed = total.Delivered+p.Delivered, total.Skipped+p.Skipped, total.Failed+p.Failed

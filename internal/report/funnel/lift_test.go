@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/report/funnel"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/ushertest"
 )
@@ -49,12 +50,12 @@ func (c *campaign) settled() *funnel.Report {
 func (c *campaign) expectLift(delivered int, diluted bool) {
 	c.t.Helper()
 	lift, err := funnel.Lift(c.t.Context(), c.Node.Conn(), "cart", nil)
-	c.must(err)
+	testutil.Must(c.t, err)
 	if d := lift.Delivery; d == nil || d.Delivered != delivered || lift.Diluted != diluted {
 		c.t.Errorf("got %+v and diluted: %t, want %d delivered and diluted: %t", d, lift.Diluted, delivered, diluted)
 	}
 	var text strings.Builder
-	c.must(lift.WriteText(&text))
+	testutil.Must(c.t, lift.WriteText(&text))
 	line := fmt.Sprintf(": %d of %d\n", delivered, lift.Treated.Enrolled)
 	if !strings.Contains(text.String(), line) || strings.Contains(lift.Summary, "diluted") != diluted {
 		c.t.Errorf("got:\n%swant %q, and diluted: %t", &text, line, diluted)
@@ -136,7 +137,7 @@ func TestPendingDeliveryDoesNotDiluteAnOpenWindow(t *testing.T) {
 	c.addDestination(to.trigger("mail"))
 	c.enrollTen("customer", "address")
 	lift, err := funnel.Lift(t.Context(), c.Node.Conn(), "cart", nil)
-	c.must(err)
+	testutil.Must(t, err)
 	if d := lift.Delivery; d == nil || d.Delivered != 0 || d.Missed != 0 || lift.Diluted {
 		t.Errorf("got %+v and diluted: %t, want nobody delivered or missed", d, lift.Diluted)
 	}
@@ -146,26 +147,26 @@ func TestOperatorCanReadDeliveries(t *testing.T) {
 	t.Parallel()
 	c, to := &campaign{new(ushertest.Installation), t}, newReceiver(t)
 	definitions, err := rules.Parse("", []byte(cart+"goal: {event: Paid, within: 1d}"))
-	c.must(err)
+	testutil.Must(t, err)
 	cfg := node.Config{
 		Server:       embedded.Config{Listen: "127.0.0.1:0", User: "operator", Password: "operator"},
 		Installation: bus.Installation{Partitions: 1}, Audiences: definitions,
 	}
 	configure(&cfg, t.TempDir())
 	c.Node, err = node.Start(t.Context(), cfg)
-	c.must(err)
-	t.Cleanup(func() { c.must(c.Node.Stop(context.Background())) })
-	c.must(c.Node.AwaitReady(t.Context()))
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, c.Node.Stop(context.Background())) })
+	testutil.Must(t, c.Node.AwaitReady(t.Context()))
 	_, err = node.AwaitRevision(t.Context(), c.Node.Conn().NATS(), 1)
-	c.must(err)
+	testutil.Must(t, err)
 	c.addDestination(to.trigger("mail"))
 	operator, err := bus.Connect(t.Context(), bus.Config{URL: c.Node.URL(), User: "operator", Password: "operator"})
-	c.must(err)
+	testutil.Must(t, err)
 	defer operator.Close()
-	c.must(operator.NATS().Publish(subject.Events("ann"), []byte(`{"userId":"ann","event":"Added","properties":{"email":"address"}}`)))
+	testutil.Must(t, operator.NATS().Publish(subject.Events("ann"), []byte(`{"userId":"ann","event":"Added","properties":{"email":"address"}}`)))
 	c.await(func(r *funnel.Report) bool { return r.Lift.Delivery.Delivered == 1 })
 	lift, err := funnel.Lift(t.Context(), operator, "cart", nil)
-	c.must(err)
+	testutil.Must(t, err)
 	if want := to.count("mail"); lift.Delivery == nil || lift.Delivery.Delivered != want {
 		t.Errorf("got %+v, want %d delivered", lift.Delivery, want)
 	}

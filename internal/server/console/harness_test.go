@@ -18,13 +18,11 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/server/console"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 )
 
-const (
-	testPassword = "a long password"
-	waitMax      = time.Minute
-)
+const testPassword = "a long password"
 
 // startInstallation runs a node with the audience buyers.
 func startInstallation(tb testing.TB) *node.Node {
@@ -111,7 +109,7 @@ func (c client) send(tb testing.TB, route, body string) reply {
 		tb.Fatal(err)
 	}
 	r.Header, r.Host = c.with("Content-Type", "application/json").header, c.header.Get("Host")
-	direct := http.Client{Timeout: waitMax, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	direct := http.Client{Timeout: testutil.Timeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	response, err := direct.Do(r)
 	if err != nil {
 		tb.Fatal(err)
@@ -141,7 +139,7 @@ func (c client) want(tb testing.TB, route string, want int) {
 
 func (c client) await(tb testing.TB, route string, want int) {
 	tb.Helper()
-	deadline := time.After(waitMax)
+	deadline := time.After(testutil.Timeout)
 	for got := c.status(tb, route); got != want; got = c.status(tb, route) {
 		select {
 		case <-deadline:

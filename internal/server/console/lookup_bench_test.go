@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/server/console"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // BenchmarkAuthenticatedLookup looks up a member at 1,000 requests/s, whether or not earlier
@@ -70,7 +71,7 @@ func addBuyer(b *testing.B, c client) {
 	if err := producer.Publish(b.Context(), usher.Event{Event: "Order Completed", UserID: "ann"}); err != nil {
 		b.Fatal(err)
 	}
-	deadline := time.After(waitMax)
+	deadline := time.After(testutil.Timeout)
 	for !strings.Contains(c.send(b, "GET /v1/audiences/buyers/members", "").text(b), `"ann"`) {
 		select {
 		case <-deadline:

@@ -23,6 +23,7 @@ import (
 	"github.com/usher-audiences/usher/internal/source"
 	_ "github.com/usher-audiences/usher/internal/source/drivers/postgres"
 	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testdb"
 	"github.com/usher-audiences/usher/ushertest"
 )
@@ -47,34 +48,27 @@ func newPostgresShop(t testing.TB, rows int) *postgresShop {
 	s.exec(`CREATE UNLOGGED TABLE customers AS SELECT i::bigint AS id, 'free'::text AS plan, i %% 50 AS seats, 'DE'::text AS country,
 		now() - interval '1 hour' - i * interval '1 second' AS updated_at FROM generate_series(1, %d) i;
 		CREATE UNIQUE INDEX ON customers (id); CREATE INDEX ON customers (updated_at); ANALYZE customers`, rows)
-	s.must(s.catalog.AddConnection("db=URL", func(string) (string, bool) { return s.url, true }))
+	testutil.Must(s.t, s.catalog.AddConnection("db=URL", func(string) (string, bool) { return s.url, true }))
 	kinds := control.Kinds{Resource()}
 	documents, err := kinds.Parse(map[string][]byte{"shop.yaml": []byte(`
 - {audience: pro, when: {trait: plan, eq: pro}}
 - {sync: crm, connection: db, table: customers, key: id, columns: [plan, seats, country], cursor: updated_at, removed: unset}`)})
-	s.must(err)
+	testutil.Must(s.t, err)
 	s.Installation = ushertest.Start(t, func(c *node.Config) { c.Kinds, c.Documents, c.SyncEngine = kinds, documents, &s.catalog })
 	return s
 }
 
-func (s *postgresShop) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
 func (s *postgresShop) exec(format string, args ...any) {
 	s.t.Helper()
-	s.must(testdb.ExecPostgres(s.t.Context(), s.url, fmt.Sprintf(format, args...)))
+	testutil.Must(s.t, testdb.ExecPostgres(s.t.Context(), s.url, fmt.Sprintf(format, args...)))
 }
 
 func (s *postgresShop) run(options syncs.RunOptions) *syncs.Run {
 	s.t.Helper()
 	ticket, err := s.Node.Syncs().Request(s.t.Context(), control.Actor{}, "crm", options)
-	s.must(err)
+	testutil.Must(s.t, err)
 	run, err := s.Node.Syncs().Await(s.t.Context(), ticket)
-	s.must(err)
+	testutil.Must(s.t, err)
 	return run
 }
 
@@ -126,19 +120,19 @@ func TestLockedTableEndsTheRun(t *testing.T) {
 	t.Parallel()
 	s := newPostgresShop(t, 10)
 	locker, err := pgconn.Connect(t.Context(), s.url)
-	s.must(err)
+	testutil.Must(t, err)
 	defer func() { _ = locker.Close(t.Context()) }()
 	_, err = locker.Exec(t.Context(), "BEGIN; LOCK TABLE customers").ReadAll()
-	s.must(err)
+	testutil.Must(t, err)
 	document, err := parseDocument("{sync: locked, connection: db, table: customers, key: id, idle_timeout: 1s}")
-	s.must(err)
+	testutil.Must(t, err)
 	job := &syncs.Job{Spec: document, State: "locked", Log: slog.New(slog.DiscardHandler)}
 	if err := s.catalog.Run(t.Context(), s.Node.Conn(), job, new(syncs.Run)); !errors.Is(err, source.ErrIdle) {
 		t.Fatalf("got %v, want %v", err, source.ErrIdle)
 	}
 	for tick := time.Tick(20 * time.Millisecond); ; <-tick { // abandoned queries would use up the database's connections
 		waiting, err := locker.Exec(t.Context(), "SELECT 1 FROM pg_locks WHERE NOT granted AND relation = 'customers'::regclass").ReadAll()
-		if s.must(err); len(waiting[0].Rows) == 0 {
+		if testutil.Must(t, err); len(waiting[0].Rows) == 0 {
 			return
 		}
 	}

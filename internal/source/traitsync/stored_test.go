@@ -21,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -39,19 +40,12 @@ func newStoredShop(t *testing.T, fields string) *storedShop {
 	s := &storedShop{Installation: ushertest.Start(t), t: t, dir: t.TempDir()}
 	document, err := parseDocument("sync: crm\ndirectory: d\npath: people.csv\nkey: id\nremoved: unset\n" + fields)
 	s.conn, s.job = s.Node.Conn(), syncs.Job{Spec: document, Version: 1, State: "crm", Log: slog.New(slog.DiscardHandler)}
-	s.must(errors.Join(err, s.catalog.AddDirectory("d="+s.dir)))
+	testutil.Must(s.t, errors.Join(err, s.catalog.AddDirectory("d="+s.dir)))
 	return s
 }
 
-func (s *storedShop) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
 func (s *storedShop) try(rows string, to Publisher, options syncs.RunOptions) (run syncs.Run, err error) {
-	s.must(os.WriteFile(filepath.Join(s.dir, "people.csv"), []byte(rows), 0o600))
+	testutil.Must(s.t, os.WriteFile(filepath.Join(s.dir, "people.csv"), []byte(rows), 0o600))
 	job := s.job
 	job.Options = options
 	err = s.catalog.runTo(s.t.Context(), s.conn, to, &job, &run)
@@ -61,7 +55,7 @@ func (s *storedShop) try(rows string, to Publisher, options syncs.RunOptions) (r
 func (s *storedShop) run(rows string, to Publisher) syncs.Run {
 	s.t.Helper()
 	run, err := s.try(rows, to, syncs.RunOptions{})
-	s.must(err)
+	testutil.Must(s.t, err)
 	return run
 }
 
@@ -69,10 +63,10 @@ func (s *storedShop) run(rows string, to Publisher) syncs.Run {
 func (s *storedShop) keys() (keys []string) {
 	state := s.conn.SyncState(s.job.State)
 	numbers, err := state.Pages(s.t.Context())
-	s.must(err)
+	testutil.Must(s.t, err)
 	for _, n := range numbers {
 		page, err := state.Page(s.t.Context(), n)
-		s.must(err)
+		testutil.Must(s.t, err)
 		keys = slices.AppendSeq(keys, maps.Keys(page.Entries))
 	}
 	slices.Sort(keys)
@@ -117,7 +111,7 @@ func TestKilledRunsLoseNothing(t *testing.T) {
 		if errors.Is(err, errKilled) {
 			continue
 		}
-		s.must(err)
+		testutil.Must(t, err)
 		for key, want := range plans {
 			if got := l.traits[key]["plan"]; got != want && (want != nil || run.Mode == syncs.ModeFull) {
 				t.Fatalf("step %d, %s run: %s has %v, want %v", step, run.Mode, key, got, want)
@@ -189,7 +183,7 @@ func TestNewestRowWins(t *testing.T) {
 	} {
 		rows += step.appended
 		run, err := s.try(rows, l, syncs.RunOptions{Full: step.full})
-		s.must(err)
+		testutil.Must(t, err)
 		got := fmt.Sprintf("%v %v %v", l.traits["a"]["mail"], l.traits["b"]["mail"], l.traits["c"]["mail"])
 		if got != step.want || run.Updated != step.updated || run.Bad != step.bad || (run.Mode == syncs.ModeFull) != step.full {
 			t.Errorf("%s: got %s after %+v, want %s, %d updated and %d bad", step.name, got, run, step.want, step.updated, step.bad)
@@ -209,9 +203,9 @@ func TestRunWritesOnlyChangedPages(t *testing.T) {
 		t.Errorf("%+v took %d requests, with about 600 pages", run, nc.Stats().OutMsgs-before)
 	}
 	store, err := takePageStore(t.Context(), s.conn, s.job.State)
-	s.must(err)
+	testutil.Must(t, err)
 	store.head.LastFull = store.head.LastFull.Add(-time.Hour)
-	s.must(store.saveHead(t.Context()))
+	testutil.Must(t, store.saveHead(t.Context()))
 	if run := s.run(rows, l); run.Mode != syncs.ModeFull || run.Removed != 1 || run.Unchanged != 600 {
 		t.Errorf("after full_every: %+v", run)
 	}
@@ -233,7 +227,7 @@ func TestPausedRunCannotUndoItsSuccessor(t *testing.T) {
 	if _, err := s.try("id,plan\nstays,pro\ngone,pro", paused, syncs.RunOptions{}); !errors.Is(err, errSuperseded) {
 		t.Errorf("the paused run: got %v", err)
 	}
-	s.must(s.Client.UpdateTraitsRawAsync(t.Context(), "gone", []byte(`{"userId":"gone","traits":{"done":true}}`)))
+	testutil.Must(t, s.Client.UpdateTraitsRawAsync(t.Context(), "gone", []byte(`{"userId":"gone","traits":{"done":true}}`)))
 	s.Await("entered", "done", "gone")
 	if keys := s.keys(); !slices.Equal(keys, []string{"stays"}) {
 		t.Errorf("the state has %q", keys)
@@ -245,7 +239,7 @@ func TestErasureAndBackupCoverTheState(t *testing.T) {
 	s, l := newStoredShop(t, ""), newLog()
 	erase := func(key usher.UserKey) {
 		_, err := node.Erase(t.Context(), s.conn.NATS(), []usher.UserKey{key}, func(node.ErasureProgress) {})
-		s.must(err)
+		testutil.Must(t, err)
 	}
 	want := func(when string, keys ...string) {
 		t.Helper()
@@ -257,7 +251,7 @@ func TestErasureAndBackupCoverTheState(t *testing.T) {
 	s.run(rows, &interrupted{l, func() { erase("during") }})
 	var file bytes.Buffer
 	_, err := backup.Write(t.Context(), s.conn, &file, func(backup.Progress) {})
-	s.must(errors.Join(err, os.WriteFile(filepath.Join(s.dir, "backup.zip"), file.Bytes(), 0o600)))
+	testutil.Must(t, errors.Join(err, os.WriteFile(filepath.Join(s.dir, "backup.zip"), file.Bytes(), 0o600)))
 	erase("after")
 	want("after the erasures", "gone", "stays")
 	if run := s.run(rows, l); run.Updated != 0 || run.Unchanged != 4 {
@@ -265,21 +259,21 @@ func TestErasureAndBackupCoverTheState(t *testing.T) {
 	}
 	want("after another run", "gone", "stays")
 	erasures, err := s.conn.ExportErasures(t.Context())
-	s.must(err)
+	testutil.Must(t, err)
 	_, err = node.Lift(t.Context(), s.conn.NATS(), "during")
-	s.must(err)
+	testutil.Must(t, err)
 	s.run(rows, l)
 	want("after a lift", "during", "gone", "stays")
 
 	server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0", Partitions: 2})
-	s.must(err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = server.Shutdown() })
 	s.conn, err = bus.Connect(t.Context(), bus.Config{URL: server.ClientURL()})
-	s.must(err)
+	testutil.Must(t, err)
 	t.Cleanup(s.conn.Close)
 	saved, err := backup.Open(filepath.Join(s.dir, "backup.zip"))
-	s.must(err)
-	s.must(errors.Join(saved.RestoreWith(t.Context(), s.conn, nil, backup.ErasureOptions{List: erasures}), saved.Close()))
+	testutil.Must(t, err)
+	testutil.Must(t, errors.Join(saved.RestoreWith(t.Context(), s.conn, nil, backup.ErasureOptions{List: erasures}), saved.Close()))
 	want("after a restore", "gone", "stays")
 	if run := s.run("id,plan\nstays,pro", l); run.Removed != 1 || run.Updated != 0 {
 		t.Errorf("after a restore: %+v", run)
@@ -291,12 +285,12 @@ func TestRunLeavesNoSubscription(t *testing.T) {
 	s := newStoredShop(t, "")
 	s.run("id,plan\nu,pro", discard{})
 	conn, err := bus.Connect(t.Context(), bus.Config{URL: s.URL})
-	s.must(err)
+	testutil.Must(t, err)
 	defer conn.Close()
 	s.job.Options.Resend = true
 	var counts [2]int
 	for i := range counts {
-		s.must(s.catalog.Run(t.Context(), conn, &s.job, new(syncs.Run)))
+		testutil.Must(t, s.catalog.Run(t.Context(), conn, &s.job, new(syncs.Run)))
 		counts[i] = conn.NATS().NumSubscriptions()
 	}
 	if counts[1] > counts[0] {
@@ -307,7 +301,7 @@ func TestRunLeavesNoSubscription(t *testing.T) {
 func TestStoredSyncWithList(t *testing.T) {
 	t.Parallel()
 	s, l := newStoredShop(t, "lists: {tickets: {path: tickets.csv, key: user}}"), newLog()
-	s.must(os.WriteFile(filepath.Join(s.dir, "tickets.csv"), []byte("user,status\na,open\nb,open\na,closed\n"), 0o600))
+	testutil.Must(t, os.WriteFile(filepath.Join(s.dir, "tickets.csv"), []byte("user,status\na,open\nb,open\na,closed\n"), 0o600))
 	s.run("id,plan\na,pro\nb,pro", l)
 	run := s.run("id,plan\na,pro", l)
 	if got := fmt.Sprint(l.traits); run.Orphans != 1 || run.Removed != 1 || got != "map[a:map[plan:pro tickets:[map[status:open] map[status:closed]]] b:map[]]" {

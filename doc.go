@@ -60,6 +60,8 @@
 // A failed call is retried with exponential backoff and then becomes a dead
 // letter, which [Client.ConsumeParked] redrives.
 //
+// [Client.Work] shares the transitions among all replicas instead, still in order per user.
+//
 // # Tracing
 //
 // [WithPropagator] sends the trace context with each event, and

@@ -41,8 +41,8 @@ var (
 	ErrScope = errors.New("wrong scope")
 	// ErrConsumerName is returned for a malformed consumer name.
 	ErrConsumerName = errors.New("invalid consumer name: use 1 to 64 letters, digits and dashes")
-	// ErrPark marks a permanent failure. If the handler of [Client.Consume] returns an error that wraps
-	// ErrPark, the transition is dead-lettered without retries.
+	// ErrPark marks a permanent failure. If the handler of [Client.Consume] or [Client.Work] returns an error
+	// that wraps ErrPark, the transition is dead-lettered without retries.
 	ErrPark = errors.New("parked")
 	// ErrBehind is returned by a [Watcher] whose buffer overflowed, so that transitions were dropped. It is
 	// returned once per overflow, and the watcher remains usable.

@@ -10,7 +10,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 )
 
 // startExample starts a node with definitions in YAML, and connects to it. A program calls [usher.Connect] instead.
@@ -21,14 +22,16 @@ func startExample(definitions string, options ...usher.Option) (client *usher.Cl
 		}
 	}
 	ctx := context.Background()
-	audiences, err := rules.Parse("example.yaml", []byte(definitions))
+	kinds := control.Kinds{catalog.Resource()}
+	documents, err := kinds.Parse(map[string][]byte{"example.yaml": []byte(definitions)})
 	check(err)
 	data, err := os.MkdirTemp("", "usher")
 	check(err)
 	n, err := node.Start(ctx, node.Config{
 		Server:       embedded.Config{Data: data, Listen: "127.0.0.1:0"},
 		Installation: bus.Installation{Partitions: 1},
-		Audiences:    audiences,
+		Kinds:        kinds,
+		Documents:    documents,
 	})
 	check(err)
 	check(n.AwaitReady(ctx))

@@ -38,6 +38,7 @@ func Examine(ctx context.Context, cfg bus.Config, kinds control.Kinds) []bus.Fin
 // Add a new check here, and to the node's health check if it should alert.
 func ExamineProduct(ctx context.Context, conn *bus.Conn, destinations *destination.Service) []bus.Finding {
 	findings := slices.Concat(destinations.Examine(ctx), syncs.NewService(conn, syncs.Config{}).Examine(ctx), history.Examine(ctx, conn))
+	findings = append(findings, destination.ExamineConsumers(ctx, conn.NATS())...)
 	if r, _, _ := conn.Retention(ctx); r.ForgetExits == bus.ForgetExitsUnknown { // the other checks report an unreadable bucket
 		findings = append(findings, bus.Finding{Severity: bus.Warning, Check: "installation",
 			Found: "exits do not expire, because older releases did not record --forget-exits", Remedy: "restart the nodes with it; the default was 90d"})

@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { inspector } from './accessible'
-import { Node } from './node'
+import { Node, publish } from './node'
 import * as steps from './steps/operate'
 
 const { button, field, link } = steps
@@ -136,6 +136,13 @@ test('a destination is mapped, tested, paused and redriven, and a user shows its
   for (const part of kept) await expect(definition).toContainText(part.replaceAll('"', ''))
   await steps.confirm(page, 'Delete', 'Delete')
   await expect(page.getByRole('rowheader')).toHaveText(['reminder'])
+
+  const consumer = { stream_name: 'TRANSITIONS', config: { durable_name: 'billing', ack_policy: 'explicit' } }
+  await publish(node.nats, '$JS.API.CONSUMER.CREATE.TRANSITIONS.billing _INBOX.test', JSON.stringify(consumer))
+  node.apply('destination: mailer\nto: workers\n')
+  await expect(page.getByRole('row', { name: 'mailer' })).toContainText('Worker group')
+  await page.reload()
+  await expect(page.getByRole('row', { name: 'billing' }).getByRole('cell')).toHaveText([/^[1-9]/, /./, '0'])
   await inspect('destinations')
 })
 

@@ -448,6 +448,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/consumers": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the clients' durable consumers with their backlog and dead letters
+         * @description A NATS subscriber who knows a consumer's name can read from it.
+         */
+        get: operations["list-consumers"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/cost": {
         parameters: {
             query?: never;
@@ -1133,7 +1153,7 @@ export interface paths {
         };
         /**
          * Get the attributes and memberships that a browser may see
-         * @description If `identified` is set, the key is a user ID: do not show the response to a visitor who gave it as an anonymous ID. On NATS, this query is `usher.public.profile`.
+         * @description If `identified` is set, the key is a user ID: do not show the response to a visitor who gave it as an anonymous ID. On NATS, this query is `usher.lookup.public-profile`.
          */
         get: operations["ask-public-profile"];
         put?: never;
@@ -2163,6 +2183,8 @@ export interface components {
             completeRevision?: number;
             destinations?: components["schemas"]["DestinationStatus"][];
             /** Format: int64 */
+            durableConsumers?: number;
+            /** Format: int64 */
             evaluation: number;
             go: string;
             lastHandOver?: components["schemas"]["ChangeOfHands"];
@@ -2182,6 +2204,11 @@ export interface components {
             version: string;
             /** @description Parts of the request that were ignored. */
             warnings?: components["schemas"]["Warning"][];
+        };
+        ConsumerList: {
+            consumers: components["schemas"]["DestinationConsumer"][];
+            /** @description The next page's after. Absent on the last page. */
+            next?: string;
         };
         ControlActor: {
             /** @description The kind of credential, such as account or token. */
@@ -2416,6 +2443,27 @@ export interface components {
              * @description The sum of their pending transitions.
              */
             pending: number;
+        };
+        DestinationConsumer: {
+            /**
+             * Format: int64
+             * @description Dead letters that wait for a redrive.
+             */
+            deadLetters: number;
+            /**
+             * Format: double
+             * @description The age of the oldest pending transition.
+             */
+            lagSeconds: number;
+            /** @description Its name in NATS. The Go SDK's are NAME_AUDIENCE. */
+            name: string;
+            /**
+             * Format: int64
+             * @description Transitions that are not yet acknowledged or dead-lettered.
+             */
+            pending: number;
+            /** @description It gets the same transitions again and again, and no others. */
+            stuck?: boolean;
         };
         DestinationDelivery: {
             /**
@@ -5658,7 +5706,10 @@ export interface operations {
     };
     "is-member": {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description wait for the messages that were acknowledged under this key */
+                consistent?: boolean;
+            };
             header?: never;
             path: {
                 audience: string;
@@ -6667,6 +6718,84 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "list-consumers": {
+        parameters: {
+            query?: {
+                /** @description The previous page's next. */
+                after?: string;
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ConsumerList"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -9726,6 +9855,8 @@ export interface operations {
                 "application/json": {
                     after?: string;
                     audience?: string;
+                    /** @description with key: wait for the messages that were acknowledged under it */
+                    consistent?: boolean;
                     except?: string;
                     key?: string;
                     /** Format: int64 */
@@ -10243,7 +10374,10 @@ export interface operations {
     };
     "ask-profile": {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description wait for the messages that were acknowledged under this key */
+                consistent?: boolean;
+            };
             header?: never;
             path: {
                 key: string;
@@ -10328,7 +10462,10 @@ export interface operations {
     };
     "ask-public-profile": {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description wait for the messages that were acknowledged under this key */
+                consistent?: boolean;
+            };
             header?: never;
             path: {
                 key: string;

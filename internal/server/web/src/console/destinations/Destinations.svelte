@@ -24,7 +24,13 @@
     {#await load()}
       <Loading />
     {:then stored}
-      {#if stored.spec.channel}<Loading />{:else if who.admin}<Editor {stored} />{:else}<Statuses {name} />{/if}
+      {#if stored.spec.channel}
+        <Loading />
+      {:else if who.admin && stored.spec.to !== 'workers'}
+        <Editor {stored} />
+      {:else}
+        <Statuses {name} />
+      {/if}
     {:catch error}
       <p class="warning" role="status">{error.message}</p>
     {/await}

@@ -85,7 +85,7 @@
           <button class="button" disabled={action.busy} onclick={() => run('pause')}>Pause</button>
         {/if}
       {/if}
-      <a class="button" href="{destination(name)}?edit">Edit</a>
+      {#if status.to !== 'workers'}<a class="button" href="{destination(name)}?edit">Edit</a>{/if}
       <DeleteResource kind="destination" {name} back="#/destinations">
         This drops its {count(status.pending, 'pending transition')}, {count(status.deadLetters, 'dead letter')} and delivery
         history. Users stay in the other tool. The funnel and the lift report then no longer count its deliveries: to stop
@@ -111,6 +111,12 @@
   </Dialog>
 {/if}
 {#if !status.channel}<NeedsAdmin to="test, pause or change a destination" />{/if}
+{#if status.to === 'workers'}
+  <p class="quiet">
+    Workers request its transitions on <code>usher.lookup.work.{name}.next</code>. Change it with
+    <code>usher apply</code>.
+  </p>
+{/if}
 {#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
 {#if status.channel}
   <Meaning messages={[status]} />

@@ -10,6 +10,7 @@
   import { who } from '../who.svelte'
   import { number, span } from '../words'
   import Channels from './Channels.svelte'
+  import Consumers from './Consumers.svelte'
   import Detail from './Detail.svelte'
   import { destination, presetName, states, type Status } from './words'
 
@@ -64,5 +65,6 @@
     <Loading />
   {/if}
   <NeedsAdmin to="add a destination" />
+  {#if who.admin}<Consumers />{/if}
   <Channels />
 {/if}

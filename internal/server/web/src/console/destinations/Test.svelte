@@ -130,8 +130,9 @@
 >
   {#if result?.response}
     {@const { outcome, status: code, body, error } = result.response}
+    {@const response = code ? `HTTP status ${code}` : 'a worker acknowledged it'}
     <p class={outcome === 'delivered' ? 'notice' : 'failure'} role="status">
-      {outcome === 'delivered' ? `Delivered: HTTP status ${code}.` : `Not delivered: ${error ?? `HTTP status ${code}`}`}
+      {outcome === 'delivered' ? `Delivered: ${response}.` : `Not delivered: ${error ?? response}`}
     </p>
     {#if body}<h3>Response</h3>
       <pre>{body}</pre>{/if}

@@ -52,7 +52,8 @@ export const exampleFields: Record<string, string[]> = {
   fcm: ['token', 'notification.title', 'notification.body'],
 }
 
-export const presetName = (to = 'http') => presets.find(([name]) => name === to)?.[1] ?? to
+export const presetName = (to = 'http') =>
+  to === 'workers' ? 'Worker group' : (presets.find(([name]) => name === to)?.[1] ?? to)
 
 export const states: Record<Status['state'], { label: string; tone: string; meaning?: string }> = {
   running: { label: 'Running', tone: 'good' },

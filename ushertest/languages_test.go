@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,49 +24,94 @@ import (
 
 const bigCart = "audience: big-cart\nwhen: {event: Product Added, where: {price: {gte: 100}}, since: Order Completed}\n"
 
-// TestAnyLanguage runs the programs of docs/any-language.md, and checks that the Go SDK's consumer starts where
-// theirs do.
+// The programs of each language, in the guide's order.
+const (
+	firstProgram = iota
+	workerProgram
+	durableProgram
+)
+
+// TestAnyLanguage runs the programs of docs/nats-clients.md.
 func TestAnyLanguage(t *testing.T) {
 	t.Parallel()
-	t.Run("go", testConsumeSkipsStoredTransitions)
+	t.Run("Consume starts where the other consumers do", testConsumeSkipsStoredTransitions)
 	for _, l := range []language{
-		{"python", "../bin/python/bin/python", "../bin/python/page.py", "mailer"},
-		{"javascript", "node", "../bin/node/page.mjs", "texter"}, // a module resolves imports only from its own directory
+		{
+			name: "python", interpreter: "../bin/python/bin/python", file: "../bin/python/page.py",
+			user: "ann@example.com", consumer: "cart-table",
+			failing: []string{"    print(t", "    assert t['key'] != 'bad'\n    print(t"},
+		},
+		{
+			// A module resolves imports only from its own directory.
+			name: "javascript", interpreter: "node", file: "../bin/node/page.mjs",
+			user: "bob@example.com", consumer: "cart-cache",
+			failing: []string{"console.log(t.id", "if (t.key === 'bad') throw new Error('bad'); console.log(t.id"},
+		},
+		{
+			name: "go", file: filepath.Join(t.TempDir(), "page.go"), user: "cat@example.com",
+			failing: []string{"fmt.Println(t.ID", `if t.Key == "bad" { panic("bad") }; fmt.Println(t.ID`},
+		},
 	} {
 		t.Run(l.name, func(t *testing.T) {
 			t.Parallel()
 			i := ushertest.Start(t)
 			i.Apply(bigCart)
-			testDurableConsumer(t, i, l)
-			if out, err := l.command(t, i, 0).Output(); err != nil || string(out) != "entered\n" {
-				t.Errorf("the subscriber: %v\n%s", err, out)
+			if l.consumer != "" {
+				testDurableConsumer(t, i, l)
 			}
+			out, err := l.command(t, i, firstProgram).Output()
+			if want := "member: true\nentered: " + l.user + "\n"; err != nil || !strings.EqualFold(string(out), want) {
+				t.Errorf("the first program: got %q and %v, want %q", out, err, want)
+			}
+			testWorker(t, i, l)
 		})
 	}
 }
 
-// testDurableConsumer checks that the consumer skips stored transitions, resumes after it is killed, and
-// replays with the page's other policies. It must print the ids that Go computes.
+// testWorker checks that a worker gets the entries that waited for it, also after one that fails, and acknowledges
+// them: a user's second entry follows only then.
+func testWorker(t *testing.T, i *ushertest.Installation, l language) {
+	t.Helper()
+	i.Apply(guideBlock(t, "yaml", 0) + "ack_wait: 1h\n")
+	cause(t, i, usher.Entered, "bad")
+	waiting := cause(t, i, usher.Entered, "flo")
+	worker := startConsumer(t, l.command(t, i, workerProgram, l.failing...))
+	if !worker.lines.Scan() || worker.lines.Text() != waiting {
+		t.Fatalf("the worker printed %q, want %q", worker.lines.Text(), waiting)
+	}
+	cause(t, i, usher.Exited, "flo")
+	worker.expectAndKill(t, cause(t, i, usher.Entered, "flo"))
+}
+
+// testDurableConsumer checks that the consumer skips stored transitions, resumes after it is killed,
+// replays with the page's other policies, and gets past a failure. It must print the ids that Go computes.
 func testDurableConsumer(t *testing.T, i *ushertest.Installation, l language) {
 	t.Helper()
 	entered := cause(t, i, usher.Entered, "al")
 	exited := cause(t, i, usher.Exited, "al")
 
-	first := startConsumer(t, l.command(t, i, 1))
+	first := startConsumer(t, l.command(t, i, durableProgram))
 	awaitConsumer(t, i, l.consumer)
 	cy := cause(t, i, usher.Entered, "cy")
 	di := cause(t, i, usher.Entered, "di@example.com")
 	first.expectAndKill(t, cy, di)
 
 	ed := cause(t, i, usher.Entered, "ed")
-	resumed := startConsumer(t, l.command(t, i, 1))
+	resumed := startConsumer(t, l.command(t, i, durableProgram))
 	resumed.previous = di // its acknowledgement may have been cut off
 	resumed.expectAndKill(t, ed)
 
 	for policy, want := range map[string][]string{"all": {entered, exited, cy, di, ed}, "last_per_subject": {exited, cy, di, ed}} {
-		replay := l.command(t, i, 1, `"new"`, strconv.Quote(policy), l.consumer, policy)
+		replay := l.command(t, i, durableProgram, `"new"`, strconv.Quote(policy), l.consumer, policy)
 		startConsumer(t, replay).expectAndKill(t, want...)
 	}
+
+	impatient := []string{l.consumer, "impatient", "max_deliver=5", "max_deliver=1", "max_deliver: 5", "max_deliver: 1"}
+	failing := startConsumer(t, l.command(t, i, durableProgram, slices.Concat(impatient, l.failing)...))
+	awaitConsumer(t, i, "impatient")
+	cause(t, i, usher.Entered, "bad")
+	cause(t, i, usher.Exited, "bad")
+	failing.expectAndKill(t, cause(t, i, usher.Entered, "gus"))
 }
 
 func testConsumeSkipsStoredTransitions(t *testing.T) {
@@ -145,21 +191,31 @@ func (c *consumerProgram) expectAndKill(t *testing.T, want ...string) {
 	}
 }
 
-type language struct{ name, interpreter, file, consumer string }
+type language struct {
+	name, file     string
+	interpreter    string   // empty for Go
+	user, consumer string   // as the guide names them
+	failing        []string // the edit that makes a handler fail for the user "bad"
+}
+
+// guideBlock returns one of the guide's code blocks in a language.
+func guideBlock(t *testing.T, language string, index int) string {
+	t.Helper()
+	page, err := os.ReadFile("../docs/nats-clients.md")
+	testutil.Must(t, err)
+	blocks := strings.Split(string(page), "```"+language+"\n")[1:]
+	if index >= len(blocks) {
+		t.Fatalf("got %d blocks in %s, want more than %d", len(blocks), language, index)
+	}
+	code, _, _ := strings.Cut(blocks[index], "```\n")
+	return code
+}
 
 // command returns the page's program with this index, with the installation's address and a short ack wait.
 // Edits are pairs of an old and a new text.
 func (l language) command(t *testing.T, i *ushertest.Installation, index int, edits ...string) *exec.Cmd {
 	t.Helper()
-	page, err := os.ReadFile("../docs/any-language.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := strings.Split(string(page), "```"+l.name+"\n")[1:]
-	if index >= len(blocks) {
-		t.Fatalf("the page has %d programs in %s", len(blocks), l.name)
-	}
-	code, _, _ := strings.Cut(blocks[index], "```\n")
+	code := guideBlock(t, l.name, index)
 	code = strings.NewReplacer(
 		"127.0.0.1:4222", strings.TrimPrefix(i.URL, "nats://"), "ack_wait=30", "ack_wait=2", "nanos(30000)", "nanos(2000)",
 	).Replace(code)
@@ -167,9 +223,16 @@ func (l language) command(t *testing.T, i *ushertest.Installation, index int, ed
 	if err := os.WriteFile(l.file, []byte(code), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	args := []string{l.interpreter, l.file}
+	if l.interpreter == "" {
+		args = []string{filepath.Join(t.TempDir(), "page")}
+		if out, err := exec.Command("go", "build", "-o", args[0], l.file).CombinedOutput(); err != nil {
+			t.Fatalf("go build: %v\n%s", err, out)
+		}
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, l.interpreter, l.file)
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Stderr = t.Output()
 	return cmd
 }

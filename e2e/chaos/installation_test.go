@@ -49,6 +49,8 @@ type installation struct {
 	needs   needs
 
 	producers *producers
+	consumer  *consumer
+	pipeline  *pipeline // if the scenario needs one
 
 	revisions map[uint64][]audience.Versioned
 }
@@ -66,9 +68,13 @@ type node struct {
 // install starts three servers and three nodes and waits until they serve.
 func install(t *testing.T, random *rand.Rand, needs needs) *installation {
 	t.Helper()
+	config := servers.Config{Servers: 3, Partitions: *partition, ProxyRoutes: needs.routes}
+	if needs.pipeline {
+		config.Edit = addShopAccount
+	}
 	in := &installation{
 		t: t, random: random, began: time.Now(), needs: needs,
-		servers:   servers.Start(t, servers.Config{Servers: 3, Partitions: *partition, ProxyRoutes: needs.routes}),
+		servers:   servers.Start(t, config),
 		revisions: make(map[uint64][]audience.Versioned),
 	}
 	if needs.smallDisk {
@@ -328,7 +334,7 @@ func (in *installation) apply(definitions []*audience.Definition) {
 }
 
 // judge audits the stored results.
-func (in *installation) judge(c *consumer) {
+func (in *installation) judge() {
 	in.t.Helper()
 	p := in.producers
 	seen := make([]bool, p.total)
@@ -356,7 +362,7 @@ func (in *installation) judge(c *consumer) {
 	if missing > 0 {
 		in.t.Errorf("%d of %d acknowledged events are in no log", missing, p.total)
 	}
-	if got := c.finish(); got != report.Transitions {
+	if got := in.consumer.finish(); got != report.Transitions {
 		in.t.Errorf("the durable consumer got %d of %d transitions", got, report.Transitions)
 	}
 	if report.Transitions < p.total/4 || report.ByTime < p.total/20 || report.Merged < p.total/50 {
@@ -364,8 +370,12 @@ func (in *installation) judge(c *consumer) {
 	}
 }
 
-// TestMain removes the binary at the end.
+// TestMain runs a worker or the tests, and removes the binary at the end.
 func TestMain(m *testing.M) {
+	if os.Getenv(workerVariable) != "" {
+		fmt.Fprintln(os.Stderr, work(os.Args[1], os.Args[2]))
+		os.Exit(1)
+	}
 	code := m.Run()
 	if path, err := binary(); err == nil {
 		if err := os.RemoveAll(filepath.Dir(path)); err != nil {

@@ -64,7 +64,11 @@ type event struct {
 // produce starts the load. It sends only as many events as allow permits.
 func (in *installation) produce() {
 	in.t.Helper()
-	nc := in.servers.Connect(in.t, "producer")
+	user := "producer"
+	if in.needs.pipeline {
+		user = "shop" // in that account, the same subjects lead to the team's stream
+	}
+	nc := in.servers.Connect(in.t, user)
 	js, err := jetstream.New(nc)
 	if err != nil {
 		in.t.Fatal(err)
@@ -168,7 +172,7 @@ func (p *producers) await() {
 	if got := p.stored.Load(); got != int64(p.total) {
 		p.in.t.Fatalf("%d of %d events were stored", got, p.total)
 	}
-	if p.batched.Load() == 0 {
+	if p.batched.Load() == 0 && !p.in.needs.pipeline {
 		p.in.t.Error("no event was stored from a batch")
 	}
 }

@@ -296,7 +296,7 @@ databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: P
 	$(TEST) ./internal/source/traitsync -- -tags databases -run Postgres -bench Postgres -benchtime 1x
 
 .PHONY: languages
-languages: bin/installed/python bin/installed/node ## the programs of docs/any-language.md; needs Python and Node
+languages: bin/installed/python bin/installed/node ## the programs of docs/nats-clients.md; needs Python and Node
 	$(TEST) ./ushertest -- -tags languages -run '^TestAnyLanguage$$'
 
 .PHONY: event-sdks

@@ -32,6 +32,12 @@ markdown_extensions:
       custom_fences:
         - {name: mermaid, class: mermaid, format: !!python/name:pymdownx.superfences.fence_code_format ""}
 
+plugins:
+  - search
+  - redirects:
+      redirect_maps:
+        docs/any-language.md: docs/nats-clients.md
+
 nav:
   - Learn:
       - Overview: README.md
@@ -42,6 +48,9 @@ nav:
       - docs/alternatives.md
       - All pages: docs/README.md
   - Guides:
+      - Use NATS:
+          - docs/nats-clients.md
+          - docs/go-sdk.md
       - Define:
           - docs/audiences.md
           - docs/recipes.md
@@ -71,8 +80,6 @@ nav:
           - Browser: docs/browser.md
           - docs/banner-troubleshooting.md
           - docs/openfeature.md
-          - docs/go-sdk.md
-          - docs/any-language.md
       - Operate:
           - deploy/README.md
           - docs/existing-nats.md

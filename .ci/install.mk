@@ -86,7 +86,7 @@ bin/installed/schemathesis:
 
 bin/installed/mkdocs:
 	python3 -m venv bin/mkdocs
-	bin/mkdocs/bin/pip install -q --no-compile mkdocs==1.6.1 mkdocs-material==9.8.3 pymdown-extensions==14.0.1 markdown==3.11.4
+	bin/mkdocs/bin/pip install -q --no-compile mkdocs==1.6.1 mkdocs-material==9.8.3 mkdocs-redirects==1.2.2 pymdown-extensions==14.0.1 markdown==3.11.4
 	@touch $@
 
 bin/actionlint:

@@ -131,7 +131,7 @@ test-rest: ## the other unit tests and simulations, linter, race detector on the
 
 .PHONY: release-check
 release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) test-binary race-all 'compat | idle: sim sim-mutants' bench-once alerts-live network kubernetes soak
+	@RELEASES=all SEEDS=1000 $(LANES) test-binary race-all 'compat | idle: sim sim-mutants' bench-once alerts-live network pipeline kubernetes soak
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
@@ -140,6 +140,10 @@ soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=
 .PHONY: network
 network: bin/installed/network ## real network faults between three namespaces; needs root: SCENARIO=Isolated LASTING=120s
 	$(TEST) ./e2e/network -- -tags network -v -timeout 1h -run '$(SCENARIO)' $(if $(LASTING),-lasting=$(LASTING))
+
+.PHONY: pipeline
+pipeline: ## chaos from a team's stream through two forwarders to three workers
+	$(TEST) ./e2e/chaos -- -v -timeout 30m -scenario='^pipeline$$'
 
 .PHONY: alerts-live
 alerts-live: bin/prometheus bin/prometheus-node-exporter ## real faults under a real Prometheus; needs root for a tmpfs; SPEEDUP=1 keeps the rules' delays

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const customersText = `audience: reachable
@@ -66,7 +68,7 @@ func (i *installation) until(t *testing.T, want string, args ...string) {
 	t.Helper()
 	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
-	for deadline, out := time.Now().Add(waitMax), ""; !regexp.MustCompile(want).MatchString(out); <-tick.C {
+	for deadline, out := time.Now().Add(testutil.Timeout), ""; !regexp.MustCompile(want).MatchString(out); <-tick.C {
 		if _, out, _ = usherRun(t, append(args, "--nats", i.url)...); time.Now().After(deadline) {
 			t.Fatalf("usher %s never printed %s:\n%s", strings.Join(args, " "), want, out)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/bulk/erasure"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -49,7 +50,7 @@ func (e *erasureTest) usher(args ...string) string {
 
 func (e *erasureTest) send(subj, format string, args ...any) {
 	e.Helper()
-	if _, err := e.nc.Request(subj, fmt.Appendf(nil, format, args...), waitMax); err != nil {
+	if _, err := e.nc.Request(subj, fmt.Appendf(nil, format, args...), testutil.Timeout); err != nil {
 		e.Fatal(err)
 	}
 }
@@ -58,7 +59,7 @@ func (e *erasureTest) until(what string, holds func() bool) {
 	e.Helper()
 	poll := time.NewTicker(20 * time.Millisecond)
 	defer poll.Stop()
-	for end := time.Now().Add(waitMax); !holds(); <-poll.C {
+	for end := time.Now().Add(testutil.Timeout); !holds(); <-poll.C {
 		if time.Now().After(end) {
 			e.Fatalf("timed out waiting until %s", what)
 		}
@@ -335,7 +336,7 @@ func TestWebhookAfterErasure(t *testing.T) {
 	hooks := write(t, "hooks.yaml", fmt.Sprintf("crm: {url: '%s', secret: whsec_%s}", receiver.URL, strings.Repeat("A", 32)))
 	begin(t, "", nil, "webhooks", hooks, "--allow-private", "--nats", e.url)
 	e.until("the consumer exists", func() bool {
-		m, err := e.nc.Request("$JS.API.CONSUMER.NAMES."+subject.StreamTransitions, nil, waitMax)
+		m, err := e.nc.Request("$JS.API.CONSUMER.NAMES."+subject.StreamTransitions, nil, testutil.Timeout)
 		return err == nil && strings.Contains(string(m.Data), "crm")
 	})
 	for _, key := range []string{"pending", "parked"} {

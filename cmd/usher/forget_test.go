@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/disksearch"
 )
 
@@ -93,11 +94,11 @@ func TestForgetLeavesNoCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	if _, err := nc.Request("events.u_1", []byte(`{"broken `+address), waitMax); err != nil {
+	if _, err := nc.Request("events.u_1", []byte(`{"broken `+address), testutil.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	mustRun(t, "forget", "u_1", "--nats", i.url)
-	for end := time.Now().Add(waitMax); onDisk(t, data, address) > 0; {
+	for end := time.Now().Add(testutil.Timeout); onDisk(t, data, address) > 0; {
 		if time.Now().After(end) {
 			t.Fatalf("the address still stands %d times on disk\n%s", onDisk(t, data, address), i.err)
 		}
@@ -160,7 +161,7 @@ func TestDisabledLocalCopyIsDeleted(t *testing.T) {
 	dir := filepath.Join(data, "local-copy")
 	i := serveOn(t, data)
 	mustRun(t, "publish", key, `{"event": "Order Completed"}`, "--nats", i.url)
-	for end := time.Now().Add(waitMax); onDisk(t, dir, key) == 0 && time.Now().Before(end); {
+	for end := time.Now().Add(testutil.Timeout); onDisk(t, dir, key) == 0 && time.Now().Before(end); {
 		mustRun(t, "reconcile", "--nats", i.url) // saves the user, and commits the copy
 	}
 	i.cancel(&interruption{syscall.SIGTERM})

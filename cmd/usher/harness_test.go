@@ -13,13 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
-
-// waitMax bounds every wait of a test. It is long because it only passes when
-// something is broken.
-const waitMax = 2 * time.Minute
 
 // transcript is an output that a test can wait on.
 type transcript struct {
@@ -48,7 +45,7 @@ func (tr *transcript) String() string {
 func (tr *transcript) await(t *testing.T, pattern string) []string {
 	t.Helper()
 	expression := regexp.MustCompile(pattern)
-	deadline := time.After(waitMax)
+	deadline := time.After(testutil.Timeout)
 	for {
 		tr.mu.Lock()
 		found, changed := expression.FindStringSubmatch(tr.text.String()), tr.changed
@@ -59,7 +56,7 @@ func (tr *transcript) await(t *testing.T, pattern string) []string {
 		select {
 		case <-changed:
 		case <-deadline:
-			t.Fatalf("no %q within %v in:\n%s", pattern, waitMax, tr)
+			t.Fatalf("no %q within %v in:\n%s", pattern, testutil.Timeout, tr)
 		}
 	}
 }
@@ -95,8 +92,8 @@ func (c *call) end(t *testing.T) int {
 	case code := <-c.code:
 		c.code <- code
 		return code
-	case <-time.After(waitMax):
-		t.Fatalf("still running after %v; it wrote:\n%s%s", waitMax, c.out, c.err)
+	case <-time.After(testutil.Timeout):
+		t.Fatalf("still running after %v; it wrote:\n%s%s", testutil.Timeout, c.out, c.err)
 		return -1
 	}
 }

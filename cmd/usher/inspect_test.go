@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 func inspectJSON(t *testing.T, url, key string) (in actors.Inspection) {
@@ -32,7 +33,7 @@ func awaitBuyer(t *testing.T, url, key string) {
 func TestInspectNamesOwner(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t, "--name", "a", "--audiences", write(t, "buyers.yaml", buyersText))
-	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	b, err := node.Start(ctx, node.Config{Name: "b", NATS: &bus.Config{URL: i.url}})
 	if err != nil {

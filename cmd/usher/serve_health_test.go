@@ -11,12 +11,13 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // awaitHTTPStatus repeats a request until it gets the wanted status.
 func awaitHTTPStatus(t *testing.T, want int, status func() int) {
 	t.Helper()
-	poll, deadline := time.NewTicker(50*time.Millisecond), time.After(waitMax)
+	poll, deadline := time.NewTicker(50*time.Millisecond), time.After(testutil.Timeout)
 	defer poll.Stop()
 	for got := status(); got != want; got = status() {
 		select {

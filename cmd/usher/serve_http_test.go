@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // clearance orders callers by what they may reach, and routes by what they need.
@@ -208,7 +210,7 @@ func TestLastAccountEndsLiveStream(t *testing.T) {
 	i := serveForTest(t, "--require-auth")
 	createAccount(t, i, "ann")
 	ann := directCaller(i).signIn(t, "ann")
-	ann.client.Timeout = waitMax
+	ann.client.Timeout = testutil.Timeout
 	live := ann.open(t, "GET /console/live", "") //nolint:bodyclose // open closes it at cleanup
 	mustRun(t, "accounts", "remove", "ann", "--nats", i.url)
 	if _, err := io.Copy(io.Discard, live.Body); err != nil || live.StatusCode != http.StatusOK {

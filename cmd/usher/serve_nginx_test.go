@@ -15,6 +15,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestBehindNginx tries every route through a real nginx on loopback.
@@ -100,5 +102,5 @@ func startNginx(t *testing.T, server string, i *installation) httpCaller {
 		t.Fatalf("read %s: %v", cert, err)
 	}
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}}
-	return httpCaller{client: &http.Client{Transport: transport, Timeout: waitMax}, base: "https://" + address}
+	return httpCaller{client: &http.Client{Transport: transport, Timeout: testutil.Timeout}, base: "https://" + address}
 }

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestOIDCProvider signs in at npm's oidc-provider. An HTTPS proxy serves the console under
@@ -57,7 +59,7 @@ func TestOIDCProvider(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		browser := httpCaller{client: &http.Client{Transport: proxy.Client().Transport, Jar: jar, Timeout: waitMax}, base: home}
+		browser := httpCaller{client: &http.Client{Transport: proxy.Client().Transport, Jar: jar, Timeout: testutil.Timeout}, base: home}
 		checkOIDCUser(t, browser, user, scope)
 		if scope != "" {
 			mustRun(t, "auth", "sign-out", user+"@example.com", "--nats", first.url)

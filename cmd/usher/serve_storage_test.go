@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestServeEndsWithItsStorage removes the snapshots' directory during writes. The node cannot repair that, so
@@ -31,7 +32,7 @@ func TestServeEndsWithItsStorage(t *testing.T) {
 		t.Fatal(err)
 	}
 	large := make([]byte, 4<<20)
-	for end := time.Now().Add(waitMax); ; {
+	for end := time.Now().Add(testutil.Timeout); ; {
 		select {
 		case code := <-i.code:
 			i.code <- code

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/internal/report/measure"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestFirstLight follows the README: serve, apply, publish, watch.
@@ -54,7 +55,7 @@ func TestFirstLight(t *testing.T) {
 		if strings.Contains(out, ": ready") && strings.Contains(out, "2 transitions, 0 rejected") {
 			break
 		}
-		if time.Since(asked) > waitMax {
+		if time.Since(asked) > testutil.Timeout {
 			t.Fatalf("status:\n%s", out)
 		}
 	}

@@ -24,6 +24,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	usher "github.com/usher-audiences/usher"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // collectorForTest keeps the spans that it receives by OTLP over HTTP.
@@ -159,7 +161,7 @@ func TestTraceFromProducerToConsumer(t *testing.T) {
 // continued returns the span that the next transition continues.
 func continued(t *testing.T, w *usher.Watcher) trace.SpanContext {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitMax)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	tr, err := w.Next(ctx)
 	if err != nil {

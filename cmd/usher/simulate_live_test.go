@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/micro"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -45,7 +46,7 @@ func publishMisrouted(t *testing.T, i *installation) {
 	for n := 0; subject.Partition(other, 2) == subject.Partition("u%2E1", 2); n++ {
 		other = subject.Token(fmt.Sprintf("misrouted-%d", n))
 	}
-	if _, err := nc.Request("events.u%2E1", fmt.Appendf(nil, `{"event": "Order Completed", "userId": %q}`, other), waitMax); err != nil {
+	if _, err := nc.Request("events.u%2E1", fmt.Appendf(nil, `{"event": "Order Completed", "userId": %q}`, other), testutil.Timeout); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -71,7 +72,7 @@ func testExplainLive(t *testing.T, i *installation) {
 	}
 	defer nc.Close()
 	for body, code := range map[string]string{"nonsense": "400", `{"key":"","audience":"buyers"}`: "400", `{"key":"u.1","audience":"none"}`: "404"} {
-		m, err := nc.Request("usher.explain", []byte(body), waitMax)
+		m, err := nc.Request("usher.explain", []byte(body), testutil.Timeout)
 		if err != nil || m.Header.Get(micro.ErrorCodeHeader) != code {
 			t.Errorf("usher.explain %s: %v, %v, want error %s", body, m, err, code)
 		}

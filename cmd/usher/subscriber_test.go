@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // serveSubscriber starts a node with NATS accounts and connects as the subscriber.
@@ -39,7 +40,7 @@ func TestSubscriberCreatesConsumer(t *testing.T) {
 		"paused":   {`"pause_until":"2999-01-01T00:00:00Z"`, 400},
 	} {
 		request := `{"stream_name":"TRANSITIONS","action":"","config":{"durable_name":"` + name + `","ack_policy":"explicit",` + tt.settings + `}}`
-		m, err := nc.Request("$JS.API.CONSUMER.CREATE.TRANSITIONS."+name, []byte(request), waitMax)
+		m, err := nc.Request("$JS.API.CONSUMER.CREATE.TRANSITIONS."+name, []byte(request), testutil.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -62,7 +62,8 @@ UNIT = $(shell $(GO) list ./... | grep -v '/e2e\(/\|$$\)')
 # and integrations around the engine. Most of them link and start a node. It runs those of every other package.
 SLOW_FOLDERS := cmd bus/backup cluster/node/nodeconfig cluster/past cluster/recorded \
 	$(addprefix internal/,bulk destination/preset ops report server/admin server/routes source testutil/testnode)
-UNIT_REST = $(shell $(GO) list $(SLOW_FOLDERS:%=./%/...))
+# The forwarder is an exception: live events pass it, and its tests need no node.
+UNIT_REST = $(filter-out %/source/forward,$(shell $(GO) list $(SLOW_FOLDERS:%=./%/...)))
 UNIT_SMOKE = $(filter-out $(UNIT_REST),$(UNIT))
 E2E = $(shell $(GO) list ./e2e/... | grep -v '/e2e/\(sim\|audit\)$$' | grep -v '/e2e$$')
 # The pure packages have no goroutines (TestStyle), so they cannot race.

@@ -22,7 +22,7 @@ const waitMax = 30 * time.Second
 // call them only from the test's goroutine.
 type Installation struct {
 	URL    string        // of the NATS server
-	Client *usher.Client // connected to URL; closed when the test ends
+	Client *usher.Client // connected to URL, with [usher.WithConsistentLookups]; closed when the test ends
 	Node   *node.Node    // stopped when the test ends
 
 	t        testing.TB
@@ -61,7 +61,7 @@ func Start(t testing.TB, changes ...func(c *node.Config)) *Installation {
 	if len(i.kinds) == 0 {
 		i.kinds = control.Kinds{catalog.Resource(), catalog.ChannelResource()}
 	}
-	if i.Client, err = usher.Connect(i.URL); err != nil {
+	if i.Client, err = usher.Connect(i.URL, usher.WithConsistentLookups()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := i.withTimeout()

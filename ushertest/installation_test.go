@@ -45,6 +45,9 @@ func TestIsolation(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if member, err := other.Client.IsMember(t.Context(), "visitors", "u"); err != nil || !member {
+		t.Errorf("membership directly after the event: got %v, %v; want a member", member, err)
+	}
 	entered := other.Await(usher.Entered, "visitors", "u")
 	left := short.Await(usher.Exited, "visitors", "u")
 	if left.N != 2 || entered.N != 1 {

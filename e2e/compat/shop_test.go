@@ -40,7 +40,7 @@ func TestStoredShop(t *testing.T) {
 		t.Run("data directory", func(t *testing.T) {
 			n := s.serve(t, current, data)
 			s.verify(t, n)
-			// A release's copy has the earlier format, so it opens empty and is filled again.
+			// A copy from before 0.5.0 has an earlier format, so it opens empty and is filled again.
 			testutil.Eventually(t, func() error { return wantInLocalCopy(data, "capped") })
 			wantNoCopyComplaint(t, n)
 		})

@@ -2,7 +2,6 @@ package node
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -63,10 +62,11 @@ func TestAChannelDecidesOnTheStoredFacts(t *testing.T) {
 		t.Fatal("a subscriber: got no slot to take, want one")
 	}
 	testutil.Eventually(t, func() error {
-		if taken, err := slot.Take(t.Context()); !taken {
-			return errors.Join(errors.New("the first slot was refused"), err)
+		taken, err := slot.Take(t.Context())
+		if err == nil && !taken {
+			t.Error("the first slot: got a refusal, want it taken")
 		}
-		return nil
+		return err
 	})
 	if retry := admitUser(t, n, "served", "served@x.example", grant, "first"); retry.Slot == nil || !retry.Slot.Held {
 		t.Errorf("a retry: got %+v, want it to hold its slots", retry)

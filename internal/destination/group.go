@@ -60,6 +60,14 @@ func (s *scheduler) nextWithWorker(now time.Time) (*request, time.Time) {
 	return r, at
 }
 
+// stocked reports whether a group has enough transitions ready for all its workers. A larger window would then only
+// slow the server, which stores the whole window again after acknowledgements.
+func (s *scheduler) stocked() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.workers != nil && !s.breaker.open() && len(s.untried) >= 2*groupConcurrency
+}
+
 // serveWorkers receives a group's requests until its term ends.
 func (s *subscription) serveWorkers(ctx context.Context) {
 	sender, ok := s.cfg.Sender.(*workers.Sender)

@@ -39,6 +39,10 @@ func TestWhichFailuresStopAGroup(t *testing.T) {
 			d = &delivery{record: &record{summary: summary{Key: usher.UserKey(fmt.Sprint(i))}}}
 			s.judge([]*delivery{d}, &preset.Result{Outcome: preset.Retry, Err: c.err}, time.Now())
 		}
+		s.untried = make([]*delivery, 2*groupConcurrency)
+		if s.stocked() == c.outage { // probes need the users behind the failing ones
+			t.Errorf("%s: got stocked %t, want the window to grow only in an outage", c.name, s.stocked())
+		}
 		if s.breaker.open() != c.outage || d.attempts != c.attempts {
 			t.Errorf("%s: got outage %t and %d attempts, want %t and %d", c.name, s.breaker.open(), d.attempts, c.outage, c.attempts)
 		}

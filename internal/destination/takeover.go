@@ -174,7 +174,9 @@ func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo,
 	if !t.paused {
 		t.scheduler.extend(asked.Add(leaseFor))
 	}
-	t.window = s.cfg.host.resize(t.window, len(t.held), int(s.windowMax.Load()))
+	if t.window == 0 || !t.scheduler.stocked() {
+		t.window = s.cfg.host.resize(t.window, len(t.held), int(s.windowMax.Load()))
+	}
 	t.crowded = len(t.held) >= t.window/2
 	want := settings{ackWait: ackWait, window: t.window, report: s.report(t)}
 	if want.report == info.Config.Metadata[reportKey] || !s.reports.Allow() {

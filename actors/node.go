@@ -133,7 +133,8 @@ func (n *Node) partitionMachine(number int) stepper {
 	_, erasureList := c.Bus.(partition.ErasureBus)
 	_, storeBackfills := c.Bus.(partition.BackfillBus)
 	return partition.New(partition.Config{
-		ErasureList: erasureList, StagedErasure: stagedErasure, StoreBackfills: storeBackfills, NoActivity: c.Session.NoActivity, Forget: c.Session.Forget,
+		ErasureList: erasureList, StagedErasure: stagedErasure, StoreBackfills: storeBackfills,
+		NoActivity: c.Session.NoActivity, NoActivityBefore: c.Session.NoActivityBefore, Forget: c.Session.Forget,
 		Partition: number, Partitions: c.Partitions, FilterLog: filterLog,
 		SessionsMax: int(n.cacheShare.Load()), RestAfter: passivateAfter, RescanAfter: audience.Millis(c.RescanAfter.Milliseconds()), Keep: audience.Millis(c.Keep.Milliseconds()),
 		ReplaysMax: min(max(c.SessionsMax/c.Partitions/4, backfillKeysMin), backfillKeysMax),

@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/activity"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -34,10 +34,13 @@ type Installation struct {
 	// ForgetBlank is the [Manifest.ForgetBlank] with which the installation was created.
 	ForgetBlank audience.Millis `json:"forgetBlank,omitempty"`
 	// NoActivity names track events that neither start nor extend a session, such as a background tab's
-	// heartbeat. "Tab *" matches every name with that prefix. The list can never change, for the same reason.
+	// heartbeat. "Tab *" matches every name with that prefix. Only [Conn.ChangeNoActivity] changes the list.
 	NoActivity []string `json:"noActivity,omitempty"`
+	// NoActivityBefore has the earlier lists, which still apply to the events of their time. [Conn.Install]
+	// ignores the requested value.
+	NoActivityBefore []activity.Period `json:"noActivityBefore,omitempty"`
 	// LinkCalls makes every call with a userId and an anonymousId merge the two identities, not only identify
-	// and alias. It can never change, for the same reason.
+	// and alias. It can never change, because a backfill must follow the same links as live merges.
 	LinkCalls bool `json:"linkCalls,omitempty"`
 	// Replicas of every stream and bucket: 1, 3 or 5. Default 3 on a cluster,
 	// else 1.
@@ -88,8 +91,8 @@ func (i *Installation) validate() error {
 	if i.ForgetKeys < 0 {
 		return fmt.Errorf("user expiry of %d ms: must be positive", i.ForgetKeys)
 	}
-	if slices.ContainsFunc(i.NoActivity, func(name string) bool { return strings.Trim(name, "*") == "" }) {
-		return errors.New("a non-activity pattern must not match every event, or no session would ever start")
+	if err := checkNoActivity(i.NoActivity); err != nil {
+		return err
 	}
 	if i.Replicas != 1 && i.Replicas != 3 && i.Replicas != 5 {
 		return fmt.Errorf("%d replicas: expected 1, 3 or 5", i.Replicas)
@@ -279,7 +282,8 @@ func (c *Conn) mergeSettings(have, want Installation) (Installation, error) {
 			have.forgetKeys(), want.forgetKeys(), ErrFixed)
 	}
 	if want.NoActivity != nil && !slices.Equal(want.NoActivity, have.NoActivity) {
-		return Installation{}, fmt.Errorf("the non-activity events are %q and cannot become %q: they were %w; use the same list, or another server or data directory",
+		return Installation{}, fmt.Errorf("the non-activity events are %q and cannot become %q: they were %w; "+
+			"use the same list, or stop all nodes and start them with --change-no-activity",
 			have.NoActivity, want.NoActivity, ErrFixed)
 	}
 	if want.LinkCalls && !have.LinkCalls {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/usher-audiences/usher/internal/wire/activity"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -77,6 +78,8 @@ type Config struct {
 	ErasureList bool
 	// NoActivity names the events that do not end an erasure's block on trait updates.
 	NoActivity []string
+	// NoActivityBefore replaces NoActivity for the events that were ingested before it changed.
+	NoActivityBefore []activity.Period
 
 	// Without disables rules of docs/protocol.md. Only the simulation sets it, to confirm that each rule
 	// matters.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/usher-audiences/usher/internal/wire/activity"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -118,7 +119,8 @@ func (er *eraser) admits(ev *rules.Event, f *flight) bool {
 
 // unblock ends the block on an erased key's trait updates at its first activity: an event, or the copy of one.
 func (er *eraser) unblock(key membership.UserKey, event string, f *flight) {
-	if t, erased := er.list.Find(key, f.at.seq); erased && !t.Open && !rules.Names(er.m.cfg.NoActivity).Has(event) {
+	lists := activity.Lists{Earlier: er.m.cfg.NoActivityBefore, Current: er.m.cfg.NoActivity}
+	if t, erased := er.list.Find(key, f.at.seq); erased && !t.Open && !lists.Excludes(event, f.at.logTime) {
 		t.Seq, t.Open = f.at.seq, true
 		er.addTombstones([]Tombstone{t}, f)
 	}

@@ -3,6 +3,7 @@ package session
 import (
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/wire/activity"
 	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -21,6 +22,8 @@ type Config struct {
 	// NoActivity names events that neither start nor extend a session, such as a background tab's heartbeat.
 	// "Tab *" matches every name with that prefix. The events still count in conditions.
 	NoActivity []string
+	// NoActivityBefore replaces NoActivity for the events that were ingested before it changed.
+	NoActivityBefore []activity.Period
 	// LinkCalls makes every call with both a user id and an anonymous id merge them, not only identify and
 	// alias.
 	LinkCalls bool
@@ -66,8 +69,8 @@ type Session struct {
 	key       membership.UserKey
 	idle      audience.Millis
 	retention audience.Millis
-	// noActivity is Config.NoActivity, or nil if that is empty.
-	noActivity *rules.Names
+	// noActivity is nil if every event has always been activity.
+	noActivity *activity.Lists
 	linkCalls  bool
 	without    Rule
 	inBackfill bool // it belongs to a [Replay], in which links get no response
@@ -105,9 +108,8 @@ func New(key membership.UserKey, rs *rules.RuleSet, cfg Config) *Session {
 func (s *Session) Init(key membership.UserKey, rs *rules.RuleSet, cfg Config) {
 	s.key, s.idle, s.retention = key, cfg.validate().Idle, cfg.Forget
 	s.linkCalls, s.without = cfg.LinkCalls, cfg.Without
-	if len(cfg.NoActivity) > 0 {
-		names := rules.Names(cfg.NoActivity)
-		s.noActivity = &names
+	if len(cfg.NoActivity) > 0 || len(cfg.NoActivityBefore) > 0 {
+		s.noActivity = &activity.Lists{Earlier: cfg.NoActivityBefore, Current: cfg.NoActivity}
 	}
 	s.set, s.next = rs, membership.Never
 }
@@ -152,7 +154,7 @@ func (s *Session) cloneID(id string) string {
 func (s *Session) Copy() (*Session, error) {
 	cfg := Config{Idle: s.idle, Forget: s.retention, LinkCalls: s.linkCalls, Without: s.without}
 	if s.noActivity != nil {
-		cfg.NoActivity = *s.noActivity
+		cfg.NoActivity, cfg.NoActivityBefore = s.noActivity.Current, s.noActivity.Earlier
 	}
 	return Decode(s.key, s.Encode(nil), s.set, cfg)
 }

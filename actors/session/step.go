@@ -327,7 +327,7 @@ func (st *step) applyNewEvent(e *rules.Event) *membership.Rejection {
 	} else if e.SetsTraits() {
 		st.noteGuestTraits(e.Traits, e.Public, e.Verified)
 	}
-	active := st.in.At-eventTime < int64(s.idle) && (s.noActivity == nil || !s.noActivity.Has(e.Name))
+	active := st.in.At-eventTime < int64(s.idle) && (s.noActivity == nil || !s.noActivity.Excludes(e.Name, st.in.At))
 	countsAt, original, refused := st.recognize(e)
 	if refused != nil {
 		return refused

@@ -38,6 +38,9 @@ type Config struct {
 
 	// Installation has the settings of a new installation. An existing one must match its non-zero fields.
 	Installation bus.Installation
+	// ChangeNoActivity makes Installation.NoActivity, even if empty, replace the list of an existing installation.
+	// If they differ, no other node may be running.
+	ChangeNoActivity bool
 	// InstallationName makes the node refuse an installation with another name. One without a name gets this
 	// one, unless other nodes are running. Default: any installation.
 	InstallationName string

@@ -37,7 +37,7 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 	if err := n.checkAdmission(ctx); err != nil {
 		return false, err
 	}
-	plan, err := n.conn.PlanInstall(ctx, n.config.wantedInstallation())
+	plan, err := n.planInstall(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -47,6 +47,9 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 		return false, err
 	}
 	if err := n.checkDefinitions(ctx); err != nil {
+		return false, err
+	}
+	if err := n.changeNoActivity(ctx, plan); err != nil {
 		return false, err
 	}
 	if n.installation, err = plan.Apply(ctx); err != nil {
@@ -176,6 +179,7 @@ func (n *Node) storeSettings(ctx context.Context, plan *bus.InstallPlan, existin
 			n.log.Warn("a changed setting was not audited", "detail", entry.Detail, "err", err)
 		}
 	}
+	audit("no-activity", fmt.Sprintf("%q", plan.Before.NoActivity), fmt.Sprintf("%q", n.installation.NoActivity))
 	audit("replicas", plan.Before.Replicas, plan.After.Replicas)
 	audit("max-storage", plan.Before.StorageBytesMax, plan.After.StorageBytesMax)
 	if name := n.config.InstallationName; name != "" {

@@ -91,6 +91,9 @@ func (n *Node) startTerm(ctx context.Context, m *memberTerm) error {
 
 // prepare runs after the node has joined, and before it takes any partition.
 func (n *Node) prepare(ctx context.Context, m *memberTerm) error {
+	if err := n.checkNoActivity(ctx); err != nil {
+		return err
+	}
 	if err := n.upgrade(ctx, m.bus); err != nil {
 		return err
 	}
@@ -148,6 +151,8 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 			n.log.Info("rejoined the cluster", "member", n.config.Name)
 			return nil
 		case errors.Is(cause, cluster.ErrEvaluation): // another evaluation version has taken over meanwhile
+			return cause
+		case errors.Is(cause, errNoActivityChanged):
 			return cause
 		}
 	}

@@ -48,7 +48,10 @@ func Of(ctx context.Context, conn *bus.Conn) (*Installation, error) {
 
 // SessionConfig returns the installation's settings for every user's state.
 func SessionConfig(in *bus.Installation) session.Config {
-	return session.Config{Idle: in.Idle, Forget: in.ForgetKeys, NoActivity: in.NoActivity, LinkCalls: in.LinkCalls}
+	return session.Config{
+		Idle: in.Idle, Forget: in.ForgetKeys, LinkCalls: in.LinkCalls,
+		NoActivity: in.NoActivity, NoActivityBefore: in.NoActivityBefore,
+	}
 }
 
 // Part describes a partition for a dry run over its log.

@@ -61,6 +61,7 @@ type serveFlags struct {
 	gatewayUser    string
 
 	installationName string
+	changeNoActivity bool
 
 	external bool
 	given    func(flag string) bool // a setting whose flag is not given is inherited from the installation
@@ -107,7 +108,9 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.Var(&s.forgetAnonymous, "forget-anonymous", forgetAnonymousUsage+"; a change is stored as a revision (default: unchanged; for a new installation, 30d)")
 	switchVar(f, &s.forgetBlank, "forget-blank", forgetBlankUsage+" after --retention and two days; a change is stored as a revision (default: false with --forget-anonymous; otherwise unchanged, and true for a new installation)")
 	f.DurationVar(&s.idle, "idle", 30*time.Minute, idleUsage+"; fixed at installation")
-	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; fixed at installation")
+	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; stored for all nodes, and unchanged if omitted")
+	f.BoolVar(&s.changeNoActivity, "change-no-activity", false,
+		"replace the stored --no-activity list with the given one, or with none, for later events; stop all nodes first")
 	f.BoolVar(&s.linkCalls, "link-calls", false, linkCallsUsage+"; fixed at installation")
 	s.tracing.add(f)
 	s.outbound.add(f)
@@ -242,6 +245,7 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 	cfg := node.Config{
 		Name: cmp.Or(s.name, node.InventName()), Lease: s.lease, SessionsMax: s.sessionsMax, LocalCopy: s.localCopy, Logger: log,
 		InstallationName: s.installationName,
+		ChangeNoActivity: s.changeNoActivity,
 		Installation:     bus.Installation{Replicas: s.replicas, StorageBytesMax: int64(s.maxStorage)},
 
 		ForgetAnonymous: s.forgetAnonymous.duration, CheckRetention: s.checkExpiry, SecretsKeyFile: s.secretsKeyFile,

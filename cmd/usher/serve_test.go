@@ -99,7 +99,8 @@ func TestServeAgain(t *testing.T) {
 	for _, tt := range []struct{ flag, value, want string }{
 		{"--partitions", "3", "use 2,"},
 		{"--forget-keys", "300h", "use 200h0m0s,"},
-		{"--no-activity", "Heartbeat", `cannot become ["Heartbeat"]`},
+		{"--no-activity", "Heartbeat", "--change-no-activity"},
+		{"--change-no-activity", "--no-activity=*", "must not match every event"},
 		{"--keep", "180h", "must be shorter than 176h0m0s"},
 	} {
 		code, _, said := usherRun(t, "serve", "--listen", "127.0.0.1:0", "--http", "", "--data", data, tt.flag, tt.value)

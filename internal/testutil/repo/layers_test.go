@@ -92,6 +92,7 @@ func pure() map[string][]string {
 		"actors/internal/keyindex":  {},
 		"internal/base/wallclock":   {},
 		"internal/wire/sharedid":    {},
+		"internal/wire/activity":    {},
 		"actors/session":            {msgpack},
 		"actors/partition":          {msgpack, "github.com/klauspost/compress/s2"},
 		"actors/dryrun":             {},

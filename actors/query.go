@@ -162,7 +162,8 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 	case q.query.upTo != nil && a.machine.Busy(e.Key):
 		ctx.Send(q.caller, UserBehind)
 	default:
-		a.sendToUser(ctx, e.Key, &actor.MessageEnvelope{Message: &inspectUser{e, q, a.number}, Sender: q.caller})
+		message := &inspectUser{Inspect: e, pendingQuery: q, partition: a.number, busy: a.machine.Busy(e.Key)}
+		a.sendToUser(ctx, e.Key, &actor.MessageEnvelope{Message: message, Sender: q.caller})
 	}
 }
 

@@ -48,6 +48,7 @@ type (
 		partition.Inspect
 		pendingQuery
 		partition int
+		busy      bool // see [partition.Machine.Busy]
 	}
 )
 

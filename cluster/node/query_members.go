@@ -92,11 +92,11 @@ func memberRoute() ownerRoute {
 	return keyRoute("member", func(r *membersRequest) membership.UserKey { return r.Key }, member)
 }
 
-// member checks a membership in the owner's index. For a non-member it also reads the user's state, to report
+// member checks a membership at its owner. For a non-member it also reads the user's state, to report
 // an identity merge.
 func member(ctx context.Context, n *actors.Node, r *membersRequest) (any, error) {
 	answer := &MemberAnswer{Audience: r.Audience, Key: r.Key}
-	since, err := n.Member(r.Audience, r.Key)
+	since, err := n.LoadMember(ctx, r.Audience, r.Key)
 	if err != nil {
 		return nil, err
 	}

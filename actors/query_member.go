@@ -1,0 +1,65 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Loading a user can cause transitions: those of an upgrade, or of a deadline that the scan has not found yet. A
+// look-up waits for them, but only for recordWaitMax, because a very active user always has some in flight.
+const (
+	recordWaitMax = 250 * time.Millisecond
+	recordPollMin = time.Millisecond
+	recordPollMax = 20 * time.Millisecond
+)
+
+// recordedMember is what a user's membership record says.
+type recordedMember struct {
+	since  int64 // 0 for a non-member
+	behind bool  // a transition of the user may be about to be stored
+	err    error
+}
+
+// LoadMember is [Node.Member] that does not need the member index. While that is incomplete, it loads the user
+// and reads their membership record, which is what the index will hold.
+func (n *Node) LoadMember(ctx context.Context, audience membership.AudienceKey, key membership.UserKey) (int64, error) {
+	since, err := n.Member(audience, key)
+	if !errors.Is(err, ErrUnavailable) {
+		return since, err
+	}
+	read := func(a *userActor, m *inspectUser) any {
+		if _, defined := a.state.Rules().Definition(audience); !defined {
+			return recordedMember{err: Absent(a.state.Rules(), key, audience)}
+		}
+		overdue := a.state.Overdue(a.shared.evaluator, n.config.Now().UnixMilli())
+		return recordedMember{since: m.recordedEntry(audience), behind: m.busy || overdue}
+	}
+	began := time.Now()
+	for attempt := 0; ; attempt++ {
+		record, err := responseAs[recordedMember](n.queryUser(ctx, &userQuery{key: key, read: read}))
+		if err != nil {
+			return 0, fmt.Errorf("membership of %q: %w", key, err)
+		}
+		if !record.behind || time.Since(began) > recordWaitMax {
+			return record.since, record.err
+		}
+		if err := retry.Sleep(ctx, retry.Backoff(attempt, recordPollMin, recordPollMax)); err != nil {
+			return 0, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
+	}
+}
+
+// recordedEntry returns the time of a member's stored entry, or 0. An entry into a shadow does not count.
+func (m *inspectUser) recordedEntry(audience membership.AudienceKey) int64 {
+	for _, r := range m.Registers {
+		if r.Audience == audience && !r.Shadow && r.Kind == membership.Entered {
+			return r.Position.At
+		}
+	}
+	return 0
+}

@@ -1,0 +1,117 @@
+package actors
+
+import (
+	"errors"
+	"maps"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// slowScanBus holds back snapshot scans until scan is closed.
+type slowScanBus struct {
+	*testBus
+	scan    chan struct{}
+	upgrade bool // the checkpoint is of the previous evaluation version
+}
+
+func (b *slowScanBus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
+	go func() {
+		<-b.scan
+		b.testBus.ScanSnapshots(p, s, each)
+	}()
+}
+
+func (b *slowScanBus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
+	stored := *b.checkpoint(p)
+	if b.upgrade {
+		stored.Evaluation = rules.EvaluationVersion - 1
+	}
+	done(partition.CheckpointRead{Checkpoint: &stored})
+}
+
+// restartBeforeScan stores users, of whom all but the first have their lamp on. A minute later, it starts a node whose
+// scan waits for finish.
+func restartBeforeScan(t *testing.T, keys []membership.UserKey, upgrade bool) (n *Node, finish func()) {
+	t.Helper()
+	b := newTestBus(t, 1, toggle+"---"+soon+`---
+audience: shadowed
+status: shadow
+when: {trait: lamp, eq: true}
+---
+audience: measured
+when: {trait: lamp, eq: true}
+holdout: {percent: 50}
+`)
+	n = begin(t, config(b, 1))
+	for _, key := range keys {
+		b.setTrait(t, key, true)
+		b.event(t, key, "Seen")
+		pass(time.Millisecond)
+	}
+	b.setTrait(t, keys[0], false)
+	synctest.Wait()
+	drain(t, n)
+	pass(time.Minute)
+	slow := &slowScanBus{testBus: b, scan: make(chan struct{}), upgrade: upgrade}
+	n, err := Start(t.Context(), config(slow, 1))
+	testutil.Must(t, err)
+	synctest.Wait()
+	return n, func() {
+		close(slow.scan)
+		pass(time.Second)
+	}
+}
+
+// loadEntries returns the times of the users' entries, by audience and key.
+func loadEntries(t *testing.T, n *Node, keys []membership.UserKey) map[string]int64 {
+	t.Helper()
+	entries := make(map[string]int64)
+	for _, audience := range []membership.AudienceKey{"seen-lately", "switched-on", "shadowed", "measured"} {
+		for _, key := range keys {
+			since, err := n.LoadMember(t.Context(), audience, key)
+			if err != nil {
+				t.Errorf("%s in %s: %v", key, audience, err)
+			}
+			if since != 0 {
+				entries[string(audience)+"/"+string(key)] = since
+			}
+		}
+	}
+	return entries
+}
+
+func TestLoadMemberAgreesWithIndexBeforeScan(t *testing.T) {
+	t.Parallel()
+	for name, upgrade := range map[string]bool{"takeover": false, "upgrade": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const members = 20
+				keys := userKeys(members + 2) // one has exited, and one is unknown
+				n, finish := restartBeforeScan(t, keys[:members+1], upgrade)
+				defer drain(t, n)
+				early := loadEntries(t, n, keys)
+				if _, err := n.LoadMember(t.Context(), "unknown", keys[1]); !errors.Is(err, ErrAudience) {
+					t.Errorf("an unknown audience: got %v, want %v", err, ErrAudience)
+				}
+				if _, err := n.Counts([]int{0}, false); !errors.Is(err, ErrUnavailable) {
+					t.Errorf("counts before the scan: got %v, want %v", err, ErrUnavailable)
+				}
+				finish()
+				counts, err := n.Counts([]int{0}, false)
+				testutil.Must(t, err)
+				if got := counts["measured"].Members; got == 0 || got == members {
+					t.Errorf("got %d members beside the holdout, want some of %d", got, members)
+				}
+				if indexed := loadEntries(t, n, keys); !maps.Equal(early, indexed) {
+					t.Errorf("before the scan: got %v, want %v", early, indexed)
+				}
+			})
+		})
+	}
+}

@@ -190,6 +190,7 @@ func (a *partitionActor) publishStatus() {
 		a.endTurn()
 	}
 	a.stats.setMachineStatus(s, len(a.users)-a.addressKeys)
+	a.stats.onlyUpgrading.Store(s.Upgrade.UnderWay && a.machine.HasRead(s.Goal))
 	a.stats.members.setRules(s.Counted, a.machine.Rules())
 }
 

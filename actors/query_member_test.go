@@ -115,3 +115,20 @@ func TestLoadMemberAgreesWithIndexBeforeScan(t *testing.T) {
 		})
 	}
 }
+
+func TestUpgradingNodeServesBeforeItIsReady(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, finish := restartBeforeScan(t, userKeys(2), true)
+		want := func(when string, serving, ready bool) {
+			if n.Serving() != serving || n.Ready() != ready {
+				t.Errorf("%s: got serving %t and ready %t, want %t and %t", when, n.Serving(), n.Ready(), serving, ready)
+			}
+		}
+		want("during the upgrade", true, false)
+		finish()
+		want("after it", true, true)
+		drain(t, n)
+		want("after a drain", false, false)
+	})
+}

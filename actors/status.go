@@ -154,25 +154,26 @@ type PartitionCounts struct {
 // partitionStats holds the status that a partition actor publishes for other goroutines: its counters, and the
 // machine's status after its last step. It outlives the actor.
 type partitionStats struct {
-	state        atomic.Int32
-	messages     atomic.Uint64
-	transitions  atomic.Uint64
-	rejected     atomic.Uint64
-	duplicates   atomic.Uint64
-	copies       atomic.Uint64
-	uncopied     atomic.Uint64
-	erasedEvents atomic.Uint64
-	erasedTraits atomic.Uint64
-	refused      atomic.Uint64
-	doubts       atomic.Uint64
-	recordReads  atomic.Uint64
-	loads        atomic.Uint64
-	activations  atomic.Uint64
-	passivations atomic.Uint64
-	restarts     atomic.Uint64
-	takeovers    atomic.Uint64
-	handOvers    atomic.Uint64
-	reconciled   atomic.Bool // see [partition.Status], at the last handover
+	state         atomic.Int32
+	messages      atomic.Uint64
+	transitions   atomic.Uint64
+	rejected      atomic.Uint64
+	duplicates    atomic.Uint64
+	copies        atomic.Uint64
+	uncopied      atomic.Uint64
+	erasedEvents  atomic.Uint64
+	erasedTraits  atomic.Uint64
+	refused       atomic.Uint64
+	doubts        atomic.Uint64
+	recordReads   atomic.Uint64
+	loads         atomic.Uint64
+	activations   atomic.Uint64
+	passivations  atomic.Uint64
+	restarts      atomic.Uint64
+	takeovers     atomic.Uint64
+	handOvers     atomic.Uint64
+	reconciled    atomic.Bool // see [partition.Status], at the last handover
+	onlyUpgrading atomic.Bool // it has caught up, apart from an upgrade's re-evaluation
 
 	members memberIndex
 	present presence
@@ -209,6 +210,7 @@ func (g *partitionStats) leave() {
 func (g *partitionStats) reset() {
 	g.members.reset()
 	g.present.clear()
+	g.onlyUpgrading.Store(false)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.machine, g.sessions, g.saved, g.reader = partition.Status{}, 0, time.Time{}, nil
@@ -359,6 +361,17 @@ func (c *PartitionCounts) Add(d PartitionCounts) {
 // except those being handed over. A node without partitions is ready.
 func (n *Node) Ready() bool {
 	return !n.stopping.Load() && n.partitionsIn(starting, broken, failed) == nil
+}
+
+// Serving is [Node.Ready] that does not wait for an upgrade to re-evaluate the stored users: all partitions
+// evaluate events, and answer queries about one user.
+func (n *Node) Serving() bool {
+	for _, p := range n.partitionsIn(starting) {
+		if !n.stats[p].onlyUpgrading.Load() {
+			return false
+		}
+	}
+	return !n.stopping.Load() && n.partitionsIn(broken, failed) == nil
 }
 
 // Status returns the node's current status.

@@ -63,6 +63,7 @@ type Node struct {
 	running  sync.WaitGroup
 	sending  sync.WaitGroup  // the destinations and syncs, whose last requests must not delay the handover
 	ready    chan struct{}   // closed when the node first becomes ready
+	served   atomic.Bool     // set by then, and earlier in an upgrade: see responsive
 	dataLost chan struct{}   // signals that stored data is missing; capacity 1
 	failure  context.Context // ends with the first error that the node cannot survive
 	fail     context.CancelCauseFunc
@@ -181,8 +182,12 @@ func (n *Node) run(ctx context.Context) {
 			n.fail(fmt.Errorf("%w: %s", ErrStorage, reason))
 			return
 		case <-poll.C:
+			if !n.served.Load() && n.serving() == nil {
+				n.served.Store(true)
+			}
 			if n.caughtUp() == nil { // not Ready: retention must start even if a log is full
 				poll.Stop()
+				n.served.Store(true)
 				close(n.ready)
 				jobs.Go(func() { n.retain(ctx) })
 				jobs.Go(func() { n.sampleSizes(ctx) })

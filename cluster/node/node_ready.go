@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
@@ -23,14 +24,16 @@ func (n *Node) Ready() error {
 
 // responsive returns nil if a load balancer should send requests to the node, and otherwise the reason.
 //
-// Until the node first becomes ready, it is [Node.Ready]. After that it ignores what a failover does to all
-// healthy nodes at once, because a load balancer would have none left: the partitions that a node takes over,
-// and the writes that fail while NATS elects its leaders, even if the node must then rejoin. Look-ups wait.
+// At first it is [Node.Ready], except that it does not wait for an upgrade's re-evaluation. Once the node has
+// served, it ignores what a failover does to all healthy nodes at once, because a load balancer would have none
+// left: the partitions that a node takes over, and the writes that fail while NATS elects its leaders, even if the
+// node must then rejoin. Look-ups wait.
 func (n *Node) responsive() error {
-	select {
-	case <-n.ready:
-	default:
-		return n.Ready()
+	if !n.served.Load() {
+		if err := n.serving(); err != nil {
+			return err
+		}
+		return n.storing()
 	}
 	if n.stopping.Load() {
 		return errors.New("draining")
@@ -83,14 +86,20 @@ func (n *Node) currentTerm() (*memberTerm, error) {
 }
 
 // caughtUp returns nil once the node has read the logs of all its partitions.
-func (n *Node) caughtUp() error {
+func (n *Node) caughtUp() error { return n.checkPartitions((*actors.Node).Ready) }
+
+// serving is caughtUp that does not wait for an upgrade's re-evaluation.
+func (n *Node) serving() error { return n.checkPartitions((*actors.Node).Serving) }
+
+// checkPartitions returns nil if the node has its partitions, and they are ready and have its start-up definitions.
+func (n *Node) checkPartitions(ready func(*actors.Node) bool) error {
 	m, err := n.currentTerm()
 	switch {
 	case err != nil:
 		return err
 	case !n.settled(m):
 		return errors.New("waiting for partitions to be handed over to this node")
-	case !m.actors.Ready():
+	case !ready(m.actors):
 		return errors.New("partitions are catching up with their logs, or draining")
 	}
 	for _, p := range m.actors.Status().Partitions {

@@ -81,6 +81,10 @@ type Config struct {
 	// secrets.key in the embedded server's data directory, which the first secret creates; none with an external server.
 	SecretsKey, SecretsKeyFile string
 
+	// AfterHandOver, if set, is called by [Node.Stop] once the node has left its partitions to other nodes. It answers
+	// look-ups of one user until the call returns, so shut an HTTP server down here.
+	AfterHandOver func()
+
 	Tracer Tracer       // default: nothing is traced
 	Logger *slog.Logger // default: none
 }

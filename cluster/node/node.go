@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -276,8 +277,12 @@ func (n *Node) shutDown(ctx context.Context) error {
 	n.cancel()
 	n.running.Wait()
 	alone := n.server != nil && len(n.Peers()) == 1 && n.rejoins.Load() == 0
+	handsOver := n.services != nil && len(n.Peers()) > 1
 	err := n.drain(ctx)
 	n.sending.Wait()
+	if handsOver && n.config.AfterHandOver != nil {
+		n.config.AfterHandOver()
+	}
 	if n.services != nil {
 		err = errors.Join(err, n.services.stop())
 	}
@@ -304,7 +309,9 @@ func (n *Node) drain(ctx context.Context) error {
 	}
 	stopLogging := n.logDraining()
 	defer stopLogging()
+	others := slices.DeleteFunc(m.member.Peers(), func(p cluster.Peer) bool { return p.ID == m.member.ID() })
 	err := m.actors.Drain(ctx)
+	m.successors.Store(&others)
 	if evicted(err) {
 		n.log.Warn("evicted during shutdown; other nodes replay the unsaved messages, and nothing is lost", "cause", err)
 		return nil

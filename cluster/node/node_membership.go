@@ -36,6 +36,8 @@ type memberTerm struct {
 	serving  atomic.Pointer[time.Time] // when it asked for its partitions; nil while it fills its local copy
 	settled  atomic.Bool               // it has received its initial partitions: see settled
 
+	successors atomic.Pointer[[]cluster.Peer] // the other nodes, once this one has drained; nil until then
+
 	indexing sync.Mutex // orders the changes of indexed
 	indexed  []string   // the traits of its address index
 }

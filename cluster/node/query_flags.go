@@ -48,15 +48,18 @@ func (s *services) publicFlagsQuery() api.Query {
 }
 
 // Flags returns a user's whole profile with the names of all audiences and attributes of its scope.
+// It retries for up to 5 s while the user's partition moves.
 func (n *Node) Flags(ctx context.Context, key membership.UserKey) (*ofrep.Flags, error) {
-	return n.services.flags(ctx, &profileRequest{Key: key}, false)
+	return n.flagsWithRetries(ctx, &profileRequest{Key: key})
 }
 
-// ConsistentFlags is [Node.Flags] after every message that was acknowledged under the key. It retries for up to 5 s.
+// ConsistentFlags is [Node.Flags] after every message that was acknowledged under the key.
 func (n *Node) ConsistentFlags(ctx context.Context, key membership.UserKey) (*ofrep.Flags, error) {
-	read := func(ctx context.Context, _ []byte) (any, error) {
-		return n.services.flags(ctx, &profileRequest{Key: key, Consistent: true}, false)
-	}
+	return n.flagsWithRetries(ctx, &profileRequest{Key: key, Consistent: true})
+}
+
+func (n *Node) flagsWithRetries(ctx context.Context, r *profileRequest) (*ofrep.Flags, error) {
+	read := func(ctx context.Context, _ []byte) (any, error) { return n.services.flags(ctx, r, false) }
 	return typed[ofrep.Flags](withRetries(ctx, nil, read))
 }
 

@@ -104,6 +104,9 @@ func (s *services) attempt(ctx context.Context, route ownerRoute, q ownerQuery, 
 	if m == nil {
 		return nil, errNoMember
 	}
+	if peers := m.successors.Load(); peers != nil && q.key != "" {
+		return s.askSuccessors(ctx, *peers, route.name, body)
+	}
 	owner := m.member.Owner(s.partition(q))
 	switch owner.ID {
 	case "":
@@ -113,6 +116,18 @@ func (s *services) attempt(ctx context.Context, route ownerRoute, q ownerQuery, 
 	default:
 		return s.forward(ctx, owner, route.name, body)
 	}
+}
+
+// askSuccessors serves a query on a node that has left the cluster, and so no longer learns the owners. It asks
+// each of the remaining nodes, of which all but the owner refuse.
+func (s *services) askSuccessors(ctx context.Context, peers []cluster.Peer, request string, body []byte) (any, error) {
+	for _, peer := range peers {
+		answer, err := s.forward(ctx, cluster.Ownership{ID: peer.ID, Owner: peer.Name}, request, body)
+		if err == nil || !retryable(err) {
+			return answer, err
+		}
+	}
+	return nil, errNoMember
 }
 
 // partition returns the partition that a query concerns.

@@ -161,6 +161,7 @@ func (s *server) start(ctx context.Context) error {
 			return err
 		}
 		cfg.Server.Elsewhere += listener.ConsoleShare
+		cfg.AfterHandOver = s.finishRequests
 	}
 	if s.flags.gateway != "" {
 		if s.gatewayListener, err = listen("gateway", s.flags.gateway); err != nil {
@@ -284,7 +285,7 @@ func (s *server) banner(ctx context.Context) {
 const drainMax = 30 * time.Second
 
 // stop stops everything that was started. The HTTP listener is last, so that health checks are answered until
-// the node has stopped.
+// the node has drained.
 func (s *server) stop() error {
 	defer s.stopTracing()
 	start := time.Now()
@@ -302,6 +303,17 @@ func (s *server) stop() error {
 		s.log.Info("stopped", "took", time.Since(start).Round(time.Millisecond).String())
 	}
 	return err
+}
+
+// finishMax is how long running HTTP requests may take after a handover. A look-up waits as long for a new owner.
+const finishMax = 5 * time.Second
+
+// finishRequests stops the HTTP listener while the node can still forward the look-ups that it has accepted.
+func (s *server) finishRequests() {
+	if err := s.httpListener.StopWithin(finishMax); err != nil {
+		s.log.Warn("could not stop the HTTP listener", "err", err)
+	}
+	s.httpListener = nil
 }
 
 // stopNode drains the node and hands over its partitions, unless its storage has failed.

@@ -64,11 +64,14 @@ func (l *Listener) LocalURL() string {
 }
 
 // Stop closes the listener, and gives running requests one second to finish.
-func (l *Listener) Stop() error {
+func (l *Listener) Stop() error { return l.StopWithin(time.Second) }
+
+// StopWithin is [Listener.Stop] with another time for the running requests.
+func (l *Listener) StopWithin(grace time.Duration) error {
 	if l.server == nil {
 		return l.Close()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()
 	err := l.server.Shutdown(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -32,7 +33,33 @@ const (
 	pollersMax = 32
 	// queryMax bounds one query to the nodes.
 	queryMax = 2 * time.Second
+	// While a partition moves, a flag evaluation or a stream's first poll is repeated for retryFor. The pause
+	// doubles from retryPauseMin to pollMin.
+	retryFor      = 5 * time.Second
+	retryPauseMin = 20 * time.Millisecond
 )
+
+// errUnavailable is a node's response while the visitor's partition has no owner that serves it.
+var errUnavailable = errors.New("unavailable")
+
+// retries paces the repetitions of one query.
+type retries struct {
+	count int
+	first time.Time // of the first failure
+}
+
+// next returns the pause before the next attempt, or false if the query has succeeded or finally failed.
+func (r *retries) next(err error) (time.Duration, bool) {
+	if !errors.Is(err, errUnavailable) {
+		return 0, false
+	}
+	if r.count == 0 {
+		r.first = time.Now()
+	}
+	pause := retry.Backoff(r.count, retryPauseMin, pollMin)
+	r.count++
+	return pause, time.Since(r.first) < retryFor
+}
 
 // snapshot is a visitor's public attributes at one position.
 type snapshot struct {
@@ -66,7 +93,8 @@ type polling struct {
 	running  bool          // a poll is queued or in flight
 	backoff  time.Duration // the next pause; it is shorter after a failure or a definition change
 	latest   version
-	accepted uint64 // snapshots so far
+	accepted uint64  // snapshots so far
+	retries  retries // of the first poll
 }
 
 // query sends a public query about a visitor to any node.
@@ -81,10 +109,14 @@ func query(ctx context.Context, nc *nats.Conn, subj string, key usher.UserKey) (
 	if err != nil {
 		return nil, err
 	}
-	if m.Header.Get(micro.ErrorCodeHeader) != "" {
+	switch m.Header.Get(micro.ErrorCodeHeader) {
+	case "":
+		return m.Data, nil
+	case "503":
+		return nil, fmt.Errorf("%w: %s", errUnavailable, m.Header.Get(micro.ErrorHeader))
+	default:
 		return nil, errors.New(m.Header.Get(micro.ErrorHeader))
 	}
-	return m.Data, nil
 }
 
 // readAs reads on behalf of a visitor. An anonymous visitor who presents a user's ID gets the result for an
@@ -212,6 +244,12 @@ func (h *hub) poll(ctx context.Context, s *stream) {
 	p.running = false
 	if _, open := h.streams[s.user][s]; !open {
 		return
+	}
+	if p.accepted == 0 {
+		if pause, again := p.retries.next(err); again {
+			p.timer.Reset(pause)
+			return
+		}
 	}
 	if err != nil {
 		if p.accepted == 0 && !s.resumed { // the page may hold another visitor's values

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api/ofrep"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
 )
 
@@ -58,6 +59,18 @@ func (f *Feed) readFlags(ctx context.Context, v visitor) (*ofrep.Flags, error) {
 	if err := f.files.check(f.closing, f.cfg.Conn); err != nil {
 		return nil, err
 	}
+	var attempts retries
+	for {
+		flags, err := f.queryFlags(ctx, v)
+		pause, again := attempts.next(err)
+		if !again || retry.Sleep(ctx, pause) != nil {
+			return flags, err
+		}
+	}
+}
+
+// queryFlags makes one attempt. It has a slot only for that long, so a partition that moves delays no other.
+func (f *Feed) queryFlags(ctx context.Context, v visitor) (*ofrep.Flags, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryMax)
 	defer cancel()
 	select {

@@ -7,7 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/micro"
+
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const anonymous = `{"context": {"targetingKey": "` + somebody + `"}}`
@@ -83,5 +88,34 @@ func TestFlagNumbers(t *testing.T) {
 		if got := s.evaluate("/"+c[0], anonymous, http.StatusOK); !strings.Contains(got, `"value":`+c[2]+",") {
 			t.Errorf("%s: got %s, want the value %s", c[1], got, c[2])
 		}
+	}
+}
+
+// refuseNext responds to the next queries on a subject as a node does in a handover. It has less to do than the
+// real node, so its response comes first.
+func (s *site) refuseNext(subj string) {
+	s.t.Helper()
+	nc := s.Node.Conn().NATS()
+	sub, err := nc.Subscribe(subj, func(m *nats.Msg) {
+		_ = m.RespondMsg(&nats.Msg{Header: nats.Header{micro.ErrorCodeHeader: {"503"}}})
+	})
+	testutil.Must(s.t, err)
+	testutil.Must(s.t, sub.AutoUnsubscribe(3))
+	testutil.Must(s.t, nc.Flush())
+}
+
+func TestVisitorsWaitForHandover(t *testing.T) {
+	t.Parallel()
+	s := startAsGateway(t, false, recent+public)
+	token := s.token(somebody, http.StatusOK)
+	p := s.follow(token, `{}`)
+	s.view("kettle", "", somebody)
+	p.wantAttributes(`{"recent":["kettle"]}`)
+
+	s.refuseNext(subject.RequestPublicFlags)
+	s.refuseNext(subject.RequestPublicProfile)
+	for range 3 {
+		s.evaluate("/recent", anonymous, http.StatusOK)
+		s.follow(token, `{"recent":["kettle"]}`)
 	}
 }

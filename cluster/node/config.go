@@ -31,6 +31,9 @@ type Config struct {
 	Server embedded.Config
 	// NATS selects an external server or cluster. If it is set, Server is not used.
 	NATS *bus.Config
+	// UpgradeWait is how long [Start] waits for the nodes of an older evaluation version to stop. Default: ten
+	// leases, and at least 10 s.
+	UpgradeWait time.Duration
 
 	// LocalCopy is the directory of the node's disposable copy of the snapshots, or [LocalCopyOff]. Default:
 	// local-copy in the embedded server's data directory, and off with an external server.

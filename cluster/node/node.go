@@ -43,6 +43,7 @@ type Node struct {
 	metrics       *prometheus.Registry
 	services      *services
 	started       time.Time
+	upgradeWait   *upgradeWait
 	rates         *rates
 	trend         *Trend
 	destinations  *destination.Service
@@ -85,9 +86,23 @@ type Node struct {
 // another evaluation version are running, or an error of [bus.Connect] or [bus.Definitions.Apply].
 func Start(ctx context.Context, c Config) (*Node, error) {
 	c = c.withDefaults()
+	wait := &upgradeWait{limit: c.UpgradeWait}
+	for {
+		n, err := startOnce(ctx, c, wait)
+		if err == nil || c.NATS == nil || !wait.outlasts(err) {
+			return n, err
+		}
+		if retry.Sleep(ctx, admissionPollEvery) != nil {
+			return nil, err
+		}
+		c.Logger.Warn("the upgrade could not begin; trying again", "err", err)
+	}
+}
+
+func startOnce(ctx context.Context, c Config, wait *upgradeWait) (*Node, error) {
 	n := &Node{
 		config: c, log: c.Logger, started: time.Now(), instruments: newInstruments(c.Tracer), trend: newTrend(),
-		cancel: func() {}, ready: make(chan struct{}), dataLost: make(chan struct{}, 1),
+		cancel: func() {}, ready: make(chan struct{}), dataLost: make(chan struct{}, 1), upgradeWait: wait,
 	}
 	n.lastStored.Store(&n.started)
 	n.failure, n.fail = context.WithCancelCause(context.Background())

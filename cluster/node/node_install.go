@@ -5,23 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/cluster"
-	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/rules"
-)
-
-const (
-	// A conflicting node has admissionLeases to stop, and at least admissionWaitMin, as in package cluster.
-	admissionLeases    = 10
-	admissionWaitMin   = 10 * time.Second
-	admissionPollEvery = 250 * time.Millisecond
-	// admissionTimeout bounds the wait for the running nodes' status.
-	admissionTimeout = 2 * time.Second
 )
 
 // install checks everything that can refuse the node, and only then creates or changes the installation. It
@@ -34,6 +22,9 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 	if err != nil && !errors.Is(err, bus.ErrNotInstalled) {
 		return false, err
 	}
+	existing := evaluation != 0
+	upgrade = existing && evaluation != rules.EvaluationVersion
+	n.upgradeWait.needed = n.upgradeWait.needed || upgrade
 	if err := n.checkAdmission(ctx); err != nil {
 		return false, err
 	}
@@ -41,8 +32,6 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	existing := evaluation != 0
-	upgrade = existing && evaluation != rules.EvaluationVersion
 	if _, err := n.planRetention(ctx, plan, upgrade); err != nil {
 		return false, err
 	}
@@ -56,48 +45,6 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 		return false, err
 	}
 	return upgrade, n.storeSettings(ctx, plan, existing, upgrade)
-}
-
-// checkAdmission refuses another installation, and a node that the running ones would not admit. Joining
-// decides about nodes that do not respond.
-func (n *Node) checkAdmission(ctx context.Context) error {
-	deadline := time.Now().Add(max(admissionWaitMin, admissionLeases*n.config.Lease))
-	alone, conflict := n.findConflict(ctx, nil)
-	if n.config.InstallationName != "" { // read second, because a node stores the name before it responds
-		named, err := n.conn.CheckName(ctx, n.config.InstallationName)
-		mayName := errors.Is(err, bus.ErrNotInstalled) || errors.Is(err, bus.ErrOtherInstallation) && !named && alone
-		if err != nil && !mayName {
-			return err
-		}
-	}
-	for conflict != nil && time.Now().Before(deadline) && retry.Sleep(ctx, admissionPollEvery) == nil {
-		_, conflict = n.findConflict(ctx, conflict)
-	}
-	return conflict
-}
-
-// findConflict looks for a running node with this one's name, or with another evaluation version. If the nodes
-// do not respond in time, the previous conflict stands.
-func (n *Node) findConflict(ctx context.Context, previous error) (alone bool, conflict error) {
-	ctx, cancel := context.WithTimeout(ctx, admissionTimeout)
-	defer cancel()
-	status, err := Status(ctx, n.conn.NATS())
-	if errors.Is(err, ErrNobody) {
-		return true, nil
-	}
-	if err != nil {
-		return false, previous
-	}
-	for _, m := range status.Members {
-		if m.Answers && m.Evaluation != rules.EvaluationVersion {
-			return false, fmt.Errorf("%w: this build has evaluation %d, but node %q has %d; stop all nodes of the other version first",
-				cluster.ErrEvaluation, rules.EvaluationVersion, m.Name, m.Evaluation)
-		}
-		if m.Answers && m.Name == n.config.Name {
-			return false, fmt.Errorf("%w: %q; stop the other node, or choose another name with --name", cluster.ErrNameTaken, m.Name)
-		}
-	}
-	return false, nil
 }
 
 // retentionChange is the installation's retention without and with the node's configuration.

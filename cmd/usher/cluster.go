@@ -132,13 +132,14 @@ func printClusterInit(term *terminal, cfg clusterdir.Config, result clusterdir.R
 }
 
 func newClusterStart(term *terminal) *cobra.Command {
-	var flags serveFlags
+	flags := serveFlags{hostsServer: true}
 	cmd := &cobra.Command{
 		Use:   "start FOLDER",
 		Short: "Run a host's NATS server and node",
 		Long: `Run the NATS server and the node of a host's folder in one process. Both store
 their data in FOLDER/data. The node is ready once the other hosts have started.
-On interrupt, it hands over its partitions before the server stops.
+On interrupt, it hands over its partitions before the server stops. While nodes
+of an older evaluation version run, the server runs and the node waits.
 
 The flags of "usher serve" apply, and override FOLDER/usher.env. The folder's
 systemd units run the same as two processes: "usher cluster server FOLDER" and

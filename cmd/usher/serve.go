@@ -110,6 +110,9 @@ type server struct {
 // run serves until a signal or a failure. It returns nil for SIGTERM.
 func (s *server) run(ctx context.Context) error {
 	if err := s.start(ctx); err != nil {
+		if ctx.Err() != nil && errors.Is(err, cluster.ErrEvaluation) { // it was waiting for older nodes
+			return endedBySignal(ctx)
+		}
 		return err
 	}
 	if err := s.node.AwaitReady(ctx); err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"log/slog"
+	"math"
 	"net"
 	"os"
 	"strings"
@@ -63,15 +64,16 @@ type serveFlags struct {
 	installationName string
 	changeNoActivity bool
 
-	external bool
-	given    func(flag string) bool // a setting whose flag is not given is inherited from the installation
+	external    bool
+	hostsServer bool                   // the process also runs a server of the cluster, which would stop with the node
+	given       func(flag string) bool // a setting whose flag is not given is inherited from the installation
 }
 
 func (s *serveFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	s.given = f.Changed
 	f.StringVar(&s.url, "nats", "", "`URL` of an external NATS server to use instead of the embedded one")
-	f.DurationVar(&s.wait, "wait", time.Minute, "with --nats: how long to wait at start for a server and a cluster leader")
+	f.DurationVar(&s.wait, "wait", time.Minute, "with --nats: how long to wait at start for a server, for a cluster leader, and for nodes of an older evaluation version to stop")
 	f.StringVar(&s.listen, "listen", "127.0.0.1:4222", "listen `ADDRESS` of the embedded server; port 0 picks a free port")
 	f.BoolVar(&s.open, "open", false, "allow a non-loopback --listen without TLS or credentials; set in the container image")
 	f.StringVar(&s.http, "http", "127.0.0.1:8081", "`ADDRESS` of the console, HTTP API, /healthz, /readyz and /metrics; empty disables it")
@@ -280,6 +282,10 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 	external, err := s.busConfig()
 	external.Logger, external.ConnectPatience = log, s.wait
 	cfg.NATS = &external
+	cfg.UpgradeWait = max(s.wait, time.Nanosecond) // 0 would mean the default
+	if s.hostsServer {
+		cfg.UpgradeWait = math.MaxInt64
+	}
 	return cfg, err
 }
 

@@ -75,12 +75,12 @@ func (c *cluster) run(build func() (string, error), command, user string, args .
 	return program.Start(c.t, exec.Command(path, append([]string{command, "--nats", c.servers.URL(), "--user", user, "--password", user}, args...)...))
 }
 
-func (c *cluster) serve(build func() (string, error), name string) *program.Program {
+func (c *cluster) serve(build func() (string, error), name string, more ...string) *program.Program {
 	c.t.Helper()
 	path, err := build()
 	testutil.Must(c.t, err)
 	flags := []string{"--name", name, "--partitions", fmt.Sprint(partitions), "--idle", idle.String(), "--audiences", c.folder}
-	return program.LaunchNode(c.t, program.NodeConfig{Binary: path, NATS: c.servers.URL(), Flags: flags})
+	return program.LaunchNode(c.t, program.NodeConfig{Binary: path, NATS: c.servers.URL(), Flags: append(flags, more...)})
 }
 
 // produce publishes until stop is called, whether or not a node runs. stop returns the number of events, and
@@ -171,7 +171,11 @@ func TestUnderLoad(t *testing.T) {
 	defer stop()
 
 	// Beside a node of the old build the new one does nothing.
-	c.refused(c.serve(next, "new"), fmt.Sprintf("node %q has %d;", "old", rules.EvaluationVersion))
+	waiting := c.serve(next, "waiting")
+	waiting.Await(t, waiting.Err, "older evaluation version to stop.*old")
+	await(2000) // users for the upgrade
+	waiting.Stop(t)
+	c.refused(c.serve(next, "new", "--wait", "1s"), fmt.Sprintf("node %q has %d;", "old", rules.EvaluationVersion))
 	c.refused(c.run(next, "apply", "operator", c.folder), fmt.Sprintf("the installation has evaluation %d,", rules.EvaluationVersion))
 	if strings.Contains(old.Err.String(), "partition saved and released") {
 		t.Errorf("partitions were handed over to it:\n%s", old.Err)

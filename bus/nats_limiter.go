@@ -43,8 +43,9 @@ type limiters struct {
 func newLimiters(timeout time.Duration) limiters {
 	large := requestPolicy{limit: longLimit, resend: true}
 	return limiters{
-		api: limiter{free: apiMax}, transitions: limiter{free: transitionsMax},
-		snapshots: limiter{free: snapshotsMax}, appends: limiter{free: appendsMax},
+		transitions: limiter{free: transitionsMax, window: &window{size: transitionsMax, sizeMax: transitionsMax}},
+
+		api: limiter{free: apiMax}, snapshots: limiter{free: snapshotsMax}, appends: limiter{free: appendsMax},
 		reads:  limiter{free: apiMax, policy: requestPolicy{limit: 2 * timeout, resend: true}},
 		long:   limiter{free: longMax, policy: requestPolicy{limit: longLimit}},
 		direct: limiter{free: directMax, policy: large}, records: limiter{free: recordsMax, policy: large}, parts: limiter{free: partsMax, policy: large},
@@ -55,7 +56,8 @@ func newLimiters(timeout time.Duration) limiters {
 type limiter struct {
 	policy  requestPolicy
 	mu      sync.Mutex
-	free    int
+	window  *window         // nil for a fixed size
+	free    int             // negative while more requests are in flight than a reduced window allows
 	waiting []queuedRequest // the entries before head have been dequeued
 	head    int
 }
@@ -83,6 +85,10 @@ func (l *limiter) acquire(w queuedRequest) bool {
 func (l *limiter) release() (queuedRequest, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.free < 0 {
+		l.free++
+		return queuedRequest{}, false
+	}
 	if l.head == len(l.waiting) {
 		l.free++
 		l.waiting, l.head = l.waiting[:0], 0
@@ -115,15 +121,23 @@ func (c *Conn) requestWait(ctx context.Context, l *limiter, m *nats.Msg) (*nats.
 }
 
 func (c *Conn) send(l *limiter, w queuedRequest) {
-	done := w.done
+	done, sent := w.done, time.Now()
 	c.req.send(w.m, w.batch, l.policy, func(response *nats.Msg, err error) {
-		if next, ok := l.release(); ok {
-			c.send(l, next)
+		if l.adapt(sent, response, err) {
+			c.sendNext(l)
 		}
+		c.sendNext(l)
 		done(response, err)
 	})
 	if w.pooled != nil && !l.policy.resend {
 		w.pooled.release()
+	}
+}
+
+// sendNext releases a slot, and sends the request that takes it.
+func (c *Conn) sendNext(l *limiter) {
+	if next, ok := l.release(); ok {
+		c.send(l, next)
 	}
 }
 

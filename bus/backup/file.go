@@ -79,6 +79,7 @@ func (f *File) verify(name string) error {
 
 const (
 	manifestName = "backup.json"
+	stateName    = "state.json" // in a stream's archive
 	// A backup with snapshot shards has a format of its own, so that a build without shards
 	// refuses it before it deletes anything.
 	format        = 1

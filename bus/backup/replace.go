@@ -20,6 +20,9 @@ type ReplaceOptions struct {
 	// CheckIdle returns an error if a node is running. It is called at the start, and
 	// again once nodes can no longer start. Nil skips the check.
 	CheckIdle func(context.Context) error
+	// Discarding is told what the replacement will discard, before anything is written. If that cannot be counted,
+	// it gets the error and the replacement continues, because damage is a reason to restore. It may be nil.
+	Discarding func(Discarded, error)
 	// Progress is called as streams are copied. It may be nil.
 	Progress func(Progress)
 	// Erasures adds to the current installation's erasure list, which is always carried over.
@@ -62,6 +65,9 @@ func (f *File) ReplaceWith(ctx context.Context, conn *bus.Conn, options ReplaceO
 	}
 	if !slices.ContainsFunc(bus.PossibleStreams(), func(name string) bool { return slices.Contains(parts, name) }) {
 		return r.restoreEmpty(ctx)
+	}
+	if options.Discarding != nil {
+		options.Discarding(r.discarded(ctx, parts))
 	}
 	saved, err := r.prepare(ctx, parts)
 	if err != nil {

@@ -203,7 +203,7 @@ func (w *writer) head(ctx context.Context, a *archiveWriter, name string, state 
 		}
 	}
 	s := streamState{Messages: state.Messages, Bytes: state.Bytes, First: max(state.First, 1), Last: state.Last, Consumers: len(consumers)}
-	if err := a.json("state.json", s); err != nil {
+	if err := a.json(stateName, s); err != nil {
 		return err
 	}
 	for _, info := range consumers {

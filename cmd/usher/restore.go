@@ -49,9 +49,10 @@ message, or left, since. 'usher destinations resume' or 'skip' continues each.
 --moved leaves them running (docs/move.md). To start from a copy of a data
 directory instead of a FILE, first pass it with --copied.
 
---replace overwrites an existing installation; stop all nodes first. It verifies
-that the servers accept the backup, saves the current installation to a file,
-and rolls back to that file if the restore fails or is interrupted.
+--replace overwrites an existing installation; stop all nodes first. It says how
+many events it discards, verifies that the servers accept the backup, saves the
+current installation to a file, and rolls back to that file if the restore fails
+or is interrupted.
 
 Users erased since the backup are erased again if they are on the erasure list
 of the installation that --replace overwrites, or in the file of --erasures.`,
@@ -210,7 +211,13 @@ func replace(ctx context.Context, term *terminal, conn *bus.Conn, file *backup.F
 	if errors.Is(conn.Restoration().Check(ctx), bus.ErrRestoreIncomplete) {
 		saved = "the partial streams of the unfinished restore are"
 	}
-	err := file.ReplaceWith(ctx, conn, backup.ReplaceOptions{SavePath: save, Erasures: erasures, Progress: newBackupProgress(term), CheckIdle: func(ctx context.Context) error {
+	options := backup.ReplaceOptions{SavePath: save, Erasures: erasures, Progress: newBackupProgress(term)}
+	options.Discarding = func(d backup.Discarded, err error) {
+		if ctx.Err() == nil {
+			term.say("%s", describeDiscarded(d, err, save))
+		}
+	}
+	options.CheckIdle = func(ctx context.Context) error {
 		switch _, err := node.Status(ctx, conn.NATS()); {
 		case errors.Is(err, node.ErrNobody):
 			return nil
@@ -219,11 +226,31 @@ func replace(ctx context.Context, term *terminal, conn *bus.Conn, file *backup.F
 		default:
 			return &remedyError{errors.Join(errors.New("nodes are running on this installation"), err), "stop all nodes first: they would write their in-memory state into the restored installation"}
 		}
-	}})
+	}
+	err := file.ReplaceWith(ctx, conn, options)
 	if _, missing := os.Stat(save); missing == nil && !errors.Is(err, backup.ErrUnchanged) {
 		term.say("%s saved in %s; the file contains personal data, so delete it when you no longer need it", saved, save)
 	}
 	return err
+}
+
+// describeDiscarded says what a replacement discards, and that the safety copy at the path keeps it.
+func describeDiscarded(d backup.Discarded, failure error, path string) string {
+	kept := "the safety copy " + path + " will keep the current data; Ctrl-C cancels the restore"
+	if failure != nil {
+		return fmt.Sprintf("this discards everything since the backup, which could not be counted: %v\n%s", failure, kept)
+	}
+	if d.First.IsZero() && !d.Purged {
+		return "the logs have received no event or trait update since the backup"
+	}
+	text := fmt.Sprintf("this discards %s and %s", count(d.Events, "event"), count(d.TraitUpdates, "trait update"))
+	if !d.First.IsZero() {
+		text += fmt.Sprintf(", received from %s to %s", d.First.Local().Format(time.DateTime), d.Last.Local().Format(time.DateTime))
+	}
+	if d.Purged {
+		text += ", and the effects of any others since the backup that the logs no longer retain"
+	}
+	return text + "\n" + kept
 }
 
 // reportRestored names what has returned to an earlier state: write keys, accounts, secrets and destinations.

@@ -58,7 +58,11 @@ func TestRestoreLeavesNoHalf(t *testing.T) {
 		{"restore " + good + " --nats " + url, exitFailed, "--replace"},
 		{"restore " + wrong + " --replace --nats " + url, exitFailed, backup.ErrUnchanged.Error()},
 	})
+	mustRun(t, "publish", "u", `{"event": "Later"}`, "--nats", url)
 	_, said = mustRun(t, "restore", good, "--nats", url, "--replace")
+	if want := "this discards 1 event and 0 trait updates, received from"; !strings.HasPrefix(said, want) {
+		t.Errorf("got %q, want %q first", said, want)
+	}
 	if want := "if any users were erased since the backup"; !strings.Contains(said, want) {
 		t.Errorf("without any erasure: got %q, want %q", said, want)
 	}
@@ -193,4 +197,17 @@ func TestMoveNeedsAStoppedNode(t *testing.T) {
 	})
 	mustRun(t, "backup", file, "--nats", i.url)
 	wantNamed(t, []nonsense{{"restore " + file + " --moved --nats " + natsForTest(t, 2), exitFailed, "--stopped"}})
+}
+
+func TestRestoreDoesNotUnderstateWhatItDiscards(t *testing.T) {
+	t.Parallel()
+	for want, got := range map[string]string{
+		"no event or trait update": describeDiscarded(backup.Discarded{}, nil, "saved.zip"),
+		"no longer retain":         describeDiscarded(backup.Discarded{Purged: true}, nil, "saved.zip"),
+		"could not be counted":     describeDiscarded(backup.Discarded{}, io.EOF, "saved.zip"),
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

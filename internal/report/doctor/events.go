@@ -29,6 +29,7 @@ type sample struct {
 
 	names   map[eventName]*occurrences
 	senders *senders
+	traffic *traffic
 	orders  *orders
 	amounts *rules.Sightings
 }
@@ -73,6 +74,7 @@ func (u *use) selects(e eventName) bool {
 // Begin empties the sample.
 func (s *sample) Begin(revision uint64, definitions []*audience.Definition, placeholders membership.Placeholders, now time.Time) error {
 	*s = sample{names: make(map[eventName]*occurrences), senders: newSenders(placeholders), orders: newOrders(placeholders)}
+	s.traffic = newTraffic(placeholders)
 	s.revision, s.since = revision, now.Add(-sampleAgeMax)
 	var entities []audience.Versioned
 	var aggregating []*audience.Definition
@@ -174,17 +176,18 @@ func (s *sample) Add(m *partition.Message) {
 	}
 	s.names[name].add(at)
 	s.senders.add(ev, name)
+	s.traffic.add(string(ev.Key), m.Time)
 	s.orders.add(ev, name, m.Payload, m.Encoding, at)
 	s.amounts.Event(ev, at.UnixMilli())
 }
 
 func (s *sample) findings() []finding {
-	found := slices.Concat(s.misspelledNames(), s.senders.findings(s.uses), s.orders.findings(s.uses))
+	found := slices.Concat(s.misspelledNames(), s.senders.findings(s.uses), s.traffic.findings(), s.orders.findings(s.uses))
 	for _, w := range s.amounts.MixedCurrencies() {
 		found = append(found, findingOf(checkEvents, &w))
 	}
 	if len(found) == 0 {
-		return []finding{fine(checkEvents, fmt.Sprintf("no misspelled name, shared id, repeated order or mixed currencies in the latest %d events", s.events))}
+		return []finding{fine(checkEvents, fmt.Sprintf("no misspelled name, shared or dominant id, repeated order or mixed currencies in the latest %d events", s.events))}
 	}
 	return found
 }

@@ -1,10 +1,13 @@
 package node_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
@@ -13,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/testutil/testnode"
 	"github.com/usher-audiences/usher/internal/testutil/testserver"
+	"github.com/usher-audiences/usher/internal/wire/activity"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -50,4 +54,27 @@ func TestNoActivityChangesForLaterEvents(t *testing.T) {
 		}
 	}
 	testnode.Start(t, config) // a further node with the same flags changes nothing
+}
+
+func TestNodeThatMissedAChangeOfNoActivityDoesNotRejoin(t *testing.T) {
+	t.Parallel()
+	n := testnode.Start(t, node.Config{Name: "a"})
+	js, err := jetstream.New(n.Conn().NATS())
+	testutil.Must(t, err)
+	changed := n.Installation()
+	changed.NoActivity, changed.NoActivityBefore = []string{"Heartbeat"}, []activity.Period{{Until: 1}}
+	record, err := json.Marshal(changed)
+	testutil.Must(t, err)
+	_, err = js.Publish(t.Context(), "$KV."+subject.BucketInstallation+".installation", record)
+	testutil.Must(t, err)
+
+	members, err := js.KeyValue(t.Context(), subject.BucketMembers)
+	testutil.Must(t, err)
+	testutil.Must(t, members.Delete(t.Context(), "a")) // as the node that made the change evicts it
+	testutil.Eventually(t, func() error {
+		if got := fmt.Sprint(n.Err()); !strings.Contains(got, "--no-activity") {
+			return fmt.Errorf("got the failure %s, want one that names the flag", got)
+		}
+		return nil
+	})
 }

@@ -194,6 +194,8 @@ func (e *examination) fullStream(info *jetstream.StreamInfo) {
 	}
 }
 
+const spreadRemedy = "run `usher cluster spread` with the nodes' credentials (docs/cluster.md#spread-streams-after-adding-servers)"
+
 // spread reports unevenly distributed stream leaders.
 func (e *examination) spread(leaders map[string]int) {
 	servers := max(len(e.statistics), len(leaders))
@@ -212,7 +214,7 @@ func (e *examination) spread(leaders map[string]int) {
 			severity = Warning
 		}
 	}
-	e.add(severity, checkReplicas, "leaders", "stream leaders per server: "+strings.Join(words, ", "), "`nats stream cluster balance` redistributes them, with a brief pause for each stream")
+	e.add(severity, checkReplicas, "leaders", "stream leaders per server: "+strings.Join(words, ", "), spreadRemedy)
 }
 
 // consumers finds abandoned durable consumers.
@@ -279,6 +281,5 @@ func (e *examination) shards(streams []*jetstream.StreamInfo) {
 	if placement.Even(shards) {
 		severity = Fine
 	}
-	e.add(severity, checkShards, "", "share of the snapshots per server: "+strings.Join(shares, ", "),
-		"run `usher cluster spread` with the nodes' credentials (docs/cluster.md#spread-streams-after-adding-servers)")
+	e.add(severity, checkShards, "", "share of the snapshots per server: "+strings.Join(shares, ", "), spreadRemedy)
 }

@@ -18,11 +18,11 @@ func newClusterSpread(term *terminal) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "spread",
-		Short: "Move streams onto added servers",
+		Short: "Spread streams and their leaders over the servers",
 		Long: `Move replicas of the snapshot shards, the logs and the other streams until each
-NATS server has an even share. It moves one at a time, and only while all
-servers are up and every replica is current. Nodes keep running. It is safe to
-interrupt and to repeat.
+NATS server has an even share, and then do the same with the streams' leaders.
+It moves one at a time, and only while all servers are up and every replica is
+current. Nodes keep running. It is safe to interrupt and to repeat.
 
 It needs the nodes' credentials, and finds a server without streams only if
 --nats lists it. The folder of the host that was added last has both. The
@@ -49,12 +49,19 @@ func spreadStreams(ctx context.Context, term *terminal, conn *bus.Conn, dryRun b
 		Actor:   cliActor(),
 		Planned: func(plan spread.Result) {
 			planned = len(plan.Moves)
+			if planned == 0 {
+				return
+			}
 			term.say("spreading the streams over %s takes about %s", count(len(plan.Servers), "server"), count(planned, "move"))
 		},
 		Moved: func(m replicas.Move) {
 			moved++
 			sayWaiting = term.sayEvery(plainInterval)
 			term.say("%d/%d  moved %s from %s to %s", moved, max(moved, planned), m.Stream, m.From, m.To)
+		},
+		MovedLeader: func(m replicas.Move) {
+			sayWaiting = term.sayEvery(plainInterval)
+			term.say("moved the leader of %s from %s to %s", m.Stream, m.From, m.To)
 		},
 		Waiting: func(reason string) { sayWaiting("waiting: %s", reason) },
 	})
@@ -86,14 +93,17 @@ func printSpread(term *terminal, result spread.Result) {
 		}
 	}
 	printShares(term, result.Servers)
+	changes := count(len(result.Moves), "move") + " and " + count(len(result.Leaders), "leader change")
 	switch {
-	case len(result.Moves) == 0:
+	case len(result.Moves)+len(result.Leaders) == 0:
 		term.print("nothing to move: the streams are spread evenly over these %d servers", len(result.Servers))
-		term.say("if a server is missing here, add it to --nats, or pass its folder as --config")
 	case result.DryRun:
-		term.print("dry run: about %s; NATS chooses each destination, so the result can differ", count(len(result.Moves), "move"))
+		term.print("dry run: about %s; NATS chooses each destination, so the result can differ", changes)
 	default:
-		term.print("made %s", count(len(result.Moves), "move"))
+		term.print("made %s", changes)
+	}
+	if len(result.Moves) == 0 {
+		term.say("if a server is missing here, add it to --nats, or pass its folder as --config")
 	}
 }
 

@@ -65,6 +65,7 @@ func TestSpreadFromThreeServersToFiveUnderLoad(t *testing.T) {
 	result, err := spreadAs(t.Context(), t, c.URL(), "usher", spread.Config{})
 	testutil.Must(t, err)
 	checkShares(t, js, result, partitions)
+	checkLeaders(t, js, result.Leaders)
 	wantNoMoves(t, c, "five servers")
 	awaitShardsFinding(t, c, bus.Fine)
 	users := stopLoad()
@@ -77,7 +78,7 @@ func TestSpreadFromThreeServersToFiveUnderLoad(t *testing.T) {
 		ping(t.Context(), client, user, 3)
 	}
 	awaitTransitions(t, js, client, 0, 2*users)
-	checkSpreadAudit(t, n.Conn(), len(result.Moves))
+	checkSpreadAudit(t, n.Conn(), len(result.Moves)+len(result.Leaders))
 
 	n.Stop()
 	c.Server(0).Kill()
@@ -99,7 +100,7 @@ func spreadAs(ctx context.Context, t *testing.T, url, user string, cfg spread.Co
 
 func wantNoMoves(t *testing.T, c *servers.Cluster, when string) {
 	t.Helper()
-	if got, err := spreadAs(t.Context(), t, c.URL(), "usher", spread.Config{}); err != nil || len(got.Moves) > 0 {
+	if got, err := spreadAs(t.Context(), t, c.URL(), "usher", spread.Config{DryRun: true}); err != nil || len(got.Moves) > 0 {
 		t.Fatalf("%s that are even: got the moves %v and %v, want none", when, got.Moves, err)
 	}
 }
@@ -142,6 +143,18 @@ func checkShares(t *testing.T, js jetstream.JetStream, result spread.Result, par
 	for _, shares := range []map[string]float64{snapshots, logs} {
 		if got, want := slices.Sorted(maps.Values(shares)), []float64{50, 50, 50, 75, 75}; !slices.Equal(got, want) {
 			t.Errorf("shares: got %v, want %v", got, want)
+		}
+	}
+}
+
+// checkLeaders compares the last change with the stream's state. On a busy machine, an election may undo an earlier one.
+func checkLeaders(t *testing.T, js jetstream.JetStream, changes []replicas.Move) {
+	t.Helper()
+	for _, last := range changes[max(len(changes)-1, 0):] {
+		stream, err := js.Stream(t.Context(), last.Stream)
+		testutil.Must(t, err)
+		if got := stream.CachedInfo().Cluster.Leader; got != last.To {
+			t.Errorf("the leader of %s: got %s, want %s", last.Stream, got, last.To)
 		}
 	}
 }

@@ -210,7 +210,7 @@ func (m *Mover) Move(ctx context.Context, move Move) (*Placement, error) {
 	requests := 0
 	for begun := time.Now(); ; {
 		if time.Since(requested) > resendAfter {
-			refusal = m.request(ctx, move)
+			refusal = Request(ctx, m.JetStream.Conn(), apiEvacuate+move.Stream, map[string]string{"peer": move.From}, nil)
 			requested = time.Now()
 			requests++
 		}
@@ -227,14 +227,15 @@ func (m *Mover) Move(ctx context.Context, move Move) (*Placement, error) {
 	}
 }
 
-func (m *Mover) request(ctx context.Context, move Move) error {
+// Request calls the JetStream or system API, and returns its refusal as an error. result may be nil.
+func Request(ctx context.Context, nc *nats.Conn, subject string, request, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	body, err := json.Marshal(map[string]string{"peer": move.From})
+	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
-	reply, err := m.JetStream.Conn().RequestWithContext(ctx, apiEvacuate+move.Stream, body)
+	reply, err := nc.RequestWithContext(ctx, subject, body)
 	if err != nil {
 		return err
 	}
@@ -247,5 +248,8 @@ func (m *Mover) request(ctx context.Context, move Move) error {
 	if response.Error != nil {
 		return response.Error
 	}
-	return nil
+	if result == nil {
+		return nil
+	}
+	return json.Unmarshal(reply.Data, result)
 }

@@ -2,8 +2,9 @@
 //
 // NATS never moves a stream to a new server by itself, and places a replica on the server with the fewest
 // replicated streams and consumers. That evens out their total, but not the shards: one of five servers can get
-// six of eight. A client can take a replica off a server, but cannot choose where it goes. So each move is chosen
-// from the placement that the last one left.
+// six of eight. A client can take a replica off a server. To choose where it goes, it needs server tags, which
+// existing clusters lack and which restrict a stream's repair. So each move is chosen from the placement that the
+// last one left.
 package replicas
 
 import (
@@ -65,23 +66,24 @@ func spareStreams() []string {
 	return []string{subject.StreamStrays, subject.StreamRejected, subject.StreamParked, subject.StreamSyncState, "KV_" + subject.BucketDefinitions}
 }
 
-// Move takes a stream's replica off a server.
+// Move takes a stream's replica, or its leadership, off a server.
 type Move struct {
 	Stream string `json:"stream"`
 	From   string `json:"from"`
-	To     string `json:"to"` // NATS chooses it, so it is empty until the move has been made or predicted
+	To     string `json:"to"` // NATS chooses a replica's, so that is empty until the move is made or predicted
 }
 
 // Placement is which servers hold which streams.
 type Placement struct {
 	servers []string            // sorted
 	holders map[string][]string // by stream, sorted; it lacks those that are moving or have no leader
+	leaders map[string]string   // of the same streams
 }
 
 // NewPlacement reads the placement from the streams' state. A server that holds none of them is known only if it
 // is named.
 func NewPlacement(streams []*jetstream.StreamInfo, servers ...string) *Placement {
-	p := &Placement{servers: slices.Clone(servers), holders: make(map[string][]string)}
+	p := &Placement{servers: slices.Clone(servers), holders: make(map[string][]string), leaders: make(map[string]string)}
 	for _, info := range streams {
 		if !hasLeader(info) {
 			continue
@@ -94,6 +96,7 @@ func NewPlacement(streams []*jetstream.StreamInfo, servers ...string) *Placement
 		p.servers = append(p.servers, holders...)
 		if !isMoving(info) {
 			p.holders[info.Config.Name] = holders
+			p.leaders[info.Config.Name] = info.Cluster.Leader
 		}
 	}
 	slices.Sort(p.servers)
@@ -221,8 +224,11 @@ func (p *Placement) Predict(m Move) *Placement {
 	holders := slices.Clone(p.holders[m.Stream])
 	holders[slices.Index(holders, m.From)] = to
 	slices.Sort(holders)
-	next := &Placement{servers: p.servers, holders: maps.Clone(p.holders)}
+	next := &Placement{servers: p.servers, holders: maps.Clone(p.holders), leaders: maps.Clone(p.leaders)}
 	next.holders[m.Stream] = holders
+	if p.leaders[m.Stream] == m.From {
+		next.leaders[m.Stream] = holders[0]
+	}
 	return next
 }
 

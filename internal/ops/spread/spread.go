@@ -36,6 +36,8 @@ type Config struct {
 	Planned func(Result)
 	// Moved is called after each move.
 	Moved func(replicas.Move)
+	// MovedLeader is called after each change of a stream's leader.
+	MovedLeader func(replicas.Move)
 	// Waiting is called repeatedly with what a wait is for.
 	Waiting func(reason string)
 }
@@ -45,6 +47,8 @@ type Result struct {
 	DryRun  bool            `json:"dryRun"`
 	Servers []Server        `json:"servers"`
 	Moves   []replicas.Move `json:"moves"`
+	// Leaders are the changes of leader, which follow the moves.
+	Leaders []replicas.Move `json:"leaders"`
 }
 
 // Server is a server's shares before and after the moves.
@@ -69,8 +73,8 @@ type spreader struct {
 	snapshots, logs, others replicas.Group
 }
 
-// Run spreads the snapshot shards, then the logs, then the installation's other streams. With an error, the
-// result has the moves that were completed.
+// Run spreads the snapshot shards, then the logs, then the installation's other streams, and then their leaders.
+// With an error, the result has the moves that were completed.
 //
 // The nodes' credentials cannot list the servers. So it knows those that hold a stream, and those that the
 // connection's URLs name, which must all be up.
@@ -82,7 +86,7 @@ func Run(ctx context.Context, conn *bus.Conn, cfg Config) (Result, error) {
 	if nc := conn.NATS(); nc.ConnectedClusterName() == "" {
 		all := Shares{Snapshots: 100, Logs: 100, Others: 100}
 		only := Server{Name: nc.ConnectedServerName(), Before: all, After: all}
-		return Result{DryRun: cfg.DryRun, Servers: []Server{only}, Moves: []replicas.Move{}}, nil
+		return Result{DryRun: cfg.DryRun, Servers: []Server{only}, Moves: []replicas.Move{}, Leaders: []replicas.Move{}}, nil
 	}
 	if inst.Replicas == 1 {
 		return Result{}, ErrUnreplicated
@@ -96,9 +100,11 @@ func Run(ctx context.Context, conn *bus.Conn, cfg Config) (Result, error) {
 		return Result{}, err
 	}
 	// A prediction can fail only by staying uneven, which its shares show.
-	plan, _ := s.balance(before, nil, func(p *replicas.Placement, m replicas.Move) (*replicas.Placement, error) { return p.Predict(m), nil })
+	predict := func(p *replicas.Placement, m replicas.Move) (*replicas.Placement, error) { return p.Predict(m), nil }
+	plan, predicted, _ := s.balance(before, nil, predict)
+	plan.Leaders = predicted.LeaderMoves(s.snapshots, s.logs, s.others)
 	plan.DryRun = cfg.DryRun
-	if cfg.DryRun || len(plan.Moves) == 0 {
+	if cfg.DryRun || len(plan.Moves)+len(plan.Leaders) == 0 {
 		return plan, nil
 	}
 	if err := s.mover.CheckPermission(); err != nil {
@@ -178,16 +184,38 @@ func (s *spreader) moveAudited(ctx context.Context, conn *bus.Conn, before *repl
 		return s.mover.Move(ctx, m)
 	}
 	err = control.New(conn, s.cfg.Control).Audited(ctx, s.cfg.Actor, entry, func() (err error) {
-		result, err = s.balance(before, moved, move)
-		return err
+		var after *replicas.Placement
+		result, after, err = s.balance(before, moved, move)
+		if err != nil && !errors.Is(err, replicas.ErrUneven) {
+			return err
+		}
+		return errors.Join(err, s.moveLeaders(ctx, after, &result, entry))
 	})
 	return result, err
 }
 
+// moveLeaders adds each change that it has made to the result and the audit entry.
+func (s *spreader) moveLeaders(ctx context.Context, p *replicas.Placement, result *Result, entry *control.Entry) error {
+	for _, m := range p.LeaderMoves(s.snapshots, s.logs, s.others) {
+		if err := s.mover.MoveLeader(ctx, m); err != nil {
+			return err
+		}
+		result.Leaders = append(result.Leaders, m)
+		entry.Items = append(entry.Items, control.Item{Kind: "leader", Name: m.Stream, Change: control.Changed})
+		if s.cfg.MovedLeader != nil {
+			s.cfg.MovedLeader(m)
+		}
+	}
+	return nil
+}
+
+// moveFunc makes or predicts a move, and returns the next placement.
+type moveFunc func(*replicas.Placement, replicas.Move) (*replicas.Placement, error)
+
 // balance spreads each group in turn. One that stays uneven does not stop the others, whose moves change NATS's
 // choices for the next run.
-func (s *spreader) balance(before *replicas.Placement, moved func(replicas.Move), move func(*replicas.Placement, replicas.Move) (*replicas.Placement, error)) (Result, error) {
-	result := Result{Moves: []replicas.Move{}}
+func (s *spreader) balance(before *replicas.Placement, moved func(replicas.Move), move moveFunc) (Result, *replicas.Placement, error) {
+	result := Result{Moves: []replicas.Move{}, Leaders: []replicas.Move{}}
 	record := func(p *replicas.Placement, m replicas.Move) (*replicas.Placement, error) {
 		next, err := move(p, m)
 		if err != nil {
@@ -216,7 +244,7 @@ func (s *spreader) balance(before *replicas.Placement, moved func(replicas.Move)
 	for _, name := range after.Servers() {
 		result.Servers = append(result.Servers, Server{Name: name, Before: s.shares(before, name), After: s.shares(after, name)})
 	}
-	return result, failure
+	return result, after, failure
 }
 
 func (s *spreader) shares(p *replicas.Placement, server string) Shares {

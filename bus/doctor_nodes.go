@@ -40,6 +40,7 @@ func (e *examination) nodes(ctx context.Context) *statusResponse {
 	}
 	e.evaluations(status.Members)
 	e.serving(status)
+	e.spareNodes(len(status.Members), len(status.Partitions))
 	for _, m := range status.Members {
 		e.disk(m.Name, m.DiskUsed, m.DiskFree)
 	}
@@ -48,6 +49,16 @@ func (e *examination) nodes(ctx context.Context) *statusResponse {
 			"give it the key, or store the secret again (docs/security.md#stored-secrets)")
 	}
 	return status
+}
+
+// spareNodes notes more nodes than partitions. It compares the counts, because a joining node briefly owns none too.
+func (e *examination) spareNodes(nodes, partitions int) {
+	if nodes <= partitions {
+		return
+	}
+	found := fmt.Sprintf("there is no partition for %d of the %d nodes", nodes-partitions, nodes)
+	remedy := fmt.Sprintf("such a node evaluates no events: limit an autoscaler to %d (docs/scale.md#autoscaling)", partitions)
+	e.add(Note, checkMembers, "spare", found, remedy)
 }
 
 // disk reports how full the disk of a node's embedded server is, if it has one.

@@ -35,6 +35,7 @@ type manifest struct {
 	Metadata struct{ Name string }
 	Data     map[string]string
 	Spec     struct {
+		Replicas *int
 		Template struct {
 			Spec struct {
 				Containers []podContainer
@@ -239,6 +240,19 @@ func TestHelmOptions(t *testing.T) {
 		if !strings.Contains(node, want) {
 			t.Errorf("the node lacks %s: %s", want, node)
 		}
+	}
+}
+
+func TestHelmLeavesNullReplicasToAnAutoscaler(t *testing.T) {
+	t.Parallel()
+	r := render(t, "node.replicas=null,gateway.replicas=null")
+	for _, name := range []string{"StatefulSet/usher", "Deployment/usher-gateway"} {
+		if got, rendered := r[name]; !rendered || got.Spec.Replicas != nil {
+			t.Errorf("%s: got %+v, want it without replicas", name, got)
+		}
+	}
+	if got := render(t, "node.replicas=0")["StatefulSet/usher"].Spec.Replicas; got == nil || *got != 0 {
+		t.Errorf("scaled to zero: got the replicas %v, want 0", got)
 	}
 }
 

@@ -32,6 +32,7 @@ passwords:
   create: true
 
 node:
+  # null leaves the number to an autoscaler.
   replicas: 2
   # Time for a node to start, including the snapshot migration of an upgrade, before it is restarted.
   startupSeconds: 300
@@ -59,7 +60,7 @@ node:
   tolerations: []
 
 gateway:
-  # 0 deploys no gateway.
+  # 0 deploys no gateway, and null leaves the number to an autoscaler.
   replicas: 2
   # Time that a stopping gateway keeps serving while it is removed from the Service.
   noticeSeconds: 5

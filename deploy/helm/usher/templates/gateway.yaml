@@ -1,4 +1,4 @@
-{{- if .Values.gateway.replicas }}
+{{- if or .Values.gateway.replicas (kindIs "invalid" .Values.gateway.replicas) }}
 {{- $gateway := dict "root" . "component" "gateway" "user" "gateway" }}
 apiVersion: apps/v1
 kind: Deployment
@@ -7,7 +7,9 @@ metadata:
   labels:
     {{- include "usher.selector" $gateway | nindent 4 }}
 spec:
+  {{- if not (kindIs "invalid" .Values.gateway.replicas) }}
   replicas: {{ .Values.gateway.replicas }}
+  {{- end }}
   strategy:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   selector:

@@ -7,7 +7,9 @@ metadata:
   labels:
     {{- include "usher.selector" $node | nindent 4 }}
 spec:
+  {{- if not (kindIs "invalid" .Values.node.replicas) }}
   replicas: {{ .Values.node.replicas }}
+  {{- end }}
   serviceName: {{ include "usher.name" . }}
   podManagementPolicy: Parallel
   selector:

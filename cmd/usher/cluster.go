@@ -21,13 +21,14 @@ func newCluster(term *terminal) *cobra.Command {
 		Use:   "cluster",
 		Short: "Set up and start a cluster with TLS and passwords",
 		Long: `Write a folder for each host of a cluster, and start its NATS server and node
-from that folder. deploy/README.md is the guide.`,
+from that folder. docs/scale.md is the guide.`,
 		Example: `  usher cluster init n1 n2 n3 --dir prod
   usher cluster start prod/n1              # on n1; likewise on n2 and n3
   usher doctor --config prod/operator
   usher serve --config prod/node           # a fourth node, on any machine`,
 	}
-	return withSubcommands(cmd, newClusterInit(term), newClusterStart(term), newClusterServer(term), newClusterRenew(term), newClusterSpread(term))
+	return withSubcommands(cmd, newClusterInit(term), newClusterStart(term), newClusterServer(term),
+		newClusterRenew(term), newClusterSpread(term), newClusterRemove(term))
 }
 
 func addClusterDirFlag(cmd *cobra.Command, dir *string) {

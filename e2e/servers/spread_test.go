@@ -88,6 +88,33 @@ func TestSpreadFromThreeServersToFiveUnderLoad(t *testing.T) {
 			t.Errorf("with a killed server and --nats %s: got %v, want %v", url, err, replicas.ErrServerDown)
 		}
 	}
+	checkRemovalOfKilledServer(t, c, others)
+}
+
+// checkRemovalOfKilledServer expects n1 to be down. `make growth` also removes a running server.
+func checkRemovalOfKilledServer(t *testing.T, c *servers.Cluster, others string) {
+	t.Helper()
+	conn, err := bus.Connect(t.Context(), bus.Config{URL: others, User: "usher", Password: "usher", ConnectPatience: testutil.Timeout})
+	testutil.Must(t, err)
+	defer conn.Close()
+	system := c.Connect(t, "system")
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
+	defer cancel()
+	if _, err := spread.Remove(ctx, conn, system, "n2", spread.Config{}); !errors.Is(err, replicas.ErrServerDown) {
+		t.Fatalf("removing another server: got %v, want %v", err, replicas.ErrServerDown)
+	}
+	for _, want := range []spread.ServerState{spread.Down, spread.NotMember} {
+		if got, err := spread.Remove(ctx, conn, system, "n1", spread.Config{}); err != nil || got != want {
+			t.Fatalf("removing the killed server: got the state %d and %v, want %d", got, err, want)
+		}
+	}
+	js, err := jetstream.New(conn.NATS())
+	testutil.Must(t, err)
+	for p := range 4 {
+		if on, _ := placementOf(t, js, subject.LogStream(p)); len(on) != 3 || slices.Contains(on, "n1") {
+			t.Errorf("log %d: got the servers %v, want three without n1", p, on)
+		}
+	}
 }
 
 func spreadAs(ctx context.Context, t *testing.T, url, user string, cfg spread.Config) (spread.Result, error) {

@@ -160,6 +160,7 @@ func (s *soak) runClusterCommands() {
 	running[0].Await(s.t, running[0].Err, "usher is ready")
 	s.expectExit(0, command{fmt.Sprint("health --pid ", running[0].Cmd.Process.Pid), "^ready"})
 	s.expectExit(0, command{"cluster spread --config cluster/node", "nothing to move|made 0 moves"})
+	s.expectExit(1, command{"cluster remove --dir cluster " + hosts[2], "too few hosts"})
 	for _, p := range running {
 		p.Kill(s.t)
 	}

@@ -86,6 +86,41 @@ func (m *Mover) Await(ctx context.Context) (*Placement, error) {
 	})
 }
 
+// AwaitLeaders waits until every stream has a leader, and so a majority of its replicas.
+func (m *Mover) AwaitLeaders(ctx context.Context) error {
+	_, err := m.poll(ctx, func([]*jetstream.StreamInfo) (string, error) { return "", nil })
+	return err
+}
+
+// AwaitRepair waits until NATS has replaced the replicas of a removed server, and the new ones are current.
+func (m *Mover) AwaitRepair(ctx context.Context, removed string) error {
+	lost := func(r *jetstream.PeerInfo) bool { return r.Name == removed || r.Offline }
+	_, err := m.poll(ctx, func(streams []*jetstream.StreamInfo) (string, error) {
+		for _, name := range m.Streams {
+			info := find(streams, name)
+			followers := info.Cluster.Replicas
+			if len(followers)+1 < info.Config.Replicas || slices.ContainsFunc(followers, lost) {
+				return name + " lacks a replica, which needs a running server with room for it", nil
+			}
+		}
+		return "", nil
+	})
+	if err == nil {
+		_, err = m.Await(ctx)
+	}
+	return err
+}
+
+// IsDown reports whether a group's leader has lost a follower.
+func IsDown(follower *jetstream.PeerInfo) bool {
+	return follower.Offline || follower.Active > downAfter
+}
+
+// IsUp reports whether a follower is current, and has just reported. One that has just stopped is neither up nor down.
+func IsUp(follower *jetstream.PeerInfo) bool {
+	return follower.Current && !follower.Offline && follower.Active <= silentAfter
+}
+
 // poll lists the streams until check gives no reason to wait. Check is called only if all of them have a leader.
 func (m *Mover) poll(ctx context.Context, check func([]*jetstream.StreamInfo) (reason string, err error)) (*Placement, error) {
 	for answered := time.Now(); ; {
@@ -154,7 +189,7 @@ func find(streams []*jetstream.StreamInfo, name string) *jetstream.StreamInfo {
 func (m *Mover) findDown(streams []*jetstream.StreamInfo) error {
 	for _, name := range m.Streams {
 		for _, replica := range find(streams, name).Cluster.Replicas {
-			if replica.Offline || replica.Active > downAfter {
+			if IsDown(replica) {
 				return fmt.Errorf("%w: %s, which has a replica of %s", ErrServerDown, replica.Name, name)
 			}
 		}

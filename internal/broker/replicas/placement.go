@@ -116,6 +116,12 @@ func isMoving(info *jetstream.StreamInfo) bool {
 // Servers returns the names of the known servers, in order.
 func (p *Placement) Servers() []string { return p.servers }
 
+// StreamsOn returns the streams of which a server has a replica, in order.
+func (p *Placement) StreamsOn(server string) []string {
+	elsewhere := func(stream string) bool { return !slices.Contains(p.holders[stream], server) }
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.holders)), elsewhere)
+}
+
 // Settled reports whether every stream of a group has a leader and is not moving.
 func (p *Placement) Settled(g Group) bool {
 	return !slices.ContainsFunc(g.Streams, func(stream string) bool { return p.holders[stream] == nil })

@@ -6,8 +6,8 @@
 //	operator/      credentials for the command line
 //	clients/ROLE/  credentials for gateways and applications
 //
-// A file that has a secret is created once and never replaced. [Init] can therefore be repeated, after an
-// interruption or with more hosts, and [Renew] replaces only certificates.
+// A secret is created once and never replaced. [Init] can therefore be repeated, after an
+// interruption or with more hosts, and [Renew] replaces only certificates. A [Removal] edits only lists of servers.
 package clusterdir
 
 import (

@@ -68,14 +68,19 @@ func (a *authority) files(f folder, payload string) ([]file, error) {
 	return append(files, server...), err
 }
 
-func (a *authority) settings(f folder) []byte {
+// urls returns the servers' URLs, as --nats takes them.
+func (a *authority) urls() string {
 	var urls []string
 	for _, host := range a.Hosts {
 		urls = append(urls, "tls://"+host.address(clientPort))
 	}
+	return strings.Join(urls, ",")
+}
+
+func (a *authority) settings(f folder) []byte {
 	text := []byte("# Read by `usher COMMAND --config FOLDER`. The flag --tls-ca is USHER_TLS_CA, and so on.\n")
 	set := func(name, value string) { text = fmt.Appendf(text, "USHER_%s=%s\n", name, value) }
-	set("NATS", strings.Join(urls, ","))
+	set("NATS", a.urls())
 	set("USER", f.user)
 	set("PASSWORD", a.Passwords[f.password])
 	set("TLS_CA", caFile)

@@ -89,12 +89,17 @@ func (a *authority) serverValues(host Host) map[string]string {
 	for name, value := range values {
 		values[name] = strconv.Quote(value)
 	}
+	values["USHER_NATS_ROUTES"] = "[" + a.routes() + "]"
+	return values
+}
+
+// routes returns the elements of a server's list of routes.
+func (a *authority) routes() string {
 	var routes []string
 	for _, peer := range a.Hosts {
 		routes = append(routes, strconv.Quote("nats://usher:"+a.Passwords[routePassword]+"@"+peer.address(routePort)))
 	}
-	values["USHER_NATS_ROUTES"] = "[" + strings.Join(routes, ", ") + "]"
-	return values
+	return strings.Join(routes, ", ")
 }
 
 // fillIn replaces the variables outside comments. Such a line loses its comment, which gives an example value.

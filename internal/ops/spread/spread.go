@@ -1,4 +1,5 @@
-// Package spread moves an installation's streams until each server of the cluster has an even share of them.
+// Package spread moves an installation's streams until each server of the cluster has an even share of them,
+// or until one has none and can be removed.
 package spread
 
 import (

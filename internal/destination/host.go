@@ -19,7 +19,8 @@ const (
 // host holds the resources that a node's stored destinations share. A webhook has none: its nil host grants
 // everything.
 type host struct {
-	campaigns atomic.Int64 // for which the node has the pin
+	campaigns     atomic.Int64 // for which the node has the pin
+	subscriptions sync.Map     // each *subscription by its consumer, except those of worker groups
 
 	mu       sync.Mutex
 	payloads int // bytes

@@ -61,6 +61,7 @@ func (s *Service) Run(ctx context.Context) {
 	}
 	r.running.Go(func() { s.volunteer(ctx) })
 	r.running.Go(func() { s.shareRates(ctx) })
+	r.running.Go(func() { s.balance(ctx) })
 	poll, sweep := time.NewTicker(switchPollEvery), time.NewTicker(sweepEvery)
 	defer poll.Stop()
 	defer sweep.Stop()
@@ -141,6 +142,10 @@ func (s *Service) supervise(ctx context.Context, d *stored) {
 		err := s.runOnce(ctx, d, refused)
 		if err == nil || ctx.Err() != nil {
 			return
+		}
+		if errors.Is(err, errReleased) {
+			s.log.Info("released a destination to a node with fewer", "destination", d.Destination.Name)
+			continue
 		}
 		if refused = refused || isRefusal(err); err.Error() != logged {
 			logged = err.Error()

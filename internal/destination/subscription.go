@@ -56,6 +56,7 @@ type term struct {
 	busy             time.Time            // when it last had work
 	payloads, window int                  // reserved at the host
 	crowded          bool                 // half of the window is held, and a poll has been asked for
+	leaving          bool                 // it starts no request, and ends after the last one
 
 	// These are set when the recovery ends.
 	scheduler *scheduler
@@ -92,6 +93,8 @@ func (s *subscription) run(ctx context.Context) error {
 	stopPulling()
 	pulling.Wait()
 	s.resign(context.WithoutCancel(ctx), isRefusal(context.Cause(ctx)))
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.endTerm()
 	return context.Cause(ctx)
 }

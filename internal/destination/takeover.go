@@ -52,13 +52,20 @@ type settings struct {
 	report  string
 }
 
-// supervise polls the consumer until ctx ends or the consumer is deleted.
+// supervise polls the consumer until ctx ends, the consumer is deleted or the node releases it.
 func (s *subscription) supervise(ctx context.Context) error {
+	if h := s.cfg.host; h != nil && !s.cfg.group() {
+		h.subscriptions.Store(s.durable, s)
+		defer h.subscriptions.CompareAndDelete(s.durable, s)
+	}
 	for {
 		woken := s.cfg.host.woken()
 		idle, err := s.poll(ctx)
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return err
+		}
+		if s.drained(time.Now()) {
+			return errReleased
 		}
 		wait := pollEvery
 		s.mu.Lock()
@@ -171,7 +178,7 @@ func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo,
 		s.beginTerm(pin)
 		return settings{ackWait: recallWait}
 	}
-	if !t.paused {
+	if !t.paused && !t.leaving {
 		t.scheduler.extend(asked.Add(leaseFor))
 	}
 	if t.window == 0 || !t.scheduler.stocked() {

@@ -81,6 +81,7 @@ nav:
           - docs/banner-troubleshooting.md
           - docs/openfeature.md
       - Operate:
+          - docs/scale.md
           - deploy/README.md
           - docs/existing-nats.md
           - docs/sizing.md

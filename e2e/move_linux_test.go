@@ -30,7 +30,7 @@ const movedDefinitions = `{audience: moved, when: {any: [{event: Joined, within:
 {destination: trigger, audience: moved, mode: trigger, url: '%[1]s/trigger', headers: {Authorization: '${secret:key}'}}
 `
 
-// TestMoveToClusterAsDocumented follows docs/move.md on an aged installation. At the stop, each destination
+// TestMoveToClusterAsDocumented follows docs/scale.md on an aged installation. At the stop, each destination
 // has a dead letter, and a retry that is older than its last delivery.
 func TestMoveToClusterAsDocumented(t *testing.T) {
 	t.Parallel()
@@ -114,14 +114,16 @@ func awaitBothDestinations(t *testing.T, field string, login ...string) {
 	})
 }
 
-// movePage is the text of docs/move.md, and the directory in which its commands run.
+// movePage is the move's section of docs/scale.md, and the directory in which its commands run.
 type movePage struct{ text, dir string }
 
 func readMovePage(t *testing.T) movePage {
 	t.Helper()
-	text, err := os.ReadFile("../docs/move.md")
+	text, err := os.ReadFile("../docs/scale.md")
 	testutil.Must(t, err)
-	return movePage{text: strings.ReplaceAll(string(text), "\\\n", ""), dir: t.TempDir()}
+	_, section, _ := strings.Cut(string(text), "\n## Move to a cluster\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	return movePage{text: strings.ReplaceAll(section, "\\\n", ""), dir: t.TempDir()}
 }
 
 // edit makes the page's change in a host's folder.

@@ -131,8 +131,8 @@ test-rest: ## the other unit tests and simulations, linter, race detector on the
 	@$(LANES) stage-e2e 'stage-static stage-network stage-clients stage-unit stage-race | idle: stage-sim'
 
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) test-binary race-all 'compat | idle: sim sim-mutants' bench-once alerts-live network pipeline kubernetes soak
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, growth, the soak test
+	@RELEASES=all SEEDS=1000 $(LANES) test-binary race-all 'compat | idle: sim sim-mutants' bench-once alerts-live network pipeline kubernetes growth soak
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
@@ -291,6 +291,10 @@ deployment: bin/helm bin/installed/deployment ## run the commands of the Helm ch
 .PHONY: kubernetes
 kubernetes: bin/kubernetes ## install and upgrade the Helm chart on a real API server; needs the git history
 	$(TEST) ./e2e/deployment -- -tags sdks,kubernetes -run '^TestKubernetes'
+
+.PHONY: growth
+growth: ## follow docs/scale.md under traffic, with an upgrade from 0.5.0; needs Linux and the git history
+	$(TEST) ./e2e/deployment -- -tags sdks,growth -v -timeout 30m -run '^TestGrowth'
 
 .PHONY: test-sdks
 test-sdks: databases languages event-sdks ## databases, languages and event-sdks

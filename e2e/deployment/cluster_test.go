@@ -23,17 +23,18 @@ import (
 
 // site is the directory in which an operator runs commands, without any variable. Its cluster is in prod.
 type site struct {
-	t     *testing.T
-	dir   string
-	hosts []string // three, and two spare ones
+	t      *testing.T
+	dir    string
+	hosts  []string // three, and two spare ones
+	binary string
 }
 
 func newSite(t *testing.T) *site {
-	return &site{t: t, dir: t.TempDir(), hosts: servers.LoopbackHosts(5)}
+	return &site{t: t, dir: t.TempDir(), hosts: servers.LoopbackHosts(5), binary: must(build())}
 }
 
 func (s *site) command(line string) *exec.Cmd {
-	cmd := exec.Command(must(build()), strings.Fields(line)...)
+	cmd := exec.Command(s.binary, strings.Fields(line)...)
 	cmd.Dir = s.dir
 	return cmd
 }

@@ -36,7 +36,7 @@ who are erased later, so only its owner can read it.
 On external NATS servers, an operator's credentials are enough.
 
 --stopped reads the data directory of a stopped 'usher serve' instead, as when
-you move to a cluster (docs/move.md).`,
+you move to a cluster (docs/scale.md).`,
 		Example: `  usher backup usher-monday.zip
   usher backup --nats nats://n1:4222 --user operator --password "$PASSWORD" usher-monday.zip`,
 		Args: cobra.ExactArgs(1),

@@ -46,7 +46,7 @@ backup are deduplicated by messageId. Overdue exits are published at once.
 
 Destinations come back paused, because the backup does not know who has had a
 message, or left, since. 'usher destinations resume' or 'skip' continues each.
---moved leaves them running (docs/move.md). To start from a copy of a data
+--moved leaves them running (docs/scale.md). To start from a copy of a data
 directory instead of a FILE, first pass it with --copied.
 
 --replace overwrites an existing installation; stop all nodes first. It says how

@@ -134,7 +134,7 @@ func (g *growth) expect(line string, code int, want string) {
 	got := p.End(g.t)
 	output := p.Err.String() + p.Out.String()
 	if got != code || !regexp.MustCompile(want).MatchString(output) {
-		g.t.Fatalf("usher %s: got exit code %d, want %d and %q in:\n%s", line, got, code, want, output)
+		g.t.Errorf("usher %s: got exit code %d, want %d and %q", line, got, code, want)
 	}
 	g.t.Logf("usher %s\n%s", line, output)
 }
@@ -203,7 +203,7 @@ const operatorsDoctor = "doctor --config prod/operator"
 func (g *growth) addAndRemoveNode() {
 	node := g.start(g.commands("Add and remove nodes", 1)[0] + " --http " + program.AnyPort)
 	node.AwaitReady(g.t)
-	g.awaitClean(operatorsDoctor, 4)
+	node.Await(g.t, node.Err, "partition taken over")
 	node.Stop(g.t)
 	g.judge.passed("a fourth node's start and stop")
 }
@@ -217,7 +217,6 @@ func (g *growth) addServers() {
 		host[0].AwaitReady(g.t)
 	}
 	g.expect(lines[3], 0, "made [1-9]")
-	g.awaitClean(operatorsDoctor, 5)
 	g.expect(operatorsDoctor, 0, `(?m)^ok .*stream leaders per server: (\S+ \d+, ){4}\S+ \d+$`)
 	g.judge.passed("the spread over five hosts")
 }
@@ -243,7 +242,7 @@ func (g *growth) removeServers() {
 	g.judge.passed("the crash and removal of n4")
 	g.expect(removeFirst, 1, "too few hosts")
 	g.expect(lines[2], 0, "made 0 moves|nothing to move")
-	g.awaitClean(operatorsDoctor, 3)
+	g.awaitReplicas(operatorsDoctor)
 	g.judge.passed("the spread over three hosts")
 
 	// Each stream survives this only if it has all three replicas again.

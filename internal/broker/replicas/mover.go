@@ -94,7 +94,7 @@ func (m *Mover) AwaitLeaders(ctx context.Context) error {
 
 // AwaitRepair waits until NATS has replaced the replicas of a removed server, and the new ones are current.
 func (m *Mover) AwaitRepair(ctx context.Context, removed string) error {
-	lost := func(r *jetstream.PeerInfo) bool { return r.Name == removed || r.Offline }
+	lost := func(r *jetstream.PeerInfo) bool { return r.Name == removed || IsDown(r) }
 	_, err := m.poll(ctx, func(streams []*jetstream.StreamInfo) (string, error) {
 		for _, name := range m.Streams {
 			info := find(streams, name)
@@ -188,8 +188,10 @@ func find(streams []*jetstream.StreamInfo, name string) *jetstream.StreamInfo {
 
 func (m *Mover) findDown(streams []*jetstream.StreamInfo) error {
 	for _, name := range m.Streams {
-		for _, replica := range find(streams, name).Cluster.Replicas {
-			if IsDown(replica) {
+		info := find(streams, name)
+		for _, replica := range info.Cluster.Replicas {
+			// A server that gets a stream back seems silent since it last held it, until its first report.
+			if replica.Offline || (IsDown(replica) && !isMoving(info)) {
 				return fmt.Errorf("%w: %s, which has a replica of %s", ErrServerDown, replica.Name, name)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -140,4 +141,16 @@ func TestMoverWaitsUntilEachStreamWasCurrent(t *testing.T) {
 			t.Errorf("after %s: got %q, want no wait", fault, got)
 		}
 	}
+}
+
+func TestServerThatGetsAStreamBackIsNotDown(t *testing.T) {
+	t.Parallel()
+	m := Mover{Streams: []string{"S"}}
+	streams := []*jetstream.StreamInfo{streamOn("S", "a", "b", "c", "d")}
+	streams[0].Cluster.Replicas[2].Active = time.Hour
+	if err := m.findDown(streams); !errors.Is(err, ErrServerDown) {
+		t.Errorf("without a move: got %v, want %v", err, ErrServerDown)
+	}
+	streams[0].Config.Replicas = 3
+	testutil.Must(t, m.findDown(streams))
 }

@@ -70,7 +70,9 @@ func TestNodeThatMissedAChangeOfNoActivityDoesNotRejoin(t *testing.T) {
 
 	members, err := js.KeyValue(t.Context(), subject.BucketMembers)
 	testutil.Must(t, err)
-	testutil.Must(t, members.Delete(t.Context(), "a")) // as the node that made the change evicts it
+	key, err := subject.BucketKey("a")
+	testutil.Must(t, err)
+	testutil.Must(t, members.Delete(t.Context(), key)) // as the node that made the change evicts it
 	testutil.Eventually(t, func() error {
 		if got := fmt.Sprint(n.Err()); !strings.Contains(got, "--no-activity") {
 			return fmt.Errorf("got the failure %s, want one that names the flag", got)

@@ -43,7 +43,7 @@ type limiters struct {
 func newLimiters(timeout time.Duration) limiters {
 	large := requestPolicy{limit: longLimit, resend: true}
 	return limiters{
-		transitions: limiter{free: transitionsMax, window: &window{size: transitionsMax, sizeMax: transitionsMax}},
+		transitions: limiter{free: windowStart, window: &window{size: windowStart, sizeMax: transitionsMax}},
 
 		api: limiter{free: apiMax}, snapshots: limiter{free: snapshotsMax}, appends: limiter{free: appendsMax},
 		reads:  limiter{free: apiMax, policy: requestPolicy{limit: 2 * timeout, resend: true}},

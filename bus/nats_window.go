@@ -10,6 +10,8 @@ import (
 const (
 	// windowMin lets a node make progress, and lets a replicated stream store messages in batches.
 	windowMin = 64
+	// windowStart is the size with which a burst begins. A timeout would come too late to limit the first round trip.
+	windowStart = 256
 	// timelyMax is the longest round trip that is still well below the shortest timeout after the window has doubled.
 	timelyMax = timeoutMin / 4
 	// slowPerSlot is how many slower responses add one slot. A distant server is slow without being overloaded.
@@ -26,17 +28,19 @@ type window struct {
 	slow          int // responses beyond timelyMax that have not added a slot
 }
 
-// observe records the result of a request, and returns the change in size.
+// observe records the result of a request, and returns the change in size. queued says that others wait for a slot.
 //
 // An overload halves the size, once per round trip. Timely responses double it per round trip, so the timeouts of an
 // election cost only a few of those. Other errors, such as a missing leader, say nothing about load.
-func (w *window) observe(sent, now time.Time, response *nats.Msg, err error) int {
+func (w *window) observe(sent, now time.Time, queued bool, response *nats.Msg, err error) int {
 	before := w.size
 	switch {
 	case sent.Before(w.halved): // it was queued behind the larger window
 	case isOverload(response, err):
 		w.size = max(w.size/2, windowMin)
 		w.halved = now
+	case !queued && w.size >= windowStart: // an unused size says nothing about the server at the next burst
+		w.size = max(w.size-1, windowStart)
 	case err != nil || w.size == w.sizeMax:
 	case now.Sub(sent) <= timelyMax:
 		w.size++
@@ -66,7 +70,7 @@ func (l *limiter) adapt(sent time.Time, response *nats.Msg, err error) (grown bo
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	change := l.window.observe(sent, time.Now(), response, err)
+	change := l.window.observe(sent, time.Now(), l.head < len(l.waiting), response, err)
 	l.free += min(change, 0)
 	return change > 0
 }

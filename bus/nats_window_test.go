@@ -32,12 +32,26 @@ func TestWindowPerRoundTrip(t *testing.T) {
 		for round, want := range c.want {
 			now := sent.Add(c.took)
 			for range w.size {
-				w.observe(sent, now, c.response, c.err)
+				w.observe(sent, now, true, c.response, c.err)
 			}
 			if w.size != want {
 				t.Errorf("%s: got %d after round trip %d, want %d", name, w.size, round+1, want)
 			}
 			sent = now
+		}
+	}
+}
+
+func TestUnusedWindowReturnsToItsStart(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1, 0)
+	for _, size := range []int{windowMin, transitionsMax} {
+		w := window{size: size, sizeMax: transitionsMax}
+		for range transitionsMax {
+			w.observe(now, now, false, &nats.Msg{}, nil)
+		}
+		if w.size != windowStart {
+			t.Errorf("from %d: got %d, want %d", size, w.size, windowStart)
 		}
 	}
 }
@@ -51,7 +65,7 @@ func TestSilentServerGetsFewerTransitions(t *testing.T) {
 	testutil.Must(t, err)
 	l := &c.limiters.transitions
 	var pending sync.WaitGroup
-	for range 2 * transitionsMax {
+	for range 4 * windowStart {
 		pending.Add(1)
 		c.request(l, &nats.Msg{Subject: "silent"}, func(*nats.Msg, error) { pending.Done() })
 	}
@@ -60,7 +74,7 @@ func TestSilentServerGetsFewerTransitions(t *testing.T) {
 		defer c.req.mu.Unlock()
 		return len(c.req.calls)
 	}
-	for _, want := range []int{transitionsMax, transitionsMax / 2, transitionsMax / 4} {
+	for _, want := range []int{windowStart, windowStart / 2, windowStart / 4} {
 		if got := inFlight(); got != want {
 			t.Fatalf("got %d requests in flight, want %d", got, want)
 		}
@@ -74,8 +88,8 @@ func TestSilentServerGetsFewerTransitions(t *testing.T) {
 	testutil.Eventually(t, func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if least := transitionsMax / 16; l.window.size <= least || l.free != l.window.size {
-			return fmt.Errorf("got %d free slots of %d, want all of more than %d", l.free, l.window.size, least)
+		if l.window.size <= windowMin || l.free != l.window.size {
+			return fmt.Errorf("got %d free slots of %d, want all of more than %d", l.free, l.window.size, windowMin)
 		}
 		return nil
 	})

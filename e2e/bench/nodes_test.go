@@ -60,8 +60,13 @@ const awaitMax = 10 * time.Minute
 
 func awaitCluster(b *testing.B, nc *nats.Conn, so func(*clusterStatus) error) {
 	b.Helper()
+	pollCluster(b, nc, 20*time.Millisecond, so)
+}
+
+func pollCluster(b *testing.B, nc *nats.Conn, every time.Duration, so func(*clusterStatus) error) {
+	b.Helper()
 	deadline := time.Now().Add(awaitMax)
-	tick := time.NewTicker(20 * time.Millisecond)
+	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
 		err := ask(nc, so)

@@ -113,6 +113,9 @@ func (e *Engine) Redrive(ctx context.Context) (Redriven, error) {
 	if ctx.Err() != nil {
 		err = nil
 	}
+	if e.cfg.group() && r.result.Untried > 0 && r.result.Sent+r.result.Failed == 0 {
+		r.result.LastError = "no worker has acknowledged one; check that the group's workers run"
+	}
 	return r.result, err
 }
 

@@ -184,7 +184,7 @@ func (c *MessageConverter) takeFields(r *eventRow, m *Message) error {
 		}
 	}
 	if err := rows.takeNamed(r); err != nil {
-		return err
+		return fmt.Errorf("%w; the subject ends with %s%d", err, tokenPrefix, strings.Count(m.Subject, ".")+1)
 	}
 	if m.outerColumn(rows.MessageID) != "" {
 		delete(r.columns, rows.MessageID)

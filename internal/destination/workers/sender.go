@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -115,9 +116,18 @@ func (*Sender) Encode(id string, t *usher.Transition) (preset.Item, error) {
 
 // attempt is a transition that a worker holds.
 type attempt struct {
-	ackWait time.Duration
-	overdue *time.Timer
-	result  chan preset.Result // gets one value, from whoever removes the attempt from the hub
+	ackWait   time.Duration
+	overdue   *time.Timer
+	malformed atomic.Bool        // the worker has sent something that is no acknowledgement
+	result    chan preset.Result // gets one value, from the call that removes the attempt from the hub
+}
+
+// overdueError names a malformed acknowledgement, because a worker that has published it gets no response.
+func (a *attempt) overdueError() error {
+	if a.malformed.Load() {
+		return fmt.Errorf("%w; its response was %w", ErrOverdue, work.ErrAck)
+	}
+	return ErrOverdue
 }
 
 // Write gives a transition to a reserved worker, and waits for the acknowledgement.
@@ -159,7 +169,7 @@ func (s *Sender) begin(ack string) (*request, *attempt) {
 		return nil, nil
 	}
 	a := &attempt{ackWait: s.ackWait, result: make(chan preset.Result, 1)}
-	a.overdue = time.AfterFunc(s.ackWait, func() { h.end(ack, failed(ErrOverdue)) })
+	a.overdue = time.AfterFunc(s.ackWait, func() { h.end(ack, failed(a.overdueError())) })
 	h.attempts[ack] = a
 	return r, a
 }
@@ -185,6 +195,7 @@ func failed(err error) preset.Result { return preset.Result{Outcome: preset.Retr
 func (h *Hub) acknowledge(m *nats.Msg) {
 	kind, delay, err := work.ParseAck(m.Data)
 	if err != nil {
+		h.noteMalformed(m.Subject)
 		h.respond(m.Reply, api.Errorf(http.StatusBadRequest, api.CodeInvalidRequest, "%v", err))
 		return
 	}
@@ -206,6 +217,14 @@ func (h *Hub) acknowledge(m *nats.Msg) {
 			"the transition is already acknowledged, or was taken back: send +WPI during long work, or raise ack_wait")
 	}
 	h.respond(m.Reply, refusal)
+}
+
+func (h *Hub) noteMalformed(ack string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if a := h.attempts[ack]; a != nil {
+		a.malformed.Store(true)
+	}
 }
 
 // end gives an attempt its result. It returns false if the attempt has one already.

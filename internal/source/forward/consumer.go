@@ -65,6 +65,10 @@ func openConsumer(ctx context.Context, nc *nats.Conn, cfg *Config, log *slog.Log
 	if err := checkConsumer(&c.config, cfg); err != nil {
 		return nil, fmt.Errorf("its consumer %s %w; choose another name with --consumer", c.name, err)
 	}
+	if done := found.CachedInfo().AckFloor.Stream; cfg.StartSequence != 0 && done >= cfg.StartSequence {
+		log.Warn("the consumer resumes where it stopped; to repeat messages from --start-sequence, pass a new --consumer",
+			"consumer", c.name, "after", done)
+	}
 	return c, nil
 }
 

@@ -68,6 +68,8 @@ var ErrAck = errors.New(`not an acknowledgement: send +ACK, -NAK, -NAK {"delay":
 func ParseAck(body []byte) (kind string, delay time.Duration, err error) {
 	kind, rest, _ := strings.Cut(strings.TrimSpace(string(body)), " ")
 	switch kind {
+	case "": // as in JetStream
+		return Ack, 0, nil
 	case Term:
 		return kind, 0, nil
 	case Ack, InProgress, Nak:

@@ -17,7 +17,7 @@ func TestParseAck(t *testing.T) {
 		{"-NAK", Nak, 0},
 		{`-NAK {"delay": 2000000000}`, Nak, 2 * time.Second},
 		{"+TERM no such user", Term, 0},
-		{"", "", 0},
+		{"", Ack, 0},
 		{"ACK", "", 0},
 		{"+ACKS", "", 0},
 		{"+ACK {}", "", 0},

@@ -68,8 +68,6 @@ type deviceCase struct {
 	steps       []deviceStep
 }
 
-func deviceCaseOf(steps ...deviceStep) deviceCase { return deviceCase{steps: steps} }
-
 // wantSubscribed runs each case with a server's and with a page's sign-ins, and restarts after every step.
 func wantSubscribed(t *testing.T, want bool, cases map[string]deviceCase) {
 	t.Helper()
@@ -106,15 +104,15 @@ func TestAGuestsUntickedBoxLeavesTheAccountSubscribed(t *testing.T) {
 	signIn, declare := (*sharedDevice).signIn, (*sharedDevice).declare
 	unticked, other := guestSends(falseWithAddress), guestSends(`"traits":{"news":false,"email":"bea@example.com"}`)
 	wantSubscribed(t, true, map[string]deviceCase{
-		"before a sign-in":          deviceCaseOf(unticked, signIn),
-		"after a sign-in":           deviceCaseOf(signIn, unticked),
-		"repeated":                  deviceCaseOf(unticked, signIn, unticked, unticked, signIn),
-		"somebody else":             deviceCaseOf(signIn, other, signIn),
-		"late":                      deviceCaseOf(signIn, guestSends(beforeSteps()+falseWithAddress)),
-		"a trait update":            deviceCaseOf(signIn, guestUpdate(map[string]any{"news": 0.0, "email": []any{"b"}}), signIn),
-		"another channel's address": deviceCaseOf(guestSends(`"traits":{"news":false,"contact":{"phone":5}}`), signIn),
-		"a page's ignored grant":    deviceCaseOf(guestSends(stranger+trueWithAddress), unticked, signIn),
-		"another trait's grant":     deviceCaseOf(guestSends(`"traits":{"terms":true}`), signIn, unticked),
+		"before a sign-in":          {steps: []deviceStep{unticked, signIn}},
+		"after a sign-in":           {steps: []deviceStep{signIn, unticked}},
+		"repeated":                  {steps: []deviceStep{unticked, signIn, unticked, unticked, signIn}},
+		"somebody else":             {steps: []deviceStep{signIn, other, signIn}},
+		"late":                      {steps: []deviceStep{signIn, guestSends(beforeSteps() + falseWithAddress)}},
+		"a trait update":            {steps: []deviceStep{signIn, guestUpdate(map[string]any{"news": 0.0, "email": []any{"b"}}), signIn}},
+		"another channel's address": {steps: []deviceStep{guestSends(`"traits":{"news":false,"contact":{"phone":5}}`), signIn}},
+		"a page's ignored grant":    {steps: []deviceStep{guestSends(stranger + trueWithAddress), unticked, signIn}},
+		"another trait's grant":     {steps: []deviceStep{guestSends(`"traits":{"terms":true}`), signIn, unticked}},
 		"declared after a sign-in":  {declaration: "consent: ads", steps: []deviceStep{signIn, declare, unticked}},
 		"stored by evaluation 19":   {evaluation: 19, steps: []deviceStep{other, declare, signIn}},
 	})
@@ -130,21 +128,21 @@ func TestAGuestsUnsubscribeReachesTheAccount(t *testing.T) {
 		flags = append(flags, fmt.Sprintf(`"flag%d":true`, i))
 	}
 	wantSubscribed(t, false, map[string]deviceCase{
-		"with the address":          deviceCaseOf(grant, signIn, addressed),
-		"without it":                deviceCaseOf(grant, signIn, bare),
-		"before the sign-in":        deviceCaseOf(grant, addressed, signIn),
-		"two sign-ins later":        deviceCaseOf(grant, signIn, signIn, addressed),
-		"late":                      deviceCaseOf(grant, signIn, guestSends(beforeSteps()+falseWithAddress)),
-		"a late grant":              deviceCaseOf(signIn, guestSends(beforeSteps()+trueWithAddress), addressed),
-		"it overtakes the grant":    deviceCaseOf(addressed, guestSends(beforeSteps()+trueWithAddress), signIn),
-		"a verified page's grant":   deviceCaseOf(guestSends(verified+trueWithAddress), signIn, addressed),
-		"a grant that was cleared":  deviceCaseOf(grant, guestSends(`"traits":{"news":null}`), addressed, signIn),
-		"a blank address":           deviceCaseOf(signIn, guestSends(`"traits":{"news":false,"email":" "}`)),
-		"after an unticked box":     deviceCaseOf(addressed, bare, signIn),
-		"before an unticked box":    deviceCaseOf(bare, addressed, signIn),
-		"from a page":               deviceCaseOf(guestSends(stranger+falseWithAddress), signIn),
-		"the id as a user id":       deviceCaseOf(signIn, guestSends(`"userId":"a",`+falseWithAddress)),
-		"too many grants":           deviceCaseOf(guestSends(`"traits":{`+strings.Join(flags, ",")+`}`), signIn, addressed),
+		"with the address":          {steps: []deviceStep{grant, signIn, addressed}},
+		"without it":                {steps: []deviceStep{grant, signIn, bare}},
+		"before the sign-in":        {steps: []deviceStep{grant, addressed, signIn}},
+		"two sign-ins later":        {steps: []deviceStep{grant, signIn, signIn, addressed}},
+		"late":                      {steps: []deviceStep{grant, signIn, guestSends(beforeSteps() + falseWithAddress)}},
+		"a late grant":              {steps: []deviceStep{signIn, guestSends(beforeSteps() + trueWithAddress), addressed}},
+		"it overtakes the grant":    {steps: []deviceStep{addressed, guestSends(beforeSteps() + trueWithAddress), signIn}},
+		"a verified page's grant":   {steps: []deviceStep{guestSends(verified + trueWithAddress), signIn, addressed}},
+		"a grant that was cleared":  {steps: []deviceStep{grant, guestSends(`"traits":{"news":null}`), addressed, signIn}},
+		"a blank address":           {steps: []deviceStep{signIn, guestSends(`"traits":{"news":false,"email":" "}`)}},
+		"after an unticked box":     {steps: []deviceStep{addressed, bare, signIn}},
+		"before an unticked box":    {steps: []deviceStep{bare, addressed, signIn}},
+		"from a page":               {steps: []deviceStep{guestSends(stranger + falseWithAddress), signIn}},
+		"the id as a user id":       {steps: []deviceStep{signIn, guestSends(`"userId":"a",` + falseWithAddress)}},
+		"too many grants":           {steps: []deviceStep{guestSends(`"traits":{` + strings.Join(flags, ",") + `}`), signIn, addressed}},
 		"unset grants":              {declaration: "{consent: news, granted: [true, null]}", steps: []deviceStep{signIn, addressed}},
 		"granted while undeclared":  {declaration: "consent: ads", steps: []deviceStep{grant, signIn, declare, addressed}},
 		"replayed as evaluation 19": {evaluation: 19, steps: []deviceStep{signIn, addressed}},

@@ -202,7 +202,7 @@ func TestRepeatedLossPausesBatches(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t).sender("producer", Config{})
 	s.update(func(start time.Time) {
-		at := func(seconds time.Duration) time.Time { return start.Add(seconds * time.Second) }
+		at := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
 		expectProbes := func(when string, now time.Time, want int) {
 			s.probe(subject.KindEvents, now)
 			if got := len(s.batches); got != want {

@@ -243,13 +243,16 @@ func TestHelmOptions(t *testing.T) {
 	}
 }
 
-func TestHelmLeavesNullReplicasToAnAutoscaler(t *testing.T) {
+func TestHelmLeavesReplicasToAnAutoscaler(t *testing.T) {
 	t.Parallel()
-	r := render(t, "node.replicas=null,gateway.replicas=null")
+	r := render(t, "node.replicas=null,gateway.replicas=auto")
 	for _, name := range []string{"StatefulSet/usher", "Deployment/usher-gateway"} {
 		if got, rendered := r[name]; !rendered || got.Spec.Replicas != nil {
 			t.Errorf("%s: got %+v, want it without replicas", name, got)
 		}
+	}
+	if _, rendered := render(t, "gateway.replicas=null")["Deployment/usher-gateway"]; rendered {
+		t.Error("null replicas: got a gateway, want none")
 	}
 	if got := render(t, "node.replicas=0")["StatefulSet/usher"].Spec.Replicas; got == nil || *got != 0 {
 		t.Errorf("scaled to zero: got the replicas %v, want 0", got)

@@ -60,7 +60,7 @@ node:
   tolerations: []
 
 gateway:
-  # 0 deploys no gateway, and null leaves the number to an autoscaler.
+  # 0 or null deploys no gateway, and auto leaves the number to an autoscaler.
   replicas: 2
   # Time that a stopping gateway keeps serving while it is removed from the Service.
   noticeSeconds: 5

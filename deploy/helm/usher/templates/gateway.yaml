@@ -1,4 +1,4 @@
-{{- if or .Values.gateway.replicas (kindIs "invalid" .Values.gateway.replicas) }}
+{{- if .Values.gateway.replicas }}
 {{- $gateway := dict "root" . "component" "gateway" "user" "gateway" }}
 apiVersion: apps/v1
 kind: Deployment
@@ -7,7 +7,7 @@ metadata:
   labels:
     {{- include "usher.selector" $gateway | nindent 4 }}
 spec:
-  {{- if not (kindIs "invalid" .Values.gateway.replicas) }}
+  {{- if ne (toString .Values.gateway.replicas) "auto" }}
   replicas: {{ .Values.gateway.replicas }}
   {{- end }}
   strategy:

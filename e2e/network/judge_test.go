@@ -30,6 +30,7 @@ func (s *shop) judge() {
 	s.awaitOK(pinnedGateway + "/readyz")
 	s.await("the destinations are up to date", func(context.Context) error { return s.model.settled() })
 	s.await("the members are the model's", s.membersAreModelled)
+	s.await("the members are counted", s.scanned)
 	s.awaitQuiet()
 	s.audit()
 	s.model.judge()

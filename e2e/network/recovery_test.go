@@ -137,6 +137,15 @@ func (s *shop) awaitSteady(since time.Time, hosts []*host) {
 		return nil
 	})
 	s.t.Logf("look-ups were steady by %.1f s", began.Sub(since).Seconds())
+	s.await("the members are counted", s.scanned)
+	s.t.Logf("all snapshots were scanned by %.1f s", time.Since(since).Seconds())
+}
+
+// scanned succeeds once every owner has scanned its snapshots, and so knows all deadlines. A count waits for that,
+// and a look-up of one user does not.
+func (s *shop) scanned(ctx context.Context) error {
+	_, err := s.bystander.Count(ctx, "cart")
+	return err
 }
 
 // lookUp asks about each key once over NATS, and once on each host over HTTP.

@@ -54,7 +54,7 @@ type consumeConfig struct {
 	backoffMax  time.Duration
 	concurrency int
 	takeover    time.Duration
-	ready       func()
+	ready       *func() // a pointer keeps the type comparable, as it was released
 }
 
 // FromMembers starts a new consumer with the current members instead of only
@@ -89,7 +89,7 @@ func WithTakeover(after time.Duration) ConsumeOption {
 // WithReady has Consume call ready once its durable consumer exists, before the first call of the handler. Every
 // transition from then on is kept for the consumer.
 func WithReady(ready func()) ConsumeOption {
-	return func(c *consumeConfig) { c.ready = ready }
+	return func(c *consumeConfig) { c.ready = &ready }
 }
 
 // Consume calls do for each transition of an audience, or of [AllAudiences],
@@ -127,8 +127,8 @@ func (c *Client) Consume(ctx context.Context, name string, audience AudienceKey,
 	c.doubts.listens.Store(true)
 	consumer, err := c.ensureConsumer(ctx, durable, audience, &cfg)
 	if err == nil {
-		if cfg.ready != nil {
-			cfg.ready()
+		if cfg.ready != nil && *cfg.ready != nil {
+			(*cfg.ready)()
 		}
 		err = newDispatcher(c, consumer, cfg, do).run(ctx)
 	}

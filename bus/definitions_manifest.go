@@ -124,7 +124,9 @@ func digestOf(m *Manifest) string {
 type headRecord struct {
 	Revision uint64 `json:"revision"`
 	Digest   string `json:"digest"`
-	logform.Takeover
+	// These are also read as a [logform.Takeover].
+	Evaluation int           `json:"evaluation"`
+	Ends       []logform.End `json:"legacyEnds,omitempty"`
 }
 
 // headState is the newest revision, and the head record's own sequence.
@@ -186,8 +188,8 @@ func (d *Definitions) advancePast(ctx context.Context, from headState, r *manife
 
 // advance moves the head record to m, unless it has changed.
 func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) (moved bool, err error) {
-	takeover := logform.Takeover{Evaluation: max(m.Evaluation, from.evaluation), Ends: from.legacyEnds}
-	data, err := json.Marshal(headRecord{Revision: m.Revision, Digest: m.Digest, Takeover: takeover})
+	evaluation := max(m.Evaluation, from.evaluation)
+	data, err := json.Marshal(headRecord{Revision: m.Revision, Digest: m.Digest, Evaluation: evaluation, Ends: from.legacyEnds})
 	if err != nil {
 		return false, fmt.Errorf("encode the definitions' head: %w", err)
 	}

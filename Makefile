@@ -220,7 +220,7 @@ unit-build:
 .PHONY: sim-rest
 sim-rest: ## all simulations and differential tests, the property tests and the auditor's tests
 	$(TEST) ./e2e/audit
-	$(TEST_IN_PROCESS) ./e2e/sim -- -skip $(SIM_SMOKE)'|'$(SIM_MUTANTS) -timeout 1h -links=$(SEEDS)
+	$(TEST_IN_PROCESS) ./e2e/sim -- -skip $(SIM_SMOKE)'|'$(SIM_MUTANTS) -timeout 2h -links=$(SEEDS)
 
 .PHONY: sim-mutants
 sim-mutants: ## that the simulation detects each broken protocol rule

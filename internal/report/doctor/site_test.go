@@ -154,7 +154,7 @@ func TestSampleIsTheEndOfEachLog(t *testing.T) {
 		s.send(1000, "u", `"userId":"u","event":"Scrolled"`)
 	}
 	s.send(1, "u", `"userId":"u","event":"product_added"`)
-	wantFindings(t, s.warnings(), `"product_added"`)
+	wantFindings(t, s.warnings(), `"product_added"`, `the id "u" has sent`)
 }
 
 func TestIDsOfManyPeople(t *testing.T) {

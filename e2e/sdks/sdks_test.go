@@ -121,8 +121,13 @@ when: {event: End, within: lifetime}
 	for {
 		select {
 		case replaced := <-i.gateways.replace:
+			// One restart serves every SDK that waits. Otherwise the last would wait for those of all the others.
+			waiting := len(i.gateways.replace)
 			i.replace()
 			close(replaced)
+			for range waiting {
+				close(<-i.gateways.replace)
+			}
 		case <-sent:
 			for name := range sdks() {
 				i.judge(name)

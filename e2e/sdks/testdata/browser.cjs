@@ -32,8 +32,10 @@ async function send(html, events) {
   let done
   const all = new Promise((then) => (done = then))
   const { close } = await open(html, (page) => {
+    page.on('requestfailed', (request) => console.error(request.failure().errorText, request.url()))
     page.on('response', (answer) => {
       const request = answer.request()
+      console.error(answer.status(), request.method(), request.url(), `after ${stored} events`)
       if (request.method() !== 'POST' || answer.status() !== 200) return
       stored += request.postDataJSON().batch?.length ?? 1
       if (stored >= events) done()

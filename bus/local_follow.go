@@ -433,8 +433,7 @@ func (s *localShard) readRange(ctx context.Context, all []follower, after, last 
 	for _, f := range all {
 		targets[layout.Prefix(f.p)] = f
 	}
-	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: after + 1, limiter: &s.bus.limiters.records}
-	err := s.bus.sweepTo(ctx, s.stream, cfg, last, func(m *nats.Msg, meta metadata) error {
+	err := s.bus.scan(ctx, s.rangeScan(after, last), func(m *nats.Msg, meta metadata) error {
 		missing--
 		if f, ok := targets[m.Subject[:strings.LastIndexByte(m.Subject, '.')+1]]; ok {
 			if have := f.store(m, meta.seq); have > meta.seq {
@@ -450,6 +449,23 @@ func (s *localShard) readRange(ctx context.Context, all []follower, after, last 
 		}
 	}
 	return err == nil && missing == 0, err
+}
+
+// rangeScan returns a scan that soon replaces a silent consumer: its server may be unreachable, and a new owner's
+// deadlines wait for the scan. The server may also be slow, so each replacement gets twice the time, up to longLimit.
+func (s *localShard) rangeScan(after, last uint64) *scan {
+	wait := s.bus.cfg.RequestTimeout
+	sc := &scan{stream: s.stream, cfg: consumerConfig{limiter: resendingLimiter(wait)}, after: after, end: last}
+	sc.resume = func(err error, _ int) error {
+		silent := errors.Is(err, errTimeout) || errors.Is(err, errSilence)
+		if !silent || wait >= longLimit {
+			return err
+		}
+		wait = min(2*wait, longLimit)
+		sc.cfg.limiter = resendingLimiter(wait)
+		return nil
+	}
+	return sc
 }
 
 // store copies a message of the partition if it is a snapshot, and returns its key's sequence in the file.

@@ -123,10 +123,10 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// TestSweepReplacesUnreachableConsumer drops the requests to a sweep's first consumer, as a server of a cluster
-// does until it has learned of that consumer.
-func TestSweepReplacesUnreachableConsumer(t *testing.T) {
-	t.Parallel()
+// connectWithLostConsumer returns a connection to a server whose stream S has one message. The requests to its first
+// consumer go to the subject "nobody".
+func connectWithLostConsumer(t *testing.T) *Conn {
+	t.Helper()
 	srv, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
 	testutil.Must(t, err)
 	srv.Start()
@@ -141,6 +141,27 @@ func TestSweepReplacesUnreachableConsumer(t *testing.T) {
 	testutil.Must(t, srv.GlobalAccount().AddMapping(apiConsumerNext+"S.*", "nobody"))
 	_, err = c.nc.Subscribe(apiConsumerDelete+"S.*", func(*nats.Msg) { srv.GlobalAccount().RemoveMapping(apiConsumerNext + "S.*") })
 	testutil.Must(t, err)
+	return c
+}
+
+// TestLocalCopyReplacesSilentConsumer leaves the requests unanswered, as a broken link does.
+func TestLocalCopyReplacesSilentConsumer(t *testing.T) {
+	t.Parallel()
+	c := connectWithLostConsumer(t)
+	_, err := c.nc.SubscribeSync("nobody")
+	testutil.Must(t, err)
+	shard := &localShard{localCopy: &localCopy{bus: &Bus{Conn: c}}, stream: "S"}
+	complete, err := shard.readRange(t.Context(), nil, 0, 1)
+	if err != nil || !complete {
+		t.Errorf("complete is %t, %v; want true", complete, err)
+	}
+}
+
+// TestSweepReplacesUnreachableConsumer refuses the requests, as a server of a cluster does until it has learned of
+// the consumer.
+func TestSweepReplacesUnreachableConsumer(t *testing.T) {
+	t.Parallel()
+	c := connectWithLostConsumer(t)
 	found, err := c.findAll(t.Context(), "S", nil, func(*nats.Msg, metadata) bool { return true })
 	if err != nil || len(found) != 1 {
 		t.Errorf("found %v, %v; want one message", found, err)

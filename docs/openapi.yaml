@@ -4240,6 +4240,8 @@ components:
     RecordedDiscarded:
       additionalProperties: false
       properties:
+        atMost:
+          type: boolean
         users:
           format: int64
           type: integer

@@ -27,8 +27,6 @@ type Discard struct {
 
 	set  *RuleSet
 	cond condIndex
-	// unless is set with Partly: the start is inherited unless the log has an event of these conditions.
-	unless []editedLeaf
 }
 
 // Discards returns what a change of rule set discards, in the order of the old definitions and with the shared ones
@@ -155,7 +153,7 @@ func (rs *RuleSet) usedConditions(def audience.Versioned) (used []condIndex) {
 func (c *condition) reach() audience.Millis { return cmp.Or(c.spans.lookback, c.spans.retention) }
 
 // keepsStart reports whether one of some held conditions continues an old one for every key. If one does for some keys, it
-// sets d.unless.
+// sets d.Partly.
 func (diff *ruleDiff) keepsStart(old decisionIndex, among []decisionIndex, d *Discard) bool {
 	for _, to := range among {
 		source, ok := diff.heldSource(old, to)
@@ -165,7 +163,7 @@ func (diff *ruleDiff) keepsStart(old decisionIndex, among []decisionIndex, d *Di
 		if len(source.doubtful) == 0 {
 			return true
 		}
-		d.Partly, d.unless = true, source.doubtful
+		d.Partly = true
 	}
 	return false
 }
@@ -196,14 +194,13 @@ func (diff *ruleDiff) findKept(all []Discard) {
 
 // Affects reports whether a state of the old rule set loses history at now, and whether that ends a pending wait of
 // an absence or a held condition. The backfill finds the events that were ingested after since.
+// With Partly it reports whether that may happen, because a state does not know the events of the added names.
 func (d *Discard) Affects(st *State, now, since int64) (history, wait bool) {
 	since = min(since, now-int64(d.Inherited))
 	if l, held := d.set.conds[d.cond].leaf.(*heldLeaf); held {
 		i, ok := searchMember(st.members, l.decision)
-		logged := func(leaf editedLeaf) bool {
-			return slices.ContainsFunc(st.occurrences(leaf.from), func(o occurrence) bool { return o.ingested() > since })
-		}
-		if !ok || !st.members[i].raw || st.members[i].since > since || d.Partly && !slices.ContainsFunc(d.unless, logged) {
+		// Even a start within the log may rest on inherited events, which the backfill lacks.
+		if !ok || !st.members[i].raw || (st.members[i].since > since && !d.Partly) {
 			return false, false
 		}
 		return true, later(st.members[i].since, d.set.decisions[l.decision].held) > now

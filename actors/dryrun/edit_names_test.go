@@ -104,7 +104,9 @@ func TestEditAddsNames(t *testing.T) {
 		review = "{sequence: [{event: Shipped}, {absent: %s, for: 14d}], within: lifetime, lasts: 100d}"
 		quiet  = "{held: {none: [{event: %s, within: 1d}]}, for: 14d}"
 		streak = "{held: {event: %s, within: 100d}, for: 14d}"
+		spent  = "{held: {sum: price, of: %s, within: 100d, gte: 2}, for: 14d}"
 
+		restarts     = "entered on day 24, by the edit: false"
 		entersAtOnce = "entered on day 10, by the edit: true"
 		exitsAtOnce  = "exited on day 10, by the edit: true"
 		entersInTime = "entered on day 15, by the edit: false"
@@ -138,8 +140,11 @@ func TestEditAddsNames(t *testing.T) {
 		"a purged cancelling": {edit(f(review, "Refunded"), f(review, "[Refunded, Cancelled]"), shipped, sent{2, 1, "Cancelled"}), []string{entersInTime}, ""},
 		"another absence":     {edit(f(review, "Refunded"), f(review, "Cancelled"), shipped), nil, "wait"},
 		"a name of a step":    {edit(f(review, "Refunded"), f(review, "[Refunded, Shipped]"), shipped), nil, "wait"},
-		"a held":              {edit(f(quiet, "A"), f(quiet, "[A, a]"), sent{0, 1, "A"}, sent{9, 1, "Other"}), []string{entersInTime}, ""},
-		"an interrupted held": {edit(f(quiet, "A"), f(quiet, "[A, a]"), sent{0, 1, "A"}, sent{8, 1, "a"}), []string{"entered on day 23, by the edit: false"}, ""},
+		"a held":              {edit(f(quiet, "A"), f(quiet, "[A, a]"), sent{0, 1, "A"}, sent{9, 1, "Other"}), []string{entersInTime}, "wait"},
+		"an interrupted held": {edit(f(quiet, "A"), f(quiet, "[A, a]"), sent{0, 1, "A"}, sent{8, 1, "a"}), []string{"entered on day 23, by the edit: false"}, "wait"},
+		"an idle held sum":    {edit(f(spent, "A"), f(spent, "[A, a]"), sent{1, 2, "A"}), []string{entersInTime}, ""},
+		"a held sum":          {edit(f(spent, "A"), f(spent, "[A, a]"), sent{1, 2, "A"}, sent{9, 1, "a"}), []string{restarts}, "wait"},
+		"a recent held sum":   {edit(f(spent, "A"), f(spent, "[A, a]"), sent{1, 1, "A"}, sent{9, 1, "A"}), []string{restarts}, "wait"},
 		"a continued held":    {edit(f(streak, "A"), f(streak, "[A, a]"), sent{1, 1, "A"}, sent{9, 1, "a"}), []string{entersInTime}, ""},
 		"another held":        {edit(f(quiet, "A"), f(quiet, "B"), sent{0, 1, "A"}), []string{"entered on day 24, by the edit: false"}, "wait"},
 	} {

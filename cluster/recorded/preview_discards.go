@@ -15,13 +15,17 @@ type Discarded struct {
 	Users int `json:"users"`
 	// Waits is how many of them lose a pending wait of an absence or a held condition.
 	Waits int `json:"waits,omitempty"`
+	// AtMost says that both are upper bounds, because the loss depends on what the backfill finds.
+	AtMost bool `json:"atMost,omitempty"`
 }
 
 func (f *Forecast) addDiscarded(id string, d Discarded) {
 	if f.Discards == nil {
 		f.Discards = make(map[string]Discarded)
 	}
-	f.Discards[id] = Discarded{Users: f.Discards[id].Users + d.Users, Waits: f.Discards[id].Waits + d.Waits}
+	d.Users += f.Discards[id].Users
+	d.Waits += f.Discards[id].Waits
+	f.Discards[id] = d
 }
 
 // countDiscarded counts what the drafts discard. The run must be at the revision before them.
@@ -36,7 +40,8 @@ func (v *Preview) countDiscarded(ctx context.Context, r *ruleChanger) error {
 	}
 	now := v.forecast.At
 	for i := range discards {
-		d, counted := &discards[i], Discarded{}
+		d := &discards[i]
+		counted := Discarded{AtMost: d.Partly}
 		since := max(purged, rules.Reach{Until: now, Keep: r.keep}.Since(d.Backfill))
 		r.run.Sessions(func(s *session.Session) {
 			history, wait := s.Loses(d, now, since)

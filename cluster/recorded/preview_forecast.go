@@ -95,7 +95,7 @@ func (f *Forecast) scale(by float64) {
 		f.Missing[i].Members, f.Missing[i].Public = all(m.Members), all(m.Public)
 	}
 	for id, d := range f.Discards {
-		f.Discards[id] = Discarded{Users: all(d.Users), Waits: all(d.Waits)}
+		f.Discards[id] = Discarded{Users: all(d.Users), Waits: all(d.Waits), AtMost: d.AtMost}
 	}
 	for i, n := range f.Conditions {
 		f.Conditions[i] = all(n)

@@ -45,8 +45,13 @@ func discardExtent(f *recorded.Forecast, id string) (text string, affects bool) 
 	if f.Rough {
 		text = "about " + text
 	}
-	if d.Waits > 0 {
-		return fmt.Sprintf("this affects %s, and ends %s", text, count(d.Waits, "pending wait")), true
+	affect, end := "affects", "ends"
+	if d.AtMost {
+		affect, end = "may affect", "may restart"
 	}
-	return "this affects " + text, true
+	text = fmt.Sprintf("this %s %s", affect, text)
+	if d.Waits > 0 {
+		text += fmt.Sprintf(", and %s %s", end, count(d.Waits, "pending wait"))
+	}
+	return text, true
 }

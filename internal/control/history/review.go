@@ -115,9 +115,9 @@ func (h *History) discards(removed []rules.Discard, now, purged int64) (all []Di
 		if remembered >= restored || slices.ContainsFunc(d.Kept, covers) {
 			continue
 		}
-		verb := "discards"
+		verb, remedy := "discards", "to keep that history, leave the condition as it is, or only add event names"
 		if d.Partly {
-			verb = "may discard"
+			verb, remedy = "may discard", "to keep every wait, leave the held condition as it is"
 		}
 		consequence := "and undoing it does not restore that"
 		if d.Shared {
@@ -126,7 +126,7 @@ func (h *History) discards(removed []rules.Discard, now, purged int64) (all []Di
 		all = append(all, Discard{
 			ID: strconv.FormatUint(d.ID, 16), Key: d.Key,
 			Problem: fmt.Sprintf("this change %s the history of %q from before %s, %s", verb, d.Label, minute(time.UnixMilli(restored).UTC()), consequence),
-			Remedy:  "to keep that history, leave the condition as it is, or only add event names",
+			Remedy:  remedy,
 		})
 	}
 	return all

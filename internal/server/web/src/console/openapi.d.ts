@@ -3844,6 +3844,7 @@ export interface components {
             warnings?: components["schemas"]["Warning"][];
         };
         RecordedDiscarded: {
+            atMost?: boolean;
             /** Format: int64 */
             users: number;
             /** Format: int64 */

@@ -19,8 +19,9 @@ export function discardedHistory(draft: Draft): Warning[] {
     if (draft.counted && !found) continue
     let extent = 'The affected users are still being counted.'
     if (draft.counted && found) {
-      const waits = found.waits ? `, and ends ${count(found.waits, 'pending wait')}` : ''
-      extent = `This affects ${counted(found.users, draft.scope)}${waits}.`
+      const [affects, ends] = found.atMost ? ['may affect', 'may restart'] : ['affects', 'ends']
+      const waits = found.waits ? `, and ${ends} ${count(found.waits, 'pending wait')}` : ''
+      extent = `This ${affects} ${counted(found.users, draft.scope)}${waits}.`
     }
     warnings.push({ finding, extent })
   }

@@ -58,6 +58,17 @@ func aggregateOf(kind audience.AggregateKind, values []any) any {
 	return slices.Max(numbers)
 }
 
+// aggregable reports whether a value contributes to an aggregate.
+func aggregable(kind audience.AggregateKind, v any) bool {
+	if kind == audience.First || kind == audience.Last {
+		return v != missing
+	}
+	return slices.ContainsFunc(members(v), func(member any) bool {
+		_, isNumber := number(member)
+		return isNumber || (kind == audience.Distinct && member != missing)
+	})
+}
+
 // exactSum adds the shortest decimals exactly, divides, and rounds once. A fractional result is rounded to 15 digits.
 func exactSum(values []float64, by int) float64 {
 	sum := new(big.Rat)

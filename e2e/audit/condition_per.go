@@ -87,7 +87,7 @@ func (k *keyAudit) groups(c audience.Condition) []grouped {
 		ops, kind = c.Operators, c.Kind
 		for _, e := range k.counted(c, &c.Match, c.Within, c.Since) {
 			k.shares(c, e, func(key string, v any) {
-				if slices.ContainsFunc(members(v), func(m any) bool { _, is := number(m); return is || kind == audience.Distinct && m != missing }) {
+				if aggregable(kind, v) {
 					values[key], latest[key] = append(values[key], v), e
 				}
 			})

@@ -136,16 +136,15 @@ func (k *keyAudit) inherit(b inheritedState) {
 }
 
 // foundAny reports whether the backfill has an event of a start's doubtful conditions. The engine need not have
-// retained one that arrived late, or that an aggregate cannot read.
+// retained one that arrived late, or that lacks the value which the condition reads.
 func (k *keyAudit) foundAny(s heldStart) (found bool) {
 	surely := false
 	for _, id := range s.doubtful {
 		c := k.rules.distinct[id]
-		_, aggregates := c.(*audience.Aggregate)
 		for _, e := range k.backfilled[id] {
 			if matchesAny(c, e) {
 				found = true
-				surely = surely || e.o == e.at && !aggregates && audience.PerOf(c) == nil && !readsSessions(c)
+				surely = surely || (e.o == e.at && k.hasValue(c, e))
 			}
 		}
 	}
@@ -153,6 +152,23 @@ func (k *keyAudit) foundAny(s heldStart) (found bool) {
 		k.markInexact(map[string]bool{s.id: true, inexactStart: true})
 	}
 	return found
+}
+
+// hasValue reports whether an event of a condition has what that aggregates and groups by. An event of since needs neither.
+func (k *keyAudit) hasValue(c audience.Condition, e *entry) bool {
+	resets := func(since *audience.Match) bool { return since != nil && matchesAny(&audience.Count{Match: *since}, e) }
+	switch c := c.(type) {
+	case *audience.Count:
+		return c.Per == nil || resets(c.Since) || len(k.keysOf(c.Per, e)) > 0
+	case *audience.Aggregate:
+		has := resets(c.Since)
+		if c.Per == nil {
+			return has || aggregable(c.Kind, e.source(c))
+		}
+		k.shares(c, e, func(_ string, v any) { has = has || aggregable(c.Kind, v) })
+		return has
+	}
+	return true
 }
 
 // stateSignature identifies a condition's state, apart from its event names. It is empty for a stateless

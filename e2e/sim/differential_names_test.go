@@ -67,9 +67,11 @@ func TestDifferentialAddedNames(t *testing.T) {
 	if *caseFlag < 0 && *casesFlag <= coverageMin { // these cases are slow
 		last = first + (last-first)/2
 	}
+	var share unjudged
 	for seed, failed := uint64(first), 0; seed < uint64(last) && failed < 5; seed++ {
 		c := drawAddedNames(seed)
-		diffs, _, err := c.compare(seed)
+		diffs, verdict, err := c.compare(seed)
+		share.add(&verdict)
 		if err == nil && len(diffs) == 0 {
 			continue
 		}
@@ -77,6 +79,56 @@ func TestDifferentialAddedNames(t *testing.T) {
 		t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
 		if *caseFlag >= 0 {
 			t.Log(c)
+		}
+	}
+	t.Log(&share)
+}
+
+// TestAuditorJudgesEditedHeld adds the name B to a held condition, when the log has only an event of that name.
+func TestAuditorJudgesEditedHeld(t *testing.T) {
+	t.Parallel()
+	const (
+		sum     = "{sum: price, of: %s, within: 1d, gte: 1}"
+		grouped = "{event: %s, per: sku, within: 1d}"
+		both    = "{sum: price, of: %s, per: sku, within: 1d, gte: 1}"
+	)
+	for _, row := range []struct {
+		inner, properties string
+		judged            bool
+	}{
+		{sum, `{"price": 0}`, true},
+		{sum, `{"price": "free"}`, false},
+		{sum, `{}`, false},
+		{grouped, `{"sku": "hat"}`, true},
+		{grouped, `{}`, false},
+		{both, `{"price": 0, "sku": "hat"}`, true},
+		{both, `{"price": 0}`, false},
+		{"{event: %s, count: {between: [1, 5]}}", `{}`, true},
+	} {
+		source := generate.New(1, 2)
+		c := newDifferentialCase(source)
+		held := func(version uint64, names string) []audience.Versioned {
+			defs, err := rules.Parse("a.yaml", fmt.Appendf(nil, "{audience: a, when: {held: "+row.inner+", for: 20m}}", names))
+			testutil.Must(t, err)
+			return []audience.Versioned{{Definition: defs[0], Version: version}}
+		}
+		send := func(name, properties string, thenMinutes int64) {
+			payload := fmt.Appendf(nil, `{"userId": "u", "event": %q, "properties": %s}`, name, properties)
+			c.add(source, audit.Message{Kind: subject.KindEvents, Payload: payload})
+			c.now += thenMinutes * minuteMillis
+		}
+		c.change(source, 1, held(1, "A"))
+		send("A", `{"price": 1, "sku": "hat"}`, 10)
+		send("B", row.properties, 1)
+		c.changeAfterPurge(source, 2, held(2, "[A, B]"))
+		c.now += 60 * minuteMillis
+		c.add(source, audit.Message{Kind: subject.KindTick, Payload: []byte("{}")})
+
+		diffs, verdict, err := c.compare(1)
+		testutil.Must(t, err)
+		missesLostEntry := len(verdict.Compare(nil)) == 0
+		if len(diffs) > 0 || missesLostEntry == row.judged {
+			t.Errorf("%s after %s: judged: got %t, want %t\n%s", row.inner, row.properties, !missesLostEntry, row.judged, lines(diffs))
 		}
 	}
 }

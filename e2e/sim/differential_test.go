@@ -177,6 +177,20 @@ func (c *differentialCase) compare(seed uint64) ([]audit.Difference, audit.Verdi
 	return append(diffs, audit.CompareRejected(verdict.Rejected, d.rejected)...), verdict, nil
 }
 
+// unjudged counts the expected transitions from which the engine may differ, because the auditor is not certain of them.
+type unjudged struct{ uncertain, all int }
+
+func (u *unjudged) add(verdict *audit.Verdict) {
+	certain, _ := verdict.Certain(nil)
+	u.all += len(verdict.Transitions)
+	u.uncertain += len(verdict.Transitions) - len(certain)
+}
+
+func (u *unjudged) String() string {
+	percent := 100 * float64(u.uncertain) / float64(max(u.all, 1))
+	return fmt.Sprintf("not judged: at most %d of %d transitions (%.2f%%)", u.uncertain, u.all, percent)
+}
+
 // drawn is the language that audiences are drawn from.
 func drawn() generate.Language {
 	if *firstLightFlag {
@@ -194,10 +208,12 @@ func TestDifferential(t *testing.T) {
 		first, last = *caseFlag, *caseFlag+1
 	}
 	failed, seen := 0, newCoverage()
+	var share unjudged
 	for seed := first; seed < last; seed++ {
 		c := drawDifferential(uint64(seed), language)
 		diffs, verdict, err := c.compare(uint64(seed))
 		seen.add(c, verdict.Transitions)
+		share.add(&verdict)
 		if err == nil && len(diffs) == 0 {
 			continue
 		}
@@ -216,6 +232,7 @@ func TestDifferential(t *testing.T) {
 		}
 	}
 	t.Logf("%d cases, %d transitions, %d by time alone\n%s", last-first, seen.transitions, seen.byTime, seen.table())
+	t.Log(&share)
 	if *caseFlag < 0 {
 		seen.check(t, int(last-first))
 	}

@@ -62,7 +62,17 @@ func limitFingerprint(m *audience.MaxEntries) string {
 	if m == nil {
 		return ""
 	}
-	return fmt.Sprintf(" %d/%d %d %s", m.Count, m.Per, m.Within, m.Zone)
+	text := fmt.Sprintf(" %d/%d %d %s", m.Count, m.Per, m.Within, m.Zone)
+	if m.NewEntriesOnly {
+		text += " new"
+	}
+	return text
+}
+
+// countsEntry reports whether an entry counts for the audience's own max_entries.
+func (d *decision) countsEntry(newEntry bool) bool {
+	sent := newEntry && d.audience.Status != audience.Shadow
+	return d.limit != nil && (sent || !d.limit.NewEntriesOnly)
 }
 
 func (d *decision) isCap() bool { return d.limit != nil && d.audience.Definition == nil }

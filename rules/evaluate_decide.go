@@ -224,7 +224,7 @@ func (e *Evaluator) admit(dec *decision, rec *membershipState, life *lifecycleRe
 	if due = max(due, e.limitEnd(dec, life.entries)); due > e.now {
 		return false, due
 	}
-	if member, due = e.takeSlots(dec, rec, newEntry); member && dec.limit != nil {
+	if member, due = e.takeSlots(dec, rec, newEntry); member && dec.countsEntry(newEntry) {
 		life.addEntry(dec.limit, e.now)
 	}
 	return member, due

@@ -294,7 +294,7 @@ func (k *keyAudit) restart(user membership.UserKey) {
 		old := cmp.Or(before[key], &lifecycle{})
 		a.shadow = d.Status == audience.Shadow
 		if is {
-			a.enter(d.Definition, k.now)
+			a.enter(d.Definition, k.now, true)
 			a.withheld = k.withholds(a, d.Definition, true)
 		}
 		if old.member && (!is || old.withheld != a.withheld) {

@@ -97,9 +97,12 @@ func (a *lifecycle) entriesSince(begin int64) int {
 	return n
 }
 
-// enter begins a membership.
-func (a *lifecycle) enter(d *audience.Definition, now int64) {
+// enter begins a membership. Sent says that a trigger sends the entry, if the audience is active.
+func (a *lifecycle) enter(d *audience.Definition, now int64, sent bool) {
 	a.member, a.enteredAt = true, now
+	if d.MaxEntries != nil && d.MaxEntries.NewEntriesOnly && (!sent || d.Status != audience.Active) {
+		return
+	}
 	a.count(d.MaxEntries, now)
 }
 

@@ -475,7 +475,7 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	case is && !was:
 		a.shadow, a.withheld = d.Status == audience.Shadow, k.withholds(a, d.Definition, sent)
 		if a.member = true; !carried {
-			a.enter(d.Definition, k.now)
+			a.enter(d.Definition, k.now, sent)
 		}
 		k.emit(key, a, membership.Entered, d.Version, why.delayed(wait), flipped)
 	case was && !is:

@@ -8,7 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Caps adds caps to each revision and edits some. It also gives some audiences a window in max_entries.
+// Caps adds caps to each revision and edits some. It also gives some audiences a window in max_entries,
+// and some new_entries_only.
 type Caps struct {
 	generator
 	caps    [3]*audience.Definition // nil while one is not defined
@@ -36,6 +37,9 @@ func (c *Caps) Extend(revision uint64, defs []audience.Versioned) []audience.Ver
 			d := *v.Definition
 			d.MaxEntries, out[i].Definition = limit, &d
 		}
+		if (i+int(revision/3))%2 == 0 { // some edits switch it
+			out[i].Definition = countingNewEntries(out[i].Definition)
+		}
 	}
 	for i := range c.caps {
 		if c.caps[i] = c.editCap(i, keys, out); c.caps[i] != nil {
@@ -43,6 +47,17 @@ func (c *Caps) Extend(revision uint64, defs []audience.Versioned) []audience.Ver
 		}
 	}
 	return out
+}
+
+// countingNewEntries returns a definition whose max_entries, if it has any, has new_entries_only.
+func countingNewEntries(d *audience.Definition) *audience.Definition {
+	if d.MaxEntries == nil {
+		return d
+	}
+	out := *d
+	out.MaxEntries = new(*d.MaxEntries)
+	out.MaxEntries.NewEntriesOnly = true
+	return &out
 }
 
 // editCap returns the next version of a cap that fits the other definitions, or nil for none.

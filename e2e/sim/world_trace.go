@@ -144,6 +144,7 @@ func describe(v audience.Versioned) string {
 		d.Audience, v.Version, d.Status, d.Everyone, d.HoldFor, d.Linger, d.Cooldown, d.OnSessionEnd)
 	if d.MaxEntries != nil {
 		text += fmt.Sprintf(" max_entries %d %s in %s", d.MaxEntries.Count, d.MaxEntries.Period(), d.MaxEntries.Zone)
+		text += fmt.Sprintf(" new_entries_only %t", d.MaxEntries.NewEntriesOnly)
 	}
 	for _, field := range d.Carry {
 		text += fmt.Sprintf(" carry %s trusted_only %t %s", field.Name, field.TrustedOnly, audience.CanonicalCondition(field.Value))

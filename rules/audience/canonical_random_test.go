@@ -27,6 +27,7 @@ func randomDefinition(t *rapid.T) *Definition {
 	}
 	if rapid.Bool().Draw(t, "max") {
 		d.MaxEntries = &MaxEntries{Count: rapid.IntRange(1, CountMax).Draw(t, "n"), Per: EntryPeriod(rapid.IntRange(0, 3).Draw(t, "per"))}
+		d.MaxEntries.NewEntriesOnly = rapid.Bool().Draw(t, "new entries only")
 		if d.MaxEntries.Per == PerWindow {
 			d.MaxEntries.Within = Millis(rapid.IntRange(1, 1e9).Draw(t, "within"))
 		}

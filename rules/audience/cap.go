@@ -71,8 +71,9 @@ func (p *parser) cappedAudiences(n *parserNode) (listed []CappedAudience) {
 	return listed
 }
 
-func (p *parser) maxEntries(n *parserNode, countMax int) *MaxEntries {
-	m, ok := p.mappingOf(n, "max_entries", "count", "per", "within", "tz")
+// maxEntries reads a limit. extraKeys are those that only an audience's may have.
+func (p *parser) maxEntries(n *parserNode, countMax int, extraKeys ...string) *MaxEntries {
+	m, ok := p.mappingOf(n, "max_entries", append([]string{"count", "per", "within", "tz"}, extraKeys...)...)
 	if !ok {
 		return nil
 	}
@@ -102,6 +103,7 @@ func (p *parser) maxEntries(n *parserNode, countMax int) *MaxEntries {
 			p.report(tz.Place, "tz of max_entries needs per: day", "remove it")
 		}
 	}
+	e.NewEntriesOnly = p.boolean(m.get("new_entries_only"), "new_entries_only")
 	return &e
 }
 
@@ -124,6 +126,7 @@ func (m *MaxEntries) canonical() string {
 		limit.set("per", canonicalText(entryPeriods()[m.Per]))
 	}
 	canonicalForm{}.timeZone(&limit, m.Zone)
+	canonicalSet(&limit, "new_entries_only", m.NewEntriesOnly)
 	return limit.text()
 }
 
@@ -194,13 +197,17 @@ func (c *checkedSet) reportPriorityCycle(cycle []membership.AudienceKey, names [
 	}
 }
 
-func schemaMaxEntries(countMax int) schema {
-	return schemaOne(schemaMapping("", schema{
+func schemaMaxEntries(countMax int, ofAudience bool) schema {
+	keys := schema{
 		"count":  schema{"type": "integer", "minimum": 1, "maximum": countMax},
 		"per":    schemaWord(entryPeriods()),
 		"within": schemaDescribed(schemaRef("duration"), "A sliding window, in place of per."),
 		"tz":     schemaDescribed(schemaRef("zone"), "The zone of per: day; the default is UTC."),
-	}, "count"), []string{"per", "within"})
+	}
+	if ofAudience {
+		keys["new_entries_only"] = schema{"type": "boolean", "description": "true counts only the entries that a trigger sends."}
+	}
+	return schemaOne(schemaMapping("", keys, "count"), []string{"per", "within"})
 }
 
 func schemaCap() schema {
@@ -212,6 +219,6 @@ func schemaCap() schema {
 			"description": "The audiences that share the cap, highest priority first.",
 			"type":        "array", "items": schemaRef("key"), "minItems": 1,
 		},
-		"max_entries": schemaDescribed(schemaMaxEntries(CapCountMax), "How often a user may enter these audiences in total."),
+		"max_entries": schemaDescribed(schemaMaxEntries(CapCountMax, false), "How often a user may enter these audiences in total."),
 	}, "cap", "audiences", "max_entries")
 }

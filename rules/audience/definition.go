@@ -76,6 +76,8 @@ type MaxEntries struct {
 	Per    EntryPeriod
 	Zone   TimeZone // of PerDay
 	Within Millis   // of PerWindow
+	// NewEntriesOnly makes an audience count only the entries that a trigger sends, as a cap always does.
+	NewEntriesOnly bool
 }
 
 // EntryPeriod is the period over which max_entries counts.

@@ -86,7 +86,7 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 	case "cooldown":
 		d.Cooldown, _ = p.span(v, "cooldown")
 	case "max_entries":
-		d.MaxEntries = p.maxEntries(v, CountMax)
+		d.MaxEntries = p.maxEntries(v, CountMax, "new_entries_only")
 	case "on_session_end":
 		d.OnSessionEnd = SessionEndAction(p.choice(v, "on_session_end", "keep", "exit"))
 	case "backfill":

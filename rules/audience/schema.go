@@ -190,7 +190,7 @@ func schemaDefinition() schema {
 		"goal":           schemaGoal(),
 		"public":         schema{"type": "boolean"},
 		"tests":          schema{"type": "array", "items": schemaRef("test"), "minItems": 1},
-		"max_entries":    schemaMaxEntries(CountMax),
+		"max_entries":    schemaMaxEntries(CountMax, true),
 	}
 	kept := schema{}
 	for _, key := range definitionKeys() {

@@ -22,6 +22,7 @@ func describeTerms(d *audience.Definition, all []*audience.Definition) []string 
 	add(d.Cooldown > 0, "After an exit they cannot enter for %s.", describeDuration(d.Cooldown))
 	if d.MaxEntries != nil {
 		add(true, "Each enters %s.", describeLimit(d.MaxEntries))
+		add(d.MaxEntries.NewEntriesOnly, "Entries by an edit or an import are not counted.")
 	}
 	for _, other := range all {
 		if slices.ContainsFunc(other.Cap.Listed(), func(a audience.CappedAudience) bool { return a.Audience == d.Audience }) {

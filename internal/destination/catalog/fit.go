@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/mapping"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
@@ -45,6 +46,7 @@ func fit(cfg *preset.Config, definitions control.Definitions) control.Fit {
 		for _, d := range f.audiences {
 			f.fit.Triggers = append(f.fit.Triggers, control.Trigger{Destination: cfg.Name, Audience: d.Audience})
 			f.checkDates(d)
+			f.checkRule(d)
 		}
 		f.checkCaps()
 	}
@@ -100,6 +102,18 @@ func (f *fitter) checkCaps() {
 			f.warnf("to count only sent messages, use a channel's limit instead", "a cap counts every entry into %s, also one whose message is skipped", f.cfg.Audience)
 			return
 		}
+	}
+}
+
+// checkRule warns of an audience whose trigger would omit a due message, or send a cancelled one.
+func (f *fitter) checkRule(d *audience.Definition) {
+	if campaign.CountsUnsentEntries(d) {
+		f.warnf("add new_entries_only: true to its max_entries",
+			"an entry by a launch, an edit or an import sends nothing, but uses up the frequency cap of %s", d.Audience)
+	}
+	if campaign.FiresOnBacklog(d, f.definitions) {
+		f.warnf("move most of the wait from the absent step to hold_for",
+			"when events arrive late, %s sends its message before the event that cancels it has arrived", d.Audience)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 const scopes = `{entity: order, id: order_id, events: [Order Fulfilled], owned: true}
@@ -90,6 +91,30 @@ func TestPresetsAddressTheOwner(t *testing.T) {
 		item, err := encoder.EncodeFor("id", &entry, usher.Values{"email": "ann@example.com"})
 		if got := fmt.Sprint(string(item.Body), err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", c.fields, got, c.want)
+		}
+	}
+}
+
+func TestOnlyTriggersWarnOfTheirRule(t *testing.T) {
+	t.Parallel()
+	const absence = "{sequence: [{event: A}, {absent: B, for: 1m}], lasts: 1d}"
+	for _, c := range []struct{ mode, when, remedy string }{
+		{"trigger", absence, "hold_for"},
+		{"trigger", "{event: A}, max_entries: {count: 1, per: day}", "new_entries_only"},
+		{"trigger", absence + ", hold_for: 14m, max_entries: {count: 1, per: day, new_entries_only: true}", ""},
+		{"mirror", absence + ", max_entries: {count: 1, per: day}", ""},
+	} {
+		const format = "[{audience: a, when: %s}, {destination: d, audience: a, url: 'https://d.example', mode: %s}]"
+		docs, err := parseFile(fmt.Sprintf(format, c.when, c.mode))
+		testutil.Must(t, err)
+		got := ""
+		for _, w := range docs.Warnings(1_800_000) {
+			if !w.Note {
+				got += w.Remedy
+			}
+		}
+		if (got == "") != (c.remedy == "") || !strings.Contains(got, c.remedy) {
+			t.Errorf("a %s on %s: got the remedy %q, want %q", c.mode, c.when, got, c.remedy)
 		}
 	}
 }

@@ -6,8 +6,9 @@ public: false
 when:
   sequence:
     - {event: Checkout Started, where: {products: {exists: true}, simulated: {exists: false}}}
-    - {absent: Order Completed, for: 10s}
-  lasts: 20s
+    - {absent: Order Completed, for: 1s}
+  lasts: 29s
+hold_for: 9s
 carry:
   cart: {last: products, of: Checkout Started, within: 1h}
 ---
@@ -29,8 +30,9 @@ public: false
 when:
   sequence:
     - {event: Checkout Started, where: {simulated: true}}
-    - {absent: Order Completed, for: 10s}
-  lasts: 20s
+    - {absent: Order Completed, for: 1s}
+  lasts: 29s
+hold_for: 9s
 carry:
   cart: {last: products, of: Checkout Started, within: 1h}
 holdout: {percent: 50}

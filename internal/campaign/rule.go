@@ -1,0 +1,44 @@
+package campaign
+
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// eventAgeMax is the age beyond which an arriving event counts as imported, and fires no trigger.
+const eventAgeMax audience.Millis = 24 * 60 * 60 * 1000
+
+// CountsUnsentEntries reports whether an entry by a launch, an edit or an import uses up an audience's max_entries.
+func CountsUnsentEntries(d *audience.Definition) bool {
+	return d.MaxEntries != nil && !d.MaxEntries.NewEntriesOnly
+}
+
+// FiresOnBacklog reports whether a late event can fire an audience's trigger at once, before the event that cancels
+// the message has arrived. An absence runs on event time, so it may be over by then. hold_for and held are safe,
+// because they run on ingestion time. all has the audiences that d may refer to.
+func FiresOnBacklog(d *audience.Definition, all map[membership.AudienceKey]*audience.Definition) bool {
+	seen := make(map[membership.AudienceKey]bool)
+	var fires func(audience.Condition) bool
+	fires = func(c audience.Condition) bool {
+		switch c := c.(type) {
+		case *audience.Sequence:
+			last := c.Steps[len(c.Steps)-1]
+			return last.Absent && last.For <= eventAgeMax
+		case *audience.Group:
+			return c.Kind != audience.None && slices.ContainsFunc(c.Of, fires)
+		case *audience.AtLeast:
+			return slices.ContainsFunc(c.Of, fires)
+		case *audience.Membership:
+			other := all[c.Audience]
+			if other == nil || c.NotMember || seen[c.Audience] {
+				return false
+			}
+			seen[c.Audience] = true
+			return other.HoldFor == 0 && fires(other.When)
+		}
+		return false
+	}
+	return d.HoldFor == 0 && fires(d.When)
+}

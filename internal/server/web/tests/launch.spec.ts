@@ -212,7 +212,7 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
     await sendTest(page)
     await expect(reach).toHaveText([String(subscribers.length)])
     await inspect('launch-order')
-    await expect(page.locator('p.warning')).toHaveCount(0)
+    await expect(page.locator('p.warning')).toHaveText([/when events arrive late.*“delay entry”/]) // for so short a wait
     await launch(page)
     expect(await inputs()).toBe(10)
     await vendor.receives(message(cart, 'qa'), message(review, 'qa', 'TEST-1001'))

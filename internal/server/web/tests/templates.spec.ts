@@ -6,8 +6,11 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { interrupts, schedule } from '../src/console/campaign/schedule'
+import { audienceText, Site, templates } from '../src/console/campaign/templates'
 import type { Channel } from '../src/console/destinations/channel'
+import { settings } from '../src/console/rule/settings'
 import { type Mapping, plain, read } from '../src/console/rule/text'
+import { setWithWaits } from '../src/console/rule/waits'
 import { inspector } from './accessible'
 import { Clock } from './clock'
 import { Node } from './node'
@@ -158,6 +161,7 @@ test('each template, launched with its defaults, sends only what its recipients 
       looks: [view(hat), view(scarf)],
       glances: [view(hat)],
       joins: [signUp],
+      earlier: [view(hat)], // matched two templates at their launch
       buys: [view(hat), view(hat), add(hat), checkout, order('purchase', 'A'), order('order_shipped', 'A')],
       refunds: [order('purchase', 'B'), order('order_shipped', 'B'), order('refund', 'B')],
       'two-devices': [add(hat), checkout],
@@ -168,7 +172,7 @@ test('each template, launched with its defaults, sends only what its recipients 
     await signIn('two-devices', 'phone')
 
     await skipTo(start + 50 * minute)
-    await receiver.receives(message('Welcome', 'joins'))
+    await receiver.receives(message('Welcome', 'joins'), message('Welcome', 'earlier'))
     await shop({ hesitates: [remove(hat), add(scarf)], joins: [signUp] })
 
     await skipTo(start + 75 * minute)
@@ -177,7 +181,7 @@ test('each template, launched with its defaults, sends only what its recipients 
 
     await skipTo(start + 100 * minute)
     const hats = [{ id: '1234567890', name: 'Hat', price: 20, quantity: 2 }]
-    await receiver.receives(message('Abandoned cart', 'leaves', { cart: hats }))
+    await receiver.receives(...['leaves', 'earlier'].map((id) => message('Abandoned cart', id, { cart: hats })))
     await shop({ hesitates: [order('purchase', 'D')], stops: [checkout], leaves: [add(scarf)] })
     await signIn('signs-in', 'laptop')
 
@@ -293,6 +297,11 @@ test('the sentence and the question follow the rule', () => {
       `15 minutes after the last A, unless B follows, ${during}, and ${again}`,
       true,
     ],
+    [
+      'when: {sequence: [{event: A}, {absent: B, for: 1m}]}, hold_for: 14m',
+      `1 minute after A, unless B follows, plus 14 minutes in which they still match the rule, ${during}, and ${again}`,
+      true,
+    ],
     ['when: {trait: plan, eq: pro}', `as soon as they match the rule, and ${again}`, false],
     [
       'when: {all: [{event: A, within: 1h}, {not: {session: events, gte: 1}}]}',
@@ -304,5 +313,29 @@ test('the sentence and the question follow the rule', () => {
     const definition = plain(read(`{${rule}}`), []) as Mapping
     expect.soft(schedule(definition, channel, caps), rule).toBe(`A person gets the message ${words}.`)
     expect.soft(interrupts(definition, channel, caps), rule).toBe(asks)
+  }
+})
+
+test('the windows of a template follow its wait', () => {
+  // The conditions, then the cap and the goal, which stay, and then the fields.
+  const cases: [name: string, wait: string, windows: string][] = [
+    ['Abandoned cart', '2h', '1d 2d 7d 7d 14d 14d'],
+    ['Abandoned cart', '3d', '6d 6d 7d 7d 14d 14d'],
+    ['Abandoned cart', '10d', '20d 20d 7d 7d 20d 20d'],
+    ['Abandoned checkout', '3d', '6d 7d 7d 6d 6d'],
+    ['Abandoned browsing', '2h', '1d 7d 14d 7d 1d 1d'],
+    ['Abandoned browsing', '5d', '10d 10d 14d 7d 10d 10d'],
+  ]
+  for (const [name, wait, windows] of cases) {
+    const text = audienceText(templates.find((t) => t.name === name)!.definition(new Site([], []), 'email'))
+    const found = setWithWaits(text, ['hold_for'], wait).match(/(?<=within: )\w+/g)
+    expect.soft(found?.join(' '), `${name} after ${wait}`).toBe(windows)
+  }
+})
+
+test('the builder has controls for a cap with or without new_entries_only', () => {
+  for (const cap of ['within: 7d', 'per: lifetime', 'within: 7d, new_entries_only: true']) {
+    const [line] = settings(read(`max_entries: {count: 1, ${cap}}`))
+    expect.soft(line?.may, cap).toEqual(['new_entries_only'])
   }
 })

@@ -40,6 +40,11 @@
 
 <section class="card panel" aria-label="Template">
   <p>{template.description} {template.note}</p>
+  {#if template.endsWithOrder}
+    <p>
+      An order under another user ID does not cancel the message, even with the same address. Give each customer one ID.
+    </p>
+  {/if}
   {#if lacking.length}
     <p class="warning">{misfit}</p>
   {:else if lacksOrderId}

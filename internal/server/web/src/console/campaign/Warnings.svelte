@@ -2,6 +2,7 @@
   import type { QueryResponse } from '../api'
   import { keepAsking, question } from '../ask'
   import { live } from '../live.svelte'
+  import { inWords } from '../rule/findings'
   import { quoted, sentence } from '../words'
 
   /** What doctor finds about an audience: its definition, its events and its destinations. */
@@ -32,7 +33,7 @@
     {#each findings as f, i (i)}
       <li class={f.severity === 'error' ? 'failure' : 'warning'}>
         <p><b>{subject(f)}:</b> {quoted(f.found)}</p>
-        {#if f.remedy}<p>{sentence(f.remedy)}</p>{/if}
+        {#if f.remedy}<p>{inWords({ message: '', remedy: f.remedy })}</p>{/if}
       </li>
     {/each}
   </ul>

@@ -73,6 +73,8 @@ function moment(d: Mapping): string {
     return `${hold ? `${hold} after` : 'at'} the end of ${visitOf(conditions)}, if they still match the rule`
   }
   const during = !scopeOf(d) && shortestGap(d.when) < Infinity ? ', even in the middle of a visit' : ''
+  const first = conditions.map(absence).find(Boolean)
+  if (hold && first) return `${first}, plus ${hold} in which ${they} still ${match} the rule${during}`
   if (hold)
     return `${hold} after ${they} ${scopeOf(d) ? 'starts' : 'start'} to match the rule, if ${they} still ${match}${during}`
   if (wait) return wait + (conditions.length > 1 ? ', if the rest of the rule holds' : '') + during

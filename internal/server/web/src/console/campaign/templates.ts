@@ -85,6 +85,8 @@ export interface Template {
   description: string
   /** Whom the launch leaves out, if that may surprise. */
   note?: string
+  /** An order cancels its message. */
+  endsWithOrder?: boolean
   /** The events without which it is wrong or sends nothing. */
   needs: Role[]
   /** Its other events, each with the consequence if the site does not send it. */
@@ -107,7 +109,8 @@ export const orderId = (site: Site): string | undefined =>
 /** Without this condition, a guest's entry would send nothing and use up the cap that they have after signing in. */
 export const hasAddress = (trait: string): Mapping => ({ trait, exists: true })
 
-const last = (property: string | undefined, of: string) => property && { last: property, of, within: '14d' }
+/** Its window is that of the rule's own event. A longer one would only keep visitors from expiring. */
+const last = (property: string | undefined, of: string) => property && { last: property, of, within: '1d' }
 
 /** Returns a campaign that waits until a person has left the site, and whose goal is an order. */
 function afterVisit(site: Site, address: string, conditions: Mapping[], settings: Mapping, fields: Mapping): Mapping {
@@ -121,7 +124,8 @@ function afterVisit(site: Site, address: string, conditions: Mapping[], settings
   }
 }
 
-const weekly = { count: 1, within: '7d' }
+const onceIn = (within: string): Mapping => ({ count: 1, within, new_entries_only: true })
+const onlyOnce: Mapping = { count: 1, per: 'lifetime', new_entries_only: true }
 
 function abandonedCart(site: Site, address: string): Mapping {
   const { added, removed, checkout, ordered } = site.events
@@ -132,7 +136,7 @@ function abandonedCart(site: Site, address: string): Mapping {
     site,
     address,
     [productsLeft(cart, '1d'), { event: checkout, count: 0, since: [ordered, removed], within: '2d' }],
-    { hold_for: '1h', max_entries: weekly },
+    { hold_for: '1h', max_entries: onceIn('7d') },
     { cart: id && cartContents({ ...cart, id }, details) },
   )
 }
@@ -143,7 +147,7 @@ function abandonedCheckout(site: Site, address: string): Mapping {
     site,
     address,
     [{ event: checkout, since: [ordered, removed], within: '1d' }],
-    { hold_for: '30m', max_entries: weekly },
+    { hold_for: '30m', max_entries: onceIn('7d') },
     {
       total: last(site.property(totals, 'checkout'), checkout),
       currency: last(site.property(['currency'], 'checkout'), checkout),
@@ -160,7 +164,7 @@ function abandonedBrowsing(site: Site, address: string): Mapping {
       { event: viewed, count: 2, within: '1d' },
       { event: [added, checkout, ordered], count: 0, within: '7d' },
     ],
-    { hold_for: '2h', max_entries: { count: 1, within: '14d' } },
+    { hold_for: '2h', max_entries: onceIn('14d') },
     {
       product: last(site.property(productNames, 'viewed'), viewed),
       product_id: last(site.property(productIds.slice(0, -1), 'viewed'), viewed),
@@ -171,7 +175,7 @@ function abandonedBrowsing(site: Site, address: string): Mapping {
 const greeting = (site: Site) => ({ first_name: { trait: site.trait(firstNames) ?? firstNames[0] } })
 
 function welcome(site: Site, address: string): Mapping {
-  const settings = { hold_for: '5m', max_entries: { count: 1, per: 'lifetime' } }
+  const settings = { hold_for: '5m', max_entries: onlyOnce }
   return afterVisit(site, address, [{ event: site.events.signedUp, within: '1d' }], settings, greeting(site))
 }
 
@@ -213,7 +217,7 @@ function reviewRequest(site: Site): Mapping {
         { event: usable('reviewed') ? [...stops, reviewed] : stops, count: 0, within: '90d' },
       ],
     },
-    max_entries: { count: 1, per: 'lifetime' },
+    max_entries: onlyOnce,
     goal: usable('reviewed') ? { event: reviewed, within: '14d' } : undefined,
     carry: { order: { last: id, of: ships ? [ordered, start] : ordered, within: 'lifetime' } },
   }
@@ -222,7 +226,7 @@ function reviewRequest(site: Site): Mapping {
 function winBack(site: Site, address: string): Mapping {
   const { ordered } = site.events
   const lapsed = { sequence: [{ event: ordered }, { absent: ordered, for: '60d' }], within: 'lifetime', lasts: '7d' }
-  return afterVisit(site, address, [lapsed], { max_entries: { count: 1, within: '180d' } }, greeting(site))
+  return afterVisit(site, address, [lapsed], { max_entries: onceIn('180d') }, greeting(site))
 }
 
 const emptied = 'people who empty their cart get the message too'
@@ -234,6 +238,7 @@ export const templates: Template[] = [
     note: 'People who reached the checkout are left to Abandoned checkout, so launch that too.',
     needs: ['added', 'ordered'],
     uses: { removed: emptied, checkout: 'people who reach the checkout get this message too' },
+    endsWithOrder: true,
     definition: abandonedCart,
   },
   {
@@ -242,6 +247,7 @@ export const templates: Template[] = [
     note: 'People who then remove a product are left to Abandoned cart, so launch that too.',
     needs: ['checkout', 'ordered'],
     uses: { removed: emptied },
+    endsWithOrder: true,
     definition: abandonedCheckout,
   },
   {
@@ -250,6 +256,7 @@ export const templates: Template[] = [
     note: 'In its first days, it may reach people whose cart or order is older than the stored events.',
     needs: ['viewed', 'ordered'],
     uses: { added: 'people with a cart get the message too', checkout: '' },
+    endsWithOrder: true,
     definition: abandonedBrowsing,
   },
   {
@@ -279,6 +286,7 @@ export const templates: Template[] = [
     note: 'Customers who have already lapsed get nothing. It knows the orders of the last few days, so the first messages go out when their wait ends.',
     needs: ['ordered'],
     uses: {},
+    endsWithOrder: true,
     definition: winBack,
   },
 ]
@@ -288,7 +296,7 @@ export const ownRule: Template = {
   description: 'Starts empty. You choose the conditions.',
   needs: [],
   uses: {},
-  definition: () => ({ when: null, max_entries: { count: 1, within: '1d' } }),
+  definition: () => ({ when: null, max_entries: onceIn('1d') }),
 }
 
 /** Returns the events that a template needs and the site does not send. */

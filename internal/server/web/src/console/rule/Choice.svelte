@@ -55,7 +55,17 @@
     return slot.filters === 'some' ? rowFields(catalog.traits, String(condition.trait)) : catalog.traits
   })
 
-  const put = (path: Path, to: unknown) => draft.edit((t) => setWithWaits(t, path, to))
+  let before = ''
+  let after = ''
+
+  /** Each delay replaces the one just typed, so that passing through “30 days” leaves no window of 60. */
+  function put(path: Path, to: unknown) {
+    draft.edit((t) => {
+      if (path[0] !== 'hold_for' || t !== after) before = t
+      after = setWithWaits(before, path, to)
+      return after
+    })
+  }
 
   function choose(path: Path, to: unknown) {
     put(path, to)

@@ -93,7 +93,7 @@
       close(next ?? true)
     }
     return may.flatMap((key): [string, () => void][] => {
-      const { add, drop, initial } = additions[key]!
+      const { add, drop, initial } = additions[`${path[0]}.${key}`] ?? additions[key]!
       switch (key) {
         case 'where':
         case 'some':

@@ -72,6 +72,7 @@ export const additions: Record<string, { add: string; drop?: string; initial?: u
   factor: { add: 'Multiply by a quantity', drop: 'Do not multiply' },
   keep: { add: 'Keep several values', drop: 'Keep one value', initial: 5 },
   sum: { add: 'Measure revenue', drop: 'Do not measure revenue', initial: '' },
+  'max_entries.new_entries_only': { add: 'Count new entries only', drop: 'Count entries by edits too', initial: true },
   new_entries_only: { add: 'Measure new entries only', drop: 'Measure existing members too', initial: true },
   on_exit: { add: 'Send with exits too', drop: 'Send with entries only', initial: true },
   on_change: { add: 'Send again when it changes', drop: 'Do not send changes', initial: true },

@@ -25,6 +25,8 @@ const rewordings: [RegExp, string][] = [
   [/^add (mode: trigger|on_exit).*/m, 'choose the mode Trigger'],
   [/the transitions of (.*)\nadd users: known.*/, 'messages to $1\nselect “Skip anonymous users”'],
   [/^add it to carry.*/m, 'add it to the audience with “carry data”'],
+  [/^add new_entries_only.*/m, 'in the audience, select “Count new entries only” in the cap’s ⋯ menu'],
+  [/from the absent step to hold_for/, 'to the audience’s setting “delay entry”'],
   [/^add on_change.*/m, 'in the audience, select “Send again when it changes” in the ⋯ menu'],
   [/^add trusted_only.*/m, 'in the audience, select “Protect as an address” in the ⋯ menu'],
   [/^remove from_pages.*/m, 'in the audience, select “Ignore traits set by browsers” in the ⋯ menu'],

@@ -24,10 +24,14 @@ const mappings: Record<string, (c: Mapping, path: Path) => Words | undefined> = 
 }
 
 function capWords(c: Mapping, path: Path): Words | undefined {
-  if (!hasOnly(c, 'count', 'per') && !hasOnly(c, 'count', 'within')) return undefined
+  if (!hasOnly(c, 'count', 'within' in c ? 'within' : 'per', 'new_entries_only')) return undefined
   const period = 'within' in c ? `within ${span(c.within)}` : (periods[String(c.per)] ?? '…')
   const count = slot('number', c.count === 1 ? 'once' : `${String(c.count ?? '…')} times`, path, 'count')
-  return { parts: ['Users enter at most', count, slot('period', period, path, 'per')], may: [] }
+  const counted = c.new_entries_only ? ['(counting new entries only)'] : []
+  return {
+    parts: ['Users enter at most', count, slot('period', period, path, 'per'), ...counted],
+    may: ['new_entries_only'],
+  }
 }
 
 function holdoutWords(c: Mapping, path: Path): Words | undefined {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 	"github.com/usher-audiences/usher/internal/tracker/snowplow"
+	"github.com/usher-audiences/usher/internal/tracker/useragent"
 )
 
 func (g *Gateway) addEvents() {
@@ -31,10 +32,11 @@ func (g *Gateway) addEvents() {
 
 // protocol holds what differs between the routes that accept events.
 type protocol struct {
-	kind     string // the call type that the route implies, if any
-	parse    func(r *http.Request, body []byte) (*upload, error)
-	tooLarge int  // the status at which the clients give up an oversized request
-	backlogs bool // after an outage, a server sends all its buffered events in one request
+	kind      string // the call type that the route implies, if any
+	parse     func(r *http.Request, body []byte) (*upload, error)
+	tooLarge  int  // the status at which the clients give up an oversized request
+	backlogs  bool // after an outage, a server sends all its buffered events in one request
+	keyInBody bool // the body has the write key, unless the headers or the URL do
 }
 
 // upload holds the calls of a request.
@@ -53,7 +55,7 @@ func segment(kind string) protocol {
 		}
 		return &upload{Batch: *batch}, nil
 	}
-	return protocol{kind: kind, parse: parse, tooLarge: http.StatusRequestEntityTooLarge}
+	return protocol{kind: kind, parse: parse, tooLarge: http.StatusRequestEntityTooLarge, keyInBody: true}
 }
 
 // events returns the handler that stores the events of a request.
@@ -65,7 +67,15 @@ func (g *Gateway) events(p protocol) http.HandlerFunc {
 		r = r.WithContext(ctx)
 		// This fails only without a connection, and then the body is already available.
 		_ = http.NewResponseController(w).SetReadDeadline(received.Add(requestTimeout - time.Second))
-		body, free, err := g.bodies.read(r, g.bodyLimit(r, p))
+		var key Key
+		var admitted bool
+		if sent := sentKey(r); sent != "" || !p.keyInBody {
+			if key, admitted = g.admit(w, r, sent); !admitted {
+				drainUnread(r)
+				return
+			}
+		}
+		body, free, err := g.bodies.read(r, p.bodyLimit(r, &key))
 		defer free()
 		var batch *upload
 		if err == nil {
@@ -75,13 +85,10 @@ func (g *Gateway) events(p protocol) http.HandlerFunc {
 			g.refuseBody(w, r, err, p.tooLarge)
 			return
 		}
-		sent := sentKey(r)
-		if sent == "" {
-			sent = batch.WriteKey
-		}
-		key, ok := g.admit(w, r, sent)
-		if !ok {
-			return
+		if !admitted {
+			if key, admitted = g.admit(w, r, batch.WriteKey); !admitted {
+				return
+			}
 		}
 		if wait := g.rates.take(&key, batch.Sender(), len(batch.Events), received); wait > 0 {
 			w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(wait.Seconds()))))
@@ -104,16 +111,12 @@ func (g *Gateway) events(p protocol) http.HandlerFunc {
 	}
 }
 
-// bodyLimit returns the size limit of a request's body. A key that cannot be checked at the moment may be a
-// server's, whose request must then get a status that it retries.
-func (g *Gateway) bodyLimit(r *http.Request, p protocol) int {
-	if !p.backlogs || r.ContentLength <= bodyMax {
-		return bodyMax
+// bodyLimit returns the size limit of a request's body.
+func (p protocol) bodyLimit(r *http.Request, key *Key) int {
+	if p.backlogs && !key.Public && r.ContentLength > bodyMax {
+		return backlogMax
 	}
-	if key, err := g.cfg.Keys.Check(r.Context(), sentKey(r)); key.Public || errors.Is(err, ErrKey) {
-		return bodyMax
-	}
-	return backlogMax
+	return bodyMax
 }
 
 func (g *Gateway) refuseBody(w http.ResponseWriter, r *http.Request, err error, tooLarge int) {
@@ -121,7 +124,7 @@ func (g *Gateway) refuseBody(w http.ResponseWriter, r *http.Request, err error, 
 		reportOf(w).Key = key.Name
 	}
 	switch {
-	case errors.Is(err, errTooLarge), errors.Is(err, sdkevent.ErrTooMany):
+	case errors.Is(err, errTooLarge), errors.Is(err, sdkevent.ErrTooMany), errors.Is(err, sdkevent.ErrCopies):
 		Refuse(w, tooLarge, codeTooLarge, err.Error())
 	case errors.Is(err, errBusy), errors.Is(err, errSlow):
 		Refuse(w, http.StatusServiceUnavailable, codeUnavailable, err.Error())
@@ -131,8 +134,10 @@ func (g *Gateway) refuseBody(w http.ResponseWriter, r *http.Request, err error, 
 }
 
 func (g *Gateway) source(r *http.Request, key *Key, kind string, received time.Time) *sdkevent.Source {
+	agent := r.UserAgent()
+	agent = agent[:min(len(agent), useragent.TextMax)] // each event may read it
 	src := &sdkevent.Source{
-		Type: kind, ReceivedAt: received.UnixMilli(), UserAgent: r.UserAgent(), NewMessageID: rand.Text,
+		Type: kind, ReceivedAt: received.UnixMilli(), UserAgent: agent, NewMessageID: rand.Text,
 		// Browsers write a new sentAt each time.
 		Retried: r.Header.Get("X-Retry-Count") != "" && r.Header.Get("Origin") == "",
 		Public:  key.Public, KeepAddress: g.cfg.Addresses,

@@ -53,7 +53,7 @@ type intake struct {
 	src     *sdkevent.Source
 	decoder *rules.RuleSet
 	scopes  membership.Scopes
-	agents  *userAgents
+	agents  userAgents
 	decoded rules.Event
 	token   checkedToken // the latest: the events of a batch usually share one
 
@@ -71,7 +71,8 @@ func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
 	if g.cfg.Placeholders != nil {
 		decoder = decoder.WithPlaceholders(g.cfg.Placeholders.Placeholders())
 	}
-	in := &intake{key: key, src: src, decoder: decoder, agents: &g.agents, response: accepted{Success: true}, outcomes: make(map[Outcome]int)}
+	in := &intake{key: key, src: src, decoder: decoder, response: accepted{Success: true}, outcomes: make(map[Outcome]int)}
+	in.agents.cache = &g.agents
 	if follower, ok := g.cfg.Placeholders.(interface{ Scopes() membership.Scopes }); ok {
 		in.scopes = follower.Scopes()
 	}
@@ -84,12 +85,15 @@ func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
 	return in
 }
 
-// addAll fails only when ctx ends: parsing many new user agents takes time.
+// addAll fails only when ctx ends, or with errUserAgents.
 func (in *intake) addAll(ctx context.Context, u *upload) error {
 	in.events = make([]bus.Event, 0, len(u.Events))
 	for i := range u.Events {
 		if err := ctx.Err(); err != nil {
 			return err
+		}
+		if in.agents.spent > userAgentTimeMax {
+			return errUserAgents
 		}
 		index := i
 		result, why := in.add(&u.Events[i])
@@ -139,12 +143,12 @@ func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
 		}
 	}
 	if in.key.ParseUserAgent || in.key.DropCrawlers {
-		agent := in.agents.parse(in.userAgent(e))
-		if in.key.DropCrawlers && agent.crawler {
+		agent := in.agents.parse(in.userAgent(e), in.key)
+		if in.key.DropCrawlers && agent.Crawler {
 			return Dropped, &membership.Rejection{Reason: reasonCrawler, Detail: "this write key drops events from crawlers"}
 		}
 		if in.key.ParseUserAgent {
-			agent.describe(e)
+			describeAgent(e, &agent)
 		}
 	}
 	in.deduplicate(e)

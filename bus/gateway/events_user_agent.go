@@ -1,89 +1,58 @@
 package gateway
 
 import (
-	"strings"
-	"sync"
-
-	"github.com/ua-parser/uap-go/uaparser"
+	"errors"
+	"time"
 
 	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
+	"github.com/usher-audiences/usher/internal/tracker/useragent"
 )
 
 const (
-	// userAgentMax is how many bytes of a user agent are parsed.
-	userAgentMax = 512
-	// userAgentsCached is how many parsed user agents are remembered.
-	userAgentsCached = 10_000
-	// unknownFamily is the library's name for what it does not recognize.
-	unknownFamily = "Other"
+	// userAgentTimeMax bounds the time that a request spends on new user agents. It is enough for thousands of real
+	// ones, but a crafted one takes milliseconds. A retry finds the earlier ones in the cache, and gets further.
+	userAgentTimeMax = 600 * time.Millisecond
+	// userAgentsUntimed is how many new user agents do not count toward that. The first may compile the patterns,
+	// and a pause of the process must not fail a small request.
+	userAgentsUntimed = 10
 )
 
-// userAgents parses user agents with the patterns of the ua-parser project. It
-// compiles them on first use, because most gateways never need them.
+var errUserAgents = errors.New("the request has too many new user agents for one attempt")
+
+// userAgents parses the user agents of one request.
 type userAgents struct {
-	once   sync.Once
-	parser *uaparser.Parser
+	cache  *useragent.Cache
+	parsed int
+	spent  time.Duration
 }
 
-// userAgent is what a User-Agent string says. Unknown parts are empty.
-type userAgent struct {
-	deviceType              string
-	browser, browserVersion string
-	os, osVersion           string
-	crawler                 bool
-}
-
-func (u *userAgents) parse(text string) (agent userAgent) {
-	if text == "" {
-		return agent
+// parse reads as much of a user agent as a key's options need.
+func (u *userAgents) parse(text string, key *Key) useragent.Agent {
+	details := useragent.AllDetails
+	switch {
+	case !key.ParseUserAgent:
+		details = useragent.NoDetails
+	case key.DropCrawlers:
+		details = useragent.VisitorDetails
 	}
-	u.once.Do(func() {
-		u.parser, _ = uaparser.New(uaparser.WithCacheSize(userAgentsCached)) // cannot fail with the built-in patterns
-	})
-	if len(text) > userAgentMax {
-		text = strings.Clone(text[:userAgentMax]) // the cache keeps it
-	}
-	browser, os, device := u.parser.ParseUserAgent(text), u.parser.ParseOs(text), u.parser.ParseDevice(text)
-	if browser.Family != unknownFamily {
-		agent.browser, agent.browserVersion = browser.Family, browser.ToVersionString()
-	}
-	if os.Family != unknownFamily {
-		agent.os, agent.osVersion = os.Family, os.ToVersionString()
-	}
-	if agent.crawler = device.Family == "Spider" || browser.Family == "HeadlessChrome"; !agent.crawler {
-		agent.deviceType = deviceType(text, os.Family)
+	start := time.Now()
+	agent, known := u.cache.Parse(text, details)
+	if !known {
+		u.parsed++
+		if u.parsed > userAgentsUntimed {
+			u.spent += time.Since(start)
+		}
 	}
 	return agent
 }
 
-// deviceType derives the form factor, which the library does not report. Phone
-// browsers carry the token "Mobi"; Android tablets leave it out.
-func deviceType(text, os string) string {
-	switch {
-	case strings.Contains(text, "iPad"), strings.Contains(text, "Tablet;"):
-		return "tablet"
-	case strings.Contains(text, "Mobi"), strings.Contains(text, "iPhone"):
-		return "mobile"
-	case !strings.HasPrefix(text, "Mozilla/"), strings.Contains(text, "TV"):
-		return ""
-	}
-	switch os {
-	case "Android":
-		return "tablet"
-	case "Windows", "Mac OS X", "Chrome OS", "Linux", "Ubuntu", "Fedora", "Debian", "FreeBSD", "OpenBSD":
-		return "desktop"
-	default:
-		return ""
-	}
-}
-
-// describe adds the device, browser and operating system to an event's context. It keeps the values that the
+// describeAgent adds the device, browser and operating system to an event's context. It keeps the values that the
 // SDK reported.
-func (a *userAgent) describe(e *sdkevent.Event) {
-	e.SetContextDefault("device", "type", a.deviceType)
+func describeAgent(e *sdkevent.Event, a *useragent.Agent) {
+	e.SetContextDefault("device", "type", a.DeviceType)
 	for _, part := range [...]struct{ group, name, version string }{
-		{"browser", a.browser, a.browserVersion},
-		{"os", a.os, a.osVersion},
+		{"browser", a.Browser, a.BrowserVersion},
+		{"os", a.OS, a.OSVersion},
 	} {
 		if e.Context(part.group, "name") == "" {
 			e.SetContextDefault(part.group, "name", part.name)

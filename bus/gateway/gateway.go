@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/tracker/snowplow"
+	"github.com/usher-audiences/usher/internal/tracker/useragent"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -54,7 +55,7 @@ type Gateway struct {
 	bodies  bodyBudget
 	decoder *rules.RuleSet
 	rates   rateLimiter
-	agents  userAgents
+	agents  useragent.Cache
 }
 
 // New returns a gateway.

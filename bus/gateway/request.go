@@ -21,15 +21,17 @@ const (
 	bodyMax = 4<<20 + 64<<10
 	// backlogMax replaces bodyMax for a server that cannot split its backlog.
 	backlogMax = 16 << 20
-	// drainMax is how much of an oversized body is read and discarded. A client that is disconnected while
+	// drainMax is how much of a refused body is read and discarded. A client that is disconnected while
 	// sending never sees the response, and retries.
-	drainMax = 16 << 20
+	drainMax = 2 * backlogMax
 	// memoryMax bounds the total size of the bodies in memory, in bytes.
 	memoryMax = 256 << 20
 	// chunk is the smallest step by which a body's buffer grows.
 	chunk = 16 << 10
 	// declaredMax is how much memory a Content-Length reserves before the body has arrived.
 	declaredMax = 2 * chunk
+	// addressMax is longer than any IP address with a zone and a port. Each event of a request gets a copy.
+	addressMax = 100
 )
 
 var (
@@ -60,7 +62,7 @@ func (m *bodyBudget) read(r *http.Request, limit int) (body []byte, free func(),
 	defer done()
 	for err == nil {
 		if len(body) == cap(body) {
-			more := int64(max(chunk, cap(body)))
+			more := int64(min(max(chunk, cap(body)), limit+1-len(body)))
 			if taken == 0 && r.ContentLength > 0 {
 				more = min(r.ContentLength+1, declaredMax) // one byte more, to find the end
 			}
@@ -84,6 +86,13 @@ func (m *bodyBudget) read(r *http.Request, limit int) (body []byte, free func(),
 		return nil, free, errSlow
 	default:
 		return nil, free, errCut
+	}
+}
+
+// drainUnread discards the body of a request that is refused unread, unless its client waits to be asked for it.
+func drainUnread(r *http.Request) {
+	if r.Header.Get("Expect") == "" {
+		_, _ = io.CopyN(io.Discard, r.Body, drainMax) // best effort
 	}
 }
 
@@ -142,7 +151,7 @@ func (g *Gateway) publicAddress(r *http.Request) (scheme, host string) {
 // visitorAddress returns the IP address of the client, without a port.
 func visitorAddress(r *http.Request) string {
 	address := forwarded(r, "For")
-	if address == "" {
+	if address == "" || len(address) > addressMax {
 		address = r.RemoteAddr
 	}
 	if host, _, err := net.SplitHostPort(address); err == nil {

@@ -10,7 +10,18 @@ import (
 // by default, and Segment's webhook destination at most 4,000.
 const BatchMax = 10_000
 
+// CopiesMax bounds the total [CopySize] of what a request has once and each of its events gets a copy of.
+const CopiesMax = 16 << 20
+
+// CopySize returns what a copy of some JSON counts for. Many small values take longer to read than a large one.
+func CopySize(text []byte) int {
+	const valueSize = 16
+	return len(text) + valueSize*bytes.Count(text, []byte(","))
+}
+
 var (
+	// ErrCopies is returned for a body that exceeds [CopiesMax].
+	ErrCopies = errors.New("copying the batch's context to each event would add over 16 MiB: send smaller batches")
 	// ErrNotJSON is returned for a body that is neither a JSON object nor an array.
 	ErrNotJSON = errors.New("the request body is not a valid JSON object or array")
 	// ErrTooMany is returned for a body with more than [BatchMax] events.
@@ -71,6 +82,9 @@ func scanBatch(text, body []byte) (*Batch, error) {
 	if !batched {
 		b.Events = []Event{top}
 		return &b, nil
+	}
+	if copies := len(b.Events) - 1; copies > 0 && CopySize(top.context)+CopySize(top.sentAt) > CopiesMax/copies {
+		return nil, ErrCopies
 	}
 	for i := range b.Events {
 		e := &b.Events[i]

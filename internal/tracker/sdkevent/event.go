@@ -143,14 +143,7 @@ func (e *Event) normalizeMessageID(src *Source) {
 // adds the visitor's address. It takes the visitor token out.
 func (e *Event) normalizeContext(src *Source) {
 	if e.batchContext != nil {
-		var merged object
-		eachMember(e.batchContext, func(name, value []byte) {
-			if lookup(e.context, string(name)) == nil {
-				merged.add(string(name), value)
-			}
-		})
-		eachMember(e.context, func(name, value []byte) { merged.add(string(name), value) })
-		e.context = merged.close()
+		e.context = merge(e.batchContext, e.context)
 	}
 	if e.visitorToken = lookup(e.context, visitorTokenName); e.visitorToken != nil {
 		e.context = with(e.context, visitorTokenName, nil)
@@ -224,8 +217,11 @@ func (e *Event) Context(path ...string) string {
 // SetContextDefault sets context.<group>.<name>, unless the value is empty or the
 // event has a value there or in place of the group.
 func (e *Event) SetContextDefault(group, name, value string) {
+	if value == "" || len(e.context) > 2*rules.EventMax { // such an event is rejected anyway
+		return
+	}
 	members := lookup(e.context, group)
-	if value != "" && (len(members) == 0 || members[0] == '{') && lookup(members, name) == nil {
+	if (len(members) == 0 || members[0] == '{') && lookup(members, name) == nil {
 		e.context = with(e.context, group, with(members, name, quote(value)))
 	}
 }
@@ -233,14 +229,19 @@ func (e *Event) SetContextDefault(group, name, value string) {
 // Consents reports whether the event grants a consent category, in Segment's and
 // Jitsu's form (context.consent) or in RudderStack's (context.consentManagement).
 func (e *Event) Consents(category string) bool {
+	categories := lookup(e.context, "consent", "categoryPreferences")
+	management := lookup(e.context, "consentManagement")
+	if len(categories)+len(management) > rules.EventMax { // too large for a valid event, and many times that if decoded
+		return false
+	}
 	var preferences map[string]any
-	_ = json.Unmarshal(lookup(e.context, "consent", "categoryPreferences"), &preferences) // any other shape grants nothing
+	_ = json.Unmarshal(categories, &preferences) // any other shape grants nothing
 	if granted, stated := preferences[category]; stated {
 		return granted == true
 	}
 	listed := func(list string) bool {
 		var ids []any
-		_ = json.Unmarshal(lookup(e.context, "consentManagement", list), &ids) // as above
+		_ = json.Unmarshal(lookup(management, list), &ids) // as above
 		return slices.Contains(ids, any(category))
 	}
 	return listed("allowedConsentIds") && !listed("deniedConsentIds")

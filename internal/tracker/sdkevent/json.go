@@ -170,6 +170,20 @@ func with(original []byte, name string, value []byte) []byte {
 	return o.close()
 }
 
+// merge returns an object with the members of own, after those of defaults for which own has no value.
+func merge(defaults, own []byte) []byte {
+	present := make(map[string]bool)
+	eachMember(own, func(name, value []byte) { present[string(name)] = !isAbsent(value) })
+	o := make(object, 0, len(defaults)+len(own))
+	eachMember(defaults, func(name, value []byte) {
+		if !present[string(name)] {
+			o.add(string(name), value)
+		}
+	})
+	eachMember(own, func(name, value []byte) { o.add(string(name), value) })
+	return o.close()
+}
+
 // finite replaces each NaN and Infinity outside a string with a number of the
 // same length. Python writes them although JSON has neither; they must cost only
 // the event that contains them, not its batch.

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/go-json-experiment/json/jsontext"
+	jsonv1 "github.com/go-json-experiment/json/v1"
+
 	"github.com/usher-audiences/usher/internal/tracker/sdkevent"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -20,9 +23,19 @@ const (
 	ReasonAnonymous = "anonymous_tracking"
 )
 
-// copiesMax bounds the bytes by which a request grows because each product of an action gets a call with a copy
-// of the event's context.
-const copiesMax = 16 << 20
+// A translation is larger than its request: a page's URL appears in several fields, and each product of an action
+// gets a call with a copy of the event's context. These limits apply to a server's backlog. Any smaller request has
+// [sdkevent.CopiesMax] bytes and [sdkevent.BatchMax] copies.
+const (
+	growthMax    = 4   // bytes of calls for each byte of the request
+	bytesPerCopy = 400 // of the request
+)
+
+// objectSize is what decoding a JSON object counts for, in bytes of calls.
+const objectSize = 64
+
+// deepMin is the length below which JSON cannot be too deep for a parser.
+const deepMin = 10_000
 
 // eventMax bounds the bytes of one event, which takes many times as much memory once it is decoded. It is larger
 // than a call's limit, because an action may become one call for each product.
@@ -36,7 +49,7 @@ type Batch struct {
 	Calls   []Call
 	Dropped []Drop
 
-	copiedBytes int
+	bytesLeft, copiesLeft int
 }
 
 // Call is a call in JSON.
@@ -58,28 +71,32 @@ type Drop struct {
 // [sdkevent.ErrTooMany].
 func Translate(body []byte, keepPings bool) (*Batch, error) {
 	var envelope struct {
-		Data json.RawMessage `json:"data"`
+		Data jsontext.Value `json:"data"`
 	}
-	if json.Unmarshal(body, &envelope) != nil {
+	if jsonv1.Unmarshal(body, &envelope) != nil {
 		return nil, ErrNotBatch
 	}
-	events := json.NewDecoder(bytes.NewReader(envelope.Data))
-	if first, err := events.Token(); err != nil || first != json.Delim('[') {
+	events := jsontext.NewDecoder(bytes.NewBuffer(envelope.Data), jsonv1.DefaultOptionsV1())
+	if first, err := events.ReadToken(); err != nil || first.Kind() != '[' {
 		return nil, ErrNotBatch
 	}
-	b := new(Batch)
-	for index := 0; events.More(); index++ {
+	b := &Batch{
+		bytesLeft:  max(sdkevent.CopiesMax, growthMax*len(body)),
+		copiesLeft: max(sdkevent.BatchMax, len(body)/bytesPerCopy),
+	}
+	for index := 0; events.PeekKind() != ']'; index++ {
 		if index == sdkevent.BatchMax {
 			return nil, sdkevent.ErrTooMany
 		}
-		var text json.RawMessage
-		if events.Decode(&text) != nil {
+		text, err := events.ReadValue()
+		if err != nil {
 			return nil, ErrNotBatch
 		}
-		e, why := readEvent(text)
+		e, why := b.readEvent(text)
 		if why == nil {
 			why = b.add(index, e, keepPings)
 		}
+		b.bytesLeft -= objectSize * e.objects
 		if why != nil {
 			b.Calls = append(b.Calls, Call{Event: index, JSON: encode(e.rejected(why)), Invalid: why})
 		}
@@ -87,18 +104,23 @@ func Translate(body []byte, keepPings bool) (*Batch, error) {
 	return b, nil
 }
 
+// readIDs returns an event with only its ids.
+func readIDs(text []byte) *event {
+	var ids struct{ UID, DUID, EID string }
+	_ = json.Unmarshal(text, &ids) // an id of another type stays empty
+	return &event{fields: object{"uid": ids.UID, "duid": ids.DUID, "eid": ids.EID}}
+}
+
 // readEvent decodes an event from valid JSON. Beside a rejection, it returns the ids that it could read.
-func readEvent(text []byte) (*event, *membership.Rejection) {
+func (b *Batch) readEvent(text []byte) (*event, *membership.Rejection) {
 	if len(text) > eventMax {
-		var ids struct{ UID, DUID, EID string }
-		_ = json.Unmarshal(text, &ids) // an id of another type stays empty
-		e := &event{fields: object{"uid": ids.UID, "duid": ids.DUID, "eid": ids.EID}}
-		return e, &membership.Rejection{Reason: membership.ReasonTooLarge, Detail: fmt.Sprintf("%d bytes, at most %d", len(text), eventMax)}
+		return readIDs(text), tooLarge(fmt.Sprintf("%d bytes, at most %d", len(text), eventMax))
+	}
+	if b.bytesLeft <= 0 {
+		return readIDs(text), tooLarge("the request's earlier events became over 16 MiB of calls")
 	}
 	e := new(event)
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	if decoder.Decode(&e.fields) != nil || e.fields == nil {
+	if e.decode(text, &e.fields) != nil || e.fields == nil {
 		return e, invalid("the event is not a JSON object")
 	}
 	// If one of these counted as missing, the event would have the wrong user, time or products.
@@ -133,6 +155,10 @@ func (b *Batch) add(index int, e *event, keepPings bool) *membership.Rejection {
 
 // addCalls completes the calls of an event, and adds all of them or none.
 func (b *Batch) addCalls(index int, e *event, calls []call) *membership.Rejection {
+	copies := len(calls) - 1
+	if copies > b.copiesLeft {
+		return tooLarge("one call for each product would add over 10,000 calls to the request")
+	}
 	context := e.context()
 	translated := make([]Call, len(calls))
 	for i := range calls {
@@ -143,20 +169,26 @@ func (b *Batch) addCalls(index int, e *event, calls []call) *membership.Rejectio
 			c.MessageID += ":" + strconv.Itoa(i)
 		}
 		text := encode(c)
-		if !json.Valid(text) { // which fails only at the depth that a JSON parser refuses
+		b.bytesLeft -= len(text)
+		if len(text) >= deepMin && !jsonv1.Valid(text) { // which fails only at the depth that a JSON parser refuses
 			return &membership.Rejection{Reason: membership.ReasonTooDeep, Detail: "the event is nested too deeply"}
 		}
-		if i == 0 {
-			copies := len(text) * (len(calls) - 1)
-			if b.copiedBytes+copies > copiesMax {
-				return &membership.Rejection{Reason: membership.ReasonTooLarge, Detail: "one call for each product would add over 16 MiB to the request"}
+		if i == 0 && copies > 0 {
+			size := sdkevent.CopySize(text) + objectSize*bytes.Count(text, []byte("{"))
+			if size > b.bytesLeft/copies {
+				return tooLarge("one call for each product would add over 16 MiB to the request")
 			}
-			b.copiedBytes += copies
+			b.bytesLeft -= copies * (size - len(text)) // their text is counted as it is written
+			b.copiesLeft -= copies
 		}
 		translated[i] = Call{Event: index, JSON: text}
 	}
 	b.Calls = append(b.Calls, translated...)
 	return nil
+}
+
+func tooLarge(detail string) *membership.Rejection {
+	return &membership.Rejection{Reason: membership.ReasonTooLarge, Detail: detail}
 }
 
 func invalid(format string, args ...any) *membership.Rejection {

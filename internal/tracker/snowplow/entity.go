@@ -67,12 +67,18 @@ func (e *event) embedded(plain, encoded string) (data any, field string, why *me
 		return nil, "", nil
 	}
 	var document object
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	if err := decoder.Decode(&document); err != nil {
+	if err := e.decode(text, &document); err != nil {
 		return nil, "", invalid("%s is not a JSON object", field)
 	}
 	return document["data"], field, nil
+}
+
+// decode reads a JSON document of the event, and keeps its numbers as they were written.
+func (e *event) decode(text []byte, into *object) error {
+	e.objects += bytes.Count(text, []byte("{"))
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	return decoder.Decode(into)
 }
 
 func (e *event) readEntities() *membership.Rejection {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/url"
 	"strconv"
 
 	"github.com/usher-audiences/usher/rules/membership"
@@ -22,6 +21,7 @@ type event struct {
 	fields   object
 	entities []described
 	schema   string // of a self-describing event, once it is read
+	objects  int    // at least as many as have been decoded
 }
 
 // call is a call as an SDK of Segment would send it.
@@ -153,35 +153,6 @@ func (e *event) selfDescribing() ([]call, *membership.Rejection) {
 	default:
 		return track(d.name, d.data), nil
 	}
-}
-
-// address returns the page's URL, which is empty if it is missing or invalid.
-func (e *event) address() *url.URL {
-	u, err := url.Parse(e.text("url"))
-	if err != nil {
-		return new(url.URL)
-	}
-	return u
-}
-
-func (e *event) page() object {
-	u := e.address()
-	page := object{"url": e.text("url"), "path": u.EscapedPath(), "title": e.text("page"), "referrer": e.text("refr")}
-	if u.Host != "" && u.Path == "" {
-		page["path"] = "/"
-	}
-	if u.RawQuery != "" {
-		page["search"] = "?" + u.RawQuery
-	}
-	return present(page)
-}
-
-func (e *event) campaign() object {
-	query := e.address().Query()
-	return present(object{
-		"source": query.Get("utm_source"), "medium": query.Get("utm_medium"), "name": query.Get("utm_campaign"),
-		"term": query.Get("utm_term"), "content": query.Get("utm_content"),
-	})
 }
 
 // context returns the context of the event's calls. Call it after [event.calls], which takes the entities that

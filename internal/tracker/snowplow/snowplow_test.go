@@ -193,6 +193,43 @@ func TestInvalidEventHasAReasonAndSparesItsBatch(t *testing.T) {
 	}
 }
 
+func TestURLIsReadAsABrowserDoes(t *testing.T) {
+	t.Parallel()
+	for address, want := range map[string]string{
+		"https://a.example/sale-50%-off?utm_source=mail": "/sale-50%-off|?utm_source=mail|mail",
+		"https://a.example/sale?utm_source=mail#50%":     "/sale|?utm_source=mail|mail",
+		"https://a.example?utm_source=50%+off;%21":       "/|?utm_source=50%+off;%21|50% off;!",
+		"https://a.example/#/cart?utm_source=mail":       "/||",
+		"https://a.example/für dich":                     "/f%C3%BCr%20dich||",
+		"/50%?utm%5Fsource=a&utm_source=b":               "/50%|?utm%5Fsource=a&utm_source=b|a",
+		"about:blank":                                    "||",
+	} {
+		e := &event{fields: object{"url": address}}
+		page := e.page()
+		if got := textOf(page["path"]) + "|" + textOf(page["search"]) + "|" + textOf(e.campaign()["source"]); got != want {
+			t.Errorf("%s: got %s, want %s", address, got, want)
+		}
+	}
+}
+
+func TestTranslationIsBounded(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		event string
+		times int
+	}{
+		"products": {action("add_to_cart", slices.Repeat([]string{"product", "{}"}, 1000)...), 11},
+		"escapes":  {`"e": "pv", "url": "/` + strings.Repeat("\xff", 100_000) + `"`, 9},
+		"objects":  {`"e": "pv", "other": [` + strings.Repeat("{},", 50_000) + `{}]`, 7},
+	} {
+		b := translate(t, slices.Repeat([]string{`"uid": "u", ` + c.event}, c.times)...)
+		first, last := b.Calls[0], b.Calls[len(b.Calls)-1]
+		if first.Invalid != nil || last.Invalid == nil || !strings.Contains(string(last.JSON), `"userId":"u"`) {
+			t.Errorf("%s: got %v first and %.200s last, want only the last rejected, with its id", name, first.Invalid, last.JSON)
+		}
+	}
+}
+
 func TestInvalidBodyIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, body := range []string{``, `[]`, `{}`, `null`, `{"data": {}}`, `{"data": null}`, `{"data": [{}`, `{"data": []} x`} {
@@ -210,6 +247,7 @@ func FuzzTranslate(f *testing.F) {
 	f.Add(`{"e": "se", "se_ac": "a", "se_va": "1e999", "url": "http://a/?utm_source=%"}, 7, null, []`)
 	f.Add("{" + action("add_to_cart", "product", "7", "product", `{"id": {}}`, "cart", "[]") + "}")
 	f.Add("{" + action("trns_error", "transaction", "null") + "}, {" + custom(coreVendor+"/add_to_cart", "null") + "}")
+	f.Add(`{"e": "pv", "url": "//a/50%?utm_term=%2#%", "cx": "eyJkYXRhIjpbXX0", "dtm": 1}, {"e": "tr", "e": "ti"}`)
 	f.Fuzz(func(t *testing.T, events string) {
 		b, err := Translate([]byte(`{"data": [`+events+`]}`), true)
 		if err != nil {

@@ -17,6 +17,8 @@ const (
 	// expiryMax separates the units of exp: in seconds it is the year 33658, in
 	// milliseconds the year 2001.
 	expiryMax = 1_000_000_000_000
+	// tokenMax bounds a token, in bytes. Its JSON is decoded before its signature can be checked.
+	tokenMax = 64 << 10
 )
 
 // visitorClaims keeps sub as it was written, because many backends sign a numeric user ID.
@@ -27,6 +29,9 @@ type visitorClaims struct {
 
 // Read checks a token, and returns its user and the end of its validity.
 func Read(secret, token string) (user string, until time.Time, err error) {
+	if len(token) > tokenMax {
+		return "", time.Time{}, errors.New("the token is longer than 64 KiB")
+	}
 	var claims visitorClaims
 	_, err = jwt.ParseWithClaims(token, &claims, func(*jwt.Token) (any, error) { return []byte(secret), nil },
 		jwt.WithValidMethods([]string{jwt.SigningMethodHS256.Alg()}), jwt.WithExpirationRequired(), jwt.WithLeeway(clockSkewMax))

@@ -1,0 +1,73 @@
+package snowplow
+
+import (
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+// Browsers send URLs that Go's parser refuses, such as /sale-50%-off. So a page's URL is cut, and not validated.
+
+// address returns the page's URL before its query, and that query.
+func (e *event) address() (base, query string) {
+	address, _, _ := strings.Cut(e.text("url"), "#")
+	base, query, _ = strings.Cut(address, "?")
+	return base, query
+}
+
+func (e *event) page() object {
+	base, query := e.address()
+	page := object{"url": e.text("url"), "path": pathOf(base), "title": e.text("page"), "referrer": e.text("refr")}
+	if query != "" {
+		page["search"] = "?" + query
+	}
+	return present(page)
+}
+
+// pathOf returns the path of a URL without query and fragment. A valid one is escaped, as a browser would have done.
+func pathOf(base string) string {
+	if u, err := url.Parse(base); err == nil && (u.Path != "" || u.Host == "") {
+		return u.EscapedPath()
+	}
+	if strings.HasPrefix(base, "/") && !strings.HasPrefix(base, "//") {
+		return base
+	}
+	_, hostAndPath, hasHost := strings.Cut(base, "//")
+	if !hasHost {
+		return ""
+	}
+	_, path, _ := strings.Cut(hostAndPath, "/")
+	return "/" + path
+}
+
+func (e *event) campaign() object {
+	members := map[string]string{
+		"utm_source": "source", "utm_medium": "medium", "utm_campaign": "name", "utm_term": "term", "utm_content": "content",
+	}
+	campaign := object{}
+	_, query := e.address()
+	for parameter := range strings.SplitSeq(query, "&") {
+		name, value, _ := strings.Cut(parameter, "=")
+		if member := members[unescape(name)]; member != "" && campaign[member] == nil {
+			campaign[member] = unescape(value)
+		}
+	}
+	return present(campaign)
+}
+
+// unescape decodes a part of a query. Like a browser, it keeps a percent sign that begins no escape.
+func unescape(text string) string {
+	text = strings.ReplaceAll(text, "+", " ")
+	decoded := make([]byte, 0, len(text))
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		if c == '%' && i+2 < len(text) {
+			if code, err := strconv.ParseUint(text[i+1:i+3], 16, 8); err == nil {
+				c = byte(code)
+				i += 2
+			}
+		}
+		decoded = append(decoded, c)
+	}
+	return string(decoded)
+}

@@ -22,7 +22,7 @@ when:
     - {page: Home, since: {event: Login}}
     - {sequence: [{as: v, event: Product Viewed}, {event: Product Added, where: {id: {ref: v.id}}}, {absent: Order Cancelled, for: 1m}]}
     - {trait: plan, eq: pro}
-    - {trait: pln, eq: pro}
+    - {trait: plna, eq: pro}
     - {trait: address.city, eq: Oslo}
     - {trait: none, exists: false}
     - {event: Product Viewed, where: 'properties.prise > 3.0'}
@@ -66,7 +66,7 @@ a.yaml:12:27: the log has no event Login
   send it, or check the name
 a.yaml:13:110: the log has no event Order Cancelled
   send it, or check the name
-a.yaml:15:7: no recorded message has the trait pln
+a.yaml:15:7: no recorded message has the trait plna
   did you mean "plan"?
 a.yaml:16:7: no recorded message has the trait address.city
   recorded values: address, born, plan, visits

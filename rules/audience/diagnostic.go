@@ -160,33 +160,6 @@ func (c *sourceCursor) around() (runes []rune, column int) {
 	return runes, min(utf8.RuneCountInString(before), len(runes))
 }
 
-// NearestWord returns the candidate most similar to word, or "" if none is close. At most a third of the
-// longer word's letters may differ, or the candidate must be a prefix of word, as mon is of monday.
-func NearestWord(word string, candidates []string) string {
-	word = strings.ToLower(ClipWord(word))
-	best, bestDistance := "", 1<<30
-	for _, c := range candidates {
-		// The difference in length is a lower bound of the distance.
-		if apart := len(c) - len(word); max(apart, -apart) >= bestDistance || max(apart, -apart) > max(1, max(len(c), len(word))/3) {
-			continue
-		}
-		d := diagDistance(word, strings.ToLower(c))
-		if d < bestDistance {
-			best, bestDistance = c, d
-		}
-	}
-	longer := max(len(word), len(best))
-	if best != "" && bestDistance <= max(1, longer/3) && bestDistance < len(best) {
-		return best
-	}
-	for _, c := range candidates {
-		if len(c) > 1 && strings.HasPrefix(word, c) {
-			return c
-		}
-	}
-	return ""
-}
-
 // OneOf joins the known words for a message, with the one most similar to word first. last is the final
 // conjunction.
 func OneOf(word string, known []string, last string) string {
@@ -219,30 +192,4 @@ func ClipWord(s string) string {
 		cut--
 	}
 	return s[:cut] + "..."
-}
-
-// diagDistance is the optimal string alignment distance of a and b: the
-// fewest insertions, deletions, replacements and swaps of two neighbours, no
-// substring being edited twice.
-func diagDistance(a, b string) int {
-	before, above := make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range above {
-		above[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		row := make([]int, len(b)+1)
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			row[j] = min(above[j]+1, row[j-1]+1, above[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-		before, above = above, row
-	}
-	return above[len(b)]
 }

@@ -165,7 +165,7 @@ const knownShownMax = 8
 // unknown adds the error that a word is not among the known ones.
 func (p *parser) unknown(at Place, what, word string, known []string) {
 	d := Diagnostic{Place: at, Message: fmt.Sprintf("unknown %s %q", what, ClipWord(word))}
-	d.Nearest = NearestWord(strings.TrimFunc(word, func(r rune) bool { return unicode.IsSpace(r) || r == '-' }), known)
+	d.Nearest = NearestWord(word, known)
 	if i := strings.IndexFunc(word, func(r rune) bool { return r != ' ' && unicode.IsSpace(r) }); i >= 0 {
 		odd, _ := utf8.DecodeRuneInString(word[i:])
 		d.Remedy = fmt.Sprintf("it contains the character %U, which looks like a space", odd)

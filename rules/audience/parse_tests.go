@@ -83,18 +83,19 @@ func (p *parser) testInput(n *parserNode, start int64) TestInput {
 	if !ok {
 		return in
 	}
-	calls := CallTypes()
+	calls := append([]string{"event"}, CallTypes()...)
 	fields := testFields()
 	p.only(m, "a line of the timeline", append(append([]string{"at"}, calls...), fields...))
 	p.needs(m, "a line of the timeline", "at")
 	in.At, _ = p.span(m.get("at"), "at")
 	in.Event = map[string]any{}
+	var written string // the call's word
 	for _, f := range m.fields {
 		switch {
 		case slices.Contains(calls, f.name) && in.Call != "":
-			p.report(f.Place, fmt.Sprintf("two calls in one line: %s and %s", in.Call, f.name), "write two lines")
+			p.report(f.Place, fmt.Sprintf("two calls in one line: %s and %s", written, f.name), "write two lines")
 		case slices.Contains(calls, f.name):
-			in.Call = f.name
+			in.Call, written = f.name, f.name
 			p.testCall(&in, f)
 		case slices.Contains(fields, f.name):
 			p.testField(&in, f, start)
@@ -107,7 +108,8 @@ func (p *parser) testInput(n *parserNode, start int64) TestInput {
 // testCall reads the value beside a call's word.
 func (p *parser) testCall(in *TestInput, f parserField) {
 	switch f.name {
-	case "track":
+	case "event", "track":
+		in.Call = "track"
 		in.Name, _ = p.str(f.value, "the event's name")
 	case "page", "screen":
 		if f.value.kind != parserNull {
@@ -145,7 +147,7 @@ func (p *parser) checkTestInput(in *TestInput, m parserMapping) {
 	case in.Call != "":
 	case m.get("traits") == nil:
 		if !misspelt(m) {
-			p.report(m.Place, "the line is neither an event nor a trait update", "give it one of track, page, screen, identify, group, alias and traits")
+			p.report(m.Place, "the line is neither an event nor a trait update", "give it one of event, page, screen, identify, group, alias and traits")
 		}
 	default:
 		in.Call = "traits"

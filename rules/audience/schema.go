@@ -245,6 +245,7 @@ func schemaTest() schema {
 	for _, word := range CallTypes() {
 		line[word] = schemaAnyOf(schema{"type": "object"}, schema{"type": "null"})
 	}
+	line["event"] = schemaRef("text")
 	line["track"] = schemaRef("text")
 	for _, word := range []string{"page", "screen"} {
 		line[word] = schemaAnyOf(schemaRef("text"), schema{"type": "null"})

@@ -269,13 +269,18 @@ func (s *Sightings) checkEvent(sg *matchCheck, decoded func() map[string]any, no
 
 // enough reports whether further events would add no evidence.
 func (sg *matchCheck) enough() bool {
-	reads := sg.key != nil || sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *valueCheck) bool { return v.reads })
+	reads := sg.key != nil || sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *valueCheck) bool { return v.reads || v.ofPage })
 	return sg.seen && (!reads || sg.named >= checkedEventsMax)
+}
+
+// filters reports whether an event of the right name can fail the check.
+func (sg *matchCheck) filters() bool {
+	return len(sg.where) > 0 || sg.cel != nil || sg.property != nil || sg.formula != nil
 }
 
 // satisfied compares one event with a match, and records its values.
 func (s *Sightings) satisfied(sg *matchCheck, decoded func() map[string]any, now int64) bool {
-	if len(sg.where) == 0 && sg.cel == nil && sg.property == nil && sg.formula == nil {
+	if !sg.filters() {
 		return true
 	}
 	body, all := decoded(), true
@@ -346,9 +351,15 @@ func (sg *matchCheck) failure() audience.Diagnostic {
 func (s *Sightings) Findings() audience.Diagnostics {
 	ds := s.uncomparable(false) // the findings below cover the unsatisfied conditions
 	ds = append(ds, s.currencyFindings()...)
+	ds = append(ds, missedValues(s.ofEvents)...)
+	paths := s.recordedPaths()
 	for _, sg := range s.matches {
+		missed := missedPaths(sg.match, paths)
+		ds = append(ds, missed...)
+		ds = append(ds, missedValues(sg.where)...)
 		switch {
 		case sg.seen:
+		case sg.named == 0 && len(missed) > 0: // the spelling is the reason
 		case sg.named == 0:
 			ds = append(ds, s.unnamed(sg.match))
 		default:

@@ -27,6 +27,8 @@ type valueCheck struct {
 	held         bool
 	failed       samples // values that did not satisfy it
 	badSamples   samples // values that could not be compared
+	ofPage       bool    // it selects pages by their path or URL
+	missedPath   string  // a value that failed only by its spelling
 }
 
 // samples are distinct values, as text.
@@ -46,6 +48,14 @@ func newCheckedPath(path string) checkedPath {
 	return checkedPath{"properties", path}
 }
 
+// in returns the value at the path in a message.
+func (p checkedPath) in(body map[string]any) value {
+	if p.top != "" {
+		body, _ = body[p.top].(map[string]any)
+	}
+	return lookup(body, p.rest)
+}
+
 // newValueCheck returns nil for a comparison that cannot be checked against one message.
 func newValueCheck(of *audience.Comparison, what string, paths ...checkedPath) *valueCheck {
 	plain := *of
@@ -58,7 +68,7 @@ func newValueCheck(of *audience.Comparison, what string, paths ...checkedPath) *
 	held := compare.timed() || compare.holds(&value{}, 0)
 	return &valueCheck{
 		of: &plain, what: what, compare: compare, needs: plain.Needs(), paths: paths, held: held,
-		reads: compare.uncomparable(&value{kind: textValue}),
+		reads: compare.uncomparable(&value{kind: textValue}), ofPage: selectsPage(&plain),
 	}
 }
 
@@ -81,18 +91,17 @@ func newPropertyCheck(c *audience.Aggregate) *valueCheck {
 }
 
 // enough reports whether further messages would add no evidence.
-func (v *valueCheck) enough() bool { return v.held && (!v.reads || v.taken >= checkedEventsMax) }
+func (v *valueCheck) enough() bool {
+	checksEach := v.reads || v.ofPage
+	return v.held && (!checksEach || v.taken >= checkedEventsMax)
+}
 
 // take compares the value in a message.
 func (v *valueCheck) take(body map[string]any, now int64) bool {
 	v.taken++
 	holds := false
 	for _, path := range v.paths {
-		object := body
-		if path.top != "" {
-			object, _ = body[path.top].(map[string]any)
-		}
-		x := lookup(object, path.rest)
+		x := path.in(body)
 		if x.kind != missingValue {
 			v.found++
 		}
@@ -102,7 +111,10 @@ func (v *valueCheck) take(body map[string]any, now int64) bool {
 		}
 		if v.compare.holds(&x, now) {
 			holds = true
-		} else if x.kind != missingValue && !v.held {
+			continue
+		}
+		v.takeSpelling(&x, now)
+		if x.kind != missingValue && !v.held {
 			v.failed.add("", &x)
 		}
 	}
@@ -153,6 +165,9 @@ func (v *valueCheck) uncomparableFinding(of string) audience.Diagnostic {
 func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bool) {
 	if v.held {
 		return audience.Diagnostic{}, false
+	}
+	if v.missedPath != "" {
+		return v.missedPathFinding(), true
 	}
 	d := audience.Diagnostic{Place: v.of.Place}
 	if v.found > 0 {

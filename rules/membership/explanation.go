@@ -37,7 +37,7 @@ type Explanation struct {
 	// names a condition and the reason.
 	Unknown []string `json:"unknown,omitempty"`
 	// UnknownFields says why a field is null although it may have a value: "since", "session", which includes Ends,
-	// or "changes", which includes Would and the audience's part of Ahead.
+	// "changes", which includes Would and the audience's part of Ahead, or each condition's "nearMiss".
 	UnknownFields map[string]string `json:"unknownFields,omitempty"`
 }
 
@@ -81,6 +81,9 @@ type Explained struct {
 	// replayed the log, it covers only this key. Otherwise it covers every key of the partition, since the
 	// node acquired the partition and the condition became active, plus the condition's backfill.
 	Unread string `json:"unread,omitempty"`
+	// NearMiss is the latest event in the log that has the right name but failed a filter. It is set only while the
+	// result is the same as without events, and never by the query usher.explain, which subscribers may send.
+	NearMiss *NearMiss `json:"nearMiss,omitempty"`
 	// Unwanted is set for a true condition that the audience needs to be false.
 	Unwanted bool `json:"unwanted,omitempty"`
 	// Events lists the latest ExplainedEventsMax of the retained events that count, and EventsFound is their
@@ -100,6 +103,14 @@ type Explained struct {
 	Spans [][2]int64 `json:"spans,omitempty"`
 	// Gates are the lifecycle rules of a referenced audience.
 	Gates []Gate `json:"gates,omitempty"`
+}
+
+// NearMiss is an event that a condition selects by name, and the first filter that it failed. The texts are for people.
+type NearMiss struct {
+	Event  ExplainedEvent `json:"event"`
+	Filter string         `json:"filter"`         // such as: name contains shoe
+	Found  string         `json:"found"`          // such as: name is "Red Shoes"
+	Hint   string         `json:"hint,omitempty"` // the remedy for a common mistake
 }
 
 // Gate is one lifecycle rule that currently applies.

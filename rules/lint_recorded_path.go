@@ -1,0 +1,123 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// A page's path is compared as text. An address bar shows it decoded while browsers send it percent-encoded, and
+// many sites serve it with and without a final slash. The checks in this file name the spelling that a rule misses.
+
+// recordedPath is the name of some page calls that is a path.
+type recordedPath struct{ sent, decoded string }
+
+// recordedPaths returns the paths in order.
+func (s *Sightings) recordedPaths() []recordedPath {
+	var paths []recordedPath
+	for n := range s.names {
+		if n.call == audience.Page && strings.HasPrefix(n.name, "/") {
+			paths = append(paths, recordedPath{sent: n.name, decoded: percentDecoded(n.name)})
+		}
+	}
+	slices.SortFunc(paths, func(a, b recordedPath) int { return strings.Compare(a.sent, b.sent) })
+	return paths
+}
+
+// missedPaths reports each page of a match that is recorded in a spelling which the match does not select.
+func missedPaths(m *audience.Match, recorded []recordedPath) audience.Diagnostics {
+	var ds audience.Diagnostics
+	for _, name := range m.Names {
+		if m.Call != audience.Page || !strings.HasPrefix(name, "/") {
+			continue
+		}
+		decoded := percentDecoded(name)
+		other := toggleFinalSlash(decoded)
+		i := slices.IndexFunc(recorded, func(p recordedPath) bool {
+			return (audience.NameCovers(decoded, p.decoded) || p.decoded == other) && !Names(m.Names).Has(p.sent)
+		})
+		if i >= 0 {
+			ds = append(ds, missedPath(m.Place, "page "+name, recorded[i].sent))
+		}
+	}
+	return ds
+}
+
+func missedPath(at audience.Place, filter, sent string) audience.Diagnostic {
+	d := audience.Diagnostic{
+		Place: at, Message: fmt.Sprintf("%s does not match the recorded %q", filter, clipShown(sent)),
+		Remedy: "paths are compared exactly: list both spellings",
+	}
+	if percentDecoded(sent) != sent {
+		d.Remedy = "browsers send paths percent-encoded: add the recorded spelling"
+	}
+	return d
+}
+
+// selectsPage reports whether a comparison looks for certain paths or URLs.
+func selectsPage(c *audience.Comparison) bool {
+	field := c.Path[strings.LastIndexByte(c.Path, '.')+1:]
+	if len(c.Operators) != 1 || !slices.Contains([]string{"path", "url", "page"}, field) {
+		return false
+	}
+	selecting := []audience.Op{audience.OpEq, audience.OpIn, audience.OpContains, audience.OpStartsWith, audience.OpEndsWith}
+	return slices.Contains(selecting, c.Operators[0].Op)
+}
+
+// takeSpelling records a value that has failed the comparison, if another spelling of it would pass.
+func (v *valueCheck) takeSpelling(x *value, now int64) {
+	if !v.ofPage || v.missedPath != "" || x.kind != textValue {
+		return
+	}
+	sent, _ := x.plain().(string)
+	spellings := []string{percentDecoded(sent)}
+	if op := v.of.Operators[0].Op; op == audience.OpEq || op == audience.OpIn {
+		spellings = append(spellings, toggleFinalSlash(sent), toggleFinalSlash(spellings[0]))
+	}
+	for _, spelling := range spellings {
+		if other := valueOf(spelling); v.compare.holds(&other, now) {
+			v.missedPath = strings.Clone(sent)
+		}
+	}
+}
+
+// missedValues reports the comparisons that some events satisfy, and others miss only by the spelling of a path.
+func missedValues(checks []*valueCheck) audience.Diagnostics {
+	var ds audience.Diagnostics
+	for _, v := range checks {
+		if v.held && v.missedPath != "" {
+			ds = append(ds, v.missedPathFinding())
+		}
+	}
+	return ds
+}
+
+func (v *valueCheck) missedPathFinding() audience.Diagnostic {
+	return missedPath(v.of.Place, v.what+v.of.Path+" "+v.needs, v.missedPath)
+}
+
+func toggleFinalSlash(path string) string {
+	if bare, ok := strings.CutSuffix(path, "/"); ok {
+		return bare
+	}
+	return path + "/"
+}
+
+// percentDecoded decodes each %XX. Like a browser, and unlike package url, it keeps a lone percent sign.
+func percentDecoded(path string) string {
+	parts := strings.Split(path, "%")
+	for i := 1; i < len(parts); i++ {
+		part := parts[i]
+		parts[i] = "%" + part
+		if len(part) < 2 {
+			continue
+		}
+		if b, err := strconv.ParseUint(part[:2], 16, 8); err == nil {
+			parts[i] = string([]byte{byte(b)}) + part[2:]
+		}
+	}
+	return strings.Join(parts, "")
+}

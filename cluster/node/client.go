@@ -50,13 +50,27 @@ const replayTimeout = time.Minute
 // takes about a second for every few hundred thousand messages in the user's partition, and at most a minute.
 // The error wraps [past.ErrThen] if the hypothetical event is invalid.
 func ExplainMore(ctx context.Context, nc *nats.Conn, q past.Question) (*membership.Explanation, error) {
+	return askExplanation(ctx, nc, subject.RequestExplain, q)
+}
+
+// ExplainWithNearMisses is [ExplainMore] with each condition's [membership.NearMiss]. It omits them if the connection
+// lacks an operator's permissions, or the nodes are too old.
+func ExplainWithNearMisses(ctx context.Context, nc *nats.Conn, q past.Question) (*membership.Explanation, error) {
+	x, err := askExplanation(ctx, nc, requestNearMisses, q)
+	if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, ErrNobody) {
+		return ExplainMore(ctx, nc, q)
+	}
+	return x, err
+}
+
+func askExplanation(ctx context.Context, nc *nats.Conn, subj string, q past.Question) (*membership.Explanation, error) {
 	p := quickTimeouts()
 	if q.Recorded() {
 		p = timeouts{attempt: replayTimeout / 4, total: replayTimeout}
 	}
-	x, err := ask[membership.Explanation](ctx, nc, subject.RequestExplain, q, p)
+	x, err := ask[membership.Explanation](ctx, nc, subj, q, p)
 	if err == nil && q.At > 0 && x.At != q.At {
-		err = fmt.Errorf("%s: the responding node is too old to explain a past time", subject.RequestExplain)
+		err = fmt.Errorf("%s: the responding node is too old to explain a past time", subj)
 	}
 	return x, err
 }

@@ -17,7 +17,7 @@ import (
 func (s *services) queries() []api.Query {
 	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.recipientQuery(), s.historyQuery(), s.sizeHistoryQuery(),
 		s.paceQuery(), s.entityQuery(), s.columnsQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery(), s.findQuery(),
-		s.backendPublicProfileQuery(),
+		s.backendPublicProfileQuery(), s.nearMissQuery(),
 		s.transitionsStoredQuery(), s.readAddressesQuery(), s.changeAddressesQuery(), s.guestsQuery(), s.whyQuery())
 }
 
@@ -36,7 +36,8 @@ func (s *services) firstQueries() []api.Query {
 		api.NewLenientQuery[struct{}, ClusterStatus](read(subject.RequestStatus, "Get the status and latency of nodes and partitions"), s.status),
 		api.NewLenientQuery[doctorRequest, Examination](read(subject.RequestDoctor, "Run the checks of usher doctor"), s.doctor),
 		api.NewLenientQuery[keyRequest, actors.Inspection](read(subject.RequestSession, "Get a user's state"), s.routed(inspectRoute())),
-		api.NewLenientQuery[past.Question, membership.Explanation](read(subject.RequestExplain, "Explain a membership now, at a past time or after a hypothetical event"), s.routed(s.explainRoute())),
+		// The HTTP route is that of nearMissQuery.
+		api.NewLenientQuery[past.Question, membership.Explanation](api.Spec{Subject: subject.RequestExplain}, s.routed(s.explainRoute())),
 		api.NewLenientQuery[timelineRequest, journal.Timeline](read(subject.RequestTimeline, "Get a user's events and transitions"), s.timeline),
 		api.NewLenientQuery[journal.Wanted, journal.Latest](read(subject.RequestEvents, "Sample incoming events"), s.events),
 		api.NewLenientQuery[catalogRequest, journal.Catalog](read(subject.RequestCatalog, "Summarize incoming and rejected events by name"), s.catalog),

@@ -40,7 +40,8 @@ func newExplain(term *terminal) *cobra.Command {
 		Short: "Explain why a user is or is not in an audience",
 		Long: `Show each condition of AUDIENCE for the user KEY (a user id or anonymous id):
 the observed and required values, the events that count, the progress of
-sequences, lifecycle delays, and the next time-based change.
+sequences, lifecycle delays, and the next time-based change. Operators also see
+the near miss: the latest event of the right name that failed a filter.
 
 By default a running node explains the present. --at replays the user's retained
 log up to TIME, under the definitions that were active then. --then evaluates a
@@ -110,7 +111,8 @@ func explain(ctx context.Context, term *terminal, flags *explainFlags, audience 
 		return nil, err
 	}
 	defer nc.Close()
-	x, err := node.ExplainMore(ctx, nc, past.Question{Key: key, Audience: audience, At: flags.instant, Ahead: true, Then: json.RawMessage(flags.then)})
+	q := past.Question{Key: key, Audience: audience, At: flags.instant, Ahead: true, Then: json.RawMessage(flags.then)}
+	x, err := node.ExplainWithNearMisses(ctx, nc, q)
 	switch {
 	case errors.Is(err, actors.ErrAudience) && flags.at != "":
 		return nil, usagef("AUDIENCE: %q was not defined at %s: %w", audience, flags.at, err)

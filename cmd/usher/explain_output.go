@@ -43,6 +43,9 @@ func printExplanation(term *terminal, x *membership.Explanation) {
 			term.print("  %s", line)
 		}
 	}
+	if why := x.UnknownFields["nearMiss"]; why != "" {
+		term.print("near misses are unknown, because %s", why)
+	}
 	printGates(term, x.Gates, x.At, "")
 	switch i := slices.IndexFunc(x.Ahead, func(a membership.Ahead) bool { return a.Audience == x.Audience }); {
 	case i >= 0:
@@ -127,10 +130,27 @@ func printExplained(term *terminal, x *membership.Explained, now int64, depth in
 		term.print("%s    counted: %s", indent, counted)
 	}
 	printSteps(term, x, now, indent+"    ")
+	if miss := x.NearMiss; miss != nil {
+		for _, line := range nearMissLines(miss, instant(miss.Event.Occurred)) {
+			term.print("%s    %s", indent, line)
+		}
+	}
 	for i := range x.Of {
 		printExplained(term, &x.Of[i], now, depth+1)
 	}
 	printGates(term, x.Gates, now, indent+"    ")
+}
+
+// nearMissLines describes a near miss whose event occurred at a formatted time.
+func nearMissLines(miss *membership.NearMiss, at string) []string {
+	lines := []string{
+		oneLine(fmt.Sprintf("near miss: %s at %s", miss.Event.Name, at)),
+		"  " + oneLine(fmt.Sprintf("needs %s, but %s", miss.Filter, miss.Found)),
+	}
+	if miss.Hint != "" {
+		lines = append(lines, "  "+oneLine(miss.Hint))
+	}
+	return lines
 }
 
 // formatExplained describes one condition: the observed value, the shortfall and the time left, as in "event

@@ -31,8 +31,8 @@ func newTest(term *terminal) *cobra.Command {
 every transition up to its last timeline line or expectation. Include the files
 of all referenced audiences.
 
-A failing test prints its timeline up to the first difference. The exit code is
-then 3.`,
+A failing test prints its timeline up to the first difference, and the events
+that failed a filter. The exit code is then 3.`,
 		Example: `  usher test audiences/
   usher test audiences/ --junit report.xml
   usher test audience.yaml --json | jq 'select(.passed | not)'`,
@@ -55,7 +55,8 @@ type testRun struct {
 	outcome  *dryrun.Outcome // nil if err is set
 	err      error
 	took     time.Duration
-	unread   audience.Diagnostics // for a failed test: values that could not be compared
+	unread   audience.Diagnostics  // for a failed test: values that could not be compared
+	misses   []membership.NearMiss // for a failed test
 }
 
 func (t *testRun) passed() bool { return t.err == nil && t.outcome.Passed() }
@@ -98,6 +99,7 @@ func runTest(set *rules.RuleSet, d *audience.Definition, test *audience.Test, se
 	t.took = time.Since(start)
 	if t.err == nil && !t.passed() {
 		t.unread = backtest.Unread(set, d, t.outcome.Messages)
+		t.misses = backtest.NearMisses(set, d.Audience, test, t.outcome, sessions)
 	}
 	return t
 }

@@ -181,3 +181,22 @@ func TestTestNothing(t *testing.T) {
 		t.Errorf("a wrong definition: got code %d, want %d", got.code, exitUsage)
 	}
 }
+
+func TestTestAndExplainShowTheSameNearMiss(t *testing.T) {
+	t.Parallel()
+	rule := write(t, "shoes.yaml", `audience: shoes
+when: {event: Viewed, where: {name: {contains: shoe}}}
+tests:
+  - timeline: [{at: 0s, event: Viewed, properties: {name: Red Shoes}}]
+    expect: [{at: 0s, entered: true}]
+`)
+	const log = `{"userId": "ann", "event": "Viewed", "timestamp": "2026-01-01T00:00:00Z", "properties": {"name": "Red Shoes"}}
+{"userId": "ann", "event": "Left", "timestamp": "2026-01-01T00:00:01Z"}
+`
+	const want = `needs name contains shoe, but name is "Red Shoes"`
+	for _, args := range [][]string{{"test", rule}, {"explain", "shoes", "ann", "--audiences", rule, "--log", "-"}} {
+		if got := runWith(t, log, args...); !strings.Contains(got.out, want) {
+			t.Errorf("%s: got %q and %q, want %q", args[0], got.out, got.err, want)
+		}
+	}
+}

@@ -30,6 +30,11 @@ func (t *testRun) timeline() string {
 		momentLine(&b, '-', w.At, fmt.Sprintf("%s %s was expected, at %s", w.What, w.Want, w.Place))
 		momentLine(&b, '+', w.At, w.What+" "+w.Got)
 	}
+	for _, miss := range t.misses {
+		for _, line := range nearMissLines(&miss, audience.Millis(miss.Event.At-t.test.Start).String()) {
+			fmt.Fprintf(&b, "  %s\n", line)
+		}
+	}
 	for _, d := range t.unread {
 		fmt.Fprintf(&b, "  %s\n    %s\n", d.Message, d.Remedy)
 	}
@@ -135,6 +140,8 @@ type testResult struct {
 	Matched int `json:"matched"`
 	// WrongValue describes the first attribute or data that differs.
 	WrongValue string `json:"wrongValue,omitempty"`
+	// NearMisses are as in an explanation, with times in Unix milliseconds.
+	NearMisses []membership.NearMiss `json:"nearMisses,omitempty"`
 }
 
 type testTransition struct {
@@ -154,6 +161,7 @@ func newTestResult(t *testRun) testResult {
 		return r
 	}
 	r.Matched = t.outcome.Matched
+	r.NearMisses = t.misses
 	if t.outcome.Wrong != nil {
 		r.WrongValue = t.outcome.Wrong.String()
 	}

@@ -50,12 +50,14 @@ func Explain(q *Question) (*membership.Explanation, error) {
 	}
 	run, own := dryrun.New(q.Rules, q.Sessions, func(*membership.Published) {}), related(q.Key, links)
 	events := make(map[uint64]membership.ExplainedEvent)
+	var latest latestEvents
 	end, err := eachMessage(q, func(d *dryrun.Decoded, number int) error {
 		if !own[d.Key()] {
 			return nil
 		}
 		if ev := d.Event(); ev != nil {
 			events[uint64(number)] = membership.ExplainedEvent{Name: strings.Clone(ev.Name), MessageID: strings.Clone(ev.MessageID)}
+			latest.add(ev, uint64(number), d.Pass(run.Now()))
 		}
 		return run.Take(d)
 	})
@@ -69,6 +71,7 @@ func Explain(q *Question) (*membership.Explanation, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: %q", actors.ErrAudience, q.Audience)
 	}
+	latest.addNearMisses(run, &x)
 	err = x.EachEvent(func(ev *membership.ExplainedEvent) error {
 		ev.Name, ev.MessageID = events[ev.Sequence].Name, events[ev.Sequence].MessageID
 		return nil

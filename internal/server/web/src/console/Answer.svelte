@@ -46,6 +46,7 @@
   </div>
   <div>
     {#if uploaded}<p class="quiet">This is an uploaded list. To change who is on it, replace the list.</p>{:else}<ul><Condition of={why.when} {now} /></ul>{/if}
+    {#if why.unknownFields?.nearMiss}<p class="quiet">Near misses are unknown, because {why.unknownFields.nearMiss}.</p>{/if}
     {#each why.gates ?? [] as gate (gate.text)}
       <p class="quiet">{gate.text}{#if gate.until}, until {when(gate.until, now)}{/if}</p>
     {/each}

@@ -35,6 +35,11 @@
         {i + 1}. {plainly(step.step)}{#if step.event}<time>{when(step.event.occurred, now)}</time>{:else if step.waits && step.until}<b>{span(step.until - now)} remaining</b>{/if}
       </p>
     {/each}
+    {#if x.nearMiss}
+      {@const miss = x.nearMiss}
+      <p class="quiet">Near miss: {miss.event.name}, {when(miss.event.occurred, now)}. Looking for: {miss.filter}, but <b>{miss.found}</b>.</p>
+      {#if miss.hint}<p class="quiet">Hint: {miss.hint}.</p>{/if}
+    {/if}
     {#if !joined && x.changes && x.changes > now}
       <p class="time">{x.true ? 'true' : 'false'} for at least another {span(x.changes - now)}, until {clock(x.changes)}</p>
     {/if}

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // rejected reports the messages that the nodes have rejected since they joined, by reason. It is called once
@@ -25,6 +26,11 @@ func (e *examination) rejected(ctx context.Context, by map[string]uint64) {
 	}
 	if len(words) == 0 {
 		e.add(Fine, checkRejected, "", "no message rejected since the nodes joined", "")
+		return
+	}
+	if len(by) == 1 && by[membership.ReasonTraitIgnored] > 0 { // servers and SDKs routinely resend whole profiles
+		e.add(Note, checkRejected, "", "messages with an ignored trait since the nodes joined: "+words[0]+e.lastRejected(ctx),
+			"a resent profile needs no action; see docs/consent.md for who may set a trait")
 		return
 	}
 	e.add(Warning, checkRejected, "", "messages rejected, fully or partly, since the nodes joined: "+strings.Join(words, ", ")+e.lastRejected(ctx),

@@ -104,10 +104,10 @@ func (s *services) changeAddressesQuery() api.Query {
 		if err := checkAddresses(r.Addresses); err != nil {
 			return nil, err
 		}
-		dateUpTo(r.Change.OptOuts, s.node.conn.Now().UnixMilli())
+		now := s.node.conn.Now().UnixMilli()
 		err := eachAddress(ctx, r.Addresses, func(ctx context.Context, i int) error {
 			key := s.node.addressSecret.Key(r.Addresses[i])
-			return s.appendTransfer(ctx, key, partition.EncodeRepeatable(r.Change.Transfer(key)))
+			return s.appendTransfer(ctx, key, partition.EncodeRepeatable(r.ChangeAt(r.Addresses[i], now).Transfer(key)))
 		})
 		if err != nil {
 			return nil, unavailableError(fmt.Sprintf("a log did not store the change (%v): retry", err))
@@ -142,13 +142,4 @@ func checkAddresses(addresses []string) error {
 		}
 	}
 	return nil
-}
-
-// dateUpTo replaces the missing and future times with now.
-func dateUpTo(times map[string]int64, now int64) {
-	for name, at := range times {
-		if at <= 0 || at > now {
-			times[name] = now
-		}
-	}
 }

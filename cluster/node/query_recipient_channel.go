@@ -50,8 +50,15 @@ func (s *services) channelRecipient(ctx context.Context, r *destination.Recipien
 
 // admit reads the records of a recipient's addresses, and returns the channel's decision.
 func (s *services) admit(ctx context.Context, r *destination.RecipientRequest, user *contact) (*campaign.Admission, error) {
+	policy := *r.Policy
+	if policy.NeedsRegion(user.state().Address) {
+		var err error
+		if policy.DefaultRegion, err = s.defaultRegion(ctx); err != nil {
+			return nil, err
+		}
+	}
 	records := make(map[string]campaign.Record)
-	for _, canonical := range r.Policy.RecordsNeeded(user.state()) {
+	for _, canonical := range policy.RecordsNeeded(user.state()) {
 		status, err := s.addressRecord(ctx, canonical, r.Channel, r.Message)
 		if err != nil {
 			return nil, err
@@ -64,7 +71,24 @@ func (s *services) admit(ctx context.Context, r *destination.RecipientRequest, u
 			Record: status.Record, Listed: listed, Slots: status.Slots[r.Channel], HasSlot: status.HasSlot,
 		}
 	}
-	return r.Policy.Admit(user.state(), records), nil
+	return policy.Admit(user.state(), records), nil
+}
+
+// defaultRegion returns the region in which `usher suppress` reads a national number.
+func (s *services) defaultRegion(ctx context.Context) (string, error) {
+	region, err := s.node.Control().PhoneRegion(ctx)
+	if err != nil || region != "" {
+		return region, err
+	}
+	revision, err := s.node.conn.Definitions().Newest(ctx)
+	if err != nil {
+		return "", err
+	}
+	if set := s.node.activeRules(revision); set != nil { // saves reading the manifest for each message
+		return campaign.SharedRegion(set.Channels()), nil
+	}
+	manifest, err := s.node.conn.Definitions().Manifest(ctx)
+	return campaign.SharedRegion(manifest.Channels), err
 }
 
 // isExcluded reports whether an address is on a list that a channel excludes. It reads nothing for one on no list.

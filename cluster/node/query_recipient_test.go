@@ -74,6 +74,8 @@ func TestAChannelDecidesOnTheStoredFacts(t *testing.T) {
 	testutil.Must(t, admitUser(t, n, "uninstalled", "token", grant, "first").Unregister(t.Context(), "token"))
 	changeAddress(t, n, "left@x.example", address.Change{OptOuts: map[string]int64{"news": 0}})
 	changeAddress(t, n, "bounced@x.example", address.Change{Block: true})
+	changeAddress(t, n, "+14155550102", address.Change{Block: true})
+	testutil.Must(t, n.Control().SetPhoneRegion(t.Context(), n.actor(), "US"))
 	changeAddress(t, n, "listed@x.example", address.Change{Lists: map[membership.AudienceKey]int64{"dnc": 1}})
 
 	for _, c := range []struct {
@@ -83,6 +85,7 @@ func TestAChannelDecidesOnTheStoredFacts(t *testing.T) {
 		{"subscriber", "free@x.example", grant, ""},
 		{"uninstalled", "token", grant, destination.SkipUnregistered},
 		{"bounced", "bounced@x.example", grant, destination.SkipSuppressed},
+		{"national", "(415) 555-0102", grant, destination.SkipSuppressed},
 		{"unasked", "free@x.example", `"news": false`, destination.SkipNoConsent},
 		{"left", "left@x.example", grant, destination.SkipNoConsent},
 		{"member", "free@x.example", grant + `, "list_dnc": "uaaaaaaaaaaaa"`, destination.SkipExcluded},

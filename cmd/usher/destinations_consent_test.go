@@ -149,7 +149,7 @@ func TestNoMailAfterMyOptOutOrToAGuestsAddress(t *testing.T) {
 	if sent := slices.Sorted(slices.Values(strings.Fields(got.String()))); !slices.Equal(sent, want) {
 		t.Errorf("mail: got %v, want %v", sent, want)
 	}
-	s.until(t, `trait_ignored.*offers`, "doctor")
+	s.until(t, `note .*trait_ignored.*offers`, "doctor")
 	s.checkIgnored(id["forged-after"])
 	s.checkReplays(map[string]bool{id["stays"]: true, id["leaves"]: false, id["untracked"]: false, id["forged-before"]: false})
 }

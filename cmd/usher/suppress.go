@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -22,10 +23,17 @@ func newSuppress(term *terminal) *cobra.Command {
 except for an id that grants it again later.
 
 Both hold for every id that has the address, now or later, from the moment the
-command returns. If one address is bad, nothing is changed. 'usher find' shows
-what is recorded. Destinations without a channel are not affected.`,
+command returns. 'usher find' shows what is recorded. Destinations without a
+channel are not affected.
+
+Bad rows are named and left out, and the exit code is then 1. The others are
+stored, except with --clear.
+
+If you load a vendor's opt-outs repeatedly, give their times, so that those who
+have subscribed again since stay subscribed.`,
 		Example: `  usher suppress ann@example.com
-  usher suppress --file unsubscribes.csv --column Email --consent newsletter
+  usher suppress --consent newsletter --file unsubscribes.csv \
+    --column email --time-column created
   usher suppress ann@example.com --clear`,
 		Args: cobra.ArbitraryArgs,
 		PreRunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -50,6 +58,8 @@ what is recorded. Destinations without a channel are not affected.`,
 	f.StringVar(&path, "file", "", "read up to 100,000 addresses from `FILE`, one per line; - is standard input")
 	f.StringVar(&request.Column, "column", "", "read FILE as CSV, with the addresses in the column `NAME`")
 	f.StringVar(&request.Consent, "consent", "", "opt out of the declared consent `NAME` (default: block every channel)")
+	f.StringVar(&request.At, "at", "", "`TIME` of the opt-outs, in RFC 3339 or Unix time (default: now)")
+	f.StringVar(&request.TimeColumn, "time-column", "", "read the time of each opt-out from the column `NAME`")
 	f.BoolVar(&request.Clear, "clear", false, "lift the block, or with --consent that opt-out")
 	f.BoolVar(&request.DryRun, "dry-run", false, "only check and count the addresses")
 	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
@@ -58,13 +68,23 @@ what is recorded. Destinations without a channel are not affected.`,
 		if err != nil {
 			return err
 		}
-		return printSuppressed(term, &request, result)
+		if err := printSuppressed(term, &request, result); err != nil || result.Bad == 0 {
+			return err
+		}
+		return fmt.Errorf("%s left out: correct the list, and repeat the command", count(result.Bad, "row"))
 	})
 }
 
 func printSuppressed(term *terminal, r *suppress.Request, result *suppress.Result) error {
 	if term.asJSON {
-		return term.object(result)
+		return term.object(struct {
+			*suppress.Result
+			Bad     int               `json:"bad,omitempty"`
+			BadRows []suppress.BadRow `json:"badRows,omitempty"`
+		}{result, result.Bad, result.BadRows})
+	}
+	for _, row := range result.BadRows {
+		term.say("%s: %s", row.Place, oneLine(row.Problem))
 	}
 	for _, warning := range result.Warnings {
 		term.say("warning: %s", oneLine(warning))

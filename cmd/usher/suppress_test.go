@@ -15,10 +15,17 @@ func TestSuppressRecordsWhatFindShows(t *testing.T) {
 			t.Errorf("%v: got %q, want %q without %q", args, said, want, unwanted)
 		}
 	}
-	e.usher("apply", write(t, "consent.yaml", "consent: newsletter"), "--yes")
-	wantSaid("row 3: this is not an e-mail address", "", "suppress", "--file", write(t, "bad.txt", "ann@example.com\n\nn/a\n"))
-	wantSaid("row 2: this phone number needs its country code", "", "suppress", "--file", write(t, "bad.txt", "ann@example.com\n415 555 0100\n"))
-	wantSaid("address 2:", "", "suppress", "ann@example.com", "bob")
+	wantSaid("resubscribe: explicit", "", "apply", write(t, "consent.yaml", "consent: newsletter"), "--yes")
+	wantSaid("row 3: this is not an e-mail address", "", "suppress", "--file", write(t, "bad.txt", "zoe@example.com\n\nn/a\n"))
+	wantSaid("row 2: this phone number needs its country code", "", "suppress", "--file", write(t, "bad.txt", "zoe@example.com\n415 555 0100\n"))
+	wantSaid("is blocked", "", "find", "zoe@example.com")
+	code, out, _ := usherRun(t, "suppress", "zoe@example.com", "bob", "--json", "--nats", e.url)
+	if code != exitFailed || !strings.Contains(out, `"place":"address 2"`) {
+		t.Errorf("a bad address: got exit code %d and %s, want %d and its place", code, out, exitFailed)
+	}
+	wantSaid("not a wildcard", "", "suppress", "*@rival.example")
+	wantSaid("taken for its country code", "left out", "suppress", "--file", write(t, "sms.txt", "Phone\n447400123456\n"))
+	wantSaid("is blocked", "", "find", "+447400123456")
 	wantSaid("not declared", "", "suppress", "ann@example.com", "--consent", "newsleter")
 	wantSaid("--consent is empty", "", "suppress", "ann@example.com", "--consent", "")
 	e.usher("suppress", "ann@example.com", "--dry-run")
@@ -34,6 +41,15 @@ func TestSuppressRecordsWhatFindShows(t *testing.T) {
 	wantSaid("opted out of newsletter", "blocked", "find", "ann@example.com")
 	e.usher("suppress", "ann@example.com", "--clear", "--consent", "newsletter")
 	wantSaid("on the list", "opted out", "find", "ann@example.com")
+
+	dated := write(t, "dated.csv", "to,at\ncy@example.com,1686830400\ncy@example.com,1592222400\ndee@example.com,1/2/2023\n")
+	wantSaid("in row 4 and any like it, the time is missing or unclear", "",
+		"suppress", "--consent", "newsletter", "--file", dated, "--column", "to", "--time-column", "at")
+	wantSaid("opted out of newsletter at 2023-06", "", "find", "cy@example.com")
+	wantSaid("opted out of newsletter", "2023-", "find", "dee@example.com")
+	wantSaid("resubscribe: explicit", "", "suppress", "cy@example.com", "--consent", "newsletter", "--at", "2024-06-15T12:00Z")
+	wantSaid("opted out of newsletter at 2024-06", "", "find", "cy@example.com")
+	wantSaid("", "resubscribe: explicit,", "apply", write(t, "c.yaml", "{consent: newsletter, resubscribe: explicit}"), "--yes")
 
 	e.usher("delete", "stop", "--yes")
 	wantSaid("", "on the list", "find", "ann@example.com")

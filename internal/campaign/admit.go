@@ -13,6 +13,10 @@ import (
 // A channel decides by two keys: the recipient's, and that of their address, which all ids with that address share.
 // A trait may hold a list of addresses. Each is then judged alone, and the message goes to those that pass.
 
+// readingsMax bounds the further readings of a recipient's addresses, each of which costs a request. A value that
+// exceeds it is not sent, because an unread record may be a block.
+const readingsMax = 100
+
 // Reason says why a channel does not send a message.
 type Reason string
 
@@ -56,8 +60,24 @@ func (a *Admission) HasAllSlots() bool {
 // candidate is one address of a recipient, after the checks that need no record.
 type candidate struct {
 	value     any
-	canonical string // empty if it has no record, or is skipped
+	canonical string   // empty if it has no record, or is skipped
+	readings  []string // the further addresses that a receiver may take the value for
 	skip      Reason
+}
+
+// record returns the candidate's record, with the refusals of its readings for one consent. Their limits do not
+// count: a reading is a guess, and takes no slot.
+func (c *candidate) record(records map[string]Record, consent string) Record {
+	record := records[c.canonical]
+	for _, reading := range c.readings {
+		other := records[reading]
+		record.BlockedAt = max(record.BlockedAt, other.BlockedAt)
+		record.Listed = record.Listed || other.Listed
+		if other.OptOuts[consent] > record.OptOuts[consent] {
+			record.OptOuts = other.OptOuts
+		}
+	}
+	return record
 }
 
 // candidates returns a recipient's addresses, and whether the channel sends them as a list.
@@ -67,10 +87,17 @@ func (p *Policy) candidates(user *session.Contact) (all []candidate, isList bool
 	if !isList {
 		items = []any{user.Address}
 	}
+	readings := 0
 	for _, item := range items {
-		if !address.IsBlank(item) {
-			all = append(all, p.candidate(user, item))
+		if address.IsBlank(item) {
+			continue
 		}
+		c := p.candidate(user, item)
+		if readings+len(c.readings) > readingsMax {
+			c = candidate{skip: SkipBadAddress}
+		}
+		readings += len(c.readings)
+		all = append(all, c)
 	}
 	return all, isList
 }
@@ -83,7 +110,12 @@ func (p *Policy) candidate(user *session.Contact, item any) candidate {
 	if token, ok := item.(string); ok && len(user.Noted) > 0 && slices.Contains(user.Noted, TokenHash(token)) {
 		return candidate{skip: SkipUnregistered}
 	}
-	return candidate{value: value, canonical: address.Canonical(item, p.Region())}
+	c := candidate{value: value, canonical: address.Canonical(item, p.Region())}
+	if p.Kind == AnyAddress {
+		all := address.Readings(item, p.Region(), p.DefaultRegion)
+		c.readings = slices.DeleteFunc(all, func(reading string) bool { return reading == c.canonical })
+	}
+	return c
 }
 
 // TokenHash returns the form in which [session.Contact.Noted] lists a token that its vendor no longer knows.
@@ -99,6 +131,7 @@ func (p *Policy) RecordsNeeded(user *session.Contact) (addresses []string) {
 		if c.canonical != "" {
 			addresses = append(addresses, c.canonical)
 		}
+		addresses = append(addresses, c.readings...)
 	}
 	return addresses
 }
@@ -110,7 +143,7 @@ func (p *Policy) Admit(user *session.Contact, records map[string]Record) *Admiss
 	var passed []any
 	var first Reason
 	for _, c := range all {
-		record := records[c.canonical]
+		record := c.record(records, p.Consent)
 		a.OptedOut = a.OptedOut || p.addressOptedOut(user, record)
 		if skip := cmp.Or(c.skip, p.refusal(user, record)); skip != "" {
 			first = cmp.Or(first, skip)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/wire/address"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -22,6 +23,10 @@ type Policy struct {
 	// vendor's profiles. The parser derives both.
 	Kind    AddressKind
 	Country string
+
+	// DefaultRegion is the installation's. It only adds readings of an address, and never changes what is sent. A node
+	// sets it if [Policy.NeedsRegion].
+	DefaultRegion string
 }
 
 // AddressSource names the trait that holds a channel's address, and its path in the payload if that is not the preset's.
@@ -47,6 +52,22 @@ const (
 
 // Region returns the country in which the channel reads a phone number without a country code, or "".
 func (p *Policy) Region() string { return cmp.Or(p.Address.Region, p.Country) }
+
+// SharedRegion returns the region on which the channels that have one agree, or "".
+func SharedRegion(channels []rules.Channel) (region string) {
+	for _, c := range channels {
+		region = cmp.Or(region, c.Region)
+		if c.Region != "" && c.Region != region {
+			return ""
+		}
+	}
+	return region
+}
+
+// NeedsRegion reports whether the decision on an address may depend on DefaultRegion.
+func (p *Policy) NeedsRegion(value any) bool {
+	return p.Kind == AnyAddress && address.NeedsRegion(value)
+}
 
 // Usable returns the value that the channel sends for an address, and whether the vendor can use it. A phone
 // number is sent in E.164 if the vendor needs that, or the channel has a region.

@@ -46,6 +46,21 @@ func (d *Documents) consentWarnings() (found audience.Diagnostics) {
 	return found
 }
 
+// ResubscribeWarnings warns of the consents whose opt-outs any later grant undoes. That suits a shop whose database
+// hears of every opt-out, so it is not among [Documents.Warnings], which can fail a check.
+func ResubscribeWarnings(definitions ...*audience.Definition) (found audience.Diagnostics) {
+	for _, def := range definitions {
+		if name := def.Consent(); name != "" && !def.ConsentValues.Explicit {
+			found = append(found, audience.Diagnostic{
+				Place:   def.Place,
+				Message: fmt.Sprintf("a server's routine grant, as at a checkout, undoes an opt-out of the consent %s", name),
+				Remedy:  "declare it with resubscribe: explicit, under which only a renewal does",
+			})
+		}
+	}
+	return found
+}
+
 // WarningsIfComplete returns the further warnings that hold if the documents have all definitions. Otherwise
 // [Service.Review] finds them, with the stored ones.
 func (d *Documents) WarningsIfComplete() (found audience.Diagnostics) {

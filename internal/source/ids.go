@@ -3,6 +3,7 @@ package source
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"slices"
@@ -18,7 +19,8 @@ import (
 type ID struct {
 	Row  int // the line of the file, from 1
 	Text string
-	Bad  error // why the entry cannot be used
+	Bad  error  // why the entry cannot be used
+	Time string // the cell of [IDList.TimeColumn]
 }
 
 var (
@@ -34,6 +36,8 @@ type IDList struct {
 	Data []byte
 	// Column names the ids in CSV. Without it, Data is an audience's export, or has one id on each line.
 	Column string
+	// TimeColumn names a further column of CSV, which is read as text.
+	TimeColumn string
 	// Check returns why the caller cannot use a valid id.
 	Check func(id string) error
 	// Warn receives each warning about entries that may be misread.
@@ -71,7 +75,17 @@ func (l IDList) Read(ctx context.Context, each func(ID) error) error {
 		return readIDLines(text, deliver)
 	}
 	t.Key, t.Columns, t.Types = column, []Column{{column, "id"}}, map[string]string{column: typeText}
-	_, err = t.Read(ctx, func(r Row) error { return deliver(ID{r.Place.line, string(r.Key), r.Bad}) })
+	if l.TimeColumn != "" {
+		t.Columns = append(t.Columns, Column{l.TimeColumn, "time"})
+		t.Types[l.TimeColumn] = typeText
+	}
+	_, err = t.Read(ctx, func(r Row) error {
+		var cells struct{ Time string }
+		if l.TimeColumn != "" {
+			_ = json.Unmarshal(r.Object, &cells) // a bad row has no cells
+		}
+		return deliver(ID{Row: r.Place.line, Text: string(r.Key), Bad: r.Bad, Time: cells.Time})
+	})
 	if failed, ok := errors.AsType[*ReadError](err); ok {
 		return failed.err
 	}

@@ -30,22 +30,18 @@ func ReadIDs(ctx context.Context, in io.Reader, column string, warn func(string)
 
 // ReadAddresses is [ReadIDs] for e-mail addresses and phone numbers.
 func ReadAddresses(ctx context.Context, in io.Reader, column string, warn func(string)) ([]string, error) {
-	return ReadCheckedAddresses(ctx, in, column, warn, func(text string) error {
+	checked := 0
+	return readList(ctx, in, "address", column, warn, func(text string) error {
+		if checked++; checked == 1 && column == "" && IsAddressHeader(text) {
+			return source.ErrHeader
+		}
 		_, err := address.Normalize(text)
 		return err
 	})
 }
 
-// ReadCheckedAddresses is [ReadAddresses] with the caller's check of each address.
-func ReadCheckedAddresses(ctx context.Context, in io.Reader, column string, warn func(string), check func(string) error) ([]string, error) {
-	checked := 0
-	return readList(ctx, in, "address", column, warn, func(text string) error {
-		if checked++; checked == 1 && column == "" && addressHeader.MatchString(text) {
-			return source.ErrHeader
-		}
-		return check(text)
-	})
-}
+// IsAddressHeader reports whether a text is a usual name of a column of addresses.
+func IsAddressHeader(text string) bool { return addressHeader.MatchString(text) }
 
 var addressHeader = regexp.MustCompile(`(?i)^(e-?mail|(tele)?phone|mobile)?[ _]?(address|number)?(e?s)?$`)
 

@@ -35,7 +35,7 @@ func readAddresses(ctx context.Context, svc *control.Service, r *Request) (*file
 	if err != nil {
 		return nil, err
 	}
-	m := matcher{file: f, region: region, canonical: map[string]bool{}}
+	m := matcher{file: f, region: region, canonical: map[string]bool{}, warned: map[string]bool{}}
 	for _, row := range rows {
 		if row.Bad != nil {
 			f.reject(row)
@@ -52,11 +52,8 @@ func readAddresses(ctx context.Context, svc *control.Service, r *Request) (*file
 
 // readAddressRows returns all rows, and the texts of those that are not bad.
 func (f *file) readAddressRows(ctx context.Context, r *Request) (rows []source.ID, texts []string, err error) {
-	check := func(text string) error {
-		_, err := address.Normalize(text)
-		return err
-	}
-	err = source.IDList{Data: []byte(r.Text), Column: r.Column, Check: check, Warn: f.warn}.Read(ctx, func(row source.ID) error {
+	list := source.IDList{Data: []byte(r.Text), Column: r.Column, Warn: f.warn}
+	err = suppress.ReadRows(ctx, list, func(row source.ID) error {
 		if rows = append(rows, row); row.Bad == nil {
 			texts = append(texts, row.Text)
 		}
@@ -85,6 +82,7 @@ type matcher struct {
 	*file
 	region    string
 	canonical map[string]bool
+	warned    map[string]bool
 	// shared, crowded and national count the rows with several users, with too many, and without a record.
 	shared, crowded, national int
 }
@@ -101,6 +99,10 @@ func (m *matcher) match(row source.ID, found *node.AddressResult) error {
 		m.national++
 	default:
 		m.canonical[canonical] = true
+		if problem := suppress.SpellingWarning(row.Text, m.region); problem != "" && !m.warned[problem] {
+			m.warned[problem] = true
+			m.warn(fmt.Sprintf("in row %d and any like it, %s", row.Row, problem))
+		}
 	}
 	switch {
 	case found.More:
@@ -195,7 +197,7 @@ func (u *upload) storeAddresses(ctx context.Context, f *file) error {
 		return err
 	}
 	change := &address.Change{Lists: map[usher.AudienceKey]int64{u.key: number}}
-	if err := suppress.Change(ctx, u.svc.Conn().NATS(), f.addresses, change); err != nil || u.addsOnly {
+	if err := suppress.Change(ctx, u.svc.Conn().NATS(), f.addresses, change, nil); err != nil || u.addsOnly {
 		return err
 	}
 	return u.svc.DropAddressUploads(ctx, u.key, number)

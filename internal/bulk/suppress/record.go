@@ -29,7 +29,7 @@ func Records(ctx context.Context, svc *control.Service, texts []string) ([]Recor
 	var addresses []string
 	var places []int // of those among the texts
 	for i, text := range texts {
-		if canonical := address.Canonical(text, region); canonical != "" {
+		if canonical := address.Reported(text, region); canonical != "" {
 			addresses = append(addresses, canonical)
 			places = append(places, i)
 		}

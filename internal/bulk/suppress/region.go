@@ -5,9 +5,8 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/destination/catalog"
-	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/address"
 )
 
@@ -23,26 +22,16 @@ func Region(ctx context.Context, svc *control.Service) (string, error) {
 	if err != nil || region != "" {
 		return region, err
 	}
-	channels, err := svc.Resources(ctx, control.KindChannel)
-	for i := range channels {
-		cfg, invalid := catalog.OnChannel(preset.Config{}, channels[i].Spec)
-		if invalid != nil || cfg.Policy.Region() == "" {
-			continue
-		}
-		if region != "" && region != cfg.Policy.Region() {
-			return "", err
-		}
-		region = cfg.Policy.Region()
-	}
-	return region, err
+	manifest, err := svc.Conn().Definitions().Manifest(ctx)
+	return campaign.SharedRegion(manifest.Channels), err
 }
 
-// Canonical is [address.Canonical] with the reason for a text that has no record.
+// Canonical is [address.Reported] with the reason for a text that has no record.
 func Canonical(text, region string) (string, error) {
-	if canonical := address.Canonical(text, region); canonical != "" {
+	if canonical := address.Reported(text, region); canonical != "" {
 		return canonical, nil
 	}
-	normal, err := address.Normalize(text)
+	normal, err := address.Normalize(address.Bare(text))
 	switch {
 	case err != nil:
 		return "", err

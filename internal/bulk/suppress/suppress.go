@@ -5,17 +5,16 @@ package suppress
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/bulk/erasure"
+	"github.com/usher-audiences/usher/internal/campaign"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/wire/address"
-	"github.com/usher-audiences/usher/rules/audience"
 )
 
 const (
@@ -34,84 +33,63 @@ type Request struct {
 	Consent   string   `json:"consent,omitempty" doc:"Opt out of this declared consent. Default: block on every channel."`
 	Clear     bool     `json:"clear,omitempty" doc:"Lift the block, or with consent that opt-out. It needs the scope admin."`
 	DryRun    bool     `json:"dryRun,omitempty" doc:"Only check and count the addresses."`
+
+	At         string `json:"at,omitempty" doc:"When they opted out, in RFC 3339 or Unix time. A later renewal stays. Default: now."`
+	TimeColumn string `json:"timeColumn,omitempty" doc:"The CSV column with each row's own time."`
 }
+
+func (r *Request) optsOut() bool  { return r.Consent != "" && !r.Clear }
+func (r *Request) hasTimes() bool { return r.At != "" || r.TimeColumn != "" }
 
 // Result describes a request.
 type Result struct {
 	Addresses int      `json:"addresses" doc:"Distinct addresses."`
 	Warnings  []string `json:"warnings,omitempty"`
+
+	// Bad counts the rows that were left out, and BadRows has the first of them. Over HTTP they are an error.
+	Bad     int      `json:"-"`
+	BadRows []BadRow `json:"-"`
 }
 
-// Apply carries out a request, or refuses all of it. Once it has returned, no attempt to send misses the change.
+// BadRow is a row of a request's text, or one of its addresses, that was left out.
+type BadRow struct {
+	Place   string `json:"place"` // such as "row 3" or "address 2"
+	Problem string `json:"problem"`
+}
+
+// Apply carries out a request for its good addresses; the caller must report [Result.Bad]. Once it has returned, no
+// attempt to send misses the change.
 // After an error that is no refusal, a part may be stored: repeat the request.
 func Apply(ctx context.Context, svc *control.Service, actor control.Actor, r *Request) (*Result, error) {
 	if r.Clear && control.Restricted(ctx) {
 		return nil, control.Refusef(control.CodeForbidden, "only an administrator can lift a block or an opt-out")
 	}
-	if err := r.checkConsent(ctx, svc); err != nil {
+	warnings, err := r.checkConsent(ctx, svc)
+	if err != nil {
 		return nil, err
 	}
 	region, err := Region(ctx, svc)
 	if err != nil {
 		return nil, err
 	}
-	result := new(Result)
-	addresses, err := r.read(ctx, region, func(message string) { result.Warnings = append(result.Warnings, message) })
+	c, err := r.read(ctx, region, svc.Conn().Now())
 	if err != nil {
 		return nil, control.Refusef(control.CodeInvalid, "%v; nothing was changed", err)
 	}
-	result.Addresses = len(addresses)
+	result := &c.Result
+	result.Warnings = append(result.Warnings, warnings...)
 	if r.DryRun {
 		return result, nil
 	}
+	addresses := slices.Sorted(maps.Keys(c.times))
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), applyTimeout)
 	defer cancel()
 	return result, svc.Audited(ctx, actor, r.auditEntry(len(addresses)), func() error {
-		if err := Change(ctx, svc.Conn().NATS(), addresses, r.change()); err != nil {
+		if err := Change(ctx, svc.Conn().NATS(), addresses, r.change(), c.times); err != nil {
 			return fmt.Errorf("the change may be stored only in part, so repeat it: %w", err)
 		}
 		return nil
 	})
-}
-
-// checkConsent refuses a name that no channel can read, because its opt-outs would stop nothing.
-func (r *Request) checkConsent(ctx context.Context, svc *control.Service) error {
-	if r.Consent == "" {
-		return nil
-	}
-	_, all, err := svc.Conn().Definitions().Current(ctx)
-	key := audience.JoinKey(audience.KindConsent, r.Consent)
-	if err != nil || slices.ContainsFunc(all, func(d *audience.Definition) bool { return d.Audience == key }) {
-		return err
-	}
-	return control.Refusef(control.CodeInvalid, "that consent is not declared: name a channel's consent, or none at all to block every channel")
-}
-
-// read returns the request's distinct addresses in canonical form.
-func (r *Request) read(ctx context.Context, region string, warn func(string)) (all []string, err error) {
-	add := func(text string) error {
-		canonical, err := Canonical(text, region)
-		if err == nil {
-			all = append(all, canonical)
-		}
-		return err
-	}
-	for i, text := range r.Addresses {
-		if err := add(text); err != nil {
-			return nil, fmt.Errorf("address %d: %w", i+1, err)
-		}
-	}
-	if r.Text != "" {
-		if _, err := erasure.ReadCheckedAddresses(ctx, strings.NewReader(r.Text), r.Column, warn, add); err != nil {
-			return nil, err
-		}
-	}
-	slices.Sort(all)
-	all = slices.Compact(all)
-	if len(all) == 0 || len(all) > AddressesMax {
-		return nil, fmt.Errorf("give 1 to 100,000 addresses, not %d", len(all))
-	}
-	return all, nil
 }
 
 func (r *Request) change() *address.Change {
@@ -135,10 +113,15 @@ func (r *Request) auditEntry(n int) *control.Entry {
 	return entry
 }
 
-// Change edits the records of any number of canonical addresses.
-func Change(ctx context.Context, nc *nats.Conn, addresses []string, change *address.Change) error {
+// Change edits the records of any number of canonical addresses. times dates their opt-outs, and may be nil.
+func Change(ctx context.Context, nc *nats.Conn, addresses []string, change *address.Change, times map[string]int64) error {
 	for batch := range slices.Chunk(addresses, address.BatchMax) {
-		request := address.ChangeRequest{Addresses: batch, Change: *change}
+		request := address.ChangeRequest{Addresses: batch, Change: *change, OptOutTimes: map[string]int64{}}
+		for _, canonical := range batch {
+			if at, has := times[canonical]; has && at != campaign.Undated {
+				request.OptOutTimes[canonical] = at
+			}
+		}
 		if _, err := node.Ask[struct{}](ctx, nc, address.SubjectChange, request, queryTimeout); err != nil {
 			return err
 		}

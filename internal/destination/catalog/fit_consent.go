@@ -8,6 +8,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/listdef"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -50,6 +51,28 @@ func exclusionWarnings(channel, consent string, exclude usher.AudienceKey, all c
 	c.checkTraits("exclude", exclude)
 	c.checkAdmitted(&audience.Membership{Audience: exclude, NotMember: true}, consent)
 	return c.found
+}
+
+// NotStopped names the triggers that seem to depend on a consent, but do not read an address's opt-out of it.
+func NotStopped(consent string, destinations []control.Resource, channels []rules.Channel, all control.Definitions) (names []string) {
+	readsConsent := func(key usher.AudienceKey) bool {
+		traits := newConsentCheck("", all).traitsOf(&audience.Membership{Audience: key})
+		return slices.ContainsFunc(traits, func(t *audience.Trait) bool { return t.Path == consent })
+	}
+	for _, stored := range destinations {
+		cfg, err := Parse(stored.Name, stored.Spec)
+		if err != nil || cfg.Mode != preset.Trigger { // an invalid one sends nothing
+			continue
+		}
+		if slices.ContainsFunc(channels, func(c rules.Channel) bool { return c.Name == cfg.Channel && c.Consent == consent }) {
+			continue
+		}
+		// Without a channel, require stands for a permission, however it is computed.
+		if (cfg.Channel == "" && cfg.Require != "") || readsConsent(cfg.Require) || readsConsent(cfg.Audience) {
+			names = append(names, cfg.Name)
+		}
+	}
+	return names
 }
 
 // warnf warns once of each trait.
@@ -185,16 +208,17 @@ func declarationRemedy(trait string, values []any) string {
 	if strings.Contains(trait, ".") || len(values) == 0 {
 		return "if it is a permission, record it in a top-level trait with fixed values, and declare that with consent: NAME"
 	}
+	const explicit = "resubscribe: explicit"
 	remedy := "if it is a permission, include the document consent: " + trait
 	for _, value := range values {
 		if words, _ := answerOf(value); words != nil {
-			return remedy + ", with " + words.declared(trait)
+			return remedy + ", with " + words.declared(trait) + ", and " + explicit
 		}
 	}
 	if control.NamesRefusal(trait) {
-		return remedy + ", with withdrawn: true and granted: [false, null]"
+		return remedy + ", with withdrawn: true and granted: [false, null], and " + explicit
 	}
-	return remedy
+	return remedy + ", with " + explicit
 }
 
 func spell(value any) string {

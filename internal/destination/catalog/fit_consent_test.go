@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -114,5 +116,34 @@ func TestFilesThatMayLackAStoredConsentGetNoWarningAlone(t *testing.T) {
 	}
 	if alone, complete := docs.Warnings(audience.SessionIdle), docs.WarningsIfComplete(); len(alone) != 0 || len(complete) != 1 {
 		t.Errorf("got %v alone and %v if complete, want none and one", alone, complete)
+	}
+}
+
+func TestTriggersThatMissAnOptOutByAddressAreNamed(t *testing.T) {
+	t.Parallel()
+	const webhook = "url: 'https://d.example', mode: trigger, "
+	channels := []rules.Channel{{Name: "mail", Consent: "news"}, {Name: "service"}}
+	for fields, want := range map[string]int{
+		webhook + "audience: viewed, require: readers":         1,
+		webhook + "audience: viewed, require: other":           1,
+		webhook + "audience: readers":                          1,
+		"channel: service, audience: viewed, require: readers": 1,
+		"channel: service, audience: viewed, require: other":   0,
+		"channel: mail, audience: viewed, require: readers":    0,
+		webhook + "audience: viewed":                           0,
+	} {
+		const readers = "{audience: readers, when: {trait: news, eq: true}}\n---\n"
+		docs, err := parseFile(declaredConsents + readers + "{destination: d, " + fields + "}")
+		if err != nil {
+			t.Fatal(err)
+		}
+		all := control.Definitions{}
+		for _, d := range docs.Definitions {
+			all[d.Audience] = d
+		}
+		stored := []control.Resource{{Name: "d", Spec: docs.Resources[0].Spec.JSON}}
+		if got := NotStopped("news", stored, channels, all); len(got) != want {
+			t.Errorf("%s: got %q, want %d names", fields, got, want)
+		}
 	}
 }

@@ -26,13 +26,17 @@ func TestEditorCanOnlyAddToTheRecordOfAnAddress(t *testing.T) {
 	m.expect("PUT /v1/address-index", fields{"traits": []string{"email"}}, 200)
 	m.scope = auth.Edit
 	m.expect("PUT /v1/lists/read", fields{"text": "cy@example.com", "byAddress": true}, 403)
-	m.expect(change, fields{"text": "cy@example.com\ncy"}, 422, "row 2")
+	m.expect(change, fields{"text": "cy@example.com\ncy", "dryRun": true}, 422, "row 2", "invalid_request")
+	m.expect(change, fields{"text": "cy"}, 422, "row 1", "invalid_request")
 	m.expect(search, cy, 200, `"records":[{}]`)
+	m.expect(change, fields{"text": "cy\ncy@example.com\ndee"}, 422, "partly_stored", `"location":"row 3"`)
+	m.expect(search, cy, 200, `"blockedAt"`)
 	m.expect(change, cy, 200, `"addresses":1`)
 	m.expect(change, fields{"text": "cy@example.com", "clear": true}, 403)
 	m.expect(search, cy, 200, `"blockedAt"`)
 
 	m.scope = auth.Admin
+	m.expect(change, fields{"text": "cy@example.com\ncy", "clear": true}, 422, "nothing was changed")
 	m.expect(change, fields{"text": "cy@example.com", "clear": true}, 200)
 	m.expect(upload, fields{"text": "bob@example.com", "byAddress": true}, 200, `"removed":1`)
 	m.expect(search, fields{"addresses": []string{"ann@example.com", "no address", "cy@example.com", "Bob@example.com"}}, 200, `"records":[{},{},{},{"lists":["blocked"]}]`)

@@ -1,8 +1,12 @@
 package address
 
 import (
+	"os"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/rules"
 )
 
 func TestSpellingsMatchOneNumberInOneCountry(t *testing.T) {
@@ -30,6 +34,57 @@ func TestSpellingsMatchOneNumberInOneCountry(t *testing.T) {
 			if got := slices.Contains(Spellings(Of(searched), c.region), Of(stored)); got != c.want {
 				t.Errorf("%q finds %q in region %q: got %t, want %t", searched, stored, c.region, got, c.want)
 			}
+		}
+	}
+}
+
+// The library's tables decide which numbers have a record, and so where a user's step sends an opt-out.
+func TestThePhoneLibraryChangesOnlyWithTheEvaluation(t *testing.T) {
+	t.Parallel()
+	firstEvaluationWith := map[int]string{20: "v1.8.1"} // add an entry; never edit a released one
+	var want string
+	for evaluation := range rules.EvaluationVersion + 1 {
+		if version, changed := firstEvaluationWith[evaluation]; changed {
+			want = version
+		}
+	}
+	modules, err := os.ReadFile("../../../go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(strings.Join(strings.Fields(string(modules)), " "), "nyaruka/phonenumbers "+want+" ") {
+		t.Errorf("go.mod lacks phonenumbers %s, which evaluation %d uses: an update needs a new rules.EvaluationVersion, "+
+			"and readings for the numbers that it drops", want, rules.EvaluationVersion)
+	}
+}
+
+func TestAReportNamesOneAddressOrNone(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"447400123456":              "+447400123456",
+		"5215512345678":             "+525512345678",
+		"whatsapp:+5215512345678":   "+525512345678",
+		"Ann Lee <Ann@example.com>": "ann@example.com",
+		"6591234567":                "", // in Alabama or Singapore
+		"11234567890":               "",
+		"ann lee@example.com":       "",
+		"a@b.example <c@d.example>": "",
+	} {
+		if got := Reported(text, ""); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestAnOptOutHasItsOwnTimeUpToNow(t *testing.T) {
+	t.Parallel()
+	r := ChangeRequest{
+		Change:      Change{OptOuts: map[string]int64{"news": 0}},
+		OptOutTimes: map[string]int64{"past": 5, "future": 20},
+	}
+	for canonical, want := range map[string]int64{"past": 5, "future": 10, "undated": 10} {
+		if got := r.ChangeAt(canonical, 10).OptOuts["news"]; got != want {
+			t.Errorf("%s: got %d, want %d", canonical, got, want)
 		}
 	}
 }

@@ -18,6 +18,24 @@ const (
 type ChangeRequest struct {
 	Addresses []string `json:"addresses"`
 	Change    Change   `json:"change"`
+	// OptOutTimes replaces the times of the change's opt-outs, for the addresses that it has.
+	OptOutTimes map[string]int64 `json:"optOutTimes,omitempty"`
+}
+
+// ChangeAt returns the change of one address, with each opt-out dated no later than now.
+func (r *ChangeRequest) ChangeAt(canonical string, now int64) *Change {
+	change := r.Change
+	change.OptOuts = make(map[string]int64, len(r.Change.OptOuts))
+	for consent, at := range r.Change.OptOuts { // the order does not matter
+		if own, has := r.OptOutTimes[canonical]; has {
+			at = own
+		}
+		if at <= 0 || at > now {
+			at = now
+		}
+		change.OptOuts[consent] = at
+	}
+	return &change
 }
 
 // ReadRequest asks for the records of some [Canonical] addresses, after every message that is in their logs.

@@ -28,7 +28,7 @@
     tests: [spec.test_addresses ?? []].flat().join(', '),
   }
   let form = $state(structuredClone(before))
-  const declaring = $state({ inverted: false, explicit: false })
+  const declaring = $state({ inverted: false, explicit: true })
   const saving = new Action()
   const navigate = navigateWhileShown()
   const undeclared = $derived(consents.includes(form.consent.trim()) ? '' : form.consent.trim())
@@ -136,8 +136,8 @@
           <input type="checkbox" bind:checked={declaring.explicit} />Keep opt-outs until an explicit renewal
         </label>
         <p class="quiet">
-          Choose this if your server resends whole profiles and may not know of an opt-out. Only a call with
-          <code>context.renews</code>, or a changed value in a sync, then subscribes a person again.
+          Only a call with <code>context.renews</code>, or a changed value in a sync, then subscribes a person again.
+          Without this, so does any profile that your server resends, as at a checkout.
         </p>
       {/if}
     </section>

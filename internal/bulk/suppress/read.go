@@ -1,0 +1,148 @@
+package suppress
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/bulk/erasure"
+	"github.com/usher-audiences/usher/internal/campaign"
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/wire/address"
+)
+
+// badRowsMax is how many bad rows a Result lists.
+const badRowsMax = 100
+
+var errEmpty = errors.New("the address is empty")
+
+// ReadRows reads a list of addresses, for which it supplies the check. The text of a good row is [address.Bare].
+func ReadRows(ctx context.Context, list source.IDList, each func(source.ID) error) error {
+	mayBeHeader := list.Column == ""
+	list.Check = func(text string) error {
+		if mayBeHeader && erasure.IsAddressHeader(text) {
+			return source.ErrHeader
+		}
+		_, err := address.Normalize(address.Bare(text))
+		return err
+	}
+	return list.Read(ctx, func(row source.ID) error {
+		mayBeHeader = false
+		switch {
+		case row.Bad == nil:
+			row.Text = address.Bare(row.Text)
+		case errors.Is(row.Bad, source.ErrNoKey), errors.Is(row.Bad, subject.ErrNoKey):
+			row.Bad = errEmpty
+		}
+		return each(row)
+	})
+}
+
+// content is what a request names.
+type content struct {
+	Result
+	times map[string]int64 // of the latest opt-out, by canonical address
+
+	request *Request
+	region  string
+	now     time.Time
+	warned  map[string]bool
+}
+
+// read returns an error only if the request is unusable as a whole.
+func (r *Request) read(ctx context.Context, region string, now time.Time) (*content, error) {
+	if r.TimeColumn != "" && r.Column == "" {
+		return nil, errors.New("a time column needs CSV: also name the column with the addresses")
+	}
+	c := &content{request: r, region: region, now: now, times: map[string]int64{}, warned: map[string]bool{}}
+	if r.hasTimes() && !r.optsOut() {
+		c.warn("the time is ignored, because only an opt-out has one: leave it out")
+	}
+	for i, text := range r.Addresses {
+		if err := c.add("address", source.ID{Row: i + 1, Text: text}); err != nil {
+			return nil, err
+		}
+	}
+	if r.Text != "" {
+		list := source.IDList{Data: []byte(r.Text), Column: r.Column, TimeColumn: r.TimeColumn, Warn: c.warn}
+		if err := ReadRows(ctx, list, func(row source.ID) error { return c.add("row", row) }); err != nil {
+			return nil, err
+		}
+	}
+	c.Addresses = len(c.times)
+	switch {
+	case c.Bad > 0 && (c.Addresses == 0 || r.Clear): // a doubtful file must not let messages through
+		return nil, fmt.Errorf("%s: %s", c.BadRows[0].Place, c.BadRows[0].Problem)
+	case c.Addresses == 0:
+		return nil, errors.New("give 1 to 100,000 addresses, not 0")
+	}
+	return c, nil
+}
+
+// add takes a row, which messages call by a noun and its number.
+func (c *content) add(noun string, row source.ID) error {
+	place := fmt.Sprintf("%s %d", noun, row.Row)
+	var canonical string
+	if row.Bad == nil {
+		canonical, row.Bad = Canonical(row.Text, c.region)
+	}
+	switch {
+	case errors.Is(row.Bad, source.ErrHeader):
+		c.warn(fmt.Sprintf("%q is skipped as a header", row.Text))
+	case row.Bad != nil:
+		c.Bad++
+		if len(c.BadRows) < badRowsMax {
+			c.BadRows = append(c.BadRows, BadRow{Place: place, Problem: row.Bad.Error()})
+		}
+	default:
+		c.times[canonical] = max(c.times[canonical], c.timeOf(place, row))
+		c.warnOnce(place, SpellingWarning(row.Text, c.region))
+	}
+	if max(len(c.times), c.Bad) > AddressesMax {
+		return errors.New("give at most 100,000 addresses")
+	}
+	return nil
+}
+
+// SpellingWarning says how an address that [Canonical] accepts may be misread, or returns "".
+func SpellingWarning(text, region string) string {
+	text = address.Bare(text)
+	switch {
+	case strings.HasPrefix(text, "*@"):
+		return "* is not a wildcard, so its domain still gets messages: list each address"
+	case !strings.ContainsAny(text, "+@") && address.Canonical(text, region) == "":
+		return "the number's first digits are taken for its country code: if they are not, add that with a plus sign"
+	}
+	return ""
+}
+
+func (c *content) timeOf(place string, row source.ID) int64 {
+	if !c.request.hasTimes() || !c.request.optsOut() {
+		return campaign.Undated
+	}
+	const remedy = ": write it like 2026-05-01T09:30:00Z, or as Unix time"
+	at, doubt := campaign.OptOutTime(cmp.Or(row.Time, c.request.At), c.now)
+	switch doubt {
+	case campaign.TimeUnreadable:
+		c.warnOnce(place, "the time is missing or unclear, so the opt-out counts from now"+remedy)
+	case campaign.TimeInFuture:
+		c.warnOnce(place, "the time is in the future, so the opt-out counts from now: check its zone")
+	case campaign.TimeWithoutZone:
+		c.warnOnce(place, "the time has no zone, so the opt-out counts from the last instant that it can mean"+remedy)
+	}
+	return at
+}
+
+// warnOnce names the first place with a problem, which may be empty.
+func (c *content) warnOnce(place, problem string) {
+	if problem != "" && !c.warned[problem] {
+		c.warned[problem] = true
+		c.warn("in " + place + " and any like it, " + problem)
+	}
+}
+
+func (c *content) warn(message string) { c.Warnings = append(c.Warnings, message) }

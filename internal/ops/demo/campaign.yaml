@@ -49,6 +49,7 @@ map:
   cart: {formula: data.cart}
 ---
 consent: newsletter
+resubscribe: explicit
 ---
 # For the campaigns that you launch in the console.
 channel: inbox

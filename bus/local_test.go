@@ -131,6 +131,7 @@ func TestLocalCopySparesNATS(t *testing.T) {
 	}
 	c.takeOver(want)
 	c.Close()
+	scanDeadlines(s.bus) // an owner without a copy leaves the others' valid
 	want["u7"] = 1000
 	saveSnapshot(t, s.bus, "u7", 1000, []byte("a state"))
 	before := s.conn.NATS().Stats().InMsgs

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -118,14 +119,33 @@ type snapshotScan struct {
 	last    uint64 // sequence of the last record seen
 }
 
+// storeMarker stores the scan's marker. That of a shard's first partition lists the valid local copies of all nodes,
+// so it keeps its content. If that fails, an empty marker lets the scan proceed, and those copies are read again.
+func (s *snapshotScan) storeMarker(p int) error {
+	layout := s.bus.inst.Snapshots()
+	marker := layout.Prefix(p) + scanMarker
+	if marker == copyMarker(layout, p) {
+		ctx, cancel := context.WithTimeout(s.bus.ctx, s.bus.cfg.RequestTimeout)
+		defer cancel()
+		unchanged := func(tokens []string) ([]string, error) { return tokens, nil }
+		if seq, err := s.bus.changeMarker(ctx, layout.Stream(p), marker, unchanged); err == nil {
+			s.marker = seq
+			return nil
+		}
+	}
+	r, err := readSwapReply(s.bus.requestWait(s.bus.ctx, s.limiter, &nats.Msg{Subject: marker}))
+	if err == nil {
+		s.marker = r.Seq
+	}
+	return err
+}
+
 func (s *snapshotScan) run(p int) error {
 	stream, prefix := s.bus.inst.Snapshots().Stream(p), s.bus.inst.Snapshots().Prefix(p)
 	if s.marker == 0 {
-		r, err := readSwapReply(s.bus.requestWait(s.bus.ctx, s.limiter, &nats.Msg{Subject: prefix + scanMarker}))
-		if err != nil {
+		if err := s.storeMarker(p); err != nil {
 			return err
 		}
-		s.marker = r.Seq
 	}
 	cfg := consumerConfig{
 		Deliver: deliverFrom, StartSeq: s.last + 1,

@@ -58,7 +58,8 @@ func (rs *RuleSet) decodeInto(ev *Event, body string) *membership.Rejection {
 // topLevel reads the outermost object.
 func (x *extractor) topLevel() bool {
 	if x.sc.peek() != '{' {
-		return x.sc.fail(membership.ReasonNotJSON, "expected an object")
+		x.sc.err = &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: describeNonObject(x.sc.rest())}
+		return false
 	}
 	for ok := x.sc.open('}'); ok; ok = x.sc.more('}') {
 		name, named := x.sc.name()

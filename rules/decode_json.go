@@ -25,6 +25,9 @@ type scanner struct {
 }
 
 func (sc *scanner) fail(reason, detail string) bool {
+	if reason == membership.ReasonNotJSON && sc.i >= len(sc.s) {
+		detail = "the JSON is cut off"
+	}
 	if sc.err == nil {
 		sc.err = &membership.Rejection{Reason: reason, Detail: detail + " at byte " + strconv.Itoa(sc.i)}
 	}
@@ -87,7 +90,7 @@ func (sc *scanner) more(closing byte) bool {
 		sc.depth--
 		return false
 	default:
-		return sc.fail(membership.ReasonNotJSON, "want , or "+string(closing))
+		return sc.fail(membership.ReasonNotJSON, "expected , or "+string(closing))
 	}
 }
 
@@ -106,7 +109,7 @@ func (sc *scanner) name() (string, bool) {
 // nameSlow reads a name that needs unescaping, is not ASCII, or has white space around it.
 func (sc *scanner) nameSlow() (string, bool) {
 	if sc.peek() != '"' {
-		return "", sc.fail(membership.ReasonNotJSON, "expected a name in quotes")
+		return "", sc.fail(membership.ReasonNotJSON, "expected a name in double quotes")
 	}
 	name, ok := sc.text()
 	if !ok {

@@ -64,6 +64,10 @@ type Event struct {
 	Ignored string `json:"ignored,omitempty"`
 	// RetryID is [rules.Event.RetryID].
 	RetryID string `json:"-"`
+	// Duplicate says, in a timeline, that it was dropped because it repeats an earlier event of the same page.
+	Duplicate bool `json:"duplicate,omitempty"`
+
+	ids eventIDs
 }
 
 // read passes a stream's messages from one sequence up to another to each. It skips deleted ones.
@@ -102,10 +106,16 @@ func CopiedEvent(decoder *rules.RuleSet, transfer []byte) []byte {
 
 // received is [Journal.event] for the history of one key, which includes an entity's copies.
 func (j *Journal) received(p int, m *jetstream.RawStreamMsg) *Event {
-	if _, kind, _ := subject.ParseLog(m.Subject); kind == subject.KindTransfers {
-		m = &jetstream.RawStreamMsg{Subject: subject.Log(p, subject.KindEvents), Sequence: m.Sequence, Time: m.Time, Data: CopiedEvent(j.decoder, m.Data)}
+	if _, kind, _ := subject.ParseLog(m.Subject); kind != subject.KindTransfers {
+		return j.event(p, m)
 	}
-	return j.event(p, m)
+	copied := j.event(p, &jetstream.RawStreamMsg{
+		Subject: subject.Log(p, subject.KindEvents), Sequence: m.Sequence, Time: m.Time, Data: CopiedEvent(j.decoder, m.Data),
+	})
+	if copied != nil {
+		copied.ids.retry = "" // the copies of different users may share it
+	}
+	return copied
 }
 
 // receivedOnce returns [Journal.received] for one pass over a log. It skips a transfer that the pass has already
@@ -144,6 +154,9 @@ func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
 		out.Key, out.Type, out.Name, out.MessageID, occurred = ev.Key, audience.CallTypes()[ev.Call], ev.Name, ev.MessageID, ev.Timestamp
 		ev.SetPublishID(logged.PublishID, m.Data)
 		out.RetryID = ev.RetryID()
+		if ev.Import == nil {
+			out.ids = eventIDs{retry: out.RetryID, dedup: ev.DedupID}
+		}
 	case subject.KindTraits:
 		u, err := rules.DecodeTraits(m.Data, encoding)
 		if err != nil {

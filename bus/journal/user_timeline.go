@@ -81,6 +81,7 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 	if before > first {
 		t.Next = before
 	}
+	t.markDuplicates()
 	return t, j.markIgnored(ctx, t)
 }
 
@@ -132,6 +133,7 @@ func (j *Journal) Recent(ctx context.Context, key membership.UserKey, trail Trai
 		}
 		t.Events, t.Since = append(t.Events, ev), ev.At
 	}
+	t.markDuplicates()
 	return t, cmp.Or(err, j.markIgnored(ctx, t))
 }
 

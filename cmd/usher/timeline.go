@@ -24,7 +24,8 @@ func newTimeline(term *terminal) *cobra.Command {
 		Long: `Print the latest retained events, trait updates and transitions of KEY (a user
 id, an anonymous id or an entity's key), oldest first. Events from merged ids
 are included and labelled with their id. The key's rejected messages of the last
-hour are noted on standard error.`,
+hour are noted on standard error. A dropped duplicate is marked if its original
+is on the same page of up to 200 events.`,
 		Example: `  usher timeline u_42
   usher timeline u_42 --last 500 --json | jq .changes`,
 		Args: cobra.ExactArgs(1),
@@ -93,6 +94,9 @@ func printTimeline(term *terminal, t *journal.Timeline) error {
 			if as = " (as " + oneLine(string(ev.Key)) + ")"; t.Next > 0 && ev.At < t.Since {
 				continue
 			}
+		}
+		if ev.Duplicate {
+			as += " (duplicate, not counted)"
 		}
 		if ev.Ignored != "" {
 			as += " (" + oneLine(ev.Ignored) + ")"

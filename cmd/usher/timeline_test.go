@@ -1,8 +1,13 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
+
+	"github.com/usher-audiences/usher/internal/testutil"
 )
 
 // TestTimeline: a user's events are in order, each followed by its transitions.
@@ -19,6 +24,31 @@ func TestTimeline(t *testing.T) {
 	if want := `^\S+ \S+  page Home +\n\S+ \S+  Order Completed +{"total":7}\n\S+ \S+    entered buyers: event Order Completed .*\n$`; !regexp.MustCompile(want).MatchString(out) {
 		t.Errorf("got:\n%s\nwant %s", out, want)
 	}
+}
+
+func TestTimelineMarksWhatTheNodeDropped(t *testing.T) {
+	t.Parallel()
+	i := serveForTest(t)
+	for _, ids := range []string{
+		`"messageId": "a"`, `"messageId": "a", "dedupId": "x"`, `"dedupId": "x"`, `"dedupId": "x"`, `"dedupId": "a"`,
+		`"messageId": ""`, `"messageId": ""`,
+	} {
+		mustRun(t, "publish", "ann", `{"event": "Paid", `+ids+`}`, "--nats", i.url)
+	}
+	testutil.Eventually(t, func() error {
+		out, _ := mustRun(t, "timeline", "ann", "--nats", i.url)
+		var got []bool
+		for line := range strings.Lines(out) {
+			got = append(got, strings.Contains(line, "duplicate"))
+		}
+		if want := []bool{false, true, false, true, false, false, false}; !slices.Equal(got, want) {
+			return fmt.Errorf("got the marks %v, want %v", got, want)
+		}
+		if status, _ := mustRun(t, "status", "--nats", i.url); !strings.Contains(status, "2 duplicates dropped") {
+			return fmt.Errorf("got %s, want 2 duplicates", status)
+		}
+		return nil
+	})
 }
 
 // TestEvents: the latest events are printed, and then new ones.

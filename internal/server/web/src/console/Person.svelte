@@ -305,6 +305,7 @@
                 <button class="event" class:counts={counted.has(id(e))} aria-expanded={opened === id(e)} onclick={() => open(e)}>
                   <time>{when(e.occurred, live.now)}</time><b>{nameOf(e)}</b><span class="one-line quiet">{e.key === key ? '' : `as ${short(e.key)} `}{particulars(e)}</span>
                 </button>
+                {#if e.duplicate}<p class="quiet none">A duplicate, which did not count.</p>{/if}
                 {#if e.ignored}<p class="quiet none">Usher {e.ignored}.</p>{/if}
                 {#if opened === id(e)}
                   <pre>{JSON.stringify(e.body, null, 2)}</pre>

@@ -1,4 +1,4 @@
-// Package repeats keeps a lasting fault from flooding a log with one error.
+// Package repeats keeps a log short: it limits a repeated error, and folds the equal records of partitions.
 package repeats
 
 import (

@@ -25,7 +25,8 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 	case partition.ReadRange:
 		a.readRange(e)
 	case partition.ReplayBegin:
-		a.node.log.Info("backfilling for a definition change", "partition", a.number, "seq", a.machine.Status().Seq)
+		a.node.log.Info("backfilling for a definition change",
+			"revision", e.Plan.Set.Revision(), "partition", a.number, "seq", a.machine.Status().Seq)
 		a.backfill = session.NewReplay(e.Plan, e.Reach, a.node.config.Session)
 	case partition.ReplaySkipped:
 		a.backfill.Skipped(e.Key, e.At, e.MessageIDs)

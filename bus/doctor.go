@@ -37,6 +37,7 @@ type Finding struct {
 	About    string   `json:"about,omitempty"`  // a server, stream, subject ...
 	Found    string   `json:"found"`            // a sentence
 	Remedy   string   `json:"remedy,omitempty"` // how to fix it; empty if it is fine
+	Detail   string   `json:"detail,omitempty"` // lines that are shown on request
 }
 
 // The checks, as findings name them.

@@ -64,3 +64,14 @@ func notInstalled(err error) error {
 	}
 	return err
 }
+
+// noActivityError refuses another list of non-activity events. It is an [ErrFixed], since only an explicit request
+// changes that list.
+type noActivityError struct{ have, want []string }
+
+func (e *noActivityError) Unwrap() error { return ErrFixed }
+
+func (e *noActivityError) Error() string {
+	return fmt.Sprintf("the installation's non-activity events are %q, not %q: "+
+		"omit --no-activity, or stop all nodes and start them with --change-no-activity", e.have, e.want)
+}

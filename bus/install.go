@@ -282,9 +282,7 @@ func (c *Conn) mergeSettings(have, want Installation) (Installation, error) {
 			have.forgetKeys(), want.forgetKeys(), ErrFixed)
 	}
 	if want.NoActivity != nil && !slices.Equal(want.NoActivity, have.NoActivity) {
-		return Installation{}, fmt.Errorf("the non-activity events are %q and cannot become %q: they were %w; "+
-			"use the same list, or stop all nodes and start them with --change-no-activity",
-			have.NoActivity, want.NoActivity, ErrFixed)
+		return Installation{}, &noActivityError{have: have.NoActivity, want: want.NoActivity}
 	}
 	if want.LinkCalls && !have.LinkCalls {
 		return Installation{}, fmt.Errorf("only identify and alias calls merge identities, which was %w; use another server or data directory", ErrFixed)

@@ -39,8 +39,9 @@ type loop struct {
 	store       store
 	publishView func(*coordinator) // publishes the coordinator's view after every change
 
-	coordinator *coordinator
-	holder      placement.Holder // nil until hold
+	coordinator   *coordinator
+	holder        placement.Holder // nil until hold
+	rewatchLogged time.Time
 
 	mu    sync.Mutex
 	queue []input
@@ -288,7 +289,10 @@ func (e fence) carryOut(l *loop) {
 }
 
 func (rewatch) carryOut(l *loop) {
-	l.log.Warn("restarting a stale watch of nodes and partitions")
+	if time.Since(l.rewatchLogged) >= time.Minute { // one fault restarts it until the fault ends
+		l.rewatchLogged = time.Now()
+		l.log.Warn("restarting a stale watch of nodes and partitions")
+	}
 	l.store.rewatch()
 }
 

@@ -181,7 +181,7 @@ func TestKilledAndStartedAgain(t *testing.T) {
 func TestSecondSignal(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{})
-	n := start(t, "serve", "--http", "", "--nats", c.URL(), "--user", "usher", "--password", "usher")
+	n := start(t, "serve", "--http", "", "--nats", c.URL(), "--user", "usher", "--password", "usher", "--verbose")
 	n.Await(t, n.Err, readyPattern)
 	c.FreezeAll()
 	n.Signal(t, syscall.SIGTERM)

@@ -44,6 +44,9 @@ func (n *Node) install(ctx context.Context) (upgrade bool, err error) {
 	if n.installation, err = plan.Apply(ctx); err != nil {
 		return false, err
 	}
+	if !existing {
+		n.warnIfBlankIsOff()
+	}
 	return upgrade, n.storeSettings(ctx, plan, existing, upgrade)
 }
 

@@ -62,8 +62,16 @@ func (n *Node) settleVisitorRetentions(ctx context.Context, keep time.Duration) 
 	}
 	n.revision = change.Revision
 	n.log.Info("retention of anonymous visitors changed", "retention", anonymous.String(), "blank", blank.String(), "revision", change.Revision)
-	if blank == 0 && stored.ForgetBlank > 0 && n.config.ForgetBlank == nil {
-		n.log.Warn("blank visitors no longer expire early, because --forget-anonymous applies to all visitors; add --forget-blank to keep both")
+	if stored.ForgetBlank > 0 {
+		n.warnIfBlankIsOff()
 	}
 	return nil
+}
+
+// warnIfBlankIsOff is for an installation in which blank visitors expire early unless the configuration prevents it.
+func (n *Node) warnIfBlankIsOff() {
+	if n.config.ForgetAnonymous != 0 && n.config.ForgetBlank == nil {
+		n.log.Warn("--forget-anonymous alone turns --forget-blank off, so visitors whom no definition needs " +
+			"stay as long as the others; pass both flags to expire them early")
+	}
 }

@@ -66,7 +66,7 @@ A new condition knows only the retained log. An edited one keeps its history if
 it only gains event names, another threshold or a longer window. But a count
 remembers only one event more than its threshold needs: a higher threshold, or
 undoing a lower one, finds the others only in the log. apply lists the
-changed conditions whose window reaches further back; see usher import. If the
+changed definitions whose window reaches further back; see usher import. If the
 missing events would put users into an audience, it asks on a terminal, and
 otherwise only warns. So it does if an edit discards earlier history or pending
 waits, which it counts, or imported events, whose import it names.
@@ -103,6 +103,7 @@ func newApply(term *terminal) *cobra.Command {
 	f.BoolVar(&flags.count, "count", true, "preview entries and exits first; --count never estimates, and --count=false skips the preview")
 	f.BoolVar(&flags.prune, "prune", false, "delete audiences that the given files do not define, except uploaded lists")
 	f.BoolVar(&flags.keepCampaigns, "keep-campaigns", false, keepCampaignsUsage)
+	f.BoolVar(&term.verbose, "verbose", false, verboseUsage)
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per audience")
 	f.DurationVar(&flags.wait.Duration, "wait", time.Hour, "how long to wait until the change is active and its transitions are stored; 0 does not wait")
 	return cmd
@@ -182,7 +183,7 @@ type applyReview struct {
 func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 	if !r.repeated {
 		r.repeated = true
-		sayPlanWarnings(r.term, plan.LogWarnings)
+		sayLogWarnings(r.term, plan.LogWarnings)
 		if plan.RecentEvents > 0 {
 			r.term.say("checked against %s from the last %.0f hours; users may still meet a condition by earlier events", count(plan.RecentEvents, "event"), backtest.RecentWindow.Hours())
 		}

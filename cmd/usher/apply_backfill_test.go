@@ -119,7 +119,7 @@ func TestEditKeepsMembers(t *testing.T) {
 			t.Errorf("from %d within %s: code %d\n%s", e.price, e.within, done.code, done.err)
 		}
 		if e.price == 110 { // the prompt got no answer
-			if done = edit(e.price, e.within, "--yes"); !strings.Contains(done.err, e.told+"as of ") || !strings.Contains(done.err, " of the logs of partitions 0 to 1\n") {
+			if done = edit(e.price, e.within, "--yes", "--verbose"); !strings.Contains(done.err, e.told+"as of ") || !strings.Contains(done.err, " of the logs of partitions 0 to 1\n") {
 				t.Errorf("--yes does not tell whom it puts out, and as of when: %s", done.err)
 			}
 		}

@@ -140,7 +140,7 @@ func sayForecastBasis(term *terminal, f *recorded.Forecast) {
 	}
 	if f.Rough {
 		term.say("estimated from a sample of users, because counting all takes longer; --count counts them")
-	} else if f.At != 0 { // otherwise it is from countMembers
+	} else if term.verbose && f.At != 0 { // countMembers has no position
 		term.say("as of %s, %s", membership.FormatTime(f.At), formatPosition(f))
 	}
 }

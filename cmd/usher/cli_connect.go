@@ -91,6 +91,9 @@ apply, diff, get, delete and members also work over HTTP, with a token from
 			}
 		})
 		err := standardUsage(cmd)
+		if cmd == root {
+			cmd.Println(olderSpellings)
+		}
 		if hidden {
 			cmd.Println("\nConnection flags: see \"usher help connection\".")
 		}

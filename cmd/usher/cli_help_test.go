@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-var rewrite = flag.Bool("rewrite", false, "regenerate docs/cli.md")
+var rewrite = flag.Bool("rewrite", false, "regenerate docs/cli.md and the golden files")
 
 const cliReference = "../../docs/cli.md"
 
@@ -109,6 +109,19 @@ func checkLines(t *testing.T, cmd *cobra.Command) {
 	for line := range strings.Lines(cmd.Long) {
 		if len(line) > 81 {
 			t.Errorf("usher %s: a line of the long text is wider than a terminal: %s", cmd.Name(), line)
+		}
+	}
+}
+
+func TestServeHelpIsGroupedAndWrapped(t *testing.T) {
+	t.Parallel()
+	help, _ := mustRun(t, "serve", "--help")
+	if _, ungrouped, found := strings.Cut(help, "Other flags:"); found {
+		t.Errorf("add these to serveFlagGroups:%s", ungrouped)
+	}
+	for line := range strings.SplitSeq(help, "\n") {
+		if len(line) > helpWidth {
+			t.Errorf("got %d columns, want at most %d: %s", len(line), helpWidth, line)
 		}
 	}
 }

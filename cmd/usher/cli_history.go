@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control/history"
@@ -10,7 +12,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// gapsShown bounds the incomplete conditions that a command lists.
+// gapsShown bounds the warnings about history, of one kind, that a command lists.
 const gapsShown = 10
 
 // sayHistory reports the incomplete history of one definition, or of all for an empty key.
@@ -29,19 +31,22 @@ func sayHistoryUnknown(term *terminal, reason string) {
 	}
 }
 
-// sayGaps lists incomplete conditions, first those that admit users.
+// sayGaps says one sentence for each definition that has incomplete conditions.
 func sayGaps(term *terminal, gaps []history.Condition) {
-	shown := 0
-	for _, severity := range []string{"warning", "note"} {
-		for i := range gaps {
-			if g := &gaps[i]; g.Admits == (severity == "warning") && shown < gapsShown {
-				term.say("%s: %s: %s\n  %s", severity, g.Key, g.Problem, g.Remedy)
-				shown++
-			}
+	summaries := history.Summarize(gaps)
+	var shown []advice
+	for _, s := range summaries {
+		text := fmt.Sprintf("%s: %s: %s", noteOr("warning", !s.Admits), s.Key, oneLine(s.Problem))
+		if term.verbose {
+			text += "\n    " + strings.Join(s.Details, "\n    ")
+		} else if len(shown) == gapsShown {
+			break
 		}
+		shown = append(shown, advice{text: text, remedy: strings.Join(s.Remedies, "\n  ")})
 	}
-	if len(gaps) > shown {
-		term.say("%s with incomplete history: `usher doctor --all` lists them", count(len(gaps)-shown, "more condition"))
+	sayAdvice(term, shown)
+	if more := len(summaries) - len(shown); more > 0 {
+		term.say("%s with incomplete history: `usher doctor --all` lists them", count(more, "more definition"))
 	}
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -38,6 +39,15 @@ func TestIncompleteHistoryIsShown(t *testing.T) {
 	for _, args := range [][]string{{"doctor", "--json"}, {"doctor", "--json", "--by-node"}} {
 		if _, found, _ := usherRun(t, append(args, "--nats", in.url)...); !strings.Contains(found, `"severity":"warning","check":"history","about":"lapsed"`) {
 			t.Errorf("%s does not warn:\n%s", args, found)
+		}
+	}
+	longer := write(t, "longer.yaml", strings.Replace(lapsedText, "30d", "40d", 1))
+	for flag, args := range map[string][]string{"--all": {"doctor"}, "--verbose": {"diff", longer, "--count=false"}} {
+		for _, want := range []bool{false, true} {
+			_, out, said := usherRun(t, append(args, fmt.Sprint(flag, "=", want), "--nats", in.url)...)
+			if got := strings.Contains(out+said, `"event Order Completed within`); got != want {
+				t.Errorf("%s %s=%t: names the condition: %t\n%s%s", args[0], flag, want, got, out, said)
+			}
 		}
 	}
 	if got := sendJSON(t, in.http, "POST /v1/history", "Accept", "*/*", map[string]string{"key": "lapsed"}); !strings.Contains(got, `"complete":false`) {

@@ -46,8 +46,11 @@ func newRoot(term *terminal) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "usher",
 		Short: "Real-time audiences over NATS",
-		Long: `Usher computes real-time audiences. It reads events from NATS subjects and
-publishes a transition whenever a user enters or exits an audience.
+		Long: `Usher computes real-time audiences over NATS. <key> is a user's id.
+
+  events.<key>                     publish a user's events here
+  traits.<key>                     publish their traits, such as their plan
+  audiences.<audience>.<key>       subscribe to transitions: entries and exits
 
   usher demo                       run a demo shop, with no set-up
   usher serve                      run a node with an embedded NATS server
@@ -105,12 +108,23 @@ func addCommands(root *cobra.Command, term *terminal) {
 	group("Write and test definitions", newValidate, newTest, newSimulate, newSchema)
 	group("Deploy definitions", newDiff, newApply, newGet, newVersions, newDelete)
 	group("Bring data in", newGateway, newPublish, newForward, newReplay, newImport, newSync, newSyncs, newUpload, newPlaceholders)
-	group("Use audiences", newMembers, newWatch, newLift, newDestinations, newSuppress, newWebhooks)
+	group("Use audiences", newMembers, newWatch, newLift, newDestinations, newSuppress)
 	group("Look into users and events", newFind, newInspect, newTimeline, newExplain, newWhy, newEvents)
 	group("Erase users", newForget, newErasures)
 	group("Control access", newKeys, newTokens, newSecrets, newAccounts, newAuth, newAudit)
-	group("Operate", newCluster, newStatus, newDoctor, newHealth, newCost, newBench, newBackup, newRestore, newReconcile, newMigrate)
+	group("Operate", newCluster, newStatus, newDoctor, newHealth, newCost, newBench, newBackup, newRestore, newReconcile)
+	group("Older commands", newWebhooks, newMigrate)
 }
+
+// olderSpellings ends the root's help.
+const olderSpellings = `
+Older spellings, which still work:
+  syncs           is now schedules
+  versions        is now history
+  erasures lift   is now erasures unblock
+  --keep          is now --retention
+  --idle          is now --session-timeout
+  --again         is now --full`
 
 // asUsage makes wrong arguments a usage error.
 func asUsage(check cobra.PositionalArgs) cobra.PositionalArgs {

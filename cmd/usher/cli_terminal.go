@@ -28,6 +28,7 @@ type terminal struct {
 	env         func(name string) (string, bool)
 	asJSON      bool // set by --json
 	yes         bool // set by --yes
+	verbose     bool // set by --verbose
 }
 
 func systemTerminal() *terminal {

@@ -40,6 +40,7 @@ before and after. An added field has no before, and a removed one no after.`,
 	f.BoolVar(&flags.count, "count", true, "count entries and exits; --count=false compares only the fields")
 	f.BoolVar(&flags.prune, "prune", false, "also show what apply --prune would delete")
 	f.BoolVar(&flags.keepCampaigns, "keep-campaigns", false, keepCampaignsUsage)
+	f.BoolVar(&term.verbose, "verbose", false, verboseUsage)
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per difference")
 	return cmd
 }

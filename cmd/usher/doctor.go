@@ -65,7 +65,7 @@ Severities are ok, note, warning and error. Any error makes the exit code 1.`,
 	}
 	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&term.asJSON, "json", false, "print a JSON object")
-	cmd.Flags().BoolVar(&all, "all", false, "list every finding instead of summarizing similar ones")
+	cmd.Flags().BoolVar(&all, "all", false, "list every finding, with its details, instead of summarizing similar ones")
 	cmd.Flags().BoolVar(&byNode, "by-node", false, "run the checks on a node, with its permissions")
 	return cmd
 }
@@ -135,7 +135,11 @@ func printDoctorFindings(term *terminal, findings []bus.Finding, all bool) {
 			i += similar - 1
 			continue
 		}
-		printFinding(term, f, "")
+		details := ""
+		if all {
+			details = f.Detail
+		}
+		printFinding(term, f, details)
 	}
 }
 
@@ -146,8 +150,8 @@ func printFinding(term *terminal, f *bus.Finding, more string) {
 		text = f.About + ": " + text
 	}
 	term.print("%-8s %-13s %s", f.Severity, f.Check, text)
-	if more != "" {
-		term.print("%s(%s)", indent, more)
+	for line := range strings.Lines(more) {
+		term.print("%s(%s)", indent, strings.TrimSpace(line))
 	}
 	if f.Remedy != "" {
 		term.lines(indent + "-> " + strings.ReplaceAll(strings.TrimSpace(f.Remedy), "\n", "\n"+indent+"   "))

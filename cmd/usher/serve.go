@@ -46,7 +46,8 @@ Nodes on one machine or container share four fifths of its memory. Set
 GOMEMLIMIT to override that.`,
 		Example: `  usher serve
   usher serve --audiences ./audiences --data /var/lib/usher
-  usher serve --listen 0.0.0.0:4222 --token "$TOKEN" --tls-cert cert.pem --tls-key key.pem
+  usher serve --listen 0.0.0.0:4222 --token "$TOKEN" \
+    --tls-cert cert.pem --tls-key key.pem
   usher serve --nats nats://nats.example.com:4222`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -57,6 +58,7 @@ GOMEMLIMIT to override that.`,
 		},
 	}
 	flags.add(cmd)
+	cmd.SetUsageFunc(serveUsage)
 	return cmd
 }
 
@@ -69,6 +71,10 @@ func newLogger(term *terminal, format string) *slog.Logger {
 
 func serve(ctx context.Context, term *terminal, flags serveFlags) error {
 	s := &server{term: term, flags: flags, log: newLogger(term, flags.logFormat)}
+	if flags.logFormat == "text" && !flags.verbose {
+		s.log = slog.New(s.folder.Handler(s.log.Handler()))
+	}
+	s.folder.Hold() // until the node is ready
 	s.tuner = tuning.Start(s.log, os.Getenv)
 	defer s.tuner.Restore()
 	// Read all files first, so that a mistake in one starts nothing.
@@ -95,6 +101,7 @@ type server struct {
 	term            *terminal
 	flags           serveFlags
 	log             *slog.Logger
+	folder          repeats.Folder // of the partitions' lines in log
 	tuner           *tuning.Tuner
 	documents       *documents // nil without --audiences
 	node            *node.Node
@@ -118,6 +125,7 @@ func (s *server) run(ctx context.Context) error {
 	if err := s.node.AwaitReady(ctx); err != nil {
 		return s.stopReason(ctx, err)
 	}
+	s.folder.Flush()
 	s.banner(ctx)
 	tick := time.NewTicker(tuning.Interval)
 	defer tick.Stop()
@@ -292,6 +300,7 @@ const drainMax = 30 * time.Second
 func (s *server) stop() error {
 	defer s.stopTracing()
 	start := time.Now()
+	s.folder.Hold("draining", "partition saved and released") // "stopped" says both, and a slow drain logs its progress
 	err := s.stopGateway()
 	if s.console != nil {
 		s.console.Close()
@@ -302,6 +311,7 @@ func (s *server) stop() error {
 	if s.httpListener != nil {
 		err = errors.Join(err, s.httpListener.Stop())
 	}
+	s.folder.Flush()
 	if err == nil && s.node != nil {
 		s.log.Info("stopped", "took", time.Since(start).Round(time.Millisecond).String())
 	}

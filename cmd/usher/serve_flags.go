@@ -36,6 +36,7 @@ type serveFlags struct {
 	prune          bool
 	keepCampaigns  bool
 	logFormat      string
+	verbose        bool
 	sync           string
 	keep           time.Duration
 	forgetExits    time.Duration
@@ -93,6 +94,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.BoolVar(&s.prune, "prune", false, "with --audiences: delete audiences that DIR does not define")
 	f.BoolVar(&s.keepCampaigns, "keep-campaigns", false, keepCampaignsUsage)
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
+	f.BoolVar(&s.verbose, "verbose", false, "log a line for each partition, as --log-format json does")
 	f.StringVar(&s.token, "token", "", "token that clients must present; with --nats, the token to connect with")
 	f.StringVar(&s.user, "user", "", "user name that clients must present; with --nats, the user to connect as")
 	f.StringVar(&s.password, "password", "", "password of the user")
@@ -107,7 +109,8 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	daysVar(f, &s.keep, "keep", 72*time.Hour, "how long events are retained in the logs; stored for all nodes, and unchanged if omitted")
 	daysVar(f, &s.forgetExits, "forget-exits", 90*24*time.Hour, "how long exits are retained; stored for all nodes, and unchanged if omitted")
 	daysVar(f, &s.forgetKeys, "forget-keys", 365*24*time.Hour, "idle time after which a user without memberships expires; fixed at installation")
-	f.Var(&s.forgetAnonymous, "forget-anonymous", forgetAnonymousUsage+"; a change is stored as a revision (default: unchanged; for a new installation, 30d)")
+	f.Var(&s.forgetAnonymous, "forget-anonymous", forgetAnonymousUsage+"; given alone, it turns --forget-blank off"+
+		"; a change is stored as a revision (default: unchanged; for a new installation, 30d)")
 	switchVar(f, &s.forgetBlank, "forget-blank", forgetBlankUsage+" after --retention and two days; a change is stored as a revision (default: false with --forget-anonymous; otherwise unchanged, and true for a new installation)")
 	f.DurationVar(&s.idle, "idle", 30*time.Minute, idleUsage+"; fixed at installation")
 	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; stored for all nodes, and unchanged if omitted")

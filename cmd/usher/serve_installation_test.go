@@ -53,3 +53,18 @@ func TestExpiryFlagsAreComparedWithTheInheritedRetention(t *testing.T) {
 	})
 	serveOn(t, data, "--forget-exits", "49h", "--forget-anonymous", "49h", "--forget-keys", "4d", "--forget-blank=off")
 }
+
+func TestForgetAnonymousAloneWarnsOnce(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	for i, start := range []struct {
+		flags    string
+		warnings int
+	}{{"", 1}, {"", 0}, {"--forget-blank", 0}, {"", 1}} {
+		in := serveOn(t, data, words("--forget-anonymous 40d "+start.flags)...)
+		interrupt(t, in.call)
+		if got := strings.Count(in.err.String(), "turns --forget-blank off"); got != start.warnings {
+			t.Errorf("start %d: got %d warnings, want %d\n%s", i, got, start.warnings, in.err)
+		}
+	}
+}

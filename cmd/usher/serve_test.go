@@ -67,7 +67,6 @@ func TestFirstLight(t *testing.T) {
 	if code := i.end(t); code != exitOK {
 		t.Errorf("serve, terminated: exit code %d, want 0\n%s", code, i.err)
 	}
-	i.err.await(t, `draining`)
 	i.err.await(t, `stopped`)
 }
 

@@ -146,6 +146,7 @@ func flags(t *testing.T, usher artifact, cmd []string) map[string]flagSpec {
 	if strings.Contains(help, "usher help connection") { // it lists the flags that the command's help omits
 		help = run(t, usher, "help", "connection") + help
 	}
+	help = regexp.MustCompile(`\n {8,}`).ReplaceAllString(help, " ") // joins wrapped lines
 	all := make(map[string]flagSpec)
 	for _, m := range flagLine.FindAllStringSubmatch(help, -1) {
 		all[m[2]] = flagSpec{short: m[1], takesValue: m[3] != "", byDefault: m[4]}

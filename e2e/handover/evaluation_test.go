@@ -63,7 +63,7 @@ func TestOtherEvaluation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := program.StartNode(t, program.NodeConfig{Binary: path, NATS: s.servers.URL(), Flags: []string{"--name", "a"}})
+	a := program.StartNode(t, program.NodeConfig{Binary: path, NATS: s.servers.URL(), Flags: []string{"--name", "a", "--verbose"}})
 	refused(s, theirs, serve...)
 	if owners, _ := s.owners(); !slices.Equal(owners, before) {
 		t.Errorf("owners: got %v, want a of all", owners)

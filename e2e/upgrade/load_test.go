@@ -165,7 +165,7 @@ func (c *cluster) refused(p *program.Program, want string) {
 // and by the new one after it.
 func TestUnderLoad(t *testing.T) {
 	c := newCluster(t)
-	old := c.serve(present, "old")
+	old := c.serve(present, "old", "--verbose")
 	old.AwaitReady(t)
 	await, stop := c.produce()
 	defer stop()
@@ -184,7 +184,7 @@ func TestUnderLoad(t *testing.T) {
 	old.Stop(t)
 	in := c.upgraded()
 	for range 3 {
-		p := c.serve(next, "new")
+		p := c.serve(next, "new", "--verbose")
 		p.Await(t, p.Err, "upgrading from another evaluation|partition taken over")
 		select { // any moment is good
 		case <-time.After(time.Duration(rand.IntN(50)) * time.Millisecond):

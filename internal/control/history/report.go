@@ -86,10 +86,10 @@ func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now ti
 			return c
 		}
 		c.CompleteAt = &at
-		c.Remedy += ", or wait until " + minute(at.Add(time.Minute-time.Millisecond))
+		c.Remedy += orWait + minute(at.Add(time.Minute-time.Millisecond))
 	}
 	c.Complete, c.Events = false, covered.latestNames(l, from)
-	c.Problem = fmt.Sprintf("%q has no history%s before %s", l.Label, covered.addedNames(l, c.Events), minute(since))
+	c.Problem = fmt.Sprintf(`"%s" has no history%s before %s`, oneLine(l.Label), covered.addedNames(l, c.Events), minute(since))
 	if l.Admits {
 		c.Problem += ", so " + who + " with earlier events are wrongly included"
 	}
@@ -118,6 +118,9 @@ func (c *coverage) addedNames(l *rules.Lookback, names []string) string {
 	return " of " + strings.Join(quoted, " or ")
 }
 
+// oneLine joins the lines of a formula.
+func oneLine(label string) string { return strings.ReplaceAll(label, "\n", " ") }
+
 func minute(t time.Time) string { return t.Format("2006-01-02 15:04 MST") }
 
 // Examine returns doctor's findings: one for each definition with incomplete history, which
@@ -129,23 +132,14 @@ func Examine(ctx context.Context, conn *bus.Conn) []bus.Finding {
 		return []bus.Finding{{Severity: bus.Note, Check: check, Found: "unknown: " + err.Error()}}
 	}
 	var found []bus.Finding
-	for _, key := range h.Keys() {
-		gaps := h.Gaps(conn.Now(), key)
-		if len(gaps) == 0 {
-			continue
+	for _, s := range Summarize(h.Gaps(conn.Now(), h.Keys()...)) {
+		f := bus.Finding{
+			Severity: bus.Note, Check: check, About: string(s.Key), Found: s.Problem,
+			Remedy: strings.Join(s.Remedies, "\n"), Detail: strings.Join(s.Details, "\n"),
 		}
-		f := bus.Finding{Severity: bus.Note, Check: check, About: string(key)}
-		var problems, remedies []string
-		for i := range gaps {
-			if gaps[i].Admits {
-				f.Severity = bus.Warning
-			}
-			problems = append(problems, gaps[i].Problem)
-			if !slices.Contains(remedies, gaps[i].Remedy) {
-				remedies = append(remedies, gaps[i].Remedy)
-			}
+		if s.Admits {
+			f.Severity = bus.Warning
 		}
-		f.Found, f.Remedy = strings.Join(problems, "; "), strings.Join(remedies, "\n")
 		found = append(found, f)
 	}
 	if len(found) == 0 {

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
@@ -112,11 +113,17 @@ type TakenPrefix struct {
 type Warning struct {
 	Text string `json:"text" doc:"With its place, excerpt and remedy."`
 	Note bool   `json:"note,omitempty" doc:"It needs no change."`
+
+	Place   string `json:"place,omitempty" doc:"As FILE:LINE:COLUMN."`
+	Message string `json:"message,omitempty" doc:"The problem alone."`
+	Remedy  string `json:"remedy,omitempty"`
 }
 
 func warnings(found audience.Diagnostics) (all []Warning) {
-	for i := range found {
-		all = append(all, Warning{found[i].String(), found[i].Note})
+	for _, d := range found {
+		bare := audience.Diagnostic{Message: d.Message, Nearest: d.Nearest, Remedy: d.Remedy}
+		message, remedy, _ := strings.Cut(bare.String(), "\n  ")
+		all = append(all, Warning{Text: d.String(), Note: d.Note, Place: d.Place.String(), Message: message, Remedy: remedy})
 	}
 	return all
 }

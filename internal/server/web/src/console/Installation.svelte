@@ -126,6 +126,12 @@
           <div>
             {#if f.about}<span class="quiet">{f.about}:</span>{' '}{/if}{quoted(f.found)}
             {#if f.remedy}<p class="quiet">{sentence(f.remedy)}</p>{/if}
+            {#if f.detail}
+              <details class="quiet">
+                <summary>Technical details</summary>
+                {#each f.detail.split('\n') as line, n (n)}<p>{line}</p>{/each}
+              </details>
+            {/if}
           </div>
         </li>
       {/each}
@@ -363,5 +369,10 @@
     .hands .why {
       display: none;
     }
+  }
+  summary {
+    width: fit-content;
+    line-height: 24px;
+    cursor: pointer;
   }
 </style>

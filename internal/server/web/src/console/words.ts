@@ -76,7 +76,7 @@ export function cause(cause: string): string {
 /** Why a message could not be used. */
 export function unusable(reason: string): string {
   const words: Record<string, string> = {
-    not_json: 'Invalid JSON',
+    not_json: 'Malformed message',
     no_key: 'Missing user ID',
     misrouted: 'User ID does not match the subject',
     too_large: 'Payload too large',

@@ -30,6 +30,8 @@ type Kind struct {
 	Admin bool
 	// RecreationRisk, if set, says what harm a resource can do when it replaces a deleted one, whose state it lacks.
 	RecreationRisk string
+	// AudienceChangeRisk, if set, says what a change of [Spec.Audiences] does to a resource.
+	AudienceChangeRisk string
 	// Limit, if set, refuses a document, given as JSON, before Parse compiles it. A stored document may be older than
 	// the limit, so Parse must take it, with a warning. Limit spares what src keeps of stored, which may be nil.
 	Limit func(src, stored []byte) error

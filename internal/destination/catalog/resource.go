@@ -16,7 +16,9 @@ import (
 // Resource returns the kind of stored resource that destinations are. Changing one without a channel
 // needs the admin scope, because it sends personal data out of the installation.
 func Resource() control.Kind {
-	return control.Kind{Name: Kind, Admin: true, Limit: checkLimits, Parse: func(file string, src []byte) (control.Spec, error) {
+	kind := control.Kind{Name: Kind, Admin: true, Limit: checkLimits}
+	kind.AudienceChangeRisk = "drops its backlog and dead letters"
+	kind.Parse = func(file string, src []byte) (control.Spec, error) {
 		cfg, err := Parse(file, src)
 		if err != nil {
 			return control.Spec{}, err
@@ -38,7 +40,8 @@ func Resource() control.Kind {
 		spec.Warnings = append(spec.Warnings, limitWarnings(Kind, cfg.Name, file, src)...)
 		spec.Fit = func(definitions control.Definitions) control.Fit { return fit(&cfg, definitions) }
 		return spec, nil
-	}}
+	}
+	return kind
 }
 
 // needs returns the required audience, and the attributes that the formulas name.

@@ -35,6 +35,8 @@ type Report struct {
 	Overall      Stages      `json:"overall" doc:"Each user at the destination of that mode where they came furthest."`
 	Destinations []Stages    `json:"destinations" nullable:"false" doc:"The same users at each stored destination of the audience, by name."`
 
+	Days []Day `json:"days,omitempty" nullable:"false" doc:"The overall deliveries and conversions by UTC day, oldest first: at most the last 90. Absent without a trigger."`
+
 	ConvertedTreated int             `json:"convertedTreated" doc:"Treated users who have converted, also if their goal window is open or nothing was delivered."`
 	ConvertedHeldOut int             `json:"convertedHeldOut"`
 	Lift             *measure.Report `json:"lift,omitempty" doc:"Absent without a holdout and a goal."`
@@ -196,6 +198,7 @@ func (r *Report) addStages(ctx context.Context, destinations *destination.Servic
 	treated, withoutEntry := p.treated()
 	overall, own := make([]result, len(p.users)), make([]result, len(p.users))
 	timely := make([]stage, len(p.users)) // as overall, of the outcomes that bear on the lift
+	daily := newDailyCounts()
 	for _, outcomes := range all {
 		stages, counts := Stages{Destination: outcomes.Name}, outcomes.Mode == r.Mode
 		clear(own)
@@ -207,6 +210,7 @@ func (r *Report) addStages(ctx context.Context, destinations *destination.Servic
 			}
 			if counts {
 				overall[u].improve(outcome)
+				daily.add(p, entry, o)
 			}
 			if counts && r.inWindow(p.users[u], p.entries[entry], o) {
 				timely[u] = max(timely[u], outcome.stage)
@@ -223,6 +227,9 @@ func (r *Report) addStages(ctx context.Context, destinations *destination.Servic
 	}
 	r.Overall.count(p, treated, overall, withoutEntry)
 	r.Entered = r.HeldOut + len(treated) + withoutEntry
+	if r.Mode == preset.Trigger {
+		r.Days = daily.until(r.To)
+	}
 	if r.Lift != nil && len(all) > 0 {
 		r.addDelivery(p, treated, timely)
 	}

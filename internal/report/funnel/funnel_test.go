@@ -146,6 +146,7 @@ func (c *campaign) await(done func(*funnel.Report) bool) *funnel.Report {
 				c.t.Fatalf("the stages add up to %d: %+v", sum, r)
 			}
 		}
+		c.checkDays(r)
 		if done(r) {
 			return r
 		}
@@ -153,6 +154,22 @@ func (c *campaign) await(done func(*funnel.Report) bool) *funnel.Report {
 			c.t.Fatalf("got %+v", r)
 		}
 		testutil.Must(c.t, retry.Sleep(c.t.Context(), 50*time.Millisecond))
+	}
+}
+
+// checkDays wants a trigger's days to add up to its totals.
+func (c *campaign) checkDays(r *funnel.Report) {
+	c.t.Helper()
+	var got, want funnel.Day
+	for _, day := range r.Days {
+		got.Deliveries += day.Deliveries
+		got.Converted += day.Converted
+	}
+	if r.Mode == preset.Trigger {
+		want = funnel.Day{Deliveries: r.Overall.Deliveries, Converted: r.Overall.Converted}
+	}
+	if got != want {
+		c.t.Fatalf("the days add up to %+v, want %+v", got, want)
 	}
 }
 

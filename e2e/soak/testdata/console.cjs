@@ -8,9 +8,10 @@ const [url, password, now] = process.argv.slice(2)
 
 const pages = {
   now: /browsing/i,
+  campaigns: /Running\s+letters/,
   audiences: /loyal/i,
   'audiences/reminder': /Delivered/,
-  'audiences/review': /order:/,
+  'audiences/review': /Day \(UTC\).*order:/s,
   'audiences/loyal': /customer\d/,
   edit: /Add a condition/,
   'edit/reminder': /Checkout Started/,

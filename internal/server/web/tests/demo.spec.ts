@@ -122,8 +122,8 @@ test('a checkout during a failover has the whole cart, and the page notices the 
 test('a campaign that is launched in the console reaches the inbox, across a failover', async ({ page }) => {
   const inbox = region(page, 'Your inbox').getByRole('listitem')
   const tab = await follow(page, link(page, 'console ›'))
-  await operate.openView(tab, 'Audiences')
-  await region(tab, 'Audiences').getByRole('link', { name: 'Launch a campaign' }).click()
+  await operate.openView(tab, 'Campaigns')
+  await link(tab, 'Launch a campaign').click()
   await field(tab, 'Start from').selectOption('unpaid-cart')
   await field(tab, 'Name').fill('Come back')
   await button(tab, 'Send a test').click()

@@ -269,7 +269,8 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
 
     await restart() // holdouts and conversions otherwise wait up to a minute for a snapshot
     await page.goto(node.console)
-    await region(page, 'Audiences').getByRole('link', { name: cart }).click()
+    await operate.openView(page, 'Campaigns')
+    await region(page, 'Campaigns').getByRole('link', { name: cart }).click()
     const entered = shoppers.length + 1
     await funnel(page).toEqual({
       Entered: entered,
@@ -281,7 +282,13 @@ test('an editor launches two campaigns on one channel, and exactly the right mes
       Converted: 3,
     })
     await expect(region(page, 'Funnel')).toContainText('and 1 who were held out')
+    const totals = [String(reminded.length), '3']
+    await expect(region(page, 'Results by day').getByRole('definition')).toHaveText(totals)
     await inspect('launched')
+    await operate.openView(page, 'Campaigns')
+    await expect(page.getByRole('row', { name: cart }).getByRole('cell')).toHaveText(totals)
+    await inspect('campaigns')
+    await link(page, cart).click()
     await link(page, 'Lift report').click()
     const arms = [entered - heldOut.length, heldOut.length].map(String)
     await expect(page.getByRole('row', { name: /^Enrolled/ }).getByRole('cell')).toHaveText(arms)
@@ -370,7 +377,7 @@ test('a launch on an existing audience overwrites nothing, and its message can b
   await field(page, 'Name').fill('Second')
   await expect(page.getByText('already get the message birthday')).toBeVisible()
 
-  await operate.openDestination(page, 'birthday')
+  await operate.openDeliveryLog(page, 'birthday')
   await button(page, 'Delete').click()
   await expect(page.getByRole('dialog')).toContainText('no longer count its deliveries')
   await button(page, 'Cancel').click()

@@ -140,7 +140,7 @@ test('a destination is mapped, tested, paused and redriven, and a user shows its
   const consumer = { stream_name: 'TRANSITIONS', config: { durable_name: 'billing', ack_policy: 'explicit' } }
   await publish(node.nats, '$JS.API.CONSUMER.CREATE.TRANSITIONS.billing _INBOX.test', JSON.stringify(consumer))
   node.apply('destination: mailer\nto: workers\n')
-  await expect(page.getByRole('row', { name: 'mailer' })).toContainText('Worker group')
+  await expect(page.getByRole('row', { name: 'mailer' })).toContainText(/Ready for workers.*Worker group/s)
   await page.reload()
   await expect(page.getByRole('row', { name: 'billing' }).getByRole('cell')).toHaveText([/^[1-9]/, /./, '0'])
   await inspect('destinations')

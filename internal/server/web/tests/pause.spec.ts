@@ -8,11 +8,11 @@ import { json } from 'node:stream/consumers'
 import { inspector } from './accessible'
 import { Node } from './node'
 import * as build from './steps/builder'
-import { button, confirm, field, link, openDestination, openView } from './steps/operate'
+import { button, confirm, field, link, openDeliveryLog, openView } from './steps/operate'
 
 const region = (page: Page, name: string) => page.getByRole('region', { name, exact: true })
 const state = (page: Page) => page.getByTestId('state')
-const listed = (page: Page, key: string) => page.locator(`[data-audience="${key}"]`).getByTestId('state')
+const listed = (page: Page, key: string) => page.locator(`[data-campaign="${key}"]`).getByTestId('state')
 
 const rule = (key: string, more = '') => `audience: ${key}\nname: ${key}\nwhen: {event: ${key}, within: 1d}\n${more}`
 const message = (key: string, subject: string) =>
@@ -70,6 +70,7 @@ test('an editor changes and pauses a campaign on its page', async ({ page }) => 
   page.on('pageerror', (error) => errors.push(error.message))
   const apply = () => region(page, 'Draft').getByRole('button', { name: /^Apply/ })
   await signIn(page, node, 'editor')
+  await openView(page, 'Campaigns')
   await link(page, 'cart').click()
   await expect(state(page)).toHaveText('Running')
   await expect(region(page, 'Message')).toContainText('Cart')
@@ -83,10 +84,14 @@ test('an editor changes and pauses a campaign on its page', async ({ page }) => 
     site.enter('cart', 'ann')
     await expect.poll(() => node.run('destinations', 'list')).toMatch(/cart +stored +paused +1 /)
     await site.receives()
-    await openView(page, 'Audiences')
+    await openView(page, 'Campaigns')
     await expect(listed(page, 'cart')).toHaveText('Paused')
     await expect(listed(page, 'trial')).toHaveText('Running')
     await inspect('list')
+    await openView(page, 'Audiences')
+    await expect(link(page, '2 campaigns')).toBeVisible()
+    await expect(link(page, 'cart')).toBeHidden()
+    await button(page, 'Show them').click()
     await button(page, 'Paused 1').click()
     await expect(link(page, 'trial')).toBeHidden()
     await link(page, 'cart').click()
@@ -108,6 +113,41 @@ test('an editor changes and pauses a campaign on its page', async ({ page }) => 
     await expect(state(page)).toHaveText('Running')
     site.enter('cart', 'bob')
     await site.receives('Cart bob')
+  })
+
+  await test.step('the page and the list count the same messages, and no unsent entry, also on a phone', async () => {
+    await page.setViewportSize({ width: 390, height: 900 })
+    await expect(region(page, 'Results by day').getByRole('definition')).toHaveText(['2'])
+    await expect(region(page, 'Results by day').getByRole('table')).toBeInViewport({ ratio: 1 })
+    await expect(link(page, 'Campaigns')).toHaveAttribute('aria-current', 'page')
+    await expect(button(page, 'Hour')).toBeHidden()
+    await button(page, 'Show members over time').click()
+    await expect(button(page, 'Hour')).toBeVisible()
+    await openView(page, 'Campaigns')
+    const figures = page.locator('[data-campaign=cart]').getByRole('cell')
+    await expect(figures).toHaveText(['2', 'no goal'])
+    await expect(figures.last()).toBeInViewport({ ratio: 0.99 })
+    await page.setViewportSize({ width: 1440, height: 900 })
+  })
+
+  await test.step('the days add up to the total, and say where the records end', async () => {
+    const days = Array.from({ length: 10 }, (_, i) => ({
+      date: `2026-03-${10 + i}`,
+      deliveries: 100 * i,
+      converted: 0,
+      unrecorded: i < 2 ? 5 : 0,
+    }))
+    const report = await (await page.request.get(new URL('v1/audiences/cart/funnel', node.console).href)).json()
+    const older = { ...report, days, from: days[0]!.date, overall: { ...report.overall, deliveries: 4500 } }
+    await page.route('**/cart/funnel', (route) => route.fulfill({ json: older }))
+    await link(page, 'cart').click()
+    const results = region(page, 'Results by day')
+    await expect(results.getByRole('row')).toContainText([/19 Mar\s*900/, /13 Mar\s*300/, /Earlier\s*300/])
+    await expect(results).toContainText('11 Mar, more may have been sent')
+    await inspect('days')
+    await button(page, 'Show 10 days').click()
+    await expect(results.getByRole('row').last()).toHaveText(/10 Mar\s*≥ 0/)
+    await page.unroute('**/cart/funnel')
   })
 
   await test.step('the old address of the message leads to the rule, and a wrong field is refused', async () => {
@@ -184,7 +224,7 @@ test('an administrator pauses a channel, and resumes it with or without what wai
   const waits = (n: number) =>
     expect.poll(() => node.run('destinations', 'list')).toMatch(new RegExp(`cart +stored +paused +${n} `))
   await signIn(page, node, 'admin')
-  await openDestination(page, 'trial')
+  await openDeliveryLog(page, 'trial')
   await button(page, 'Pause').click()
   await expect(state(page)).toHaveText('Paused')
   await link(page, 'email').click()
@@ -196,9 +236,13 @@ test('an administrator pauses a channel, and resumes it with or without what wai
 
   await openView(page, 'Destinations')
   await expect(region(page, 'Channels')).toContainText('Paused')
+  await expect(link(page, '2 campaigns')).toBeVisible()
+  await expect(link(page, 'cart')).toBeHidden()
   await openView(page, 'Overview')
-  await expect(listed(page, 'cart')).toHaveText('Paused with its channel')
+  await expect(region(page, 'Audiences')).toContainText('2 not running')
   await inspect('overview-paused')
+  await link(page, '2 campaigns').click()
+  await expect(listed(page, 'cart')).toHaveText('Paused with its channel')
   await link(page, 'cart').first().click()
   await link(page, 'Open the channel').click()
   await button(page, 'Resume the channel').click()

@@ -1,5 +1,6 @@
 <script lang="ts">
   import Audience from './Audience.svelte'
+  import { campaignKeys } from './campaign/state'
   import ChangeProgress from './ChangeProgress.svelte'
   import Events from './Events.svelte'
   import { search } from './find/search.svelte'
@@ -16,6 +17,7 @@
 
   const views = [
     ['now', 'Overview', '#/'],
+    ['campaigns', 'Campaigns', '#/campaigns'],
     ['audiences', 'Audiences', '#/audiences'],
     ['people', 'Users', '#/people'],
     ['events', 'Events', '#/events'],
@@ -25,7 +27,9 @@
     ['settings', 'Settings', '#/settings'],
   ] as const
   const lazy = $derived(lazyViews.get(route.view))
-  const at = $derived(route.view === 'edit' ? 'audiences' : (lazy?.under ?? route.view))
+  const section = $derived(route.view === 'edit' ? 'audiences' : (lazy?.under ?? route.view))
+  const ofCampaign = $derived(['audiences', 'edit', 'lift'].includes(route.view) && campaignKeys.has(route.of))
+  const at = $derived(ofCampaign ? 'campaigns' : section)
   const title = $derived(route.of && (route.view === 'audiences' || route.view === 'edit') ? live.nameOf(route.of) : (route.view === 'settings' ? '' : route.of) || (lazy?.title ?? views.find((v) => v[0] === at)?.[1] ?? ''))
   let wanted = $state('')
   let field = $state<HTMLInputElement>()
@@ -244,6 +248,10 @@
     header kbd {
       display: none;
     }
+    nav {
+      gap: 0;
+      overflow-x: auto;
+    }
     .clock {
       margin-left: auto;
     }
@@ -253,8 +261,6 @@
       position: fixed;
       z-index: 2;
       inset: auto 0 0;
-      gap: 0;
-      overflow-x: auto;
       border-top: 1px solid var(--line);
       background: var(--card);
     }

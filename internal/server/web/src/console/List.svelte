@@ -3,14 +3,14 @@
   import { MediaQuery } from 'svelte/reactivity'
   import { keepAsking } from './ask'
   import { followFunnels } from './campaign/funnels.svelte'
-  import { listDestinations, messagesByAudience, stateOf } from './campaign/state'
+  import { campaignKeys, listDestinations, messagesByAudience, stateOf } from './campaign/state'
   import StateTag from './campaign/StateTag.svelte'
   import Curve from './Curve.svelte'
   import { live, type Row } from './live.svelte'
   import { Polled } from './manage/request.svelte'
   import Moves from './Moves.svelte'
   import { audience } from './route.svelte'
-  import { number, roughly, when } from './words'
+  import { count, number, roughly, when } from './words'
 
   /** All audiences with their sizes. Of very many only the rows in sight are there. */
   let { results = false }: { results?: boolean } = $props() // adds Delivered and Converted
@@ -26,14 +26,20 @@
   let filter = $state('')
   let by = $state<keyof typeof orders>('size')
   let touched = $state(false) // the pointer or the focus is on the list: nothing moves under it
+  let withCampaigns = $state(false)
 
-  const rows = $derived(live.rows ?? [])
+  // Campaigns have their own list, but a search by name finds their audiences too.
+  const hidesCampaigns = $derived(!withCampaigns && !filter.trim())
+  const isListed = (r: Row): boolean => !hidesCampaigns || !campaignKeys.has(r.key)
+  const rows = $derived((live.rows ?? []).filter(isListed))
+  const total = $derived(live.all - (live.rows?.length ?? 0) + rows.length)
   const destinations = new Polled(5000, listDestinations)
   const campaigns = $derived(messagesByAudience(destinations.value))
+  const halted = $derived([...campaigns.values()].filter((messages) => stateOf(messages).meaning).length)
   const statusOf = (r: Row): Row['status'] => (campaigns.has(r.key) && stateOf(campaigns.get(r.key)!).paused ? 'paused' : r.is.status)
   const tabs = $derived(
     (['all', 'active', 'shadow', 'paused'] as const)
-      .map((s) => [s, s === 'all' ? live.all : rows.filter((r) => statusOf(r) === s).length] as const)
+      .map((s) => [s, s === 'all' ? total : rows.filter((r) => statusOf(r) === s).length] as const)
       .filter(([s, n]) => s === 'all' || n > 0),
   )
   const text = $derived(filter.trim().toLowerCase())
@@ -41,7 +47,7 @@
   /** What the node found, where the browser has not all audiences. */
   let found = $state.raw<{ of: string; all: number; rows: Row[] }>()
   const elsewhere = $derived(asked && found?.of === asked ? found : undefined)
-  const wanted = $derived((elsewhere?.rows ?? rows).filter((r) => (only === 'all' || statusOf(r) === only) && (!text || r.words.includes(text))))
+  const wanted = $derived((elsewhere?.rows.filter(isListed) ?? rows).filter((r) => (only === 'all' || statusOf(r) === only) && (!text || r.words.includes(text))))
 
   $effect(() => {
     const [of, find, first] = [asked, text, by]
@@ -197,7 +203,14 @@
     </tbody>
   </table>
 </div>
-{#if wanted.length === 0}<p class="none quiet">No audiences match “{filter.trim()}”.</p>{/if}
+{#if wanted.length === 0 && text}<p class="none quiet">No audiences match “{filter.trim()}”.</p>{/if}
+{#if hidesCampaigns && campaignKeys.size}
+  <p class="none campaigns quiet">
+    <span>Not shown: the audiences of <a href="#/campaigns">{count(campaignKeys.size, 'campaign')}</a>.</span>
+    {#if halted}<span class="tag paused">{number(halted)} not running</span>{/if}
+    <button class="button" onclick={() => (withCampaigns = true)}>Show them</button>
+  </p>
+{/if}
 
 <style>
   .choose {
@@ -373,6 +386,16 @@
   }
   .none {
     padding: 12px 18px 16px;
+  }
+  .campaigns {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: center;
+    gap: 8px 12px;
+  }
+  .campaigns a {
+    text-decoration: underline;
+    text-underline-offset: 3px;
   }
   @media (max-width: 1399px) {
     .curve {

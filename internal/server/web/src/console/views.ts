@@ -11,7 +11,8 @@ export interface LazyView {
 /** The lazily loaded views, by the first part of their address: `#/NAME` or `#/NAME/SUBJECT`. */
 export const lazyViews = new Map<string, LazyView>([
   ['audiences', { title: 'Audiences', load: () => import('./campaign/Audiences.svelte') }],
-  ['launch', { title: 'Launch a campaign', under: 'audiences', load: () => import('./campaign/Launch.svelte') }],
+  ['campaigns', { title: 'Campaigns', load: () => import('./campaign/Campaigns.svelte') }],
+  ['launch', { title: 'Launch a campaign', under: 'campaigns', load: () => import('./campaign/Launch.svelte') }],
   ['lift', { title: 'Lift', under: 'audiences', load: () => import('./lift/Lift.svelte') }],
   ['start', { title: 'Get started', under: 'now', load: () => import('./start/Start.svelte') }],
   ['attributes', { title: 'Attributes', under: 'audiences', load: () => import('./attributes/Attributes.svelte') }],

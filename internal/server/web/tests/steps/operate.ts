@@ -30,6 +30,12 @@ export async function openDestination(page: Page, name: string) {
   await page.getByRole('rowheader').getByRole('link', { name, exact: true }).click()
 }
 
+export async function openDeliveryLog(page: Page, campaign: string) {
+  await openView(page, 'Campaigns')
+  await page.locator(`[data-campaign="${campaign}"]`).getByRole('link').first().click()
+  await link(page, 'Delivery log').click()
+}
+
 export interface Destination {
   name: string
   audience: string

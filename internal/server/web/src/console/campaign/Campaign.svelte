@@ -10,6 +10,7 @@
   import { editor, route } from '../route.svelte'
   import { who } from '../who.svelte'
   import { count, when } from '../words'
+  import Days from './Days.svelte'
   import Destinations from './Destinations.svelte'
   import Funnel from './Funnel.svelte'
   import { Funnels } from './funnels.svelte'
@@ -30,8 +31,10 @@
   const funnels = new Funnels(() => key)
   const destinations = new Polled(2000, listDestinations)
   let trouble = $state('')
+  let withHistory = $state(false)
 
   const messages = $derived(messagesByAudience(destinations.value).get(key))
+  const sends = $derived(destinations.value?.some((d) => d.audience === key && d.mode === 'trigger'))
   const row = $derived(live.row(key))
   const version = $derived(row?.version)
   const connected = $derived(live.lost === undefined)
@@ -63,14 +66,16 @@
         <p class="quiet">
           <code>{key}</code>, version {version}{at ? `, applied ${when(Date.parse(at), live.now)}` : ''}{by
             ? ` by ${by}`
-            : ''}{row?.size === undefined || row.status === 'paused' ? '' : `, ${count(row.size, 'member')}`}
+            : ''}{messages || row?.size === undefined || row.status === 'paused'
+            ? ''
+            : `, ${count(row.size, 'member')}`}
         </p>
       {/if}
     </div>
     {#if stored.value}
       <div class="actions">
         <div class="tabs" role="group" aria-label="Show">
-          <button aria-pressed={!yaml} onclick={() => route.set('yaml')}>Campaign</button>
+          <button aria-pressed={!yaml} onclick={() => route.set('yaml')}>Summary</button>
           <button aria-pressed={yaml} onclick={() => route.set('yaml', '')}>YAML</button>
         </div>
         {#if messages && who.editor}<Pause {messages} refresh={() => destinations.refresh()} />{/if}
@@ -92,6 +97,7 @@
   {#if stored.value && yaml}
     <section class="card panel" aria-label="YAML"><pre>{stored.value.yaml}</pre></section>
   {:else if stored.value}
+    {#if sends && !shadow}<Days {funnels} {noun} />{/if}
     <Rule stored={stored.value} {noun} />
   {:else if !error}
     <Loading />
@@ -102,7 +108,11 @@
   <div class="columns" hidden={yaml}>
     <div>
       {#if !shadow}<div class="manage"><Funnel {funnels} {noun} /></div>{/if}
-      <History {key} />
+      {#if !messages || shadow || withHistory}
+        <History {key} />
+      {:else}
+        <p><button class="button" onclick={() => (withHistory = true)}>Show members over time</button></p>
+      {/if}
     </div>
     <div>
       {#each messages ?? [] as status (status.name)}

@@ -1,9 +1,10 @@
 <script lang="ts">
-  import { destination, presetName, states, type Status } from '../destinations/words'
+  import { destination, presetName, type Status } from '../destinations/words'
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
   import type { Latest } from '../manage/request.svelte'
   import { who } from '../who.svelte'
+  import { stateOfDestination } from './state'
 
   /** The destinations of an audience, apart from its messages. One for all audiences gets none of `entities`. */
   let { key, entities, all }: { key: string; entities: boolean; all: Latest<Status[]> } = $props()
@@ -23,12 +24,13 @@
   {#if all.error && live.lost === undefined}<p class="warning" role="status">{all.error}</p>{/if}
   {#if own}
     {#each own.filter((d) => !d.channel) as d (d.name)}
+      {@const { tone, label } = stateOfDestination(d)}
       <p class="heading">
         <span>
           <a href={destination(d.name)}><b>{d.name}</b></a>
           <span class="quiet">{presetName(d.to)}, {d.mode ?? 'mirror'}</span>
         </span>
-        <span class="tag {states[d.state].tone}">{states[d.state].label}</span>
+        <span class="tag {tone}">{label}</span>
       </p>
     {:else}
       <p class="quiet">No {campaign ? 'other ' : ''}destination gets this audience.</p>

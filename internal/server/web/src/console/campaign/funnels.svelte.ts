@@ -12,8 +12,16 @@ const every = 2000
 /** A funnel may scan every user, so an open page waits this many times as long as the last one took. */
 const restShare = 10
 
-const readFunnel = (key: string, signal: AbortSignal) =>
-  rest<Schemas['FunnelReport']>('GET', `audiences/${encodeURIComponent(key)}/funnel`, undefined, signal)
+/** Each audience's latest funnel, so that a list shows what its page has just shown. A failed read has no report. */
+const listed = new SvelteMap<string, { at: number; report?: Schemas['FunnelReport'] }>()
+
+async function readFunnel(key: string, signal: AbortSignal): Promise<Schemas['FunnelReport']> {
+  const at = performance.now()
+  const path = `audiences/${encodeURIComponent(key)}/funnel`
+  const report = await rest<Schemas['FunnelReport']>('GET', path, undefined, signal)
+  listed.set(key, { at, report })
+  return report
+}
 
 /** An audience's funnel, read again while the component that created it is mounted. */
 export class Funnels extends Latest<Schemas['FunnelReport']> {
@@ -44,27 +52,36 @@ export class Funnels extends Latest<Schemas['FunnelReport']> {
   }
 }
 
-const listEvery = 15_000
-/** These outlast the list, so that returning to it repeats no scan. A failed read has no report. */
-const listed = new SvelteMap<string, { at: number; report?: Schemas['FunnelReport'] }>()
+/** Returns the figures that the list of campaigns and a campaign's page share. Converted needs a goal. */
+export function totalsOf({ overall, lift }: Schemas['FunnelReport']): { Messages: number; Converted?: number } {
+  return { Messages: overall.deliveries, Converted: lift?.goal ? overall.converted : undefined }
+}
+
 let listDue = 0
 
-/** Reads the funnels of the shown audiences that have a destination: one at a time, the stalest first. */
-export function followFunnels(shown: () => Row[], all: Latest<Schemas['DestinationStatus'][]>) {
-  const stored = $derived(all.value?.filter((d) => d.kind === 'stored') ?? [])
-  const sends = (row: Row) => stored.some((d) => (d.audience ? d.audience === row.key : !row.is.scope))
-  const readAt = (row: Row) => listed.get(row.key)?.at ?? -listEvery
+/** Reads the funnels of a list that are older than `ageMax` milliseconds: one at a time, the stalest first. */
+export function followListed(keys: () => string[], ageMax: number): typeof listed {
+  const readAt = (key: string) => listed.get(key)?.at ?? -ageMax
 
   async function readNext(signal: AbortSignal) {
     const began = performance.now()
-    const stale = shown().filter((row) => began - readAt(row) > listEvery && sends(row))
-    const [row] = stale.sort((a, b) => readAt(a) - readAt(b))
-    if (!row || began < listDue) return
-    const report = await readFunnel(row.key, signal).catch(() => undefined)
+    const stale = keys().filter((key) => began - readAt(key) > ageMax)
+    const [key] = stale.sort((a, b) => readAt(a) - readAt(b))
+    if (!key || began < listDue) return
+    await readFunnel(key, signal).catch(() => {
+      if (!signal.aborted) listed.set(key, { at: began })
+    })
     listDue = began + (1 + restShare) * (performance.now() - began)
-    if (!signal.aborted) listed.set(row.key, { at: began, report })
   }
 
   onMount(() => keepAsking(200, readNext))
-  return { sends, listed }
+  return listed
+}
+
+/** Reads the funnels of the shown audiences that have a destination. */
+export function followFunnels(shown: () => Row[], all: Latest<Schemas['DestinationStatus'][]>) {
+  const stored = $derived(all.value?.filter((d) => d.kind === 'stored') ?? [])
+  const sends = (row: Row) => stored.some((d) => (d.audience ? d.audience === row.key : !row.is.scope))
+  const keys = () => shown().flatMap((row) => (sends(row) ? [row.key] : []))
+  return { sends, listed: followListed(keys, 15_000) }
 }

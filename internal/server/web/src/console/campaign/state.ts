@@ -1,5 +1,6 @@
 // A campaign's one state. It follows from the pauses of its rule, its messages and their channels, and from the deliveries.
 
+import { SvelteSet } from 'svelte/reactivity'
 import { states, type Status } from '../destinations/words'
 import { live } from '../live.svelte'
 import { listAll } from '../rest'
@@ -13,7 +14,16 @@ export interface State {
   paused?: boolean
 }
 
-export const listDestinations = (signal?: AbortSignal) => listAll<Status>('destinations', 'destinations', signal)
+/** The audiences that were campaigns when the destinations were last listed. */
+export const campaignKeys = new SvelteSet<string>()
+
+export async function listDestinations(signal?: AbortSignal): Promise<Status[]> {
+  const all = await listAll<Status>('destinations', 'destinations', signal)
+  const campaigns = messagesByAudience(all)
+  for (const key of campaignKeys) if (!campaigns.has(key)) campaignKeys.delete(key)
+  for (const key of campaigns.keys()) campaignKeys.add(key)
+  return all
+}
 
 /** Returns each audience's messages: its destinations on a channel. An audience with a message is a campaign. */
 export function messagesByAudience(all: Status[] = []): Map<string, Status[]> {
@@ -78,4 +88,16 @@ export function stateOf(messages: Status[]): State {
     return { ...paused[0]!, label: 'Partly paused', meaning: `${names.join(', ')}: ${paused[0]!.meaning}` }
   }
   return all.find((s) => s !== states.running) ?? states.running
+}
+
+/** A worker group whose oldest transition has waited this many seconds lacks workers that keep up. */
+const groupLagMax = 5
+
+/** Returns a destination's state. A group's `running` says that a node serves it, and not that a worker runs. */
+export function stateOfDestination(status: Status): State {
+  if (status.channel) return stateOf([status])
+  if (status.to !== 'workers' || status.state !== 'running') return states[status.state]
+  if (status.lagSeconds < groupLagMax) return { label: 'Ready for workers', tone: '' }
+  const meaning = 'Transitions are waiting. Check that the group’s workers run and succeed, or start more of them.'
+  return { label: 'Waiting for workers', tone: 'slow', meaning }
 }

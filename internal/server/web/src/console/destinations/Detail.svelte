@@ -2,7 +2,7 @@
   import type { Schemas } from '../api'
   import Meaning from '../campaign/Meaning.svelte'
   import Pause from '../campaign/Pause.svelte'
-  import { stateOf } from '../campaign/state'
+  import { stateOfDestination } from '../campaign/state'
   import { live } from '../live.svelte'
   import Definition from '../manage/Definition.svelte'
   import DeleteResource from '../manage/DeleteResource.svelte'
@@ -15,7 +15,7 @@
   import { count, number, quoted, sentence, span, when } from '../words'
   import Activity from './Activity.svelte'
   import Test from './Test.svelte'
-  import { destination, presetName, skipReason, states, type Status } from './words'
+  import { destination, presetName, skipReason, type Status } from './words'
 
   /** One destination's progress, and what can be done about it. */
   let { status, refresh }: { status: Status; refresh: () => Promise<void> } = $props()
@@ -30,7 +30,7 @@
 
   const name = $derived(status.name)
   const manages = $derived(status.channel ? who.editor : who.admin)
-  const shown = $derived(status.channel ? stateOf([status]) : states[status.state])
+  const shown = $derived(stateOfDestination(status))
   const skips = $derived(Object.entries(status.skipped ?? {}).sort((a, b) => b[1] - a[1]))
   const sum = (counts = {} as Record<string, number>) => Object.values(counts).reduce((a, b) => a + b, 0)
 

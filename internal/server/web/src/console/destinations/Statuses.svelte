@@ -1,24 +1,24 @@
 <script lang="ts">
-  import { stateOf } from '../campaign/state'
+  import { campaignKeys, listDestinations, stateOfDestination } from '../campaign/state'
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
   import NeedsAdmin from '../manage/NeedsAdmin.svelte'
   import { Polled } from '../manage/request.svelte'
   import Table from '../manage/Table.svelte'
-  import { listAll } from '../rest'
   import { audience } from '../route.svelte'
   import { who } from '../who.svelte'
-  import { number, span } from '../words'
+  import { count, number, span } from '../words'
   import Channels from './Channels.svelte'
   import Consumers from './Consumers.svelte'
   import Detail from './Detail.svelte'
-  import { destination, presetName, states, type Status } from './words'
+  import { destination, presetName } from './words'
 
   /** All destinations, or the one that is named. */
   let { name }: { name: string } = $props()
 
-  const all = new Polled(2000, (signal) => listAll<Status>('destinations', 'destinations', signal))
+  const all = new Polled(2000, listDestinations)
   const named = $derived(all.value?.find((s) => s.name === name))
+  const listed = $derived(all.value?.filter((s) => !s.channel || !s.audience) ?? [])
   const figures = ['Delivered', 'Pending', 'Lag', 'Dead letters']
 </script>
 
@@ -35,10 +35,10 @@
     <h1>Destinations</h1>
     {#if who.admin}<a class="button main" href="#/destinations?new">New destination</a>{/if}
   </div>
-  {#if all.value?.length}
+  {#if listed.length}
     <Table label="Destinations" columns={['Name', 'State', 'Audience', 'Sends to', ...figures]} right={figures}>
-      {#each all.value as s (s.name)}
-        {@const { tone, label } = s.channel ? stateOf([s]) : states[s.state]}
+      {#each listed as s (s.name)}
+        {@const { tone, label } = stateOfDestination(s)}
         <tr>
           <th scope="row"><a href={destination(s.name)}>{s.name}</a></th>
           <td><span class="tag {tone}">{label}</span></td>
@@ -63,6 +63,9 @@
     </div>
   {:else if !all.error}
     <Loading />
+  {/if}
+  {#if campaignKeys.size}
+    <p class="quiet">Not shown: the messages of <a href="#/campaigns">{count(campaignKeys.size, 'campaign')}</a>.</p>
   {/if}
   <NeedsAdmin to="add a destination" />
   {#if who.admin}<Consumers />{/if}

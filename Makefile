@@ -131,8 +131,9 @@ test-rest: ## the other unit tests and simulations, linter, race detector on the
 	@$(LANES) stage-e2e 'stage-static stage-network stage-clients stage-unit stage-race | idle: stage-sim'
 
 .PHONY: release-check
-release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, growth, the soak test
-	@RELEASES=all SEEDS=1000 $(LANES) test-binary race-all 'compat | idle: sim sim-mutants' bench-once alerts-live network pipeline kubernetes growth soak
+release-check: ## what test-all leaves out: the older releases, the race detector on every test, each benchmark once, more seeds, live alerts, all network faults, Kubernetes, Firefox, WebKit, MySQL, growth, the soak test
+	@RELEASES=all SEEDS=1000 $(LANES) test-binary race-all 'compat | idle: sim sim-mutants' bench-once alerts-live network pipeline kubernetes \
+		other-browsers mysql growth soak
 
 .PHONY: soak
 soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=40 of shifted clock; a shorter run does not judge growth
@@ -141,6 +142,14 @@ soak: bin/installed/chromium bin/installed/node ## an installation through DAYS=
 .PHONY: network
 network: bin/installed/network ## real network faults between three namespaces; needs root: SCENARIO=Isolated LASTING=120s
 	$(TEST) ./e2e/network -- -tags network -v -timeout 1h -run '$(SCENARIO)' $(if $(LASTING),-lasting=$(LASTING))
+
+.PHONY: other-browsers
+other-browsers: bin/installed/other-browsers ## the shop's banner, its failover and a campaign's launch in Firefox and WebKit; needs root
+	$(TEST) ./e2e/browsers -- -tags browsers -v
+
+.PHONY: mysql
+mysql: bin/mysql ## a sync from a real MySQL server, with and without TLS
+	$(TEST) ./e2e/mysql -- -tags mysql -v
 
 .PHONY: pipeline
 pipeline: ## chaos from a team's stream through two forwarders to three workers

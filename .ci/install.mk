@@ -133,6 +133,16 @@ bin/kubernetes:
 	@command -v micromamba >/dev/null || { echo "Kubernetes is installed with micromamba: put that on the PATH." >&2; exit 1; }
 	micromamba create -q -y -p $(CURDIR)/$@ -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16
 
+# Only `make release-check` needs MySQL, which Debian does not package.
+bin/mysql:
+	@command -v micromamba >/dev/null || { echo "MySQL is installed with micromamba: put that on the PATH." >&2; exit 1; }
+	micromamba create -q -y -p $(CURDIR)/$@ -c conda-forge mysql-server=9.6.0
+
+# Only `make release-check` needs Firefox and WebKit.
+bin/installed/other-browsers: | bin/installed
+	$(call apt,type firefox-esr WebKitWebDriver Xvfb ip,firefox-esr webkit2gtk-driver xvfb iproute2)
+	@touch $@
+
 # Only `make versus-kafka` needs Kafka. Its broker needs Java 17.
 bin/installed/kafka: e2e/kafka/testdata/pom.xml $(wildcard e2e/kafka/testdata/*.java) | bin/installed
 	$(call apt,command -v javac && command -v mvn,default-jdk-headless maven)

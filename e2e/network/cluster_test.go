@@ -112,7 +112,7 @@ func (c *cluster) folder(name string) string { return filepath.Join(c.dir, name)
 // start starts usher on a host, or among the clients if h is nil.
 func (c *cluster) start(h *host, args ...string) *program.Program {
 	c.t.Helper()
-	args = append([]string{os.Getenv(binaryVariable)}, args...)
+	args = append([]string{program.UnsharedBinary()}, args...)
 	if h != nil {
 		args = append([]string{"ip", "netns", "exec", h.namespace}, args...)
 	}

@@ -3,11 +3,9 @@
 package network
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,39 +13,7 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
-// binaryVariable holds the path of usher. It is set only inside the namespaces.
-const binaryVariable = "NETWORK_TEST_BINARY"
-
-func TestMain(m *testing.M) {
-	if os.Getenv(binaryVariable) != "" && os.Getpid() == 1 {
-		os.Exit(m.Run())
-	}
-	err := runUnshared()
-	if err == nil {
-		return
-	}
-	if !errors.As(err, new(*exec.ExitError)) { // otherwise the tests, or unshare, have said why
-		fmt.Fprintln(os.Stderr, err)
-	}
-	os.Exit(1)
-}
-
-// runUnshared builds usher while the network is still there, and runs this program again without it.
-func runUnshared() error {
-	if os.Geteuid() != 0 {
-		return errors.New("the network tests create namespaces: run them as root")
-	}
-	binary, err := program.Build("../../cmd/usher")
-	if err != nil {
-		return err
-	}
-	cmd := exec.Command("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
-	cmd.Args = append(cmd.Args, os.Args...)
-	cmd.Env = append(os.Environ(), binaryVariable+"="+binary, "PATH="+os.Getenv("PATH")+":/usr/sbin")
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.SysProcAttr = program.DieWithParent()
-	return errors.Join(cmd.Run(), os.RemoveAll(filepath.Dir(binary)))
-}
+func TestMain(m *testing.M) { os.Exit(program.RunUnshared(m, "../../cmd/usher")) }
 
 // clientAddress is the test's own address, at which the nodes reach the receiver.
 const clientAddress = "10.77.0.1"

@@ -31,11 +31,10 @@ func readMySQL(ctx context.Context, t source.Table, each func(source.Row) error)
 	if err != nil {
 		return nil, err
 	}
-	connector, err := mysql.NewConnector(config)
+	db, err := connect(ctx, t, config)
 	if err != nil {
 		return nil, err
 	}
-	db := sql.OpenDB(connector)
 	defer func() { err = errors.Join(err, db.Close()) }()
 	query := source.SelectSQL(t, func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" })
 	ctx, cancel := context.WithCancel(ctx) // else closing would read the rest of the table
@@ -118,6 +117,7 @@ func mysqlTLS(config *mysql.Config, host, mode, authority string) error {
 	switch level {
 	case "":
 	case "disabled", "disable":
+		config.TLSConfig = cmp.Or(config.TLSConfig, "false")
 		return nil
 	case "preferred", "prefer":
 		config.TLS, config.AllowFallbackToPlaintext = &tls.Config{InsecureSkipVerify: true}, true

@@ -87,5 +87,5 @@ jobs:
           go-version: "1.26"
           check-latest: true
       - run: go run ./cmd/usher version
-      - run: go test ./bus/internal/recordfile ./internal/ops/migrate
+      - run: go test ./bus/internal/recordfile ./internal/base/filelock ./internal/ops/migrate
       - run: go test ./internal/source/traitsync -run '^Test(NothingIsLost|OnlyWhatChanged|Resume|Shape|Damage)$'

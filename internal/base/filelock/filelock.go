@@ -1,7 +1,8 @@
 // Package filelock keeps a second process out of a directory, with an advisory lock on one of its files.
 //
 // The lock is flock, which released versions also take. It lasts until the file is closed, and the
-// kernel releases it even if the process crashes. On systems without flock, nothing is locked.
+// kernel releases it even if the process crashes. Windows has LockFileEx instead.
+// On other systems, nothing is locked.
 package filelock
 
 import (

@@ -63,14 +63,19 @@ func (e *Error) GetHeaders() http.Header {
 // ContentType implements [huma.ContentTypeFilter].
 func (*Error) ContentType(string) string { return problemType }
 
+// detailMax bounds the text of an error, which may quote a value of the request.
+const detailMax = 1 << 20
+
 // asError returns the [*Error] in err with the text of err, or an internal one.
 func asError(err error) *Error {
+	detail := err.Error()
+	detail = detail[:min(len(detail), detailMax)]
 	if e, ok := errors.AsType[*Error](err); ok {
 		full := *e
-		full.Detail = err.Error()
+		full.Detail = detail
 		return &full
 	}
-	return Errorf(http.StatusInternalServerError, CodeInternal, "%v", err)
+	return Errorf(http.StatusInternalServerError, CodeInternal, "%s", detail)
 }
 
 // WriteError responds with err as a problem.

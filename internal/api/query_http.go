@@ -122,7 +122,7 @@ func readObject(w http.ResponseWriter, r *http.Request, required bool, fields ma
 	case json.Unmarshal(data, &fields) != nil || fields == nil:
 		return Errorf(http.StatusUnprocessableEntity, CodeInvalidRequest, "the request body must be a JSON object, such as {}")
 	}
-	return nil
+	return checkSize(data)
 }
 
 // readParameters adds the path and query parameters to fields.

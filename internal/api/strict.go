@@ -14,7 +14,7 @@ import (
 )
 
 // refuseBlanks refuses input that huma would silently drop: a null field, an empty parameter and the
-// repetitions of a parameter. A null revision must not switch off its check.
+// repetitions of a parameter. A null revision must not switch off its check. It also applies [checkSize].
 func (a *API) refuseBlanks(ctx huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(ctx)
 	op := ctx.Operation()
@@ -31,9 +31,14 @@ func (a *API) refuseBlanks(ctx huma.Context, next func(huma.Context)) {
 			WriteError(w, Errorf(http.StatusBadRequest, CodeInvalidRequest, "cannot read the request body: %v", err))
 			return
 		}
+		if err := checkSize(data); err != nil {
+			WriteError(w, err)
+			return
+		}
 		r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(data), r.Body))
 		var body any
-		if json.Unmarshal(data, &body) == nil { // else huma reports the syntax or the size
+		mayHaveNull := bytes.Contains(data, []byte("null"))
+		if mayHaveNull && json.Unmarshal(data, &body) == nil { // else huma reports the syntax or the size
 			failures = append(failures, nullFields(a.OpenAPI().Components.Schemas, op.RequestBody.Content[jsonType].Schema, body, "body")...)
 		}
 	}

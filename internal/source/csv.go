@@ -13,6 +13,9 @@ import (
 	"unicode"
 )
 
+// csvColumnsMax bounds the header of delimited text. A spreadsheet has at most 16,384 columns.
+const csvColumnsMax = 1 << 16
+
 // csvScanner splits delimited text into records. Unlike encoding/csv, it takes a quote
 // inside an unquoted field as text and still detects a quote that is never closed.
 type csvScanner struct {
@@ -219,6 +222,9 @@ func (in *input) readCSV(ctx context.Context, tabs bool, each func(Row) error) (
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the header row: %w", err)
+	}
+	if len(header) > csvColumnsMax {
+		return nil, fmt.Errorf("the header row has %d columns: the limit is %d", len(header), csvColumnsMax)
 	}
 	g, err := in.newGrid(header, each)
 	if err != nil {

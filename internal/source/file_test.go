@@ -409,3 +409,13 @@ func TestS3URL(t *testing.T) {
 		}
 	}
 }
+
+func TestColumnsAreBounded(t *testing.T) {
+	t.Parallel()
+	for columns, want := range map[int]bool{csvColumnsMax: false, csvColumnsMax + 1: true} {
+		table := Table{From: "-", Stdin: strings.NewReader("id" + strings.Repeat(",", columns-1) + "\n"), Key: "id"}
+		if _, err := table.Read(t.Context(), func(Row) error { return nil }); (err != nil) != want {
+			t.Errorf("%d columns: got %v, want a refusal: %t", columns, err, want)
+		}
+	}
+}

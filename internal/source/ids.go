@@ -53,7 +53,7 @@ func (l IDList) Read(ctx context.Context, each func(ID) error) error {
 	t := Table{From: "-", Stdin: strings.NewReader(text), Format: formatCSV, Encoding: "utf-8"}
 	t.Warn = func(message string) { l.Warn(strings.TrimPrefix(message, t.String()+": ")) }
 	first, _, _ := strings.Cut(text, "\n")
-	export := isExport(strings.Split(first, ","))
+	export := isExport(strings.SplitN(first, ",", 3))
 	keys := t.KeyCheck()
 	deliver := func(id ID) error {
 		if id.Text = formula.Unescape(id.Text); !export {

@@ -218,7 +218,8 @@ func (s *server) start(ctx context.Context) error {
 func explainStart(err error, external bool) error {
 	if refused, ok := errors.AsType[*net.OpError](err); ok && refused.Op == "listen" {
 		remedy := "expected a local address and a port, such as 127.0.0.1:4222"
-		if errors.Is(err, syscall.EADDRINUSE) {
+		const inUseOnWindows = syscall.Errno(10048) // WSAEADDRINUSE
+		if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, inUseOnWindows) {
 			remedy = "the port is in use, perhaps by another usher or nats-server: stop it, choose another port with --listen, or connect to it with --nats"
 		}
 		return &remedyError{fmt.Errorf("--listen: %w", err), remedy}

@@ -62,3 +62,17 @@ func (ts Traits) meantFor(user Traits) Traits {
 	}
 	return slices.DeleteFunc(slices.Clone(ts), isDigest)
 }
+
+// WithdrawsIn reports whether a message's traits withdraw a declared consent.
+func (rs *RuleSet) WithdrawsIn(sent map[string]any, consent string) bool {
+	c := rs.consents.find(consent)
+	return c != nil && c.Withdraws(sent[consent])
+}
+
+// SetAt returns the event time of a top-level trait, or 0 if it was never set.
+func (ts Traits) SetAt(name string) int64 {
+	if i, found := ts.search(name); found {
+		return ts[i].at
+	}
+	return 0
+}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // An opt-out and an address may arrive in either order, in one message, or through an identity merge. So a step does
@@ -14,31 +15,42 @@ import (
 // optOutAddressesMax bounds the addresses of a list-valued trait that an opt-out reaches.
 const optOutAddressesMax = 16
 
-// sendOptOuts sends the user's opt-outs to the addresses that do not have them yet. before holds the traits from
-// before the input. These are the step's last transfers: a replay has no secret and sends none, and must give the
-// others the same positions.
-func (st *step) sendOptOuts(before rules.Traits) {
+// updateAddresses ends a step. before holds the traits from before the input. Its transfers are the step's last: a
+// replay has no secret and sends none, and must give the others the same positions.
+func (st *step) updateAddresses(before rules.Traits) {
 	s, after := st.s, st.s.state.Traits
-	secret := address.Secret(s.set.AddressSecret())
-	unchanged := len(after) == len(before) && (len(after) == 0 || &after[0] == &before[0])
-	if secret == nil || unchanged || st.in.Kind == rules.RulesInput || s.Entity() != nil {
+	if len(s.set.Channels()) == 0 || s.set.AddressSecret() == nil || st.in.Kind == rules.RulesInput || s.Entity() != nil {
 		return
 	}
-	sent := len(st.transfers)
+	unchanged := len(after) == len(before) && (len(after) == 0 || &after[0] == &before[0])
+	if !unchanged {
+		st.sendOptOuts(before)
+		st.followAddresses(before)
+	}
+	st.endSubscriptions()
+}
+
+// sendOptOuts sends the user's opt-outs to the addresses that do not have them yet.
+func (st *step) sendOptOuts(before rules.Traits) {
+	s := st.s
+	secret := address.Secret(s.set.AddressSecret())
 	for _, c := range s.set.Channels() {
-		status := s.set.ConsentStatus(after, c.Consent)
+		status := s.set.ConsentStatus(s.state.Traits, c.Consent)
 		if c.Consent == "" || !status.OptedOut {
 			continue
 		}
-		change := address.Change{OptOuts: map[string]int64{c.Consent: status.At}}
 		for _, canonical := range s.newlyOptedOut(c, before) {
-			to := secret.Key(canonical)
-			payload := s.set.AppendTransfer(nil, change.Transfer(to))
-			repeats := func(t rules.EncodedTransfer) bool { return slices.Equal(t.Payload, payload) }
-			if !slices.ContainsFunc(st.transfers[sent:], repeats) { // channels may share an address and a consent
-				st.transfers = append(st.transfers, rules.EncodedTransfer{To: to, Payload: payload})
-			}
+			st.sendOptOut(secret.Key(canonical), c.Consent, status.At)
 		}
+	}
+}
+
+func (st *step) sendOptOut(to membership.UserKey, consent string, at int64) {
+	change := address.Change{OptOuts: map[string]int64{consent: at}}
+	payload := st.s.set.AppendTransfer(nil, change.Transfer(to))
+	repeats := func(t rules.EncodedTransfer) bool { return slices.Equal(t.Payload, payload) }
+	if !slices.ContainsFunc(st.transfers, repeats) { // channels may share an address and a consent
+		st.transfers = append(st.transfers, rules.EncodedTransfer{To: to, Payload: payload})
 	}
 }
 
@@ -56,6 +68,10 @@ func (s *Session) newlyOptedOut(c rules.Channel, before rules.Traits) []string {
 }
 
 func trustedAddresses(traits rules.Traits, c rules.Channel) []string {
-	items := address.Items(traits.Trusted(c.Address))
+	return canonicalAddresses(traits.Trusted(c.Address), c)
+}
+
+func canonicalAddresses(value any, c rules.Channel) []string {
+	items := address.Items(value)
 	return address.CanonicalAll(items[:min(len(items), optOutAddressesMax)], c.Region)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/internal/wire/address"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -56,7 +57,12 @@ func TestOptOutReachesTheTrustedAddresses(t *testing.T) {
 		hasA, hasB       = `"email":" A@Shop.example"`, `"email":"b@shop.example"`
 	)
 	set := func(who, traits string) string { return fmt.Sprintf(`"type":"identify",%s,"traits":{%s}`, who, traits) }
-	signIn := set(ann+","+guest, "")
+	signIn, pageSignIn := set(ann+","+guest, ""), set(ann+","+guest+page, "")
+	afterSignIn := func(calls ...string) []string {
+		return append([]string{set(guest, grant+","+hasA), pageSignIn}, calls...)
+	}
+	leaves := set(guest, withdraw)
+	dated := func(at int64) string { return `,"timestamp":"` + membership.FormatTime(at) + `"` }
 	for name, c := range map[string]struct {
 		calls []string
 		want  []string // the recipients of all transfers, in order
@@ -76,6 +82,19 @@ func TestOptOutReachesTheTrustedAddresses(t *testing.T) {
 		"not the next guest's empty box":    {[]string{set(guest, grant+","+hasA), set(guest, withdraw+","+hasB)}, nil},
 		"the user's, at a sign-in":          {[]string{set(ann, hasA), set(guest, grant), set(guest, withdraw), signIn}, []string{a}},
 		"the guest's, at a sign-in":         {[]string{set(ann, grant), set(ann, withdraw), set(guest, hasB), signIn}, []string{b}},
+
+		"a signed-in guest's, once":   {afterSignIn(leaves, leaves), []string{a}},
+		"that the call repeats":       {afterSignIn(set(guest, withdraw+","+hasA)), []string{a}},
+		"after further sign-ins":      {afterSignIn(pageSignIn, set(guest, hasA), pageSignIn, leaves), []string{a}},
+		"whatever a page sends":       {afterSignIn(set(guest+page, withdraw+","+hasB), pageSignIn, leaves), []string{a}},
+		"dated before the sign-in":    {afterSignIn(leaves + dated(start+1)), []string{a}},
+		"not before the grant":        {afterSignIn(leaves + dated(start-1)), nil},
+		"not by a page":               {afterSignIn(set(guest+page, withdraw), set(ann+page, withdraw)), nil},
+		"not by the page's user":      {afterSignIn(set(ann, grant), set(ann, withdraw)), nil},
+		"not by the next guest's box": {afterSignIn(set(guest, withdraw+","+hasB)), nil},
+		"not by the next guest":       {afterSignIn(set(guest, hasB), leaves, pageSignIn, leaves), nil},
+		"not one that a page gave":    {[]string{set(guest, grant), set(guest+page, hasA), pageSignIn, leaves}, nil},
+		"not one without the grant":   {[]string{set(guest, hasA), pageSignIn, leaves}, nil},
 	} {
 		r := newAddressRun(t)
 		for _, call := range c.calls {
@@ -91,6 +110,43 @@ func TestOptOutReachesTheTrustedAddresses(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got opt-outs for %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestUserRemembersOnlyTheirOwnEarlierAddresses(t *testing.T) {
+	t.Parallel()
+	const ann, guest, page = `"userId":"ann"`, `"anonymousId":"tablet"`, `,"origin":"public"`
+	const both, signIn = ann + "," + guest, `"type":"identify",` + ann + "," + guest
+	set := func(who, name string) string {
+		return fmt.Sprintf(`"type":"identify",%s,"traits":{"email":"%s@shop.example"}`, who, name)
+	}
+	var many []string
+	for _, name := range "abcdefghij" {
+		many = append(many, set(ann, string(name)))
+	}
+	for name, c := range map[string]struct {
+		calls []string
+		want  bool // the address a counts as replaced
+	}{
+		"sent with the sign-in": {[]string{set(guest, "a"), set(both, "a"), set(ann, "b")}, true},
+		"sent before it":        {[]string{set(ann, "a"), set(guest, "A"), signIn, set(ann, "b")}, true},
+		"sent after it":         {[]string{set(guest, "a"), signIn, set(ann, "a"), set(ann, "b")}, true},
+		"only inherited":        {[]string{set(guest, "a"), signIn, signIn, set(ann, "b")}, false},
+		"confirmed by a page":   {[]string{set(guest, "a"), signIn, set(ann+page, "a"), set(ann, "b")}, false},
+		"brought by a page":     {[]string{set(guest, "a"), set(both+page, "a"), set(ann, "b")}, false},
+		"replaced by a page":    {[]string{set(ann, "a"), set(ann+page, "b")}, false},
+		"replaced by a guest's": {[]string{set(ann, "a"), set(guest, "b"), signIn}, false},
+		"eight changes ago":     {many[:9], true},
+		"nine changes ago":      {many, false},
+	} {
+		r := newAddressRun(t)
+		for _, call := range c.calls {
+			r.send(call)
+		}
+		user, _ := r.load("ann").Contact(r.ev, r.at, session.ContactQuery{Channel: "email", AllAddresses: true})
+		if got := user.Replaced[address.Digest("a@shop.example")] > 0; got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

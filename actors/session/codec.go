@@ -212,7 +212,7 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 	}
 	optional := 0 // last fields, which are the standing links, the overdue ones, and the aside with the grants
 	switch {
-	case !ls.aside.empty() || !ls.grants.empty():
+	case !ls.aside.empty() || !ls.grants.empty() || ls.hasAddresses():
 		optional = 3
 	case len(ls.overdue.refs) > 0:
 		optional = 2
@@ -282,30 +282,54 @@ func (s *Session) readLinks(r *rules.SnapshotReader, version uint64) {
 	}
 }
 
-// asideFields is the number of stored fields of an aside. The grants follow in the same list, because a fourth
-// optional field of the links would be read as a link.
-const asideFields = 2
+// The number of stored fields up to the end of the aside, of the grants and of the addresses. They share a list,
+// because a fourth optional field of the links would be read as a link.
+const asideFields, grantsFields, addressesFields = 2, 3, 6
+
+func (ls *links) hasAddresses() bool { return len(ls.subscriptions) > 0 || !ls.addresses.empty() }
 
 func (ls *links) writeAsideAndGrants(w *rules.SnapshotWriter) {
-	if ls.grants.empty() {
-		w.List(asideFields)
-		ls.aside.write(w)
-		return
+	n := asideFields
+	if ls.hasAddresses() {
+		n = addressesFields
+	} else if !ls.grants.empty() {
+		n = grantsFields
 	}
-	w.List(asideFields + 1)
+	w.List(n)
 	ls.aside.write(w)
-	ls.grants.write(w)
+	if n > asideFields {
+		ls.grants.write(w)
+	}
+	if n > grantsFields {
+		writeSubscriptions(w, ls.subscriptions)
+		ls.addresses.write(w)
+	}
 }
 
 func (ls *links) readAsideAndGrants(r *rules.SnapshotReader) {
 	n := r.List()
-	if n != asideFields && n != asideFields+1 {
+	if n != asideFields && n != grantsFields && n != addressesFields {
 		r.Fail("sign-ins and grants of %d fields", n)
 	}
 	ls.aside.read(r)
 	if n > asideFields { // since evaluation 20
 		ls.grants = readGrants(r)
 	}
+	if n > grantsFields {
+		ls.subscriptions = readSubscriptions(r)
+		ls.addresses = readAddressHistory(r)
+	}
+}
+
+const tripleFields = 3
+
+// readTriples begins a flat list of records with three fields each, and returns their number.
+func readTriples(r *rules.SnapshotReader) int {
+	n := r.List()
+	if n%tripleFields != 0 {
+		r.Fail("%d fields in records of three", n)
+	}
+	return n / tripleFields
 }
 
 func (s *Session) writeWait(w *rules.SnapshotWriter) {

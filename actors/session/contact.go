@@ -15,7 +15,7 @@ type ContactQuery struct {
 	Exclude                            membership.AudienceKey
 	// Notes names a further channel, whose slots are listed in [Contact.Noted].
 	Notes string
-	// AllAddresses asks for [Contact.Addresses].
+	// AllAddresses asks for [Contact.Addresses] and [Contact.Replaced].
 	AllAddresses bool
 }
 
@@ -54,6 +54,8 @@ type Contact struct {
 	WithdrawnAt int64 `json:"withdrawnAt,omitempty"`
 	// Addresses are the trusted e-mail addresses and phone numbers on all channels, in canonical form, by channel.
 	Addresses map[string][]string `json:"addresses,omitempty"`
+	// Replaced has the digests of a user's earlier addresses, each with the ingestion time at which it was replaced.
+	Replaced map[uint64]int64 `json:"replaced,omitempty"`
 }
 
 // Contact returns the key's contact data as of now. It returns false if the query's audience is not one
@@ -94,6 +96,7 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 		c.Noted = s.slotMessages(q.Notes, now)
 		if q.AllAddresses {
 			c.Addresses = s.addressesByChannel(traits)
+			c.Replaced = s.links().addresses.replaced()
 		}
 	}
 	if q.Attributes {

@@ -49,6 +49,9 @@ type links struct {
 	overdue    overdue
 	aside      aside
 	grants     grants
+
+	subscriptions []subscription // of this key as a guest
+	addresses     addressHistory // of this key as a user
 }
 
 // SignedInAs returns the user into which the key was last merged, or "" if it never was.
@@ -396,6 +399,7 @@ func (st *step) handOver(l rules.Link, renamed bool) (sent bool) {
 		st.forwardRenamed(st.in.At, st.in.At)
 	}
 	s.rememberGrants(nil)
+	s.rememberSubscriptions()
 	history := st.ev.Cut(since, l.At)
 	st.sendHistory(history, l, outgoing, s.messageIDs.inOrder(), st.ev.Ledger().Between(since, l.At), false)
 	if history != nil {

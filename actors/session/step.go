@@ -65,7 +65,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if st.passedSlots != nil {
 		st.send(st.passedSlots)
 	}
-	st.sendOptOuts(traits)
+	st.updateAddresses(traits)
 	s.at, s.seq, s.imported, s.lags = in.At, in.Seq, ev.Ledger(), false
 	s.next = s.withOwnDeadlines(st.deadline())
 	m.transitions, m.reasons = st.out, st.reasons

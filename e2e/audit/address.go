@@ -60,7 +60,11 @@ var plainAddress = regexp.MustCompile(`^([a-z0-9.]+@[a-z0-9.]+|\+[0-9]{11})$`)
 
 func (k *keyAudit) reachOn(c Channel) (r reach) {
 	r.optedOutAt, _ = k.list.optedOutAt(c.Consent, k.rules.consents)
-	value := k.carriedTrait(c.Address, true)
+	r.addresses = plainAddresses(k.carriedTrait(c.Address, true))
+	return r
+}
+
+func plainAddresses(value any) (addresses []string) {
 	items, isList := value.([]any)
 	if !isList {
 		items = []any{value}
@@ -68,10 +72,10 @@ func (k *keyAudit) reachOn(c Channel) (r reach) {
 	for _, item := range items {
 		text, _ := item.(string)
 		if text = strings.ToLower(strings.ReplaceAll(text, " ", "")); plainAddress.MatchString(text) {
-			r.addresses = append(r.addresses, text)
+			addresses = append(addresses, text)
 		}
 	}
-	return r
+	return addresses
 }
 
 // followOptOuts returns a function to call once the key has applied a step. It notes the opt-outs that must be sent.
@@ -86,6 +90,8 @@ func (f *identityGroup) followOptOuts(k *keyAudit, log int, s *step) func() {
 		before[i] = k.reachOn(c)
 	}
 	return func() {
+		f.optOuts = append(f.optOuts, k.unsubscribed...)
+		k.unsubscribed = nil
 		if k.inexact[inexactTraits] { // a merge has lost a replaced value
 			f.optOuts = append(f.optOuts, optOut{partition: log, seq: s.message.Seq})
 			return

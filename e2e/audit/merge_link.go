@@ -155,6 +155,7 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
 	since, at := k.linksFrom, l.at // entries up to since have no known owner, and stay
 	l.rank = k.addLink(l)
 	k.noteStoredGrants()
+	k.noteSubscriptions()
 	says := slices.DeleteFunc(slices.Clone(k.list), func(e *entry) bool { return e.update && len(e.traits) == 0 })
 	gone, left := says.split(since, at)
 	if renamed {

@@ -43,6 +43,9 @@ type keyAudit struct {
 	pageSignIns, serverSignIns []signIn
 	everGranted                map[string]bool // by trait, while the key is an anonymous id
 
+	subscribedAt map[subscription]int64 // the dates of the grants that its merges have taken
+	unsubscribed []optOut               // what the present step sends for those
+
 	inexact       map[string]bool // state that a merge or an edit cannot have passed on in full
 	inexactAt     int64
 	uncertainties map[membership.AudienceKey][]uncertainty
@@ -229,6 +232,7 @@ func (k *keyAudit) apply(s step) []transfer {
 			s.body.contact = k.contactOf(e)
 		}
 	}
+	k.endSubscriptions(e)
 	for _, key := range others {
 		out = append(out, transfer{from: k.key, to: key, link: &link{to: k.key, at: e.o, public: e.public, rename: e.renames(key)}})
 	}

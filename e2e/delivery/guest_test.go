@@ -106,7 +106,7 @@ func TestGuestsOrderReachesTheGuestWhoeverSignsIn(t *testing.T) {
 	s.applyActive(channelRules+reviewRules+campaigns("a"), r.URL, oneADay)
 	ends := map[string]string{
 		"stranger": "delivered", "page": "delivered", "same": "delivered", "next": "delivered", "refuser": "delivered",
-		"withdraws": "no_consent", "blocked": "excluded",
+		"withdraws": "no_consent", "blocked": "excluded", "moves": "delivered",
 	}
 	s.send("dan", `{"type":"identify","userId":"dan","traits":{"email":"dan@example.com","newsletter":false}}`)
 	s.awaitState("dan", func(v *actors.Inspection) bool { return v.Seq > 0 })
@@ -115,6 +115,8 @@ func TestGuestsOrderReachesTheGuestWhoeverSignsIn(t *testing.T) {
 	}
 	s.logsIn("stranger", "bob", `"email":"bob@example.com","newsletter":true,"name":"Bob"`)
 	s.logsIn("same", "sam", `"email":"Same@Example.com","name":"Sam"`)
+	s.logsIn("moves", "mia", `"email":"moves@example.com","name":"Mia"`)
+	s.send("mia", `{"type":"identify","userId":"mia","traits":{"email":"moved@example.com"}}`)
 	s.logsIn("blocked", "eve", `"email":"eve@example.com","blocked":true`)
 	for device, user := range map[string]string{"page": "pat", "refuser": "dan", "withdraws": "wes"} {
 		s.signIn(device, user)
@@ -135,6 +137,7 @@ func TestGuestsOrderReachesTheGuestWhoeverSignsIn(t *testing.T) {
 	s.wantReviews(r, map[string]string{
 		"order:stranger": "stranger@example.com  <nil>", "order:page": "page@example.com  <nil>", "order:next": "next@example.com  <nil>",
 		"order:refuser": "refuser@example.com  <nil>", "order:same": "Same@Example.com sam Sam", "order:unnamed": "uma@example.com uma Uma",
+		"order:moves": "moved@example.com mia Mia",
 	})
 	for _, c := range r.calls() {
 		if c.UserID == "" && c.AnonymousID != c.Key {

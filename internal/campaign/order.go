@@ -10,8 +10,8 @@ import (
 )
 
 // A guest's order has the address and consent that the guest had when a server created it. The user who holds the
-// guest's history is taken for the buyer only if they have that address too. Otherwise they may be either person, so
-// what they refuse still counts, and nothing that they permit or that describes them does.
+// guest's history is taken for the buyer only if they have that address too, or have replaced it since. Otherwise they
+// may be either person, so what they refuse still counts, and nothing that they permit or that describes them does.
 
 // Guest returns the recipient at an entity's own address, or nil if the message goes to the holder. path lists
 // the keys that the owner's history has passed, and ends with the holder if that is known. The first key has the slots.
@@ -20,7 +20,9 @@ func (p *Policy) Guest(key membership.UserKey, entity *session.Contact, path []*
 	if address.IsBlank(entity.Address) {
 		return nil
 	}
-	if holderKnown && shareAddress(entity.Address, holder.Address, p.Region()) {
+	own := address.CanonicalAll(address.Items(entity.Address), p.Region())
+	moved := !address.IsBlank(holder.Address) && hasReplaced(holder, own, entity.OwnedAt)
+	if holderKnown && (moved || shareAddress(entity.Address, holder.Address, p.Region())) {
 		return nil
 	}
 	to := *path[0]
@@ -43,12 +45,18 @@ func (p *Policy) Guest(key membership.UserKey, entity *session.Contact, path []*
 func IsOtherPerson(entity, holder *session.Contact) (differs bool) {
 	for channel, own := range entity.Addresses { // the order does not matter
 		held := holder.Addresses[channel]
-		if slices.ContainsFunc(held, func(a string) bool { return slices.Contains(own, a) }) {
+		shared := slices.ContainsFunc(held, func(a string) bool { return slices.Contains(own, a) })
+		if shared || hasReplaced(holder, own, entity.OwnedAt) {
 			return false
 		}
 		differs = differs || len(held) > 0
 	}
 	return differs
+}
+
+// hasReplaced reports whether a user has replaced one of some canonical addresses after an instant.
+func hasReplaced(user *session.Contact, addresses []string, after int64) bool {
+	return slices.ContainsFunc(addresses, func(a string) bool { return user.Replaced[address.Digest(a)] > after })
 }
 
 // shareAddress reports whether two values of an address trait, which may be lists, have an address in common.

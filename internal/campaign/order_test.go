@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/wire/address"
 )
 
 func TestAnOrderGoesToTheHolderUnlessItHasAnotherAddress(t *testing.T) {
@@ -64,6 +65,28 @@ func TestAHolderIsAnotherPersonIfNoAddressAgrees(t *testing.T) {
 	} {
 		if got := IsOtherPerson(order, &session.Contact{Addresses: c.held}); got != c.want {
 			t.Errorf("%v: got %v, want %v", c.held, got, c.want)
+		}
+	}
+}
+
+func TestAnOrderFollowsAHolderWhoHasReplacedItsAddress(t *testing.T) {
+	t.Parallel()
+	order := &session.Contact{Address: " Ann@Example.com", Addresses: map[string][]string{"email": {ann}}, OwnedAt: 10}
+	for name, c := range map[string]struct {
+		replaced, by   string
+		at             int64
+		toGuest, other bool
+	}{
+		"after the order":  {ann, bea, 11, false, false},
+		"before the order": {ann, bea, 9, true, true},
+		"another address":  {"cai@example.com", bea, 11, true, true},
+		"by none":          {ann, "", 11, true, false},
+	} {
+		holder := &session.Contact{Address: c.by, Addresses: map[string][]string{"email": {c.by}}}
+		holder.Replaced = map[uint64]int64{address.Digest(c.replaced): c.at}
+		toGuest := new(Policy).Guest("order:1", order, []*session.Contact{{}, holder}, true) != nil
+		if other := IsOtherPerson(order, holder); toGuest != c.toGuest || other != c.other {
+			t.Errorf("%s: to the guest, another person: got %v, %v; want %v, %v", name, toGuest, other, c.toGuest, c.other)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"strings"
 
 	"github.com/usher-audiences/usher/rules/membership"
@@ -39,3 +40,10 @@ func (s Secret) hash(kind, text string) string {
 
 // IsKey reports whether a key is an address's, and not a user's or an entity's.
 func IsKey(key membership.UserKey) bool { return strings.HasPrefix(string(key), keyPrefix) }
+
+// Digest returns the form in which a user's state holds an earlier [Canonical] address. It is erased with the user, so
+// it needs no secret.
+func Digest(canonical string) uint64 {
+	sum := sha256.Sum256([]byte(canonical))
+	return binary.BigEndian.Uint64(sum[:])
+}

@@ -1,0 +1,130 @@
+package session
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/internal/wire/address"
+	"github.com/usher-audiences/usher/rules"
+)
+
+// A guest's order follows its buyer to a new address, so a user remembers the earlier ones. Only those count that a
+// server has sent for this user: one that came with a guest's history may be another person's.
+
+// formerAddressesMax bounds the addresses that a user remembers. The oldest are dropped.
+const formerAddressesMax = 8
+
+// addressHistory is what a user knows of their addresses beyond the traits. A stored value is never modified.
+type addressHistory struct {
+	inherited []uint64        // the hashed paths of the addresses that only a merge has set
+	former    []formerAddress // oldest first
+}
+
+type formerAddress struct {
+	path, digest uint64
+	until        int64 // the ingestion time at which it was replaced
+}
+
+func (h addressHistory) empty() bool { return len(h.inherited)+len(h.former) == 0 }
+
+// followAddresses updates a user's history after a step has changed their traits.
+func (st *step) followAddresses(before rules.Traits) {
+	s := st.s
+	if s.userID == "" || s.inBackfill || s.set.Evaluation() < grantsSince {
+		return
+	}
+	sent, _ := st.serverTraits()
+	old := s.links().addresses
+	next := addressHistory{former: old.former}
+	for _, c := range s.set.Channels() {
+		_, was := before.Lookup(c.Address)
+		_, is := s.state.Traits.Lookup(c.Address)
+		path := hashID(c.Address)
+		inherited := slices.Contains(old.inherited, path)
+		if !inherited {
+			for _, canonical := range addressesOnlyIn(was, is, c) {
+				next.add(formerAddress{path: path, digest: address.Digest(canonical), until: st.in.At})
+			}
+		}
+		stated := reflect.DeepEqual(traitIn(sent, c.Address), is)
+		if !stated && (inherited || len(addressesOnlyIn(is, was, c)) > 0) {
+			next.inherited = append(next.inherited, path)
+		}
+	}
+	if !slices.Equal(next.inherited, old.inherited) || !slices.Equal(next.former, old.former) {
+		ls := s.links()
+		ls.addresses = next
+		s.linked = &ls
+	}
+}
+
+func (h *addressHistory) add(latest formerAddress) {
+	repeats := func(f formerAddress) bool { return f.path == latest.path && f.digest == latest.digest }
+	all := append(slices.DeleteFunc(slices.Clone(h.former), repeats), latest)
+	h.former = all[max(0, len(all)-formerAddressesMax):]
+}
+
+// replaced returns [Contact.Replaced]. No order follows the user to an inherited address.
+func (h addressHistory) replaced() map[uint64]int64 {
+	all := make(map[uint64]int64)
+	for _, f := range h.former {
+		if !slices.Contains(h.inherited, f.path) {
+			all[f.digest] = f.until
+		}
+	}
+	return all
+}
+
+// addressesOnlyIn returns the canonical addresses that one value has and another lacks.
+func addressesOnlyIn(value, other any, c rules.Channel) []string {
+	if value == nil || reflect.DeepEqual(value, other) {
+		return nil // without parsing, which is slow
+	}
+	others := canonicalAddresses(other, c)
+	return slices.DeleteFunc(canonicalAddresses(value, c), func(a string) bool { return slices.Contains(others, a) })
+}
+
+// serverTraits returns the traits of the step's message, with its event time, if a server has sent it.
+func (st *step) serverTraits() (sent map[string]any, at int64) {
+	switch in := &st.in; {
+	case in.Kind == rules.TraitsInput && !in.Traits.Public:
+		return in.Traits.Traits, min(in.Traits.Timestamp, in.At)
+	case in.Kind == rules.EventInput && !in.Event.Public && in.Event.SetsTraits() && !st.duplicate:
+		return in.Event.Traits, min(in.Event.Timestamp, in.At)
+	}
+	return nil, 0
+}
+
+// traitIn returns a message's trait at a path, in either spelling, or nil.
+func traitIn(sent map[string]any, path string) any {
+	name, rest, nested := strings.Cut(path, ".")
+	if sent[path] != nil || !nested {
+		return sent[path]
+	}
+	object, _ := sent[name].(map[string]any)
+	return traitIn(object, rest)
+}
+
+func (h addressHistory) write(w *rules.SnapshotWriter) {
+	w.List(len(h.inherited))
+	for _, path := range h.inherited {
+		w.Uint(path)
+	}
+	w.List(tripleFields * len(h.former))
+	for _, f := range h.former {
+		w.Uint(f.path)
+		w.Uint(f.digest)
+		w.Int(f.until)
+	}
+}
+
+func readAddressHistory(r *rules.SnapshotReader) (h addressHistory) {
+	for range r.List() {
+		h.inherited = append(h.inherited, r.Uint())
+	}
+	for range readTriples(r) {
+		h.former = append(h.former, formerAddress{path: r.Uint(), digest: r.Uint(), until: r.Int()})
+	}
+	return h
+}

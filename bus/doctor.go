@@ -109,7 +109,9 @@ func (e *examination) examine(ctx context.Context) {
 	if !e.failed(checkPermissions) {
 		e.audienceStreams(ctx)
 		e.identities(ctx)
-		e.memory(ctx, streams)
+		statistics := e.allStatistics()
+		e.memory(ctx, streams, statistics)
+		e.logGrowth(ctx, streams, statistics)
 		e.cleanings(ctx)
 		e.authMode(ctx)
 	}
@@ -143,6 +145,8 @@ type examination struct {
 	inst       Installation
 	statistics []serverStatistics // empty without permission to read them
 	network    network
+	account    jetstream.Tier
+	disks      []logStore // of embedded servers
 }
 
 func (e *examination) add(s Severity, check, about, found, remedy string) {
@@ -301,6 +305,7 @@ func (e *examination) jetStream(ctx context.Context) bool {
 		e.add(Failure, checkJetStream, "", err.Error(), remedy)
 		return false
 	}
+	e.account = info.Tier
 	l := info.Limits
 	e.add(Fine, checkJetStream, "account", fmt.Sprintf("%d streams, %s stored; limits: storage %s, streams %s, consumers %s",
 		info.Streams, formatBytes(info.Store), formatLimit(l.MaxStore, formatBytes[int64]), formatLimit(int64(l.MaxStreams), formatCount), formatLimit(int64(l.MaxConsumers), formatCount)), "")

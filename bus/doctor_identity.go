@@ -158,20 +158,24 @@ func (e *examination) sampleIdentities(ctx context.Context) (_ *identitySample, 
 		placeholders: make(map[string]int), anonymous: make(map[string]int64), pairs: make(map[idPair]*pairSighting),
 		taken: make(map[string]int), withoutID: make(map[string]int),
 	}
-	return s, s.read(ctx, conn, e.inst.Partitions, e.observer)
+	return s, s.read(ctx, conn, &e.inst, e.observer)
 }
 
 // read adds the latest messages to the sample, and shows them to the observer, if there is one.
-func (s *identitySample) read(ctx context.Context, conn *Conn, partitions int, observer logsample.Observer) error {
+func (s *identitySample) read(ctx context.Context, conn *Conn, inst *Installation, observer logsample.Observer) error {
 	observed := false
 	if observer != nil {
 		manifest, definitions, err := conn.Definitions().Current(ctx)
 		if err != nil {
 			return err
 		}
-		observed = observer.Begin(manifest.Revision, definitions, manifest.Placeholders(), conn.Now()) == nil
+		err = observer.Begin(logsample.Site{
+			Revision: manifest.Revision, Definitions: definitions, Placeholders: manifest.Placeholders(),
+			Idle: inst.Idle, Now: conn.Now(),
+		})
+		observed = err == nil
 	}
-	err := conn.sampleLogs(ctx, partitions, 0, func(m *partition.Message, covered int64) {
+	err := conn.sampleLogs(ctx, inst.Partitions, 0, func(m *partition.Message, covered int64) {
 		s.add(m, covered)
 		if observed {
 			observer.Add(m)

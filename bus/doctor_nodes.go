@@ -66,6 +66,7 @@ func (e *examination) disk(node string, used, free uint64) {
 	if used+free == 0 {
 		return
 	}
+	e.disks = append(e.disks, logStore{name: "the disk of " + node, free: float64(free), logs: e.inst.Partitions})
 	const warnPercent, failFree = 90, 1 << 30
 	percent := 100 * used / (used + free)
 	severity := Fine

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 )
 
 // The oldest supported nats-server. Backups use the stream archive format that
@@ -86,6 +87,14 @@ func (e *examination) servers() {
 	if len(versions) > 1 {
 		e.add(Warning, checkVersion, "cluster", "the servers run different versions", "upgrade them to one version, one server at a time")
 	}
+}
+
+// allStatistics returns the statistics of the separate servers, or else of the embedded one.
+func (e *examination) allStatistics() []serverStatistics {
+	if len(e.statistics) == 0 && e.nc.ConnectedClusterName() == "" {
+		return e.queryServers(natsconf.EmbeddedStatistics)
+	}
+	return e.statistics
 }
 
 // queryServers returns the statistics of every responding server, sorted by name.

@@ -48,7 +48,7 @@ type visitorOutlook struct {
 }
 
 // memory projects the subjects that the present traffic will leave, and compares them with the servers' memory.
-func (e *examination) memory(ctx context.Context, streams []jetstream.Stream) {
+func (e *examination) memory(ctx context.Context, streams []jetstream.Stream, statistics []serverStatistics) {
 	ctx, cancel := context.WithTimeout(ctx, examineMax)
 	defer cancel()
 	outlook, err := projectVisitors(ctx, e.cfg, &e.inst)
@@ -59,10 +59,6 @@ func (e *examination) memory(ctx context.Context, streams []jetstream.Stream) {
 	var infos []*jetstream.StreamInfo
 	for _, stream := range streams {
 		infos = append(infos, stream.CachedInfo())
-	}
-	statistics := e.statistics
-	if len(statistics) == 0 && e.nc.ConnectedClusterName() == "" {
-		statistics = e.queryServers(natsconf.EmbeddedStatistics)
 	}
 	limits := make(map[string]int64)
 	for i := range statistics {

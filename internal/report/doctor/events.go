@@ -10,9 +10,9 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/replay/logsample"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // sampleAgeMax is the age from which an event is ignored, so that a quiet site's repaired fault is not reported for long.
@@ -26,10 +26,13 @@ type sample struct {
 	since    time.Time // earlier events are ignored
 	events   int
 	complete bool
+	// readSession lists the definitions with a condition on the open session.
+	readSession []control.Ref
 
 	names   map[eventName]*occurrences
 	senders *senders
 	traffic *traffic
+	delays  *delays
 	orders  *orders
 	amounts *rules.Sightings
 }
@@ -59,8 +62,9 @@ func (o *occurrences) String() string {
 
 // use is a place where a definition selects events.
 type use struct {
-	by    control.Ref
-	match *audience.Match
+	by     control.Ref
+	match  *audience.Match
+	within audience.Window // of its condition, if it has one
 	// counts says that a second copy of an event can change the result.
 	counts bool
 	// incidental says that the names are an entity's, which select pages and screens although they are rarely meant for them.
@@ -72,21 +76,26 @@ func (u *use) selects(e eventName) bool {
 }
 
 // Begin empties the sample.
-func (s *sample) Begin(revision uint64, definitions []*audience.Definition, placeholders membership.Placeholders, now time.Time) error {
+func (s *sample) Begin(site logsample.Site) error {
+	placeholders := site.Placeholders
 	*s = sample{names: make(map[eventName]*occurrences), senders: newSenders(placeholders), orders: newOrders(placeholders)}
 	s.traffic = newTraffic(placeholders)
-	s.revision, s.since = revision, now.Add(-sampleAgeMax)
+	s.delays = newDelays(site.Idle)
+	s.revision, s.since = site.Revision, site.Now.Add(-sampleAgeMax)
 	var entities []audience.Versioned
 	var aggregating []*audience.Definition
-	for _, d := range definitions {
+	for _, d := range site.Definitions {
 		if d.Status == audience.Paused {
 			continue
 		}
 		if d.Entity != nil {
 			entities = append(entities, audience.Versioned{Definition: d, Version: 1})
 		}
-		uses, aggregates := usesOf(d)
+		uses, aggregates, session := usesOf(d)
 		s.uses = append(s.uses, uses...)
+		if session {
+			s.readSession = append(s.readSession, control.RefOf(d.Audience))
+		}
 		if aggregates {
 			aggregating = append(aggregating, d)
 		}
@@ -99,11 +108,11 @@ func (s *sample) Begin(revision uint64, definitions []*audience.Definition, plac
 	return nil
 }
 
-// usesOf returns where a definition selects events, and whether it has an aggregate.
-func usesOf(d *audience.Definition) (uses []use, aggregates bool) {
-	add := func(m *audience.Match, counts bool) {
+// usesOf returns where a definition selects events, whether it has an aggregate, and whether it reads the session.
+func usesOf(d *audience.Definition) (uses []use, aggregates, session bool) {
+	add := func(m *audience.Match, within audience.Window, counts bool) {
 		if m != nil {
-			uses = append(uses, use{by: control.RefOf(d.Audience), match: m, counts: counts})
+			uses = append(uses, use{by: control.RefOf(d.Audience), match: m, within: within, counts: counts})
 		}
 	}
 	if e := d.Entity; e != nil {
@@ -120,21 +129,23 @@ func usesOf(d *audience.Definition) (uses []use, aggregates bool) {
 		switch c := c.(type) {
 		case *audience.Count:
 			isGoal := d.Goal != nil && c.Place == d.Goal.Match.Place // a user converts once
-			add(&c.Match, !isGoal && !testsPresence(c.Count))
-			add(c.Since, false)
+			add(&c.Match, c.Within, !isGoal && !testsPresence(c.Count))
+			add(c.Since, c.Within, false)
 		case *audience.Aggregate:
 			aggregates = true
-			add(&c.Match, c.Kind == audience.Sum || c.Kind == audience.Avg)
-			add(c.Since, false)
+			add(&c.Match, c.Within, c.Kind == audience.Sum || c.Kind == audience.Avg)
+			add(c.Since, c.Within, false)
+		case *audience.SessionProperty:
+			session = true
 		case *audience.Sequence:
 			for i := range c.Steps {
 				m := &c.Steps[i].Match
 				repeats := slices.ContainsFunc(c.Steps[:i], func(s audience.Step) bool { return slices.Equal(s.Match.Names, m.Names) })
-				add(m, repeats)
+				add(m, audience.Window{Session: c.Within.Session}, repeats) // a duration only spans the steps
 			}
 		}
 	})
-	return uses, aggregates
+	return uses, aggregates, session
 }
 
 // testsPresence reports whether a count's comparison only tells no event from some.
@@ -177,17 +188,19 @@ func (s *sample) Add(m *partition.Message) {
 	s.names[name].add(at)
 	s.senders.add(ev, name)
 	s.traffic.add(string(ev.Key), m.Time)
+	s.delays.add(ev, name, at)
 	s.orders.add(ev, name, m.Payload, m.Encoding, at)
 	s.amounts.Event(ev, at.UnixMilli())
 }
 
 func (s *sample) findings() []finding {
 	found := slices.Concat(s.misspelledNames(), s.senders.findings(s.uses), s.traffic.findings(), s.orders.findings(s.uses))
+	found = append(found, s.delays.findings(s.uses, s.readSession)...)
 	for _, w := range s.amounts.MixedCurrencies() {
 		found = append(found, findingOf(checkEvents, &w))
 	}
 	if len(found) == 0 {
-		return []finding{fine(checkEvents, fmt.Sprintf("no misspelled name, shared or dominant id, repeated order or mixed currencies in the latest %d events", s.events))}
+		return []finding{fine(checkEvents, fmt.Sprintf("no misspelled name, shared or dominant id, common delay, repeated order or mixed currencies in the latest %d events", s.events))}
 	}
 	return found
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/replay/logsample"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -216,7 +217,10 @@ func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error)
 	}
 	// A sample that was read for other definitions must not be reused for these.
 	if !latest.complete || latest.revision != manifest.Revision {
-		err = latest.Begin(manifest.Revision, definitions, manifest.Placeholders(), conn.Now())
+		err = latest.Begin(logsample.Site{
+			Revision: manifest.Revision, Definitions: definitions, Placeholders: manifest.Placeholders(),
+			Idle: installation.Idle, Now: conn.Now(),
+		})
 		if err == nil {
 			err = conn.SampleLogs(ctx, installation.Partitions, latest.Add)
 		}

@@ -1,9 +1,12 @@
 package delivery
 
 import (
+	"context"
 	"flag"
 	"fmt"
+	"log/slog"
 	"net/http"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -17,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/ops/tuning"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
@@ -74,6 +78,14 @@ func BenchmarkBatches(b *testing.B) {
 	b.ReportMetric(float64(rounds**backlog)/b.Elapsed().Seconds(), "deliveries/s")
 }
 
+const (
+	eventsPerSecond = 200
+	twoAWeek        = "limit: {count: 2, within: 7d}"
+	// limitedCampaign takes the receiver's URL and the limit.
+	limitedCampaign = channelRules + `- {audience: merged, when: {event: Page Viewed, within: 1d, count: {gte: 4}}}
+- {destination: push, audience: cart, channel: email, map: {at: {formula: at}}}`
+)
+
 // BenchmarkLatency measures from an event's ingestion to a trigger's request, at 200 events
 // a second. That includes the decision, so it bounds the time from the transition.
 func BenchmarkLatency(b *testing.B) {
@@ -84,6 +96,16 @@ func BenchmarkLatency(b *testing.B) {
 	})
 	b.Run("limit", func(b *testing.B) { triggerLatency(b, true, 0, known) })
 	b.Run("guests", func(b *testing.B) { triggerLatency(b, true, *guests, known) })
+}
+
+// tuneRuntime sets the garbage collector as "usher serve" does. Its cycles decide the p99.
+func tuneRuntime(ctx context.Context) error {
+	tuner := tuning.Start(slog.New(slog.DiscardHandler), os.Getenv)
+	defer tuner.Restore()
+	for tick := time.Tick(tuning.Interval); ctx.Err() == nil; <-tick {
+		tuner.Tune()
+	}
+	return nil
 }
 
 // enterUnreachable gives the campaign "push" open entries of guests, which it then checks at its full rate.
@@ -126,15 +148,11 @@ func signUp(s *site, users ...string) {
 func triggerLatency(b *testing.B, limit bool, unreachable int, event func(id string) usher.Event) {
 	b.Helper()
 	s := startNode(b, b.TempDir(), func(c *node.Config) { c.Installation.Partitions = 16 })
+	defer s.background(tuneRuntime)()
 	s.applyCart()
-	latencies := make(chan time.Duration, *samples)
-	r := receive(b, func(c *call) int {
-		latencies <- time.Since(c.At)
-		return http.StatusAccepted
-	})
+	r, latencies := receiveLatencies(b)
 	if limit {
-		s.applyActive(channelRules+`- {audience: merged, when: {event: Page Viewed, within: 1d, count: {gte: 4}}}
-- {destination: push, audience: cart, channel: email, map: {at: {formula: at}}}`, r.URL, "limit: {count: 2, within: 7d}")
+		s.applyActive(limitedCampaign, r.URL, twoAWeek)
 		signUp(s, "warm-up")
 	} else {
 		s.apply("{destination: push, audience: cart, mode: trigger, url: '%s'}", r.URL)
@@ -150,19 +168,70 @@ func triggerLatency(b *testing.B, limit bool, unreachable int, event func(id str
 		if limit {
 			signUp(s, users...)
 		}
-		tick := time.NewTicker(time.Second / 200)
-		for _, user := range users {
-			<-tick.C
-			testutil.Must(s, s.client.PublishAsync(b.Context(), event(user)))
-		}
-		tick.Stop()
-		for range *samples {
-			all = append(all, <-latencies)
+		all = append(all, sendPaced(s, users, event, latencies)...)
+	}
+	reportLatency(b, "", all)
+}
+
+// BenchmarkPairedLatency compares a campaign with a plain trigger. They take turns on one node, a second each, so that
+// they have the same users, the same heap and the same host.
+func BenchmarkPairedLatency(b *testing.B) {
+	s := startNode(b, b.TempDir(), func(c *node.Config) { c.Installation.Partitions = 16 })
+	defer s.background(tuneRuntime)()
+	s.applyCart()
+	r, latencies := receiveLatencies(b)
+	s.applyActive(limitedCampaign+`
+- {audience: wishes, when: {event: Product Saved, since: Order Completed}}
+- {destination: plain, audience: wishes, mode: trigger, url: '%s'}`, r.URL, twoAWeek, r.URL)
+	send := func(name string, users ...string) []time.Duration {
+		return sendPaced(s, users, func(id string) usher.Event { return usher.Event{Event: name, UserID: id} }, latencies)
+	}
+	signUp(s, "warm-up")
+	send("Product Saved", "warm-up")
+	send("Product Added", "warm-up")
+	var plain, campaign []time.Duration
+	for b.Loop() {
+		users := names(fmt.Sprint("r", len(plain), "u"), *samples)
+		signUp(s, users...)
+		for some := range slices.Chunk(users, eventsPerSecond) {
+			plain = append(plain, send("Product Saved", some...)...)
+			campaign = append(campaign, send("Product Added", some...)...)
 		}
 	}
+	b.ReportMetric(reportLatency(b, "campaign-", campaign)/reportLatency(b, "plain-", plain), "p99-ratio")
+}
+
+func receiveLatencies(b *testing.B) (*receiver, <-chan time.Duration) {
+	b.Helper()
+	latencies := make(chan time.Duration, *samples)
+	return receive(b, func(c *call) int {
+		latencies <- time.Since(c.At)
+		return http.StatusAccepted
+	}), latencies
+}
+
+// sendPaced publishes an event for each user, and returns the latencies of their requests.
+func sendPaced(s *site, users []string, event func(id string) usher.Event, latencies <-chan time.Duration) (all []time.Duration) {
+	s.Helper()
+	tick := time.NewTicker(time.Second / eventsPerSecond)
+	defer tick.Stop()
+	for _, user := range users {
+		<-tick.C
+		testutil.Must(s, s.client.PublishAsync(s.Context(), event(user)))
+	}
+	for range users {
+		all = append(all, <-latencies)
+	}
+	return all
+}
+
+func reportLatency(b *testing.B, prefix string, all []time.Duration) (p99 float64) {
+	b.Helper()
 	slices.Sort(all)
-	b.ReportMetric(all[len(all)/2].Seconds()*1000, "p50-ms")
-	b.ReportMetric(all[len(all)*99/100].Seconds()*1000, "p99-ms")
+	p99 = all[len(all)*99/100].Seconds() * 1000
+	b.ReportMetric(all[len(all)/2].Seconds()*1000, prefix+"p50-ms")
+	b.ReportMetric(p99, prefix+"p99-ms")
+	return p99
 }
 
 // BenchmarkBacklogMemory measures the heap that destinations add while their receiver

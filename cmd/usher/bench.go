@@ -24,7 +24,8 @@ func newBench(term *terminal) *cobra.Command {
 		Short: "Measure latency, throughput and CPU on this machine",
 		Long: `Measure latency, throughput and CPU per event on this machine, beside a
 baseline: a JetStream consumer that evaluates nothing. A run takes a minute or
-two.
+two. To size for a web site, use --producer browser: short visits, with one
+HTTP request of 1.2 KB per event, as analytics.js sends them.
 
 With --customers it measures an installation with that many stored customers
 instead, on Linux: loading them, a restart, their return, edits and an erasure,
@@ -39,6 +40,7 @@ directory that it deletes afterwards. It never connects to an installation.
 With --replicas 3 it runs three NATS servers with the accounts of deploy/nats.
 Keep the machine otherwise idle. See docs/benchmarks.md.`,
 		Example: `  usher bench
+  usher bench --producer browser
   usher bench --replicas 3 --producer sdk --dir /mnt/nvme
   usher bench --rate 5000 --json
   usher bench --history 600000 --rows 10m,7d --cache .
@@ -72,8 +74,9 @@ Keep the machine otherwise idle. See docs/benchmarks.md.`,
 	f := cmd.Flags()
 	f.IntVar(&s.Replicas, "replicas", 1, "1 for an embedded server, or 3 for three servers with three replicas")
 	f.IntVar(&s.Partitions, "partitions", 16, "number of partitions")
-	f.StringVar(&s.Producer, "producer", bench.Plain, "plain: one publish per event; sdk: the Go SDK's asynchronous path")
-	f.IntVar(&s.Users, "users", 20_000, "number of users that send the events")
+	f.StringVar(&s.Producer, "producer", bench.Plain,
+		"plain: one publish per event; sdk: the Go SDK's asynchronous path; browser: one HTTP request per event")
+	f.IntVar(&s.Users, "users", 20_000, "number of users that send the events; with --producer browser, of warm-up events")
 	f.IntVar(&s.Rate, "rate", 1000, "events per second while measuring latency")
 	f.DurationVar(&duration, "duration", 15*time.Second, "how long to measure latency; 45s with --customers")
 	f.IntVar(&s.Events, "events", 0, "events for measuring throughput and CPU (default 500000, or 200000 with three replicas)")
@@ -146,8 +149,8 @@ const (
 func checkBench(s *bench.Settings, duration time.Duration) error {
 	paced := float64(s.Rate) * s.Seconds
 	switch {
-	case s.Producer != bench.Plain && s.Producer != bench.SDK:
-		return usagef("--producer %q: expected plain or sdk", s.Producer)
+	case s.Producer != bench.Plain && s.Producer != bench.SDK && s.Producer != bench.Browser:
+		return usagef("--producer %q: expected plain, sdk or browser", s.Producer)
 	case s.Users < 1:
 		return usagef("--users %d: expected at least 1", s.Users)
 	case s.Rate < 1:
@@ -190,9 +193,14 @@ func printBench(term *terminal, r *bench.Report) {
 	if s.Replicas > 1 {
 		servers, consumer = "three NATS servers, three replicas", "node"
 	}
+	users, end := count(s.Users, "user"), "evaluated"
+	if s.Producer == bench.Browser {
+		users, end = "short visits", "evaluated and their visitors saved"
+		consumer = "gateway and " + consumer
+	}
 	printMachine(term, r.Build, &r.Machine)
 	term.print("Set-up    one node, %s, %s, in %s", servers, count(s.Partitions, "partition"), s.Dir)
-	term.print("Workload  %d audiences, %s, %s producer; %d transitions verified", r.Audiences, count(s.Users, "user"), s.Producer, u.Transitions)
+	term.print("Workload  %d audiences, %s, %s producer; %d transitions verified", r.Audiences, users, s.Producer, u.Transitions)
 	term.print("Baseline  a consumer that evaluates nothing and stores as many transitions")
 	const columns = "  %-36s %10s %10s %7s"
 	row := func(label string, digits int, usher, baseline float64) {
@@ -212,7 +220,8 @@ func printBench(term *terminal, r *bench.Report) {
 	row("p99, ms", 2, u.Latency.P99, b.Latency.P99)
 	row("max, ms", 2, u.Latency.Max, b.Latency.Max)
 	row("producer's delay (included), p99, ms", 2, u.Latency.SendDelayP99, b.Latency.SendDelayP99)
-	term.print("Full speed, until %d events are evaluated", s.Events)
+	row("cores, without the producer", 2, u.PacedCores(), b.PacedCores())
+	term.print("Full speed, until %d events are %s", s.Events, end)
 	row("events/s", 0, u.EventsPerSecond, b.EventsPerSecond)
 	row("CPU per event, µs", 1, u.CPU.Total, b.CPU.Total)
 	if s.Replicas > 1 {
@@ -220,4 +229,5 @@ func printBench(term *terminal, r *bench.Report) {
 	}
 	row("  "+consumer, 1, u.CPU.Node, b.CPU.Node)
 	row("  producer and subscriber", 1, u.CPU.Producer, b.CPU.Producer)
+	row("log per event and replica, bytes", 0, u.LogBytes, b.LogBytes)
 }

@@ -69,6 +69,11 @@ func (c *child) startBaseline(ctx context.Context) (func() status, error) {
 			return nil, err
 		}
 	}
+	if c.Gateway {
+		if c.gateway, err = b.startHTTP(); err != nil {
+			return nil, err
+		}
+	}
 	return func() status {
 		return status{URL: url, Events: int(b.read.Load()), Transitions: int(b.published.Load()), Pending: b.js.PublishAsyncPending()}
 	}, nil
@@ -81,7 +86,7 @@ func (b *baseline) consume(m jetstream.Msg) {
 		return
 	}
 	for range b.Transitions[i] {
-		if err := b.publish(field(m.Data(), `"userId":"`), id); err != nil {
+		if err := b.publish(b.sender(m.Data()), id); err != nil {
 			b.failed <- fmt.Errorf("publish a transition: %w", err)
 		}
 	}
@@ -98,6 +103,14 @@ func (b *baseline) publish(user, messageID string) error {
 		_, err = b.js.PublishAsync(subject.Transition(audience, subject.Token(user)), body, jetstream.WithStallWait(stallMax))
 	}
 	return err
+}
+
+// sender returns the key of a generated event.
+func (b *baseline) sender(event []byte) string {
+	if b.Gateway {
+		return field(event, `"anonymousId":"`)
+	}
+	return field(event, `"userId":"`)
 }
 
 // field returns the string that follows prefix in a generated event, without decoding the event.

@@ -28,6 +28,8 @@ import (
 const (
 	Plain = "plain" // one acknowledged publish on events.<key> per event
 	SDK   = "sdk"   // the Go SDK's asynchronous path
+	// Browser sends short visits as analytics.js does, with one HTTP request to the node's gateway per event.
+	Browser = "browser"
 )
 
 // Settings describe a run. The caller validates them; numbers must be positive.
@@ -35,7 +37,7 @@ type Settings struct {
 	Replicas   int     `json:"replicas"` // 1: an embedded server; 3: three separate servers
 	Partitions int     `json:"partitions"`
 	Producer   string  `json:"producer"`
-	Users      int     `json:"users"`   // also the number of warm-up events
+	Users      int     `json:"users"`   // also the number of warm-up events, and only that for Browser
 	Rate       int     `json:"rate"`    // events per second in the latency phase
 	Seconds    float64 `json:"seconds"` // of the latency phase
 	Events     int     `json:"events"`  // in the throughput phase
@@ -55,9 +57,17 @@ type Report struct {
 // Result holds the figures of Usher or of the baseline.
 type Result struct {
 	Latency         Latency `json:"latency"`
-	EventsPerSecond float64 `json:"eventsPerSecond"` // at full speed, until all were evaluated
-	CPU             CPU     `json:"cpuMicrosPerEvent"`
-	Transitions     int     `json:"transitions"` // caused by the events of all phases, and verified
+	EventsPerSecond float64 `json:"eventsPerSecond"`   // at full speed, until all were evaluated
+	CPU             CPU     `json:"cpuMicrosPerEvent"` // at full speed
+	Transitions     int     `json:"transitions"`       // caused by the events of all phases, and verified
+	// PacedCPU is that of the latency phase. It includes idling, but not the saves that follow.
+	PacedCPU CPU     `json:"pacedCpuMicrosPerEvent"`
+	LogBytes float64 `json:"logBytesPerEvent"` // of one replica
+}
+
+// PacedCores returns the cores that the servers and the node used in the latency phase.
+func (r *Result) PacedCores() float64 {
+	return (r.PacedCPU.Servers + r.PacedCPU.Node) * r.Latency.AchievedRate / 1e6
 }
 
 // Latency is the time from an event's scheduled send to a subscriber's receipt of its transition.
@@ -71,7 +81,7 @@ type Latency struct {
 	Sustained    bool    `json:"sustained"`
 }
 
-// CPU is the user and system time per event at full speed, in microseconds.
+// CPU is the user and system time per event, in microseconds.
 type CPU struct {
 	Total    float64 `json:"total"`
 	Servers  float64 `json:"servers,omitempty"` // an embedded server counts under Node
@@ -109,12 +119,15 @@ func Run(ctx context.Context, s Settings, progress func(string)) (_ *Report, err
 	progress("generating events; scratch directory " + scratch)
 	r := &run{Settings: s, scratch: scratch, progress: progress, pacedFrom: s.Users}
 	r.fullFrom = r.pacedFrom + int(float64(s.Rate)*s.Seconds)
-	load := workload.NewLoad(1, s.Users)
+	next := workload.NewLoad(1, s.Users).Next
+	if s.Producer == Browser {
+		next = workload.NewShortVisits(1).Next
+	}
 	for range r.fullFrom + s.Events {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		r.events = append(r.events, load.Next())
+		r.events = append(r.events, next())
 	}
 	report := &Report{Build: node.ThisBuild(), Machine: thisMachine(scratch), Settings: s, Audiences: len(defs)}
 	if report.Usher, err = r.measure(ctx, roleNode); err != nil {

@@ -22,8 +22,10 @@ const ChildArgument = "bench-child"
 // child is the state of a child process. Its goroutines end with the process.
 type child struct {
 	spec
-	log    *slog.Logger
-	failed chan error
+	log     *slog.Logger
+	failed  chan error
+	node    *node.Node // nil in the other roles
+	gateway gatewayAccess
 }
 
 // Child runs a child process of [Run], and returns its exit code. The caller must exit at once.
@@ -36,12 +38,16 @@ func Child(in io.Reader, out, log io.Writer, getenv func(string) string) int {
 		fmt.Fprintln(log, "this process is started by usher bench:", err)
 		return 1
 	}
-	asked := make(chan struct{}, 1)
+	asked := make(chan spec, 1)
 	go func() {
-		for requests.Decode(new(spec)) == nil {
-			asked <- struct{}{}
+		for {
+			var request spec
+			if requests.Decode(&request) != nil {
+				c.failed <- io.EOF
+				return
+			}
+			asked <- request
 		}
-		c.failed <- io.EOF
 	}()
 	go func() { c.failed <- c.serve(context.Background(), asked, json.NewEncoder(out), getenv) }()
 	fmt.Fprintln(log, <-c.failed)
@@ -49,7 +55,7 @@ func Child(in io.Reader, out, log io.Writer, getenv func(string) string) int {
 }
 
 // serve starts the child's role, and writes its status then and whenever it is asked.
-func (c *child) serve(ctx context.Context, asked <-chan struct{}, out *json.Encoder, getenv func(string) string) error {
+func (c *child) serve(ctx context.Context, asked <-chan spec, out *json.Encoder, getenv func(string) string) error {
 	start := c.startServer
 	switch c.Role {
 	case roleNode:
@@ -69,8 +75,14 @@ func (c *child) serve(ctx context.Context, asked <-chan struct{}, out *json.Enco
 	if err != nil {
 		return err
 	}
-	for ; ; <-asked {
+	for request := c.spec; ; request = <-asked {
 		s := current()
+		s.Gateway = c.gateway
+		if request.Stop {
+			if err := c.node.Stop(ctx); err != nil {
+				return err
+			}
+		}
 		if s.CPU, err = cpuTime(); err != nil {
 			return err
 		}
@@ -80,9 +92,12 @@ func (c *child) serve(ctx context.Context, asked <-chan struct{}, out *json.Enco
 	}
 }
 
+// dataDir is the directory of an embedded server, within the system's.
+const dataDir = "data"
+
 // embedded configures the consumer's own server.
 func (c *child) embedded() embedded.Config {
-	return embedded.Config{Data: "data", Listen: "127.0.0.1:0", Partitions: c.Partitions, Logger: c.log}
+	return embedded.Config{Data: dataDir, Listen: "127.0.0.1:0", Partitions: c.Partitions, Logger: c.log}
 }
 
 // external configures the consumer's connection to a separate server.
@@ -118,6 +133,12 @@ func (c *child) startNode(ctx context.Context) (func() status, error) {
 	}
 	if _, err := node.AwaitRevision(ctx, n.Conn().NATS(), 1); err != nil {
 		return nil, err
+	}
+	c.node = n
+	if c.Gateway {
+		if c.gateway, err = c.startGateway(ctx); err != nil {
+			return nil, err
+		}
 	}
 	return func() status {
 		t := n.Status().Total

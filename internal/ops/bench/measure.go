@@ -8,7 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/base/parallel"
 	"github.com/usher-audiences/usher/internal/ops/workload"
@@ -28,7 +31,7 @@ func (r *run) measure(ctx context.Context, consumer role) (result Result, err er
 	say("starting")
 	s, err := startSystem(ctx, r.scratch, func(s *system) error { return s.start(r, consumer) })
 	if err == nil {
-		result, err = r.phases(s, say)
+		result, err = r.phases(s, consumer, say)
 		err = s.stop(err)
 	}
 	if err != nil {
@@ -37,28 +40,40 @@ func (r *run) measure(ctx context.Context, consumer role) (result Result, err er
 	return result, nil
 }
 
-func (r *run) phases(s *system, say func(string, ...any)) (result Result, err error) {
+func (r *run) phases(s *system, consumer role, say func(string, ...any)) (result Result, err error) {
 	say("warming up with %d events", r.pacedFrom)
 	if err := s.publish(r.events[:r.pacedFrom]); err != nil {
 		return result, err
 	}
 	say("measuring latency at %d events/s for %g s", r.Rate, r.Seconds)
 	runtime.GC() // so that the producer is unlikely to collect during the phase
-	schedule, err := workload.Pace(s.ctx, s.producer, r.events[r.pacedFrom:r.fullFrom], r.Rate)
-	if err == nil {
-		err = s.await(len(schedule.Late))
-	}
+	var schedule *workload.Schedule
+	paced := r.events[r.pacedFrom:r.fullFrom]
+	result.PacedCPU, err = s.cpuPerEvent(len(paced), func() (err error) {
+		if schedule, err = workload.Pace(s.ctx, s.producer, paced, r.Rate); err != nil {
+			return err
+		}
+		return s.await(len(paced))
+	})
 	if err != nil {
 		return result, err
 	}
 	elapsed := time.Since(schedule.Start)
 	say("measuring throughput with %d events", r.Events)
-	if result.EventsPerSecond, result.CPU, err = throughput(s, r.events[r.fullFrom:]); err != nil {
+	if result.EventsPerSecond, result.CPU, err = r.throughput(s, consumer); err != nil {
 		return result, err
 	}
 	say("verifying the transitions")
+	conn, err := s.connectAsNode(r.Partitions)
+	if err != nil {
+		return result, err
+	}
+	defer conn.Close()
+	if result.LogBytes, err = r.logBytes(s.ctx, conn); err != nil {
+		return result, fmt.Errorf("read the logs' size: %w", err)
+	}
 	if r.expected == nil {
-		if r.expected, err = reevaluate(s.ctx, s.access, len(r.events)); err != nil {
+		if r.expected, err = reevaluate(s.ctx, conn, len(r.events)); err != nil {
 			return result, fmt.Errorf("re-evaluate the logs: %w", err)
 		}
 	}
@@ -73,34 +88,42 @@ func (r *run) phases(s *system, say func(string, ...any)) (result Result, err er
 	return result, err
 }
 
-// throughput publishes at full speed until everything is evaluated and received.
-func throughput(s *system, events []workload.Event) (perSecond float64, cpu CPU, err error) {
-	before, err := s.cpu()
-	if err != nil {
-		return 0, cpu, err
-	}
+// throughput publishes at full speed until everything is evaluated and received. Saving the visitors is a large
+// part of the cost of short visits, so for those it also waits until the node has saved everybody.
+func (r *run) throughput(s *system, consumer role) (perSecond float64, cpu CPU, err error) {
 	began := time.Now()
-	if err := s.publish(events); err != nil {
-		return 0, cpu, err
+	cpu, err = s.cpuPerEvent(r.Events, func() error {
+		if err := s.publish(r.events[r.fullFrom:]); err != nil {
+			return err
+		}
+		if r.Producer == Browser && consumer == roleNode {
+			return s.stopNode()
+		}
+		return nil
+	})
+	return float64(r.Events) / time.Since(began).Seconds(), cpu, err
+}
+
+// logBytes returns the size of the logs per event, with NATS's framing.
+func (r *run) logBytes(ctx context.Context, conn *bus.Conn) (float64, error) {
+	js, err := jetstream.New(conn.NATS())
+	if err != nil {
+		return 0, err
 	}
-	n := float64(len(events))
-	perSecond = n / time.Since(began).Seconds()
-	after, err := s.cpu()
-	cpu = CPU{
-		Servers: (after.Servers - before.Servers) / n, Node: (after.Node - before.Node) / n, Producer: (after.Producer - before.Producer) / n,
+	var size uint64
+	for p := range r.Partitions {
+		log, err := js.Stream(ctx, subject.LogStream(p))
+		if err != nil {
+			return 0, err
+		}
+		size += log.CachedInfo().State.Bytes
 	}
-	cpu.Total = cpu.Servers + cpu.Node + cpu.Producer
-	return perSecond, cpu, err
+	return float64(size) / float64(len(r.events)), nil
 }
 
 // reevaluate runs the stored logs offline and returns how many transitions each event causes.
 // That cannot be known beforehand, because windows depend on when the events were stored.
-func reevaluate(ctx context.Context, access bus.Config, events int) ([]byte, error) {
-	conn, err := bus.Connect(ctx, access)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
+func reevaluate(ctx context.Context, conn *bus.Conn, events int) ([]byte, error) {
 	logs, err := recorded.Of(ctx, conn)
 	if err != nil {
 		return nil, err

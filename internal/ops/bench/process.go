@@ -28,11 +28,14 @@ type spec struct {
 	Password    string
 	Partitions  int
 	Transitions []byte // for the baseline to publish, by event
+	Gateway     bool   // accept events over HTTP too
+	Stop        bool   // in a further line: the node saves its users and stops, before the response
 }
 
 // status is a line of a child's standard output.
 type status struct {
 	URL         string // of the child's server
+	Gateway     gatewayAccess
 	CPU         time.Duration
 	Events      int // read, without duplicates
 	Transitions int // stored
@@ -41,11 +44,12 @@ type status struct {
 
 // process is the parent's end of a child.
 type process struct {
-	in  io.Writer
-	out *json.Decoder
-	pid int
-	url string
-	log *tail // complete once the child has ended
+	in      io.Writer
+	out     *json.Decoder
+	pid     int
+	url     string
+	gateway gatewayAccess
+	log     *tail // complete once the child has ended
 }
 
 // spawn starts a child in the system's directory and waits until it is ready. The child takes
@@ -75,7 +79,7 @@ func (s *system) spawn(c *spec, env []string) (*process, error) {
 	})
 	p := &process{in: in, out: json.NewDecoder(out), pid: cmd.Process.Pid, log: log}
 	ready, err := p.request(c)
-	p.url = ready.URL
+	p.url, p.gateway = ready.URL, ready.Gateway
 	return p, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/ops/workload"
 )
@@ -36,6 +38,7 @@ type system struct {
 	children sync.WaitGroup
 	servers  []*process // none if the consumer embeds the server
 	consumer *process
+	stopped  bool // by stopNode
 	urls     []string
 	password string     // of every user; empty with an embedded server
 	access   bus.Config // the nodes'
@@ -76,6 +79,7 @@ func (s *system) start(r *run, consumer role) (err error) {
 	}
 	s.consumer, err = s.spawn(&spec{
 		Role: consumer, URL: s.access.URL, Password: s.password, Partitions: r.Partitions, Transitions: r.expected,
+		Gateway: r.Producer == Browser,
 	}, nil)
 	if err != nil {
 		return err
@@ -90,6 +94,11 @@ func (s *system) start(r *run, consumer role) (err error) {
 	}
 	if s.subscriber, err = workload.Subscribe(nc); err != nil {
 		return err
+	}
+	if r.Producer == Browser {
+		browser := workload.NewBrowser(s.ctx, s.consumer.gateway.Address, s.consumer.gateway.WriteKey)
+		s.producer, s.closers = browser, append(s.closers, browser.Close)
+		return nil
 	}
 	if nc, err = s.connect("producer", 1); err != nil {
 		return err
@@ -203,4 +212,47 @@ func (s *system) cpu() (CPU, error) {
 		used.Servers += float64(server.CPU.Microseconds())
 	}
 	return used, nil
+}
+
+// cpuPerEvent runs a phase of that many events, and returns its CPU time for each.
+func (s *system) cpuPerEvent(events int, phase func() error) (CPU, error) {
+	before, err := s.cpu()
+	if err != nil {
+		return CPU{}, err
+	}
+	if err := phase(); err != nil {
+		return CPU{}, err
+	}
+	after, err := s.cpu()
+	n := float64(events)
+	cpu := CPU{
+		Servers:  (after.Servers - before.Servers) / n,
+		Node:     (after.Node - before.Node) / n,
+		Producer: (after.Producer - before.Producer) / n,
+	}
+	cpu.Total = cpu.Servers + cpu.Node + cpu.Producer
+	return cpu, err
+}
+
+// stopNode has the node save all its users and stop. Its process stays.
+func (s *system) stopNode() error {
+	s.stopped = true
+	_, err := s.consumer.request(&spec{Stop: true})
+	return err
+}
+
+// connectAsNode returns a connection that may read the logs. If their server has stopped with the node,
+// this process serves its data.
+func (s *system) connectAsNode(partitions int) (*bus.Conn, error) {
+	access := s.access
+	if s.stopped && len(s.servers) == 0 {
+		data := filepath.Join(s.dir, dataDir)
+		server, err := embedded.Start(embedded.Config{Data: data, Listen: "127.0.0.1:0", Partitions: partitions})
+		if err != nil {
+			return nil, err
+		}
+		s.closers = append(s.closers, func() { _ = server.Shutdown() }) // its data is deleted next
+		access.URL = server.ClientURL()
+	}
+	return bus.Connect(s.ctx, access)
 }

@@ -33,6 +33,10 @@ const idPrefix = "m-"
 // Index returns the position among a load's events, from 0, of the event with an ID.
 func Index(id string) (index int, ok bool) {
 	number, ok := strings.CutPrefix(id, idPrefix)
+	if !ok {
+		number, ok = strings.CutPrefix(id, browserIDPrefix)
+		number, _, _ = strings.Cut(number, "-")
+	}
 	n, err := strconv.Atoi(number)
 	return n - 1, ok && err == nil && n > 0
 }
@@ -103,6 +107,14 @@ func (l *Load) Visits(userIDs []string, length int) []Event {
 func (l *Load) eventOf(u visitor, mayBuy bool) Event {
 	l.n++
 	messageID := idPrefix + strconv.Itoa(l.n)
+	name, properties := l.action(mayBuy)
+	payload := fmt.Appendf(make([]byte, 0, 288), `{"context":{"sessionId":"s-%s"},"event":"%s","messageId":"%s",`+
+		`"properties":%s,"type":"track","userId":"%s"}`, u.id, name, messageID, properties, u.id)
+	return Event{Key: membership.UserKey(u.id), Subject: u.subject, Payload: payload, ID: messageID}
+}
+
+// action draws an event's name, and its properties as a JSON object.
+func (l *Load) action(mayBuy bool) (name, properties string) {
 	name, amount := "Product Viewed", "price"
 	switch p := l.random.IntN(1000); {
 	case mayBuy && p < 15:
@@ -111,11 +123,8 @@ func (l *Load) eventOf(u visitor, mayBuy bool) Event {
 		name = "Product Added"
 	}
 	price := 10 * (1 + l.random.ExpFloat64()*20)
-	payload := fmt.Appendf(make([]byte, 0, 288), `{"context":{"sessionId":"s-%s"},"event":"%s","messageId":"%s",`+
-		`"properties":{"product_id":"%d","brand":"%s","category":"%s","%s":%g},"type":"track","userId":"%s"}`,
-		u.id, name, messageID, 1000+l.random.IntN(5000), skewed(l.random, brands), skewed(l.random, categories),
-		amount, float64(int(price*100))/100, u.id)
-	return Event{Key: membership.UserKey(u.id), Subject: u.subject, Payload: payload, ID: messageID}
+	return name, fmt.Sprintf(`{"product_id":"%d","brand":"%s","category":"%s","%s":%g}`,
+		1000+l.random.IntN(5000), skewed(l.random, brands), skewed(l.random, categories), amount, float64(int(price*100))/100)
 }
 
 // skewed draws one of words, the first most often.

@@ -1,0 +1,56 @@
+package bench
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/internal/server/ingress"
+)
+
+// gatewayAccess is what the browser producer needs to send to a child.
+type gatewayAccess struct{ Address, WriteKey string }
+
+// startGateway gives the node a gateway, as usher serve --gateway does, and a public write key.
+func (c *child) startGateway(ctx context.Context) (gatewayAccess, error) {
+	conn := c.node.Conn()
+	key, err := conn.WriteKeys().Create(ctx, &bus.WriteKey{Name: "site", Public: true})
+	if err != nil {
+		return gatewayAccess{}, err
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return gatewayAccess{}, err
+	}
+	_, err = ingress.Start(l, conn, ingress.Config{Logger: c.log})
+	return gatewayAccess{Address: l.Addr().String(), WriteKey: key}, err
+}
+
+// startHTTP puts Go's HTTP server in front of the baseline.
+func (b *baseline) startHTTP() (gatewayAccess, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return gatewayAccess{}, err
+	}
+	server := &http.Server{Handler: b, ReadHeaderTimeout: stallMax}
+	go func() { b.failed <- server.Serve(l) }()
+	return gatewayAccess{Address: l.Addr().String(), WriteKey: "unchecked"}, nil
+}
+
+// ServeHTTP responds once the log has stored a request's body. It checks no key, and decodes nothing.
+func (b *baseline) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err == nil {
+		_, err = b.js.Publish(r.Context(), subject.Events(subject.Token(b.sender(body))), body)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = io.WriteString(w, workload.BrowserAccepted) // the producer notices a failure
+}

@@ -418,9 +418,9 @@ versus-kafka: EVENTS = 900000
 versus-kafka: AGAINST =
 
 .PHONY: versus-kafka
-versus-kafka: bin/installed/kafka ## CPU and latency beside Kafka Streams; needs Linux: EVENTS=900000 ROWS=plain,exactly-once AGAINST=commit FLAGS=-kafka.latency=false
+versus-kafka: bin/installed/kafka ## CPU and latency beside Kafka Streams; needs Linux: EVENTS=900000 LARGE=1 ROWS=plain,exactly-once AGAINST=commit FLAGS=-kafka.latency=false
 	$(GO) test -vet=off -v -timeout 0 -tags kafka -bench VersusKafka -benchtime 1x ./e2e/kafka \
-		-kafka.events=$(EVENTS) -kafka.against=$(AGAINST) $(if $(ROWS),-kafka.rows=$(ROWS)) $(FLAGS)
+		-kafka.events=$(EVENTS) -kafka.against=$(AGAINST) $(if $(ROWS),-kafka.rows=$(ROWS)) $(if $(LARGE),-kafka.browser=$(LARGE)) $(FLAGS)
 
 .PHONY: fuzz
 fuzz: ## every fuzz test for FUZZTIME=30s each

@@ -12,7 +12,12 @@ import (
 
 // report prints the table of docs/benchmarks.md.
 func report(out io.Writer, rows []*row, t *traffic) {
-	fmt.Fprintf(out, "\n%d events, and the same %d transitions in every row:\n\n", len(t.events), len(t.want))
+	size := 0
+	for _, e := range t.events {
+		size += len(e.Payload)
+	}
+	fmt.Fprintf(out, "\n%d events of %d bytes on average, and the same %d transitions in every row:\n\n",
+		len(t.events), size/len(t.events), len(t.want))
 	fmt.Fprintf(out, "| System | CPU per event | Left out: idling; JIT | p50 at %d events/s | p99 | Cores at that rate |\n", pacedRate)
 	fmt.Fprintln(out, "|---|---|---|---|---|---|")
 	for _, r := range rows {

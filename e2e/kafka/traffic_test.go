@@ -29,6 +29,11 @@ const (
 	pacedVisits = 200
 )
 
+// browserFields make an event as large as analytics.js does. Events are generated in advance, and both systems
+// count them when they are stored, so the time has a name that neither reads.
+const browserFields = workload.BrowserFields +
+	`,"createdAt":"2026-12-17T15:25:25.397Z","sentAt":"2026-12-17T15:25:25.435Z","writeKey":"demo-write-key"`
+
 // transition is what both systems must agree on.
 type transition struct {
 	Key, Audience, Type string
@@ -107,13 +112,8 @@ func drawPaced(seed uint64, events int) *traffic {
 	return t
 }
 
-func (t *traffic) uuid() string {
-	hex := fmt.Sprintf("%016x%016x", t.random.Uint64(), t.random.Uint64())
-	return hex[:8] + "-" + hex[8:12] + "-" + hex[12:16] + "-" + hex[16:20] + "-" + hex[20:]
-}
-
 func (t *traffic) begin() *visit {
-	return &visit{id: t.uuid(), first: len(t.events), member: map[string]bool{}}
+	return &visit{id: workload.UUID(t.random), first: len(t.events), member: map[string]bool{}}
 }
 
 func (t *traffic) drawEvent(v *visit) {
@@ -151,7 +151,11 @@ func (t *traffic) track(v *visit, name string) {
 
 // add appends an event, which the visit already reflects, and its transitions.
 func (t *traffic) add(v *visit, fields string) {
-	id := t.uuid()
+	id := workload.UUID(t.random)
+	if *browser {
+		id = "ajs-next-1797521125397-" + id
+		fields += "," + browserFields
+	}
 	t.events = append(t.events, workload.Event{
 		Key:     usher.UserKey(v.id),
 		Subject: subject.Events(subject.Token(v.id)), // a UUID needs no encoding

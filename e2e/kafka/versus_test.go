@@ -21,6 +21,7 @@ const allRows = "plain,sdk,exactly-once,at-least-once"
 
 var (
 	events     = flag.Int("kafka.events", 900_000, "the events whose CPU time is measured")
+	browser    = flag.Bool("kafka.browser", false, "give each event the fields of analytics.js, which add 1 KB")
 	warmUp     = flag.Float64("kafka.warm-up", 0.5, "the events before those, as a fraction of them")
 	selected   = flag.String("kafka.rows", allRows, "the rows to measure, with commas")
 	against    = flag.String("kafka.against", "", "further Ushers to measure, with commas: commits, or absolute paths of binaries")

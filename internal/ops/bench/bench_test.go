@@ -55,6 +55,24 @@ func TestReplicated(t *testing.T) {
 	}
 }
 
+func TestBrowserEventsAreVerifiedAfterTheNodeHasStopped(t *testing.T) {
+	t.Parallel()
+	s := small(t)
+	s.Producer = Browser
+	r, err := Run(t.Context(), s, func(string) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, got := range []Result{r.Usher, r.Baseline} {
+		if got.Transitions == 0 || got.Transitions != r.Usher.Transitions || got.CPU.Node <= 0 || got.PacedCores() <= 0 {
+			t.Errorf("got %+v, want the CPU of both phases, and Usher's %d transitions", got, r.Usher.Transitions)
+		}
+		if got.LogBytes < 1000 || got.LogBytes > 1400 {
+			t.Errorf("got %.0f bytes of log per event, want 1,000 to 1,400", got.LogBytes)
+		}
+	}
+}
+
 func TestChildFailureIsReported(t *testing.T) {
 	t.Parallel()
 	s := small(t)

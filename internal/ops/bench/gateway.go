@@ -1,7 +1,10 @@
 package bench
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -10,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/ops/workload"
 	"github.com/usher-audiences/usher/internal/server/ingress"
+	"github.com/usher-audiences/usher/rules"
 )
 
 // gatewayAccess is what the browser producer needs to send to a child.
@@ -43,14 +47,25 @@ func (b *baseline) startHTTP() (gatewayAccess, error) {
 
 // ServeHTTP responds once the log has stored a request's body. It checks no key, and decodes nothing.
 func (b *baseline) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(r.Body)
-	if err == nil {
-		_, err = b.js.Publish(r.Context(), subject.Events(subject.Token(b.sender(body))), body)
-	}
-	if err != nil {
+	if err := b.store(r); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = io.WriteString(w, workload.BrowserAccepted) // the producer notices a failure
+}
+
+func (b *baseline) store(r *http.Request) error {
+	if r.ContentLength < 0 || r.ContentLength > rules.EventMax {
+		return errors.New("the body is not one event")
+	}
+	body := make([]byte, r.ContentLength)
+	if _, err := io.ReadFull(r.Body, body); err != nil {
+		return err
+	}
+	ack, err := b.js.Conn().Request(subject.Events(subject.Token(b.sender(body))), body, stallMax)
+	if err == nil && bytes.Contains(ack.Data, []byte(`"error"`)) {
+		return fmt.Errorf("the event was refused: %s", ack.Data)
+	}
+	return err
 }

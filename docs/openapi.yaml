@@ -764,9 +764,17 @@ components:
     AdminWarning:
       additionalProperties: false
       properties:
+        message:
+          description: The problem alone.
+          type: string
         note:
           description: It needs no change.
           type: boolean
+        place:
+          description: As FILE:LINE:COLUMN.
+          type: string
+        remedy:
+          type: string
         text:
           description: With its place, excerpt and remedy.
           type: string
@@ -916,6 +924,8 @@ components:
         about:
           type: string
         check:
+          type: string
+        detail:
           type: string
         found:
           type: string
@@ -2238,6 +2248,30 @@ components:
         - severity
         - message
       type: object
+    FunnelDay:
+      additionalProperties: false
+      properties:
+        converted:
+          description: The users whose first message was on this day, and who have converted.
+          format: int64
+          type: integer
+        date:
+          format: date
+          type: string
+        deliveries:
+          description: The messages that a receiver accepted on this day.
+          format: int64
+          type: integer
+        unrecorded:
+          description: The outcomes of this day's entries that are lost or no longer kept.
+          format: int64
+          type: integer
+      required:
+        - date
+        - deliveries
+        - converted
+        - unrecorded
+      type: object
     FunnelReport:
       additionalProperties: false
       properties:
@@ -2250,6 +2284,11 @@ components:
           description: Treated users who have converted, also if their goal window is open or nothing was delivered.
           format: int64
           type: integer
+        days:
+          description: "The overall deliveries and conversions by UTC day, oldest first: at most the last 90. Absent without a trigger."
+          items:
+            $ref: "#/components/schemas/FunnelDay"
+          type: array
         destinations:
           description: The same users at each stored destination of the audience, by name.
           items:
@@ -2683,6 +2722,8 @@ components:
         body:
           additionalProperties: true
           type: object
+        duplicate:
+          type: boolean
         ignored:
           type: string
         key:
@@ -3619,6 +3660,8 @@ components:
           type: boolean
         missing:
           type: string
+        nearMiss:
+          $ref: "#/components/schemas/MembershipNearMiss"
         needs:
           type: string
         observed: {}
@@ -3812,6 +3855,22 @@ components:
         - rule
         - text
         - until
+      type: object
+    MembershipNearMiss:
+      additionalProperties: false
+      properties:
+        event:
+          $ref: "#/components/schemas/MembershipExplainedEvent"
+        filter:
+          type: string
+        found:
+          type: string
+        hint:
+          type: string
+      required:
+        - event
+        - filter
+        - found
       type: object
     MembershipProfile:
       additionalProperties: false
@@ -4928,6 +4987,9 @@ components:
           items:
             type: string
           type: array
+        at:
+          description: "When they opted out, in RFC 3339 or Unix time. A later renewal stays. Default: now."
+          type: string
         clear:
           description: Lift the block, or with consent that opt-out. It needs the scope admin.
           type: boolean
@@ -4942,6 +5004,9 @@ components:
           type: boolean
         text:
           description: "More of them: one on each line, or CSV with a header row if column is given. At most 100,000 in all."
+          type: string
+        timeColumn:
+          description: The CSV column with each row's own time.
           type: string
       type: object
     SuppressResult:
@@ -8987,7 +9052,7 @@ paths:
       x-unknown-fields: warn
   /v1/explain:
     post:
-      description: On NATS, this query is `usher.explain`.
+      description: Subscribers get the same without near misses from `usher.explain`. On NATS, this query is `usher.admin.explain`.
       operationId: ask-explain
       requestBody:
         content:
@@ -11416,7 +11481,7 @@ paths:
       x-unknown-fields: warn
   /v1/suppressions:
     post:
-      description: It holds for every ID that has the address, from the response on. One bad address refuses the whole request. Repeat the request after a 503.
+      description: It holds for every ID that has the address, from the response on. A bad address gives a 422. With the code partly_stored, the good ones are stored, and errors names the first 100 others. Repeat the request after a 503.
       operationId: suppress
       requestBody:
         content:

@@ -838,7 +838,7 @@ export interface paths {
         put?: never;
         /**
          * Explain a membership now, at a past time or after a hypothetical event
-         * @description On NATS, this query is `usher.explain`.
+         * @description Subscribers get the same without near misses from `usher.explain`. On NATS, this query is `usher.admin.explain`.
          */
         post: operations["ask-explain"];
         delete?: never;
@@ -1355,7 +1355,7 @@ export interface paths {
         put?: never;
         /**
          * Block e-mail addresses or phone numbers on every channel, or opt them out of a consent
-         * @description It holds for every ID that has the address, from the response on. One bad address refuses the whole request. Repeat the request after a 503.
+         * @description It holds for every ID that has the address, from the response on. A bad address gives a 422. With the code partly_stored, the good ones are stored, and errors names the first 100 others. Repeat the request after a 503.
          */
         post: operations["suppress"];
         delete?: never;
@@ -2026,8 +2026,13 @@ export interface components {
             example: string;
         };
         AdminWarning: {
+            /** @description The problem alone. */
+            message?: string;
             /** @description It needs no change. */
             note?: boolean;
+            /** @description As FILE:LINE:COLUMN. */
+            place?: string;
+            remedy?: string;
             /** @description With its place, excerpt and remedy. */
             text: string;
         };
@@ -2100,6 +2105,7 @@ export interface components {
         BusFinding: {
             about?: string;
             check: string;
+            detail?: string;
             found: string;
             remedy?: string;
             /** @enum {string} */
@@ -2804,6 +2810,25 @@ export interface components {
             /** @enum {string} */
             severity: "error" | "warning" | "note";
         };
+        FunnelDay: {
+            /**
+             * Format: int64
+             * @description The users whose first message was on this day, and who have converted.
+             */
+            converted: number;
+            /** Format: date */
+            date: string;
+            /**
+             * Format: int64
+             * @description The messages that a receiver accepted on this day.
+             */
+            deliveries: number;
+            /**
+             * Format: int64
+             * @description The outcomes of this day's entries that are lost or no longer kept.
+             */
+            unrecorded: number;
+        };
         FunnelReport: {
             audience: string;
             /** Format: int64 */
@@ -2813,6 +2838,8 @@ export interface components {
              * @description Treated users who have converted, also if their goal window is open or nothing was delivered.
              */
             convertedTreated: number;
+            /** @description The overall deliveries and conversions by UTC day, oldest first: at most the last 90. Absent without a trigger. */
+            days?: components["schemas"]["FunnelDay"][];
             /** @description The same users at each stored destination of the audience, by name. */
             destinations: components["schemas"]["FunnelStages"][];
             /**
@@ -3068,6 +3095,7 @@ export interface components {
             body: {
                 [key: string]: unknown;
             };
+            duplicate?: boolean;
             ignored?: string;
             key: string;
             messageId?: string;
@@ -3573,6 +3601,7 @@ export interface components {
             group?: string;
             inexact?: boolean;
             missing?: string;
+            nearMiss?: components["schemas"]["MembershipNearMiss"];
             needs: string;
             observed: unknown;
             of?: components["schemas"]["MembershipExplained"][];
@@ -3649,6 +3678,12 @@ export interface components {
             text: string;
             /** Format: int64 */
             until: number | null;
+        };
+        MembershipNearMiss: {
+            event: components["schemas"]["MembershipExplainedEvent"];
+            filter: string;
+            found: string;
+            hint?: string;
         };
         MembershipProfile: {
             /**
@@ -4166,6 +4201,8 @@ export interface components {
         SuppressRequest: {
             /** @description E-mail addresses or phone numbers. */
             addresses?: string[];
+            /** @description When they opted out, in RFC 3339 or Unix time. A later renewal stays. Default: now. */
+            at?: string;
             /** @description Lift the block, or with consent that opt-out. It needs the scope admin. */
             clear?: boolean;
             /** @description The CSV column with the addresses. */
@@ -4176,6 +4213,8 @@ export interface components {
             dryRun?: boolean;
             /** @description More of them: one on each line, or CSV with a header row if column is given. At most 100,000 in all. */
             text?: string;
+            /** @description The CSV column with each row's own time. */
+            timeColumn?: string;
         };
         SuppressResult: {
             /**

@@ -33,7 +33,8 @@ func TestTheGuideUsesDoctorsFormula(t *testing.T) {
 		}
 	}
 	unit := func(row string) float64 {
-		n, err := strconv.ParseFloat(strings.Fields(guideCell(t, guide, row, 0))[0], 64)
+		number := strings.Fields(guideCell(t, guide, row, 0))[0]
+		n, err := strconv.ParseFloat(strings.ReplaceAll(number, ",", ""), 64)
 		testutil.Must(t, err)
 		return n
 	}

@@ -44,8 +44,8 @@ func TestNearMissIsReadFromTheLog(t *testing.T) {
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, dear) })
 	nc := connect(t, n)
 	for _, m := range [][2]string{
-		{"guest", `{"anonymousId": "guest", "event": "A", "price": 120}`},
-		{"ann", `{"type": "identify", "anonymousId": "guest", "userId": "ann"}`},
+		{"a_1", `{"anonymousId": "a_1", "event": "A", "price": 120}`},
+		{"ann", `{"type": "identify", "anonymousId": "a_1", "userId": "ann"}`},
 		{"ben", `{"userId": "ben", "event": "A", "properties": {"price": 3}}`},
 	} {
 		_, err := nc.Request("events."+m[0], []byte(m[1]), testutil.Timeout)

@@ -161,7 +161,6 @@ test('each template, launched with its defaults, sends only what its recipients 
       looks: [view(hat), view(scarf)],
       glances: [view(hat)],
       joins: [signUp],
-      earlier: [view(hat)], // matched two templates at their launch
       buys: [view(hat), view(hat), add(hat), checkout, order('purchase', 'A'), order('order_shipped', 'A')],
       refunds: [order('purchase', 'B'), order('order_shipped', 'B'), order('refund', 'B')],
       'two-devices': [add(hat), checkout],
@@ -172,21 +171,25 @@ test('each template, launched with its defaults, sends only what its recipients 
     await signIn('two-devices', 'phone')
 
     await skipTo(start + 50 * minute)
-    await receiver.receives(message('Welcome', 'joins'), message('Welcome', 'earlier'))
+    await receiver.receives(message('Welcome', 'joins'))
     await shop({ hesitates: [remove(hat), add(scarf)], joins: [signUp] })
 
     await skipTo(start + 75 * minute)
     await receiver.receives(message('Abandoned checkout', 'stops', { total: 40 }))
-    await shop({ hesitates: [checkout] })
+    await shop({ hesitates: [checkout], earlier: [view(hat)] }) // after the launch's two unsent entries
 
     await skipTo(start + 100 * minute)
     const hats = [{ id: '1234567890', name: 'Hat', price: 20, quantity: 2 }]
-    await receiver.receives(...['leaves', 'earlier'].map((id) => message('Abandoned cart', id, { cart: hats })))
+    await receiver.receives(message('Abandoned cart', 'leaves', { cart: hats }))
     await shop({ hesitates: [order('purchase', 'D')], stops: [checkout], leaves: [add(scarf)] })
     await signIn('signs-in', 'laptop')
 
+    await skipTo(start + 120 * minute)
+    await receiver.receives(message('Welcome', 'earlier'))
+
     await skipTo(start + 200 * minute)
     await receiver.receives(
+      message('Abandoned cart', 'earlier', { cart: hats }),
       message('Abandoned browsing', 'looks', { product: 'Scarf', product_id: 7 }),
       message('Abandoned cart', 'signs-in', { cart: [{ id: '7', name: 'Scarf', price: 35, quantity: 1 }] }),
     )

@@ -3,7 +3,8 @@
 import { stringify } from 'yaml'
 import type { Named } from '../catalog'
 import { cartContents, notInVisit, productsLeft } from '../rule/cart'
-import { copies, type Entity } from '../rule/entities'
+import { copies } from '../rule/copies'
+import type { Entity } from '../rule/entities'
 import { guess } from '../rule/recipes'
 import type { Mapping } from '../rule/text'
 

@@ -1,7 +1,8 @@
 import type { Schemas } from '../api'
 import { question } from '../ask'
 import type { Named, Property } from '../catalog'
-import { copies, type Entity } from './entities'
+import { copies } from './copies'
+import type { Entity } from './entities'
 import { isMapping } from './text'
 
 const mergedMax = 100 // values of a property

@@ -17,7 +17,3 @@ export async function listDeclared<T>(kind: 'entity' | 'cap' | 'consent'): Promi
   const stored = await Promise.all(page.definitions.filter((d) => d.kind === kind).map((d) => read(d.key)))
   return stored.map((d) => d.definition as T)
 }
-
-/** Reports whether an entity gets copies of the events with a name. */
-export const copies = (entity: Entity, name: string): boolean =>
-  [entity.events ?? []].flat().some((e) => (e.endsWith('*') ? name.startsWith(e.slice(0, -1)) : name === e))

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -14,7 +13,9 @@ import (
 func parseDefinitions(t *testing.T, text string) map[membership.AudienceKey]*audience.Definition {
 	t.Helper()
 	parsed, err := rules.Parse("rule.yaml", []byte(text))
-	testutil.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	all := make(map[membership.AudienceKey]*audience.Definition)
 	for _, d := range parsed {
 		all[d.Audience] = d
@@ -53,7 +54,9 @@ func TestOnlyAShortAbsenceWithoutAHoldFiresOnBacklog(t *testing.T) {
 func TestRecipesSuitATrigger(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/recipes.md")
-	testutil.Must(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	blocks := strings.Split(string(page), "```yaml\n")[1:]
 	if len(blocks) == 0 {
 		t.Fatal("the page has no recipes")

@@ -326,9 +326,10 @@ type figures struct {
 const peopleWindow = 5 * time.Minute
 
 func figuresOf(s *node.ClusterStatus, now time.Time, recent time.Duration) figures {
+	ignored := min(s.RejectedBy[membership.ReasonTraitIgnored], s.Total.Rejected) // a resent profile needs no attention
 	f := figures{
 		At: now.UnixMilli(), Recent: recent.Milliseconds(), People: s.Total.Present, Waiting: s.Total.Lag,
-		Latency: s.Latency, Ready: s.Ready, Nodes: len(s.Members), Rejected: s.Total.Rejected, Seen: s.Total.Messages,
+		Latency: s.Latency, Ready: s.Ready, Nodes: len(s.Members), Rejected: s.Total.Rejected - ignored, Seen: s.Total.Messages,
 		Change: s.Change, CompleteRevision: s.CompleteRevision,
 	}
 	if h := s.LastHandOver; h != nil && now.Sub(time.UnixMilli(h.At)) < peopleWindow {

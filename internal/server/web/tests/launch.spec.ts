@@ -462,7 +462,7 @@ test('a channel declares a consent whose true means opted out, and Reach counts 
   await field(page, 'Consent trait').fill('unsubscribed')
   await field(page, 'Treat unsubscribed as consent').check()
   await field(page, 'True means opted out').check()
-  await field(page, 'Keep opt-outs until an explicit renewal').check()
+  await expect(field(page, 'Keep opt-outs until an explicit renewal')).toBeChecked()
   await inspector(page)('channel-consent')
   await button(page, 'Connect channel').click()
   await expect(region(page, 'Channels')).toContainText('if the consent unsubscribed is granted')

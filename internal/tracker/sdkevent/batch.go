@@ -15,7 +15,7 @@ const CopiesMax = 16 << 20
 
 // CopySize returns what a copy of some JSON counts for. Many small values take longer to read than a large one.
 func CopySize(text []byte) int {
-	const valueSize = 16
+	const valueSize = 32
 	return len(text) + valueSize*bytes.Count(text, []byte(","))
 }
 

@@ -19,10 +19,13 @@ const (
 	localized           // with a locale's digits, separators or 12-hour clock
 )
 
+// timeTextMax is longer than a timestamp in any script, in bytes.
+const timeTextMax = 160
+
 // parseTime reads a JSON value as Unix milliseconds.
 func parseTime(value []byte) (int64, timeForm) {
 	text, ok := textOf(value)
-	if !ok {
+	if !ok || len(text) > timeTextMax {
 		return 0, unreadable
 	}
 	if ms, err := membership.ParseTime(text); err == nil {

@@ -25,13 +25,17 @@ const (
 
 // A translation is larger than its request: a page's URL appears in several fields, and each product of an action
 // gets a call with a copy of the event's context. These limits apply to a server's backlog. Any smaller request has
-// [sdkevent.CopiesMax] bytes and [sdkevent.BatchMax] copies.
+// [sdkevent.CopiesMax] bytes, [sdkevent.BatchMax] copies and valuesMax values.
 const (
-	growthMax    = 4   // bytes of calls for each byte of the request
-	bytesPerCopy = 400 // of the request
+	growthMax     = 4   // bytes of calls for each byte of the request
+	bytesPerCopy  = 400 // of the request
+	bytesPerValue = 10  // of the request
 )
 
-// objectSize is what decoding a JSON object counts for, in bytes of calls.
+// valuesMax bounds the decoded JSON values of a request.
+const valuesMax = 400_000
+
+// objectSize is what each JSON object adds to the size of a copy.
 const objectSize = 64
 
 // deepMin is the length below which JSON cannot be too deep for a parser.
@@ -49,7 +53,7 @@ type Batch struct {
 	Calls   []Call
 	Dropped []Drop
 
-	bytesLeft, copiesLeft int
+	bytesLeft, copiesLeft, valuesLeft int
 }
 
 // Call is a call in JSON.
@@ -83,6 +87,7 @@ func Translate(body []byte, keepPings bool) (*Batch, error) {
 	b := &Batch{
 		bytesLeft:  max(sdkevent.CopiesMax, growthMax*len(body)),
 		copiesLeft: max(sdkevent.BatchMax, len(body)/bytesPerCopy),
+		valuesLeft: max(valuesMax, len(body)/bytesPerValue),
 	}
 	for index := 0; events.PeekKind() != ']'; index++ {
 		if index == sdkevent.BatchMax {
@@ -96,7 +101,7 @@ func Translate(body []byte, keepPings bool) (*Batch, error) {
 		if why == nil {
 			why = b.add(index, e, keepPings)
 		}
-		b.bytesLeft -= objectSize * e.objects
+		b.valuesLeft -= e.values
 		if why != nil {
 			b.Calls = append(b.Calls, Call{Event: index, JSON: encode(e.rejected(why)), Invalid: why})
 		}
@@ -107,7 +112,7 @@ func Translate(body []byte, keepPings bool) (*Batch, error) {
 // readIDs returns an event with only its ids.
 func readIDs(text []byte) *event {
 	var ids struct{ UID, DUID, EID string }
-	_ = json.Unmarshal(text, &ids) // an id of another type stays empty
+	_ = jsonv1.Unmarshal(text, &ids) // an id of another type stays empty
 	return &event{fields: object{"uid": ids.UID, "duid": ids.DUID, "eid": ids.EID}}
 }
 
@@ -118,6 +123,9 @@ func (b *Batch) readEvent(text []byte) (*event, *membership.Rejection) {
 	}
 	if b.bytesLeft <= 0 {
 		return readIDs(text), tooLarge("the request's earlier events became over 16 MiB of calls")
+	}
+	if b.valuesLeft <= 0 {
+		return readIDs(text), tooLarge("the request's earlier events have over 400,000 JSON values")
 	}
 	e := new(event)
 	if e.decode(text, &e.fields) != nil || e.fields == nil {

@@ -75,10 +75,28 @@ func (e *event) embedded(plain, encoded string) (data any, field string, why *me
 
 // decode reads a JSON document of the event, and keeps its numbers as they were written.
 func (e *event) decode(text []byte, into *object) error {
-	e.objects += bytes.Count(text, []byte("{"))
+	e.values += countValues(text)
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	return decoder.Decode(into)
+}
+
+// countValues counts the commas and opening brackets outside the strings of some JSON.
+func countValues(text []byte) int {
+	values, inString := 0, false
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '"':
+			inString = !inString
+		case ',', '{', '[':
+			if !inString {
+				values++
+			}
+		}
+	}
+	return values
 }
 
 func (e *event) readEntities() *membership.Rejection {

@@ -220,7 +220,8 @@ func TestTranslationIsBounded(t *testing.T) {
 	}{
 		"products": {action("add_to_cart", slices.Repeat([]string{"product", "{}"}, 1000)...), 11},
 		"escapes":  {`"e": "pv", "url": "/` + strings.Repeat("\xff", 100_000) + `"`, 9},
-		"objects":  {`"e": "pv", "other": [` + strings.Repeat("{},", 50_000) + `{}]`, 7},
+		"objects":  {`"e": "pv", "other": [` + strings.Repeat("{},", 50_000) + `{}]`, 5},
+		"numbers":  {custom("a/b", "["+strings.Repeat("0,", 100_000)+"0]"), 5},
 	} {
 		b := translate(t, slices.Repeat([]string{`"uid": "u", ` + c.event}, c.times)...)
 		first, last := b.Calls[0], b.Calls[len(b.Calls)-1]

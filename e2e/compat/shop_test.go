@@ -150,6 +150,7 @@ func (s *shop) verify(t *testing.T, n *node) {
 
 func wantNoCopyComplaint(t *testing.T, n *node) {
 	t.Helper()
+	n.stop(t) // which writes the log's waiting lines
 	if log := n.Err.String(); strings.Contains(log, "local copy") {
 		t.Errorf("want no complaint about the local copy, got:\n%s", log)
 	}

@@ -34,7 +34,7 @@ func TestPartitionsShareOneLine(t *testing.T) {
 		log.Warn("broken", "partition", 5)
 		log.Info("other", "seq", 1)
 		expect("at once", "broken partition=5\nother seq=1\n")
-		time.Sleep(foldWindow)
+		<-time.After(foldWindow)
 		expect("after the window",
 			"moved to=a partitions=0-2,7 slowest=7s\nmoved to=b partitions=3\nmoved node=c to=b partitions=4\n")
 
@@ -42,7 +42,7 @@ func TestPartitionsShareOneLine(t *testing.T) {
 		for p := range 3 {
 			log.Info("started", "partition", p)
 			log.Info("noise")
-			time.Sleep(time.Minute)
+			<-time.After(time.Minute)
 		}
 		expect("while held", "")
 		folder.Flush()

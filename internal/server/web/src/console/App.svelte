@@ -243,7 +243,7 @@
       display: none;
     }
   }
-  @media (max-width: 899px) {
+  @media (max-width: 999px) {
     form,
     header kbd {
       display: none;

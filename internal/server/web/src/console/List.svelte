@@ -152,7 +152,7 @@
   <a class="button" href="#/launch">Launch a campaign</a>
   <a class="button new" href="#/edit" aria-keyshortcuts="n">New audience <kbd aria-hidden="true">n</kbd></a>
 </div>
-<div class="box" class:dense bind:this={box} bind:clientHeight={room} onscroll={() => (top = box!.scrollTop)}>
+<div class="box" class:dense hidden={!rows.length} bind:this={box} bind:clientHeight={room} onscroll={() => (top = box!.scrollTop)}>
   <!-- svelte-ignore a11y_no_noninteractive_element_interactions (the links in it are what has the keys) -->
   <table aria-rowcount={dense ? sorted.length + 1 : undefined} onpointerenter={() => (touched = true)} onpointerleave={() => (touched = false)} onfocusin={enter} onfocusout={() => (touched = here = false)} onkeydown={key}>
     {#if dense}<caption class="unseen">Use the arrow keys to move between rows.</caption>{/if}
@@ -207,7 +207,7 @@
 {#if hidesCampaigns && campaignKeys.size}
   <p class="none campaigns quiet">
     <span>Not shown: the audiences of <a href="#/campaigns">{count(campaignKeys.size, 'campaign')}</a>.</span>
-    {#if halted}<span class="tag paused">{number(halted)} not running</span>{/if}
+    {#if halted}<span class="tag">{number(halted)} not running</span>{/if}
     <button class="button" onclick={() => (withCampaigns = true)}>Show them</button>
   </p>
 {/if}
@@ -392,6 +392,10 @@
     flex-wrap: wrap;
     align-items: center;
     gap: 8px 12px;
+  }
+  .campaigns .tag {
+    background: var(--attention-soft);
+    color: var(--attention);
   }
   .campaigns a {
     text-decoration: underline;

@@ -361,7 +361,7 @@
         >
           Launch
         </button>
-        <a class="button" href="#/audiences">Cancel</a>
+        <a class="button" href="#/campaigns">Cancel</a>
       </div>
     </div>
   {/if}

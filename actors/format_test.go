@@ -147,18 +147,37 @@ func examples(t *testing.T) []stored {
 // grantsSince is the first evaluation version in which an anonymous id remembers its grants.
 const grantsSince = 20
 
-// guestExamples returns the state of a guest who has granted one consent and declined another.
+// guestExamples returns the state of a guest who has granted one consent and declined another. Then come those after a
+// sign-in: of the guest, who was subscribed, and of the user, whose address the guest's has replaced.
 func guestExamples(t *testing.T) []stored {
 	t.Helper()
-	const body = `{"type":"identify","anonymousId":"a_9","traits":{"email":"a@shop.example","ads":true,"news":false}}`
-	channels := []rules.Channel{{Name: "email", Address: "email", Consent: "news"}}
-	set := compiled(t, 7, "consent: ads\n---\nconsent: news\n").WithChannels(channels, nil)
-	call, err := set.DecodeEvent([]byte(body), membership.JSON)
-	testutil.Must(t, err)
-	guest := session.New("a_9", set, session.Config{})
-	_, err = guest.Step(rules.NewEvaluator(), rules.Input{At: 1_767_225_600_000, Seq: 1, Event: call})
-	testutil.Must(t, err)
-	return []stored{storedState("guest state", guest, set)}
+	const at = 1_767_225_600_000
+	channels := []rules.Channel{{Name: "email", Address: "email", Consent: "news"}, {Name: "offers", Address: "email", Consent: "ads"}}
+	set := compiled(t, 7, "consent: ads\n---\nconsent: news\n").WithChannels(channels, []byte("secret"))
+	var seq uint64
+	step := func(s *session.Session, in rules.Input) []rules.EncodedTransfer {
+		in.At, in.Seq = at+int64(seq), seq+1
+		seq++
+		out, err := s.Step(rules.NewEvaluator(), in)
+		testutil.Must(t, err)
+		return out.Transfers
+	}
+	identify := func(s *session.Session, members string) []rules.EncodedTransfer {
+		call, err := set.DecodeEvent([]byte(`{"type":"identify",`+members+"}"), membership.JSON)
+		testutil.Must(t, err)
+		return step(s, rules.Input{Event: call})
+	}
+	guest, user := session.New("a_9", set, session.Config{}), session.New("u_1", set, session.Config{})
+	identify(guest, `"anonymousId":"a_9","traits":{"email":"a@shop.example","ads":true,"news":false}`)
+	before := storedState("guest state", guest, set)
+	identify(user, `"userId":"u_1","timestamp":"2025-12-31T23:00:00Z","traits":{"email":"b@shop.example"}`)
+	sent := identify(user, `"userId":"u_1","anonymousId":"a_9"`)
+	for _, to := range []*session.Session{guest, user} {
+		transfer, err := set.DecodeTransfer(sent[0].Payload)
+		testutil.Must(t, err)
+		sent = step(to, rules.Input{Kind: rules.TransferInput, Transfer: transfer})
+	}
+	return []stored{before, storedState("guest subscriptions", guest, set), storedState("guest address history", user, set)}
 }
 
 // overdueSince is the first evaluation version with overdue links.

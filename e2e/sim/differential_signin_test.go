@@ -80,7 +80,7 @@ func TestGuestsContactsAgreeWithTheAuditor(t *testing.T) {
 	first, last := valueCases()
 	failed, contacts := 0, 0
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
-		verdicts, err := drawSignIns(t, seed, false, true).auditOptOuts(seed)
+		verdicts, err := drawSignIns(t, seed, seed%2 == 0, true).auditOptOuts(seed)
 		if err != nil {
 			t.Fatalf("case %d: %v", seed, err)
 		}

@@ -17,8 +17,10 @@ const formerAddressesMax = 8
 
 // addressHistory is what a user knows of their addresses beyond the traits. A stored value is never modified.
 type addressHistory struct {
-	inherited []uint64        // the hashed paths of the addresses that only a merge has set
-	former    []formerAddress // oldest first
+	// own has the hashed paths of the addresses that a server has sent for this user. It is empty until the first
+	// merge, before which all are. Listing the others instead would miss merges that preceded the channel.
+	own    []uint64
+	former []formerAddress // oldest first
 }
 
 type formerAddress struct {
@@ -26,10 +28,10 @@ type formerAddress struct {
 	until        int64 // the ingestion time at which it was replaced
 }
 
-func (h addressHistory) empty() bool { return len(h.inherited)+len(h.former) == 0 }
+func (h addressHistory) empty() bool { return len(h.own)+len(h.former) == 0 }
 
-// followAddresses updates a user's history after a step has changed their traits.
-func (st *step) followAddresses(before rules.Traits) {
+// followAddresses updates a user's history after a step has changed their traits, or was their first merge.
+func (st *step) followAddresses(before rules.Traits, hadMerges bool) {
 	s := st.s
 	if s.userID == "" || s.inBackfill || s.set.Evaluation() < grantsSince {
 		return
@@ -41,23 +43,26 @@ func (st *step) followAddresses(before rules.Traits) {
 		_, was := before.Lookup(c.Address)
 		_, is := s.state.Traits.Lookup(c.Address)
 		path := hashID(c.Address)
-		inherited := slices.Contains(old.inherited, path)
-		if !inherited {
+		wasOwn := !hadMerges || slices.Contains(old.own, path)
+		if wasOwn {
 			for _, canonical := range addressesOnlyIn(was, is, c) {
 				next.add(formerAddress{path: path, digest: address.Digest(canonical), until: st.in.At})
 			}
 		}
 		stated := reflect.DeepEqual(traitIn(sent, c.Address), is)
-		if !stated && (inherited || len(addressesOnlyIn(is, was, c)) > 0) {
-			next.inherited = append(next.inherited, path)
+		isOwn := stated || (wasOwn && len(addressesOnlyIn(is, was, c)) == 0)
+		if isOwn && is != nil && s.hasMerges() && !slices.Contains(next.own, path) {
+			next.own = append(next.own, path)
 		}
 	}
-	if !slices.Equal(next.inherited, old.inherited) || !slices.Equal(next.former, old.former) {
+	if !slices.Equal(next.own, old.own) || !slices.Equal(next.former, old.former) {
 		ls := s.links()
 		ls.addresses = next
 		s.linked = &ls
 	}
 }
+
+func (s *Session) hasMerges() bool { return s.linked != nil && len(s.linked.mergedKeys) > 0 }
 
 func (h *addressHistory) add(latest formerAddress) {
 	repeats := func(f formerAddress) bool { return f.path == latest.path && f.digest == latest.digest }
@@ -65,11 +70,12 @@ func (h *addressHistory) add(latest formerAddress) {
 	h.former = all[max(0, len(all)-formerAddressesMax):]
 }
 
-// replaced returns [Contact.Replaced]. No order follows the user to an inherited address.
-func (h addressHistory) replaced() map[uint64]int64 {
+// replacedAddresses returns [Contact.Replaced]. No order follows the user to an inherited address.
+func (s *Session) replacedAddresses() map[uint64]int64 {
+	h := s.links().addresses
 	all := make(map[uint64]int64)
 	for _, f := range h.former {
-		if !slices.Contains(h.inherited, f.path) {
+		if !s.hasMerges() || slices.Contains(h.own, f.path) {
 			all[f.digest] = f.until
 		}
 	}
@@ -107,8 +113,8 @@ func traitIn(sent map[string]any, path string) any {
 }
 
 func (h addressHistory) write(w *rules.SnapshotWriter) {
-	w.List(len(h.inherited))
-	for _, path := range h.inherited {
+	w.List(len(h.own))
+	for _, path := range h.own {
 		w.Uint(path)
 	}
 	w.List(tripleFields * len(h.former))
@@ -121,7 +127,7 @@ func (h addressHistory) write(w *rules.SnapshotWriter) {
 
 func readAddressHistory(r *rules.SnapshotReader) (h addressHistory) {
 	for range r.List() {
-		h.inherited = append(h.inherited, r.Uint())
+		h.own = append(h.own, r.Uint())
 	}
 	for range readTriples(r) {
 		h.former = append(h.former, formerAddress{path: r.Uint(), digest: r.Uint(), until: r.Int()})

@@ -17,7 +17,7 @@ const optOutAddressesMax = 16
 
 // updateAddresses ends a step. before holds the traits from before the input. Its transfers are the step's last: a
 // replay has no secret and sends none, and must give the others the same positions.
-func (st *step) updateAddresses(before rules.Traits) {
+func (st *step) updateAddresses(before rules.Traits, hadMerges bool) {
 	s, after := st.s, st.s.state.Traits
 	if len(s.set.Channels()) == 0 || s.set.AddressSecret() == nil || st.in.Kind == rules.RulesInput || s.Entity() != nil {
 		return
@@ -25,7 +25,9 @@ func (st *step) updateAddresses(before rules.Traits) {
 	unchanged := len(after) == len(before) && (len(after) == 0 || &after[0] == &before[0])
 	if !unchanged {
 		st.sendOptOuts(before)
-		st.followAddresses(before)
+	}
+	if !unchanged || s.hasMerges() != hadMerges {
+		st.followAddresses(before, hadMerges)
 	}
 	st.endSubscriptions()
 }

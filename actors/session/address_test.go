@@ -151,6 +151,27 @@ func TestUserRemembersOnlyTheirOwnEarlierAddresses(t *testing.T) {
 	}
 }
 
+// A merge under an earlier release, like one before the channel, leaves no record of what it brought.
+func TestAddressOfAnEarlierMergeIsNotTheUsersOwn(t *testing.T) {
+	t.Parallel()
+	for _, confirmed := range []bool{false, true} {
+		r := newAddressRun(t)
+		withChannels := r.rs
+		r.rs = compileYAML(t, 1, addressRules)
+		r.send(`"type":"identify","anonymousId":"tablet","traits":{"email":"a@shop.example"}`)
+		r.send(`"type":"identify","anonymousId":"tablet","userId":"ann"`)
+		r.rs = withChannels
+		if confirmed {
+			r.send(`"type":"identify","userId":"ann","traits":{"email":"a@shop.example"}`)
+		}
+		r.send(`"type":"identify","userId":"ann","traits":{"email":"b@shop.example"}`)
+		user, _ := r.load("ann").Contact(r.ev, r.at, session.ContactQuery{Channel: "email", AllAddresses: true})
+		if got := user.Replaced[address.Digest("a@shop.example")] > 0; got != confirmed {
+			t.Errorf("the address counts as replaced: got %v, want %v", got, confirmed)
+		}
+	}
+}
+
 func TestLateAddressGetsTheOptOutsDateAndNoIdentity(t *testing.T) {
 	t.Parallel()
 	r := newAddressRun(t)

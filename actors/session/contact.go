@@ -96,7 +96,7 @@ func (s *Session) Contact(ev *rules.Evaluator, now int64, q ContactQuery) (Conta
 		c.Noted = s.slotMessages(q.Notes, now)
 		if q.AllAddresses {
 			c.Addresses = s.addressesByChannel(traits)
-			c.Replaced = s.links().addresses.replaced()
+			c.Replaced = s.replacedAddresses()
 		}
 	}
 	if q.Attributes {

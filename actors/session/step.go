@@ -57,7 +57,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	st := step{s: s, ev: ev, in: in, out: m.transitions[:0], reasons: m.reasons[:0], order: in.Order, revised: revised}
 	st.fireDeadlines()
 	st.expireIfSilent()
-	traits := s.state.Traits
+	traits, hadMerges := s.state.Traits, s.hasMerges()
 	if rejection := st.applyWatching(); rejection != nil {
 		return Output{}, rejection
 	}
@@ -65,7 +65,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if st.passedSlots != nil {
 		st.send(st.passedSlots)
 	}
-	st.updateAddresses(traits)
+	st.updateAddresses(traits, hadMerges)
 	s.at, s.seq, s.imported, s.lags = in.At, in.Seq, ev.Ledger(), false
 	s.next = s.withOwnDeadlines(st.deadline())
 	m.transitions, m.reasons = st.out, st.reasons

@@ -23,6 +23,9 @@ var (
 
 // Bare returns the address of "Name <address>" or "whatsapp:address", and any other text as it is.
 func Bare(text string) string {
+	if !strings.ContainsAny(text, "<:") {
+		return text
+	}
 	for _, wrapper := range []*regexp.Regexp{withName, withScheme} {
 		if parts := wrapper.FindStringSubmatch(strings.TrimSpace(text)); parts != nil {
 			return parts[1]

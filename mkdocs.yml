@@ -53,7 +53,7 @@ nav:
           - docs/go-sdk.md
       - Define:
           - docs/audiences.md
-          - docs/recipes.md
+          - docs/reference/recipes.md
           - docs/backtests.md
           - docs/changes.md
           - docs/attributes.md
@@ -63,7 +63,7 @@ nav:
           - docs/measurement.md
           - docs/ci.md
       - Use the console:
-          - docs/console.md
+          - docs/reference/console.md
           - docs/builder.md
           - docs/campaigns.md
       - Data in:
@@ -71,7 +71,7 @@ nav:
           - docs/gateway.md
           - docs/snowplow.md
           - docs/sync-guide.md
-          - docs/sources.md
+          - docs/reference/sources.md
           - docs/forward.md
           - docs/import.md
       - Data out:
@@ -96,21 +96,21 @@ nav:
           - docs/audit.md
   - Reference:
       - rules/SPEC.md
-      - docs/guarantees.md
+      - docs/reference/guarantees.md
       - docs/sync.md
-      - docs/destinations.md
+      - docs/reference/destinations.md
       - docs/channels.md
-      - docs/cli.md
-      - docs/http-api.md
-      - docs/nats-api.md
-      - docs/limits.md
-      - docs/retention.md
+      - docs/reference/cli.md
+      - docs/reference/http-api.md
+      - docs/reference/nats-api.md
+      - docs/reference/limits.md
+      - docs/reference/stored-data.md
       - Tested integrations: docs/integrations.md
-      - docs/benchmarks.md
+      - docs/reference/benchmarks.md
       - CHANGELOG.md
   - Internals:
-      - docs/tour.md
-      - docs/architecture.md
-      - docs/protocol.md
-      - docs/cluster.md
+      - docs/internals/tour.md
+      - docs/internals/architecture.md
+      - docs/internals/protocol.md
+      - docs/internals/cluster.md
       - CONTRIBUTING.md

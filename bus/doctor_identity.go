@@ -64,7 +64,7 @@ func (e *examination) visitorRetentions(anonymous, blank audience.Millis) {
 	} else {
 		found += "; --forget-blank is off"
 	}
-	e.add(severity, checkIdentity, "forget-anonymous", found, "start a node with `usher serve "+flags+"` (docs/retention.md#anonymous-visitors)")
+	e.add(severity, checkIdentity, "forget-anonymous", found, "start a node with `usher serve "+flags+"` (docs/reference/stored-data.md#anonymous-visitors)")
 }
 
 func (e *examination) identityFindings(s *identitySample) {
@@ -89,7 +89,7 @@ func (e *examination) identityFindings(s *identitySample) {
 	for _, entity := range s.decoder.Entities() {
 		if lacking, all := s.withoutID[entity.Name], s.taken[entity.Name]; 2*lacking > all {
 			e.add(Warning, checkIdentity, "entity:"+entity.Name, fmt.Sprintf("%d of %d events for entity %s %s have no valid id, so they do not count for it", lacking, all, entity.Name, among),
-				"send "+entity.ID+" with each event; a group call alone does not assign later events (docs/recipes.md)")
+				"send "+entity.ID+" with each event; a group call alone does not assign later events (docs/reference/recipes.md)")
 		}
 	}
 	if len(e.findings) == before && plausible {

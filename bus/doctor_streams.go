@@ -194,7 +194,7 @@ func (e *examination) fullStream(info *jetstream.StreamInfo) {
 	}
 }
 
-const spreadRemedy = "run `usher cluster spread` with the nodes' credentials (docs/cluster.md#spread-streams-after-adding-servers)"
+const spreadRemedy = "run `usher cluster spread` with the nodes' credentials (docs/internals/cluster.md#spread-streams-after-adding-servers)"
 
 // spread reports unevenly distributed stream leaders.
 func (e *examination) spread(leaders map[string]int) {

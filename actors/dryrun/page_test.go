@@ -54,7 +54,7 @@ func runPage(t *testing.T, name string, examplesMin int) {
 // abandonedCheckout returns the recipe that other pages extend, without its tests.
 func abandonedCheckout(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/recipes.md")
+	text, err := os.ReadFile("../../docs/reference/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

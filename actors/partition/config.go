@@ -81,7 +81,7 @@ type Config struct {
 	// NoActivityBefore replaces NoActivity for the events that were ingested before it changed.
 	NoActivityBefore []activity.Period
 
-	// Without disables rules of docs/protocol.md. Only the simulation sets it, to confirm that each rule
+	// Without disables rules of docs/internals/protocol.md. Only the simulation sets it, to confirm that each rule
 	// matters.
 	Without Rule
 }
@@ -112,7 +112,7 @@ func orDefault[T int | audience.Millis](field *T, value T) {
 	}
 }
 
-// Rule is a set of the rules of docs/protocol.md.
+// Rule is a set of the rules of docs/internals/protocol.md.
 type Rule uint32
 
 // The rules that can be disabled, with their numbers. Each comment says what a machine does without the rule.

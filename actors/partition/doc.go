@@ -6,7 +6,7 @@
 // order; one for abandoned work is ignored.
 //
 // The package is pure: it has no I/O, goroutines or clock (see [Clock]), and the same inputs give
-// the same effects. "Rule N" refers to docs/protocol.md. The simulation can disable a [Rule] to
+// the same effects. "Rule N" refers to docs/internals/protocol.md. The simulation can disable a [Rule] to
 // confirm that seeds then fail.
 //
 // # Where to look

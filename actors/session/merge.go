@@ -12,7 +12,7 @@ import (
 // linksMax is the number of links that a key remembers. The oldest are dropped.
 const linksMax = 32
 
-// Rule is a set of the rules in docs/protocol.md that govern transfers between users.
+// Rule is a set of the rules in docs/internals/protocol.md that govern transfers between users.
 type Rule uint8
 
 // The rules that Config.Without can disable, with their numbers. Each comment describes the fault that

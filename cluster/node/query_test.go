@@ -34,7 +34,7 @@ func TestQuestions(t *testing.T) {
 	if _, err := nc.Request("events.ann", []byte(`{"userId": "ann", "event": "Order Completed"}`), testutil.Timeout); err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/nats-api.md")
+	page, err := os.ReadFile("../../docs/reference/nats-api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestQuestions(t *testing.T) {
 	}
 	for _, q := range n.services.firstQueries() {
 		if !strings.Contains(string(page), "`"+q.Subject+"`") {
-			t.Errorf("docs/nats-api.md does not name %s", q.Subject)
+			t.Errorf("docs/reference/nats-api.md does not name %s", q.Subject)
 		}
 		m, err := firstResponse(t.Context(), nc, q.Subject, []byte(bodies[q.Name()]), testutil.Timeout)
 		if err != nil || m.Header.Get(micro.ErrorCodeHeader) != "" {

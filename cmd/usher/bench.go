@@ -38,7 +38,7 @@ than the log, each beside 50 live events/s.
 The command starts its own servers on free loopback ports, in a scratch
 directory that it deletes afterwards. It never connects to an installation.
 With --replicas 3 it runs three NATS servers with the accounts of deploy/nats.
-Keep the machine otherwise idle. See docs/benchmarks.md.`,
+Keep the machine otherwise idle. See docs/reference/benchmarks.md.`,
 		Example: `  usher bench
   usher bench --producer browser
   usher bench --replicas 3 --producer sdk --dir /mnt/nvme

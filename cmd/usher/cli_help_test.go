@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-var rewrite = flag.Bool("rewrite", false, "regenerate docs/cli.md and the golden files")
+var rewrite = flag.Bool("rewrite", false, "regenerate docs/reference/cli.md and the golden files")
 
-const cliReference = "../../docs/cli.md"
+const cliReference = "../../docs/reference/cli.md"
 
 // TestCLIReference checks that the CLI reference is the help of every command.
 func TestCLIReference(t *testing.T) {
@@ -30,7 +30,7 @@ func TestCLIReference(t *testing.T) {
 		}
 	}
 	if stored, err := os.ReadFile(cliReference); err != nil || string(stored) != page.String() {
-		t.Errorf("docs/cli.md is out of date (%v): run go test ./cmd/usher -run TestCLIReference -rewrite", err)
+		t.Errorf("docs/reference/cli.md is out of date (%v): run go test ./cmd/usher -run TestCLIReference -rewrite", err)
 	}
 }
 

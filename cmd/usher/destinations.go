@@ -27,7 +27,7 @@ func newDestinations(term *terminal) *cobra.Command {
 		Short: "List, test, pause and redrive destinations and campaigns",
 		Long: `Manage the stored destinations, which the nodes run. Create or change one with
 usher apply, and remove it with usher delete destination/NAME. See
-docs/destinations.md.`,
+docs/reference/destinations.md.`,
 		Example: `  usher destinations list
   usher destinations test reminder --carry '{"total": 12.5}'
   usher destinations redrive reminder

@@ -15,10 +15,10 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 )
 
-// destinationBlocks returns the code blocks of docs/destinations.md in a language.
+// destinationBlocks returns the code blocks of docs/reference/destinations.md in a language.
 func destinationBlocks(t *testing.T, language string) []string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/destinations.md")
+	page, err := os.ReadFile("../../docs/reference/destinations.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ Segment-spec event, or - for standard input. Missing fields get defaults: userId
 --traits, JSON is an object of traits to merge; null deletes a trait.
 
 Other NATS clients add no defaults, so a body that they publish on events.KEY
-needs its userId or anonymousId. See docs/nats-api.md.`,
+needs its userId or anonymousId. See docs/reference/nats-api.md.`,
 		Example: `  usher publish u_42 '{"event": "Product Added", "userId": "u_42", "properties": {"price": 120}}'
   usher publish u_42 '{"type": "page", "userId": "u_42", "name": "Pricing"}'
   usher publish u_42 '{"type": "identify", "userId": "u_42", "anonymousId": "a_9"}'   # merges a_9 into u_42

@@ -16,7 +16,7 @@ import (
 )
 
 // TestExampleEventsWorkBothWays sends every example event of the documentation with `usher publish` and with a
-// plain NATS client, which adds no field. docs/cli.md has the examples of the commands' help.
+// plain NATS client, which adds no field. docs/reference/cli.md has the examples of the commands' help.
 func TestExampleEventsWorkBothWays(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)

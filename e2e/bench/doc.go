@@ -1,3 +1,3 @@
-// Package bench holds the end-to-end benchmarks of docs/benchmarks.md that `usher bench`
+// Package bench holds the end-to-end benchmarks of docs/reference/benchmarks.md that `usher bench`
 // does not cover. They share its audiences and events, in internal/ops/workload.
 package bench

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/workload"
 )
 
-// report prints the table of docs/benchmarks.md.
+// report prints the table of docs/reference/benchmarks.md.
 func report(out io.Writer, rows []*row, t *traffic) {
 	size := 0
 	for _, e := range t.events {

@@ -22,10 +22,10 @@ func accountRecipe(t *testing.T, language string) string {
 	return recipe(t, "Three people of an account active this week", language)
 }
 
-// recipe returns the first code block in a language below a title of docs/recipes.md.
+// recipe returns the first code block in a language below a title of docs/reference/recipes.md.
 func recipe(t *testing.T, title, language string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/recipes.md")
+	page, err := os.ReadFile("../../docs/reference/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

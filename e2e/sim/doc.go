@@ -29,7 +29,7 @@
 // TestBlankVisitors draws audiences and traffic under which anonymous visitors expire early, and purges their snapshots.
 //
 // TestLosses removes a stream's tail and checks the guarantees that remain. TestEachRuleMatters disables the
-// rules of docs/protocol.md one at a time, and requires a seed to fail. For rule 11 it covers erasure and the
+// rules of docs/internals/protocol.md one at a time, and requires a seed to fail. For rule 11 it covers erasure and the
 // expiry of idle keys, but not of old exits; for rule 13, damaged snapshots, but not queue lengths.
 //
 // The TestDifferential tests are differential: they compare user states alone with the auditor, or entities with the

@@ -110,7 +110,7 @@ func (w *world) damage() {
 
 // overwritten marks the keys whose snapshot is older than a stored checkpoint promises. One of two owners
 // saved the key before its snapshot was damaged, and the other, which was behind, rebuilt it.
-// docs/architecture.md makes no guarantee for that case.
+// docs/internals/architecture.md makes no guarantee for that case.
 func (w *world) overwritten(p int) {
 	for key, before := range w.beforeDamage { // marks only; their order does not matter
 		if partitionOf(string(key)) != p {

@@ -68,7 +68,7 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 }
 
 // purgeIdleKeys removes the snapshots of idle keys. It skips a partition with an owner so far behind that it
-// has yet to read their messages, which docs/architecture.md rules out.
+// has yet to read their messages, which docs/internals/architecture.md rules out.
 func (w *world) purgeIdleKeys() {
 	for p := range partitions {
 		if w.cfg.Loss == LoseNothing && !w.behind(p) {

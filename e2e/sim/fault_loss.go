@@ -14,7 +14,7 @@ import (
 // effects may or may not remain. Every key without a lost message must have exactly the transitions of the
 // log as it is now, including later messages. The other keys' membership records must keep their invariants.
 // If the checkpoint was beyond the remaining log, the owner must report the loss. The server's clock keeps
-// advancing in such a run: if it also steps back (docs/guarantees.md) or stands still, new messages can be
+// advancing in such a run: if it also steps back (docs/reference/guarantees.md) or stands still, new messages can be
 // mistaken for the lost ones.
 //
 // LoseTransitionsTail: the last transitions are gone, and all owners crash. If a partition's checkpoint names

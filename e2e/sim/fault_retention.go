@@ -16,7 +16,7 @@ var purgeAfter = int64(logRetention+2*rules.Margin(logRetention)) + clockStepMax
 
 // purgeLogs purges the messages that are beyond the retention. The auditor still sees them, because a
 // backfill's result must not depend on when a purge happens. Messages that an owner has yet to read are never
-// purged, which docs/architecture.md rules out, but those that it has read may be. Sometimes the snapshots
+// purged, which docs/internals/architecture.md rules out, but those that it has read may be. Sometimes the snapshots
 // are rewritten too, as after an erasure.
 func (w *world) purgeLogs() {
 	if w.cfg.Loss == LoseLogTail {

@@ -12,7 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// Error codes that any operation may return. docs/http-api.md lists them.
+// Error codes that any operation may return. docs/reference/http-api.md lists them.
 const (
 	CodeInvalidRequest   = "invalid_request"
 	CodeUnknownField     = "unknown_field"

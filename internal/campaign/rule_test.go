@@ -53,7 +53,7 @@ func TestOnlyAShortAbsenceWithoutAHoldFiresOnBacklog(t *testing.T) {
 
 func TestRecipesSuitATrigger(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/recipes.md")
+	page, err := os.ReadFile("../../docs/reference/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

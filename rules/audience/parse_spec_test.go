@@ -31,7 +31,7 @@ func TestSpecShowsAnErrorAsItIs(t *testing.T) {
 }
 
 func TestSpecNamesTheLimits(t *testing.T) {
-	spec, err := os.ReadFile("../../docs/limits.md")
+	spec, err := os.ReadFile("../../docs/reference/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestSpecNamesTheLimits(t *testing.T) {
 		"Errors listed per file | " + specNumber(diagnosticsMax) + " |",
 	} {
 		if !strings.Contains(string(spec), row) {
-			t.Errorf("docs/limits.md does not say %q", row)
+			t.Errorf("docs/reference/limits.md does not say %q", row)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func schemaRoot() schema {
 	return schema{
 		"$schema":     "http://json-schema.org/draft-07/schema#",
 		"title":       "Usher audience",
-		"description": "One audience, attribute, entity, cap, consent, destination or sync, or a list of them. SPEC.md, docs/destinations.md and docs/sync.md define each keyword.",
+		"description": "One audience, attribute, entity, cap, consent, destination or sync, or a list of them. SPEC.md, docs/reference/destinations.md and docs/sync.md define each keyword.",
 		"if":          schema{"type": "array"},
 		"then":        schema{"items": schemaRef("document")},
 		"else":        schemaRef("document"),

@@ -4,5 +4,5 @@
 // server more than storing it. Under load a [Sender] therefore sends many messages as one
 // batch to a node, whose [Receiver] stores each of them from the nodes' account. Lone
 // messages and retries are plain publishes, as is everything while no node accepts batches.
-// docs/nats-api.md has the wire format.
+// docs/reference/nats-api.md has the wire format.
 package ingest

@@ -19,7 +19,7 @@ func (f *fixture) request(nc *nats.Conn, body string, header nats.Header) *nats.
 	return m
 }
 
-// TestDocumentedBatch sends the example of docs/nats-api.md, with headers that must not be stored.
+// TestDocumentedBatch sends the example of docs/reference/nats-api.md, with headers that must not be stored.
 func TestDocumentedBatch(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -99,7 +99,7 @@ func TestKeepersSayWhomTheyKeepAndWhy(t *testing.T) {
 // TestKeepersAgreeWithTheEngineOnTheRecipes sends each beginning of each recipe's tests as an anonymous visitor.
 func TestKeepersAgreeWithTheEngineOnTheRecipes(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/recipes.md")
+	page, err := os.ReadFile("../../../docs/reference/recipes.md")
 	testutil.Must(t, err)
 	var kept, blank int
 	for _, part := range strings.Split(string(page), "\n## ")[1:] {

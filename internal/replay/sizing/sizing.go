@@ -22,7 +22,7 @@ const (
 	purgeDelay = 3 * Day
 
 	// SubjectMemory is a server's resident memory for one subject after a crash, in bytes. It follows from the run
-	// with ten million users in docs/benchmarks.md.
+	// with ten million users in docs/reference/benchmarks.md.
 	SubjectMemory = 450
 )
 

@@ -32,7 +32,7 @@ func (r *Rejection) Remedy() string {
 		}
 		return `give the body an "event" name or a valid "type", and publish again`
 	case membership.ReasonTooLarge, membership.ReasonTooDeep:
-		return "send less: see docs/limits.md"
+		return "send less: see docs/reference/limits.md"
 	case membership.ReasonPlaceholder:
 		return "send the user's real id: see docs/identity.md"
 	case membership.ReasonSignIn:

@@ -217,7 +217,7 @@ func collectKeywords(schema any, definitions map[string]any, into map[string]str
 	}
 }
 
-// recipes are those of docs/recipes.md, without their tests: TestRecipes writes them.
+// recipes are those of docs/reference/recipes.md, without their tests: TestRecipes writes them.
 //
 //go:embed recipes.json
 var recipes []byte

@@ -16,7 +16,7 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the recipes")
 // TestRecipes: the console's templates are the recipes of the documentation.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/recipes.md")
+	page, err := os.ReadFile("../../../docs/reference/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,6 +56,6 @@ func TestRecipes(t *testing.T) {
 		}
 	}
 	if len(want) < 10 || !*rewrite && !bytes.Equal(written.Bytes(), recipes) {
-		t.Errorf("%d recipes, and recipes.json is not what docs/recipes.md says: go test ./internal/server/console -run Recipes -rewrite", len(want))
+		t.Errorf("%d recipes, and recipes.json is not what docs/reference/recipes.md says: go test ./internal/server/console -run Recipes -rewrite", len(want))
 	}
 }

@@ -1,4 +1,4 @@
-// Package work defines the protocol between a group's workers and the nodes. docs/nats-api.md describes it.
+// Package work defines the protocol between a group's workers and the nodes. docs/reference/nats-api.md describes it.
 package work
 
 import (

@@ -7,7 +7,7 @@ export async function ask<A>(path: string, query: Record<string, string> = {}, s
   return answered(path + (search && '?' + search), { signal })
 }
 
-/** Asks what any client may ask, over NATS or HTTP: docs/nats-api.md has the questions. */
+/** Asks what any client may ask, over NATS or HTTP: docs/reference/nats-api.md has the questions. */
 export async function question<N extends QueryName>(name: N, body: QueryRequest<N>, signal?: AbortSignal): Promise<QueryResponse<N>> {
   return answered('console/v1/' + name, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body), signal })
 }

@@ -18,6 +18,7 @@ const (
 	dashboardFile = "../../deploy/grafana/dashboards/usher.json"
 	rulesFile     = "../../deploy/prometheus/rules.yml"
 	operationsDoc = "../../docs/operations.md"
+	alertsDoc     = "../../docs/reference/alerts.md"
 )
 
 // labelsOf returns the labels of every exported metric, by name. A histogram appears under the names of its
@@ -251,20 +252,29 @@ func TestAlerts(t *testing.T) {
 		alerts = append(alerts, string(k))
 	}
 	if got := explained(t); !same(alerts, got) {
-		t.Errorf("there are the alerts, and kinds of alarm, %v,\n%s explains %v", alerts, operationsDoc, got)
+		t.Errorf("there are the alerts, and kinds of alarm, %v,\n%s explains %v", alerts, alertsDoc, got)
 	}
 }
 
-// explained returns the alerts and alarms that have an anchor, a meaning and a remedy on the operations page.
+// explained returns the alerts and alarms that have an anchor, a meaning and a remedy in the reference.
+// It checks that the operations page, to which the rules link, leads to each.
 func explained(t *testing.T) (names []string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.FromSlash(operationsDoc))
+	index, err := os.ReadFile(filepath.FromSlash(operationsDoc))
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := os.ReadFile(filepath.FromSlash(alertsDoc))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range regexp.MustCompile("(?m)^\\| <a id=\"(\\w+)\"></a>`(\\w+)` \\| .+ \\| .+ \\|$").FindAllStringSubmatch(string(page), -1) {
 		if m[1] != m[2] {
 			t.Errorf("%s is found as %s", m[2], m[1])
+		}
+		link := `<a id="` + m[1] + `"></a>[` + m[1] + "](reference/alerts.md#" + m[1] + ")"
+		if !strings.Contains(string(index), link) {
+			t.Errorf("%s lacks %s", operationsDoc, link)
 		}
 		names = append(names, m[1])
 	}

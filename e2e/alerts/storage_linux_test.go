@@ -74,7 +74,7 @@ func TestFullLogsAlert(t *testing.T) {
 
 func TestServerLimitAlertsWithTheRunbooksImport(t *testing.T) {
 	t.Parallel()
-	runbook, err := os.ReadFile("../../docs/operations.md")
+	runbook, err := os.ReadFile("../../docs/reference/alerts.md")
 	testutil.Must(t, err)
 	edits := map[string][2]string{
 		"storage.conf": {"100GB", "1116MB"}, // little more than the streams reserve

@@ -95,9 +95,10 @@ func (c container) stop(t *testing.T) {
 // slowLease keeps a loaded machine from evicting nodes, which doctor would report.
 const slowLease = " --lease 10s"
 
-// firstCommands returns the commands of the manual's first example, for the site's hosts.
+// firstCommands returns the commands with which the guide starts a cluster, for the site's hosts.
 func (s *site) firstCommands() (lines []string) {
-	_, example, _ := strings.Cut(string(must(os.ReadFile("../../deploy/README.md"))), "```sh\n")
+	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/scale.md"))), "\n## Three hosts\n")
+	_, example, _ := strings.Cut(section, "```sh\n")
 	example, _, _ = strings.Cut(example, "```")
 	hosts := strings.NewReplacer("n1", s.hosts[0], "n2", s.hosts[1], "n3", s.hosts[2])
 	for line := range strings.Lines(example) {

@@ -62,12 +62,14 @@ func TestStreamOnAudiencesIsReportedOrRefused(t *testing.T) {
 	testutil.Must(t, file.Restore(t.Context(), target.conn, func(backup.Progress) {}))
 }
 
-// documentedBlock returns the first code block of existing-nats.md that has a text.
+// documentedBlock returns the first code block of the scaling guide or the cluster reference that has a text.
 func documentedBlock(t *testing.T, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/existing-nats.md")
+	guide, err := os.ReadFile("../../docs/scale.md")
 	testutil.Must(t, err)
-	for i, part := range strings.Split(string(page), "```") {
+	reference, err := os.ReadFile("../../docs/reference/cluster.md")
+	testutil.Must(t, err)
+	for i, part := range strings.Split(string(guide)+string(reference), "```") {
 		if i%2 == 1 && strings.Contains(part, text) {
 			_, code, _ := strings.Cut(part, "\n")
 			return code

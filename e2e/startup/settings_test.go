@@ -180,9 +180,10 @@ func TestRepairAdoptsThisBuildsSettings(t *testing.T) {
 
 func TestDocumentedAccountLeavesTheApplicationAlone(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/existing-nats.md")
+	page, err := os.ReadFile("../../docs/scale.md")
 	testutil.Must(t, err)
-	config := strings.TrimPrefix(strings.Split(string(page), "```")[1], "text")
+	_, section, _ := strings.Cut(string(page), "\n## Add Usher to an existing NATS\n")
+	config := strings.TrimPrefix(strings.Split(section, "```")[1], "text")
 	s := newSite(t, strings.NewReplacer("$USHER_NODE_PASSWORD", "usher", "$SHOP_PASSWORD", "shop", "(16,", "(2,").Replace(config))
 	shop := connect(t, bus.Config{InProcess: s.access.InProcess, User: "shop", Password: "shop"})
 	shop.addStream("REJECTED", "events.>")

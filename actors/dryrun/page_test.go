@@ -11,14 +11,14 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// TestPage runs every example in the guide to writing audiences. Each must have tests, pass them and raise no
+// TestPage runs every example of the pages about definitions. Each must have tests, pass them and raise no
 // warning.
 func TestPage(t *testing.T) {
-	runPage(t, "audiences.md", 2)
-	runPage(t, "recipes.md", 20)
-	runPage(t, "attributes.md", 3)
-	runPage(t, "measurement.md", 1)
-	runPage(t, "entities.md", 1)
+	runPage(t, "audiences.md", 5)
+	runPage(t, "identity.md", 2)
+	runPage(t, "reference/definitions.md", 2)
+	runPage(t, "reference/measurement.md", 1)
+	runPage(t, "reference/recipes.md", 20)
 }
 
 func runPage(t *testing.T, name string, examplesMin int) {
@@ -41,7 +41,7 @@ func runPage(t *testing.T, name string, examplesMin int) {
 			continue
 		}
 		examples++
-		if strings.Contains(before, "(recipes.md#abandoned-checkout)") && !strings.HasPrefix(source, "audience:") {
+		if strings.Contains(before, "recipes.md#abandoned-checkout)") && !strings.HasPrefix(source, "audience:") {
 			source = abandonedCheckout(t) + source
 		}
 		t.Run(heading, func(t *testing.T) { runExample(t, source) })

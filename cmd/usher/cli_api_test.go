@@ -236,14 +236,15 @@ func TestAPIAddressAndToken(t *testing.T) {
 	}
 }
 
-// TestCIGuide runs the commands of docs/ci.md, each block with the credentials that the page names.
+// TestCIGuide runs the CI commands of docs/changes.md, each block with the credentials that the page names.
 func TestCIGuide(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/ci.md")
+	page, err := os.ReadFile("../../docs/changes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	_, section, _ := strings.Cut(string(page), "\n## Definitions in CI\n")
+	blocks := regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if len(blocks) != 5 {
 		t.Fatalf("got %d code blocks, want the tokens, the review, its output, the deploy and a list", len(blocks))
 	}

@@ -23,8 +23,12 @@ func TestExampleEventsWorkBothWays(t *testing.T) {
 	nc, err := nats.Connect(i.url)
 	testutil.Must(t, err)
 	defer nc.Close()
-	pages, err := filepath.Glob("../../docs/*.md")
-	testutil.Must(t, err)
+	var pages []string
+	for _, folder := range []string{"docs", "docs/reference", "docs/internals"} {
+		found, err := filepath.Glob("../../" + folder + "/*.md")
+		testutil.Must(t, err)
+		pages = append(pages, found...)
+	}
 	example := regexp.MustCompile(`(?:usher publish |nats request events\.)(\S+) '([^']*)'`)
 	sent := make(map[string]int)
 	for _, page := range append(pages, "../../README.md", "../../deploy/README.md") {

@@ -1,6 +1,6 @@
 // Package life measures what a visitor costs from their first event until their data is purged. It runs this build and
 // another commit through 40 days of the aged shop, with default flags and a shifted clock, and compares them. Run it
-// with `make life`; docs/reference/benchmarks.md explains the figures.
+// with `make life`; README.md explains the figures.
 //
 // Each build has two installations: the shop, and an empty one whose costs are subtracted. The four take turns day by
 // day, so that a change in the machine's speed affects both builds alike.

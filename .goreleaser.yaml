@@ -20,7 +20,7 @@ archives:
     format_overrides:
       - goos: windows
         formats: [zip]
-    files: [LICENSE, README.md, CHANGELOG.md, deploy/nats/*, deploy/systemd/*]
+    files: [LICENSE, README.md, CHANGELOG.md, docs/releases/*, deploy/nats/*, deploy/systemd/*]
 
 checksum:
   name_template: checksums.txt

@@ -37,80 +37,111 @@ plugins:
   - redirects:
       redirect_maps:
         docs/any-language.md: docs/nats-clients.md
+        docs/architecture.md: docs/internals/architecture.md
+        docs/attributes.md: docs/audiences.md
+        docs/audit.md: docs/reference/access.md#audit-log
+        docs/backtests.md: docs/changes.md
+        docs/banner-troubleshooting.md: docs/browser.md#why-does-my-banner-not-show
+        docs/builder.md: docs/audiences.md
+        docs/channels.md: docs/reference/channels.md
+        docs/ci.md: docs/changes.md
+        docs/cli.md: docs/reference/cli.md
+        docs/console.md: docs/reference/console.md
+        docs/demo.md: README.md#the-demo
+        docs/first-run.md: docs/tutorial.md#connect-your-own-site
+        docs/forward.md: docs/reference/nats-api.md#forwarding
+        docs/guarantees.md: docs/reference/guarantees.md
+        docs/http-api.md: docs/reference/http-api.md
+        docs/integrations.md: docs/reference/guarantees.md#tested-integrations
+        docs/kafka.md: docs/nats-clients.md#kafka-and-other-systems
+        docs/measurement.md: docs/reference/measurement.md
+        docs/openfeature.md: docs/browser.md#openfeature
+        docs/protocol.md: docs/internals/protocol.md
+        docs/sources.md: docs/reference/sources.md
+        docs/sync-guide.md: docs/sync.md
+        docs/tour.md: docs/internals/tour.md
+
+# Released programs print these paths, so each remains as a pointer (TestPrintedLinks).
+not_in_nav: |
+  /docs/benchmarks.md
+  /docs/cluster.md
+  /docs/destinations.md
+  /docs/entities.md
+  /docs/existing-nats.md
+  /docs/import.md
+  /docs/limits.md
+  /docs/move.md
+  /docs/nats-api.md
+  /docs/privacy.md
+  /docs/recipes.md
+  /docs/retention.md
+  /docs/snowplow.md
+  /docs/stored-syncs.md
+  /docs/upgrade-older.md
+  /docs/webhooks.md
 
 nav:
-  - Learn:
+  - Start:
       - Overview: README.md
-      - docs/demo.md
       - docs/install.md
-      - Tutorial: docs/tutorial.md
+      - docs/tutorial.md
       - docs/concepts.md
       - docs/alternatives.md
       - All pages: docs/README.md
-  - Guides:
-      - Use NATS:
-          - docs/nats-clients.md
-          - docs/go-sdk.md
-      - Define:
-          - docs/audiences.md
-          - docs/reference/recipes.md
-          - docs/backtests.md
-          - docs/changes.md
-          - docs/attributes.md
-          - Entities: docs/entities.md
-          - docs/identity.md
-          - docs/consent.md
-          - docs/measurement.md
-          - docs/ci.md
-      - Use the console:
-          - docs/reference/console.md
-          - docs/builder.md
-          - docs/campaigns.md
-      - Data in:
-          - First run: docs/first-run.md
-          - docs/gateway.md
-          - docs/snowplow.md
-          - docs/sync-guide.md
-          - docs/reference/sources.md
-          - docs/forward.md
-          - docs/import.md
-      - Data out:
-          - docs/send.md
-          - docs/kafka.md
-          - Browser: docs/browser.md
-          - docs/banner-troubleshooting.md
-          - docs/openfeature.md
-      - Operate:
-          - docs/scale.md
-          - deploy/README.md
-          - docs/existing-nats.md
-          - docs/sizing.md
-          - docs/operations.md
-          - docs/backup.md
-          - docs/move.md
-          - docs/upgrade.md
-          - docs/upgrade-older.md
-          - docs/security.md
-          - SECURITY.md
-          - docs/privacy.md
-          - docs/audit.md
+  - Events in, transitions out:
+      - docs/nats-clients.md
+      - docs/go-sdk.md
+      - docs/gateway.md
+      - docs/sync.md
+      - docs/browser.md
+  - Audiences:
+      - docs/audiences.md
+      - docs/identity.md
+      - docs/changes.md
+  - Messages:
+      - docs/send.md
+      - docs/campaigns.md
+      - docs/consent.md
+  - Operate:
+      - docs/scale.md
+      - docs/sizing.md
+      - docs/operations.md
+      - docs/backup.md
+      - docs/upgrade.md
+      - docs/security.md
   - Reference:
       - rules/SPEC.md
-      - docs/reference/guarantees.md
-      - docs/sync.md
-      - docs/reference/destinations.md
-      - docs/channels.md
-      - docs/reference/cli.md
-      - docs/reference/http-api.md
+      - docs/reference/recipes.md
+      - docs/reference/definitions.md
       - docs/reference/nats-api.md
-      - docs/reference/limits.md
+      - docs/reference/http-api.md
+      - docs/reference/cli.md
+      - docs/reference/gateway.md
+      - docs/reference/browser.md
+      - docs/reference/sources.md
+      - docs/reference/destinations.md
+      - docs/reference/channels.md
+      - docs/reference/measurement.md
+      - docs/reference/console.md
+      - docs/reference/cluster.md
+      - deploy/README.md
+      - docs/reference/alerts.md
+      - docs/reference/access.md
       - docs/reference/stored-data.md
-      - Tested integrations: docs/integrations.md
+      - docs/reference/capacity.md
+      - docs/reference/limits.md
+      - docs/reference/guarantees.md
       - docs/reference/benchmarks.md
+  - Releases:
       - CHANGELOG.md
+      - docs/releases/0.5.0.md
+      - docs/releases/0.4.0.md
+      - docs/releases/0.3.0.md
+      - docs/releases/0.2.0.md
+      - docs/releases/0.1.0.md
   - Internals:
       - docs/internals/tour.md
       - docs/internals/architecture.md
       - docs/internals/protocol.md
-      - docs/internals/cluster.md
       - CONTRIBUTING.md
+      - SECURITY.md

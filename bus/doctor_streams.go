@@ -194,7 +194,7 @@ func (e *examination) fullStream(info *jetstream.StreamInfo) {
 	}
 }
 
-const spreadRemedy = "run `usher cluster spread` with the nodes' credentials (docs/internals/cluster.md#spread-streams-after-adding-servers)"
+const spreadRemedy = "run `usher cluster spread` with the nodes' credentials (docs/reference/cluster.md#spread-streams-after-adding-servers)"
 
 // spread reports unevenly distributed stream leaders.
 func (e *examination) spread(leaders map[string]int) {
@@ -255,7 +255,7 @@ const checkShards = "shards"
 // shards reports an unsharded installation, and each server's share of the snapshots.
 func (e *examination) shards(streams []*jetstream.StreamInfo) {
 	if e.inst.SnapshotShards == 0 {
-		e.add(Note, checkShards, "", "all snapshots are in one stream", "the first node of this build migrates them to shards, and needs storage for a copy (docs/upgrade-older.md#snapshot-migration)")
+		e.add(Note, checkShards, "", "all snapshots are in one stream", "the first node of this build migrates them to shards, and needs storage for a copy (docs/releases/0.2.0.md#snapshot-migration)")
 		return
 	}
 	if e.nc.ConnectedClusterName() == "" {

@@ -15,7 +15,7 @@ import (
 )
 
 // ownAccount is the remedy for a conflict with another application.
-const ownAccount = "Usher needs a NATS account of its own, because its stream names are fixed and its mapping redirects every client's events.* and traits.* (docs/existing-nats.md)"
+const ownAccount = "Usher needs a NATS account of its own, because its stream names are fixed and its mapping redirects every client's events.* and traits.* (docs/scale.md#add-usher-to-an-existing-nats)"
 
 // minorUsable is the oldest nats-server 2.x that accepts the streams' settings.
 const minorUsable = 14

@@ -17,7 +17,7 @@ import (
 const reservedAudiences = "audiences.*.%"
 
 const ownStreamRemedy = "replace its subjects below audiences. with the source " + subject.StreamTransitions +
-	" (docs/existing-nats.md#your-own-stream-of-transitions), then restart a node"
+	" (docs/reference/cluster.md#your-own-stream-of-transitions), then restart a node"
 
 // reserveAudiences adds reservedAudiences to STRAYS. It only logs a failure, so that an installation that already
 // has such a stream still starts.

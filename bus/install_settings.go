@@ -26,9 +26,9 @@ var ErrOtherInstallation = errors.New("this is another installation")
 func (c *Conn) CheckName(ctx context.Context, expected string) (named bool, err error) {
 	record, err := c.Records(settingsKind).Get(ctx, nameKey)
 	if err == nil && len(record.Data) == 0 {
-		err = fmt.Errorf("%w: it has no name; if it is %q, stop all nodes and start one with --installation (docs/existing-nats.md#staging)", ErrOtherInstallation, expected)
+		err = fmt.Errorf("%w: it has no name; if it is %q, stop all nodes and start one with --installation (docs/scale.md#staging)", ErrOtherInstallation, expected)
 	} else if err == nil && string(record.Data) != expected {
-		err = fmt.Errorf("%w: its name is %q, not %q; check --nats and the credentials (docs/existing-nats.md#staging)", ErrOtherInstallation, record.Data, expected)
+		err = fmt.Errorf("%w: its name is %q, not %q; check --nats and the credentials (docs/scale.md#staging)", ErrOtherInstallation, record.Data, expected)
 	}
 	return len(record.Data) > 0, err
 }

@@ -147,7 +147,7 @@ func errorCodes(err error) (code, status int, ok bool) {
 func (c *Conn) placementError(err error, stream *jetstream.StreamConfig, share bool) error {
 	switch code, _, _ := errorCodes(err); {
 	case code == codeMaxBytesRequired, code == codeStreamTooLarge && !share:
-		return fmt.Errorf("%w; pass usher serve the storage that Usher may reserve, such as --max-storage 10GB (docs/existing-nats.md)", err)
+		return fmt.Errorf("%w; pass usher serve the storage that Usher may reserve, such as --max-storage 10GB (docs/reference/cluster.md#managed-nats)", err)
 	case share && (code == codeStreamTooLarge || code == codeNoStorage || allPeersFull(err)):
 		return fmt.Errorf("%w; the stream needs %s for each replica: lower --max-storage, or raise the storage limits of the account and the servers",
 			err, formatBytes(stream.MaxBytes))

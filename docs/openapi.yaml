@@ -12703,7 +12703,7 @@ paths:
       x-scope: read
   /{writeKey}/com.snowplowanalytics.snowplow/tp2:
     post:
-      description: Like `/v1/batch`, but an oversized request gets 422. See docs/snowplow.md.
+      description: Like `/v1/batch`, but an oversized request gets 422. See docs/reference/gateway.md#snowplow.
       operationId: send-snowplow
       parameters:
         - description: A write key. Leave the segment out if a header has the key.

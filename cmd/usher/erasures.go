@@ -22,7 +22,7 @@ func newErasures(term *terminal) *cobra.Command {
 		Short: "Manage the erasure list and the old copies of erased data",
 		Long: `The erasure list holds a keyed hash and a time for each user whom ` + "`usher forget`" + `
 erased. It keeps resent events and synced traits from bringing the user back.
-docs/privacy.md has the whole procedure.`,
+docs/security.md has the whole procedure.`,
 		Example: `  usher erasures status
   usher erasures export erasures.json
   usher erasures unblock u_42`,

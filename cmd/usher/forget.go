@@ -56,7 +56,7 @@ stored under a keyed hash, and names no user.
 Unreadable messages in KEY's partition are deleted too, since they may be KEY's.
 Earlier copies of the state leave the disk within a day, or at once with
 ` + "`usher erasures compact`" + `. Older backups keep everything. If the command fails
-or is interrupted, run it again. docs/privacy.md has the whole procedure.`,
+or is interrupted, run it again. docs/security.md has the whole procedure.`,
 		Example: `  usher forget u_42 --linked
   usher forget --by-address ann@example.com --linked
   usher forget --ids requests.txt --linked --json`,

@@ -15,7 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/source/forward"
 )
 
-const forwardRemedy = "--nats and its credentials publish to Usher, and the --source flags read the stream; see docs/forward.md"
+const forwardRemedy = "--nats and its credentials publish to Usher, and the --source flags read the stream; see docs/reference/nats-api.md#forwarding"
 
 type forwardFlags struct {
 	connFlags
@@ -39,7 +39,7 @@ Each message counts once, also after a restart. Run several copies for failover.
 An unreadable message is logged and skipped.
 
 The stream is read over a second connection. Without any --source flag, that
-uses the same server and credentials. See docs/forward.md.`,
+uses the same server and credentials. See docs/reference/nats-api.md#forwarding.`,
 		Example: `  usher forward ORDERS --key token.2 --event 'Order Completed'
   usher forward SHOP --subject 'shop.cart.>' --key customer.id --event-column type
   usher forward CLOUDEVENTS --key subject --user producer --source-creds shop.creds`,

@@ -21,7 +21,7 @@ must be new or empty. After a failure, nodes refuse NEW_DIR: migrate again.
 
 Events, definitions, user state, memberships and durable consumers are kept. The
 report lists rewritten definitions, everything that now evaluates differently,
-and everything that could not be carried exactly. See docs/upgrade-older.md.`,
+and everything that could not be carried exactly. See docs/releases/0.1.0.md.`,
 		Example: `  usher migrate ./usher-data ./usher-data-new`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

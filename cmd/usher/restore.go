@@ -194,7 +194,7 @@ func restoreOn(ctx context.Context, term *terminal, conn *bus.Conn, file *backup
 	ctx = context.WithoutCancel(ctx) // the restore has succeeded
 	if flags.installation != "" {
 		if err := conn.Rename(ctx, flags.installation); err != nil {
-			term.say("warning: the installation has the backup's name (docs/existing-nats.md#staging): %v", err)
+			term.say("warning: the installation has the backup's name (docs/scale.md#staging): %v", err)
 		}
 	}
 	if !file.Moved {

@@ -232,7 +232,7 @@ func explainStart(err error, external bool) error {
 		{cluster.ErrNameTaken, "omit --name to generate a unique name"},
 		{cluster.ErrEvaluation, "stop all running nodes with SIGTERM before starting a newer build; events wait in the logs meanwhile (docs/upgrade.md)"},
 		{bus.ErrAnonymousRetention, "pass --forget-anonymous with at least two days more than --retention, or off"},
-		{bus.ErrTooOld, "convert a data directory of evaluation 1 with `usher migrate OLD_DIR NEW_DIR` (docs/upgrade-older.md#from-evaluation-1)"},
+		{bus.ErrTooOld, "convert a data directory of evaluation 1 with `usher migrate OLD_DIR NEW_DIR` (docs/releases/0.1.0.md#from-evaluation-1)"},
 		{bus.ErrEvaluation, "to roll back to this build, restore the backup from before the upgrade (docs/upgrade.md)"},
 		{bus.ErrNoDefinitions, "check the directory or server. If a separate server logs an error about this stream's metafile, `nats kv add usher_definitions` restores its contents. --recreate cannot help here: restore a backup " + restore + ". Without a backup, start a new installation: `usher serve` on an empty directory or another server, then `usher apply`"},
 		{bus.ErrNoRecord, "check the directory or server. Restore a backup " + restore + ", or repeat the original settings: --recreate --session-timeout 30m --forget-keys 8760h if they were the defaults, plus --no-activity and --link-calls if they were set. Other values would change sessions and identity merges; earlier start-up logs show the session timeout"},

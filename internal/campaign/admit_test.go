@@ -29,7 +29,7 @@ func subscriber() *facts {
 
 func (f *facts) admit() *Admission { return f.policy.Admit(&f.user, map[string]Record{ann: f.record}) }
 
-// Each obstacle is tried alone, and together with all later ones. The order is that of docs/channels.md.
+// Each obstacle is tried alone, and together with all later ones. The order is that of docs/reference/channels.md.
 func TestTheFirstFailedCheckIsTheReason(t *testing.T) {
 	t.Parallel()
 	obstacles := []struct {

@@ -1,6 +1,6 @@
 // Package campaign decides who gets a channel's message, and why not. It is pure: a node reads the recipient and the
 // records of their addresses, asks this package, and then reserves the slots.
 //
-// [Policy.Admit] applies the checks of docs/channels.md in their order. [Policy.Guest] finds the recipient of a message
+// [Policy.Admit] applies the checks of docs/reference/channels.md in their order. [Policy.Guest] finds the recipient of a message
 // about a guest's order.
 package campaign

@@ -65,7 +65,7 @@ func IsProbe(err error) bool {
 // Remedy tells an operator how to update the servers, and lists the missing lines.
 func Remedy() string {
 	var text strings.Builder
-	text.WriteString("replace nodes.conf and users.conf with this release's and restart the servers one at a time (docs/upgrade-older.md#update-the-nats-configuration). " +
+	text.WriteString("replace nodes.conf and users.conf with this release's and restart the servers one at a time (docs/releases/0.2.0.md#update-the-nats-configuration). " +
 		"If you have edited them, add these lines; a subscribe line replaces the present one:")
 	for _, g := range Added() {
 		text.WriteString("\n  " + g.String())

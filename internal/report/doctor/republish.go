@@ -32,7 +32,7 @@ func examineRepublishes(ctx context.Context, conn *bus.Conn) (findings []bus.Fin
 		findings = append(findings, bus.Finding{
 			Severity: bus.Warning, Check: "mapping", About: name,
 			Found:  fmt.Sprintf("it republishes to %s, but republished messages do not reach Usher", republish.Destination),
-			Remedy: fmt.Sprintf("remove the republish, and run `usher forward %s`; see docs/forward.md", name),
+			Remedy: fmt.Sprintf("remove the republish, and run `usher forward %s`; see docs/reference/nats-api.md#forwarding", name),
 		})
 	}
 	return findings

@@ -120,7 +120,7 @@ func TestRemedyFitsTheSender(t *testing.T) {
 	testutil.Must(t, err)
 	nc := testnode.Start(t, node.Config{}).Conn().NATS()
 	for _, c := range []struct{ body, want string }{
-		{string(batch.Calls[0].JSON), "docs/snowplow.md"},
+		{string(batch.Calls[0].JSON), "docs/reference/gateway.md#snowplow"},
 		{`{"userId":"ann","type":"trak"}`, `a valid "type"`},
 	} {
 		reject(t, nc, 1, subject.Events("ann"), c.body)

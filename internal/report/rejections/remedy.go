@@ -28,7 +28,7 @@ func (r *Rejection) Remedy() string {
 		return "percent-encode the key in the subject, and publish again"
 	case membership.ReasonUnknownType:
 		if strings.HasPrefix(r.Detail, `type "`+snowplow.RejectedPrefix) {
-			return `correct the tracker's event: see docs/snowplow.md; the stream REJECTED has the whole reason`
+			return `correct the tracker's event: see docs/reference/gateway.md#snowplow; the stream REJECTED has the whole reason`
 		}
 		return `give the body an "event" name or a valid "type", and publish again`
 	case membership.ReasonTooLarge, membership.ReasonTooDeep:
@@ -38,11 +38,11 @@ func (r *Rejection) Remedy() string {
 	case membership.ReasonSignIn:
 		return "see docs/identity.md for the calls that merge identities"
 	case membership.ReasonEntityID, membership.ReasonOwnedLimit, membership.ReasonReservedKey:
-		return "see docs/entities.md for the ids of entities, and who may send them"
+		return "see docs/identity.md#entities for the ids of entities, and who may send them"
 	case membership.ReasonTraitIgnored:
 		return "see docs/consent.md for who may set a trait"
 	case membership.ReasonImportOverlap:
-		return "see docs/import.md for live events after an import"
+		return "see docs/reference/sources.md for live events after an import"
 	case membership.ReasonPanic:
 		return "report this bug with the message, which the stream REJECTED holds"
 	default:

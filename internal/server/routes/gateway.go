@@ -123,7 +123,7 @@ func (d gatewayDocument) addEvents() {
 
 func (d gatewayDocument) addSnowplow() {
 	op := d.post("/{writeKey}"+snowplow.Path, "send-snowplow", "Send events from a Snowplow tracker", d.schema(gatewaySnowplowBatch{}), d.schema(gatewayReceipt{}))
-	op.Description = "Like `/v1/batch`, but an oversized request gets 422. See docs/snowplow.md."
+	op.Description = "Like `/v1/batch`, but an oversized request gets 422. See docs/reference/gateway.md#snowplow."
 	op.Parameters = []*huma.Param{
 		{Name: "writeKey", In: "path", Required: true, Schema: textSchema(), Description: "A write key. Leave the segment out if a header has the key."},
 		{Name: "pings", In: "query", Schema: &huma.Schema{Type: huma.TypeBoolean}, Description: "Store page pings."},

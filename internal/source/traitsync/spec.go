@@ -149,14 +149,14 @@ func decodeSpec(src []byte) (*spec, error) {
 	if !ok {
 		return s, err
 	}
-	e := &fieldError{slices.Collect(wrong.JSONPointer.Tokens()), "the value has the wrong type; see docs/sync.md"}
+	e := &fieldError{slices.Collect(wrong.JSONPointer.Tokens()), "the value has the wrong type; see docs/reference/sources.md"}
 	switch unknown := errors.Is(err, json.ErrUnknownName); {
 	case errors.Is(err, errColumnForm):
 		e.message = errColumnForm.Error()
 	case unknown && wrong.JSONPointer.LastToken() == "from":
 		e.message = "a stored sync takes connection: NAME or directory: NAME, as named by --sync-connection or --sync-directory of usher serve"
 	case unknown:
-		e.message = "unknown field; see docs/sync.md"
+		e.message = "unknown field; see docs/reference/sources.md"
 	}
 	return s, e
 }

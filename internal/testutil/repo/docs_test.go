@@ -62,7 +62,7 @@ func TestLinks(t *testing.T) {
 // TestLinksInGo follows every reference from production Go to the manual. An explicit anchor only forwards old links to
 // another page, unless it names an alert.
 func TestLinksInGo(t *testing.T) {
-	link := regexp.MustCompile(`(docs/[\w-]+\.md)(?:#([\w-]+))?`)
+	link := regexp.MustCompile(`(docs/[\w/.-]+\.md)(?:#([\w-]+))?`)
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -80,6 +80,8 @@ func TestLinksInGo(t *testing.T) {
 			switch {
 			case err != nil:
 				t.Errorf("%s: link %s: %v", name, m[0], err)
+			case strings.HasPrefix(string(content), "# Moved"):
+				t.Errorf("%s: link %s: the page has moved", name, m[0])
 			case anchor != "" && !hasAnchor(t, page, anchor):
 				t.Errorf("%s: link %s: no such heading", name, m[0])
 			case strings.Contains(string(content), `<a id="`+anchor+`">`) && !strings.HasPrefix(anchor, "Usher"):
@@ -90,6 +92,26 @@ func TestLinksInGo(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// TestPrintedLinks keeps the pages and anchors that released programs print. TestAlerts checks those of the alert rules.
+func TestPrintedLinks(t *testing.T) {
+	const printed = `
+		backup.md benchmarks.md browser.md cluster.md#spread-streams-after-adding-servers consent.md
+		destinations.md entities.md existing-nats.md#staging gateway.md identity.md import.md limits.md move.md
+		nats-api.md operations.md#a-full-disk operations.md#a-lost-server operations.md#a-network-fault
+		operations.md#log_gap operations.md#log_tail_lost privacy.md recipes.md retention.md#anonymous-visitors
+		security.md#stored-secrets sizing.md snowplow.md stored-syncs.md sync.md
+		upgrade-older.md#from-evaluation-1 upgrade-older.md#snapshot-migration
+		upgrade-older.md#update-the-nats-configuration upgrade.md webhooks.md`
+	for link := range strings.FieldsSeq(printed) {
+		page, anchor, _ := strings.Cut("docs/"+link, "#")
+		if _, err := os.Stat(page); err != nil {
+			t.Errorf("link %s: %v", link, err)
+		} else if anchor != "" && !hasAnchor(t, page, anchor) {
+			t.Errorf("link %s: no such heading", link)
+		}
 	}
 }
 

@@ -1664,7 +1664,7 @@ export interface paths {
         put?: never;
         /**
          * Send events from a Snowplow tracker
-         * @description Like `/v1/batch`, but an oversized request gets 422. See docs/snowplow.md.
+         * @description Like `/v1/batch`, but an oversized request gets 422. See docs/reference/gateway.md#snowplow.
          */
         post: operations["send-snowplow"];
         delete?: never;

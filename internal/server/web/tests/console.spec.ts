@@ -186,7 +186,7 @@ test('events by what they say, and a condition from one', async ({ page, context
   await using node = await new Node().start()
   await publish(node.nats, 'events.ann', 'oops')
   await page.goto(node.console + '#/events')
-  await expect(page.getByRole('region', { name: 'Event catalog' })).toContainText('Invalid JSON1')
+  await expect(page.getByRole('region', { name: 'Event catalog' })).toContainText('Malformed message1')
   for (const [person, category] of [['ann', 'laptops'], ['ann', 'books'], ['ben', 'laptops']]) node.run('publish', person!, `{"event": "Viewed", "properties": {"category": "${category}"}}`)
   const named = page.getByRole('region', { name: 'Viewed' })
   await expect(named).toContainText('3 events from 2 users')

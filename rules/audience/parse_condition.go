@@ -64,8 +64,11 @@ func (p *parser) conditionWord(m parserMapping) (parserField, bool) {
 		p.noConditionWord(m)
 		return parserField{}, false
 	}
-	p.report(found[1].Place, fmt.Sprintf("two conditions in one mapping: %q and %q", found[0].name, found[1].name),
-		"use one condition keyword per mapping: combine them with all: or any:")
+	remedy := "use one condition keyword per mapping: combine them with all: or any:"
+	if op := operatorFor(found[1].name); op != "" && found[0].name == "trait" { // min and max are also aggregates
+		remedy = fmt.Sprintf("to compare the trait, write %s instead of %s", op, found[1].name)
+	}
+	p.report(found[1].Place, fmt.Sprintf("two conditions in one mapping: %q and %q", found[0].name, found[1].name), remedy)
 	return parserField{}, false
 }
 

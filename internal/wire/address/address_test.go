@@ -53,3 +53,10 @@ func TestOf(t *testing.T) {
 		}
 	}
 }
+
+func TestMailtoLinkIsReadWithoutItsFields(t *testing.T) {
+	t.Parallel()
+	if got := Readings("mailto:ann@example.com?subject=Hello"); len(got) != 1 || got[0] != "ann@example.com" {
+		t.Errorf("got %q, want only ann@example.com", got)
+	}
+}

@@ -103,6 +103,9 @@ func texts(value any) (all []string) {
 
 // textReadings divides only what is no address as a whole: a part of a number may be a stranger's number.
 func textReadings(text string, regions []string) []string {
+	if strings.HasPrefix(strings.ToLower(text), "mailto:") {
+		text, _, _ = strings.Cut(text, "?")
+	}
 	all := wholeReadings(text, regions)
 	if len(all) > 0 {
 		return all

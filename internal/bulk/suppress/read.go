@@ -60,7 +60,7 @@ func (r *Request) read(ctx context.Context, region string, now time.Time) (*cont
 	}
 	c := &content{request: r, region: region, now: now, times: map[string]int64{}, warned: map[string]bool{}}
 	if r.hasTimes() && !r.optsOut() {
-		c.warn("the time is ignored, because only an opt-out has one: leave it out")
+		c.warn("the time is ignored, because only an opt-out has one: to opt out, name a consent")
 	}
 	for i, text := range r.Addresses {
 		if err := c.add("address", source.ID{Row: i + 1, Text: text}); err != nil {

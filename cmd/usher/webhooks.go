@@ -46,7 +46,8 @@ func newWebhooks(term *terminal) *cobra.Command {
 Delivery is at-least-once, and resumes after a restart. Run several copies with
 the same file for failover. A failed delivery is retried with exponential
 backoff and then becomes a dead letter, which --parked redrives. After a
-restore, webhooks wait for --resume or --skip. See docs/reference/destinations.md.`,
+restore, webhooks wait for --resume or --skip. See
+docs/reference/destinations.md.`,
 		Example: `  usher webhooks webhooks.yaml
   usher webhooks webhooks.yaml --parked`,
 		Args: cobra.ExactArgs(1),

@@ -15,7 +15,7 @@ func TestSuggestionKeepsTheMeaning(t *testing.T) {
 		}},
 		"operators": {operandScope{}.words(), map[string]string{
 			"ge": "gte", "le": "lte", "min": "gte", "max": "lte", "minimum": "gte", "ne": "neq", "$nin": "not_in",
-			">=": "gte", "GTE": "gte", "startsWith": "starts_with", "contians": "contains", "regex": "matches",
+			">=": "gte", "GTE": "gte", "startsWith": "starts_with", "contians": "contains", "regex": "matches", //nolint:misspell // on purpose
 			"gr": "", "gtee": "", "like": "", "inside": "", "excludes": "", "not_includes": "", "not_starts_with": "",
 			"!exists": "", "icontains": "", "less_than_ago": "", "includes_none": "", "includes_aly": "",
 		}},

@@ -39,7 +39,7 @@ func TestSyntaxErrors(t *testing.T) {
 		{"a.yaml", "Audience: a\nwhen: {event: X}\n", "1:1", `did you mean "audience"?`},
 		{"a.yaml", "audience: a\x00\nwhen: {event: X}\n", "1:12", "U+0000"},
 		{"a.yaml", "audience: a\nname: caf\xe9\nwhen: {event: X}\n", "2:10", "save the file in UTF-8"},
-		{"a.yaml", "audience: a\nwhen: {event: X}\n---\naudience: b\nwehn: {event: X}\n", "5:1", `did you mean "when"?`},
+		{"a.yaml", "audience: a\nwhen: {event: X}\n---\naudience: b\nwehn: {event: X}\n", "5:1", `did you mean "when"?`}, //nolint:misspell // on purpose
 		// JSON in a .json file.
 		{"a.json", `{"audience": "a", "when": {"event": "X"},}`, "1:41", "no trailing or repeated comma"},
 		{"a.json", `{"audience": "a" "when": {"event": "X"}}`, "1:18", "write a comma between two members"},

@@ -89,7 +89,7 @@ func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now ti
 		c.Remedy += orWait + minute(at.Add(time.Minute-time.Millisecond))
 	}
 	c.Complete, c.Events = false, covered.latestNames(l, from)
-	c.Problem = fmt.Sprintf(`"%s" has no history%s before %s`, oneLine(l.Label), covered.addedNames(l, c.Events), minute(since))
+	c.Problem = fmt.Sprintf(`"%s" has no history%s before %s`, oneLine(l.Label), covered.addedNames(l, c.Events), minute(since)) //nolint:gocritic // %q would escape the label
 	if l.Admits {
 		c.Problem += ", so " + who + " with earlier events are wrongly included"
 	}

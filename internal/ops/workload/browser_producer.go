@@ -121,7 +121,7 @@ func (b *Browser) post(c *browserConn, e Event) error {
 	if err != nil {
 		return err
 	}
-	defer response.Body.Close()
+	defer response.Body.Close() //nolint:errcheck // it has been read
 	body, err := io.ReadAll(response.Body)
 	if err == nil && string(body) != BrowserAccepted {
 		err = fmt.Errorf("the gateway responded with status %d: %s", response.StatusCode, body)

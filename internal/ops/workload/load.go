@@ -123,7 +123,7 @@ func (l *Load) action(mayBuy bool) (name, properties string) {
 		name = "Product Added"
 	}
 	price := 10 * (1 + l.random.ExpFloat64()*20)
-	return name, fmt.Sprintf(`{"product_id":"%d","brand":"%s","category":"%s","%s":%g}`,
+	return name, fmt.Sprintf(`{"product_id":"%d","brand":"%s","category":"%s","%s":%g}`, //nolint:gocritic // JSON
 		1000+l.random.IntN(5000), skewed(l.random, brands), skewed(l.random, categories), amount, float64(int(price*100))/100)
 }
 

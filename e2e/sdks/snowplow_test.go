@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher"
@@ -18,7 +19,9 @@ import (
 // TestRecipesWorkWithSnowplowsShopPlugin has three people share a browser: see testdata/snowplow-shop.cjs.
 func TestRecipesWorkWithSnowplowsShopPlugin(t *testing.T) {
 	i := ushertest.Start(t)
-	i.Apply(recipe(t, "Abandoned checkout", "yaml") + "---\n" + recipe(t, "Cart after removals", "yaml") + `---
+	// The page backdates its events, which does not shorten hold_for.
+	checkout := strings.Replace(recipe(t, "Abandoned checkout", "yaml"), "hold_for: 14m", "hold_for: 1s", 1)
+	i.Apply(checkout + "---\n" + recipe(t, "Cart after removals", "yaml") + `---
 audience: own-visit-only
 when:
   all:

@@ -2,7 +2,6 @@ package snowplow
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -38,9 +37,6 @@ const valuesMax = 400_000
 // objectSize is what each JSON object adds to the size of a copy.
 const objectSize = 64
 
-// deepMin is the length below which JSON cannot be too deep for a parser.
-const deepMin = 10_000
-
 // eventMax bounds the bytes of one event, which takes many times as much memory once it is decoded. It is larger
 // than a call's limit, because an action may become one call for each product.
 const eventMax = 256 << 10
@@ -75,12 +71,12 @@ type Drop struct {
 // [sdkevent.ErrTooMany].
 func Translate(body []byte, keepPings bool) (*Batch, error) {
 	var envelope struct {
-		Data jsontext.Value `json:"data"`
+		Data span `json:"data"`
 	}
 	if jsonv1.Unmarshal(body, &envelope) != nil {
 		return nil, ErrNotBatch
 	}
-	events := jsontext.NewDecoder(bytes.NewBuffer(envelope.Data), jsonv1.DefaultOptionsV1())
+	events := jsontext.NewDecoder(bytes.NewBuffer(body[envelope.Data.start:envelope.Data.end]), lenient)
 	if first, err := events.ReadToken(); err != nil || first.Kind() != '[' {
 		return nil, ErrNotBatch
 	}
@@ -103,7 +99,8 @@ func Translate(body []byte, keepPings bool) (*Batch, error) {
 		}
 		b.valuesLeft -= e.values
 		if why != nil {
-			b.Calls = append(b.Calls, Call{Event: index, JSON: encode(e.rejected(why)), Invalid: why})
+			rejected, _ := encode(e.rejected(why)) // it is flat
+			b.Calls = append(b.Calls, Call{Event: index, JSON: rejected, Invalid: why})
 		}
 	}
 	return b, nil
@@ -128,7 +125,7 @@ func (b *Batch) readEvent(text []byte) (*event, *membership.Rejection) {
 		return readIDs(text), tooLarge("the request's earlier events have over 400,000 JSON values")
 	}
 	e := new(event)
-	if e.decode(text, &e.fields) != nil || e.fields == nil {
+	if e.fields, _ = e.decode(text); e.fields == nil {
 		return e, invalid("the event is not a JSON object")
 	}
 	// If one of these counted as missing, the event would have the wrong user, time or products.
@@ -167,7 +164,10 @@ func (b *Batch) addCalls(index int, e *event, calls []call) *membership.Rejectio
 	if copies > b.copiesLeft {
 		return tooLarge("one call for each product would add over 10,000 calls to the request")
 	}
-	context := e.context()
+	context, err := encode(e.context()) // once for all calls
+	if err != nil {
+		return tooDeep()
+	}
 	translated := make([]Call, len(calls))
 	for i := range calls {
 		c := &calls[i]
@@ -176,11 +176,11 @@ func (b *Batch) addCalls(index int, e *event, calls []call) *membership.Rejectio
 		if i > 0 && c.MessageID != "" {
 			c.MessageID += ":" + strconv.Itoa(i)
 		}
-		text := encode(c)
-		b.bytesLeft -= len(text)
-		if len(text) >= deepMin && !jsonv1.Valid(text) { // which fails only at the depth that a JSON parser refuses
-			return &membership.Rejection{Reason: membership.ReasonTooDeep, Detail: "the event is nested too deeply"}
+		text, err := encode(c)
+		if err != nil {
+			return tooDeep()
 		}
+		b.bytesLeft -= len(text)
 		if i == 0 && copies > 0 {
 			size := sdkevent.CopySize(text) + objectSize*bytes.Count(text, []byte("{"))
 			if size > b.bytesLeft/copies {
@@ -203,10 +203,6 @@ func invalid(format string, args ...any) *membership.Rejection {
 	return &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: fmt.Sprintf(format, args...)}
 }
 
-func encode(c *call) []byte {
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(c) // cannot fail: every value was decoded from JSON
-	return bytes.TrimSpace(text.Bytes())
+func tooDeep() *membership.Rejection {
+	return &membership.Rejection{Reason: membership.ReasonTooDeep, Detail: "the event is nested too deeply"}
 }

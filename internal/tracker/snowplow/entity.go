@@ -1,9 +1,7 @@
 package snowplow
 
 import (
-	"bytes"
 	"encoding/base64"
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -22,7 +20,8 @@ const (
 // has no field for, such as consent categories and a visitor token.
 const ownContext = "usher/context"
 
-type object = map[string]any
+// toRawURL converts any base64 to one dialect. Trackers differ in alphabet and padding.
+var toRawURL = strings.NewReplacer("+", "-", "/", "_", "=", "")
 
 // described is a self-describing event or an entity.
 type described struct {
@@ -54,9 +53,7 @@ func (e *event) embedded(plain, encoded string) (data any, field string, why *me
 	var text []byte
 	switch {
 	case e.text(encoded) != "":
-		// Trackers differ in alphabet and padding.
-		unpadded := strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(e.text(encoded))
-		decoded, err := base64.RawURLEncoding.DecodeString(unpadded)
+		decoded, err := base64.RawURLEncoding.DecodeString(toRawURL.Replace(e.text(encoded)))
 		if err != nil {
 			return nil, "", invalid("%s is not base64", encoded)
 		}
@@ -66,37 +63,11 @@ func (e *event) embedded(plain, encoded string) (data any, field string, why *me
 	default:
 		return nil, "", nil
 	}
-	var document object
-	if err := e.decode(text, &document); err != nil {
+	document, err := e.decode(text)
+	if err != nil {
 		return nil, "", invalid("%s is not a JSON object", field)
 	}
 	return document["data"], field, nil
-}
-
-// decode reads a JSON document of the event, and keeps its numbers as they were written.
-func (e *event) decode(text []byte, into *object) error {
-	e.values += countValues(text)
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	return decoder.Decode(into)
-}
-
-// countValues counts the commas and opening brackets outside the strings of some JSON.
-func countValues(text []byte) int {
-	values, inString := 0, false
-	for i := 0; i < len(text); i++ {
-		switch text[i] {
-		case '\\':
-			i++
-		case '"':
-			inString = !inString
-		case ',', '{', '[':
-			if !inString {
-				values++
-			}
-		}
-	}
-	return values
 }
 
 func (e *event) readEntities() *membership.Rejection {
@@ -131,15 +102,12 @@ func (e *event) entity(kind string) object {
 // take removes the entities of a kind, and returns their data.
 func (e *event) take(kind string) []object {
 	var taken []object
-	var rest []described
-	for _, entity := range e.entities {
+	e.entities = slices.DeleteFunc(e.entities, func(entity described) bool {
 		if entity.kind == kind {
 			taken = append(taken, entity.data)
-		} else {
-			rest = append(rest, entity)
 		}
-	}
-	e.entities = rest
+		return entity.kind == kind
+	})
 	return taken
 }
 
@@ -161,8 +129,8 @@ func (e *event) entitiesByName() object {
 
 // textOf returns a string, or a number as it was written. It returns "" for other values.
 func textOf(value any) string {
-	if number, ok := value.(json.Number); ok {
-		return number.String()
+	if n, ok := value.(number); ok {
+		return n.String()
 	}
 	text, _ := value.(string)
 	return text

@@ -2,10 +2,12 @@ package snowplow
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"strconv"
+
+	"github.com/go-json-experiment/json/jsontext"
+	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -21,7 +23,7 @@ type event struct {
 	fields   object
 	entities []described
 	schema   string // of a self-describing event, once it is read
-	values   int    // at least as many as have been decoded
+	values   int    // how many have been decoded
 }
 
 // call is a call as an SDK of Segment would send it.
@@ -35,7 +37,8 @@ type call struct {
 	Timestamp   string `json:"timestamp,omitempty"`
 	SentAt      string `json:"sentAt,omitempty"`
 	Properties  object `json:"properties,omitempty"`
-	Context     object `json:"context,omitempty"`
+
+	Context jsontext.Value `json:"context,omitempty"`
 }
 
 func track(name string, properties object) []call {
@@ -47,11 +50,11 @@ func (e *event) text(field string) string { return textOf(e.fields[field]) }
 // number returns a field as a number if it is one. The protocol sends every value as text.
 func (e *event) number(field string) any {
 	text := e.text(field)
-	var number json.Number
-	if json.Unmarshal([]byte(text), &number) != nil || number == "" {
+	var n number
+	if jsonv1.Unmarshal([]byte(text), &n) != nil || n == "" {
 		return text
 	}
-	return number
+	return n
 }
 
 // time returns a field of Unix milliseconds in RFC 3339. Other text is left for the decoder to reject.

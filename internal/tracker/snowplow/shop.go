@@ -1,9 +1,6 @@
 package snowplow
 
-import (
-	"encoding/json"
-	"maps"
-)
+import "maps"
 
 // E-commerce events get the names and properties of Segment's specification, which the recipes use.
 
@@ -113,7 +110,7 @@ func (e *event) order(entity, amount string) object {
 func (e *event) checkoutStep(cart object) []call {
 	step := object{"total": cart["total_value"], "currency": cart["currency"], "cart_id": cart["cart_id"]}
 	maps.Copy(step, e.details("checkout_step"))
-	if number, err := json.Number(textOf(step["step"])).Float64(); err == nil && number > 1 {
+	if n, err := number(textOf(step["step"])).Float64(); err == nil && n > 1 {
 		return e.withProducts("Checkout Step Viewed", step)
 	}
 	return e.withProducts("Checkout Started", step)

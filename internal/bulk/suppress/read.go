@@ -51,14 +51,26 @@ type content struct {
 	region  string
 	now     time.Time
 	warned  map[string]bool
+	parsed  map[string]string // canonical addresses, by text
 }
+
+// place is where a request has an address, such as "row 3".
+type place struct {
+	noun   string
+	number int
+}
+
+func (p place) String() string { return fmt.Sprintf("%s %d", p.noun, p.number) }
 
 // read returns an error only if the request is unusable as a whole.
 func (r *Request) read(ctx context.Context, region string, now time.Time) (*content, error) {
 	if r.TimeColumn != "" && r.Column == "" {
 		return nil, errors.New("a time column needs CSV: also name the column with the addresses")
 	}
-	c := &content{request: r, region: region, now: now, times: map[string]int64{}, warned: map[string]bool{}}
+	c := &content{
+		request: r, region: region, now: now,
+		times: map[string]int64{}, warned: map[string]bool{}, parsed: map[string]string{},
+	}
 	if r.hasTimes() && !r.optsOut() {
 		c.warn("the time is ignored, because only an opt-out has one: to opt out, name a consent")
 	}
@@ -85,10 +97,10 @@ func (r *Request) read(ctx context.Context, region string, now time.Time) (*cont
 
 // add takes a row, which messages call by a noun and its number.
 func (c *content) add(noun string, row source.ID) error {
-	place := fmt.Sprintf("%s %d", noun, row.Row)
+	at := place{noun, row.Row}
 	var canonical string
 	if row.Bad == nil {
-		canonical, row.Bad = Canonical(row.Text, c.region)
+		canonical, row.Bad = c.parse(at, row.Text)
 	}
 	switch {
 	case errors.Is(row.Bad, source.ErrHeader):
@@ -96,16 +108,31 @@ func (c *content) add(noun string, row source.ID) error {
 	case row.Bad != nil:
 		c.Bad++
 		if len(c.BadRows) < badRowsMax {
-			c.BadRows = append(c.BadRows, BadRow{Place: place, Problem: row.Bad.Error()})
+			c.BadRows = append(c.BadRows, BadRow{Place: at.String(), Problem: row.Bad.Error()})
 		}
 	default:
-		c.times[canonical] = max(c.times[canonical], c.timeOf(place, row))
-		c.warnOnce(place, SpellingWarning(row.Text, c.region))
+		c.times[canonical] = max(c.times[canonical], c.timeOf(at, row))
 	}
 	if max(len(c.times), c.Bad) > AddressesMax {
 		return errors.New("give at most 100,000 addresses")
 	}
 	return nil
+}
+
+// parse returns the canonical address of a text. Lists repeat their addresses, and a phone number is slow to parse.
+func (c *content) parse(at place, text string) (string, error) {
+	if canonical, found := c.parsed[text]; found {
+		return canonical, nil
+	}
+	canonical, err := Canonical(text, c.region)
+	if err != nil {
+		return "", err
+	}
+	if len(c.parsed) < AddressesMax {
+		c.parsed[text] = canonical
+	}
+	c.warnOnce(at, SpellingWarning(text, c.region))
+	return canonical, nil
 }
 
 // SpellingWarning says how an address that [Canonical] accepts may be misread, or returns "".
@@ -120,7 +147,7 @@ func SpellingWarning(text, region string) string {
 	return ""
 }
 
-func (c *content) timeOf(place string, row source.ID) int64 {
+func (c *content) timeOf(where place, row source.ID) int64 {
 	if !c.request.hasTimes() || !c.request.optsOut() {
 		return campaign.Undated
 	}
@@ -128,20 +155,20 @@ func (c *content) timeOf(place string, row source.ID) int64 {
 	at, doubt := campaign.OptOutTime(cmp.Or(row.Time, c.request.At), c.now)
 	switch doubt {
 	case campaign.TimeUnreadable:
-		c.warnOnce(place, "the time is missing or unclear, so the opt-out counts from now"+remedy)
+		c.warnOnce(where, "the time is missing or unclear, so the opt-out counts from now"+remedy)
 	case campaign.TimeInFuture:
-		c.warnOnce(place, "the time is in the future, so the opt-out counts from now: check its zone")
+		c.warnOnce(where, "the time is in the future, so the opt-out counts from now: check its zone")
 	case campaign.TimeWithoutZone:
-		c.warnOnce(place, "the time has no zone, so the opt-out counts from the last instant that it can mean"+remedy)
+		c.warnOnce(where, "the time has no zone, so the opt-out counts from the last instant that it can mean"+remedy)
 	}
 	return at
 }
 
 // warnOnce names the first place with a problem, which may be empty.
-func (c *content) warnOnce(place, problem string) {
+func (c *content) warnOnce(at place, problem string) {
 	if problem != "" && !c.warned[problem] {
 		c.warned[problem] = true
-		c.warn("in " + place + " and any like it, " + problem)
+		c.warn("in " + at.String() + " and any like it, " + problem)
 	}
 }
 

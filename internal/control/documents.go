@@ -1,22 +1,15 @@
 package control
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"regexp"
-	"regexp/syntax"
 	"slices"
 	"strings"
 
-	"cel.dev/cel-go/cel"
-	"cel.dev/cel-go/common/ast"
-
 	"github.com/usher-audiences/usher/internal/celfunc"
-	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -214,82 +207,4 @@ func (d *Documents) EmptyFiles() (found audience.Diagnostics) {
 		}
 	}
 	return found
-}
-
-// patternCostMax bounds the regular expressions of one request. The unit is the work of compiling one instruction.
-const patternCostMax = 200_000
-
-// CheckPatterns refuses files whose regular expressions together are too costly to compile, with an
-// [audience.Diagnostics]. It exempts callers who may edit, since they can store such definitions one by one.
-func CheckPatterns(ctx context.Context, files map[string][]byte) error {
-	if caller, _ := auth.PrincipalFrom(ctx); caller.Scope.Includes(auth.Edit) {
-		return nil
-	}
-	env, err := cel.NewEnv(cel.OptionalTypes(), cel.ClearMacros()) // the syntax of definitions and of destinations
-	var cost patternCost
-	for _, file := range slices.Sorted(maps.Keys(files)) {
-		if !bytes.Contains(files[file], []byte("matches")) && !bytes.Contains(files[file], []byte(`\`)) { // an escape may spell it
-			continue
-		}
-		audience.EachField(file, files[file], func(at audience.Place, key, text string) {
-			switch {
-			case err != nil || len(text) > audience.StringMax: // the parser refuses the latter
-				return
-			case key == "matches":
-				cost.add(text)
-			case (key == "where" || key == "formula") && strings.Contains(text, "matches"):
-				cost.addLiterals(env, text)
-			}
-			if cost > patternCostMax {
-				const remedy = "send fewer or simpler patterns, or use a credential with the scope edit"
-				err = audience.Diagnostics{{Place: at, Message: "the regular expressions up to here exceed the budget of a read-only request", Remedy: remedy}}
-			}
-		})
-	}
-	return err
-}
-
-// patternCost estimates the work of compiling regular expressions.
-type patternCost int
-
-// addLiterals adds a CEL expression, any of whose literals may be a pattern.
-func (c *patternCost) addLiterals(env *cel.Env, expression string) {
-	*c += patternCost(4 * len(expression))
-	if parsed, issues := env.Parse(expression); issues.Err() == nil {
-		for _, e := range ast.MatchDescendants(ast.NavigateAST(parsed.NativeRep()), ast.KindMatcher(ast.LiteralKind)) {
-			c.add(fmt.Sprint(e.AsLiteral()))
-		}
-	}
-}
-
-// add adds a pattern. Parsing can be slow too, so what the text shows is counted first.
-func (c *patternCost) add(pattern string) {
-	tables := strings.Count(strings.ToLower(pattern), `\p`)
-	optional := strings.Count(pattern, "?") + strings.Count(pattern, "*") // they are compared in pairs
-	*c += patternCost(len(pattern) + 500*tables + 4*optional*optional)
-	// Ignoring case visits each character of a range, at most up to U+1FFFF.
-	*c += patternCost(strings.Count(pattern, `-\x{`) * 0x1ffff / 16)
-	for at, end := range pattern {
-		if strings.HasSuffix(pattern[:at], "-") {
-			*c += patternCost(end / 16)
-		}
-	}
-	if *c > patternCostMax {
-		return
-	}
-	if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil {
-		*c += patternCost(instructions(parsed))
-	}
-}
-
-// instructions estimates the size of a compiled pattern, in which repetitions are written out.
-func instructions(re *syntax.Regexp) int {
-	n := 1 + len(re.Rune)
-	if re.Op == syntax.OpCharClass {
-		n = 1 + len(re.Rune)/32
-	}
-	for _, sub := range re.Sub {
-		n += instructions(sub)
-	}
-	return min(n*max(1, re.Min, re.Max), patternCostMax) // nesting could overflow
 }

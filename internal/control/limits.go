@@ -58,13 +58,14 @@ func (ks Kinds) read(names []string, sources map[string][]byte) ([]readFile, err
 // readOne reads a file. If it has mistakes, those of its expressions are reported too, unless compiling them would
 // exceed the budget.
 func (ks Kinds) readOne(name string, src []byte, budget *celfunc.Budget) ([]*audience.Definition, []audience.Resource, error) {
-	affordable := true
+	affordable, hasExpressions := true, false
 	definitions, resources, err := audience.ParseResources(name, src, ks.names(), func(m *audience.Match) audience.Diagnostics {
+		hasExpressions = true
 		// Each file is compiled apart, so a repeated text is charged again.
 		affordable = affordable && !errors.Is(budget.Formula(m.CEL), celfunc.ErrBudget)
 		return nil
 	})
-	if err != nil && affordable {
+	if err != nil && hasExpressions && affordable {
 		return rules.ParseResources(name, src, ks.names())
 	}
 	return definitions, resources, err

@@ -273,14 +273,15 @@ type validateResult struct {
 	Addresses []control.Address `json:"addresses,omitempty" doc:"The carried fields from which the destinations concerned take addresses."`
 }
 
-// admit lets large texts in one at a time. Each needs many times its size in memory, and any
-// token may send them. It then checks their patterns. size is what the request counts for besides its files.
-func (c *call) admit(ctx context.Context, size int, files map[string][]byte) (release func(), err error) {
+// admit lets large texts in one at a time. Each needs many times its size in memory, and any token may send them.
+// It then applies the limits of read-only callers. extra is what the request counts for besides its files.
+func (c *call) admit(ctx context.Context, extra int, files map[string][]byte) (release func(), err error) {
+	size := 0
 	for _, text := range files {
 		size += len(text)
 	}
 	release = func() {}
-	if size > largeText {
+	if size+extra > largeText {
 		select {
 		case c.largeTexts <- struct{}{}:
 			release = func() { <-c.largeTexts }
@@ -288,7 +289,10 @@ func (c *call) admit(ctx context.Context, size int, files map[string][]byte) (re
 			return nil, ctx.Err()
 		}
 	}
-	if err := control.CheckPatterns(ctx, files); err != nil {
+	if err = c.CheckTextSize(ctx, size); err == nil {
+		err = control.CheckPatterns(ctx, files)
+	}
+	if err != nil {
 		release()
 		return nil, err
 	}

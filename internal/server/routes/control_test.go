@@ -81,6 +81,20 @@ func (m *manager) expectAudit(want ...string) {
 	}
 }
 
+func TestReadersTextIsBoundedByTheInstallation(t *testing.T) {
+	t.Parallel()
+	m := newManager(t)
+	text := "audience: a\nwhen: {event: A}\ndescription: " + strings.Repeat("x", 4000) + "\n#" + strings.Repeat("x", 512<<10)
+	m.scope = auth.Read
+	m.expect("POST /v1/validate", fields{"text": text}, 409, `"code":"limit_reached"`, "may have 524288", "scope edit")
+	m.scope = auth.Edit
+	m.expect("POST /v1/validate", fields{"text": text}, 200, `"valid":true`)
+	m.expect("POST /v1/definitions", fields{"text": text}, 200, `"changed":true`)
+	m.scope = auth.Read
+	m.expect("POST /v1/validate", fields{"text": text}, 200, `"valid":true`)
+	m.expect("POST /v1/validate", fields{"text": text + strings.Repeat("x", 16_000)}, 409, `"code":"limit_reached"`)
+}
+
 func TestManageDefinitions(t *testing.T) {
 	t.Parallel()
 	m := newManager(t)

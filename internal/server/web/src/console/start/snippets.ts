@@ -33,7 +33,7 @@ export function snippets(gateway: string, key: string): Snippet[] {
     },
     {
       title: 'Website with Snowplow',
-      hint: 'Add this after your own newTracker call, with the same options except postPath and eventMethod. Your pipeline keeps working.',
+      hint: 'Add this after your own newTracker call, with the same options except postPath and eventMethod. On a prerendered page, start both after prerenderingchange. Your pipeline keeps working.',
       code: `snowplow("newTracker", "usher", "${url}/${key}", { /* your options */ });`,
     },
     {

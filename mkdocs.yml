@@ -94,6 +94,7 @@ nav:
       - docs/gateway.md
       - docs/sync.md
       - docs/browser.md
+      - docs/scale.md
   - Audiences:
       - docs/audiences.md
       - docs/identity.md
@@ -103,7 +104,6 @@ nav:
       - docs/campaigns.md
       - docs/consent.md
   - Operate:
-      - docs/scale.md
       - docs/sizing.md
       - docs/operations.md
       - docs/backup.md

@@ -71,7 +71,7 @@ func (o *oidcFlags) client(term *terminal, log *slog.Logger) (*sso.Client, error
 	}
 	if cfg.GroupsClaim == "email" { // refusing would lock out the users of a provider that never sends email_verified
 		log.Warn("--oidc-groups-claim email gives roles to addresses that the provider may not have verified",
-			"remedy", "use --oidc-ROLE-email, which requires a verified address; with Microsoft Entra, use app roles (docs/security.md)")
+			"remedy", "use --oidc-ROLE-email, which requires a verified address; with Microsoft Entra, use app roles (docs/reference/access.md)")
 	}
 	return client, nil
 }

@@ -29,7 +29,7 @@ type caller struct {
 	csrf string // the token that a change must carry in csrfHeader; empty if none is needed
 }
 
-// guard serves a request if its caller has a scope. See docs/security.md for the rules.
+// guard serves a request if its caller has a scope. See docs/reference/access.md for the rules.
 func (con *Console) guard(w http.ResponseWriter, r *http.Request, scope auth.Scope, next http.Handler) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")

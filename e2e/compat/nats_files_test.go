@@ -63,6 +63,9 @@ func testReleaseNATSFiles(t *testing.T, r *release) {
 	// `usher doctor` confirms that an operator may not subscribe to transitions.>,
 	// and checks the files' revision.
 	for _, line := range regexp.MustCompile(`.*Violation.*`).FindAllString(c.Server(0).Log(), -1) {
+		if r == release15 && strings.Contains(line, `"usher.admin.explain"`) {
+			continue // these files lack usher.admin.>, so `usher explain` asks again without near misses
+		}
 		expected := strings.Contains(line, `Subscription Violation`) && strings.Contains(line, `"transitions.>"`)
 		if !expected && !strings.Contains(line, `"usher-config.2"`) {
 			t.Errorf("the server denied a request: %s", line)

@@ -52,7 +52,6 @@ func (e *event) readValue(d *jsontext.Decoder) (any, error) {
 	e.values++
 	switch token.Kind() {
 	case '{':
-		e.values++ // a map takes more memory than other values
 		return e.readObject(d)
 	case '[':
 		return e.readArray(d)

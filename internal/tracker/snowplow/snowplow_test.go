@@ -220,7 +220,7 @@ func TestTranslationIsBounded(t *testing.T) {
 	}{
 		"products": {action("add_to_cart", slices.Repeat([]string{"product", "{}"}, 1000)...), 11},
 		"escapes":  {`"e": "pv", "url": "/` + strings.Repeat("\xff", 100_000) + `"`, 9},
-		"objects":  {`"e": "pv", "other": [` + strings.Repeat("{},", 50_000) + `{}]`, 5},
+		"objects":  {`"e": "pv", "other": [` + strings.Repeat("{},", 50_000) + `{}]`, 9},
 		"numbers":  {custom("a/b", "["+strings.Repeat("0,", 100_000)+"0]"), 5},
 	} {
 		b := translate(t, slices.Repeat([]string{`"uid": "u", ` + c.event}, c.times)...)
@@ -228,6 +228,14 @@ func TestTranslationIsBounded(t *testing.T) {
 		if first.Invalid != nil || last.Invalid == nil || !strings.Contains(string(last.JSON), `"userId":"u"`) {
 			t.Errorf("%s: got %v first and %.200s last, want only the last rejected, with its id", name, first.Invalid, last.JSON)
 		}
+	}
+}
+
+func TestEachValueCountsOnce(t *testing.T) {
+	t.Parallel()
+	e := new(event)
+	if _, err := e.decode([]byte(`{"a": [{"x": 1}, {}, "b,c", null]}`)); err != nil || e.values != 7 {
+		t.Errorf("got %d values and %v, want 7", e.values, err)
 	}
 }
 

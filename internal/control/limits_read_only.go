@@ -20,8 +20,10 @@ import (
 // can store such definitions one by one.
 
 const (
-	// newTextMax is the size in bytes of the files that any installation reads.
-	newTextMax = 512 << 10
+	// NewFilesMax is the size in bytes of the files that any installation reads.
+	NewFilesMax = 512 << 10
+	// NewCanonicalMax is enough for such files in canonical form, which adds quotes and defaults.
+	NewCanonicalMax = 4 * NewFilesMax
 	// storedTextFactor allows for comments, indentation and growth in the files of what is stored already.
 	storedTextFactor = 4
 )
@@ -31,10 +33,10 @@ func mayEdit(ctx context.Context) bool {
 	return caller.Scope.Includes(auth.Edit)
 }
 
-// CheckTextSize refuses files of a total size that is far beyond what the installation stores. The limit grows with
-// the installation, so that a pipeline can compare all of its files with a read-only token.
-func (s *Service) CheckTextSize(ctx context.Context, size int) error {
-	if size <= newTextMax || mayEdit(ctx) {
+// CheckTextSize refuses a size that leaves over newMax bytes beside the installation's own files. So a pipeline can
+// compare any number of stored definitions with a read-only token.
+func (s *Service) CheckTextSize(ctx context.Context, size, newMax int) error {
+	if size <= newMax || mayEdit(ctx) {
 		return nil
 	}
 	_, definitions, err := s.Conn().Definitions().Current(ctx)
@@ -52,8 +54,8 @@ func (s *Service) CheckTextSize(ctx context.Context, size int) error {
 	for i := range resources {
 		stored += len(resources[i].Spec)
 	}
-	if limit := newTextMax + storedTextFactor*stored; size > limit {
-		return Refusef(CodeLimit, "the files have %d bytes, and a read-only request to this installation may have %d: "+
+	if limit := newMax + storedTextFactor*stored; size > limit {
+		return Refusef(CodeLimit, "the request has %d bytes of definitions, and a read-only one to this installation may have %d: "+
 			"send fewer, or use a credential with the scope edit", size, limit)
 	}
 	return nil

@@ -54,7 +54,7 @@ func (c *call) request(change *admin.Change) (r *admin.Request, err error) {
 }
 
 func (c *call) planChange(ctx context.Context, in *struct{ Body admin.PlanRequest }) (*admin.Plan, error) {
-	release, err := c.admit(ctx, 0, in.Body.Files)
+	release, err := c.admit(ctx, admission{newMax: control.NewFilesMax}, in.Body.Files)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,8 @@ func (c *call) planChange(ctx context.Context, in *struct{ Body admin.PlanReques
 }
 
 func (c *call) previewChange(ctx context.Context, in *struct{ Body node.Draft }) (*recorded.Forecast, error) {
-	release, err := c.admit(ctx, largeText+1, map[string][]byte{"": []byte(in.Body.Definitions)}) // it loads every user, whatever the text's size
+	how := admission{alone: true, newMax: control.NewCanonicalMax} // it loads every user, whatever the text's size
+	release, err := c.admit(ctx, how, map[string][]byte{"": []byte(in.Body.Definitions)})
 	if err != nil {
 		return nil, err
 	}

@@ -273,15 +273,21 @@ type validateResult struct {
 	Addresses []control.Address `json:"addresses,omitempty" doc:"The carried fields from which the destinations concerned take addresses."`
 }
 
+// admission says how a route lets its texts in.
+type admission struct {
+	alone  bool // even a small text waits for its turn
+	newMax int  // see [control.Service.CheckTextSize]
+}
+
 // admit lets large texts in one at a time. Each needs many times its size in memory, and any token may send them.
-// It then applies the limits of read-only callers. extra is what the request counts for besides its files.
-func (c *call) admit(ctx context.Context, extra int, files map[string][]byte) (release func(), err error) {
+// It then applies the limits of read-only callers.
+func (c *call) admit(ctx context.Context, how admission, files map[string][]byte) (release func(), err error) {
 	size := 0
 	for _, text := range files {
 		size += len(text)
 	}
 	release = func() {}
-	if size+extra > largeText {
+	if how.alone || size > largeText {
 		select {
 		case c.largeTexts <- struct{}{}:
 			release = func() { <-c.largeTexts }
@@ -289,7 +295,7 @@ func (c *call) admit(ctx context.Context, extra int, files map[string][]byte) (r
 			return nil, ctx.Err()
 		}
 	}
-	if err = c.CheckTextSize(ctx, size); err == nil {
+	if err = c.CheckTextSize(ctx, size, how.newMax); err == nil {
 		err = control.CheckPatterns(ctx, files)
 	}
 	if err != nil {
@@ -300,7 +306,7 @@ func (c *call) admit(ctx context.Context, extra int, files map[string][]byte) (r
 }
 
 func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest }) (*validateResult, error) {
-	release, err := c.admit(ctx, 0, map[string][]byte{"text": []byte(in.Body.Text)})
+	release, err := c.admit(ctx, admission{newMax: control.NewFilesMax}, map[string][]byte{"text": []byte(in.Body.Text)})
 	if err != nil {
 		return nil, err
 	}

@@ -87,6 +87,8 @@ func TestReadersTextIsBoundedByTheInstallation(t *testing.T) {
 	text := "audience: a\nwhen: {event: A}\ndescription: " + strings.Repeat("x", 4000) + "\n#" + strings.Repeat("x", 512<<10)
 	m.scope = auth.Read
 	m.expect("POST /v1/validate", fields{"text": text}, 409, `"code":"limit_reached"`, "may have 524288", "scope edit")
+	m.expect("POST /v1/changes/preview", fields{"definitions": text}, 200)
+	m.expect("POST /v1/changes/preview", fields{"definitions": strings.Repeat(text, 4)}, 409, "may have 2097152")
 	m.scope = auth.Edit
 	m.expect("POST /v1/validate", fields{"text": text}, 200, `"valid":true`)
 	m.expect("POST /v1/definitions", fields{"text": text}, 200, `"changed":true`)

@@ -86,6 +86,7 @@ func TestSameOverHTTP(t *testing.T) {
 	direct, remote := serveForTest(t), serveForTest(t)
 	overNATS, overHTTP := map[string]string{"USHER_NATS": direct.url}, apiEnvironment(t, remote, "admin")
 	varying := regexp.MustCompile(`\d{4}-\d\d-\d\d[T ][\d:.]+Z?|after \d.*|\d{4}-\d\d-\d\d|messages [\d ]+ of|` +
+		`\d+ [A-Z][a-z]+( \d{4}|, \d\d:\d\d UTC)|` +
 		`(still|previewing|waiting|read \d+ of about) .*\n|.*(backfilling|updating stored users|storing its transitions).*\n`)
 	same := func(command string, parts ...string) {
 		t.Helper()

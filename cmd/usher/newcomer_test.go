@@ -36,7 +36,8 @@ func TestFirstTenCommands(t *testing.T) {
 			{`against \d+ events`, "against N events"},
 			{`active +\d+`, "active          N"},
 			{`.*entered added-to-cart.*\n`, ""}, // at the same instant as another entry
-			{`level=INFO.*erased data.*\n`, ""}, // the compaction after the shop's erasure can end at any time
+			// The compaction after the shop's erasure can end at any time, and outdates a local copy.
+			{`level=INFO.*(erased data|local copy of a partition is out of date).*\n`, ""},
 		}))
 	})
 }

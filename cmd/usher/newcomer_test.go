@@ -36,8 +36,9 @@ func TestFirstTenCommands(t *testing.T) {
 			{`against \d+ events`, "against N events"},
 			{`active +\d+`, "active          N"},
 			{`.*entered added-to-cart.*\n`, ""}, // at the same instant as another entry
-			// The compaction after the shop's erasure can end at any time, and outdates a local copy.
-			{`level=INFO.*(erased data|local copy of a partition is out of date).*\n`, ""},
+			{`level=INFO.*erased data.*\n`, ""}, // the compaction after the shop's erasure can end at any time
+			// A node that stops waits only briefly for the last commit of its local copy.
+			{`level=INFO.*local copy of a partition is out of date.*\n`, ""},
 		}))
 	})
 }

@@ -21,8 +21,8 @@ const (
 	// more without --forget-blank.
 	purgeDelay = 3 * Day
 
-	// SubjectMemory is a server's resident memory for one subject after a crash, in bytes. It follows from the run
-	// with ten million users in docs/reference/benchmarks.md.
+	// SubjectMemory is a server's resident memory for one subject after a crash, in bytes. See
+	// docs/sizing.md#large-installations.
 	SubjectMemory = 450
 )
 

@@ -22,7 +22,7 @@ import (
 const (
 	// NewFilesMax is the size in bytes of the files that any installation reads.
 	NewFilesMax = 512 << 10
-	// NewCanonicalMax is enough for such files in canonical form, which adds quotes and defaults.
+	// NewCanonicalMax replaces it for definitions in canonical form, which adds quotes and defaults.
 	NewCanonicalMax = 4 * NewFilesMax
 	// storedTextFactor allows for comments, indentation and growth in the files of what is stored already.
 	storedTextFactor = 4

@@ -23,7 +23,7 @@ type event struct {
 	fields   object
 	entities []described
 	schema   string // of a self-describing event, once it is read
-	values   int    // how many have been decoded
+	values   int    // at least as many as have been decoded
 }
 
 // call is a call as an SDK of Segment would send it.

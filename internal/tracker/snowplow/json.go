@@ -43,7 +43,8 @@ func (e *event) decode(text []byte) (object, error) {
 	return members, nil
 }
 
-// readValue counts the values that it reads, and keeps numbers as they were written.
+// readValue counts the values that it reads, and keeps numbers as they were written. An empty object or array counts
+// twice, because it takes more memory than a scalar.
 func (e *event) readValue(d *jsontext.Decoder) (any, error) {
 	token, err := d.ReadToken()
 	if err != nil {
@@ -67,6 +68,9 @@ func (e *event) readValue(d *jsontext.Decoder) (any, error) {
 
 func (e *event) readObject(d *jsontext.Decoder) (object, error) {
 	members := object{}
+	if d.PeekKind() == '}' {
+		e.values++
+	}
 	for {
 		token, err := d.ReadToken()
 		if err != nil || token.Kind() == '}' {
@@ -81,6 +85,9 @@ func (e *event) readObject(d *jsontext.Decoder) (object, error) {
 
 func (e *event) readArray(d *jsontext.Decoder) ([]any, error) {
 	items := []any{}
+	if d.PeekKind() == ']' {
+		e.values++
+	}
 	for d.PeekKind() != ']' {
 		item, err := e.readValue(d)
 		if err != nil {

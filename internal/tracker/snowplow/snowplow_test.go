@@ -220,7 +220,7 @@ func TestTranslationIsBounded(t *testing.T) {
 	}{
 		"products": {action("add_to_cart", slices.Repeat([]string{"product", "{}"}, 1000)...), 11},
 		"escapes":  {`"e": "pv", "url": "/` + strings.Repeat("\xff", 100_000) + `"`, 9},
-		"objects":  {`"e": "pv", "other": [` + strings.Repeat("{},", 50_000) + `{}]`, 9},
+		"objects":  {`"e": "pv", "other": [` + strings.Repeat("{},", 50_000) + `{}]`, 5},
 		"numbers":  {custom("a/b", "["+strings.Repeat("0,", 100_000)+"0]"), 5},
 	} {
 		b := translate(t, slices.Repeat([]string{`"uid": "u", ` + c.event}, c.times)...)
@@ -231,11 +231,11 @@ func TestTranslationIsBounded(t *testing.T) {
 	}
 }
 
-func TestEachValueCountsOnce(t *testing.T) {
+func TestOnlyEmptyContainersCountTwice(t *testing.T) {
 	t.Parallel()
 	e := new(event)
-	if _, err := e.decode([]byte(`{"a": [{"x": 1}, {}, "b,c", null]}`)); err != nil || e.values != 7 {
-		t.Errorf("got %d values and %v, want 7", e.values, err)
+	if _, err := e.decode([]byte(`{"a": [{"x": 1}, {}, [], "b,c", null]}`)); err != nil || e.values != 10 {
+		t.Errorf("got %d values and %v, want 10", e.values, err)
 	}
 }
 

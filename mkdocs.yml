@@ -134,6 +134,7 @@ nav:
       - docs/reference/benchmarks.md
   - Releases:
       - CHANGELOG.md
+      - docs/releases/0.6.0.md
       - docs/releases/0.5.0.md
       - docs/releases/0.4.0.md
       - docs/releases/0.3.0.md

@@ -35,50 +35,47 @@ markdown_extensions:
 plugins:
   - search
   - redirects:
-      redirect_maps:
+      redirect_maps: # released programs print some of these paths (TestPrintedLinks)
         docs/any-language.md: docs/nats-clients.md
         docs/architecture.md: docs/internals/architecture.md
         docs/attributes.md: docs/audiences.md
         docs/audit.md: docs/reference/access.md#audit-log
         docs/backtests.md: docs/changes.md
         docs/banner-troubleshooting.md: docs/browser.md#why-does-my-banner-not-show
+        docs/benchmarks.md: docs/reference/benchmarks.md
         docs/builder.md: docs/audiences.md
         docs/channels.md: docs/reference/channels.md
         docs/ci.md: docs/changes.md
         docs/cli.md: docs/reference/cli.md
+        docs/cluster.md: docs/reference/cluster.md
         docs/console.md: docs/reference/console.md
         docs/demo.md: README.md#the-demo
+        docs/destinations.md: docs/reference/destinations.md
+        docs/entities.md: docs/identity.md#entities
+        docs/existing-nats.md: docs/scale.md
         docs/first-run.md: docs/tutorial.md#connect-your-own-site
         docs/forward.md: docs/reference/nats-api.md#forwarding
         docs/guarantees.md: docs/reference/guarantees.md
         docs/http-api.md: docs/reference/http-api.md
+        docs/import.md: docs/sync.md#import-past-events
         docs/integrations.md: docs/reference/guarantees.md#tested-integrations
         docs/kafka.md: docs/nats-clients.md#kafka-and-other-systems
+        docs/limits.md: docs/reference/limits.md
         docs/measurement.md: docs/reference/measurement.md
+        docs/move.md: docs/scale.md#move-to-a-cluster
+        docs/nats-api.md: docs/reference/nats-api.md
         docs/openfeature.md: docs/browser.md#openfeature
+        docs/privacy.md: docs/security.md
         docs/protocol.md: docs/internals/protocol.md
+        docs/recipes.md: docs/reference/recipes.md
+        docs/retention.md: docs/reference/stored-data.md
+        docs/snowplow.md: docs/gateway.md#snowplow
         docs/sources.md: docs/reference/sources.md
+        docs/stored-syncs.md: docs/sync.md#run-it-on-a-schedule
         docs/sync-guide.md: docs/sync.md
         docs/tour.md: docs/internals/tour.md
-
-# Released programs print these paths, so each remains as a pointer (TestPrintedLinks).
-not_in_nav: |
-  /docs/benchmarks.md
-  /docs/cluster.md
-  /docs/destinations.md
-  /docs/entities.md
-  /docs/existing-nats.md
-  /docs/import.md
-  /docs/limits.md
-  /docs/move.md
-  /docs/nats-api.md
-  /docs/privacy.md
-  /docs/recipes.md
-  /docs/retention.md
-  /docs/snowplow.md
-  /docs/stored-syncs.md
-  /docs/upgrade-older.md
-  /docs/webhooks.md
+        docs/upgrade-older.md: docs/upgrade.md
+        docs/webhooks.md: docs/reference/destinations.md#webhooks
 
 nav:
   - Start:

@@ -172,7 +172,7 @@ func (a *partitionActor) raiseAlarm(e partition.Alarm) {
 	n := a.node.alarms.add(e.Kind)
 	sometimes, _ := a.node.alarmLimiters.LoadOrStore(e.Kind, &rate.Sometimes{First: 10, Interval: time.Minute})
 	sometimes.(*rate.Sometimes).Do(func() {
-		a.node.log.Error("alarm", "partition", a.number, "alarm", e.Kind, "key", e.Key, "seq", e.Seq, "detail", e.Detail, "n", n, "help", "docs/operations.md#"+string(e.Kind))
+		a.node.log.Error("alarm", "partition", a.number, "alarm", e.Kind, "key", e.Key, "seq", e.Seq, "detail", e.Detail, "n", n, "help", "docs/reference/alerts.md#"+string(e.Kind))
 	})
 }
 

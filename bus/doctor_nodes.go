@@ -35,7 +35,7 @@ func (e *examination) nodes(ctx context.Context) *statusResponse {
 		e.add(Failure, checkMembers, "", "no node is running: events are stored but not evaluated", "start one: `usher serve --nats ...`")
 		return nil
 	case err != nil:
-		e.add(Failure, checkMembers, "", "the nodes do not serve: "+err.Error(), "see their logs; they need a majority of the servers, with free disk space (docs/operations.md#UsherLeaseExpired)")
+		e.add(Failure, checkMembers, "", "the nodes do not serve: "+err.Error(), "see their logs; they need a majority of the servers, with free disk space (docs/reference/alerts.md#UsherLeaseExpired)")
 		return nil
 	}
 	e.evaluations(status.Members)
@@ -196,7 +196,7 @@ func (e *examination) serving(status *statusResponse) {
 // so they do not show a present fault.
 func (e *examination) alarms(by map[string]uint64) {
 	for _, kind := range slices.Sorted(maps.Keys(by)) {
-		remedy := "docs/operations.md#" + kind + " explains the cause and the remedy"
+		remedy := "docs/reference/alerts.md#" + kind + " explains the cause and the remedy"
 		switch {
 		case by[kind] == 0 || kind == alarmSecret: // nodes reports that one
 		case kind == alarmApplyBlocked:

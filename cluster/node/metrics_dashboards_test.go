@@ -17,7 +17,6 @@ import (
 const (
 	dashboardFile = "../../deploy/grafana/dashboards/usher.json"
 	rulesFile     = "../../deploy/prometheus/rules.yml"
-	operationsDoc = "../../docs/operations.md"
 	alertsDoc     = "../../docs/reference/alerts.md"
 )
 
@@ -215,7 +214,7 @@ type alertRules struct {
 	}
 }
 
-// TestAlerts: every alert uses exported metrics and links to its explanation on the operations page. So does
+// TestAlerts: every alert uses exported metrics and links to its explanation in the reference. So does
 // every kind of alarm, and the page explains no others.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
@@ -243,7 +242,7 @@ func TestAlerts(t *testing.T) {
 			if r.Alert == "UsherAlarm" { // each kind has its own anchor
 				about = "{{ $labels.kind }}"
 			}
-			if got, want := r.Annotations["runbook_url"], "https://github.com/usher-audiences/usher/blob/main/docs/operations.md#"+about; got != want {
+			if got, want := r.Annotations["runbook_url"], "https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#"+about; got != want {
 				t.Errorf("%s leads to %q, want %s", r.Alert, got, want)
 			}
 		}
@@ -257,13 +256,8 @@ func TestAlerts(t *testing.T) {
 }
 
 // explained returns the alerts and alarms that have an anchor, a meaning and a remedy in the reference.
-// It checks that the operations page, to which the rules link, leads to each.
 func explained(t *testing.T) (names []string) {
 	t.Helper()
-	index, err := os.ReadFile(filepath.FromSlash(operationsDoc))
-	if err != nil {
-		t.Fatal(err)
-	}
 	page, err := os.ReadFile(filepath.FromSlash(alertsDoc))
 	if err != nil {
 		t.Fatal(err)
@@ -271,10 +265,6 @@ func explained(t *testing.T) (names []string) {
 	for _, m := range regexp.MustCompile("(?m)^\\| <a id=\"(\\w+)\"></a>`(\\w+)` \\| .+ \\| .+ \\|$").FindAllStringSubmatch(string(page), -1) {
 		if m[1] != m[2] {
 			t.Errorf("%s is found as %s", m[2], m[1])
-		}
-		link := `<a id="` + m[1] + `"></a>[` + m[1] + "](reference/alerts.md#" + m[1] + ")"
-		if !strings.Contains(string(index), link) {
-			t.Errorf("%s lacks %s", operationsDoc, link)
 		}
 		names = append(names, m[1])
 	}

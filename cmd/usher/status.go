@@ -83,7 +83,7 @@ func printCluster(term *terminal, s *node.ClusterStatus) {
 		term.print("last ownership change: partition %d to %s %s (%s)", h.Partition, h.To, instant(h.At), h.Cause)
 	}
 	for _, kind := range slices.Sorted(maps.Keys(s.Alarms)) {
-		term.print("ALARM %s: %d (see docs/operations.md#%[1]s and the nodes' logs)", kind, s.Alarms[kind])
+		term.print("ALARM %s: %d (see docs/reference/alerts.md#%[1]s and the nodes' logs)", kind, s.Alarms[kind])
 	}
 	if s.LiveRevision > 0 {
 		term.print("%s", formatRevisions(s))

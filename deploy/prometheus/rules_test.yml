@@ -19,7 +19,7 @@ tests:
             exp_annotations:
               summary: All nodes are down
               description: Events are stored while NATS runs, but not evaluated. Partition alerts cannot fire.
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllDown
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherAllDown
 
   - name: an upgrade that stays half done
     interval: 1m
@@ -35,7 +35,7 @@ tests:
             exp_annotations:
               summary: Nodes run different builds
               description: "Nodes of 2 builds have run side by side for an hour: an upgrade was not finished."
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherBuildsDisagree
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherBuildsDisagree
 
   - name: a partition that two nodes hand over is without an owner for a moment only
     interval: 10s
@@ -52,7 +52,7 @@ tests:
             exp_annotations:
               summary: A partition has no owner
               description: "Partition 1 has no owner: its events are stored and will be evaluated late."
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherPartitionWithoutOwner
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherPartitionWithoutOwner
 
   - name: an old checkpoint matters only if there is something to save
     interval: 1m
@@ -69,7 +69,7 @@ tests:
             exp_annotations:
               summary: A partition has a stale checkpoint
               description: "Partition 1 on a was saved 10m 0s ago and has unsaved changes: a failover would be slow."
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherCheckpointOld
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherCheckpointOld
 
   - name: one bad message in a hundred is too many
     interval: 1m
@@ -87,7 +87,7 @@ tests:
             exp_annotations:
               summary: Producers are sending invalid messages
               description: More than 1% of messages are rejected. `usher_rejected_total` has the reasons.
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherRejecting
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherRejecting
 
   - name: the first alarm of a kind is noticed
     interval: 1m
@@ -102,7 +102,7 @@ tests:
             exp_annotations:
               summary: A partition raised an alarm
               description: Alarm log_gap on a. The node log names the partition and the user.
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#log_gap
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#log_gap
 
   - name: an alarm from before the first scrape is noticed
     interval: 1m
@@ -116,7 +116,7 @@ tests:
             exp_annotations:
               summary: A node did not apply its start-up definitions
               description: a serves the stored definitions instead of its files. Its log names the obstacle.
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherApplyBlocked
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherApplyBlocked
 
   - name: a node that is cut off sees others than the rest do
     interval: 10s
@@ -133,7 +133,7 @@ tests:
             exp_annotations:
               summary: Nodes disagree about cluster membership
               description: A node cannot read the node records, or has joined another installation.
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherMembersDisagree
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherMembersDisagree
 
   - name: a finding alerts once for all nodes, a brief one does not, and a sync is never critical
     interval: 1m
@@ -152,7 +152,7 @@ tests:
             exp_annotations:
               summary: A health check finds an error
               description: 'Check destinations, crm: `usher doctor` gives the cause and the remedy.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorError
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherDoctorError
       - {alertname: UsherDoctorWarning, eval_time: 14m, exp_alerts: []}
       - alertname: UsherDoctorWarning
         eval_time: 16m
@@ -161,12 +161,12 @@ tests:
             exp_annotations:
               summary: A health check finds a problem
               description: 'Check syncs, plans: `usher doctor` gives the cause and the remedy.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorWarning
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherDoctorWarning
           - exp_labels: {severity: warning, job: usher, check: storage}
             exp_annotations:
               summary: A health check finds a problem
               description: 'Check storage: `usher doctor` gives the cause and the remedy.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorWarning
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherDoctorWarning
 
   - name: a check that hangs, or that a build lacks, is stale
     interval: 1m
@@ -183,12 +183,12 @@ tests:
             exp_annotations:
               summary: A node does not check its health
               description: 'a has no recent result, so faults may go unnoticed.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorStale
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherDoctorStale
           - exp_labels: {severity: warning, job: usher, instance: b}
             exp_annotations:
               summary: A node does not check its health
               description: 'b has no recent result, so faults may go unnoticed.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDoctorStale
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherDoctorStale
 
   - name: nodes that leave service discovery are down, beside gateways and another installation
     interval: 1m
@@ -206,7 +206,7 @@ tests:
             exp_annotations:
               summary: All nodes are down
               description: 'Events are stored while NATS runs, but not evaluated. Partition alerts cannot fire.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllDown
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherAllDown
 
   - name: nodes that were never discovered are down
     interval: 1m
@@ -220,7 +220,7 @@ tests:
             exp_annotations:
               summary: All nodes are down
               description: 'Events are stored while NATS runs, but not evaluated. Partition alerts cannot fire.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllDown
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherAllDown
 
   - name: gateways are not nodes
     interval: 1m
@@ -237,7 +237,7 @@ tests:
             exp_annotations:
               summary: All gateways are down
               description: 'Events over HTTP are not accepted.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllGatewaysDown
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherAllGatewaysDown
 
   - name: the alarm of a new series fires for 15 minutes
     interval: 1m
@@ -251,7 +251,7 @@ tests:
             exp_annotations:
               summary: A partition raised an alarm
               description: 'Alarm log_tail_lost on a. The node log names the partition and the user.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#log_tail_lost
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#log_tail_lost
       - {alertname: UsherAlarm, eval_time: 22m, exp_alerts: []}
 
   - name: an alarm that a restarted node repeats fires again
@@ -268,7 +268,7 @@ tests:
             exp_annotations:
               summary: A partition raised an alarm
               description: 'Alarm log_tail_lost on a. The node log names the partition and the user.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#log_tail_lost
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#log_tail_lost
       - {alertname: UsherAlarm, eval_time: 46m, exp_alerts: []}
 
   - name: only the volumes of NATS are watched
@@ -286,4 +286,4 @@ tests:
             exp_annotations:
               summary: The disk of a NATS server is nearly full
               description: 'nats-js-nats-0 on k has 2% free.'
-              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDiskFilling
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/reference/alerts.md#UsherDiskFilling

@@ -62,7 +62,7 @@ func TestFirstLight(t *testing.T) {
 	if position := m.Header.Get("Usher-Position"); position == "" || !strings.Contains(string(m.Data), position) {
 		t.Errorf("header Usher-Position %q is not the body's: %s", position, m.Data)
 	}
-	watching.Await(t, watching.Out, `entered big-cart +u_42 +session_start event Product Added.*: 1, needs >= 1`)
+	watching.Await(t, watching.Out, `entered big-cart +u_42 +session_start \| event Product Added.*: 1, needs >= 1`)
 	watching.Signal(t, os.Interrupt)
 	if code := watching.End(t); code != 130 {
 		t.Errorf("watch, interrupted: exit code %d, want 130", code)

@@ -99,12 +99,13 @@ const (
 	causeWidth    = 13
 )
 
-// formatTransition returns a transition's line: TIME entered AUDIENCE KEY cause, and the reasons.
+// formatTransition returns a transition's line: TIME entered AUDIENCE KEY cause | reasons.
+// Only blanks separate the first five fields, because scripts split them.
 func formatTransition(t usher.Transition) string {
 	text := fmt.Sprintf("%s %-7s %-*s %-*s %-*s", t.At.Local().Format(clockForm), t.Type,
 		audienceWidth, t.Audience, keyWidth, t.Key, causeWidth, t.Cause)
 	if why := strings.TrimPrefix(formatReasons(t)+formatData(&t), "; "); why != "" {
-		text += " " + why
+		text += " | " + why
 	}
 	return strings.TrimRight(text, " ")
 }

@@ -27,14 +27,14 @@ func TestLine(t *testing.T) {
 					{Condition: "event Order Completed", Observed: 0, Needs: ">= 1"},
 				},
 			},
-			"10:00:00.123 entered high-intent              u_42                 event         event Pricing Viewed: 3, needs >= 3, trait plan: free, needs in [free, trial]",
+			"10:00:00.123 entered high-intent              u_42                 event         | event Pricing Viewed: 3, needs >= 3, trait plan: free, needs in [free, trial]",
 		},
 		{
 			usher.Transition{
 				Type: usher.Exited, Audience: "an-audience-with-a-very-long-name", Key: "u", At: at, Cause: usher.CauseSessionEnd,
 				Because: []usher.Reason{{Condition: "trait plan", Needs: "= pro", Inexact: true}},
 			},
-			"10:00:00.123 exited  an-audience-with-a-very-long-name u                    session_end   trait plan: nothing, needs = pro (inexact)",
+			"10:00:00.123 exited  an-audience-with-a-very-long-name u                    session_end   | trait plan: nothing, needs = pro (inexact)",
 		},
 		{
 			usher.Transition{Type: usher.Exited, Audience: "a", Key: "u", At: at, Cause: usher.CauseRuleChanged},

@@ -16,8 +16,8 @@ func TestSignedIn(t *testing.T) {
 	watched := begin(t, "", nil, "watch", "cart", "--members", "--nats", i.url).out
 	for _, call := range []struct{ key, body, until string }{
 		{"anon", `{"event": "Product Added", "anonymousId": "anon"}`, "entered cart +anon "},
-		{"old", `{"type": "identify", "anonymousId": "anon"}`, "entered cart +old +merge +with anon: "},
-		{"new", `{"type": "alias", "userId": "new", "previousId": "old"}`, "entered cart +new +merge +with old: "},
+		{"old", `{"type": "identify", "anonymousId": "anon"}`, `entered cart +old +merge +\| with anon: `},
+		{"new", `{"type": "alias", "userId": "new", "previousId": "old"}`, `entered cart +new +merge +\| with old: `},
 	} {
 		mustRun(t, "publish", call.key, call.body, "--nats", i.url)
 		watched.await(t, call.until)
@@ -54,10 +54,10 @@ func TestRenamedBack(t *testing.T) {
 	watched := begin(t, "", nil, "watch", "cart", "--members", "--nats", i.url).out
 	for _, call := range []struct{ key, body, until string }{
 		{"r1", `{"event": "Product Added", "userId": "r1"}`, "entered cart +r1 "},
-		{"r2", `{"type": "alias", "userId": "r2", "previousId": "r1"}`, "entered cart +r2 +merge +with r1: "},
-		{"r1", `{"type": "alias", "userId": "r1", "previousId": "r2"}`, "entered cart +r1 +merge +with r2: "},
+		{"r2", `{"type": "alias", "userId": "r2", "previousId": "r1"}`, `entered cart +r2 +merge +\| with r1: `},
+		{"r1", `{"type": "alias", "userId": "r1", "previousId": "r2"}`, `entered cart +r1 +merge +\| with r2: `},
 		{"f1", `{"event": "Product Added", "anonymousId": "f1"}`, "entered cart +f1 "},
-		{"f2", `{"type": "identify", "userId": "f2", "anonymousId": "f1"}`, "entered cart +f2 +merge +with f1: "},
+		{"f2", `{"type": "identify", "userId": "f2", "anonymousId": "f1"}`, `entered cart +f2 +merge +\| with f1: `},
 	} {
 		mustRun(t, "publish", call.key, call.body, "--nats", i.url)
 		watched.await(t, call.until)

@@ -33,7 +33,7 @@ func TestFirstLight(t *testing.T) {
 	watching.err.await(t, "watching all audiences")
 	mustRun(t, "publish", "u.42", `{"event": "Product Viewed"}`, "--nats", i.url)
 	mustRun(t, "publish", "u.42", `{"event": "Product Viewed"}`, "--nats", i.url)
-	watching.out.await(t, `\d\d:\d\d:\d\d\.\d{3} entered viewers +u\.42 +event +event Product Viewed.*: 2, needs >= 2\n`)
+	watching.out.await(t, `\d\d:\d\d:\d\d\.\d{3} entered viewers +u\.42 +event +\| event Product Viewed.*: 2, needs >= 2\n`)
 
 	members := begin(t, "", nil, "watch", "viewers", "--members", "--json", "--nats", i.url)
 	members.out.await(t, `"type":"entered","id":"[0-9a-f]{32}","audience":"viewers".*"key":"u\.42"`)

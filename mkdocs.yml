@@ -49,7 +49,6 @@ plugins:
         docs/cli.md: docs/reference/cli.md
         docs/cluster.md: docs/reference/cluster.md
         docs/console.md: docs/reference/console.md
-        docs/demo.md: README.md#the-demo
         docs/destinations.md: docs/reference/destinations.md
         docs/entities.md: docs/identity.md#entities
         docs/existing-nats.md: docs/scale.md
@@ -80,6 +79,7 @@ plugins:
 nav:
   - Start:
       - Overview: README.md
+      - docs/demo.md
       - docs/install.md
       - docs/tutorial.md
       - docs/concepts.md
@@ -91,7 +91,6 @@ nav:
       - docs/gateway.md
       - docs/sync.md
       - docs/browser.md
-      - docs/scale.md
   - Audiences:
       - docs/audiences.md
       - docs/identity.md
@@ -101,6 +100,7 @@ nav:
       - docs/campaigns.md
       - docs/consent.md
   - Operate:
+      - docs/scale.md
       - docs/sizing.md
       - docs/operations.md
       - docs/backup.md

@@ -52,8 +52,8 @@ func TestReadme(t *testing.T) {
 			s.run(t, dir, address)
 		}
 	}
-	if steps != 6 {
-		t.Errorf("%d usher commands in the README's terminal blocks, want 6: has the story changed?", steps)
+	if steps != 4 {
+		t.Errorf("%d usher commands in the README's terminal blocks, want 4: has the story changed?", steps)
 	}
 	runReadmeProgram(t, "nats://"+address)
 }
@@ -104,7 +104,7 @@ func (s readmeStep) run(t *testing.T, dir, address string) {
 		args = append(args, "--nats", "nats://"+address)
 	}
 	for i := range args {
-		if ext := filepath.Ext(args[i]); ext == ".yaml" || ext == ".jsonl" {
+		if filepath.Ext(args[i]) == ".yaml" {
 			args[i] = filepath.Join(dir, args[i])
 		}
 	}
@@ -118,7 +118,7 @@ func (s readmeStep) run(t *testing.T, dir, address string) {
 		pattern := regexp.QuoteMeta(strings.ReplaceAll(line, "127.0.0.1:4222", address))
 		pattern = changing.ReplaceAllString(pattern, ".+")
 		in := p.Out
-		if args[0] == "serve" || args[0] == "simulate" || strings.HasPrefix(line, "watching") {
+		if args[0] == "serve" {
 			in = p.Err
 		}
 		p.Await(t, in, pattern)

@@ -101,6 +101,22 @@ func (h *Hub) Serves(group string) bool {
 	return h.queues[group].served()
 }
 
+// Load returns how many of a group's workers wait at this node, and how many hold a transition from it.
+func (h *Hub) Load(group string) (waiting, busy int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	waiting = len(h.forwarding[group])
+	if q := h.queues[group]; q != nil {
+		waiting += len(q.waiting)
+	}
+	for ack := range h.attempts {
+		if work.GroupOf(ack) == group {
+			busy++
+		}
+	}
+	return waiting, busy
+}
+
 func workerID(text string) string { return text[:min(len(text), workerIDMax)] }
 
 // next receives a worker's request.

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/celfunc"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/report/funnel"
 	"github.com/usher-audiences/usher/internal/report/measure"
@@ -140,6 +141,9 @@ func (n *Node) reviewAtStart(ctx context.Context, plan *control.Plan) error {
 	}
 	for _, d := range past.Discards {
 		n.log.Warn("the start-up definitions discard history", "definition", d.Key, "problem", d.Problem)
+	}
+	for _, d := range destination.Drops(ctx, n.conn, plan) {
+		n.log.Warn("the start-up definitions drop transitions", "destination", d.Destination, "problem", d.Problem)
 	}
 	return n.saveEndedMeasurements(ctx, plan)
 }

@@ -69,7 +69,8 @@ undoing a lower one, finds the others only in the log. apply lists the
 changed definitions whose window reaches further back; see usher import. If the
 missing events would put users into an audience, it asks on a terminal, and
 otherwise only warns. So it does if an edit discards earlier history or pending
-waits, which it counts, or imported events, whose import it names.
+waits, which it counts, or imported events, whose import it names, and if it
+drops a destination's pending transitions or dead letters, which it counts.
 
 With --json, each line has the counts members (before the change), enter and
 leave. They are null with --count=false, for an unchanged audience, and for an
@@ -189,6 +190,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 		}
 	}
 	concerns := append(reviewHistory(r.term, plan), entityConcerns(r.term, plan)...)
+	concerns = append(concerns, reviewDrops(r.term, plan)...)
 	sayUnintended(r.term, plan)
 	if pruned := plan.Resources(control.Removed); len(pruned) > 0 {
 		concerns = append(concerns, listedItems(pruned)+" would be deleted")

@@ -32,6 +32,20 @@ func (r *applyReview) reviewDiscards(plan *admin.Plan) (concerns []string) {
 	return []string{listed(slices.Compact(losing)) + " would lose history from before the retained log"}
 }
 
+// reviewDrops reports the transitions that a plan drops. It returns the reasons to ask for confirmation. There are
+// none in a script.
+func reviewDrops(term *terminal, plan *admin.Plan) (concerns []string) {
+	var losing []membership.AudienceKey
+	for _, d := range plan.Drops {
+		term.say("warning: %s\n  %s", d.Problem, d.Remedy)
+		losing = append(losing, membership.AudienceKey(d.Destination))
+	}
+	if len(losing) == 0 || !term.interactive() || term.asJSON {
+		return nil
+	}
+	return []string{listed(losing) + " would lose transitions"}
+}
+
 // discardExtent says how many users a discarded condition affects, and returns false if an exact count has found none.
 func discardExtent(f *recorded.Forecast, id string) (text string, affects bool) {
 	if f == nil || f.At == 0 { // see countMembers

@@ -19,7 +19,8 @@ func newDelete(term *terminal) *cobra.Command {
 		Short: "Delete audiences, channels, destinations or syncs",
 		Long: `Delete audiences in one atomic revision. If one does not exist, none is deleted.
 Each member exits with cause rule_changed. The command asks for confirmation if
-there are members, and on a terminal also if imported events would be lost.
+there are members, and on a terminal also if imported events, or a destination's
+pending transitions or dead letters, would be lost.
 
 Give other definitions as attribute:NAME, entity:NAME or cap:NAME, and a
 resource as KIND/NAME. Deleting an entity also asks, because its keys lose their
@@ -57,6 +58,7 @@ func deleteNamed(ctx context.Context, term *terminal, in admin.Installation, fla
 		}
 		asked = true
 		concerns := append(reviewHistory(term, plan), entityConcerns(term, plan)...)
+		concerns = append(concerns, reviewDrops(term, plan)...)
 		if len(audiences) == 0 {
 			return (&applyReview{term: term, flags: flags}).ask(ctx, concerns)
 		}

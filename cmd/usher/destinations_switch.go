@@ -12,16 +12,24 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/pause"
 )
 
-// destinationStatus returns a stored destination's status, or an empty one if there is none.
+// destinationStatus returns a stored destination's status, or an empty one if there is none. For channel/NAME,
+// it has only the pending transitions of the channel's campaigns.
 func destinationStatus(ctx context.Context, svc *destination.Service, name string) (*destination.Status, error) {
 	all, err := svc.Statuses(ctx)
 	if i := slices.IndexFunc(all, func(s destination.Status) bool { return s.Name == name && s.Kind == destination.KindStored }); i >= 0 {
 		return &all[i], nil
 	}
-	return new(destination.Status), err
+	sum := &destination.Status{Name: name}
+	for i := range all {
+		if control.KindChannel+"/"+all[i].Channel == name && all[i].Channel != "" {
+			sum.Mode, sum.Pending = preset.Trigger, sum.Pending+all[i].Pending
+		}
+	}
+	return sum, err
 }
 
 // confirmAtTerminal prints a warning and, if the terminal is interactive, asks for confirmation.
@@ -124,6 +132,12 @@ waited longer than its max_age, by default an hour.`,
 and those of past deadlines that the nodes have yet to notice, as after a
 restore. They count as skipped, with the reason discarded. With channel/NAME,
 resume that channel without the entries of any of its campaigns.`,
+			warning: func(s *destination.Status) string {
+				if s.Pending == 0 || s.Mode != preset.Trigger {
+					return ""
+				}
+				return "this drops " + count(s.Pending, "pending transition") + " of " + s.Name
+			},
 			run: switching(term, (*destination.Service).SkipAs, (*destination.Service).SkipChannelAs, "skips the entries up to now, and sends later ones"),
 		}.command(term),
 		destinationChange{

@@ -192,19 +192,36 @@ func (s *Service) checkCurrent(ctx context.Context, plan *Plan) error {
 	return err
 }
 
-// store writes the definitions, then the resources. Once anything is stored, a failure
+// store writes the widened resources, the definitions, and then the other resources. Once anything is stored, a failure
 // is no longer a refusal, so its error has no [Code].
 func (s *Service) store(ctx context.Context, actor Actor, plan *Plan) error {
 	if err := s.dateResources(ctx, actor, plan); err != nil {
 		return err
 	}
+	begun, err := s.storeWidened(ctx, plan)
+	if err != nil {
+		return err
+	}
 	made, err := s.conn.Definitions().Make(ctx, plan.Definitions)
+	if err != nil && begun && CodeOf(err) != CodeConflict { // after a conflict, the next attempt stores the rest
+		return errStoredInPart(err)
+	}
 	if err != nil {
 		return err
 	}
 	plan.Definitions = made
-	begun := !made.Empty()
-	for _, w := range plan.writes {
+	rest := slices.DeleteFunc(slices.Clone(plan.writes), func(w resourceWrite) bool { return w.widens() })
+	_, err = s.storeResources(ctx, plan, rest, begun || !made.Empty())
+	return err
+}
+
+func errStoredInPart(err error) error {
+	return errors.New("the change is stored only in part; repeat it to finish: " + err.Error())
+}
+
+// storeResources makes some of a plan's writes. It is told, and reports, whether any of the plan is stored.
+func (s *Service) storeResources(ctx context.Context, plan *Plan, writes []resourceWrite, begun bool) (bool, error) {
+	for _, w := range writes {
 		records := s.conn.Records(resourceRecords(w.item.Kind))
 		_, err := records.SwapJSON(ctx, w.item.Name, w.next, w.revision)
 		if errors.Is(err, bus.ErrRecordChanged) && w.expects(0) {
@@ -215,14 +232,14 @@ func (s *Service) store(ctx context.Context, actor Actor, plan *Plan) error {
 			continue
 		}
 		if err != nil && begun {
-			return errors.New("the change is stored only in part; repeat it to finish: " + err.Error())
+			return true, errStoredInPart(err)
 		}
 		if err != nil {
-			return err
+			return false, err
 		}
 		begun = begun || w.item.Change != Unchanged
 	}
-	return nil
+	return begun, nil
 }
 
 // dateResources sets the times from which destinations start, by the servers' clock. They precede
@@ -245,6 +262,9 @@ func (s *Service) dateResources(ctx context.Context, actor Actor, plan *Plan) (e
 	for _, w := range plan.writes {
 		if w.item.Change == Added || w.item.Change == Changed {
 			w.next.Updated, w.next.By = now, actor.Name
+		}
+		if w.item.Change == Changed {
+			w.next.Reach = w.edit().reach(now)
 		}
 		if w.item.Change != Added {
 			continue

@@ -1,12 +1,14 @@
 package control
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -30,8 +32,8 @@ type Kind struct {
 	Admin bool
 	// RecreationRisk, if set, says what harm a resource can do when it replaces a deleted one, whose state it lacks.
 	RecreationRisk string
-	// AudienceChangeRisk, if set, says what a change of [Spec.Audiences] does to a resource.
-	AudienceChangeRisk string
+	// AwaitWidened, if set, returns when a stored resource that read one audience reads all of them. See [Reach].
+	AwaitWidened func(context.Context, *bus.Conn, *Resource) error
 	// Limit, if set, refuses a document, given as JSON, before Parse compiles it. A stored document may be older than
 	// the limit, so Parse must take it, with a warning. Limit spares what src keeps of stored, which may be nil.
 	Limit func(src, stored []byte) error

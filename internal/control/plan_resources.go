@@ -15,6 +15,7 @@ import (
 // resourceWrite is a planned compare-and-set of one resource's record.
 type resourceWrite struct {
 	item     Item
+	before   *Resource // as stored, if the item is changed or removed
 	next     *storedResource
 	revision uint64
 	admin    bool // see [Kind.Admin]
@@ -208,7 +209,9 @@ func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref
 	item := Item{Kind: ref.Kind, Name: ref.Name, Change: change, Version: next.Version}
 	plan.Resources = append(plan.Resources, item)
 	if change != Unchanged || next.Text != old.Text || next.Deployed != old.Deployed {
-		plan.writes = append(plan.writes, resourceWrite{item, next, revision, kind.Admin && direct})
+		plan.writes = append(plan.writes, resourceWrite{
+			item: item, before: &old.Resource, next: next, revision: revision, admin: kind.Admin && direct,
+		})
 	}
 	return nil
 }

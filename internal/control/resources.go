@@ -38,6 +38,7 @@ type Resource struct {
 	// when that change was stored, so a mirror that starts there gets all of its transitions.
 	Start   time.Time `json:"start,omitzero"`
 	Rule    Rule      `json:"rule,omitzero" doc:"Set if a definition that it reads was being changed when it was stored."`
+	Reach   *Reach    `json:"reach,omitempty" doc:"Set once its audience has been edited."`
 	Updated time.Time `json:"updated"`
 	By      string    `json:"by,omitempty"`
 }

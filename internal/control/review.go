@@ -57,7 +57,6 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 		s.log.Warn("the retention of anonymous visitors was not reviewed", "err", err)
 	}
 	notes = append(notes, ResubscribeWarnings(d.Definitions...)...)
-	notes = append(notes, s.audienceChangeWarnings(ctx, plan)...)
 	docs, definitions, err := s.readers(ctx, d, plan)
 	review := &Review{Fit: Fit{Warnings: d.Sorted(append(s.recreationWarnings(d, plan), notes...))}, Definitions: definitions}
 	if definitions == nil {

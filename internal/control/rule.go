@@ -13,6 +13,14 @@ import (
 type Rule struct {
 	Revision uint64 `json:"revision,omitempty" doc:"A trigger sends nothing until this revision is active."`
 	Version  uint64 `json:"version,omitempty" doc:"A trigger skips the entries of earlier versions of its audience."`
+
+	Audience membership.AudienceKey `json:"audience,omitempty" doc:"The only audience to which version applies, once the trigger has been widened."`
+}
+
+// Precedes reports whether an audience's version is older than the rule.
+func (r Rule) Precedes(audience membership.AudienceKey, version uint64) bool {
+	applies := r.Audience == "" || r.Audience == audience
+	return applies && version < r.Version
 }
 
 // bindRules sets the [Rule] of each resource that the plan adds or changes, if a definition that it reads is about
@@ -38,14 +46,12 @@ func (s *Service) bindRules(ctx context.Context, plan *Plan, earlier Pending) er
 		if w.item.Change != Added && w.item.Change != Changed {
 			continue
 		}
-		old, _, err := s.readResource(ctx, w.item.Kind, w.item.Name)
-		if err != nil {
-			return err
-		}
 		r := &w.next.Resource
-		starts := !old.exists() || !slices.Equal(old.Audiences, r.Audiences)
-		if starts {
-			r.Rule = Rule{}
+		starts := w.item.Change == Added // or it reads an audience that it did not
+		if !starts {
+			edit := w.edit()
+			starts = edit.widens() || !edit.KeepsPosition()
+			r.Rule = edit.ruleAfter()
 		}
 		changes := func(key membership.AudienceKey) bool { return planned[key] || starts && earlier.Affected[key] }
 		switch {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
@@ -31,7 +32,7 @@ func (r *RecipientRequest) SlotUntil(now time.Time) int64 {
 // messageID identifies a destination's message in the slots of its recipient.
 func (f *filter) messageID(d *delivery) string {
 	r := d.identity()
-	return digest(fmt.Sprintln(f.cfg.Name, r.subject, r.N, r.At.UnixMilli()))
+	return catalog.Digest(fmt.Sprintln(f.cfg.Name, r.subject, r.N, r.At.UnixMilli()))
 }
 
 // reserve takes the slot that a verdict needs, if any. After a refusal, the next attempt finds the reason.

@@ -210,7 +210,7 @@ func (s *Service) deliveriesTo(ctx context.Context, d *stored, transitions []*re
 			v = d.settled(r, &e, s.conn.Now())
 		case d.Destination.Mode == preset.Trigger && (r.Type != usher.Entered || r.Cause == usher.CauseChanged):
 			continue
-		case r.stored.Before(at.since):
+		case r.stored.Before(at.since), r.stored.Before(d.reach.Start(r.Audience)):
 			v.Outcome = OutcomeEarlier
 		case r.seq <= at.settled:
 			v.Outcome = OutcomeUnrecorded

@@ -3,8 +3,6 @@ package destination
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -23,6 +21,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
@@ -68,6 +67,13 @@ type Config struct {
 	host *host        // nil for a webhook
 	rate *channelRate // nil without a channel
 	rule control.Rule // zero for a webhook
+
+	// These are zero for a webhook.
+	control  *control.Service
+	version  uint64    // of the document
+	updated  time.Time // when that version was stored
+	position string    // see [control.Resource.Position]
+	reach    *control.Reach
 }
 
 // Engine delivers to one destination.
@@ -99,7 +105,7 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 	}
 	e := &Engine{
 		cfg: cfg, nc: nc, js: js, durable: cfg.durable(),
-		filter: &filter{cfg: d, rule: cfg.rule, read: streamReader(nc)},
+		filter: &filter{cfg: d, rule: cfg.rule, reach: cfg.reach, read: streamReader(nc)},
 		log:    cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)).With("destination", d.Name),
 	}
 	e.windowMax.Store(pendingMax)
@@ -121,12 +127,12 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 func (c *Config) stored() bool { return !c.Created.IsZero() }
 
 // durable returns the consumer's name. A stored destination gets a new consumer
-// when it is recreated or its audience changes. Subscribers cannot guess the name.
+// when it is recreated or one audience replaces another.
 func (c *Config) durable() string {
 	d := &c.Destination
 	switch {
 	case c.stored():
-		return c.generation() + digest(c.generation()+string(d.Audience))
+		return catalog.Consumer(c.generation(), c.position)
 	case d.Audience == usher.AllAudiences:
 		return d.Name
 	}
@@ -134,16 +140,7 @@ func (c *Config) durable() string {
 }
 
 // generation begins the names of all consumers of a stored destination.
-func (c *Config) generation() string {
-	return storedPrefix + c.Destination.Name + "_" + digest(strconv.FormatInt(c.Created.UnixNano(), 10))
-}
-
-const digestBytes = 6
-
-func digest(text string) string {
-	sum := sha256.Sum256([]byte(text))
-	return hex.EncodeToString(sum[:digestBytes])
-}
+func (c *Config) generation() string { return catalog.Generation(c.Destination.Name, c.Created) }
 
 func (e *Engine) policy() policy {
 	d := &e.cfg.Destination

@@ -21,6 +21,7 @@ const freshFor = 100 * time.Millisecond
 type filter struct {
 	cfg   *preset.Config
 	rule  control.Rule
+	reach *control.Reach
 	joins bool // the receiver merges anonymous IDs into users
 	read  reader
 	ahead *readAhead // nil unless it is a worker group's
@@ -57,6 +58,8 @@ type verdict struct {
 func (f *filter) onArrival(r *record) Skip {
 	trigger := f.cfg.Mode == preset.Trigger
 	switch {
+	case !f.reads(r):
+		return skipIgnored
 	case trigger && r.Type == usher.Exited, r.Scope != "" && f.cfg.Audience == usher.AllAudiences:
 		return skipIgnored
 	case r.Cause == usher.CauseChanged && (trigger || f.byID && r.Type == usher.Exited):
@@ -74,7 +77,7 @@ func (f *filter) onArrival(r *record) Skip {
 // ineligible returns why an entry's cause or age rules out a trigger.
 func (f *filter) ineligible(entry *record) Skip {
 	switch {
-	case entry.Cause == usher.CauseRuleChanged, entry.Version < f.rule.Version:
+	case entry.Cause == usher.CauseRuleChanged, f.rule.Precedes(entry.Audience, entry.Version):
 		return SkipRuleChanged
 	case entry.Cause == usher.CauseReconciled:
 		return SkipReconciled

@@ -63,6 +63,9 @@ func (s *Service) OutcomesOf(ctx context.Context, of *audience.Definition) ([]Ou
 		if err != nil {
 			return nil, fmt.Errorf("destination %s: %w", d.Destination.Name, err)
 		}
+		if added := d.reach.Start(of.Audience); added.After(at.since) {
+			at.since, at.fromMembers = added, false
+		}
 		outcomes[i] = Outcomes{
 			Name: d.Destination.Name, Mode: cmp.Or(d.Destination.Mode, preset.Mirror),
 			log: s.outcomeLog(d.durable()), at: at, open: d.openRule(s.conn.Now()),

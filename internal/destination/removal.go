@@ -40,22 +40,6 @@ func (e *Engine) filterSubjects() []string {
 	return all
 }
 
-// followEdit makes an existing consumer read removals or summonses, or no longer.
-func (e *Engine) followEdit(ctx context.Context, c jetstream.Consumer) (jetstream.Consumer, error) {
-	cfg := c.CachedInfo().Config
-	removals := slices.Contains(cfg.FilterSubjects, subject.Removals(e.durable))
-	summonses := slices.Contains(cfg.FilterSubjects, e.summonsSubject())
-	if removals == e.cfg.Destination.RemoveErased && summonses == e.cfg.campaign() {
-		return c, nil
-	}
-	cfg.FilterSubject, cfg.FilterSubjects = "", e.filterSubjects()
-	c, err := e.js.UpdateConsumer(ctx, subject.StreamTransitions, cfg)
-	if err != nil {
-		return nil, fmt.Errorf("change the consumer's subjects: %w", err)
-	}
-	return c, nil
-}
-
 // removal decides on a removal. It waits until the erasure has deleted the membership, so that
 // no pending entry can follow it.
 func (f *filter) removal(ctx context.Context, d *delivery) (verdict, error) {

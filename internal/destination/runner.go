@@ -143,6 +143,9 @@ func (s *Service) supervise(ctx context.Context, d *stored) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
+		if errors.Is(err, errEdited) {
+			return
+		}
 		if errors.Is(err, errReleased) {
 			s.log.Info("released a destination to a node with fewer", "destination", d.Destination.Name)
 			continue
@@ -230,7 +233,9 @@ func (s *Service) prepare(ctx context.Context, d *stored) (*Engine, jetstream.Co
 
 // generationOf returns the part of a stored destination's consumer name that all of its
 // consumers share.
-func generationOf(consumer string) string { return consumer[:max(len(consumer)-2*digestBytes, 0)] }
+func generationOf(consumer string) string {
+	return consumer[:max(len(consumer)-catalog.DigestLength, 0)]
+}
 
 func byGeneration(all []*stored) map[string]*stored {
 	found := make(map[string]*stored, len(all))

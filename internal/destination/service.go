@@ -91,7 +91,6 @@ func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 // stored is a stored destination.
 type stored struct {
 	Config
-	updated time.Time
 	state   pause.Switch
 	invalid error // this build cannot read the document
 
@@ -100,7 +99,8 @@ type stored struct {
 }
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
-	d = &stored{Config: Config{host: s.host, rule: r.Rule}, updated: r.Updated}
+	d = &stored{Config: Config{host: s.host, rule: r.Rule, control: s.control}}
+	d.version, d.updated, d.position, d.reach = r.Version, r.Updated, r.Position(), r.Reach
 	channel, err := s.channelOf(ctx, r.Channel)
 	if err != nil {
 		return nil, err
@@ -291,7 +291,7 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 	if e, err = New(s.conn.NATS(), cfg); err == nil {
 		e.outcomes = s.outcomeLog(e.durable)
 		e.filter.outcomes = e.outcomes
-		e.filter.skipUntil.Store(max(d.state.SkipUntil.UnixMilli(), d.channelState.SkipUntil.UnixMilli()))
+		e.filter.skipUntil.Store(d.skipUntil())
 		e.filter.paused = func(ctx context.Context) (bool, error) { return s.channelPaused(ctx, d) }
 		e.names = newRenamer(s.history, &cfg)
 		e.filter.read = e.names.reader(e.filter.read)

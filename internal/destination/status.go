@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
@@ -147,19 +148,15 @@ func (in *inspector) webhooks(ctx context.Context) ([]Status, error) {
 func (in *inspector) fill(ctx context.Context, s *Status, info *jetstream.ConsumerInfo) (err error) {
 	r := readReport(&info.Config)
 	s.Counts, s.State = r.Counts, r.State
-	if unattended(info) {
+	if catalog.Unattended(info) {
 		s.State = StateStopped
 	}
 	if s.Pending = info.NumPending + uint64(info.NumAckPending); s.Pending > 0 {
-		filters := info.Config.FilterSubjects
-		if len(filters) == 0 {
-			filters = []string{info.Config.FilterSubject}
-		}
 		from := info.AckFloor.Stream
 		if info.NumAckPending == 0 {
 			from = info.Delivered.Stream
 		}
-		for _, filter := range filters {
+		for _, filter := range subjectsOf(&info.Config) {
 			oldest, err := streamReader(in.js.Conn())(ctx, query{Seq: from + 1, Next: filter})
 			if err != nil {
 				return err

@@ -36,6 +36,7 @@ type subscription struct {
 	running  sync.WaitGroup
 	// closedUpTo is a sequence up to which a campaign has no open entry.
 	closedUpTo atomic.Uint64
+	strays     strays
 
 	mu       sync.Mutex
 	term     *term // nil on standby
@@ -165,6 +166,9 @@ func (s *subscription) drop(t *term, seq uint64) {
 
 // schedule passes a delivery on, or skips it. The caller holds s.mu.
 func (s *subscription) schedule(t *term, d *delivery) {
+	if s.holdStray(d) {
+		return
+	}
 	skip := s.filter.onArrival(d.record)
 	if d.seq <= s.began { // an initial sync; after a restore it also meets older transitions
 		if d.onlyCurrent, d.initial = true, true; d.Type == usher.Exited {

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/wire/pause"
 )
@@ -33,6 +34,11 @@ func (s *Service) loadSwitch(ctx context.Context, d *stored) (state pause.Switch
 
 // paused reports whether a destination or its channel was paused when it was loaded.
 func (d *stored) paused() bool { return d.state.Paused || d.channelState.Paused }
+
+// skipUntil returns the switches' later SkipUntil in Unix milliseconds.
+func (d *stored) skipUntil() int64 {
+	return max(d.state.SkipUntil.UnixMilli(), d.channelState.SkipUntil.UnixMilli())
+}
 
 // overtaken reads whether a destination or its channel has been paused or skipped since it was loaded.
 // Its engine must then send nothing more: the runner is about to replace it.
@@ -198,7 +204,7 @@ func (e *Engine) Resume(ctx context.Context, skip bool) (pending uint64, err err
 // running process can undo that with a configuration that it read up to leaseFor earlier. It is then repeated.
 func (e *Engine) storeResumed(ctx context.Context, consumer jetstream.Consumer, until string) (err error) {
 	info := consumer.CachedInfo()
-	before, running := maps.Clone(info.Config.Metadata), !unattended(info)
+	before, running := maps.Clone(info.Config.Metadata), !catalog.Unattended(info)
 	for stored := time.Now(); ; {
 		if metadata := info.Config.Metadata; metadata[skipKey] == before[skipKey] && metadata[bus.RestoredKey] == before[bus.RestoredKey] {
 			r := readReport(&info.Config)

@@ -42,9 +42,6 @@ func pinOf(info *jetstream.ConsumerInfo) string {
 	return info.PriorityGroups[0].PinnedClientID
 }
 
-// unattended reports whether no process reads a consumer.
-func unattended(info *jetstream.ConsumerInfo) bool { return info.NumWaiting == 0 && pinOf(info) == "" }
-
 // settings are a consumer's desired configuration. A zero field means no opinion.
 type settings struct {
 	ackWait time.Duration
@@ -64,6 +61,7 @@ func (s *subscription) supervise(ctx context.Context) error {
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return err
 		}
+		s.dropStrays(ctx)
 		if s.drained(time.Now()) {
 			return errReleased
 		}

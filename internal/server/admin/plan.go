@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/control/secret"
+	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/internal/source/syncs"
@@ -85,6 +86,8 @@ type Plan struct {
 	TakenPrefixes    []TakenPrefix            `json:"takenPrefixes,omitempty" doc:"The added entities whose prefix existing users have."`
 	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose lift results are discarded."`
 
+	Drops []destination.Drop `json:"drops,omitempty" doc:"The destinations that lose pending transitions or dead letters."`
+
 	Launched []Campaign `json:"launched,omitempty" doc:"With prune, the campaigns that were launched outside the files."`
 	Spared   string     `json:"spared,omitempty" doc:"As YAML, the stored definitions that keepCampaigns spares."`
 
@@ -152,6 +155,7 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 	}
 	plan.Stops, plan.Referred = planned.Definitions.Stops()
 	plan.Cancels = planned.Definitions.Cancels()
+	plan.Drops = destination.Drops(ctx, d.conn, planned)
 	past, err := d.svc.ReviewHistory(ctx, planned)
 	if err != nil {
 		plan.HistoryError = err.Error()

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -146,6 +147,8 @@ type changeResult struct {
 	DiscardsHistory []history.Discard `json:"discardsHistory,omitempty" doc:"The conditions whose history from before the retained log the change discards."`
 
 	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose holdout or goal is edited or deleted, which discards their lift results."`
+
+	Drops []destination.Drop `json:"drops,omitempty" doc:"The destinations that lose pending transitions or dead letters."`
 }
 
 // Finding is an error, warning or note about a document.
@@ -195,12 +198,14 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 // change makes a request, if the caller's scope allows it.
 func (c *call) change(ctx context.Context, request *control.Request, wait bool) (*changeResult, error) {
 	var past history.Review
+	var drops []destination.Drop
 	review := &control.Review{}
 	request.Confirm = func(ctx context.Context, plan *control.Plan) error {
 		if err := c.Authorize(ctx, plan); err != nil { // also in a dry run
 			return err
 		}
 		past, _ = c.ReviewHistory(ctx, plan) // advice must not prevent a change
+		drops = destination.Drops(ctx, c.Conn(), plan)
 		if request.Documents != nil {
 			review, _ = c.Review(ctx, plan)
 		}
@@ -233,8 +238,17 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	for _, l := range past.Losses {
 		result.Findings = append(result.Findings, Finding{Severity: "warning", Message: string(l.Key) + ": " + l.Problem, Remedy: l.Remedy})
 	}
+	result.Drops = drops
+	result.Findings = append(result.Findings, dropFindings(drops)...)
 	result.Active = wait && !request.DryRun && c.node.ChangeActivated(ctx, &plan.Definitions)
 	return result, nil
+}
+
+func dropFindings(drops []destination.Drop) (findings []Finding) {
+	for _, d := range drops {
+		findings = append(findings, Finding{Severity: "warning", Message: d.Problem, Remedy: d.Remedy})
+	}
+	return findings
 }
 
 type deleteDefinitionInput struct {
@@ -328,5 +342,6 @@ func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest })
 		return nil, err
 	}
 	warnings := append(documents.Warnings(c.node.Installation().Idle), review.Warnings...)
-	return &validateResult{Valid: true, Findings: Findings("warning", warnings), Addresses: review.Addresses}, nil
+	findings := append(Findings("warning", warnings), dropFindings(destination.Drops(ctx, c.Conn(), plan))...)
+	return &validateResult{Valid: true, Findings: findings, Addresses: review.Addresses}, nil
 }

@@ -576,6 +576,11 @@ components:
           items:
             $ref: "#/components/schemas/HistoryLoss"
           type: array
+        drops:
+          description: The destinations that lose pending transitions or dead letters.
+          items:
+            $ref: "#/components/schemas/DestinationDrop"
+          type: array
         endsMeasurements:
           description: The audiences whose lift results are discarded.
           items:
@@ -1061,6 +1066,11 @@ components:
           description: The conditions whose imported events the change discards.
           items:
             $ref: "#/components/schemas/HistoryLoss"
+          type: array
+        drops:
+          description: The destinations that lose pending transitions or dead letters.
+          items:
+            $ref: "#/components/schemas/DestinationDrop"
           type: array
         endsMeasurements:
           description: The audiences whose holdout or goal is edited or deleted, which discards their lift results.
@@ -1749,6 +1759,36 @@ components:
       required:
         - discarded
         - left
+      type: object
+    DestinationDrop:
+      additionalProperties: false
+      properties:
+        deadLetters:
+          description: Dead letters that no redrive will send.
+          format: int64
+          minimum: 0
+          type: integer
+        destination:
+          type: string
+        partial:
+          description: Counting failed or took too long, so there may be more.
+          type: boolean
+        pending:
+          description: Pending transitions that will not be sent.
+          format: int64
+          minimum: 0
+          type: integer
+        problem:
+          description: The same as a sentence.
+          type: string
+        remedy:
+          type: string
+      required:
+        - destination
+        - pending
+        - deadLetters
+        - problem
+        - remedy
       type: object
     DestinationExit:
       additionalProperties: false

@@ -47,6 +47,7 @@ type Proxy struct {
 	mu      sync.Mutex
 	faults  [2]Fault
 	refuses bool
+	watcher func(Direction, *Message)
 	changed chan struct{} // closed when faults or refuses change, or it ends
 	ended   bool
 	conns   map[net.Conn]struct{}
@@ -78,6 +79,12 @@ func (p *Proxy) Address() string { return p.listener.Addr().String() }
 // Set replaces the fault of one direction.
 func (p *Proxy) Set(d Direction, f Fault) {
 	p.change(func() { p.faults[d] = f })
+}
+
+// Watch has see called with each message when the proxy reads it, whatever the faults. Calls are concurrent.
+// There are none with TLS or between servers.
+func (p *Proxy) Watch(see func(Direction, *Message)) {
+	p.change(func() { p.watcher = see })
 }
 
 // Cut silently stalls both directions, as if the cable were pulled. New connections are accepted, and stall
@@ -249,13 +256,24 @@ func (p *Proxy) frames(d Direction, r *bufio.Reader) ([]byte, error) {
 			}
 			return data, err
 		}
-		if f, _ := p.fault(d); f.Lose == nil || !f.Lose(m) {
+		if p.passes(d, m) {
 			data = append(data, m.raw...)
 		}
 		if r.Buffered() == 0 || len(data) >= chunkMax {
 			return data, nil
 		}
 	}
+}
+
+// passes shows a message to the watcher, and reports whether it is to be forwarded.
+func (p *Proxy) passes(d Direction, m *Message) bool {
+	p.mu.Lock()
+	see, lose := p.watcher, p.faults[d].Lose
+	p.mu.Unlock()
+	if see != nil {
+		see(d, m)
+	}
+	return lose == nil || !lose(m)
 }
 
 func (p *Proxy) fault(d Direction) (Fault, <-chan struct{}) {

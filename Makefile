@@ -152,8 +152,10 @@ mysql: bin/mysql ## a sync from a real MySQL server, with and without TLS
 	$(TEST) ./e2e/mysql -- -tags mysql -v
 
 .PHONY: pipeline
-pipeline: ## chaos from a team's stream through two forwarders to three workers
-	$(TEST) ./e2e/chaos -- -v -timeout 30m -scenario='^pipeline$$'
+pipeline: SEEDS = 20
+pipeline: bin/installed/python ## deploys, leader changes and outages between a stream and its workers, judged by a ledger: SEEDS=20 FIRST=1 PARALLEL=3
+	$(TEST) ./e2e/pipeline -- -tags languages -v -timeout 0 -run '^TestOperations$$' \
+		-first=$(or $(FIRST),1) -seeds=$(SEEDS) -parallel $(or $(PARALLEL),3)
 
 .PHONY: alerts-live
 alerts-live: bin/prometheus bin/prometheus-node-exporter ## real faults under a real Prometheus; needs root for a tmpfs; SPEEDUP=1 keeps the rules' delays

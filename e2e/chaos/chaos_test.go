@@ -74,7 +74,6 @@ type needs struct {
 	routes    bool // proxies between the servers
 	smallDisk bool // one server on a disk that can be filled
 	retries   bool // producers that duplicate and reorder events
-	pipeline  bool // forwarders before the installation, and workers behind it
 }
 
 // longRun is the number of users from which a run is a long one.
@@ -95,23 +94,14 @@ func runScenario(t *testing.T, p plan, random *rand.Rand) {
 	in := install(t, random, p.needs)
 	began := time.Now()
 	in.consumer = in.consume()
-	if p.needs.pipeline {
-		in.pipeline = in.startPipeline()
-	}
 	in.produce()
 	in.makeFaults(p)
 	in.producers.await()
 	t.Logf("%d events stored, %d messages in batches, %d sent again, %d faults, %v",
 		in.producers.stored.Load(), in.producers.batched.Load(), in.producers.retried.Load(), in.faults, time.Since(began).Round(time.Second))
 	in.heal()
-	if p.needs.pipeline {
-		in.pipeline.awaitForwarded()
-	}
 	in.awaitQuiet()
 	in.judge()
-	if p.needs.pipeline {
-		in.pipeline.judge()
-	}
 }
 
 // makeFaults injects the faults at random moments of the load, and holds the load back so that it outlasts

@@ -50,7 +50,6 @@ type installation struct {
 
 	producers *producers
 	consumer  *consumer
-	pipeline  *pipeline // if the scenario needs one
 
 	revisions map[uint64][]audience.Versioned
 }
@@ -69,9 +68,6 @@ type node struct {
 func install(t *testing.T, random *rand.Rand, needs needs) *installation {
 	t.Helper()
 	config := servers.Config{Servers: 3, Partitions: *partition, ProxyRoutes: needs.routes}
-	if needs.pipeline {
-		config.Edit = addShopAccount
-	}
 	in := &installation{
 		t: t, random: random, began: time.Now(), needs: needs,
 		servers:   servers.Start(t, config),
@@ -370,12 +366,8 @@ func (in *installation) judge() {
 	}
 }
 
-// TestMain runs a worker or the tests, and removes the binary at the end.
+// TestMain runs the tests, and removes the binary at the end.
 func TestMain(m *testing.M) {
-	if os.Getenv(workerVariable) != "" {
-		fmt.Fprintln(os.Stderr, work(os.Args[1], os.Args[2]))
-		os.Exit(1)
-	}
 	code := m.Run()
 	if path, err := binary(); err == nil {
 		if err := os.RemoveAll(filepath.Dir(path)); err != nil {

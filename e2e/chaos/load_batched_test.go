@@ -49,7 +49,7 @@ func (p *producers) startGateways(ctx context.Context) {
 
 // laneOf returns the lane of a user's events.
 func (p *producers) laneOf(user int) chan<- event {
-	if user%2 == 0 && !p.in.needs.pipeline {
+	if user%2 == 0 {
 		return p.lanes[lanes+user/2%gateways]
 	}
 	return p.lanes[user/2%lanes]

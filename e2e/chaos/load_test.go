@@ -64,11 +64,7 @@ type event struct {
 // produce starts the load. It sends only as many events as allow permits.
 func (in *installation) produce() {
 	in.t.Helper()
-	user := "producer"
-	if in.needs.pipeline {
-		user = "shop" // in that account, the same subjects lead to the team's stream
-	}
-	nc := in.servers.Connect(in.t, user)
+	nc := in.servers.Connect(in.t, "producer")
 	js, err := jetstream.New(nc)
 	if err != nil {
 		in.t.Fatal(err)

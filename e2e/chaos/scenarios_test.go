@@ -34,7 +34,6 @@ func scenarios() map[string]plan {
 		"rule-change":     {short: 2, long: 10, each: (*installation).changeRulesDuringFailover},
 		"retries":         {short: 2, long: 5, each: (*installation).killNode, needs: needs{retries: true}},
 		"slow-server":     {short: 2, long: 5, each: (*installation).slowServer},
-		"pipeline":        {short: 4, long: 20, each: (*installation).killInPipeline, needs: needs{pipeline: true}},
 		"burst":           {short: 1, long: 3, each: (*installation).burst},
 	}
 }

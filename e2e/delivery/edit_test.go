@@ -126,11 +126,13 @@ func TestNarrowedGroupKeepsWhatMatches(t *testing.T) {
 	t.Parallel()
 	s := start(t)
 	const mailer = "{destination: mailer, to: workers, %s}"
-	s.apply(trial+"---\n"+mailer, "")
+	s.apply(trial)
+	s.startTrials(1, "first") // so the change of definitions causes no later entry
+	s.apply(mailer, "")
 	g := &group{site: s, name: "mailer", subscriber: s.client}
-	s.startTrials(1, "refused")
+	s.startTrials(2, "refused")
 	g.expect(g.take("refused entered"), "+TERM", "")
-	s.startTrials(4, names("t", 3)...)
+	s.startTrials(5, names("t", 3)...)
 	s.add(names("c", 5)...)
 	s.pay("c0")
 	s.await("mailer", func(s *destination.Status) bool { return s.Pending == 9 && s.DeadLetters == 1 })

@@ -75,8 +75,11 @@ type Transition struct {
 	// deadline of a timed transition.
 	At    time.Time
 	Cause Cause
+	// Live is false if a change of definitions, old data or a repair caused the transition. Use it to act only on
+	// what a user has just done.
+	Live bool
 	// Imported is set on an entry caused by an import, or by an event or identity merge that is more than a
-	// day old. Use it to avoid acting on history.
+	// day old.
 	Imported bool
 	// MergedWith is the other id of the identity merge that caused the transition, if one did: the user id in
 	// the anonymous id's transitions, and the anonymous id in the user's.
@@ -114,13 +117,13 @@ func (t Transition) ID() string {
 }
 
 // MarshalJSON returns the JSON from which the transition was decoded, so it does not reflect changes to the
-// fields. It adds "id" if an earlier release stored the transition without one. It fails for a Transition that
-// was not decoded, such as the zero value.
+// fields. It adds "id" and "live" if an earlier release stored the transition without them. It fails for a
+// Transition that was not decoded, such as the zero value.
 func (t Transition) MarshalJSON() ([]byte, error) {
 	if t.wire == nil {
 		return nil, &json.UnsupportedValueError{Str: "a transition that was not received"}
 	}
-	return membership.WithID(t.wire), nil
+	return membership.Complete(t.wire), nil
 }
 
 // UnmarshalJSON decodes a transition from its wire format. Use it to read the stream with your own NATS
@@ -134,7 +137,7 @@ func (t *Transition) UnmarshalJSON(data []byte) error {
 		Type: TransitionType(p.Kind.String()), Audience: p.Audience, Version: p.Version, Key: p.Key, Scope: p.Scope,
 		UserID: p.UserID, AnonymousID: p.AnonymousID, SessionID: p.SessionID,
 		N: p.N, Position: p.Position, At: time.UnixMilli(p.Position.At).UTC(), Cause: p.Cause, MergedWith: p.MergedWith,
-		Imported: p.Imported, MessageID: p.MessageID, Event: p.EventName, Because: p.Because,
+		Live: p.Live(), Imported: p.Imported, MessageID: p.MessageID, Event: p.EventName, Because: p.Because,
 		Data: p.Data, Inexact: p.Inexact, Omitted: p.Omitted,
 		wire: append([]byte(nil), data...),
 	}

@@ -16,7 +16,7 @@ func TestTransitionFromTheWire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.Type != Exited || got.Audience != "high-intent" || got.Key != "u_42" || got.N != 6 || got.Cause != CauseEvent {
+	if got.Type != Exited || got.Audience != "high-intent" || got.Key != "u_42" || got.N != 6 || got.Cause != CauseEvent || !got.Live {
 		t.Errorf("decode = %+v", got)
 	}
 	if want := time.UnixMilli(1795428000123); !got.At.Equal(want) || got.Position.Seq != 48213 {
@@ -30,7 +30,7 @@ func TestTransitionFromTheWire(t *testing.T) {
 	}
 	back, err := got.MarshalJSON()
 	const id = "ddb842b4acc059d3b0fada107373e610"
-	if err != nil || got.ID() != id || string(back) != onTheWire[:len(onTheWire)-1]+`,"id":"`+id+`"}` {
+	if err != nil || got.ID() != id || string(back) != onTheWire[:len(onTheWire)-1]+`,"id":"`+id+`","live":true}` {
 		t.Errorf("id %s, marshalled %s, %v; want what was read, with the id %s", got.ID(), back, err, id)
 	}
 }

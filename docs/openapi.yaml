@@ -5375,6 +5375,9 @@ components:
           type: array
         key:
           type: string
+        live:
+          description: False if a change of definitions, old data or a repair caused it.
+          type: boolean
         mergedWith:
           type: string
         "n":
@@ -5404,6 +5407,7 @@ components:
       required:
         - type
         - id
+        - live
         - audience
         - version
         - key

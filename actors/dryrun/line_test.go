@@ -106,7 +106,7 @@ func TestAppendTransition(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	}
-	const want = `{"key":"k","audience":"b","n":2,"type":"exited","at":"1970-01-01T00:00:00.000Z","cause":"window","version":0,` +
+	const want = `{"key":"k","audience":"b","n":2,"type":"exited","at":"1970-01-01T00:00:00.000Z","cause":"window","live":true,"version":0,` +
 		`"position":"0-0-0","expiresAt":null,"because":[]}`
 	if got := string(dryrun.AppendTransition(nil, &bare)); got != want {
 		t.Errorf("got %s, want %s", got, want)

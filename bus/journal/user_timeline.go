@@ -235,7 +235,7 @@ func (j *Journal) transitions(ctx context.Context, pattern string) ([]json.RawMe
 			break
 		}
 		if json.Valid(m.Data) { // not a deletion marker
-			bodies = append(bodies, membership.WithID(m.Data))
+			bodies = append(bodies, membership.Complete(m.Data))
 		}
 	}
 	return bodies, errors.Join(failed, ctx.Err())

@@ -40,8 +40,7 @@ type recipient struct {
 
 // triggers reports whether a trigger would send a transition.
 func triggers(t *membership.Published) bool {
-	skipped := []membership.Cause{membership.CauseRuleChanged, membership.CauseReconciled, membership.CauseChanged}
-	return t.Kind == membership.Entered && !t.Imported && !slices.Contains(skipped, t.Cause)
+	return t.Kind == membership.Entered && t.Live() && t.Cause != membership.CauseChanged
 }
 
 func (c *sendCounter) observe(t *membership.Published) {

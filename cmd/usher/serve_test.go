@@ -36,7 +36,7 @@ func TestFirstLight(t *testing.T) {
 	watching.out.await(t, `\d\d:\d\d:\d\d\.\d{3} entered viewers +u\.42 +event +\| event Product Viewed.*: 2, needs >= 2\n`)
 
 	members := begin(t, "", nil, "watch", "viewers", "--members", "--json", "--nats", i.url)
-	members.out.await(t, `"type":"entered","id":"[0-9a-f]{32}","audience":"viewers".*"key":"u\.42"`)
+	members.out.await(t, `"type":"entered","id":"[0-9a-f]{32}","live":true,"audience":"viewers".*"key":"u\.42"`)
 	mustRun(t, "publish", "u_7", `{"type":"track","event":"Order Completed","anonymousId":"u_7"}`, "--nats", i.url)
 	watching.out.await(t, `entered buyers +u_7 `)
 

@@ -42,7 +42,7 @@ func fill(s *site, prefix string, n, carried int) {
 	now := time.Now().UTC()
 	for i := range n {
 		_, err := js.PublishAsync(fmt.Sprint("transitions.cart.", prefix, i), fmt.Appendf(nil,
-			`{"type":"entered","id":"%032[2]x","audience":"cart","version":1,"key":"%[1]s%[2]d",`+
+			`{"type":"entered","id":"%032[2]x","live":true,"audience":"cart","version":1,"key":"%[1]s%[2]d",`+
 				`"userId":"%[1]s%[2]d","sessionId":"%[3]d","n":1,"position":"%[3]d-%[2]d-0",`+
 				`"at":%[4]q,"cause":"event","event":{"messageId":"message-%[2]d","name":"Product Added"},"expiresAt":null,`+
 				`"because":[{"condition":"event Product Added","observed":1,"needs":">= 1","true":true}],"data":{"cart":"%[5]s"}}`,

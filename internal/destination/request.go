@@ -189,7 +189,7 @@ func (s *scheduler) examine(ctx context.Context, d *delivery) (verdict, error) {
 // so that the receiver can deduplicate the two.
 func (s *scheduler) encode(d *delivery, send *record, to *Recipient) (preset.Item, error) {
 	if s.workers != nil && send == d.identity() && to == nil && send.Key != "" { // it is readable, and sent as stored
-		return preset.Item{Body: membership.WithID(send.data), Header: d.trace}, nil
+		return preset.Item{Body: membership.Complete(send.data), Header: d.trace}, nil
 	}
 	t, err := d.identity().transition()
 	if err != nil {

@@ -90,6 +90,13 @@ type Transition struct {
 	Inexact, Omitted []string
 }
 
+// Live reports whether the user's own activity or the passage of time caused the transition, rather than a change of
+// definitions, old data or a repair.
+func (t *Transition) Live() bool {
+	byOperator := t.Cause == CauseRuleChanged || t.Cause == CauseImport || t.Cause == CauseReconciled
+	return !byOperator && !t.Imported
+}
+
 // Reason is one condition's result at a transition.
 type Reason struct {
 	Condition string `json:"condition"`

@@ -96,10 +96,39 @@ func (t *Transition) appendID(dst []byte) []byte {
 	return hex.AppendEncode(dst, sum[:16])
 }
 
+// Complete returns a transition's JSON with the members id and live, which earlier releases did not store. It returns
+// data itself if that has both or is not a transition.
+func Complete(data []byte) []byte {
+	const idLength = 32
+	if rest, ok := cutBeforeID(data); ok && len(rest) > idLength && bytes.HasPrefix(rest[idLength:], []byte(`","live":`)) {
+		return data
+	}
+	var w struct {
+		Live     *bool `json:"live"`
+		Cause    Cause `json:"cause"`
+		Imported bool  `json:"imported"`
+	}
+	data = WithID(data)
+	if json.Unmarshal(data, &w) != nil || w.Live != nil || w.Cause == "" {
+		return data
+	}
+	t := Transition{Cause: w.Cause, Imported: w.Imported}
+	out := slices.Clone(data[:bytes.LastIndexByte(data, '}')])
+	return append(t.appendLive(out), '}')
+}
+
+// cutBeforeID returns the JSON from the id's first digit on, if it begins as [Encoder.Append] writes it.
+func cutBeforeID(data []byte) (rest []byte, found bool) {
+	if rest, found = bytes.CutPrefix(data, []byte(`{"type":"entered","id":"`)); found {
+		return rest, true
+	}
+	return bytes.CutPrefix(data, []byte(`{"type":"exited","id":"`))
+}
+
 // WithID returns a transition's JSON with the member id, which earlier releases did not store. It returns
 // data itself if that has an id or is not a transition.
 func WithID(data []byte) []byte {
-	if bytes.HasPrefix(data, []byte(`{"type":"entered","id":`)) || bytes.HasPrefix(data, []byte(`{"type":"exited","id":`)) {
+	if _, found := cutBeforeID(data); found {
 		return data
 	}
 	var w struct {
@@ -125,6 +154,7 @@ func WithID(data []byte) []byte {
 type wireTransition struct {
 	Type        string      `json:"type"`
 	ID          string      `json:"id"`
+	Live        bool        `json:"live" doc:"False if a change of definitions, old data or a repair caused it."`
 	Audience    AudienceKey `json:"audience"`
 	Version     uint64      `json:"version"`
 	Key         UserKey     `json:"key"`

@@ -23,6 +23,7 @@ func (p *Published) AppendJSONKeyFirst(dst []byte) []byte {
 func (e *Encoder) Append(dst []byte, p *Published) []byte {
 	dst = appendQuoted(append(dst, `{"type":`...), p.Kind.String())
 	dst = append(p.appendID(append(dst, `,"id":"`...)), '"')
+	dst = p.appendLive(dst)
 	dst = appendQuoted(append(dst, `,"audience":`...), string(p.Audience))
 	dst = strconv.AppendUint(append(dst, `,"version":`...), p.Version, 10)
 	dst = appendQuoted(append(dst, `,"key":`...), string(p.Key))
@@ -43,10 +44,15 @@ func (e *Encoder) AppendKeyFirst(dst []byte, p *Published) []byte {
 	dst = appendQuoted(append(dst, `,"type":`...), p.Kind.String())
 	dst = appendInstant(append(dst, `,"at":`...), p.Position.At)
 	dst = appendQuoted(append(dst, `,"cause":`...), string(p.Cause))
+	dst = p.appendLive(dst)
 	dst = appendMember(dst, `,"mergedWith":`, string(p.MergedWith))
 	dst = strconv.AppendUint(append(dst, `,"version":`...), p.Version, 10)
 	dst = p.appendPosition(p.appendIDs(dst))
 	return p.appendRest(dst, e)
+}
+
+func (t *Transition) appendLive(dst []byte) []byte {
+	return strconv.AppendBool(append(dst, `,"live":`...), t.Live())
 }
 
 func (p *Published) appendIDs(dst []byte) []byte {

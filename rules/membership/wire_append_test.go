@@ -67,6 +67,42 @@ func TestWithID(t *testing.T) {
 	}
 }
 
+func TestLive(t *testing.T) {
+	for _, c := range []struct {
+		cause          Cause
+		imported, want bool
+	}{
+		{CauseEvent, false, true},
+		{CauseSessionStart, false, true},
+		{CauseDeadline, false, true},
+		{CauseMerge, false, true},
+		{CauseEvent, true, false},
+		{CauseRuleChanged, false, false},
+		{CauseImport, false, false},
+		{CauseReconciled, false, false},
+	} {
+		p := Published{Transition: Transition{Kind: Entered, Cause: c.cause, Imported: c.imported, Data: Values{"live": "x"}}}
+		id, live := `,"id":"`+p.ID()+`"`, fmt.Sprint(`,"live":`, c.want)
+		current := string(p.AppendJSON(nil))
+		withoutLive := strings.Replace(current, live, "", 1)
+		withoutBoth := strings.Replace(withoutLive, id, "", 1)
+		if withoutLive == current {
+			t.Fatalf("%s lacks %s", current, live)
+		}
+		for stored, want := range map[string]string{
+			current:     current,
+			withoutLive: strings.TrimSuffix(withoutLive, "}") + live + "}",
+			withoutBoth: strings.TrimSuffix(withoutBoth, "}") + id + live + "}",
+			"null":      "null",
+			"":          "",
+		} {
+			if got := string(Complete(Complete([]byte(stored)))); got != want {
+				t.Errorf("Complete(%s) = %s, want %s", stored, got, want)
+			}
+		}
+	}
+}
+
 // TestFormatTimeEqualsLibrary formats random instants and every day.
 func TestFormatTimeEqualsLibrary(t *testing.T) {
 	r := rand.New(rand.NewPCG(11, 12))
@@ -92,7 +128,7 @@ const dayMillis = 24 * 60 * 60 * 1000
 func libraryJSON(p *Published) ([]byte, error) {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", p.Audience, p.Position, p.Key))
 	w := wireTransition{
-		Type: p.Kind.String(), ID: hex.EncodeToString(sum[:16]), Audience: p.Audience, Version: p.Version, Key: p.Key,
+		Type: p.Kind.String(), ID: hex.EncodeToString(sum[:16]), Live: true, Audience: p.Audience, Version: p.Version, Key: p.Key,
 		Scope: p.Scope, UserID: p.UserID, AnonymousID: p.AnonymousID, SessionID: p.SessionID,
 		N: p.N, Position: p.Position.String(), At: FormatTime(p.Position.At),
 		Cause: p.Cause, Because: p.Because, Shadow: p.Shadow,

@@ -37,6 +37,7 @@ func declared() []variable {
 	out := []variable{
 		{"data", object, map[string]any{}},
 		{"entered", cel.BoolType, false},
+		{"live", cel.BoolType, false},
 		{"event", object, map[string]any{}},
 		{"because", items, []any{}},
 		{"omitted", items, []any{}},

@@ -71,6 +71,7 @@ type Change struct {
 	At        time.Time            `json:"at"`     // when it happened
 	Stored    time.Time            `json:"stored"` // when Usher had stored the transition
 	Cause     usher.Cause          `json:"cause"`
+	Live      bool                 `json:"live"`
 	Event     string               `json:"event,omitempty"`     // name of the event that caused it
 	MessageID string               `json:"messageId,omitempty"` // of that event
 	ExpiresAt *time.Time           `json:"expiresAt,omitempty"` // time alone does not end the membership before this instant
@@ -398,7 +399,8 @@ func (s *stream) decode(c change) (*Change, error) {
 		return nil, fmt.Errorf("transition %d: %w", c.sequence, err)
 	}
 	out := &Change{
-		ID: t.ID(), Audience: t.Audience, Type: t.Type, At: t.At, Stored: c.stored, Cause: t.Cause, Event: t.Event, MessageID: t.MessageID,
+		ID: t.ID(), Audience: t.Audience, Type: t.Type, At: t.At, Stored: c.stored, Cause: t.Cause, Live: t.Live,
+		Event: t.Event, MessageID: t.MessageID,
 	}
 	if !t.ExpiresAt.IsZero() {
 		out.ExpiresAt = &t.ExpiresAt

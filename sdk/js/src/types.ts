@@ -12,6 +12,8 @@ export interface Transition {
    * sign-out, and `resync` for a membership that is missing after it reconnects.
    */
   cause: string
+  /** False if a change of definitions, old data or a repair caused it. Missing if the client raised it. */
+  live?: boolean
   /** The name of the event that caused it. */
   event?: string
   /** The ID of the event that caused it. */

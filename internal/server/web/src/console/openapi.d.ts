@@ -4384,6 +4384,8 @@ export interface components {
             imported?: boolean;
             inexact?: string[];
             key: string;
+            /** @description False if a change of definitions, old data or a repair caused it. */
+            live: boolean;
             mergedWith?: string;
             /** Format: int64 */
             n: number;

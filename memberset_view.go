@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/wire/notice"
 )
 
@@ -81,10 +81,9 @@ func (v *memberView) subscribe(ctx context.Context) (err error) {
 		return classify(err)
 	}
 	// A refusal arrives before the flush's response.
-	last := nc.LastError()
-	refused := last != before && errors.Is(last, nats.ErrPermissionViolation) //nolint:errorlint // compares identity
-	if refused && strings.Contains(last.Error(), notice.SubjectErased) {
-		return fmt.Errorf("%w: use a subscriber's credentials, and the current files of deploy/nats", last)
+	denial := natslink.Denial(nc, notice.SubjectErased)
+	if denial != nil && denial != before { //nolint:errorlint // compares identity
+		return fmt.Errorf("%w: use a subscriber's credentials, and the current files of deploy/nats", denial)
 	}
 	return nil
 }

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/wire/work"
 )
 
@@ -26,6 +26,11 @@ const (
 	progressEveryMax = 2 * time.Second
 	// leaveEvery is how often stopping workers withdraw their requests. One may be on its way between two nodes.
 	leaveEvery = 100 * time.Millisecond
+	// confirmTimeout is the wait for the response to an acknowledgement or a ping.
+	confirmTimeout = time.Second
+	acknowledgeFor = 30 * time.Second
+	// nodeGoneAfter exceeds the time that a node needs to reconnect to another server.
+	nodeGoneAfter = 3 * time.Second
 )
 
 // WorkOption configures [Client.Work].
@@ -70,7 +75,7 @@ func (c *Client) Work(ctx context.Context, name string, do func(context.Context,
 	for range cfg.workers {
 		running.Go(func() { fail(w.run(requesting, handling)) })
 	}
-	<-requesting.Done()
+	w.leaveAfterReconnects(requesting)
 
 	grace := time.AfterFunc(shutdownGrace, interrupt)
 	defer grace.Stop()
@@ -78,9 +83,7 @@ func (c *Client) Work(ctx context.Context, name string, do func(context.Context,
 	stopLeaving := retry.Every(leaveEvery, func(time.Time) { w.leave() })
 	running.Wait()
 	stopLeaving()
-	if c.nc.IsConnected() {
-		_ = c.nc.FlushTimeout(attemptTimeout) // a lost acknowledgement causes a redelivery
-	}
+	w.acknowledging.Wait()
 	if ctx.Err() == nil {
 		return fmt.Errorf("work for %s: %w", name, context.Cause(requesting))
 	}
@@ -92,19 +95,22 @@ type worker struct {
 	client    *Client
 	group, id string
 	handler   func(context.Context, Transition) error
+
+	acknowledging sync.WaitGroup
 }
 
-// run handles one transition at a time, until requesting ends or a retry is pointless. It never abandons a request.
+// run handles one transition at a time, until requesting ends or a retry is pointless.
 func (w *worker) run(requesting, handling context.Context) error {
-	request := &nats.Msg{Subject: work.Next(w.group), Header: nats.Header{work.HeaderWorker: {w.id}}}
-	failures := 0
-	for requesting.Err() == nil {
-		m, err := w.client.nc.RequestMsg(request, workRequestTimeout)
+	in, err := newWorkInbox(w.client.nc)
+	if err != nil {
+		return classify(err)
+	}
+	defer in.close()
+	for failures := 0; requesting.Err() == nil; {
+		m, err := w.request(handling, in)
 		if err == nil && m.Header.Get(headerErrorCode) == "" {
 			failures = 0
-			if m.Header.Get(work.HeaderAck) != "" {
-				w.handle(handling, m)
-			}
+			w.handle(handling, m)
 			continue
 		}
 		if err := w.permanent(m, err); err != nil {
@@ -116,17 +122,55 @@ func (w *worker) run(requesting, handling context.Context) error {
 	return nil
 }
 
+// request asks for a transition, but only on a working connection: requests that piled up during an outage would each
+// take a transition afterwards. Meanwhile it handles those that answer earlier requests.
+func (w *worker) request(handling context.Context, in *workInbox) (*nats.Msg, error) {
+	if err := w.checkConnection(in.unanswered); err != nil {
+		return nil, err
+	}
+	request := &nats.Msg{Subject: work.Next(w.group), Reply: in.newReply(), Header: nats.Header{work.HeaderWorker: {w.id}}}
+	if err := w.client.nc.PublishMsg(request); err != nil {
+		return nil, err
+	}
+	for deadline := time.Now().Add(workRequestTimeout); ; {
+		m, err := in.next(deadline)
+		in.unanswered = err != nil
+		switch {
+		case err != nil:
+			return nil, err
+		case m.Subject != request.Reply:
+			w.handle(handling, m)
+		case m.Header.Get("Status") == "503":
+			return nil, nats.ErrNoResponders
+		default:
+			return m, nil
+		}
+	}
+}
+
+// checkConnection returns an error unless the client is connected. With ping, the server must also respond.
+func (w *worker) checkConnection(ping bool) error {
+	switch nc := w.client.nc; {
+	case nc.IsClosed():
+		return nats.ErrConnectionClosed
+	case !nc.IsConnected():
+		return nats.ErrDisconnected
+	case ping:
+		return nc.FlushTimeout(confirmTimeout)
+	}
+	return nil
+}
+
 // permanent returns why a failed request must not be repeated, or nil.
 func (w *worker) permanent(response *nats.Msg, err error) error {
-	last := w.client.nc.LastError()
-	denied := errors.Is(last, nats.ErrPermissionViolation) && strings.Contains(last.Error(), work.Next(w.group))
+	denial := natslink.Denial(w.client.nc, work.Next(w.group))
 	switch {
 	case err == nil && response.Header.Get(headerErrorName) == work.CodeNoGroup:
 		return fmt.Errorf("%w: apply a destination of that name with `to: workers`", ErrNoGroup)
 	case errors.Is(err, nats.ErrConnectionClosed):
 		return classify(err)
-	case errors.Is(err, nats.ErrTimeout) && denied:
-		return last
+	case errors.Is(err, nats.ErrTimeout) && denial != nil:
+		return denial
 	}
 	return nil
 }
@@ -136,8 +180,28 @@ func (w *worker) leave() {
 	_ = w.client.nc.Publish(work.Leave(w.group), []byte(w.id)) // if lost, they expire
 }
 
-// handle calls the handler and acknowledges. It awaits no confirmation, because the node keeps each user's order.
+// leaveAfterReconnects withdraws the waiting requests after each reconnection, until ctx ends. Across accounts, a
+// response to one of them is lost with the server that carried it.
+func (w *worker) leaveAfterReconnects(ctx context.Context) {
+	connected := w.client.nc.StatusChanged(nats.CONNECTED)
+	defer w.client.nc.RemoveStatusListener(connected)
+	for {
+		select {
+		case <-connected:
+			w.leave()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// handle calls the handler if a response has a transition. The acknowledgement is confirmed in the background,
+// because the node keeps each user's order.
 func (w *worker) handle(ctx context.Context, m *nats.Msg) {
+	to := m.Header.Get(work.HeaderAck)
+	if to == "" {
+		return
+	}
 	ack := work.Term // if it is unreadable, a later version can redrive it
 	if t, err := w.client.decode(m.Subject, m.Data, m.Header); err == nil {
 		held, release := w.hold(ctx, m.Header)
@@ -149,7 +213,38 @@ func (w *worker) handle(ctx context.Context, m *nats.Msg) {
 			ack = work.Nak
 		}
 	}
-	_ = w.client.nc.Publish(m.Header.Get(work.HeaderAck), []byte(ack)) // if lost, it is redelivered
+	w.acknowledging.Go(func() { w.acknowledge(ctx, to, ack) })
+}
+
+// acknowledge repeats an acknowledgement until the node responds, for at most acknowledgeFor. It is lost if the
+// worker's or the node's server restarts, and the transition would be handled again. Once ctx has ended, or without a
+// node for nodeGoneAfter, it makes no further attempt.
+func (w *worker) acknowledge(ctx context.Context, to, ack string) {
+	var absence absence
+	for n, began := 0, time.Now(); time.Since(began) < acknowledgeFor; n++ {
+		_, err := w.client.nc.Request(to, []byte(ack), confirmTimeout)
+		if err == nil || w.client.nc.IsClosed() || absence.lasts(err) {
+			return
+		}
+		if retry.Sleep(ctx, retry.Backoff(n, retryWaitMin, retryWaitMax)) != nil {
+			return
+		}
+	}
+}
+
+// absence tells a node that is gone from one that is reconnecting.
+type absence struct{ since time.Time }
+
+// lasts notes a request's result, and reports whether there have been no responders for nodeGoneAfter.
+func (a *absence) lasts(err error) bool {
+	if !errors.Is(err, nats.ErrNoResponders) {
+		a.since = time.Time{}
+		return false
+	}
+	if a.since.IsZero() {
+		a.since = time.Now()
+	}
+	return time.Since(a.since) >= nodeGoneAfter
 }
 
 // hold asks for more time until release is called. The context ends if the transition has been taken back.
@@ -175,13 +270,14 @@ func (w *worker) hold(ctx context.Context, header nats.Header) (held context.Con
 
 // reportProgress returns when ctx ends, or the node refuses a report or is gone.
 func (w *worker) reportProgress(ctx context.Context, to string, every time.Duration) {
+	var absence absence
 	for ctx.Err() == nil {
 		next := time.Now().Add(every)
 		attempt, cancel := context.WithDeadline(ctx, next)
 		m, err := w.client.nc.RequestWithContext(attempt, to, []byte(work.InProgress))
 		cancel()
 		refused := err == nil && m.Header.Get(headerErrorName) == work.CodeAckExpired
-		if refused || errors.Is(err, nats.ErrNoResponders) {
+		if refused || absence.lasts(err) {
 			return
 		}
 		_ = retry.Sleep(ctx, time.Until(next)) // the loop checks ctx

@@ -12,13 +12,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/wire/work"
 	"github.com/usher-audiences/usher/ushertest"
 )
 
@@ -40,12 +43,14 @@ func TestAnyLanguage(t *testing.T) {
 			name: "python", interpreter: "../bin/python/bin/python", file: "../bin/python/page.py",
 			user: "ann@example.com", consumer: "cart-table",
 			failing: []string{"    print(t", "    assert t['key'] != 'bad'\n    print(t"},
+			signIn:  []string{"max_reconnect", `user="subscriber", password="subscriber", max_reconnect`},
 		},
 		{
 			// A module resolves imports only from its own directory.
 			name: "javascript", interpreter: "node", file: "../bin/node/page.mjs",
 			user: "bob@example.com", consumer: "cart-cache",
 			failing: []string{"console.log(t.id", "if (t.key === 'bad') throw new Error('bad'); console.log(t.id"},
+			signIn:  []string{"maxReconnect", `user: "subscriber", pass: "subscriber", maxReconnect`},
 		},
 		{
 			name: "go", file: filepath.Join(t.TempDir(), "page.go"), user: "cat@example.com",
@@ -64,6 +69,9 @@ func TestAnyLanguage(t *testing.T) {
 				t.Errorf("the first program: got %q and %v, want %q", out, err, want)
 			}
 			testWorker(t, i, l)
+			if l.signIn != nil {
+				testWorkerLeaves(t, l)
+			}
 		})
 	}
 }
@@ -81,6 +89,29 @@ func testWorker(t *testing.T, i *ushertest.Installation, l language) {
 	}
 	cause(t, i, usher.Exited, "flo")
 	worker.expectAndKill(t, cause(t, i, usher.Entered, "flo"))
+}
+
+// testWorkerLeaves checks that a waiting worker withdraws its request on SIGTERM. The node would otherwise send it
+// the next transition, which returns only after ack_wait.
+func testWorkerLeaves(t *testing.T, l language) {
+	t.Helper()
+	i := ushertest.Start(t, func(c *node.Config) { // the accounts of deploy/nats
+		c.Server.SubscriberPassword = "subscriber"
+	})
+	i.Apply(bigCart)
+	i.Apply(guideBlock(t, "yaml", 0) + "ack_wait: 1h\n")
+	leaves, err := i.Node.Conn().NATS().SubscribeSync(work.Leave("mailer"))
+	testutil.Must(t, err)
+	for _, user := range []usher.UserKey{"hal", "ivy"} {
+		worker := startConsumer(t, l.command(t, i, workerProgram, l.signIn...))
+		if want := cause(t, i, usher.Entered, user); !worker.lines.Scan() || worker.lines.Text() != want {
+			t.Fatalf("the worker printed %q, want %q", worker.lines.Text(), want)
+		}
+		testutil.Must(t, worker.cmd.Process.Signal(syscall.SIGTERM))
+		testutil.Must(t, worker.cmd.Wait())
+		_, err := leaves.NextMsg(testutil.Timeout)
+		testutil.Must(t, err)
+	}
 }
 
 // testDurableConsumer checks that the consumer skips stored transitions, resumes after it is killed,
@@ -196,6 +227,7 @@ type language struct {
 	interpreter    string   // empty for Go
 	user, consumer string   // as the guide names them
 	failing        []string // the edit that makes a handler fail for the user "bad"
+	signIn         []string // the edit that connects as a subscriber
 }
 
 // guideBlock returns one of the guide's code blocks in a language.

@@ -25,6 +25,24 @@ func (n *Node) peerIDs() (ids []string) {
 	return ids
 }
 
+// ownID returns the node's entry of peerIDs, or the empty string while it is rejoining.
+func (n *Node) ownID() string {
+	if m := n.term.Load(); m != nil {
+		return m.member.ID()
+	}
+	return ""
+}
+
+// finishWork waits for the busy workers while the node still serves, and leaves half of the time for the drain.
+func (n *Node) finishWork(ctx context.Context) {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	n.destinations.FinishWork(ctx)
+}
+
 // destinationStatuses returns none while NATS is unavailable, which the rest of
 // the status and the metrics report.
 func (n *Node) destinationStatuses(ctx context.Context) []destination.Status {

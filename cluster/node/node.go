@@ -276,12 +276,18 @@ func (n *Node) Err() error { return context.Cause(n.failure) }
 // Stop hands over the partitions within ctx and shuts the node down. No data is lost if ctx ends first: the
 // error wraps [actors.ErrNotDrained], and the next owner replays the unsaved messages. Further calls wait for
 // the first and return its result.
+//
+// Before that, the node keeps serving while it waits for a group's busy workers: for at most 30 seconds, and at most
+// half of the time until ctx's deadline.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() { n.stopErr = n.shutDown(ctx) })
 	return n.stopErr
 }
 
 func (n *Node) shutDown(ctx context.Context) error {
+	if n.destinations != nil && n.Err() == nil { // a failed node serves nobody, so it waits during the drain
+		n.finishWork(ctx)
+	}
 	n.stopping.Store(true)
 	if n.services != nil {
 		n.services.batches.Drain()

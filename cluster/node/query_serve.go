@@ -84,7 +84,9 @@ func startServices(n *Node) (*services, error) {
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{Open: n.config.OpenDestination, Secrets: n.secrets, Recipient: s.recipient, Peers: n.peerIDs, Logger: n.log})
+	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{
+		Open: n.config.OpenDestination, Secrets: n.secrets, Recipient: s.recipient, Peers: n.peerIDs, Self: n.ownID, Logger: n.log,
+	})
 	commands := append(s.commands(), destinationCommands(n.destinations)...)
 	commands = append(commands, syncPreviewCommand(n.syncs), n.setSecretCommand())
 	if err := errors.Join(s.subscribe(s.queries()), s.subscribe(commands), n.conn.OfferConsumers(), n.conn.RefuseStrays(), s.listen(n.term.Load())); err != nil {

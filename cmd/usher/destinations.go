@@ -115,7 +115,8 @@ func newDestinationsRedrive(term *terminal) *cobra.Command {
 		Use:   "redrive NAME",
 		Short: "Retry the dead letters",
 		Long: `Have a node retry each dead letter of a destination. One that a later transition
-has superseded is skipped. The exit code is 1 if any remain.`,
+has superseded is skipped. The exit code is 1 if any remain, also if a group's
+workers are still handling them.`,
 		Example: "  usher destinations redrive reminder",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -129,7 +130,11 @@ has superseded is skipped. The exit code is 1 if any remain.`,
 		}
 		err = errors.Join(err, term.result(total, "%s: %d sent%s", args[0], total.Sent, total.Unsent()))
 		if left := total.Failed + total.Untried; err == nil && left > 0 {
-			err = fmt.Errorf("%s left: %s", count(left, "dead letter"), cmp.Or(total.LastError, "run the command again"))
+			advice := "run the command again"
+			if left == total.Running {
+				advice = "each is removed when its worker succeeds"
+			}
+			err = fmt.Errorf("%s left: %s", count(left, "dead letter"), cmp.Or(total.LastError, advice))
 		}
 		return err
 	})

@@ -301,6 +301,7 @@ const drainMax = 30 * time.Second
 func (s *server) stop() error {
 	defer s.stopTracing()
 	start := time.Now()
+	s.finishWork()
 	s.folder.Hold("draining", "partition saved and released") // "stopped" says both, and a slow drain logs its progress
 	err := s.stopGateway()
 	if s.console != nil {
@@ -317,6 +318,16 @@ func (s *server) stop() error {
 		s.log.Info("stopped", "took", time.Since(start).Round(time.Millisecond).String())
 	}
 	return err
+}
+
+// finishWork waits for a group's busy workers while everything still serves. It takes none of the drain's time.
+func (s *server) finishWork() {
+	if s.node == nil || s.node.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), s.flags.drain)
+	defer cancel()
+	s.node.Destinations().FinishWork(ctx)
 }
 
 // finishMax is how long running HTTP requests may take after a handover. A look-up waits as long for a new owner.

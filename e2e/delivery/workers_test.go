@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -44,6 +45,11 @@ func (g *group) request(subject, body string) *nats.Msg {
 // take requests a transition as any NATS client does, wants it to be "KEY TYPE", and returns where to acknowledge it.
 func (g *group) take(want string) (ack string) {
 	g.Helper()
+	return g.takeMessage(want).Header.Get("Usher-Ack")
+}
+
+func (g *group) takeMessage(want string) *nats.Msg {
+	g.Helper()
 	var m *nats.Msg
 	g.until("a worker gets "+want, func() bool {
 		m = g.request("usher.lookup.work."+g.name+".next", "")
@@ -54,7 +60,7 @@ func (g *group) take(want string) (ack string) {
 	if got.Key+" "+got.Type != want {
 		g.Fatalf("got %s, want %s", m.Data, want)
 	}
-	return m.Header.Get("Usher-Ack")
+	return m
 }
 
 func (g *group) expect(subject, body, wantCode string) {
@@ -86,6 +92,7 @@ func TestWorkerGroups(t *testing.T) {
 		{"acknowledgements", "ack_wait: 1h", testAcknowledgements},
 		{"order", "attempts: 100", testOrderAmongWorkers},
 		{"overrun", "ack_wait: 2s", testOverrun},
+		{"late", "ack_wait: 1s, rate: 1/h", testLateAcknowledgement},
 		{"erasure", "", testErasureInABacklog},
 		{"removal", "on_erasure: remove", testRemovalReachesWorkers},
 		{"trigger", "mode: trigger", testTriggerIsCheckedWhenAWorkerAsks},
@@ -187,6 +194,17 @@ func testOverrun(g *group) {
 	}
 }
 
+// The rate keeps the retry from starting.
+func testLateAcknowledgement(g *group) {
+	g.track(g.name, "eve")
+	ack := g.take("eve entered")
+	g.await(g.name, func(s *destination.Status) bool { return s.Failures == 1 })
+	g.expect(ack, "-NAK", "ack_expired")
+	g.expect(ack, "+ACK", "")
+	g.expect(ack, "+ACK", "ack_expired")
+	g.await(g.name, func(s *destination.Status) bool { return s.Delivered == 1 && s.Pending == 0 })
+}
+
 func (g *group) erase(key usher.UserKey) {
 	g.Helper()
 	_, err := node.Erase(g.Context(), g.node.Conn().NATS(), []usher.UserKey{key}, func(node.ErasureProgress) {})
@@ -283,43 +301,60 @@ func (g *group) expectBoundedWaiting() {
 	}
 }
 
-func TestWorkerGroupMovesToAnotherNode(t *testing.T) {
-	t.Parallel()
-	url, _ := startServers(&site{TB: t})
-	first := joinNode(t, url, "first", open)
-	client, err := usher.Connect(url, usher.WithUser("operator", "operator"))
-	testutil.Must(t, err)
-	t.Cleanup(client.Close)
-	g := &group{site: siteOf(t, first, client), name: "mailer", subscriber: client}
-	g.applyFirst(groupDocuments(g.name, "ack_wait: 1h"))
-	g.track(g.name, "ann")
-	g.expect(g.take("ann entered"), "+TERM", "")
+// link is a client's way to its server, which a test can cut.
+type link struct {
+	mu   sync.Mutex
+	cut  bool
+	conn net.Conn
+}
 
-	second := joinNode(t, url, "second", open)
-	g.site = siteOf(t, second, client)
-	g.until("the nodes know each other", func() bool { return len(second.Peers()) == 2 })
-	g.await(g.name, func(s *destination.Status) bool { return s.DeadLetters == 1 })
-	stop := g.work(8, func(context.Context, usher.Transition) error { return nil })
-	if result, err := g.service.Redrive(t.Context(), g.name); err != nil || result.Sent != 1 {
-		t.Errorf("a redrive on the other node: got %+v, %v, want 1 sent", result, err)
+func (l *link) Dial(network, address string) (conn net.Conn, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cut {
+		return nil, net.ErrClosed
 	}
-	stop() // a request that it left behind would hold the next transition for an hour
+	l.conn, err = net.Dial(network, address)
+	return l.conn, err
+}
 
-	g.track(g.name, "bob")
-	ack := g.take("bob entered")
-	stopped := make(chan error, 1)
-	go func() { stopped <- first.Stop(t.Context()) }()
-	g.until("the first node has drained", func() bool { return len(first.Status().Partitions) == 0 })
-	g.expect(ack, "+ACK", "")
-	testutil.Must(g, <-stopped)
+func (l *link) setCut(cut bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cut = cut
+	if cut {
+		_ = l.conn.Close() // the client may have closed it
+	}
+}
 
-	// No transition is pending, so no node has the pin.
-	stop = g.work(1, func(context.Context, usher.Transition) error { return nil })
-	g.until("a test is delivered", func() bool {
-		result, err := g.service.Test(t.Context(), control.Actor{Name: "test"}, g.name, new(destination.TestOptions))
-		return err == nil && result.Response.Error == ""
+// A request that the client had buffered would hold a transition for an hour.
+func TestWorkersLeaveNoRequestsBehindInAnOutage(t *testing.T) {
+	t.Parallel()
+	g, _ := startGroup(t, "ack_wait: 1h")
+	l := new(link)
+	nc, err := nats.Connect(g.client.Conn().ConnectedUrl(), nats.UserInfo("operator", "operator"), nats.SetCustomDialer(l),
+		nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
+	testutil.Must(t, err)
+	t.Cleanup(nc.Close)
+	g.subscriber, err = usher.FromConn(nc)
+	testutil.Must(t, err)
+	var calls atomic.Int32
+	var cutAt atomic.Pointer[time.Time]
+	g.work(8, func(context.Context, usher.Transition) error {
+		if calls.Add(1) == 1 { // its acknowledgement must outlast the outage
+			l.setCut(true)
+			cutAt.Store(new(time.Now()))
+		}
+		return nil
 	})
-	stop()
-	g.pay("bob")
-	g.take("bob exited") // the node stops without a drain, and does not wait for this
+	g.track(g.name, "first")
+	g.until("a request made during the outage would have timed out", func() bool {
+		return cutAt.Load() != nil && time.Since(*cutAt.Load()) > 2*work.Wait
+	})
+	g.track(g.name, names("u", 20)...)
+	l.setCut(false)
+	g.await(g.name, func(s *destination.Status) bool { return s.Delivered == 21 })
+	if got := calls.Load(); got != 21 {
+		t.Errorf("got %d calls, want 21", got)
+	}
 }

@@ -15,7 +15,7 @@ import (
 
 // A destination that is never idle would stay on the node that started first. So a node offers such destinations to
 // the others, and releases one if a node that stands by for it runs at least two fewer. NATS chooses the next holder,
-// which may then make an offer of its own. Worker groups take no part, because a move repeats their running work.
+// which may then make an offer of its own. Worker groups take no part.
 
 const (
 	subjectOffers = "usher.destinations.offers"

@@ -192,6 +192,8 @@ func (s *Service) redriveHere(ctx context.Context, d *stored) (Redriven, error) 
 		return Redriven{}, control.Refusef(control.CodeInvalid, "destination %s cannot run on this node: %v", d.Destination.Name, err)
 	}
 	defer e.Close()
-	defer s.borrowWorkers(ctx, &d.Destination)()
+	if d.group() {
+		return s.redriveGroup(ctx, e)
+	}
 	return e.Redrive(ctx)
 }

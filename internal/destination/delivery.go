@@ -100,6 +100,7 @@ type delivery struct {
 
 	waitingSince time.Time // for the other half of an identity merge
 	busy         bool      // in a request
+	overran      bool      // a worker was silent for ack_wait
 	failures     int
 	attempts     int // the failures that count towards the limit
 	throttles    int

@@ -69,6 +69,7 @@ type Config struct {
 	rule control.Rule // zero for a webhook
 
 	// These are zero for a webhook.
+	service  *Service
 	control  *control.Service
 	version  uint64    // of the document
 	updated  time.Time // when that version was stored
@@ -87,6 +88,7 @@ type Engine struct {
 
 	outcomes  *outcomeLog  // nil for a webhook
 	names     *renamer     // nil for a webhook
+	jobs      *groupJobs   // nil unless it runs a worker group
 	windowMax atomic.Int64 // pendingMax, or the server's lower limit
 }
 
@@ -255,7 +257,7 @@ func (e *Engine) checkAudience(ctx context.Context) error {
 }
 
 // Run delivers, or stands by while another process does, until ctx ends. Then it
-// finishes the requests in flight and returns nil.
+// finishes the requests in flight and returns nil. A group's jobs continue in the background.
 func (e *Engine) Run(ctx context.Context) error {
 	consumer, _, err := e.consumer(ctx)
 	if err == nil {
@@ -265,7 +267,6 @@ func (e *Engine) Run(ctx context.Context) error {
 		if e.readSwitch(consumer.CachedInfo()) {
 			e.log.Warn("the webhook is paused", "reason", restoreAdvice(e.cfg.Destination.Name, KindWebhook, e.cfg.Destination.Mode))
 		}
-		defer e.outcomes.start(ctx)()
 		err = newSubscription(e, consumer).run(ctx)
 	}
 	if ctx.Err() != nil {

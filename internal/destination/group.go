@@ -1,12 +1,10 @@
 package destination
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -17,69 +15,28 @@ import (
 // A worker group is a destination whose receivers request their transitions. Their requests wait at the node that has
 // the pin, so a node keeps a group's pin while idle. Until a transition pins a node, they wait where they arrived.
 
-const (
-	// groupConcurrency is the default bound of a group's busy workers.
-	groupConcurrency = 256
-	// groupOutageUsers replaces outageUsers: a handler's bug often fails a few users in a row.
-	groupOutageUsers = 20
-	// groupStopGrace replaces stopGrace. The whole group waits meanwhile.
-	groupStopGrace = 30 * time.Second
-)
-
 var errGroupElsewhere = errors.New("its workers do not wait at this node")
-
-// pool is a sender that can write only while a worker waits. See [workers.Sender].
-type pool interface {
-	Reserve(wake chan<- struct{}) bool
-	Release()
-}
 
 func (c *Config) group() bool { return c.Destination.To == preset.Workers }
 
-// useWorkers adapts a new scheduler to a group.
-func (s *scheduler) useWorkers(p pool) {
-	s.workers = p
-	s.concurrency = cmp.Or(s.filter.cfg.Concurrency, groupConcurrency)
-	s.grace = groupStopGrace
-	s.breaker.threshold = groupOutageUsers
-}
-
-// nextWithWorker is next, but a group's request starts only with a worker. The checks for erasure and of a trigger
-// therefore follow the wait for one, however long that is.
-func (s *scheduler) nextWithWorker(now time.Time) (*request, time.Time) {
-	if s.workers == nil {
-		return s.next(now)
-	}
-	if !s.workers.Reserve(s.wake) {
-		return nil, time.Time{}
-	}
-	r, at := s.next(now)
-	if r == nil {
-		s.workers.Release()
-	}
-	return r, at
-}
-
-// stocked reports whether a group has enough transitions ready for all its workers. A larger window would then only
-// slow the server, which stores the whole window again after acknowledgements.
-func (s *scheduler) stocked() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.workers != nil && !s.breaker.open() && len(s.untried) >= 2*groupConcurrency
-}
-
-// serveWorkers receives a group's requests until its term ends.
-func (s *subscription) serveWorkers(ctx context.Context) {
-	sender, ok := s.cfg.Sender.(*workers.Sender)
-	if !ok {
-		return
-	}
-	s.log.Info("serving the worker group")
+// serveWorkers starts a group's term, whose claim has succeeded. It holds back the users of earlier jobs, and receives
+// the workers' requests. The returned context ends with ctx, with the term, or at another node's claim.
+func (s *subscription) serveWorkers(ctx context.Context, t *term) context.Context {
+	serving, stop := context.WithCancel(t.claim.tenure)
+	t.stop = stop
+	detach := context.AfterFunc(ctx, stop)
+	s.jobs.countIn(s.durable, t.scheduler.tally)
+	earlier := t.claim.holdBack(t.scheduler)
+	s.log.Info("serving the worker group", "running", len(earlier))
+	s.running.Go(func() { s.follow(serving, t, earlier) })
 	s.running.Go(func() {
-		if err := sender.Serve(ctx); err != nil {
+		defer detach()
+		defer notify(s.pollNow)
+		if err := s.cfg.Sender.(*workers.Sender).Serve(serving, t.scheduler.acceptLateAck); err != nil {
 			s.abort(err)
 		}
 	})
+	return serving
 }
 
 // borrowWorkers receives a group's requests during a redrive or a test, since no node may have the pin.
@@ -87,7 +44,7 @@ func (s *Service) borrowWorkers(ctx context.Context, cfg *preset.Config) (stop f
 	ctx, cancel := context.WithCancel(ctx)
 	var serving sync.WaitGroup
 	if cfg.To == preset.Workers {
-		serving.Go(func() { _ = s.hub.Sender(cfg).Serve(ctx) }) // after a failure, no worker is waiting
+		serving.Go(func() { _ = s.hub.Sender(cfg).Serve(ctx, nil) }) // after a failure, no worker is waiting
 	}
 	return func() {
 		cancel()
@@ -117,6 +74,3 @@ func (s *Service) hasGroup(ctx context.Context, name string) (bool, error) {
 	all, err := s.all(ctx)
 	return slices.ContainsFunc(all, matches), err
 }
-
-// AbandonWork keeps Run from waiting for busy workers when it stops. Their transitions are handed out again.
-func (s *Service) AbandonWork() { s.hub.Abandon() }

@@ -25,7 +25,8 @@ func TestWhichFailuresStopAGroup(t *testing.T) {
 	}{
 		{"a few failing users", errUnreadable, groupOutageUsers - 1, 1, false},
 		{"many failing users", errUnreadable, groupOutageUsers, 0, true},
-		{"dead workers", workers.ErrOverdue, 100, 1, false},
+		{"a few dead workers", workers.ErrOverdue, groupOutageUsers - 1, 1, false},
+		{"every handler overruns", workers.ErrOverdue, 100, 1, true},
 		{"expired requests", workers.ErrNoWorker, 100, 0, false},
 		{"a stopping node", workers.ErrInterrupted, 100, 0, false},
 	} {

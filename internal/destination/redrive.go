@@ -23,6 +23,10 @@ const (
 	// redriveFailuresMax is how many dead letters may fail, without a success,
 	// before a redrive gives up.
 	redriveFailuresMax = 10_000
+	// deadLetterAckWait is how long a fetched dead letter is kept from other callers.
+	deadLetterAckWait = 30 * time.Second
+	// quietRoundsMax is how many rounds in a row RedriveAll waits for workers, none of whom finishes.
+	quietRoundsMax = 3
 )
 
 // Redriven is the result of a redrive.
@@ -30,7 +34,8 @@ type Redriven struct {
 	Sent      int          `json:"sent" doc:"Dead letters that the destination accepted."`
 	Skipped   map[Skip]int `json:"skipped,omitempty" doc:"Dead letters that were dropped without a request, by reason."`
 	Failed    int          `json:"failed" doc:"Dead letters that failed again. They remain."`
-	Untried   int          `json:"untried" doc:"Dead letters that were not reached. They remain."`
+	Untried   int          `json:"untried" doc:"Dead letters that were not reached, or have no result yet. They remain."`
+	Running   int          `json:"running,omitempty" doc:"Those of the untried that a group's workers are handling. Each is removed when its worker succeeds."`
 	LastError string       `json:"lastError,omitempty" doc:"The latest failure."`
 
 	// Err is the cause of LastError.
@@ -54,8 +59,11 @@ func (r *Redriven) Unsent() string {
 	if r.Failed > 0 {
 		text += fmt.Sprintf(", %d failed again", r.Failed)
 	}
-	if r.Untried > 0 {
-		text += fmt.Sprintf(", %d not tried", r.Untried)
+	if r.Running > 0 {
+		text += fmt.Sprintf(", %d still running", r.Running)
+	}
+	if r.Untried > r.Running {
+		text += fmt.Sprintf(", %d not tried", r.Untried-r.Running)
 	}
 	return text
 }
@@ -66,9 +74,10 @@ type deadLetter struct {
 	Reason string `json:"reason"`
 }
 
-// redrive is one call of Redrive.
+// redrive is one pass over the dead letters.
 type redrive struct {
 	*Engine
+	letters   jetstream.Consumer
 	scheduler *scheduler
 	began     uint64        // see beganKey
 	idle      chan struct{} // has a value when open falls to 0
@@ -85,38 +94,52 @@ type redrive struct {
 // drops the others. When ctx ends it returns the counts so far. The error is about NATS; failed deliveries
 // are in the result.
 func (e *Engine) Redrive(ctx context.Context) (Redriven, error) {
-	consumer, err := e.deadLetters(ctx)
+	r, err := e.newRedrive(ctx)
 	if err != nil {
 		return Redriven{}, err
 	}
-	info := consumer.CachedInfo()
-	r := &redrive{Engine: e, idle: make(chan struct{}, 1), unsettled: make(map[uint64]string)}
+	r.scheduler.extend(time.Now().AddDate(1, 0, 0))
+	err = r.run(ctx)
+	return r.result, err
+}
+
+// newRedrive returns a redrive of the dead letters that exist now. Its scheduler has no lease yet.
+func (e *Engine) newRedrive(ctx context.Context) (*redrive, error) {
+	letters, err := e.deadLetters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	info := letters.CachedInfo()
+	r := &redrive{Engine: e, letters: letters, idle: make(chan struct{}, 1), unsettled: make(map[uint64]string)}
 	if err := r.readMetadata(ctx); err != nil {
-		return Redriven{}, err
+		return nil, err
 	}
 	r.result.Skipped, r.result.Untried = make(map[Skip]int), int(info.NumPending)+info.NumAckPending
 	r.scheduler = e.newScheduler(policy{attempts: 1}, new(tally), r.settle)
-	r.scheduler.grace = stopGrace // the caller waits no longer for a group
-	r.scheduler.extend(time.Now().AddDate(1, 0, 0))
+	r.scheduler.redrive = true
+	return r, nil
+}
 
-	defer e.outcomes.start(ctx)()
+// run attempts the dead letters until ctx ends, and then releases those that remain.
+func (r *redrive) run(ctx context.Context) error {
+	defer r.outcomes.start(ctx)()
 	running, stop := context.WithCancel(ctx)
 	var scheduling sync.WaitGroup
 	scheduling.Go(func() { r.scheduler.run(running) })
-	err = r.feed(ctx, consumer)
+	err := r.feed(ctx)
 	stop()
 	scheduling.Wait()
+	r.mu.Lock()
 	for _, reply := range r.unsettled {
-		_ = e.nc.Publish(reply, []byte("-NAK")) // if lost, the ack wait releases it
+		_ = r.nc.Publish(reply, []byte("-NAK")) // if lost, the ack wait releases it
 	}
-	_ = e.nc.FlushTimeout(callTimeout)
+	clear(r.unsettled)
+	r.mu.Unlock()
+	_ = r.nc.FlushTimeout(callTimeout)
 	if ctx.Err() != nil {
-		err = nil
+		return nil
 	}
-	if e.cfg.group() && r.result.Untried > 0 && r.result.Sent+r.result.Failed == 0 {
-		r.result.LastError = "no worker has acknowledged one; check that the group's workers run"
-	}
-	return r.result, err
+	return err
 }
 
 // deadLetters returns the consumer of the dead letters. Acknowledging one removes it.
@@ -125,7 +148,7 @@ func (e *Engine) deadLetters(ctx context.Context) (jetstream.Consumer, error) {
 	defer cancel()
 	consumer, err := e.js.CreateOrUpdateConsumer(ctx, subject.StreamParked, jetstream.ConsumerConfig{
 		Durable: e.durable, FilterSubjects: subject.ParkedBy(e.durable),
-		AckPolicy: jetstream.AckExplicitPolicy, AckWait: 30 * time.Second, MaxAckPending: -1,
+		AckPolicy: jetstream.AckExplicitPolicy, AckWait: deadLetterAckWait, MaxAckPending: -1,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open the dead letters: %w", err)
@@ -149,10 +172,10 @@ func (r *redrive) readMetadata(ctx context.Context) error {
 }
 
 // feed passes the dead letters to the scheduler, a chunk at a time.
-func (r *redrive) feed(ctx context.Context, consumer jetstream.Consumer) error {
+func (r *redrive) feed(ctx context.Context) error {
 	// Between chunks no request is in flight, so the result needs no lock.
 	for r.result.Untried > 0 && (r.result.Sent > 0 || r.result.Failed < redriveFailuresMax) {
-		batch, err := consumer.Fetch(min(r.result.Untried, redriveMax), jetstream.FetchMaxWait(2*time.Second))
+		batch, err := r.letters.Fetch(min(r.result.Untried, redriveMax), jetstream.FetchMaxWait(2*time.Second))
 		if err != nil {
 			return fmt.Errorf("read the dead letters: %w", err)
 		}
@@ -188,10 +211,9 @@ func (r *redrive) load(ctx context.Context, m jetstream.Msg) (*delivery, error) 
 		return nil, fmt.Errorf("decode a dead letter: %w", err)
 	}
 	d := &delivery{reply: m.Reply(), onlyCurrent: true, initial: letter.Seq <= r.began}
-	if _, again := r.unsettled[letter.Seq]; again {
+	if !r.take(letter.Seq, d.reply) {
 		return nil, nil // it failed in this redrive, and the ack wait has passed
 	}
-	r.unsettled[letter.Seq] = d.reply
 	var err error
 	if d.record, err = r.filter.read(ctx, query{Seq: letter.Seq}); err != nil {
 		return nil, err
@@ -207,11 +229,24 @@ func (r *redrive) load(ctx context.Context, m jetstream.Msg) (*delivery, error) 
 	return nil, r.count(ctx, []outcome{{delivery: d, skip: skip}})
 }
 
+// take notes a fetched dead letter, and reports whether it is new.
+func (r *redrive) take(seq uint64, reply string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, again := r.unsettled[seq]; again {
+		return false
+	}
+	r.unsettled[seq] = reply
+	return true
+}
+
 func (r *redrive) settle(ctx context.Context, outcomes []outcome) {
 	err := r.count(ctx, outcomes)
 	var corrections []*delivery
+	// A trigger has no order to keep, and a group's user has one job at a time.
+	overtakable := r.cfg.Destination.Mode != preset.Trigger && !r.cfg.group()
 	for _, o := range outcomes {
-		if o.skip != "" || o.failure != "" || r.cfg.Destination.Mode == preset.Trigger {
+		if o.skip != "" || o.failure != "" || !overtakable {
 			continue
 		}
 		// The running engine may have delivered a later transition while this one
@@ -263,9 +298,10 @@ func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
 	return r.acknowledge(ctx, done)
 }
 
-// RedriveAll repeats a redrive while it makes progress. With an error it returns the totals so far, if any.
+// RedriveAll repeats a redrive while it makes progress, and for a while longer if workers are handling dead letters.
+// With an error it returns the totals so far, if any.
 func RedriveAll(redrive func() (*Redriven, error)) (total *Redriven, err error) {
-	for {
+	for quiet := 0; ; {
 		round, err := redrive()
 		if err != nil {
 			return total, err
@@ -280,8 +316,14 @@ func RedriveAll(redrive func() (*Redriven, error)) (total *Redriven, err error) 
 		}
 		// Each round counts all that remain, so only the last one's counts hold.
 		total.Sent, total.Failed, total.Untried = total.Sent+round.Sent, round.Failed, round.Untried
+		total.Running = round.Running
 		total.LastError = cmp.Or(round.LastError, total.LastError)
-		if round.Untried == 0 || settled == 0 {
+		quiet++
+		if settled > 0 {
+			quiet = 0
+		}
+		awaitsWorkers := round.Running > 0 && quiet < quietRoundsMax
+		if round.Untried == 0 || settled == 0 && !awaitsWorkers {
 			return total, nil
 		}
 	}

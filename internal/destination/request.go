@@ -48,19 +48,20 @@ type plan struct {
 	settled []outcome
 }
 
-// perform checks, sends and settles a batch.
-func (s *scheduler) perform(ctx context.Context, r *request) {
+// attempt checks and sends a batch. It returns the deliveries that have ended, and queues the others.
+func (s *scheduler) attempt(ctx context.Context, r *request) []outcome {
 	p := s.prepare(ctx, r.batch)
 	started := time.Now()
 	var result preset.Result
 	if len(p.items) > 0 {
 		s.announce(started)
-		result = s.sender.Write(ctx, p.items)
+		result = s.write(ctx, &p)
 	} else if s.workers != nil {
 		s.workers.Release()
 	}
 	s.release(ctx, r.batch, p.send, &result)
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, d := range r.batch {
 		if d.busy = false; d.bodiless {
 			d.data = nil
@@ -71,19 +72,28 @@ func (s *scheduler) perform(ctx context.Context, r *request) {
 	}
 	switch {
 	case len(p.items) == 0:
-		for _, refund := range r.refunds {
-			refund()
-		}
-	case result.Outcome == preset.Delivered || ctx.Err() == nil:
+		r.refund()
+	case result.Outcome == preset.Delivered || ctx.Err() == nil || s.workers != nil:
 		p.settled = append(p.settled, s.judgePart(p.send, &result, started)...)
 	}
-	s.mu.Unlock()
-	if len(p.settled) > 0 {
-		countReached(p.settled)
-		s.tally.settle(p.settled)
-		s.settle(ctx, p.settled)
+	return p.settled
+}
+
+func (s *scheduler) write(ctx context.Context, p *plan) preset.Result {
+	if s.workers != nil {
+		return s.workers.Assign(ctx, p.send[0].seq, p.items[0])
 	}
-	s.finish(r, p.settled)
+	return s.sender.Write(ctx, p.items)
+}
+
+// conclude stores a request's outcomes, and ends it.
+func (s *scheduler) conclude(ctx context.Context, r *request, settled []outcome) {
+	if len(settled) > 0 {
+		countReached(settled)
+		s.tally.settle(settled)
+		s.settle(ctx, settled)
+	}
+	s.finish(r, settled)
 }
 
 // prepare applies the filter, and encodes the deliveries that pass it, up to the size limit.
@@ -277,7 +287,7 @@ func (s *scheduler) judge(batch []*delivery, result *preset.Result, started time
 		return nil
 	case s.policy.pauses && permanent:
 		s.breaker.close()
-	case s.policy.pauses && !errors.Is(result.Err, workers.ErrOverdue): // a dead worker says nothing about the others
+	case s.policy.pauses:
 		d := batch[0]
 		if d.failures == 0 {
 			d.successesBefore = s.breaker.successes
@@ -294,7 +304,10 @@ func (s *scheduler) judge(batch []*delivery, result *preset.Result, started time
 
 // retry queues a failed delivery again, or returns its dead letter.
 func (s *scheduler) retry(d *delivery, result *preset.Result, permanent bool, now time.Time) []outcome {
-	if d.failures++; !s.breaker.open() {
+	d.failures++
+	overran := errors.Is(result.Err, workers.ErrOverdue)
+	d.overran = d.overran || overran
+	if overran || !s.breaker.open() { // a handler that overran may have succeeded, so it is not repeated without end
 		d.attempts++
 	}
 	if permanent || d.attempts >= s.policy.attempts {

@@ -53,8 +53,14 @@ func (s *Service) Run(ctx context.Context) {
 		s.log.Error("this node cannot respond to workers", "err", err)
 	}
 	defer stopHub()
+	// It lasts as long as the connection, because other nodes await this one's response until it has left the cluster.
+	if _, err := s.conn.NATS().Subscribe(subjectJobs, s.respondWithJobs); err != nil {
+		s.log.Error("this node cannot hand over its workers' jobs", "err", err)
+	}
+	defer s.jobs.background.Wait()
 	r := &runner{Service: s, workers: make(map[string]*worker)}
 	defer r.running.Wait()
+	defer s.FinishWork(context.WithoutCancel(ctx))
 	changed := make(chan struct{}, 1)
 	for _, kind := range []string{catalog.Kind, control.KindChannel} {
 		r.running.Go(func() { s.control.Watch(ctx, kind, func([]control.Resource) { notify(changed) }) })
@@ -110,6 +116,9 @@ func (r *runner) reconcile(ctx context.Context) error {
 			r.workers[name] = old
 			continue
 		}
+		if d.paused() || !d.group() {
+			r.takeBackJobs(d)
+		}
 		working, stop := context.WithCancel(ctx)
 		w := &worker{version: version, stop: stop, done: make(chan struct{})}
 		r.workers[name] = w
@@ -128,15 +137,34 @@ func (r *runner) reconcile(ctx context.Context) error {
 	for _, deleted := range before {
 		deleted.stop()
 	}
+	owners := byGeneration(all)
+	for generation := range r.jobs.all() {
+		if owners[generation] == nil {
+			r.jobs.remove(generation)
+		}
+	}
 	if len(before) > 0 {
 		r.sweep(ctx)
 	}
 	return nil
 }
 
+// takeBackJobs limits the running jobs of a destination that hands out no more.
+func (r *runner) takeBackJobs(d *stored) {
+	if g := r.jobs.all()[d.generation()]; g != nil {
+		g.takeBackAll(takeBackAfter)
+	}
+}
+
 // supervise runs a destination until ctx ends, and restarts it after a failure. While this node may
 // not send to it, it does not pull, which leaves the destination to a node that may.
 func (s *Service) supervise(ctx context.Context, d *stored) {
+	if d.group() { // a stopping node leaves its groups first
+		var stop context.CancelFunc
+		ctx, stop = context.WithCancel(ctx)
+		defer stop()
+		defer context.AfterFunc(s.jobs.open, stop)()
+	}
 	var logged string
 	for n, refused := 1, false; ctx.Err() == nil; n++ {
 		err := s.runOnce(ctx, d, refused)

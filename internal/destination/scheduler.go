@@ -43,12 +43,11 @@ type scheduler struct {
 	// refused, if set, is called when this node may not send to the destination.
 	refused func(error)
 	open    *openEntries // nil unless it runs a campaign's consumer
-	workers pool         // nil unless it runs a worker group
 	tally   *tally
 	log     *slog.Logger
+	groupState
 
 	concurrency int
-	grace       time.Duration // see stopGrace
 	wake        chan struct{}
 	logFailure  rate.Sometimes
 
@@ -76,16 +75,22 @@ type request struct {
 	refunds []func() // called if nothing is sent
 }
 
+func (r *request) refund() {
+	for _, refund := range r.refunds {
+		refund()
+	}
+}
+
 func (e *Engine) newScheduler(p policy, t *tally, settle func(context.Context, []outcome)) *scheduler {
 	limits := e.cfg.Sender.Limits()
 	s := &scheduler{
 		sender: e.cfg.Sender, limits: limits, filter: e.filter, names: e.names, policy: p, settle: settle, tally: t, log: e.log, channel: e.cfg.rate,
-		concurrency: cmp.Or(e.cfg.Destination.Concurrency, defaultConcurrency), grace: stopGrace,
-		wake: make(chan struct{}, 1), logFailure: rate.Sometimes{Interval: time.Second},
+		concurrency: cmp.Or(e.cfg.Destination.Concurrency, defaultConcurrency),
+		wake:        make(chan struct{}, 1), logFailure: rate.Sometimes{Interval: time.Second},
 		lanes: make(map[usher.UserKey][]*delivery), pacer: pacer{limit: limits.Rate}, limited: make(map[usher.UserKey]bool),
 	}
 	if workers, ok := e.cfg.Sender.(pool); ok {
-		s.useWorkers(workers)
+		s.useWorkers(workers, e.jobs)
 	}
 	return s
 }
@@ -160,7 +165,15 @@ func (s *scheduler) state() State {
 	return StateRunning
 }
 
-// run starts requests until ctx ends, and then waits for those in flight.
+// inFlight returns the number of running requests.
+func (s *scheduler) inFlight() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.requests
+}
+
+// run starts requests until ctx ends, and then waits for those in flight: for a group's jobs until they end, and
+// otherwise for stopGrace.
 func (s *scheduler) run(ctx context.Context) {
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -168,9 +181,9 @@ func (s *scheduler) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		r, at := s.nextWithWorker(time.Now())
-		if r != nil {
-			requests.Go(func() { s.perform(work, r) })
+		perform, at := s.nextRequest(ctx, work)
+		if perform != nil {
+			requests.Go(perform)
 			continue
 		}
 		if timer.Stop(); !at.IsZero() {
@@ -182,9 +195,22 @@ func (s *scheduler) run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
-	grace := time.AfterFunc(s.grace, cancel)
+	s.working.Wait()
+	grace := time.AfterFunc(stopGrace, cancel)
 	defer grace.Stop()
 	requests.Wait()
+}
+
+// nextRequest is next, with a function that performs the request.
+func (s *scheduler) nextRequest(term, work context.Context) (perform func(), at time.Time) {
+	if s.workers != nil {
+		return s.nextJob(term, work)
+	}
+	r, at := s.next(time.Now())
+	if r == nil {
+		return nil, at
+	}
+	return func() { s.conclude(work, r, s.attempt(work, r)) }, time.Time{}
 }
 
 // next returns a request to start, or else when to ask again. The zero time

@@ -39,7 +39,9 @@ type ServiceConfig struct {
 	// Recipient reads a recipient within this node. Without it, no destination on a channel runs.
 	Recipient func(context.Context, RecipientRequest) (*Recipient, error)
 	// Peers returns the IDs of the cluster's nodes, in a stable order. Default: none.
-	Peers  func() []string
+	Peers func() []string
+	// Self returns this node's ID among them. Default: none.
+	Self   func() string
 	Logger *slog.Logger // default: none
 }
 
@@ -52,7 +54,9 @@ type Service struct {
 	control *control.Service
 	open    func(preset.Config) (preset.Sender, error)
 	peers   func() []string
+	self    func() string
 	host    *host
+	jobs    *nodeJobs
 	hub     *workers.Hub
 	history *history
 	log     *slog.Logger
@@ -67,7 +71,10 @@ type Service struct {
 // NewService returns a service. It starts nothing.
 func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
 	s := &Service{conn: conn, peers: cfg.Peers, recipient: cfg.Recipient, host: newHost(), log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
-	s.id = rand.Text()
+	s.id, s.self, s.jobs = rand.Text(), cfg.Self, newNodeJobs()
+	if s.self == nil {
+		s.self = func() string { return "" }
+	}
 	s.js, _ = jetstream.New(conn.NATS()) // only an option can fail
 	s.control = control.New(conn, control.Config{Logger: s.log})
 	s.history = &history{definitions: conn.Definitions(), versions: make(map[usher.AudienceKey][]*version)}
@@ -99,7 +106,7 @@ type stored struct {
 }
 
 func (s *Service) load(ctx context.Context, r *control.Resource) (d *stored, err error) {
-	d = &stored{Config: Config{host: s.host, rule: r.Rule, control: s.control}}
+	d = &stored{Config: Config{host: s.host, service: s, rule: r.Rule, control: s.control}}
 	d.version, d.updated, d.position, d.reach = r.Version, r.Updated, r.Position(), r.Reach
 	channel, err := s.channelOf(ctx, r.Channel)
 	if err != nil {
@@ -295,6 +302,9 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 		e.filter.paused = func(ctx context.Context) (bool, error) { return s.channelPaused(ctx, d) }
 		e.names = newRenamer(s.history, &cfg)
 		e.filter.read = e.names.reader(e.filter.read)
+		if cfg.group() {
+			e.jobs = s.jobs.of(cfg.generation())
+		}
 		if cfg.Destination.Channel != "" {
 			e.filter.recipient = s.recipient
 		}

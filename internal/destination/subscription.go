@@ -59,6 +59,10 @@ type term struct {
 	crowded          bool                 // half of the window is held, and a poll has been asked for
 	leaving          bool                 // it starts no request, and ends after the last one
 
+	// A group's recovery ends with a claim in the same poll.
+	firstClaim time.Time
+	claim      *claim
+
 	// These are set when the recovery ends.
 	scheduler *scheduler
 	stop      context.CancelFunc
@@ -84,16 +88,25 @@ func (s *subscription) run(ctx context.Context) error {
 		start.window = s.idleWindow()
 	}
 	s.update(ctx, info, start)
+	stopOutcomes := s.outcomes.start(ctx)
+	finish := func() {
+		s.running.Wait()
+		stopOutcomes()
+	}
 	// The pin is kept until the requests in flight have ended, so pulling outlasts ctx.
 	pull, stopPulling := context.WithCancel(context.WithoutCancel(ctx))
 	var pulling sync.WaitGroup
 	s.puller = s.newPuller()
 	pulling.Go(func() { s.abort(s.puller.run(pull)) })
 	s.abort(s.supervise(ctx))
-	s.running.Wait()
+	if s.cfg.group() { // the next term need not wait, because it learns of the running jobs
+		defer s.jobs.node.spawn(finish)
+	} else {
+		finish()
+	}
 	stopPulling()
 	pulling.Wait()
-	s.resign(context.WithoutCancel(ctx), isRefusal(context.Cause(ctx)))
+	s.resign(context.WithoutCancel(ctx), s.cfg.group() || isRefusal(context.Cause(ctx)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.endTerm()

@@ -97,6 +97,9 @@ func (s *subscription) poll(ctx context.Context) (idle bool, err error) {
 	for s.inTransit(info) && retry.Sleep(call, 2*time.Millisecond) == nil {
 		continue
 	}
+	if t := s.awaitsClaim(info); t != nil {
+		s.claimTerm(call, t)
+	}
 	if ctx.Err() != nil {
 		return false, nil
 	}
@@ -147,9 +150,36 @@ func (s *subscription) inTransit(info *jetstream.ConsumerInfo) bool {
 	return s.term != nil && s.term.pin == pinOf(info) && s.received < info.Delivered.Consumer
 }
 
+// awaitsClaim returns a group's term that has collected its transitions, or nil.
+func (s *subscription) awaitsClaim(info *jetstream.ConsumerInfo) *term {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.term
+	if !s.cfg.group() || t == nil || t.scheduler != nil {
+		return nil
+	}
+	t.claim = nil
+	if t.pin != pinOf(info) || !t.complete(info) {
+		return nil
+	}
+	return t
+}
+
+// expireResults drops the acknowledged sequences, and a group's results, that no term can need any more.
+func (s *subscription) expireResults(info *jetstream.ConsumerInfo, asked time.Time) {
+	maps.DeleteFunc(s.settled, func(_ uint64, at time.Time) bool { return asked.Sub(at) > settledFor })
+	switch t := s.term; {
+	case !s.cfg.group():
+	case t != nil && t.scheduler != nil && t.pin == pinOf(info):
+		s.jobs.expireResults(asked.Add(-resultKeptActive))
+	default:
+		s.jobs.expireResults(asked.Add(-resultKept))
+	}
+}
+
 // review compares the server's view with the term's. The caller holds s.mu.
 func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo, asked time.Time) settings {
-	maps.DeleteFunc(s.settled, func(_ uint64, at time.Time) bool { return asked.Sub(at) > settledFor })
+	s.expireResults(info, asked)
 	t, pin := s.term, pinOf(info)
 	switch {
 	case t != nil && t.began.After(asked):
@@ -168,11 +198,11 @@ func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo,
 		if !t.complete(info) {
 			return settings{ackWait: recallWait}
 		}
-		if s.stopping > 0 {
+		if s.awaitsEarlierTerm(t) {
 			return settings{}
 		}
 		s.activate(ctx, t, info)
-	} else if s.received < info.Delivered.Consumer { // messages went missing in transit, and no later one has shown it
+	} else if missed := s.received < info.Delivered.Consumer; missed || t.fenced() { // no later message may show the loss
 		s.beginTerm(pin)
 		return settings{ackWait: recallWait}
 	}
@@ -190,6 +220,17 @@ func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo,
 	return want
 }
 
+// awaitsEarlierTerm reports whether an earlier term may have requests that this one does not know of.
+func (s *subscription) awaitsEarlierTerm(t *term) bool {
+	if s.cfg.group() {
+		return t.claim == nil
+	}
+	return s.stopping > 0
+}
+
+// fenced reports whether another node has claimed the group since this term did.
+func (t *term) fenced() bool { return t.claim != nil && t.claim.tenure.Err() != nil }
+
 // complete reports whether the term holds every unacknowledged message.
 func (t *term) complete(info *jetstream.ConsumerInfo) bool {
 	held := 0
@@ -204,14 +245,20 @@ func (t *term) complete(info *jetstream.ConsumerInfo) bool {
 // activate ends the recovery and starts sending.
 func (s *subscription) activate(ctx context.Context, t *term, info *jetstream.ConsumerInfo) {
 	stored := readReport(&info.Config)
+	if s.cfg.group() {
+		stored.Counts = t.claim.counts(stored.Counts)
+	}
 	t.scheduler = s.newScheduler(s.policy(), &tally{counts: stored.Counts}, s.settle)
 	t.scheduler.refused = s.abort
 	t.scheduler.disabled = stored.State == StateDisabled && stored.Revision == s.cfg.Revision
+	if s.cfg.group() {
+		ctx = s.serveWorkers(ctx, t)
+	} else {
+		ctx, t.stop = context.WithCancel(ctx)
+	}
 	for _, seq := range slices.Sorted(maps.Keys(t.held)) {
 		s.schedule(t, t.held[seq])
 	}
-	ctx, t.stop = context.WithCancel(ctx)
-	s.serveWorkers(ctx)
 	stopRetries := s.retryOpen(ctx, t, info)
 	s.running.Go(func() {
 		t.scheduler.run(ctx)

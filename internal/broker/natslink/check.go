@@ -43,7 +43,20 @@ func ReachLeader(ctx context.Context, nc *nats.Conn) error {
 // leaderDenied reports whether the connection's user lacks the permission for [ReachLeader].
 func leaderDenied(nc *nats.Conn) bool {
 	err := nc.LastError()
-	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), `"`+accountInfo+`"`)
+	return denies(err, `"`+accountInfo+`"`)
+}
+
+// Denial returns a connection's last error if that denies a subject which contains part, and otherwise nil. A denied
+// request itself only times out.
+func Denial(nc *nats.Conn, part string) error {
+	if last := nc.LastError(); denies(last, part) {
+		return last
+	}
+	return nil
+}
+
+func denies(err error, part string) bool {
+	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), part)
 }
 
 // ReachLog returns the check for producers. Its message expects a stream that does not exist, so the leader of

@@ -41,12 +41,10 @@ const (
 
 // Hub is a node's end of the protocol, for all groups.
 type Hub struct {
-	nc        *nats.Conn
-	id        string // in the subjects of acknowledgements
-	exists    func(ctx context.Context, group string) (bool, error)
-	running   sync.WaitGroup
-	abandoned chan struct{}
-	abandon   sync.Once
+	nc      *nats.Conn
+	id      string // in the subjects of acknowledgements
+	exists  func(ctx context.Context, group string) (bool, error)
+	running sync.WaitGroup
 
 	mu         sync.Mutex
 	queues     map[string]*queue                          // of the groups that have had a Sender
@@ -67,7 +65,7 @@ type request struct {
 // NewHub returns a hub. It starts nothing.
 func NewHub(nc *nats.Conn, exists func(ctx context.Context, group string) (bool, error)) *Hub {
 	return &Hub{
-		nc: nc, id: rand.Text(), exists: exists, abandoned: make(chan struct{}),
+		nc: nc, id: rand.Text(), exists: exists,
 		queues: make(map[string]*queue), attempts: make(map[string]*attempt),
 		forwarding: make(map[string]map[*request]context.CancelFunc),
 	}
@@ -90,9 +88,6 @@ func (h *Hub) Start() (stop func(), err error) {
 	}
 	return stop, errors.Join(requestsErr, acksErr, leavesErr)
 }
-
-// Abandon ends all waiting for acknowledgements, for good. The next node hands those transitions out again.
-func (h *Hub) Abandon() { h.abandon.Do(func() { close(h.abandoned) }) }
 
 // Serves reports whether this node hands out a group's transitions.
 func (h *Hub) Serves(group string) bool {

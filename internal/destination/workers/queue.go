@@ -19,6 +19,8 @@ type queue struct {
 	// requests have ended meanwhile.
 	reserved int
 	starved  []chan<- struct{} // to signal when a worker becomes free
+	// acceptLate reports whether a +ACK after ack_wait completes the transition with a sequence. It may be nil.
+	acceptLate func(seq uint64) bool
 }
 
 func (q *queue) served() bool { return q != nil && q.serving > 0 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,8 @@ const (
 	defaultAckWait = 30 * time.Second
 	// testTimeout bounds a test, from the wait for a worker to its acknowledgement.
 	testTimeout = 10 * time.Second
+	// sequenceSeparator precedes the transition's sequence, which ends the subject of an attempt's acknowledgements.
+	sequenceSeparator = "-"
 )
 
 // The errors in the result of [Sender.Write].
@@ -57,10 +60,14 @@ func (h *Hub) Sender(cfg *preset.Config) *Sender {
 	return &Sender{hub: h, queue: h.queues[cfg.Name], group: cfg.Name, rate: cfg.Rate, ackWait: ackWait}
 }
 
-// Serve makes the group's requests wait at this node, until ctx ends.
-func (s *Sender) Serve(ctx context.Context) error {
+// Serve makes the group's requests wait at this node, until ctx ends. Unless acceptLate is nil, it is offered the
+// sequence of each transition that gets a +ACK after its attempt has ended.
+func (s *Sender) Serve(ctx context.Context, acceptLate func(seq uint64) bool) error {
 	s.hub.mu.Lock()
 	s.queue.serving++
+	if acceptLate != nil {
+		s.queue.acceptLate = acceptLate
+	}
 	s.hub.mu.Unlock()
 	defer s.stopServing()
 	// A node that has lost the group may still be subscribed. In a queue group, only one gets each request.
@@ -77,11 +84,14 @@ func (s *Sender) stopServing() {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	s.queue.serving--
+	if !s.queue.served() {
+		s.queue.acceptLate = nil
+	}
 	s.queue.dismiss(func(*request) bool { return true })
 	s.queue.signal()
 }
 
-// Reserve claims a waiting worker for one call of Write or Release. If there is none, it returns false, and signals
+// Reserve claims a waiting worker for one call of Assign, Write or Release. If there is none, it returns false, and signals
 // wake when that may have changed.
 func (s *Sender) Reserve(wake chan<- struct{}) bool {
 	s.hub.mu.Lock()
@@ -130,29 +140,36 @@ func (a *attempt) overdueError() error {
 	return ErrOverdue
 }
 
-// Write gives a transition to a reserved worker, and waits for the acknowledgement.
+// Write is Assign for a transition that is not stored.
 func (s *Sender) Write(ctx context.Context, batch []preset.Item) preset.Result {
+	return s.Assign(ctx, 0, batch[0])
+}
+
+// Assign gives the transition with a stream sequence to a reserved worker, and waits for the acknowledgement.
+func (s *Sender) Assign(ctx context.Context, seq uint64, item preset.Item) preset.Result {
 	h := s.hub
-	ack := work.AckSubject(s.group, h.id, rand.Text())
+	ack := work.AckSubject(s.group, h.id, rand.Text()+sequenceSeparator+strconv.FormatUint(seq, 10))
 	r, a := s.begin(ack)
 	if r == nil {
 		return failed(ErrNoWorker)
 	}
-	m := &nats.Msg{Subject: r.Reply, Data: batch[0].Body, Header: nats.Header{
+	m := &nats.Msg{Subject: r.Reply, Data: item.Body, Header: nats.Header{
 		work.HeaderAck:     {ack},
 		work.HeaderAckWait: {strconv.FormatInt(s.ackWait.Milliseconds(), 10)},
 	}}
-	for name, value := range batch[0].Header {
+	for name, value := range item.Header {
 		m.Header.Set(name, value)
 	}
 	if err := h.nc.PublishMsg(m); err != nil {
+		if !h.nc.IsConnected() { // no worker has seen it
+			err = ErrNoWorker
+		}
 		h.end(ack, failed(err))
 	}
 	select {
 	case result := <-a.result:
 		return result
 	case <-ctx.Done():
-	case <-h.abandoned:
 	}
 	h.end(ack, failed(ErrInterrupted))
 	return <-a.result
@@ -202,7 +219,7 @@ func (h *Hub) acknowledge(m *nats.Msg) {
 	var held bool
 	switch kind {
 	case work.Ack:
-		held = h.end(m.Subject, preset.Result{Outcome: preset.Delivered})
+		held = h.end(m.Subject, preset.Result{Outcome: preset.Delivered}) || h.acceptLate(m.Subject)
 	case work.Nak:
 		delay = min(delay, preset.RetryAfterMax)
 		held = h.end(m.Subject, preset.Result{Outcome: preset.Retry, Err: errNak, RetryAfter: delay})
@@ -217,6 +234,18 @@ func (h *Hub) acknowledge(m *nats.Msg) {
 			"the transition is already acknowledged, or was taken back: send +WPI during long work, or raise ack_wait")
 	}
 	h.respond(m.Reply, refusal)
+}
+
+// acceptLate reports whether a +ACK completes a transition although its attempt has ended.
+func (h *Hub) acceptLate(ack string) bool {
+	seq, err := strconv.ParseUint(ack[strings.LastIndex(ack, sequenceSeparator)+1:], 10, 64)
+	var accept func(uint64) bool
+	h.mu.Lock()
+	if q := h.queues[work.GroupOf(ack)]; q != nil {
+		accept = q.acceptLate
+	}
+	h.mu.Unlock()
+	return err == nil && accept != nil && accept(seq)
 }
 
 func (h *Hub) noteMalformed(ack string) {

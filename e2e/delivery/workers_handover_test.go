@@ -1,0 +1,170 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/wire/work"
+)
+
+// startGroup returns a group on a new installation. Its first node is g.node, and join starts another.
+func startGroup(t *testing.T, fields string) (g *group, join func() *node.Node) {
+	t.Helper()
+	url, _ := startServers(&site{TB: t})
+	first := joinNode(t, url, "first", open)
+	client, err := usher.Connect(url, usher.WithUser("operator", "operator"))
+	testutil.Must(t, err)
+	t.Cleanup(client.Close)
+	g = &group{site: siteOf(t, first, client), name: "mailer", subscriber: client}
+	g.applyFirst(groupDocuments(g.name, fields))
+	return g, func() *node.Node {
+		second := joinNode(t, url, "second", open)
+		g.until("the nodes know each other", func() bool { return len(first.Peers()) == 2 && len(second.Peers()) == 2 })
+		return second
+	}
+}
+
+// nodeOf returns the part of an acknowledgement's subject that names its node.
+func nodeOf(ack string) string { return ack[:strings.LastIndexByte(ack, '.')] }
+
+// unpin takes the pin from its node, as a change of the consumer's leader does.
+func (g *group) unpin() {
+	g.Helper()
+	consumers, err := g.node.Conn().Durables(g.Context(), "TRANSITIONS")
+	testutil.Must(g, err)
+	g.request("$JS.API.CONSUMER.UNPIN.TRANSITIONS."+consumers[0].Name, `{"group":"replicas"}`)
+}
+
+// pass has a new user's entry handled, which must be the next transition. It returns the node that handed it out.
+func (g *group) pass(user string) string {
+	g.Helper()
+	g.track(g.name, user)
+	ack := g.take(user + " entered")
+	g.expect(ack, work.Ack, "")
+	return nodeOf(ack)
+}
+
+func TestRunningJobsSurviveAMoveOfThePin(t *testing.T) {
+	t.Parallel()
+	g, join := startGroup(t, "ack_wait: 1h")
+	join()
+	acks := map[string]string{}
+	for _, user := range []string{"done", "failed", "dead"} {
+		g.track(g.name, user)
+		acks[user] = g.take(user + " entered")
+		g.pay(user)
+	}
+	moved := slices.IndexFunc(names("other", 30), func(user string) bool {
+		g.unpin()
+		return g.pass(user) != nodeOf(acks["done"])
+	})
+	if moved < 0 {
+		t.Fatal("the pin never moved to the other node")
+	}
+
+	g.expect(acks["done"], work.InProgress, "")
+	g.expect(acks["done"], work.Ack, "")
+	g.expect(g.take("done exited"), work.Ack, "")
+	g.expect(acks["failed"], work.Nak, "")
+	g.expect(g.take("failed entered"), work.Ack, "")
+	g.expect(g.take("failed exited"), work.Ack, "")
+	g.expect(acks["dead"], work.Term, "")
+	g.expect(g.take("dead exited"), work.Ack, "")
+	g.await(g.name, func(s *destination.Status) bool {
+		return s.Pending == 0 && int(s.Delivered) == 5+moved+1 && s.DeadLettered == 1 && s.DeadLetters == 1
+	})
+}
+
+func TestRunningJobSurvivesAnEdit(t *testing.T) {
+	t.Parallel()
+	g, _ := startGroup(t, "ack_wait: 1h")
+	g.track(g.name, "ann")
+	ack := g.take("ann entered")
+	g.pay("ann")
+	g.apply("%s", groupDocuments(g.name, "ack_wait: 30m"))
+	others := names("other", 1000)
+	g.until("the edit is active", func() bool {
+		user := others[0]
+		others = others[1:]
+		g.track(g.name, user)
+		m := g.takeMessage(user + " entered")
+		g.expect(m.Header.Get(work.HeaderAck), work.Ack, "")
+		return m.Header.Get(work.HeaderAckWait) == "1800000"
+	})
+	g.expect(ack, work.Ack, "")
+	g.take("ann exited")
+}
+
+func TestStoppingNodeServesWhileItWaitsForAWorker(t *testing.T) {
+	t.Parallel()
+	g, join := startGroup(t, "ack_wait: 1h")
+	g.track(g.name, "ann")
+	ack := g.take("ann entered")
+	g.pay("ann")
+	first := g.node
+	g.site = siteOf(t, join(), g.client)
+	stopped := make(chan error, 1)
+	go func() { stopped <- first.Stop(t.Context()) }()
+	if !slices.ContainsFunc(names("other", 100), func(user string) bool { return g.pass(user) != nodeOf(ack) }) {
+		t.Fatal("the group never moved to the other node")
+	}
+	if len(first.Status().Partitions) == 0 {
+		t.Error("the node has drained before its worker has finished")
+	}
+	g.expect(ack, work.Ack, "")
+	testutil.Must(t, <-stopped)
+	g.expect(g.take("ann exited"), work.Ack, "")
+
+	g.pay("other0")
+	g.take("other0 exited") // the second node stops without a drain, and does not wait for this
+}
+
+func TestRedriveOutlastsItsCall(t *testing.T) {
+	t.Parallel()
+	g, join := startGroup(t, "ack_wait: 1h")
+	g.track(g.name, "ann")
+	g.expect(g.take("ann entered"), work.Term, "")
+	g.await(g.name, func(s *destination.Status) bool { return s.DeadLetters == 1 })
+
+	ctx, endCall := context.WithCancel(t.Context())
+	results := make(chan destination.Redriven, 1)
+	go func() {
+		result, err := g.service.Redrive(ctx, g.name)
+		if err != nil {
+			t.Error(err)
+		}
+		results <- result
+	}()
+	ack := g.take("ann entered")
+	endCall()
+	g.pay("ann") // her exit waits for the redrive's job
+	g.pass("bob")
+	g.site = siteOf(t, join(), g.client)
+	if got := <-results; got.Running != 1 || got.Untried != 1 || got.LastError != "" {
+		t.Errorf("while the worker is busy: got %+v, want 1 running and untried", got)
+	}
+	g.expect(ack, work.Ack, "")
+	if got, err := g.service.Redrive(t.Context(), g.name); err != nil || got.Sent != 1 || got.Untried != 0 {
+		t.Errorf("the next call, on the other node: got %+v, %v, want 1 sent", got, err)
+	}
+	g.expect(g.take("ann exited"), work.Ack, "")
+	g.await(g.name, func(s *destination.Status) bool { return s.DeadLetters == 0 && s.Pending == 0 })
+}
+
+func TestGroupIsTestedWhileNoNodeHasThePin(t *testing.T) {
+	t.Parallel()
+	g, join := startGroup(t, "")
+	join()
+	g.work(1, func(context.Context, usher.Transition) error { return nil })
+	g.until("a test is delivered", func() bool {
+		result, err := g.service.Test(t.Context(), control.Actor{Name: "test"}, g.name, new(destination.TestOptions))
+		return err == nil && result.Response.Error == ""
+	})
+}

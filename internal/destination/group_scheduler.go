@@ -1,0 +1,178 @@
+package destination
+
+import (
+	"cmp"
+	"container/heap"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+const (
+	// groupConcurrency is the default bound of a group's busy workers.
+	groupConcurrency = 256
+	// groupOutageUsers replaces outageUsers: a handler's bug often fails a few users in a row.
+	groupOutageUsers = 20
+	// busyUserWait is how long a transition waits while a redrive has its user, or the reverse.
+	busyUserWait = 100 * time.Millisecond
+)
+
+// pool is a sender that can write only while a worker waits. See [workers.Sender].
+type pool interface {
+	Reserve(wake chan<- struct{}) bool
+	Release()
+	Assign(ctx context.Context, seq uint64, item preset.Item) preset.Result
+}
+
+// groupState is what a worker group adds to a scheduler.
+type groupState struct {
+	workers pool // nil for any other destination
+	jobs    *groupJobs
+	redrive bool
+	// working has the requests whose job has not ended.
+	working sync.WaitGroup
+	// lateAcks are the deliveries that a worker has completed after ack_wait. The scheduler's mutex guards it.
+	lateAcks []*delivery
+}
+
+// useWorkers adapts a new scheduler to a group.
+func (s *scheduler) useWorkers(p pool, jobs *groupJobs) {
+	s.workers, s.jobs = p, jobs
+	s.concurrency = cmp.Or(s.filter.cfg.Concurrency, groupConcurrency)
+	s.breaker.threshold = groupOutageUsers
+}
+
+// nextJob is next for a group: it returns what to run, or when to ask again. A job starts only with a worker, so the
+// checks for erasure and of a trigger follow the wait for one, however long that is. No job begins once term has
+// ended, and outcomes are stored until storing has.
+func (s *scheduler) nextJob(term, storing context.Context) (run func(), at time.Time) {
+	if r := s.nextLateAck(); r != nil {
+		return func() { s.completeLate(storing, r) }, time.Time{}
+	}
+	if !s.workers.Reserve(s.wake) {
+		return nil, time.Time{}
+	}
+	r, at := s.next(time.Now())
+	if r == nil {
+		s.workers.Release()
+		return nil, at
+	}
+	d := r.batch[0]
+	s.jobs.node.unsettled.Add(1) // before the check of term, so that a stopping node sees either
+	ctx, ok := s.jobs.begin(term, runningJob{Seq: d.seq, Key: d.Key, Redrive: s.redrive})
+	if !ok {
+		s.jobs.node.unsettled.Add(-1)
+		s.postpone(r)
+		return nil, time.Time{}
+	}
+	s.working.Add(1)
+	return func() {
+		defer s.jobs.node.unsettled.Add(-1)
+		settled := s.attempt(ctx, r)
+		s.jobs.end(d.record, s.resultOf(d, settled))
+		s.working.Done()
+		s.conclude(storing, r, settled)
+	}, time.Time{}
+}
+
+// postpone takes back a request whose job could not begin.
+func (s *scheduler) postpone(r *request) {
+	s.workers.Release()
+	s.mu.Lock()
+	r.refund()
+	r.batch[0].busy = false
+	s.delay(r.batch[0], time.Now().Add(busyUserWait))
+	s.mu.Unlock()
+	s.finish(r, nil)
+}
+
+func (s *scheduler) resultOf(d *delivery, settled []outcome) jobResult {
+	if len(settled) > 0 {
+		return jobResult{Settled: true, Skip: settled[0].skip, Failure: settled[0].failure}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return jobResult{Attempts: d.attempts, Wait: max(time.Until(d.due), 0)}
+}
+
+// acceptLateAck reports whether a transition had overrun its ack_wait and waits for a retry. It is then delivered.
+func (s *scheduler) acceptLateAck(seq uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	matches := func(d *delivery) bool { return d.seq == seq && d.overran }
+	if i := slices.IndexFunc(s.waiting, matches); i >= 0 {
+		s.lateAcks = append(s.lateAcks, heap.Remove(&s.waiting, i).(*delivery))
+	} else if i := slices.IndexFunc(s.retries, matches); i >= 0 {
+		s.lateAcks = append(s.lateAcks, s.retries[i])
+		s.retries = slices.Delete(s.retries, i, i+1)
+	} else {
+		return false
+	}
+	s.signal()
+	return true
+}
+
+func (s *scheduler) nextLateAck() *request {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.lateAcks) == 0 {
+		return nil
+	}
+	s.requests++
+	return &request{batch: []*delivery{shift(&s.lateAcks)}}
+}
+
+func (s *scheduler) completeLate(ctx context.Context, r *request) {
+	s.mu.Lock()
+	settled := s.delivered(r.batch, new(preset.Result))
+	s.mu.Unlock()
+	s.jobs.end(r.batch[0].record, jobResult{Settled: true})
+	s.conclude(ctx, r, settled)
+}
+
+// holdBack makes a user's deliveries wait for a job of an earlier term, which counts towards the concurrency. It must
+// precede them, and returns the job's place in the lane.
+func (s *scheduler) holdBack(key usher.UserKey) *delivery {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	place := &delivery{record: &record{summary: summary{Key: key}}, busy: true}
+	s.lanes[key] = append(s.lanes[key], place)
+	s.requests++
+	return place
+}
+
+// letGo ends a call of holdBack, with the result of the job for a sequence.
+func (s *scheduler) letGo(place *delivery, seq uint64, result jobResult) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.signal()
+	s.requests--
+	lane := slices.DeleteFunc(s.lanes[place.Key], func(d *delivery) bool {
+		return d == place || result.Settled && d.seq == seq
+	})
+	if len(lane) == 0 {
+		delete(s.lanes, place.Key)
+		return
+	}
+	s.lanes[place.Key] = lane
+	switch next := lane[0]; {
+	case next.busy: // the place of another job
+	case next.seq == seq:
+		next.failures, next.attempts = result.Attempts, result.Attempts
+		s.delay(next, time.Now().Add(result.Wait))
+	default:
+		s.untried = append(s.untried, next)
+	}
+}
+
+// stocked reports whether a group has enough transitions ready for all its workers. A larger window would then only
+// slow the server, which stores the whole window again after acknowledgements.
+func (s *scheduler) stocked() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.workers != nil && !s.breaker.open() && len(s.untried) >= 2*groupConcurrency
+}

@@ -1,0 +1,92 @@
+package destination
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestOnlyAPauseTakesJobsBack(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		g := newNodeJobs().of("mailer")
+		hung, _ := g.begin(g.currentTenure(), runningJob{Seq: 1, Key: "ann"})
+		g.stepDown()
+		pass(time.Hour)
+		if hung.Err() != nil {
+			t.Fatal("another node's claim has ended the job")
+		}
+		g.takeBackAll(takeBackAfter)
+		resumed, _ := g.begin(g.currentTenure(), runningJob{Seq: 2, Key: "bob"})
+		pass(takeBackAfter - time.Second)
+		early := hung.Err()
+		pass(time.Second)
+		if early != nil || hung.Err() == nil || resumed.Err() != nil {
+			t.Errorf("got %v before and %v after 30 s, and %v for a later job; want only the second", early, hung.Err(), resumed.Err())
+		}
+	})
+}
+
+func TestClaimStopsOtherNodesFromBeginningJobs(t *testing.T) {
+	t.Parallel()
+	s := &Service{id: "old", jobs: newNodeJobs(), self: func() string { return "a" }}
+	g := s.jobs.of("mailer")
+	tenure := g.currentTenure()
+	ann, bob := runningJob{Seq: 1, Key: "ann"}, runningJob{Seq: 2, Key: "bob"}
+	g.begin(tenure, ann)
+	if _, ok := g.begin(tenure, runningJob{Seq: 3, Key: "ann"}); ok {
+		t.Error("a user got two jobs")
+	}
+	s.describeJobs(&jobsRequest{Service: "new", Group: "mailer"})
+	s.describeJobs(&jobsRequest{Service: "old", Group: "mailer", Claim: "consumer"})
+	if _, ok := g.begin(tenure, bob); !ok {
+		t.Fatal("a request for results, or the node's own claim, has stopped it")
+	}
+	g.end(&record{seq: bob.Seq, summary: summary{Key: bob.Key}}, jobResult{Settled: true})
+
+	got := s.describeJobs(&jobsRequest{Service: "new", Group: "mailer", Claim: "consumer", Sequences: []uint64{1, 2}})
+	if !slices.Equal(got.Running, []runningJob{ann}) || len(got.Results) != 1 || !got.Results[bob.Seq].Settled {
+		t.Errorf("got %+v, want ann running and bob settled", got)
+	}
+	if _, ok := g.begin(tenure, runningJob{Seq: 4, Key: "cy"}); ok {
+		t.Error("a job began after another node's claim")
+	}
+}
+
+func TestJobOfASilentNodeIsRepeated(t *testing.T) {
+	t.Parallel()
+	began := time.Now()
+	j := &earlierJob{runningJob: runningJob{Seq: 1, Key: "ann"}, heard: began}
+	for _, c := range []struct {
+		after    time.Duration
+		response *jobsResponse
+		ended    bool
+	}{
+		{time.Hour, &jobsResponse{Running: []runningJob{j.runningJob}}, false},
+		{time.Hour + silenceMax, nil, false},
+		{time.Hour + silenceMax + time.Second, nil, true},
+	} {
+		if result, ended := j.resultIn(c.response, began.Add(c.after)); ended != c.ended || result.Settled {
+			t.Errorf("after %v: got %+v and ended %t, want it unsettled and ended %t", c.after, result, ended, c.ended)
+		}
+	}
+}
+
+func TestRedriveAllWaitsForBusyWorkers(t *testing.T) {
+	t.Parallel()
+	busy := Redriven{Untried: 1, Running: 1}
+	for _, c := range []struct {
+		name   string
+		rounds []Redriven
+		want   string
+	}{
+		{"a slow handler", []Redriven{busy, busy, {Sent: 1}}, ""},
+		{"a hung handler", []Redriven{busy, busy, busy}, ", 1 still running"},
+		{"no worker", []Redriven{{Untried: 2}}, ", 2 not tried"},
+	} {
+		rounds := c.rounds
+		total, err := RedriveAll(func() (*Redriven, error) { return new(shift(&rounds)), nil })
+		if err != nil || len(rounds) > 0 || total.Unsent() != c.want {
+			t.Errorf("%s: got %q and %v with %d rounds left, want %q after the last", c.name, total.Unsent(), err, len(rounds), c.want)
+		}
+	}
+}

@@ -168,7 +168,7 @@ func (p *producers) await() {
 	if got := p.stored.Load(); got != int64(p.total) {
 		p.in.t.Fatalf("%d of %d events were stored", got, p.total)
 	}
-	if p.batched.Load() == 0 && !p.in.needs.pipeline {
+	if p.batched.Load() == 0 {
 		p.in.t.Error("no event was stored from a batch")
 	}
 }

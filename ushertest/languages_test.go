@@ -19,8 +19,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/testutil"
+	"github.com/usher-audiences/usher/internal/testutil/testnode"
 	"github.com/usher-audiences/usher/internal/wire/work"
 	"github.com/usher-audiences/usher/ushertest"
 )
@@ -95,17 +99,25 @@ func testWorker(t *testing.T, i *ushertest.Installation, l language) {
 // the next transition, which returns only after ack_wait.
 func testWorkerLeaves(t *testing.T, l language) {
 	t.Helper()
-	i := ushertest.Start(t, func(c *node.Config) { // the accounts of deploy/nats
-		c.Server.SubscriberPassword = "subscriber"
-	})
-	i.Apply(bigCart)
-	i.Apply(guideBlock(t, "yaml", 0) + "ack_wait: 1h\n")
-	leaves, err := i.Node.Conn().NATS().SubscribeSync(work.Leave("mailer"))
+	// With these passwords, the embedded server has the accounts of deploy/nats.
+	n := testnode.Start(t, node.Config{Server: embedded.Config{User: "operator", Password: "operator", SubscriberPassword: "subscriber"}})
+	n.Apply(bigCart)
+	kinds := control.Kinds{catalog.Resource()}
+	group, err := kinds.Parse(map[string][]byte{"mailer.yaml": []byte(guideBlock(t, "yaml", 0) + "ack_wait: 1h\n")})
 	testutil.Must(t, err)
-	for _, user := range []usher.UserKey{"hal", "ivy"} {
-		worker := startConsumer(t, l.command(t, i, workerProgram, l.signIn...))
-		if want := cause(t, i, usher.Entered, user); !worker.lines.Scan() || worker.lines.Text() != want {
-			t.Fatalf("the worker printed %q, want %q", worker.lines.Text(), want)
+	_, err = control.New(n.Conn(), control.Config{Kinds: kinds}).Apply(t.Context(), control.Actor{Name: "test"}, &control.Request{Documents: group})
+	testutil.Must(t, err)
+	client, err := usher.Connect(n.URL(), usher.WithUser("operator", "operator"))
+	testutil.Must(t, err)
+	defer client.Close()
+	leaves, err := n.Conn().NATS().SubscribeSync(work.Leave("mailer"))
+	testutil.Must(t, err)
+
+	for _, user := range []string{"hal", "ivy"} {
+		worker := startConsumer(t, l.command(t, &ushertest.Installation{URL: n.URL()}, workerProgram, l.signIn...))
+		testutil.Must(t, client.Publish(t.Context(), usher.Event{Event: "Product Added", UserID: user, Properties: map[string]any{"price": 120}}))
+		if !worker.lines.Scan() || !strings.HasSuffix(worker.lines.Text(), "entered "+user) {
+			t.Fatalf("the worker printed %q, want the entry of %s", worker.lines.Text(), user)
 		}
 		testutil.Must(t, worker.cmd.Process.Signal(syscall.SIGTERM))
 		testutil.Must(t, worker.cmd.Wait())

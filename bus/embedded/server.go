@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/filelock"
 	"github.com/usher-audiences/usher/internal/broker/natsconf"
+	"github.com/usher-audiences/usher/internal/broker/storedir"
 )
 
 var (
@@ -146,6 +147,9 @@ func Start(cfg Config) (*Server, error) {
 	}
 	opts, err := cfg.options()
 	if err != nil {
+		return nil, fmt.Errorf("embedded server: %w", err)
+	}
+	if err := storedir.Check(cfg.Data, lockFile); err != nil {
 		return nil, fmt.Errorf("embedded server: %w", err)
 	}
 	if err := checkDataDir(cfg.Data); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/usher-audiences/usher/internal/base/filelock"
+	"github.com/usher-audiences/usher/internal/broker/storedir"
 )
 
 // ErrNoServer is wrapped by the error for a folder that is not a host's.
@@ -18,6 +19,9 @@ var ErrNoServer = errors.New("has no " + serverFile)
 
 // listenMax bounds the wait for a server's ports, which open after it has recovered its streams.
 const listenMax = time.Minute
+
+// lockFile keeps a second server out of a store directory.
+const lockFile = "nats.lock"
 
 // Server is a running NATS server.
 type Server struct {
@@ -48,10 +52,13 @@ func StartServer(folder string) (*Server, error) {
 	}
 	options.NoSigs = true
 	options.Logtime = true // the default of nats-server
+	if err := storedir.Check(options.StoreDir, lockFile); err != nil {
+		return nil, err
+	}
 	if err := os.MkdirAll(options.StoreDir, folderMode); err != nil {
 		return nil, err
 	}
-	lock, err := filelock.Open(filepath.Join(options.StoreDir, "nats.lock"), errors.New("the server of this folder is already running"))
+	lock, err := filelock.Open(filepath.Join(options.StoreDir, lockFile), errors.New("the server of this folder is already running"))
 	if err != nil {
 		return nil, err
 	}

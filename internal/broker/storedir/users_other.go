@@ -1,0 +1,5 @@
+//go:build !unix
+
+package storedir
+
+func users(string) (owner, self string, known bool) { return "", "", false }

@@ -87,6 +87,7 @@ func ExamineWith(ctx context.Context, cfg Config, observer logsample.Observer) [
 // examine runs the checks that need a connection. It stops after a fault that would make the rest fail.
 func (e *examination) examine(ctx context.Context) {
 	e.servers()
+	e.patches()
 	e.clocks(ctx)
 	if !e.jetStream(ctx) {
 		return

@@ -20,6 +20,8 @@ import (
 const (
 	majorNeeded = 2
 	minorNeeded = 15
+	// patchAdvised is that version's first release that keeps a stream whose files it cannot open.
+	patchAdvised = 3
 )
 
 // The thresholds of clock skew, which is measured to within half a round trip. Skew misorders time by the
@@ -146,6 +148,26 @@ func (e *examination) version(name, version string) {
 		return
 	}
 	e.add(Fine, checkVersion, name, "nats-server "+version+", "+needed+" or later is required", "")
+}
+
+// patches warns of supported servers that are older than [patchAdvised]. That is advice, so it raises no alert.
+func (e *examination) patches() {
+	if len(e.statistics) == 0 {
+		e.patch(e.nc.ConnectedServerName(), e.nc.ConnectedServerVersion())
+	}
+	for i := range e.statistics {
+		e.patch(e.statistics[i].Server.Name, e.statistics[i].Server.Version)
+	}
+}
+
+func (e *examination) patch(name, version string) {
+	var major, minor, patch int
+	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d.%d", &major, &minor, &patch)
+	if err != nil || major != majorNeeded || minor != minorNeeded || patch >= patchAdvised {
+		return
+	}
+	e.add(Warning, checkVersion, name, "nats-server "+version+" deletes a stream whose files it cannot open, as after a run as root",
+		fmt.Sprintf("upgrade to %d.%d.%d or later, one server at a time; until then, always start it as the same user", major, minor, patchAdvised))
 }
 
 func atLeast(version string, major, minor int) bool {

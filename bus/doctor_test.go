@@ -29,6 +29,24 @@ func TestAtLeast(t *testing.T) {
 	}
 }
 
+func TestServersThatDeleteStreamsAreWarnedOf(t *testing.T) {
+	t.Parallel()
+	e := &examination{}
+	for _, version := range []string{"2.14.1", "2.15.0", "2.15.2", "2.15.3", "2.15.10", "2.16.0", "3.15.0", "next"} {
+		var s serverStatistics
+		s.Server.Name, s.Server.Version = version, version
+		e.statistics = append(e.statistics, s)
+	}
+	e.patches()
+	var got []string
+	for _, f := range e.findings {
+		got = append(got, f.About+" "+string(f.Severity))
+	}
+	if want := []string{"2.15.0 warning", "2.15.2 warning"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestPastAlarmIsANote(t *testing.T) {
 	t.Parallel()
 	e := &examination{}

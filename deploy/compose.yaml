@@ -43,7 +43,7 @@ x-usher: &usher
 
 x-nats: &nats
   profiles: [cluster]
-  image: nats:2.15.2-alpine
+  image: nats:2.15.3-alpine
   command: [--config, /etc/usher-nats/cluster.conf]
   # Healthy once the cluster has a leader, even if some of this server's streams are catching up.
   healthcheck:

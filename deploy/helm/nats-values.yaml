@@ -36,7 +36,7 @@ config:
 
 container:
   image:
-    tag: 2.15.2-alpine
+    tag: 2.15.3-alpine
   env:
     GOMEMLIMIT: 3GiB
     USHER_NATS_ROUTES: >-

@@ -23,10 +23,11 @@ func startNATS(t *testing.T, version string) *servers.Cluster {
 	return servers.Start(t, servers.Config{Partitions: 2, Binary: install(t, "github.com/nats-io/nats-server/v2", "nats-server", version)})
 }
 
-// TestOldestSupportedNATS serves, backs up and restores on the minimum version.
+// TestOldestSupportedNATS serves, backs up and restores on the minimum version, of which doctor only warns.
 func TestOldestSupportedNATS(t *testing.T) {
 	t.Parallel()
-	serveBackupRestore(t, startNATS(t, oldestSupportedNATS)).run(t, "doctor")
+	report := serveBackupRestore(t, startNATS(t, oldestSupportedNATS)).run(t, "doctor", "--json")
+	wantFields(t, "doctor", report, "{findings: [{severity: warning, check: version}]}")
 }
 
 // TestUnsupportedNATS checks that doctor fails on a server that cannot restore

@@ -271,6 +271,9 @@ func tryLaterRoutes(t *testing.T, n *node, of *release, key string, try func(met
 		try(http.MethodGet, n.http, admin, "", `/v1/channels`)
 		try(http.MethodPost, n.http, admin, `{"addresses": ["a@shop.example"]}`, `/v1/suppressions /v1/suppressions/search`)
 	}
+	if of.evaluation >= release20.evaluation {
+		try(http.MethodGet, n.http, admin, "", `/v1/consumers`)
+	}
 }
 
 // TestOpenAPI fails if a documented path, parameter, response or field is gone

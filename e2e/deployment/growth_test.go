@@ -19,8 +19,8 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil"
 )
 
-// oldCommit is release 0.5.0.
-const oldCommit = "08352d8f"
+// oldCommit is release 0.6.0.
+const oldCommit = "22e106ff"
 
 // fewPartitions overrides the guide's number. Each of five nodes still gets one.
 const fewPartitions = " --partitions 5"

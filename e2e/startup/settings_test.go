@@ -11,11 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/report/doctor"
 	"github.com/usher-audiences/usher/internal/testutil"
 )
@@ -178,14 +181,20 @@ func TestRepairAdoptsThisBuildsSettings(t *testing.T) {
 	}
 }
 
-func TestDocumentedAccountLeavesTheApplicationAlone(t *testing.T) {
-	t.Parallel()
+// documentedAccounts starts a server with the accounts of "Add Usher to an existing NATS".
+func documentedAccounts(t *testing.T) (s, shop *site) {
+	t.Helper()
 	page, err := os.ReadFile("../../docs/scale.md")
 	testutil.Must(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Add Usher to an existing NATS\n")
 	config := strings.TrimPrefix(strings.Split(section, "```")[1], "text")
-	s := newSite(t, strings.NewReplacer("$USHER_NODE_PASSWORD", "usher", "$SHOP_PASSWORD", "shop", "(16,", "(2,").Replace(config))
-	shop := connect(t, bus.Config{InProcess: s.access.InProcess, User: "shop", Password: "shop"})
+	s = newSite(t, strings.NewReplacer("$USHER_NODE_PASSWORD", "usher", "$SHOP_PASSWORD", "shop", "(16,", "(2,").Replace(config))
+	return s, connect(t, bus.Config{InProcess: s.access.InProcess, User: "shop", Password: "shop"})
+}
+
+func TestDocumentedAccountLeavesTheApplicationAlone(t *testing.T) {
+	t.Parallel()
+	s, shop := documentedAccounts(t)
 	shop.addStream("REJECTED", "events.>")
 	s.start(node.Config{InstallationName: "production"}).Apply(buyers)
 	entries, err := shop.conn.NATS().SubscribeSync("usher.audiences.buyers.ann")
@@ -200,4 +209,45 @@ func TestDocumentedAccountLeavesTheApplicationAlone(t *testing.T) {
 	testutil.Must(t, err)
 	_, err = node.Counts(t.Context(), shop.conn.NATS())
 	testutil.Must(t, err)
+}
+
+func TestDocumentedAccountHasWorkersAndProfiles(t *testing.T) {
+	t.Parallel()
+	s, _ := documentedAccounts(t)
+	kinds := control.Kinds{catalog.Resource()}
+	n := s.start(node.Config{Kinds: kinds})
+	n.Apply(buyers)
+	group, err := kinds.Parse(map[string][]byte{"mailer.yaml": []byte("{destination: mailer, to: workers, audience: buyers, from: members}")})
+	testutil.Must(t, err)
+	_, err = n.Control().Apply(t.Context(), control.Actor{Name: "test"}, &control.Request{Documents: group})
+	testutil.Must(t, err)
+	// In another account than the nodes', any inbox prefix works.
+	nc, err := nats.Connect("", nats.InProcessServer(s.access.InProcess), nats.UserInfo("shop", "shop"), nats.CustomInboxPrefix("_SHOP"))
+	testutil.Must(t, err)
+	defer nc.Close()
+	request := func(subj, body string) *nats.Msg {
+		t.Helper()
+		m, err := nc.Request(subj, []byte(body), testutil.Timeout)
+		if err != nil {
+			t.Fatalf("%s: %v", subj, err)
+		}
+		return m
+	}
+	request("usher.events.ann", `{"userId": "ann", "event": "Bought"}`)
+	if profile := request("usher.lookup.profile", `{"key": "ann", "consistent": true}`); !strings.Contains(string(profile.Data), "buyers") {
+		t.Errorf("got the profile %s, want the audience buyers", profile.Data)
+	}
+
+	var ack string
+	testutil.Eventually(t, func() error { // until a node serves the group
+		m := request("usher.lookup.work.mailer.next", "")
+		ack = m.Header.Get("Usher-Ack")
+		if ack == "" || !strings.Contains(string(m.Data), `"ann"`) {
+			return fmt.Errorf("got %v and %q, want Ann's entry", m.Header, m.Data)
+		}
+		return nil
+	})
+	if refusal := request(ack, "+ACK").Header.Get("Nats-Service-Error"); refusal != "" {
+		t.Errorf("the acknowledgement was refused: %s", refusal)
+	}
 }

@@ -46,11 +46,6 @@ func (c *Conn) SetName(ctx context.Context, name string) (stored bool, err error
 	return false, err
 }
 
-// Rename replaces the installation's name.
-func (c *Conn) Rename(ctx context.Context, name string) error {
-	return c.Records(settingsKind).Put(ctx, nameKey, []byte(name))
-}
-
 // retentionRecord has nanoseconds.
 type retentionRecord struct {
 	Keep        time.Duration `json:"keep"`

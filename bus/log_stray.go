@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/ingest"
 	"github.com/usher-audiences/usher/internal/broker/logform"
+	"github.com/usher-audiences/usher/internal/wire/forwarding"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -130,6 +131,11 @@ func (s *strayRejecter) move(ctx context.Context, m jetstream.Msg) error {
 
 // store stores a message as rejected, unless the erasure list drops it.
 func (s *strayRejecter) store(ctx context.Context, id string, m *nats.Msg) error {
+	if m.Subject == forwarding.SubjectQueuedReport {
+		if report, err := forwarding.Decode(m.Data); err == nil {
+			return s.conn.storeWithRetry(ctx, report.Rejection())
+		}
+	}
 	root, _ := subject.SplitStray(m.Subject)
 	erased, err := s.conn.isErased(ctx, &partition.Message{Kind: subject.Kind(root), Encoding: logform.EncodingOf(m.Data), Payload: m.Data}, s.partitions)
 	if err != nil || erased {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/parallel"
+	"github.com/usher-audiences/usher/internal/wire/forwarding"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -361,7 +363,9 @@ func (j *Journal) rejected(ctx context.Context) ([]Rejected, error) {
 			i, out = len(out), append(out, Rejected{Reason: reason})
 		}
 		r := &out[i]
-		r.Count, r.Detail, r.At, r.Body = r.Count+1, m.Header.Get(subject.HeaderDetail), m.Time.UnixMilli(), string(m.Data[:min(len(m.Data), rejectedBodyMax)])
+		reported, _ := strconv.Atoi(m.Header.Get(forwarding.HeaderCount)) // only a forwarder's report has it
+		r.Count += max(reported, 1)
+		r.Detail, r.At, r.Body = m.Header.Get(subject.HeaderDetail), m.Time.UnixMilli(), string(m.Data[:min(len(m.Data), rejectedBodyMax)])
 	})
 	slices.SortFunc(out, func(a, b Rejected) int { return cmp.Compare(b.At, a.At) })
 	return out, err

@@ -21,6 +21,8 @@
 //     attributes, or skip, or behind.
 //   - usher.import.entity {name}, for syncs: responds once every partition knows the entity.
 //   - usher.import.columns {entity, paths}, for syncs: a warning about traits that definitions spell differently.
+//   - usher.import.installation, for forwarders: the installation's id and name.
+//   - usher.import.forward-report {stream, consumer, reason, count, sequences}, for forwarders: stores the report in REJECTED.
 //   - usher.import.pace, which a bulk load sends after each burst: responds once no node has a backlog, or
 //     after 250 ms.
 package node

@@ -9,6 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/report/doctor"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 func (n *Node) health(ctx context.Context) []bus.Finding {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	return slices.Concat(n.destinations.Examine(ctx), n.syncs.Examine(ctx), n.conn.Health(ctx))
+	return slices.Concat(n.destinations.Examine(ctx), n.syncs.Examine(ctx), n.conn.Health(ctx), doctor.ExamineForwarders(ctx, n.conn.NATS()))
 }
 
 // healthCollector exports the latest findings. A scrape requests the next check, and never waits for it.
@@ -60,7 +61,7 @@ func (c *healthCollector) export(out scrape) {
 	counts := make(map[[3]string]float64)
 	for _, f := range last.Findings {
 		name := "" // one fault of many streams is one series
-		if f.Check == "destinations" || f.Check == "syncs" || f.Check == "members" {
+		if f.Check == "destinations" || f.Check == "syncs" || f.Check == "members" || f.Check == doctor.CheckForwarders {
 			name = strings.ToValidUTF8(f.About, "?")
 		}
 		counts[[3]string{f.Check, string(f.Severity), name}]++

@@ -18,7 +18,7 @@ func (s *services) queries() []api.Query {
 	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.recipientQuery(), s.historyQuery(), s.sizeHistoryQuery(),
 		s.paceQuery(), s.entityQuery(), s.columnsQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery(), s.findQuery(),
 		s.backendPublicProfileQuery(), s.nearMissQuery(),
-		s.transitionsStoredQuery(), s.readAddressesQuery(), s.changeAddressesQuery(), s.guestsQuery(), s.whyQuery())
+		s.transitionsStoredQuery(), s.readAddressesQuery(), s.changeAddressesQuery(), s.guestsQuery(), s.whyQuery(), s.identityQuery())
 }
 
 // firstQueries are those of the first release, which have subjects of their own.
@@ -59,5 +59,6 @@ func (s *services) commands() []api.Query {
 	return []api.Query{
 		api.NewLenientQuery[forgetFields, ErasureProgress](api.Spec{Subject: subject.RequestForget}, s.routed(s.erasureRoute())),
 		api.NewLenientQuery[partitionRequest, reconcileAnswer](api.Spec{Subject: subject.RequestReconcile}, s.routed(reconcileRoute())),
+		s.forwardReportCommand(),
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
 	"github.com/usher-audiences/usher/internal/broker/logform"
+	"github.com/usher-audiences/usher/internal/wire/forwarding"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -99,6 +100,9 @@ func (s *streams) transitions(partitions int) ([][]transition, error) {
 func (s *streams) rejected() (map[int][]audit.Rejected, error) {
 	rejected := map[int][]audit.Rejected{}
 	err := s.each(subject.StreamRejected, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
+		if _, isReport := forwarding.ParseCode(m.Headers().Get(subject.HeaderReason)); isReport {
+			return nil // its messages never reached a log
+		}
 		p, ok := subject.ParseRejected(m.Subject())
 		_, number, cut := strings.Cut(m.Headers().Get(jetstream.MsgIDHeader), "-")
 		seq, err := strconv.ParseUint(number, 10, 64)

@@ -43,7 +43,7 @@ func ExamineProduct(ctx context.Context, conn *bus.Conn, destinations *destinati
 		findings = append(findings, bus.Finding{Severity: bus.Warning, Check: "installation",
 			Found: "exits do not expire, because older releases did not record --forget-exits", Remedy: "restart the nodes with it; the default was 90d"})
 	}
-	return slices.Concat(findings, examineRepublishes(ctx, conn), examineErasures(ctx, conn))
+	return slices.Concat(findings, examineRepublishes(ctx, conn), ExamineForwarders(ctx, conn.NATS()), examineErasures(ctx, conn))
 }
 
 // CountSimilar returns how many consecutive findings, starting at i, differ only in the

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/internal/tracker/snowplow"
+	"github.com/usher-audiences/usher/internal/wire/forwarding"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -19,6 +20,9 @@ func (r *Rejection) Partial() bool {
 
 // Remedy says what to do about the rejection.
 func (r *Rejection) Remedy() string {
+	if reason, ok := forwarding.ParseCode(r.Reason); ok {
+		return reason.Remedy()
+	}
 	switch r.Reason {
 	case membership.ReasonNoKey:
 		return `put the key in the body too, as "userId" or "anonymousId", and publish again`

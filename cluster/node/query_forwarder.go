@@ -1,0 +1,36 @@
+package node
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/wire/forwarding"
+)
+
+// identityQuery tells a forwarder which installation it publishes to.
+func (s *services) identityQuery() api.Query {
+	return api.NewQuery(api.Spec{Subject: forwarding.SubjectIdentity}, func(ctx context.Context, _ *struct{}) (*forwarding.Identity, error) {
+		id, name, err := s.node.conn.Identity(ctx)
+		return &forwarding.Identity{ID: id, Name: name}, err
+	})
+}
+
+// forwardReportCommand stores a forwarder's report among the rejected messages.
+func (s *services) forwardReportCommand() api.Query {
+	spec := api.Spec{Subject: forwarding.SubjectReport}
+	return api.NewLenientQuery[forwarding.Report, struct{}](spec, func(ctx context.Context, body []byte) (any, error) {
+		report, err := forwarding.Decode(body)
+		if err != nil {
+			return nil, api.Errorf(http.StatusBadRequest, api.CodeInvalidRequest, "%v", err)
+		}
+		js, err := jetstream.New(s.nc)
+		if err != nil {
+			return nil, err
+		}
+		_, err = js.PublishMsg(ctx, report.Rejection())
+		return struct{}{}, err
+	})
+}

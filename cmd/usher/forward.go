@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher/internal/ops/tuning"
 	"github.com/usher-audiences/usher/internal/source/forward"
+	"github.com/usher-audiences/usher/internal/wire/forwarding"
 )
 
 const forwardRemedy = "--nats and its credentials publish to Usher, and the --source flags read the stream; see docs/reference/nats-api.md#forwarding"
@@ -22,6 +25,7 @@ type forwardFlags struct {
 	source       connFlags
 	config       forward.Config
 	placeholders placeholderList
+	noReport     []string
 	logFormat    string
 }
 
@@ -36,7 +40,7 @@ member of the message, a path such as customer.id, a token of its subject such
 as token.2, or a header such as header.User-Id.
 
 Each message counts once, also after a restart. Run several copies for failover.
-An unreadable message is logged and skipped.
+A message that cannot count is reported to "usher doctor" and the console.
 
 The stream is read over a second connection. Without any --source flag, that
 uses the same server and credentials. See docs/reference/nats-api.md#forwarding.`,
@@ -46,6 +50,9 @@ uses the same server and credentials. See docs/reference/nats-api.md#forwarding.
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.config.Stream = args[0]
+			if err := flags.complete(); err != nil {
+				return err
+			}
 			err := runForward(cmd.Context(), term, &flags)
 			if cmd.Context().Err() != nil {
 				return endedBySignal(cmd.Context())
@@ -62,10 +69,31 @@ uses the same server and credentials. See docs/reference/nats-api.md#forwarding.
 	f.StringArrayVar(&flags.config.Subjects, "subject", nil, "forward only the subjects that match `FILTER`; repeatable")
 	f.StringVar(&flags.config.Consumer, "consumer", forward.DefaultConsumer, "`NAME` of the durable consumer")
 	f.Uint64Var(&flags.config.StartSequence, "start-sequence", 0, "start a new consumer at this `SEQUENCE` of the stream")
+	f.TimeVar(&flags.config.StartTime, "start-time", time.Time{}, []string{time.RFC3339},
+		"start at this RFC 3339 `TIME`; an existing consumer goes back to it, once")
+	f.BoolVar(&flags.config.CountAgain, "count-again", false, "let the messages since --start-time count again, after a wrong mapping")
+	f.StringVar(&flags.config.TakeOver, "take-over", "", "change the consumer's installation or filters, with the `CODE` from the refusal")
+	f.StringSliceVar(&flags.noReport, "no-report", nil, "do not report the messages that fail for this `REASON`, such as no_key; repeatable")
+	cmd.MarkFlagsMutuallyExclusive("start-sequence", "start-time")
 	f.StringVar(&flags.logFormat, "log-format", "text", "log format: text or json")
 	flags.placeholders.addFallbackTo(f)
 	flags.addSourceFlags(f)
 	return cmd
+}
+
+// complete checks the flags, and adds those to the configuration that need parsing.
+func (o *forwardFlags) complete() error {
+	if o.config.CountAgain && o.config.StartTime.IsZero() {
+		return usagef("--count-again needs --start-time")
+	}
+	expectable := slices.DeleteFunc(forwarding.Reasons(), func(r forwarding.Reason) bool { return r == forwarding.OtherMapping })
+	for _, name := range o.noReport {
+		if !slices.Contains(expectable, forwarding.Reason(name)) {
+			return usagef("--no-report %s: expected one of %v", name, expectable)
+		}
+		o.config.NoReport = append(o.config.NoReport, forwarding.Reason(name))
+	}
+	return nil
 }
 
 func (o *forwardFlags) addSourceFlags(f *pflag.FlagSet) {
@@ -99,14 +127,12 @@ func (o *forwardFlags) sourceFlags() *connFlags {
 
 func runForward(ctx context.Context, term *terminal, flags *forwardFlags) error {
 	defer tuning.ForProducer(os.Getenv)()
-	// Neither connection buffers during an outage: its messages would arrive long after a successor's.
-	unbuffered := nats.ReconnectBufSize(-1)
-	to, err := flags.dial(unbuffered)
+	to, err := flags.dial(forward.ConnOptions()...)
 	if err != nil {
 		return err
 	}
 	defer to.Close()
-	from, err := flags.sourceFlags().dial(unbuffered)
+	from, err := flags.sourceFlags().dial(forward.ConnOptions()...)
 	if err != nil {
 		if advised, ok := errors.AsType[*remedyError](err); ok { // its remedy names the other connection's flags
 			err = advised.Unwrap()
@@ -120,6 +146,9 @@ func runForward(ctx context.Context, term *terminal, flags *forwardFlags) error 
 		return err
 	}
 	forwarder, err := forward.New(ctx, from, to, config)
+	if _, refused := errors.AsType[*forward.RefusedError](err); refused { // it has its own remedy
+		return err
+	}
 	if err != nil {
 		return &remedyError{err, forwardRemedy}
 	}

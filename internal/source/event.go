@@ -2,7 +2,6 @@ package source
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -224,11 +223,11 @@ func columnList(names []string) string {
 func (c *eventConverter) checkFields(fields members) error {
 	switch {
 	case fields["userId"] == nil && fields["anonymousId"] == nil:
-		return errors.New("it has neither userId nor anonymousId (--key and --anonymous-id name their columns)")
+		return &MissingError{Field: "userId", text: "it has neither userId nor anonymousId (--key and --anonymous-id name their columns)"}
 	case fields["event"] == nil && string(fields["type"]) == `"track"`:
-		return errors.New("it has no event name (--event-column names its column, and --event names all events)")
+		return &MissingError{Field: "event", text: "it has no event name (--event-column names its column, and --event names all events)"}
 	case fields["timestamp"] == nil && !c.Untimed:
-		return errors.New("it has no timestamp (--time names its column)")
+		return &MissingError{Field: "timestamp", text: "it has no timestamp (--time names its column)"}
 	}
 	return nil
 }
@@ -252,7 +251,8 @@ func (c *eventConverter) takeNamed(r *eventRow) error {
 			value == nil && isID && c.UserID != "" && c.AnonymousID != "": // JSON rows leave out the id that they lack
 			value = jsontext.Value("null")
 		case value == nil:
-			return fmt.Errorf("no column %q; the row has %s", path, columnList(slices.Collect(maps.Keys(r.columns))))
+			text := fmt.Sprintf("no column %q; the row has %s", path, columnList(slices.Collect(maps.Keys(r.columns))))
+			return &MissingError{Field: field, text: text}
 		case isID:
 			r.from[i] = column
 		}

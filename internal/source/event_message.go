@@ -33,6 +33,8 @@ type Message struct {
 	// ID and Stored become the messageId and the timestamp of an event without its own.
 	ID     string
 	Stored time.Time
+	// IDSuffix is appended to the messageId, so that the event counts beside an earlier one of this message.
+	IDSuffix string
 }
 
 // MessageConverter turns Segment-spec calls, CloudEvents and other JSON objects into events.
@@ -87,7 +89,7 @@ func isLiveCall(body []byte) bool {
 
 // completeCall adds what a call lacks, and otherwise leaves it unchanged.
 func (m *Message) completeCall(body []byte) ([]byte, error) {
-	if isID(valueAt(body, "messageId")) && hasValue(valueAt(body, "timestamp")) {
+	if m.IDSuffix == "" && isID(valueAt(body, "messageId")) && hasValue(valueAt(body, "timestamp")) {
 		return body, nil
 	}
 	call, err := messageObject(body)
@@ -101,6 +103,9 @@ func (m *Message) completeCall(body []byte) ([]byte, error) {
 func (m *Message) encode(fields members) []byte {
 	if !isID(fields["messageId"]) {
 		fields["messageId"] = jsonvalue.AppendText(nil, []byte(m.ID))
+	}
+	if m.IDSuffix != "" {
+		fields["messageId"] = jsonvalue.AppendText(nil, slices.Concat(jsonvalue.Unquoted(fields["messageId"]), []byte(m.IDSuffix)))
 	}
 	if !hasValue(fields["timestamp"]) {
 		fields["timestamp"] = jsonvalue.AppendTime(nil, m.Stored)

@@ -1,19 +1,16 @@
 package forward
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
@@ -24,6 +21,8 @@ const (
 	requestTimeout = 5 * time.Second
 	// resetVersion is the first minor version of nats-server 2 that can reset a consumer.
 	resetVersion = 14
+	// codeAckPendingExcess is the error of a max_ack_pending above a limit.
+	codeAckPendingExcess = 10121
 )
 
 // consumer is one forwarder's use of the durable consumer. Only backlog may be called concurrently.
@@ -33,7 +32,7 @@ type consumer struct {
 	log    *slog.Logger
 	stream string
 	name   string
-	config jetstream.ConsumerConfig
+	config jetstream.ConsumerConfig // as last read
 
 	pin     string
 	renewed time.Time // the pin's timeout began no earlier
@@ -43,97 +42,55 @@ type consumer struct {
 	pull  pull
 }
 
-func openConsumer(ctx context.Context, nc *nats.Conn, cfg *Config, log *slog.Logger) (*consumer, error) {
+func newConsumer(nc *nats.Conn, cfg *Config, log *slog.Logger) (*consumer, error) {
 	var minor int
 	version := nc.ConnectedServerVersion()
 	if _, err := fmt.Sscanf(version, "2.%d", &minor); err == nil && minor < resetVersion {
 		return nil, fmt.Errorf("its server has version %s; upgrade to 2.%d or later", version, resetVersion)
 	}
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(requestTimeout))
-	if err != nil {
-		return nil, err
-	}
-	c := &consumer{nc: nc, js: js, log: log, stream: cfg.Stream, name: cfg.Consumer}
-	found, err := js.Consumer(ctx, c.stream, c.name)
-	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		found, err = c.create(ctx, cfg)
-	}
-	if err != nil {
-		return nil, c.explain(err)
-	}
-	c.config = found.CachedInfo().Config
-	if err := checkConsumer(&c.config, cfg); err != nil {
-		return nil, fmt.Errorf("its consumer %s %w; choose another name with --consumer", c.name, err)
-	}
-	if done := found.CachedInfo().AckFloor.Stream; cfg.StartSequence != 0 && done >= cfg.StartSequence {
-		log.Warn("the consumer resumes where it stopped; to repeat messages from --start-sequence, pass a new --consumer",
-			"consumer", c.name, "after", done)
-	}
-	return c, nil
+	return &consumer{nc: nc, js: js, log: log, stream: cfg.Stream, name: cfg.Consumer}, err
 }
 
 // create fixes the start as a sequence, because only that can be restored by a reset.
-func (c *consumer) create(ctx context.Context, cfg *Config) (jetstream.Consumer, error) {
-	stream, err := c.js.Stream(ctx, c.stream)
-	if err != nil {
-		return nil, err
-	}
-	info := stream.CachedInfo()
-	if err := checkStream(info, cfg); err != nil {
-		return nil, err
-	}
-	start := cfg.StartSequence
-	if start == 0 {
-		start = info.State.LastSeq + 1
-	}
-	window := 2 * batchMax
-	if limit := info.Config.ConsumerLimits.MaxAckPending; limit > 0 {
-		window = min(window, limit)
-	}
+func (c *consumer) create(ctx context.Context, start uint64, filters []string, r *record, limits jetstream.StreamConsumerLimits) error {
 	config := jetstream.ConsumerConfig{
-		Durable: c.name, Description: "usher forward", FilterSubjects: cfg.Subjects,
+		Durable: c.name, Description: "usher forward", Metadata: r.addTo(nil), FilterSubjects: filters,
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: start,
-		AckPolicy: jetstream.AckAllPolicy, AckWait: pinTimeout, MaxAckPending: window,
+		AckPolicy: jetstream.AckAllPolicy, AckWait: pinTimeout, MaxAckPending: 2 * batchMax,
 		PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{pinGroup}, PinnedTTL: pinTimeout,
 	}
-	created, err := stream.CreateConsumer(ctx, config)
-	if errors.Is(err, jetstream.ErrConsumerExists) { // another forwarder was faster
-		return stream.Consumer(ctx, c.name)
+	if limits.MaxAckPending > 0 {
+		config.MaxAckPending = min(config.MaxAckPending, limits.MaxAckPending)
 	}
-	return created, err
-}
-
-func checkStream(info *jetstream.StreamInfo, cfg *Config) error {
-	for p := range subject.PartitionsMax {
-		if slices.Contains(info.Config.Subjects, subject.LogAll(p)) {
-			return errors.New("it is one of Usher's logs, whose events would be forwarded in a loop")
+	// The account and the server may have limits too. The last choice, 0, is the server's own, which suits both.
+	for {
+		_, err := c.js.CreateConsumer(ctx, c.stream, config)
+		refusal, ok := errors.AsType[*jetstream.APIError](err)
+		if !ok || refusal.ErrorCode != codeAckPendingExcess || config.MaxAckPending == 0 {
+			return err
 		}
+		config.MaxAckPending /= 2
 	}
-	if info.Config.Retention == jetstream.WorkQueuePolicy {
-		return errors.New("it is a work queue, whose workers would lose the forwarded messages")
-	}
-	if cfg.StartSequence > info.State.LastSeq+1 {
-		return fmt.Errorf("it ends at sequence %d, before --start-sequence", info.State.LastSeq)
+}
+
+// update replaces the filters and the record, and keeps the rest of the configuration as it was last read.
+func (c *consumer) update(ctx context.Context, filters []string, r *record) error {
+	config := c.config
+	config.FilterSubject, config.FilterSubjects = "", filters
+	config.Metadata = r.addTo(config.Metadata)
+	if _, err := c.js.UpdateConsumer(ctx, c.stream, config); err != nil {
+		return fmt.Errorf("update the consumer: %w", c.explain(err))
 	}
 	return nil
 }
 
-// checkConsumer refuses a consumer that is somebody else's, or reads other messages. Changing it would lose theirs.
-func checkConsumer(have *jetstream.ConsumerConfig, want *Config) error {
-	filters := have.FilterSubjects
-	if have.FilterSubject != "" {
-		filters = []string{have.FilterSubject}
+func (c *consumer) remove(ctx context.Context) error {
+	err := c.js.DeleteConsumer(ctx, c.stream, c.name)
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return nil
 	}
-	pinned := have.PriorityPolicy == jetstream.PriorityPolicyPinned && slices.Contains(have.PriorityGroups, pinGroup)
-	switch {
-	case !pinned || have.AckPolicy != jetstream.AckAllPolicy:
-		return errors.New("is not a forwarder's")
-	case !slices.Equal(slices.Sorted(slices.Values(filters)), slices.Sorted(slices.Values(want.Subjects))):
-		return fmt.Errorf("has the subject filters %q", filters)
-	case want.StartSequence != 0 && want.StartSequence != have.OptStartSeq:
-		return fmt.Errorf("started at sequence %d", have.OptStartSeq)
-	}
-	return nil
+	return err
 }
 
 // explain replaces the timeout of a request that the server has denied.
@@ -149,19 +106,26 @@ func (c *consumer) explain(err error) error {
 }
 
 // pinned reports whether the pin cannot have expired yet.
-func (c *consumer) pinned() bool { return c.pin != "" && time.Since(c.renewed) < c.config.PinnedTTL }
+func (c *consumer) pinned() bool { return c.pin != "" && time.Now().Before(c.pinExpiry()) }
 
-// reset makes the consumer continue at its first unacknowledged message.
-func (c *consumer) reset(ctx context.Context) error {
-	c.abandon()
-	r, err := c.js.ResetConsumer(ctx, c.stream, c.name)
-	if err == nil && r.ResetSeq < c.config.OptStartSeq { // a replica has no floor before the first acknowledgement
-		_, err = c.js.ResetConsumerToSequence(ctx, c.stream, c.name, c.config.OptStartSeq)
+func (c *consumer) pinExpiry() time.Time { return c.renewed.Add(c.config.PinnedTTL) }
+
+// confirm notes that the server has received a pull, which renews the pin. Sending one proves nothing during an outage.
+func (c *consumer) confirm(sent time.Time) {
+	if sent.After(c.renewed) {
+		c.renewed = sent
 	}
-	if err != nil {
+}
+
+// reset makes the consumer continue at a sequence, or at its start if that is later.
+func (c *consumer) reset(ctx context.Context, seq uint64) error {
+	c.abandon()
+	if _, err := c.js.ResetConsumerToSequence(ctx, c.stream, c.name, max(seq, c.config.OptStartSeq)); err != nil {
 		return fmt.Errorf("reset the consumer: %w", c.explain(err))
 	}
-	c.next = 1
+	if c.pin != "" {
+		c.next = 1
+	}
 	return nil
 }
 
@@ -174,6 +138,9 @@ func (c *consumer) acknowledge(ctx context.Context, d delivery) error {
 	defer cancel()
 	if _, err := c.nc.RequestWithContext(ctx, d.msg.Reply, nil); err != nil {
 		return fmt.Errorf("acknowledge: %w", c.explain(err))
+	}
+	if c.pinned() {
+		c.confirm(c.pull.sent) // the pull went ahead of the acknowledgement
 	}
 	return nil
 }
@@ -211,11 +178,11 @@ func (c *consumer) backlog(ctx context.Context) (pending uint64, lag time.Durati
 	if pending == 0 {
 		return 0, 0, nil
 	}
-	filters := c.config.FilterSubjects
+	filters := filtersOf(&info.Config)
 	if len(filters) == 0 {
-		filters = []string{cmp.Or(c.config.FilterSubject, ">")}
+		filters = []string{">"}
 	}
-	first := max(info.AckFloor.Stream+1, c.config.OptStartSeq)
+	first := max(info.AckFloor.Stream+1, info.Config.OptStartSeq)
 	for _, filter := range filters {
 		m, err := leader.Get(ctx, c.nc, c.stream, leader.Query{Seq: first, Next: filter})
 		if err != nil {

@@ -1,120 +1,23 @@
 package forward
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/broker/ingest"
 	"github.com/usher-audiences/usher/internal/testutil"
-	"github.com/usher-audiences/usher/internal/testutil/testserver"
 )
-
-// shop is a server with one log and a user's stream, whose messages are numbered.
-type shop struct {
-	t      *testing.T
-	conn   *bus.Conn
-	js     jetstream.JetStream
-	stream jetstream.Stream
-}
-
-func newShop(t *testing.T) *shop {
-	t.Helper()
-	t.Parallel()
-	s := &shop{t: t, conn: testserver.Start(t, embedded.Config{Partitions: 1}).Connect()}
-	_, err := s.conn.Install(t.Context(), bus.Installation{Partitions: 1})
-	testutil.Must(t, err)
-	s.js, err = jetstream.New(s.conn.NATS())
-	testutil.Must(t, err)
-	s.stream, err = s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SHOP", Subjects: []string{"shop.>"}})
-	testutil.Must(t, err)
-	return s
-}
-
-func (s *shop) forwarder() *Forwarder {
-	cfg := Config{Stream: "SHOP", Subjects: []string{"shop.*"}, Columns: source.EventColumns{UserID: "token.2", Name: "Paid"}}
-	f, err := New(s.t.Context(), s.conn.NATS(), s.conn.NATS(), cfg)
-	testutil.Must(s.t, err)
-	return f
-}
-
-func (s *shop) run(f *Forwarder) (stop func()) {
-	ctx, cancel := context.WithCancel(s.t.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := f.Run(ctx); !errors.Is(err, context.Canceled) {
-			s.t.Errorf("the forwarder ended with %v", err)
-		}
-	})
-	s.t.Cleanup(running.Wait)
-	return func() {
-		cancel()
-		running.Wait()
-	}
-}
-
-func (s *shop) publishRaw(subj, body string) {
-	_, err := s.js.Publish(s.t.Context(), subj, []byte(body))
-	testutil.Must(s.t, err)
-}
-
-func (s *shop) publish(numbers ...int) {
-	for _, n := range numbers {
-		s.publishRaw("shop.ann", fmt.Sprintf(`{"n":%d}`, n))
-	}
-}
-
-// take receives deliveries as a forwarder that then stores none of them.
-func (s *shop) take(f *Forwarder, n int) (all []delivery) {
-	testutil.Eventually(s.t, func() error {
-		some, err := f.consumer.fetch(s.t.Context())
-		all = append(all, some...)
-		if len(all) < n {
-			return errors.Join(err, fmt.Errorf("got %d deliveries, want %d", len(all), n))
-		}
-		return nil
-	})
-	return all
-}
-
-// wantLog waits until all is acknowledged, and checks the numbers of the log's events without their retries.
-func (s *shop) wantLog(f *Forwarder, want ...int) {
-	s.t.Helper()
-	testutil.Eventually(s.t, func() error {
-		if pending, _, err := f.consumer.backlog(s.t.Context()); err != nil || pending > 0 {
-			return errors.Join(err, fmt.Errorf("got %d pending messages, want 0", pending))
-		}
-		var got []int
-		seen := map[string]bool{}
-		err := s.conn.Scan(s.t.Context(), subject.LogStream(0), bus.Range{}, func(m *jetstream.RawStreamMsg) error {
-			var event struct {
-				MessageID  string
-				Properties struct{ N int }
-			}
-			err := json.Unmarshal(m.Data, &event)
-			if !seen[event.MessageID] {
-				got = append(got, event.Properties.N)
-			}
-			seen[event.MessageID] = true
-			return err
-		})
-		if err == nil && !slices.Equal(got, want) {
-			return fmt.Errorf("got the events %v, want %v", got, want)
-		}
-		return err
-	})
-}
 
 func TestForwardsNewReadableMessagesAndResumes(t *testing.T) {
 	s := newShop(t)
@@ -132,6 +35,7 @@ func TestForwardsNewReadableMessagesAndResumes(t *testing.T) {
 	if forwarded, skipped := f.Totals(); forwarded != 3 || skipped != 2 {
 		t.Errorf("got %d forwarded and %d skipped, want 3 and 2", forwarded, skipped)
 	}
+	s.wantReports("unreadable [[3 3]]", "too_large [[4 4]]")
 	s.publish(3)
 	testutil.Eventually(t, func() error {
 		if pending, lag, err := f.consumer.backlog(t.Context()); pending != 1 || lag <= 0 {
@@ -147,7 +51,7 @@ func TestSuccessorStartsAtTheFirstUnacknowledged(t *testing.T) {
 	s := newShop(t)
 	first := s.forwarder()
 	s.publish(1, 2, 3)
-	event, err := first.convert(s.take(first, 3)[0])
+	event, err := first.mapping.event(s.take(first, 3)[0], "")
 	testutil.Must(t, err)
 	s.publishRaw(event.Subject(), string(event.Payload))
 	first.consumer.close()
@@ -182,6 +86,99 @@ func TestFrozenForwarderDropsItsBatch(t *testing.T) {
 	}
 }
 
+// cutDialer makes sockets that hold what is written during a cut, and send it afterwards unless they are closed.
+type cutDialer struct {
+	mu    sync.Mutex
+	isCut bool
+	held  []func()
+}
+
+type cutConn struct {
+	net.Conn
+	dialer *cutDialer
+}
+
+func (d *cutDialer) Dial(network, address string) (net.Conn, error) {
+	conn, err := net.Dial(network, address)
+	return &cutConn{Conn: conn, dialer: d}, err
+}
+
+func (c *cutConn) Write(p []byte) (int, error) {
+	c.dialer.mu.Lock()
+	defer c.dialer.mu.Unlock()
+	if !c.dialer.isCut {
+		return c.Conn.Write(p)
+	}
+	data := slices.Clone(p)
+	c.dialer.held = append(c.dialer.held, func() { _, _ = c.Conn.Write(data) })
+	return len(p), nil
+}
+
+func (d *cutDialer) set(isCut bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, write := range d.held {
+		write()
+	}
+	d.isCut, d.held = isCut, nil
+}
+
+func TestCutOffForwarderStoresNothingLater(t *testing.T) {
+	s := newShop(t)
+	network := new(cutDialer)
+	nc, err := nats.Connect(s.url, nats.SetCustomDialer(network), nats.ReconnectBufSize(-1))
+	testutil.Must(t, err)
+	defer nc.Close()
+	standby := s.forwarder()
+	s.from = nc
+	f, err := s.open(nc)
+	testutil.Must(t, err)
+	f.sender = ingest.NewSender(nc, ingest.Config{})
+	defer f.sender.Close()
+	s.publish(1)
+	b := f.nextBatch(s.take(f, 1))
+
+	network.set(true)
+	expiry := f.consumer.pinExpiry()
+	f.consumer.abandon()
+	testutil.Must(t, f.consumer.keepPulling())
+	if got := f.consumer.pinExpiry(); !got.Equal(expiry) {
+		t.Errorf("a pull that did not arrive moved the pin's expiry by %v", got.Sub(expiry))
+	}
+	s.run(standby)
+	if err := f.store(t.Context(), b); err == nil {
+		t.Fatal("stored a batch during the cut")
+	}
+	s.wantLog(standby, 1)
+
+	network.set(false)
+	testutil.Eventually(t, nc.Flush)
+	s.publish(2)
+	s.wantLog(standby, 1, 2)
+	if all, _ := s.logged(); len(all) != 2 {
+		t.Errorf("the log has the events %v, want each once", all)
+	}
+}
+
+func TestAccountLimitsUnacknowledgedMessages(t *testing.T) {
+	s := newShop(t)
+	options := &server.Options{DontListen: true, NoSigs: true}
+	testutil.Must(t, options.ProcessConfigString(fmt.Sprintf(
+		`jetstream {store_dir: %q}, accounts {A {jetstream {max_ack_pending: 3}, users: [{user: a, password: a}]}}`, t.TempDir())))
+	limited, err := server.NewServer(options)
+	testutil.Must(t, err)
+	limited.Start()
+	t.Cleanup(limited.WaitForShutdown)
+	t.Cleanup(limited.Shutdown)
+	nc, err := nats.Connect("", nats.InProcessServer(limited), nats.UserInfo("a", "a"), nats.Timeout(testutil.Timeout))
+	testutil.Must(t, err)
+	t.Cleanup(nc.Close)
+	s.useServer(nc)
+	f := s.forwarder()
+	s.publish(1, 2, 3, 4, 5, 6, 7)
+	s.forwardOnce(f, 1, 2, 3, 4, 5, 6, 7)
+}
+
 func TestBatchFitsInAUsersMessageIDs(t *testing.T) {
 	s := newShop(t)
 	f := s.forwarder()
@@ -205,6 +202,7 @@ func TestRefusesWhatWouldLoseMessages(t *testing.T) {
 		"not a forwarder's":   {Stream: "SHOP", Consumer: "billing"},
 		"subject filters":     {Stream: "SHOP"},
 		"started at sequence": {Stream: "SHOP", Subjects: []string{"shop.*"}, StartSequence: 5},
+		"in the future":       {Stream: "SHOP", Consumer: "other", StartTime: time.Now().Add(time.Hour)},
 		"ends at sequence":    {Stream: "SHOP", Consumer: "other", StartSequence: 5},
 	} {
 		if _, err := New(t.Context(), s.conn.NATS(), s.conn.NATS(), cfg); err == nil || !strings.Contains(err.Error(), want) {

@@ -23,19 +23,15 @@ const (
 )
 
 var (
-	errDeleted = errors.New("its consumer was deleted; a restart creates one for new messages, or from --start-sequence")
-	errExpired = errors.New("this forwarder stalled for so long that another may have taken over")
+	errExpired    = errors.New("this forwarder stalled for so long that another may have taken over")
+	errInactive   = errors.New("this forwarder is no longer the active one")
+	errOutOfOrder = errors.New("the consumer must be reset")
 )
-
-// position is a message's place in the source stream.
-type position struct {
-	seq    uint64
-	stored time.Time
-}
 
 type delivery struct {
 	position
-	msg *nats.Msg
+	msg       *nats.Msg
+	following uint64 // how many messages were waiting behind it
 }
 
 // pull is the latest request for messages. The client library's Fetch would wait for a full batch, and neither it
@@ -45,23 +41,28 @@ type pull struct {
 	reply  string
 	sent   time.Time
 	left   int // messages; 0 once it has ended
+	// oldest is when the oldest pull was sent that a delivery may answer. A delivery does not name its pull.
+	oldest time.Time
 }
 
-// fetch waits for deliveries, and returns those that have arrived. They follow the earlier ones without a gap, or
-// begin at the first unacknowledged message.
+// fetch waits for deliveries, and returns those that have arrived, or none at the end of a pull. They follow the
+// earlier ones or the last reset without a gap, or else the error is [errOutOfOrder].
 func (c *consumer) fetch(ctx context.Context) ([]delivery, error) {
 	var all []delivery
 	for size := 0; ctx.Err() == nil; {
 		if err := c.keepPulling(); err != nil {
 			return nil, err
 		}
-		arrived, _, _ := c.inbox.Pending() // receive reports a closed connection
-		if len(all) > 0 && (arrived <= 0 || len(all) == batchMax || size >= batchBytesMax) {
+		arrived := c.hasArrivals()
+		if len(all) > 0 && (!arrived || len(all) == batchMax || size >= batchBytesMax) {
 			return all, nil
 		}
-		m, err := c.receive(ctx, arrived > 0)
+		m, err := c.receive(ctx, arrived)
 		if err != nil {
 			return nil, err
+		}
+		if m == nil && len(all) == 0 {
+			return nil, nil
 		}
 		if m == nil {
 			continue
@@ -71,12 +72,21 @@ func (c *consumer) fetch(ctx context.Context) ([]delivery, error) {
 			return nil, err
 		}
 		if !inOrder {
-			return nil, c.reset(ctx)
+			return nil, errOutOfOrder
 		}
 		all = append(all, d)
 		size += len(m.Data)
 	}
 	return nil, ctx.Err()
+}
+
+// hasArrivals reports whether a delivery or a status is waiting to be received.
+func (c *consumer) hasArrivals() bool {
+	if c.inbox == nil {
+		return false
+	}
+	arrived, _, _ := c.inbox.Pending() // receive reports a closed connection
+	return arrived > 0
 }
 
 // keepPulling sends a pull unless one is waiting, so that the next batch arrives while this one is stored.
@@ -96,14 +106,17 @@ func (c *consumer) keepPulling() (err error) {
 			return err
 		}
 	}
-	c.pull = pull{number: c.pull.number + 1, sent: time.Now(), left: batchMax}
+	before, now := c.pull, time.Now()
+	c.pull = pull{number: before.number + 1, sent: now, oldest: now, left: batchMax}
+	if before.left > 0 {
+		c.pull.oldest = before.oldest
+	}
 	c.pull.reply = strings.TrimSuffix(c.inbox.Subject, "*") + strconv.Itoa(c.pull.number)
 	if c.next == 0 {
 		c.pull.left = 1 // it only shows that this forwarder has the pin
 	} else if limit := c.config.MaxRequestBatch; limit > 0 {
 		c.pull.left = min(batchMax, limit)
 	}
-	c.renewed = c.pull.sent
 	request := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"group":%q,"id":%q}`,
 		c.pull.left, max(batchBytesMax, 2*c.nc.MaxPayload()), pullExpiry, pinGroup, c.pin)
 	return c.nc.PublishRequest(c.api("MSG.NEXT"), c.pull.reply, request)
@@ -124,6 +137,7 @@ func (c *consumer) receive(ctx context.Context, arrived bool) (*nats.Msg, error)
 		return nil, c.status(m)
 	}
 	c.pull.left--
+	c.confirm(c.pull.oldest)
 	return m, nil
 }
 
@@ -136,12 +150,11 @@ func (c *consumer) status(m *nats.Msg) error {
 	code, description := m.Header.Get("Status"), strings.ToLower(m.Header.Get("Description"))
 	switch {
 	case code == "408", description == "batch completed", description == "message size exceeds maxbytes":
+		c.confirm(c.pull.sent)
 		return nil
 	case code == "423":
 		c.pin = ""
-		return errors.New("this forwarder is no longer the active one")
-	case description == "consumer deleted":
-		return errDeleted
+		return errInactive
 	default:
 		return fmt.Errorf("read from the consumer %s: %s %s", c.name, code, description)
 	}
@@ -162,5 +175,6 @@ func (c *consumer) accept(m *nats.Msg) (d delivery, inOrder bool, err error) {
 		return d, false, nil
 	}
 	c.next++
-	return delivery{position: position{seq: meta.Sequence.Stream, stored: meta.Timestamp}, msg: m}, true, nil
+	at := position{Seq: meta.Sequence.Stream, Stored: meta.Timestamp}
+	return delivery{position: at, msg: m, following: meta.NumPending}, true, nil
 }

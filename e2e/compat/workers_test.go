@@ -31,11 +31,11 @@ func TestStoredWorkerGroup(t *testing.T) {
 		old.apply(t, groupDefinitions)
 		w := startWorker(t, old, "refused")
 		enter(t, old, "Added", "done", "refused")
-		wantStatus(t, old, "[{name: carts, delivered: 1, deadLetters: 1, pending: 0}]")
+		wantStatus(t, old, "{name: carts, delivered: 1, deadLetters: 1, pending: 0}")
 		w.stop()
 		enter(t, old, "Added", "waiting")
 		enter(t, old, "Paid", "waiting")
-		wantStatus(t, old, "[{name: carts, pending: 2}]")
+		wantStatus(t, old, "{name: carts, pending: 2}")
 		backup := old.backUp(t)
 		old.stop(t)
 
@@ -53,7 +53,7 @@ func TestStoredWorkerGroup(t *testing.T) {
 			n.run(t, "destinations", "redrive", "carts")
 			enter(t, n, "Added", "new")
 			w.await(t, append(want, "entered refused", "entered new"))
-			wantStatus(t, n, "[{name: carts, deadLetters: 0, pending: 0}]")
+			wantStatus(t, n, "{name: carts, deadLetters: 0, pending: 0}")
 		})
 	})
 }

@@ -97,6 +97,8 @@ type Manifest struct {
 	Partial bool `json:"partial,omitempty"`
 	// Stopped marks a backup by [WriteStopped].
 	Stopped bool `json:"stopped,omitempty"`
+	// Forwarders lists those that have told the installation their position. Release 0.6.0 wrote none.
+	Forwarders []Forwarder `json:"forwarders,omitempty"`
 }
 
 // Stream is one stream of a backup.

@@ -59,6 +59,9 @@ func write(ctx context.Context, conn *bus.Conn, to io.Writer, m *Manifest, names
 	}
 	for _, name := range names {
 		if isLog(name) && len(w.ends) == 0 {
+			if err := w.recordForwarders(ctx, m); err != nil {
+				return err
+			}
 			if err := w.recordEnds(ctx, names); err != nil {
 				return err
 			}

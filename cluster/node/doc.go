@@ -23,6 +23,7 @@
 //   - usher.import.columns {entity, paths}, for syncs: a warning about traits that definitions spell differently.
 //   - usher.import.installation, for forwarders: the installation's id and name.
 //   - usher.import.forward-report {stream, consumer, reason, count, sequences}, for forwarders: stores the report in REJECTED.
+//   - usher.import.forward-position {stream, consumer, from}, for forwarders: stores the position for backups.
 //   - usher.import.pace, which a bulk load sends after each burst: responds once no node has a backlog, or
 //     after 250 ms.
 package node

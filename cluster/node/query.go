@@ -60,5 +60,6 @@ func (s *services) commands() []api.Query {
 		api.NewLenientQuery[forgetFields, ErasureProgress](api.Spec{Subject: subject.RequestForget}, s.routed(s.erasureRoute())),
 		api.NewLenientQuery[partitionRequest, reconcileAnswer](api.Spec{Subject: subject.RequestReconcile}, s.routed(reconcileRoute())),
 		s.forwardReportCommand(),
+		s.forwardPositionCommand(),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -42,7 +43,8 @@ nodes' credentials). Start the nodes afterwards.
 
 Everything stored after the backup is lost, and credentials revoked or accounts
 removed since then work again. Producers can resend events: those already in the
-backup are deduplicated by messageId. Overdue exits are published at once.
+backup are deduplicated by messageId. For 'usher forward', it prints the time to
+pass as --start-time. Overdue exits are published at once.
 
 Destinations come back paused, because the backup does not know who has had a
 message, or left, since. 'usher destinations resume' or 'skip' continues each.
@@ -199,6 +201,7 @@ func restoreOn(ctx context.Context, term *terminal, conn *bus.Conn, file *backup
 	}
 	if !file.Moved {
 		reportRestored(ctx, term, conn)
+		term.say("%s", describeForwarding(&file.Manifest))
 	}
 	if inst, err := conn.Installation(ctx); err == nil && inst.Replicas == 1 && conn.NATS().ConnectedClusterName() != "" {
 		term.say("the backup has one replica, so each stream is on one server only: start a node with --replicas 3 to replicate them")
@@ -271,6 +274,22 @@ func reportRestored(ctx context.Context, term *terminal, conn *bus.Conn) {
 		term.say("stored secrets need the original key: put %s in the data directory, or pass `usher serve --secrets-key-file` or USHER_SECRETS_KEY", secret.KeyFile)
 	}
 	reportPaused(ctx, term, conn)
+}
+
+// assumedLag is how far behind a forwarder is taken to have been, if a backup lacks its position.
+const assumedLag = time.Minute
+
+// describeForwarding says from when `usher forward` must repeat messages.
+func describeForwarding(m *backup.Manifest) string {
+	if len(m.Forwarders) == 0 {
+		return fmt.Sprintf("if you run `usher forward`, restart it with --start-time %s, or earlier if it was stopped or behind at that time",
+			m.Begun.Add(-assumedLag).UTC().Format(time.RFC3339))
+	}
+	lines := []string{"the backup lacks what was forwarded since; restart each `usher forward` with its time:"}
+	for _, f := range m.Forwarders {
+		lines = append(lines, fmt.Sprintf("  stream %s, consumer %s: --start-time %s", oneLine(f.Stream), oneLine(f.Consumer), f.From.UTC().Format(time.RFC3339Nano)))
+	}
+	return strings.Join(lines, "\n")
 }
 
 // restoreCopy prepares a copy of a stopped node's data directory.

@@ -68,6 +68,7 @@ func (f *Forwarder) check(ctx context.Context) (*view, error) {
 	}
 	f.reports.send(ctx)
 	f.save(ctx, v, removed || time.Since(f.savedAt) >= saveEvery)
+	f.sendPosition()
 	return v, err
 }
 
@@ -167,6 +168,7 @@ func (f *Forwarder) leave(ctx context.Context) {
 	}
 	if takesOver, err := f.admit(v); err == nil && !takesOver && f.follow(ctx, v) == nil {
 		f.save(ctx, v, true)
+		f.sendPosition()
 	}
 }
 

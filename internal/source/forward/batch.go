@@ -71,7 +71,7 @@ func (f *Forwarder) add(b *batch, d delivery) (key subject.Token, isEvent bool) 
 		f.hasMapped = true
 		f.log.Info("mapped the first message", append([]any{"sequence", d.Seq}, f.mapping.origins(d)...)...)
 	}
-	if f.reports.wants(forwarding.SharedID) && f.sharedIDs.isShared(&event) {
+	if f.reports.wants(forwarding.SharedID) && f.sharedIDs.isShared(&event, d.Seq) {
 		b.notes = append(b.notes, note{reason: forwarding.SharedID, sequences: forwarding.Range{d.Seq, d.Seq}})
 	}
 	b.events = append(b.events, event)

@@ -136,7 +136,7 @@ func TestIDUnderSeveralNamesIsReported(t *testing.T) {
 	publish := func(s *shop) {
 		for i, sent := range []string{"ann Delivered", "ann Delivered", "bo Opened", "ann Clicked"} {
 			user, name, _ := strings.Cut(sent, " ")
-			s.publishRaw("shop."+user, fmt.Sprintf(`{"event":%q,"message_id":"mail-1","n":%d}`, name, i+1))
+			s.publishRaw("shop."+user, fmt.Sprintf(`{"event":%q,"message_id":"SHOP-mail","n":%d}`, name, i+1))
 		}
 	}
 	t.Run("by default", func(t *testing.T) {

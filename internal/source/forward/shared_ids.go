@@ -3,6 +3,8 @@ package forward
 import (
 	"bytes"
 	"hash/maphash"
+	"slices"
+	"strconv"
 
 	"github.com/usher-audiences/usher/internal/broker/ingest"
 	"github.com/usher-audiences/usher/internal/source"
@@ -14,19 +16,20 @@ const sharedIDsMax = 200_000
 // sharedIDs notices a user's messageId under several event names. A node counts only the first of those events.
 type sharedIDs struct {
 	seed maphash.Seed
-	// defaultPrefix begins the JSON of an id that the forwarder has made, which no other message has.
-	defaultPrefix []byte
+	// defaultID begins an id that the forwarder has made, which no other message has. A sequence is appended in place.
+	defaultID []byte
 	// The first name of each user and id, all as hashes. When recent is full, it becomes older.
 	recent, older map[uint64]uint64
 }
 
 func newSharedIDs(stream string) *sharedIDs {
-	return &sharedIDs{seed: maphash.MakeSeed(), defaultPrefix: []byte(`"messageId":"` + stream + "-"), recent: map[uint64]uint64{}}
+	defaultID := slices.Grow([]byte(`"messageId":"`+stream+"-"), len("18446744073709551615-"))
+	return &sharedIDs{seed: maphash.MakeSeed(), defaultID: defaultID, recent: map[uint64]uint64{}}
 }
 
 // isShared remembers an event, and reports whether an earlier one had its id and another name.
-func (s *sharedIDs) isShared(event *ingest.Message) bool {
-	if bytes.Contains(event.Payload, s.defaultPrefix) {
+func (s *sharedIDs) isShared(event *ingest.Message, seq uint64) bool {
+	if bytes.Contains(event.Payload, append(strconv.AppendUint(s.defaultID, seq, 10), '-')) {
 		return false
 	}
 	id, name := s.hash(event)

@@ -133,14 +133,14 @@ func (r *Report) String() string {
 	if r.Reason == OtherMapping {
 		return "the forwarders of the consumer " + r.Consumer + " " + r.Reason.problem()
 	}
-	count := strconv.FormatUint(r.Count, 10) + " messages"
+	count, label := strconv.FormatUint(r.Count, 10)+" messages", "sequences"
 	if r.Count == 1 {
-		count = "1 message"
+		count, label = "1 message", "sequence"
 	}
 	if r.Reason == Removed { // they may have had other subjects, or have been forwarded just before a crash
 		count = "up to " + count
 	}
-	return fmt.Sprintf("%s %s (consumer %s, sequences %s)", count, r.Reason.problem(), r.Consumer, r.describeSequences())
+	return fmt.Sprintf("%s %s (consumer %s, %s %s)", count, r.Reason.problem(), r.Consumer, label, r.describeSequences())
 }
 
 func (r *Report) describeSequences() string {

@@ -63,18 +63,21 @@ func runSeed(t *testing.T, seed uint64) {
 	in.awaitWorking()
 	stopLoad := in.producer.start(rand.New(rand.NewPCG(seed, 1)))
 	defer stopLoad()
+	var done []string
 	for _, name := range plan {
 		in.pause(between(in.random, time.Second, 2*time.Second))
 		in.say("== %s", name)
+		began := time.Now()
 		operations()[name](in)
 		in.awaitWorking()
+		done = append(done, fmt.Sprintf("%s %.1fs", name, time.Since(began).Seconds()))
 	}
 	stopLoad()
 	in.drain()
 
 	l := in.ledger.read()
 	findings := judge(l)
-	t.Logf("%s: %d events, %d runs of a handler, %d findings", strings.Join(plan, ","), len(l.events), len(l.runs), len(findings))
+	t.Logf("%s; %d events, %d runs, %d findings", strings.Join(done, ", "), len(l.events), len(l.runs), len(findings))
 	for _, f := range findings[:min(len(findings), findingsMax)] {
 		t.Error(f)
 	}

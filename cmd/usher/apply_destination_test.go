@@ -20,6 +20,12 @@ func TestDroppingABacklogAsksAtATerminalAndWarnsAScript(t *testing.T) {
 		return nil
 	})
 
+	for _, args := range [][]string{{"status"}, {"destinations", "list"}} {
+		if out, _ := mustRun(t, append(args, "--nats", in.url)...); !strings.Contains(out, "crm: no workers") {
+			t.Errorf("%v does not say that the group has no workers:\n%s", args, out)
+		}
+	}
+
 	const warning = "drops 1 pending transition"
 	replaced := write(t, "replaced.yaml", group+"audience: viewers")
 	for _, args := range [][]string{{"apply", replaced}, {"delete", "destination/crm"}, {"destinations", "skip", "crm"}} {

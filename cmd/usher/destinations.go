@@ -73,12 +73,25 @@ func newDestinationsList(term *terminal) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		countWorkers(ctx, svc.Conn(), all)
 		if term.asJSON {
 			return printObjects(term, all)
 		}
 		listDestinations(term, all)
 		return nil
 	})
+}
+
+// countWorkers asks a node for the groups' workers. They stay unknown if none responds in time.
+func countWorkers(ctx context.Context, conn *bus.Conn, all []destination.Status) {
+	if !slices.ContainsFunc(all, func(s destination.Status) bool { return s.To == preset.Workers }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	if status, err := node.Status(ctx, conn.NATS()); err == nil {
+		destination.CopyWorkers(all, status.Destinations)
+	}
 }
 
 func listDestinations(term *terminal, all []destination.Status) {

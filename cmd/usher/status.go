@@ -199,10 +199,22 @@ func printDestinationStatus(term *terminal, all []destination.Status) {
 	}
 	named := make(map[string]bool)
 	for i := range all {
+		printWorkers(term, &all[i])
 		if s := &all[i]; s.ChannelPaused && !named[s.Channel] {
 			named[s.Channel] = true
 			term.print("channel %s is paused, with all its campaigns; %s continues", s.Channel, destination.ResumeChannelCommand(s.Channel))
 		}
+	}
+}
+
+// printWorkers prints a group's workers, if a node has counted them.
+func printWorkers(term *terminal, s *destination.Status) {
+	switch w := s.Workers; {
+	case w == nil:
+	case w.Waiting+w.Busy == 0:
+		term.print("%s: no workers; nothing is delivered until one asks", s.Name)
+	default:
+		term.print("%s: %s waiting, %d busy", s.Name, count(w.Waiting, "worker"), w.Busy)
 	}
 }
 

@@ -45,18 +45,15 @@ func (s *site) drops(format string, args ...any) string {
 	return counts
 }
 
-// consumer returns the consumer that reads an audience.
-func (s *site) consumer(audience string) *jetstream.ConsumerInfo {
+// consumer returns the consumer of the only destination.
+func (s *site) consumer() *jetstream.ConsumerInfo {
 	s.Helper()
 	all, err := s.node.Conn().Durables(s.Context(), subject.StreamTransitions)
 	testutil.Must(s, err)
-	for _, c := range all {
-		if slices.Contains(c.Config.FilterSubjects, subject.Transitions(audience)) {
-			return c
-		}
+	if len(all) != 1 {
+		s.Fatalf("got %d consumers, want 1", len(all))
 	}
-	s.Fatalf("no consumer reads %s", audience)
-	return nil
+	return all[0]
 }
 
 func keysOf(calls []call) (keys []string) {
@@ -81,7 +78,7 @@ func TestWidenedDestinationKeepsItsBacklog(t *testing.T) {
 	s.add("sent", "refused")
 	s.await("crm", func(s *destination.Status) bool { return s.Delivered == 1 && s.DeadLetters == 1 })
 	testutil.Must(t, s.service.Pause(t.Context(), "crm"))
-	s.until("no node reads for it", func() bool { return s.consumer("cart").NumWaiting == 0 })
+	s.until("no node reads for it", func() bool { return s.consumer().NumWaiting == 0 })
 	s.startTrials(1, "earlier")
 	s.add("waiting")
 	s.members(3)
@@ -116,6 +113,9 @@ func TestWidenedMirrorGetsAnAudienceOfTheSameChange(t *testing.T) {
 	})
 	s.until("the mirror runs", func() bool { return r.count() > 0 })
 	s.apply(trial+"---\n{destination: crm, url: '%s'}", r.URL)
+	if got := s.consumer().Config.FilterSubjects; !slices.Contains(got, subject.TransitionsAll) {
+		t.Errorf("when the change returns, the consumer reads %v, want all audiences", got)
+	}
 	stop()
 	s.until("all members of trial have arrived", func() bool {
 		return len(slices.DeleteFunc(r.calls(), func(c call) bool { return c.Audience != "trial" })) == 20
@@ -130,9 +130,14 @@ func TestNarrowedGroupKeepsWhatMatches(t *testing.T) {
 	s.startTrials(1, "first") // so the change of definitions causes no later entry
 	s.apply(mailer, "")
 	g := &group{site: s, name: "mailer", subscriber: s.client}
-	s.startTrials(2, "refused")
+	s.startTrials(2, "discarded")
+	g.expect(g.take("discarded entered"), "+TERM", "")
+	s.await("mailer", func(s *destination.Status) bool { return s.DeadLetters == 1 })
+	_, err := s.service.DiscardAs(t.Context(), control.Actor{Name: "test"}, "mailer")
+	testutil.Must(t, err)
+	s.startTrials(3, "refused")
 	g.expect(g.take("refused entered"), "+TERM", "")
-	s.startTrials(5, names("t", 3)...)
+	s.startTrials(6, names("t", 3)...)
 	s.add(names("c", 5)...)
 	s.pay("c0")
 	s.await("mailer", func(s *destination.Status) bool { return s.Pending == 9 && s.DeadLetters == 1 })

@@ -16,9 +16,9 @@
 // A batch waits up to 50 ms to fill and holds one transition per user. A failed batch is
 // halved until the failing transitions are alone. First attempts have priority, and retries
 // use at most half of the concurrency. NATS's max_ack_pending also bounds the window, and
-// once pending bodies total 16 MB, further ones are read again for each attempt. An erased
-// user's transition may count as a dead letter until the next sweep reaches it, usually
-// within 30 seconds; a redrive counts it as superseded.
+// once pending bodies total 16 MB, further ones are read again for each attempt. A pending
+// transition that is erased or displaced counts as a dead letter for a moment, until a node has
+// deleted the server's advisory; a redrive counts it as superseded.
 //
 // In an outage, a probe takes the newest untried user, known users first: 32 quickly, and
 // then two a second. Without one it takes a failed user, with backoff up to 30 seconds.

@@ -226,13 +226,25 @@ func (c *dropCounter) countPending(ctx context.Context) error {
 	return err
 }
 
+// countDeadLetters reads the advisories after the last contiguous one that a redrive or a discard has acknowledged.
 func (c *dropCounter) countDeadLetters(ctx context.Context) error {
+	next := uint64(1)
+	consumer, err := c.js.Consumer(ctx, subject.StreamParked, c.info.Name)
+	if err == nil {
+		next = consumer.CachedInfo().AckFloor.Stream + 1
+	} else if !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return err
+	}
+	var dropped []*record
 	nc := c.conn.NATS()
 	terminated := subject.ParkedBy(c.info.Name)[0] // a destination's consumer has no limit of deliveries
-	for next := uint64(1); ; {
+	for {
 		m, err := leader.Get(ctx, nc, subject.StreamParked, query{Seq: next, Next: terminated})
-		if err != nil || m == nil {
+		if err != nil {
 			return err
+		}
+		if m == nil {
+			break
 		}
 		next = m.Seq + 1
 		var letter deadLetter
@@ -244,7 +256,16 @@ func (c *dropCounter) countDeadLetters(ctx context.Context) error {
 			return err
 		}
 		if r != nil && c.drops(r) {
+			r.data = nil
+			dropped = append(dropped, r)
 			c.drop.DeadLetters++
 		}
 	}
+	outcomes, err := c.outcomeLog(c.info.Name).find(ctx, dropped)
+	for _, e := range outcomes {
+		if e.Outcome != OutcomeFailed { // a redrive has settled it
+			c.drop.DeadLetters--
+		}
+	}
+	return err
 }

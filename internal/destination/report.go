@@ -29,7 +29,7 @@ const (
 // Counts are totals since a destination was created. A crash loses the last few
 // seconds of them.
 type Counts struct {
-	Delivered    uint64          `json:"delivered" doc:"Transitions that the destination accepted."`
+	Delivered    uint64          `json:"delivered" doc:"Transitions that the destination accepted, without redrives. A crash of the node can lose the last 5 seconds of each count."`
 	Failures     uint64          `json:"failures" doc:"Failed requests, except 429 responses."`
 	Throttled    uint64          `json:"throttled" doc:"429 responses."`
 	DeadLettered uint64          `json:"deadLettered" doc:"Transitions that became dead letters."`

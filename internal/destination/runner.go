@@ -2,7 +2,6 @@ package destination
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -53,6 +52,7 @@ func (s *Service) Run(ctx context.Context) {
 		s.log.Error("this node cannot respond to workers", "err", err)
 	}
 	defer stopHub()
+	defer s.shareLoads()()
 	// It lasts as long as the connection, because other nodes await this one's response until it has left the cluster.
 	if _, err := s.conn.NATS().Subscribe(subjectJobs, s.respondWithJobs); err != nil {
 		s.log.Error("this node cannot hand over its workers' jobs", "err", err)
@@ -68,6 +68,7 @@ func (s *Service) Run(ctx context.Context) {
 	r.running.Go(func() { s.volunteer(ctx) })
 	r.running.Go(func() { s.shareRates(ctx) })
 	r.running.Go(func() { s.balance(ctx) })
+	r.running.Go(func() { s.watchAdvisories(ctx) })
 	poll, sweep := time.NewTicker(switchPollEvery), time.NewTicker(sweepEvery)
 	defer poll.Stop()
 	defer sweep.Stop()
@@ -319,21 +320,10 @@ func (r *runner) sweepConsumers(ctx context.Context, in *inspector, parked jetst
 	return nil
 }
 
-// sweepDeadLetters deletes the advisories that the server stores when a pending
-// transition is erased or displaced. They would count as dead letters.
-func (r *runner) sweepDeadLetters(ctx context.Context, parked jetstream.Stream) error {
-	const deleted = "Unacknowledged message was deleted"
-	for n := 0; n < sweepMax && r.swept < parked.CachedInfo().State.LastSeq; n++ {
-		m, err := parked.GetMsg(ctx, r.swept+1, jetstream.WithGetMsgSubject(">"))
-		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		var letter deadLetter
-		if r.swept = m.Sequence; json.Unmarshal(m.Data, &letter) == nil && letter.Reason == deleted {
-			_ = parked.DeleteMsg(ctx, m.Sequence) // another node may have been faster
-		}
+// sweepDeadLetters deletes the false dead letters that watchAdvisories has missed.
+func (r *runner) sweepDeadLetters(ctx context.Context, parked jetstream.Stream) (err error) {
+	if r.swept < parked.CachedInfo().State.LastSeq {
+		r.swept, err = deleteFalseDeadLetters(ctx, parked, r.swept, sweepMax)
 	}
-	return nil
+	return err
 }

@@ -64,6 +64,7 @@ type Service struct {
 	listed  atomic.Pointer[listing]
 	rates   sync.Map // a *channelRate by its name
 	paused  atomic.Pointer[pausedRules]
+	loads   loads
 
 	recipient func(context.Context, RecipientRequest) (*Recipient, error)
 }
@@ -216,6 +217,9 @@ func (s *Service) statuses(ctx context.Context, in *inspector) ([]Status, error)
 	for i, d := range all {
 		if statuses[i], err = in.stored(ctx, d); err != nil {
 			return nil, err
+		}
+		if name := d.Destination.Name; d.group() {
+			statuses[i].Workers = s.loads.sum(time.Now(), name, s.ownWorkers(name))
 		}
 	}
 	s.markPausedRules(ctx, statuses)

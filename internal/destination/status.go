@@ -50,6 +50,8 @@ type Status struct {
 	DeadLetters uint64  `json:"deadLetters" doc:"Dead letters that wait for a redrive."`
 	Counts
 
+	Workers *Workers `json:"workers,omitempty" doc:"A group's workers at all nodes, up to a second ago. Absent unless a node has counted them."`
+
 	NoConsumer bool `json:"noConsumer,omitempty" doc:"It has no consumer, so pending and lagSeconds are unknown."`
 
 	rulePaused bool // it is a campaign whose audience is paused

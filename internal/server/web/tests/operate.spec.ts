@@ -140,10 +140,34 @@ test('a destination is mapped, tested, paused and redriven, and a user shows its
   const consumer = { stream_name: 'TRANSITIONS', config: { durable_name: 'billing', ack_policy: 'explicit' } }
   await publish(node.nats, '$JS.API.CONSUMER.CREATE.TRANSITIONS.billing _INBOX.test', JSON.stringify(consumer))
   node.apply('destination: mailer\nto: workers\n')
-  await expect(page.getByRole('row', { name: 'mailer' })).toContainText(/Ready for workers.*Worker group/s)
+  await expect(page.getByRole('row', { name: 'mailer' })).toContainText(/No workers.*Worker group/s)
   await page.reload()
   await expect(page.getByRole('row', { name: 'billing' }).getByRole('cell')).toHaveText([/^[1-9]/, /./, '0'])
   await inspect('destinations')
+})
+
+test('a group shows its workers, and an edit that drops transitions asks first', async ({ page }) => {
+  await using node = await new Node().start()
+  const destinations = ['mailer, to: workers', 'crm, url: "https://crm.example"']
+  node.apply(cart + destinations.map((d) => `---\n{destination: ${d}, audience: cart}\n`).join(''))
+  node.run('destinations', 'pause', 'crm')
+  await signInAsAdmin(page, node)
+  await steps.openDestination(page, 'mailer')
+  await expect(page.getByTestId('state')).toHaveText('No workers')
+  for (const key of ['ann', 'bob']) node.run('publish', key, '{"event": "Product Added"}')
+  await publish(node.nats, 'usher.lookup.work.mailer.next _INBOX.worker', '')
+  await expect(page.getByTestId('busy')).toHaveText('1')
+  await expect(page.getByTestId('waiting')).toHaveText('0')
+  await inspector(page)('group')
+
+  node.apply('audience: trial\nwhen: {event: Trial Started}\n')
+  await steps.openDestination(page, 'crm')
+  await link(page, 'Edit').click()
+  await field(page, 'Audience').fill('trial')
+  await button(page, 'Save').click()
+  await expect(page.getByRole('dialog')).toContainText('drops 2 pending transitions')
+  await button(page, 'Save and drop').click()
+  await expect(page.getByRole('region', { name: 'Definition' })).toContainText('trial')
 })
 
 test('lists are uploaded, exported and erased, and credentials are managed and audited', async ({ page }) => {

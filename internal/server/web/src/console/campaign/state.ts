@@ -97,7 +97,10 @@ const groupLagMax = 5
 export function stateOfDestination(status: Status): State {
   if (status.channel) return stateOf([status])
   if (status.to !== 'workers' || status.state !== 'running') return states[status.state]
-  if (status.lagSeconds < groupLagMax) return { label: 'Ready for workers', tone: '' }
-  const meaning = 'Transitions are waiting. Check that the group’s workers run and succeed, or start more of them.'
-  return { label: 'Waiting for workers', tone: 'slow', meaning }
+  if (status.workers && status.workers.waiting + status.workers.busy === 0) {
+    return { label: 'No workers', tone: 'slow', meaning: 'Transitions are kept until a worker asks for them.' }
+  }
+  if (status.lagSeconds < groupLagMax) return states.running
+  const meaning = 'Transitions are waiting. Check that the group’s workers succeed, or start more of them.'
+  return { label: 'Falling behind', tone: 'slow', meaning }
 }

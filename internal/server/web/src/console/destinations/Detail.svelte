@@ -139,6 +139,16 @@
       <dt>lag</dt>
       <dd class="figure">{status.noConsumer ? 'Unknown' : span(status.lagSeconds * 1000)}</dd>
     </div>
+    {#if status.workers}
+      <div>
+        <dt>workers waiting</dt>
+        <dd class="figure" data-testid="waiting">{number(status.workers.waiting)}</dd>
+      </div>
+      <div>
+        <dt>workers busy</dt>
+        <dd class="figure" data-testid="busy">{number(status.workers.busy)}</dd>
+      </div>
+    {/if}
     <div>
       <dt>skipped</dt>
       <dd class="figure">{number(sum(status.skipped))}</dd>
@@ -156,6 +166,10 @@
         <dd class="figure">{number(status.gaps)}</dd>
       </div>{/if}
   </dl>
+  <p class="quiet">
+    The totals are stored every 5 seconds, so a node’s crash can lose the latest. The chart is stored more often, and also
+    has redrives.
+  </p>
 </section>
 <Activity {name}>
   <div class="columns">
@@ -176,7 +190,7 @@
         </div>
         <p class="quiet">
           A dead letter is a transition that failed for good. A redrive makes one more attempt at each, and is not part
-          of the counts above.
+          of the counts above. That of a user who was erased later counts until then, but is not sent.
         </p>
         {#if redriven}
           <p class={redriven.failed || redriven.untried ? 'warning' : 'notice'} role="status">

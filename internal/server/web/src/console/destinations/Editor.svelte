@@ -3,15 +3,17 @@
   import type { Schemas } from '../api'
   import { live } from '../live.svelte'
   import Loading from '../Loading.svelte'
+  import Dialog from '../manage/Dialog.svelte'
   import { readFields, withChanges } from '../manage/document'
   import { Action, debounced, Latest } from '../manage/request.svelte'
-  import { putResource, type Resource } from '../manage/resource'
+  import { dropsOf, putResource, type Resource } from '../manage/resource'
   import SelectField from '../manage/SelectField.svelte'
   import TextField from '../manage/TextField.svelte'
   import { rest } from '../rest'
   import { editor, navigateWhileShown, route } from '../route.svelte'
   import { inWords } from '../rule/findings'
   import { secretReference } from '../settings/words'
+  import { sentence } from '../words'
   import Addresses from './Addresses.svelte'
   import ConnectionForm from './ConnectionForm.svelte'
   import {
@@ -39,6 +41,7 @@
   let form = $state(structuredClone(before))
   let member = $state('')
   let protects = $state(!original)
+  let drops = $state('')
   const saving = new Action()
   const navigate = navigateWhileShown()
   const preview = new Latest<Schemas['DestinationPreview']>()
@@ -107,13 +110,15 @@
       })
     }
     await putResource('destination', form.name, text, stored)
+    navigate(destination(form.name))
   }
 
-  async function save() {
-    if (await saving.run(store)) {
-      navigate(destination(form.name))
-    }
-  }
+  /** Stores the destination, or asks first if that drops transitions. */
+  const save = () =>
+    saving.run(async () => {
+      drops = stored ? await dropsOf(form.name, textOf($state.snapshot(form))) : ''
+      if (!drops) await store()
+    })
 </script>
 
 <h1>{stored ? `Edit ${stored.name}` : 'New destination'}</h1>
@@ -168,9 +173,6 @@
           <input type="checkbox" bind:checked={form.fromMembers} />Start with the current members
         </label>
       {/if}
-      {#if stored && from !== before.audience}
-        <p class="warning">Changing the audience drops this destination's waiting and failed messages.</p>
-      {/if}
     </section>
     <section class="card panel" aria-label="Fields">
       <h2>Fields</h2>
@@ -211,6 +213,11 @@
     <p class="quiet">A preview sends nothing.</p>
   </section>
 </div>
+{#if drops}
+  <Dialog title="Drop transitions?" verb="Save and drop" danger submit={store} close={() => (drops = '')}>
+    <p>{sentence(drops)}</p>
+  </Dialog>
+{/if}
 
 <style>
   .preview {

@@ -19,4 +19,10 @@ export async function putResource(kind: string, name: string, text: string, stor
   }
 }
 
+/** Says which transitions an edit of a destination would drop. It returns '' for none. */
+export async function dropsOf(name: string, text: string): Promise<string> {
+  const planned = await rest<Schemas['ChangeResult']>('PUT', pathOf('destination', name), { text, dryRun: true })
+  return planned.drops?.[0]?.problem ?? ''
+}
+
 export const deleteResource = (kind: string, name: string) => rest('DELETE', pathOf(kind, name))

@@ -1870,6 +1870,10 @@ components:
         lastError:
           description: The latest failure.
           type: string
+        running:
+          description: Those of the untried that a group's workers are handling. Each is removed when its worker succeeds.
+          format: int64
+          type: integer
         sent:
           description: Dead letters that the destination accepted.
           format: int64
@@ -1881,7 +1885,7 @@ components:
           description: Dead letters that were dropped without a request, by reason.
           type: object
         untried:
-          description: Dead letters that were not reached. They remain.
+          description: Dead letters that were not reached, or have no result yet. They remain.
           format: int64
           type: integer
       required:
@@ -1912,7 +1916,7 @@ components:
           minimum: 0
           type: integer
         delivered:
-          description: Transitions that the destination accepted.
+          description: Transitions that the destination accepted, without redrives. A crash of the node can lose the last 5 seconds of each count.
           format: int64
           minimum: 0
           type: integer
@@ -2000,6 +2004,9 @@ components:
         to:
           description: The preset of a stored destination.
           type: string
+        workers:
+          $ref: "#/components/schemas/DestinationWorkers"
+          description: A group's workers at all nodes, up to a second ago. Absent unless a node has counted them.
       required:
         - name
         - kind
@@ -2073,6 +2080,21 @@ components:
           description: Absent in a dry run.
       required:
         - request
+      type: object
+    DestinationWorkers:
+      additionalProperties: false
+      properties:
+        busy:
+          description: Those that hold one, and whose ack_wait has not passed.
+          format: int64
+          type: integer
+        waiting:
+          description: Those that have asked for a transition.
+          format: int64
+          type: integer
+      required:
+        - waiting
+        - busy
       type: object
     Draft:
       additionalProperties: false

@@ -1928,6 +1928,8 @@ export interface components {
             /** @description The conditions whose history from before the retained log is discarded. */
             discardsHistory?: components["schemas"]["HistoryDiscard"][];
             discardsImports?: components["schemas"]["HistoryLoss"][];
+            /** @description The destinations that lose pending transitions or dead letters. */
+            drops?: components["schemas"]["DestinationDrop"][];
             /** @description The audiences whose lift results are discarded. */
             endsMeasurements?: string[];
             /** @description Why fitWarnings and addresses are unknown. */
@@ -2161,6 +2163,8 @@ export interface components {
             discardsHistory?: components["schemas"]["HistoryDiscard"][];
             /** @description The conditions whose imported events the change discards. */
             discardsImports?: components["schemas"]["HistoryLoss"][];
+            /** @description The destinations that lose pending transitions or dead letters. */
+            drops?: components["schemas"]["DestinationDrop"][];
             /** @description The audiences whose holdout or goal is edited or deleted, which discards their lift results. */
             endsMeasurements?: string[];
             /** @description Likely mistakes. */
@@ -2516,6 +2520,24 @@ export interface components {
              */
             left: number;
         };
+        DestinationDrop: {
+            /**
+             * Format: int64
+             * @description Dead letters that no redrive will send.
+             */
+            deadLetters: number;
+            destination: string;
+            /** @description Counting failed or took too long, so there may be more. */
+            partial?: boolean;
+            /**
+             * Format: int64
+             * @description Pending transitions that will not be sent.
+             */
+            pending: number;
+            /** @description The same as a sentence. */
+            problem: string;
+            remedy: string;
+        };
         DestinationExit: {
             /** Format: date-time */
             at: string;
@@ -2560,6 +2582,11 @@ export interface components {
             lastError?: string;
             /**
              * Format: int64
+             * @description Those of the untried that a group's workers are handling. Each is removed when its worker succeeds.
+             */
+            running?: number;
+            /**
+             * Format: int64
              * @description Dead letters that the destination accepted.
              */
             sent: number;
@@ -2569,7 +2596,7 @@ export interface components {
             };
             /**
              * Format: int64
-             * @description Dead letters that were not reached. They remain.
+             * @description Dead letters that were not reached, or have no result yet. They remain.
              */
             untried: number;
         };
@@ -2592,7 +2619,7 @@ export interface components {
             deadLetters: number;
             /**
              * Format: int64
-             * @description Transitions that the destination accepted.
+             * @description Transitions that the destination accepted, without redrives. A crash of the node can lose the last 5 seconds of each count.
              */
             delivered: number;
             /**
@@ -2659,6 +2686,8 @@ export interface components {
             throttled: number;
             /** @description The preset of a stored destination. */
             to?: string;
+            /** @description A group's workers at all nodes, up to a second ago. Absent unless a node has counted them. */
+            workers?: components["schemas"]["DestinationWorkers"];
         };
         DestinationTestOptions: {
             /** @description The attributes of the invented entry's recipient, which formulas read as user. The others get examples, and null leaves one out. */
@@ -2694,6 +2723,18 @@ export interface components {
             request: components["schemas"]["OutboundPreview"];
             /** @description Absent in a dry run. */
             response?: components["schemas"]["DestinationTestResponse"];
+        };
+        DestinationWorkers: {
+            /**
+             * Format: int64
+             * @description Those that hold one, and whose ack_wait has not passed.
+             */
+            busy: number;
+            /**
+             * Format: int64
+             * @description Those that have asked for a transition.
+             */
+            waiting: number;
         };
         Draft: {
             channel?: string;

@@ -167,8 +167,8 @@
       </div>{/if}
   </dl>
   <p class="quiet">
-    The totals are stored every 5 seconds, so a node’s crash can lose the latest. The chart is stored more often, and also
-    has redrives.
+    The totals are stored every 5 seconds, so a node’s crash can lose the latest. The chart is stored more often, and
+    also has redrives.
   </p>
 </section>
 <Activity {name}>

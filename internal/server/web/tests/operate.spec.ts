@@ -148,20 +148,27 @@ test('a destination is mapped, tested, paused and redriven, and a user shows its
 
 test('a group shows its workers, and an edit that drops transitions asks first', async ({ page }) => {
   await using node = await new Node().start()
-  const destinations = ['mailer, to: workers', 'crm, url: "https://crm.example"']
-  node.apply(cart + destinations.map((d) => `---\n{destination: ${d}, audience: cart}\n`).join(''))
+  node.apply(`${cart}---
+{audience: trial, when: {event: Trial Started}}
+---
+{destination: mailer, audience: trial, to: workers}
+---
+{destination: crm, audience: cart, url: "https://crm.example"}
+`)
   node.run('destinations', 'pause', 'crm')
   await signInAsAdmin(page, node)
   await steps.openDestination(page, 'mailer')
   await expect(page.getByTestId('state')).toHaveText('No workers')
-  for (const key of ['ann', 'bob']) node.run('publish', key, '{"event": "Product Added"}')
-  await publish(node.nats, 'usher.lookup.work.mailer.next _INBOX.worker', '')
-  await expect(page.getByTestId('busy')).toHaveText('1')
-  await expect(page.getByTestId('waiting')).toHaveText('0')
+  await expect(async () => {
+    await publish(node.nats, 'usher.lookup.work.mailer.next _INBOX.worker', '') // it waits for 4 seconds
+    await expect(page.getByTestId('waiting')).not.toHaveText('0', { timeout: 4000 })
+  }).toPass()
+  await expect(page.getByTestId('busy')).toHaveText('0')
   await inspector(page)('group')
 
-  node.apply('audience: trial\nwhen: {event: Trial Started}\n')
+  for (const key of ['ann', 'bob']) node.run('publish', key, '{"event": "Product Added"}')
   await steps.openDestination(page, 'crm')
+  await expect(page.getByRole('region', { name: 'Progress' })).toContainText(/pending\s*2/)
   await link(page, 'Edit').click()
   await field(page, 'Audience').fill('trial')
   await button(page, 'Save').click()

@@ -366,7 +366,9 @@ func (r *eventRow) take(field *eventField) {
 			r.from[i] = name
 		}
 		r.fields[field.name] = value
-		if plain != "id" { // an order's id is a property too
+		// An order's id is a property too, and so is the group of any call but a group call.
+		isProperty := plain == "id" || field.name == "groupId" && string(r.fields["type"]) != `"group"`
+		if !isProperty {
 			delete(r.columns, name)
 		}
 	}
@@ -446,7 +448,6 @@ func (c *eventConverter) takeRest(r *eventRow) error {
 	}
 	if id := r.fields["groupId"]; id != nil && string(r.fields["type"]) != `"group"` { // other calls have no such field
 		c.supply(nested["context"], contextName("groupId"), id)
-		c.supply(rest, "groupid", id)
 	}
 	for name, object := range nested {
 		if delete(r.fields, name); len(object) > 0 {

@@ -25,6 +25,14 @@ func TestMessagesBecomeEvents(t *testing.T) {
 			columns: byToken, body: `{"id":1,"event_id":2,"created_at":"2020-01-01"}`,
 			want: `{"event":"A","messageId":"S-1","properties":{"created_at":"2020-01-01","event_id":2,"id":1},` + end,
 		},
+		"a group": {
+			columns: byToken, body: `{"group_id":7}`,
+			want: `{"event":"A","groupId":"7","messageId":"S-1","properties":{"group_id":7},` + end,
+		},
+		"a group call": {
+			body: `{"type":"group","user_id":"ann","group_id":"g","plan":"pro"}`,
+			want: `{"groupId":"g","messageId":"S-1","timestamp":"2026-01-02T00:00:00Z","traits":{"plan":"pro"},"type":"group"`,
+		},
 		"no body":          {columns: byToken, want: `{"event":"A","messageId":"S-1",` + end},
 		"an encoded token": {columns: EventColumns{UserID: "token.3", Name: "A"}, want: `"userId":"a@b.c"`},
 		"headers": {

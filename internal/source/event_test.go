@@ -131,6 +131,7 @@ func TestColumnsSupplyContextPaths(t *testing.T) {
 		{"context_device_advertising_id", "context.device.advertisingId", `"device":{"advertisingId":"x"`},
 		{"group_id", "context.groupId", `"context":{"groupId":"x"}`},
 		{"Group ID", "group_id", `"properties":{"group_id":"x"}`},
+		{"group_id", "total", `"groupId":"x","properties":{"group_id":"x"}`},
 	} {
 		lines, _ := readEvents(t, "a.csv", "user_id,event,timestamp,"+c.column+"\nu,A,t,x\n", EventFormat{Paths: func() []string { return []string{c.path} }})
 		if len(lines) != 1 || !strings.Contains(lines[0], c.want) {

@@ -125,6 +125,18 @@ func (o *forwardFlags) sourceFlags() *connFlags {
 	return &s
 }
 
+// dialSource opens the stream's connection.
+func (o *forwardFlags) dialSource(remedy string, options ...nats.Option) (*nats.Conn, error) {
+	from, err := o.sourceFlags().dial(options...)
+	if err == nil {
+		return from, nil
+	}
+	if advised, ok := errors.AsType[*remedyError](err); ok { // its remedy names the other connection's flags
+		err = advised.Unwrap()
+	}
+	return nil, &remedyError{fmt.Errorf("the stream's connection: %w", err), remedy}
+}
+
 func runForward(ctx context.Context, term *terminal, flags *forwardFlags) error {
 	defer tuning.ForProducer(os.Getenv)()
 	to, err := flags.dial(forward.ConnOptions()...)
@@ -132,12 +144,9 @@ func runForward(ctx context.Context, term *terminal, flags *forwardFlags) error 
 		return err
 	}
 	defer to.Close()
-	from, err := flags.sourceFlags().dial(forward.ConnOptions()...)
+	from, err := flags.dialSource(forwardRemedy, forward.ConnOptions()...)
 	if err != nil {
-		if advised, ok := errors.AsType[*remedyError](err); ok { // its remedy names the other connection's flags
-			err = advised.Unwrap()
-		}
-		return &remedyError{fmt.Errorf("the stream's connection: %w", err), forwardRemedy}
+		return err
 	}
 	defer from.Close()
 	config := flags.config

@@ -26,12 +26,15 @@ type importFlags struct {
 
 	only                  []string
 	liveSince, coversFrom string
+	stream                bool
+	forward               forwardFlags // how to read a stream
 }
 
 const importHelp = `Load past events into the conditions that count them, so that "no order in 30
 days" is right from the start. Apply the audiences first. SOURCE is any source
 of usher sync. It holds Segment-spec events, or flat rows whose other columns
-become properties.
+become properties. With --from-stream, SOURCE is a JetStream stream. Pass the
+mapping flags of usher forward, which then continues with the next message.
 
 Each condition takes the events from before its live history began. They count
 at their timestamps and start no session. The resulting transitions have cause
@@ -58,14 +61,20 @@ func newImport(term *terminal) *cobra.Command {
 		Long:  importHelp,
 		Example: `  usher import events.jsonl.gz
   usher import orders.csv --event "Order Completed" --key customer_id --time placed_at
-  usher import postgres://me@db/shop --table tracks --covers-from lifetime`,
+  usher import postgres://me@db/shop --table tracks --covers-from lifetime
+  usher import ORDERS --from-stream --key token.2 --event "Order Completed"`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := flags.complete(term, args[0]); err != nil {
 				return err
 			}
 			flags.Command = importCommand(cmd.Flags(), flags.Source)
-			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return importEvents(cmd.Context(), term, &flags, svc) })
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
+				if flags.stream {
+					return importStream(cmd.Context(), term, &flags, cmd.Flags(), svc)
+				}
+				return importEvents(cmd.Context(), term, &flags, svc)
+			})
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -89,6 +98,7 @@ func newImport(term *terminal) *cobra.Command {
 	f.BoolVar(&term.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&term.asJSON, "json", false, "print the result as a JSON object")
 	cmd.MarkFlagsMutuallyExclusive("partial", "covers-from")
+	flags.addStreamFlags(cmd)
 	return cmd
 }
 
@@ -96,8 +106,11 @@ func newImport(term *terminal) *cobra.Command {
 func (f *importFlags) complete(term *terminal, from string) (err error) {
 	f.Source.From = from
 	f.applyTo(&f.Source, term)
-	if _, err := table.Open(f.Source); err != nil {
+	if _, err := table.Open(f.Source); err != nil && !f.stream {
 		return usagef("SOURCE: %w", err)
+	}
+	if len(f.forward.config.Subjects) > 0 && !f.stream {
+		return usagef("--subject needs --from-stream")
 	}
 	if f.Rate < 0 {
 		return usagef("--rate %d: must not be negative", f.Rate)
@@ -130,10 +143,26 @@ func importCommand(f *pflag.FlagSet, source table.Table) string {
 	} else if isURL {
 		from = source.String()
 	}
-	words := []string{"usher", "import", shellWord(from)}
-	for _, name := range append(columnFlagNames(), "entity", "table", "query", "column-type", "format", "encoding", "sheet", "accept", "live-since", "covers-from", "partial", "similar", "skip-invalid") {
+	names := append(columnFlagNames(), "entity", "table", "query", "column-type", "format", "encoding", "sheet", "accept",
+		"from-stream", "subject", "consumer", "live-since", "covers-from", "partial", "similar", "skip-invalid")
+	command := strings.Join(append([]string{"usher", "import", shellWord(from)}, flagWords(f, names)...), " ")
+	if len(command) > lengthMax {
+		command = strings.ToValidUTF8(command[:lengthMax], "") + " ..."
+	}
+	return command
+}
+
+// flagWords returns those of the named flags that differ from their defaults, as the words of a command line.
+func flagWords(f *pflag.FlagSet, names []string) (words []string) {
+	for _, name := range names {
 		flag := f.Lookup(name)
 		if flag == nil || flag.Value.String() == flag.DefValue || flag.Value.String() == "[]" {
+			continue
+		}
+		if values, err := f.GetStringArray(name); err == nil {
+			for _, value := range values {
+				words = append(words, "--"+name, shellWord(value))
+			}
 			continue
 		}
 		words = append(words, "--"+name)
@@ -147,11 +176,7 @@ func importCommand(f *pflag.FlagSet, source table.Table) string {
 			words = append(words, shellWord(flag.Value.String()))
 		}
 	}
-	command := strings.Join(words, " ")
-	if len(command) > lengthMax {
-		command = strings.ToValidUTF8(command[:lengthMax], "") + " ..."
-	}
-	return command
+	return words
 }
 
 // shellWord quotes text for a POSIX shell, if it needs that.

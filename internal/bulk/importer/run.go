@@ -31,6 +31,9 @@ type Config struct {
 	Options
 	Source  source.Table
 	Columns source.EventColumns
+	// Events, if set, replaces Source and Columns. It visits each row as a line of an event log, or with the reason
+	// why it is none.
+	Events func(ctx context.Context, visit func(place string, line []byte, bad error) error) error
 	// Command repeats the import. It is stored, so it must hold no credentials.
 	Command string
 	// Actor is recorded in the audit log.
@@ -130,13 +133,29 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	return report, nil
 }
 
-func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
-	counts, table := &b.Counts, c.Source
+// rowVisitor takes a line of an event log, or the reason why a row is none. Only an invalid row needs its place.
+type rowVisitor func(place func() string, line []byte, bad error) error
+
+// eachRow reads the source.
+func (c *Config) eachRow(ctx context.Context, b *Batch, report *Report, visit rowVisitor) error {
+	if c.Events != nil {
+		return c.Events(ctx, func(place string, line []byte, bad error) error {
+			return visit(func() string { return place }, line, bad)
+		})
+	}
+	table := c.Source
 	table.Warn = func(message string) { c.warn(report, Warning{codeSource, message}) }
 	format := source.EventFormat{EventColumns: c.Columns, Paths: b.history.Rules().ReadPaths}
 	format.Entities = b.history.Rules().Entities
 	parallel := c.Rate == 0 // a throttled import may share its cores with a node
-	err := table.ReadEvents(ctx, format, parallel, func(at source.Place, line []byte, err error) error {
+	return table.ReadEvents(ctx, format, parallel, func(at source.Place, line []byte, bad error) error {
+		return visit(func() string { return at.In(&table) }, line, bad)
+	})
+}
+
+func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
+	counts := &b.Counts
+	err := c.eachRow(ctx, b, report, func(place func() string, line []byte, err error) error {
 		if err != nil {
 			err = b.Reject(err)
 		} else if err = b.Add(line); !errors.Is(err, ErrInvalid) {
@@ -144,7 +163,7 @@ func (c *Config) read(ctx context.Context, b *Batch, report *Report) error {
 			return err
 		}
 		if c.Invalid != nil {
-			c.Invalid(at.In(&table), counts.Invalid, err)
+			c.Invalid(place(), counts.Invalid, err)
 		}
 		return ctx.Err()
 	})

@@ -100,6 +100,7 @@ func TestChangedFiltersKeepThePosition(t *testing.T) {
 }
 
 func TestLostConsumerContinuesAtItsPosition(t *testing.T) {
+	t.Parallel()
 	for name, replace := range map[string]func(*shop){
 		"by itself":                  func(*shop) {},
 		"after a starting forwarder": func(s *shop) { s.forwarder() },
@@ -173,6 +174,7 @@ func TestMemoryStreamOutlivesItsServer(t *testing.T) {
 
 // A cluster brings a memory stream back empty, with a consumer that waits for its old start.
 func TestConsumerOutlivesItsStreamsSequences(t *testing.T) {
+	t.Parallel()
 	for _, refilled := range [][]int{{1}, {1, 2, 3, 4}} {
 		t.Run(fmt.Sprint(len(refilled), " messages"), func(t *testing.T) {
 			s := newShop(t)

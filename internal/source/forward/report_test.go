@@ -34,6 +34,7 @@ func TestSkippedMessagesAreReportedByReason(t *testing.T) {
 }
 
 func TestRemovedMessagesAreReported(t *testing.T) {
+	t.Parallel()
 	keepTwo := func(c *jetstream.StreamConfig) { c.MaxMsgs = 2 }
 	filtered := func(*Config) {}
 	for name, filter := range map[string]func(*Config){"unfiltered": unfiltered, "filtered": filtered} {
@@ -102,15 +103,25 @@ func TestOtherSubjectsAreNoLoss(t *testing.T) {
 }
 
 func TestMarkersAreNoEvents(t *testing.T) {
+	t.Parallel()
 	t.Run("of an expired message", func(t *testing.T) {
-		s := newShop(t, func(c *jetstream.StreamConfig) { c.SubjectDeleteMarkerTTL, c.MaxAge = time.Minute, 2*time.Second })
+		s := newShop(t, func(c *jetstream.StreamConfig) { c.SubjectDeleteMarkerTTL = time.Hour })
+		expireAfter := func(age time.Duration) {
+			config := s.config
+			config.MaxAge, config.Duplicates = age, age
+			_, err := s.js.UpdateStream(t.Context(), config)
+			testutil.Must(t, err)
+		}
 		f := s.forwarder(unfiltered)
 		stop := s.run(f)
 		s.publish(1)
+		s.wantLog(f, 1)
+		expireAfter(time.Second)
 		testutil.Eventually(t, func() error {
 			_, err := s.stream.GetMsg(t.Context(), 2)
 			return err
 		})
+		expireAfter(time.Hour)
 		s.publish(2)
 		s.wantLog(f, 1, 2)
 		stop()
@@ -133,6 +144,7 @@ func TestMarkersAreNoEvents(t *testing.T) {
 }
 
 func TestIDUnderSeveralNamesIsReported(t *testing.T) {
+	t.Parallel()
 	publish := func(s *shop) {
 		for i, sent := range []string{"ann Delivered", "ann Delivered", "bo Opened", "ann Clicked"} {
 			user, name, _ := strings.Cut(sent, " ")

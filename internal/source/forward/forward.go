@@ -116,7 +116,11 @@ func (f *Forwarder) open(ctx context.Context, from *nats.Conn) (err error) {
 		return err
 	}
 	f.usher.identify(ctx)
-	v, err := f.join(ctx)
+	var v *view
+	err = outlastElection(ctx, func() (err error) {
+		v, err = f.join(ctx)
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -5,14 +5,40 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/broker/leader"
 )
 
-// joinAttemptsMax bounds how often join reads a consumer that it, or another forwarder, keeps changing.
-const joinAttemptsMax = 8
+const (
+	// joinAttemptsMax bounds how often join reads a consumer that it, or another forwarder, keeps changing.
+	joinAttemptsMax = 8
+	// electionWait is how long a starting forwarder waits for the stream and its consumer to have leaders.
+	electionWait = 20 * time.Second
+	// codeUnavailable is the error of a server that knows no leader.
+	codeUnavailable = 10008
+)
+
+// outlastElection repeats a call while it fails for lack of a leader, for at most electionWait. Even a healthy cluster
+// has none for a consumer that another forwarder has just created.
+func outlastElection(ctx context.Context, try func() error) error {
+	for deadline := time.Now().Add(electionWait); ; {
+		err := try()
+		if !lacksLeader(err) || time.Now().After(deadline) || retry.Sleep(ctx, retryPause) != nil {
+			return err
+		}
+	}
+}
+
+func lacksLeader(err error) bool {
+	if refusal, ok := errors.AsType[*jetstream.APIError](err); ok {
+		return refusal.ErrorCode == codeUnavailable
+	}
+	return errors.Is(err, errLeaderless) || errors.Is(err, context.DeadlineExceeded)
+}
 
 // join returns a view of a consumer that this forwarder may use, and that continues at its position. It creates,
 // takes over or replaces the consumer as needed.

@@ -7,5 +7,6 @@
 //
 //	go test -tags compat ./e2e/compat
 //
-// That checks the latest release. Add -releases=all for the older ones and their migrations.
+// That checks the latest release. Add -releases=all for the older ones, their migrations and an unsupported
+// nats-server.
 package compat

@@ -33,17 +33,17 @@ var scratch string
 
 var releases = flag.String("releases", "latest", "the releases to test against: latest or all")
 
-// migrationTests matches the tests whose data only an older release can write.
-const migrationTests = "^TestMigrate|^TestShardMigration|^TestUpgradeConvertsPauses"
+// olderBuildTests matches the tests that have to build an older release, or an unsupported nats-server.
+const olderBuildTests = "^TestMigrate|^TestShardMigration|^TestUpgradeConvertsPauses|^TestUnsupportedNATS"
 
-// selectTests applies -releases to the migration tests.
+// selectTests applies -releases to those tests.
 func selectTests() error {
 	switch *releases {
 	case "all":
 		return nil
 	case "latest":
 		excluded := flag.Lookup("test.skip").Value
-		return excluded.Set(strings.TrimPrefix(excluded.String()+"|"+migrationTests, "|"))
+		return excluded.Set(strings.TrimPrefix(excluded.String()+"|"+olderBuildTests, "|"))
 	}
 	return fmt.Errorf("-releases: got %q, want latest or all", *releases)
 }
@@ -134,10 +134,24 @@ func newRelease(commit string, evaluation int) *release {
 	r := &release{commit: commit, evaluation: evaluation}
 	r.source = sync.OnceValues(func() (string, error) {
 		dir := filepath.Join(scratch, commit)
-		return dir, program.CheckOut(root, commit, dir)
+		if err := program.CheckOut(root, commit, dir); err != nil {
+			return "", err
+		}
+		return dir, shareSystemCalls(dir)
 	})
 	r.binary = sync.OnceValues(r.build)
 	return r
+}
+
+// shareSystemCalls gives a release's source this build's golang.org/x/sys, which decides nothing that the tests
+// compare. With another version, Go would compile the many libraries that import it a second time.
+func shareSystemCalls(source string) error {
+	version, err := command(root, "go", "list", "-m", "-f", "{{.Path}}@{{.Version}}", "golang.org/x/sys")
+	if err != nil {
+		return err
+	}
+	_, err = command(source, "go", "get", strings.TrimSpace(version))
+	return err
 }
 
 func (r *release) build() (string, error) {

@@ -2,7 +2,8 @@
 // forwarders, two nodes and three NATS servers turn each message into a transition for workers in Go and Python.
 // The Python worker is the program of docs/nats-clients.md with another handler.
 //
-// A seed draws the operations: rolling restarts, leaders that step down, cut links, edits, redrives and kills.
+// A seed draws the operations: rolling restarts, leaders that step down, cut links, edits, redrives and kills, and
+// around the team's stream a new mapping or subject, a replay, and the loss of the consumer or the stream.
 // It does not determine how the processes react, so two runs of one seed differ.
 //
 // The judge reads only a ledger that the test keeps: what the producer wrote, when each handler began and ended, and

@@ -60,6 +60,7 @@ type installation struct {
 	servers                    *servers.Cluster
 	nodes, forwarders, workers []*process
 	producer                   *producer
+	forwarding                 forwarding
 	// usherJS and shopJS reach the streams of Usher's account and of the team's, bypassing the links.
 	usherJS, shopJS jetstream.JetStream
 }
@@ -83,7 +84,9 @@ func install(t *testing.T, seed uint64) *installation {
 	in.servers = servers.Start(t, servers.Config{Servers: 3, Partitions: partitions, Edit: configure})
 	in.usherJS, in.shopJS = in.connect("usher"), in.connect("shop")
 	in.producer = &producer{ctx: t.Context(), js: in.shopJS, ledger: in.ledger}
+	in.producer.regions.Store(1)
 	t.Cleanup(in.producer.writing.Wait)
+	in.forwarding = forwarding{key: "token.3", filtered: seed%2 == 0, regions: 1}
 
 	page := in.writeFile("worker.py", pythonWorker(t))
 	in.nodes = []*process{in.newNode("node1"), in.newNode("node2")}
@@ -115,13 +118,6 @@ func (in *installation) connect(user string) jetstream.JetStream {
 	js, err := jetstream.New(in.servers.Connect(in.t, user))
 	testutil.Must(in.t, err)
 	return js
-}
-
-func (in *installation) createStream() {
-	in.request("the team's stream exists", func(ctx context.Context) error {
-		_, err := in.shopJS.CreateStream(ctx, jetstream.StreamConfig{Name: stream, Subjects: []string{"orders.*"}, Replicas: 3})
-		return err
-	})
 }
 
 func groupDefinition(ackWait time.Duration) string {

@@ -32,6 +32,11 @@ func operations() map[string]func(*installation) {
 		"consumer-leaders":   (*installation).changeConsumerLeaders,
 		"edit":               (*installation).editGroup,
 		"redrive":            (*installation).redriveBesideEvents,
+		"change-mapping":     (*installation).changeMapping,
+		"add-subject":        (*installation).addSubject,
+		"replay":             (*installation).replay,
+		"delete-consumer":    (*installation).deleteConsumer,
+		"recreate-stream":    (*installation).recreateStream,
 		"cut-node":           func(in *installation) { in.cut(mostActive(in.nodes)) },
 		"cut-forwarder":      func(in *installation) { in.cut(mostActive(in.forwarders)) },
 		"cut-worker":         func(in *installation) { in.cut(in.shuffled(in.workers)[0]) },
@@ -124,6 +129,8 @@ func (in *installation) cut(p *process) {
 }
 
 func (in *installation) changeStreamLeaders() {
+	in.servers.MetaStepDown(in.t)
+	in.say("the cluster's leader stepped down")
 	in.stepDown(in.shopJS, "STREAM", stream)
 	in.stepDown(in.usherJS, "STREAM", subject.LogStream(in.random.IntN(partitions)))
 	in.stepDown(in.usherJS, "STREAM", subject.StreamTransitions)

@@ -14,8 +14,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/usher-audiences/usher/internal/source/forward"
 )
 
 var (
@@ -81,6 +79,9 @@ func runSeed(t *testing.T, seed uint64) {
 	for _, f := range findings[:min(len(findings), findingsMax)] {
 		t.Error(f)
 	}
+	for _, line := range in.falseReports() {
+		t.Errorf("a forwarder's report is false: %s", line)
+	}
 }
 
 // drawPlan returns the names of a seed's operations.
@@ -135,12 +136,8 @@ func (in *installation) drain() {
 // awaitIdle waits until neither consumer has a message left, and no handler runs.
 func (in *installation) awaitIdle() {
 	in.request("the pipeline is idle", func(ctx context.Context) error {
-		forwarders, err := in.shopJS.Consumer(ctx, stream, forward.DefaultConsumer)
-		if err != nil {
+		if err := in.forwarded(ctx); err != nil {
 			return err
-		}
-		if info := forwarders.CachedInfo(); info.NumPending > 0 || info.NumAckPending > 0 {
-			return fmt.Errorf("the forwarders have %d pending and %d unacknowledged", info.NumPending, info.NumAckPending)
 		}
 		info, err := in.groupConsumer(ctx)
 		if err != nil {

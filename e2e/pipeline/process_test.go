@@ -146,10 +146,7 @@ func (in *installation) newNode(name string) *process {
 }
 
 func (in *installation) newForwarder(name string) *process {
-	return in.newProcess(name, "forwarding "+stream, func(p *process) *exec.Cmd {
-		return in.usher(p.link.URL(), "producer", "forward", stream, "--source-user", "shop", "--source-password", "shop",
-			"--key", "token.2", "--event", "Order Completed")
-	})
+	return in.newProcess(name, "forwarding "+stream, func(p *process) *exec.Cmd { return in.forwardCommand(p.link.URL()) })
 }
 
 // newWorker returns a worker whose command gets the servers' URLs and the ledger's as further arguments.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -27,6 +28,10 @@ type producer struct {
 	js      jetstream.JetStream
 	ledger  *ledger
 	writing sync.WaitGroup
+	// regions is how many subjects each user has, which the events take in turn.
+	regions, turn atomic.Int64
+	// publishing is locked for reading during each attempt.
+	publishing sync.RWMutex
 }
 
 // start writes a steady load until stop is called.
@@ -67,8 +72,16 @@ func (p *producer) write(user string, j job) event {
 }
 
 func (p *producer) publish(e event) error {
+	p.publishing.RLock()
+	defer p.publishing.RUnlock()
 	ctx, cancel := context.WithTimeout(p.ctx, requestTimeout)
 	defer cancel()
-	_, err := p.js.Publish(ctx, "orders."+e.user, fmt.Appendf(nil, `{"message_id": %q}`, e.id), jetstream.WithMsgID(e.id))
+	region := int(p.turn.Add(1) % p.regions.Load())
+	body := fmt.Appendf(nil, `{"message_id": %q, "customer": %q}`, e.id, e.user)
+	_, err := p.js.Publish(ctx, orderSubject(region, e.user), body, jetstream.WithMsgID(e.id))
 	return err
+}
+
+func orderSubject(region int, user string) string {
+	return fmt.Sprintf("orders.region%d.%s", region, user)
 }

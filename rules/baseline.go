@@ -244,6 +244,9 @@ func (w *gapWalk) condition(i condIndex, delay audience.Millis) {
 	switch l := c.leaf.(type) {
 	case *traitLeaf:
 		traits = append(traits, l)
+	case *changedLeaf: // the first value that the replay sees may be a change, or none
+		traits, delay = append(traits, l.trait), delay+l.within
+		w.add(c.label, gapWindow, delay, func(b *Baseline) int64 { return b.Heard })
 	case *attributeLeaf:
 		l.attribute.eachSource(func(source condIndex) { w.condition(source, delay) })
 	case *membershipLeaf:

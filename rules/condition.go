@@ -231,6 +231,8 @@ func (c *compiler) draft(d *draft, cond audience.Condition) {
 		c.draftSequence(d, cond)
 	case *audience.Trait:
 		c.draftTrait(d, cond)
+	case *audience.Changed:
+		c.draftChanged(d, cond)
 	case *audience.SessionProperty:
 		c.draftSession(d, cond)
 	case *audience.ContextProperty:

@@ -88,6 +88,7 @@ func TestEveryKindHasItsMethods(t *testing.T) {
 		"sequenceLeaf":   "stateful scoped zoned",
 		"trustedContext": "stateful scoped zoned valueSource",
 		"traitLeaf":      "onDemand value zoned valueSource",
+		"changedLeaf":    "",
 		"contextLeaf":    "onDemand value zoned backfilled valueSource",
 		"sessionLeaf":    "scoped valueSource",
 		"attributeLeaf":  "zoned",

@@ -97,7 +97,8 @@ type traitIndex struct {
 type traitPath struct {
 	reader *traitLeaf // any of them, to look up the value
 	valuePath
-	capped []decisionIndex // audiences whose max_entries or cap takes its zone from the path
+	capped  []decisionIndex // audiences whose max_entries or cap takes its zone from the path
+	changes []condIndex     // changed conditions: see [Evaluator.recordChanges]
 }
 
 // pathOf returns the entry of a leaf's path, after adding it.
@@ -119,6 +120,10 @@ func newTraitIndex(conds []condition) *traitIndex {
 	for i := range conds {
 		if l, ok := conds[i].leaf.(*traitLeaf); ok {
 			ix.pathOf(l).add(condIndex(i), l)
+		}
+		if l, ok := conds[i].leaf.(*changedLeaf); ok {
+			p := ix.pathOf(l.trait)
+			p.changes = append(p.changes, condIndex(i))
 		}
 		for _, zone := range zoneTraits(conds[i].leaf) {
 			p := ix.pathOf(zone)

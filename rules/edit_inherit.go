@@ -51,6 +51,7 @@ func (diff *ruleDiff) planMigrations() {
 		diff.migrations = append(diff.migrations, h)
 	}
 	diff.planHeldMigrations()
+	diff.planChangeMigrations()
 }
 
 // chooseTotals reduces a total's predecessors to those of one list of names.

@@ -24,6 +24,7 @@ type ruleDiff struct {
 	deleted    []Change
 	migrations []migration
 	held       []heldMigration
+	changes    []changeMigration
 }
 
 // Replace activates another rule set for the key. Unchanged conditions keep their state. New ones inherit the
@@ -45,15 +46,18 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 		b = nil // the replay took the entity's messages for a user's
 	}
 	inherited, held := e.collectInherited(diff), e.collectHeld(diff, b)
-	ledger := e.inheritedLedger(diff)
+	changes, ledger := e.collectChanges(diff), e.inheritedLedger(diff)
 	if e.Heirless {
-		inherited, held = nil, nil
+		inherited, held, changes = nil, nil, nil
 	}
 	e.remap(diff)
 	e.waits.remap(diff)
 	e.state.dropEndedMeasurements(rs)
 	e.use(rs)
 	e.replaced, e.ledger = diff, ledger
+	for _, change := range changes { // before a declaration can replace their values
+		e.setChangeEnd(change.cond, change.end)
+	}
 	if diff.from.evaluation < archiveEvaluation && rs.evaluation >= archiveEvaluation {
 		e.inferSessions()
 	}
@@ -182,7 +186,8 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 		}
 	}
 	for i := range to.conds {
-		if _, kept := from.condition(to.conds[i].id); !kept && to.conds[i].stateful == nil && !to.conds[i].onDemand {
+		c := &to.conds[i]
+		if _, kept := from.condition(c.id); !kept && !c.startsEmpty() && !c.onDemand {
 			diff.added = append(diff.added, condIndex(i))
 		}
 	}

@@ -45,7 +45,7 @@ func EditedAudiences(from, to *RuleSet) (keys []membership.AudienceKey, keepsRec
 // [Evaluator.RecordTraits] supplies the new ones.
 func (diff *ruleDiff) keepsRecords() bool {
 	from, to := diff.from, diff.to
-	if from.evaluation != to.evaluation || !from.consents.equal(to.consents) || len(diff.migrations)+len(diff.held) > 0 {
+	if from.evaluation != to.evaluation || !from.consents.equal(to.consents) || len(diff.migrations)+len(diff.held)+len(diff.changes) > 0 {
 		return false
 	}
 	if from.forgetAnonymous != to.forgetAnonymous || !sameBlankExpiry(from, to) || !slices.EqualFunc(from.entities, to.entities, sameRetention) {
@@ -87,7 +87,7 @@ func (diff *ruleDiff) dormant(n *node) bool {
 	case leafNode:
 		c := &diff.to.conds[n.cond]
 		_, kept := diff.from.condition(c.id)
-		return !kept && c.stateful != nil && !c.onDemand && !c.emptyResult
+		return !kept && c.startsEmpty() && !c.onDemand && !c.emptyResult
 	case notNode:
 		return false
 	}
@@ -99,6 +99,9 @@ func (diff *ruleDiff) dormant(n *node) bool {
 	}
 	return possible < n.need
 }
+
+// startsEmpty reports whether a new condition has the result of an empty history, unless it inherits or is backfilled.
+func (c *condition) startsEmpty() bool { return c.stateful != nil || c.readsChange() }
 
 // followsTraits reports whether the condition's record follows from the user's traits alone.
 func (c *condition) followsTraits() bool {

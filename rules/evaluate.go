@@ -322,12 +322,15 @@ func (e *Evaluator) merge(u *TraitUpdate, by setBy, at int64, seq uint64, partit
 	if rejection != nil {
 		return rejection
 	}
+	applied := appliedUpdate{TraitUpdate: u, before: before, evicted: evicted, by: by, at: at}
 	for name, sent := range u.Traits { // marks only; their order does not matter
 		e.noteIgnored(name, sent, by.public)
 		e.set.traits.changed(e, name, before, e.state.Traits)
+		e.recordChanges(name, &applied)
 	}
 	for _, name := range evicted {
 		e.set.traits.changed(e, name, before, e.state.Traits)
+		e.recordChanges(name, &applied)
 	}
 	return nil
 }

@@ -36,6 +36,8 @@ func (rs *RuleSet) ReadPaths() []string {
 				expression(part.Formula)
 			case *audience.Trait:
 				paths = append(paths, part.Path)
+			case *audience.Changed:
+				paths = append(paths, part.Path)
 			}
 		})
 	}

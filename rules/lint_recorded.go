@@ -95,6 +95,8 @@ func (s *Sightings) condition(c audience.Condition) {
 		if v := newValueCheck(&c.Comparison, "the trait ", checkedPath{"", c.Path}); v != nil {
 			s.ofTraits = append(s.ofTraits, v)
 		}
+	case *audience.Changed: // the values of from may be older than the log
+		s.condition(&audience.Trait{Comparison: c.To})
 	case *audience.Formula:
 		for _, named := range c.Named() {
 			if trait, ok := named.Value.Of.(*audience.Trait); ok && len(trait.Operators) == 0 {

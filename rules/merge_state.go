@@ -37,6 +37,7 @@ func (e *Evaluator) cut(at int64) *State {
 	st, before := e.state, e.state.Traits
 	history := &State{known: true, dedup: st.dedup, latest: st.latest}
 	e.cutConditions(history, at)
+	e.dropChanges()
 	if st.beganBy(at) {
 		history.sums, st.sums = st.sums, nil
 		history.sessionsBefore, st.sessionsBefore = st.sessionsBefore, 0
@@ -161,6 +162,7 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	e.joinLifecycles(history)
 	e.joinWaitCauses(history)
 	e.joinMeasurements(history)
+	e.dropReplacedChanges(before)
 	e.touchAfterMerge(before)
 	if len(left) == 0 {
 		return nil
@@ -224,7 +226,9 @@ func (e *Evaluator) insertSorted(i int, o occurrence, values []any) {
 // Alone runs happen on an empty state, and returns that state. It turns a late event or trait update into a
 // history that can be transferred.
 func (e *Evaluator) Alone(happen func()) *State {
-	return e.withState(&State{known: true, inTransit: true}, happen)
+	st := e.withState(&State{known: true, inTransit: true}, happen)
+	st.records = slices.DeleteFunc(st.records, func(rec conditionRecord) bool { return e.set.conds[rec.cond].readsChange() })
+	return st
 }
 
 // Divide is [Evaluator.Cut] for the history of a transfer. It returns the removed part, or nil. The progress

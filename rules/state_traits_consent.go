@@ -186,6 +186,7 @@ func (ts Traits) under(declared consents) Traits {
 func (e *Evaluator) applyConsents() {
 	before := e.state.Traits
 	e.state.Traits = before.under(e.consents())
+	e.dropReplacedChanges(before)
 	for i := range before {
 		e.set.traits.changed(e, before[i].name, before, e.state.Traits)
 	}

@@ -33,6 +33,8 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 		return k.sequence(c)
 	case *audience.Trait:
 		return holds(k.trait(c.Path), k.zoned(&c.Comparison), k.now)
+	case *audience.Changed:
+		return k.changed(c)
 	case *audience.SessionProperty:
 		open := k.openSession(k.now)
 		return open != nil && holds(k.property(open, c.Path, k.now), &c.Comparison, k.now)

@@ -30,6 +30,8 @@ func canonical(c audience.Condition) string {
 		return canonicalSequence(c)
 	case *audience.Trait:
 		return text("trait", canonicalComparison(&c.Comparison, nil))
+	case *audience.Changed:
+		return text("changed", canonicalChange(c), c.Within)
 	case *audience.SessionProperty:
 		return text("session", canonicalComparison(&c.Comparison, nil))
 	case *audience.ContextProperty:

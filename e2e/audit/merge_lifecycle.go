@@ -64,6 +64,8 @@ func (b *influence) condition(c audience.Condition, at int64, sign int) {
 	switch c := c.(type) {
 	case *audience.Trait:
 		b.sure = b.sure || b.changes(c.Path) && !helps()
+	case *audience.Changed:
+		b.sure = b.sure || b.changes(c.Path) || b.other.changed(c)
 	case *audience.Bucket:
 		b.sure = b.sure || !helps()
 	case *audience.Membership:

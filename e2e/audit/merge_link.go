@@ -278,6 +278,7 @@ func (l list) split(since, at int64) (taken, left list) {
 func (k *keyAudit) restart(user membership.UserKey) {
 	before := k.audiences
 	k.audiences, k.heldSince = make(map[membership.AudienceKey]*lifecycle), make(map[string]int64)
+	clear(k.changedAt)
 	k.adopt(k.rules)
 	k.spreadThroughCaps()
 	why := cause{word: membership.CauseMerge, with: user}
@@ -445,8 +446,9 @@ func (p *linkedHistory) assignLifecycles(parts []*linkedHistory, given *keyAudit
 func (k *keyAudit) mergeState(p *linkedHistory) {
 	k.expireActivity()
 	k.joinFirsts(p.firsts)
-	own := k.events
+	own, before := k.events, k.history
 	k.reset(k.list.joined(k.withoutDeclined(p.entries), k.rules.consents, true))
+	k.noteChanges(&before, nil)
 	k.markCounted()
 	if k.reachesBack(own, k.expiredBefore) || k.reachesBack(p.entries, p.expiredBefore) {
 		k.markInexact(map[string]bool{inexactSessions: true})

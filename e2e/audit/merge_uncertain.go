@@ -314,7 +314,7 @@ func (k *keyAudit) dependsOnInexact(d *audience.Definition) bool {
 	walk(d.When, func(c audience.Condition) {
 		out = out || k.inexact[k.rules.identity[c]] || k.inexact[inexactTraits] && readsZoneTrait(c)
 		switch c := c.(type) {
-		case *audience.Trait:
+		case *audience.Trait, *audience.Changed:
 			out = out || k.inexact[inexactTraits]
 		case *audience.ContextProperty:
 			out = out || k.inexact[inexactContext]

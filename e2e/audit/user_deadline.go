@@ -51,6 +51,10 @@ func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 		k.sequenceInstants(c, consider)
 	case *audience.Trait:
 		k.dateInstants(k.trait(c.Path), &c.Comparison, consider)
+	case *audience.Changed:
+		if at, noted := k.changedAt[k.rules.identity[c]]; noted {
+			consider(at + int64(c.Within))
+		}
 	case *audience.AttributeRef:
 		k.dateInstants(k.attribute(c.Path), &c.Comparison, consider)
 	case *audience.ContextProperty:

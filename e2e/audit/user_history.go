@@ -270,14 +270,20 @@ func (e *entry) page(name string) any {
 	return missing
 }
 
-// trait returns the trait at a path. Values are ignored at or below a name that a higher standing has set.
-func (h *history) trait(path string) any {
+// standingAt returns the highest standing that has set a path, or a name above it.
+func (h *history) standingAt(path string) int {
 	highest := 0
 	for name, e := range h.setBy {
 		if strings.HasPrefix(path, name) && (path == name || path[len(name)] == '.') {
 			highest = max(highest, e.standing())
 		}
 	}
+	return highest
+}
+
+// trait returns the trait at a path. Values are ignored at or below a name that a higher standing has set.
+func (h *history) trait(path string) any {
+	highest := h.standingAt(path)
 	counted := make(map[string]any)
 	first, _, _ := strings.Cut(path, ".")
 	for _, name := range []string{path, first} {

@@ -52,6 +52,7 @@ type keyAudit struct {
 
 	audiences  map[membership.AudienceKey]*lifecycle
 	heldSince  map[string]int64
+	changedAt  map[string]int64         // by identity, the ingestion time of a changed condition's change
 	backfilled map[string]list          // the initial events of new conditions, by identity
 	replayed   map[string]*entry        // by path, the latest event whose context a backfill has read
 	duplicates list                     // deduplicated events, which a backfill may count
@@ -115,6 +116,7 @@ func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit 
 		audiences:     make(map[membership.AudienceKey]*lifecycle),
 		goals:         make(goals),
 		heldSince:     make(map[string]int64),
+		changedAt:     make(map[string]int64),
 		backfilled:    make(map[string]list),
 		replayed:      make(map[string]*entry),
 		counts:        make(map[recordKey]uint64),
@@ -303,11 +305,13 @@ func (k *keyAudit) record(e *entry) {
 		k.noteInput(oldEvent)
 	}
 	wasOpen := k.openSession(k.now) != nil
+	before := k.history
 	if k.rules.consents.setBy(e) {
 		k.reset(k.list.joined(list{e}, k.rules.consents, false))
 	} else {
 		k.insert(e)
 	}
+	k.noteChanges(&before, e)
 	k.markCounted()
 	k.addGoals(k.goalsOf(e))
 	if !e.update {
@@ -343,10 +347,13 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	k.position.Order = max(k.position.Order, rules.firstOrder)
 	k.noteInput(membership.CauseRuleChanged)
 	before, left := k.rules, k.collectInherited(rules)
+	k.changedAt = k.changesUnder(rules)
+	traitsBefore := k.history
 	if !rules.consents.within(before.consents) {
 		k.reset(k.list.joined(nil, rules.consents, false))
 	}
 	k.adopt(rules)
+	k.noteChanges(&traitsBefore, nil)
 	for _, l := range rules.remoteLinks[k.key] {
 		if l.at > rules.plan.until-rules.plan.longest {
 			k.rank = max(k.rank, l.rank)

@@ -121,6 +121,8 @@ func (l *linter) entersByTime(c Condition, negated bool, depth int) bool {
 	switch c := c.(type) {
 	case *Held, *TimeOfDay:
 		return true
+	case *Changed:
+		return negated
 	case *Sequence:
 		return negated || c.Steps[len(c.Steps)-1].Absent
 	case *Count:

@@ -1,8 +1,8 @@
 package audience
 
 // Condition is one node of a definition's when: a group or a leaf. The concrete types are [*Group], [*Not],
-// [*AtLeast], [*Count], [*Aggregate], [*Sequence], [*Trait], [*SessionProperty], [*ContextProperty],
-// [*Membership], [*Held], [*TimeOfDay], [*Bucket], [*AttributeRef] and [*Formula].
+// [*AtLeast], [*Count], [*Aggregate], [*Sequence], [*Trait], [*Changed], [*SessionProperty],
+// [*ContextProperty], [*Membership], [*Held], [*TimeOfDay], [*Bucket], [*AttributeRef] and [*Formula].
 //
 // Each kind's file, condition_KIND.go, has its keywords, parser, schema, canonical form, labels and lint
 // rules. Package rules evaluates it.
@@ -46,7 +46,7 @@ type describedWord struct{ word, description string }
 // In this package a new kind needs only its own file and an entry here.
 func kinds() []kind {
 	return []kind{
-		groupKind(), notKind(), atLeastKind(), countKind(), aggregateKind(), sequenceKind(), traitKind(), sessionKind(),
+		groupKind(), notKind(), atLeastKind(), countKind(), aggregateKind(), sequenceKind(), traitKind(), changedKind(), sessionKind(),
 		contextKind(), membershipKind(), heldKind(), timeKind(), bucketKind(), attributeKind(), formulaKind(),
 	}
 }

@@ -250,12 +250,16 @@ func (f canonicalForm) where(out *canonicalObject, m *Match) {
 func (f canonicalForm) comparisons(all []Comparison) string {
 	fields := make(canonicalObject, len(all))
 	for i := range all {
-		c := &all[i]
-		operators := f.operators(c.Operators, nil)
-		canonicalSet(&operators, "ci", c.IgnoreCase)
-		fields[i] = canonicalMember{c.Path, operators.text()}
+		fields[i] = canonicalMember{all[i].Path, f.comparison(&all[i])}
 	}
 	return fields.text()
+}
+
+// comparison returns the operators of a comparison as a JSON object.
+func (f canonicalForm) comparison(c *Comparison) string {
+	operators := f.operators(c.Operators, nil)
+	canonicalSet(&operators, "ci", c.IgnoreCase)
+	return operators.text()
 }
 
 // match lints an event filter, and reports whether any event could satisfy it.

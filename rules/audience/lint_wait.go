@@ -37,6 +37,8 @@ func (l *linter) lifespan(c Condition, depth int) Millis {
 		}
 	case *AtLeast:
 		return l.lifespanOf(c.Of, c.N, depth)
+	case *Changed:
+		return c.Within
 	case *Held:
 		return l.lifespan(c.Of, depth)
 	case *Membership:

@@ -105,6 +105,8 @@ func (in *inputs) add(key membership.AudienceKey) {
 		case *audience.Trait:
 			isList := c.Path == listdef.Trait(key)
 			in.lists, in.traits = in.lists || isList, in.traits || !isList
+		case *audience.Changed:
+			in.traits = true
 		case *audience.SessionProperty, *audience.Formula: // a formula's attributes may be computed from events
 			in.events = true
 		case *audience.Value:

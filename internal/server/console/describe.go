@@ -105,6 +105,16 @@ func describeChildren(of []audience.Condition, depth int, first, between string)
 	return out
 }
 
+func describeChange(c *audience.Changed) string {
+	side := func(word string, operators []audience.Operator) string {
+		if o := operators[0]; len(operators) == 1 && o.Op == audience.OpExists && o.Operand == true {
+			return ""
+		}
+		return " " + word + " a value that " + describeOperators(operators)
+	}
+	return "had their trait " + c.Path + " change" + side("from", c.From.Operators) + side("to", c.To.Operators) + " within " + describeDuration(c.Within)
+}
+
 func describeLeaf(c audience.Condition) string {
 	switch c := c.(type) {
 	case *audience.Count:
@@ -114,6 +124,8 @@ func describeLeaf(c audience.Condition) string {
 		return "have " + describeAggregate(c) + describeWindow(c.Within) + describeSince(c.Since) + " that " + describeOperators(c.Operators) + describePer(c.Per)
 	case *audience.Trait:
 		return "have a trait " + c.Path + " that " + describeOperators(c.Operators)
+	case *audience.Changed:
+		return describeChange(c)
 	case *audience.AttributeRef:
 		return "have an attribute " + c.Path + " that " + describeOperators(c.Operators)
 	case *audience.SessionProperty:

@@ -87,8 +87,12 @@ func traitsRead(ctx context.Context, svc *control.Service, scope string) (traitU
 		}
 		for _, root := range d.Roots() {
 			audience.Walk(root, func(c audience.Condition) {
-				if trait, ok := c.(*audience.Trait); ok {
-					uses.addComparison("", &trait.Comparison)
+				switch c := c.(type) {
+				case *audience.Trait:
+					uses.addComparison("", &c.Comparison)
+				case *audience.Changed:
+					uses.addComparison("", &c.From)
+					uses.addComparison("", &c.To)
 				}
 			})
 		}

@@ -1,0 +1,102 @@
+package audience
+
+// Changed is true for Within after a trait has changed from a value that satisfies From to one that satisfies To,
+// unless the change is undone. Both comparisons have the trait's path.
+type Changed struct {
+	Place
+	Path     string
+	From, To Comparison
+	Within   Millis
+}
+
+func changedKind() kind {
+	return kind{
+		words:    []describedWord{{"changed", "True for some time after a trait has changed, optionally from or to certain values."}},
+		examples: []string{"{changed: plan, from: [pro, team], to: free, within: 1d}"},
+		read:     readChanged,
+		schema: func(word string) schema {
+			side := schemaComparison(operandScope{value: operandFixed})
+			return schemaMapping("", schema{word: schemaRef("path"), "from": side, "to": side, "within": schemaRef("duration")}, word, "within")
+		},
+	}
+}
+
+func readChanged(p *parser, word parserField, m parserMapping) Condition {
+	p.only(m, "a changed condition", []string{"changed", "from", "to", "within"})
+	c := &Changed{Place: m.Place, Path: p.path(word.value, "changed")}
+	c.From = p.changedSide(m, "from", c.Path)
+	c.To = p.changedSide(m, "to", c.Path)
+	if m.get("within") == nil {
+		p.report(m.Place, `changed lacks "within"`, "say how long it stays true after the change, such as within: 1d")
+		return nil
+	}
+	c.Within = p.duration(m.get("within"), "within")
+	return c
+}
+
+// changedSide reads from or to. Without it, any value that exists will do.
+func (p *parser) changedSide(m parserMapping, key, path string) Comparison {
+	n := m.get(key)
+	if n == nil {
+		return Comparison{Place: m.Place, Path: path, Operators: []Operator{{Place: m.Place, Op: OpExists, Operand: true}}}
+	}
+	c := p.comparisonOf(n, operandScope{what: `"` + key + `"`, value: operandFixed})
+	c.Path = path
+	return c
+}
+
+// Label names the trait and the window.
+func (c *Changed) Label() string { return "changed " + c.Path + " within " + c.Within.String() }
+
+// Needs describes the values before and after the change.
+func (c *Changed) Needs() string { return "from " + c.From.Needs() + " to " + c.To.Needs() }
+
+// Inner returns nil: a changed condition is a leaf.
+func (c *Changed) Inner() []Condition { return nil }
+
+// Events returns nil: a changed condition reads no events.
+func (c *Changed) Events() []*Match { return nil }
+
+func (c *Changed) canonical(f canonicalForm) string {
+	return canonicalObject{
+		{"changed", canonicalText(c.Path)},
+		{"from", f.comparison(&c.From)},
+		{"to", f.comparison(&c.To)},
+		{"within", canonicalText(c.Within)},
+	}.text()
+}
+
+func (c *Changed) lint(l *linter) analysis {
+	l.position(c.Place, c.Path)
+	fromPossible := l.changedSide("from", &c.From)
+	toPossible := l.changedSide("to", &c.To)
+	ever := outcomes{holds: fromPossible && toPossible, fails: true}
+	if c.requiresOneValue() {
+		l.report(c.To.Place, "never true: from and to allow only the same value, and repeating a value is no change", "remove from, or name the earlier value there")
+		ever.holds = false
+	}
+	return analysis{ever: ever, noHistory: always(false), noSession: ever}
+}
+
+// changedSide lints from or to, and reports whether any value satisfies it.
+func (l *linter) changedSide(key string, c *Comparison) (possible bool) {
+	before := len(l.found)
+	l.operators(c.Operators)
+	l.versionPath(c)
+	possible = l.outcomesOf(variable{compare: c}).holds
+	if !possible && !warned(l.found[before:]) {
+		l.report(c.Place, "never true: no value satisfies all operators of "+key, "remove one of the operators")
+	}
+	return possible
+}
+
+// requiresOneValue reports whether from and to are the same bare value, or both require a missing one.
+func (c *Changed) requiresOneValue() bool {
+	identity := canonicalForm{identity: true}
+	if len(c.To.Operators) != 1 || identity.comparison(&c.From) != identity.comparison(&c.To) {
+		return false
+	}
+	o := c.To.Operators[0]
+	op, _ := identity.operator(&o)
+	return op == OpEq || (op == OpExists && o.Operand == false)
+}

@@ -1,0 +1,165 @@
+package rules
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// changingKey is one key under an audience with a changed condition. Each step takes a second.
+type changingKey struct {
+	t     *testing.T
+	e     *Evaluator
+	set   *RuleSet
+	state State
+	now   int64
+}
+
+func newChangingKey(t *testing.T, when string) *changingKey {
+	t.Helper()
+	return &changingKey{t: t, e: NewEvaluator(), set: compileKinds(t, "audience: a\nwhen: "+when), now: 1_800_000_000_000}
+}
+
+func (k *changingKey) step(apply func()) {
+	k.t.Helper()
+	k.now += 1000
+	k.e.Begin(&k.state, "u", k.set, audience.SessionIdle)
+	k.e.At(k.now)
+	k.e.Greet()
+	apply()
+	k.e.Evaluate()
+	if err := k.state.Check("u", k.set, audience.SessionIdle, k.now); err != nil {
+		k.t.Fatal(err)
+	}
+}
+
+// apply applies a trait update with the given JSON members.
+func (k *changingKey) apply(members string) {
+	k.t.Helper()
+	u, err := DecodeTraits([]byte(`{"userId":"u",`+members+`}`), membership.JSON)
+	if err != nil {
+		k.t.Fatal(err)
+	}
+	if rejection := k.e.Update(u, k.now, uint64(k.now), 0); rejection != nil {
+		k.t.Fatal(rejection)
+	}
+}
+
+func (k *changingKey) send(updates ...string) {
+	k.t.Helper()
+	for _, members := range updates {
+		k.step(func() { k.apply(members) })
+	}
+}
+
+func (k *changingKey) wantMember(want bool) {
+	k.t.Helper()
+	if got := k.e.isMember(k.set.decisionByName["a"]); got != want {
+		k.t.Errorf("member: got %v, want %v", got, want)
+	}
+}
+
+const (
+	anyNewPlan = "{changed: plan, from: {neq: none}, within: 1h}" // also from a missing one
+	planPro    = `"traits":{"plan":"pro"}`
+	planFree   = `"traits":{"plan":"free"}`
+	imported   = `,"imported":true`
+	initial    = `,"initial":["plan"]`
+)
+
+func TestOnlyNewsIsAChange(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		updates []string
+		member  bool
+	}{
+		"an import sets the first value":         {[]string{planPro + imported}, false},
+		"an import replaces a changed value":     {[]string{planPro, planFree + imported}, false},
+		"an import repeats a changed value":      {[]string{planPro, planPro + imported}, true},
+		"an imported value changes":              {[]string{planPro + imported, planFree}, true},
+		"a sync fills an empty cell":             {[]string{planPro + initial}, true},
+		"a sync's new row replaces a value":      {[]string{planPro, planFree + initial}, false},
+		"another cell of the row is new":         {[]string{planPro + imported, planFree + `,"initial":["seats"]`}, true},
+		"long ids differ beyond a double's bits": {[]string{`"traits":{"plan":9007199254740993}` + imported, `"traits":{"plan":9007199254740995}`}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			k := newChangingKey(t, anyNewPlan)
+			k.send(c.updates...)
+			k.wantMember(c.member)
+		})
+	}
+}
+
+func TestEvictionIsNoChange(t *testing.T) {
+	t.Parallel()
+	k := newChangingKey(t, "{changed: note, to: {exists: false}, within: 1h}")
+	large := strings.Repeat("x", TraitsMax/2)
+	k.send(`"origin":"public","traits":{"note":"`+large+`"}`, `"traits":{"bio":"`+large+`"}`)
+	if note, _ := k.state.Traits.Lookup("note"); note != nil {
+		t.Fatal("the page's trait was not evicted")
+	}
+	k.wantMember(false)
+}
+
+func TestMergeIsNoChange(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		user, guest string
+		member      bool
+	}{
+		"the guest's value replaces a changed one": {planPro, planFree, false},
+		"the guest repeats a changed value":        {planPro, planPro, true},
+		"only the guest had a change":              {`"traits":{"name":"Ann"}`, planFree, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			user, guest := newChangingKey(t, anyNewPlan), newChangingKey(t, anyNewPlan)
+			user.send(c.user)
+			guest.now = user.now
+			guest.send(c.guest)
+			guest.wantMember(true)
+
+			var history *State
+			guest.step(func() { history = guest.e.Cut(0, guest.now) })
+			guest.send(`"traits":{"name":"Bob"}`)
+			if len(guest.state.records) > 0 {
+				t.Errorf("the guest has kept %+v", guest.state.records)
+			}
+			user.now = guest.now
+			user.step(func() { _ = user.e.Join(NewPast("guest", Link{}, history)) })
+			user.wantMember(c.member)
+		})
+	}
+}
+
+// A late update is applied to an empty state, in which every value looks new.
+func TestLateUpdateCarriesNoChange(t *testing.T) {
+	t.Parallel()
+	k := newChangingKey(t, anyNewPlan)
+	k.step(func() {
+		late := k.e.Alone(func() { k.apply(planFree) })
+		_ = k.e.Join(NewPast("guest", Link{}, late))
+	})
+	k.wantMember(false)
+}
+
+func TestNewChangedConditionNeedsNoBackfillOrSweep(t *testing.T) {
+	t.Parallel()
+	const hourly = "audience: a\nwhen: {changed: plan, within: 1h}\n---\n"
+	from := compileKinds(t, hourly)
+	for when, dormant := range map[string]bool{
+		"{changed: seats, within: 1d}": true,
+		"{changed: plan, within: 1d}":  false, // it inherits
+	} {
+		to := compileKinds(t, hourly+"audience: b\nwhen: "+when)
+		if NewReplay(from, to) != nil {
+			t.Errorf("%s is backfilled", when)
+		}
+		if got := ScopeOf(from, to).Dormant; got != dormant {
+			t.Errorf("%s: dormant: got %v, want %v", when, got, dormant)
+		}
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/broker/intake"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 	"github.com/usher-audiences/usher/internal/control/secret"
 	"github.com/usher-audiences/usher/internal/destination"
@@ -48,6 +49,7 @@ type Node struct {
 	trend         *Trend
 	destinations  *destination.Service
 	syncs         *syncs.Service
+	intake        *intake.Watcher
 	secrets       *secret.Store
 	addressSecret address.Secret
 	strays        atomic.Uint64 // messages that this node rejected because their subject has no valid key
@@ -141,6 +143,9 @@ func (n *Node) start(ctx context.Context) error {
 		}
 	}
 	n.conn.ReadClock(ctx)
+	n.intake = intake.NewWatcher(ctx, n.conn.NATS(), intake.Config{
+		Partitions: n.installation.Partitions, Now: n.conn.Now, Serving: n.served.Load, Logger: n.log,
+	})
 	if err := n.join(ctx); err != nil {
 		return err
 	}
@@ -180,6 +185,7 @@ func (n *Node) run(ctx context.Context) {
 	defer monitor.Stop()
 	jobs.Go(func() { n.noteStoring(ctx) })
 	jobs.Go(func() { n.conn.KeepTime(ctx) })
+	jobs.Go(func() { n.intake.Run(ctx) })
 	jobs.Go(func() { n.watchStreams(ctx) })
 	jobs.Go(func() { n.keepAddressIndex(ctx) })
 	jobs.Go(func() { n.watchSecrets(ctx) })

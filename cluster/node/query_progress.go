@@ -59,7 +59,7 @@ func (s *services) caughtUp(ctx context.Context, r *destination.CaughtUpRequest)
 	case user.Progress == actors.UserBehind:
 		response.Behind = destination.BehindUser
 	default:
-		response.Behind = ""
+		response.Behind, response.Gaps = "", s.node.intake.State()
 	}
 	return response, nil
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/broker/intake"
 	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
@@ -36,6 +37,8 @@ type CaughtUpRequest struct {
 type CaughtUp struct {
 	Behind     Behind `json:"behind,omitempty"` // empty if nothing is
 	Partitions int    `json:"partitions"`
+	// Gaps is set if nothing is behind, but entries that came from a wait may have to wait longer.
+	Gaps *intake.State `json:"gaps,omitempty"`
 }
 
 // Behind names the stage that has not caught up.
@@ -66,8 +69,9 @@ var errBehind = errors.New("the user's partition has not caught up with its log"
 // partition is behind, one of its users at a time is checked, so that the others do not
 // occupy the destination's requests.
 type barrier struct {
-	nc  *nats.Conn
-	log *slog.Logger
+	nc   *nats.Conn
+	log  *slog.Logger
+	gaps *gapView
 
 	mu         sync.Mutex
 	denied     bool
@@ -75,8 +79,8 @@ type barrier struct {
 	closed     map[int]time.Time // until when, by partition or other scope
 }
 
-func newBarrier(nc *nats.Conn, log *slog.Logger) *barrier {
-	return &barrier{nc: nc, log: log, closed: make(map[int]time.Time)}
+func newBarrier(nc *nats.Conn, log *slog.Logger, gaps *gapView) *barrier {
+	return &barrier{nc: nc, log: log, gaps: gaps, closed: make(map[int]time.Time)}
 }
 
 // pass returns nil if the user's stored transitions reflect the log as it is now, and else
@@ -114,6 +118,7 @@ func (b *barrier) pass(ctx context.Context, r CaughtUpRequest) error {
 	if response.Behind != "" {
 		return errBehind
 	}
+	b.gaps.observe(response.Gaps)
 	return nil
 }
 

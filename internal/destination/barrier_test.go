@@ -39,7 +39,7 @@ func connectWith(t *testing.T, permissions *server.Permissions) *nats.Conn {
 func TestBarrierHoldsOnlyThePartitionThatIsBehind(t *testing.T) {
 	t.Parallel()
 	nc := connectWith(t, nil)
-	b := newBarrier(nc, slog.New(slog.DiscardHandler))
+	b := newBarrier(nc, slog.New(slog.DiscardHandler), new(gapView))
 	if b.pass(t.Context(), CaughtUpRequest{Key: "ann"}) == nil {
 		t.Fatal("it passed while no node runs")
 	}
@@ -74,7 +74,7 @@ func TestBarrierHoldsOnlyThePartitionThatIsBehind(t *testing.T) {
 func TestBarrierWithoutPermission(t *testing.T) {
 	t.Parallel()
 	nc := connectWith(t, &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{subject.LookupPrefix + ">"}}})
-	if err := newBarrier(nc, slog.New(slog.DiscardHandler)).pass(t.Context(), CaughtUpRequest{Key: "ann"}); err != nil {
+	if err := newBarrier(nc, slog.New(slog.DiscardHandler), new(gapView)).pass(t.Context(), CaughtUpRequest{Key: "ann"}); err != nil {
 		t.Errorf("a webhook with the first release's permissions is held: %v", err)
 	}
 }

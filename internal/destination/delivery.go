@@ -40,6 +40,7 @@ type summary struct {
 	AnonymousID string               `json:"anonymousId"`
 	N           uint64               `json:"n"`
 	At          time.Time            `json:"at"`
+	ExpiresAt   time.Time            `json:"expiresAt"` // zero for never
 	Cause       usher.Cause          `json:"cause"`
 	MergedWith  usher.UserKey        `json:"mergedWith"`
 	Imported    bool                 `json:"imported"`
@@ -107,6 +108,7 @@ type delivery struct {
 	// successesBefore is the breaker's count of successes at the first failure.
 	successesBefore uint64
 	due             time.Time
+	gap             gapHold
 
 	parts  *parts // nil unless it takes several requests
 	unused *Slot  // that the current attempt has taken

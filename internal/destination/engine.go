@@ -89,7 +89,7 @@ type Engine struct {
 	outcomes  *outcomeLog  // nil for a webhook
 	names     *renamer     // nil for a webhook
 	jobs      *groupJobs   // nil unless it runs a worker group
-	windowMax atomic.Int64 // pendingMax, or the server's lower limit
+	windowMax atomic.Int64 // gapWindowMax, or the server's lower limit
 }
 
 // New returns an engine on a connection with at least a subscriber's permissions.
@@ -110,8 +110,8 @@ func New(nc *nats.Conn, cfg Config) (*Engine, error) {
 		filter: &filter{cfg: d, rule: cfg.rule, reach: cfg.reach, read: streamReader(nc)},
 		log:    cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)).With("destination", d.Name),
 	}
-	e.windowMax.Store(pendingMax)
-	e.filter.barrier = newBarrier(nc, e.log).pass
+	e.windowMax.Store(gapWindowMax)
+	e.filter.barrier = newBarrier(nc, e.log, &e.filter.gaps).pass
 	e.filter.recipient = func(ctx context.Context, r RecipientRequest) (*Recipient, error) { return askRecipient(ctx, nc, r) }
 	e.filter.attributes = readsUser(cfg.Sender)
 	if cfg.Sender != nil {

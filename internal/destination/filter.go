@@ -30,6 +30,7 @@ type filter struct {
 	byID      bool // the receiver needs no exit when an address changes
 	// barrier returns nil once a user's membership records are current. Only triggers wait for it.
 	barrier func(context.Context, CaughtUpRequest) error
+	gaps    gapView // as of the barrier's latest response
 	// recipient reads the state of the user whom a trigger reaches, with their attributes if the map reads them.
 	recipient  func(context.Context, RecipientRequest) (*Recipient, error)
 	attributes bool
@@ -183,6 +184,9 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 	if skip := f.ineligible(d.record); skip != "" {
 		return verdict{skip: skip}, nil
 	}
+	if f.heldUntil(d).After(time.Now()) {
+		return verdict{}, errBehind
+	}
 	if d.isMerge(usher.Entered) && d.UserID != "" {
 		if v, err := f.mergeEntry(ctx, d); err != nil || v.send == nil {
 			return v, err
@@ -199,6 +203,9 @@ func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
 		case err != nil || erased:
 			return verdict{skip: SkipErased}, err
 		case last.seq == entry.seq:
+			if until, _ := f.gapWait(d); until.After(time.Now()) {
+				return verdict{}, errBehind
+			}
 			return f.addressed(ctx, d, entry)
 		}
 		v, err := f.continuation(ctx, d, entry)

@@ -57,6 +57,7 @@ type scheduler struct {
 	retries  []*delivery   // ready again
 	halves   [][]*delivery // of failed batches
 	waiting  byDue
+	gapRoom  gapRoom
 	requests int
 	retrying int // of the requests
 	turn     int
@@ -100,11 +101,27 @@ func (s *scheduler) add(deliveries ...*delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range deliveries {
-		if s.lanes[d.Key] = append(s.lanes[d.Key], d); len(s.lanes[d.Key]) == 1 {
-			s.untried = append(s.untried, d)
-		}
+		s.enqueue(d)
 	}
 	s.signal()
+}
+
+func (s *scheduler) enqueue(d *delivery) {
+	s.lanes[d.Key] = append(s.lanes[d.Key], d)
+	if len(s.lanes[d.Key]) == 1 {
+		s.untried = append(s.untried, d)
+	}
+}
+
+// advance removes a lane's first delivery, and queues the next.
+func (s *scheduler) advance(key usher.UserKey) {
+	lane := s.lanes[key]
+	if shift(&lane); len(lane) == 0 {
+		delete(s.lanes, key)
+		return
+	}
+	s.lanes[key] = lane
+	s.untried = append(s.untried, lane[0])
 }
 
 // holds reports whether a transition is in its user's lane.
@@ -286,7 +303,7 @@ func (s *scheduler) fill(now time.Time) (batch []*delivery, at time.Time) {
 		}
 	}
 	for size := 0; len(s.untried) > 0 && len(batch) < s.limits.Items && size < batchBytesMax; {
-		if d := shift(&s.untried); s.followsMerge(d) {
+		if d := shift(&s.untried); s.followsMerge(d) || s.holdsForGap(d, now) {
 			s.delay(d, now.Add(5*time.Millisecond))
 		} else {
 			batch, size = append(batch, d), size+d.size
@@ -341,15 +358,19 @@ func (s *scheduler) nextUntried() int {
 }
 
 func (s *scheduler) requeue(d *delivery) {
-	if d.failures > 0 {
+	switch {
+	case d.gap.aside:
+		s.putBack(d)
+	case d.failures > 0:
 		s.retries = append(s.retries, d)
-	} else {
+	default:
 		s.untried = append(s.untried, d)
 	}
 }
 
 func (s *scheduler) delay(d *delivery, due time.Time) {
 	d.due = due
+	s.setAside(d)
 	heap.Push(&s.waiting, d)
 }
 
@@ -358,13 +379,7 @@ func (s *scheduler) finish(r *request, settled []outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, o := range settled {
-		lane := s.lanes[o.Key]
-		if shift(&lane); len(lane) == 0 {
-			delete(s.lanes, o.Key)
-			continue
-		}
-		s.lanes[o.Key] = lane
-		s.untried = append(s.untried, lane[0])
+		s.advance(o.Key)
 	}
 	if s.requests--; r.retry {
 		s.retrying--
@@ -380,13 +395,17 @@ func shift[T any](queue *[]T) T {
 	return first
 }
 
-// byDue is a heap of deliveries, earliest first.
+// byDue is a heap of deliveries, earliest first, and then in stream order.
 type byDue []*delivery
 
-func (h *byDue) Len() int           { return len(*h) }
-func (h *byDue) Less(i, j int) bool { return (*h)[i].due.Before((*h)[j].due) }
-func (h *byDue) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
-func (h *byDue) Push(d any)         { *h = append(*h, d.(*delivery)) }
+func (h *byDue) Len() int      { return len(*h) }
+func (h *byDue) Swap(i, j int) { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
+func (h *byDue) Push(d any)    { *h = append(*h, d.(*delivery)) }
+
+func (h *byDue) Less(i, j int) bool {
+	a, b := (*h)[i], (*h)[j]
+	return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.seq, b.seq)) < 0
+}
 
 func (h *byDue) Pop() any {
 	last := len(*h) - 1

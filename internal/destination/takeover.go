@@ -210,10 +210,11 @@ func (s *subscription) review(ctx context.Context, info *jetstream.ConsumerInfo,
 		t.scheduler.extend(asked.Add(leaseFor))
 	}
 	if t.window == 0 || !t.scheduler.stocked() {
-		t.window = s.cfg.host.resize(t.window, len(t.held), int(s.windowMax.Load()))
+		t.window = s.cfg.host.resize(t.window, len(t.held), s.pendingLimit())
 	}
 	t.crowded = len(t.held) >= t.window/2
-	want := settings{ackWait: ackWait, window: t.window, report: s.report(t)}
+	window := t.window + t.scheduler.heldForGap(t.held, int(s.windowMax.Load()))
+	want := settings{ackWait: ackWait, window: window, report: s.report(t)}
 	if want.report == info.Config.Metadata[reportKey] || !s.reports.Allow() {
 		want.report = ""
 	}
@@ -306,10 +307,13 @@ func (e *Engine) update(ctx context.Context, info *jetstream.ConsumerInfo, want 
 // idleWindow returns the window of a consumer that no process is active on.
 func (e *Engine) idleWindow() int {
 	if e.cfg.host == nil {
-		return int(e.windowMax.Load())
+		return e.pendingLimit()
 	}
-	return min(windowMin, int(e.windowMax.Load()))
+	return min(windowMin, e.pendingLimit())
 }
+
+// pendingLimit returns the largest window, apart from the entries that are held after a gap.
+func (e *Engine) pendingLimit() int { return min(pendingMax, int(e.windowMax.Load())) }
 
 // learnLimit reports whether the server refused a window because of its own or the account's
 // max_ack_pending, and then lowers windowMax.

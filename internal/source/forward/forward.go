@@ -145,6 +145,7 @@ func (f *Forwarder) Run(ctx context.Context) error {
 	defer natslink.StartMonitor(f.consumer.nc, f.log, natslink.Always(natslink.ReachLeader)).Stop()
 	defer retry.Every(progressEvery, func(time.Time) { f.logProgress(ctx) })()
 	defer retry.Every(f.checkEvery, func(time.Time) { f.usher.identify(ctx) })()
+	defer f.startAnnouncing(ctx)()
 	defer f.leave(ctx)
 	for {
 		err := f.forwardNext(ctx)

@@ -21,7 +21,7 @@ const (
 	BucketCheckpoints  = "usher_checkpoints"  // each partition's progress
 	BucketKeys         = "usher_keys"         // write keys, by their hash
 	BucketMembers      = "usher_members"      // the nodes of the cluster
-	BucketPartitions   = "usher_partitions"   // each partition's owner
+	BucketPartitions   = "usher_partitions"   // each partition's owner, and the record of gaps
 )
 
 const logStreamPrefix = "LOG_"

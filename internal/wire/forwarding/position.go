@@ -11,8 +11,10 @@ import (
 const (
 	// SubjectPosition is the request that stores a [Position].
 	SubjectPosition = subject.ImportPrefix + "forward-position"
-	// RecordKind and PositionsKey name the record that holds the [Positions].
-	RecordKind, PositionsKey = "forwarders", "positions"
+	// RecordKind is the kind of the record that holds the [Positions].
+	RecordKind = "forwarders"
+	// PositionsKey is that record's key.
+	PositionsKey = "positions"
 	// positionsMax bounds that record.
 	positionsMax = 200
 )

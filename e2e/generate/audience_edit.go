@@ -20,6 +20,8 @@ func (a *Audiences) edit(c audience.Condition) audience.Condition {
 			return &audience.Held{Of: c.Of, For: a.duration()}
 		}
 		return &audience.Held{Of: a.edit(c.Of), For: c.For}
+	case *audience.Changed:
+		return a.editChanged(c)
 	case *audience.Sequence:
 		if a.long {
 			changed := *c

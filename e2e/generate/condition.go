@@ -11,10 +11,11 @@ import (
 type Language uint8
 
 // The languages. FirstLight is groups, events, traits and the lifecycle;
-// Whole is everything.
+// Whole is everything but changed. Half of Changing's leaves are that, because it needs traffic with many trait updates.
 const (
 	FirstLight Language = iota
 	Whole
+	Changing
 )
 
 func eventNames() []string {
@@ -71,6 +72,9 @@ func (d *generator) leaf(depth int) audience.Condition {
 			return d.count()
 		}
 		return &audience.Trait{Comparison: d.traitComparison()}
+	}
+	if d.language == Changing && d.chance(50) {
+		return d.changed()
 	}
 	if d.sessionless && d.chance(90) {
 		return pick(d.Source, d.count, d.count, d.aggregate)()

@@ -59,6 +59,8 @@ func conditionKinds(c audience.Condition, add func(format string, args ...any)) 
 	case *audience.Trait:
 		add("trait")
 		comparisonKinds("trait", &c.Comparison, add)
+	case *audience.Changed:
+		add("changed")
 	case *audience.SessionProperty:
 		add("session: %s", c.Path)
 		comparisonKinds("session", &c.Comparison, add)

@@ -53,6 +53,8 @@ type Traffic struct {
 	PlainClients bool
 	// FewTraits leaves out most of the visitors' traits, so that they can become blank.
 	FewTraits bool
+	// ManyTraits makes half of the messages trait updates.
+	ManyTraits bool
 	// Entities, if not nil, adds the ids of entities to events. It draws from its own source.
 	Entities *Entities
 }
@@ -102,7 +104,11 @@ func (t *Traffic) Next(now int64) Message {
 	case t.chance(21):
 		doc["anonymousId"] = devices()[0]
 	}
-	if !traitless && t.chance(15) {
+	updates := 15
+	if t.ManyTraits {
+		updates = 50
+	}
+	if !traitless && t.chance(updates) {
 		doc["traits"] = t.traits(now)
 		if now%3 == 0 && !t.SignIns && !t.Merged { // the auditor does not follow imports through merges
 			doc["imported"] = true

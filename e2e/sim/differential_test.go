@@ -90,6 +90,7 @@ func drawCase(seed uint64, language generate.Language, later int64, entities boo
 	audiences := generate.New(seed, 1).Audiences(language, c.now)
 	traffic := source.Traffic(1 + source.IntN(2))
 	traffic.Malformed, traffic.SignIns = 20, source.IntN(3) > 0
+	traffic.ManyTraits = language == generate.Changing
 	if c.pace.aligned {
 		traffic.Spread = generate.Aligned
 	}

@@ -118,6 +118,7 @@ func newWorld(cfg Config) *world {
 	w.bus.Decide, w.bus.Configure = decide, w.configure
 	w.traffic = generate.New(cfg.Seed, 2).Traffic(users)
 	w.traffic.Malformed, w.traffic.Panics, w.traffic.Merged = 15, 8, w.audited()
+	w.traffic.ManyTraits = cfg.Language == generate.Changing
 	if w.hasVisitors() {
 		w.traffic.Visitors, w.expired = visitors, make(map[membership.UserKey][]int64)
 	}

@@ -1,0 +1,54 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/usher-audiences/usher/e2e/generate"
+)
+
+// The logs have late, public and imported traits, consents, merges, entities and edits, in one partition and in several.
+func TestDifferentialChanged(t *testing.T) {
+	t.Parallel()
+	first, last := valueCases()
+	seen, failed := newCoverage(), 0
+	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
+		hasEntities := seed%10 == 0
+		c := drawCase(seed, generate.Changing, 0, hasEntities)
+		if seed%2 == 1 {
+			c.withConsent(t, seed)
+		}
+		apart, err := c.comparePartitioned(seed)
+		diffs := apart.diffs
+		if err == nil && len(diffs) == 0 && !hasEntities {
+			together, verdict, togetherErr := c.compare(seed)
+			diffs, err = together, togetherErr
+			seen.add(c, verdict.Transitions)
+		}
+		if err != nil || len(diffs) > 0 {
+			failed++
+			t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
+		}
+		if len(diffs) > 0 && *caseFlag >= 0 {
+			t.Log(c)
+		}
+	}
+	t.Logf("%d cases, %d transitions", last-first, seen.transitions)
+	if got := seen.kinds["changed"]; *caseFlag < 0 && got < int(last-first)/2 {
+		t.Errorf("%d of %d cases had a transition of a rule with changed, want half", got, last-first)
+	}
+}
+
+// A changed condition's state survives crashes, failovers and the edits that skip users.
+func TestSimulationOfChanged(t *testing.T) {
+	n := uint64(max(*seedsFlag/25, 1))
+	for _, smallEdits := range []bool{false, true} {
+		for _, r := range runSeeds(*firstFlag, n, Config{Language: generate.Changing, SmallEdits: smallEdits}) {
+			if r.report.Red() {
+				t.Errorf("seed %d, small edits %v: %v\n%s", r.seed, smallEdits, r.report.Err, lines(r.report.Differences))
+			}
+			if r.report.Transitions == 0 {
+				t.Errorf("seed %d, small edits %v: no transitions", r.seed, smallEdits)
+			}
+		}
+	}
+}

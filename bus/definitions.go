@@ -414,10 +414,10 @@ func (s *definitionSet) usesOf(removed []ManifestEntry) audience.Diagnostics {
 // The retention of anonymous visitors is a part of each revision, so that partitions change
 // it at a position of their logs. Revision 0 has the installation's initial value.
 
-// Configure returns a rule set with the revision's settings: its placeholder ids, its channels and its
-// retentions of anonymous visitors.
+// Configure returns a rule set with the revision's settings: its placeholder ids, its channels, its
+// retentions of anonymous visitors and the evaluation version that stored it.
 func (m *Manifest) Configure(set *rules.RuleSet) *rules.RuleSet {
-	set = set.WithPlaceholders(m.Placeholders()).WithChannels(m.Channels, nil)
+	set = set.WithPlaceholders(m.Placeholders()).WithChannels(m.Channels, nil).WithStoredBy(m.Evaluation)
 	return set.WithForgetAnonymous(m.ForgetAnonymous).WithForgetBlank(m.ForgetBlank)
 }
 

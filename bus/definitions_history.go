@@ -81,6 +81,50 @@ func (d *Definitions) Versions(ctx context.Context, key membership.AudienceKey, 
 	return out, nil
 }
 
+// Deletion is a definition as it was when a revision deleted it.
+type Deletion struct {
+	Definition *audience.Definition
+	At         time.Time
+}
+
+// deletionRevisionsMax bounds the revisions that [Definitions.RecentDeletions] searches.
+const deletionRevisionsMax = 128
+
+// RecentDeletions returns the definitions that the last revisions up to one have deleted, latest first. It searches
+// fewer revisions if they are slow to read.
+func (d *Definitions) RecentDeletions(ctx context.Context, revision uint64) ([]Deletion, error) {
+	later, err := d.manifest(ctx, revision)
+	if err != nil {
+		return nil, err
+	}
+	var found []Deletion
+	var entries []ManifestEntry
+	oldest := revision - min(revision, deletionRevisionsMax)
+	for began := time.Now(); later.Revision > oldest && time.Since(began) < versionSearchMax; {
+		batch, err := d.manifestsBelow(ctx, later.Revision)
+		if err != nil {
+			return nil, err
+		}
+		for _, earlier := range batch {
+			for _, e := range earlier.Audiences {
+				if _, kept := later.entry(e.Key); !kept {
+					found = append(found, Deletion{At: later.StoredAt()})
+					entries = append(entries, e)
+				}
+			}
+			later = earlier
+		}
+	}
+	definitions, err := d.load(ctx, entries)
+	if err != nil {
+		return nil, err
+	}
+	for i := range found {
+		found[i].Definition = definitions[i]
+	}
+	return found, nil
+}
+
 // manifestsBelow reads a batch of the revisions before one, latest first, without interim ones. The last may
 // be revision 0.
 func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Manifest, error) {

@@ -95,6 +95,7 @@ func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*Ru
 		rs: &RuleSet{
 			revision:       revision,
 			evaluation:     evaluation,
+			storedBy:       evaluation,
 			defs:           make(map[membership.AudienceKey]audience.Versioned, len(defs)),
 			decisionByName: make(map[string]decisionIndex, len(defs)),
 			paths:          paths,

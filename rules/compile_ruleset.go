@@ -24,6 +24,7 @@ const EvaluationOldest = 7
 type RuleSet struct {
 	revision   uint64
 	evaluation int
+	storedBy   int // see WithStoredBy
 	keys       []membership.AudienceKey
 	defs       map[membership.AudienceKey]audience.Versioned
 
@@ -65,6 +66,17 @@ func (rs *RuleSet) Revision() uint64 { return rs.revision }
 
 // Evaluation returns the evaluation version that the set was compiled for.
 func (rs *RuleSet) Evaluation() int { return rs.evaluation }
+
+// WithStoredBy returns the rule set of a revision that another evaluation version stored. The change to that revision
+// then resets max_entries where that version did, so that a replay agrees with what happened.
+func (rs *RuleSet) WithStoredBy(evaluation int) *RuleSet {
+	if evaluation == rs.storedBy {
+		return rs
+	}
+	with := *rs
+	with.storedBy = evaluation
+	return &with
+}
 
 // Audiences returns the keys of all audiences, sorted. The caller must not
 // change the slice.

@@ -83,7 +83,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 }
 
 // pruneLifecycles drops lifecycle data that is no longer needed, so that the result does not depend on when
-// it was last evaluated: exits whose edited cooldown is over, and entries counted per another period. The
+// it was last evaluated: exits whose edited cooldown is over, and entries without a limit. The
 // data of other audiences stays, so that the change does not affect their users.
 func (e *Evaluator) pruneLifecycles(diff *ruleDiff) {
 	for i := range e.state.lifecycles {
@@ -96,10 +96,21 @@ func (e *Evaluator) pruneLifecycles(diff *ruleDiff) {
 		if life.exited && old.Cooldown != now.Cooldown && later(life.exitAt, old.Cooldown) <= e.now {
 			life.exited, life.exitAt = false, 0
 		}
-		if old.MaxEntries == nil || now.MaxEntries == nil || old.MaxEntries.Per != now.MaxEntries.Per {
+		if !diff.keepsEntries(old.MaxEntries, now.MaxEntries) {
 			life.entries = nil
 		}
 	}
+}
+
+// keepsEntriesEvaluation is the first evaluation whose edits keep the entries of max_entries under another period.
+const keepsEntriesEvaluation = 21
+
+// keepsEntries reports whether the entries that an audience's old limit remembers count for its new one. Either may be nil.
+func (diff *ruleDiff) keepsEntries(old, now *audience.MaxEntries) bool {
+	if old == nil || now == nil {
+		return false
+	}
+	return old.Per == now.Per || diff.to.storedBy >= keepsEntriesEvaluation
 }
 
 // collectDeletedExits collects the key's exits from deleted audiences, or from all.

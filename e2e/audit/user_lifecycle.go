@@ -134,7 +134,7 @@ func (a *lifecycle) carry(before, after *audience.Definition, now int64) {
 	if before.Cooldown != after.Cooldown && now >= a.lastExit+int64(before.Cooldown) {
 		a.exited = false
 	}
-	if before.MaxEntries == nil || after.MaxEntries == nil || before.MaxEntries.Per != after.MaxEntries.Per {
+	if before.MaxEntries == nil || after.MaxEntries == nil {
 		a.entries = nil
 	}
 }

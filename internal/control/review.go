@@ -56,7 +56,11 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 	if err != nil {
 		s.log.Warn("the retention of anonymous visitors was not reviewed", "err", err)
 	}
-	notes = append(notes, ResubscribeWarnings(d.Definitions...)...)
+	lost, err := s.lostEntriesWarnings(ctx, plan)
+	if err != nil {
+		s.log.Warn("renamed and recreated audiences were not reviewed", "err", err)
+	}
+	notes = slices.Concat(notes, lost, ResubscribeWarnings(d.Definitions...))
 	docs, definitions, err := s.readers(ctx, d, plan)
 	review := &Review{Fit: Fit{Warnings: d.Sorted(append(s.recreationWarnings(d, plan), notes...))}, Definitions: definitions}
 	if definitions == nil {

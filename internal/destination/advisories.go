@@ -7,7 +7,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
@@ -15,10 +14,9 @@ import (
 )
 
 // When a pending transition is erased or displaced, the server stores the same kind of advisory as for a dead letter.
-// Nodes delete those as they appear. Their periodic sweep finds the ones from a time when no node was listening.
+// Active nodes delete those within a second. The periodic sweep finds the others, such as a paused destination's.
 
-// advisoryStoredAfter is the time that the stream is given to store an advisory that a node has heard.
-const advisoryStoredAfter = 50 * time.Millisecond
+const advisoriesPollEvery = 500 * time.Millisecond
 
 // isFalseDeadLetter reports whether the server, and no client, has terminated an advisory's delivery.
 func isFalseDeadLetter(advisory []byte) bool {
@@ -47,35 +45,25 @@ func deleteFalseDeadLetters(ctx context.Context, parked jetstream.Stream, after 
 	return after, nil
 }
 
-// watchAdvisories deletes new false dead letters until ctx ends.
+// watchAdvisories deletes new false dead letters until ctx ends. It polls, because nodes may not subscribe to
+// advisories, but only while this node runs a destination that is not idle.
 func (s *Service) watchAdvisories(ctx context.Context) {
 	parked, err := s.js.Stream(ctx, subject.StreamParked)
-	for n := 1; err != nil; n++ {
-		if retry.Sleep(ctx, backoff(time.Second, sweepEvery, n)) != nil {
+	for err != nil {
+		if retry.Sleep(ctx, restartWaitMax) != nil {
 			return
 		}
 		parked, err = s.js.Stream(ctx, subject.StreamParked)
 	}
-	heard := make(chan struct{}, 1)
-	sub, err := s.conn.NATS().Subscribe(subject.ParkedBy("*")[0], func(m *nats.Msg) {
-		if isFalseDeadLetter(m.Data) {
-			notify(heard)
-		}
-	})
-	if err != nil {
-		s.log.Warn("erased transitions may count as dead letters until the next sweep", "err", err)
-		return
-	}
-	defer func() { _ = sub.Unsubscribe() }() // it fails only on a closed connection
+	s.pollAdvisories(ctx, parked)
+}
+
+// pollAdvisories reads the advisories that follow those in the stream's cached state.
+func (s *Service) pollAdvisories(ctx context.Context, parked jetstream.Stream) {
 	read := parked.CachedInfo().State.LastSeq
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-heard:
-		}
-		if retry.Sleep(ctx, advisoryStoredAfter) == nil {
-			read, _ = deleteFalseDeadLetters(ctx, parked, read, math.MaxInt) // the sweep makes up for a failure
+	for retry.Sleep(ctx, advisoriesPollEvery) == nil {
+		if s.host.active() {
+			read, _ = deleteFalseDeadLetters(ctx, parked, read, math.MaxInt) // after a failure, the next poll continues
 		}
 	}
 }

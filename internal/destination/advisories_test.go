@@ -37,14 +37,8 @@ func TestFalseDeadLettersAreDeletedWithoutASweep(t *testing.T) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()
-	subscriptions := conn.NATS().NumSubscriptions()
-	watching.Go(func() { s.watchAdvisories(ctx) })
-	testutil.Eventually(t, func() error {
-		if conn.NATS().NumSubscriptions() == subscriptions {
-			return fmt.Errorf("still %d subscriptions", subscriptions)
-		}
-		return nil
-	})
+	s.host.resize(0, 2, pendingMax) // as a term does
+	watching.Go(func() { s.pollAdvisories(ctx, parked) })
 	testutil.Must(t, refused.TermWithReason("refused"))
 	testutil.Must(t, transitions.DeleteMsg(t.Context(), 2))
 	testutil.Eventually(t, func() error {

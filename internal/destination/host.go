@@ -30,6 +30,13 @@ type host struct {
 
 func newHost() *host { return &host{wakeup: make(chan struct{})} }
 
+// active reports whether the node has the pin of any destination.
+func (h *host) active() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.windows > 0
+}
+
 // openShare returns how many open entries a campaign may keep.
 func (h *host) openShare() int { return openBudget / int(max(h.campaigns.Load(), 1)) }
 

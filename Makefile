@@ -175,7 +175,7 @@ stage-static:
 
 stage-clients:
 	@$(LANES) 'test-binary install' \
-		'browser nextjs | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: unit-build race-build'
+		'browser nextjs | event-sdks databases languages pipeline-short nginx oidc schemathesis deployment compat | idle: unit-build race-build'
 
 stage-unit:
 	@$(LANES) unit-rest
@@ -318,6 +318,11 @@ databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: P
 .PHONY: languages
 languages: bin/installed/python bin/installed/node ## the programs of docs/nats-clients.md; needs Python and Node
 	$(TEST) ./ushertest -- -tags languages -run '^TestAnyLanguage$$'
+
+.PHONY: pipeline-short
+pipeline-short: bin/installed/python ## one seed of pipeline, with leader changes, restarts and a redrive
+	$(TEST) ./e2e/pipeline -- -tags languages -run '^TestOperations$$' \
+		-operations=stream-leaders,consumer-leaders,restart-servers,redrive,restart-workers
 
 .PHONY: event-sdks
 event-sdks: $(addprefix bin/installed/,chromium python node java) bin/events/segment-go ## third-party event SDKs against gateways that fail and restart

@@ -27,7 +27,7 @@ var (
 )
 
 // shortSelection is the scenarios that run with the other tests. All of them take about an hour.
-const shortSelection = "^(kill-node|freeze-node|step-down)$"
+const shortSelection = "^(kill-node|freeze-node)$"
 
 // TestChaos runs each scenario on an installation of its own.
 func TestChaos(t *testing.T) {

@@ -207,6 +207,26 @@ test('every editor of the other condition kinds opens', async ({ page, node }) =
   expect(await draftRule(page)).toEqual(when)
 })
 
+test('a change of a trait is built from the menus', async ({ page, node }) => {
+  await button(page, 'Add a condition').click()
+  await button(page, 'had a trait change').click()
+  await page.getByRole('combobox', { name: 'Property' }).fill('plan')
+  await page.keyboard.press('Enter')
+  await expect(comparison(page).locator('option[value=within_last]')).toHaveCount(0)
+  await value(page).pressSequentially('free')
+  await page.keyboard.press('Enter')
+  await slot(page, 'when more').click()
+  await button(page, 'Require an earlier value').click()
+  await comparison(page).selectOption('is one of')
+  await value(page).pressSequentially('pro, team')
+  await page.keyboard.press('Enter')
+
+  await expect(slot(page, 'when from')).toHaveText('is pro or team')
+  const rule = await draftRule(page)
+  expect(rule).toEqual({ changed: 'plan', from: { in: ['pro', 'team'] }, to: 'free', within: '7d' })
+  validate(node, [rule])
+})
+
 test('Apply stores the draft that was previewed', async ({ page, node }) => {
   await button(page, 'performed an event').click()
   await page.getByRole('option', { name: 'Viewed' }).click()

@@ -123,7 +123,7 @@ function shortestGap(condition: unknown): number {
   const gaps = mappings(condition).map((c) => {
     const group = groups.find((key) => key in c)
     if (group) return shortestGap(c[group])
-    if ('trait' in c || 'time' in c || 'bucket' in c) return Infinity
+    if ('trait' in c || 'changed' in c || 'time' in c || 'bucket' in c) return Infinity
     if (c.sequence) return secondsOf(mappings(c.sequence).at(-1)?.for)
     if (c.held) return Math.max(secondsOf(c.for), shortestGap(c.held))
     // One event decides such a condition until it leaves the window.

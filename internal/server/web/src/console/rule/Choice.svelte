@@ -51,6 +51,7 @@
 
   /** The properties that can be chosen here, with what was seen of them. */
   const properties = $derived.by((): Properties => {
+    if ('changed' in condition) return catalog.traits
     if (!('trait' in condition)) return byName(seenOf(condition))
     return slot.filters === 'some' ? rowFields(catalog.traits, String(condition.trait)) : catalog.traits
   })

@@ -57,7 +57,7 @@
     loading = true
     try {
       if (key === 'attribute') attributes = await listAttributes()
-      if (key === 'trait') stored = await storedTraits(scope, signal)
+      if (key === 'trait' || key === 'changed') stored = await storedTraits(scope, signal)
     } catch (error) {
       trouble = (error as Error).message
     }

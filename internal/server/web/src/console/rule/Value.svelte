@@ -16,10 +16,11 @@
 
   const notExists = 'not_exists' // the menu entry for exists: false
 
-  // In where: the operators stand below the property; elsewhere in the condition itself.
+  // In where: the operators stand below the property, in changed below from or to; elsewhere in the condition itself.
   const fresh = $derived(slot.filters !== undefined && slot.property === undefined)
   const inWhere = $derived(slot.property !== undefined)
-  const path = $derived(inWhere ? [...slot.path, slot.filters!, slot.property!] : slot.path)
+  const inChange = $derived('changed' in condition)
+  const path = $derived(inWhere ? [...slot.path, slot.filters!, slot.property!] : inChange ? [...slot.path, slot.key] : slot.path)
   const given = $derived(operatorsOf(plain(draft.doc, path)))
   const yamlOnly = $derived(needsYaml(plain(draft.doc, path)))
   const op = $derived(Object.keys(given)[0] ?? 'eq')
@@ -46,7 +47,7 @@
 
   // Recent events do not show traits that were synced earlier, nor sessions and attributes.
   onMount(() => {
-    const subject = subjectOf(condition) ?? ''
+    const subject = inChange ? 'trait' : (subjectOf(condition) ?? '')
     if (seen || slot.filters || !property || !['trait', 'session', 'context', 'attribute'].includes(subject)) return
     if (!operatorsFor(condition).includes('contains')) return // a session's counts and durations
     const ended = new AbortController()
@@ -85,7 +86,7 @@
 {#if fresh}
   <Picker label="Property" action="Add" options={[...properties].map(([name, p]) => [name, values(p)])} choose={begin} />
 {:else}
-  {#if !yamlOnly && isNumeric(op) && ((!inWhere && !('per' in condition)) || (slot.filters === 'where' && lay.length > 1))}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
+  {#if !yamlOnly && !inChange && isNumeric(op) && ((!inWhere && !('per' in condition)) || (slot.filters === 'where' && lay.length > 1))}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
   <form
     onsubmit={(e) => {
       e.preventDefault()

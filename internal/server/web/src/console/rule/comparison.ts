@@ -12,7 +12,7 @@ const forNumbers = [...forCounts, 'exists']
 const forFixedValues = [...forNumbers, ...textual, 'includes', 'includes_any', 'includes_all']
 const all = [...forFixedValues, ...relative]
 
-const subjects = ['trait', 'context', 'session', 'attribute', 'sum', 'avg', 'min', 'max', 'distinct', 'first', 'last']
+const subjects = ['trait', 'changed', 'context', 'session', 'attribute', 'sum', 'avg', 'min', 'max', 'distinct', 'first', 'last']
 const sessionNumbers = ['events', 'pages', 'number', 'duration', 'age', 'idle']
 
 export const isNumeric = (op: string): boolean => numeric.includes(op)
@@ -32,6 +32,7 @@ export function operatorsFor(condition: Mapping): string[] {
     case 'min':
     case 'max':
       return forNumbers
+    case 'changed':
     case 'first':
     case 'last':
       return forFixedValues

@@ -93,6 +93,8 @@ class Writer {
       const steps = c.sequence.map((step) => (isMapping(step) ? step : {}))
       line(['completed this sequence', ...within(c, path), ...lasts], steps.some((step) => 'absent' in step) ? ['lasts'] : ['lasts', 'step'])
       this.#steps(steps, [...path, 'sequence'], depth)
+    } else if ('changed' in c && hasOnly(c, 'changed', 'from', 'to', 'within')) {
+      line(changed(c, path), ['from', 'to'])
     } else if (subject) {
       const start = [`have ${subject === 'attribute' ? 'an' : 'a'} ${subjects[subject]}`, slot('property', String(c[subject] || '…'), path, subject)]
       if (isMapping(c.some) && hasOnly(c, subject, 'some', 'count')) line([...start, 'with', slot('count', items(c.count), path, 'count'), ...filters(c, 'some', path)], ['some'])
@@ -172,6 +174,12 @@ function did(c: Plain, call: string, path: Path): Line['parts'] {
   const often = times(c.count)
   const start = often === 'never' ? [slot('count', negations[call]!, path, 'count'), name] : [calls[call]!, name, ...('count' in c ? [slot('count', often, path, 'count')] : [])]
   return [...start, ...filters(c, 'where', path), ...grouped(c, path), ...period(c, path)]
+}
+
+function changed(c: Plain, path: Path): Line['parts'] {
+  const side = (key: string) => (key in c ? [`${key} a value that`, slot('value', compared(c[key]), path, key)] : [])
+  const trait = slot('property', String(c.changed || '…'), path, 'changed')
+  return ['had their trait', trait, 'change', ...side('from'), ...side('to'), 'within', slot('duration', span(c.within), path, 'within')]
 }
 
 /** The keys of a grouping by a property. Only YAML shows one by calendar periods. */

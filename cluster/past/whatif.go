@@ -60,15 +60,24 @@ func sampleInputs(when audience.Condition, member bool) []json.RawMessage {
 		for _, m := range c.Events() {
 			add(eventFor(m))
 		}
-		if c, is := c.(*audience.Trait); is {
-			value, ok := satisfyingValue(c.Operators)
-			if member {
-				value, ok = nil, true // it is deleted
-			}
-			add(map[string]any{"traits": nested(c.Path, value)}, ok)
+		switch c := c.(type) {
+		case *audience.Trait:
+			add(updateFor(&c.Comparison, member))
+		case *audience.Changed:
+			add(updateFor(&c.To, member))
 		}
 	})
 	return out
+}
+
+// updateFor generates a trait update that satisfies a comparison or, for a member, deletes the trait. It returns false
+// if it cannot.
+func updateFor(c *audience.Comparison, member bool) (map[string]any, bool) {
+	value, ok := satisfyingValue(c.Operators)
+	if member {
+		value, ok = nil, true
+	}
+	return map[string]any{"traits": nested(c.Path, value)}, ok
 }
 
 // eventFor generates an event that matches m. It returns false if it cannot.

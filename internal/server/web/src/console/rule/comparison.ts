@@ -12,7 +12,20 @@ const forNumbers = [...forCounts, 'exists']
 const forFixedValues = [...forNumbers, ...textual, 'includes', 'includes_any', 'includes_all']
 const all = [...forFixedValues, ...relative]
 
-const subjects = ['trait', 'changed', 'context', 'session', 'attribute', 'sum', 'avg', 'min', 'max', 'distinct', 'first', 'last']
+const subjects = [
+  'trait',
+  'changed',
+  'context',
+  'session',
+  'attribute',
+  'sum',
+  'avg',
+  'min',
+  'max',
+  'distinct',
+  'first',
+  'last',
+]
 const sessionNumbers = ['events', 'pages', 'number', 'duration', 'age', 'idle']
 
 export const isNumeric = (op: string): boolean => numeric.includes(op)

@@ -163,3 +163,18 @@ func TestNewChangedConditionNeedsNoBackfillOrSweep(t *testing.T) {
 		}
 	}
 }
+
+func TestChangeIsDescribed(t *testing.T) {
+	t.Parallel()
+	for sides, want := range map[string]string{
+		"":                                    "a change",
+		"from: [pro, team], to: [free],":      "a change from [pro, team] to free",
+		"from: {exists: false}, to: free,":    "a change from no value to free",
+		"from: {lt: 10}, to: {exists: true},": "a change from a value < 10",
+	} {
+		set := compileKinds(t, "audience: a\nwhen: {changed: plan, "+sides+" within: 1d}")
+		if got := set.conds[0].needs; got != want {
+			t.Errorf("%s got %q, want %q", sides, got, want)
+		}
+	}
+}

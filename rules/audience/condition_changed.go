@@ -49,7 +49,28 @@ func (p *parser) changedSide(m parserMapping, key, path string) Comparison {
 func (c *Changed) Label() string { return "changed " + c.Path + " within " + c.Within.String() }
 
 // Needs describes the values before and after the change.
-func (c *Changed) Needs() string { return "from " + c.From.Needs() + " to " + c.To.Needs() }
+func (c *Changed) Needs() string {
+	return "a change" + changedSideText("from", &c.From) + changedSideText("to", &c.To)
+}
+
+// changedSideText describes from or to, unless it is the default. A bare value or list is written bare.
+func changedSideText(key string, c *Comparison) string {
+	if len(c.Operators) == 1 {
+		o := c.Operators[0]
+		op, one := o.Op.plain(len(o.Values()))
+		switch {
+		case op == OpExists && o.Operand == true:
+			return ""
+		case op == OpExists:
+			return " " + key + " no value"
+		case op == OpEq && one:
+			return " " + key + " " + OperandText(o.Values()[0])
+		case op == OpEq, op == OpIn:
+			return " " + key + " " + OperandText(o.Operand)
+		}
+	}
+	return " " + key + " a value " + c.Needs()
+}
 
 // Inner returns nil: a changed condition is a leaf.
 func (c *Changed) Inner() []Condition { return nil }

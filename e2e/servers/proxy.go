@@ -8,8 +8,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/usher-audiences/usher/cluster/testnet"
 )
 
 // Direction is one of the two ways through a Proxy.
@@ -63,7 +61,7 @@ const (
 
 func newProxy(t testing.TB, target string, c content) *Proxy {
 	t.Helper()
-	listener, err := net.Listen("tcp", testnet.FreeAddress(t))
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -77,7 +77,7 @@ func (v *memberView) subscribe(ctx context.Context) (err error) {
 	if err != nil {
 		return classify(err)
 	}
-	if err := nc.FlushWithContext(withDefaultTimeout(ctx)); err != nil {
+	if err := roundTrip(withDefaultTimeout(ctx), nc); err != nil {
 		return classify(err)
 	}
 	// A refusal arrives before the flush's response.

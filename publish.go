@@ -198,6 +198,16 @@ func classify(err error) error {
 	}
 }
 
+// roundTrip waits until the server has read all that was sent. The NATS client reports a reconnection meanwhile as a
+// closed connection, which would be permanent.
+func roundTrip(ctx context.Context, nc *nats.Conn) error {
+	err := nc.FlushWithContext(ctx)
+	if errors.Is(err, nats.ErrConnectionClosed) && !nc.IsClosed() {
+		return nats.ErrDisconnected
+	}
+	return err
+}
+
 // isPermanent reports whether err is permanent, so that a retry cannot succeed.
 func isPermanent(err error) bool {
 	return errors.Is(err, ErrClosed) || errors.Is(err, ErrTooLarge) || errors.Is(err, nats.ErrBadSubject)

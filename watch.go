@@ -126,7 +126,7 @@ func (c *Client) watchCore(ctx context.Context, audience AudienceKey) (*Watcher,
 		return nil, err
 	}
 	// The round trip ensures that the server has registered the subscription.
-	if err := c.nc.FlushWithContext(withDefaultTimeout(ctx)); err != nil {
+	if err := roundTrip(withDefaultTimeout(ctx), c.nc); err != nil {
 		return nil, errors.Join(classify(err), sub.Unsubscribe())
 	}
 	next := func(ctx context.Context) (Transition, error) {

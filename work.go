@@ -156,7 +156,9 @@ func (w *worker) checkConnection(ping bool) error {
 	case !nc.IsConnected():
 		return nats.ErrDisconnected
 	case ping:
-		return nc.FlushTimeout(confirmTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)
+		defer cancel()
+		return roundTrip(ctx, nc)
 	}
 	return nil
 }

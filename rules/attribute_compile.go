@@ -48,6 +48,8 @@ type expression struct {
 	output      *cel.Type    // of a valid formula
 	result      *cel.Type    // how formulas see the value
 	fingerprint uint64       // equal for expressions that compute the same
+
+	boundedBelow []string // of a formula: see onlyBoundedBelow
 }
 
 // valueUse records the dependents of a value source.

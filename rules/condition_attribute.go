@@ -71,6 +71,12 @@ func (l *attributeLeaf) shortfall(e *Evaluator, c audience.Condition, observed a
 func (l *attributeLeaf) zoneRules() []*zoneRule { return l.compare.zoneRules() }
 
 func (l *attributeLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
+	if formula := l.attribute.value; l.attribute.inline && !negated && !c.admitsEmpty(negated) {
+		for _, a := range formula.inputs {
+			w.input(a, !slices.Contains(formula.boundedBelow, a.name))
+		}
+		return
+	}
 	w.expression(l.attribute.value, c.admitsEmpty(negated) || !negated && l.compare.boundedAbove())
 }
 

@@ -136,10 +136,14 @@ func (w *lookbackWalk) expression(x *expression, admits bool) {
 		w.add(&w.set.conds[x.source], admits)
 	}
 	for _, a := range x.inputs {
-		if !w.inputs[signedAttribute{a, admits}] {
-			w.inputs[signedAttribute{a, admits}] = true
-			w.expression(a.value, admits)
-		}
+		w.input(a, admits)
+	}
+}
+
+func (w *lookbackWalk) input(a *attribute, admits bool) {
+	if !w.inputs[signedAttribute{a, admits}] {
+		w.inputs[signedAttribute{a, admits}] = true
+		w.expression(a.value, admits)
 	}
 }
 

@@ -158,6 +158,13 @@ func TestAdmits(t *testing.T) {
 		"{attribute: spent, gte: 10}":                                   {false},
 		"{not: {sequence: [{event: A}, {event: B}], within: lifetime}}": {true},
 		"{none: [{event: A}, {event: A, within: 10m}]}":                 nil,
+
+		"{formula: spent >= 0.8 * double(q), with: {q: {trait: q}}}":     {false},
+		"{formula: 5.0 < spent && q == 'a', with: {q: {trait: q}}}":      {false},
+		"{formula: spent < double(q), with: {q: {trait: q}}}":            {true},
+		"{formula: spent > 5.0 && spent < 9.0}":                          {true},
+		"{not: {formula: spent > 5.0}}":                                  {true},
+		"{formula: spent > 2.0 * b, with: {b: {event: B, within: 30d}}}": {false, true},
 	} {
 		var got []bool
 		for _, c := range apply(t, fresh(t), 9, others+"audience: a\nwhen: "+when).Gaps(time.UnixMilli(9*day), "a") {

@@ -586,6 +586,11 @@ components:
           items:
             type: string
           type: array
+        falsePremises:
+          description: What findings may assume, but is not so in this installation.
+          items:
+            type: string
+          type: array
         fitError:
           description: Why fitWarnings and addresses are unknown.
           type: string

@@ -376,6 +376,9 @@ func (s *Sightings) Findings() audience.Diagnostics {
 	}
 	for _, v := range s.ofTraits {
 		if d, found := v.finding("message", slices.Sorted(maps.Keys(s.traits))); found {
+			if v.found == 0 && d.Nearest == "" {
+				d.Premise = audience.LogIsTypical
+			}
 			if s.storedInPart {
 				d.Note, d.Remedy = true, "only some of the stored users were checked; `usher validate --from` checks all"
 			}
@@ -440,7 +443,7 @@ func (s *Sightings) unnamed(m *audience.Match) audience.Diagnostic {
 		d.Nearest = audience.NearestWord(m.Names[0], names)
 	}
 	if d.Nearest == "" {
-		d.Remedy = "send it, or check the name"
+		d.Remedy, d.Premise = "send it, or check the name", audience.LogIsTypical
 	}
 	return d
 }

@@ -116,11 +116,10 @@ func planFiles(ctx context.Context, term *terminal, flags *applyFlags, paths []s
 	if err != nil {
 		return err
 	}
+	var conditional audience.Diagnostics // the plan shows which of these apply
 	warn := sync.OnceValue(func() error {
 		warnings, err := documents.warnings(ctx, term, audience.SessionIdle)
-		if err == nil {
-			sayWarnings(term, warnings)
-		}
+		conditional = sayUnconditional(term, warnings)
 		return err
 	})
 	if !documents.parsed.Costly() { // linting compiles, so costly definitions wait until the plan has accepted them
@@ -140,6 +139,8 @@ func planFiles(ctx context.Context, term *terminal, flags *applyFlags, paths []s
 			if err := warn(); err != nil {
 				return err
 			}
+			sayWarnings(term, documents.parsed.Applicable(conditional, plan.Changes(), plan.FalsePremises))
+			conditional = nil // a concurrent change repeats the plan
 			return review.confirm(ctx, plan)
 		}
 		request.KeepCampaigns = flags.keepCampaigns

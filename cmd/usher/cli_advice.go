@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/internal/server/admin"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 const verboseUsage = "show each warning's source line, each incomplete condition, and the preview's log positions"
@@ -20,6 +21,20 @@ func sayAdvice(term *terminal, all []advice) {
 			term.say("  %s", a.remedy)
 		}
 	}
+}
+
+// sayUnconditional reports the warnings that hold in any installation, and returns the other findings.
+func sayUnconditional(term *terminal, found audience.Diagnostics) (conditional audience.Diagnostics) {
+	var certain audience.Diagnostics
+	for _, d := range found {
+		if d.Note || d.Premise != "" {
+			conditional = append(conditional, d)
+		} else {
+			certain = append(certain, d)
+		}
+	}
+	sayWarnings(term, certain)
+	return conditional
 }
 
 // sayLogWarnings reports each cause once, at its first place.

@@ -167,9 +167,7 @@ func (d *Documents) Locate(err error) error {
 
 // Sorted returns findings in the order of the files, with excerpts.
 func (d *Documents) Sorted(found audience.Diagnostics) audience.Diagnostics {
-	slices.SortStableFunc(found, func(a, b audience.Diagnostic) int {
-		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
-	})
+	slices.SortStableFunc(found, func(a, b audience.Diagnostic) int { return comparePlaces(a.Place, b.Place) })
 	return d.withExcerpts(found)
 }
 
@@ -186,7 +184,7 @@ func (d *Documents) Warnings(idle audience.Millis) audience.Diagnostics {
 	for _, doc := range d.Resources {
 		found = append(found, doc.Spec.Warnings...)
 	}
-	return d.Sorted(found)
+	return d.Sorted(withoutRefuted(found, refutedBy(d.Resources)))
 }
 
 // EmptyFiles reports the files that define nothing.

@@ -45,6 +45,18 @@ func (s *Service) findTakenPrefixes(ctx context.Context, plan *Plan) error {
 	return err
 }
 
+// entityPathWarnings judges the paths of the given definitions against the stored entities.
+func entityPathWarnings(given []*audience.Definition, all Definitions) (found audience.Diagnostics) {
+	stored := maps.Clone(all)
+	for _, d := range given {
+		delete(stored, d.Audience)
+	}
+	for _, d := range given {
+		found = append(found, audience.JudgeEntityPaths(d, stored)...)
+	}
+	return found
+}
+
 // scopeWarnings judges the given definitions against stored entities, and stored definitions against the given
 // entities.
 func scopeWarnings(given []*audience.Definition, all Definitions) (found audience.Diagnostics) {

@@ -54,6 +54,8 @@ type Spec struct {
 	// Needs are other definitions for which the same holds, but whose transitions the resource does not read.
 	Needs    []membership.AudienceKey
 	Warnings audience.Diagnostics
+	// Refutes lists the premises of findings that are false while the resource exists.
+	Refutes []audience.Premise
 	// Fit, if set, compares the document with the definitions that it reads, as far as they are given.
 	Fit func(Definitions) Fit
 	// Channel, if set, names the channel that the resource sends through. Suits checks the resource against that

@@ -67,6 +67,7 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 		return review, err
 	}
 	review.Warnings = slices.Concat(review.Warnings, holdoutWarnings(d.Definitions, review.Definitions), scopeWarnings(d.Definitions, review.Definitions))
+	review.Warnings = append(review.Warnings, entityPathWarnings(d.Definitions, review.Definitions)...)
 	said := map[string]bool{}
 	for _, w := range d.fitWarnings() {
 		said[w.Message] = true
@@ -86,7 +87,7 @@ func (s *Service) Review(ctx context.Context, plan *Plan) (*Review, error) {
 func (s *Service) readers(ctx context.Context, d *Documents, plan *Plan) ([]*Document, Definitions, error) {
 	docs, err := s.storedReaders(ctx, d, plan)
 	docs = slices.DeleteFunc(append(docs, d.Resources...), func(doc *Document) bool { return doc.Spec.Fit == nil })
-	if err != nil || len(docs) == 0 && !slices.ContainsFunc(d.Definitions, concernsOthers) {
+	if err != nil || len(docs)+len(d.Definitions) == 0 {
 		return nil, nil, err
 	}
 	_, stored, err := s.conn.Definitions().Revision(ctx, plan.Definitions.Revision)
@@ -132,11 +133,6 @@ func (s *Service) logRecreations(actor Actor, r *Request, plan *Plan) {
 	for _, w := range s.recreationWarnings(r.Documents, plan) {
 		s.log.Warn("the start-up definitions replace a deleted resource", "detail", w.Message)
 	}
-}
-
-// concernsOthers reports whether the warnings about a definition may depend on stored ones.
-func concernsOthers(d *audience.Definition) bool {
-	return d.Holdout != nil || d.Scope != "" || d.Entity != nil || len(audience.References(d.When)) > 0
 }
 
 // holdoutWarnings judges the references between the given definitions and the others of all.

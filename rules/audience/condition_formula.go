@@ -73,9 +73,10 @@ func (c *Formula) canonical(f canonicalForm) string { return c.members(f).text()
 
 func (c *Formula) lint(l *linter) analysis {
 	for _, n := range c.Named() {
-		if _, isTrait := n.Value.Of.(*Trait); isTrait && usedAsNonText(c.Formula, n.Name) {
+		if trait, isTrait := n.Value.Of.(*Trait); isTrait && usedAsNonText(c.Formula, n.Name) {
 			l.report(c.Place, n.Name+" is text if it was synced from a file, and a formula does not read text as a number or a boolean",
 				fmt.Sprintf("write double(%s), bool(%[1]s) or string(%[1]s), or test the trait in a condition of its own", n.Name))
+			l.assuming(TraitIsText(l.current, trait.Path))
 		}
 	}
 	t := c.Value.lint(l)

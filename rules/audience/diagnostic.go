@@ -21,6 +21,8 @@ type Diagnostic struct {
 	Nearest string
 	// Note marks information that needs no change.
 	Note bool
+	// Premise is what the finding assumes about the installation, if anything.
+	Premise Premise
 	// Excerpt is the source line, followed by a line with a caret under Place. It is empty if the source is
 	// unavailable.
 	Excerpt string

@@ -39,6 +39,7 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 		l.byKey[d.Audience] = d
 	}
 	for _, d := range defs {
+		l.current = d.Scope
 		l.found = append(l.found, d.doubts...)
 		switch {
 		case d.Entity != nil:
@@ -48,6 +49,7 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 		case !d.IsDeclaration():
 			l.definition(d)
 			l.scope(d)
+			l.entityPaths(d)
 		}
 	}
 	l.carryReaders(defs)
@@ -63,6 +65,8 @@ type linter struct {
 	known   map[membership.AudienceKey]analysis // of when, by audience
 	found   Diagnostics
 	begun   int // len(found) before the current condition
+	// current is the scope of the definition that is being linted.
+	current string
 	// negated is set inside an odd number of none and not.
 	negated bool
 	// negatedSessions are the positions of negated conditions on the open session.
@@ -147,9 +151,12 @@ func (l *linter) note(at Place, message, remedy string) {
 	l.found = append(l.found, Diagnostic{Place: at, Message: message, Remedy: remedy, Note: true})
 }
 
-// warned reports whether found has more than notes.
+// assuming gives the latest finding a premise.
+func (l *linter) assuming(p Premise) { l.found[len(l.found)-1].Premise = p }
+
+// warned reports whether found has a warning that no caller can drop.
 func warned(found Diagnostics) bool {
-	return slices.ContainsFunc(found, func(d Diagnostic) bool { return !d.Note })
+	return slices.ContainsFunc(found, func(d Diagnostic) bool { return !d.Note && d.Premise == "" })
 }
 
 // noteSessionWindow records a negated condition on the open session.

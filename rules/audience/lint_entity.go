@@ -27,6 +27,7 @@ func (l *linter) entity(d *Definition, all []*Definition) {
 	if e := d.Entity; len(e.CreatedBy) > 0 {
 		l.note(d.Place, fmt.Sprintf("a page that guesses the id of a new %s can claim it", e.Name),
 			fmt.Sprintf("if the ids are guessable, send %q from a server, and name it in --server-only of each public key", e.CreatedBy[0]))
+		l.assuming(PublicKeyExists)
 	} else if e.Owned {
 		l.report(d.Place, fmt.Sprintf("whoever first names the id of one %s owns it and gets its messages, even a clerk or a stranger", e.Name),
 			"add created_by with the event that the owner sends, for example created_by: Order Completed")

@@ -28,12 +28,15 @@ func (l *linter) intent(d *Definition) {
 			if c.Formula == "" || len(c.Match.Names) < 2 { // else one event can undo another within its group
 				l.sharedReset(c.Per, c.Since)
 			}
+		case *Value:
+			l.keptNames(c)
 		case *Sequence:
 			l.longSequence(d, c)
 			l.carriedItem(d, c)
 		}
 	})
 	l.heldOutNonMembers(d.When, false)
+	l.optionalStarts(d)
 }
 
 // JudgeHoldouts returns the warnings of [Judge] about a definition's references to other
@@ -75,6 +78,15 @@ func (l *linter) sharedReset(per *Per, since *Match) {
 	if per != nil && per.Path != "" && since != nil {
 		l.report(since.Place, fmt.Sprintf("since resets every group, whichever %s its event has", per.Path),
 			fmt.Sprintf("to pair events by %s, write sequence: [{as: a, event: ...}, {absent: ..., where: {%[1]s: {ref: a.%[1]s}}, for: ...}]", per.Path))
+	}
+}
+
+// keptNames warns about a list of event names, which seems to hold the latest events.
+func (l *linter) keptNames(v *Value) {
+	last, ok := v.Of.(*Aggregate)
+	if ok && last.Kind == Last && v.Keep > 1 && strings.TrimSpace(last.Formula) == "event" {
+		l.report(v.Place, fmt.Sprintf("keep drops repeated values: this lists each event name once, not the last %d events", v.Keep),
+			`to list every event, write last: {formula: "{'event': event, 'time': time}"}; for each name once, write string(event)`)
 	}
 }
 

@@ -99,6 +99,8 @@ type Plan struct {
 	LogWarnings  []Warning `json:"logWarnings,omitempty" doc:"Likely mistakes that the recorded events show."`
 	RecentEvents int       `json:"recentEvents,omitempty" doc:"How many recent events were checked, if some condition matched none."`
 
+	FalsePremises []audience.Premise `json:"falsePremises,omitempty" doc:"What findings may assume, but is not so in this installation."`
+
 	FitWarnings []Warning         `json:"fitWarnings,omitempty" doc:"Disagreements with stored definitions and resources."`
 	Addresses   []control.Address `json:"addresses,omitempty" doc:"The required addresses of the changed audiences and destinations."`
 	Triggers    []control.Trigger `json:"triggers,omitempty" doc:"The triggers that skip the entries which the change causes."`
@@ -168,6 +170,7 @@ func (d *Direct) describe(ctx context.Context, r *Request, planned *control.Plan
 		d.checkLog(ctx, planned.Documents, plan)
 	}
 	d.checkFit(ctx, planned, plan)
+	plan.FalsePremises = d.svc.FalsePremises(ctx, planned)
 	if err := d.compare(ctx, r, planned.Documents.Definitions, plan); err != nil {
 		return nil, err
 	}
@@ -188,7 +191,21 @@ func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, pla
 		plan.LogWarnings = warnings(documents.Sorted(short))
 	}
 	if unseen, events, err := backtest.CheckRecent(ctx, d.conn, documents.Definitions, time.Now()); err == nil && len(unseen) > 0 {
+		noteAbsences(unseen, events)
 		plan.LogWarnings, plan.RecentEvents = append(plan.LogWarnings, warnings(documents.Sorted(unseen))...), events
+	}
+}
+
+// typicalEventsMin is the number of recent events from which a missing name suggests a mistake. On a new
+// installation, definitions usually come before their events.
+const typicalEventsMin = 1000
+
+// noteAbsences makes notes of the warnings about missing events and traits, if there are few events of any kind.
+func noteAbsences(found audience.Diagnostics, events int) {
+	for i := range found {
+		if found[i].Premise == audience.LogIsTypical && events < typicalEventsMin {
+			found[i].Note = true
+		}
 	}
 }
 

@@ -199,6 +199,7 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 func (c *call) change(ctx context.Context, request *control.Request, wait bool) (*changeResult, error) {
 	var past history.Review
 	var drops []destination.Drop
+	var falsePremises []audience.Premise
 	review := &control.Review{}
 	request.Confirm = func(ctx context.Context, plan *control.Plan) error {
 		if err := c.Authorize(ctx, plan); err != nil { // also in a dry run
@@ -208,6 +209,7 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 		drops = destination.Drops(ctx, c.Conn(), plan)
 		if request.Documents != nil {
 			review, _ = c.Review(ctx, plan)
+			falsePremises = c.FalsePremises(ctx, plan)
 		}
 		return nil
 	}
@@ -218,7 +220,9 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	result := &changeResult{Revision: plan.Definitions.Revision, Items: plan.Items(), Findings: []Finding{}, Incomplete: past.Gaps}
 	result.Changed = !request.DryRun && len(plan.Changes()) > 0
 	if request.Documents != nil {
-		result.Findings = Findings("warning", append(request.Documents.Warnings(c.node.Installation().Idle), review.Warnings...))
+		found := request.Documents.Warnings(c.node.Installation().Idle)
+		found = request.Documents.Applicable(found, plan.Changes(), falsePremises)
+		result.Findings = Findings("warning", append(found, review.Warnings...))
 	}
 	result.EndsMeasurements = plan.EndsMeasurements
 	for _, key := range plan.EndsMeasurements {

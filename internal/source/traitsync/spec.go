@@ -100,12 +100,31 @@ func resourceKind(needsKey bool) control.Kind {
 			s.Removed = ""
 		}
 		canonical, err := json.Marshal(s, json.Deterministic(true))
-		parsed := control.Spec{JSON: canonical}
+		parsed := control.Spec{JSON: canonical, Refutes: s.typedTraits()}
 		if s.Entity != "" {
 			parsed.Needs = append(parsed.Needs, audience.EntityKey(s.Entity))
 		}
 		return parsed, err
 	}}
+}
+
+// typedTraits returns the premise of being text from a file, for each trait that a database or a declared type gives.
+func (s *spec) typedTraits() (refuted []audience.Premise) {
+	fromDatabase := s.Table != "" || s.Query != ""
+	if len(s.Columns) == 0 {
+		if fromDatabase {
+			return []audience.Premise{audience.TraitIsText(s.Entity, "")} // it may have any column
+		}
+		for _, name := range slices.Sorted(maps.Keys(s.Types)) {
+			refuted = append(refuted, audience.TraitIsText(s.Entity, name))
+		}
+	}
+	for _, c := range s.Columns {
+		if fromDatabase || s.Types[c.Name] != "" {
+			refuted = append(refuted, audience.TraitIsText(s.Entity, c.As))
+		}
+	}
+	return refuted
 }
 
 // fieldError is a mistake in a document.

@@ -1932,6 +1932,8 @@ export interface components {
             drops?: components["schemas"]["DestinationDrop"][];
             /** @description The audiences whose lift results are discarded. */
             endsMeasurements?: string[];
+            /** @description What findings may assume, but is not so in this installation. */
+            falsePremises?: string[];
             /** @description Why fitWarnings and addresses are unknown. */
             fitError?: string;
             /** @description Disagreements with stored definitions and resources. */

@@ -1,0 +1,98 @@
+package audience
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// accountsGuide says how an account's state reaches its users.
+const accountsGuide = "docs/accounts.md#reach-an-accounts-users"
+
+// JudgeEntityPaths returns the warnings of [Judge] about a definition's paths that begin with the name of an entity
+// among others. It serves definitions that are not applied together.
+func JudgeEntityPaths(d *Definition, others map[membership.AudienceKey]*Definition) Diagnostics {
+	l := linter{byKey: others}
+	l.entityPaths(d)
+	return l.found
+}
+
+// entityPaths warns about paths such as account.plan, which seem to read an entity. Traits and events can have an
+// object of that name too, so it is silent if the entity's id or one of the definition's tests shows that they do.
+func (l *linter) entityPaths(d *Definition) {
+	if d.IsDeclaration() {
+		return
+	}
+	Walk(&Group{Of: d.Roots()}, func(c Condition) {
+		switch c := c.(type) {
+		case *Trait:
+			l.entityTrait(d, c.Place, c.Path)
+		case *Changed:
+			l.entityTrait(d, c.Place, c.Path)
+		}
+	})
+	eachMatch(d, func(m *Match) {
+		for i := range m.Where {
+			l.entityProperty(d, m.Where[i].Place, m.Where[i].Path)
+		}
+	})
+}
+
+func (l *linter) entityTrait(d *Definition, at Place, path string) {
+	e, rest := l.entityOfPath(path)
+	if e == nil || testsSend(d.Tests, "traits", e.Name) {
+		return
+	}
+	remedy := fmt.Sprintf("copy the value to a trait of the %s (%s)", ScopeName(d.Scope), accountsGuide)
+	if d.Scope == e.Name {
+		remedy = "write " + rest
+	}
+	l.report(at, fmt.Sprintf("%s reads a trait of the %s that is called %s, not the entity %[3]s", path, ScopeName(d.Scope), e.Name),
+		remedy+"; if there is such a trait, set it in a test")
+}
+
+func (l *linter) entityProperty(d *Definition, at Place, path string) {
+	e, rest := l.entityOfPath(path)
+	if e == nil || strings.HasPrefix(e.ID, e.Name+".") || testsSend(d.Tests, "properties", e.Name) {
+		return
+	}
+	remedy := fmt.Sprintf("send the value with the event, or copy it to a trait (%s)", accountsGuide)
+	if d.Scope == e.Name {
+		remedy = fmt.Sprintf("write a condition of its own, {trait: %s, ...}", rest)
+	}
+	l.report(at, fmt.Sprintf("%s reads a property of the event that is called %s, not the entity %[2]s", path, e.Name),
+		remedy+"; if there is such a property, send it in a test")
+}
+
+// entityOfPath returns the entity whose name begins a path of several names, or nil, and the rest of the path.
+func (l *linter) entityOfPath(path string) (e *Entity, rest string) {
+	name, rest, nested := strings.Cut(path, ".")
+	declared := l.byKey[EntityKey(name)]
+	if !nested || declared == nil || name == "context" || name == "traits" {
+		return nil, ""
+	}
+	return declared.Entity, rest
+}
+
+// testsSend reports whether a test has a name, or a path below it, among its "traits" or its "properties".
+func testsSend(tests []Test, part, name string) bool {
+	has := func(object map[string]any) bool {
+		for member := range object { // any order gives the same result
+			if member == name || strings.HasPrefix(member, name+".") {
+				return true
+			}
+		}
+		return false
+	}
+	return slices.ContainsFunc(tests, func(t Test) bool {
+		if part == "traits" && has(t.Traits) {
+			return true
+		}
+		return slices.ContainsFunc(t.Timeline, func(in TestInput) bool {
+			object, _ := in.Event[part].(map[string]any)
+			return has(object)
+		})
+	})
+}

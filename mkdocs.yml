@@ -94,6 +94,7 @@ nav:
   - Audiences:
       - docs/audiences.md
       - docs/identity.md
+      - docs/accounts.md
       - docs/changes.md
   - Messages:
       - docs/send.md

@@ -66,8 +66,10 @@ func (e *Evaluator) settleValues() {
 			continue
 		}
 		e.isTouched[c] = false
-		if i, ok := st.search(c); ok && st.records[i].n == 0 && !st.records[i].truncated {
+		if i, ok := st.search(c); ok && st.retainsNothing(i) {
 			st.records = slices.Delete(st.records, i, i+1)
+		} else if ok {
+			e.noteLosses(i)
 		}
 	}
 	e.touched = conds

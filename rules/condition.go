@@ -105,6 +105,8 @@ type stateFormat struct {
 	keepsTotal bool
 	// sumsLifetime is set if that total is a sumRecord. The import ledger then tracks its events.
 	sumsLifetime bool
+	// hasSlices is set if occurrences beyond the limit are folded into slices: see state_slices.go.
+	hasSlices bool
 	// foldsBySession is set if the sessions can decide which occurrences are retained, so that the
 	// state depends on events that the condition does not select.
 	foldsBySession bool
@@ -359,11 +361,20 @@ func (e *Evaluator) decideCondition(c condIndex) (flipped bool) {
 	rec := &st.records[i]
 	flipped = rec.holds != holds
 	rec.holds, rec.next = holds, next
-	if rec.n == 0 && holds == cond.emptyResult && next == membership.Never && !rec.truncated {
+	e.noteLosses(i)
+	if holds == cond.emptyResult && next == membership.Never && st.retainsNothing(i) {
 		st.records = slices.Delete(st.records, i, i+1)
 	}
 	return flipped
 }
+
+// retainsNothing reports whether the i-th record has no occurrences, slices or losses.
+func (s *State) retainsNothing(i int) bool {
+	return !s.hasEvents(&s.records[i]) && !s.records[i].truncated
+}
+
+// hasEvents reports whether a record has occurrences or a list of slices.
+func (s *State) hasEvents(rec *conditionRecord) bool { return rec.n > 0 || s.slicesOf(rec.cond) != nil }
 
 // insertRecord inserts a record without occurrences.
 func (s *State) insertRecord(i int, c condIndex, holds bool) {

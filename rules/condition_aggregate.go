@@ -17,9 +17,9 @@ import (
 //   - distinct: a 64-bit hash for the newest occurrence of each value, and of these one more than
 //     the comparison can distinguish. Two of n values collide with a probability below n²/2^65;
 //   - sum and avg: all in the window. Over a lifetime, those beyond the reach of late events are
-//     folded into an exact sum.
+//     folded into an exact sum. Over a day or more, those beyond the limit are folded into slices.
 //
-// Beyond OccurrencesMax the oldest are dropped and the aggregate is inexact. Beyond fewOccurrences a
+// Otherwise, beyond OccurrencesMax the oldest are dropped and the aggregate is inexact. Beyond fewOccurrences a
 // [summary] saves each event a pass over all occurrences.
 type aggregateLeaf struct {
 	kind     audience.AggregateKind
@@ -29,6 +29,7 @@ type aggregateLeaf struct {
 	compare  comparison
 	window
 	total     bool // over a lifetime, without a since
+	sliced    bool // see compiler.hasSlices
 	keep      int
 	foldAbove int   // foldFrom; less in tests
 	exact     bool  // dropping occurrences beyond keep cannot change the result
@@ -53,6 +54,7 @@ func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
 func (c *compiler) aggregate(d *draft, cond *audience.Aggregate) *aggregateLeaf {
 	compare := c.comparison(&audience.Comparison{Place: cond.Place, Path: string(cond.Kind), Operators: cond.Operators, IgnoreCase: cond.IgnoreCase})
 	l := newAggregateLeaf(cond, compare)
+	l.sliced = c.hasSlices(cond)
 	if l.storesValue() {
 		d.width = 1
 	}
@@ -130,6 +132,8 @@ type liveOccurrences struct {
 	refs   []reference
 	bits   []uint64
 	values []any // of first and last
+	slices []timeSlice
+	folded amount // in slices
 }
 
 // live returns the occurrences that count at e.now.
@@ -144,12 +148,17 @@ func (l *aggregateLeaf) live(e *Evaluator, c condIndex) (live liveOccurrences) {
 	if l.storesValue() {
 		live.values = e.state.valuesOf(c)[from:]
 	}
+	if list := e.state.slicesOf(c); list != nil {
+		live.slices, live.folded = list.inWindow(l.from(e))
+	}
 	return live
 }
 
 func (l *aggregateLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	live := l.live(e, c)
 	switch {
+	case len(live.slices) > 0:
+		return l.slicedChange(e, c, &live)
 	case l.last == 0:
 		v := l.of(e, c, &live)
 		holds = e.memoizedTruth(l, l.compare, &v)
@@ -169,7 +178,7 @@ func (l *aggregateLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next in
 	return l.slidingSum(e, &live, l.sum(e, c, &live))
 }
 
-// of returns the aggregate of the occurrences, including a sum's folded total.
+// of returns the aggregate of the occurrences, including a sum's folded total and slices.
 func (l *aggregateLeaf) of(e *Evaluator, c condIndex, live *liveOccurrences) value {
 	if !l.summed() {
 		return l.without(live, 0)
@@ -179,7 +188,7 @@ func (l *aggregateLeaf) of(e *Evaluator, c condIndex, live *liveOccurrences) val
 		sum = sum.plus(e.state.sums[i].total)
 		n += int(e.state.sums[i].n)
 	}
-	return l.mean(sum, n)
+	return l.mean(sum.plus(live.folded.total), n+live.folded.n)
 }
 
 // without returns the aggregate after the oldest gone occurrences have left the window. It is not for sums
@@ -273,10 +282,7 @@ func (l *aggregateLeaf) slidingSum(e *Evaluator, live *liveOccurrences, sum deci
 func (l *aggregateLeaf) observed(e *Evaluator, c condIndex) observation {
 	live := l.live(e, c)
 	v, n := l.of(e, c, &live), len(live.refs)
-	o := observation{value: v.plain()}
-	if i, ok := e.state.search(c); ok {
-		o.inexact = e.state.incomplete(i, n)
-	}
+	o := observation{value: v.plain(), inexact: l.inexact(e, c, n)}
 	if l.kind == audience.Distinct && l.exact && n == l.keep {
 		o.value = atLeast(n)
 	}
@@ -293,6 +299,9 @@ func (l *aggregateLeaf) shortfall(_ *Evaluator, c audience.Condition, observed a
 
 func (l *aggregateLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
+	if e.set.evaluation >= sliceEvaluation { // earlier, only a value became exact again
+		e.forgetLosses(c, as, floor)
+	}
 	if as&since != 0 {
 		e.resetSince(c, floor)
 		return true
@@ -312,6 +321,14 @@ func (l *aggregateLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool)
 	}
 	l.trim(e, c, i)
 	return true
+}
+
+// forgetLosses makes a condition exact again if the current event drops the occurrence that followed the lost ones.
+func (e *Evaluator) forgetLosses(c condIndex, as marks, floor int64) {
+	if as&since != 0 {
+		floor = max(floor, e.position.at)
+	}
+	e.state.clearTruncated(c, floor)
 }
 
 // insert retains one member of the event's value.
@@ -369,6 +386,13 @@ func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
 	st := e.state
 	refs := st.referencesOf(i)
 	first := sinceOffset(refs)
+	if l.sliced && len(refs) > l.keep {
+		l.foldSlices(e, c, i)
+		return
+	}
+	if list := st.slicesOf(c); list != nil {
+		st.setSlices(c, list.since(l.floor(e)))
+	}
 	if l.total && l.folds() && len(refs)-first > l.foldAbove {
 		from := st.before(refs, e.linksKnownFrom)
 		if l.kind == audience.First {
@@ -409,7 +433,7 @@ func (s *State) addSum(rec sumRecord) {
 }
 
 func (l *aggregateLeaf) format() stateFormat {
-	f := stateFormat{hasBits: true, keepsTotal: l.total && l.folds(), sumsLifetime: l.total && l.summed()}
+	f := stateFormat{hasBits: true, keepsTotal: l.total && l.folds(), sumsLifetime: l.total && l.summed(), hasSlices: l.sliced}
 	if f.keepsTotal {
 		f.variant = "total"
 	} else if l.kind == audience.Distinct {
@@ -449,7 +473,9 @@ type aggregateValue struct {
 
 func (c *compiler) draftCountValue(d *draft, of *audience.Count) {
 	sum := &audience.Aggregate{Kind: audience.Sum, Within: of.Within, Since: of.Since}
-	d.setStateful(&aggregateValue{aggregateLeaf: newAggregateLeaf(sum, nil), counts: true})
+	l := &aggregateValue{aggregateLeaf: newAggregateLeaf(sum, nil), counts: true}
+	l.sliced = c.hasSlices(sum)
+	d.setStateful(l)
 	d.value.numeric = true
 	d.setEvents("total count", &of.Match, of.Since)
 	c.draftFeeds(d, &of.Match, of.Since)
@@ -474,11 +500,7 @@ func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate) {
 
 func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
-	if as&since != 0 {
-		e.state.clearTruncated(c, max(floor, e.position.at))
-	} else {
-		e.state.clearTruncated(c, floor)
-	}
+	e.forgetLosses(c, as, floor)
 	if as&since != 0 || !l.counts && !l.recent {
 		touched = l.aggregateLeaf.feed(e, c, as)
 		if i, ok := e.state.search(c); ok && l.kind == audience.First {
@@ -560,10 +582,8 @@ func (l *aggregateValue) limitBytes(e *Evaluator, c condIndex, i int) {
 func (l *aggregateValue) yield(e *Evaluator, c condIndex) valueResult {
 	live := l.live(e, c)
 	n := len(live.refs)
-	y := valueResult{next: l.slides(e, live.refs)}
-	if i, ok := e.state.search(c); ok {
-		y.inexact = e.state.incomplete(i, n) && (!l.recent || n < l.keep)
-	}
+	y := valueResult{next: l.nextDeparture(e, &live)}
+	y.inexact = l.inexact(e, c, n) && (!l.recent || n < l.keep)
 	if !l.recent {
 		if v := l.of(e, c, &live); !math.IsInf(v.number, 0) && !math.IsNaN(v.number) {
 			y.value = l.selected(e, v)

@@ -42,6 +42,9 @@ func (l *attributeLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next in
 
 func (l *attributeLeaf) current(e *Evaluator, c condIndex) (holds bool, next int64) {
 	y := e.compute(l.attribute.value, false)
+	if y.inexact {
+		e.inexact.note(c)
+	}
 	v := valueOf(y.value)
 	if !l.compare.timed() {
 		return e.memoizedTruth(l, l.compare, &v), y.next

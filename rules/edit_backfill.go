@@ -81,7 +81,7 @@ func (r *Replay) NewBackfill(states []*State, links [][]Link, rank int64) *Backf
 // Needs reports whether new conditions need any part of a key's replayed state for a span.
 func (r *Replay) Needs(span int, st *State) bool {
 	return r.sessions.span == span && len(st.sessions) > 0 ||
-		slices.ContainsFunc(st.records, func(rec conditionRecord) bool { return r.conds[rec.cond].span == span && rec.n > 0 }) ||
+		slices.ContainsFunc(st.records, func(rec conditionRecord) bool { return r.conds[rec.cond].span == span && st.hasEvents(&rec) }) ||
 		slices.ContainsFunc(st.sums, func(rec sumRecord) bool { return r.conds[rec.cond].span == span }) ||
 		slices.ContainsFunc(st.members, func(rec membershipState) bool { return r.decisions[rec.decision].span == span }) ||
 		slices.ContainsFunc(st.context, func(rec contextRecord) bool { return r.context[rec.path].span == span })
@@ -95,9 +95,10 @@ func (r *Replay) take(to *State, span int, st *State) {
 	}
 	for i := range st.records {
 		rec := st.records[i]
-		if p := r.conds[rec.cond]; p.span == span && rec.n > 0 {
+		if p := r.conds[rec.cond]; p.span == span && st.hasEvents(&rec) {
 			to.append(&r.to.conds[p.at], conditionRecord{cond: condIndex(p.at), truncated: rec.truncated},
 				st.appendOccurrences(nil, i), slices.Clone(st.valuesOf(rec.cond)))
+			to.setSlices(condIndex(p.at), st.slicesOf(rec.cond))
 		}
 	}
 	for _, rec := range st.sums {
@@ -161,7 +162,8 @@ func (e *Evaluator) backfillOccurrences(from *State, since int64, inherited []in
 	for at := range from.records {
 		rec, own := &from.records[at], from.appendOccurrences(nil, at)
 		gone := len(own) - len(after(own, later(since, 1)))
-		if own = own[gone:]; len(own) == 0 || e.replaced.skipsBackfill(rec.cond) {
+		_, list := from.slicesOf(rec.cond).cut(since)
+		if own = own[gone:]; len(own) == 0 && list == nil || e.replaced.skipsBackfill(rec.cond) {
 			continue
 		}
 		i, ok := e.state.search(rec.cond)
@@ -182,6 +184,12 @@ func (e *Evaluator) backfillOccurrences(from *State, since int64, inherited []in
 			}
 		}
 		e.state.records[i].truncated = rec.truncated
+		e.state.setSlices(rec.cond, list)
+		for _, m := range repeats {
+			if !hasMoment(own, m) {
+				e.state.noteFolded(rec.cond, m.at)
+			}
+		}
 		e.touch(rec.cond)
 	}
 }
@@ -223,13 +231,15 @@ func (r *Replay) Recall(span int, since int64, payload []byte) []byte {
 	for i, rec := range all.records {
 		occs := all.appendOccurrences(nil, i)
 		gone := len(occs) - len(after(occs, later(since, 1)))
-		if gone == len(occs) {
+		_, list := all.slicesOf(rec.cond).cut(since)
+		if gone == len(occs) && list == nil {
 			continue
 		}
 		cond := &r.to.conds[rec.cond]
 		values := all.valuesOf(rec.cond)
 		values = values[min(gone*cond.width, len(values)):]
 		history.append(cond, conditionRecord{cond: rec.cond, truncated: rec.truncated}, occs[gone:], slices.Clone(values))
+		history.setSlices(rec.cond, list)
 	}
 	_, sessions := all.archived().cut(since)
 	history.setArchive(sessions)

@@ -206,6 +206,9 @@ func (d *Discard) Affects(st *State, now, since int64) (history, wait bool) {
 		return true, later(st.members[i].since, d.set.decisions[l.decision].held) > now
 	}
 	_, history = searchSum(st.sums, d.cond)
+	if folded, _ := st.slicesOf(d.cond).inWindow(now - int64(d.Span) + 1); len(folded) > 0 && folded[0].start <= since {
+		history = true
+	}
 	history = history || slices.ContainsFunc(st.occurrences(d.cond), func(o occurrence) bool {
 		return !o.since && o.ingested() <= since && (d.Span == Everything || o.at > now-int64(d.Span))
 	})

@@ -15,15 +15,16 @@ type migration struct {
 	total bool
 	// addsNames says that the total has more names than those. Only then is it backfilled, with their events alone.
 	addsNames bool
+	// overlap is that of the states of from and the backfill.
+	overlap overlap
 }
 
 // inheritedState is the state that one old condition passes to a new one.
 type inheritedState struct {
 	migration *migration
-	occs      []occurrence
-	values    []any
-	truncated bool
-	sum       *sumRecord
+	slicedState
+	values []any
+	sum    *sumRecord
 }
 
 // planMigrations finds the old conditions from which each new one inherits.
@@ -48,6 +49,7 @@ func (diff *ruleDiff) planMigrations() {
 		if h.total {
 			diff.chooseTotals(&h)
 		}
+		h.overlap = editOverlap(slices.ContainsFunc(h.from, func(old condIndex) bool { return diff.from.conds[old].eventKey != c.eventKey }))
 		diff.migrations = append(diff.migrations, h)
 	}
 	diff.planHeldMigrations()
@@ -107,7 +109,8 @@ func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState) {
 				continue
 			}
 			if !h.total {
-				l.occs = after(l.occs, diff.from.conds[from].stateful.from(e))
+				start := diff.from.conds[from].stateful.from(e)
+				l.occs, l.list = after(l.occs, start), e.state.slicesOf(from).since(start)
 			}
 			if values := e.state.valuesOf(from); values != nil {
 				l.values = slices.Clone(values[len(values)-len(l.occs)*diff.from.conds[from].width:])
@@ -139,9 +142,10 @@ func (e *Evaluator) inheritedLedger(diff *ruleDiff) *ImportLedger {
 func (e *Evaluator) inherit(from []inheritedState, held []membershipState) {
 	for i := range from {
 		l := &from[i]
-		if len(l.occs) > 0 {
+		if len(l.occs) > 0 || l.list != nil {
 			e.dropCopies(l.migration.to, l.occs)
-			e.joinRecord(l.migration.to, l.occs, l.values, l.truncated)
+			rest := e.joinSlices(l.migration.to, l.slicedState, l.migration.overlap)
+			e.joinRecord(l.migration.to, rest.occs, l.values, rest.truncated)
 		}
 		if l.sum != nil && l.migration.total {
 			e.state.addSum(sumRecord{l.migration.to, l.sum.n, l.sum.total})

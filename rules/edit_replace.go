@@ -149,6 +149,7 @@ func (e *Evaluator) remap(diff *ruleDiff) {
 	st.values = remap(st.values, func(r *valuesRecord) bool { return renumber(&r.cond, diff.conds) })
 	st.bits = remap(st.bits, func(r *bitsRecord) bool { return renumber(&r.cond, diff.conds) })
 	st.sums = remap(st.sums, func(r *sumRecord) bool { return renumber(&r.cond, diff.conds) })
+	st.remapSlices(diff.conds)
 	st.members = remap(st.members, func(r *membershipState) bool { return renumber(&r.decision, diff.decisions) })
 	slices.SortFunc(st.members, func(a, b membershipState) int { return cmp.Compare(a.decision, b.decision) })
 	st.lifecycles = remap(st.lifecycles, func(r *lifecycleRecord) bool { return renumber(&r.decision, diff.decisions) })

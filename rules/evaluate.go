@@ -45,6 +45,7 @@ type Evaluator struct {
 	cel      celVars  // the current event, for CEL
 
 	uncomparable uncomparableCounts
+	inexact      inexactResults
 	explaining   bool // results are for an explanation: see outlastsSession
 
 	sessionEnded bool // a session ended since the last evaluation
@@ -101,6 +102,7 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.occurrenceBuffer = e.occurrenceBuffer[:0]
 	e.beforeCut = e.beforeCut[:0]
 	e.changes = e.changes[:0]
+	e.inexact.conds = e.inexact.conds[:0]
 }
 
 // Restore undoes all changes to the state since [Evaluator.Begin].
@@ -124,6 +126,7 @@ func (e *Evaluator) Restore() {
 func (e *Evaluator) use(rs *RuleSet) {
 	e.set, e.scope = rs, scopeIndex(rs.scopes.Index(e.key)+1)
 	e.uncomparable.use(rs)
+	e.inexact.use(rs)
 	e.queued = atLeastLong(e.queued, len(rs.decisions))
 	e.isTouched = atLeastLong(e.isTouched, len(rs.conds))
 	e.values = atLeastLong(e.values, int(rs.paths.slots))

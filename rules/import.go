@@ -296,12 +296,28 @@ func (im *Importer) feed(f fed, t *importTarget, liveSince, copied int64) {
 	if sums && im.ledger.took(cond.id, im.mark) {
 		return
 	}
+	if copied == unknownCopy && im.mayBeFolded(f.cond) {
+		e.state.setSlices(f.cond, e.state.slicesOf(f.cond).withLoss(im.mark.at))
+		e.touch(f.cond)
+		return
+	}
 	before := e.state.summands(f.cond)
 	cond.stateful.feed(e, f.cond, f.as)
 	e.touch(f.cond)
 	if sums && e.state.summands(f.cond) > before { // not if the value was missing
 		im.sums = append(im.sums, cond.id)
 	}
+}
+
+// mayBeFolded reports whether a condition lacks the current event, and may have its live copy among its slices.
+func (im *Importer) mayBeFolded(c condIndex) bool {
+	e := im.e
+	if !e.state.slicesOf(c).mayHold(im.mark.at, im.mark.at+im.resolution()-1) {
+		return false
+	}
+	i, _ := e.state.search(c)
+	o := newOccurrence(&e.position, 0)
+	return !e.hasEvent(i, &o)
 }
 
 // liveBefore returns one occurrence of each logged event before an instant that a condition retains.

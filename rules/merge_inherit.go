@@ -181,14 +181,14 @@ func (rs *RuleSet) chooseSentTotal(from []sentCondition) sentCondition {
 // inFlightState is the state of a transfer's condition that has successors in the receiver's rule set.
 type inFlightState struct {
 	successors []condIndex
-	truncated  bool
-	occs       []occurrence
-	values     []any
+	signature  uint64
+	slicedState
+	values []any
 }
 
 // inFlightStateOf copies a record that was just read, for its successors.
 func (s *State) inFlightStateOf(successors []condIndex, rec *conditionRecord, bits []uint64, values []any) inFlightState {
-	o := inFlightState{successors: successors, truncated: rec.truncated, values: values}
+	o := inFlightState{successors: successors, slicedState: slicedState{truncated: rec.truncated}, values: values}
 	for i, ref := range s.references[rec.from:] {
 		occurred := occurrence{moment: s.moments[ref.moment()], since: ref.since()}
 		if i < len(bits) {
@@ -203,10 +203,13 @@ func (s *State) inFlightStateOf(successors []condIndex, rec *conditionRecord, bi
 func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
 	slices.SortStableFunc(from, func(a, b inFlightState) int { return cmp.Compare(len(b.occs), len(a.occs)) }) // of an event in two, the fuller state counts
 	states := make(map[condIndex]inFlightState)
+	addsNames := make(map[condIndex]bool)
 	for _, old := range from {
 		for _, c := range old.successors {
-			if width := rs.conds[c].width; len(old.values) == width*len(old.occs) {
-				states[c] = states[c].with(old, width)
+			cond := &rs.conds[c]
+			addsNames[c] = addsNames[c] || old.signature != cond.signature
+			if len(old.values) == cond.width*len(old.occs) {
+				states[c] = states[c].with(old, cond, editOverlap(addsNames[c]))
 			}
 		}
 	}
@@ -216,10 +219,11 @@ func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
 	records := make(map[condIndex]conditionRecord)
 	for c, st := range states { // fills a map; the order does not matter
 		records[c] = conditionRecord{cond: c, truncated: st.truncated, next: membership.Never}
+		s.setSlices(c, st.list)
 	}
 	for i, rec := range s.records {
 		records[rec.cond] = rec
-		states[rec.cond] = inFlightState{occs: s.appendOccurrences(nil, i), values: s.valuesOf(rec.cond)}
+		states[rec.cond] = inFlightState{slicedState: slicedState{occs: s.appendOccurrences(nil, i)}, values: s.valuesOf(rec.cond)}
 	}
 	s.records, s.references, s.bits, s.values = nil, nil, nil, nil
 	for _, c := range slices.Sorted(maps.Keys(records)) {
@@ -228,9 +232,16 @@ func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
 }
 
 // with returns a copy of the state that also has the other's events. It drops the occurrences before the latest since,
-// and the oldest beyond what a record may hold.
-func (s inFlightState) with(other inFlightState, width int) inFlightState {
-	out := inFlightState{truncated: s.truncated || other.truncated}
+// and folds or drops the oldest beyond what a record may hold.
+func (s inFlightState) with(other inFlightState, cond *condition, shared overlap) inFlightState {
+	var out inFlightState
+	if cond.hasSlices && (s.list != nil || other.list != nil) {
+		out.list, s.occs, other.occs = reconcile(s.slicedState, other.slicedState, shared)
+	} else {
+		other.slicedState = other.flattened(firstInstant)
+		out.truncated = s.truncated || other.truncated
+	}
+	width := cond.width
 	limit := max(len(s.occs), len(other.occs), audience.OccurrencesMax)
 	take := func(from *inFlightState, keep bool) {
 		if keep && from.occs[0].since {
@@ -253,7 +264,9 @@ func (s inFlightState) with(other inFlightState, width int) inFlightState {
 			take(&other, s.occs[0].moment != other.occs[0].moment)
 		}
 	}
-	if surplus := len(out.occs) - limit; surplus > 0 {
+	if surplus := len(out.occs) - limit; surplus > 0 && cond.hasSlices {
+		out.slicedState = out.folded(surplus)
+	} else if surplus > 0 {
 		out.occs, out.values, out.truncated = out.occs[surplus:], out.values[surplus*width:], true
 	}
 	return out

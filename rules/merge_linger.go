@@ -111,7 +111,7 @@ func (k *lingerCheck) sessionBefore(at int64) int64 {
 
 // hasEvents reports whether a condition retains an event of the other history from an instant on.
 func (k *lingerCheck) hasEvents(c condIndex, from int64) bool {
-	if _, ok := searchSum(k.other.sums, c); ok {
+	if _, ok := searchSum(k.other.sums, c); ok || k.other.slicesOf(c).reaches(from) {
 		return true
 	}
 	i, ok := k.other.search(c)

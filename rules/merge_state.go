@@ -66,6 +66,7 @@ func (s *State) reaches(at int64) bool { return s.historyReaches(at) || s.measur
 // historyReaches is reaches without measurements.
 func (s *State) historyReaches(at int64) bool {
 	return (s.sessionsBefore > 0 || len(s.sums) > 0) && s.beganBy(at) || s.latest != position{} && s.latest.at <= at ||
+		s.slicesReach(at) ||
 		slices.ContainsFunc(s.sessions, func(v session) bool { return v.begin <= at }) ||
 		s.archived().upTo(at) > 0 ||
 		slices.ContainsFunc(s.passive, func(x passiveEvent) bool { return x.at <= at }) ||
@@ -83,15 +84,18 @@ func (s *State) beganBy(at int64) bool { return len(s.sessions) == 0 || s.sessio
 // deleted is not empty: it still has the progress of its audiences.
 func (t *Transfer) Nothing() bool { return t.empty }
 
-// cutConditions moves the occurrences up to an instant to history.
+// cutConditions moves the occurrences and slices up to an instant to history.
 func (e *Evaluator) cutConditions(history *State, at int64) {
 	st := e.state
 	for i := range st.records {
 		rec, occs := st.records[i], e.occurrencesOf(i)
 		gone := len(occs) - len(after(occs, at+1))
-		if gone == 0 {
+		earlier, rest := st.slicesOf(rec.cond).cut(at)
+		if gone == 0 && earlier == nil {
 			continue
 		}
+		history.setSlices(rec.cond, earlier)
+		st.setSlices(rec.cond, rest)
 		cond := &e.set.conds[rec.cond]
 		var values []any
 		if cond.width > 0 {
@@ -179,8 +183,20 @@ func (e *Evaluator) joinConditions(t *Transfer) {
 		if _, added := searchSum(e.state.sums, rec.cond); added && t.Recalled {
 			continue // a backfill may arrive twice, and a total cannot deduplicate
 		}
-		e.joinRecord(rec.cond, history.appendOccurrences(nil, p), history.valuesOf(rec.cond), rec.truncated)
+		other := slicedState{history.slicesOf(rec.cond), history.appendOccurrences(nil, p), rec.truncated}
+		other = e.joinSlices(rec.cond, other, e.overlapWith(t, rec.cond))
+		e.joinRecord(rec.cond, other.occs, history.valuesOf(rec.cond), other.truncated)
 	}
+}
+
+// overlapWith returns which events of a transfer a condition may have already. A backfill, and so every history in a
+// replay, may arrive twice, and also as the history of the merge itself.
+func (e *Evaluator) overlapWith(t *Transfer, c condIndex) overlap {
+	inReplay := e.state.inTransit && t.From != "" // otherwise Cut is restoring the key's own
+	if t.Recalled || inReplay || slices.Contains(t.inherited, c) {
+		return unknownOverlap
+	}
+	return noOverlap
 }
 
 // joinRecord inserts occurrences into a condition, and skips those that it already has.
@@ -251,8 +267,8 @@ func (e *Evaluator) Divide(t *Transfer, since, at int64) (gone *State) {
 }
 
 // Halve shrinks a transfer that exceeds [TransferMax]. It drops the older half of its import ledger or, once
-// that is empty, of each condition's occurrences, which makes them inexact. It reports whether it dropped
-// anything.
+// that is empty, of each condition's occurrences and slices, which makes them inexact. It reports whether it
+// dropped anything.
 func (e *Evaluator) Halve(t *Transfer) (halved bool) {
 	if t.history == nil {
 		return false
@@ -265,12 +281,30 @@ func (e *Evaluator) Halve(t *Transfer) (halved bool) {
 	}
 	e.withState(t.history, func() {
 		for i := range e.state.records {
-			if n := int(e.state.records[i].n); n > 0 {
-				e.drop(i, 0, (n+1)/2)
-				e.state.records[i].truncated, halved = true, true
-			}
+			halved = e.halveRecord(i) || halved
 		}
 	})
+	return halved
+}
+
+// halveRecord drops the older half of the i-th record's occurrences and slices, and reports whether it had any.
+func (e *Evaluator) halveRecord(i int) (halved bool) {
+	st := e.state
+	rec := &st.records[i]
+	list := st.slicesOf(rec.cond)
+	if list != nil && len(list.slices) > 0 {
+		list, halved = list.halved(), true
+	}
+	if gone := int(rec.n+1) / 2; gone > 0 {
+		if list != nil {
+			list = list.withLoss(st.moments[st.referencesOf(i)[gone-1].moment()].at)
+		} else {
+			rec.truncated = true
+		}
+		e.drop(i, 0, gone)
+		halved = true
+	}
+	st.setSlices(rec.cond, list)
 	return halved
 }
 

@@ -118,6 +118,8 @@ type Transfer struct {
 	payload []byte
 	empty   bool   // see Nothing
 	trusted Traits // see TrustedTraits
+	// inherited lists the conditions whose state comes from a predecessor's. Their backfill may have the same events.
+	inherited []condIndex
 }
 
 // EncodedTransfer is a transfer in wire format.
@@ -254,6 +256,10 @@ func (rs *RuleSet) decodeTransfer(payload []byte, successors bool) (*Transfer, e
 	}
 	t.Imports = t.Imports.under(rs, func(sum uint64) []condIndex { return r.successorsOf(rs, sum) })
 	t.readBody(r, rs)
+	for _, heirs := range r.successors { // sorted below
+		t.inherited = append(t.inherited, heirs...)
+	}
+	t.inherited = sortedSet(t.inherited)
 	if err := r.End(); err != nil {
 		return nil, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: fmt.Sprintf("transfer: %v", err)}
 	}

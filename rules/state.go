@@ -49,6 +49,9 @@ type State struct {
 	sums       []sumRecord     // totals of occurrences that are no longer retained
 	context    []contextRecord // of the latest event, by path
 
+	// slices is nil unless a condition has exceeded its limit. It is replaced, and never changed in place.
+	slices map[condIndex]*sliceList
+
 	summaries map[condIndex]summary // caches of conditions with many occurrences; not stored
 
 	// The decisions' state, sorted by decision.
@@ -193,6 +196,7 @@ func (s *State) copyRecords(t *State) {
 	s.lifecycles = overwrite(s.lifecycles, t.lifecycles)
 	s.context = overwrite(s.context, t.context)
 	s.sums = overwrite(s.sums, t.sums)
+	s.slices = t.slices
 }
 
 // copyOccurrences copies the parts that copyRecords omits.

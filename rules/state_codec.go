@@ -154,10 +154,18 @@ func (m *moment) write(w *SnapshotWriter, from int64) {
 	w.Uint(uint64(m.part))
 }
 
+// conditionFields is the length of a stored condition. Since evaluation 21, its slices may follow.
+const conditionFields = 7
+
 // writeCondition encodes a condition's record with its occurrences.
 func (s *State) writeCondition(w *SnapshotWriter, rs *RuleSet, i int, indexes []int) {
 	rec := &s.records[i]
-	w.List(7)
+	list := s.slicesOf(rec.cond)
+	if list == nil {
+		w.List(conditionFields)
+	} else {
+		w.List(conditionFields + 1)
+	}
 	w.Uint(rs.conds[rec.cond].id)
 	w.Bool(rec.holds)
 	w.Bool(rec.truncated)
@@ -175,6 +183,9 @@ func (s *State) writeCondition(w *SnapshotWriter, rs *RuleSet, i int, indexes []
 	w.List(len(values))
 	for _, x := range values {
 		w.Plain(x)
+	}
+	if list != nil {
+		list.write(w)
 	}
 }
 
@@ -402,7 +413,7 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 	last := -1
 	var left []inFlightState
 	for range n {
-		r.Fields(7)
+		fields := r.List()
 		id := r.Uint()
 		c, known := r.condition(rs, id, last)
 		rec := conditionRecord{cond: c, from: uint32(len(s.references))}
@@ -416,20 +427,29 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 		for range cap(values) {
 			values = append(values, r.Plain(depthMax))
 		}
+		var list *sliceList
+		if fields == conditionFields+1 {
+			list = readSliceList(r)
+		} else if fields != conditionFields {
+			r.Fail("a condition of %d fields", fields)
+		}
 		if r.err != nil {
 			return
 		}
 		if successors := r.successorsOf(rs, id); len(successors) > 0 {
-			left = append(left, s.inFlightStateOf(successors, &rec, bits, values))
+			sent := s.inFlightStateOf(successors, &rec, bits, values)
+			sent.signature, sent.list = r.signatures[id], list
+			left = append(left, sent)
 		}
 		if !known {
 			s.references = s.references[:rec.from]
 			continue
 		}
-		if !rs.conds[c].keeps(int(rec.n), len(bits), len(values)) {
+		if !rs.conds[c].keeps(int(rec.n), len(bits), len(values)) || list != nil && !rs.conds[c].hasSlices && !r.lenient {
 			r.Fail("a condition of another kind")
 			return
 		}
+		s.setSlices(c, list)
 		if len(bits) > 0 {
 			s.bits = append(s.bits, bitsRecord{c, bits})
 		}

@@ -90,7 +90,11 @@ func (e *Evaluator) joinDedup(history *State) {
 func (e *Evaluator) dropRepeats(repeats []moment) {
 	for _, m := range repeats {
 		for i := range e.state.records {
-			e.dropEvents(e.state.records[i].cond, []occurrence{{moment: m}})
+			c := e.state.records[i].cond
+			if _, listed := e.state.upTo(e.state.referencesOf(i), &m); !listed {
+				e.state.noteFolded(c, m.at)
+			}
+			e.dropEvents(c, []occurrence{{moment: m}})
 		}
 		for _, t := range e.state.allMeasurements() {
 			if i := slices.IndexFunc(t.goals, func(g goalEvent) bool { return g.at == m.at }); i >= 0 {

@@ -48,6 +48,11 @@ func (s *State) NeededUntil(rs *RuleSet, quiet int64) int64 {
 			until = max(until, later(s.moments[refs[len(refs)-1].moment()].at, span))
 		}
 	}
+	for c, list := range s.slices { // finds a maximum; the order does not matter
+		if len(list.slices) > 0 {
+			until = max(until, later(list.newest, rs.conds[c].spans.retention))
+		}
+	}
 	var linger audience.Millis
 	for i := range s.members {
 		if a := rs.decisions[s.members[i].decision].audience.Definition; a != nil && s.members[i].member {

@@ -96,6 +96,14 @@ func (d decimal) plus(other decimal) decimal {
 	return d
 }
 
+func (d decimal) negated() decimal {
+	if d.wide != nil {
+		d.wide = new(big.Int).Neg(d.wide)
+	}
+	d.micros = -d.micros
+	return d
+}
+
 // plusAll adds the numbers of some occurrences, or with sign -1 subtracts them.
 func (d decimal) plusAll(numbers []uint64, sign float64) decimal {
 	for _, bits := range numbers {

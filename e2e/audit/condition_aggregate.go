@@ -71,10 +71,14 @@ func aggregable(kind audience.AggregateKind, v any) bool {
 
 // exactSum adds the shortest decimals exactly, divides, and rounds once. A fractional result is rounded to 15 digits.
 func exactSum(values []float64, by int) float64 {
-	sum := new(big.Rat)
+	times := make(map[float64]int64)
 	for _, v := range values {
+		times[v]++
+	}
+	sum := new(big.Rat)
+	for v, n := range times { // exact, so the order does not matter
 		written, _ := new(big.Rat).SetString(fmt.Sprint(v))
-		sum.Add(sum, written)
+		sum.Add(sum, written.Mul(written, big.NewRat(n, 1)))
 	}
 	out, _ := sum.Quo(sum, new(big.Rat).SetInt64(int64(by))).Float64()
 	if out == math.Floor(out) {

@@ -1,0 +1,150 @@
+package session_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const (
+	nearQuota = `
+- {attribute: used, value: {event: A, within: {this: month}}}
+- {audience: near-quota, when: {formula: used >= 0.8 * double(quota), with: {quota: {trait: quota}}}}
+`
+	usageHalved = `
+- {attribute: used, value: {event: A, within: 14d}}
+- {audience: usage-halved, when: {formula: week < 0.5 * (used - week), with: {week: {event: A, within: 7d}}}, linger: 1h}
+`
+	monthlySum = `
+- {attribute: used, value: {sum: n, of: A, within: 30d}}
+- {audience: heavy, when: {attribute: used, gte: 800000}}
+`
+	monthMillis = 31 * 24 * 60 * 60 * 1000
+)
+
+// busyKey is a key that gets an event at regular intervals, from the start of a month of 31 days.
+type busyKey struct {
+	*valuesRun
+	event       *rules.Event
+	scratch     session.Scratch
+	sent        int
+	transitions []string // such as "entered 8000", with the number of events so far
+}
+
+func newBusyKey(tb testing.TB, definitions string, quota int) *busyKey {
+	tb.Helper()
+	k := &busyKey{valuesRun: newValuesRun(tb, definitions, session.Config{})}
+	k.at = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
+	k.valuesRun.send(`"type":"identify","traits":{"quota":%d}`, quota)
+	event, err := k.s.Rules().DecodeEvent([]byte(`{"userId":"u","event":"A","properties":{"n":1.25}}`), membership.JSON)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	k.event = event
+	return k
+}
+
+// send applies n events, each gap milliseconds after the last.
+func (k *busyKey) send(n int, gap int64) {
+	for range n {
+		k.at, k.seq, k.sent = k.at+gap, k.seq+1, k.sent+1
+		out, err := k.s.StepIn(&k.scratch, k.ev, rules.Input{Kind: rules.EventInput, At: k.at, Seq: k.seq, Event: k.event})
+		if err != nil {
+			k.tb.Fatal(err)
+		}
+		for _, t := range out.Transitions {
+			k.transitions = append(k.transitions, fmt.Sprint(t.Kind, " ", k.sent))
+		}
+	}
+}
+
+func TestQuotaBeyondTheLimitOfEvents(t *testing.T) {
+	t.Parallel()
+	k := newBusyKey(t, nearQuota, 10_000)
+	k.send(12_000, 200_000)
+	if p := k.profile(false); p.Values["used"] != 12_000.0 || p.Inexact != nil || k.ev.Inexact() != nil {
+		t.Errorf("got %v, inexact %v; want exactly 12000", p.Values, p.Inexact)
+	}
+	k.send(1, monthMillis/2)
+	if want := []string{"entered 8000", "exited 12001"}; !slices.Equal(k.transitions, want) {
+		t.Errorf("got %v, want %v", k.transitions, want)
+	}
+}
+
+func TestUsageHalvedBeyondTheLimitOfEvents(t *testing.T) {
+	t.Parallel()
+	const week = 7 * 24 * 60 * 60 * 1000
+	k := newBusyKey(t, usageHalved, 0)
+	k.send(12_000, week/6000)
+	if k.transitions != nil {
+		t.Fatalf("steady use: got %v", k.transitions)
+	}
+	k.send(1500, week/1500)
+	if len(k.transitions) != 1 {
+		t.Errorf("after a fall from 6,000 to 1,500: got %v, want one entry", k.transitions)
+	}
+}
+
+func TestStepNamesInexactDefinitions(t *testing.T) {
+	t.Parallel()
+	k := newBusyKey(t, `
+- {attribute: hourly, value: {event: A, within: 1h}}
+- {attribute: daily, value: {event: A, within: 1d}}
+- {audience: reader, when: {attribute: hourly, gte: 5000}}
+- {audience: summing, when: {sum: n, of: A, within: 1h, gte: 9000}}
+- {audience: exact, when: {attribute: daily, gte: 5000}}
+`, 0)
+	k.send(keptMax, 1)
+	if got := k.ev.Inexact(); got != nil {
+		t.Errorf("at the limit: got %v, want none", got)
+	}
+	k.send(1, 1)
+	want := []membership.AudienceKey{"attribute:hourly", "reader", "summing"}
+	if got := slices.Sorted(slices.Values(k.ev.Inexact())); !slices.Equal(got, want) {
+		t.Errorf("beyond the limit: got %v, want %v", got, want)
+	}
+	k.send(1, 2*60*60*1000) // its step also fires the deadlines in between
+	k.send(1, 1)
+	if got := k.ev.Inexact(); got != nil {
+		t.Errorf("after the window: got %v, want none", got)
+	}
+}
+
+// BenchmarkBusyKey steps an event of one key that gets so many a month, with the deadlines between two events. It
+// reports the size of the stored state at the end of the first month.
+func BenchmarkBusyKey(b *testing.B) {
+	for _, c := range []struct {
+		name, definitions string
+		days              int     // of the window of used
+		each              float64 // what an event adds to it
+	}{{"near-quota", nearQuota, 31, 1}, {"usage-halved", usageHalved, 14, 1}, {"sum", monthlySum, 30, 1.25}} {
+		for _, monthly := range []int{30, 1000, 1_000_000} {
+			b.Run(fmt.Sprintf("%s/monthly=%d", c.name, monthly), func(b *testing.B) {
+				k, gap := newBusyKey(b, c.definitions, monthly), int64(monthMillis/monthly-1)
+				k.send(monthly, gap)
+				most := min(int64(monthly), (int64(c.days)*monthMillis/31+gap-1)/gap)
+				least := most
+				if c.definitions != nearQuota {
+					least -= 15*60*1000/gap + 1
+				}
+				p := k.profile(false)
+				if got := int64(p.Values["used"].(float64) / c.each); got < least || got > most || p.Inexact != nil {
+					b.Fatalf("got %d events, inexact %v; want %d to %d", got, p.Inexact, least, most)
+				}
+				size := len(k.s.Encode(nil))
+				b.ReportAllocs()
+				for b.Loop() {
+					if k.send(1, gap); k.at > membership.TimeMax-monthMillis {
+						k = newBusyKey(b, c.definitions, monthly)
+					}
+				}
+				b.ReportMetric(float64(size), "state-bytes")
+			})
+		}
+	}
+}

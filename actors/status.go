@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // State is the lifecycle state of a partition on this node.
@@ -70,6 +71,8 @@ type PartitionStatus struct {
 	Timers    int `json:"-"`
 	SavedKeys int `json:"-"`
 
+	// Inexact lists the definitions that have had an inexact result within the last day, under the active revision.
+	Inexact []membership.AudienceKey `json:"inexact,omitempty"`
 	// Emptied says, while a revision is being applied, that its paused and deleted audiences have no members left.
 	Emptied bool `json:"emptied,omitempty"`
 	// Stuck lists the partitions whose logs reject writes, and so block this partition's identity merges.
@@ -177,6 +180,7 @@ type partitionStats struct {
 
 	members memberIndex
 	present presence
+	inexact inexactDefinitions
 
 	mu       sync.Mutex
 	machine  partition.Status
@@ -300,6 +304,7 @@ func (g *partitionStats) status(number int, owner string) PartitionStatus {
 			Takeovers: g.takeovers.Load(), HandOvers: g.handOvers.Load(),
 		},
 	}
+	s.Inexact = g.inexact.list(m.Revision, m.LogTime)
 	if m.Pending > 0 { // an interim revision must not end the wait for the edits that it lacks
 		s.Revision, s.Stopped, s.Stopping = m.Pending-1, m.Revision+1, m.Applying > 0
 	}

@@ -86,6 +86,7 @@ func (a *userActor) step(in rules.Input) {
 		a.saveToTrail(in.At, in.Seq+1) // a backfill may have used messages from before the trail
 	}
 	if !out.Skipped && err == nil {
+		a.reportInexact(in.At)
 		a.publishUpdate(&in)
 		a.publishHeldOut(out.HeldOut)
 	}
@@ -115,6 +116,13 @@ func (a *userActor) step(in rules.Input) {
 		result.Next = a.state.Next()
 	}
 	a.shared.results = append(a.shared.results, result)
+}
+
+// reportInexact adds the definitions that the last step found inexact to the partition's status.
+func (a *userActor) reportInexact(at int64) {
+	if keys := a.shared.evaluator.Inexact(); len(keys) > 0 {
+		a.shared.stats.inexact.note(keys, a.state.Rules().Revision(), at)
+	}
 }
 
 // addToTrail adds a message's position to the trail. If rule changes have skipped the user, their state is

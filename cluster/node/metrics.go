@@ -2,6 +2,7 @@ package node
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -44,6 +45,15 @@ type nodeStatus struct {
 	leaseLeft  time.Duration // 0 outside the cluster
 	fences     uint64        // the number of lost memberships
 	audiences  map[membership.AudienceKey]actors.AudienceCounts
+}
+
+// inexact returns the definitions that any of the node's partitions reports as inexact.
+func (s *nodeStatus) inexact() (keys []membership.AudienceKey) {
+	for i := range s.Partitions {
+		keys = append(keys, s.Partitions[i].Inexact...)
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
 
 // scrapeStatus collects the node's status for the metrics.
@@ -120,6 +130,7 @@ func newStatusCollector(status func() nodeStatus) *collector {
 	members := c.declare(gauge, "members", "Nodes that are members of the cluster, as this node sees them.", "state")
 	inAudience := c.declare(gauge, "audience_members", "Members of the audience in this node's partitions.", "audience")
 	moves := c.declare(counter, "audience_transitions_total", "Entries and exits stored by this node, by audience.", "audience", "type")
+	inexact := c.declare(gauge, "definition_inexact", "1 for an audience or attribute that had an inexact result on this node within the last day.", "definition")
 	alarms := c.declare(counter, "alarms_total", "Faults that a partition survived, by kind.", "kind")
 	rejected := c.declare(counter, "rejected_total", "Messages stored in REJECTED, by reason.", "reason")
 	state := c.declare(gauge, "partition_state", "1 for the state that a partition of this node is in.", "partition", "state")
@@ -140,6 +151,9 @@ func newStatusCollector(status func() nodeStatus) *collector {
 			inAudience(out, float64(counts.Members), string(a))
 			moves(out, float64(counts.Entered), string(a), "entered")
 			moves(out, float64(counts.Exited), string(a), "exited")
+		}
+		for _, key := range s.inexact() {
+			inexact(out, 1, string(key))
 		}
 		mine := make([]bool, s.partitions)
 		for i := range s.Partitions {

@@ -212,7 +212,8 @@ func (s *Site) examine(ctx context.Context, latest *sample) (*siteReport, error)
 			r.findings = append(r.findings, f)
 		}
 	}
-	if len(warnings) == 0 {
+	r.findings = append(r.findings, inexactFindings(ctx, conn.NATS())...)
+	if len(r.findings) == 0 {
 		r.findings = append(r.findings, fine(checkDefinitions, "no stored definition or resource has a warning"))
 	}
 	// A sample that was read for other definitions must not be reused for these.

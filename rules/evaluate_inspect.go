@@ -83,7 +83,7 @@ func Inspect(st *State, key membership.UserKey, rs *RuleSet, idle audience.Milli
 		}
 	}
 	for i := range st.records {
-		if st.records[i].n > 0 && rs.conds[st.records[i].cond].value == nil {
+		if st.hasEvents(&st.records[i]) && rs.conds[st.records[i].cond].value == nil {
 			show(st.records[i].cond)
 		}
 	}

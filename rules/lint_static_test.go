@@ -166,12 +166,13 @@ func TestJudgeFindsWhatIsSurelyNotMeant(t *testing.T) {
 }
 
 func TestJudgeNotesHowExactASumIs(t *testing.T) {
-	defs, err := audience.Parse("f", []byte("audience: a\nwhen: {sum: price, of: X, within: 7d, gte: 100}\n---\naudience: b\nwhen: {sum: price, of: X, gte: 100}\n"))
+	defs, err := audience.Parse("f", []byte("audience: a\nwhen: {sum: price, of: X, within: 7h, gte: 100}\n---\naudience: b\nwhen: {sum: price, of: X, gte: 100}\n"+
+		"---\naudience: c\nwhen: {sum: price, of: X, within: 1d, gte: 100}\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	found := Judge(defs, audience.SessionIdle)
-	if len(found) != 1 || !found[0].Note || found[0].Message != "the sum over 7d is exact up to 4096 events per user; beyond that, only the latest count" {
+	if len(found) != 1 || !found[0].Note || found[0].Message != "the sum over 7h is exact up to 4096 events per user; beyond that, only the latest count" {
 		t.Errorf("got %v", found)
 	}
 }

@@ -32,7 +32,7 @@ const partitionsOfTest = 4
 func statusForTest() nodeStatus {
 	part := func(p int) actors.PartitionStatus {
 		return actors.PartitionStatus{
-			Partition: p, State: "serving", Revision: 7, CheckpointAge: 1500,
+			Partition: p, State: "serving", Revision: 7, CheckpointAge: 1500, Inexact: []membership.AudienceKey{"heavy"},
 			PartitionCounts: actors.PartitionCounts{Lag: 5, Sessions: 100, Held: 2, Unacknowledged: 3, Messages: 1000, Transitions: 200},
 		}
 	}
@@ -58,6 +58,18 @@ func registryForTest() *prometheus.Registry {
 	o.HandedOver(2, 30*time.Millisecond, 5*time.Millisecond)
 	o.recorded(cluster.HandOver{Cause: cluster.Evicted, Took: time.Second})
 	return newMetrics(statusForTest, o)
+}
+
+func TestInexactDefinitionIsOneSeries(t *testing.T) {
+	t.Parallel()
+	const want = `
+# HELP usher_definition_inexact 1 for an audience or attribute that had an inexact result on this node within the last day.
+# TYPE usher_definition_inexact gauge
+usher_definition_inexact{definition="heavy"} 1
+`
+	if err := testutil.GatherAndCompare(registryForTest(), strings.NewReader(want), "usher_definition_inexact"); err != nil {
+		t.Error(err)
+	}
 }
 
 // TestMetricsLint checks names, units, types and help texts against Prometheus' conventions.

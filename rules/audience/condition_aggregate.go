@@ -121,7 +121,8 @@ func (c *Aggregate) lint(l *linter) analysis {
 	l.source(c)
 	l.operators(c.Operators)
 	l.noteSessionWindow(c.Place, c.Within)
-	if (c.Kind == Sum || c.Kind == Avg) && c.Within.Last > 0 {
+	hasSlices := c.Within.Last >= day && !c.Within.Session && c.Since == nil && c.Per == nil
+	if (c.Kind == Sum || c.Kind == Avg) && c.Within.Last > 0 && !hasSlices {
 		l.note(c.Place, fmt.Sprintf("the %s over %s is exact up to %d events per user; beyond that, only the latest count", c.Kind, c.Within.Last, OccurrencesMax), "")
 	}
 	v := c.compared()

@@ -100,6 +100,21 @@ func wantFindings(t *testing.T, got []bus.Finding, want ...string) {
 	}
 }
 
+func TestInexactResultsNameTheirDefinition(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `
+- {attribute: hourly, value: {sum: rows, of: Upload, within: 1h}}
+- {audience: heavy, when: {attribute: hourly, gte: 5000}}
+- {audience: exact, when: {sum: rows, of: Upload, within: {this: month}, gte: 5000}}
+`)
+	s.send(5, "ann", `"userId":"ann","event":"Upload","properties":{"rows":[`+strings.Repeat("1,", 999)+`1]}`)
+	want := []string{"warning definitions attribute:hourly: *inexact", "warning definitions heavy: *inexact"}
+	isOther := func(f bus.Finding) bool { return !strings.Contains(f.Found, "inexact") }
+	testutil.Eventually(t, func() error { return matchFindings(slices.DeleteFunc(s.warnings(), isOther), want...) })
+	wantFindings(t, slices.DeleteFunc(s.affecting("heavy"), isOther), want...)
+	wantFindings(t, s.affecting("exact"))
+}
+
 func TestRenamedEvent(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `

@@ -119,13 +119,13 @@ when:
   all:
     - sum: {formula: '(event == "Removed" ? -1.0 : 1.0)'}
       of: [Added, Removed]
-      within: 1d
+      within: 1h
       gt: 0
-    - {sum: bytes, of: Uploaded, within: 7d, gt: 0}`)
+    - {sum: bytes, of: Uploaded, within: 7h, gt: 0}`)
     await page.goto(node.console + '#/edit/sums')
     const definition = page.getByRole('region', { name: 'Definition' })
-    await expect(definition).toContainText('over 7d is exact up to')
-    await expect(definition).not.toContainText('over 1d is exact up to')
+    await expect(definition).toContainText('over 7h is exact up to')
+    await expect(definition).not.toContainText('over 1h is exact up to')
   })
 
   await test.step('a purged log leaves the outcome, and says what is not known', async () => {

@@ -26,6 +26,7 @@
         Found: {seen}{#if x.steps?.length}{' '}of {needed(x.needs)}{:else if x.needs && needed(x.needs) !== seen}. Looking for: {needed(x.needs)}{/if}{#if x.missing}{' '}(<b>{x.missing}</b>){/if}.{#if x.unwanted}{' '}The rule excludes this.{/if}
       </p>
     {/if}
+    {#if x.inexact}<p class="quiet"><b>Inexact:</b> some events may be missing from this result.</p>{/if}
     {#if x.unread}<p class="quiet">{x.unread}</p>{/if}
     {#if counted.length}
       <p class="quiet">matching events: {(x.eventsFound ?? 0) > counted.length ? `${x.eventsFound}, most recent ` : ''}{counted.join(', ')}</p>

@@ -109,6 +109,7 @@
         `profiles/${encodeURIComponent(keyOf(user.trim()))}`,
       )
       lookedUp = JSON.stringify(profile.attributes?.[name]) ?? 'No value.'
+      if (profile.inexact?.includes(name)) lookedUp += ' (inexact: some events may be missing)'
     } catch (error) {
       lookedUp = (error as Error).message
     }

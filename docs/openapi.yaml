@@ -4116,6 +4116,10 @@ components:
         held:
           format: int64
           type: integer
+        inexact:
+          items:
+            type: string
+          type: array
         lag:
           format: int64
           minimum: 0

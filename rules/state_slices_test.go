@@ -400,3 +400,25 @@ func TestRestoreUndoesAFold(t *testing.T) {
 	}
 	k.expect(40, false)
 }
+
+// Builds of one evaluation version read each other's states, so this form must not change.
+func TestStoredFormOfSlices(t *testing.T) {
+	t.Parallel()
+	const stored = "\x99\x05\xce\x00\x1b\x77\x41\x07" + "\x00\x03\xa0" + "\x02\x01\xa6-25e-1"
+	r := NewSnapshotReader([]byte(stored))
+	list := readSliceList(r)
+	want := []timeSlice{{0, amount{3, ones(3)}}, {2 * sliceMillis, amount{1, decimalOf(-2.5)}}}
+	if r.End() != nil || !slices.Equal(list.slices, want) || list.oldest != 5 || list.newest != 2*sliceMillis+1 || list.lost != 7 {
+		t.Fatalf("got %+v, %v; want %+v", list, r.Err(), want)
+	}
+	w := NewSnapshotWriter(nil)
+	if list.write(w); string(w.Bytes()) != stored {
+		t.Errorf("got %q, want %q", w.Bytes(), stored)
+	}
+	for end := range len(stored) {
+		r := NewSnapshotReader([]byte(stored[:end]))
+		if readSliceList(r); r.Err() == nil {
+			t.Errorf("the first %d bytes were accepted", end)
+		}
+	}
+}

@@ -39,7 +39,7 @@ func inexactFindings(ctx context.Context, nc *nats.Conn) (found []finding) {
 	for _, key := range slices.Compact(keys) {
 		f := bus.Finding{
 			Severity: bus.Warning, Check: checkDefinitions, About: string(key),
-			Found:  "it had inexact results within the last day: it has dropped events of a user or entity at a limit",
+			Found:  "it had inexact results within the last day, because events of a user or entity were dropped at a limit",
 			Remedy: "count fewer events, or use a window that stays exact (docs/reference/limits.md#large-counts-and-sums)",
 		}
 		found = append(found, finding{f, []control.Ref{control.RefOf(key)}})

@@ -3816,6 +3816,7 @@ export interface components {
             handOvers: number;
             /** Format: int64 */
             held: number;
+            inexact?: string[];
             /** Format: int64 */
             lag: number;
             /** Format: int64 */

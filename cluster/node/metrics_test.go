@@ -145,6 +145,8 @@ func TestMetricsAreBounded(t *testing.T) {
 		"cause":     func(v string) bool { return slices.Contains(ownershipCauses(), cluster.Cause(v)) },
 		"kind":      func(v string) bool { return slices.Contains(alarmKinds(), partition.AlarmKind(v)) },
 		"reason":    func(v string) bool { return slices.Contains(rejectReasons(), v) },
+
+		"definition": func(v string) bool { return v == "heavy" }, // only an operator can add one
 	}
 	for _, f := range families {
 		if !strings.HasPrefix(f.GetName(), "usher_") || f.GetName() == "usher_build_info" {

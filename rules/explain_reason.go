@@ -15,12 +15,33 @@ func (e *Evaluator) AppendBecause(to []membership.Reason, c *Change) []membershi
 	if c.gone || c.expired {
 		return to
 	}
-	leaves := e.set.decisions[c.decision].leaves
-	to = slices.Grow(to, len(leaves))
-	for _, i := range leaves {
+	d := &e.set.decisions[c.decision]
+	first := len(to)
+	to = slices.Grow(to, len(d.leaves))
+	for _, i := range d.leaves {
 		to = append(to, e.reason(i))
 	}
+	d.root.markDecisive(e, positive, d.leaves, to[first:])
 	return to
+}
+
+// markDecisive marks the reasons of the conditions that give a node its result: in a true group its true members, and
+// in a false one its false members. reasons has one for each of leaves.
+func (n *node) markDecisive(e *Evaluator, side polarity, leaves []condIndex, reasons []membership.Reason) {
+	switch n.kind {
+	case leafNode:
+		r := &reasons[slices.Index(leaves, n.cond)]
+		r.Decisive, r.Negated = true, side == negated
+	case notNode:
+		n.kids[0].markDecisive(e, -side, leaves, reasons)
+	case atLeastNode:
+		result := n.holds(e)
+		for i := range n.kids {
+			if n.kids[i].holds(e) == result {
+				n.kids[i].markDecisive(e, side, leaves, reasons)
+			}
+		}
+	}
 }
 
 func (e *Evaluator) reason(i condIndex) membership.Reason {

@@ -120,6 +120,9 @@ func (c *check) play() error {
 		if err := c.advance(in.At, in.At); err != nil {
 			return err
 		}
+		if in.Call == "" {
+			continue
+		}
 		c.out.Moments = append(c.out.Moments, Moment{At: in.At, Input: in})
 		kind, body := inputBody(in)
 		if err := c.apply(kind, in.At, body); err != nil {

@@ -288,7 +288,7 @@ func (s *backtestSide) onTransition(t *membership.Published) {
 	}
 	s.ever[t.Key] = true
 	if s.other != nil && !s.other.ever[t.Key] {
-		s.entries = append(s.entries, Late{t.Key, t.Position.At, because(t)})
+		s.entries = append(s.entries, Late{t.Key, t.Position.At, observedValues(t)})
 	}
 }
 

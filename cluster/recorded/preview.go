@@ -314,7 +314,7 @@ func (v *Preview) countTransition(t *membership.Published) {
 	}
 	f, enters := v.forecast, t.Kind == membership.Entered
 	if t.Audience == v.named && len(f.People) < moversMax {
-		f.People = append(f.People, Mover{Key: t.Key, Enters: enters, Because: because(t)})
+		f.People = append(f.People, Mover{Key: t.Key, Enters: enters, Because: observedValues(t)})
 	}
 	if enters {
 		f.of(t.Audience).Enter++

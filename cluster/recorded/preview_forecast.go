@@ -9,6 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/wire/because"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -170,13 +171,11 @@ func conditionsOf(c audience.Condition) []audience.Condition {
 	return all
 }
 
-// because returns the observed values that caused a transition.
-func because(t *membership.Published) []Observed {
+// observedValues returns the observed values that caused a transition.
+func observedValues(t *membership.Published) []Observed {
 	all := []Observed{}
-	for i := range t.Because {
-		if r := &t.Because[i]; r.True == (t.Kind == membership.Entered) {
-			all = append(all, Observed{r.Condition, r.Observed})
-		}
+	for _, r := range because.Decisive(t.Because, t.Kind == membership.Entered) {
+		all = append(all, Observed{r.Condition, r.Observed})
 	}
 	return all
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/wire/because"
 )
 
 // clockForm is the layout of a time of day.
@@ -24,34 +25,38 @@ func formatReasons(t usher.Transition) string {
 // formatReasonsBriefly is formatReasons for a line that may be truncated: the observed value comes first.
 func formatReasonsBriefly(t usher.Transition) string {
 	return formatReasonsWith(t, func(r usher.Reason) string {
-		return fmt.Sprintf("%s (%s): %s", formatValue(r.Observed), r.Needs, r.Condition)
+		return fmt.Sprintf("%s (%s): %s", formatValue(r.Observed), formatNeeds(r), r.Condition)
 	})
 }
 
 func formatReasonsWith(t usher.Transition, words func(usher.Reason) string) string {
-	wanted := t.Type == usher.Entered
-	var decisive, all []string
-	for _, r := range t.Because {
-		all = append(all, words(r))
-		if r.True == wanted {
-			decisive = append(decisive, words(r))
-		}
+	reasons := because.Decisive(t.Because, t.Type == usher.Entered)
+	if len(reasons) == 0 {
+		reasons = t.Because
 	}
-	if len(decisive) == 0 {
-		decisive = all
+	texts := make([]string, len(reasons))
+	for i, r := range reasons {
+		texts[i] = words(r)
 	}
-	return strings.Join(decisive, ", ")
+	return strings.Join(texts, ", ")
 }
 
 func formatReason(r usher.Reason) string {
 	text := fmt.Sprintf("%s: %s", r.Condition, formatValue(r.Observed))
 	if r.Needs != "" {
-		text += ", needs " + r.Needs
+		text += ", needs " + formatNeeds(r)
 	}
 	if r.Inexact {
 		text += " (inexact)"
 	}
 	return text
+}
+
+func formatNeeds(r usher.Reason) string {
+	if r.Negated {
+		return "not " + r.Needs
+	}
+	return r.Needs
 }
 
 func formatValue(v any) string {

@@ -37,6 +37,16 @@ func TestLine(t *testing.T) {
 			"10:00:00.123 exited  an-audience-with-a-very-long-name u                    session_end   | trait plan: nothing, needs = pro (inexact)",
 		},
 		{
+			usher.Transition{
+				Type: usher.Exited, Audience: "a", Key: "u", At: at, Cause: usher.CauseEvent,
+				Because: []usher.Reason{
+					{Condition: "event Refund", Observed: 0, Needs: ">= 1"},
+					{Condition: "event Order", Observed: 1, Needs: ">= 1", True: true, Decisive: true, Negated: true},
+				},
+			},
+			"10:00:00.123 exited  a                        u                    event         | event Order: 1, needs not >= 1",
+		},
+		{
 			usher.Transition{Type: usher.Exited, Audience: "a", Key: "u", At: at, Cause: usher.CauseRuleChanged},
 			"10:00:00.123 exited  a                        u                    rule_changed",
 		},

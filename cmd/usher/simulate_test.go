@@ -32,7 +32,7 @@ const seenLog = `{"type":"track","event":"A","userId":"u","timestamp":"2026-01-0
 
 const seenEntered = `{"key":"u","audience":"seen","n":1,"type":"entered","at":"2026-01-01T00:00:00.000Z","cause":"session_start",` +
 	`"live":true,"version":1,"userId":"u","sessionId":"1767225600000","position":"1767225600000-1-0","event":{"name":"A"},` +
-	`"expiresAt":"2026-01-01T00:00:10.000Z","because":[{"condition":"event A within 10s","observed":1,"needs":">= 1","true":true}]}`
+	`"expiresAt":"2026-01-01T00:00:10.000Z","because":[{"condition":"event A within 10s","observed":1,"needs":">= 1","true":true,"decisive":true}]}`
 
 func TestSimulate(t *testing.T) {
 	t.Parallel()

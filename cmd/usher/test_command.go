@@ -18,7 +18,8 @@ import (
 )
 
 type testFlags struct {
-	junit string
+	junit  string
+	strict bool
 	sessionFlags
 }
 
@@ -32,7 +33,10 @@ every transition up to its last timeline line or expectation. Include the files
 of all referenced audiences.
 
 A failing test prints its timeline up to the first difference, and the events
-that failed a filter. The exit code is then 3.`,
+that failed a filter. The exit code is then 3.
+
+A test that passes gets a warning if time alone causes an entry after its last
+event. Expect that entry, or end the timeline with a wait such as {at: 1h}.`,
 		Example: `  usher test audiences/
   usher test audiences/ --junit report.xml
   usher test audience.yaml --json | jq 'select(.passed | not)'`,
@@ -43,6 +47,7 @@ that failed a filter. The exit code is then 3.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&flags.junit, "junit", "", "write a JUnit XML report to `FILE`")
+	f.BoolVar(&flags.strict, "strict", false, "exit with code 3 also if a test has a warning")
 	f.BoolVar(&term.asJSON, "json", false, "print one JSON object per result")
 	flags.addSessionFlags(f, "")
 	return cmd
@@ -55,7 +60,8 @@ type testRun struct {
 	outcome  *dryrun.Outcome // nil if err is set
 	err      error
 	took     time.Duration
-	unread   audience.Diagnostics  // for a failed test: values that could not be compared
+	unread   audience.Diagnostics  // for a failed test: values that could not be compared, and misplaced traits
+	later    *membership.Published // for a test that passed: the entry after its end
 	misses   []membership.NearMiss // for a failed test
 }
 
@@ -89,7 +95,7 @@ func runTests(ctx context.Context, term *terminal, flags testFlags, paths []stri
 			return err
 		}
 	}
-	return reportTests(term, documents, all)
+	return reportTests(term, documents, all, flags.strict)
 }
 
 func runTest(set *rules.RuleSet, d *audience.Definition, test *audience.Test, sessions session.Config) *testRun {
@@ -99,16 +105,24 @@ func runTest(set *rules.RuleSet, d *audience.Definition, test *audience.Test, se
 	t.took = time.Since(start)
 	if t.err == nil && !t.passed() {
 		t.unread = backtest.Unread(set, d, t.outcome.Messages)
+		t.unread = append(t.unread, backtest.MisplacedTraits(set, d, test)...)
 		t.misses = backtest.NearMisses(set, d.Audience, test, t.outcome, sessions)
+	}
+	if t.passed() {
+		t.later = backtest.LaterEntry(set, d.Audience, test, t.outcome, sessions)
 	}
 	return t
 }
 
-func reportTests(term *terminal, documents *documents, all []*testRun) error {
-	failed := 0
+func reportTests(term *terminal, documents *documents, all []*testRun, strict bool) error {
+	failed, warned := 0, 0
 	for _, t := range all {
 		if !t.passed() {
 			failed++
+		}
+		if t.later != nil {
+			warned++
+			term.say("warning: %s\n  expect it, or end the timeline with a wait such as {at: %s}", t.warning(), t.laterAt())
 		}
 		switch {
 		case term.asJSON:
@@ -126,6 +140,9 @@ func reportTests(term *terminal, documents *documents, all []*testRun) error {
 	}
 	if failed > 0 {
 		return &mismatchError{fmt.Sprintf("%s of %d failed", count(failed, "test"), len(all))}
+	}
+	if strict && warned > 0 {
+		return &mismatchError{fmt.Sprintf("--strict: %s of %d with a warning", count(warned, "test"), len(all))}
 	}
 	return nil
 }

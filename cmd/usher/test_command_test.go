@@ -200,3 +200,38 @@ tests:
 		}
 	}
 }
+
+func TestEntryAfterTheEndOfATestIsAWarning(t *testing.T) {
+	t.Parallel()
+	const wrong, right = "{event: Checkout Started, within: 1d}", "{event: Checkout Started, since: Order Completed, within: 1d}"
+	for _, c := range []struct {
+		name, when, lastLine, flag string
+		code                       int
+		warns                      bool
+	}{
+		{"the right rule", right, "", "--strict", exitOK, false},
+		{"buyers are reminded", wrong, "", "--json", exitOK, true},
+		{"strict", wrong, "", "--strict", exitDifference, true},
+		{"a wait that ends before the entry", wrong, ", {at: 29m}", "--strict", exitOK, false},
+		{"a wait that includes it", wrong, ", {at: 30m}", "--strict", exitDifference, false},
+	} {
+		got := runWith(t, "", "test", c.flag, write(t, "a.yaml", "audience: abandoned\nhold_for: 30m\nwhen: "+c.when+
+			"\ntests: [{expect: [], timeline: [{at: 0s, event: Checkout Started}, {at: 5m, event: Order Completed}"+c.lastLine+"]}]"))
+		warns := strings.Contains(got.err, "warning: abandoned") && strings.Contains(got.err, "entered at 30m")
+		if got.code != c.code || warns != c.warns {
+			t.Errorf("%s: got %+v, want code %d and a warning: %t", c.name, got, c.code, c.warns)
+		}
+	}
+}
+
+func TestEntityTestSaysHowToSetItsTraits(t *testing.T) {
+	t.Parallel()
+	const (
+		paying = accountText + "audience: paying\nscope: account\nwhen: {trait: plan, eq: pro}\n"
+		expect = `expect: [{at: 0s, key: "account:acme", entered: true}]`
+	)
+	wantOutput(t, exitDifference, `{at: 0s, userId: "account:ID", traits: {...}}`, "test",
+		write(t, "a.yaml", paying+"tests: [{traits: {plan: pro}, timeline: [], "+expect+"}]"))
+	wantOutput(t, exitOK, "1 passed", "test",
+		write(t, "a.yaml", paying+`tests: [{timeline: [{at: 0s, userId: "account:acme", traits: {plan: pro}}], `+expect+"}]"))
+}

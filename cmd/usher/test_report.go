@@ -41,6 +41,16 @@ func (t *testRun) timeline() string {
 	return b.String()
 }
 
+// warning names the entry that follows the end of a test.
+func (t *testRun) warning() string {
+	return fmt.Sprintf("%s: %s (%s): %s at %s, after the test has ended",
+		t.audience, t.name(), t.test.Place, formatTransitionKind(t.later), t.laterAt())
+}
+
+func (t *testRun) laterAt() audience.Millis {
+	return audience.Millis(t.later.Position.At - t.test.Start)
+}
+
 // moments writes the test's inputs and transitions up to the first difference, and then the expected (-) and
 // the actual (+) transition in time order.
 func (t *testRun) moments(b *strings.Builder) {
@@ -142,6 +152,8 @@ type testResult struct {
 	WrongValue string `json:"wrongValue,omitempty"`
 	// NearMisses are as in an explanation, with times in Unix milliseconds.
 	NearMisses []membership.NearMiss `json:"nearMisses,omitempty"`
+	// Warning names an entry that follows the end of a test that passed.
+	Warning string `json:"warning,omitempty"`
 }
 
 type testTransition struct {
@@ -162,6 +174,9 @@ func newTestResult(t *testRun) testResult {
 	}
 	r.Matched = t.outcome.Matched
 	r.NearMisses = t.misses
+	if t.later != nil {
+		r.Warning = t.warning()
+	}
 	if t.outcome.Wrong != nil {
 		r.WrongValue = t.outcome.Wrong.String()
 	}

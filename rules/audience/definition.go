@@ -113,7 +113,7 @@ type Test struct {
 type TestInput struct {
 	Place
 	At    Millis
-	Call  string         // track page screen identify ..., or "traits"
+	Call  string         // track page screen identify ..., "traits", or empty if the line only lets time pass
 	Name  string         // event or page name
 	Event map[string]any // the remaining fields: properties, context, traits, timestamp ...
 }

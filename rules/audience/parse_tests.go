@@ -60,8 +60,8 @@ func (p *parser) timeline(n *parserNode, start int64) []TestInput {
 	}
 	var inputs []TestInput
 	last := Millis(0)
-	for _, item := range n.items {
-		in := p.testInput(item, start)
+	for i, item := range n.items {
+		in := p.testInput(item, start, i == len(n.items)-1)
 		if in.At < last {
 			p.report(item.Place, fmt.Sprintf("the timeline goes backwards, from %s to %s", last, in.At), "list the lines in ingestion order; give a late event a timestamp")
 		}
@@ -76,8 +76,8 @@ func testFields() []string {
 	return []string{"properties", "traits", "context", "timestamp", "messageId", "userId", "anonymousId", "previousId", "groupId"}
 }
 
-// testInput reads one line of a timeline that begins at start.
-func (p *parser) testInput(n *parserNode, start int64) TestInput {
+// testInput reads one line of a timeline that begins at start. The last one may be a wait, with only at.
+func (p *parser) testInput(n *parserNode, start int64, isLast bool) TestInput {
 	in := TestInput{Place: n.Place}
 	m, ok := p.mapping(n, "a line of the timeline")
 	if !ok {
@@ -101,7 +101,9 @@ func (p *parser) testInput(n *parserNode, start int64) TestInput {
 			p.testField(&in, f, start)
 		}
 	}
-	p.checkTestInput(&in, m)
+	if isWait := isLast && len(m.fields) == 1 && m.get("at") != nil; !isWait {
+		p.checkTestInput(&in, m)
+	}
 	return in
 }
 

@@ -104,6 +104,10 @@ type Reason struct {
 	Needs     string `json:"needs"`
 	True      bool   `json:"true"`
 	Inexact   bool   `json:"inexact,omitempty"`
+	// Decisive is set if this result gives the audience's condition its own. It is never set before evaluation 21.
+	Decisive bool `json:"decisive,omitempty"`
+	// Negated is set for a decisive condition that the audience needs to be false.
+	Negated bool `json:"negated,omitempty"`
 }
 
 // Never is a time in Unix milliseconds that is later than all others.

@@ -115,6 +115,12 @@ func (r *Reason) append(dst []byte, e *Encoder) []byte {
 	if r.Inexact {
 		dst = append(dst, `,"inexact":true`...)
 	}
+	if r.Decisive {
+		dst = append(dst, `,"decisive":true`...)
+	}
+	if r.Negated {
+		dst = append(dst, `,"negated":true`...)
+	}
 	return append(dst, '}')
 }
 

@@ -31,7 +31,10 @@ func TestAppendJSONEqualsLibrary(t *testing.T) {
 			p.ExpiresAt = r.Int64N(TimeMax)
 		}
 		for range r.IntN(3) {
-			p.Because = append(p.Because, Reason{text(), observed[r.IntN(len(observed))], text(), r.IntN(2) == 0, r.IntN(2) == 0})
+			p.Because = append(p.Because, Reason{
+				Condition: text(), Observed: observed[r.IntN(len(observed))], Needs: text(),
+				True: r.IntN(2) == 0, Inexact: r.IntN(2) == 0, Decisive: r.IntN(2) == 0, Negated: r.IntN(2) == 0,
+			})
 		}
 		want, err := libraryJSON(&p)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/wire/because"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -88,12 +89,11 @@ func (s *sampler) onTransition(m *nats.Msg) {
 
 // expiredCondition names the condition that changed with time alone, if one caused the transition.
 func expiredCondition(t *usher.Transition) string {
-	if t.Cause == usher.CauseWindow {
-		for i := range t.Because {
-			if r := &t.Because[i]; r.True == (t.Type == usher.Entered) {
-				return r.Condition
-			}
-		}
+	if t.Cause != usher.CauseWindow {
+		return ""
+	}
+	if reasons := because.Decisive(t.Because, t.Type == usher.Entered); len(reasons) > 0 {
+		return reasons[0].Condition
 	}
 	return ""
 }

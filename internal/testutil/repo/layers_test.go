@@ -91,6 +91,7 @@ func pure() map[string][]string {
 		"cluster/placement":         {},
 		"actors/internal/keyindex":  {},
 		"internal/base/wallclock":   {},
+		"internal/wire/because":     {},
 		"internal/wire/sharedid":    {},
 		"internal/wire/activity":    {},
 		"actors/session":            {msgpack},

@@ -56,7 +56,7 @@ export function stays(changes: Change[]): Map<string, Stay[]> {
     const at = Date.parse(c.at)
     const last = of.at(-1)
     if (c.type === 'entered') {
-      const why = (c.because ?? []).filter((r) => r.true).map((r) => observation(r.condition, r.observed))
+      const why = (c.because ?? []).filter((r, _, all) => (all.some((x) => x.decisive) ? r.decisive : r.true)).map((r) => observation(r.condition, r.observed))
       of.push({ from: at, why: why.join(', '), byTime: false, least: c.expiresAt ? Date.parse(c.expiresAt) : undefined })
     } else if (last && last.to === undefined) {
       ;[last.to, last.byTime] = [at, byTime(c.cause)]

@@ -195,7 +195,7 @@
         {#if redriven}
           <p class={redriven.failed || redriven.untried ? 'warning' : 'notice'} role="status">
             {number(redriven.sent)} sent, {number(sum(redriven.skipped))} skipped, {number(redriven.failed)} failed again{redriven.untried
-              ? `, ${number(redriven.untried)} not reached: redrive again`
+              ? `, ${number(redriven.untried)} left${redriven.running ? `, of which workers are still handling ${number(redriven.running)}` : ': redrive again'}`
               : ''}. {sentence(redriven.lastError)}
           </p>
         {/if}

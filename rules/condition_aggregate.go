@@ -86,7 +86,7 @@ func (l *aggregateLeaf) source(e *Evaluator) *value {
 	}
 	v, failed := l.formula.result(&e.cel)
 	if failed {
-		e.uncomparable.note(e.set, l.read)
+		e.uncomparable.note(e.set, e.key, l.read)
 	}
 	return &v
 }
@@ -339,7 +339,7 @@ func (l *aggregateLeaf) insert(e *Evaluator, i int, member *value) {
 	} else if x, ok := member.asNumber(); ok {
 		o.bits = math.Float64bits(x)
 	} else {
-		e.uncomparable.note(e.set, l.read)
+		e.uncomparable.note(e.set, e.key, l.read)
 		return
 	}
 	l.join(e, 0, i, o, nil)

@@ -399,7 +399,7 @@ func (l *groupLeaf) sample(e *Evaluator, key, source *value) {
 		} else if x, ok := member.asNumber(); ok {
 			g.numbers = append(g.numbers, math.Float64bits(x))
 		} else {
-			e.uncomparable.note(e.set, l.of.read)
+			e.uncomparable.note(e.set, e.key, l.of.read)
 		}
 	})
 	defer clear(g.keys) // they point into the event

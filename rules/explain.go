@@ -157,7 +157,7 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	_, next := e.turns(i)
 	x := membership.Explained{
 		Condition: r.Condition, Observed: r.Observed, Needs: r.Needs, True: r.True, Inexact: r.Inexact,
-		Changes: explainedAt(next), Unread: e.uncomparable.describe(e.set, &e.set.conds[i]),
+		Changes: explainedAt(next), Unread: e.uncomparable.describe(e.set, e.key, &e.set.conds[i]),
 	}
 	if l, ok := l.(interface{ comparison() comparison }); ok {
 		if v := valueOf(r.Observed); l.comparison().uncomparable(&v) {

@@ -76,7 +76,7 @@ func (f *missFinder) walk(c audience.Condition, x *membership.Explained) {
 	}
 }
 
-// begin adds a search for a condition, unless it takes every event of its name.
+// begin adds a search for a condition, unless it takes every event of its name, and that is no path.
 func (f *missFinder) begin(c audience.Condition, x *membership.Explained) {
 	s := &missSearch{explained: x}
 	step := max(0, slices.IndexFunc(x.Steps, func(s membership.ExplainedStep) bool { return s.Waits }))
@@ -96,7 +96,7 @@ func (f *missFinder) begin(c audience.Condition, x *membership.Explained) {
 		}
 		f.checks.aggregated(s.check, &read)
 	}
-	if s.check.filters() {
+	if s.check.filters() || namesPath(s.check.match) {
 		f.searches = append(f.searches, s)
 	}
 }
@@ -109,11 +109,20 @@ func (f *missFinder) take(s *missSearch, logged LoggedEvent, body func() map[str
 		return true
 	}
 	tooEarly := s.after != nil && occurred < s.after.Occurred
-	if tooEarly || !s.check.selects(eventName{ev.Call, ev.Name}) {
+	var miss *membership.NearMiss
+	if !s.check.selects(eventName{ev.Call, ev.Name}) {
+		miss = missedSpelling(s.check.match, ev)
+		if miss == nil {
+			return false
+		}
+	}
+	if tooEarly {
 		return false
 	}
-	f.checks.vars.reset(ev, occurred)
-	miss := s.failedFilter(body(), &f.checks.vars)
+	if miss == nil {
+		f.checks.vars.reset(ev, occurred)
+		miss = s.failedFilter(body(), &f.checks.vars)
+	}
 	if miss == nil {
 		// Once an event passes and still does not count, the filters are not the reason.
 		s.passed++

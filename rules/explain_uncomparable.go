@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // typedRead is a part of a rule that needs a number, date or version from events. Events with another value
@@ -63,6 +65,9 @@ type uncomparableCounts struct {
 	of       *RuleSet
 	counts   []uint64            // by typedRead.number
 	replayed *uncomparableCounts // the counts of a backfill, for the next rule set
+	// source is the key of the first counted value, and mixed is set once another key's was counted.
+	source membership.UserKey
+	mixed  bool
 }
 
 // use switches to a later rule set, and keeps the counts of the conditions that remain. Users switch one by
@@ -84,6 +89,8 @@ func (u *uncomparableCounts) take(from *uncomparableCounts) {
 	if from.counts == nil {
 		return
 	}
+	u.noteSource(from.source)
+	u.mixed = u.mixed || from.mixed
 	for i := range u.of.conds {
 		c := &u.of.conds[i]
 		at, known := from.of.condition(c.id)
@@ -121,10 +128,18 @@ func (e *Evaluator) TakeUnread(from *Evaluator) {
 	e.uncomparable.replayed = &found
 }
 
-func (u *uncomparableCounts) note(rs *RuleSet, r *typedRead) {
+func (u *uncomparableCounts) note(rs *RuleSet, key membership.UserKey, r *typedRead) {
 	if u.of == rs {
 		u.add(r, 1)
+		u.noteSource(key)
 	}
+}
+
+func (u *uncomparableCounts) noteSource(key membership.UserKey) {
+	if u.source == "" {
+		u.source = membership.UserKey(strings.Clone(string(key)))
+	}
+	u.mixed = u.mixed || key != u.source
 }
 
 // times returns a condition's counts, by problem.
@@ -136,8 +151,9 @@ func (u *uncomparableCounts) times(c *condition) map[string]uint64 {
 	return times
 }
 
-// describe summarizes a condition's uncomparable values, as in "price was not a number 3 times".
-func (u *uncomparableCounts) describe(rs *RuleSet, c *condition) string {
+// describe summarizes a condition's uncomparable values, as in "price was not a number 3 times". It says
+// so if they may not all be the key's.
+func (u *uncomparableCounts) describe(rs *RuleSet, key membership.UserKey, c *condition) string {
 	if u.of != rs || u.counts == nil {
 		return ""
 	}
@@ -155,5 +171,9 @@ func (u *uncomparableCounts) describe(rs *RuleSet, c *condition) string {
 			words = append(words, fmt.Sprintf("%s %d times", at, n))
 		}
 	}
-	return strings.Join(words, ", ")
+	text := strings.Join(words, ", ")
+	if text != "" && (u.mixed || u.source != key) {
+		return "counting other users' events too, " + text
+	}
+	return text
 }

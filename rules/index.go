@@ -37,7 +37,7 @@ func (m *matcher) matches(e *Evaluator, now int64) bool {
 		w := &m.where[i]
 		if v := e.eventValue(w.path.slot); !w.compare.holds(v, now) {
 			if w.read != nil && (w.read.date || v.kind != numberValue) && w.compare.uncomparable(v) {
-				e.uncomparable.note(e.set, w.read)
+				e.uncomparable.note(e.set, e.key, w.read)
 			}
 			return false
 		}
@@ -47,7 +47,7 @@ func (m *matcher) matches(e *Evaluator, now int64) bool {
 	}
 	holds, failed := m.cel.holds(&e.cel)
 	if failed {
-		e.uncomparable.note(e.set, m.read)
+		e.uncomparable.note(e.set, e.key, m.read)
 	}
 	return holds
 }

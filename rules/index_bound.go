@@ -114,7 +114,7 @@ func (b *matchersByBound) match(e *Evaluator, now int64, out []*matcher) []*matc
 	low, high, ok := v.extremes()
 	if !ok {
 		if v.kind != missingValue {
-			e.uncomparable.note(e.set, b.read)
+			e.uncomparable.note(e.set, e.key, b.read)
 		}
 		return out
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // A page's path is compared as text. An address bar shows it decoded while browsers send it percent-encoded, and
@@ -25,6 +26,43 @@ func (s *Sightings) recordedPaths() []recordedPath {
 	}
 	slices.SortFunc(paths, func(a, b recordedPath) int { return strings.Compare(a.sent, b.sent) })
 	return paths
+}
+
+// MissedPaths reports the pages that are recorded in a spelling which a condition does not select.
+// [Sightings.Findings] includes them.
+func (s *Sightings) MissedPaths() audience.Diagnostics {
+	ds, paths := missedValues(s.ofEvents), s.recordedPaths()
+	for _, sg := range s.matches {
+		ds = append(ds, missedPaths(sg.match, paths)...)
+		ds = append(ds, missedValues(sg.where)...)
+		for _, v := range sg.where {
+			if !v.held && v.missedPath != "" {
+				ds = append(ds, v.missedPathFinding())
+			}
+		}
+	}
+	for _, check := range s.entities {
+		ds = append(ds, check.MissedPaths()...)
+	}
+	return ds.Sorted()
+}
+
+// namesPath reports whether a match selects a page by its path.
+func namesPath(m *audience.Match) bool {
+	return m.Call == audience.Page && slices.ContainsFunc(m.Names, func(name string) bool { return strings.HasPrefix(name, "/") })
+}
+
+// missedSpelling describes an event that a match misses only by the spelling of its path, or returns nil.
+func missedSpelling(m *audience.Match, ev *Event) *membership.NearMiss {
+	if ev.Call != audience.Page {
+		return nil
+	}
+	missed := missedPaths(m, []recordedPath{{sent: ev.Name, decoded: percentDecoded(ev.Name)}})
+	if len(missed) == 0 {
+		return nil
+	}
+	bare := audience.Match{Call: m.Call, Names: m.Names}
+	return &membership.NearMiss{Filter: clipShown(bare.Label()), Found: fmt.Sprintf("the path is %q", clipShown(ev.Name)), Hint: missed[0].Remedy}
 }
 
 // missedPaths reports each page of a match that is recorded in a spelling which the match does not select.

@@ -79,3 +79,20 @@ func TestPropertyReasonsAgreeWithExplain(t *testing.T) {
 		t.Errorf("got %d transitions, want at least 200", checked)
 	}
 }
+
+func TestExplanationSaysWhenItCountsOtherUsersValues(t *testing.T) {
+	t.Parallel()
+	run := dryrun.New(compile(t, "audience: a\nwhen: {event: A, where: {price: {gte: 1}}}"), session.Config{}, func(*membership.Published) {})
+	for i, c := range []struct{ user, price, want string }{
+		{"ann", `"free"`, "price was not a number once"},
+		{"bob", `0`, "counting other users' events too, price was not a number once"},
+	} {
+		body := fmt.Appendf(nil, `{"userId":%q,"event":"A","properties":{"price":%s}}`, c.user, c.price)
+		if err := run.Apply(dryrun.Message{Kind: rules.EventInput, At: 1000, Seq: uint64(i + 1), Body: body}); err != nil {
+			t.Fatal(err)
+		}
+		if x, _ := run.Explain(membership.UserKey(c.user), run.Now(), "a"); x.When.Unread != c.want {
+			t.Errorf("%s: got %q, want %q", c.user, x.When.Unread, c.want)
+		}
+	}
+}

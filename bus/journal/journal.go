@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -188,7 +189,7 @@ func (j *Journal) last(ctx context.Context, partition int, copies bool) (uint64,
 	for _, m := range all {
 		last = max(last, m.Sequence)
 	}
-	return last, errors.Join(err, ctx.Err())
+	return last, cmp.Or(err, ctx.Err())
 }
 
 // collect gathers the messages from the results of a batch request. An empty batch is no error.

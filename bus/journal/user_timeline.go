@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -238,5 +237,5 @@ func (j *Journal) transitions(ctx context.Context, pattern string) ([]json.RawMe
 			bodies = append(bodies, membership.Complete(m.Data))
 		}
 	}
-	return bodies, errors.Join(failed, ctx.Err())
+	return bodies, cmp.Or(failed, ctx.Err())
 }

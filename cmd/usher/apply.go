@@ -16,7 +16,6 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/internal/server/admin"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -187,7 +186,7 @@ func (r *applyReview) confirm(ctx context.Context, plan *admin.Plan) error {
 		r.repeated = true
 		sayLogWarnings(r.term, plan.LogWarnings)
 		if plan.RecentEvents > 0 {
-			r.term.say("checked against %s from the last %.0f hours; users may still meet a condition by earlier events", count(plan.RecentEvents, "event"), backtest.RecentWindow.Hours())
+			r.term.say("checked against %s of the log; users may still meet a condition by other events", count(plan.RecentEvents, "event"))
 		}
 	}
 	concerns := append(reviewHistory(r.term, plan), entityConcerns(r.term, plan)...)

@@ -100,7 +100,7 @@ when: {all: [{audience: viewers}, {event: Product Viewd}, {event: Order Complete
 	if !strings.Contains(out, "+ more") {
 		t.Errorf("apply of one that refers to another in force:\n%s", out)
 	}
-	if !strings.Contains(said, `did you mean "Product Viewed"?`) || !strings.Contains(said, "checked against 5 events from the last 6 hours") {
+	if !strings.Contains(said, `did you mean "Product Viewed"?`) || !strings.Contains(said, "checked against 5 events of the log") {
 		t.Errorf("apply says of the log:\n%s", said)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const (
@@ -167,7 +168,7 @@ func (s *Service) commit(ctx context.Context, actor Actor, r *Request, plan *Pla
 		s.sign(ctx, actor, plan.Definitions.Revision)
 	}
 	if r.Documents != nil {
-		if err := s.keepTexts(ctx, actor, r.Documents); err != nil {
+		if err := s.keepTexts(ctx, actor, r.Documents, plan.Definitions.Unchanged); err != nil {
 			s.log.Warn("the definitions are stored, but not their comments", "err", err)
 		}
 	}
@@ -290,15 +291,30 @@ func (s *Service) sign(ctx context.Context, actor Actor, revision uint64) {
 	}
 }
 
-// keepTexts stores how the definitions are written, for editing them in the console.
-func (s *Service) keepTexts(ctx context.Context, actor Actor, d *Documents) error {
+// keepTexts stores how the definitions are written, for editing them in the console. An unchanged one keeps its
+// time and author.
+func (s *Service) keepTexts(ctx context.Context, actor Actor, d *Documents, unchanged []bus.ManifestEntry) error {
+	isUnchanged := make(map[membership.AudienceKey]bool, len(unchanged))
+	for _, e := range unchanged {
+		isUnchanged[e.Key] = true
+	}
 	written := slices.DeleteFunc(slices.Clone(d.Definitions), func(def *audience.Definition) bool { return d.texts[def] == "" })
 	now := time.Now().UTC()
 	storing, ctx := errgroup.WithContext(ctx)
 	storing.SetLimit(textsAtOnce)
 	for _, def := range written {
 		storing.Go(func() error {
-			return s.conn.Definitions().Keep(ctx, def, bus.Written{Text: d.texts[def], By: actor.Name, At: now})
+			next := bus.Written{Text: d.texts[def], By: actor.Name, At: now}
+			if isUnchanged[def.Audience] {
+				before, kept, err := s.conn.Definitions().Written(ctx, def)
+				if err != nil || before.Text == next.Text {
+					return err
+				}
+				if kept {
+					next.By, next.At = before.By, before.At
+				}
+			}
+			return s.conn.Definitions().Keep(ctx, def, next)
 		})
 	}
 	return storing.Wait()

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -295,5 +296,22 @@ func TestReviewFindsHeldOutNonMembersInEitherOrder(t *testing.T) {
 		if testutil.Must(t, err); len(review.Warnings) != step.want {
 			t.Errorf("%s: got %v, want %d warnings", step.text, review.Warnings, step.want)
 		}
+	}
+}
+
+func TestUnchangedDefinitionKeepsItsTimeAndAuthor(t *testing.T) {
+	t.Parallel()
+	f := install(t)
+	written := func(actor, text string) bus.Written {
+		r := f.request(text)
+		_, err := f.Apply(t.Context(), Actor{Name: actor}, r)
+		testutil.Must(t, err)
+		w, _, err := f.conn.Definitions().Written(t.Context(), r.Documents.Definitions[0])
+		testutil.Must(t, err)
+		return w
+	}
+	first, again := written("ann", buyers), written("bob", "# why\n"+buyers)
+	if again.By != "ann" || !again.At.Equal(first.At) || again.Text == first.Text {
+		t.Errorf("got %+v after %+v, want only the text to change", again, first)
 	}
 }

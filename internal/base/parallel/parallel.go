@@ -2,6 +2,7 @@
 package parallel
 
 import (
+	"context"
 	"errors"
 	"slices"
 
@@ -9,7 +10,7 @@ import (
 )
 
 // Each calls do with 0 to n-1, at most limit at a time, and waits for all calls. It joins their errors. Requests
-// often fail alike, so it omits an error that repeats the previous one.
+// often fail alike, so it omits an error that repeats the previous one, and every timeout after the first.
 func Each(n, limit int, do func(i int) error) error {
 	var group errgroup.Group
 	group.SetLimit(limit)
@@ -22,6 +23,13 @@ func Each(n, limit int, do func(i int) error) error {
 	}
 	_ = group.Wait() // the errors are in errs
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	timedOut := false
+	errs = slices.DeleteFunc(errs, func(err error) bool {
+		isTimeout := errors.Is(err, context.DeadlineExceeded)
+		repeated := isTimeout && timedOut
+		timedOut = timedOut || isTimeout
+		return repeated
+	})
 	return errors.Join(slices.CompactFunc(errs, func(a, b error) bool { return a.Error() == b.Error() })...)
 }
 

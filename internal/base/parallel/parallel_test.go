@@ -1,7 +1,9 @@
 package parallel
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"sync/atomic"
@@ -42,4 +44,12 @@ func TestEachLimitsConcurrentCalls(t *testing.T) {
 			t.Errorf("got %d calls and %v, want 10 and no error", started.Load(), err)
 		}
 	})
+}
+
+func TestEachReportsOneTimeout(t *testing.T) {
+	t.Parallel()
+	err := Each(3, 2, func(i int) error { return fmt.Errorf("log %d: %w", i, context.DeadlineExceeded) })
+	if got, want := err.Error(), "log 0: context deadline exceeded"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

@@ -26,6 +26,10 @@ func TestNearMissNamesTheFilterAndTheValue(t *testing.T) {
 			`{event: A, where: {name: {contains: shoe}}}`, `{at: 0s, event: A, properties: {name: Red Shoes}}`,
 			`name contains shoe; name is "Red Shoes"; add ci: true to ignore case`,
 		},
+		"final slash": {
+			`{page: /pricing}`, `{at: 0s, page: /pricing/}, {at: 1s, page: /other}`,
+			`page /pricing; the path is "/pricing/"; paths are compared exactly: list both spellings`,
+		},
 		"the latest":           {dear, `{at: 0s, event: A}, ` + cheap + `, {at: 1s, event: B}`, miss},
 		"another name":         {dear, `{at: 0s, event: B}`, ``},
 		"after the failure":    {dear, `{at: 2m, event: A}`, ``},

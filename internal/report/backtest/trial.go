@@ -201,60 +201,6 @@ func Unread(set *rules.RuleSet, d *audience.Definition, messages []dryrun.Messag
 	return s.Unread()
 }
 
-const (
-	// RecentWindow is how far back [CheckRecent] reads.
-	RecentWindow = 6 * time.Hour
-	// recentTimeout bounds its reading, because a user is waiting.
-	recentTimeout = 2 * time.Second
-	// recentEnough is the number of events after which it stops early, if it has nothing to report.
-	recentEnough = 10_000
-	// storedMax bounds the stored users whose traits it reads.
-	storedMax = 50_000
-)
-
-// CheckRecent reports conditions that no recent event or stored trait satisfies, and values that cannot be
-// compared. It reads one partition after another until its time is up, and returns how many
-// events it read.
-func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (found audience.Diagnostics, events int, err error) {
-	r, err := recorded.Of(ctx, conn)
-	if err != nil {
-		return nil, 0, err
-	}
-	set, err := r.Entities(ctx, definitions)
-	if err != nil {
-		return nil, 0, err
-	}
-	s := set.Sightings(definitions)
-	for p := range r.Settings.Partitions {
-		routed := r.Part(p, nil).Routed
-		err := r.LogFrom(ctx, p, now.Add(-RecentWindow).UnixMilli(), func(m *recorded.Message) error {
-			if time.Since(now) > recentTimeout {
-				return recorded.ErrEnough
-			}
-			if sight(s, set, m.Message, m.At, routed) == nil && m.Kind == rules.EventInput { // skip invalid messages
-				events++
-				if events%recentEnough == 0 && len(s.Findings()) == 0 {
-					return recorded.ErrEnough
-				}
-			}
-			return nil
-		})
-		if errors.Is(err, recorded.ErrEnough) {
-			break
-		}
-		if err != nil {
-			return nil, 0, err
-		}
-	}
-	if events == 0 {
-		return nil, 0, nil // without events, every finding would be spurious
-	}
-	if err := r.CheckStored(ctx, s, storedMax); err != nil {
-		return nil, 0, err
-	}
-	return s.Findings(), events, nil
-}
-
 // CheckBackfill reports definitions whose backfill reaches further back than the retained
 // logs. A log that was never purged is complete.
 func CheckBackfill(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (audience.Diagnostics, error) {

@@ -34,7 +34,8 @@ type sample struct {
 	traffic *traffic
 	delays  *delays
 	orders  *orders
-	amounts *rules.Sightings
+	// sightings checks the definitions that aggregate or may select pages.
+	sightings *rules.Sightings
 }
 
 // eventName is a call type with a name.
@@ -75,6 +76,10 @@ func (u *use) selects(e eventName) bool {
 	return u.match.Call == e.call && (len(u.match.Names) == 0 || rules.Names(u.match.Names).Has(e.name))
 }
 
+func (u *use) mayReadPath() bool {
+	return !u.incidental && (u.match.Call == audience.Page || len(u.match.Where) > 0)
+}
+
 // Begin empties the sample.
 func (s *sample) Begin(site logsample.Site) error {
 	placeholders := site.Placeholders
@@ -83,7 +88,7 @@ func (s *sample) Begin(site logsample.Site) error {
 	s.delays = newDelays(site.Idle)
 	s.revision, s.since = site.Revision, site.Now.Add(-sampleAgeMax)
 	var entities []audience.Versioned
-	var aggregating []*audience.Definition
+	var checked []*audience.Definition
 	for _, d := range site.Definitions {
 		if d.Status == audience.Paused {
 			continue
@@ -96,15 +101,15 @@ func (s *sample) Begin(site logsample.Site) error {
 		if session {
 			s.readSession = append(s.readSession, control.RefOf(d.Audience))
 		}
-		if aggregates {
-			aggregating = append(aggregating, d)
+		if aggregates || slices.ContainsFunc(uses, func(u use) bool { return u.mayReadPath() }) {
+			checked = append(checked, d)
 		}
 	}
 	var err error
 	if s.decoder, err = rules.Compile(0, entities); err != nil {
 		return err
 	}
-	s.amounts = s.decoder.Sightings(aggregating)
+	s.sightings = s.decoder.Sightings(checked)
 	return nil
 }
 
@@ -190,13 +195,13 @@ func (s *sample) Add(m *partition.Message) {
 	s.traffic.add(string(ev.Key), m.Time)
 	s.delays.add(ev, name, at)
 	s.orders.add(ev, name, m.Payload, m.Encoding, at)
-	s.amounts.Event(ev, at.UnixMilli())
+	s.sightings.Event(ev, at.UnixMilli())
 }
 
 func (s *sample) findings() []finding {
 	found := slices.Concat(s.misspelledNames(), s.senders.findings(s.uses), s.traffic.findings(), s.orders.findings(s.uses))
 	found = append(found, s.delays.findings(s.uses, s.readSession)...)
-	for _, w := range s.amounts.MixedCurrencies() {
+	for _, w := range slices.Concat(s.sightings.MixedCurrencies(), s.sightings.MissedPaths()) {
 		found = append(found, findingOf(checkEvents, &w))
 	}
 	if len(found) == 0 {

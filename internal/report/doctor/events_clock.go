@@ -122,7 +122,7 @@ func (u *use) misses(delay time.Duration) bool {
 // skewFinding describes the first skew. It is only a note if none harms a definition, as with a nightly batch.
 func skewFinding(all []skew, format, remedy string, affects []control.Ref) finding {
 	first := all[0]
-	label := audience.ClipWord(cmp.Or(first.name.name, string(first.name.call)))
+	label := audience.ClipWord(cmp.Or(first.name.name, audience.CallTypes()[first.name.call]))
 	what := fmt.Sprintf("the %q events of %d ids ", label, first.ids)
 	if len(all) > 1 {
 		what += fmt.Sprintf("(one of %d such event names) ", len(all))

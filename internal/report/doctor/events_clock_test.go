@@ -47,3 +47,10 @@ func TestSharedDelayIsReported(t *testing.T) {
 		wantFindings(t, s.warnings(), ` late*lingering`, `ahead`)
 	})
 }
+
+func TestDelayedCallWithoutANameHasItsType(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `{audience: cart, when: {event: Added}}`)
+	s.send(40, "u#", fmt.Sprintf(`"type":"identify","userId":"u#","timestamp":%q`, time.Now().Add(-time.Hour).Format(time.RFC3339)))
+	wantFindings(t, s.warnings(), `events timestamps: the "identify" events of 40 ids`)
+}

@@ -293,3 +293,15 @@ func TestBlockedCampaignExpires(t *testing.T) {
 		return matchFindings(s.affecting("mirrored"), "error destinations crm: blocked*nothing is lost")
 	})
 }
+
+func TestOtherSpellingOfAPathIsReported(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `
+- {audience: pricing, when: {page: /pricing}}
+- {audience: help, when: {event: Clicked, where: {path: /help}}}`)
+	s.send(1, "ann", `"type":"page","userId":"ann","properties":{"path":"/pricing"}`)
+	wantFindings(t, s.warnings())
+	s.send(1, "ann", `"type":"page","userId":"ann","properties":{"path":"/pricing/"}`)
+	s.send(1, "ann", `"event":"Clicked","userId":"ann","properties":{"path":"/help/"}`)
+	wantFindings(t, s.warnings(), `does not match the recorded "/help/"`, `page /pricing does not match the recorded "/pricing/"`)
+}

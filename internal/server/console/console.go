@@ -8,6 +8,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/usher-audiences/usher/actors"
@@ -114,7 +115,7 @@ func jsonHandler(answer func(r *http.Request) (any, error)) http.HandlerFunc {
 		case errors.Is(err, errInvalid):
 			writeError(w, http.StatusBadRequest, err.Error())
 		case err != nil:
-			writeError(w, http.StatusServiceUnavailable, err.Error())
+			writeError(w, http.StatusServiceUnavailable, unavailableText(err))
 		default:
 			writeJSON(w, http.StatusOK, found)
 		}
@@ -130,4 +131,12 @@ func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(body) // the browser has gone
+}
+
+// unavailableText describes a failure that may pass. A timeout's own text lists the requests that it ended.
+func unavailableText(err error) string {
+	if strings.Contains(err.Error(), context.DeadlineExceeded.Error()) { // another node's error is only text
+		return "Usher did not respond in time, because it is busy or NATS is unavailable"
+	}
+	return err.Error()
 }

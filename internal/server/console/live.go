@@ -172,7 +172,7 @@ func (mon *monitor) poll(ctx context.Context) (took time.Duration) {
 	took = time.Since(now)
 	if err = cmp.Or(err, statusErr); err != nil {
 		if ctx.Err() == nil {
-			mon.broadcast("trouble", map[string]any{"at": now.UnixMilli(), "text": err.Error()})
+			mon.broadcast("trouble", map[string]any{"at": now.UnixMilli(), "text": unavailableText(err)})
 		}
 		return took
 	}

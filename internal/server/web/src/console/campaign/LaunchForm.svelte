@@ -99,7 +99,9 @@
   const given = $derived(fitted ? placeholders(audienceText(fitted.definition(site, address))) : [])
   const added = $derived(named.filter((p) => p.name && !given.some((g) => g.kind === p.kind && g.name === p.name)))
   const unseen = $derived(
-    added.filter((p) => p.kind !== 'trait' && !p.name.endsWith('*') && !catalog.of(p.kind, p.name)),
+    catalog.loaded && !catalog.estimated // a sample proves no absence
+      ? added.filter((p) => p.kind !== 'trait' && !p.name.endsWith('*') && !catalog.of(p.kind, p.name))
+      : [],
   )
   const traits = $derived(added.filter((p) => p.kind === 'trait'))
   const unseenTraits = $derived(

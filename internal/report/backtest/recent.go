@@ -1,0 +1,123 @@
+package backtest
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+const (
+	// RecentWindow is how far back [CheckRecent] looks for values that cannot be compared.
+	RecentWindow = 6 * time.Hour
+	// recentTimeout bounds its reading, because a user is waiting.
+	recentTimeout = 2 * time.Second
+	// recentEnough is the number of events after which it stops early, if it has nothing to report.
+	recentEnough = 10_000
+	// storedMax bounds the stored users whose traits it reads.
+	storedMax = 50_000
+)
+
+// CheckRecent reports values of recent events that cannot be compared, and conditions that no event or stored trait
+// satisfies. It states such an absence only if it has read the whole log in its time. It returns how many events it read.
+func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (found audience.Diagnostics, events int, err error) {
+	r, err := recorded.Of(ctx, conn)
+	if err != nil {
+		return nil, 0, err
+	}
+	set, err := r.Entities(ctx, definitions)
+	if err != nil {
+		return nil, 0, err
+	}
+	c := &logCheck{log: r, set: set, sightings: set.Sightings(definitions), deadline: time.Now().Add(recentTimeout)}
+	windowStart := now.Add(-RecentWindow).UnixMilli()
+	complete, err := c.read(ctx, windowStart, math.MaxInt64)
+	if err != nil || c.events == 0 { // without events, every finding would be spurious
+		return nil, 0, err
+	}
+	if err := r.CheckStored(ctx, c.sightings, storedMax); err != nil {
+		return nil, 0, err
+	}
+	found = c.sightings.Findings()
+	if complete && slices.ContainsFunc(found, isAbsence) {
+		c.deadline = time.Now().Add(recentTimeout)
+		if complete, err = c.read(ctx, 0, windowStart); err != nil {
+			return nil, 0, err
+		}
+		stillAbsent := slices.DeleteFunc(c.sightings.Findings(), func(d audience.Diagnostic) bool { return !isAbsence(d) })
+		found = append(slices.DeleteFunc(found, isAbsence), stillAbsent...).Sorted()
+	}
+	if !complete {
+		found = withoutAbsences(found)
+	}
+	return found, c.events, nil
+}
+
+// logCheck shows the logs to a linter.
+type logCheck struct {
+	log       *recorded.Installation
+	set       *rules.RuleSet
+	sightings *rules.Sightings
+	deadline  time.Time
+	events    int
+}
+
+var errPeriodEnded = errors.New("the period has ended")
+
+// read adds the messages of a period in Unix milliseconds, one partition after another. It reports whether it has read
+// them all: it stops at the deadline, and once many events have left nothing to report.
+func (c *logCheck) read(ctx context.Context, from, until int64) (complete bool, err error) {
+	for p := range c.log.Settings.Partitions {
+		routed := c.log.Part(p, nil).Routed
+		stopped := false
+		err := c.log.LogFrom(ctx, p, from, func(m *recorded.Message) error {
+			if m.At >= until {
+				return errPeriodEnded
+			}
+			isEvent := sight(c.sightings, c.set, m.Message, m.At, routed) == nil && m.Kind == rules.EventInput // skip invalid messages
+			if isEvent {
+				c.events++
+			}
+			satisfied := isEvent && c.events%recentEnough == 0 && len(c.sightings.Findings()) == 0
+			if satisfied || time.Now().After(c.deadline) {
+				stopped = true
+				return recorded.ErrEnough
+			}
+			return nil
+		})
+		switch {
+		case stopped:
+			return false, nil
+		case err != nil && !errors.Is(err, errPeriodEnded):
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// isAbsence reports whether a finding says that nothing recorded satisfies a condition.
+func isAbsence(d audience.Diagnostic) bool {
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(d.Message, prefix) }
+	return slices.ContainsFunc([]string{"the log has no ", "no recorded ", "none of "}, hasPrefix)
+}
+
+// withoutAbsences drops the findings that a part of the log cannot prove. A likely misspelling stays, as a note.
+func withoutAbsences(found audience.Diagnostics) (kept audience.Diagnostics) {
+	for _, d := range found {
+		switch {
+		case !isAbsence(d):
+			kept = append(kept, d)
+		case d.Nearest != "":
+			d.Note, d.Message = true, "a sample of the log has a similar name, but not this one"
+			kept = append(kept, d)
+		}
+	}
+	return kept
+}

@@ -2,7 +2,6 @@ package campaign
 
 import (
 	"regexp"
-	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher/rules/membership"
@@ -17,6 +16,7 @@ const (
 	TimeUnreadable
 	TimeInFuture
 	TimeWithoutZone
+	TimeZoneUnclear // its abbreviation, such as CST, may mean several offsets
 )
 
 // Undated is the time of an opt-out that counts from its arrival: a node replaces a future time with its own.
@@ -37,7 +37,7 @@ var (
 // OptOutTime returns the last instant that a vendor's time can mean, in Unix milliseconds. With any earlier one, a
 // grant from before the opt-out could undo it.
 func OptOutTime(text string, now time.Time) (int64, Doubt) {
-	text = strings.TrimSpace(text)
+	text, unclear := standardTime(text)
 	first, ok := membership.ParseDate(text)
 	if !ok || first.UnixMilli() < optOutTimeMin {
 		return Undated, TimeUnreadable
@@ -48,6 +48,9 @@ func OptOutTime(text string, now time.Time) (int64, Doubt) {
 	if !hasZone {
 		first, last = first.Add(-zoneAheadMax), last.Add(zoneBehindMax)
 		doubt = TimeWithoutZone
+	}
+	if unclear {
+		doubt = TimeZoneUnclear
 	}
 	if first.After(now) {
 		return Undated, TimeInFuture

@@ -158,6 +158,8 @@ func (c *content) timeOf(where place, row source.ID) int64 {
 		c.warnOnce(where, "the time is missing or unclear, so the opt-out counts from now"+remedy)
 	case campaign.TimeInFuture:
 		c.warnOnce(where, "the time is in the future, so the opt-out counts from now: check its zone")
+	case campaign.TimeZoneUnclear:
+		c.warnOnce(where, "the zone's abbreviation can mean several offsets, so the opt-out counts from the last instant that it can mean"+remedy)
 	case campaign.TimeWithoutZone:
 		c.warnOnce(where, "the time has no zone, so the opt-out counts from the last instant that it can mean"+remedy)
 	}

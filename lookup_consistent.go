@@ -10,6 +10,7 @@ import (
 // WithConsistentLookups makes each lookup of one user include every message that was acknowledged under their key,
 // and the identity merges that those began. After a sign-in, look up the user id, not the anonymous id. It applies to
 // [Client.IsMember], [Client.Membership], [Client.Memberships], [Client.Profile] and [Client.Explain].
+// An entity's lookup does not wait for the events of its users.
 //
 // Such a lookup needs a running node, and waits while the user's log has a backlog or no leader, so give it a
 // deadline. For both kinds of lookup on one connection, pass [Client.Conn] and this option to [FromConn].

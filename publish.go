@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -34,7 +35,8 @@ const storeTimeout = 30 * time.Second
 // also wraps [nats.ErrPermissionViolation].
 //
 // An invalid event is not sent, and the error is [ErrNoKey], [ErrEvent] or [ErrTooLarge]. Placeholder ids
-// count as missing: see [WithPlaceholderIDs].
+// count as missing: see [WithPlaceholderIDs]. An identify call or trait update is sent in spite of ErrTooLarge,
+// because its withdrawals of consent still count.
 func (c *Client) Publish(ctx context.Context, e Event) error {
 	key, data, err := c.encode(e)
 	if err != nil {
@@ -116,37 +118,62 @@ func (c *Client) Flush(ctx context.Context) error {
 func (c *Client) Pending() int { return c.sender.Pending() }
 
 func (c *Client) enqueue(ctx context.Context, kind subject.Kind, key UserKey, payload []byte) error {
-	token, err := validateMessage(key, payload)
-	if err != nil {
-		return err
+	return c.send(ctx, kind, key, payload, c.enqueueMessage)
+}
+
+// store publishes until the log has stored the message.
+func (c *Client) store(ctx context.Context, kind subject.Kind, key UserKey, payload []byte) error {
+	return c.send(ctx, kind, key, payload, c.storeMessage)
+}
+
+// send passes a message to via if it is valid, or if it is too large and may withdraw a consent.
+func (c *Client) send(ctx context.Context, kind subject.Kind, key UserKey, payload []byte, via func(context.Context, ingest.Message) error) error {
+	token, invalid := validateMessage(key, payload)
+	withdraws := errors.Is(invalid, ErrTooLarge) && c.mayWithdraw(kind, payload)
+	if invalid != nil && !withdraws {
+		return invalid
 	}
-	m := ingest.Message{Kind: kind, Key: token, Payload: payload, Header: c.trace(ctx)}
-	err = c.sender.Enqueue(ctx, m)
+	err := via(ctx, ingest.Message{Kind: kind, Key: token, Payload: payload, Header: c.trace(ctx)})
+	switch {
+	case invalid == nil:
+		return err
+	case err != nil:
+		return fmt.Errorf("%w, and its withdrawals are lost: %w", invalid, err)
+	}
+	return fmt.Errorf("%w: only its withdrawals of consent count", invalid)
+}
+
+// mayWithdraw reports whether a message sets traits, and fits into a NATS message. Only a node knows the consents.
+func (c *Client) mayWithdraw(kind subject.Kind, payload []byte) bool {
+	const headersMax = 4096
+	if int64(len(payload)+headersMax) > c.nc.MaxPayload() {
+		return false
+	}
+	var call struct{ Type string }
+	return kind == subject.KindTraits || (json.Unmarshal(payload, &call) == nil && strings.EqualFold(call.Type, "identify"))
+}
+
+func (c *Client) enqueueMessage(ctx context.Context, m ingest.Message) error {
+	err := c.sender.Enqueue(ctx, m)
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		return publishError(m.Subject(), err)
 	}
 	return classify(err)
 }
 
-// validateMessage validates a message's key and size, and returns the key's subject token.
+// validateMessage validates a message's key and size, and returns the key's subject token if the key is valid.
 func validateMessage(key UserKey, payload []byte) (subject.Token, error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrNoKey, err)
 	}
 	if len(payload) > MessageMax {
-		return "", fmt.Errorf("%w: %d bytes, of %s", ErrTooLarge, len(payload), key)
+		return token, fmt.Errorf("%w: %d bytes, of %s", ErrTooLarge, len(payload), key)
 	}
 	return token, nil
 }
 
-// store publishes until the log has stored the message.
-func (c *Client) store(ctx context.Context, kind subject.Kind, key UserKey, payload []byte) error {
-	token, err := validateMessage(key, payload)
-	if err != nil {
-		return err
-	}
-	m := ingest.Message{Kind: kind, Key: token, Payload: payload, Header: c.trace(ctx)}
+func (c *Client) storeMessage(ctx context.Context, m ingest.Message) error {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, storeTimeout)

@@ -136,6 +136,23 @@ func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Ma
 	return slices.DeleteFunc(all, func(m Manifest) bool { return m.Interim != nil }), nil
 }
 
+// UnchangedSince returns the first revision from which all, up to m, have a definition as m has it. It searches no
+// further back than floor.
+func (d *Definitions) UnchangedSince(ctx context.Context, m *Manifest, key membership.AudienceKey, floor uint64) (uint64, error) {
+	wanted, _ := m.entry(key)
+	since := m.Revision
+	for ; since > floor; since-- {
+		earlier, err := d.manifest(ctx, since-1)
+		if err != nil {
+			return 0, err
+		}
+		if found, _ := earlier.entry(key); found != wanted {
+			break
+		}
+	}
+	return since, nil
+}
+
 func (m *Manifest) entry(key membership.AudienceKey) (ManifestEntry, bool) {
 	i, found := slices.BinarySearchFunc(m.Audiences, key, func(e ManifestEntry, key membership.AudienceKey) int { return cmp.Compare(e.Key, key) })
 	if !found {

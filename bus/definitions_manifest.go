@@ -127,6 +127,7 @@ type headRecord struct {
 	// These are also read as a [logform.Takeover].
 	Evaluation int           `json:"evaluation"`
 	Ends       []logform.End `json:"legacyEnds,omitempty"`
+	WholeEnds  []logform.End `json:"wholeEnds,omitempty"`
 }
 
 // headState is the newest revision, and the head record's own sequence.
@@ -135,6 +136,7 @@ type headState struct {
 	evaluation int // 0 before anything was stored
 	seq        uint64
 	legacyEnds []logform.End
+	wholeEnds  []logform.End
 }
 
 // head finds the newest revision. It advances the head record if the writer of a later manifest stopped
@@ -151,7 +153,7 @@ func (d *Definitions) head(ctx context.Context) (headState, error) {
 			if err := json.Unmarshal(m.Data, &r); err != nil {
 				return headState{}, fmt.Errorf("read the definitions' head: %w", err)
 			}
-			h = headState{revision: r.Revision, evaluation: r.Evaluation, seq: m.Seq, legacyEnds: r.Ends}
+			h = headState{revision: r.Revision, evaluation: r.Evaluation, seq: m.Seq, legacyEnds: r.Ends, wholeEnds: r.WholeEnds}
 		}
 		if h.evaluation > rules.EvaluationVersion {
 			return headState{}, fmt.Errorf("the installation has evaluation %d, this build has %d: %w; use a build with evaluation %[1]d (see `usher version`)",
@@ -189,7 +191,7 @@ func (d *Definitions) advancePast(ctx context.Context, from headState, r *manife
 // advance moves the head record to m, unless it has changed.
 func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) (moved bool, err error) {
 	evaluation := max(m.Evaluation, from.evaluation)
-	data, err := json.Marshal(headRecord{Revision: m.Revision, Digest: m.Digest, Evaluation: evaluation, Ends: from.legacyEnds})
+	data, err := json.Marshal(headRecord{Revision: m.Revision, Digest: m.Digest, Evaluation: evaluation, Ends: from.legacyEnds, WholeEnds: from.wholeEnds})
 	if err != nil {
 		return false, fmt.Errorf("encode the definitions' head: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // appendRules appends a revision to the first log, as its owner does.
@@ -34,6 +35,24 @@ func pendingEdit(t *testing.T) (*site, *bus.Definitions) {
 func paused(d *audience.Definition) []*audience.Definition {
 	d.Status = audience.Paused
 	return []*audience.Definition{d}
+}
+
+func TestADefinitionIsUnchangedSinceItsLastEdit(t *testing.T) {
+	t.Parallel()
+	s, d := pendingEdit(t)
+	s.define(definition(t, "a", "X"), definition(t, "b", "Z"), definition(t, "c", "Y"))
+	newest, err := d.Manifest(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		key         membership.AudienceKey
+		floor, want uint64
+	}{{"a", 0, 1}, {"a", 2, 2}, {"b", 1, 2}, {"c", 1, 3}} {
+		if got, err := d.UnchangedSince(t.Context(), &newest, c.key, c.floor); err != nil || got != c.want {
+			t.Errorf("%s from revision %d on: got %d, %v, want %d", c.key, c.floor, got, err, c.want)
+		}
+	}
 }
 
 // TestStopPassesBackfill stops two audiences while an edit is pending. Every log skips the edit's own

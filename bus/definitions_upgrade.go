@@ -64,10 +64,14 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		if (logform.Takeover{Evaluation: head.evaluation}).Pending() {
-			if head.legacyEnds, err = d.conn.currentLogEnds(ctx); err != nil {
+		stored := logform.Takeover{Evaluation: head.evaluation}
+		if stored.WholePending() {
+			if head.wholeEnds, err = d.conn.currentLogEnds(ctx); err != nil {
 				return 0, fmt.Errorf("record the ends of the logs: %w", err)
 			}
+		}
+		if stored.Pending() {
+			head.legacyEnds = head.wholeEnds
 		}
 		m.Evaluation = rules.EvaluationVersion
 		if moved, err := d.advance(ctx, head, m); err != nil || moved {

@@ -74,5 +74,6 @@ func logMessage(m *nats.Msg, meta metadata, legacy logform.End) partition.Messag
 	msg := partition.Message{Seq: meta.seq, Time: meta.time, Payload: m.Data}
 	msg.Kind = partition.MessageKind(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:])
 	msg.Encoding, msg.PublishID = legacy.Read(meta.seq, meta.time, m.Header, m.Data)
+	msg.WholeOnly = legacy.WholeOnly(meta.seq, meta.time)
 	return msg
 }

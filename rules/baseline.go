@@ -54,7 +54,7 @@ func (b *Baseline) Rewind(key membership.UserKey, h Horizon, merges []*Transfer)
 		case t.Kind == LinkTransfer && !slices.ContainsFunc(merges, responds):
 			b.movedAt = max(b.movedAt, t.Link.At)
 		case t.MovesTraits() && t.From == key:
-			stored, _ = stored.join(t.history.Traits, nil)
+			stored, _ = stored.join(t.history.Traits, nil, 0)
 		case t.MovesTraits():
 			received = append(received, t.history.Traits...)
 		}

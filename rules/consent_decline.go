@@ -35,17 +35,25 @@ func (rs *RuleSet) GrantedTraits(stored Traits, sent map[string]any) (names []st
 // Decline precedes the merge of the traits that a server has sent for an anonymous id. For the rest of the step, the
 // withdrawals that only decline a consent are marked, and reach no user. held reports whether the id ever had a grant.
 func (e *Evaluator) Decline(sent map[string]any, held func(consent string) bool) {
-	hasAddress := slices.ContainsFunc(e.set.channels, func(c Channel) bool {
+	if e.scope == 0 {
+		e.declined = append(e.declined, e.set.Declined(sent, held)...)
+	}
+}
+
+// Declined returns the consents that a server's traits for an anonymous id only decline.
+func (rs *RuleSet) Declined(sent map[string]any, held func(consent string) bool) (names []string) {
+	hasAddress := slices.ContainsFunc(rs.channels, func(c Channel) bool {
 		return isAddress(sent[c.Address]) || isAddress(nestedValue(sent, c.Address))
 	})
 	if !hasAddress {
-		return
+		return nil
 	}
-	for _, c := range e.consents() {
-		if e.set.mayDecline(c, sent[c.Name]) && !held(c.Name) {
-			e.declined = append(e.declined, c.Name)
+	for _, c := range rs.consents {
+		if rs.mayDecline(c, sent[c.Name]) && !held(c.Name) {
+			names = append(names, c.Name)
 		}
 	}
+	return names
 }
 
 // DeclineStored is [Evaluator.Decline] for what a guest who was never merged has stored before evaluation 20.

@@ -26,6 +26,7 @@ type extractor struct {
 	pageName     string      // the name member
 	timestamp    string
 	imported     bool // the imported member of a trait update is true
+	tooLarge     bool // likewise
 	badTimestamp bool // timestamp is there, but neither text nor a number
 
 	// The message from the value of the last member of each name on, or "" if it has none.
@@ -131,6 +132,8 @@ func (x *extractor) traitsField(name string) bool {
 		x.owner = x.sc.rest()
 	case "changedAfter":
 		x.changedAfter = x.sc.rest()
+	case "tooLarge":
+		x.tooLarge = x.sc.peek() == 't'
 	case "imported":
 		x.imported = x.sc.peek() == 't'
 	default:

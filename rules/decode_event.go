@@ -182,11 +182,18 @@ func decodeTraits(payload []byte, enc membership.Encoding, scratch *Event, value
 	if rejection != nil {
 		return nil, rejection
 	}
+	return decodeTraitsText(body, scratch, values)
+}
+
+func decodeTraitsText(body string, scratch *Event, values bool) (*TraitUpdate, error) {
 	x := extractor{sc: scanner{s: body}, ev: scratch}
 	if !x.topLevel() || !x.finishKey() || !x.finishTimestamp() {
 		return nil, x.sc.err
 	}
 	u := &TraitUpdate{Key: x.ev.Key, UserID: x.ev.UserID, AnonymousID: x.ev.AnonymousID, Timestamp: x.ev.Timestamp, Public: x.ev.Public, Imported: x.imported}
+	if x.tooLarge {
+		u.Oversize = senderLeftOut()
+	}
 	owner, changedAfter := valueAt(x.owner), valueAt(x.changedAfter)
 	u.Owner, _ = owner.asText()
 	if text, ok := changedAfter.asText(); ok {
@@ -227,6 +234,11 @@ func bodyText(payload []byte, enc membership.Encoding) (string, *membership.Reje
 	if rejection := tooLarge(len(payload)); rejection != nil {
 		return "", rejection
 	}
+	return anyBodyText(payload, enc)
+}
+
+// anyBodyText is bodyText for a message of any size.
+func anyBodyText(payload []byte, enc membership.Encoding) (string, *membership.Rejection) {
 	if enc == membership.MessagePack || enc == membership.LegacyMessagePack {
 		return transcode(payload, enc)
 	}

@@ -23,6 +23,8 @@ type Evaluator struct {
 	// Heirless disables state migration, so that edited conditions start from the backfill alone. Only the
 	// simulation sets it, to prove that migration matters.
 	Heirless bool
+	// WholeOnly is [Input.WholeOnly] for the current step.
+	WholeOnly bool
 
 	set            *RuleSet
 	state          *State
@@ -92,7 +94,7 @@ func NewEvaluator() *Evaluator { return &Evaluator{unindexedMax: fewOccurrences}
 func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis) {
 	e.state, e.key, e.idle, e.linksKnownFrom = st, key, idle, firstInstant
 	e.use(rs)
-	e.ledger, e.liveCopy = nil, nil
+	e.ledger, e.liveCopy, e.WholeOnly = nil, nil, false
 	e.save()
 	e.traitBuffers.begin()
 	e.ignored, e.declined = e.ignored[:0], e.declined[:0]
@@ -308,7 +310,12 @@ func (e *Evaluator) Merge(update map[string]any, public bool, at int64, seq uint
 
 // Update is [Evaluator.Merge] for a decoded update, which may say that its values did not just change.
 func (e *Evaluator) Update(u *TraitUpdate, at int64, seq uint64, partition int) *membership.Rejection {
-	return e.merge(u, setBy{public: u.Public, untrusted: u.Public}, at, seq, partition)
+	by := setBy{public: u.Public, untrusted: u.Public}
+	if u.Oversize != nil {
+		by.untrusted = u.Public && !u.Oversize.verified
+		u = e.withoutKnownAddresses(u)
+	}
+	return e.merge(u, by, at, seq, partition)
 }
 
 // Identify is [Evaluator.Merge] for the traits of an identify call, which may be verified.
@@ -394,6 +401,8 @@ type Input struct {
 	Order int
 	// QuietBefore, in a change of evaluation version, is the first deadline that had an output under the earlier one.
 	QuietBefore int64
+	// WholeOnly marks a message from before evaluation 21, whose withdrawals are lost if it exceeds a size limit.
+	WholeOnly bool
 }
 
 // TraitUpdate is the decoded body of a traits.<key> message.
@@ -406,6 +415,7 @@ type TraitUpdate struct {
 	Public      bool           // see Event.Public
 	Imported    bool           // the values were loaded in bulk, and did not just change
 	Owner       string         // the user id that claims the key, if that is an owned entity
+	Oversize    *Oversize      // set if only its withdrawals count: see [RuleSet.Withdrawals]
 
 	initial      []any  // the names of single values that may not have just changed
 	changedAfter int64  // the other values changed at an unknown time after this; 0 if they did at Timestamp

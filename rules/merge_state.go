@@ -146,7 +146,11 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	if t.From != "" { // otherwise Cut is restoring the key's own
 		theirs = e.withoutDeclined(theirs, before)
 	}
-	traits, left := st.Traits.join(theirs, e.consents())
+	reserve := withdrawalReserve
+	if e.WholeOnly {
+		reserve = 0
+	}
+	traits, left := st.Traits.join(theirs, e.consents(), reserve)
 	if st.Traits = traits; !t.Recalled && !t.Late {
 		e.joinLingers(history, before)
 	}

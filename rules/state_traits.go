@@ -93,6 +93,7 @@ func (ts Traits) search(name string) (int, bool) {
 // were evicted. It merges the top level only. For each name the latest value wins, or the latest from a server if
 // there is one. The result shares no memory with the update.
 func (ts Traits) mergeInto(out Traits, u *TraitUpdate, p position, by setBy, declared consents) (Traits, []string, *membership.Rejection) {
+	before := ts
 	names := slices.AppendSeq(make([]string, 0, len(u.Traits)), maps.Keys(u.Traits))
 	slices.Sort(names)
 	for _, name := range names {
@@ -113,8 +114,8 @@ func (ts Traits) mergeInto(out Traits, u *TraitUpdate, p position, by setBy, dec
 		}
 		out = append(out, t)
 	}
-	out, evicted, ok := append(out, ts...).bound(by.public)
-	if !ok {
+	out, evicted, ok := append(out, ts...).bound(by.public, TraitsMax)
+	if !ok && out.size() > before.sizeMax(u) {
 		return nil, nil, &membership.Rejection{Reason: membership.ReasonTooLarge,
 			Detail: "the user's traits would exceed " + strconv.Itoa(TraitsMax) + " bytes"}
 	}
@@ -123,8 +124,8 @@ func (ts Traits) mergeInto(out Traits, u *TraitUpdate, p position, by setBy, dec
 
 // join merges the traits of another key: first those of servers, then the public ones, each newest first. It
 // returns the quoted names of those that do not fit. Any holder of a public key can cause a merge of
-// thousands, so it copies the list twice, not once per trait.
-func (ts Traits) join(others Traits, declared consents) (joined Traits, left []string) {
+// thousands, so it copies the list twice, not once per trait. Withdrawals may exceed the limit by reserve.
+func (ts Traits) join(others Traits, declared consents, reserve int) (joined Traits, left []string) {
 	others = others.under(declared)
 	slices.SortStableFunc(others, func(a, b trait) int { return comparePositions(&b.position, &a.position) })
 	for _, public := range [...]bool{false, true} {
@@ -143,7 +144,11 @@ func (ts Traits) join(others Traits, declared consents) (joined Traits, left []s
 			}
 			at, found := ts.search(others[i].name)
 			next, without := others[i].detached(), size
-			if c := declared.find(next.name); found && c != nil {
+			c, limit := declared.find(next.name), max(TraitsMax, size)
+			if c != nil && c.Withdraws(next.value) {
+				limit = max(limit, TraitsMax+reserve)
+			}
+			if found && c != nil {
 				next, without = c.resolve(&ts[at], next, true), size-ts[at].pinnedSize(public)
 			} else if found {
 				next, without = ts[at].updated(next), size-ts[at].pinnedSize(public)
@@ -152,7 +157,7 @@ func (ts Traits) join(others Traits, declared consents) (joined Traits, left []s
 				next = next.updated(hidden.detached())
 			}
 			switch with := without + next.pinnedSize(public); {
-			case with > TraitsMax:
+			case with > limit:
 				left = append(left, strconv.Quote(next.name))
 			case found:
 				ts[at], size = next, with
@@ -162,7 +167,7 @@ func (ts Traits) join(others Traits, declared consents) (joined Traits, left []s
 		}
 		ts = append(ts, added...)
 		slices.SortFunc(ts, func(a, b trait) int { return strings.Compare(a.name, b.name) })
-		ts, _, _ = ts.bound(public) // it succeeds, since the pinned ones fit
+		ts, _, _ = ts.bound(public, max(TraitsMax, size)) // it succeeds, since the pinned ones fit
 	}
 	return ts, left
 }
@@ -180,10 +185,10 @@ func (t *trait) pinnedSize(public bool) int {
 	return t.measure()
 }
 
-// bound evicts traits, in place, until the rest fit TraitsMax: public ones first, and the oldest first. It
+// bound evicts traits, in place, until the rest fit a limit: public ones first, and the oldest first. It
 // returns false if the evictable ones do not suffice.
-func (ts Traits) bound(public bool) (kept Traits, evicted []string, ok bool) {
-	excess, spare := -TraitsMax, 0
+func (ts Traits) bound(public bool, limit int) (kept Traits, evicted []string, ok bool) {
+	excess, spare := -limit, 0
 	for i := range ts {
 		size := ts[i].measure()
 		if excess += size; ts[i].evictable(public) {

@@ -442,7 +442,7 @@ func TestTraitsJoin(t *testing.T) {
 	}
 	first, last := told("free", 1, 9), told("pro", 2, 3)
 	for _, both := range [][2]Traits{{first, last}, {last, first}} {
-		if ts, left := both[0].join(both[1], nil); ts.Map()["plan"] != "pro" || len(left) > 0 {
+		if ts, left := both[0].join(both[1], nil, 0); ts.Map()["plan"] != "pro" || len(left) > 0 {
 			t.Errorf("got %v and left %v, want what the later partition has", ts.Map()["plan"], left)
 		}
 	}

@@ -19,7 +19,7 @@ type Decoded struct {
 // Decode decodes a message.
 func (d *Decoded) Decode(set *rules.RuleSet, m Message) {
 	d.at, d.err = m.At, nil
-	d.input = rules.Input{Kind: m.Kind, Seq: m.Seq}
+	d.input = rules.Input{Kind: m.Kind, Seq: m.Seq, WholeOnly: m.WholeOnly}
 	switch {
 	case m.Kind == rules.EventInput && m.Encoding == membership.JSON:
 		d.decodeText(set, string(m.Body))
@@ -36,6 +36,12 @@ func (d *Decoded) Decode(set *rules.RuleSet, m Message) {
 	}
 	if ev := d.Event(); ev != nil {
 		ev.SetPublishID(m.PublishID, m.Body)
+	}
+	if d.err == nil || m.WholeOnly {
+		return
+	}
+	if u := set.DecodeOversized(m.Kind, m.Body, m.Encoding, m.PublishID); u != nil {
+		d.input, d.err = rules.Input{Kind: rules.TraitsInput, Seq: m.Seq, Traits: u}, nil
 	}
 }
 

@@ -33,6 +33,8 @@ type Message struct {
 	Revision uint64
 	// PublishID is the Nats-Msg-Id header, if it counts: see [rules.Event.SetPublishID].
 	PublishID string
+	// WholeOnly is set for a message from before evaluation 21: see [rules.Input.WholeOnly].
+	WholeOnly bool
 }
 
 // Run evaluates one log. It is not safe for concurrent use.
@@ -187,6 +189,7 @@ func (r *Run) step(u *user, in rules.Input) error {
 // them. A log that holds all keys needs no messages for them.
 func (r *Run) applyTransfers(ts []rules.EncodedTransfer, after rules.Input) error {
 	in := rules.Input{Kind: rules.TransferInput, At: after.At, Seq: after.Seq, Partition: after.Partition, Follows: true, Order: after.Order}
+	in.WholeOnly = after.WholeOnly
 	var left error
 	for len(ts) > 0 {
 		t, err := r.set.DecodeTransfer(ts[0].Payload)

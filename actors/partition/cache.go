@@ -229,6 +229,7 @@ func (uc *userCache) begin(e *entry, revision uint64, next int64) {
 // deliver sends an input to a user's actor, or holds it until the actor can take it. The input holds f until
 // it is stepped.
 func (uc *userCache) deliver(key membership.UserKey, in rules.Input, f *flight) {
+	in.WholeOnly = f.message.WholeOnly
 	f.hold()
 	if mayTransfer(in.Kind) {
 		f.mayTransfer++

@@ -147,12 +147,14 @@ func (bf *backfiller) replayInSpan(r *backfill, msg *Message, at, since int64) b
 		}
 		return true
 	}
-	in := rules.Input{At: at, Seq: msg.Seq}
+	in := rules.Input{At: at, Seq: msg.Seq, WholeOnly: msg.WholeOnly}
 	if r.source.pooled && msg.Kind == EventMessage {
 		in.Event = r.source.event()
 	}
 	var k *backfillKey
-	if key, ok := bf.decodeFor(r, msg, &in); ok && r.plan.Reads(r.reach, key, at) && !bf.isErased(r, key, &in) {
+	key, ok := bf.decodeFor(r, msg, &in)
+	oversized := in.Traits != nil && in.Traits.Oversize != nil && !in.WholeOnly // a backfill's step would reject it
+	if ok && !oversized && r.plan.Reads(r.reach, key, at) && !bf.isErased(r, key, &in) {
 		k = bf.load(r, key, msg.Seq)
 		if k == nil {
 			return false
@@ -211,7 +213,13 @@ func (bf *backfiller) decodeFor(r *backfill, msg *Message, in *rules.Input) (key
 func (bf *backfiller) decode(set *rules.RuleSet, msg *Message, in *rules.Input) (key membership.UserKey, ok bool) {
 	var err error
 	var dropped bool
-	in.Partition = bf.m.cfg.Partition
+	in.Partition, in.WholeOnly = bf.m.cfg.Partition, msg.WholeOnly
+	if u := msg.Oversized(set); u != nil {
+		dropped = bf.m.eraser.list.dropsDated(msg, u.Key, u.Timestamp)
+		u.Timestamp = Occurred(u.Timestamp, in.At, msg)
+		in.Kind, in.Event, in.Traits = rules.TraitsInput, nil, u
+		return u.Key, !dropped && bf.m.routed(u.Key) == nil
+	}
 	switch msg.Kind {
 	case EventMessage:
 		in.Kind = rules.EventInput

@@ -113,6 +113,8 @@ type Message struct {
 	Trace    *Trace // nil unless the message is traced
 	// PublishID is the Nats-Msg-Id header, if it counts: see [rules.Event.SetPublishID].
 	PublishID string
+	// WholeOnly is set for a message from before evaluation 21: see [rules.Input.WholeOnly].
+	WholeOnly bool
 }
 
 // Trace holds a [Message]'s W3C Trace Context headers. The machine copies it, unread, to the [Publish] of

@@ -193,6 +193,10 @@ func (lr *logReader) onTraits(f *flight) {
 		lr.rejectInvalid(f, err)
 		return
 	}
+	lr.deliverTraits(f, tr)
+}
+
+func (lr *logReader) deliverTraits(f *flight, tr *rules.TraitUpdate) {
 	lr.indexUnder(&f.message, tr.Key)
 	if lr.m.eraser.list.dropsDated(&f.message, tr.Key, tr.Timestamp) {
 		lr.m.eraser.discard(f)
@@ -261,13 +265,31 @@ func (lr *logReader) rejectStepped(e *entry, f *flight, r *membership.Rejection)
 	lr.m.publisher.expectAck(e)
 }
 
-// rejectInvalid rejects an invalid event or trait update, unless it is an erased key's.
+// rejectInvalid rejects an invalid event or trait update, unless it is an erased key's. If it is only too large and
+// withdraws a consent, its user's step rejects the rest.
 func (lr *logReader) rejectInvalid(f *flight, err error) {
+	active := lr.m.editor.active
+	if tr := f.message.Oversized(active); tr != nil && active.Withdrawals(tr) != nil && lr.m.routed(tr.Key) == nil {
+		lr.deliverTraits(f, tr)
+		return
+	}
 	if lr.m.eraser.list.Drops(&f.message) {
 		lr.m.eraser.discard(f)
 		return
 	}
 	lr.reject(f, err)
+}
+
+// Oversized is [rules.RuleSet.DecodeOversized] for a message whose withdrawals may count. It returns nil for any other.
+func (m *Message) Oversized(set *rules.RuleSet) *rules.TraitUpdate {
+	if m.WholeOnly || (m.Kind != EventMessage && m.Kind != TraitsMessage) {
+		return nil
+	}
+	kind := rules.EventInput
+	if m.Kind == TraitsMessage {
+		kind = rules.TraitsInput
+	}
+	return set.DecodeOversized(kind, m.Payload, m.Encoding, m.PublishID)
 }
 
 // readBacklog handles the messages that arrived while reading was blocked.

@@ -94,7 +94,7 @@ func addressesOnlyIn(value, other any, c rules.Channel) []string {
 // serverTraits returns the traits of the step's message, with its event time, if a server has sent it.
 func (st *step) serverTraits() (sent map[string]any, at int64) {
 	switch in := &st.in; {
-	case in.Kind == rules.TraitsInput && !in.Traits.Public:
+	case in.Kind == rules.TraitsInput && !in.Traits.Public && !st.duplicate:
 		return in.Traits.Traits, min(in.Traits.Timestamp, in.At)
 	case in.Kind == rules.EventInput && !in.Event.Public && in.Event.SetsTraits() && !st.duplicate:
 		return in.Event.Traits, min(in.Event.Timestamp, in.At)

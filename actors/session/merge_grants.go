@@ -66,6 +66,19 @@ func (st *step) noteGuestTraits(sent map[string]any, public, verified bool) {
 	}
 }
 
+// neverGranted returns the channels' consents that a merged anonymous id has never held.
+func (s *Session) neverGranted() (names []string) {
+	if !s.remembersGrants() || s.SignedInAs() == "" {
+		return nil
+	}
+	for _, c := range s.set.Channels() {
+		if c.Consent != "" && !s.links().grants.has(c.Consent) && !slices.Contains(names, c.Consent) {
+			names = append(names, c.Consent)
+		}
+	}
+	return names
+}
+
 // upgradeGrants follows a change from a rule set whose evaluation version remembered no grants.
 func (st *step) upgradeGrants() {
 	if !st.s.remembersGrants() {

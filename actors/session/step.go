@@ -29,11 +29,26 @@ type Scratch struct {
 
 // StepIn is like [Session.Step], but allocates the transitions in m. They are valid until m's next use.
 func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out Output, err error) {
+	out, err = s.attempt(m, ev, in)
+	if err == nil {
+		return out, nil
+	}
+	if withdrawals, ok := s.afterOverflow(&in, err); ok {
+		return s.attempt(m, ev, withdrawals)
+	}
+	return out, err
+}
+
+// attempt applies an input whole, or not at all.
+func (s *Session) attempt(m *Scratch, ev *rules.Evaluator, in rules.Input) (out Output, err error) {
 	if in.Kind == rules.RulesInput && in.Follows && (in.At < s.at || in.At == s.at && in.Seq < s.seq) {
 		in.At, in.Seq = s.at, s.seq
 	}
 	if in.At < s.at || in.At == s.at && in.Seq <= s.seq && !in.Follows {
 		return Output{Next: s.next, Skipped: true}, nil
+	}
+	if rejection := s.reduceOversized(&in); rejection != nil {
+		return Output{Next: s.next}, rejection
 	}
 	if rejection := s.set.Admit(&in); rejection != nil {
 		return Output{Next: s.next}, rejection
@@ -43,6 +58,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	before := s.header
 	oldest := before.messageIDs.oldest()
 	s.begin(ev)
+	ev.WholeOnly = !s.keepsWithdrawals(&in)
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = &membership.Rejection{Reason: membership.ReasonPanic, Detail: fmt.Sprintf("%v at %s", cause, panicLocation())}
@@ -205,6 +221,9 @@ func (st *step) apply() *membership.Rejection {
 		}
 		return st.applyEvent(st.in.Event)
 	case rules.TraitsInput:
+		if o := st.in.Traits.Oversize; o != nil && !st.admitsOversized(o) {
+			return nil
+		}
 		st.s.lastMessageAt = st.in.At
 		if owner := st.in.Traits.Owner; owner != "" {
 			st.claimImported(&rules.Owner{UserID: owner, At: st.in.At})
@@ -226,7 +245,7 @@ func (st *step) apply() *membership.Rejection {
 
 // applyWithdrawal applies a [rules.Event.Withdrawal]. It creates no user, since its sender refuses to be tracked.
 func (st *step) applyWithdrawal(e *rules.Event) *membership.Rejection {
-	if !st.s.state.Known() && st.s.SignedInAs() == "" {
+	if !st.s.isStored() {
 		return nil
 	}
 	st.s.lastMessageAt = st.in.At

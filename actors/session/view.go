@@ -49,6 +49,9 @@ type View struct {
 	// addresses and consents of the guest for whom a server created an entity. No condition reads either.
 	SetAside []map[string]any `json:"setAside,omitempty"`
 	Contact  map[string]any   `json:"contact,omitempty"`
+	// NeverGranted are the consents that a merged anonymous id has never held. A server's withdrawal of one, together
+	// with an address, counts as an unticked box.
+	NeverGranted []string `json:"neverGranted,omitempty"`
 }
 
 // OpenSession is the open session of a View.
@@ -123,6 +126,7 @@ func (s *Session) view(now int64) View {
 		OwnedFull:   len(s.owning().owned) == rules.OwnedMax,
 	}
 	s.showHeldTraits(&v)
+	v.NeverGranted = s.neverGranted()
 	if visit, open := seen.Visit, seen.Open; open {
 		v.Session = &OpenSession{
 			ID: visit.ID, Start: visit.Begin, LastActivity: visit.Last, Ends: visit.Last + int64(s.idle),

@@ -160,6 +160,9 @@ func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
 	}
 	in.events = append(in.events, message)
 	if why != nil {
+		if large := in.oversized(message.Payload); large != nil {
+			in.order.note(len(in.events)-1, large)
+		}
 		return Rejected, why
 	}
 	in.order.note(len(in.events)-1, ev)
@@ -174,6 +177,9 @@ func (in *intake) addWithdrawals(e *sdkevent.Event) {
 	}
 	message, why := in.decode(e.JSON())
 	ev := &in.decoded
+	if large := in.oversized(message.Payload); large != nil {
+		ev, why = large, nil
+	}
 	if why != nil || ev.Call != audience.Identify {
 		return
 	}
@@ -189,6 +195,15 @@ func (in *intake) addWithdrawals(e *sdkevent.Event) {
 		in.events = append(in.events, message)
 		in.order.note(len(in.events)-1, ev)
 	}
+}
+
+// oversized decodes an identify call that is too large, whose withdrawals still count. It returns nil for any other call.
+func (in *intake) oversized(payload []byte) *rules.Event {
+	u := in.decoder.DecodeOversized(rules.EventInput, payload, membership.JSON, "")
+	if u == nil {
+		return nil
+	}
+	return &rules.Event{Call: audience.Identify, Key: u.Key, UserID: u.UserID, AnonymousID: u.AnonymousID, Timestamp: u.Timestamp, Traits: u.Traits}
 }
 
 // deduplicate applies the key's DeduplicateBy. A placeholder, such as "undefined", identifies nothing.
@@ -247,6 +262,9 @@ func (in *intake) decode(payload []byte) (bus.Event, *membership.Rejection) {
 	if err == nil && ev.HasPlaceholder(placeholders) {
 		text := rules.IgnorePlaceholders(string(payload), placeholders)
 		payload, err = []byte(text), in.decoder.DecodeEventText(ev, text)
+	}
+	if len(payload) > rules.EventMax { // its withdrawals may count, so it needs the right key too
+		payload = []byte(rules.IgnorePlaceholders(string(payload), placeholders))
 	}
 	key := ev.Key
 	var why *membership.Rejection

@@ -185,6 +185,18 @@ func TestDroppedCallsKeepOnlyTheirWithdrawals(t *testing.T) {
 	}
 }
 
+func TestALargeCallKeepsItsWithdrawals(t *testing.T) {
+	t.Parallel()
+	call := `{"type": "identify", "userId": "null", "anonymousId": "a", "traits": {"news": false, "orders": "` + strings.Repeat("x", 40_000) + `"}}`
+	for name, key := range map[string]fixedKey{"stored": {}, "dropped": {Public: true, Consent: []string{"Ads"}}} {
+		log := &store{}
+		post(t, newGateway(t, gateway.Config{Log: log, Keys: key, Placeholders: declaredConsents{}}), "/v1/batch", call)
+		if len(log.events) != 1 || log.events[0].Key != "a" || !strings.Contains(string(log.events[0].Payload), `"news"`) {
+			t.Errorf("%s: got %.200s, want the withdrawal under the key a", name, log.events)
+		}
+	}
+}
+
 func TestPlaceholdersAreMissingBeforeRouting(t *testing.T) {
 	t.Parallel()
 	custom, err := membership.NewPlaceholders("guest")

@@ -35,6 +35,8 @@ type Message struct {
 	Name, MessageID string
 	// PublishID is the Nats-Msg-Id header, if it counts: see [rules.Event.SetPublishID].
 	PublishID string
+	// WholeOnly is set for a message from before evaluation 21: see [rules.Input.WholeOnly].
+	WholeOnly bool
 }
 
 // Own is one user's history: their messages and the rule changes from a log, in order. [Journal.Read] extends
@@ -243,7 +245,7 @@ func (o *Own) add(j *Journal, m *jetstream.RawStreamMsg, may func([]byte) bool) 
 		return
 	}
 	out := Message{Kind: logged.Kind, At: in.At, Sequence: in.Seq, Encoding: in.Encoding, Body: in.Body, Recalled: in.Recalled, Span: in.Span}
-	out.PublishID = in.PublishID
+	out.PublishID, out.WholeOnly = in.PublishID, in.WholeOnly
 	if event != nil {
 		out.Name, out.MessageID = event.Name, event.MessageID
 	}
@@ -264,7 +266,7 @@ func (j *Journal) Single(ctx context.Context, p int, at []uint64) ([]Message, er
 	for i, m := range found {
 		logged := replay.Logged(m, j.takeover.End(p))
 		all[i] = Message{Kind: logged.Kind, At: m.Time.UnixMilli(), Sequence: m.Sequence, Encoding: logged.Encoding, Body: m.Data}
-		all[i].PublishID = logged.PublishID
+		all[i].PublishID, all[i].WholeOnly = logged.PublishID, logged.WholeOnly
 	}
 	return all, err
 }

@@ -25,7 +25,7 @@ type Timeline struct {
 	Partition int                `json:"partition"`
 	Events    []*Event           `json:"events"` // the latest first
 	// Linked holds the user's events under other ids before an identity merge, latest first, up to the
-	// requested limit. Only the first page has it.
+	// requested limit. Only the first page has it. It also has their later withdrawals that count as unticked boxes.
 	Linked []*Event `json:"linked,omitempty"`
 	// Unanswered lists those ids whose events could not be read at the moment.
 	Unanswered []membership.UserKey `json:"unanswered,omitempty"`

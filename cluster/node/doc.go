@@ -21,6 +21,7 @@
 //     attributes, or skip, or behind.
 //   - usher.import.entity {name}, for syncs: responds once every partition knows the entity.
 //   - usher.import.columns {entity, paths}, for syncs: a warning about traits that definitions spell differently.
+//   - usher.import.refused {after}, for syncs: hashes of the users whose trait updates were too large since a sequence of REJECTED.
 //   - usher.import.installation, for forwarders: the installation's id and name.
 //   - usher.import.forward-report {stream, consumer, reason, count, sequences}, for forwarders: stores the report in REJECTED.
 //   - usher.import.forward-position {stream, consumer, from}, for forwarders: stores the position for backups.

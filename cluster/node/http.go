@@ -47,7 +47,9 @@ func (n *Node) AddRoutes(a *api.API) {
 		func(ctx context.Context, in *pagePath) (*api.Response[MembersPage], error) {
 			return queryMembers[MembersPage](ctx, n, membersRequest{Audience: in.Audience, After: in.After, Limit: in.Limit})
 		})
-	api.Register(a, lookup("is-member", "/v1/audiences/{audience}/members/{key}", "Check whether a user is in an audience"),
+	isMember := lookup("is-member", "/v1/audiences/{audience}/members/{key}", "Check whether a user is in an audience")
+	isMember.Ignored = s.ignoredInURL
+	api.Register(a, isMember,
 		func(ctx context.Context, in *memberPath) (*api.Response[MemberAnswer], error) {
 			r := membersRequest{Audience: in.Audience, Key: in.Key, Consistent: in.Consistent}
 			return queryMembers[MemberAnswer](ctx, n, r)

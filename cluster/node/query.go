@@ -16,7 +16,7 @@ import (
 // [api.NewQuery]. The receiver is nil when the queries are only described.
 func (s *services) queries() []api.Query {
 	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.recipientQuery(), s.historyQuery(), s.sizeHistoryQuery(),
-		s.paceQuery(), s.entityQuery(), s.columnsQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery(), s.findQuery(),
+		s.paceQuery(), s.entityQuery(), s.columnsQuery(), s.refusedQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery(), s.findQuery(),
 		s.backendPublicProfileQuery(), s.nearMissQuery(),
 		s.transitionsStoredQuery(), s.readAddressesQuery(), s.changeAddressesQuery(), s.guestsQuery(), s.whyQuery(), s.identityQuery())
 }
@@ -30,7 +30,7 @@ func (s *services) firstQueries() []api.Query {
 		api.NewLenientQuery[membersRequest, MembersPage](api.Spec{
 			Subject: subject.RequestMembers, Scope: auth.Lookup, Summary: "List, check or count the members of audiences",
 			Description: "With `audience` and `key` the response is one membership, with `audience` alone a page, and otherwise all counts.",
-			Ignored:     ignoredKey,
+			Ignored:     s.ignoredKey,
 		}, s.members, MemberAnswer{}, AllCounts{}),
 		api.NewLenientQuery[sizesRequest, Sizes](read(subject.RequestSizes, "Get recent audience sizes, entries and exits"), s.sizes),
 		api.NewLenientQuery[struct{}, ClusterStatus](read(subject.RequestStatus, "Get the status and latency of nodes and partitions"), s.status),

@@ -2,9 +2,14 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"strconv"
+	"strings"
 	"time"
+
+	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/session"
@@ -46,6 +51,38 @@ func (s *services) routedLookup(route ownerRoute, consistent bool) handler {
 		route = s.consistentRoute(route)
 	}
 	return s.routed(route)
+}
+
+// ignoredConsistency returns the warnings of a request's key and consistent.
+func (s *services) ignoredConsistency(body []byte) []api.Warning {
+	var r profileRequest
+	if json.Unmarshal(body, &r) != nil || !r.Consistent {
+		return nil
+	}
+	return s.warnOfEntity(context.Background(), r.Key)
+}
+
+// ignoredInURL is ignoredConsistency for an HTTP route.
+func (s *services) ignoredInURL(ctx huma.Context) []api.Warning {
+	if consistent, _ := strconv.ParseBool(ctx.Query("consistent")); !consistent { // false if it is absent
+		return nil
+	}
+	return s.warnOfEntity(ctx.Context(), membership.UserKey(ctx.Param("key")))
+}
+
+// warnOfEntity warns of a consistent look-up if its key is an entity's. Its users' events are acknowledged in their
+// own logs, and copied afterwards.
+func (s *services) warnOfEntity(ctx context.Context, key membership.UserKey) []api.Warning {
+	if !strings.Contains(string(key), ":") { // spares most users' look-ups a request
+		return nil
+	}
+	names, err := s.latestNames(ctx)
+	if err != nil || names.scopes.Of(key) == "" {
+		return nil
+	}
+	const message = "consistent does not wait for the events of an entity's users, so the response may lack them: " +
+		"it includes only the messages that were sent under the entity's own key"
+	return []api.Warning{{Code: api.CodeIgnoredField, Field: "consistent", Message: message}}
 }
 
 // admitConsistent moves a request to the slots of consistent look-ups, so that its wait delays no other query.

@@ -130,7 +130,7 @@ func (s *services) timeline(ctx context.Context, body []byte) (any, error) {
 	if err == nil {
 		err = s.logs.Changes(ctx, t)
 	}
-	if err == nil && len(known.Linked) > 0 {
+	if err == nil && len(mergedIDs(known)) > 0 {
 		err = s.addMergedEvents(ctx, t, known, r.Limit)
 	}
 	return t, err

@@ -30,6 +30,7 @@ func (s *services) backendPublicProfileQuery() api.Query {
 		Route: "GET /v1/profiles/{key}/public", ID: "ask-public-profile",
 		Summary:     "Get the attributes and memberships that a browser may see",
 		Description: "If `identified` is set, the key is a user ID: do not show the response to a visitor who gave it as an anonymous ID.",
+		Ignored:     s.ignoredConsistency,
 	}, s.publicProfile)
 }
 

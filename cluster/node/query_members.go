@@ -238,7 +238,7 @@ func askNode[A any](ctx context.Context, s *services, m *memberTerm, id, name st
 
 // ignoredKey warns if a members request has a key but gets a page or counts, as happens
 // when the caller's variable for the key or the audience is unset. It also warns that those are never consistent.
-func ignoredKey(body []byte) []api.Warning {
+func (s *services) ignoredKey(body []byte) []api.Warning {
 	var r struct {
 		Audience   string          `json:"audience"`
 		Key        json.RawMessage `json:"key"`
@@ -255,7 +255,7 @@ func ignoredKey(body []byte) []api.Warning {
 		return nil
 	}
 	if key := string(r.Key); r.Audience != "" && key != `""` && key != "null" {
-		return nil
+		return s.ignoredConsistency(body)
 	}
 	return []api.Warning{{Code: api.CodeIgnoredField, Field: "key", Message: "key was ignored: to check a membership, send a non-empty audience and key"}}
 }

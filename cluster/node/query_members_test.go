@@ -98,7 +98,7 @@ func TestIgnoredKey(t *testing.T) {
 		`{"consistent": true}`:           true,
 		`{"key": "u"}`:                   true,
 	} {
-		if got := ignoredKey([]byte(body)); (got != nil) != warns {
+		if got := new(services).ignoredKey([]byte(body)); (got != nil) != warns {
 			t.Errorf("%s: got %v", body, got)
 		}
 	}

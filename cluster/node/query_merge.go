@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sync"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/session"
@@ -92,13 +93,23 @@ func (s *services) inspect(ctx context.Context, key membership.UserKey) (*actors
 // linkedMax bounds the merged ids in a timeline. The most recently merged are used.
 const linkedMax = 8
 
+// mergedIDs returns the ids that were merged into a key, oldest first. Linked lacks those that had no history, so it
+// adds the user's latest device.
+func mergedIDs(known *actors.Inspection) []membership.UserKey {
+	device := membership.UserKey(known.AnonymousID)
+	if known.Entity != "" || device == "" || device == known.Key || slices.Contains(known.Linked, device) {
+		return known.Linked
+	}
+	return append(slices.Clip(known.Linked), device)
+}
+
 // addMergedEvents adds to a user's timeline the events of ids that were merged into the user, directly or
-// through other ids. Ids whose owner does not respond are listed in t.Unanswered.
+// through other ids, and their later unticked boxes. Ids whose owner does not respond are listed in t.Unanswered.
 func (s *services) addMergedEvents(ctx context.Context, t *journal.Timeline, user *actors.Inspection, limit int) error {
 	known := map[membership.UserKey]*actors.Inspection{user.Key: user}
 	var others []*actors.Inspection
 	for of := []*actors.Inspection{user}; len(of) > 0; of = of[1:] {
-		for _, key := range slices.Backward(of[0].Linked) {
+		for _, key := range slices.Backward(mergedIDs(of[0])) {
 			if known[key] != nil || len(others)+len(t.Unanswered) == linkedMax {
 				continue
 			}
@@ -116,11 +127,17 @@ func (s *services) addMergedEvents(ctx context.Context, t *journal.Timeline, use
 		}
 		return nil, 0, nil // an unrelated user
 	}
+	ruleSet := sync.OnceValues(func() (*rules.RuleSet, error) {
+		_, set, err := s.node.conn.Definitions().RuleSet(ctx, user.Revision)
+		return set, err
+	})
 	var events []*journal.Event
 	for _, other := range others {
 		found, err := s.logs.Among(ctx, other.Key, trailOf(other), limit, func(ev *journal.Event) bool {
 			holder, _ := session.HolderAt(other.Key, ev.Occurred, links) // links never fails
-			return holder == user.Key
+			ev.Ignored = declineNote(ev, other, ruleSet)
+			signedOut := holder == other.Key && other.SignedInAs == user.Key
+			return holder == user.Key || (signedOut && ev.Ignored != "")
 		})
 		if err != nil {
 			return err

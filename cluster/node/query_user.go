@@ -26,6 +26,7 @@ func (s *services) profileQuery() api.Query {
 		Subject: subject.RequestProfile, Scope: auth.Lookup, Route: "GET /v1/profiles/{key}",
 		Summary:     "Get a user's attributes and memberships",
 		Description: "Values are as of the time of the request. An unknown user has the values of an empty history.",
+		Ignored:     s.ignoredConsistency,
 	}, func(ctx context.Context, r *profileRequest) (*membership.Profile, error) {
 		return call[membership.Profile](ctx, s.routedLookup(profileRoute(false), r.Consistent), r)
 	})

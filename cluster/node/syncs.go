@@ -6,10 +6,16 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/base/retry"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Syncs returns the service that runs the stored syncs on this node.
@@ -52,10 +58,55 @@ func (s *services) entityQuery() api.Query {
 		if i < 0 {
 			return nil, api.Errorf(http.StatusNotFound, "not_found", "there is no entity %q: apply its declaration first", audience.ClipWord(r.Name))
 		}
-		if _, err := AwaitRevision(ctx, s.nc, manifest.Revision); err != nil {
-			return nil, fmt.Errorf("revision %d is not active in every partition yet: %w", manifest.Revision, err)
+		if err := s.awaitDeclaration(ctx, &manifest, defs[i].Audience); err != nil {
+			return nil, err
 		}
 		return &syncs.EntityRequest{Name: r.Name, Owned: defs[i].Entity.Owned}, nil
+	})
+}
+
+// awaitDeclaration waits until every partition has a definition as it is in the newest revision. It does not wait for
+// the backfills of later revisions.
+func (s *services) awaitDeclaration(ctx context.Context, newest *bus.Manifest, key membership.AudienceKey) error {
+	status, err := Status(ctx, s.nc)
+	if err != nil {
+		return err
+	}
+	active := newest.Revision
+	for i := range status.Partitions {
+		active = min(active, status.Partitions[i].Revision)
+	}
+	declared, err := s.node.conn.Definitions().UnchangedSince(ctx, newest, key, active)
+	if err != nil || status.InForce(declared) {
+		return err
+	}
+	if _, err := AwaitRevision(ctx, s.nc, declared); err != nil {
+		return fmt.Errorf("revision %d, which declares %s, is not active in every partition yet: %w", declared, key, err)
+	}
+	return nil
+}
+
+// refusedQuery names the users whose trait updates were too large, which a producer cannot read itself.
+func (s *services) refusedQuery() api.Query {
+	return api.NewQuery(api.Spec{Subject: syncs.SubjectRefused}, func(ctx context.Context, r *syncs.RefusedRequest) (*syncs.Refused, error) {
+		ctx, cancel := context.WithTimeout(ctx, syncs.RefusedTimeout)
+		defer cancel()
+		if r.After == nil {
+			state, err := s.node.conn.StreamState(ctx, subject.StreamRejected)
+			return &syncs.Refused{Last: state.Last}, err
+		}
+		for !s.allCaughtUp(ctx, s.transitionProgressRoute()) {
+			if retry.Sleep(ctx, retryDelay) != nil {
+				return nil, unavailableError("recent messages are still being processed")
+			}
+		}
+		refused := new(syncs.Refused)
+		return refused, s.node.conn.Scan(ctx, subject.StreamRejected, bus.Range{After: *r.After}, func(m *jetstream.RawStreamMsg) error {
+			if m.Header.Get(subject.HeaderReason) == membership.ReasonTooLarge {
+				refused.Add(m.Data)
+			}
+			return nil
+		})
 	})
 }
 

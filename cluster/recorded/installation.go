@@ -83,7 +83,7 @@ func (r *Installation) source(p int, part bus.Range, earlier ...journal.Message)
 		}
 		for _, m := range earlier {
 			logged := partition.Message{Kind: m.Kind, Time: time.UnixMilli(m.At).UnixNano(), Seq: m.Sequence, Encoding: m.Encoding, Payload: m.Body}
-			logged.PublishID = m.PublishID
+			logged.PublishID, logged.WholeOnly = m.PublishID, m.WholeOnly
 			if err := each(d.Decode(logged)); err != nil {
 				return err
 			}

@@ -55,10 +55,11 @@ needs its userId or anonymousId. See docs/reference/nats-api.md.`,
 
 // readObject reads the JSON object of an argument, or of standard input.
 func readObject(term *terminal, text string) (map[string]any, error) {
+	const inputMax = 1 << 20 // far over the limit of a message, whose withdrawals of consent still count
 	data := []byte(text)
 	if text == "-" {
 		var err error
-		if data, err = io.ReadAll(io.LimitReader(term.in, usher.MessageMax+1)); err != nil {
+		if data, err = io.ReadAll(io.LimitReader(term.in, inputMax)); err != nil {
 			return nil, fmt.Errorf("standard input: %w", err)
 		}
 	}
@@ -99,13 +100,13 @@ func publish(ctx context.Context, term *terminal, flags publishFlags, key usher.
 	if err != nil {
 		return err
 	}
-	owner, err := rules.KeyOf(payload, membership.JSON)
+	owner, err := eventKey(payload)
 	if err != nil {
 		return usagef("invalid event: %w", err)
 	}
 	given := key
 	payload = []byte(rules.IgnorePlaceholders(string(payload), list))
-	if key, err = rules.KeyOf(payload, membership.JSON); err != nil {
+	if key, err = eventKey(payload); err != nil {
 		return usagef("invalid event: %w", err)
 	}
 	if given != key && given != owner {
@@ -119,6 +120,14 @@ func publish(ctx context.Context, term *terminal, flags publishFlags, key usher.
 	}
 	term.say("stored the event of %s, message id %s", oneLine(string(key)), oneLine(fmt.Sprint(object["messageId"])))
 	return nil
+}
+
+// eventKey returns the key of an event that should be sent. The client reports one that is too large.
+func eventKey(payload []byte) (usher.UserKey, error) {
+	if key := rules.OversizedKey(rules.EventInput, payload); key != "" {
+		return key, nil
+	}
+	return rules.KeyOf(payload, membership.JSON)
 }
 
 // completeEvent adds the userId, type and messageId that a hand-written event lacks.

@@ -246,6 +246,9 @@ func (tl *timeline) add(m *Message) error {
 	if err == nil && tl.panicked(m.Seq) {
 		err = rejection(membership.ReasonPanic)
 	}
+	if err == nil && b.tooLarge {
+		err = tl.keepWithdrawals(b, m.Seq)
+	}
 	if err == nil {
 		err = tl.admit(b)
 	}
@@ -257,6 +260,9 @@ func (tl *timeline) add(m *Message) error {
 	if errors.As(err, &reason) {
 		v.Rejected = append(v.Rejected, Rejected{Seq: m.Seq, Reason: string(reason)})
 		return nil
+	}
+	if b.tooLarge {
+		v.Rejected = append(v.Rejected, Rejected{Seq: m.Seq, Reason: membership.ReasonTooLarge})
 	}
 	if b.exprs = tl.exprs; b.imports != nil {
 		b.imports.of = newRuleSet(nil, b.imports.Revision, 0, 0, tl.revisions[b.imports.Revision])

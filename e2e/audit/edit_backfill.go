@@ -174,6 +174,9 @@ func (k *keyAudit) replay(cfg *Config, f *ruleSet, steps []step, span int64) *ke
 		}
 	}
 	for _, s := range steps {
+		if s.body.tooLarge {
+			continue
+		}
 		if o := s.body.origin; o != nil && (o.at <= f.plan.readAfter() || s.at <= f.plan.until-span) {
 			continue // a copy leaves no messageId, and one that was sent before the reading began may be a duplicate
 		}

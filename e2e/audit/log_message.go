@@ -26,6 +26,7 @@ type Message struct {
 	Encoding  membership.Encoding
 	Payload   []byte
 	PublishID string // its Nats-Msg-Id, if that counts
+	WholeOnly bool   // it was stored before evaluation 21
 }
 
 // leadMax is how far log time may be ahead of a message's timestamp, in milliseconds. A larger lead means
@@ -81,6 +82,7 @@ type body struct {
 	initial     []any       // the traits of an update that a sync sends first, or again
 	withdrawal  bool        // an identify call that counts as a trait update of a stored key
 	public      bool        // sent with a public key, and so untrusted
+	tooLarge    bool        // a trait update of which only the withdrawals and addresses count
 	verified    bool        // an event with a valid visitor token
 	imports     *importBody // of an import message, which is no event
 
@@ -107,9 +109,17 @@ func (u rejection) Error() string { return string(u) }
 
 // decode reads an events or traits message.
 func decode(m *Message, partition, partitions int) (*body, error) {
-	if len(m.Payload) > payloadMax {
+	if len(m.Payload) <= payloadMax {
+		return decodeAnySize(m, partition, partitions)
+	}
+	b, err := decodeAnySize(m, partition, partitions)
+	if err != nil || m.WholeOnly || !b.setsTraits() {
 		return nil, rejection(membership.ReasonTooLarge)
 	}
+	return b.oversized(), nil
+}
+
+func decodeAnySize(m *Message, partition, partitions int) (*body, error) {
 	doc, err := document(m)
 	if err != nil {
 		return nil, err
@@ -129,6 +139,7 @@ func decode(m *Message, partition, partitions int) (*body, error) {
 	}
 	if b.update {
 		b.initial, _ = doc["initial"].([]any)
+		b.tooLarge = doc["tooLarge"] == true && !m.WholeOnly
 		b.changedAfter, _ = strconv.ParseInt(idOf(doc["changedAfter"]), 10, 64) // 0 if it is no number
 	} else if err := b.event(doc); err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package generate
 import (
 	"bytes"
 	"encoding/json"
+	"strings"
 )
 
 // ConsentDefinitions are audiences that read the trait of [Source.WithConsent], followed by its declaration.
@@ -69,6 +70,10 @@ func (s *Source) WithConsent(payload []byte) []byte {
 	if s.chance(20) {
 		doc["changedAfter"] = pick[int64](s, 1, 1<<45) // before, or after, every message
 	}
+	if s.chance(10) {
+		traits["padding"] = strings.Repeat("x", 33<<10)
+	}
+	doc["tooLarge"] = s.chance(5)
 	varied, err := json.Marshal(doc)
 	if err != nil {
 		return payload

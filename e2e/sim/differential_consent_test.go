@@ -35,6 +35,7 @@ func (c *differentialCase) withConsent(t *testing.T, seed uint64) *differentialC
 	for i := range c.log {
 		if m := &c.log[i]; m.Kind == subject.KindEvents || m.Kind == subject.KindTraits {
 			m.Payload = source.WithConsent(m.Payload)
+			m.WholeOnly = i < len(c.log)/4
 		}
 	}
 	c.channels = []rules.Channel{{Name: "push", Address: generate.ConsentAddress, Consent: "newsletter"}}

@@ -111,6 +111,9 @@ func (a *partitioned) add(m *audit.Message, revision uint64) error {
 	}
 	for p := range partitions {
 		key, _ := rules.KeyOf(m.Payload, m.Encoding)
+		if len(m.Payload) > rules.EventMax { // its withdrawals count
+			key, _ = rules.SenderOf(m.Payload)
+		}
 		mine := p == 0
 		if key != "" {
 			mine = partitionOf(string(key)) == p

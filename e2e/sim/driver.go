@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
@@ -111,6 +112,11 @@ func (d *driver) apply(m *audit.Message, revision uint64) error {
 	stored := partition.Message{Kind: m.Kind, Time: m.Time, Payload: m.Payload}
 	d.at = partition.LogTime(d.at, &stored)
 	in := rules.Input{At: d.at, Seq: m.Seq, Partition: d.partition}
+	stored.Encoding, stored.PublishID, stored.WholeOnly = m.Encoding, m.PublishID, m.WholeOnly
+	in.WholeOnly = m.WholeOnly
+	if u := stored.Oversized(d.current); u != nil && d.current.Withdrawals(u) != nil {
+		return d.applyTraits(u, in, &stored)
+	}
 	switch m.Kind {
 	case subject.KindRules:
 		d.rules = m.Payload
@@ -122,10 +128,7 @@ func (d *driver) apply(m *audit.Message, revision uint64) error {
 		if err != nil {
 			return d.reject(m.Seq, err)
 		}
-		u.Timestamp = partition.Occurred(u.Timestamp, d.at, &stored)
-		in.Kind, in.Traits = rules.TraitsInput, u
-		d.inputs = append(d.inputs, loggedInput{key: u.Key, input: in})
-		return d.step(u.Key, in)
+		return d.applyTraits(u, in, &stored)
 	default:
 		e, err := d.current.DecodeEvent(m.Payload, m.Encoding)
 		if err != nil {
@@ -140,6 +143,13 @@ func (d *driver) apply(m *audit.Message, revision uint64) error {
 		d.inputs = append(d.inputs, loggedInput{key: e.Key, input: in})
 		return d.step(e.Key, in)
 	}
+}
+
+func (d *driver) applyTraits(u *rules.TraitUpdate, in rules.Input, stored *partition.Message) error {
+	u.Timestamp = partition.Occurred(u.Timestamp, d.at, stored)
+	in.Kind, in.Traits = rules.TraitsInput, u
+	d.inputs = append(d.inputs, loggedInput{key: u.Key, input: in})
+	return d.step(u.Key, in)
 }
 
 func (d *driver) change(in rules.Input, revision uint64) error {
@@ -225,7 +235,8 @@ func (d *driver) step(key membership.UserKey, in rules.Input) error {
 
 func (d *driver) deliver(s *session.Session, in rules.Input) error {
 	out, err := s.Step(d.scratch, in)
-	if r := (*membership.Rejection)(nil); errors.As(err, &r) && (r.Reason == membership.ReasonPlaceholder || r.Reason == membership.ReasonReservedKey) {
+	expected := []string{membership.ReasonPlaceholder, membership.ReasonReservedKey, membership.ReasonTooLarge}
+	if r := (*membership.Rejection)(nil); errors.As(err, &r) && slices.Contains(expected, r.Reason) {
 		return d.reject(in.Seq, err)
 	}
 	if err != nil {
@@ -258,12 +269,12 @@ func (d *driver) deliver(s *session.Session, in rules.Input) error {
 		d.heldOut = append(d.heldOut, audit.HeldOut{Key: t.Key, Audience: t.Audience, Kind: t.Kind, At: t.Position.At})
 	}
 	d.deliveries = append(d.deliveries, heard)
+	if out.Left != nil && (d.logged || out.Left.Reason == membership.ReasonTooLarge) {
+		d.rejected = append(d.rejected, audit.Rejected{Seq: in.Seq, Reason: out.Left.Reason})
+	}
 	if !d.logged {
 		d.pending, d.order = append(d.pending, out.Transfers...), out.Order
 		return nil
-	}
-	if out.Left != nil {
-		d.rejected = append(d.rejected, audit.Rejected{Seq: in.Seq, Reason: out.Left.Reason})
 	}
 	for i, t := range out.Transfers {
 		d.sent = append(d.sent, sentTransfer{s.Key(), t.To, membership.Position{At: in.At, Seq: in.Seq, Order: i}, t.Payload})

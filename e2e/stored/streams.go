@@ -71,6 +71,7 @@ func (s *streams) log(p int) ([]audit.Message, error) {
 		}
 		logged := audit.Message{Seq: meta.Sequence.Stream, Time: meta.Timestamp.UnixNano(), Kind: kind, Payload: m.Data()}
 		logged.SetHeaders(m.Headers().Get, logged.Seq <= legacy.Seq && logged.Time <= legacy.Time)
+		logged.WholeOnly = legacy.WholeOnly(logged.Seq, logged.Time)
 		log = append(log, logged)
 		return nil
 	})

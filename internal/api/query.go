@@ -34,7 +34,7 @@ type Spec struct {
 	Route string
 	// ID is the route's operation id, for a query whose name another one has. Default: "ask-NAME".
 	ID string
-	// Ignored, if set, reports the known fields of a lenient query's request that have no effect.
+	// Ignored, if set, reports the known fields of a request that have no effect, or only a part of it.
 	Ignored func(body []byte) []Warning
 }
 
@@ -116,7 +116,11 @@ func (q Query) serve(ctx context.Context, body []byte, warnings []Warning) (any,
 	if failures := slices.Concat(result.Errors, nullFields(q.registry, q.schema, request, "body")); len(failures) > 0 {
 		return nil, invalid(failures)
 	}
-	return q.handle(ctx, body)
+	response, err := q.handle(ctx, body)
+	if err != nil || q.Ignored == nil {
+		return response, err
+	}
+	return withWarnings(response, q.Ignored(body))
 }
 
 func invalid(failures []error) *Error {

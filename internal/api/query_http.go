@@ -34,6 +34,9 @@ func (a *API) AddQuery(q Query) {
 	op.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{jsonType: {Schema: q.describeResponse(registry)}}}}
 	a.OpenAPI().AddOperation(&op)
 	a.complete(r)
+	if q.Ignored != nil {
+		addWarnings(registry, op.Responses["200"].Content[jsonType].Schema)
+	}
 	a.mux.HandleFunc(method+" "+path, func(w http.ResponseWriter, r *http.Request) {
 		data, err := q.serveHTTP(w, r, &op)
 		if err != nil {

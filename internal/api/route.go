@@ -29,6 +29,8 @@ type Route struct {
 	// Lenient is for routes of the first release, which warn of an unknown query
 	// parameter instead of refusing it.
 	Lenient bool
+	// Ignored, if set, is [Spec.Ignored] for the parameters of a lenient route.
+	Ignored func(huma.Context) []Warning
 }
 
 // Response is the output of a route that has a JSON body and no headers.
@@ -64,9 +66,12 @@ func (a *API) declare(r *Route) huma.Operation {
 		OperationID: r.ID, Method: r.Method, Path: r.Path, Summary: r.Summary, Description: r.Description,
 		DefaultStatus: r.Status, Responses: r.Responses, Errors: []int{http.StatusBadRequest},
 		RejectUnknownQueryParameters: !r.Lenient, Security: security(r.Scope),
-		Extensions: map[string]any{"x-scope": r.Scope},
+		Extensions: map[string]any{"x-scope": r.Scope}, Metadata: map[string]any{ignoredKey: r.Ignored},
 	}
 }
+
+// ignoredKey is where an operation's metadata has [Route.Ignored].
+const ignoredKey = "ignored"
 
 // integerMax is the greatest integer that every JSON client represents exactly.
 const integerMax = 1<<53 - 1

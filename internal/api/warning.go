@@ -76,6 +76,9 @@ func warnOfParameters(ctx huma.Context, status string, v any) (any, error) {
 	if u.RawQuery == "" {
 		return withWarnings(v, warnings)
 	}
+	if ignored, _ := op.Metadata[ignoredKey].(func(huma.Context) []Warning); ignored != nil {
+		warnings = append(warnings, ignored(ctx)...)
+	}
 	var known []string
 	for _, p := range op.Parameters {
 		if p.In == "query" {

@@ -62,6 +62,7 @@ func Logged(m *jetstream.RawStreamMsg, legacy logform.End) partition.Message {
 	_, kind, _ := subject.ParseLog(m.Subject)
 	out := partition.Message{Kind: kind, Time: m.Time.UnixNano(), Seq: m.Sequence, Payload: m.Data}
 	out.Encoding, out.PublishID = legacy.Read(out.Seq, out.Time, m.Header, m.Data)
+	out.WholeOnly = legacy.WholeOnly(out.Seq, out.Time)
 	return out
 }
 
@@ -77,7 +78,7 @@ type Decoder struct {
 // Decode decodes the next message.
 func (d *Decoder) Decode(m partition.Message) *Message {
 	in := &Message{Message: dryrun.Message{Kind: rules.TickInput, At: m.Time / int64(time.Millisecond), Seq: m.Seq, Encoding: m.Encoding, Body: m.Payload}}
-	in.PublishID = m.PublishID
+	in.PublishID, in.WholeOnly = m.PublishID, m.WholeOnly
 	switch m.Kind {
 	case subject.KindEvents:
 		in.Kind = rules.EventInput

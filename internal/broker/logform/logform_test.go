@@ -39,14 +39,19 @@ func TestCacheRereadsUntilTheTakeover(t *testing.T) {
 	for _, c := range []struct {
 		record string
 		want   uint64
+		whole  bool // of the message 8
 	}{
-		{`{"evaluation":19}`, 1<<64 - 1},
-		{`{"evaluation":20,"legacyEnds":[{"seq":3},{"seq":5}]}`, 5},
-		{`not read again`, 5},
+		{`{"evaluation":19}`, 1<<64 - 1, true},
+		{`{"evaluation":20,"legacyEnds":[{"seq":3},{"seq":5}]}`, 5, true},
+		{`{"evaluation":21,"legacyEnds":[{"seq":3},{"seq":5}],"wholeEnds":[{"seq":9},{"seq":7}]}`, 5, false},
+		{`not read again`, 5, false},
 	} {
 		testutil.Must(t, cache.Load(func() ([]byte, error) { return []byte(c.record), nil }))
 		if got := cache.End(1).Seq; got != c.want {
 			t.Errorf("after %s: got the end %d, want %d", c.record, got, c.want)
+		}
+		if got := cache.End(1).WholeOnly(8, 0); got != c.whole || !cache.End(1).WholeOnly(7, 0) {
+			t.Errorf("after %s: message 8 is rejected whole: got %v, want %v, and 7 always", c.record, got, c.whole)
 		}
 	}
 }

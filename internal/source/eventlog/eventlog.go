@@ -110,6 +110,7 @@ func (s *Reader) bad(format string, args ...any) error {
 
 // Next returns the next event or trait update, io.EOF after the last, or a
 // *[BadLine], after which reading can continue. It skips empty lines and ticks.
+// A line that is only too large is returned with its error, if its withdrawals of consent may count.
 func (s *Reader) Next() (Line, error) {
 	for {
 		line, err := s.log.Next()
@@ -138,7 +139,10 @@ func (s *Reader) Next() (Line, error) {
 // parse decodes a line's message. If it has an ingestion time but no event time, the first serves as both.
 func (s *Reader) parse(m dryrun.Message) (Line, error) {
 	key, err := keyOf(m)
-	if err != nil {
+	oversized := rules.OversizedKey(m.Kind, m.Body)
+	if oversized != "" {
+		key = oversized
+	} else if err != nil {
 		if syntax := json.Unmarshal(m.Body, new(json.RawMessage)); syntax != nil {
 			return Line{}, s.bad("not a JSON event: %v", syntax)
 		}
@@ -162,7 +166,11 @@ func (s *Reader) parse(m dryrun.Message) (Line, error) {
 		}
 	}
 	if len(e.Payload) > usher.MessageMax {
-		return Line{}, s.bad("%d bytes; the limit for an event is %d", len(e.Payload), usher.MessageMax)
+		bad := s.bad("%d bytes; the limit for an event is %d", len(e.Payload), usher.MessageMax)
+		if rules.OversizedKey(e.Kind, e.Payload) != "" {
+			return e, bad
+		}
+		return Line{}, bad
 	}
 	return e, nil
 }

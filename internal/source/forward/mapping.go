@@ -55,6 +55,9 @@ func (p *mapping) event(d delivery, idSuffix string) (ingest.Message, error) {
 		payload = []byte(text)
 	}
 	key, err := rules.KeyOf(payload, membership.JSON) // it also checks the size
+	if large := rules.OversizedKey(rules.EventInput, payload); large != "" {
+		key, err = large, nil // a node reports it, and keeps its withdrawals
+	}
 	if err != nil {
 		return ingest.Message{}, err
 	}

@@ -68,7 +68,9 @@ func (r *replay) run(ctx context.Context) error {
 			return nil
 		case errors.As(err, &bad):
 			r.result.Bad++
-			err = r.cfg.Invalid(bad)
+			if err = r.cfg.Invalid(bad); err == nil && line.Payload != nil {
+				err = r.send(ctx, line)
+			}
 		case err == nil:
 			err = r.send(ctx, line)
 		}
@@ -97,7 +99,11 @@ func (r *replay) send(ctx context.Context, e eventlog.Line) error {
 	if e.Kind == rules.TraitsInput {
 		publish = r.client.UpdateTraitsRawAsync
 	}
-	if err := publish(ctx, e.Key, payload); err != nil {
+	err := publish(ctx, e.Key, payload)
+	if errors.Is(err, usher.ErrTooLarge) && len(e.Payload) > usher.MessageMax {
+		return nil // it is counted as bad, and sent for its withdrawals
+	}
+	if err != nil {
 		return err
 	}
 	r.sent++

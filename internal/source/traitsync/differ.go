@@ -18,6 +18,7 @@ type change struct {
 	key      string
 	payload  []byte      // nil if there is nothing to send
 	imported bool        // it fires no trigger
+	bad      bool        // only its withdrawals count
 	pending  cellDigests // recorded while the update is in flight
 	settled  ledgerEntry // recorded once the update is stored
 }
@@ -75,6 +76,10 @@ func (d *differ) compareUser(ctx context.Context, p *userRows, before *ledgerEnt
 	cells, err := d.usableCells(p, names)
 	if err != nil {
 		d.bad(fmt.Errorf("%s: %w", p.key, err))
+		if one, ok := d.withdrawals(p, before, err); ok {
+			d.dirty = true
+			return d.out.change(ctx, one)
+		}
 		if before == nil {
 			return nil
 		}
@@ -197,6 +202,9 @@ func (d *differ) gone(ctx context.Context, key []byte, before ledgerEntry) error
 }
 
 func (d *differ) count(one change) {
+	if one.bad {
+		return
+	}
 	if one.settled.hash == hashUnset {
 		d.result.Removed++
 	} else {

@@ -50,7 +50,7 @@ type Options struct {
 	// Preview, if set, receives each update instead of the log. Such a dry run records nothing. An error ends
 	// it.
 	Preview func(payload []byte) error
-	// Bad, if set, receives the error of each unusable row or user. Their traits stay as last sent.
+	// Bad, if set, receives the error of each unusable row or user. Their traits stay as last sent, except withdrawals.
 	Bad func(error)
 	// OnTraits, if set, receives the entity and the paths of the traits before anything is sent.
 	OnTraits func(entity string, paths []string)
@@ -141,7 +141,7 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 	}
 	c := &comparison{ledger: l, to: to}
 	c.differ = newDiffer(r, &now, c)
-	if err := c.run(ctx); err != nil || options.Preview != nil {
+	if err := r.checkingSizes(ctx, to, c.run); err != nil || options.Preview != nil {
 		return result, err
 	}
 	now.finish()

@@ -26,6 +26,8 @@ type log struct {
 	// dies is after how many updates nothing is answered any more, as if the process
 	// had been killed then; negative is never.
 	dies int
+	// tooLarge has the updates of which only withdrawals count.
+	tooLarge []string
 }
 
 func newLog() *log { return &log{traits: make(map[string]map[string]any), dies: -1} }
@@ -38,11 +40,16 @@ func (l *log) UpdateTraitsRawAsync(_ context.Context, key usher.UserKey, payload
 	}
 	l.dies--
 	var m struct {
-		UserID string
-		Traits map[string]any
+		UserID   string
+		Traits   map[string]any
+		TooLarge bool
 	}
 	if err := json.Unmarshal(payload, &m); err != nil || m.UserID != string(key) {
 		return fmt.Errorf("%s: %w", payload, err)
+	}
+	if m.TooLarge {
+		l.tooLarge = append(l.tooLarge, string(payload))
+		return nil
 	}
 	l.updates++
 	if l.traits[m.UserID] == nil {

@@ -134,7 +134,7 @@ func (r *storedRun) pass(ctx context.Context, from source.Position, out *syncs.R
 	if err != nil {
 		return err
 	}
-	if err := newPagedComparison(in, r.store, r.to).run(ctx); err != nil {
+	if err := in.checkingSizes(ctx, r.to, newPagedComparison(in, r.store, r.to).run); err != nil {
 		return err
 	}
 	if !in.partial {

@@ -107,6 +107,10 @@ components:
           items:
             $ref: "#/components/schemas/SessionMembership"
           type: array
+        neverGranted:
+          items:
+            type: string
+          type: array
         next:
           format: int64
           type:
@@ -3981,6 +3985,11 @@ components:
         signedInAs:
           description: the user that this anonymous id was last merged into
           type: string
+        warnings:
+          description: Parts of the request that were ignored.
+          items:
+            $ref: "#/components/schemas/Warning"
+          type: array
       required:
         - memberships
         - key

@@ -1727,6 +1727,7 @@ export interface components {
             /** Format: int64 */
             linksSince?: number;
             memberships: components["schemas"]["SessionMembership"][];
+            neverGranted?: string[];
             /** Format: int64 */
             next: number | null;
             node?: string;
@@ -3755,6 +3756,8 @@ export interface components {
             position: string;
             /** @description the user that this anonymous id was last merged into */
             signedInAs?: string;
+            /** @description Parts of the request that were ignored. */
+            warnings?: components["schemas"]["Warning"][];
         };
         MembershipReason: {
             condition: string;

@@ -21,10 +21,10 @@ func TestEarlierRulesEndAtTheTakeover(t *testing.T) {
 	}{
 		"old, with the header":    {end, label, "\x80", membership.LegacyMessagePack, ""},
 		"old, with another":       {end, "application/x-msgpack", "\x80", membership.JSON, ""},
-		"new, without a header":   {End{11, 100}, "", "\xde\x00\x00", membership.MessagePack, "7"},
-		"new JSON, with a header": {End{11, 101}, label, "{}", membership.JSON, "7"},
-		"new and empty":           {End{11, 101}, "", "", membership.JSON, "7"},
-		"in a recreated log":      {End{1, 101}, "", "\x80", membership.MessagePack, "7"},
+		"new, without a header":   {End{Seq: 11, Time: 100}, "", "\xde\x00\x00", membership.MessagePack, "7"},
+		"new JSON, with a header": {End{Seq: 11, Time: 101}, label, "{}", membership.JSON, "7"},
+		"new and empty":           {End{Seq: 11, Time: 101}, "", "", membership.JSON, "7"},
+		"in a recreated log":      {End{Seq: 1, Time: 101}, "", "\x80", membership.MessagePack, "7"},
 	} {
 		header := nats.Header{"Content-Type": {c.contentType}, nats.MsgIdHdr: {"7"}}
 		if encoding, id := end.Read(c.at.Seq, c.at.Time, header, []byte(c.payload)); encoding != c.encoding || id != c.id {

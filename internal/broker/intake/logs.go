@@ -2,7 +2,7 @@ package intake
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -20,24 +20,26 @@ const (
 	checksMax = 16
 )
 
+var errRefuses = errors.New("the log refuses events")
+
 // refusing reports whether a log is full, or its leader does not respond.
 func (w *Watcher) refusing(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	refuses := make([]bool, w.cfg.Partitions)
 	var checks errgroup.Group
 	checks.SetLimit(checksMax)
-	for p := range refuses {
+	for p := range w.cfg.Partitions {
 		checks.Go(func() error {
 			log, err := natslink.Resend(ctx, func(ctx context.Context) (jetstream.Stream, error) {
 				return w.js.Stream(ctx, subject.LogStream(p))
 			})
-			refuses[p] = err != nil || !accepts(log.CachedInfo())
-			return nil
+			if err == nil && !accepts(log.CachedInfo()) {
+				return errRefuses
+			}
+			return err
 		})
 	}
-	_ = checks.Wait() // no check returns an error
-	return slices.Contains(refuses, true)
+	return checks.Wait() != nil
 }
 
 func accepts(log *jetstream.StreamInfo) bool {

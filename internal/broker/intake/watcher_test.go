@@ -2,7 +2,6 @@ package intake
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -158,9 +157,10 @@ func TestAnnouncementReachesTheRecord(t *testing.T) {
 	defer running.Wait()
 	defer cancel()
 	testutil.Eventually(t, func() error {
-		err := errors.Join(s.nc.Publish(SubjectForwarding, make([]byte, nameMax+1)), s.nc.Publish(SubjectForwarding, []byte("a")))
-		r, _, readErr := w.read(ctx)
-		if err = errors.Join(err, readErr); err != nil {
+		testutil.Must(t, s.nc.Publish(SubjectForwarding, make([]byte, nameMax+1)))
+		testutil.Must(t, s.nc.Publish(SubjectForwarding, []byte("a")))
+		r, _, err := w.read(ctx)
+		if err != nil {
 			return err
 		}
 		if _, ok := r.Forwarders["a"]; !ok || len(r.Forwarders) != 1 {

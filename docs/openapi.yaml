@@ -4003,10 +4003,14 @@ components:
       properties:
         condition:
           type: string
+        decisive:
+          type: boolean
         inexact:
           type: boolean
         needs:
           type: string
+        negated:
+          type: boolean
         observed: {}
         "true":
           type: boolean

@@ -188,7 +188,10 @@ func (l *aggregateLeaf) of(e *Evaluator, c condIndex, live *liveOccurrences) val
 		sum = sum.plus(e.state.sums[i].total)
 		n += int(e.state.sums[i].n)
 	}
-	return l.mean(sum.plus(live.folded.total), n+live.folded.n)
+	if live.folded.n > 0 {
+		sum, n = sum.plus(live.folded.total), n+live.folded.n
+	}
+	return l.mean(sum, n)
 }
 
 // without returns the aggregate after the oldest gone occurrences have left the window. It is not for sums
@@ -500,8 +503,11 @@ func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate) {
 
 func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
-	e.forgetLosses(c, as, floor)
-	if as&since != 0 || !l.counts && !l.recent {
+	feedsAggregate := as&since != 0 || !l.counts && !l.recent
+	if !feedsAggregate || e.set.evaluation < sliceEvaluation { // otherwise the aggregate does it
+		e.forgetLosses(c, as, floor)
+	}
+	if feedsAggregate {
 		touched = l.aggregateLeaf.feed(e, c, as)
 		if i, ok := e.state.search(c); ok && l.kind == audience.First {
 			l.limitBytes(e, c, i)

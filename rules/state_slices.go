@@ -228,7 +228,12 @@ func foldedList(occs []occurrence) *sliceList {
 }
 
 // slicesOf returns a condition's slices. A condition that has a list also has a record.
-func (s *State) slicesOf(c condIndex) *sliceList { return s.slices[c] }
+func (s *State) slicesOf(c condIndex) *sliceList {
+	if s.slices == nil { // spares most keys a call
+		return nil
+	}
+	return s.slices[c]
+}
 
 // setSlices replaces a condition's slices.
 func (s *State) setSlices(c condIndex, l *sliceList) {

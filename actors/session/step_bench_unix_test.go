@@ -95,18 +95,11 @@ func newBurst(tb testing.TB, kind, when string, n int, shuffled bool) *burst {
 
 // cpu returns the CPU time of so many runs, garbage collection included.
 func (b *burst) cpu(tb testing.TB, runs int) time.Duration {
-	used := func() time.Duration {
-		var usage syscall.Rusage
-		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-			tb.Fatal(err)
-		}
-		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-	}
-	before := used()
+	before := cpuTime(tb)
 	for range runs {
 		b.run(tb)
 	}
-	return used() - before
+	return cpuTime(tb) - before
 }
 
 // run decodes the events and applies them to a new session.
@@ -172,4 +165,13 @@ func BenchmarkGroupedCartBurst(b *testing.B) {
 		used += burst.cpu(b, 1)
 	}
 	b.ReportMetric(used.Seconds()*1000/float64(b.N), "cpu-ms/op")
+}
+
+// cpuTime returns the CPU time that the process has used.
+func cpuTime(tb testing.TB) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		tb.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

@@ -104,6 +104,23 @@ func TestEvictionIsNoChange(t *testing.T) {
 	k.wantMember(false)
 }
 
+// A server's null hides the value that a guest's merge has brought, until the null is evicted.
+func TestUncoveredValueIsNoChange(t *testing.T) {
+	t.Parallel()
+	k := newChangingKey(t, "{changed: a.b, from: {exists: false}, within: 1h}")
+	k.state.Traits = Traits{{name: "a.b", value: "x", setBy: setBy{untrusted: true}}}
+	k.send(`"traits":{"a":null,"bio":"","note":"` + strings.Repeat("x", TraitsMax/2) + `"}`)
+	used := 0
+	for _, stored := range k.state.Traits {
+		used += stored.measure()
+	}
+	k.send(`"traits":{"bio":"` + strings.Repeat("x", TraitsMax-used+1) + `"}`)
+	if got, _ := k.state.Traits.Lookup("a.b"); got != "x" {
+		t.Fatalf("a.b: got %v, want x", got)
+	}
+	k.wantMember(false)
+}
+
 func TestMergeIsNoChange(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

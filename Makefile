@@ -311,9 +311,10 @@ growth: ## follow docs/scale.md under traffic, with an upgrade from 0.6.0; needs
 test-sdks: databases languages event-sdks ## databases, languages and event-sdks
 
 .PHONY: databases
-databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS
+databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS; the guide to accounts
 	$(TEST) ./internal/source ./internal/source/drivers/snowflake -- -tags databases
 	$(TEST) ./internal/source/traitsync -- -tags databases -run Postgres -bench Postgres -benchtime 1x
+	$(TEST) ./e2e/accounts -- -tags databases
 
 .PHONY: languages
 languages: bin/installed/python bin/installed/node ## the programs of docs/nats-clients.md; needs Python and Node

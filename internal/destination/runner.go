@@ -126,7 +126,8 @@ func (r *runner) reconcile(ctx context.Context) error {
 		r.running.Go(func() {
 			defer close(w.done)
 			if old != nil {
-				if d.invalid == nil && d.Destination.RemoveErased { // erasures do not wait for the old worker
+				// Neither erasures nor added audiences wait for the old worker.
+				if d.invalid == nil && (d.Destination.RemoveErased || d.reach != nil) {
 					_, _, _ = r.prepare(working, d) // keep repeats it
 				}
 				old.stop()

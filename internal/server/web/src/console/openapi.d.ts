@@ -3761,8 +3761,10 @@ export interface components {
         };
         MembershipReason: {
             condition: string;
+            decisive?: boolean;
             inexact?: boolean;
             needs: string;
+            negated?: boolean;
             observed: unknown;
             true: boolean;
         };

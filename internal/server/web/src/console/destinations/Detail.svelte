@@ -190,7 +190,7 @@
         </div>
         <p class="quiet">
           A dead letter is a transition that failed for good. A redrive makes one more attempt at each, and is not part
-          of the counts above. That of a user who was erased later counts until then, but is not sent.
+          of the counts above. If its user has since been erased, it still counts here, but is never sent.
         </p>
         {#if redriven}
           <p class={redriven.failed || redriven.untried ? 'warning' : 'notice'} role="status">

@@ -294,7 +294,9 @@ func messages(state []byte) []stored {
 // everyCondition has an audience for each kind of condition.
 func everyCondition() string {
 	text := "audience: buyers\nwhen: {event: Order Completed, within: lifetime}\n---\nattribute: views\nvalue: {event: Product Viewed}\n"
-	for i, example := range audience.Examples() {
+	// The stored examples name audiences by number, so a later kind of condition must not renumber them.
+	isLater := func(example string) bool { return strings.HasPrefix(example, "{changed:") }
+	for i, example := range slices.DeleteFunc(audience.Examples(), isLater) {
 		text += fmt.Sprintf("---\naudience: a%02d\nwhen: %s\nhold_for: 1s\ncooldown: 1h\nmax_entries: {count: 3, per: day}\n", i, example)
 	}
 	return text

@@ -15,8 +15,7 @@ func TestRecordFormats(t *testing.T) {
 		stored string
 		as     any
 	}{
-		{`{"revision":1,"digest":"d","evaluation":20,"legacyEnds":[{"seq":2,"time":3}]}`, &headRecord{}},
-		{`{"revision":1,"digest":"d","evaluation":21,"wholeEnds":[{"seq":2,"time":3}]}`, &headRecord{}},
+		{`{"revision":1,"digest":"d","evaluation":21,"legacyEnds":[{"seq":2,"time":3}],"wholeEnds":[{"seq":4,"time":5}]}`, &headRecord{}},
 		{`{"revision":1,"evaluation":7,"digest":"d","audiences":[{"key":"a","version":2,"digest":"e"}],"placeholders":["guest"],"forgetAnonymous":6,"forgetBlank":4,"channels":[{"name":"sms","address":"phone","consent":"texts","region":"US"}],"interim":{"follows":2,"pending":3},"parts":["p"],"then":{"revision":2},"sessions":{"since":60008,"groups":"AB","oldest":8}}`, &manifestRecord{}},
 		{`{"partitions":4,"idle":1,"forgetKeys":2,"forgetAnonymous":6,"forgetBlank":4,"noActivity":["Tab *"],"noActivityBefore":[{"until":8},{"until":9,"names":["Ping"]}],"linkCalls":true,"replicas":3,"logBytesMax":5,"storageBytesMax":7,"snapshotShards":4}`, &Installation{}},
 		{`{"partitions":4,"idle":1,"forgetKeys":2,"forgetAnonymous":6,"forgetBlank":4,"noActivity":["Tab *"],"noActivityBefore":[{"until":8},{"until":9,"names":["Ping"]}],"linkCalls":true,"replicas":3,"logBytesMax":5,"storageBytesMax":7,"snapshotShards":4,"checked":true}`, &installationRecord{}},

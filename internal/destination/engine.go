@@ -270,7 +270,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		err = newSubscription(e, consumer).run(ctx)
 	}
 	if ctx.Err() != nil {
-		return nil // it was asked to stop
+		return nil //nolint:nilerr // it was asked to stop
 	}
 	return err
 }

@@ -376,7 +376,7 @@ func (s *Sightings) Findings() audience.Diagnostics {
 	}
 	for _, v := range s.ofTraits {
 		if d, found := v.finding("message", slices.Sorted(maps.Keys(s.traits))); found {
-			if v.found == 0 && d.Nearest == "" {
+			if d.Nearest == "" && v.uncomparable == 0 && v.missedPath == "" {
 				d.Premise = audience.LogIsTypical
 			}
 			if s.storedInPart {

@@ -51,6 +51,9 @@ func TestApplyReportsOnlyWhatCanApply(t *testing.T) {
 	t.Run("a missing event is a mistake only among many", func(t *testing.T) {
 		mustRun(t, "publish", "ann", `{"event": "Product Viewed", "userId": "ann"}`, "--nats", i.url)
 		expect(t, "{audience: unsent, when: {event: Invoice Paid}}", "warning:", false)
+		expect(t, "{audience: unsent, when: {event: Invoice Paid}}", "Invoice Paid", false) // it is unchanged
+		mustRun(t, "publish", "ann", `{"type": "identify", "userId": "ann", "traits": {"plan": "pro"}}`, "--nats", i.url)
+		expect(t, "{audience: free, when: {trait: plan, eq: free}}", "warning:", false)
 		expect(t, "{audience: misspelled, when: {event: Prodct Viewed}}", "warning:", true)
 	})
 }

@@ -43,7 +43,7 @@ func withoutRefuted(found audience.Diagnostics, falsePremises []audience.Premise
 	})
 }
 
-// Applicable returns those of [Documents.Warnings] that concern a change. It removes the findings whose premise is
+// Applicable returns the findings about the documents that concern a change. It removes those whose premise is
 // false, and the notes on definitions that the change leaves as they are.
 func (d *Documents) Applicable(found audience.Diagnostics, changes []Item, falsePremises []audience.Premise) audience.Diagnostics {
 	changed := make(map[membership.AudienceKey]bool, len(changes))

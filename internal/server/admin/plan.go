@@ -190,8 +190,12 @@ func (d *Direct) checkLog(ctx context.Context, documents *control.Documents, pla
 	if short, err := backtest.CheckBackfill(ctx, d.conn, changed, time.Now()); err == nil {
 		plan.LogWarnings = warnings(documents.Sorted(short))
 	}
-	if unseen, events, err := backtest.CheckRecent(ctx, d.conn, documents.Definitions, time.Now()); err == nil && len(unseen) > 0 {
-		noteAbsences(unseen, events)
+	unseen, events, err := backtest.CheckRecent(ctx, d.conn, documents.Definitions, time.Now())
+	if err != nil {
+		return
+	}
+	noteAbsences(unseen, events)
+	if unseen = documents.Applicable(unseen, plan.Changes(), nil); len(unseen) > 0 {
 		plan.LogWarnings, plan.RecentEvents = append(plan.LogWarnings, warnings(documents.Sorted(unseen))...), events
 	}
 }

@@ -168,3 +168,26 @@ func TestGroupIsTestedWhileNoNodeHasThePin(t *testing.T) {
 		return err == nil && result.Response.Error == ""
 	})
 }
+
+func TestLongJobsOfAStoppingNodeAreAdopted(t *testing.T) {
+	t.Parallel()
+	g, join := startGroup(t, "ack_wait: 1h")
+	acks := map[string]string{}
+	for _, user := range []string{"ann", "bob"} {
+		g.track(g.name, user)
+		acks[user] = g.take(user + " entered")
+		g.pay(user)
+	}
+	first := g.node
+	g.site = siteOf(t, join(), g.client)
+	testutil.Must(g, first.Stop(t.Context()))
+
+	g.pass("cy")
+	g.expect(acks["ann"], work.InProgress, "")
+	g.expect(acks["ann"], work.Ack, "")
+	g.expect(g.take("ann exited"), work.Ack, "")
+	g.expect(acks["bob"], work.Nak, "")
+	g.expect(g.take("bob entered"), work.Ack, "")
+	g.expect(g.take("bob exited"), work.Ack, "")
+	g.await(g.name, func(s *destination.Status) bool { return s.Pending == 0 && s.Delivered == 5 })
+}

@@ -63,6 +63,8 @@ func (s *Status) meanwhile() string {
 	switch {
 	case s.maxAge() > 0:
 		return fmt.Sprintf("entries that wait longer than its max_age of %v expire unsent", audience.Millis(s.maxAge().Milliseconds()))
+	case s.To == preset.Workers && s.State == StateOutage:
+		return "transitions wait meanwhile, but each overrun of ack_wait uses an attempt"
 	case s.Kind == KindWebhook: // only its runner knows its settings
 		return "transitions wait meanwhile, up to the max_age in its file, if any"
 	}

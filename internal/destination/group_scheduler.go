@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/destination/workers"
 )
 
 const (
@@ -37,6 +38,14 @@ type groupState struct {
 	working sync.WaitGroup
 	// lateAcks are the deliveries that a worker has completed after ack_wait. The scheduler's mutex guards it.
 	lateAcks []*delivery
+	// adoptions have yet to become jobs. Likewise.
+	adoptions []adoption
+}
+
+// adoption is a delivery whose attempt began on another node.
+type adoption struct {
+	*workers.Adopted
+	delivery *delivery
 }
 
 // useWorkers adapts a new scheduler to a group.
@@ -53,6 +62,9 @@ func (s *scheduler) nextJob(term, storing context.Context) (run func(), at time.
 	if r := s.nextLateAck(); r != nil {
 		return func() { s.completeLate(storing, r) }, time.Time{}
 	}
+	if a := s.nextAdoption(); a != nil {
+		return s.beginAdopted(term, storing, a), time.Time{}
+	}
 	if !s.workers.Reserve(s.wake) {
 		return nil, time.Time{}
 	}
@@ -61,27 +73,36 @@ func (s *scheduler) nextJob(term, storing context.Context) (run func(), at time.
 		s.workers.Release()
 		return nil, at
 	}
+	run = s.beginJob(term, storing, r, s.attempt)
+	if run == nil {
+		s.workers.Release()
+	}
+	return run, time.Time{}
+}
+
+// beginJob returns the function that runs a request as a job. If the job cannot begin, it postpones the request and
+// returns nil.
+func (s *scheduler) beginJob(term, storing context.Context, r *request, attempt func(context.Context, *request) []outcome) func() {
 	d := r.batch[0]
 	s.jobs.node.unsettled.Add(1) // before the check of term, so that a stopping node sees either
 	ctx, ok := s.jobs.begin(term, runningJob{Seq: d.seq, Key: d.Key, Redrive: s.redrive})
 	if !ok {
 		s.jobs.node.unsettled.Add(-1)
 		s.postpone(r)
-		return nil, time.Time{}
+		return nil
 	}
 	s.working.Add(1)
 	return func() {
 		defer s.jobs.node.unsettled.Add(-1)
-		settled := s.attempt(ctx, r)
+		settled := attempt(ctx, r)
 		s.jobs.end(d.record, s.resultOf(d, settled))
 		s.working.Done()
 		s.conclude(storing, r, settled)
-	}, time.Time{}
+	}
 }
 
 // postpone takes back a request whose job could not begin.
 func (s *scheduler) postpone(r *request) {
-	s.workers.Release()
 	s.mu.Lock()
 	r.refund()
 	r.batch[0].busy = false
@@ -167,6 +188,48 @@ func (s *scheduler) letGo(place *delivery, seq uint64, result jobResult) {
 	default:
 		s.untried = append(s.untried, next)
 	}
+}
+
+// continueJob ends a call of holdBack by continuing its job here. It reports false if the lane lacks its delivery.
+func (s *scheduler) continueJob(place *delivery, seq uint64, adopted *workers.Adopted) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	lane := s.lanes[place.Key]
+	i := slices.IndexFunc(lane, func(d *delivery) bool { return d.seq == seq })
+	if i < 0 || lane[0] != place {
+		return false
+	}
+	lane[0] = lane[i]
+	s.lanes[place.Key] = slices.Delete(lane, i, i+1)
+	lane[0].busy = true
+	s.adoptions = append(s.adoptions, adoption{Adopted: adopted, delivery: lane[0]})
+	s.signal()
+	return true
+}
+
+func (s *scheduler) nextAdoption() *adoption {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.adoptions) == 0 {
+		return nil
+	}
+	return new(shift(&s.adoptions))
+}
+
+// beginAdopted is beginJob for an attempt that a worker already has. Its request has counted since holdBack.
+func (s *scheduler) beginAdopted(term, storing context.Context, a *adoption) func() {
+	run := s.beginJob(term, storing, &request{batch: []*delivery{a.delivery}}, func(ctx context.Context, r *request) []outcome {
+		started := time.Now()
+		result := a.Wait(ctx)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		a.delivery.busy = false
+		return s.judge(r.batch, &result, started)
+	})
+	if run == nil {
+		a.Cancel()
+	}
+	return run
 }
 
 // stocked reports whether a group has enough transitions ready for all its workers. A larger window would then only

@@ -23,6 +23,8 @@ const (
 	resultKept       = time.Minute
 	// lingerMax bounds a stopping node's wait for another to read its last results.
 	lingerMax = 3 * time.Second
+	// offerAfter is how long a stopping node waits for its jobs before it offers them to the next term.
+	offerAfter = 10 * time.Second
 )
 
 // nodeJobs holds a node's jobs, of all groups.
@@ -33,6 +35,8 @@ type nodeJobs struct {
 	// alive ends when the node takes back all jobs.
 	alive   context.Context
 	abandon context.CancelFunc
+	// offering is set once a stopping node lets another adopt its jobs.
+	offering atomic.Bool
 	// unsettled counts the jobs that run, or whose outcome is being stored.
 	unsettled atomic.Int64
 	// background has the schedulers that wait for their last jobs, and the redrives.
@@ -231,7 +235,7 @@ func (g *groupJobs) countIn(consumer string, t *tally) {
 }
 
 // FinishWork leaves the worker groups to other nodes, and waits for this node's busy workers: for at most 30 seconds,
-// and until ctx ends. It then takes back what they hold. The other destinations continue.
+// and until ctx ends. It then takes back what they hold, unless another node has adopted it. The other destinations continue.
 func (s *Service) FinishWork(ctx context.Context) {
 	defer s.AbandonWork()
 	s.jobs.stop()
@@ -241,6 +245,8 @@ func (s *Service) FinishWork(ctx context.Context) {
 	s.log.Info("waiting for busy workers", "transitions", s.jobs.unsettled.Load())
 	working, cancel := context.WithTimeout(ctx, takeBackAfter)
 	defer cancel()
+	deadline, _ := working.Deadline()
+	defer time.AfterFunc(min(offerAfter, time.Until(deadline)/3), func() { s.jobs.offering.Store(true) }).Stop()
 	waitWhile(working, s.jobs.busy)
 	if len(s.peers()) > 1 {
 		lingering, cancel := context.WithTimeout(ctx, lingerMax)

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/internal/base/retry"
+	"github.com/usher-audiences/usher/internal/destination/workers"
 )
 
 // A group's term may begin while jobs of earlier terms run, on this node or on another.
@@ -21,6 +22,8 @@ import (
 //  3. A job's node stores its outcome, because there may be no next term. The term asks for the result, counts it, and
 //     continues with the user's next transition.
 //  4. A node that is silent for silenceMax counts as dead, and its jobs are repeated.
+//  5. A stopping node offers its long jobs. The term adopts them and says so, and the node then leaves them to it. If a
+//     job has ended there first, that result counts.
 
 const (
 	subjectJobs = "usher.destinations.jobs"
@@ -42,6 +45,9 @@ type jobsRequest struct {
 	Claim string `json:"claim,omitempty"`
 	// Sequences are the transitions whose results are wanted.
 	Sequences []uint64 `json:"sequences,omitempty"`
+	// Name is the group's, if offers are wanted. Adopted has the accepted ones.
+	Name    string   `json:"name,omitempty"`
+	Adopted []string `json:"adopted,omitempty"`
 }
 
 // jobsResponse is one node's response.
@@ -52,6 +58,10 @@ type jobsResponse struct {
 	Results map[uint64]jobResult `json:"results,omitempty"`
 	// Counts are those of its last term on the claimed consumer, which it may not have stored.
 	Counts *Counts `json:"counts,omitempty"`
+	// Offers has the subjects of a stopping node's acknowledgements, by sequence. Transferred has those of the
+	// request's Adopted that it has left to the sender.
+	Offers      map[uint64]string `json:"offers,omitempty"`
+	Transferred []string          `json:"transferred,omitempty"`
 }
 
 // jobsResponses are by service.
@@ -88,6 +98,10 @@ func (s *Service) describeJobs(request *jobsRequest) *jobsResponse {
 			g.stepDown()
 		}
 		response = g.describe(request, fromPeer)
+	}
+	if fromPeer && request.Name != "" && s.jobs.offering.Load() {
+		response.Transferred = slices.DeleteFunc(request.Adopted, func(ack string) bool { return !s.hub.Transfer(ack) })
+		response.Offers = s.hub.Attempts(request.Name)
 	}
 	response.Service, response.Node = s.id, s.self()
 	return response
@@ -227,6 +241,8 @@ type earlierJob struct {
 	heard   time.Time // when its node last responded, or could not have
 	// place stands first in the user's lane until the job has ended.
 	place *delivery
+	// adopted is set once the term has accepted the job from its stopping node.
+	adopted *workers.Adopted
 }
 
 // holdBack keeps a new scheduler from the users whose jobs run, and returns those jobs.
@@ -241,10 +257,18 @@ func (c *claim) holdBack(s *scheduler) (jobs []*earlierJob) {
 
 // follow applies the results of earlier jobs, until all have ended or ctx has.
 func (s *subscription) follow(ctx context.Context, t *term, jobs []*earlierJob) {
+	defer func() {
+		for _, j := range jobs {
+			j.cancelAdoption()
+		}
+	}()
 	for len(jobs) > 0 && retry.Sleep(ctx, followEvery) == nil {
-		request := jobsRequest{Group: s.cfg.generation()}
+		request := jobsRequest{Group: s.cfg.generation(), Name: s.cfg.Destination.Name}
 		for _, j := range jobs {
 			request.Sequences = append(request.Sequences, j.Seq)
+			if j.adopted != nil {
+				request.Adopted = append(request.Adopted, j.adopted.Subject())
+			}
 		}
 		responses, err := s.cfg.service.gatherJobs(ctx, request, func(responses jobsResponses) bool {
 			return !slices.ContainsFunc(jobs, func(j *earlierJob) bool { return responses[j.service] == nil })
@@ -254,12 +278,39 @@ func (s *subscription) follow(ctx context.Context, t *term, jobs []*earlierJob) 
 				j.heard = time.Now()
 				return false
 			}
-			result, ended := j.resultIn(responses[j.service], time.Now())
-			if ended {
-				s.apply(t, j, result)
-			}
-			return ended
+			return s.advance(t, j, responses[j.service])
 		})
+	}
+}
+
+// advance applies a node's response, which is nil if it was silent, and reports whether the job has left that node.
+func (s *subscription) advance(t *term, j *earlierJob, response *jobsResponse) (left bool) {
+	result, ended := j.resultIn(response, time.Now())
+	switch {
+	case j.adopted != nil && response != nil && slices.Contains(response.Transferred, j.adopted.Subject()):
+		result = jobResult{}
+	case !ended:
+		s.adoptIfOffered(j, response)
+		return false
+	case response != nil:
+		j.cancelAdoption()
+	}
+	s.apply(t, j, result)
+	return true
+}
+
+// adoptIfOffered leaves out a redrive's job, because its dead letter stays with its node.
+func (s *subscription) adoptIfOffered(j *earlierJob, response *jobsResponse) {
+	if response == nil || response.Offers[j.Seq] == "" || j.adopted != nil || j.Redrive {
+		return
+	}
+	j.adopted, _ = s.cfg.Sender.(*workers.Sender).Adopt(response.Offers[j.Seq]) // after a failure, the next offer repeats it
+}
+
+func (j *earlierJob) cancelAdoption() {
+	if j.adopted != nil {
+		j.adopted.Cancel()
+		j.adopted = nil
 	}
 }
 
@@ -272,13 +323,18 @@ func (j *earlierJob) resultIn(response *jobsResponse, now time.Time) (result job
 	return response.Results[j.Seq], !slices.Contains(response.Running, j.runningJob)
 }
 
-// apply ends an earlier job in the term.
+// apply ends an earlier job in the term, or continues it there if it is adopted.
 func (s *subscription) apply(t *term, j *earlierJob, result jobResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.term != t {
+		j.cancelAdoption()
 		return
 	}
+	if j.adopted != nil && t.scheduler.continueJob(j.place, j.Seq, j.adopted) {
+		return
+	}
+	j.cancelAdoption()
 	if result.Settled && !j.Redrive {
 		t.scheduler.tally.settle([]outcome{{delivery: j.place, skip: result.Skip, failure: result.Failure}})
 		s.dropSettled(t, j.Seq, result)

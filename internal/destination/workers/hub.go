@@ -51,6 +51,8 @@ type Hub struct {
 	attempts   map[string]*attempt                        // by the subject of their acknowledgements
 	forwarding map[string]map[*request]context.CancelFunc // by group
 	forwarded  int                                        // the requests in forwarding
+	// transferred has the attempts that another node has adopted. It responds to their workers.
+	transferred map[string]bool
 }
 
 // request is a worker's request for a transition.
@@ -67,7 +69,7 @@ func NewHub(nc *nats.Conn, exists func(ctx context.Context, group string) (bool,
 	return &Hub{
 		nc: nc, id: rand.Text(), exists: exists,
 		queues: make(map[string]*queue), attempts: make(map[string]*attempt),
-		forwarding: make(map[string]map[*request]context.CancelFunc),
+		forwarding: make(map[string]map[*request]context.CancelFunc), transferred: make(map[string]bool),
 	}
 }
 

@@ -166,6 +166,11 @@ func (s *Sender) Assign(ctx context.Context, seq uint64, item preset.Item) prese
 		}
 		h.end(ack, failed(err))
 	}
+	return h.resultOf(ctx, ack, a)
+}
+
+// resultOf waits for an attempt's result, and interrupts it if ctx ends first.
+func (h *Hub) resultOf(ctx context.Context, ack string, a *attempt) preset.Result {
 	select {
 	case result := <-a.result:
 		return result
@@ -185,10 +190,16 @@ func (s *Sender) begin(ack string) (*request, *attempt) {
 	if r == nil {
 		return nil, nil
 	}
+	return r, s.await(ack)
+}
+
+// await starts an attempt's ack wait. The caller holds the hub's mutex.
+func (s *Sender) await(ack string) *attempt {
+	h := s.hub
 	a := &attempt{ackWait: s.ackWait, result: make(chan preset.Result, 1)}
 	a.overdue = time.AfterFunc(s.ackWait, func() { h.end(ack, failed(a.overdueError())) })
 	h.attempts[ack] = a
-	return r, a
+	return a
 }
 
 // Test is Write without a reservation: it waits for a worker.
@@ -228,6 +239,9 @@ func (h *Hub) acknowledge(m *nats.Msg) {
 	case work.InProgress:
 		held = h.extend(m.Subject)
 	}
+	if !held && h.isTransferred(m.Subject) {
+		return
+	}
 	var refusal *api.Error
 	if !held {
 		refusal = api.Errorf(http.StatusConflict, work.CodeAckExpired,
@@ -238,14 +252,20 @@ func (h *Hub) acknowledge(m *nats.Msg) {
 
 // acceptLate reports whether a +ACK completes a transition although its attempt has ended.
 func (h *Hub) acceptLate(ack string) bool {
-	seq, err := strconv.ParseUint(ack[strings.LastIndex(ack, sequenceSeparator)+1:], 10, 64)
+	seq, ok := sequenceOf(ack)
 	var accept func(uint64) bool
 	h.mu.Lock()
 	if q := h.queues[work.GroupOf(ack)]; q != nil {
 		accept = q.acceptLate
 	}
 	h.mu.Unlock()
-	return err == nil && accept != nil && accept(seq)
+	return ok && accept != nil && accept(seq)
+}
+
+// sequenceOf returns the transition's sequence in the subject of an acknowledgement.
+func sequenceOf(ack string) (uint64, bool) {
+	seq, err := strconv.ParseUint(ack[strings.LastIndex(ack, sequenceSeparator)+1:], 10, 64)
+	return seq, err == nil
 }
 
 func (h *Hub) noteMalformed(ack string) {
@@ -260,6 +280,10 @@ func (h *Hub) noteMalformed(ack string) {
 func (h *Hub) end(ack string, result preset.Result) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	return h.endLocked(ack, result)
+}
+
+func (h *Hub) endLocked(ack string, result preset.Result) bool {
 	a := h.attempts[ack]
 	if a == nil {
 		return false

@@ -171,7 +171,7 @@ func (s *service) awaitValue(key usher.UserKey, name string, want any) {
 		}
 		got, isTrait := state.Traits[name]
 		if !isTrait {
-			got = profile.Attributes.Values[name]
+			got = profile.Values[name]
 		}
 		if got != want {
 			return fmt.Errorf("%s of %s: got %v, want %v", name, key, got, want)

@@ -95,7 +95,7 @@ func firstTenCommands(t *testing.T, data string) string {
 func steady(text string) string {
 	return masked(text, [][2]string{
 		{`(?m)^(still|no user has entered|waiting for|previewing|searched back|revision \d+(:| is)).*\n|, and complete`, ""},
-		{`(?m)^time=\S+ level=(WARN|INFO msg=(recovering|"still draining")).*\n| slowest=\S+`, ""},
+		{`(?m)^time=\S+ level=(WARN|INFO msg=(recovering|"still draining"|"events could not be stored)).*\n| slowest=\S+`, ""},
 		{`(\d{4}-\d\d-\d\d[T ])?\d\d:\d\d:\d\d\.\d+(Z|[+-]\d\d:\d\d)?`, "TIME"},
 		{`\d+ [A-Z][a-z]+ \d{4}`, "DATE"},
 		{`( in |partitions after |took=)([\d.]+ ?(ms|[hms]))+`, "${1}DURATION"},

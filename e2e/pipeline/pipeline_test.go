@@ -79,7 +79,7 @@ func runSeed(t *testing.T, seed uint64) {
 	for _, f := range findings[:min(len(findings), findingsMax)] {
 		t.Error(f)
 	}
-	for _, line := range in.falseReports() {
+	for _, line := range in.falseReports(slices.Contains(plan, "recreate-stream")) {
 		t.Errorf("a forwarder's report is false: %s", line)
 	}
 }

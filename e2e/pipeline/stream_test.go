@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
-	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -127,12 +126,16 @@ func (in *installation) forwarded(ctx context.Context) error {
 	return nil
 }
 
-// falseReports returns the forwarders' claims that messages did not count. Two mappings at once are rightly reported.
-func (in *installation) falseReports() (lines []string) {
-	report := regexp.MustCompile(`.*reported a problem.*`)
-	rightly := regexp.MustCompile(`other_mapping`)
+// falseReports returns the forwarders' claims that messages did not count. They rightly report two mappings at once.
+// And once the stream is gone, a standby cannot tell whether the messages that it saw waiting were forwarded.
+func (in *installation) falseReports(recreated bool) (lines []string) {
 	for _, p := range in.forwarders {
-		lines = append(lines, slices.DeleteFunc(report.FindAllString(p.log(), -1), rightly.MatchString)...)
+		for _, report := range regexp.MustCompile(`.*"reported a problem".* reason=(\w+).*`).FindAllStringSubmatch(p.log(), -1) {
+			uncertain := recreated && report[1] == "removed"
+			if report[1] != "other_mapping" && !uncertain {
+				lines = append(lines, report[0])
+			}
+		}
 	}
 	return lines
 }

@@ -21,7 +21,14 @@ export interface Transition {
   /** The earliest time at which the membership can expire without a new event. */
   expiresAt?: string
   /** The evaluated conditions. Only the demo's gateway sends them. */
-  because?: { condition: string; observed: unknown; needs: string; true: boolean; decisive?: boolean; negated?: boolean }[]
+  because?: {
+    condition: string
+    observed: unknown
+    needs: string
+    true: boolean
+    decisive?: boolean
+    negated?: boolean
+  }[]
 }
 
 export type Listener = (transition: Transition) => void

@@ -3,8 +3,6 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -21,7 +19,7 @@ type consumer struct {
 	reading jetstream.ConsumeContext
 
 	mu   sync.Mutex
-	seen map[uint64][]byte // the transitions, by their sequence
+	seen map[uint64]bool // sequences of the transitions stream
 }
 
 // consume starts a consumer of all transitions that are stored from now on.
@@ -31,10 +29,9 @@ func (in *installation) consume() *consumer {
 	if err != nil {
 		in.t.Fatal(err)
 	}
-	c := &consumer{in: in, seen: make(map[uint64][]byte)}
+	c := &consumer{in: in, seen: make(map[uint64]bool)}
 	c.durable, err = js.CreateOrUpdateConsumer(in.t.Context(), subject.StreamTransitions, jetstream.ConsumerConfig{
 		Durable: "chaos", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 4096, AckWait: 10 * time.Second,
-		FilterSubject: subject.Transitions("*"),
 	})
 	if err != nil {
 		in.t.Fatalf("durable consumer: %v", err)
@@ -55,7 +52,7 @@ func (c *consumer) take(m jetstream.Msg) {
 		return // it is redelivered without an acknowledgement
 	}
 	c.mu.Lock()
-	c.seen[meta.Sequence.Stream] = m.Data()
+	c.seen[meta.Sequence.Stream] = true
 	c.mu.Unlock()
 	_ = m.Ack() // it is redelivered on failure
 }
@@ -79,14 +76,4 @@ func (c *consumer) finish() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.seen)
-}
-
-// received returns the transitions so far, in their stored order.
-func (c *consumer) received() (bodies [][]byte) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, sequence := range slices.Sorted(maps.Keys(c.seen)) {
-		bodies = append(bodies, c.seen[sequence])
-	}
-	return bodies
 }

@@ -168,15 +168,16 @@ func (l rows) disturbed(r *run) bool {
 
 func TestJudge(t *testing.T) {
 	t.Parallel()
+	instant := func(n int) time.Duration { return time.Duration(n) * time.Second }
 	// ann returns a run of Ann's nth transition, which her nth event caused.
-	ann := func(n uint64, worker string, began, ended time.Duration, r result) *run {
+	ann := func(n uint64, worker string, began, ended int, r result) *run {
 		return &run{
 			transition: fmt.Sprint("t", n), event: fmt.Sprint("e", n), user: "ann", n: n, worker: worker, node: "node-of-" + worker,
-			handedOut: began * time.Second, began: began * time.Second, ended: ended * time.Second, result: r,
+			handedOut: instant(began), began: instant(began), ended: instant(ended), result: r,
 		}
 	}
-	down := func(process string, at time.Duration) []*outage {
-		return []*outage{{process: process, from: at * time.Second, to: at * time.Second}}
+	down := func(process string, at int) []*outage {
+		return []*outage{{process: process, from: instant(at), to: instant(at)}}
 	}
 	one := []event{{id: "e1", user: "ann"}}
 	two := []event{{id: "e1", user: "ann"}, {id: "e2", user: "ann"}}

@@ -26,6 +26,7 @@ type forwardFlags struct {
 	config       forward.Config
 	placeholders placeholderList
 	noReport     []string
+	startTime    string
 	logFormat    string
 }
 
@@ -69,8 +70,7 @@ uses the same server and credentials. See docs/reference/nats-api.md#forwarding.
 	f.StringArrayVar(&flags.config.Subjects, "subject", nil, "forward only the subjects that match `FILTER`; repeatable")
 	f.StringVar(&flags.config.Consumer, "consumer", forward.DefaultConsumer, "`NAME` of the durable consumer")
 	f.Uint64Var(&flags.config.StartSequence, "start-sequence", 0, "start a new consumer at this `SEQUENCE` of the stream")
-	f.TimeVar(&flags.config.StartTime, "start-time", time.Time{}, []string{time.RFC3339},
-		"start at this RFC 3339 `TIME`; an existing consumer goes back to it, once")
+	f.StringVar(&flags.startTime, "start-time", "", "start at this RFC 3339 `TIME`; an existing consumer goes back to it, once")
 	f.BoolVar(&flags.config.CountAgain, "count-again", false, "let the messages since --start-time count again, after a wrong mapping")
 	f.StringVar(&flags.config.TakeOver, "take-over", "", "change the consumer's installation or filters, with the `CODE` from the refusal")
 	f.StringSliceVar(&flags.noReport, "no-report", nil, "do not report the messages that fail for this `REASON`, such as no_key; repeatable")
@@ -82,7 +82,12 @@ uses the same server and credentials. See docs/reference/nats-api.md#forwarding.
 }
 
 // complete checks the flags, and adds those to the configuration that need parsing.
-func (o *forwardFlags) complete() error {
+func (o *forwardFlags) complete() (err error) {
+	if o.startTime != "" {
+		if o.config.StartTime, err = time.Parse(time.RFC3339, o.startTime); err != nil { // parseTime would round it
+			return usagef("--start-time %q: expected a time such as 2026-11-23T10:00:00Z", o.startTime)
+		}
+	}
 	if o.config.CountAgain && o.config.StartTime.IsZero() {
 		return usagef("--count-again needs --start-time")
 	}

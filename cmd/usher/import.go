@@ -107,6 +107,9 @@ func (f *importFlags) complete(term *terminal, from string) (err error) {
 	f.Source.From = from
 	f.applyTo(&f.Source, term)
 	if _, err := table.Open(f.Source); err != nil && !f.stream {
+		if couldBeStream := !strings.ContainsAny(from, `./\`); couldBeStream {
+			return usagef("SOURCE: %w; for a JetStream stream, pass --from-stream", err)
+		}
 		return usagef("SOURCE: %w", err)
 	}
 	if len(f.forward.config.Subjects) > 0 && !f.stream {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -36,7 +37,10 @@ func importStream(ctx context.Context, term *terminal, flags *importFlags, set *
 	defer from.Close()
 	config := flags.forward.config
 	config.Stream, config.Columns = flags.Source.From, flags.Columns
-	history, err := forward.OpenHistory(ctx, from, config)
+	history, err := forward.OpenHistory(ctx, from, svc.Conn().NATS(), config)
+	if _, refused := errors.AsType[*forward.RefusedError](err); refused { // it has its own remedy
+		return err
+	}
 	if err != nil {
 		return &remedyError{err, streamRemedy}
 	}
@@ -48,6 +52,9 @@ func importStream(ctx context.Context, term *terminal, flags *importFlags, set *
 		return err
 	}
 	switch {
+	case history.Waiting > 0:
+		term.say("left %s to the consumer %s, which forwards those and the later ones while a forwarder runs",
+			count(history.Waiting, "waiting message"), config.Consumer)
 	case history.Next == 0:
 		term.say("the consumer %s forwards the later messages", config.Consumer)
 	case !flags.DryRun:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -71,6 +72,17 @@ func (s *shopStream) await(pattern string, args ...string) {
 	})
 }
 
+func (s *shopStream) awaitAcknowledgement() {
+	s.Helper()
+	testutil.Eventually(s, func() error {
+		consumer, err := s.js.Consumer(s.Context(), "ORDERS", "usher-forward")
+		if err == nil && consumer.CachedInfo().NumAckPending > 0 {
+			return errors.New("a message is not acknowledged")
+		}
+		return err
+	})
+}
+
 // checkRepeatedImport wants a second import to add nothing to Ann's 1,111.
 func (s *shopStream) checkRepeatedImport() {
 	s.Helper()
@@ -102,10 +114,35 @@ func TestStreamIsImportedUnderARunningForwarder(t *testing.T) {
 	begin(t, "", nil, s.command("forward")...).err.await(t, "forwarding ORDERS")
 	s.order("orders.ann", 1000, `, "timestamp": "2020-01-01T00:00:00Z"`) // only its id shows that it was forwarded
 	s.await(`\b1000\b`, "explain", "spent", "ann")
+	s.awaitAcknowledgement() // or the import would leave it to the forwarder
 	if out, _ := mustRun(t, s.command("import", "--from-stream")...); !regexp.MustCompile(`imported 4 events.* 1 live`).MatchString(out) {
 		t.Errorf("got %s, want 4 imported events and a live one", out)
 	}
 	s.checkRepeatedImport()
+}
+
+func TestAddedSubjectIsImportedAsTheLogSays(t *testing.T) {
+	t.Parallel()
+	s := startShopStream(t)
+	begin(t, "", nil, s.command("forward")...).err.await(t, "forwarding ORDERS")
+	s.order("other.cy", 300, "")
+	s.order("orders.cy", 20, "")
+	s.await(`\b20\b`, "explain", "spent", "cy")
+	s.awaitAcknowledgement()
+
+	_, _, refusal := usherRun(t, s.command("forward", "--subject", "other.*")...)
+	code := regexp.MustCompile(`--take-over (\w+)`).FindStringSubmatch(refusal)
+	if code == nil {
+		t.Fatalf("got %s, want a code", refusal)
+	}
+	successor := begin(t, "", nil, s.command("forward", "--subject", "other.*", "--take-over", code[1])...)
+	successor.err.await(t, "forwarding ORDERS")
+	since := regexp.MustCompile(`--live-since ([^"]+)`).FindStringSubmatch(successor.err.String())
+	if since == nil {
+		t.Fatalf("got %s, want a --live-since", successor.err.String())
+	}
+	mustRun(t, s.command("import", "--from-stream", "--subject", "other.*", "--live-since", since[1])...)
+	s.await(`\b320\b`, "explain", "spent", "cy")
 }
 
 func TestImportRefusesBadStreams(t *testing.T) {
@@ -115,6 +152,7 @@ func TestImportRefusesBadStreams(t *testing.T) {
 		"MISSING --from-stream":                      "stream MISSING",
 		"ORDERS --from-stream --key id --event Paid": "ORDERS, message 1: ",
 		"ORDERS --from-stream --table orders":        "table",
+		"ORDERS --key token.2 --event Paid":          "pass --from-stream",
 		"orders.csv --subject orders.*":              "--from-stream",
 	} {
 		if code, _, said := usherRun(t, strings.Fields("import "+flags+" --nats "+s.url)...); code == 0 || !strings.Contains(said, want) {

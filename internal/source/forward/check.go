@@ -133,7 +133,8 @@ func (f *Forwarder) save(ctx context.Context, v *view, positionIsDue bool) {
 		return
 	}
 	if v.record.Mapping != "" && r.Mapping != v.record.Mapping {
-		f.log.Warn("the previous active forwarder had other mapping flags", "consumer", f.cfg.Consumer, "after", f.handled.Seq)
+		f.log.Warn("the previous active forwarder had other mapping flags; if its events were wrong, pass --start-time with --count-again, "+
+			"because a plain replay drops them as duplicates", "consumer", f.cfg.Consumer, "after", f.handled.Seq)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 	defer cancel()

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/internal/broker/leader"
+	"github.com/usher-audiences/usher/internal/broker/natslink"
 )
 
 const (
@@ -93,16 +94,16 @@ func (c *consumer) remove(ctx context.Context) error {
 	return err
 }
 
-// explain replaces the timeout of a request that the server has denied.
+// explain replaces the error of a request that had no connection, or the timeout of one that the server has denied.
 func (c *consumer) explain(err error) error {
-	last := c.nc.LastError()
-	if err == nil || !errors.Is(last, nats.ErrPermissionViolation) {
+	if errors.Is(err, nats.ErrReconnectBufExceeded) { // see ConnOptions
+		return errUnreachable
+	}
+	denial := natslink.Denial(c.nc, "."+c.stream)
+	if err == nil || denial == nil || strings.Contains(denial.Error(), leader.Prefix) {
 		return err
 	}
-	if text := last.Error(); strings.Contains(text, "."+c.stream) && !strings.Contains(text, leader.Prefix) {
-		return last
-	}
-	return err // only a monitor's or a report's request was denied
+	return denial
 }
 
 // pinned reports whether the pin cannot have expired yet.

@@ -126,7 +126,7 @@ func (f *Forwarder) open(ctx context.Context, from *nats.Conn) (err error) {
 	}
 	hasMoved := f.handled.Seq >= v.stream.State.FirstSeq || v.consumer.AckFloor.Consumer > 0
 	if f.cfg.StartSequence != 0 && f.handled.Seq >= f.cfg.StartSequence && hasMoved {
-		f.log.Warn("the consumer resumes where it stopped; to repeat messages, pass --start-time in place of --start-sequence",
+		f.log.Info("the consumer resumes where it stopped; to repeat messages, pass --start-time in place of --start-sequence",
 			"consumer", f.cfg.Consumer, "after", f.handled.Seq)
 	}
 	return nil
@@ -214,7 +214,7 @@ func (f *Forwarder) logProgress(ctx context.Context) {
 		return
 	}
 	if err != nil {
-		f.log.Warn("could not read the backlog", "err", err)
+		f.log.Warn("could not read the backlog", "err", f.consumer.explain(err))
 		return
 	}
 	level := slog.LevelInfo

@@ -23,15 +23,19 @@ type History struct {
 	LiveSince time.Time
 	// Next is the sequence at which a forwarder must start. It is 0 if its consumer exists.
 	Next uint64
+	// Waiting counts the messages that Read has left out, because the consumer has yet to forward them.
+	Waiting int
 
+	consumer *jetstream.ConsumerInfo // nil if there is none
 	stream   jetstream.Stream
 	last     uint64
 	subjects []string
 	mapping  *mapping
 }
 
-// OpenHistory finds the stream's end, and where its forwarders began. It changes nothing.
-func OpenHistory(ctx context.Context, from *nats.Conn, cfg Config) (*History, error) {
+// OpenHistory finds the stream's end, and where its forwarders began. It changes nothing. from is in the stream's
+// account, and to in Usher's. The error may wrap a [RefusedError].
+func OpenHistory(ctx context.Context, from, to *nats.Conn, cfg Config) (*History, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	js, _ := jetstream.New(from) // only an option can fail
@@ -49,12 +53,33 @@ func OpenHistory(ctx context.Context, from *nats.Conn, cfg Config) (*History, er
 	case errors.Is(err, jetstream.ErrConsumerNotFound):
 		h.LiveSince, h.Next, err = info.TimeStamp, h.last+1, nil
 	case err == nil:
-		h.LiveSince, err = forwardedSince(ctx, from, info, consumer.CachedInfo())
+		h.consumer = consumer.CachedInfo()
+		if err := checkOwner(ctx, to, h.consumer); err != nil {
+			return nil, fmt.Errorf("stream %s: %w", cfg.Stream, err)
+		}
+		h.LiveSince, err = forwardedSince(ctx, from, info, h.consumer)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("stream %s: find where its forwarder began: %w", cfg.Stream, err)
 	}
 	return h, nil
+}
+
+// checkOwner refuses another installation's consumer, whose position says nothing about this one's events.
+func checkOwner(ctx context.Context, to *nats.Conn, consumer *jetstream.ConsumerInfo) error {
+	r := recordOf(&consumer.Config)
+	if r.Owner.ID == "" {
+		return nil
+	}
+	own, err := (&usher{nc: to}).askIdentity(ctx)
+	if err != nil {
+		return fmt.Errorf("ask a node which installation this is: %w", err)
+	}
+	if r.belongsElsewhere(own) {
+		return refusef("its consumer %s forwards to the installation %s, but --nats leads to %s. "+
+			"Pass --consumer with the name that this installation's forwarder has, or will have", consumer.Name, r.Owner, own)
+	}
+	return nil
 }
 
 // forwardedSince returns a time that no message before a consumer's first was stored after, or zero if none is left.
@@ -92,12 +117,25 @@ func (h *History) Read(ctx context.Context, visit func(place string, line []byte
 		if seq > h.last || errors.Is(bad, errMarker) {
 			continue
 		}
+		if h.isWaiting(d) {
+			h.Waiting++
+			continue
+		}
 		line := fmt.Appendf(nil, `{"t":%q,"kind":"event","body":%s}`, d.Stored.UTC().Format(time.RFC3339Nano), event.Payload)
 		if err := visit(fmt.Sprintf("%s, message %d", name, seq), line, bad); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// isWaiting reports whether the consumer has yet to forward a message, which then counts live.
+func (h *History) isWaiting(d delivery) bool {
+	if h.consumer == nil {
+		return false
+	}
+	isAhead := d.Seq > h.consumer.AckFloor.Stream && d.Seq >= h.consumer.Config.OptStartSeq
+	return isAhead && coversAll(filtersOf(&h.consumer.Config), []string{d.msg.Subject})
 }
 
 // subscribe starts a temporary consumer, and returns how many messages it has.

@@ -129,8 +129,9 @@ func (f *Forwarder) admit(v *view) (takesOver bool, err error) {
 			"To forward to both, choose another name with --consumer. To take the messages away from the first, at the same position, pass --take-over %s",
 			name, v.record.Owner, own, code)
 	default:
-		return false, refusef("its consumer %s has the subject filters %q, not %q. "+
-			"To change them and keep the position, pass --take-over %s. Only for a further forwarder, choose another name with --consumer",
+		return false, refusef("its consumer %s has the subject filters %q, not %q. To change them and keep the position, pass --take-over %s. "+
+			"That leaves out the messages of added subjects before the position; the log then says how to import them. "+
+			"Only for a further forwarder, choose another name with --consumer",
 			name, filters, f.cfg.Subjects, code)
 	}
 }
@@ -147,6 +148,11 @@ func (f *Forwarder) takeOver(ctx context.Context, v *view) error {
 		return err
 	}
 	f.log.Info("took over the consumer", "consumer", f.cfg.Consumer, "after", f.handled.Seq)
+	if f.handled.Seq > 0 && !coversAll(filtersOf(&v.consumer.Config), f.cfg.Subjects) {
+		liveSince := f.handled.Stored.Add(time.Millisecond).UTC().Format(time.RFC3339Nano) // an import rounds it down
+		f.log.Warn("the added subjects' earlier messages are left out; to count them, run usher import --from-stream with the new filters and --live-since "+liveSince,
+			"consumer", f.cfg.Consumer, "through", f.handled.Seq)
+	}
 	return f.consumer.reset(ctx, f.handled.Seq+1)
 }
 

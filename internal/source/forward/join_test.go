@@ -2,6 +2,7 @@ package forward
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -92,11 +93,20 @@ func TestChangedFiltersKeepThePosition(t *testing.T) {
 	s.publishRaw("shop.ann.eu", `{"n":3}`)
 
 	_, err := s.open(s.conn.NATS(), wider)
-	code := s.wantRefusal(err, "subject filters", "--take-over")
+	code := s.wantRefusal(err, "subject filters", "--take-over", "leaves out the messages of added subjects")
 	f := s.forwarder(wider, takingOver(code))
+	lastHandled, err := s.stream.GetMsg(t.Context(), 2)
+	testutil.Must(t, err)
+	s.wantSaid("--live-since " + lastHandled.Time.Add(time.Millisecond).UTC().Format(time.RFC3339Nano))
 	s.runUntilRefused(old)("subject filters")
 	s.forwardOnce(f, 1, 2, 3)
 	s.forwarder(wider)
+
+	_, err = s.open(s.conn.NATS())
+	s.forwarder(takingOver(s.wantRefusal(err)))
+	if got := strings.Count(s.said.String(), "--live-since"); got != 1 {
+		t.Errorf("got %d warnings of added subjects, want none for the narrower filters", got)
+	}
 }
 
 func TestLostConsumerContinuesAtItsPosition(t *testing.T) {
@@ -126,6 +136,27 @@ func TestNewConsumerSaysWhatItLeavesOut(t *testing.T) {
 	s.publish(97, 98, 99)
 	s.forwarder()
 	s.wantSaid("sequence=4 earlier_messages=3")
+	s.wantSaid("leaves out the earlier messages")
+}
+
+func TestStartSequenceOfAnImportGivesNoWarning(t *testing.T) {
+	s := newShop(t)
+	s.publish(98, 99)
+	afterImport := func(cfg *Config) { cfg.StartSequence = 3 }
+	s.publish(1)
+	s.forwardOnce(s.forwarder(afterImport), 1)
+	s.forwarder(afterImport)
+	s.wantSaid("resumes where it stopped")
+	if said := s.said.String(); strings.Contains(said, "level=WARN msg=\"a new consumer") || strings.Contains(said, "level=WARN msg=\"the consumer") {
+		t.Error("got a warning about the consumer, want none")
+	}
+
+	testutil.Must(t, s.js.DeleteStream(t.Context(), "SHOP"))
+	s.createStream()
+	s.publish(2)
+	_, err := s.open(s.conn.NATS(), afterImport)
+	s.wantRefusal(err, "pass --start-sequence 1")
+	s.forwardOnce(s.forwarder(func(cfg *Config) { cfg.StartSequence = 1 }), 1, 2)
 }
 
 func TestRecreatedStreamIsForwardedFromItsBeginning(t *testing.T) {
@@ -230,6 +261,7 @@ func TestCountAgainCorrectsAMistypedName(t *testing.T) {
 	s.publishRaw("shop.ann", `{"n":2,"message_id":"own"}`)
 	s.forwardOnce(mistyped, 1, 2)
 	s.forwardOnce(s.forwarder(startingAt(began)), 1, 2)
+	s.wantSaid("--count-again")
 
 	countAgain := func(cfg *Config) { cfg.StartTime, cfg.CountAgain = began, true }
 	s.forwardOnce(s.forwarder(countAgain), 1, 2, 1, 2)

@@ -23,9 +23,10 @@ const (
 )
 
 var (
-	errExpired    = errors.New("this forwarder stalled for so long that another may have taken over")
-	errInactive   = errors.New("this forwarder is no longer the active one")
-	errOutOfOrder = errors.New("the consumer must be reset")
+	errExpired     = errors.New("this forwarder stalled for so long that another may have taken over")
+	errInactive    = errors.New("this forwarder is no longer the active one")
+	errOutOfOrder  = errors.New("the consumer must be reset")
+	errUnreachable = errors.New("the stream's server is unreachable")
 )
 
 type delivery struct {
@@ -92,7 +93,7 @@ func (c *consumer) hasArrivals() bool {
 // keepPulling sends a pull unless one is waiting, so that the next batch arrives while this one is stored.
 func (c *consumer) keepPulling() (err error) {
 	if c.nc.IsReconnecting() {
-		return errors.New("the stream's server is unreachable")
+		return errUnreachable
 	}
 	if c.pin != "" && !c.pinned() {
 		c.pin = ""

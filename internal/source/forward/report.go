@@ -38,15 +38,11 @@ func (u *usher) identity() forwarding.Identity {
 	return forwarding.Identity{}
 }
 
-// identify asks a node for the installation's identity.
+// identify asks a node for the installation's identity, and remembers it.
 func (u *usher) identify(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	var identity forwarding.Identity
-	data, err := u.request(limited, forwarding.SubjectIdentity, nil)
-	if err == nil {
-		err = json.Unmarshal(data, &identity)
-	}
+	identity, err := u.askIdentity(limited)
 	if err == nil {
 		u.known.Store(&identity)
 		return
@@ -54,6 +50,14 @@ func (u *usher) identify(ctx context.Context) {
 	if ctx.Err() == nil && u.known.Load() == nil && !u.warned.Swap(true) {
 		u.log.Warn("no node has said which installation this is; forwarding without that check until one does", "err", err)
 	}
+}
+
+func (u *usher) askIdentity(ctx context.Context) (identity forwarding.Identity, err error) {
+	data, err := u.request(ctx, forwarding.SubjectIdentity, nil)
+	if err == nil {
+		err = json.Unmarshal(data, &identity)
+	}
+	return identity, err
 }
 
 func (u *usher) request(ctx context.Context, subject string, body []byte) ([]byte, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/internal/testutil"
 	"github.com/usher-audiences/usher/internal/wire/forwarding"
+	"github.com/usher-audiences/usher/rules"
 )
 
 func mappedBy(columns source.EventColumns) func(*Config) {
@@ -31,6 +32,23 @@ func TestSkippedMessagesAreReportedByReason(t *testing.T) {
 	s.forwardOnce(f, 1)
 	s.wantReports("no_key [[1 2] [5 5]]", "no_column [[4 4]]")
 	s.wantSaid("sequence=6 user_from=customer name_from=event_name time_from=at id_from=MessageID")
+}
+
+func TestOversizedWithdrawalReachesTheLog(t *testing.T) {
+	s := newShop(t)
+	f := s.forwarder(mappedBy(source.EventColumns{}))
+	notes := strings.Repeat("x", rules.EventMax)
+	s.publishRaw("shop.ann", `{"type":"identify","userId":"ann","traits":{"notes":"`+notes+`","newsletter":false}}`)
+	s.publishRaw("shop.ann", `{"type":"track","userId":"ann","event":"Paid","properties":{"notes":"`+notes+`"}}`)
+	s.forwardOnce(f, 0)
+	s.wantReports("too_large [[2 2]]")
+	log, err := s.js.Stream(t.Context(), "LOG_0")
+	testutil.Must(t, err)
+	m, err := log.GetMsg(t.Context(), log.CachedInfo().State.LastSeq)
+	testutil.Must(t, err)
+	if key := rules.OversizedKey(rules.EventInput, m.Data); key != "ann" || !strings.Contains(string(m.Data), `"newsletter":false`) {
+		t.Errorf("got %.80s for %q, want the withdrawal of ann", m.Data, key)
+	}
 }
 
 func TestRemovedMessagesAreReported(t *testing.T) {

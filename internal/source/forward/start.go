@@ -22,7 +22,8 @@ func (f *Forwarder) begin(ctx context.Context, v *view) (err error) {
 	var from position
 	switch {
 	case f.cfg.StartSequence > v.stream.State.LastSeq+1:
-		return refusef("it ends at sequence %d, before --start-sequence", v.stream.State.LastSeq)
+		return refusef("it ends at sequence %d, before --start-sequence. If it was created again, pass --start-sequence 1 to forward all of its messages",
+			v.stream.State.LastSeq)
 	case f.cfg.StartSequence != 0:
 		from, err = f.consumer.positionBefore(ctx, v, leader.Query{Seq: f.cfg.StartSequence})
 	case !f.cfg.StartTime.IsZero():
@@ -42,15 +43,16 @@ func (f *Forwarder) begin(ctx context.Context, v *view) (err error) {
 		return err
 	}
 	f.cfg.StartTime = time.Time{}
-	f.logBeginning(v, from)
+	f.logBeginning(v, from, r.Placed)
 	return nil
 }
 
-func (f *Forwarder) logBeginning(v *view, from position) {
+// logBeginning warns of earlier messages, unless a flag has chosen the start.
+func (f *Forwarder) logBeginning(v *view, from position, isChosen bool) {
 	state := v.stream.State
 	earlier := min(state.Msgs, from.Seq+1-min(state.FirstSeq, from.Seq+1))
 	attrs := []any{"consumer", f.cfg.Consumer, "sequence", from.Seq + 1, "earlier_messages", earlier}
-	if earlier == 0 {
+	if earlier == 0 || isChosen {
 		f.log.Info("a new consumer begins", attrs...)
 		return
 	}

@@ -86,10 +86,18 @@ func (v *view) deliversAll(filters []string) bool {
 		return true
 	}
 	hasOtherSubjects := config.Mirror != nil || len(config.Sources) > 0 || config.SubjectTransform != nil
-	isLeftOut := func(subjects string) bool {
-		return !slices.ContainsFunc(filters, func(filter string) bool { return covers(filter, subjects) })
+	return !hasOtherSubjects && coversAll(filters, config.Subjects)
+}
+
+// coversAll reports whether filters match every subject that some patterns match. An empty list matches all.
+func coversAll(filters, patterns []string) bool {
+	if len(patterns) == 0 {
+		patterns = []string{">"}
 	}
-	return !hasOtherSubjects && !slices.ContainsFunc(config.Subjects, isLeftOut)
+	isLeftOut := func(pattern string) bool {
+		return !slices.ContainsFunc(filters, func(filter string) bool { return covers(filter, pattern) })
+	}
+	return len(filters) == 0 || !slices.ContainsFunc(patterns, isLeftOut)
 }
 
 // covers reports whether a filter matches every subject that a pattern matches.

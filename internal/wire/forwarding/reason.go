@@ -81,7 +81,8 @@ func (r Reason) Remedy() string {
 	case Removed:
 		return "keep a forwarder running, and let the stream's limits cover the longest outage" + unlessExpected
 	case SharedID:
-		return "pass `--id -` to the forwarder, so that each message has its own id" + replay + unlessExpected
+		return "pass `--id -` to the forwarder, so that each message has its own id. " +
+			"Do not add --start-time: with new ids, the events that have counted would count twice" + unlessExpected
 	case OtherMapping:
 		return "give them the same flags, or each its own --consumer; during a rolling deploy, this needs no action"
 	default:

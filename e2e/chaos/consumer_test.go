@@ -32,6 +32,7 @@ func (in *installation) consume() *consumer {
 	c := &consumer{in: in, seen: make(map[uint64]bool)}
 	c.durable, err = js.CreateOrUpdateConsumer(in.t.Context(), subject.StreamTransitions, jetstream.ConsumerConfig{
 		Durable: "chaos", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 4096, AckWait: 10 * time.Second,
+		FilterSubject: subject.Transitions("*"),
 	})
 	if err != nil {
 		in.t.Fatalf("durable consumer: %v", err)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -126,6 +127,8 @@ func (l *ledger) begin(worker string, t transition) (r *run, takes time.Duration
 	case j.failures > 0:
 		j.failures--
 		return r, failingTakes, failed
+	case strings.HasPrefix(worker, "python"): // the guide's program must finish within ack_wait
+		return r, min(j.takes, takesMax), succeeded
 	}
 	return r, j.takes, succeeded
 }

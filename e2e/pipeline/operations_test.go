@@ -26,6 +26,7 @@ func operations() map[string]func(*installation) {
 		"restart-servers":    func(in *installation) { in.restartServers(syscall.SIGTERM) },
 		"lame-duck":          func(in *installation) { in.restartServers(syscall.SIGUSR2) },
 		"restart-nodes":      func(in *installation) { in.restart(in.nodes) },
+		"long-jobs":          (*installation).restartNodesDuringLongJobs,
 		"restart-forwarders": func(in *installation) { in.restart(in.forwarders) },
 		"restart-workers":    func(in *installation) { in.restart(in.workers) },
 		"stream-leaders":     (*installation).changeStreamLeaders,
@@ -63,6 +64,33 @@ func (in *installation) restart(processes []*process) {
 	for _, p := range in.shuffled(processes) {
 		p.restart()
 	}
+}
+
+// restartNodesDuringLongJobs has jobs outlast ack_wait, and the time for which a stopping node keeps them.
+func (in *installation) restartNodesDuringLongJobs() {
+	var events []event
+	for range 3 {
+		events = append(events, in.producer.write(in.newUser(), job{takes: between(in.random, 10*time.Second, 25*time.Second)}))
+	}
+	for _, e := range events {
+		in.awaitRuns(e, 1)
+	}
+	first := mostActive(in.nodes)
+	first.restart()
+	for _, p := range in.nodes {
+		if p != first {
+			p.restart()
+		}
+	}
+	// A stopping worker would interrupt them.
+	in.await("the long jobs have ended", func() error {
+		for _, r := range in.ledger.read().runs {
+			if r.result == running && slices.ContainsFunc(events, r.handles) {
+				return fmt.Errorf("%v", r)
+			}
+		}
+		return nil
+	})
 }
 
 // restartServers restarts each server once the others are healthy. SIGUSR2 begins the lame duck mode.

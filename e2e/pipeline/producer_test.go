@@ -18,7 +18,7 @@ import (
 const (
 	users      = 24
 	eventEvery = 150 * time.Millisecond
-	// takesMax is the duration of the slowest handler.
+	// takesMax is the duration of the steady load's slowest handler.
 	takesMax = 5 * time.Second
 )
 

@@ -151,7 +151,13 @@ func (f *keeperSearch) leafOutlook(at condIndex) idleOutlook {
 
 func (f *keeperSearch) audience(at decisionIndex) {
 	d, dec := f.definition, &f.set.decisions[at]
+	first := len(f.found)
 	f.rule(at)
+	for i := range f.found[first:] {
+		if k := &f.found[first+i]; k.For > 0 {
+			k.For += d.Linger // a member outlasts the window by that
+		}
+	}
 	for _, x := range f.set.expressionsOf(d) {
 		x.eachOwnSource(f.condition)
 	}

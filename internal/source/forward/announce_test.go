@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/usher-audiences/usher/internal/broker/intake"
@@ -28,9 +29,12 @@ func TestAnnouncesWhileNoMessageIsStuck(t *testing.T) {
 	stop()
 
 	s.publish(2)
-	if standby.works(t.Context(), &handled) {
-		t.Error("a standby hides that a message is not forwarded")
-	}
+	testutil.Eventually(t, func() error { // the consumer counts a message only after the stream has confirmed it
+		if standby.works(t.Context(), &handled) {
+			return errors.New("a standby hides that a message is not forwarded")
+		}
+		return nil
+	})
 	if !f.works(t.Context(), &handled) {
 		t.Error("a backlog counts as a gap, although the forwarder has made progress")
 	}

@@ -150,7 +150,8 @@ func (f *Forwarder) takeOver(ctx context.Context, v *view) error {
 	f.log.Info("took over the consumer", "consumer", f.cfg.Consumer, "after", f.handled.Seq)
 	if f.handled.Seq > 0 && !coversAll(filtersOf(&v.consumer.Config), f.cfg.Subjects) {
 		liveSince := f.handled.Stored.Add(time.Millisecond).UTC().Format(time.RFC3339Nano) // an import rounds it down
-		f.log.Warn("the added subjects' earlier messages are left out; to count them, run usher import --from-stream with the new filters and --live-since "+liveSince,
+		f.log.Warn("the added subjects' earlier messages are left out",
+			"remedy", "to count them, run usher import --from-stream with the new filters and --live-since "+liveSince,
 			"consumer", f.cfg.Consumer, "through", f.handled.Seq)
 	}
 	return f.consumer.reset(ctx, f.handled.Seq+1)

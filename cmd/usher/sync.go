@@ -180,6 +180,7 @@ func explainSync(err error) error {
 		{traitsync.ErrInUse, "wait for it to finish, or give this sync its own --state-name"},
 		{traitsync.ErrShape, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"},
 		{table.ErrIncomplete, "nothing was sent; run the sync again when the export has finished"},
+		{traitsync.ErrOnlyWithdrawals, "leave out the large columns"},
 		{traitsync.ErrBadRows, "nothing was sent; repair the rows, and check that --key names the user id"},
 		{nats.ErrPermissionViolation, "this command needs producer permissions; see deploy/nats/users.conf"},
 		{traitsync.ErrNotSent, "run the sync again to send the rest"},

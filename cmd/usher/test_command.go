@@ -91,7 +91,7 @@ func runTests(ctx context.Context, term *terminal, flags testFlags, paths []stri
 		}
 	}
 	if flags.junit != "" {
-		if err := os.WriteFile(flags.junit, junit(all, begun), 0o644); err != nil {
+		if err := os.WriteFile(flags.junit, junit(all, begun, flags.strict), 0o644); err != nil {
 			return err
 		}
 	}

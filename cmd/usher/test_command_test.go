@@ -235,3 +235,13 @@ func TestEntityTestSaysHowToSetItsTraits(t *testing.T) {
 	wantOutput(t, exitOK, "1 passed", "test",
 		write(t, "a.yaml", paying+`tests: [{timeline: [{at: 0s, userId: "account:acme", traits: {plan: pro}}], `+expect+"}]"))
 }
+
+func TestStrictWarningIsAFailureInTheReport(t *testing.T) {
+	t.Parallel()
+	report := filepath.Join(t.TempDir(), "report.xml")
+	runWith(t, "", "test", "--strict", "--junit", report,
+		write(t, "a.yaml", "{audience: a, hold_for: 1m, when: {event: A}, tests: [{expect: [], timeline: [{at: 0s, event: A}]}]}"))
+	if got, err := os.ReadFile(report); err != nil || !strings.Contains(string(got), `failures="1"`) {
+		t.Errorf("got %s and %v, want one failure", got, err)
+	}
+}

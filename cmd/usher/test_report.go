@@ -232,8 +232,8 @@ type (
 	}
 )
 
-// junit returns the XML report, with one suite per audience.
-func junit(all []*testRun, begun time.Time) []byte {
+// junit returns the XML report, with one suite per audience. With strict, a warning is a failure.
+func junit(all []*testRun, begun time.Time, strict bool) []byte {
 	report := junitSuites{Name: "usher test", Tests: len(all)}
 	total := 0.0
 	for _, t := range all {
@@ -243,7 +243,7 @@ func junit(all []*testRun, begun time.Time) []byte {
 				Name: string(t.audience), File: t.test.File, Timestamp: begun.UTC().Format("2006-01-02T15:04:05")})
 			n++
 		}
-		report.Suites[n-1].add(t)
+		report.Suites[n-1].add(t, strict)
 		total += t.took.Seconds()
 	}
 	for i := range report.Suites {
@@ -258,7 +258,7 @@ func junit(all []*testRun, begun time.Time) []byte {
 	return append([]byte(xml.Header), append(data, '\n')...)
 }
 
-func (s *junitSuite) add(t *testRun) {
+func (s *junitSuite) add(t *testRun, strict bool) {
 	c := junitCase{Name: t.name(), ClassName: string(t.audience), File: t.test.File, Line: t.test.Line, Time: seconds(t.took.Seconds())}
 	s.Tests++
 	switch {
@@ -268,6 +268,9 @@ func (s *junitSuite) add(t *testRun) {
 	case !t.passed():
 		s.Failures++
 		c.Failure = &junitFailure{Message: t.summary(), Type: "difference", Text: t.timeline()}
+	case strict && t.later != nil:
+		s.Failures++
+		c.Failure = &junitFailure{Message: t.warning(), Type: "warning", Text: t.warning()}
 	}
 	s.took += t.took.Seconds()
 	s.Time = seconds(s.took)

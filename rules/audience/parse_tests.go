@@ -149,7 +149,7 @@ func (p *parser) checkTestInput(in *TestInput, m parserMapping) {
 	case in.Call != "":
 	case m.get("traits") == nil:
 		if !misspelt(m) {
-			p.report(m.Place, "the line is neither an event nor a trait update", "give it one of event, page, screen, identify, group, alias and traits")
+			p.report(m.Place, "the line is neither an event nor a trait update", "give it one of event, page, screen, identify, group, alias and traits; only the last line can be a wait")
 		}
 	default:
 		in.Call = "traits"

@@ -188,7 +188,7 @@ func (r *reading) usableCells(p *userRows, names []string) ([]cell, error) {
 
 // gone handles a key of the ledger that no longer has a row.
 func (d *differ) gone(ctx context.Context, key []byte, before ledgerEntry) error {
-	if !d.Unset || !d.whole { // an unreadable row may be this user's
+	if !d.Unset || !d.whole || d.onlyWithdrawals { // an unreadable row may be this user's
 		return d.out.keep(key, before)
 	}
 	cells := make([]cell, len(d.names))

@@ -1,6 +1,7 @@
 package traitsync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,6 +60,9 @@ func (d *differ) withdrawals(p *userRows, before *ledgerEntry, fault error) (one
 	return one, len(one.payload) <= usher.MessageMax
 }
 
+// ErrOnlyWithdrawals ends a run whose rows were all bad, some only by their size.
+var ErrOnlyWithdrawals = fmt.Errorf("%w: no user has a usable row; only the withdrawals of consent in rows that are too large were sent", ErrBadRows)
+
 func isTooLarge(err error) bool {
 	rejection, rejected := errors.AsType[*membership.Rejection](err)
 	return errors.Is(err, usher.ErrTooLarge) || (rejected && rejection.Reason == membership.ReasonTooLarge)
@@ -79,6 +83,9 @@ func (c cellDigests) without(name string) cellDigests {
 // checkingSizes calls send, and then reports the rows that nodes have rejected because their users' traits are full.
 // Without a node that can tell, those stay unreported: a sync does not need one.
 func (r *reading) checkingSizes(ctx context.Context, to Publisher, send func(context.Context) error) error {
+	if r.onlyWithdrawals {
+		return cmp.Or(send(ctx), ErrOnlyWithdrawals)
+	}
 	client, connected := to.(interface{ Conn() *nats.Conn })
 	if !connected || r.options.Preview != nil {
 		return send(ctx)

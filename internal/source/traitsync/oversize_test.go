@@ -1,6 +1,7 @@
 package traitsync
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -39,5 +40,22 @@ func TestARowThatIsTooLargeSendsItsWithdrawalOnce(t *testing.T) {
 	s.run(t, l, Options{})
 	if got := l.traits["ann"]["plan"]; got != "free" {
 		t.Errorf("the plan once the row fits: got %v, want free", got)
+	}
+}
+
+func TestWithdrawalIsSentEvenIfNoRowIsUsable(t *testing.T) {
+	t.Parallel()
+	s, l := newShop(t.TempDir()), newLog()
+	s.Unset = true
+	s.write(t, `{"id":"ann","news":true,"notes":"x"}`+"\n"+`{"id":"bo","news":true}`, "")
+	s.run(t, l, Options{})
+	s.write(t, fmt.Sprintf(`{"id":"ann","news":false,"notes":%q}`, strings.Repeat("x", usher.MessageMax)), "")
+	for range 2 {
+		if got, err := s.Run(t.Context(), l, Options{}); !errors.Is(err, ErrBadRows) || got.Removed != 0 {
+			t.Errorf("got %+v and %v, want no removal and %v", got, err, ErrBadRows)
+		}
+	}
+	if len(l.tooLarge) != 1 || !strings.Contains(l.tooLarge[0], `"news":false`) {
+		t.Errorf("got the updates %q, want one withdrawal", l.tooLarge)
 	}
 }

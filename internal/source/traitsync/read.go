@@ -26,6 +26,8 @@ type reading struct {
 	options Options
 	result  *Result
 	rows    *extsort.Sorter
+	// onlyWithdrawals is set if no row is usable, and some are too large. The run removes nobody, and then fails.
+	onlyWithdrawals bool
 
 	// The rest is for stored syncs.
 	partial   bool     // only rows that changed recently are read
@@ -210,13 +212,14 @@ func (r *reading) bad(err error) {
 }
 
 // survey counts the users that have rows in each list. It returns [ErrBadRows] if the source has users and
-// none of them can be sent.
+// none of them can be sent, unless a row that is too large may withdraw a consent: it then sets onlyWithdrawals.
 func (r *reading) survey(found shape) error {
 	users, err := r.sortedUsers()
 	if err != nil {
 		return err
 	}
 	var failed error
+	var tooLarge bool
 	usable, lists := false, r.listNames()
 	for _, name := range lists {
 		found.Filled[name] = 0
@@ -239,12 +242,17 @@ func (r *reading) survey(found shape) error {
 		}
 		if !usable {
 			_, err = r.usableCells(p, nil)
+			tooLarge = tooLarge || isTooLarge(err)
 			if usable = err == nil; !usable && failed == nil {
 				failed = fmt.Errorf("%w: no user has a usable row; the first is %s: %w", ErrBadRows, p.key, err)
 			}
 		}
 	}
 	if usable {
+		return nil
+	}
+	if tooLarge && r.Entity == "" {
+		r.onlyWithdrawals = true
 		return nil
 	}
 	return failed

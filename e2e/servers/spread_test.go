@@ -100,9 +100,16 @@ func checkRemovalOfKilledServer(t *testing.T, c *servers.Cluster, others string)
 	system := c.Connect(t, "system")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
-	if _, err := spread.Remove(ctx, conn, system, "n2", spread.Config{}); !errors.Is(err, replicas.ErrServerDown) {
-		t.Fatalf("removing another server: got %v, want %v", err, replicas.ErrServerDown)
-	}
+	testutil.Eventually(t, func() error { // until n1 counts as down, the refusal says that it is silent
+		_, err := spread.Remove(ctx, conn, system, "n2", spread.Config{})
+		if err == nil {
+			t.Fatal("another server was removed")
+		}
+		if errors.Is(err, replicas.ErrServerDown) {
+			return nil
+		}
+		return err
+	})
 	for _, want := range []spread.ServerState{spread.Down, spread.NotMember} {
 		if got, err := spread.Remove(ctx, conn, system, "n1", spread.Config{}); err != nil || got != want {
 			t.Fatalf("removing the killed server: got the state %d and %v, want %d", got, err, want)

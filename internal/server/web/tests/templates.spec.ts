@@ -13,7 +13,7 @@ import { type Mapping, plain, read } from '../src/console/rule/text'
 import { setWithWaits } from '../src/console/rule/waits'
 import { inspector } from './accessible'
 import { Clock } from './clock'
-import { Node } from './node'
+import { Node, publish } from './node'
 import * as build from './steps/builder'
 import { button, field } from './steps/operate'
 
@@ -91,6 +91,7 @@ test('each template, launched with its defaults, sends only what its recipients 
     await node.program.stop()
     clock.set(time)
     await node.start(...flags)
+    await publish(node.nats, '$KV.usher_partitions.intake', '{}') // or the skip counts as an outage, which delays reminders
   }
   async function send(...batch: object[]) {
     const gateway = await node.program.line(/^ +events +(\S+)/)

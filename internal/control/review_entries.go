@@ -116,7 +116,7 @@ func predecessorOf(next *audience.Definition, deleted []*audience.Definition) *a
 }
 
 func lostEntries(at audience.Place, old, next *audience.Definition) audience.Diagnostic {
-	const effect = "whoever reached its limit can enter, and be messaged, again"
+	const effect = "users who reached its limit can enter, and be messaged, again"
 	if old.Audience == next.Audience {
 		return audience.Diagnostic{
 			Place:   at,

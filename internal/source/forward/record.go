@@ -18,7 +18,7 @@ import (
 const recordKey = "usher_forward"
 
 // position is a place in the source stream: after the message Seq. No message before it was stored after Stored, and
-// none after it earlier. The time still applies when the stream has begun its sequences anew.
+// none after it earlier. The time still applies when the stream has restarted its sequences.
 type position struct {
 	Seq    uint64    `json:"seq"`
 	Stored time.Time `json:"stored"`

@@ -59,7 +59,7 @@ func (f *Forwarder) logBeginning(v *view, from position, isChosen bool) {
 	f.log.Warn("a new consumer begins, and leaves out the earlier messages; if it replaces a lost one, pass --start-time", attrs...)
 }
 
-// resume replaces a consumer that is lost, or whose stream has begun anew, with one at this forwarder's position.
+// resume replaces a consumer that is lost, or whose stream was recreated, with one at this forwarder's position.
 func (f *Forwarder) resume(ctx context.Context, v *view, r record) (err error) {
 	from, renumbered := f.handled, v.isRenumbered(f.handled)
 	if renumbered {
@@ -84,7 +84,7 @@ func (f *Forwarder) resume(ctx context.Context, v *view, r record) (err error) {
 func (f *Forwarder) findByTime(ctx context.Context, v *view) (position, error) {
 	config, state := v.stream.Config, v.stream.State
 	if config.Mirror != nil || len(config.Sources) > 0 {
-		return position{}, refusef("it has begun anew, and may copy messages that were forwarded before. " +
+		return position{}, refusef("it was recreated, and may copy messages that were forwarded before. " +
 			"Once it has caught up, start with a new --consumer, and with --start-sequence at the first message that is missing")
 	}
 	if state.Msgs == 0 || state.FirstTime.After(f.handled.Stored) {

@@ -65,7 +65,7 @@ func (v *view) end() position {
 
 func (v *view) keepsByInterest() bool { return v.stream.Config.Retention == jetstream.InterestPolicy }
 
-// isRenumbered reports whether the stream has begun its sequences anew, or has lost its end, since it had a position.
+// isRenumbered reports whether the stream has restarted its sequences, or has lost its end, since it had a position.
 func (v *view) isRenumbered(p position) bool {
 	state := v.stream.State
 	if state.LastSeq < p.Seq {

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/broker/natsconf"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -88,6 +89,9 @@ func (r *reading) checkingSizes(ctx context.Context, to Publisher, send func(con
 	}
 	client, connected := to.(interface{ Conn() *nats.Conn })
 	if !connected || r.options.Preview != nil {
+		return send(ctx)
+	}
+	if natsconf.Require(ctx, client.Conn(), "the check of sizes") != nil { // the first release's files deny the request
 		return send(ctx)
 	}
 	start := syncs.AskRefused(ctx, client.Conn(), syncs.RefusedRequest{})

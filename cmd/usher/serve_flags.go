@@ -85,7 +85,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.StringVar(&s.installationName, "installation", "", "refuse an installation with another `NAME`; one without a name gets it if no other node is running")
 	f.StringVar(&s.name, "name", "", "unique, stable name of this node (default: generated)")
 	f.DurationVar(&s.lease, "lease", time.Second, "time without a heartbeat after which a node is considered failed")
-	f.DurationVar(&s.drain, "drain-timeout", drainMax, "time limit for a graceful shutdown; the next owner finishes the rest")
+	f.DurationVar(&s.drain, "drain-timeout", drainMax, "time limit for the drain of a shutdown, after up to 30s for busy workers; the next owner finishes the rest")
 	f.IntVar(&s.replicas, "replicas", 0, "NATS replicas: 1, 3 or 5 (default: unchanged; for a new installation, 3 in a cluster and otherwise 1)")
 	f.Var(&s.maxStorage, "max-storage", "storage per replica, such as 10GB, to divide among the streams, for a NATS account that requires max_bytes (default: unchanged; for a new installation, no limit)")
 	f.BoolVar(&s.recreate, "recreate", false, "recreate missing streams instead of refusing to start")

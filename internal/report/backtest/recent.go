@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// RecentWindow is how far back [CheckRecent] looks for values that cannot be compared.
-	RecentWindow = 6 * time.Hour
+	// recentWindow is how far back [CheckRecent] looks for values that cannot be compared.
+	recentWindow = 6 * time.Hour
 	// recentTimeout bounds its reading, because a user is waiting.
 	recentTimeout = 2 * time.Second
 	// recentEnough is the number of events after which it stops early, if it has nothing to report.
@@ -37,7 +37,7 @@ func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 		return nil, 0, err
 	}
 	c := &logCheck{log: r, set: set, sightings: set.Sightings(definitions), deadline: time.Now().Add(recentTimeout)}
-	windowStart := now.Add(-RecentWindow).UnixMilli()
+	windowStart := now.Add(-recentWindow).UnixMilli()
 	complete, err := c.read(ctx, windowStart, math.MaxInt64)
 	if err != nil || c.events == 0 { // without events, every finding would be spurious
 		return nil, 0, err

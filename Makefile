@@ -37,6 +37,7 @@ DAYS ?= 40
 VISITORS ?= 5000
 ERASURES ?= 3
 AGAINST ?= e60301b4
+export PLATFORMS_LAB ?= $(CURDIR)/bin/_platforms
 
 # The settings of a release. Every package is compiled again for them.
 STATIC := CGO_ENABLED=0 GOFLAGS='$(GOFLAGS) -trimpath'
@@ -146,6 +147,10 @@ network: bin/installed/network ## real network faults between three namespaces; 
 .PHONY: other-browsers
 other-browsers: bin/installed/other-browsers ## the shop's banner, its failover and a campaign's launch in Firefox and WebKit; needs root
 	$(TEST) ./e2e/browsers -- -tags browsers -v
+
+.PHONY: containers
+containers: $(PLATFORMS_LAB)/ready ## the manual's Docker and Compose commands, in a throwaway host; needs root
+	$(STATIC) $(TEST) ./e2e/platforms -- -tags platforms -v -timeout 30m -run '^Test(Box|Containers)'
 
 .PHONY: mysql
 mysql: bin/mysql ## a sync from a real MySQL server, with and without TLS

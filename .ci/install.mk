@@ -143,6 +143,11 @@ bin/installed/other-browsers: | bin/installed
 	$(call apt,type firefox-esr WebKitWebDriver Xvfb ip,firefox-esr webkit2gtk-driver xvfb iproute2)
 	@touch $@
 
+# Only `make release-check` needs a Debian with Docker, systemd and Wine. It is a folder, for e2e/platforms.
+$(PLATFORMS_LAB)/ready:
+	$(call apt,PATH=$$PATH:/usr/sbin command -v debootstrap,debootstrap)
+	e2e/platforms/base.sh $(@D)
+
 # Only `make versus-kafka` needs Kafka. Its broker needs Java 17.
 bin/installed/kafka: e2e/kafka/testdata/pom.xml $(wildcard e2e/kafka/testdata/*.java) | bin/installed
 	$(call apt,command -v javac && command -v mvn,default-jdk-headless maven)

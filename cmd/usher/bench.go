@@ -15,14 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/bench"
 )
 
-func newBench(term *terminal) *cobra.Command {
-	var s bench.Settings
-	var duration time.Duration
-	var customers bench.CustomerSettings
-	cmd := &cobra.Command{
-		Use:   "bench [flags] [-- SERVE_FLAGS]",
-		Short: "Measure latency, throughput and CPU on this machine",
-		Long: `Measure latency, throughput and CPU per event on this machine, beside a
+const benchHelp = `Measure latency, throughput and CPU per event on this machine, beside a
 baseline: a JetStream consumer that evaluates nothing. A run takes a minute or
 two. To size for a web site, use --producer browser: short visits, with one
 HTTP request of 1.2 KB per event, as analytics.js sends them.
@@ -35,14 +28,28 @@ With --history it measures edits, failovers and erasures on an installation
 whose log has that many events from 72 hours, and whose customers are older
 than the log, each beside 50 live events/s.
 
+With --lookups it measures look-ups of memberships, profiles and OpenFeature
+flags, on Linux, beside a responder that returns a constant.
+
 The command starts its own servers on free loopback ports, in a scratch
 directory that it deletes afterwards. It never connects to an installation.
 With --replicas 3 it runs three NATS servers with the accounts of deploy/nats.
-Keep the machine otherwise idle. See docs/reference/benchmarks.md.`,
+Keep the machine otherwise idle. See docs/reference/benchmarks.md.`
+
+func newBench(term *terminal) *cobra.Command {
+	var s bench.Settings
+	var duration time.Duration
+	var customers bench.CustomerSettings
+	var lookups lookupBenchFlags
+	cmd := &cobra.Command{
+		Use:   "bench [flags] [-- SERVE_FLAGS]",
+		Short: "Measure latency, throughput and CPU on this machine",
+		Long:  benchHelp,
 		Example: `  usher bench
   usher bench --producer browser
   usher bench --replicas 3 --producer sdk --dir /mnt/nvme
   usher bench --rate 5000 --json
+  usher bench --lookups --audiences 1000
   usher bench --history 600000 --rows 10m,7d --cache .
   usher bench --customers 1000000
   usher bench --customers 100000 --nodes 4 --rows rolling -- --sessions-max 5000`,
@@ -60,6 +67,9 @@ Keep the machine otherwise idle. See docs/reference/benchmarks.md.`,
 			if installationFlag(cmd) != "" {
 				customers.Replicas, customers.Partitions, customers.Seconds = s.Replicas, s.Partitions, s.Seconds
 				customers.Dir, customers.ServeFlags = s.Dir, args
+				if lookups.enabled {
+					return lookups.run(cmd, term, &s, &customers)
+				}
 				if cmd.Flags().Changed("customers") && !cmd.Flags().Changed("duration") {
 					customers.Seconds = bench.SaveSeconds
 				}
@@ -78,11 +88,12 @@ Keep the machine otherwise idle. See docs/reference/benchmarks.md.`,
 		"plain: one publish per event; sdk: the Go SDK's asynchronous path; browser: one HTTP request per event")
 	f.IntVar(&s.Users, "users", 20_000, "number of users that send the events; with --producer browser, of warm-up events")
 	f.IntVar(&s.Rate, "rate", 1000, "events per second while measuring latency")
-	f.DurationVar(&duration, "duration", 15*time.Second, "how long to measure latency; 45s with --customers")
+	f.DurationVar(&duration, "duration", 15*time.Second, "how long to measure latency; 45s with --customers, 5s for each phase of --lookups")
 	f.IntVar(&s.Events, "events", 0, "events for measuring throughput and CPU (default 500000, or 200000 with three replicas)")
 	f.StringVar(&s.Dir, "dir", "", "existing `DIR` on the disk to measure (default: the temporary directory)")
 	f.BoolVar(&term.asJSON, "json", false, "print a JSON object")
 	addCustomerFlags(f, &customers)
+	lookups.add(cmd)
 	return cmd
 }
 
@@ -102,6 +113,9 @@ func benchEvents(ctx context.Context, term *terminal, s *bench.Settings, duratio
 
 // installationFlag returns the name of the flag that selects a benchmark of a whole installation, if one is given.
 func installationFlag(cmd *cobra.Command) string {
+	if lookups, _ := cmd.Flags().GetBool("lookups"); lookups {
+		return "lookups"
+	}
 	for _, name := range []string{"customers", "history"} {
 		if cmd.Flags().Changed(name) {
 			return name
@@ -112,8 +126,12 @@ func installationFlag(cmd *cobra.Command) string {
 
 // checkBenchMode checks the flags that all benchmarks have, and refuses those of another one.
 func checkBenchMode(cmd *cobra.Command, s *bench.Settings) error {
-	others, problem := []string{"rows", "nodes", "binary"}, "requires --customers or --history"
-	if mode := installationFlag(cmd); mode != "" {
+	others, problem := []string{"rows", "nodes", "binary"}, "requires --customers, --history or --lookups"
+	mode := installationFlag(cmd)
+	switch mode {
+	case "lookups":
+		others, problem = []string{"producer", "events", "customers", "history"}, "cannot be combined with --lookups"
+	case "customers", "history":
 		others, problem = []string{"producer", "users", "rate", "events"}, "cannot be combined with --"+mode
 	}
 	for _, name := range others {
@@ -126,6 +144,8 @@ func checkBenchMode(cmd *cobra.Command, s *bench.Settings) error {
 		return usagef("--history cannot be combined with --customers")
 	case cmd.Flags().Changed("cache") && !cmd.Flags().Changed("history"):
 		return usagef("--cache requires --history")
+	case cmd.Flags().Changed("audiences") && mode != "lookups":
+		return usagef("--audiences requires --lookups")
 	case s.Replicas != 1 && s.Replicas != 3:
 		return usagef("--replicas %d: expected 1 or 3", s.Replicas)
 	case s.Partitions < 1 || s.Partitions > subject.PartitionsMax:

@@ -26,9 +26,10 @@ func addCustomerFlags(f *pflag.FlagSet, s *bench.CustomerSettings) {
 	f.StringVar(&s.Cache, "cache", "", "with --history: existing `DIR` that keeps the generated installation for later runs")
 	f.StringSliceVar(&s.Rows, "rows", nil,
 		"`NAMES` of the rows to measure, or none (default: all); with --customers: "+strings.Join(bench.OptionalRows(), ", ")+
-			" (rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", "))
-	f.IntVar(&s.Nodes, "nodes", 0, "with --customers or --history: run `N` nodes beside separate NATS servers")
-	f.StringVar(&s.Binary, "binary", "", "with --customers or --history: `FILE` of another build of usher to measure")
+			" (rolling only with --nodes); with --history: "+strings.Join(bench.HistoryRows(), ", ")+
+			"; with --lookups: "+strings.Join(bench.LookupRows(), ", "))
+	f.IntVar(&s.Nodes, "nodes", 0, "with --customers, --history or --lookups: run `N` nodes beside separate NATS servers")
+	f.StringVar(&s.Binary, "binary", "", "with --customers, --history or --lookups: `FILE` of another build of usher to measure")
 }
 
 // resolveCustomerSettings checks the settings, and fills in the defaults.
@@ -42,13 +43,14 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 			return usagef("--rows %q: expected some of %s, or only none", row, strings.Join(all, ", "))
 		}
 	}
-	switch least, most := bench.CustomersMin(s.Seconds), min(benchNodesMax, s.Partitions); {
+	if err := checkBenchNodes(f, s); err != nil {
+		return err
+	}
+	switch least := bench.CustomersMin(s.Seconds); {
 	case f.Changed("customers") && s.Customers < least:
 		return usagef("--customers %d: expected at least %d, so that none returns twice; a shorter --duration needs fewer", s.Customers, least)
 	case s.Customers > benchCustomersMax:
 		return usagef("--customers %d: expected at most %d", s.Customers, benchCustomersMax)
-	case nodesGiven && (s.Nodes < 1 || s.Nodes > most):
-		return usagef("--nodes %d: expected 1 to %d, and no more than --partitions", s.Nodes, benchNodesMax)
 	case !nodesGiven && slices.Contains(s.Rows, bench.RowRolling):
 		return usagef("--rows rolling requires --nodes")
 	}
@@ -64,17 +66,30 @@ func resolveCustomerSettings(f *pflag.FlagSet, s *bench.CustomerSettings) (err e
 		}
 	}
 	s.Environment = os.Environ()
-	if s.Binary == "" {
-		s.Binary, err = os.Executable()
-		return err
-	}
-	if s.Binary, err = filepath.Abs(s.Binary); err != nil {
-		return err
-	}
-	if _, err := exec.LookPath(s.Binary); err != nil {
-		return usagef("--binary %s: expected an executable file", s.Binary)
+	s.Binary, err = benchBinary(s.Binary)
+	return err
+}
+
+func checkBenchNodes(f *pflag.FlagSet, s *bench.CustomerSettings) error {
+	if f.Changed("nodes") && (s.Nodes < 1 || s.Nodes > min(benchNodesMax, s.Partitions)) {
+		return usagef("--nodes %d: expected 1 to %d, and no more than --partitions", s.Nodes, benchNodesMax)
 	}
 	return nil
+}
+
+// benchBinary returns the absolute path of the binary to measure, which is this one unless a file is given.
+func benchBinary(file string) (string, error) {
+	if file == "" {
+		return os.Executable()
+	}
+	path, err := filepath.Abs(file)
+	if err != nil {
+		return "", err
+	}
+	if _, err := exec.LookPath(path); err != nil {
+		return "", usagef("--binary %s: expected an executable file", path)
+	}
+	return path, nil
 }
 
 func benchCustomers(cmd *cobra.Command, term *terminal, s *bench.CustomerSettings) error {

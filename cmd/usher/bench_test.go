@@ -21,6 +21,9 @@ func TestBenchRefusesBadValues(t *testing.T) {
 		{"--binary", "bench.go", "--customers=6000"}, {"--duration", "0s", "--customers=6000"}, {"--replicas", "2", "--customers=6000"},
 		{"--history", "0"}, {"--history", "100000001"}, {"--history", "3000", "--customers=6000"}, {"--rate", "100", "--history=3000"},
 		{"--cache", "."}, {"--cache", "bench.go", "--history=3000"}, {"--rows", "erase", "--history=3000"}, {"--partitions", "1", "--history=3000"},
+		{"--audiences", "200"}, {"--audiences", "150", "--lookups"}, {"--audiences", "0", "--lookups"}, {"--rows", "erase", "--lookups"},
+		{"--users", "1501", "--partitions=1", "--lookups"}, {"--rate", "0", "--lookups"}, {"--duration", "100h", "--lookups"},
+		{"--nodes", "17", "--lookups"}, {"--customers", "6000", "--lookups"}, {"--producer", "sdk", "--lookups"},
 	} {
 		code, out, said := usherRun(t, append([]string{"bench"}, args...)...)
 		if code != exitUsage || out != "" || !strings.Contains(said, args[0]) {

@@ -1,6 +1,6 @@
 // Package bench implements `usher bench`. It measures a node, and then a baseline consumer that
 // evaluates nothing, each on scratch servers of its own. [RunCustomers], in customers*.go, measures routine
-// operations on an installation with many stored customers instead.
+// operations on an installation with many stored customers instead, and [RunLookups], in lookups*.go, measures look-ups.
 //
 // The calling process is the producer and the subscriber. Servers, node and baseline are child
 // processes of the same executable, which must call [Child] when its only argument is [ChildArgument].

@@ -62,6 +62,8 @@ func (c *child) serve(ctx context.Context, asked <-chan spec, out *json.Encoder,
 		start = c.startNode
 	case roleBaseline:
 		start = c.startBaseline
+	case roleConstant:
+		start = c.startConstant
 	}
 	if c.Role != roleServer { // as in usher serve
 		tuner := tuning.Start(c.log, getenv)

@@ -33,8 +33,8 @@ type installation struct {
 	idleCores  float64       // used with only the visitors on the site; 0 until measured
 }
 
-// open starts the servers and nodes, applies the audiences, and brings the visitors onto the site.
-func (in *installation) open() error {
+// prepareProcesses names the nodes, and starts the separate servers if there are any.
+func (in *installation) prepareProcesses() error {
 	for i := range max(in.Nodes, 1) {
 		name := fmt.Sprintf("node-%d", i+1)
 		in.nodes = append(in.nodes, &measured{name: name, dir: filepath.Join(in.dir, name)})
@@ -48,7 +48,12 @@ func (in *installation) open() error {
 	for i, p := range in.servers {
 		in.processes = append(in.processes, &measured{name: fmt.Sprintf("server-%d", i+1), dir: filepath.Join(in.dir, serverName(i)), pid: p.pid})
 	}
-	if err := in.startNodes(); err != nil {
+	return nil
+}
+
+// open starts the servers and nodes, applies the audiences, and brings the visitors onto the site.
+func (in *installation) open() error {
+	if err := inOrder(in.prepareProcesses, in.startNodes); err != nil {
 		return err
 	}
 	if in.History > 0 {

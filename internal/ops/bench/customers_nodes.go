@@ -27,6 +27,8 @@ type measured struct {
 	// Only nodes have these.
 	cmd   *exec.Cmd
 	ended chan struct{}
+	// The host and port of --http and of --gateway, once the node is ready.
+	http, gateway string
 
 	mu         sync.Mutex
 	pid        int           // 0 while it is stopped
@@ -180,11 +182,12 @@ func (in *installation) readLog(m *measured, log io.Reader, ready chan<- string)
 		if err != nil {
 			return
 		}
-		var entry struct{ Level, Msg, NATS string }
+		var entry struct{ Level, Msg, NATS, HTTP, Gateway string }
 		_ = json.Unmarshal(line, &entry) // other lines are errors
 		m.mu.Lock()
 		switch {
 		case entry.Msg == "ready" && ready != nil:
+			m.http, m.gateway = strings.TrimPrefix(entry.HTTP, "http://"), strings.TrimPrefix(entry.Gateway, "http://")
 			ready <- entry.NATS
 			ready = nil
 		case strings.HasPrefix(entry.Msg, compactedMessage):

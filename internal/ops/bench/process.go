@@ -17,6 +17,7 @@ const (
 	roleServer   role = "NATS"
 	roleNode     role = "Usher"
 	roleBaseline role = "baseline"
+	roleConstant role = "baseline of look-ups"
 )
 
 // spec is the first line of a child's standard input. The child responds with a status once it is ready, and
